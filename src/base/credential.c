@@ -261,8 +261,8 @@ advise_on_permissions(const char *file, char *text, size_t size)
 
 	if (getenv("ZKQ_ID"))
 		snprintf(text, size,
-		    "%s: tasks must not read this key, because it opens all queues: submit the next task from outside, "
-		    "with --after",
+		    "%s: tasks must not read this key, because it grants access to all queues: submit the "
+		    "next task from outside, with --after",
 		    file);
 	else if (group)
 		snprintf(text, size,

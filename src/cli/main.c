@@ -262,7 +262,12 @@ report_unknown_command(const char *word, const char *next, bool group)
 {
 	char text[512], safe[1024], words[256];
 	struct nearest nearest;
-	const char *meant = group && !next ? "" : suggest_command(group ? next : word, group ? word : NULL, &nearest);
+	const char *meant = "";
+
+	if (!group)
+		meant = suggest_command(word, NULL, &nearest);
+	else if (next)
+		meant = suggest_command(next, word, &nearest);
 
 	snprintf(text, sizeof text, "%s%s%s", word, group && next ? " " : "", group && next ? next : "");
 	terminal_safe(text, strlen(text), safe, sizeof safe);
@@ -429,8 +434,9 @@ main(int argc, char **argv)
 	output_open();
 	if (!setlocale(LC_CTYPE, "C.UTF-8"))
 		setlocale(LC_CTYPE, "");
-	const char *slash = argc > 0 ? strrchr(argv[0], '/') : NULL;
-	const char *name = slash ? slash + 1 : argc > 0 ? argv[0] : "zkq";
+	const char *program = argc > 0 ? argv[0] : "zkq";
+	const char *slash = strrchr(program, '/');
+	const char *name = slash ? slash + 1 : program;
 	int code;
 	if (strncmp(name, "zkq-", 4) == 0 && name[4]) {
 		argv[0] = (char *)name + 4;

@@ -452,7 +452,8 @@ make_conditions(struct compiler *c, const struct stage *stage, struct job_stage 
 	const struct condition *own;
 
 	if (needs / NEEDS_NAME_MAX > NEEDS_CONDITIONS_MAX)
-		return "after: too many separate tasks; put them next to each other in the file, or make them an array";
+		return "after: too many non-adjacent dependencies; put them next to each other in the file, "
+		       "or make them an array";
 	when.hold = spec->hold;
 	common->condition_count = start_rule_conditions(c->arena, &when, c->submitted_ms, &own);
 	struct condition *list =

@@ -57,7 +57,7 @@
 	    .name = "stdout", .argument = "FILE", \
 	    .help = "write standard output to FILE on a shared file system: 'logs/{name}-{id}.out'") \
 	PLAIN("stderr", TEXT, stderr_path, 0, 0, (.ok = output_path_ok, .phrase = OUTPUT_PATH_PHRASE), \
-	    .name = "stderr", .argument = "FILE", .help = "the same for standard error") \
+	    .name = "stderr", .argument = "FILE", .help = "write standard error to FILE, like --stdout") \
 	PLAIN("time_limit", DURATION, time_limit_ms, 1, TASK_DURATION_MAX, (), \
 	    .letter = 't', .name = "time-limit", .argument = "TIME", .check = note_bare_number, \
 	    .help = "stop the task with SIGTERM after TIME") \

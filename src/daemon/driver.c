@@ -130,7 +130,7 @@ log_refusal(enum tree_trust refusal)
 		log_error("tree %s: not allowed: %s", root,
 		    credential_advice(&daemon_options.credential, advice, sizeof advice));
 	else
-		log_info("tree %s: no longer refused", root);
+		log_info("tree %s: accepted; the access problem is resolved", root);
 }
 
 static enum zk_accept

@@ -46,14 +46,14 @@ const struct metric_row metric_rows[METRICS] = {
 	    "CPU time used by the main process." },
 	[METRIC_RSS] = { "process_resident_memory_bytes", METRIC_GAUGE, OF_BOTH, { 0 }, "Memory of the main process." },
 	[METRIC_OPEN_FDS] = { "process_open_fds", METRIC_GAUGE, OF_BOTH, { 0 },
-	    "Open descriptors of the main process." },
+	    "Open file descriptors of the main process." },
 	[METRIC_MAX_FDS] = { "process_max_fds", METRIC_GAUGE, OF_BOTH, { 0 },
-	    "Descriptors that the main process may open." },
+	    "Maximum number of open file descriptors of the main process." },
 	[METRIC_START_TIME] = { "process_start_time_seconds", METRIC_GAUGE, OF_BOTH, { 0 },
 	    "When the main process started, in seconds since 1970." },
 
 	[METRIC_IS_LEADER] = { "zkq_dispatcher_is_leader", METRIC_GAUGE, OF_DISPATCHER, { 0 },
-	    "1 if this dispatcher leads, else 0; the sum over all dispatchers must be 1." },
+	    "1 if this dispatcher is the leader, else 0; the sum over all dispatchers must be 1." },
 	[METRIC_HAS_LEADER] = { "zkq_dispatcher_has_leader", METRIC_GAUGE, OF_DISPATCHER, { 0 },
 	    "1 if this dispatcher is the leader or is ready to take over, else 0." },
 	[METRIC_ELECTIONS] = { "zkq_dispatcher_elections_total", METRIC_COUNTER, OF_DISPATCHER, { "result" },
@@ -77,8 +77,8 @@ const struct metric_row metric_rows[METRICS] = {
 	[METRIC_ASSIGNED] = { "zkq_tasks_assigned_total", METRIC_COUNTER, OF_LEADER, { "queue" },
 	    "Tasks assigned to workers." },
 	[METRIC_FINISHED] = { "zkq_tasks_finished_total", METRIC_COUNTER, OF_LEADER, { "queue", "result" },
-	    "Ended tasks: done and failed (any other end) as workers report them; cancelled, expired, skipped, lost "
-	    "and dead by the leader." },
+	    "Ended tasks: done and failed (any other end) are reported by workers; cancelled, expired, "
+	    "skipped, lost and dead are counted by the leader." },
 	[METRIC_RETRIES] = { "zkq_task_retries_total", METRIC_COUNTER, OF_LEADER, { "queue", "cause" },
 	    "Attempts after which the task waits again: failed, timeout, snoozed (it asked to be run later), "
 	    "worker_lost." },
@@ -99,7 +99,7 @@ const struct metric_row metric_rows[METRICS] = {
 	    "Workers: up, draining, or lost (without a session, and not removed yet)." },
 	[METRIC_SLOTS] = { "zkq_worker_slots", METRIC_GAUGE, OF_LEADER, { 0 }, "Slots of all workers that are up." },
 	[METRIC_SLOTS_USED] = { "zkq_worker_slots_used", METRIC_GAUGE, OF_LEADER, { 0 },
-	    "Slots in use on these workers, by their last reports." },
+	    "Slots in use on the workers that are up, according to their last reports." },
 	[METRIC_LAST_DISPATCH] = { "zkq_last_dispatch_timestamp_seconds", METRIC_GAUGE, OF_LEADER, { 0 },
 	    "When this leader last assigned a task, in seconds since 1970; 0 = not yet." },
 	[METRIC_LAST_FINISH] = { "zkq_last_finish_timestamp_seconds", METRIC_GAUGE, OF_LEADER, { 0 },

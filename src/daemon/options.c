@@ -212,7 +212,7 @@ check_key_present(const char *who, const struct credential *credential)
 		log_error("%s: cannot read the access key: %s", who,
 		    credential_advice(credential, advice, sizeof advice));
 	else if (daemon_options.credential.count)
-		log_error("%s: the access key is gone, so the previous one stays in use: restore %s", who,
+		log_error("%s: the access key is missing, so the previous one stays in use: restore %s", who,
 		    daemon_options.credential.from[0]);
 	else
 		return true;

@@ -189,7 +189,7 @@ reply_with_item(struct exchange *exchange, json_t *reply)
 	if (!item)
 		exchange_fail(exchange, "NotFound", "%.200s: not found", http_path(exchange->http));
 	else if (json_array_size(items) > 1 && json_object_get(item, "member"))
-		exchange_fail(exchange, "Usage", "the id stands for several tasks; use POST /v1/%s",
+		exchange_fail(exchange, "Usage", "the id matches several tasks; use POST /v1/%s",
 		    exchange->route->method);
 	else
 		exchange_reply(exchange, 200, item);

@@ -131,7 +131,7 @@ on_task_end(struct exchange *exchange, json_t *reply)
 	if (task)
 		send_line(exchange, "%s, exit code %d", get_string(task, "state"), code);
 	else
-		send_line(exchange, "cannot follow it (%s), exit code %d",
+		send_line(exchange, "cannot follow the task (%s), exit code %d",
 		    get_string(json_object_get(reply, "error"), "message"), code);
 	exchange_end(exchange, code == EXIT_OK);
 }

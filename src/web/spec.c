@@ -165,8 +165,11 @@ add_parameter(json_t *request, const json_t *parameter, const char *text)
 		return "NAME=VALUE";
 	if (!items && json_object_get(request, member))
 		return "the parameter only once";
-	json_t *value = pairs ? convert_value(pairs, equals + 1, &expected)
-			      : convert_value(items ? items : schema, text, &expected);
+	json_t *value;
+	if (pairs)
+		value = convert_value(pairs, equals + 1, &expected);
+	else
+		value = convert_value(items ? items : schema, text, &expected);
 	if (!value)
 		return expected;
 	if (pairs &&

@@ -161,7 +161,7 @@ attach_accept(int listener, const char *refusal, const int sockets[ATTACH_SOCKET
 		return fd;
 	}
 	if (!refusal)
-		refusal = "the runner cannot pass its executable";
+		refusal = "the runner cannot pass its executable to the coordinator";
 	/* A failed send can be ignored: the peer still sees that the connection is closed. */
 	ssize_t sent = send(fd, refusal, strlen(refusal), MSG_NOSIGNAL | MSG_DONTWAIT);
 	(void)sent;

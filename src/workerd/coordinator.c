@@ -140,7 +140,7 @@ static void
 notify_status(struct coordinator *c)
 {
 	struct worker_view view = { 0 };
-	char limit[DURATION_SIZE] = "as long as they take";
+	char limit[DURATION_SIZE] = "with no time limit";
 
 	if (c->worker)
 		worker_view(c->worker, &view);
@@ -489,7 +489,8 @@ watch_runner(struct coordinator *c, int64_t every_ms)
 	if (silent && !runner_is_stopped(c, false))
 		kill_runner(c, "has hung");
 	else if (silent && !c->stop_logged)
-		log_warning("worker %s: the runner is stopped; resume it with kill -CONT %d", c->name, (int)c->runner);
+		log_warning("worker %s: the runner process is suspended; resume it with kill -CONT %d", c->name,
+		    (int)c->runner);
 	c->stop_logged = silent;
 }
 

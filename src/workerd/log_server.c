@@ -598,11 +598,11 @@ serve_log(struct log_server *server, struct http_request *request)
 	if (!parse_path(http_path(request), reader)) {
 		http_reply(request, 404, "no such log\n");
 	} else if (!parse_offsets(request, reader)) {
-		http_reply(request, 400, "from, stderr: not a number\n");
+		http_reply(request, 400, "the parameters from and stderr must be numbers\n");
 	} else if (!parse_lines(http_query(request, "lines"), &lines)) {
-		http_reply(request, 400, "lines: not a number\n");
+		http_reply(request, 400, "the parameter lines must be a number\n");
 	} else if (!open_streams(reader, lines)) {
-		snprintf(text, sizeof text, "cannot be read now: %s\n", strerror(errno));
+		snprintf(text, sizeof text, "the output cannot be read now: %s\n", strerror(errno));
 		http_reply(request, 503, text);
 	} else if (reader->parts[0].fd < 0 && reader->parts[1].fd < 0 && !find_attempt(server, reader->key)) {
 		http_reply(request, 404, "no such log\n");

@@ -540,8 +540,8 @@ report_unenforced(struct runner *runner)
 
 	if (!cgroup)
 		add_unenforced(runner,
-		    "no cgroup v2: an outage kills tasks instead of pausing them, and a process that removes its mark "
-		    "can outlive its task");
+		    "no cgroup v2: an outage kills tasks instead of pausing them, and a process that evades "
+		    "tracking can outlive its task");
 	if (!cgroup || !cgroup_has_controller(cgroup, "memory"))
 		add_unenforced(runner, "no memory controller: --mem does not limit a task as a whole");
 	if (!cgroup || !cgroup_has_controller(cgroup, "pids"))

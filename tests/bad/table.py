@@ -220,7 +220,7 @@ Command("a start time that daylight saving time skips", ["$ZKQ", "submit", "--dr
 section("times of a schedule")
 for text, why in (("", "0 fields instead of five"), ("60 * * * *", 'minute: "60" is not a number from 0 to 59'),
                   ("0 0 31 2 *", "no such day in this month"), ("*/90 * * * *", "step that is larger than its range"),
-                  ("0 0 2 * * ?", "the first of these fields is seconds"), ("0 0 * * 5#3", "cannot be expressed"),
+                  ("0 0 2 * * ?", "the first of these fields is seconds"), ("0 0 * * 5#3", "is not supported"),
                   ("0\uff0c30 * * * *", "byte 2 is not ASCII")):
     Command("times %r" % text, ["$ZKQ", "cron", "set", "x", "--at=" + text, "--", "true"], 64, "option '--at': .*" + why,
             real=True)
@@ -264,11 +264,11 @@ for word, code in LOOK.items():
                         ("with a new line", "default.1.a\nb"), ("that is not UTF-8", b"default.1.\xff"),
                         ("with a segment beyond 32 bits", "default.4294967296.k3v9q7xa2m4t"), ("with a segment 01", "default.01.aaa"),
                         ("with a token of 65", "default.1." + "x" * 65)):
-        Command("%s: an id %s" % (word, title), ["$ZKQ", word, text], code, r"no task id: '.*' \(ids look like")
+        Command("%s: an id %s" % (word, title), ["$ZKQ", word, text], code, r"invalid task id: '.*' \(ids look like")
     if strict:
         for title, text in (("of 64 letters", "x" * 64), ("%00", "%00"), ("with a blank", "a b"), ("that looks like an option", "-")):
             Command("%s: an id %s" % (word, title), ["$ZKQ", word, "--", text], 1 if text == "-" and word != "wait" else code,
-                    "no task id")
+                    "contains no task id" if text == "-" else "invalid task id")
     Command("%s: /dev/zero as ids" % word, "exec $ZKQ %s - < /dev/zero" % word, code, "standard input, line 1: contains a NUL byte")
     Command("%s: a line of 300 letters as id" % word, ["$ZKQ", word, "-"], code, "line 1: line is too long", stdin=b"x" * 300)
 Command("results: an id that CSV must quote", ["$ZKQ", "results", "--no-header", 'a,b"c'], 1, "no such task", out=r'^"a,b""c",,unknown,,,,\n$',
@@ -472,7 +472,7 @@ for text in ("", "/", "//", "a", "/a/", "/a//b", "/a/.", "/a/..", "/\n", "/zooke
 
 section("command line: standard input and files")
 Command("input closed", "exec $ZKQ submit --dry-run -i - true <&-", 74, "cannot read standard input: Bad file descriptor")
-Command("input from /dev/zero", "exec $ZKQ submit --dry-run -i - true < /dev/zero", 65, "standard input: more than 64 KiB: let the task fetch it")
+Command("input from /dev/zero", "exec $ZKQ submit --dry-run -i - true < /dev/zero", 65, "standard input: more than 64 KiB: let the task download the input")
 Command("input of 64 KiB + 1", ["$ZKQ", "submit", "--dry-run", "-i", "-", "true"], 65, "more than 64 KiB", stdin=b"x" * 65537)
 Command("input of 64 KiB", ["$ZKQ", "submit", "--dry-run", "-i", "-", "true"], 0, None, out='"stdin":"x{65536}"', stdin=b"x" * 65536)
 Command("input of 64 KiB of NUL", ["$ZKQ", "submit", "--dry-run", "-i", "-", "true"], 0, None, out='"stdin_base64":"A', stdin=b"\0" * 65536)
@@ -528,10 +528,10 @@ Command("a reader that goes away", "{ $ZKQ results --no-header -; echo code $? >
         stdin=(ID + "\n").encode() * 20000)
 
 section("command line: the newer commands")
-Command("explain: no id", ["$ZKQ", "explain", "a.b"], 65, "no task id: 'a.b' \\(ids look like")
+Command("explain: no id", ["$ZKQ", "explain", "a.b"], 65, "invalid task id: 'a.b' \\(ids look like")
 Command("update: nothing to change", ["$ZKQ", "update", ID], 64, "nothing to change: --priority, --time-limit, --start-at, --no-deps or -j is needed; try")
 Command("update: -j with other changes", ["$ZKQ", "update", "-j2", "-p1", ID], 64, "-j cannot be combined with other changes")
-Command("update: no id", ["$ZKQ", "update", "-p", "1", "a.b"], 65, "no task id: 'a.b'")
+Command("update: no id", ["$ZKQ", "update", "-p", "1", "a.b"], 65, "invalid task id: 'a.b'")
 Command("update: a priority of 10", ["$ZKQ", "update", "-p", "10", ID], 64, "must be a number from 0 to 9")
 Command("update: a time limit that is none", ["$ZKQ", "update", "-t", "x", ID], 64, "option '--time-limit': 'x'")
 Command("retry: --failed with an id", ["$ZKQ", "retry", "--failed", ID], 64, "unexpected argument '.*'; try")
@@ -547,7 +547,7 @@ for word in ("retry", "discard"):
     Command("%s: a reason with an id" % word, ["$ZKQ", word, "--reason-contains=x", ID], 64, "cannot be combined with ids")
 for word in ("retry", "discard --yes"):
     Command("%s: an empty reason" % word, ["$ZKQ", *word.split(), "--reason-contains", ""], 64, "must not be empty")
-Command("discard: no id", ["$ZKQ", "discard", "a.b"], 65, "no task id: 'a.b'")
+Command("discard: no id", ["$ZKQ", "discard", "a.b"], 65, "invalid task id: 'a.b'")
 Command("discard: no terminal", ["$ZKQ", "discard", "--all"], 64, "without a terminal: use --yes; try", stdin=b"")
 Command("admin: without a word", ["$ZKQ", "admin"], 64, "no command 'admin'; the subcommands are init, ")
 Command("admin: an unknown word", ["$ZKQ", "admin", "bogus"], 64, "no command 'admin bogus'; the subcommands are init, ")
@@ -572,7 +572,7 @@ for word in ("ping", "bench", "doctor"):
 Command("ping: a time that is none", ["$ZKQ", "ping", "--wait=x"], 64, "option '--wait': 'x'")
 for text in ("x", "0", "400d"):
     Command("queue pause --for=%s" % text, ["$ZKQ", "queue", "pause", "--for=" + text, "default"], 64, "option '--for': '%s'" % text)
-Command("status: unknown fields", ["$ZKQ", "status", "-o", "bogus"], 64, "no field 'bogus'; there are: id, name")
+Command("status: unknown fields", ["$ZKQ", "status", "-o", "bogus"], 64, "no field 'bogus'; the fields are: id, name")
 Command("status: a time that is none", ["$ZKQ", "status", "--since=x"], 64, "option '--since': 'x'")
 Command("a home that is missing is not made", "HOME=$DIR/none $ZKQ submit -q true && ! test -e $DIR/none", 0, None, out="^default", tasks=TASKS)
 

@@ -44,10 +44,10 @@ class Acls(unittest.TestCase):
             task, = cluster.submit("true")
             for words in ("status",), ("queue", "list"), ("explain", task):
                 self.assertEqual(cluster.zkq(*words).returncode, 77, words)
-            self.assertIn(folder + ": cannot be read", self.errors(cluster)[0])
+            self.assertIn(folder + ": permission denied", self.errors(cluster)[0])
             cluster.dispatcher("d1")
             self.assertIn("must be able to read " + folder, self.explained(cluster, task, key))
-            self.assertRegex(self.errors(cluster, key)[0], "d1 on .* leads, but cannot read " + folder)
+            self.assertRegex(self.errors(cluster, key)[0], "d1 on .* is the leader, but cannot read " + folder)
             second = cluster.dispatcher("d2", extra=[key])
             cluster.wait(lambda: "has taken over" in second.log(), 30, "the one with the key leads")
 

@@ -315,7 +315,7 @@ class Damage(unittest.TestCase):
                 ("wrong result", lambda: make(QUEUE + "/done/0/" + "y" * 12, result("x" * 12)), "record", "of another task", True, "delete"),
                 ("no stamp", lambda: (client.set(QUEUE + "/tasks/0", b""), make(QUEUE + "/tasks/1"), make(QUEUE + "/retry/1"), make(
                     QUEUE + "/done/1"), make(QUEUE + "/dead/1"), client.set(QUEUE + "/tasks", b'{"v":1,"tail":1}'), client.delete(
-                        QUEUE + "/retry/0", recursive=True), client.delete(QUEUE + "/tasks/0", recursive=True)), "stamp", "has no stamp", True,
+                        QUEUE + "/retry/0", recursive=True), client.delete(QUEUE + "/tasks/0", recursive=True)), "stamp", "has no retention stamp", True,
                  True),
                 ("candidate that stays", lambda: make(ROOT + "/candidates/%s-n_0000000000" % ("0" * 32), b'{"v":1,"name":"x"}'), "ephemeral",
                  "should be ephemeral", True, True),

@@ -168,7 +168,7 @@ class Arrays(unittest.TestCase):
             self.assertEqual(user.zkq("wait", "-q", job, code=3), ("", ""))
             out, err = user.zkq(*submit)
             self.assertEqual(out.strip(), job)
-            self.assertIn("the job with this key has already ended as FAILED", err)
+            self.assertIn("the job with this idempotency key has already ended as FAILED", err)
             self.assertRegex(user.zkq("run", "--array=1-5%1", "--max-fails=20%", "--shell=exit $((6 + {}))", code=1)[1],
                              r"0 done, 2 failed, 3 skipped in \w+; it was stopped after too many failures\n")
 

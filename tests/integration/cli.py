@@ -149,7 +149,7 @@ def abbreviated_ids():
         expect(command + ": not allowed to look",
                run([command, *more, "k3v9q"], "task.%s=ENOAUTH" % method, tree=tree),
                125 if command == "wait" else 77, err_has="not allowed")
-    expect("too little", run(["cancel", "k3v"], tree=tree), 65, err_has="no task id: 'k3v'")
+    expect("too little", run(["cancel", "k3v"], tree=tree), 65, err_has="invalid task id: 'k3v'")
     for wrong in ("simulation", "no!id", "t-0000000007", "default.1.zz"):
         words = ["k3v9q", wrong, "k3w0"]
         for command, more, stdin in (("cancel", words, None), ("cancel", ["-"], "\n".join(words)), ("hold", words,
@@ -289,8 +289,8 @@ def submitting():
                               "zkq-submit: k3v9q7xa2m4u: no such task, or its result was removed by retention; if this "
                               "is the name of a task, find its id with 'zkq status --all --name=k3v9q7xa2m4u'\n"),
                              (["--after-any", nowhere], 0,
-                              "zkq-submit: %s: no such task, or its result was removed by retention; it counts as "
-                              "ended\n" % nowhere)):
+                              "zkq-submit: %s: no such task, or its result was removed by retention; the dependency "
+                              "is treated as ended\n" % nowhere)):
         expect("submit " + " ".join(words), run(["submit", *words, "true"], tasks=there + "|x|running||||"), code,
                out="" if code else "default.1.tok000000001\n", err=err)
     expect("unknown", run(["submit", "true"], "task.submit.each=EUNKNOWN"), 75, out="", err_has=[
@@ -603,7 +603,7 @@ def changing():
            out="default.1.iiiiiiiiiiii  will move to w1\n")
     expect("migrate: in vain", run(["migrate", "--to=w1", "default.1.iiiiiiiiiiii"], needs={"resources": {"gpu": 3}},
                                    leaders=1), 1, out="",
-           err="zkq-migrate: default.1.iiiiiiiiiiii: worker w1 can never take it: gpu: has 2, needs 3\n")
+           err="zkq-migrate: default.1.iiiiiiiiiiii: worker w1 can never run this task: gpu: has 2, needs 3\n")
     answer = run(["migrate", "--json", "--to=w1", "default.1.iiiiiiiiiiii"], needs={"resources": {"gpu": 3}}, leaders=1)
     if answer.returncode != 1 or json.loads(answer.stdout)["items"][0]["requested"] or \
             "gpu" not in json.loads(answer.stdout)["items"][0]["error"]["message"]:
@@ -819,7 +819,7 @@ def listing():
     expect("status: rows only", run(["status", "--no-header", "-o", "id"], leaders=1), 0, err="",
            out="default.1.hhhhhhhhhhhh\ndefault.1.iiiiiiiiiiii\n")
     expect("status: no tasks", run(["status"], tasks=""), 0, err="", out_has=["No tasks yet. Try: zkq submit",
-           "No task starts without one:  zkq-dispatcher --zk HOSTS\n"])
+           "No task starts without a dispatcher:  zkq-dispatcher --zk HOSTS\n"])
     expect("status: no tasks below another root", run(["status", "--root=/other"], tasks="", root="/other"), 0, err="",
            out_has="zkq-dispatcher --zk HOSTS --root /other\n")
     expect("status: no tasks in a queue", run(["status", "-Q", "default"], tasks=""), 0, err="",
@@ -842,7 +842,7 @@ def listing():
     fields(["queue", "list"], "name,slots,reason", "QUEUE    SLOTS  REASON\ndefault    1/4  QueuePaused\n",
            "name, state, waiting", queue={"paused": True}, leaders=1)
     expect("status -W", run(["status", "-W", "w9"]), 0,
-           err="zkq-status: no worker w9 is registered now, and no task names it\n")
+           err="zkq-status: no worker w9 is registered now, and no task refers to it\n")
     expect("status -w: no ids come", run(["status", "-w", "100ms", "-q", "--no-header", "-"]), 1, out="")
     expect("status -n", run(["status", "-n", "1"]), 0, out_has="... and 1 more (--count=0 shows all)")
     for command in ("status", "show", "explain", "results", "logs"):
@@ -875,8 +875,8 @@ def showing():
         "Command   ./frame.sh '1\\xe2\\x80\\xae7'\n",
         "State     FAILED  exit 2  after 1.500 s  on w1  attempt 1\n", "Submitted 2026-11-20 07:11:07\n",
         "End of output:\nno such table: users\n"])
-    for count, hole in ((16, ""), (17, "          1 more, which are not kept\n"),
-                        (20, "          4 more, which are not kept\n")):
+    for count, hole in ((16, ""), (17, "          1 more, whose details are not kept\n"),
+                        (20, "          4 more, whose details are not kept\n")):
         listed = "          8  failed  exit 1\n%s          %d  failed  exit 1\n" % (hole, count - 7)
         expect("show: %d attempts" % count, run(["show", "default.1.bbbbbbbbbbbb"], result=attempts(count)), 0,
                out_has=listed)
@@ -935,14 +935,14 @@ def explaining():
         "\nPosition  0 of higher priority and 2 of the same group come first, 14 come after it\n"
         "Limits    its queue  1 of 8 running\n          db  1 of 4 running\n"
         "Policy    pack, its queue has weight 3, alternating with groups other than anna\n"
-        "Workers   w1  has room, but others come first  (4 slots, 1 claim)\n"
+        "Workers   w1  has free capacity, but other tasks come first  (4 slots, 1 claim)\n"
         "          w2  Draining  disk swap, by anna, since ",
         "  (4 slots, 0 claims)\n          w3  NoMatch  gpu: has 1, needs 2  (4 slots, 0 claims)\n",
         "\nTo run    a task that uses the same resources must end\n",
         "\nZnodes    /zkq/queues/default/tasks/1/5.", "\n          /zkq/queues/default/classes/"])
     expect("explain: waits for a limit", run(["explain", "default.1.iiiiiiiiiiii"], **dict(busy, needs=dict(needs,
         limits={"db": 1}))),
-           0, err="", out_has=["WAITING  (Limit)", "\nWorkers   w1  has room  (4 slots, 1 claim)\n"])
+           0, err="", out_has=["WAITING  (Limit)", "\nWorkers   w1  has free capacity  (4 slots, 1 claim)\n"])
     other = {path.replace("/default", "/other"): record for path,
              record in tree_znodes("\n".join(tasks.split("\n")[1:8])).items() if path.startswith(QUEUE)}
     other.update(worker_znodes("w1", resources={"gpu": 4}, queues=["default", "other"]))
@@ -963,7 +963,7 @@ def explaining():
                out_has="If lost   %s 30s after the leader detects the loss\n" % words)
     expect("explain: moves", run(["explain", "default.1.hhhhhhhhhhhh"],
                                  more={QUEUE + "/tasks/1/c.hhhhhhhhhhhh.to.w2": b""}), 0,
-           out_has="\nMoves     to w2, when there is room for it\n")
+           out_has="\nMoves     to w2, when that worker has enough free capacity\n")
     expect("explain: moves, waits", run(["explain", "default.1.iiiiiiiiiiii"],
                                         more={QUEUE + "/tasks/1/c.iiiiiiiiiiii.to.w2": b""}), 0,
            out_has="\nMoves     to w2 and nowhere else\n")
@@ -977,7 +977,7 @@ def explaining():
                                            "default.1.bbbbbbbbbbbb|x|running||||"), 0,
            out_has="\nPreempt   2 running tasks of lower priority can be preempted for it in ")
     expect("explain: overlap", run(["explain", "default.1.hhhhhhhhhhhh"], needs={"mode": "non-exclusive"}), 0,
-           out_has="If lost   it is requeued at once; it may still run there\n")
+           out_has="If lost   it is requeued at once; the old copy may still be running\n")
     expect("explain --json: if lost", run(["explain", "--json", "default.1.hhhhhhhhhhhh"], needs={"mode": "non-exclusive"}),
            0,
            out_has='"lost_after_seconds":30,"if_lost":"waiting","lost_at_once":true')
@@ -1044,7 +1044,7 @@ def workers_and_queues():
     expect("worker show: unknown", run(["worker", "show", "w12"]), 1, out="", err_has="no such worker; did you mean 'w1'?")
     expect("worker list: lost", run(["worker", "list"], lost=True,
                                     tasks="default.1.aaaaaaaaaaaa|x|running||||\ndefault.1.bbbbbbbbbbbb|x|running||||"),
-           0, out_has=["lost", "session gone; its 2 claims go to other workers after 30s"])
+           0, out_has=["lost", "session ended; its 2 tasks go to other workers after 30s"])
     needs = {"cpus": 2.5, "resources": {"gpu": 1.5, "mem": 9 << 30}}
     expect("worker list", run(["worker", "list"], needs=needs), 0, out_has=["WORKER", "w1", "2.5/4", "61%", "5.0 GiB",
         "  gpu 1.5/2, mem 9.0 GiB/12 GiB\n"])
@@ -1214,7 +1214,7 @@ def schedules():
     seen = on_terminal(["cron", "list"], columns=80, more=schedules_fixture())
     if days[0] + "  Europe/Berlin" not in seen:
         failures.append("cron list on 80 columns: %r" % seen)
-    expect("cron list: late", cron(["cron"], late=True), 0, out_has="late: no dispatcher has processed it\n")
+    expect("cron list: late", cron(["cron"], late=True), 0, out_has="late: no dispatcher has processed the due run\n")
     expect("cron list: none", run(["cron"]), 0, out="", err="zkq-cron: no schedules yet; create one with 'zkq cron set'\n")
     expect("cron list: unreachable", cron(["cron"], "schedule.list=ETIMEOUT"), 69, out="")
     listed = json.loads(cron(["cron", "list", "--json"]).stdout)["items"]
@@ -1281,7 +1281,7 @@ def schedules():
     expect("cron remove: nobody leads", cron(["cron", "remove", "nightly"]), 0,
            err_has="there is no leader, so this takes effect once one is elected")
     expect("cron remove: not in time", cron(["cron", "remove", "nightly"], "schedule.remove=ETIMEOUT", leaders=1), 75,
-           err_has="no answer in time")
+           err_has="timed out waiting for an answer")
 
 
 def crontabs():
@@ -1558,7 +1558,7 @@ def incomplete_logs():
            err_has="b: worker w1 dropped 60 bytes of the output because the worker's disk was full or failed; showing only "
            "the stored end of the output\n")
     expect("logs, end, some dropped", run(["logs", one], result={"stdout_bytes": 60, "dropped_bytes": 6}), 1, out=whole,
-           err_has="does not have its output any more; 6 bytes were not kept anyway; showing only "
+           err_has="does not have its output any more; 6 bytes had already been dropped by the worker; showing only "
            "the stored end of the output\n")
     expect("logs, end", run(["logs", one], result={"stdout_bytes": 30}), 1, out=whole,
            err_has="worker w1 cannot be reached, or does not have its output any more; showing only "
@@ -1581,7 +1581,7 @@ def incomplete_logs():
 
 def health():
     done = run(["ping"], leaders=2)
-    expect("ping", done, 0, out_has=["leader d1 on host\\x1b1, candidate since ", "; 2 dispatchers\n"], err="")
+    expect("ping", done, 0, out_has=["leader d1 on host\\x1b1, connected for ", "; 2 dispatchers\n"], err="")
     if not re.match(rb"ZooKeeper \S+:\d+: \d+\.\d ms, session timeout \d+s\n", done.stdout):
         failures.append("ping: %r" % done.stdout)
     expect("ping: nobody leads", run(["ping"]), 69,
@@ -1818,14 +1818,14 @@ def keys():
                err_has="must be run separately")
         if open(key).read() != text:
             failures.append("init: the key has changed")
-        expect("key --new", run(["admin", "key", "--new", *conf], tree=tree), 0, out_has="Both keys of %s open" % key)
+        expect("key --new", run(["admin", "key", "--new", *conf], tree=tree), 0, out_has="Both keys of %s grant access" % key)
         if open(key).read().splitlines()[1:] != text.splitlines():
             failures.append("key --new: the old key is not the second one: %r" % open(key).read())
         expect("key --revoke-old",
                run(["admin", "key", "--revoke-old", "--timeout=3s", *conf], "connect=1", tree=tree), 75,
                err_has=["waiting for worker w1: ", "nothing was changed"])
         expect("key --revoke-old --force", run(["admin", "key", "--revoke-old", "--force", *conf], tree=tree), 0,
-               out_has="Only the newest key opens the tree.")
+               out_has="Only the newest key grants access to the tree.")
         if len(open(key).read().splitlines()) != 1 or open(key).read() == text or os.listdir(folder + "/keys") != \
                 ["admin"]:
             failures.append("key --revoke-old: left is %r" % open(key).read())

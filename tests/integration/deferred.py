@@ -109,7 +109,7 @@ class Deferred(unittest.TestCase):
             second, = cluster.submit("--after", first, "--shell=echo transform >> " + ledger.path)
             third, = cluster.submit("--after", second, "--hold", "--shell=echo load >> " + ledger.path)
             self.assertEqual(cluster.result(third)["state"], "skipped")
-            refused(0, "%s: the task with this key has already ended as FAILED" % first, "submit", "-q", *extract)
+            refused(0, "%s: the task with this idempotency key has already ended as FAILED" % first, "submit", "-q", *extract)
             refused(0, "has already ended as FAILED", "submit", "--stream=-",
                     text=json.dumps({"idempotency_key": "extract", "argv": ["/bin/sh", "-c", extract[1][len("--shell="):]]}))
             refused(65, "task %s has this key, but a different command" % first, "submit", "--idempotency-key=extract", "true")

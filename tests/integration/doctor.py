@@ -142,7 +142,7 @@ class Doctor(unittest.TestCase):
             _, items = examine(cluster)
             self.one(items, "note", "words", server.endpoint)
             self.one(items, "error", "requests", "refuses requests of 900000 bytes")
-            self.one(items, "warning", "session", "5.0 s instead of 10.0 s")
+            self.one(items, "warning", "session", "5.0 s granted instead of 10.0 s")
             server_alive = server.mode()
             self.assertEqual(server_alive, "standalone")
 
@@ -171,15 +171,15 @@ class Doctor(unittest.TestCase):
             served = [("nobody", ["w1"]), ("root", ["w2"])] if root else [("", ["w1", "w2"])]
             self.assertEqual(rows, [("default", "key admin", *row) for row in served] + [("lonely", "key admin", None, [])])
             opened = [item["value"] for item in items if item["check"] == "open"]
-            self.assertEqual(opened, ["whoever can submit to it is root on worker w2" if root else
-                                      "its tasks run as the worker's own user on 2 workers, and can read its key"])
+            self.assertEqual(opened, ["anyone who can submit to this queue can run commands as root on worker w2" if root else
+                                      "its tasks run as the worker's own user on 2 workers, and can read the worker's access key"])
             rotated = cluster.zkq("admin", "key", "--new")
             self.assertEqual(rotated.returncode, 0, rotated.stderr)
-            self.one(examine(cluster)[1], "warning", "open", "dispatcher d1 does not have it, and 2 more")
+            self.one(examine(cluster)[1], "warning", "open", "dispatcher d1 does not have this key, and 2 more")
             cluster.environment["ZKQ_CONFIG"] = "/dev/null"
             code, items = examine(cluster)
             self.assertEqual(code, 1)
-            self.one(items, "error", "root", "cannot be read")
+            self.one(items, "error", "root", "permission denied")
             self.assertEqual(cluster.zkq("ping").returncode, 77)
 
     @stories.alone
@@ -246,7 +246,7 @@ class Doctor(unittest.TestCase):
             cluster.client.set(QUEUE + "/schedules/old", json.dumps(dict(cluster.record(QUEUE + "/schedules/old"), rule="CET-1")).encode())
             cluster.client.create(QUEUE + "/schedules/hand", b"{}")
             _, items = examine(cluster)
-            self.one(items, "warning", "schedules", "schedule old: was set with other rules for Europe/Berlin")
+            self.one(items, "warning", "schedules", "schedule old: stores time zone rules for Europe/Berlin")
             self.one(items, "error", "schedules", "schedule hand: cannot be used")
             program = cluster.program
             cluster.environment["ASAN_OPTIONS"] += ":verify_asan_link_order=0"

@@ -63,7 +63,7 @@ class Holds(unittest.TestCase):
             self.assertEqual(done.returncode, 1)
             self.assertIn("already running; it will be held if it is requeued", done.stderr)
             self.assertIn("by ", cluster.zkq("show", busy).stdout)
-            self.assertIn(": budget; it runs", cluster.zkq("show", busy).stdout)
+            self.assertIn(": budget; it is running", cluster.zkq("show", busy).stdout)
             # What waits behind it is held at once, in a batch, too.
             many = cluster.submit_many([{"argv": line + [str(i), ledger.path]} for i in range(20)])
             done = cluster.zkq("hold", *many)

@@ -193,7 +193,7 @@ class Keys(unittest.TestCase):
 
     def closed_cluster(self, cluster):
         self.admin(cluster, "init")
-        self.assertIn("this key opens it", self.admin(cluster, "init"))
+        self.assertIn("this key already grants access", self.admin(cluster, "init"))
         cluster.dispatcher("d1")
         cluster.dispatcher("d2")
         cluster.worker("w1")

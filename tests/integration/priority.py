@@ -20,7 +20,7 @@ BETWEEN = 30        # starts, from one round to the next
 
 def starts(worker):
     """Ids in the order in which the runner started them: two tasks started at once write to a ledger in any order."""
-    return re.findall(r"task (\S+): started, run", worker.log())
+    return re.findall(r"task (\S+): started, attempt", worker.log())
 
 
 class Probe:

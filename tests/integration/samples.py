@@ -346,7 +346,7 @@ class Place:
             if command.startswith("zkq submit"):
                 self.settle()
                 if re.search(r"sleep 600|import\.sh", command):     # the next command expects a running task
-                    started = "task %s: started, run" % self.names[shown.strip()]
+                    started = "task %s: started, attempt" % self.names[shown.strip()]
                     stories.wait_until(lambda: any(started in daemon.log() for daemon in self.daemons), 15, started)
 
     def settle(self):

@@ -95,7 +95,7 @@ class Status(unittest.TestCase):
             found = cluster.zkq("doctor", "--no-write").stdout
             self.assertIn("serves queue rendr, which does not exist", found)
             self.assertIn("1 of 1 waiting tasks that were checked needs something that no worker has", found)
-            for worker, why in ("w1", "can never take it: where: wants zoen==eu"), ("w2", "is not registered"):
+            for worker, why in ("w1", "can never run this task: where: wants zoen==eu"), ("w2", "is not registered"):
                 moved = cluster.zkq("migrate", "--to", worker, task)
                 self.assertEqual(moved.returncode, 1, moved.stderr)
                 self.assertIn("worker %s %s" % (worker, why), moved.stderr)
@@ -107,7 +107,7 @@ class Status(unittest.TestCase):
             cluster.wait(lambda: "draining" in cluster.zkq("worker", "list").stdout, 20, "w3 drains")
             self.assertEqual(cluster.zkq("migrate", "--to=w3", free).returncode, 0)
             for command in "show", "explain":
-                self.assertIn("Moves     to w3, when there is room for it", cluster.zkq(command, free).stdout)
+                self.assertIn("Moves     to w3, when that worker has enough free capacity", cluster.zkq(command, free).stdout)
             self.assertTrue(select.select([terminal], [], [], 60)[0], "zkq wait says nothing")
             self.assertIn("%s is waiting: NoMatch; see 'zkq explain %s'" % (task, task), os.read(terminal, 4096).decode())
             cluster.zkq("cancel", free, task)

@@ -97,7 +97,7 @@ class Trust(unittest.TestCase):
             os.rename(key, key + ".away")
             for daemon in cluster.daemons:
                 daemon.signal(signal.SIGHUP)
-            self.wait_for_logs(cluster, "the access key is gone, so the previous one stays in use")
+            self.wait_for_logs(cluster, "the access key is missing, so the previous one stays in use")
             self.assertEqual(cluster.children(ROOT), [])
 
             os.rename(key + ".away", key)

@@ -172,7 +172,7 @@ class Units(unittest.TestCase):
             wait_until(lambda: "RUNNING" in machine.run("zkq show last"), 30, "the task runs")
             machine.run("systemctl stop --no-block zkq-worker")
             wait_until(lambda: "draining" in machine.run("systemctl show -p StatusText zkq-worker"), 10, "it drains")
-            self.assertIn("as long as they take; tasks: 1", machine.run("systemctl show -p StatusText zkq-worker"))
+            self.assertIn("with no time limit; tasks: 1", machine.run("systemctl show -p StatusText zkq-worker"))
             self.assertIn("ActiveState=deactivating", machine.run("systemctl show -p ActiveState zkq-worker"))
             # Nobody waits here for as long as a task may take.
             self.assertIn("TimeoutStopUSec=infinity", machine.run("systemctl show -p TimeoutStopUSec zkq-worker"))

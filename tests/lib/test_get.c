@@ -342,7 +342,7 @@ START_TEST(explains_why_a_worker_does_not_match)
 		    "zone" },
 		{ "'where':'!ssd && cores>9'", "NoMatch", "NoMatch:where:where: wants !ssd && cores>9", "",
 		    "start a worker that matches: !ssd && cores>9" },
-		{ "'not_on':['w1']", "NoMatch", "NoMatch:not_on:not-on: the task avoids it", "",
+		{ "'not_on':['w1']", "NoMatch", "NoMatch:not_on:not-on: the task excludes this worker", "",
 		    "start another worker: the task excludes all workers that serve its queue" },
 		{ "'limits':{'db':1}", "Limit", "-:-:-", "db:1:1", "" },
 		{ "'limits':{'db':2}", "Ready", "-:-:-", "db:1:2", "" },
@@ -475,7 +475,7 @@ START_TEST(conditions_and_requests)
 	submit_one();
 	add_condition(id, "to.w2", "{\"v\":1}");
 	ck_assert_str_eq(explain(id, "to reason"), "w2:NoWorker");
-	ck_assert_str_eq(explained("workers", "reason lacks"), "Moved:it is to run on w2");
+	ck_assert_str_eq(explained("workers", "reason lacks"), "Moved:the task is being moved to w2");
 	check_contains(items_as("remedy"), "worker w2 must start");
 	/* The later of two requests counts. */
 	snprintf(data, sizeof data, "{\"worker\":null,\"tasks\":[\"%s\"]}", strrchr(id, '.') + 1);
@@ -562,7 +562,7 @@ START_TEST(limits_and_spread)
 	ck_assert_str_eq(explained("limits", "name running max"), "db:1:3");
 	ck_assert_int_eq(invoke("limit.set", "{'name':'db','max':0}"), ZKQ_OK);
 	ck_assert_str_eq(explain(id, "reason remedy"),
-	    "Limit:the limit db is 0, so nothing under it runs: zkq limit set db N");
+	    "Limit:the limit db is 0, so no task that uses it can start; raise it: zkq limit set db N");
 	submit_json("'spread':{'zone':1}");
 	claim(2);
 	submit_json("'spread':{'zone':1}");

@@ -259,7 +259,7 @@ START_TEST(lost_task)
 	ck_assert_str_eq(output("'stream':'stdout'"), "partial OutputIncomplete: half");
 	close(listener);
 	ck_assert_str_eq(output(""), "none NotFound: ");
-	ck_assert_ptr_nonnull(strstr(problem(), "output is unknown"));
+	ck_assert_ptr_nonnull(strstr(problem(), "output is unavailable"));
 	ck_assert_str_eq(output("'follow':true"), "none NotFound: ");
 }
 END_TEST

@@ -72,7 +72,7 @@ START_TEST(pending_requests)
 		{ "release", "", "released when a dispatcher is back", "not applied yet" },
 		{ "update", "'priority':9", "takes effect when a dispatcher is back", "not applied yet" },
 		{ "migrate", "'to':'w1','wait':true,'timeout_seconds':10", "moves when a dispatcher is back",
-		    "no room" },
+		    "not had enough free capacity" },
 		{ "migrate", "'anywhere':true", "may run anywhere when a dispatcher is back", "not applied yet" },
 	};
 
@@ -385,7 +385,7 @@ START_TEST(impossible_move)
 	strcpy(greedy, id);
 	submit_one();
 	ck_assert_str_eq(change("migrate", "moved", greedy, "'to':'w1','wait':true"), "false:false:NoMatch");
-	ck_assert_str_eq(items_as("error.message"), "worker w1 can never take it: gpu: has 0, needs 1");
+	ck_assert_str_eq(items_as("error.message"), "worker w1 can never run this task: gpu: has 0, needs 1");
 	ck_assert_str_eq(change("migrate", "moved", greedy, "'to':'w2','wait':true"), "false:false:NoMatch");
 	ck_assert_str_eq(items_as("error.message"), "worker w2 is not registered; see 'zkq worker list'");
 	/* The other tasks of the call are requested. */

@@ -354,7 +354,7 @@ START_TEST(before_the_dependent_is_skipped)
 	add_step(1, STATE_WAITING, "'after':[@0]");
 	retry_steps("{'ids':[@0]}");
 	ck_assert_str_eq(steps[0].code, "NoAnswer");
-	ck_assert_ptr_nonnull(strstr(steps[0].message, "no dispatcher has skipped"));
+	ck_assert_ptr_nonnull(strstr(steps[0].message, "has not yet marked its dependent tasks as skipped"));
 	ck_assert_str_eq(get(steps[0].id, "retried_as"), "-");
 }
 END_TEST

@@ -363,7 +363,7 @@ applied(struct cluster *cluster, const struct txn *txn, const struct change *cha
 			reached(cluster, REACHED_SUSPECT_STARTED);
 		break;
 	case NODE_ORDER:
-		if (create && has(change, "for a higher priority"))
+		if (create && has(change, "preempted by a task of higher priority"))
 			reached(cluster, REACHED_GAVE_WAY);
 		break;
 	case NODE_LIVE:

@@ -378,7 +378,7 @@ START_TEST(lost_before_it_started)
 	story_drain(story);
 	says(story, "done", 41, "\"state\":\"lost\"");
 	says(story, "done", 42, "\"state\":\"done\"");
-	says(story, "done", 42, "\"reason\":\"worker lost before it began\"");
+	says(story, "done", 42, "\"reason\":\"worker lost before the task started\"");
 	story_end(story);
 }
 END_TEST

@@ -254,13 +254,13 @@ START_TEST(ensemble)
 	expect("error ensemble ensemble: these servers are not one ensemble", "--zk");
 	setup();
 	servers[1].mode = "follower";
-	expect("note ensemble ensemble: its leader is not in the list", "--zk");
+	expect("note ensemble ensemble: the ZooKeeper leader is not among the listed servers", "--zk");
 	setup();
 	facts.server_count = 1;
 	servers[0].mode = "standalone";
 	expect("note ensemble ensemble: a single server", "three");
 	servers[0].mode = "leader";
-	expect("note ensemble ensemble: one server is listed", "all servers");
+	expect("note ensemble ensemble: only one server is listed", "all servers");
 }
 END_TEST
 
@@ -309,9 +309,9 @@ START_TEST(session)
 	setup();
 	facts.granted_ms = 4000;
 	servers[0].sync_limit = 2;
-	expect("warning session session timeout: 4.0 s instead of 10.0 s", "maxSessionTimeout=40000");
+	expect("warning session session timeout: 4.0 s granted instead of 10.0 s", "maxSessionTimeout=40000");
 	facts.granted_ms = 40000;
-	expect("warning session session timeout: 40.0 s instead of 10.0 s", "minSessionTimeout");
+	expect("warning session session timeout: 40.0 s granted instead of 10.0 s", "minSessionTimeout");
 	setup();
 	servers[0].sync_limit = 10;
 	expect("note session syncLimit: 10 x 500 ms", "syncLimit=5");
@@ -377,7 +377,7 @@ START_TEST(root)
 	expect("error root /zkq: permission denied", "get the key");
 	facts.root_state = ROOT_PARTLY;
 	facts.denied = "/zkq/candidates";
-	expect("error root /zkq/candidates: cannot be read",
+	expect("error root /zkq/candidates: permission denied",
 	    "get the key; or, if zkq admin secure was interrupted, run it again");
 	facts.root_state = ROOT_FOREIGN;
 	expect("error root /zkq: exists, but", "--root");
@@ -392,9 +392,9 @@ START_TEST(permissions)
 
 	put_string(probe, "result", "denied");
 	expect("warning permissions /zkq/queues/default/inbox: you are not allowed to submit",
-	    "if you need that: get the key");
+	    "if you need this permission: get the key");
 	put_string(probe, "result", "quota");
-	expect("error permissions /zkq/queues/default/inbox: nothing can be added: a ZooKeeper quota", "setquota");
+	expect("error permissions /zkq/queues/default/inbox: no znodes can be created: a ZooKeeper quota", "setquota");
 	put_string(probe, "result", "missing");
 	ck_assert_str_eq(judge()->text, "");
 	setup();
@@ -415,12 +415,13 @@ END_TEST
 START_TEST(daemons)
 {
 	json_array_remove(facts.dispatchers, 1);
-	expect("note leader dispatcher: d1 on a leads, candidate since 100.0 s; no standby", "second");
+	expect("note leader dispatcher: d1 on a is the leader, connected for 100.0 s; no standby", "second");
 	facts.stalled = 2;
 	facts.stalled_ms = 7500;
 	facts.stalled_id = "default.0.abc";
-	expect("error leader dispatcher: d1 on a leads, but has assigned nothing for 7.5 s: 2 tasks could start, "
-	       "default.0.abc for example",
+	expect(
+	    "error leader dispatcher: d1 on a is the leader, but has assigned nothing for 7.5 s: 2 tasks could start, "
+	    "default.0.abc for example",
 	    "systemctl restart zkq-dispatcher");
 	facts.stalled = STALLED_MAX;
 	expect("error leader dispatcher: d1", "100 or more tasks could start");
@@ -432,7 +433,7 @@ START_TEST(daemons)
 	put_string(worker, "state", "lost");
 	put_int(worker, "claims", 3);
 	const struct seen *seen = judge();
-	ck_assert_ptr_nonnull(strstr(seen->text, "warning workers worker w1: lost, with 3 claims"));
+	ck_assert_ptr_nonnull(strstr(seen->text, "warning workers worker w1: lost, with 3 assigned tasks"));
 	expect_values("WorkerLost", "{'name':'w1','claims':3}");
 	ck_assert_ptr_nonnull(strstr(seen->text, "warning workers workers: none is up"));
 	put_string(worker, "state", "draining");
@@ -440,9 +441,9 @@ START_TEST(daemons)
 	put_int(queue, "workers", 0);
 	seen = judge();
 	ck_assert_ptr_nonnull(strstr(seen->text,
-	    "warning workers workers: none takes new tasks: 1 draining, 0 unhealthy"));
+	    "warning workers workers: no worker accepts new tasks: 1 draining, 0 unhealthy"));
 	ck_assert_ptr_nonnull(strstr(seen->text,
-	    "queue default: 1 task is waiting, and no worker that serves it takes new ones"));
+	    "queue default: 1 task is waiting, and no worker that serves it accepts new tasks"));
 	ck_assert_ptr_null(strstr(seen->text, "none is up"));
 	ck_assert_ptr_null(strstr(seen->text, "no worker serves it"));
 	setup();
@@ -453,7 +454,7 @@ START_TEST(daemons)
 	expect("warning workers worker w1: does not serve queue render: no user", "zkq.conf");
 	setup();
 	put_string(worker, "version", "0.9.0");
-	expect("note release worker w1: zkq 0.9.0, this is 1.0.0", "upgrading");
+	expect("note release worker w1: runs zkq 0.9.0, but this client is 1.0.0", "upgrading");
 	setup();
 	put_string(worker, "unenforced", "no cgroup v2");
 	expect("note enforcement worker w1: no cgroup v2", "zkq-worker(8)");
@@ -483,7 +484,7 @@ START_TEST(queues)
 	expect("warning queues queue default: 5 tasks are waiting, and no worker", "--queues default");
 	setup();
 	put_bool(queue, "full", true);
-	expect("warning queues queue default: full: tasks have used up their share", "--tree-memory");
+	expect("warning queues queue default: full: tasks have used up their budget", "--tree-memory");
 	setup();
 	put_int(queue, "waiting", 5);
 	put_int(queue, "checked", 5);
@@ -513,7 +514,7 @@ START_TEST(schedules)
 	expect("warning schedules schedule nightly and 2 more: overdue", "zkq cron show -Q default nightly");
 	setup();
 	replace(&facts.schedules, "[{'queue':'default','name':'nightly','zone':'Europe/Berlin','other_rules':true}]");
-	expect("warning schedules schedule nightly: was set with other rules for Europe/Berlin", "tzdata");
+	expect("warning schedules schedule nightly: stores time zone rules for Europe/Berlin", "tzdata");
 }
 END_TEST
 
@@ -567,14 +568,15 @@ START_TEST(open_tree_and_missing_keys)
 	setup();
 	facts.key = "admin:zJ3vQ8kx";
 	update(json_array_get(facts.dispatchers, 0), "{'keys':['admin:old','admin:zJ3vQ8kx']}");
-	expect("warning open key admin:zJ3vQ8kx: dispatcher d2 does not have it, and 1 more", "copy the key file");
+	expect("warning open key admin:zJ3vQ8kx: dispatcher d2 does not have this key, and 1 more",
+	    "copy the key file");
 	setup();
 	update(worker, "{'users':{'default':'root'}}");
-	expect("warning open queue default: whoever can submit to it is root on worker w1",
+	expect("warning open queue default: anyone who can submit to this queue can run commands as root on worker w1",
 	    "[queue default] user = zkq-task");
 	update(worker, "{'users':{}}");
 	expect("note open queue default: its tasks run as the worker's own user on worker w1",
-	    "start the worker there as root");
+	    "start the worker as root");
 }
 END_TEST
 

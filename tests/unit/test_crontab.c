@@ -75,7 +75,7 @@ START_TEST(test_invalid_lines)
 	parse("0 0 2 * * * job", CRONTAB_INVALID, "write '0 2 * * *'");
 	parse("* * * * * * * echo hi", CRONTAB_INVALID, "write '@every 1s'");
 	parse("0 15 10 * * MON-FRI job", CRONTAB_INVALID, "write '15 10 * * MON-FRI'");
-	parse("0 0 12 * * 1 2027 job", CRONTAB_INVALID, "a year cannot be expressed");
+	parse("0 0 12 * * 1 2027 job", CRONTAB_INVALID, "a year field is not supported");
 	parse("0 0 12 * * H job", CRONTAB_INVALID, "more than five time fields");
 	parse("0 0 12 * * H(1-5) job", CRONTAB_INVALID, "more than five time fields");
 	parse("0 0 2 * * FRIL /x", CRONTAB_INVALID, "more than five time fields");
@@ -198,7 +198,7 @@ static const char *const refusals[][2] = {
 	{ "0 0 12 ? * 2", "write '0 12 * * mon' for Quartz, '0 12 * * 2' for Spring" },
 	{ "0 0 12 ? * 2-6/2 *", "write '0 12 * * mon-fri/2'" },
 	{ "0 0 9 1-7 * MON", "write '0 9 1-7 * *' and let the command check the weekday" },
-	{ "0 0 12 ? * 5#3", "cannot be expressed" },
+	{ "0 0 12 ? * 5#3", "is not supported" },
 	{ "cron(0 12 * * ? *)", "as in AWS: write '0 12 * * *'" },
 	{ "0 12 ? * 1 *", "write '0 12 * * sun'" },
 	{ "rate(5 minutes)", "write '@every 5m'" },

@@ -1416,7 +1416,7 @@ START_TEST(test_undeletable_condition_blocks_only_its_task)
 	ck_assert_int_eq(do_ops(hand), RC_OK);
 	run_ms(5000);
 	ck_assert_str_eq(conditions(), "c.aaaaaaaaaaa1.after-any.default.0.zzzzzzzzzzz1 ");
-	ck_assert_int_eq(said("cannot delete a condition that is met"), 1);
+	ck_assert_int_eq(said("cannot delete a start condition that is already met"), 1);
 	op(OP_DELETE, 0, "", QUEUE "/tasks/0/c.aaaaaaaaaaa1.after-any.default.0.zzzzzzzzzzz1/stray");
 	ck_assert_int_eq(do_ops(hand), RC_OK);
 	run_ms(70000);

@@ -528,7 +528,7 @@ START_TEST(read_error_is_reported)
 	breaks_off("/log/" ID "/1/stdout");
 	breaks_off("/log/" ID "/1/stdout?ts=1");
 	ck_assert_int_eq(get("/log/" ID "/1/stdout?lines=1", "secret", body, sizeof body), 503);
-	ck_assert_str_eq(body, "cannot be read now: Input/output error\n");
+	ck_assert_str_eq(body, "the output cannot be read now: Input/output error\n");
 	tell(MSG_LOG_BEGIN, ID);
 	wait_known();
 	int connection = ask("/log/" ID "/1/stderr?follow=1", "secret");
@@ -538,7 +538,7 @@ START_TEST(read_error_is_reported)
 	ck_assert_int_lt(read(connection, body, sizeof body), 0);
 	close(connection);
 	ck_assert_int_eq(get("/log/" ID "/1/stderr", "secret", body, sizeof body), 503);
-	ck_assert_str_eq(body, "cannot be read now: Too many open files\n");
+	ck_assert_str_eq(body, "the output cannot be read now: Too many open files\n");
 }
 END_TEST
 

@@ -1988,7 +1988,7 @@ START_TEST(sigterm_drains_the_worker)
 	step(&event);
 	ended(1, STATE_DONE, END_NONE, 2.0);
 	answer(REQ_MULTI, NODE_RESULT, RC_OK);
-	/* The deadline: the other is stopped and given back, not failed. */
+	/* The deadline: the other is stopped and requeued, not failed. */
 	tick(60000);
 	ck_assert_ptr_nonnull(effect(FX_KILL));
 	ended(2, STATE_LOST, END_DRAINED, 60.0);

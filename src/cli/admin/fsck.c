@@ -96,7 +96,7 @@ cmd_admin_fsck(int argc, char **argv)
 		    "%lld of the requested repairs failed; check the ACLs of the znodes that are still reported",
 		    count(reply, "unrepaired"));
 	else if (unwanted && !count(reply, "deleted"))
-		cli_message("%s: nothing was deleted: no finding at or below this path calls for --delete", unwanted);
+		cli_message("%s: nothing was deleted: fsck found no irreparable znode at or below this path", unwanted);
 	else if (!count(reply, "errors"))
 		return EXIT_OK;
 	return EXIT_NO;

@@ -198,7 +198,7 @@ print_existing_tree(const struct key_file *file)
 		    "there is an open tree at %s: if it is yours, set open = yes for all daemons in zkq.conf, copy %s "
 		    "to their machines, reload them, then: zkq admin secure",
 		    settings.root, file_name(file));
-	admin_key_print("Tree  %s, unchanged: this key opens it\n", settings.root);
+	admin_key_print("Tree  %s, unchanged: this key already grants access\n", settings.root);
 	return 0;
 }
 
@@ -212,7 +212,8 @@ init_tree(const struct key_file *file)
 		return print_existing_tree(file);
 	const int code = error == ZKQ_OK ? EXIT_OK : cli_report(reply);
 	if (error == ZKQ_OK)
-		admin_key_print("Tree  %s, new; only this key opens it. It has the queue \"default\"\n", settings.root);
+		admin_key_print("Tree  %s, new; only this key grants access. It has the queue \"default\"\n",
+		    settings.root);
 	else if (error == ZKQ_EUNREACHABLE)
 		cli_message("the key was created, but the tree was not; run the same command again when ZooKeeper is "
 			    "reachable");
@@ -382,10 +383,9 @@ make_new_key(const json_t *keys, struct key_file *file)
 	if (!code)
 		code = secure_and_report("rotate", file->credential.keys);
 	if (!code)
-		admin_key_print("Both keys of %s open the tree.\n"
-				"Next: copy the file to the other machines,\n"
-				"reload the daemons on all machines (systemctl reload), then run:\n"
-				"zkq admin key --revoke-old\n",
+		admin_key_print(
+		    "Both keys of %s grant access to the tree.\nNext: copy the file to the other machines,\n"
+		    "reload the daemons on all machines (systemctl reload), then run:\nzkq admin key --revoke-old\n",
 		    file->path);
 	return code;
 }
@@ -399,8 +399,8 @@ revoke_other_keys(struct key_file *file)
 	if (!code && file->path && file->credential.count > 1)
 		code = key_file_write(file, false, 1);
 	if (!code)
-		admin_key_print("Only the newest key opens the tree.%s%s%s\n", file->path ? "\nNext: copy " : "",
-		    file->path ? file->path : "",
+		admin_key_print("Only the newest key grants access to the tree.%s%s%s\n",
+		    file->path ? "\nNext: copy " : "", file->path ? file->path : "",
 		    file->path ? " to the other machines: it now contains only that key" : "");
 	free(newest);
 	return code;

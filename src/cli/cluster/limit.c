@@ -62,7 +62,7 @@ cmd_limit_remove(int argc, char **argv)
 	json_t *request = json_object();
 
 	put_string(request, "name", argv[0]);
-	return cli_change("limit.remove", request, "%s: removed; the values set by the tasks apply again", argv[0]);
+	return cli_change("limit.remove", request, "%s: removed; the maximums given with --limit apply again", argv[0]);
 }
 
 const struct command command_limit_list = {

@@ -39,7 +39,7 @@ print_status(const json_t *reply)
 		fputs(" on ", stdout);
 		terminal_print(host);
 	}
-	printf(", candidate since %s; %lld dispatcher%s\n", duration_short(age_ms > 0 ? age_ms : 0, time),
+	printf(", connected for %s; %lld dispatcher%s\n", duration_short(age_ms > 0 ? age_ms : 0, time),
 	    (long long)count, count == 1 ? "" : "s");
 	if (wait_ms && isatty(STDOUT_FILENO))
 		puts("Next: zkq run -- uname -a");

@@ -103,12 +103,12 @@ format_note(const json_t *worker, json_t *cells)
 	char time[32];
 
 	if (lost && unfit)
-		put_format(cells, "note", "%s: its claims are not revoked", unfit);
+		put_format(cells, "note", "%s: its tasks are not reassigned", unfit);
 	else if (lost && claims && lost_after_ms)
-		put_format(cells, "note", "session gone; its %lld claim%s to other workers after %s", (long long)claims,
+		put_format(cells, "note", "session ended; its %lld task%s to other workers after %s", (long long)claims,
 		    claims == 1 ? " goes" : "s go", duration_short(lost_after_ms, time));
 	else if (lost)
-		put_string(cells, "note", "session gone");
+		put_string(cells, "note", "session ended");
 	else if (drain)
 		put_format(cells, "note", "drained %s ago by %s%s%s%s", cli_format_age(get_time(drain, "since"), time),
 		    by ? by : "an unknown user", why ? ": " : "", why ? why : "",

@@ -307,7 +307,7 @@ cli_table_new(const struct table_column *columns, int count, struct table **tabl
 	*table = NULL;
 	for (int i = 0; i < count; i++)
 		snprintf(names + strlen(names), sizeof names - strlen(names), "%s%s", i ? ", " : "", columns[i].field);
-	return cli_usage("option '--output': no field '%.*s'; there are: %s", len, wrong, names);
+	return cli_usage("option '--output': no field '%.*s'; the fields are: %s", len, wrong, names);
 }
 
 static void

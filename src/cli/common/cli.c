@@ -141,7 +141,9 @@ cli_left(void)
 {
 	int64_t left = began_ms + settings.timeout_ms - cli_now();
 
-	return left < 1 ? 1 : left > INT_MAX ? INT_MAX : (int)left;
+	if (left < 1)
+		return 1;
+	return left > INT_MAX ? INT_MAX : (int)left;
 }
 
 void
@@ -517,7 +519,8 @@ report_operand_error(const char *wanted, char **operands)
 {
 	if (!*wanted)
 		return cli_usage("'%s': this command takes no arguments", operands[0]);
-	return operands[0] ? cli_usage("one %s at a time", wanted) : cli_usage("the name of a %s is missing", wanted);
+	return operands[0] ? cli_usage("specify only one %s", wanted)
+			   : cli_usage("the name of a %s is missing", wanted);
 }
 
 /* Parses the words of both lists. The parser reorders its arguments, so it gets a copy. */
@@ -590,7 +593,7 @@ cli_run(const struct command *command, int argc, char **argv)
 		settings.fields = NULL;
 	}
 	if (settings.fields && !command->lists)
-		return cli_usage("--output chooses the columns of lists, and this prints none%s",
+		return cli_usage("--output selects table columns, but this command prints no table%s",
 		    command->task_options ? "; --stdout=FILE writes the output of the task to a file" : "");
 	if (command->operand && argc - first != (*command->operand ? 1 : 0))
 		return report_operand_error(command->operand, argv + first);

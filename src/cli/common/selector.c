@@ -84,9 +84,9 @@ reject_id(const char *text)
 		    settings.root);
 	if (strncmp(text, "t-", 2) == 0 && !strchr(text, '.'))
 		return cli_fail(EXIT_DATA, "Invalid", NULL, false,
-		    "no task id: '%s' is the name of an inbox znode; 'zkq show' prints the id of its task", text);
-	return cli_fail(EXIT_DATA, "Invalid", NULL, false, "no task id: '%s' (ids look like default.4.k3v9q7xa2m4t)%s",
-	    text, cli_name_hint(text));
+		    "invalid task id: '%s' is the name of an inbox znode; 'zkq show' prints the id of its task", text);
+	return cli_fail(EXIT_DATA, "Invalid", NULL, false,
+	    "invalid task id: '%s' (ids look like default.4.k3v9q7xa2m4t)%s", text, cli_name_hint(text));
 }
 
 /* Appends the id. Returns whether it can name a task. */

@@ -36,7 +36,7 @@ extern struct choice {
 	SELECTOR_ROW(0, "since", "TIME", since, "tasks since this time: 1h, yesterday, 08:30"), \
 	SELECTOR_ROW(0, "until", "TIME", until, "tasks before this time"), \
 	{ .name = "members", .kind = OPTION_FLAG, .into = &choice.members, \
-	    .help = "the members of jobs, in place of the jobs" }
+	    .help = "select the members of jobs instead of the jobs" }
 /* clang-format on */
 
 /*

@@ -221,7 +221,7 @@ print_hold(const json_t *hold, bool running)
 	print_labelled("Held", "since %s", since_ms ? cli_format_time(since_ms, time) : "an unknown time");
 	print_optional(" by ", get_string(hold, "by"));
 	print_optional(": ", get_string(hold, "reason"));
-	puts(running ? "; it runs, and is held if it waits again" : "");
+	puts(running ? "; it is running, and will be held if it is requeued" : "");
 }
 
 static void
@@ -264,7 +264,7 @@ task_print_conditions(const json_t *task)
 		print_hold(json_object_get(task, "held"), running);
 	if (get_string(task, "to")) {
 		print_labelled("Moves", "to %s", get_string(task, "to"));
-		puts(running ? ", when there is room for it" : " and nowhere else");
+		puts(running ? ", when that worker has enough free capacity" : " and nowhere else");
 	}
 	print_start_times(task);
 	print_dependencies(get_string(task, "needs"), "these members are done");

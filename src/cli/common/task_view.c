@@ -288,7 +288,9 @@ format_run_time(const json_t *task, int64_t started_ms, char buffer[DURATION_SIZ
 {
 	const int64_t ran_ms = task_has_ended(task) ? get_ms(task, "run_seconds", 0) : cli_wall() - started_ms;
 
-	return started_ms > 0 ? duration_clock(ran_ms < 0 ? 0 : ran_ms, buffer) : NULL;
+	if (started_ms <= 0)
+		return NULL;
+	return duration_clock(ran_ms < 0 ? 0 : ran_ms, buffer);
 }
 
 static const char *

@@ -90,26 +90,27 @@ advise_five_fields(char **fields, const char *year, const char *problem, bool ma
 	char names[3 * TEXT_MAX + 1], first[TEXT_MAX + 1];
 
 	if (year && !is_any(year))
-		return xasprintf("%s, and a year cannot be expressed; to run a task once, use zkq submit --start-at",
+		return xasprintf("%s, and a year field is not supported; to run a task once, use zkq submit --start-at",
 		    problem);
 	if (strchr(fields[2], 'W') || strstr(fields[2], "L-") || strpbrk(fields[4], "L#"))
-		return xasprintf("%s, and '%s %s %s' cannot be expressed; let the command check the date, "
-				 "as in \"Other dialects\" in zkq-cron(1)",
+		return xasprintf("%s, and '%s %s %s' is not supported; let the command check the date, as in \"Other "
+				 "dialects\" in zkq-cron(1)",
 		    problem, fields[2], fields[3], fields[4]);
 	for (int i = 0; i < 5; i++)
 		if (is_any(fields[i]) || (i < 2 && strncmp(fields[i], "0/", 2) == 0))
 			fields[i][0] = '*';
 	snprintf(first, sizeof first, "%s %s %s %s", fields[0], fields[1], fields[2], fields[3]);
 	if (*fields[2] != '*' && *fields[4] != '*')
-		return xasprintf("%s, and both day fields must match there but only one here: write '%s *' and let "
-				 "the command check the weekday, as in \"Other dialects\" in zkq-cron(1)",
+		return xasprintf(
+		    "%s, and that format requires both day fields to match, while cron requires only one: "
+		    "write '%s *' and let the command check the weekday, as in \"Other dialects\" in zkq-cron(1)",
 		    problem, first);
 	name_weekdays(fields[4], names);
 	if (strcmp(names, fields[4]) == 0 || strchr(fields[4], '0'))
 		return xasprintf("%s: write '%s %s'", problem, first, fields[4]);
 	if (!may_be_spring)
-		return xasprintf("%s, and weekday 1 is Sunday there but Monday here: write '%s %s'", problem, first,
-		    names);
+		return xasprintf("%s, and weekday 1 is Sunday in that format but Monday in cron: write '%s %s'",
+		    problem, first, names);
 	return xasprintf("%s, and weekday 1 is Sunday in Quartz but Monday in Spring and here: "
 			 "write '%s %s' for Quartz, '%s %s' for Spring",
 	    problem, first, names, first, fields[4]);
@@ -193,9 +194,9 @@ parse_date(char *word, struct calendar_event *event)
 	if (!day || strspn(word, DIGITS "*-~,./") != strlen(word))
 		return false;
 	if (strncmp(word, "*-", 2) != 0)
-		event->problem = "a year cannot be expressed; to run a task once, use zkq submit --start-at";
+		event->problem = "a year field is not supported; to run a task once, use zkq submit --start-at";
 	if (*day == '~' && strcmp(day, "~1") != 0 && strcmp(day, "~01") != 0)
-		event->problem = "of the days counted from the end of the month, only the last one can be expressed";
+		event->problem = "days counted from the end of the month are not supported, except for the last day";
 	else if (*day == '~')
 		strcpy(day + 1, "L");
 	*day = '\0';
@@ -262,8 +263,8 @@ translate_calendar_event(char **words, int count, char **advice)
 	if (at < count)
 		return NULL;
 	if (event.weekday && event.day && *event.day != '*')
-		event.problem = "systemd requires both the weekday and the day of the month to match, which cannot be "
-				"expressed; let the command check the date, as in \"Other dialects\" in zkq-cron(1)";
+		event.problem = "systemd requires both the weekday and the day of the month to match, which zkq does "
+				"not support; let the command check the date, as in \"Other dialects\" in zkq-cron(1)";
 	if (event.problem) {
 		*advice = xstrdup(event.problem);
 		return NULL;
@@ -311,7 +312,8 @@ translate_words(char **words, int count, bool aws, char **advice)
 	else if (count == 2 && strcmp(words[0], "every") == 0)
 		return xasprintf("@every %s", words[1]);
 	else if (count == 2 && strncmp(words[0], "rate(", 5) == 0)
-		*advice = xasprintf("for this rate of AWS, write '@every %s%c'", words[0] + 5, *words[1]);
+		*advice =
+		    xasprintf("instead of this AWS rate expression, write '@every %s%c'", words[0] + 5, *words[1]);
 	else if (count > 5 && *words[0] != '@')
 		*advice = advise_long_expression(words, count, aws);
 	else if (count < 5)

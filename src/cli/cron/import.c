@@ -54,12 +54,12 @@ static const struct option_row options[] = {
 	    .argument = "WHAT",
 	    .kind = OPTION_TEXT,
 	    .into = &overlap,
-	    .help = "as in 'zkq cron set' (default: skip; cron(8) behaves like allow)" },
+	    .help = "see 'zkq cron set' (default: skip; cron(8) behaves like allow)" },
 	{ .name = "catch-up",
 	    .argument = "WHICH",
 	    .kind = OPTION_TEXT,
 	    .into = &catch_up,
-	    .help = "as in 'zkq cron set' (default: last; cron(8) behaves like none)" },
+	    .help = "see 'zkq cron set' (default: last; cron(8) behaves like none)" },
 	{ 0 },
 };
 
@@ -528,8 +528,10 @@ cmd_cron_import(int argc, char **argv)
 		return code;
 	FILE *in = own ? stdin : fopen(argv[0], "re");
 	results = json_array();
-	code =
-	    in ? import_crontab(in, own ? "standard input" : argv[0]) : cli_fail_file(EXIT_NO_INPUT, "open", argv[0]);
+	if (in)
+		code = import_crontab(in, own ? "standard input" : argv[0]);
+	else
+		code = cli_fail_file(EXIT_NO_INPUT, "open", argv[0]);
 	if (in && !own)
 		fclose(in);
 	print_results(table, code == 0);

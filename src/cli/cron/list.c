@@ -77,7 +77,7 @@ describe_problem(const json_t *schedule, char note[NOTE_SIZE])
 	else if (catching_up && !overdue)
 		snprintf(note, NOTE_SIZE, "catching up on late runs, one at a time");
 	else if (next_ms && next_ms + LATE_MS < cli_wall() && !catching_up)
-		snprintf(note, NOTE_SIZE, "late: no dispatcher has processed it");
+		snprintf(note, NOTE_SIZE, "late: no dispatcher has processed the due run");
 	else if (overdue && cron_clock(get_string(schedule, "last_done"), time))
 		snprintf(note, NOTE_SIZE, "overdue: last succeeded %s", time);
 	else if (overdue)

@@ -12,7 +12,7 @@
 #include "cli/submit/files.h"
 
 #define PAUSE_MAX_MS (366LL * 24 * 3600 * 1000)
-#define TAKES_EFFECT "takes effect when the leader sees it"
+#define TAKES_EFFECT "takes effect when the leader reads the change"
 
 static const char *reason, *policy;
 static int64_t pause_ms, keep_ms;

@@ -368,7 +368,7 @@ receive_files(const json_t *task, int code)
 	for (size_t i = 0; i < count && i < NAMES_SHOWN; i++)
 		cli_message("received %s", json_string_value(json_array_get(names, i)));
 	if (count > NAMES_SHOWN)
-		cli_message("received %zu files in all", count);
+		cli_message("received %zu files in total", count);
 	json_decref(names);
 	return failure ? EXIT_ZKQ_ERROR : code;
 }

@@ -86,7 +86,9 @@ submit_warn_if_failed(const json_t *item)
 	char state[32], buffer[TASK_TEXT_SIZE];
 
 	if (get_bool(item, "existed") && !get_string(item, "state"))
-		cli_message("%s: cannot read the state of the earlier task with this key; see 'zkq show %s'", id, id);
+		cli_message(
+		    "%s: cannot read the state of the earlier task with this idempotency key; see 'zkq show %s'", id,
+		    id);
 	if (!result)
 		return;
 	const char *outcome = task_outcome(result, buffer);
@@ -96,7 +98,7 @@ submit_warn_if_failed(const json_t *item)
 		advice = "nothing was added";
 	else if (get_bool(json_object_get(result, "task"), "files_removed"))
 		advice = "to run it again, use a new key";
-	cli_message("%s: the %s with this key has already ended as %s%s%s%s; %s", id,
+	cli_message("%s: the %s with this idempotency key has already ended as %s%s%s%s; %s", id,
 	    json_object_get(result, "job") ? "job" : "task", task_state_title(result, state), *outcome ? " (" : "",
 	    outcome, *outcome ? ")" : "", advice);
 }
@@ -358,8 +360,8 @@ submit_job(json_t *job, enum submit_then then)
 	if (then == SUBMIT_DRY)
 		return preview_job(job);
 	if (watch.output && get_string(json_object_get(job, "defaults"), "restart"))
-		return cli_usage("the output of a member is shown when it ends, which a service never does; use "
-				 "zkq submit, and then zkq logs -f");
+		return cli_usage("the output of a member is shown when it ends, but a service never ends; use zkq "
+				 "submit, and then zkq logs -f");
 	json_t *request = json_pack("{ss sO sb sb}", "queue", task_options_queue(), "job", job, "hold", hold, "members",
 	    follow_job_needs_members(job, &watch));
 	if (cli_try("job.submit", request, follow_job_add_member, NULL, &reply) != ZKQ_OK)

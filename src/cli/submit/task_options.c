@@ -326,7 +326,7 @@ read_input(int fd, const char *name, bool implicit, json_t *task)
 		size += (size_t)n;
 		if (size > INPUT_MAX)
 			return cli_fail(EXIT_DATA, "TooLarge", NULL, false,
-			    "%s: more than 64 KiB: let the task fetch it itself%s", name,
+			    "%s: more than 64 KiB: let the task download the input%s", name,
 			    implicit ? ", or use --no-stdin if it is not meant for the task" : "");
 	}
 	if (size || !implicit)
@@ -647,28 +647,28 @@ static const struct table_pair {
 
 const struct option_hint task_hints[] = {
 	{ "dependency depend-on d", "--after=ID starts it when another task is done" },
-	{ "at begin delay eta not-before countdown", "--in starts it after a while, --start-at at a time" },
+	{ "at begin delay eta not-before countdown", "--in delays the start, and --start-at sets a start time" },
 	{ "expires deadline not-after",
 	    "--start-by expires the task if it has not started by then; --time-limit limits its run time" },
 	{ "overlap", "--non-exclusive lets a second copy start while its worker is unreachable" },
 	{ "key", "--idempotency-key makes a submit safe to repeat" },
 	{ "label l constraint on node host nodelist w nodename node-selector selector",
 	    "--where chooses workers by their labels: --where=gpu, --where=worker==node01" },
-	{ "exclude x", "--not-on=WORKER keeps it away from one" },
+	{ "exclude x", "--not-on=WORKER excludes a worker" },
 	{ "merge error", "--stdout and --stderr write its output to files; otherwise zkq logs ID shows it" },
 	{ "export V", "--here passes your directory and environment, and --env one variable" },
 	{ "upload input transfer", "--send sends a file with the task, and --return fetches one" },
 	{ "a arg-file", "--array takes a range of indices, and --each a file of items" },
-	{ "jobs max-procs P", "-j is the number of members of a job that run at once" },
+	{ "jobs max-procs P", "-j limits how many members of a job run at once" },
 	{ "halt halt-on-error", "--max-fails=0 stops a job at its first failure" },
 	{ "I replace", "the replacement string is always {}; write {{} for a literal {" },
-	{ "partition p namespace", "--queue names its queue" },
-	{ "job-name J", "--name is its label in lists" },
-	{ "time", "--time-limit ends it, --timeout limits only how long you wait" },
-	{ "cpus-per-task c ntasks nodes N tasks", "--cpus is the number of slots that it needs" },
-	{ "memory mem-per-cpu m", "--mem is the memory that it needs, such as --mem=4G" },
+	{ "partition p namespace", "--queue selects the queue" },
+	{ "job-name J", "--name sets the name shown in lists" },
+	{ "time", "--time-limit limits the run time of the task; --timeout limits only how long you wait" },
+	{ "cpus-per-task c ntasks nodes N tasks", "--cpus is the number of slots that the task needs" },
+	{ "memory mem-per-cpu m", "--mem is the memory that the task needs, such as --mem=4G" },
 	{ "gres gpus-per-task G", "--gpus is the number of GPUs, and --res is for other resources" },
-	{ "workdir cwd cd D", "--chdir is the directory that it runs in" },
+	{ "workdir cwd cd D", "--chdir sets the working directory of the task" },
 	{ "volume mount rm detach",
 	    "with --image, the container gets the task's working directory; the worker decides the rest" },
 	{ "container container-image", "--image runs the command in a container" },
@@ -676,11 +676,11 @@ const struct option_hint task_hints[] = {
 	    "tasks are not interactive and have no terminal; 'zkq run' shows their output" },
 	{ "mail-user mail-type mail mailto email webhook",
 	    "--notify=mailto:ADDRESS or --notify=URL reports a failure" },
-	{ "wrap", "--shell runs a whole line" },
-	{ "retry restart", "--retries=N tries it again up to N times when it fails" },
+	{ "wrap", "--shell runs a shell command line" },
+	{ "retry restart", "--retries=N retries a failed task up to N times" },
 	{ "requeue no-requeue",
 	    "--on-lost sets what happens when its worker is lost, and --retries what happens when it fails" },
-	{ "license licenses L", "--limit=NAME:N lets N tasks with this limit run at once" },
+	{ "license licenses L", "--limit=NAME:N lets at most N tasks with this limit run at once" },
 	{ 0 },
 };
 
@@ -786,7 +786,7 @@ check_combinations(const json_t *task)
 	if (options_given("start-at") && options_given("in"))
 		return cli_usage("--start-at and --in both set the start time: use one of them");
 	if (by_ms && options_given("in") && by_ms <= cli_wall() + get_ms(task, "start_in", 0))
-		return cli_usage("option '--start-by': is before the start that --in sets");
+		return cli_usage("option '--start-by': must not be before the start time set by --in");
 	json_array_foreach (json_object_get(task, "retry_on"), i, retried)
 		json_array_foreach (json_object_get(task, "no_retry_on"), k, excluded)
 			if (json_equal(retried, excluded))

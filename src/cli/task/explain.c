@@ -47,7 +47,9 @@ time_until(const json_t *task, const char *key, char buffer[DURATION_SIZE])
 {
 	const int64_t left_ms = get_time(task, key) - cli_wall();
 
-	return left_ms > 0 ? duration_short(left_ms < 1000 ? 1000 : left_ms, buffer) : NULL;
+	if (left_ms <= 0)
+		return NULL;
+	return duration_short(left_ms < 1000 ? 1000 : left_ms, buffer);
 }
 
 /* ---- a waiting task ---- */
@@ -135,9 +137,9 @@ print_room(const json_t *task)
 	char left[DURATION_SIZE];
 
 	if (time_until(task, "reserve", left))
-		printf("Reserve   in %s, a worker will reserve room for it\n", left);
+		printf("Reserve   in %s, a worker will reserve capacity for it\n", left);
 	else if (get_time(task, "reserve"))
-		puts("Reserve   a worker reserves room for it, or for a task that has waited longer");
+		puts("Reserve   a worker is reserving capacity for it, or for a task that has waited longer");
 	if (yielding == 0)
 		return;
 	printf("Preempt   %lld running task%s of lower priority can be preempted for it", yielding, plural(yielding));
@@ -149,7 +151,7 @@ static void
 print_waiting(const json_t *task)
 {
 	const long long beside = count_of(task, "beside");
-	const char *room = is_first(task) ? "would be chosen" : "has room, but others come first";
+	const char *room = is_first(task) ? "would be chosen" : "has free capacity, but other tasks come first";
 
 	print_position(task);
 	if (beside > 0)
@@ -158,7 +160,7 @@ print_waiting(const json_t *task)
 	const bool reached = print_limits(json_object_get(task, "limits"));
 	/* The tasks before it may wait for the same limit, so the room need not be for them. */
 	if (has_string(task, "reason", "Limit") || (reached && !has_string(task, "reason", "Ready")))
-		room = "has room";
+		room = "has free capacity";
 	print_policy(task);
 	print_workers(json_object_get(task, "workers"), room);
 	print_room(task);
@@ -181,7 +183,7 @@ print_loss(const json_t *task)
 	else
 		printf("it ends as %s ", get_string(task, "if_lost"));
 	if (get_bool(task, "lost_at_once"))
-		puts("at once; it may still run there");
+		puts("at once; the old copy may still be running");
 	else
 		printf("%s after the leader detects the loss\n",
 		    duration_short(get_ms(task, "lost_after_seconds", 0), after));

@@ -133,7 +133,7 @@ print_attempts(const json_t *attempts)
 		const int64_t number = get_int(attempt, "attempt", 0);
 
 		if (index > 0 && number > previous + 1)
-			printf("%-*s%lld more, which are not kept\n", LABEL_WIDTH, "",
+			printf("%-*s%lld more, whose details are not kept\n", LABEL_WIDTH, "",
 			    (long long)(number - previous - 1));
 		print_attempt(attempt, index ? "" : "Attempts");
 		previous = number;
@@ -153,7 +153,7 @@ print_usage(const json_t *task)
 	char size[3][SIZE_TEXT];
 
 	if (started)
-		printf("Used      %.3f s cpu, %s at most, %s stdout, %s stderr\n", get_real(task, "cpu_seconds"),
+		printf("Used      %.3f s cpu, %s peak memory, %s stdout, %s stderr\n", get_real(task, "cpu_seconds"),
 		    format_size(task, "max_rss_bytes", size[0]), format_size(task, "stdout_bytes", size[1]),
 		    format_size(task, "stderr_bytes", size[2]));
 	if (get_int(task, "dropped_bytes", 0) > 0 || (started && !complete))

@@ -196,7 +196,7 @@ print_daemons(const json_t *summary)
 		printf(" (%lld draining, %lld lost)", draining, lost);
 	puts(".");
 	if (!dispatchers)
-		printf("No task starts without one:  zkq-dispatcher %s\n", cli_daemon_options(connection));
+		printf("No task starts without a dispatcher:  zkq-dispatcher %s\n", cli_daemon_options(connection));
 	if (!workers)
 		printf("No task can run. On a worker's host:  zkq-worker %s\n", cli_daemon_options(connection));
 }
@@ -245,7 +245,7 @@ finish_view(struct view *view, json_t *summary)
 	if (get_bool(summary, "truncated") && !settings.json)
 		cli_message("there are more members; --count=0 shows all");
 	if (!view->shown && json_is_false(json_object_get(summary, "worker_known")))
-		cli_message("no worker %s is registered now, and no task names it", choice.worker);
+		cli_message("no worker %s is registered now, and no task refers to it", choice.worker);
 	return view->code;
 }
 

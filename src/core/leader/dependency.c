@@ -175,7 +175,8 @@ continue_resolving(struct dispatcher *d, struct conditions *conditions, const st
 		task_proceed(d->tree, task);
 	else if (refused && parked && reply->rc != RC_NONODE)
 		task_quarantine(d->tree, task,
-		    arena_printf(&d->plan->arena, "cannot delete a condition that is met: %s", rc_word(reply->rc)));
+		    arena_printf(&d->plan->arena, "cannot delete a start condition that is already met: %s",
+			rc_word(reply->rc)));
 }
 
 static void

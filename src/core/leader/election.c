@@ -414,8 +414,8 @@ election_reply(struct dispatcher *d, const struct zk_reply *reply)
 			rank_candidates(d);
 		else if (reply->rc == RC_NOTEMPTY || reply->rc == RC_NOAUTH)
 			plan_note(d->plan, NOTE_ERROR,
-			    "dispatcher %s: cannot remove an earlier candidate: %s; waiting for an operator to "
-			    "delete it",
+			    "dispatcher %s: cannot remove an earlier candidate znode: %s; waiting for an "
+			    "operator to delete it",
 			    d->name, rc_word(reply->rc));
 		break;
 	}

@@ -106,10 +106,10 @@ move_end_reason(struct dispatcher *d, struct conditions *conditions)
 		    task->class->round.known ? place_match(&task->class->round.place, &to->place, &what) : REFUSAL_NONE;
 
 		conditions->gone_ms = 0;
-		return refusal == REFUSAL_NONE
-		    ? NULL
-		    : arena_printf(&d->plan->arena, "abandoned: the worker cannot run the task: %s %s",
-			  refusal_word(refusal), what ? what : "");
+		if (refusal == REFUSAL_NONE)
+			return NULL;
+		return arena_printf(&d->plan->arena, "abandoned: the worker cannot run the task: %s %s",
+		    refusal_word(refusal), what ? what : "");
 	}
 	if (!conditions->gone_ms)
 		conditions->gone_ms = d->now_ms;

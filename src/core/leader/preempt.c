@@ -109,7 +109,7 @@ make_room(struct dispatcher *d, struct worker *worker, struct claim **claims, in
 	plan_note(d->plan, NOTICE, "worker %s: preempting %d tasks for a long-waiting task of priority %d in queue %s",
 	    worker->name, count, priority, class->queue->name);
 	for (int i = 0; i < count; i++)
-		order_claim(d, claims[i], VERB_REQUEUE, "stopped for a higher priority");
+		order_claim(d, claims[i], VERB_REQUEUE, "preempted by a task of higher priority");
 	round_reserve(&d->tree->round, class, priority, &worker->place);
 }
 

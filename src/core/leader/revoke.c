@@ -95,9 +95,10 @@ outcome_of(const struct claim *claim)
 		.crash_limit = class->crash_limit,
 		.service = class->service };
 
-	return claim->task_missing ? FATE_CLAIM_ONLY
-				   : loss_outcome(class->phase == CLASS_KNOWN ? &class_record : NULL,
-					 history_of(claim->past), claim->started == STARTED_YES);
+	if (claim->task_missing)
+		return FATE_CLAIM_ONLY;
+	return loss_outcome(class->phase == CLASS_KNOWN ? &class_record : NULL, history_of(claim->past),
+	    claim->started == STARTED_YES);
 }
 
 /* Sets claim->fate to what happens to the task. Returns false if something must be read first. */
@@ -138,7 +139,7 @@ attempt_lost(struct dispatcher *d, const struct claim *claim)
 	return (struct rec_attempt){ .number = claim->run,
 		.end = ATTEMPT_LOST,
 		.reason_code = END_WORKER_LOST,
-		.reason = claim->started == STARTED_NO ? "worker lost before it began" : NULL,
+		.reason = claim->started == STARTED_NO ? "worker lost before the task started" : NULL,
 		.worker = claim->worker->name,
 		.ended_wall_ms = d->wall_ms };
 }

@@ -277,7 +277,7 @@ on_closed(struct dispatcher *d, struct txn *txn, const struct zk_reply *reply)
 	assert(segment->refs > 0 && segment->closing.under_way);
 	segment->refs--;
 	if (reply->rc == RC_OK) {
-		plan_note(d->plan, NOTE_DEBUG, "queue %s: segment %u deleted, %lld results stay", queue->name, seg,
+		plan_note(d->plan, NOTE_DEBUG, "queue %s: segment %u deleted, %lld results kept", queue->name, seg,
 		    (long long)segment->closing.result_count);
 		listing_vanished(d->tree, segment);
 		retention_results_grew(queue);

@@ -22,9 +22,12 @@ bool
 schedule_calendar(const struct rec_schedule *schedule, const char *name, struct cron_expr *times, struct zone *zone,
     char why[CRON_EXPR_WHY_SIZE])
 {
-	const char *error = schedule->zone && !schedule->rule
-	    ? "the time zone rule is missing; save the schedule again with zkq cron set"
-	    : zone_parse(schedule->rule ? schedule->rule : "UTC0", zone);
+	const char *error;
+
+	if (schedule->zone && !schedule->rule)
+		error = "the time zone rule is missing; save the schedule again with zkq cron set";
+	else
+		error = zone_parse(schedule->rule ? schedule->rule : "UTC0", zone);
 
 	for (int i = 0; !error && i < schedule->exception_count; i++) {
 		const struct rec_exception *one = &schedule->exceptions[i];

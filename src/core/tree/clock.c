@@ -121,8 +121,8 @@ clock_learn(struct tree *tree, const struct znode_stat *stat)
 	} else if (!tree->clock.leap_ms) {
 		tree->clock.leap_ms = tree->now_ms;
 		plan_note(tree->plan, NOTE_WARNING,
-		    "tree: the clock of the ZooKeeper servers has jumped forward by %lld s; results do not expire "
-		    "early because of that",
+		    "tree: the clock of the ZooKeeper servers has jumped forward by %lld s; this does not "
+		    "make results expire early",
 		    (long long)more / 1000);
 	}
 	tree->clock.leapt_ms = more;

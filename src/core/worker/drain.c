@@ -82,9 +82,8 @@ drain_stop(struct worker *worker)
 	}
 	worker->stop.wanted = worker->draining = true;
 	if (worker->stop.deadline_ms < 0) {
-		plan_note(worker->plan, NOTICE,
-		    "worker %s: draining; waiting for %d running tasks, as long as they take", worker->name,
-		    worker->claims.in_state[CLAIM_RUNNING]);
+		plan_note(worker->plan, NOTICE, "worker %s: draining; waiting for %d running tasks, with no time limit",
+		    worker->name, worker->claims.in_state[CLAIM_RUNNING]);
 		return;
 	}
 	worker->stop.by_ms = worker->now_ms + worker->stop.deadline_ms;
@@ -113,7 +112,7 @@ drain_idle_drive(struct worker *worker)
 	const bool up_to_date = worker->connected && !worker->listing.wanted && !worker->listing.busy;
 	if (!step_due(worker, stop->idle_until_ms) || !up_to_date || !recover_idle(worker))
 		return;
-	plan_note(worker->plan, NOTICE, "worker %s: no task for %lld s; exiting (idle-exit)", worker->name,
+	plan_note(worker->plan, NOTICE, "worker %s: idle for %lld s; exiting (idle-exit)", worker->name,
 	    (long long)stop->idle_exit_ms / 1000);
 	stop->wanted = stop->idle = worker->draining = true;
 }
@@ -149,7 +148,9 @@ deadline_of(const struct worker *worker, int64_t deadline_ms, int64_t mtime_ms)
 
 	if (drain->notified_ms && age_ms > worker->now_ms - drain->notified_ms)
 		age_ms = worker->now_ms - drain->notified_ms;
-	return deadline_ms ? worker->now_ms + deadline_ms - (age_ms > 0 ? age_ms : 0) : NEVER;
+	if (!deadline_ms)
+		return NEVER;
+	return worker->now_ms + deadline_ms - (age_ms > 0 ? age_ms : 0);
 }
 
 void

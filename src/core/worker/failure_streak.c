@@ -87,7 +87,7 @@ record_failure(struct worker *worker, struct cached_class *class)
 	streak->again_ms = worker->now_ms + streak->pause_ms;
 	plan_note(worker->plan, NOTE_WARNING,
 	    "worker %s: %d tasks in a row of class %016llx of queue %s have failed; workers on which they "
-	    "succeed now get such tasks first",
+	    "succeed are now preferred for such tasks",
 	    worker->name, streak->failed, (unsigned long long)class->hash, class->queue);
 	return_claims(worker, class);
 }

@@ -33,13 +33,17 @@ health_is_unhealthy(const struct worker *worker)
 static bool
 is_above(double value, double limit, bool was)
 {
-	return limit > 0 && (value < 0 ? was : value > (was ? limit * (1 - HYSTERESIS) : limit));
+	const double threshold = was ? limit * (1 - HYSTERESIS) : limit;
+
+	return limit > 0 && (value < 0 ? was : value > threshold);
 }
 
 static bool
 is_below(uint64_t value, uint64_t limit, bool was)
 {
-	return limit > 0 && (value == 0 ? was : (double)value < (double)limit * (was ? 1 + HYSTERESIS : 1));
+	const double threshold = (double)limit * (was ? 1 + HYSTERESIS : 1);
+
+	return limit > 0 && (value == 0 ? was : (double)value < threshold);
 }
 
 static void

@@ -127,7 +127,7 @@ decide_leave(struct worker *worker, struct claim *claim)
 	case VERDICT_SNOOZE:
 		claim->leave = LEAVE_RETURN;
 		claim->back = decision.verdict == VERDICT_RETRY ? RETURN_FAILED : RETURN_SNOOZED;
-		PLAN_DEBUG(worker->plan, "task %s: attempt %u %s, the next one not before %lld ms from now",
+		PLAN_DEBUG(worker->plan, "task %s: attempt %u %s, next attempt in %lld ms at the earliest",
 		    claim_id(worker, claim), claim->node.run,
 		    claim->back == RETURN_FAILED ? "failed" : "asked to be run later", (long long)claim->delay_ms);
 		break;
@@ -165,9 +165,11 @@ outcome_record(struct worker *worker, const struct claim *claim, struct rec_retr
 		return false;
 	case RETURN_STOPPED:
 		end = ATTEMPT_RETURNED;
-		error = machine_failed(outcome) ? "the machine could not start it"
-						: arena_printf(arena, "stopped and given back: %s",
-						      reason_text(outcome) ? reason_text(outcome) : "no reason known");
+		if (machine_failed(outcome))
+			error = "the worker could not start it";
+		else
+			error = arena_printf(arena, "stopped and requeued: %s",
+			    reason_text(outcome) ? reason_text(outcome) : "reason unknown");
 		break;
 	case RETURN_FAILED:
 		retry->failures++;
@@ -224,7 +226,7 @@ outcome_ended(struct worker *worker, uint64_t n, const struct outcome *outcome)
 	if (!claim_is_service(claim) && failure_streak_ended(worker, claim) && outcome->started_wall_ms)
 		report_add_run(worker, outcome);
 	const bool again = was_interrupted(outcome);
-	const char *word = again ? "stopped and given back" : task_state_word(outcome->state);
+	const char *word = again ? "stopped and requeued" : task_state_word(outcome->state);
 	const char *reason =
 	    outcome->state == STATE_CANCELLED || outcome->state == STATE_TIMEOUT ? NULL : reason_text(outcome);
 	PLAN_DEBUG(worker->plan, "task %s: %s%s%s, run %u", claim_id(worker, claim), word, reason ? ", " : "",

@@ -111,7 +111,7 @@ start_claim(struct worker *worker, struct claim *claim)
 	health_starting(worker, claim->node.n);
 	worker->total.started++;
 	histogram_add(&worker->wait, worker->now_ms - claim->seen_ms);
-	PLAN_DEBUG(worker->plan, "task %s: started, run %u", claim_id(worker, claim), claim->node.run);
+	PLAN_DEBUG(worker->plan, "task %s: started, attempt %u", claim_id(worker, claim), claim->node.run);
 }
 
 /* Returns the task's start-by deadline on the servers' clock, or 0 if it has none. Only the first attempt has one. */

@@ -112,7 +112,8 @@ check_segment(const struct inspection *state, const struct tree_node *segment, u
 	check_parts(state, segment);
 	if (segment->node.seg < tail && segment->stat.version == 0) {
 		struct violation *one = violation_add(state, VIOLATION_SEGMENT_NOT_CLOSED, segment->path,
-		    "is an old segment that is not closed: tasks submitted to it may be overlooked", "close it");
+		    "is an old segment that is not closed: tasks submitted to it may never be seen by the leader",
+		    "close it");
 		violation_set(one, segment, segment->data, segment->len);
 	}
 }
@@ -129,7 +130,8 @@ check_stamp(const struct inspection *state, const struct tree_node *done)
 			stamp.stamp.bytes += state->tree->list[state->refs.list[i].index].stat.length;
 		}
 	struct violation *one = violation_add(state, VIOLATION_MISSING_STAMP, done->path,
-	    "has no stamp although its segment is deleted, so its results would never be removed", "stamp it");
+	    "has no retention stamp although its segment is deleted, so its results would never be removed",
+	    "stamp it");
 	const char *data = violation_encode(state, &stamp);
 	violation_set(one, done, data, strlen(data));
 }

@@ -194,7 +194,7 @@ add_unknown(const struct inspection *state, const struct tree_node *node, const 
 {
 	violation_add_drastic(state, VIOLATION_UNKNOWN_CONDITION, node,
 	    arena_printf(&state->broken->arena, "prevents its task from starting: %s", why),
-	    "no action needed if newer dispatchers are running; otherwise delete it");
+	    "no action needed if dispatchers of a newer version are running; otherwise delete it");
 }
 
 static void

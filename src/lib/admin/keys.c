@@ -483,8 +483,8 @@ on_reply(void *context, uint64_t arg, const struct raw_request *request, const s
 		sweep->refused++;
 		report_znode(sweep, "NotClosed", request->path,
 		    reply->rc == RC_NOAUTH
-			? "not allowed to close it; its owner can still change it, and may be able to run "
-			  "commands: delete it"
+			? "not allowed to change its ACL; its owner can still change it, and may be able to "
+			  "run commands: delete it"
 			: zkq_strerror(error_of_rc(reply->rc)));
 	} else if (request->kind == REQ_ACL) {
 		take_acl(sweep, request->path, reply);
@@ -771,7 +771,7 @@ secure_tree(struct zkq_call *call, const json_t *request)
 		presented |= acl_keys_contain(call->handle->auth, sweep.keys.ids[i]);
 	if (!presented)
 		return call_fail(call, ZKQ_ECONFIG,
-		    "nothing was changed: this client presents none of the new access keys");
+		    "nothing was changed: this client authenticates with none of the new access keys");
 	sweep.reported = json_object();
 	const bool careful = !create && !sweep.dry_run && !get_bool(request, "force");
 	int error = call_accept_any_tree(call);

@@ -365,10 +365,12 @@ check_contents(struct zkq_call *call, const json_t *queue)
 	json_t *contents = put_value(call->reply, "contents",
 	    json_pack("{sI sI sI sI sI sI}", "waiting", waiting, "running", running, "inbox", inbox, "results", results,
 		"dead", dead, "schedules", schedules));
+	const char *schedules_text = "";
+	if (schedules)
+		schedules_text = arena_printf(&call->arena, ", %lld schedule%s", schedules, schedules == 1 ? "" : "s");
 	put_format(contents, "summary",
 	    "%lld waiting, %lld running, %lld in the inbox, %lld result%s, %lld dead letter%s%s", waiting, running,
-	    inbox, results, results == 1 ? "" : "s", dead, dead == 1 ? "" : "s",
-	    schedules ? arena_printf(&call->arena, ", %lld schedule%s", schedules, schedules == 1 ? "" : "s") : "");
+	    inbox, results, results == 1 ? "" : "s", dead, dead == 1 ? "" : "s", schedules_text);
 	if (error != ZKQ_OK || get_bool(call->request, "force"))
 		return error;
 	if (get_string(queue, "unreadable"))

@@ -139,7 +139,7 @@ run_watch(struct zkq_call *call, const json_t *request)
 	/* The round has not run yet, and is cancelled below. */
 	if (error == ZKQ_OK && !can_follow(watch.round->method))
 		error = call_fail(call, ZKQ_EREQUEST,
-		    "method: expected one that only reads and ends by itself, such as task.list");
+		    "method: expected a read-only method that does not wait, such as task.list");
 	while (error == ZKQ_OK)
 		error = advance(&watch);
 	call->handle->watch_count--;

@@ -95,13 +95,16 @@ check_task_users(const struct checker *checker)
 	EACH_ITEM (row, rows) {
 		if (has_string(row, "user", "root"))
 			REPORT(checker, LEVEL_WARNING, "TasksRunAsRoot", "queue {queue}",
-			    "whoever can submit to it is root " ON_WORKERS,
+			    "anyone who can submit to this queue can run commands as root " ON_WORKERS,
 			    "in zkq.conf there: [queue {queue}] user = zkq-task; see USERS in zkq-worker(8)", row,
 			    { ACCESS(row) });
 		else if (has_string(row, "user", ""))
 			REPORT(checker, LEVEL_NOTE, "TasksRunAsWorker", "queue {queue}",
-			    "its tasks run as the worker's own user " ON_WORKERS ", and can read its key",
-			    "start the worker there as root; see USERS in zkq-worker(8)", row, { ACCESS(row) });
+			    "its tasks run as the worker's own user " ON_WORKERS
+			    ", and can read the worker's access key",
+			    "start the worker as root, so that it can run tasks as a separate user; see "
+			    "USERS in zkq-worker(8)",
+			    row, { ACCESS(row) });
 	}
 	json_decref(rows);
 }
@@ -122,8 +125,8 @@ check_trust(const struct checker *checker)
 		    .values = { TEXT("path", facts->root), TEXT("key_advice", facts->key_advice) });
 	else if (facts->trust == TREE_OPEN && !facts->open_path)
 		REPORT(checker, LEVEL_WARNING, "SecureUnfinished", "{path}",
-		    "counts as open, because zkq admin secure has not finished", "run zkq admin secure again",
-		    .values = { TEXT("path", facts->root) });
+		    "is treated as unprotected, because zkq admin secure has not finished",
+		    "run zkq admin secure again", .values = { TEXT("path", facts->root) });
 	if (facts->untrusted.count)
 		REPORT(checker, LEVEL_ERROR, "UntrustedZnodes", "{path}",
 		    "a client without the access key can change it, or may have done so ({count} such "
@@ -165,8 +168,8 @@ check_open(const struct checker *checker)
 	count_keyless(checker, checker->facts->workers, "worker", &keyless, &first);
 	if (keyless)
 		REPORT(checker, LEVEL_WARNING, "AccessKeyMissing", "key {access_key}",
-		    "{daemon} does not have it<, and {others} more>",
-		    "copy the key file there, and reload the daemons; zkq admin key lists them",
+		    "{daemon} does not have this key<, and {others} more>",
+		    "copy the key file there, and reload the daemons; zkq admin key lists the daemons that lack it",
 		    .values = { TEXT("access_key", checker->facts->key), TEXT("daemon", first),
 			NUMBER("others", keyless - 1) });
 	check_task_users(checker);
@@ -179,8 +182,8 @@ check_quorum_ports(const struct checker *checker)
 
 	if (facts->quorum_reached && facts->on_server)
 		REPORT(checker, LEVEL_NOTE, "QuorumPortsLocal", "quorum ports",
-		    "this machine is a ZooKeeper server: each of its users can join the ensemble at {ports} and "
-		    "bypass the access key",
+		    "this machine is a ZooKeeper server: any local user can join the ensemble at {ports} "
+		    "and bypass the access key",
 		    "run zkq doctor on a worker, too, and allow no untrusted users or tasks here; see SECURITY in "
 		    "zkq(7)",
 		    .values = { TEXT("ports", facts->quorum_reached) });
@@ -193,6 +196,6 @@ check_quorum_ports(const struct checker *checker)
 		    .values = { TEXT("ports", facts->quorum_reached) });
 	else if (facts->quorum_ports)
 		REPORT(checker, LEVEL_OK, "QuorumPortsOk", "quorum ports",
-		    "none of {count} is reachable from this machine",
+		    "none of the {count} ports is reachable from this machine",
 		    .values = { NUMBER("count", facts->quorum_ports) });
 }

@@ -51,7 +51,7 @@ check_output_port(const struct checker *checker, const json_t *worker)
 	else if (is_loopback(host_of(checker, address)) &&
 	    (error || !is_same_host_name(get_string(worker, "host"), checker->facts->own_host)))
 		REPORT(checker, LEVEL_WARNING, "OutputOnLoopback", "worker {name}",
-		    "announces the loopback address {log}: its output cannot be fetched from this machine",
+		    "advertises the loopback address {log}: its output cannot be fetched from this machine",
 		    "in its zkq.conf: [worker] http-address = 0.0.0.0; then stop and start the worker", worker);
 	else if (error)
 		REPORT(checker, LEVEL_WARNING, "OutputUnreachable", "worker {name}",
@@ -71,7 +71,7 @@ check_output(const struct checker *checker)
 		reachable += !has_string(worker, "state", "lost") && check_output_port(checker, worker);
 	if (reachable)
 		REPORT(checker, LEVEL_OK, "OutputOk", "output",
-		    "the port of {workers} {workers|worker|workers} is reachable from here",
+		    "the output port of {workers} {workers|worker|workers} is reachable from here",
 		    .values = { NUMBER("workers", reachable) });
 }
 
@@ -108,7 +108,8 @@ check_colocated(const struct checker *checker)
 	}
 	if (count)
 		REPORT(checker, LEVEL_NOTE, "WorkerOnServer", "worker {name}< and {others} more>",
-		    "on the machine of a ZooKeeper server ({server}), where tasks can slow it down or take its ports",
+		    "on the machine of a ZooKeeper server ({server}), where tasks can slow the server down "
+		    "or take its ports",
 		    "run only tasks of users who may have the access key there; see SECURITY in zkq(7)", first,
 		    { TEXT("server", server), NUMBER("others", count - 1) });
 }

@@ -62,7 +62,7 @@ check_server(const struct checker *checker, const struct fact_server *server)
 		    "see its log: it is not part of a quorum", .values = { SERVER(server) });
 	else if (server->srvr == NOT_ALLOWED)
 		REPORT(checker, LEVEL_NOTE, "ServerStatusDenied", "{server}",
-		    "reachable, but the command srvr is disabled",
+		    "reachable, but its four-letter command srvr is disabled",
 		    "in its zoo.cfg: 4lw.commands.whitelist=srvr,conf,mntr", .values = { SERVER(server) });
 	else if (server->srvr == NOT_SAID)
 		REPORT(checker, LEVEL_WARNING, "ServerSilent", "{server}", "accepts connections, but does not answer",
@@ -105,11 +105,11 @@ check_ensemble(const struct checker *checker)
 		    "a single server: the cluster stops while it is down",
 		    "run three servers to survive the loss of one");
 	else if (known == facts->server_count && known && !leaders)
-		REPORT(checker, LEVEL_NOTE, "EnsembleLeaderNotListed", "ensemble", "its leader is not in the list",
-		    NAME_ALL_SERVERS);
+		REPORT(checker, LEVEL_NOTE, "EnsembleLeaderNotListed", "ensemble",
+		    "the ZooKeeper leader is not among the listed servers", NAME_ALL_SERVERS);
 	else if (facts->server_count == 1)
 		REPORT(checker, LEVEL_NOTE, "OneServerListed", "ensemble",
-		    "one server is listed: clients lose their sessions when it stops", NAME_ALL_SERVERS);
+		    "only one server is listed: clients lose their sessions when it stops", NAME_ALL_SERVERS);
 	else if (known)
 		REPORT(checker, LEVEL_OK, "EnsembleOk", "ensemble", "{servers} servers, {reachable} reachable",
 		    .values = { NUMBER("servers", facts->server_count), NUMBER("reachable", count_reachable(facts)) });
@@ -217,13 +217,13 @@ check_session_timeout(const struct checker *checker)
 
 	if (facts->granted_ms < facts->asked_ms)
 		REPORT(checker, LEVEL_WARNING, "SessionTimeoutLowered", "session timeout",
-		    "{granted_seconds} instead of {requested_seconds}",
+		    "{granted_seconds} granted instead of {requested_seconds}",
 		    "in zoo.cfg: maxSessionTimeout={suggested_ms} (its default is 20 x tickTime)",
 		    .values = { TIMEOUTS(facts), NUMBER("suggested_ms", facts->asked_ms * 4) });
 	else if (facts->granted_ms > facts->asked_ms)
 		REPORT(checker, LEVEL_WARNING, "SessionTimeoutRaised", "session timeout",
-		    "{granted_seconds} instead of {requested_seconds}: lost daemons are detected later",
-		    "in zoo.cfg: a smaller tickTime, or minSessionTimeout", .values = { TIMEOUTS(facts) });
+		    "{granted_seconds} granted instead of {requested_seconds}: lost daemons are detected later",
+		    "in zoo.cfg: lower tickTime or minSessionTimeout", .values = { TIMEOUTS(facts) });
 	else if (facts->granted_ms < SESSION_SHORT_MS)
 		REPORT(checker, LEVEL_WARNING, "SessionTimeoutShort", "session timeout",
 		    "{granted_seconds}: a daemon that stalls for this long loses its session", "request 10s",
@@ -237,7 +237,7 @@ check_session_timeout(const struct checker *checker)
 	const int64_t suggested = facts->granted_ms / 4 / conf->tick_ms;
 	REPORT(checker, LEVEL_NOTE, "SyncLimitHigh", "syncLimit",
 	    "{sync_limit} x {tick_ms} ms: a partitioned server can serve stale data for up to {stale_seconds}",
-	    "in zoo.cfg: syncLimit={suggested}, or a longer session timeout of the daemons",
+	    "in zoo.cfg: syncLimit={suggested}, or raise the session timeout of the daemons",
 	    .values = { NUMBER("sync_limit", conf->sync_limit), NUMBER("tick_ms", conf->tick_ms),
 		SECONDS("stale_seconds", conf->sync_limit * conf->tick_ms),
 		NUMBER("suggested", suggested > 1 ? suggested : 1) });
@@ -323,8 +323,9 @@ check_server_load(const struct checker *checker, const struct fact_server *serve
 	if (server->in_tmp)
 		REPORT(checker, LEVEL_WARNING, "DataInTmp", "{server}",
 		    "keeps its data in /tmp/zookeeper: a reboot removes the tree, with all tasks",
-		    "stop it, move /tmp/zookeeper/version-2 to /var/lib/zookeeper, write dataDir=/var/lib/zookeeper "
-		    "into its zoo.cfg, and a number, such as 1, into the file myid beside that; start it",
+		    "stop the server, move /tmp/zookeeper/version-2 to /var/lib/zookeeper, set "
+		    "dataDir=/var/lib/zookeeper in its zoo.cfg, write a number such as 1 to the file myid "
+		    "next to zoo.cfg, and start the server",
 		    .values = { SERVER(server) });
 	if (server->latency_avg_ms >= SLOW_MS)
 		REPORT(checker, server->latency_avg_ms >= VERY_SLOW_MS ? LEVEL_WARNING : LEVEL_NOTE, "LatencyHigh",
@@ -335,7 +336,7 @@ check_server_load(const struct checker *checker, const struct fact_server *serve
 			    server->latency_avg_ms < INT32_MAX ? server->latency_avg_ms : INT32_MAX) });
 	if (server->outstanding >= BUSY)
 		REPORT(checker, LEVEL_WARNING, "RequestsOutstanding", "{server}", "{requests} outstanding requests",
-		    "look for other clients that load it; above 1,000, it throttles all clients",
+		    "look for other clients that overload the server; above 1,000 requests, it throttles all clients",
 		    .values = { SERVER(server), NUMBER("requests", server->outstanding) });
 	if (server->slow_syncs > 0)
 		REPORT(checker, LEVEL_WARNING, "SlowDisk", "{server}", "{count} disk writes took longer than a second",
@@ -346,7 +347,8 @@ check_server_load(const struct checker *checker, const struct fact_server *serve
 		    .values = { SERVER(server), NUMBER("megabytes", server->data_bytes >> 20) });
 	if (server->max_files > 0 && server->open_files * 10 > server->max_files * 8)
 		REPORT(checker, LEVEL_WARNING, "FileDescriptorsLow", "{server}",
-		    "{open} of {max} file descriptors are used", "LimitNOFILE= in its unit, or fewer clients",
+		    "{open} of {max} file descriptors are used",
+		    "raise LimitNOFILE= in its systemd unit, or connect fewer clients",
 		    .values = { SERVER(server), NUMBER("open", server->open_files), NUMBER("max", server->max_files) });
 }
 

@@ -38,7 +38,7 @@ check_root(const struct checker *checker)
 		    "run the same import again to continue it", .values = { ROOT(facts) });
 	else if (facts->root_state == ROOT_PARTLY)
 		REPORT(checker, LEVEL_ERROR, "PartUnreadable", "{path}",
-		    "cannot be read, although the root can: tasks are not shown",
+		    "permission denied, although the root znode is readable; tasks cannot be listed",
 		    "{key_advice}; or, if zkq admin secure was interrupted, run it again",
 		    .values = { TEXT("path", facts->denied), KEY_ADVICE(facts) });
 	else if (facts->root_state == ROOT_GOOD)
@@ -57,15 +57,15 @@ check_permissions(const struct checker *checker)
 		allowed += has_string(probe, "result", "allowed");
 		if (has_string(probe, "result", "quota") && full++ == 0)
 			REPORT(checker, LEVEL_ERROR, "QuotaExceeded", "{path}",
-			    "nothing can be added: a ZooKeeper quota is exhausted",
+			    "no znodes can be created: a ZooKeeper quota is exhausted",
 			    "raise it in zkCli.sh: see listquota and setquota", probe);
 		else if (has_string(probe, "result", "denied"))
 			REPORT(checker, LEVEL_WARNING, "PermissionDenied", "{path}", "you are not allowed to {action}",
-			    "if you need that: {key_advice}", probe, { KEY_ADVICE(facts) });
+			    "if you need this permission: {key_advice}", probe, { KEY_ADVICE(facts) });
 	}
 	if (facts->no_write)
 		REPORT(checker, LEVEL_NOTE, "PermissionsNotChecked", "permissions",
-		    "permissions and clock were not checked", "run it without --no-write");
+		    "permissions and clock were not checked", "run zkq doctor without --no-write");
 	else if (allowed && allowed == json_array_size(facts->permissions))
 		REPORT(checker, LEVEL_OK, "PermissionsOk", "permissions", "all tested operations are allowed");
 }
@@ -99,8 +99,8 @@ check_leader(const struct checker *checker)
 		    .values = { OPTION_VALUES(facts) });
 	else if (facts->stalled)
 		REPORT(checker, LEVEL_ERROR, "LeaderStalled", "dispatcher",
-		    "{name} on {host} leads, but has assigned nothing for {stalled_seconds}: {tasks} "
-		    "{counted_all||or more }{tasks|task|tasks} could start, {id} for example",
+		    "{name} on {host} is the leader, but has assigned nothing for {stalled_seconds}: "
+		    "{tasks} {counted_all||or more }{tasks|task|tasks} could start, {id} for example",
 		    "restart it< on {host}>: systemctl restart zkq-dispatcher; for the cause, see journalctl -u "
 		    "zkq-dispatcher",
 		    leader,
@@ -108,16 +108,16 @@ check_leader(const struct checker *checker)
 			NUMBER("counted_all", facts->stalled < STALLED_MAX), TEXT("id", facts->stalled_id) });
 	else if (get_string(leader, "unreadable"))
 		REPORT(checker, LEVEL_ERROR, "LeaderCannotRead", "dispatcher",
-		    "{name} on {host} leads, but cannot read {unreadable}: tasks wait",
+		    "{name} on {host} is the leader, but cannot read {unreadable}: tasks wait",
 		    "see its log; give it the access key, or repair the ACLs: zkq admin secure", leader);
 	else if (json_array_size(facts->dispatchers) == 1)
 		REPORT(checker, LEVEL_NOTE, "NoStandby", "dispatcher",
-		    "{name} on {host} leads, candidate since {candidate_seconds}; no standby",
+		    "{name} on {host} is the leader, connected for {candidate_seconds}; no standby",
 		    "start a second dispatcher on another host, to take over if this one fails", leader);
 	else
 		REPORT(checker, LEVEL_OK, "LeaderOk", "dispatcher",
-		    "{name} on {host} leads, candidate since {candidate_seconds}; {standbys} on standby", NULL, leader,
-		    { NUMBER("standbys", json_array_size(facts->dispatchers) - 1) });
+		    "{name} on {host} is the leader, connected for {candidate_seconds}; {standbys} on standby", NULL,
+		    leader, { NUMBER("standbys", json_array_size(facts->dispatchers) - 1) });
 }
 
 /* Returns a queue that the worker serves and that does not exist, or NULL. */
@@ -142,24 +142,24 @@ check_worker(const struct checker *checker, const json_t *worker)
 
 	if (has_string(worker, "state", "lost"))
 		REPORT(checker, LEVEL_WARNING, "WorkerLost", "worker {name}",
-		    "lost, with {claims} {claims|claim|claims}",
-		    "check its host; its tasks run elsewhere after lost-after", worker);
+		    "lost, with {claims} assigned {claims|task|tasks}",
+		    "check its host; its tasks are reassigned when its lost-after timeout expires", worker);
 	else if (has_string(worker, "state", "degraded"))
 		REPORT(checker, LEVEL_WARNING, "WorkerDegraded", "worker {name}",
 		    "unhealthy, so it takes no new tasks: {unfit}",
 		    "check its host; it resumes automatically when it is healthy", worker);
 	else if (has_string(worker, "state", "draining"))
 		REPORT(checker, LEVEL_NOTE, "WorkerDraining", "worker {name}",
-		    "draining, {claims} {claims|claim|claims} left", "no action needed if this is intended", worker);
+		    "draining, {claims} {claims|task|tasks} left", "no action needed if this is intended", worker);
 	if (get_string(worker, "failing"))
 		REPORT(checker, LEVEL_WARNING, "WorkerFailing", "worker {name}",
 		    "several tasks of queue {failing} have failed there in a row",
-		    "zkq status -s failed -Q {failing} shows them; if they succeed elsewhere, something is missing "
-		    "there",
+		    "zkq status -s failed -Q {failing} shows them; if they succeed elsewhere, this worker "
+		    "lacks something that they need",
 		    worker);
 	if (get_string(worker, "unserved"))
 		REPORT(checker, LEVEL_WARNING, "WorkerCannotServe", "worker {name}", "does not serve {unserved}",
-		    "create the user there, or use another in zkq.conf, see zkq-worker(8)", worker);
+		    "create the user there, or configure another user in zkq.conf; see zkq-worker(8)", worker);
 	if (missing)
 		REPORT(checker, LEVEL_WARNING, "WorkerQueueMissing", "worker {name}",
 		    "serves queue {queue}, which does not exist", "zkq queue create {queue}, or correct its --queues",
@@ -181,8 +181,8 @@ check_workers(const struct checker *checker)
 		REPORT(checker, LEVEL_OK, "WorkersOk", "workers", "{up} up", .values = { NUMBER("up", up) });
 	else if (draining + degraded)
 		REPORT(checker, LEVEL_WARNING, "NoWorkerAvailable", "workers",
-		    "none takes new tasks: {draining} draining, {degraded} unhealthy",
-		    "start another one, or end a drain: zkq worker resume NAME",
+		    "no worker accepts new tasks: {draining} draining, {degraded} unhealthy",
+		    "start another worker, or end a drain: zkq worker resume NAME",
 		    .values = { NUMBER("draining", draining), NUMBER("degraded", degraded) });
 	else
 		REPORT(checker, LEVEL_WARNING, "NoWorker", "workers", "none is up, so no tasks can run",
@@ -233,8 +233,9 @@ check_release(const struct checker *checker)
 	EACH_ITEM (worker, checker->facts->workers)
 		if (get_string(worker, "version") && !has_string(worker, "version", checker->facts->version))
 			REPORT(checker, LEVEL_NOTE, "WorkerVersionDiffers", "worker {name}",
-			    "zkq {version}, this is {own_version}", "fine while upgrading; afterwards, use one version",
-			    worker, { TEXT("own_version", checker->facts->version) });
+			    "runs zkq {version}, but this client is {own_version}",
+			    "fine while upgrading; afterwards, use one version", worker,
+			    { TEXT("own_version", checker->facts->version) });
 }
 
 static void
@@ -251,12 +252,12 @@ check_queue_workers(const struct checker *checker, const json_t *queue)
 		    queue);
 	else if (get_int(queue, "workers", 0) == 0)
 		REPORT(checker, LEVEL_WARNING, "QueueWorkersUnavailable", "queue {name}",
-		    TASKS_WAIT ", and no worker that serves it takes new ones", "zkq worker list shows why", queue);
+		    TASKS_WAIT ", and no worker that serves it accepts new tasks", "zkq worker list shows why", queue);
 	if (served && get_int(queue, "misfits", 0))
 		REPORT(checker, LEVEL_WARNING, "TasksMatchNoWorker", "queue {name}",
 		    "{misfits} of {checked} waiting tasks that were checked {misfits|needs|need} something that no "
 		    "worker has",
-		    "zkq explain {misfit} shows what is missing on each", queue);
+		    "zkq explain {misfit} shows what each worker lacks", queue);
 }
 
 static void
@@ -274,19 +275,19 @@ check_queue(const struct checker *checker, const json_t *queue)
 	if (get_ms(queue, "inbox_age_seconds", 0) > INBOX_OLD_MS)
 		REPORT(checker, LEVEL_WARNING, "InboxStuck", "queue {name}",
 		    "{inbox} {inbox|task|tasks} in the inbox, the oldest for {inbox_age_seconds}",
-		    "see the leader's log: it names those that it cannot read or remove, and why", queue);
+		    "see the leader's log: it names the tasks that the leader cannot read or remove, and why", queue);
 	if (waiting)
 		check_queue_workers(checker, queue);
 	if (get_bool(queue, "full"))
 		REPORT(checker, LEVEL_WARNING, "QueueFull", "queue {name}",
-		    "full: tasks have used up their share of the ZooKeeper servers' memory; no more are accepted",
+		    "full: tasks have used up their budget of the ZooKeeper servers' memory; no more are accepted",
 		    "add workers, submit smaller tasks, or raise the dispatchers' --tree-memory; see MEMORY in "
 		    "zkq(7)",
 		    queue);
 	if (max_waiting > 0 && (double)waiting > 0.9 * (double)max_waiting)
 		REPORT(checker, LEVEL_WARNING, "QueueNearlyFull", "queue {name}",
 		    "{waiting} of at most {max_waiting} tasks are waiting",
-		    "start more workers; when it is full, no more tasks are accepted", queue);
+		    "start more workers; a full queue accepts no more tasks", queue);
 	if (get_int(queue, "undelivered", 0))
 		REPORT(checker, LEVEL_WARNING, "NotificationsFailing", "queue {name}",
 		    "{undelivered} {undelivered|notification|notifications} could not be delivered yet",
@@ -328,7 +329,7 @@ check_schedules(const struct checker *checker)
 		    "zkq cron show -Q {queue} {name} lists its recent runs", schedule, { NUMBER("others", others) });
 	if ((schedule = find_first(all, "other_rules", NULL, &others)))
 		REPORT(checker, LEVEL_WARNING, "ScheduleZoneRulesDiffer", what,
-		    "was set with other rules for {zone} than this machine has, and may run at the wrong hour",
+		    "stores time zone rules for {zone} that differ from this machine's, and may run at the wrong hour",
 		    "update tzdata here; if the warning persists, set the schedule again: zkq cron set -Q {queue} "
 		    "{name} ...",
 		    schedule, { NUMBER("others", others) });
@@ -354,7 +355,7 @@ check_foreign_znodes(const struct checker *checker)
 
 	if (foreign->count)
 		REPORT(checker, LEVEL_NOTE, "ForeignZnodes", "{path}",
-		    foreign->count > 1 ? "and {others} more do not belong to zkq" : "does not belong to zkq",
+		    foreign->count > 1 ? "and {others} more znodes do not belong to zkq" : "does not belong to zkq",
 		    "find out who created it, and delete what is not needed: zkq admin fsck lists them",
 		    .values = { TEXT("path", foreign->path), NUMBER("others", foreign->count - 1) });
 }

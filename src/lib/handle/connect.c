@@ -115,7 +115,8 @@ call_accept_any_tree(struct zkq_call *call)
 	if (!*handle->auth || handle->flags & ZKQ_ANY_TREE)
 		return ZKQ_OK; /* such a handle does not check the tree */
 	if (handle->running != call || call->next)
-		return call_fail(call, ZKQ_EBUSY, "this method must be the only running call of its handle");
+		return call_fail(call, ZKQ_EBUSY,
+		    "this method cannot run concurrently with other calls on the same handle");
 	handle->any_tree_call = call;
 	zk_set_accept(link_zk(handle->link), ZK_ACCEPT_ANY);
 	if (handle->broken == ZKQ_EFOREIGN || handle->broken == ZKQ_ENOAUTH)

@@ -196,7 +196,7 @@ add_tasks(struct selection *selection, json_t *job)
 		    selection->class.where.count ? "matches" : "is running");
 	return call_fail(call, ZKQ_ENOENT, "no worker can run the task: %s is %s%s", get_string(sorted[0], "name"),
 	    get_string(sorted[0], "reason"),
-	    count > 1 ? arena_printf(&call->arena, ", and %zu more are left out", count - 1) : "");
+	    count > 1 ? arena_printf(&call->arena, ", and %zu more are excluded", count - 1) : "");
 }
 
 static int

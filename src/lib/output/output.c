@@ -541,7 +541,7 @@ describe_loss(const struct output *output, enum source source)
 		return arena_printf(arena, "worker %s dropped %" PRId64 " bytes of the output because %s", worker,
 		    dropped, get_string(output->task, "dropped_reason"));
 	return arena_printf(arena, "worker %s cannot be reached, or does not have its output any more%s", worker,
-	    dropped ? arena_printf(arena, "; %" PRId64 " bytes were not kept anyway", dropped) : "");
+	    dropped ? arena_printf(arena, "; %" PRId64 " bytes had already been dropped by the worker", dropped) : "");
 }
 
 static void
@@ -561,11 +561,12 @@ explain_no_output(const struct output *output, json_t *reply)
 		put_problem(reply, "NotStarted", "it has not started yet; zkq logs -f %s waits for it",
 		    output->options.id);
 	else if ((wanted && wanted < last) || !get_string(output->task, "worker"))
-		put_problem(reply, "NotFound", "no worker that can be reached has the output of attempt %d",
+		put_problem(reply, "NotFound", "no reachable worker has the output of attempt %d",
 		    wanted ? wanted : last);
 	else if (has_ended(output))
 		put_problem(reply, "NotFound",
-		    "its output is unknown: the result has none, and worker %s cannot be reached or does not have it",
+		    "its output is unavailable: the result contains none, and worker %s cannot be reached "
+		    "or does not have it",
 		    get_string(output->task, "worker"));
 	else
 		put_problem(reply, "WorkerUnreachable", "its worker %s cannot be reached from here",

@@ -271,7 +271,8 @@ encode_job(struct zkq_call *call, const json_t *request, struct rec_schedule *re
 	if (json_object_get(request, "task"))
 		return reject(call, "job", "a schedule starts either a task or a job");
 	if (json_object_get(job, "all_workers"))
-		return reject(call, "all_workers", "not possible for a schedule, which would miss new workers");
+		return reject(call, "all_workers",
+		    "not possible for a schedule, because workers added later would be left out");
 	if (!json_object_get(job, "name"))
 		put_string(job, "name", get_string(request, "name"));
 	int error = job_prepare(call, job, TASK_TEMPLATE, &plan, &numbered);

@@ -165,7 +165,7 @@ warn_gone(struct zkq_call *call, size_t index, const char *id)
 	    add_value(warnings ? warnings : put_value(call->reply, "warnings", json_array()), json_object());
 
 	put_string(warning, "code", "DependencyGone");
-	put_format(warning, "message", "%s: " NO_TASK_MESSAGE "; it counts as ended", id);
+	put_format(warning, "message", "%s: " NO_TASK_MESSAGE "; the dependency is treated as ended", id);
 	put_int(warning, "index", (int64_t)index);
 	put_string(warning, "id", id);
 }

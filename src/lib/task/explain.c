@@ -149,7 +149,7 @@ describe_candidate(struct arena *arena, const struct found_task *found, const st
 	put_string(object, "worker", worker->name);
 	if (moved) {
 		put_string(object, "reason", "Moved");
-		put_format(object, "lacks", "it is to run on %s", to);
+		put_format(object, "lacks", "the task is being moved to %s", to);
 	} else {
 		put_refusal(object, arena, found, worker, refusal, resource);
 	}
@@ -228,7 +228,8 @@ limit_remedy(struct arena *arena, const struct found_task *found)
 
 	for (const struct limit *limit = placing->limits; limit < placing->limits + placing->limit_count; limit++)
 		if (limit_max(found, limit) == 0)
-			return arena_printf(arena, "the limit %s is 0, so nothing under it runs: zkq limit set %s N",
+			return arena_printf(arena,
+			    "the limit %s is 0, so no task that uses it can start; raise it: zkq limit set %s N",
 			    limit->name, limit->name);
 	return reason_remedy(REASON_LIMIT);
 }
@@ -239,7 +240,7 @@ move_remedy(struct arena *arena, const struct found_task *found, const char *to)
 	const struct worker *worker = match_worker(tree_of(found), to);
 	const struct snapshot_record *record = worker ? tree_snapshot_record(found->snapshot, worker) : NULL;
 	const bool operator_drains = record && record->drain.at_wall_ms && !record->drain.task.token[0];
-	const char *change = "must have room";
+	const char *change = "must have enough free capacity";
 
 	if (!worker)
 		change = "must start";
@@ -250,7 +251,7 @@ move_remedy(struct arena *arena, const struct found_task *found, const char *to)
 	if (found->reason >= REASON_DRAINING && found->reason != REASON_UNFIT && !operator_drains &&
 	    condition_find(found->task->conditions, CONDITION_DRAIN))
 		return arena_printf(arena,
-		    "worker %s must be drained for this task and have no other: zkq worker show %s", to, to);
+		    "worker %s must be drained for this task and finish its other tasks: zkq worker show %s", to, to);
 	if (condition_pins(found->task))
 		return arena_printf(arena, "worker %s %s; the task cannot run elsewhere", to, change);
 	return arena_printf(arena, "worker %s %s; or let the task run elsewhere: zkq migrate --anywhere %s", to, change,
@@ -329,7 +330,7 @@ find_remedy(struct arena *arena, const struct found_task *found)
 	if (entry && reason == REASON_HELD && !found->invalid && condition_holds(entry))
 		return arena_printf(arena, "the job must be released: zkq release %s", job_id);
 	if (reason == REASON_HELD && found->invalid)
-		return arena_printf(arena, "delete that znode, or let a newer dispatcher lead: %s", found->invalid);
+		return arena_printf(arena, "delete that znode, or upgrade the dispatchers: %s", found->invalid);
 	if (entry && entry != found->task && reason == REASON_HELD)
 		return arena_printf(arena, "%s '%s[%u]'", reason_remedy(reason), job_id, found->task->number);
 	/* These two remedies end in a command that needs an argument. */

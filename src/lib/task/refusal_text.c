@@ -61,7 +61,8 @@ describe_capacity(struct arena *arena, const struct place_worker *worker, const 
 	const char *needs = format_amount(arena, name, cpus ? need->slots : amount_of(&need->resources, name));
 
 	if (taken && !cpus && left >= amount_of(&need->resources, name))
-		return arena_printf(arena, "%s: %s of %s free, but fragmented, needs %s", name, free, has, needs);
+		return arena_printf(arena, "%s: %s of %s free, but split across partly used units; the task needs %s",
+		    name, free, has, needs);
 	return taken ? arena_printf(arena, "%s: %s of %s free, needs %s", name, free, has, needs)
 		     : arena_printf(arena, "%s: has %s, needs %s", name, has, needs);
 }
@@ -106,7 +107,7 @@ refusal_text(struct arena *arena, const struct place_worker *worker, const struc
 	case REFUSAL_QUEUE:
 		return queues_of(arena, worker);
 	case REFUSAL_NOT_ON:
-		return "not-on: the task avoids it";
+		return "not-on: the task excludes this worker";
 	case REFUSAL_WHERE:
 		return arena_printf(arena, "where: wants %s", placing->where);
 	case REFUSAL_FEATURE:

@@ -164,8 +164,8 @@ static const struct request_kind kind_migrate = {
 	.write = CALL_MIGRATE,
 	.wait = CALL_MOVED,
 	.scope = SELECT_LIVE,
-	.superseded = "has not moved: the move was withdrawn, or the worker is gone or cannot run it",
-	.pending = "requested; the worker has had no room for it yet",
+	.superseded = "has not moved: the migration was cancelled, or the worker is gone or cannot run it",
+	.pending = "requested; the worker has not had enough free capacity yet",
 	.no_dispatcher = "requested; moves when a dispatcher is back",
 };
 
@@ -324,7 +324,7 @@ verdict_of_result(const struct change *change, const struct target *target, json
 		verdict.message = arena_printf(arena, "has ended on %s", to);
 	else if (requested && change->kind == &kind_update && change->poll &&
 	    get_ms(task, "time_limit_seconds", -1) == change->work.ids.time_limit_ms)
-		verdict.message = "changed; it has ended since";
+		verdict.message = "changed, but the task has ended in the meantime";
 	else
 		verdict = (struct task_verdict){ .error = ZKQ_EENDED, .task = task };
 	return verdict;
@@ -364,7 +364,8 @@ verdict_of_answer(const struct change *change, const struct target *target, cons
 		return (struct task_verdict){ .error = error_of_refusal(answer), .message = answer->text };
 	case ANSWER_BUSY:
 		if (change->work.ids.no_deps && answer->blocked && token_is_member(answer->task_id.token, NULL, NULL))
-			return refusal("Blocked", "not changed: the order of the members of a job cannot be removed");
+			return refusal("Blocked",
+			    "not changed: dependencies between the members of a job cannot be removed");
 		if (change->work.ids.max_running)
 			return refusal("Superseded", "not changed: another request has set a different limit since");
 		return refusal("NotWaiting", kind->busy);
@@ -423,11 +424,12 @@ find_other_condition(const struct change *change, const struct target *target, c
 		inspect_tasks(change->call, &target->selected->text, 1, count_delayed_members, ignore_task, &delayed);
 	if (delayed)
 		return arena_printf(arena,
-		    "the job may start, but members of it have their own start time; "
-		    "run 'zkq update --start-at now --members %s'",
+		    "the job may start, but some of its members have their own start time; run 'zkq update "
+		    "--start-at now --members %s'",
 		    target->selected->text);
 	if (change->kind == &kind_release && json_object_get(task, "job") && has_string(task, "reason", "Held"))
-		return arena_printf(arena, "the job is not held, but members of it are; run 'zkq release --members %s'",
+		return arena_printf(arena,
+		    "the job is not held, but some of its members are; run 'zkq release --members %s'",
 		    target->selected->text);
 	if (!token_is_member(target->selected->id.token, NULL, NULL))
 		return NULL;
@@ -532,8 +534,8 @@ check_cancel(struct change *change, struct target *target, json_t *task)
 		finish(change, target,
 		    refusal("NotWaiting",
 			arena_printf(&change->call->arena,
-			    "not cancelled: the rolling run would go on to the next worker while %s is unfinished; "
-			    "cancel the whole job, or run 'zkq hold %s' first",
+			    "not cancelled: the rolling run would proceed to the next worker while %s is "
+			    "unfinished; cancel the whole job, or run 'zkq hold %s' first",
 			    get_string(task, "worker"), target->selected->job_id ? target->selected->job_id : "JOB")));
 	else if (get_bool(change->call->request, "dry_run"))
 		finish(change, target,
@@ -620,7 +622,8 @@ find_obstacle(struct arena *arena, const struct found_task *found, const char *n
 	if (mismatch == REFUSAL_NONE)
 		return NULL;
 	const char *details = refusal_text(arena, &chosen->place, class, mismatch, about);
-	return arena_printf(arena, "worker %s can never take it: %s", name, details ? details : "see 'zkq explain'");
+	return arena_printf(arena, "worker %s can never run this task: %s", name,
+	    details ? details : "see 'zkq explain'");
 }
 
 static void

@@ -298,7 +298,7 @@ pass_members(struct resolver *resolver, const char *text, const char *numbers)
 	if (resolver->members || filter.given)
 		return ZKQ_OK;
 	return pass_problem(resolver, text,
-	    numbers ? "the job has no such members" : "the job has no members in a state that this applies to");
+	    numbers ? "the job has no such members" : "the job has no members in a state that allows this operation");
 }
 
 /* Reads the number of "[17]". Returns false for any other text. */

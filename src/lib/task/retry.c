@@ -180,7 +180,7 @@ detach_member(struct retry *retry, struct retry_task *task)
 	if (task->has_needs && task->result.attempt == 0 && !retry->no_deps)
 		return "it waits for other members; retry the job, or use --no-deps to run it anyway";
 	task->result.task = job_detach_member(arena, &retry->job, task->result.task);
-	return task->result.task ? NULL : "its files were removed with its job: submit it again";
+	return task->result.task ? NULL : "its sent files were removed together with its job: submit it again";
 }
 
 /*
@@ -473,7 +473,7 @@ find_dependents(struct retry *retry)
 	while (error == ZKQ_OK && unsettled) {
 		if (link_now_ms() + POLL_INTERVAL_MS >= deadline_ms) {
 			retry->why =
-			    "no dispatcher has skipped the tasks that wait for it yet; try again, or use --no-deps";
+			    "the leader has not yet marked its dependent tasks as skipped; try again, or use --no-deps";
 			return ZKQ_ETIMEOUT;
 		}
 		error = call_sleep(call, POLL_INTERVAL_MS);
@@ -523,7 +523,7 @@ static const char *
 describe_obstacle(struct arena *arena, const struct retry_task *other, const char *required)
 {
 	const enum task_state state = other->result.outcome.state;
-	const char *actual = "the result of that task is gone";
+	const char *actual = "the result of that task no longer exists";
 
 	if (other->ended)
 		actual =

@@ -216,7 +216,7 @@ on_class(void *context, const struct zk_reply *reply)
 	if (reply->rc == RC_OK && !reply->bad && reply->record.class.hash_matches)
 		task->class_text = arena_string(&slice->call->arena, reply->record.class.text);
 	else
-		refuse(task, ZKQ_EINVAL, "its class no longer exists; submit it again");
+		refuse(task, ZKQ_EINVAL, "the class record with its requirements no longer exists; submit it again");
 }
 
 static int

@@ -78,10 +78,12 @@ on_answer(void *context, const struct answer *answer)
 		return;
 	}
 	id_write(id, text);
-	json_t *item = answer->kind == ANSWER_RESULT
-	    ? describe_result(id, &answer->result, answer->dead)
-	    : error_item(waiter->call->handle, text, ZKQ_ENOENT,
-		  token_is_member(id->token, NULL, NULL) ? NO_MEMBER_MESSAGE : NO_TASK_MESSAGE);
+	json_t *item;
+	if (answer->kind == ANSWER_RESULT)
+		item = describe_result(id, &answer->result, answer->dead);
+	else
+		item = error_item(waiter->call->handle, text, ZKQ_ENOENT,
+		    token_is_member(id->token, NULL, NULL) ? NO_MEMBER_MESSAGE : NO_TASK_MESSAGE);
 
 	if (describe_member(item, id))
 		put_string(item, "job_id", json_string_value(json_object_getn(waiter->job_ids, id->token, TOKEN_LEN)));

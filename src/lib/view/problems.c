@@ -83,7 +83,7 @@ describe_mismatch(const struct cluster_facts *facts, const struct stuck_tasks *s
 	int count = 0;
 
 	if (to)
-		return arena_printf(arena, "It must run on worker %s, which cannot take it", to);
+		return arena_printf(arena, "It must run on worker %s, which cannot accept it", to);
 	if (stuck->reason != REASON_NO_MATCH)
 		return "Its requirements cannot be read";
 	for (const struct worker *worker = all; worker; worker = worker->hh.next)
@@ -176,8 +176,8 @@ find_worker_problem(const struct cluster_facts *facts, json_t *problems, const j
 		return NULL;
 	const json_t *failure = find_failure_on(facts->failures, "retried", name);
 	failure = failure ? failure : find_failure_on(facts->failures, "groups", name);
-	return problem_new(PROBLEM_WORKER_FAILING, "worker", name, 0, "Tasks of queue %s fail only there%s%s", queue,
-	    failure ? ": " : "", failure ? describe_failure(&facts->call->arena, failure, NULL) : "");
+	return problem_new(PROBLEM_WORKER_FAILING, "worker", name, 0, "Tasks of queue %s fail only on this worker%s%s",
+	    queue, failure ? ": " : "", failure ? describe_failure(&facts->call->arena, failure, NULL) : "");
 }
 
 static void
@@ -192,15 +192,16 @@ add_queue(const struct cluster_facts *facts, json_t *problems, const json_t *que
 	if (get_bool(queue, "paused") && !get_time(queue, "paused_until") &&
 	    (waiting || link_wall_ms() > paused_ms + FORGOTTEN_MS)) {
 		row = add_value(problems,
-		    problem_new(PROBLEM_QUEUE_PAUSED, "queue", name, paused_ms, "%s with no end; %lld task%s waiting",
-			describe_pause(&facts->call->arena, queue), waiting, waiting == 1 ? " is" : "s are"));
+		    problem_new(PROBLEM_QUEUE_PAUSED, "queue", name, paused_ms,
+			"%s, with no resume time; %lld task%s waiting", describe_pause(&facts->call->arena, queue),
+			waiting, waiting == 1 ? " is" : "s are"));
 		PUT_COMMAND(row, "zkq", "queue", "resume", name);
 		put_action(row, "queue.resume", json_pack("{ss}", "queue", name), 0);
 	}
 	if (dead && !has_failing_tasks(problems, name)) {
 		row = add_value(problems,
 		    problem_new(PROBLEM_DEAD_LETTERS, "queue", name, 0,
-			"%lld task%s given up; retry them, or remove them with zkq discard", dead,
+			"%lld task%s failed permanently; retry them, or remove them with zkq discard", dead,
 			dead == 1 ? " was" : "s were"));
 		PUT_COMMAND(row, "zkq", "retry", "--failed", "-s", "dead", "-Q", name);
 		put_action(row, "task.retry", json_pack("{ss s[s]}", "queue", name, "states", "dead"), dead);

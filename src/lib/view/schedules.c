@@ -248,7 +248,7 @@ find_problem(const struct evaluation *evaluation, const json_t *schedule, const 
 
 		verb = "run";
 		row = problem_new(PROBLEM_SCHEDULE_MISSED, "schedule", name, get_time(run, "at"),
-		    "The run did not start: %s", why ? why : "it was too late");
+		    "The run did not start: %s", why ? why : "its start deadline had passed");
 	} else if (get_bool(schedule, "overdue") && get_time(run_at(schedule, 0), "at") > success_ms &&
 	    !has_string(schedule, "reason", "NoMatch") && !has_string(schedule, "reason", "QueuePaused")) {
 		row = problem_new(PROBLEM_SCHEDULE_OVERDUE, "schedule", name, get_time(schedule, "last_done"), "%s",

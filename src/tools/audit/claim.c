@@ -339,7 +339,7 @@ claim_marked(struct step *step, const struct change *change, const struct node *
 		session_by_hand(step, &task->by_hand, "I7", change->path, "changed");
 	else if (strcmp(step->worker->name, node->worker) != 0 ||
 	    !has_worker_change(step, CHANGE_CHECK, NODE_LIVE, node))
-		finding_fault(step, "I7", "%s is marked by worker %s", change->path, step->worker->key);
+		finding_fault(step, "I7", "%s is marked as started by worker %s", change->path, step->worker->key);
 	if (!claim)
 		return;
 	if (!claim->version)
@@ -366,7 +366,7 @@ claim_changed(struct step *step, const struct change *change, const struct node 
 	} else if (node->together <= 1) {
 		claim_marked(step, change, node);
 	} else if (step->actor == ACTOR_WORKER) {
-		finding_fault(step, "I4", "%s is marked, although it claims many tasks", change->path);
+		finding_fault(step, "I4", "%s is marked as started, although it claims several tasks", change->path);
 	} else {
 		session_by_hand(step, NULL, "I7", change->path, "changed");
 	}

@@ -331,9 +331,10 @@ range_join(struct step *step, const struct change *change, const struct node *zn
 		task = claim->task;
 	}
 	if (change->len > 0)
-		session_fault(step, "I4", "%s has data, although it claims many tasks", change->path);
+		session_fault(step, "I4", "%s has data, although it claims several tasks", change->path);
 	if (task && task_is_marked(step->audit, task))
-		session_fault(step, "I9", "%s claims many tasks; none of them can be marked as started", change->path);
+		session_fault(step, "I9", "%s claims several tasks; none of them can be marked as started",
+		    change->path);
 	if (range->held)
 		return;
 	if (range->known)

@@ -276,7 +276,7 @@ print_server(const struct server *server, const struct server *history)
 		printf("pause     %s from %s: tasks waited, and none was assigned\n",
 		    duration_short(totals->longest_pause_ms, text), format_time(totals->longest_pause_at_ms, time));
 	if (totals->refused_leader + totals->refused_worker)
-		printf("refused   %s of leaders, %lld of workers\n",
+		printf("refused   %s from leaders, %lld from workers\n",
 		    format_count(totals->refused_leader, "multi", "multis"), (long long)totals->refused_worker);
 	for (const struct session *session = NULL; (session = session_next(server->audit, session));)
 		if (session_shown(session))
@@ -343,9 +343,9 @@ invalid_reason(const struct server *servers, int count, const struct comparison 
 static const char *
 verdict_text(const struct server *servers, int count, const struct comparison *agreement)
 {
-	const char *why = agreement->strangers
-	    ? "these are logs of different ensembles"
-	    : audit_why_unknown(servers[agreement->history < 0 ? 0 : agreement->history].audit);
+	const struct server *audited = &servers[agreement->history < 0 ? 0 : agreement->history];
+	const char *why =
+	    agreement->strangers ? "these are logs of different ensembles" : audit_why_unknown(audited->audit);
 
 	switch (agreement->verdict) {
 	case VERDICT_VALID:

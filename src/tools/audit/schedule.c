@@ -183,7 +183,7 @@ check_cursor(struct step *step, struct schedule *schedule, const struct change *
 		schedule->set_back++;
 		if (count || cursor->at_ms > step->txn->wall_ms + CLOCK_GRACE_MS ||
 		    schedule->at_ms <= step->txn->wall_ms)
-			finding_fault(step, "I17", "the cursor of schedule %s goes back", schedule->name);
+			finding_fault(step, "I17", "the cursor of schedule %s moves backwards", schedule->name);
 		return;
 	}
 	check_runs(step, schedule, cursor, count, same ? schedule->at_ms : 0, made);

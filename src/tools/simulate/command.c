@@ -122,7 +122,7 @@ cmd_simulate(int argc, char **argv)
 	if (!workers_file || !tasks_file)
 		return cli_usage("--%s is missing", workers_file ? "tasks" : "workers");
 	if (!strcmp(workers_file, "-") && !strcmp(tasks_file, "-"))
-		return cli_usage("standard input cannot be both files");
+		return cli_usage("--workers and --tasks cannot both read standard input");
 	json_t *request = json_object();
 	put_string(request, "policy", strcmp(policy, "all") ? policy : NULL);
 	put_int(request, "seed", seed);
