@@ -96,7 +96,7 @@ export_to_file(void)
 	if (code)
 		return code;
 	char *part = xasprintf("%s.part", file);
-	/* An existing file would keep its owner, its mode and its readers. */
+	/* Remove any old temporary file: reusing it would keep its owner, its mode, and readers that have it open. */
 	unlink(part);
 	int fd = open(part, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
 	FILE *out = fd < 0 ? NULL : fdopen(fd, "w");

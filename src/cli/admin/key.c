@@ -300,7 +300,7 @@ print_sweep(const json_t *reply, double seconds)
 	admin_key_print("\n");
 }
 
-/* Runs admin.secure and prints the result. Returns 0 only if the tree is completely closed. */
+/* Runs admin.secure and prints the result. Returns 0 only if every znode is now restricted to the access keys. */
 static int
 secure_and_report(const char *mode, const char *keys)
 {

@@ -53,7 +53,10 @@ cli_exit_code(const json_t *error)
 
 	if (has_string(error, "code", "Cancelled") && cli_signal)
 		return EXIT_SIGNAL + cli_signal;
-	/* For commands that take many tasks, EXIT_NO already means that some had ended or that none matches. */
+	/*
+	 * A mistyped --queue gets its own exit code, because for commands that take many tasks, EXIT_NO already means
+	 * that some had ended or that none matches.
+	 */
 	if (has_string(error, "code", "NoQueue") && options_given("queue"))
 		return EXIT_DATA;
 	/* A command that only reads and got no answer cannot have had an effect. */

@@ -20,7 +20,7 @@ int cli_call(const char *method, json_t *request, json_t **reply);
  * not NULL, it receives the items as they arrive.
  */
 int cli_try(const char *method, json_t *request, zkq_json_item_fn *on_item, void *context, json_t **reply);
-/* Returns what belongs between the message and the hint of an error object. */
+/* Returns the separator to print between the message and the hint of an error object: ": " or "; ". */
 const char *cli_hint_separator(const json_t *error);
 /* Prints an error reply on standard error, and with --json on standard output too. Returns the exit code. */
 int cli_report(json_t *reply);
@@ -60,7 +60,8 @@ struct item_table {
 	const struct table_column *columns;
 	int count;
 	/*
-	 * Adds members to cells, which override those of the item; "color" is the SGR number of "state". May be NULL.
+	 * Adds text to the object cells, by field name, to be shown in place of the item's own members. The member
+	 * "color" is the ANSI color code (SGR number) for the column "state". May be NULL.
 	 */
 	void (*format)(const json_t *item, json_t *cells);
 	const char *empty; /* the message if there are no items; may be NULL */

@@ -533,7 +533,7 @@ parse_words(const struct options *options, const struct option_list *first, cons
 	argv[argc++] = options->program;
 	for (int i = 0; i < first->count + second->count; i++)
 		argv[argc++] = i < first->count ? first->items[i] : second->items[i - first->count];
-	/* The parser appends to lists. */
+	/* The parser appends to list options, so clear the values from any earlier parse. */
 	for (int table = 0; table < OPTION_TABLES_MAX && options->tables[table]; table++)
 		for (const struct option_row *row = options->tables[table]; row->name; row++)
 			if (row->kind == OPTION_LIST)
@@ -551,7 +551,10 @@ cli_check_task_options(const char *where, const char **words, int count)
 	char *program = xasprintf("%s: %s", parsed.program, where);
 	const struct options task_only = { .program = program,
 		.call = parsed.call,
-		/* The list ends at the first NULL, and some commands have no task_starts. */
+		/*
+		 * The array of tables ends at the first NULL, so missing job_options need a placeholder, and
+		 * task_starts comes last.
+		 */
 		.tables = { running->task_options, running->job_options ? running->job_options : no_options,
 		    running->task_starts },
 		.hints = parsed.hints,
@@ -621,7 +624,7 @@ cli_open_handle(struct zkq **handle)
 		.config = settings.config,
 		.session_timeout_ms = settings.session_ms,
 		.timeout_ms = (int)settings.timeout_ms,
-		/* A user who gives a timeout may be waiting for a server to start. */
+		/* With an explicit --timeout, keep trying to connect: the user may be waiting for a server to start. */
 		.flags = settings.timeout_given ? ZKQ_PROBE_SERVERS : ZKQ_FAIL_FAST,
 		.on_open_tree = strncmp(running->name, "admin", 5) != 0 && !running->reads ? on_open_tree : NULL };
 	/* An offline command needs neither servers nor valid keys, but a handle always connects. Port 1 is unused. */

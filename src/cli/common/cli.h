@@ -28,16 +28,16 @@ struct command {
 	const struct option_hint *hints;       /* see struct options */
 	const struct option_hint *more_hints;  /* see struct options */
 	bool runs;    /* The operands are the user's command, so option parsing stops at the first one. */
-	bool named;   /* A name may come before or between the options. */
+	bool named;   /* The first operand is a name, such as that of a schedule, and options may follow it. */
 	bool as_task; /* The command exits with the task's exit code, so its own errors become EXIT_ZKQ_ERROR. */
-	/* Predicts as_task from unparsed arguments, so that usage errors get the right exit code. May be NULL. */
+	/* Predicts as_task from the unparsed arguments, so that usage errors get the right exit code. May be NULL. */
 	bool (*as_task_by)(char **argv);
 	/* the kind of its single operand, such as "queue"; "" = none; NULL = run() checks the operands */
 	const char *operand;
-	bool reads;                        /* The command changes nothing, so a timeout cannot hide an effect. */
-	bool lists;                        /* The command prints a table and accepts --output. */
-	bool local;                        /* The command has no connection options. */
-	bool apart;                        /* The command is a separate program, which zkq executes. */
+	bool reads; /* The command changes nothing, so after a timeout it is certain that it had no effect. */
+	bool lists; /* The command prints a table and accepts --output. */
+	bool local; /* The command has no connection options. */
+	bool apart; /* The command is a separate program, which zkq executes. */
 	int (*run)(int argc, char **argv); /* Receives the NULL-terminated operands, and returns the exit code. */
 };
 
@@ -92,15 +92,16 @@ bool cli_confirm(const char *format, ...) __attribute__((format(printf, 1, 2)));
 /* Prints a usage error that refers to --help, and returns the exit code. */
 int cli_usage(const char *format, ...) __attribute__((format(printf, 1, 2)));
 /*
- * Prints an error message, and with --json also an error object whose code is word. id may be NULL. Returns
- * cli_own(code).
+ * Prints an error message, and with --json also an error object whose member "code" is word, such as "NotFound". id is
+ * the task concerned, or NULL. retry_safe reports whether the command can safely be run again. code is the exit code;
+ * returns cli_own(code).
  */
 int cli_fail(int code, const char *word, const char *id, bool retry_safe, const char *format, ...)
     __attribute__((format(printf, 5, 6)));
 /* Records that tasks were accepted. Later errors then have retry_safe false, as a rerun would submit them twice. */
 void cli_accepted(void);
 bool cli_has_accepted(void);
-/* Returns the member "reads" of the running command. */
+/* Returns whether the running command changes nothing (its member "reads"). */
 bool cli_only_reads(void);
 /* Returns a new reply with the schema zkq.error/1. id may be NULL. */
 struct json_t *cli_error_reply(const char *code, const char *id, bool retry_safe, const char *message);

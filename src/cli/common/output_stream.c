@@ -100,7 +100,10 @@ output_stream_discard(void)
 		return true; /* a terminal or /dev/null */
 	const bool shared = out.st_dev == err.st_dev && out.st_ino == err.st_ino;
 	const off_t written = (off_t)(stdout_bytes + (shared ? stderr_bytes : 0));
-	/* Any other size means that truncating would destroy what another process has written. */
+	/*
+	 * Truncate only if the file has grown by exactly what we wrote; otherwise another process has written to it
+	 * too.
+	 */
 	if (settings.json || !S_ISREG(out.st_mode) || start < 0 || out.st_size != start + written)
 		return false;
 	return ftruncate(STDOUT_FILENO, start) == 0 && lseek(STDOUT_FILENO, start, SEEK_SET) == start;

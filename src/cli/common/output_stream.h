@@ -18,8 +18,8 @@ uint64_t output_stream_shown(int stream);
 /* Returns whether some of a task's standard error could not be written. */
 bool output_stream_lost_stderr(void);
 /*
- * Removes the output of an attempt by truncating standard output. Returns false if its standard output stays in a pipe
- * or file, where a program would take it for that of the next attempt.
+ * Takes back the output of an attempt that will be repeated, by truncating standard output if that is a file. Returns
+ * false if the output remains in a pipe or file, where a program would mistake it for that of the next attempt.
  */
 bool output_stream_discard(void);
 /* Like output_stream_discard(), but the output stays: the next attempt continues it. */

@@ -82,7 +82,7 @@ request_report(const json_t *item)
 	return get_bool(item, "pending") ? EXIT_TEMPORARY : EXIT_OK;
 }
 
-/* The exit code of a command is the first one of the highest severity. */
+/* Ranks an exit code. When tasks have different outcomes, the command exits with the first code of the highest rank. */
 static int
 severity(int code)
 {
@@ -209,6 +209,6 @@ request_run(const struct request_command *command, char **operands, json_t *requ
 		cli_message("%s", get_string(json_object_get(reply, "error"), "message"));
 		state.code = cli_exit_code(json_object_get(reply, "error"));
 	}
-	/* EXIT_UNAVAILABLE promises that nothing was sent. */
+	/* EXIT_UNAVAILABLE promises that nothing was sent, so it must not be used once tasks have been accepted. */
 	return state.code == EXIT_UNAVAILABLE && cli_has_accepted() ? EXIT_TEMPORARY : state.code;
 }

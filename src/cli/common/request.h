@@ -20,8 +20,13 @@ struct request_command {
 	 * were counted are changed. May be NULL.
 	 */
 	int (*confirm)(int count, int running);
-	const char *scope; /* that of the method, for task.select; needed with confirm and REASON_CONTAINS_ROW */
-	bool may_be_empty; /* it is a success that no task matches, unless a name or a reason may be mistyped */
+	/*
+	 * the tasks that the method applies to by default, passed to task.select; needed with confirm and
+	 * REASON_CONTAINS_ROW
+	 */
+	const char *scope;
+	/* Exit with 0 if no task matches, unless the selector has a value that may be mistyped, such as a name. */
+	bool may_be_empty;
 	/* Prints an item, unless --json is given, and returns its exit code. NULL = request_report(). */
 	int (*report)(const json_t *item);
 };
@@ -31,7 +36,7 @@ int request_run(const struct request_command *command, char **operands, json_t *
 int request_report(const json_t *item);
 /* Prints "ID  TEXT" on standard output, unless --quiet or --json is given. */
 void request_print(const json_t *item, const char *format, ...) __attribute__((format(printf, 2, 3)));
-/* Describes the result in an item with the error "Ended": "FAILED (exit 2)". Static. */
+/* Describes how the task ended, for an item with the error "Ended": "FAILED (exit 2)". Returns a static buffer. */
 const char *request_result_text(const json_t *item);
 /* Returns whether the item has an error with this code. */
 bool request_has_error(const json_t *item, const char *code);

@@ -93,7 +93,10 @@ reject_id(const char *text)
 static bool
 add_id(json_t *ids, const char *text)
 {
-	/* Commands that only show tasks also take those that are still in an inbox. */
+	/*
+	 * Commands that only show tasks also accept the znode name of a task that is still in an inbox, and has no id
+	 * yet.
+	 */
 	const bool inbox = cli_only_reads() && cli_own(EXIT_NO) == EXIT_NO && !choice.no_inbox_names;
 	char last[ZKQ_ID_SIZE];
 	char *stem = xasprintf("%.*s", (int)strcspn(text, "["), text);
@@ -130,7 +133,10 @@ read_ids(json_t *ids, bool *plausible)
 	return code;
 }
 
-/* A word that cannot be an id is an error only if no other one can be. Otherwise, it is reported as an unknown task. */
+/*
+ * Adds the operands to the request as "ids". Fails if none of them looks like an id. If at least one does, the
+ * malformed ones are passed on too, and are later reported as unknown tasks.
+ */
 static int
 add_ids(json_t *request, char **operands)
 {

@@ -14,10 +14,11 @@ extern struct choice {
 	const char *queue, *name, *states;
 	const char *worker, *since, *until;
 	const char *schedule, *error;
-	const char *user;    /* the submitter, "anna" or "anna@desk3" */
-	bool members;        /* the members of jobs in place of the jobs */
-	bool failed;         /* the option --failed of status and retry */
-	bool no_inbox_names; /* set by a command that only reads, but needs a task with an id */
+	const char *user; /* the submitter, "anna" or "anna@desk3" */
+	bool members;     /* select the member tasks of jobs instead of the jobs themselves */
+	bool failed;      /* the option --failed of status and retry */
+	/* reject the names of inbox znodes as ids; set by a read-only command that needs a real task id */
+	bool no_inbox_names;
 } choice;
 
 /* The options that select tasks, as rows of the table of a command. */
@@ -50,9 +51,10 @@ bool selector_has_filter(void);
 /* Prints the usage error for a command line that selects nothing, and returns the exit code. */
 int selector_missing(void);
 /*
- * Calls a method with items, and then passes each item to a function that may call other methods. Meanwhile, the items
- * are kept in a temporary file, because there may be millions. Takes ownership of request. Returns the exit code of the
- * method, or the first one of each that is not 0. *count receives the number of items, before the first is passed on.
+ * Calls a method that streams items, and afterwards passes each item to the function each, which may call other
+ * methods. Meanwhile, the items are kept in a temporary file, because there may be millions. Takes ownership of
+ * request. Returns the exit code of the method if it fails, and otherwise the first nonzero result of each, or 0.
+ * *count receives the number of items, before the first is passed on.
  */
 int selector_each(const char *method, json_t *request, int (*each)(const json_t *item), int64_t *count);
 /* Prints the message for an item that has the member "error", and returns its exit code. */

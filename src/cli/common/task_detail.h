@@ -19,7 +19,10 @@ void print_value(const json_t *value);
 void task_print_definition(const json_t *definition);
 /* Prints the counts, limits and unsuccessful members of a job. Does nothing for another task. */
 void task_print_job(const json_t *task);
-/* Prints the hold, move, start times and dependencies of a live task, as far as it has them. */
+/*
+ * Prints what restricts the start of a live task, if anything: a hold, a pending move to another worker, start times
+ * and dependencies.
+ */
 void task_print_conditions(const json_t *task);
 
 /*

@@ -119,7 +119,7 @@ task_outcome(const json_t *task, char buffer[TASK_TEXT_SIZE])
 		append_clause(buffer, "", "time limit");
 	else if (reason && !has_string(task, "state", reason))
 		append_clause(buffer, "", reason);
-	/* The reason of a dead letter that was retried already names the new task. */
+	/* Do not name the new task twice: the reason of a retried dead letter already contains its id. */
 	if (retried_as && !strstr(buffer, retried_as))
 		append_clause(buffer, "retried as ", retried_as);
 	return buffer;
@@ -210,7 +210,7 @@ cli_format_age(int64_t wall_ms, char buffer[32])
 
 /* ---- table rows ---- */
 
-/* Returns at most QUOTE_MAX, without splitting a character. */
+/* Returns how many bytes of text to show: at most QUOTE_MAX, without splitting a UTF-8 character. */
 static int
 quoted_length(const char *text)
 {
@@ -272,7 +272,10 @@ summarize(const json_t *task, const char *outcome, const char *line, const char 
 		return xasprintf("%s (%s)", worker, outcome);
 	if (is_in_state(task, "done"))
 		return xstrdup(worker ? worker : outcome);
-	/* Without output, the error line only repeats the outcome. */
+	/*
+	 * Prefer the task's error line to its last line of output. If there was no output, the error line would only
+	 * repeat the outcome.
+	 */
 	if (*line && get_string(task, "error_line") && !get_int(task, "signal", 0) && !is_in_state(task, "timeout"))
 		line = get_string(task, "error_line");
 	if (task_has_ended(task))

@@ -6,7 +6,7 @@
 
 #include "cli/common/call.h"
 
-/* A reason can name files and directories. */
+/* The buffer size for texts about a task. It is large because the reason of a task can contain paths. */
 #define TASK_TEXT_SIZE 768
 #define TASK_ID_SIZE (ZKQ_ID_SIZE + 16)
 #define TASK_COLUMNS 24
@@ -26,7 +26,7 @@ const char *task_outcome(const json_t *task, char buffer[TASK_TEXT_SIZE]);
 const char *task_member_counts(const json_t *task, char buffer[TASK_TEXT_SIZE]);
 /* Returns the state in upper case. */
 const char *task_state_title(const json_t *task, char buffer[32]);
-/* Returns the SGR number for the state, or 0. */
+/* Returns the ANSI color code (SGR number) for the task's state, or 0 for no color. */
 int task_color(const json_t *task);
 /* Returns the last line of the output, escaped for a terminal, or "". The caller frees it. */
 char *task_last_line(const json_t *task);

@@ -17,6 +17,7 @@ struct crontab {
 	const char *shell, *home, *zone; /* SHELL, HOME and CRON_TZ; NULL = not set */
 	char above[CRONTAB_NAME];        /* the one-word comment on the previous line; "" = none */
 	struct option_list recipients;   /* the addresses in MAILTO, each as "mailto:ADDRESS" */
+	/* The note about how MAILTO differs from cron has been added once. */
 	bool mail_reported;
 	/* for the last line: how it behaves differently than under cron, or why it is invalid */
 	struct option_list notes;

@@ -68,7 +68,10 @@ is_any(const char *field)
 	return strcmp(field, "*") == 0 || strcmp(field, "?") == 0;
 }
 
-/* Quartz and AWS count from 1 for Sunday. Names mean the same everywhere. */
+/*
+ * Copies a weekday field of Quartz or AWS, where 1 is Sunday, to names, and replaces the numbers by weekday names,
+ * which mean the same in every dialect.
+ */
 static void
 name_weekdays(const char *field, char names[3 * TEXT_MAX + 1])
 {

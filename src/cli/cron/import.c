@@ -132,7 +132,10 @@ make_task(const struct crontab_entry *entry)
 		const char *pair = crontab.env.items[i], *equals = strchr(pair, '=');
 		json_t *value = json_string(equals + 1);
 
-		/* The library rejects null, so a line is not imported with a damaged variable. */
+		/*
+		 * A value that is not UTF-8 becomes null. The library rejects that, so the line fails instead of losing
+		 * the variable.
+		 */
 		json_object_setn_new_nocheck(env, pair, (size_t)(equals - pair), value ? value : json_null());
 	}
 	json_object_update(env, json_object_get(task, "env"));
@@ -357,7 +360,10 @@ match_lines(void)
 
 	for (enum schedule_match level = MATCH_IDENTICAL; level <= weakest; level++)
 		for (struct cron_line *line = lines; line < lines + line_count; line++) {
-			/* line->match is a lower bound: other lines only take schedules away. */
+			/*
+			 * line->match is the best match found earlier. It can only get worse, because other lines only
+			 * take schedules away.
+			 */
 			if (line->existing || line->match > level)
 				continue;
 			const json_t *closest = find_closest(line, &line->match);

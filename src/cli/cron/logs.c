@@ -34,7 +34,10 @@ consider_run(void *context, json_t *task)
 	snprintf(latest->id, sizeof latest->id, "%s", get_string(task, "id"));
 }
 
-/* A result need not contain its task; then only the name connects it with the schedule. */
+/*
+ * Considers a task for the latest run if it belongs to the schedule. A result may lack the task's definition, which
+ * names the schedule; then the task name is compared instead.
+ */
 static void
 consider_task(void *context, json_t *task)
 {

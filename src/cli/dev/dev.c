@@ -30,7 +30,8 @@
 #include "core/util/alloc.h"
 
 #define DIRECTORY_PREFIX "zkq-dev-" /* of the temporary directory; random letters follow */
-#define LOCK_GRACE_S 10             /* a lock file this new may not be locked yet */
+/* a directory whose lock file is newer than this is not stale: its creator may not have locked it yet */
+#define LOCK_GRACE_S 10
 #define JAR "/usr/share/java/zookeeper.jar"
 #define CLASSES ":" JAR ":/usr/share/java/slf4j-log4j12.jar:/usr/share/java/log4j-1.2.jar"
 #define READY_MS 40000 /* startup timeout; a JVM starts slowly on a busy machine */
@@ -353,7 +354,7 @@ start_zookeeper(int64_t deadline)
 
 /* ---- tree ---- */
 
-/* Dispatchers do not create the tree when there is an access key. */
+/* Creates the zkq tree in ZooKeeper, because dispatchers do not create it when there is an access key. */
 static int
 make_tree(int64_t deadline)
 {
@@ -451,7 +452,7 @@ find_ended(void)
 	return NULL;
 }
 
-/* The timeout is short so that signals and daemons that have exited are noticed. */
+/* Calls a method with a short timeout, so that the caller soon notices signals and daemons that have exited. */
 static bool
 query(const char *method, json_t **reply)
 {

@@ -134,7 +134,10 @@ send_mail(const char *address, const char *id, const char *subject, const char *
 
 /* ---- webhooks ---- */
 
-/* Output must not end the code block or mention a whole channel, as in "<!channel>". */
+/*
+ * Neutralizes chat markup in place, so that task output cannot end the code block or mention a whole channel, as in
+ * "<!channel>".
+ */
 static void
 disarm_markup(char *text)
 {
@@ -155,7 +158,10 @@ post_json(const char *url, const char *id, FILE *body)
 		"/dev/null", "--write-out", "%{http_code}", "--header", "Content-Type: application/json", "--header",
 		"Expect:", "--data-binary", "@-", "--config", config_path, NULL };
 
-	/* The URL of a webhook is its credential, and every user can read a command line. */
+	/*
+	 * Pass the URL to curl in a configuration file: it is the webhook's credential, and every user can read a
+	 * command line.
+	 */
 	fputs("url = \"", config);
 	for (const char *at = url; *at; at++)
 		fprintf(config, "%s%c", *at == '"' || *at == '\\' ? "\\" : "", *at);

@@ -30,7 +30,10 @@ on_file(void *names, const char *name)
 
 /* ---- sending ---- */
 
-/* The kernel would refuse these scripts, but only after the task has waited for its turn. */
+/*
+ * Rejects a script that the kernel cannot execute. Otherwise the user would find out only after the task has waited in
+ * the queue.
+ */
 static int
 check_script(const struct script *script)
 {
@@ -215,7 +218,10 @@ on_data(void *archive, json_t *item)
 	free(data);
 }
 
-/* The archive may be large, and /tmp may be small. Returns NULL with errno. */
+/*
+ * Opens a temporary file in the target directory, because the archive may be too large for /tmp. Returns NULL and sets
+ * errno on failure.
+ */
 static FILE *
 open_temporary(int directory_fd)
 {

@@ -30,7 +30,7 @@ static struct {
 	char id[ZKQ_ID_SIZE];
 	const char *noun; /* "task" or "job" */
 	bool owner;
-	bool service;                      /* the output of all attempts is wanted */
+	bool service; /* the task restarts whenever it ends, so the output of all attempts is shown */
 	volatile sig_atomic_t interrupted; /* the signal because of which the task is being cancelled */
 	unsigned cancel_s;                 /* how long a cancel may take */
 	bool mixed;                        /* standard output also holds the output of an earlier attempt */
@@ -80,7 +80,7 @@ write_message(const char *before, const char *after)
 		return; /* there is no other place to report it */
 }
 
-/* The cancel has had no effect, because the dispatchers or the worker are down. */
+/* Gives up waiting when a cancel has not ended the task in time, because the dispatchers or the worker are down. */
 static void
 on_alarm(int signal_number)
 {
@@ -161,7 +161,10 @@ follow_report_end(const json_t *task)
 {
 	const int code = task_exit_code(task);
 	const bool has_reason = get_string(task, "reason") != NULL;
-	/* Without the message of the shell, a user would take this code for a problem on the local machine. */
+	/*
+	 * Explain exit codes 126 and 127 if no output was shown, or the user would suspect a missing program on the
+	 * local machine.
+	 */
 	const bool not_executed = (code == EXIT_NOT_FOUND || code == EXIT_NOT_EXECUTABLE) && !bytes_shown();
 	const bool unusual = code == EXIT_ZKQ_ERROR || get_int(task, "signal", 0) || has_reason ||
 	    has_string(task, "state", "timeout") || not_executed;
@@ -223,7 +226,7 @@ follow_begin(const char *id, const char *noun, bool owner, const json_t *task)
 	json_decref(ids);
 }
 
-/* A local command would die of SIGPIPE at this point, as yes(1) does before head(1). */
+/* Cancelling mirrors a local command, which would die of SIGPIPE at this point, as yes(1) does in "yes | head". */
 void
 follow_check_reader(void)
 {
@@ -311,7 +314,10 @@ find_missing_output(const json_t *task)
 	    output_stream_shown(0) > out ? ", all on standard output" : "");
 }
 
-/* A script must not continue with a truncated file. After an interrupt, the exit code reports that instead. */
+/*
+ * Reports incomplete output and turns it into a failure, so that a script does not continue with a truncated file.
+ * After an interrupt, the exit code reports the interrupt instead.
+ */
 static int
 check_output(const json_t *reply, int code)
 {
@@ -353,7 +359,10 @@ report_result(const json_t *task)
 	return task_exit_code(task);
 }
 
-/* Returns code if the files have arrived, and otherwise the exit code of that failure. */
+/*
+ * Fetches the files that the task has returned into the current directory. Returns code, or EXIT_ZKQ_ERROR if that
+ * fails.
+ */
 static int
 receive_files(const json_t *task, int code)
 {

@@ -30,7 +30,7 @@ void follow_begin(const char *id, const char *noun, bool owner, const json_t *ta
 void follow_check_reader(void);
 /* Returns the signal that caused the task or job to be cancelled, or 0. */
 int follow_interrupted(void);
-/* Takes the outcome of the wait. Returns 0, or the exit code after printing the error. */
+/* Evaluates the error and the reply of the method that waited. Returns 0, or the exit code after printing the error. */
 int follow_end(int error, json_t *reply);
 
 /* The following functions print messages about an ended task on standard error. */

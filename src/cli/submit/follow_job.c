@@ -166,7 +166,10 @@ show_output(const json_t *member, const char *tag)
 	else if (len)
 		show_data(&shown, err > 0, tail, len);
 	free(tail);
-	/* Otherwise the next tag would be in the middle of a line, or the bar would overwrite the line. */
+	/*
+	 * End an unfinished line. Otherwise the next tag would be in the middle of it, or the progress bar would
+	 * overwrite it.
+	 */
 	for (int stream = 0; stream < 2; stream++)
 		if (shown.in_line[stream] && !settings.json && (tag || isatty(stream ? STDERR_FILENO : STDOUT_FILENO)))
 			show_data(&shown, stream, "\n", 1);
@@ -203,7 +206,10 @@ receive_files(const json_t *member, const json_t *patterns)
 static bool
 show_next_member(void)
 {
-	/* When the waits are over, nothing can fill a gap in the order. */
+	/*
+	 * With keep_order, wait for the next member by number. Once all waits have ended, skip a member that has no
+	 * result.
+	 */
 	const bool ordered = state.options->keep_order && state.next;
 	void *entry = ordered ? json_object_iter_at(state.ended, json_object_iter_key(state.next))
 			      : json_object_iter(state.ended);

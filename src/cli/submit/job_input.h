@@ -7,9 +7,9 @@
 #include "cli/common/call.h"
 
 enum job_input_kind {
-	INPUT_ITEMS,    /* any bytes; gives the items of an array */
-	INPUT_COMMANDS, /* shell commands; gives tasks */
-	INPUT_TASKS,    /* JSON objects; gives tasks */
+	INPUT_ITEMS,    /* each line is an item that is substituted into the command; any bytes */
+	INPUT_COMMANDS, /* each line is a shell command, and becomes a task */
+	INPUT_TASKS,    /* each line is a task in JSON */
 };
 
 struct job_input {

@@ -19,7 +19,8 @@
 #include "cli/submit/job_preview.h"
 #include "cli/submit/task_options.h"
 
-#define EXPLAIN_MS 2000        /* a warning is not worth a longer wait */
+/* timeout for finding out whether the new task can start; a warning is not worth a longer wait */
+#define EXPLAIN_MS 2000
 #define LONG_TIMEOUT_MS 300000 /* a --timeout this long was probably meant as the task's time limit */
 
 static const char *stream, *dry;
@@ -180,7 +181,7 @@ check_program(char **operands, enum submit_then then)
 
 	if (!name || !operands[1] || strchr(name, '/') || cli_in_path(name, path))
 		return 0;
-	/* The operands are the end of the command line. */
+	/* The operands are the tail of argv, so operands[-1] is the last option. */
 	if (settings.quiet && ends_with_quiet(operands[-1]) &&
 	    (strcmp(operands[1], "--") == 0 || lists_name("queue.list", name)))
 		return cli_usage(
@@ -245,7 +246,10 @@ print_accepted(const json_t *reply, const json_t *item, enum submit_then then)
 		puts(id);
 	else if (!settings.quiet)
 		cli_message("%s", id);
-	/* Without its id, the user could not find the task. */
+	/*
+	 * If the id cannot be written to standard output, print it on standard error, or the user could not find the
+	 * task.
+	 */
 	if (fflush(stdout) != 0)
 		cli_message("accepted as %s", id);
 	if (get_bool(item, "existed") && !settings.quiet)
@@ -304,7 +308,7 @@ submit_task(json_t *task, enum submit_then then)
 	return then == SUBMIT_ONLY ? EXIT_OK : follow_task(id, then != SUBMIT_WAIT, then == SUBMIT_RUN, task);
 }
 
-/* A repeated idempotency key may stand for a job that has failed since. */
+/* Warns if the existing job that a repeated idempotency key refers to has failed. */
 static void
 warn_if_job_failed(const char *id)
 {

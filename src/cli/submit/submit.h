@@ -26,7 +26,10 @@ int submit_stream(const char *file, const char *queue, bool hold, bool dry);
 
 /* If standard error is a terminal, warns when no worker could run the accepted task, or the cluster cannot start it. */
 void submit_warn_if_stuck(const char *id);
-/* Warns if an item of task.submit stands for an earlier task that has ended without success. */
+/*
+ * Warns if an item of task.submit reports that its idempotency key belongs to an earlier task that has ended without
+ * success.
+ */
 void submit_warn_if_failed(const json_t *item);
 /* Prints the warnings of a reply of task.submit, each at most once. */
 void submit_print_warnings(const json_t *reply);

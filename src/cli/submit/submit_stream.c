@@ -339,7 +339,10 @@ show_progress(bool last)
 	fprintf(stderr, "\r%-40s%s", last ? "" : text, last ? "\r" : "");
 }
 
-/* Without their ids, the user could not find the tasks. */
+/*
+ * Repeats the accepted ids on standard error if they may not have reached the reader of standard output. Without them,
+ * the user could not find the tasks.
+ */
 static void
 print_unread_ids(void)
 {
@@ -443,7 +446,7 @@ send_lines(struct lines *lines, bool checked)
 	while (state.first)
 		run_calls(PROGRESS_MS, -1);
 	show_progress(true);
-	/* An unknown outcome matters most, and 69 would promise that nothing was sent. */
+	/* EXIT_TEMPORARY (unknown outcome) takes precedence. EXIT_UNAVAILABLE would promise that nothing was sent. */
 	if (!code || state.code == EXIT_TEMPORARY)
 		code = state.code;
 	if (code == EXIT_UNAVAILABLE && state.accepted)

@@ -87,7 +87,7 @@ add_named_number(json_t *task, const char *key, const char *text, size_t len, do
 {
 	json_t *object = ensure_member(task, key, json_object);
 
-	/* The command line overrides the options in a script. */
+	/* A repeated name is an error, unless a script has options: the command line may override those. */
 	if (json_object_getn(object, text, len) && !script.has_options)
 		return cli_usage("option '--%s': %.*s: given twice", current_option, (int)len, text);
 	return set_member(object, text, len, json_real(number));
@@ -369,7 +369,7 @@ has_input(bool pipes)
 		return false;
 	if (S_ISFIFO(input.st_mode))
 		return pipes && (poll(&poll_fd, 1, 0) == 0 || (poll_fd.revents & POLLIN));
-	/* In a "while read" loop, the file is not at its start. */
+	/* Ignore a file that was partly read: it is probably the input of an enclosing "while read" loop. */
 	return S_ISREG(input.st_mode) && input.st_size > 0 && lseek(STDIN_FILENO, 0, SEEK_CUR) == 0;
 }
 
@@ -702,7 +702,7 @@ task_options_load_script(char **operands)
 
 	if (script_option && shell)
 		return cli_usage("--script and --shell both give the command: use one of them");
-	/* A path relative to another directory does not name a local file. */
+	/* With --chdir to another directory, a relative program path does not refer to a local script. */
 	return script_load(script_option, !directory || strcmp(directory, ".") == 0 ? operands[0] : NULL, &script);
 }
 
@@ -773,7 +773,7 @@ add_option(json_t *task, const struct option_row *row, const struct field_option
 	}
 }
 
-/* Finds the contradictions that only options can express. */
+/* Rejects options that contradict each other. Returns 0, or the exit code after printing an error. */
 static int
 check_combinations(const json_t *task)
 {
@@ -826,7 +826,7 @@ add_command(json_t *task, char **operands)
 	}
 	if (shell && operands[0])
 		return cli_usage("--shell takes the whole command; unexpected argument '%s'", operands[0]);
-	if (!shell && !operands[0]) /* the lines of a file have their own */
+	if (!shell && !operands[0]) /* with --file or --commands, each line has its own command */
 		return options_given("file") || options_given("commands") ? 0 : cli_usage("a command is missing");
 	if (!shell && operands[0][0] == '\0')
 		return cli_usage("the command is empty");

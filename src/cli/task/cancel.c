@@ -79,7 +79,7 @@ cmd_cancel(int argc, char **argv)
 	put_string(request, "signal", signal_name);
 	put_string(request, "reason", reason);
 	put_bool(request, "dry_run", dry_run);
-	/* Only JSON shows more of a result than its state. */
+	/* The text output shows only the state of each result, so the details are needed only with --json. */
 	if (!signal_name)
 		put_bool(request, "brief", !settings.json);
 	return request_run(&command, argv, request);

@@ -158,7 +158,7 @@ print_waiting(const json_t *task)
 		printf("Shares    %lld of its priority wait%s in other queues: its own queue gets %lld of %lld slots\n",
 		    beside, verb_ending(beside), count_of(task, "weight"), count_of(task, "weights"));
 	const bool reached = print_limits(json_object_get(task, "limits"));
-	/* The tasks before it may wait for the same limit, so the room need not be for them. */
+	/* Do not claim that other tasks get the free room first: they may be waiting for the same concurrency limit. */
 	if (has_string(task, "reason", "Limit") || (reached && !has_string(task, "reason", "Ready")))
 		room = "has free capacity";
 	print_policy(task);

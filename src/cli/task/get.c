@@ -166,7 +166,10 @@ cmd_get(int argc, char **argv)
 	if (code == EXIT_OK) {
 		const char *brackets = strchr(json_string_value(json_array_get(ids, 0)), '[');
 
-		/* Where files go must not depend on how many members a range happens to have. */
+		/*
+		 * Decide by the form of the operand, so that the directory layout does not depend on how many members a
+		 * range matches.
+		 */
 		state.many = !brackets || strpbrk(brackets, "*,-");
 		code = selector_each("task.get", json_incref(request), get_from_selected, &state.selected);
 	}

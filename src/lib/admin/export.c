@@ -23,7 +23,10 @@ emit_line(struct zkq_call *call, const struct dump *dump)
 	call_emit(call, item);
 }
 
-/* An import creates each znode anew, which would make an untrusted record valid. */
+/*
+ * Returns whether to leave the znode out of the export. An untrusted record must be left out, because an import creates
+ * each znode anew, which would make the record trusted.
+ */
 static bool
 is_omitted(const struct tree_node *node)
 {

@@ -219,7 +219,10 @@ mark_root(struct import *import, enum op_kind kind)
 	return error_of_rc(import->reply.rc);
 }
 
-/* The root is not trusted yet, so nothing of the export may be written before this function has closed it. */
+/*
+ * Marks the root as incomplete and, if there is an access key, restricts the root to it. Nothing of the export may be
+ * written before that, because other clients may have access to the root.
+ */
 static int
 prepare_root(struct import *import)
 {
@@ -279,7 +282,8 @@ register_candidate(struct import *import)
 	int error = commit(import, &parent, 1);
 
 	if (import->reply.rc == RC_OK)
-		import->existed--; /* the plan creates it again */
+		/* the plan will find this parent znode and count it as existing, although this import created it */
+		import->existed--;
 	if (error != ZKQ_OK || (error = inspect_candidates(import, false)) != ZKQ_OK)
 		return error;
 	/* The name begins with the session id, by which zkq audit recognizes an import. */
@@ -309,7 +313,10 @@ report_interrupted(const struct import *import)
 
 static raw_reply_fn on_units;
 
-/* A unit creates a znode, and sets it until it has the required version. It is never split over two transactions. */
+/*
+ * Sends one transaction that creates count znodes of the plan, beginning at index from. A unit is the creation of one
+ * znode plus the writes that raise its data version; it is never split over two transactions.
+ */
 static void
 send_units(struct import *import, int from, int count)
 {

@@ -60,8 +60,8 @@ first_free(const struct inspection *state, const char *queue)
 }
 
 /*
- * Adds a repair that opens a new segment above all existing ones. Daemons and clients see it as an ordinary roll. Other
- * open segments are closed by later repairs.
+ * Adds a repair that opens a new segment above all existing ones. To daemons and clients, it looks like the leader's
+ * normal switch to the next segment. Other open segments are closed by later repairs.
  */
 static void
 open_next(const struct inspection *state, struct violation *one, const struct tree_node *tasks,

@@ -1,12 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * keys.c: admin.secure, which closes the tree to all but the holders of some access keys, and admin.keys.
+ * keys.c: admin.secure, which closes the tree (restricts it to the holders of some access keys), and admin.keys.
  *
- * First the root is closed and sealed (zk/trust.h). Only then is its record written, which no former client can undo:
- * from then on all programs create znodes with ACLs for these keys. Then the ACL of every znode is changed, parents
- * first. Once a parent is done, no client without a key can create children there, so a later listing misses nothing.
- * This is repeated until nothing is left to change. Last, it waits until all workers have replaced their output tokens.
- * It may be interrupted anywhere, and goes on when it is called again.
+ * First the root is closed and sealed: its ACL gets an entry that proves that a key holder has set it (zk/trust.h).
+ * Only then is its record written, which no former client can undo: from then on all programs create znodes with ACLs
+ * for these keys. Then the ACL of every znode is changed, parents first. Once a parent is done, no client without a key
+ * can create children below it, so a later listing misses nothing. This is repeated until nothing is left to change.
+ * Last, the method waits until all workers have replaced their output tokens, the secrets for fetching task output. It
+ * may be interrupted at any point, and resumes when it is called again.
  */
 #include "config.h"
 
@@ -262,7 +263,10 @@ close_root(struct sweep *sweep)
 	sweep->adopt = record.root.closing || (!closed && !sweep->rotate);
 	if (sweep->dry_run)
 		return ZKQ_OK;
-	/* Without this first write the tree would count as closed too early. Other clients can still undo it. */
+	/*
+	 * Mark the root record as "closing" before sealing it, or the tree would count as closed before all ACLs are
+	 * set. Other clients can still undo this first write.
+	 */
 	if (sweep->adopt && (error = write_root(sweep, true)) != ZKQ_OK && error != ZKQ_EBUSY)
 		return error;
 	error = seal_root(sweep);
@@ -370,8 +374,8 @@ has_acl(const struct sealed_acl *want, const struct raw_reply *reply)
 }
 
 /*
- * Whether a znode is sealed when its ACL is replaced. A record that others may change is only closed at first. If it is
- * still unchanged in the next pass, it is sealed then.
+ * Returns whether to add a seal (zk/trust.h) when the znode's ACL is replaced. A record that other clients may still
+ * change only gets the restricted ACL at first. If its data is still unchanged in the next pass, it is sealed then.
  */
 static bool
 deserves_seal(const struct sweep *sweep, enum node_kind kind, const struct raw_reply *reply)
@@ -418,7 +422,7 @@ take_acl(struct sweep *sweep, const char *path, const struct raw_reply *reply)
 	}
 	make_acl(sweep, node.kind, NULL, &acl);
 	const bool created_closed = reply->stat.acl_version == 0 && has_acl(&acl, reply);
-	if (node.kind == NODE_LOGKEY && !created_closed) { /* former clients could read it */
+	if (node.kind == NODE_LOGKEY && !created_closed) { /* clients without a key may have read this output token */
 		sweep->old_tokens++;
 		/*
 		 * The worker is replacing this znode. A change of its ACL might reach the new one, which would then
@@ -595,7 +599,10 @@ static int
 run_sweep(struct sweep *sweep, bool create, bool revoke)
 {
 	int error = create ? make_tree(sweep) : close_root(sweep);
-	/* Until then, a program that was suspended may still create znodes with the old keys. */
+	/*
+	 * Until this time, a suspended program may still create znodes with the old keys, so a revocation sweeps again
+	 * afterwards.
+	 */
 	const int64_t settled_ms = link_now_ms() + sweep->handle->session_timeout_ms;
 
 	if (error == ZKQ_OK)

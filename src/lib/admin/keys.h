@@ -1,10 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * keys.h: closes a new tree.
+ * keys.h: protects a new tree with access keys.
  */
 #pragma once
 
 #include "lib/handle/call.h"
 
-/* Restricts the existing root to the first KEYS_MAX access keys of the handle, which must have one, and seals it. */
+/*
+ * Sets the ACL of the existing root so that only the first KEYS_MAX access keys of the handle open it, and adds the
+ * seal that proves that a key holder did so (zk/trust.h). The handle must have a key.
+ */
 int keys_seal_root(struct zkq_call *call);

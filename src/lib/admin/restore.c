@@ -46,7 +46,8 @@ emit(struct restore *restore, const char *path, enum node_kind kind, const char 
 	for (const char *p = path; turn < TURN_TASKS && *p; p++)
 		turn += *p == '/';
 	/*
-	 * Create cursors last. A cursor older than its schedule or its pause would make the schedule restart from now.
+	 * Create the cursor of a schedule, which records the leader's progress, last. A cursor older than its schedule
+	 * or its pause would make the schedule restart from now.
 	 */
 	turn += kind == NODE_CURSOR;
 	*restored = (struct restored){ path, data, len, sets, turn, kind };
@@ -83,9 +84,9 @@ emit_same(struct restore *restore, int index, int sets)
 /* ---- segments ---- */
 
 /*
- * Returns whether the segment still had live tasks. If done/<seg> has a stamp, the segment was empty, and any tasks
- * that the export saw in it have ended since. The exception is a stamp that retention writes when it removes results of
- * a live segment.
+ * Returns whether the segment still had live tasks. The leader writes a stamp record to done/<seg> once the segment is
+ * empty, so with a stamp, any tasks that the export saw in the segment have ended since. The exception is a stamp that
+ * retention writes when it removes results of a live segment.
  */
 static bool
 has_live_tasks(const struct restore *restore, const char *queue, uint32_t seg)
@@ -205,7 +206,10 @@ is_job_kept(const struct restore *restore, const char *queue, const char *token)
 	return kept;
 }
 
-/* Without its mark, a member that has not succeeded would count as done. */
+/*
+ * Restores an end mark, the znode that records that a job member ended without success. Without it, the member would
+ * count as done.
+ */
 static void
 emit_mark(struct restore *restore, struct node mark)
 {
@@ -303,7 +307,10 @@ emit_lost(struct restore *restore, int index, const struct node *claim)
 	plan_free(&plan);
 }
 
-/* The attempt ended with the old cluster: writes a retry record, so that the next one gets the next number. */
+/*
+ * Writes a retry record for a task whose attempt ended with the old cluster, so that its next attempt gets the next
+ * number.
+ */
 static void
 emit_retry(struct restore *restore, const struct node *task, uint32_t run, const struct ref *known)
 {

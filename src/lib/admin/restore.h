@@ -25,8 +25,8 @@ struct restored {
 	const char *path; /* relative to the root */
 	const char *data;
 	size_t len;
-	int sets; /* how often to rewrite the data after the creation, to reach a data version that has a meaning */
-	int turn; /* the znode is created after all those with a lower turn */
+	int sets; /* how often to rewrite the data after the creation, for znodes whose data version encodes a state */
+	int turn; /* creation order: the znode is created after all those with a lower value */
 	enum node_kind kind;
 };
 
@@ -42,14 +42,18 @@ struct restore_counts {
 	int64_t tasks;   /* tasks that wait in the new tree */
 	int64_t claimed; /* waiting tasks that had been assigned to a worker */
 	int64_t inbox, results, dead;
-	int64_t lost;                  /* tasks that had started and must not run twice */
-	int64_t ended;                 /* tasks found in two places, of which the later one counts */
-	int64_t ephemerals, strangers; /* omitted */
+	int64_t lost; /* tasks that had started and must not run twice */
+	/*
+	 * task znodes that were omitted, because the task had ended or left the inbox during the export, or its job is
+	 * not kept
+	 */
+	int64_t ended;
+	int64_t ephemerals, strangers; /* omitted znodes: ephemeral ones, and those that do not belong to zkq */
 };
 
 struct restore {
 	struct arena arena;
-	struct restored *list; /* by turn, in which parents come before their children */
+	struct restored *list; /* the znodes to create, sorted by turn, so parents come before their children */
 	int count, room;
 	struct record root; /* the root record of the export */
 	struct restore_counts counts;

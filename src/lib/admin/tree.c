@@ -44,7 +44,7 @@ visit(struct tree *tree, const char *path)
 	node->known = path_parse(tree->handle->root, path, &node->node);
 }
 
-/* Whether to visit this child now. */
+/* Returns whether to read this child in the current wave. The last wave skips the parts that earlier ones have read. */
 static bool
 tree_wanted(const struct tree *tree, const struct node *child)
 {

@@ -2,10 +2,10 @@
 /*
  * tree.h: reads a whole tree into memory, for export and fsck.
  *
- * This gives no snapshot, as tasks move meanwhile. But the places are read in the order in which tasks pass them:
- * claims, inbox, tasks, and then the rest with done and dead. So a task that existed when the reading began is found in
- * one place, or in two if it moved, but never in none. The records of jobs are read before the tasks, so a job that is
- * found as accepted had all its members by then.
+ * The result is not a consistent snapshot, because tasks move meanwhile. But the parts of the tree are read in the
+ * order in which tasks pass through them: claims, inbox, tasks, and then the rest with done and dead. So a task that
+ * existed when the reading began is found in one place, or in two if it moved, but never in none. The records of jobs
+ * are read before the tasks, so a job that is found as accepted had all its members by then.
  */
 #pragma once
 
@@ -21,7 +21,7 @@ struct tree_node {
 	const struct raw_acl *acl;
 	int acl_count;
 	bool denied;            /* permission was denied, so there is no data */
-	enum znode_trust trust; /* not checked in a frame */
+	enum znode_trust trust; /* whether a client without a key could have written it; not set by tree_read_frame() */
 };
 
 struct tree {

@@ -93,9 +93,12 @@ struct inspection {
 /* Like refs_find(), but returns the znode, or NULL if there is none. */
 const struct tree_node *violation_find(const struct inspection *state, const char *queue, uint32_t seg,
     const char *token, enum node_kind kind);
+/* Returns how far the deletion of the queue has progressed. */
 enum deletion_state violation_ending(const struct inspection *state, const char *queue);
+/* Decodes the znode's data as a record of this kind. Returns false and sets *why if it is invalid. */
 bool violation_decode(struct arena *arena, const struct tree_node *node, enum record_kind kind, struct record *record,
     const char **why);
+/* These return the absolute path of a znode and the text of a record, in the arena of the findings. */
 const char *violation_path(const struct inspection *state, struct node node);
 const char *violation_encode(const struct inspection *state, const struct record *record);
 
@@ -113,7 +116,7 @@ void violation_create(const struct inspection *state, struct violation *broken, 
 
 /* inspect_znode.c: checks a znode by itself. */
 void inspect_znode(const struct inspection *state, const struct tree_node *node);
-/* Whether the incarnation that has this claim still has a session. */
+/* Returns whether the worker process (incarnation) that holds this claim still has a ZooKeeper session. */
 bool inspect_lives(const struct inspection *state, const struct node *claim);
 /* Reports a claim without a task. */
 void inspect_taskless(const struct inspection *state, const struct tree_node *claim, const char *text);

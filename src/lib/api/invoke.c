@@ -92,7 +92,7 @@ run_method(struct zkq_call *call)
 	if (error != ZKQ_OK)
 		return error;
 	call_set_timeout(call, timeout_ms ? timeout_ms : call->handle->timeout_ms);
-	/* task.wait sets watches of its own. */
+	/* Decide whether the call reads through the cache. task.wait does not, because it sets watches of its own. */
 	if (call->watched ||
 	    (call->handle->flags & ZKQ_PACE_READS && method->reads && !method->offline &&
 		strcmp(method->name, "task.wait") != 0))

@@ -23,7 +23,8 @@ struct param {
 	const char *name; /* NULL ends a list */
 	enum param_type type;
 	bool required;
-	bool selects; /* null is invalid: a variable that was never set must not widen a selection */
+	/* the member selects tasks, so null is invalid: a variable that was never set must not widen the selection */
+	bool selects;
 	int64_t min, max;
 	const char *words;                      /* the allowed strings, "finish requeue kill"; NULL = any */
 	const char *(*check)(const char *text); /* returns NULL, or what a valid string looks like */
@@ -40,7 +41,7 @@ struct method {
 	/* Returns ZKQ_OK after filling in call->reply, or an error; see call_fail(). */
 	int (*run)(struct zkq_call *call, const json_t *request);
 	bool reads;     /* changes nothing, so it is always safe to retry */
-	bool items;     /* uses call_emit() */
+	bool items;     /* the method streams items with call_emit() */
 	bool offline;   /* starts without a ZooKeeper session; see call_connect() */
 	int timeout_ms; /* the default; 0 = that of the handle, -1 = no limit */
 };

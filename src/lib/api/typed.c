@@ -19,7 +19,7 @@ call_for_item(struct zkq *handle, const char *method, json_t *request, int timeo
 	const char *members = id ? strchr(id, '[') : NULL;
 	json_t *reply;
 
-	/* The outcome of one member must not pass for that of several. */
+	/* Reject an id that names several members of a job, because only one outcome can be returned. */
 	if (members && strpbrk(members, "*,-")) {
 		error_remember(ZKQ_EINVAL, "%s: names several members; use zkq_call() with %s", id, method);
 		json_decref(request);
@@ -46,7 +46,10 @@ request_for(const char *id)
 	return request;
 }
 
-/* Unlike a reply, a task cannot have NUL in a string, so put_bytes() is not sufficient. */
+/*
+ * Adds the task's standard input, always in base64. put_bytes() would keep text with NUL as a string, which is valid in
+ * a reply but not in a task.
+ */
 static void
 put_input(json_t *object, const void *input, size_t size)
 {
@@ -144,7 +147,10 @@ make_info(const json_t *task)
 	char *json = dump_json(task);
 	size_t tail_size;
 	char *tail = get_bytes(task, "tail", &tail_size);
-	/* The other strings are all parts of the JSON text. */
+	/*
+	 * Twice the length of the JSON text is enough: one copy of it, and the other strings, which are all parts of
+	 * it.
+	 */
 	struct zkq_info *info = xcalloc(1, sizeof *info + 2 * (strlen(json) + 1));
 	char *end = (char *)(info + 1);
 

@@ -10,13 +10,16 @@
 
 struct history_reader {
 	struct zkq_call *call;
-	const char *queue;     /* NULL = all */
-	int64_t since_ms;      /* the start of the first step that is wanted */
-	int64_t open_ms;       /* the start of the unfinished step; 0 = unknown */
-	json_t *steps;         /* by position from since_ms on; null = not recorded */
-	json_t *queues;        /* the sums of each queue */
-	json_t *previous;      /* the sums of each queue for the step before the unfinished one */
-	json_t *open;          /* the totals of the reports, less those that were stored at open_ms */
+	const char *queue; /* NULL = all */
+	int64_t since_ms;  /* the start of the first step that is wanted */
+	int64_t open_ms;   /* the start of the unfinished step; 0 = unknown */
+	json_t *steps;     /* an element for each step (time interval) from since_ms on; null = not recorded */
+	json_t *queues;    /* the sums of each queue */
+	json_t *previous;  /* the sums of each queue for the step before the unfinished one */
+	/*
+	 * by queue, the counts of the unfinished step: the totals in the workers' reports, less those stored at open_ms
+	 */
+	json_t *open;
 	int64_t created_ms;    /* when the tree was created; a rate does not cover the time before that */
 	int64_t rate_since_ms; /* the start of the time that previous covers */
 	int error;
@@ -58,7 +61,10 @@ take_step(struct history_reader *reader, const struct rec_step *step)
 	const bool previous = step->start_ms == reader->open_ms - HISTORY_STEP_MS;
 	bool listed = false, merged = false;
 
-	/* A step that was written after the totals were read is still contained in the unfinished one. */
+	/*
+	 * Skip a step that is too old, a duplicate, or written after the totals were read; the unfinished step still
+	 * includes the latter.
+	 */
 	if (step->start_ms < reader->since_ms || (reader->open_ms && step->start_ms >= reader->open_ms) ||
 	    !json_is_null(json_array_get(reader->steps, (size_t)position)))
 		return;
@@ -142,7 +148,9 @@ describe_open_step(struct history_reader *reader, int64_t now_ms)
 {
 	const int64_t since_ms =
 	    reader->rate_since_ms > reader->created_ms ? reader->rate_since_ms : reader->created_ms;
-	/* Whole minutes, so that the reply does not change with every reading. */
+	/*
+	 * The period for the rate is rounded up to whole minutes, so that the reply does not change with every reading.
+	 */
 	const int64_t minutes = (now_ms > since_ms ? now_ms - since_ms : 0) / MINUTE_MS + 1;
 	json_t *step = json_pack("{sb si si}", "open", true, "done", 0, "failed", 0), *sums;
 	const char *queue;
@@ -152,7 +160,7 @@ describe_open_step(struct history_reader *reader, int64_t now_ms)
 		const int64_t done = get_int(sums, "done", 0), failed = get_int(sums, "failed", 0);
 		const struct rec_activity activity = { .done = done > 0 ? done : 0, .failed = failed > 0 ? failed : 0 };
 
-		/* The totals shrink when a worker leaves. */
+		/* A count can be negative, because the totals of the workers' reports shrink when a worker leaves. */
 		if (done < 0 || failed < 0)
 			put_bool(step, "partial", true);
 		if (!activity.done && !activity.failed)

@@ -1,5 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* history.h: reads the activity of the cluster, which the leader records in steps (core/leader/history.c). */
+/*
+ * history.h: reads the activity of the cluster, which the leader records per time interval, or step
+ * (core/leader/history.c).
+ */
 #pragma once
 
 #include "lib/api/method.h"

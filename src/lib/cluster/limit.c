@@ -18,8 +18,8 @@
 
 struct limit_usage {
 	const char *name;
-	const struct snapshot_limit *set; /* NULL = only tasks define it */
-	int64_t smallest;                 /* the smallest maximum that a running task gives */
+	const struct snapshot_limit *set; /* the value that an operator has set; NULL = only tasks define the limit */
+	int64_t smallest;                 /* the smallest value that a running task declares for this limit */
 	int64_t running;
 };
 

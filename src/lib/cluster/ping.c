@@ -92,7 +92,10 @@ ping_once(struct zkq_call *call)
 	return error;
 }
 
-/* An outage is a reason to wait like any other. */
+/*
+ * Checks the cluster repeatedly until it is ready or wait_ms has passed. An unreachable ZooKeeper is not an error, but
+ * one more reason to keep waiting.
+ */
 static int
 wait_until_ready(struct zkq_call *call, int64_t wait_ms)
 {
@@ -104,7 +107,10 @@ wait_until_ready(struct zkq_call *call, int64_t wait_ms)
 		int error = call->handle->connected ? ping_once(call) : ZKQ_EUNREACHABLE;
 		if (error != ZKQ_OK && error != ZKQ_EUNREACHABLE && error != ZKQ_ETIMEOUT)
 			return error;
-		/* The last request may time out only because the wait ends, so the earlier reason remains. */
+		/*
+		 * The last request may time out only because wait_ms is over, so a timeout does not replace the reason
+		 * found earlier.
+		 */
 		if (error == ZKQ_EUNREACHABLE || !json_object_get(call->reply, "ready"))
 			set_not_ready(call->reply, zkq_error_code(error), call_connection_state(call));
 		if (get_bool(call->reply, "ready") || link_now_ms() >= end_ms)

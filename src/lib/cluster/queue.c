@@ -25,7 +25,7 @@ struct queue_summary {
 	int64_t live, held, blocked, delayed, running, results, dead, inbox;
 	const struct task *oldest;
 	int64_t oldest_ctime_ms;
-	const struct task *next; /* the first task that waits for a worker */
+	const struct task *next; /* the waiting or delayed task that would start first; NULL = none */
 	enum reason reason;      /* why next waits */
 };
 

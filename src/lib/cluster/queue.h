@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * queue.h: queues, for other methods.
+ * queue.h: lists and creates queues, on behalf of other methods.
  */
 #pragma once
 

@@ -7,7 +7,8 @@
 #include "lib/handle/requests.h"
 
 /*
- * Creates or replaces the znode of a limit or a drain. If record is NULL, deletes it, or the entry of a worker in the
- * roster (ZKQ_ENOENT: there was none).
+ * Creates or replaces the znode of a limit or a drain. If record is NULL, deletes the znode instead, and returns
+ * ZKQ_ENOENT if there was none. Deletion also works for a worker's entry in the roster, the leader's list of known
+ * workers.
  */
 int setting_store(struct zkq_call *call, struct node node, const struct record *record);

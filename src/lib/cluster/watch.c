@@ -16,22 +16,24 @@
 #include "lib/handle/cache.h"
 
 #define DEFAULT_INTERVAL_MS 500
-/* Some states depend on the clock, so no watch reports their changes. */
+/* Run a round after this long even without a watch event, because some states change with the clock alone. */
 #define REFRESH_MS 15000
-/* How often an unchanged reply is confirmed. */
+/* While the reply is unchanged, an item with a newer "as_of" time is delivered this often. */
 #define CONFIRM_MS 1000
-/* All watches of a handle together compute for at most one part in this many of the time. */
+/*
+ * The pause between rounds grows so that all watches of a handle together compute for at most 1/CPU_SHARE of the time.
+ */
 #define CPU_SHARE 2
 
 struct watch {
 	struct zkq_call *call;
-	struct zkq_call *round; /* NULL between rounds */
+	struct zkq_call *round; /* the running call of the watched method; NULL between rounds */
 	int error;
-	json_t *reply;                /* the last one that was delivered */
+	json_t *reply;                /* the last reply that was delivered */
 	int64_t started_ms, round_ms; /* the start of the watch and of the last round, by link_wall_ms() */
-	int64_t as_of_ms;             /* as last delivered */
-	int64_t earliest_ms;          /* for the next round, by link_now_ms() */
-	bool connected;               /* as last delivered */
+	int64_t as_of_ms;             /* the time at which the reply was known to be current, as last delivered */
+	int64_t earliest_ms;          /* the earliest start of the next round, by link_now_ms() */
+	bool connected;               /* the connection state that was last reported to the caller */
 };
 
 static bool
@@ -41,7 +43,10 @@ can_follow(const struct method *method)
 	    strcmp(method->name, "cluster.watch") != 0 && strncmp(method->name, "admin.", strlen("admin.")) != 0;
 }
 
-/* reply is NULL if it has not changed. */
+/*
+ * Emits an item with the time at which the reply was current, and with the reply itself. reply is NULL if it has not
+ * changed.
+ */
 static void
 deliver(struct watch *watch, json_t *reply)
 {
@@ -105,7 +110,10 @@ start_round(struct watch *watch)
 	return error;
 }
 
-/* Does what is due, and waits for the next thing that may be. */
+/*
+ * Reports a change of the connection, and starts a round or confirms the unchanged reply if that is due. Unless it has
+ * started a round, it then waits for the next event.
+ */
 static int
 advance(struct watch *watch)
 {

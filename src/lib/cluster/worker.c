@@ -155,7 +155,10 @@ describe_worker(const struct tree_snapshot *snapshot, const struct worker *worke
 
 	if (!record || worker->draining)
 		state = record ? "draining" : "lost";
-	/* The worker has restarted, but is still responsible for the tasks of this incarnation. */
+	/*
+	 * The worker has restarted, but keeps this earlier incarnation registered because its tasks may still be
+	 * running.
+	 */
 	if (!record && worker->live == LIVE_PRESENT && worker->draining)
 		unfit = "processes of its previous incarnation cannot be killed";
 	put_string(item, "name", worker->name);

@@ -291,7 +291,10 @@ run_doctor(struct zkq_call *call, const json_t *request)
 
 	gethostname(host, sizeof host - 1);
 	query_servers(call, &doctor.facts);
-	/* While other calls are running, only a tree that the handle accepts can be examined. */
+	/*
+	 * Suspend the handle's trust check of the tree. That fails while other calls are running; then only a tree that
+	 * passes the check can be examined.
+	 */
 	if (call_accept_any_tree(call) != ZKQ_OK)
 		json_object_clear(call->error);
 	const int error = examine_cluster(&doctor);

@@ -15,7 +15,7 @@ struct doctor {
 
 /* znodes.c: reads the root and the configuration of the ensemble. */
 int doctor_read_root(struct doctor *doctor);
-/* znodes.c: finds a part of the tree that may not be read. */
+/* znodes.c: looks for a part of the tree that this client has no permission to read, and sets facts.denied. */
 int doctor_find_denied(struct doctor *doctor);
 /* znodes.c: examines ACLs, sizes, names and clocks and, unless facts.no_write is set, permissions. */
 int doctor_read_znodes(struct doctor *doctor);

@@ -14,10 +14,11 @@
 
 #define UNKNOWN (-1)
 #define EVERYBODY "everybody" /* the submitters of an open queue */
-#define STALLED_MAX 100       /* tasks that are watched; a working leader starts one of them at once */
-#define CHILDREN_MANY 10000   /* their listing is half of the 1 MB that zkCli and Java clients accept */
+/* the most ready tasks that are watched to detect a stalled leader; a working one starts one of them at once */
+#define STALLED_MAX 100
+#define CHILDREN_MANY 10000 /* listing this many children takes half of the 1 MB that zkCli and Java clients accept */
 
-/* The response to a four-letter word. */
+/* How a server responded to a four-letter word, which is a ZooKeeper admin command such as "srvr". */
 enum word_fact {
 	NOT_SAID,
 	NOT_ALLOWED,
@@ -47,7 +48,7 @@ enum root_fact {
 	ROOT_DENIED,
 	ROOT_FOREIGN,
 	ROOT_HALF,   /* an import has not finished */
-	ROOT_PARTLY, /* the root is readable, but "denied" is not */
+	ROOT_PARTLY, /* the root is readable, but the path in facts.denied is not */
 	ROOT_GOOD
 };
 
@@ -81,10 +82,12 @@ struct facts {
 	const char *cluster;
 	const char *key; /* the fingerprint of the newest access key; NULL = the root names none */
 	enum tree_trust trust;
-	const char *open_path;             /* the highest part of the tree that every client may change, or NULL */
-	struct fact_znodes untrusted;      /* in a closed tree: ZNODE_UNTRUSTED, or unreadable for us */
-	struct fact_znodes open_schedules; /* in a closed tree: ZNODE_AS_CREATED */
-	struct fact_znodes foreign;        /* znodes whose names do not belong in the tree */
+	const char *open_path; /* the highest part of the tree that every client may change, or NULL */
+	/* in a tree with access keys: znodes that a client without a key may have changed, or that we cannot read */
+	struct fact_znodes untrusted;
+	/* in a tree with access keys: schedules that a client without a key can change, but has not */
+	struct fact_znodes open_schedules;
+	struct fact_znodes foreign; /* znodes whose names do not belong in the tree */
 
 	int stalled;            /* tasks that could start, but that the leader does not assign */
 	int64_t stalled_ms;     /* how long they were watched */

@@ -24,7 +24,8 @@
 struct survey {
 	struct facts *facts;
 	struct tree_snapshot snapshot;
-	struct task_id ready[STALLED_MAX]; /* the tasks that were next in the first snapshot */
+	/* the tasks that the leader should have assigned next, by the first snapshot */
+	struct task_id ready[STALLED_MAX];
 	int count;
 	bool moved; /* at least one of those tasks is no longer ready */
 };
@@ -110,7 +111,10 @@ watch_ready_tasks(struct zkq_call *call, struct survey *survey)
 	char id[ID_MAX + 1];
 
 	for (int64_t pause_ms = PAUSE_FIRST_MS; pause_ms <= PAUSE_MAX_MS; pause_ms *= 2) {
-		/* With a short timeout, the answer remains unknown. */
+		/*
+		 * If the next pause would exceed the call's timeout, stop without deciding whether the leader is
+		 * stalled.
+		 */
 		if (link_now_ms() + pause_ms - began_ms >= call->timeout_ms)
 			return ZKQ_OK;
 		int error = call_sleep(call, pause_ms);

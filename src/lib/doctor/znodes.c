@@ -98,7 +98,7 @@ doctor_read_root(struct doctor *doctor)
 	return call_drain(doctor->call, 0);
 }
 
-/* If arg is not 0, the children are tried too. */
+/* Records the first path whose listing is denied. If arg is not 0, also lists the children of this znode. */
 static void
 on_part(void *context, uint64_t arg, const struct raw_request *request, const struct raw_reply *reply, bool repeated)
 {

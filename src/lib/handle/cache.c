@@ -48,7 +48,7 @@ budget_available(const struct zkq *handle)
 void
 budget_charge(struct zkq *handle, enum node_kind kind)
 {
-	/* The link may read the ACL of a guarded znode too. */
+	/* For some kinds of znode, the link may also read the ACL to check their trust, which is a second request. */
 	const int requests = trust_is_guarded(kind) ? 2 : 1;
 
 	handle->next_read_us =
@@ -130,7 +130,9 @@ add_entry(struct zkq *handle, enum zk_request_kind kind, char *key, struct cache
 	}
 }
 
-/* Searches the nearest listing above the path. Overwrites the key. */
+/*
+ * Returns whether the nearest cached listing of an ancestor proves that the znode does not exist. Overwrites the key.
+ */
 static bool
 is_absent(const struct zkq *handle, char *key)
 {
@@ -177,7 +179,10 @@ cache_lookup(struct zkq *handle, const struct zk_request *request, struct arena 
 bool
 cache_prepare(const struct zkq *handle, struct zk_request *request)
 {
-	/* Znodes of single tasks must leave room for those that describe the cluster. */
+	/*
+	 * Znodes of single tasks may use only half of WATCH_BYTES_MAX, to leave room for those that describe the
+	 * cluster.
+	 */
 	const bool of_task = request->node.task.token[0] || request->node.kind == NODE_KEY;
 
 	request->kind = stored_kind(request->kind, request->node.kind);
@@ -195,7 +200,7 @@ send_request(struct zkq *handle, struct zk_request request)
 	link_request(handle->link, &request);
 }
 
-/* Reads a znode for the sake of its watch, unless it has one. */
+/* Reads a znode only to set a watch on it, unless the cache already has an entry for it. */
 static void
 watch_path(struct zkq *handle, enum zk_request_kind kind, char *key)
 {
@@ -286,7 +291,10 @@ cache_handle_event(struct zkq *handle, const struct core_event *event)
 
 	if (event->kind == EV_CONNECTED || (reply && reply->rc != RC_UNKNOWN && reply->rc != RC_NOTSENT))
 		handle->heard_ms = event->wall_ms;
-	/* Within a session, the server reports the changes that happened while the connection was down. */
+	/*
+	 * Only a new session invalidates the cache. Within a session, the server reports the changes that happened
+	 * while the connection was down.
+	 */
 	if (event->kind == EV_CONNECTED && event->session.fresh)
 		cache_free(handle);
 	if (event->kind == EV_WATCH)

@@ -38,13 +38,16 @@ bool cache_lookup(struct zkq *handle, const struct zk_request *request, struct a
 bool cache_prepare(const struct zkq *handle, struct zk_request *request);
 /* Keeps the reply to a request for which cache_prepare() has returned true. */
 void cache_store(struct zkq *handle, const struct zk_reply *reply);
-/* Must see every event of the link. Returns whether a reading that has begun earlier may be out of date. */
+/*
+ * Must be called for every event of the link. Returns whether data that a call has read before this event may be out of
+ * date.
+ */
 bool cache_handle_event(struct zkq *handle, const struct core_event *event);
 /* Sends a request if the server has been silent for a while, so that handle->heard_ms advances. */
 void cache_probe(struct zkq *handle);
 void cache_free(struct zkq *handle);
 
-/* Returns whether the budget allows another request now. */
+/* Returns whether the budget, the rate limit that the cached calls of a handle share, allows another request now. */
 bool budget_available(const struct zkq *handle);
 /* Counts a request about a znode of this kind. It may overdraw the budget. */
 void budget_charge(struct zkq *handle, enum node_kind kind);

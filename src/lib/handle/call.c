@@ -22,7 +22,7 @@
 /* Coroutines are reused, because creating a stack costs more than submitting a task. */
 #define IDLE_EXECUTORS_MAX 256
 
-/* Runs one call after another. */
+/* A coroutine that runs one call after another. */
 struct executor {
 	struct executor *next; /* while it is idle */
 	struct coroutine *coroutine;
@@ -209,7 +209,10 @@ call_blocking(struct zkq_call *call, void (*function)(void *context), void *cont
 
 	call->woken = false;
 	call->wake_ms = NEVER;
-	/* The thread inherits the blocked signals. Without one, the other calls have to wait. */
+	/*
+	 * The thread inherits the blocked signals. If no thread can be created, run the function here; other calls then
+	 * have to wait.
+	 */
 	if (pthread_create(&thread, NULL, run_blocking, &work) != 0) {
 		function(context);
 		return;

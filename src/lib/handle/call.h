@@ -21,26 +21,28 @@
 struct zkq_call {
 	/* For methods: */
 	struct zkq *handle;
-	json_t *request;     /* validated against the parameters of the method */
-	json_t *reply;       /* the method adds its members */
-	json_t *error;       /* members of the error object, if the method fails: "message", "hint", "id" ... */
-	struct arena arena;  /* freed when the call ends */
-	struct plan plan;    /* the requests that call_read() sends next */
-	int outstanding;     /* requests without a reply */
-	bool cancelled;      /* a method may clear this in order to clean up in ZooKeeper */
+	json_t *request;    /* validated against the parameters of the method */
+	json_t *reply;      /* the method adds its members */
+	json_t *error;      /* members of the error object, if the method fails: "message", "hint", "id" ... */
+	struct arena arena; /* freed when the call ends */
+	struct plan plan;   /* the requests that call_read() sends next */
+	int outstanding;    /* requests without a reply */
+	/* the caller has cancelled the call; a method may clear this in order to clean up in ZooKeeper */
+	bool cancelled;
 	int64_t timeout_ms;  /* the longest time without progress; NEVER = no limit */
-	int64_t deadline_ms; /* by link_now_ms() */
-	bool reads;          /* as in struct method */
+	int64_t deadline_ms; /* when the call times out, by link_now_ms() */
+	bool reads;          /* the call changes nothing; see struct method */
 	bool wrote;          /* call_read() or call_send() has sent a transaction */
-	bool write_pending;  /* the last of them has been neither confirmed nor refused */
-	bool polling;        /* replies do not count as progress; see call_sleep() */
+	bool write_pending;  /* the last such transaction has been neither confirmed nor refused */
+	bool polling;        /* replies do not restart the timeout; see call_sleep() */
 	bool sets_watches;   /* call_read() leaves a watch with every read */
 	bool watch_fired;    /* set when a watch of the handle fires or may have been lost */
-	bool watched;        /* this call is a round of cluster.watch; setting watch_fired asks for another round */
-	bool cached;         /* call_read() uses the cache of the handle; see cache.h */
-	bool paced;          /* the call's requests wait for the budget of the handle */
-	int unsent;          /* requests that call_read() has yet to send in its current pass */
-	int64_t busy_ms;     /* with watched: how long the method has computed */
+	/* this call is one repetition (round) of cluster.watch; setting watch_fired asks for another round */
+	bool watched;
+	bool cached;     /* call_read() uses the cache of the handle; see cache.h */
+	bool paced;      /* the call's requests are subject to the handle's rate limit; see budget_available() */
+	int unsent;      /* requests that call_read() has yet to send in its current pass */
+	int64_t busy_ms; /* with watched: how long the method has computed */
 	/*
 	 * Points to zkq_call_json(), for a method that starts another. A direct call would form a cycle between the
 	 * files.
@@ -50,14 +52,14 @@ struct zkq_call {
 
 	/* Private: */
 	int snapshots;         /* with cached: the number of snapshots that the call holds */
-	size_t replayed_bytes; /* from the cache, since it last let other calls run */
+	size_t replayed_bytes; /* bytes read from the cache since the call last let other calls run */
 	struct zkq_call *prev, *next;
 	const struct method *method;
 	int (*run)(struct zkq_call *call);
 	zkq_json_item_fn *on_item;
 	zkq_json_reply_fn *on_reply;
 	void *context;
-	json_t *items; /* not yet delivered */
+	json_t *items; /* emitted items that were not delivered to the caller yet */
 	bool paused;   /* by zkq_call_pause() */
 	int result;
 	enum {

@@ -7,8 +7,8 @@
 #include "lib/handle/call.h"
 
 /*
- * Blocks until the handle has had a session, and no other call accepts any tree. After ZKQ_EUNREACHABLE, the call's
- * error gives the reason.
+ * Blocks until the handle has had a session, and no other call has suspended the trust check with
+ * call_accept_any_tree(). After ZKQ_EUNREACHABLE, the call's error gives the reason.
  */
 int call_connect(struct zkq_call *call);
 /*
@@ -17,8 +17,9 @@ int call_connect(struct zkq_call *call);
 const char *call_connection_state(struct zkq_call *call);
 
 /*
- * Lets the call work on a tree that the handle would refuse, in order to create, close or examine it. The call must not
- * trust the tree, or write secrets to it, before it has closed it.
+ * Suspends the trust check (zk/trust.h), so that the call can work on a tree that the handle would refuse, in order to
+ * create, secure or examine it. The call must not trust the tree, or write secrets to it, before it has restricted the
+ * tree to its access keys.
  *
  * The check of the tree belongs to the session, so no other call may run while it is suspended. Returns ZKQ_EBUSY, and
  * changes nothing but the error message, if another call is running. Calls that start later wait in call_connect().

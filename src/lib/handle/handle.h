@@ -20,6 +20,7 @@ struct zkq {
 	char *root;                           /* chroot and relative_root */
 	char *auth;                           /* the access keys, one per line */
 	char *key_advice;                     /* the remedy to print if permission is denied */
+	/* the author that this handle writes into records, such as "anna@desk3" */
 	char *by;
 	int flags;            /* as in struct zkq_options */
 	int64_t timeout_ms;   /* the default for calls */
@@ -40,7 +41,7 @@ struct zkq {
 	bool inside;  /* zkq_dispatch() or zkq_close() is running */
 	bool closing;
 	atomic_bool cancel_requested;    /* by zkq_interrupt() */
-	struct zkq_call *running;        /* in the order of their start */
+	struct zkq_call *running;        /* the running calls, in the order of their start */
 	int polling_calls;               /* calls in call_poll() */
 	struct executor *idle_executors; /* coroutines of ended calls, kept for reuse */
 	int idle_count;
@@ -56,15 +57,17 @@ struct zkq {
 		struct cache_entry *constants; /* the entries without a watch, the least recently used first */
 		size_t constant_bytes;
 		size_t watch_bytes; /* the total length of the watched paths */
+		/* the request of cache_probe() is outstanding */
 		bool probing;
 	} cache;
 	int64_t heard_ms;     /* when the server last answered, by link_wall_ms() */
-	int64_t next_read_us; /* when the budget allows the next request */
+	int64_t next_read_us; /* when the request budget (the rate limit in cache.h) allows the next request */
 
 	/* Calls that use the cache: */
-	int64_t unpaced_until_ms; /* calls that start earlier are exempt from the budget; NEVER = none has started */
-	int watch_count;          /* running calls of cluster.watch */
-	int snapshot_calls;       /* the number of calls that hold a snapshot */
+	/* calls that start before this time are exempt from the budget; NEVER = none has started */
+	int64_t unpaced_until_ms;
+	int watch_count;    /* running calls of cluster.watch */
+	int snapshot_calls; /* the number of calls that hold a snapshot */
 
 	/* task/failure_index.c: */
 	struct segment_index *failures;            /* a hash by queue and segment */
@@ -73,7 +76,7 @@ struct zkq {
 	/* view/problems.c: */
 	/* the findings of the last cluster.doctor, as rows of cluster.overview; NULL = none yet */
 	struct json_t *findings;
-	int64_t doctor_due_ms; /* NEVER while it runs */
+	int64_t doctor_due_ms; /* when cluster.doctor is to run again; NEVER while it runs */
 
 	/* submission.c: */
 	struct submitter *submitter;

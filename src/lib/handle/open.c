@@ -233,7 +233,10 @@ zkq_close(struct zkq *handle)
 	if (!handle || handle->inside)
 		return;
 	handle->inside = handle->closing = true;
-	/* Otherwise, giving up one submission could make the submitter send the next one. */
+	/*
+	 * Report a disconnect to the submitter first. Otherwise, abandoning one submission could make it send the next
+	 * one.
+	 */
 	submissions_step(handle,
 	    &(struct core_event){ .kind = EV_DISCONNECTED, .now_ms = link_now_ms(), .wall_ms = link_wall_ms() });
 	handle->connected = false;

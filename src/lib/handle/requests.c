@@ -17,9 +17,12 @@
 
 /* The delay before a request is sent again on a connection that appears to work. */
 #define RESEND_DELAY_MS 50
-/* The delay before requests that wait for the budget are considered again. */
+/* The delay before requests that were held back by the rate limit (the budget in cache.h) are considered again. */
 #define PACE_DELAY_MS 10
-/* Requests of one paced call that may be outstanding. They share a line, so this bounds the delay of other calls. */
+/*
+ * Requests of one rate-limited call that may be outstanding. All calls share one send queue, so this bounds the delay
+ * of other calls.
+ */
 #define PACED_REQUESTS_MAX 16
 /* Decoding this many bytes from the cache takes a few milliseconds. Then the event loop gets a turn. */
 #define REPLAY_SLICE_BYTES 100000
@@ -245,13 +248,13 @@ static int
 issue(struct zkq_call *call, const struct zk_request *request, reply_fn *on_reply, void *context)
 {
 	const int most = call->paced ? PACED_REQUESTS_MAX : REQUESTS_MAX;
-	/* A watch needs no sync: if its server lags, the changes arrive as watch events. */
+	/* cluster.watch needs no sync: if its server lags, the changes arrive later as watch events. */
 	const bool skipped = call->watched && request->kind == REQ_SYNC;
 	struct cached_reply cached = { 0 };
 	struct arena arena = { 0 };
 	int error = ZKQ_OK;
 
-	/* Methods rely on the order of replies. */
+	/* Methods rely on the order of replies, so wait for the outstanding ones before answering from the cache. */
 	if (call->outstanding && call->cached && (skipped || cache_lookup(call->handle, request, NULL, &cached)))
 		error = call_drain(call, 0);
 	if (error != ZKQ_OK)

@@ -29,7 +29,10 @@ submissions_step(struct zkq *handle, const struct core_event *event)
 
 	if (handle->broken == ZKQ_EFORMAT && event->kind == EV_REPLY)
 		return;
-	/* The handle may recover, so the submitter must not wait for this reply forever. It must not use it either. */
+	/*
+	 * While the handle refuses the tree, the submitter must not use a reply. The handle may recover, so pass the
+	 * reply as lost instead of dropping it, or the submitter would wait forever.
+	 */
 	if (handle->broken && event->kind == EV_REPLY && event->reply.rc != RC_NOTSENT) {
 		lost = *event;
 		lost.reply.rc = RC_UNKNOWN;

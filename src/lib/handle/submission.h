@@ -15,7 +15,7 @@ typedef void answer_fn(void *context, const struct answer *answer);
 
 struct submission {
 	struct zkq_call *call;
-	int unanswered; /* tasks or ids */
+	int unanswered; /* the number of tasks or ids that have no answer yet */
 	answer_fn *on_answer;
 	void *context;
 	uint64_t id;
@@ -29,11 +29,14 @@ struct submission {
 void submission_start(struct zkq_call *call, struct submission *submission, struct call work, answer_fn *on_answer,
     void *context);
 /*
- * Gives up what is unanswered. Submits and requests then get their last answer, REFUSED_NOTSENT or ANSWER_UNKNOWN.
- * Work that only waits gets none. Does nothing for a zeroed struct.
+ * Abandons the unanswered part of the work. Submits and requests then get their last answer, REFUSED_NOTSENT or
+ * ANSWER_UNKNOWN. Work that only waits gets none. Does nothing for a zeroed struct.
  */
 void submission_stop(struct submission *submission);
-/* Starts the work, blocks until all of it is answered, and stops it. Answers are progress unless call->polling. */
+/*
+ * Starts the work, blocks until all of it is answered, and stops it. Each answer restarts the call's timeout, unless
+ * call->polling is set.
+ */
 int submission_run(struct zkq_call *call, struct call work, answer_fn *on_answer, void *context);
 
 /* For the event loop: performs one step of the submitter. */

@@ -251,7 +251,10 @@ shift_indices(const char *indices, uint32_t offset, struct vertex *vertex)
 	return numbers;
 }
 
-/* The number of a member is its index, unless an earlier stage has used that number. */
+/*
+ * Adds the stage for a task, and numbers its members. The numbers are the task's array indices, or 1 to N, shifted up
+ * if necessary so that they lie above those of all earlier stages.
+ */
 static int
 add_stage(struct graph *graph, struct vertex *vertex)
 {

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * graph.h: turns the tasks of a job into numbered stages.
+ * graph.h: turns the tasks of a job into stages. A stage is one task definition together with the numbers of the
+ * members that run it.
  */
 #pragma once
 

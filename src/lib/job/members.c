@@ -33,7 +33,10 @@ on_job_reply(void *context, const struct zk_reply *reply)
 	lookup->denied |= reply->rc == RC_NOAUTH;
 	if (reply->kind == REQ_SYNC || reply->rc != RC_OK || reply->bad)
 		return;
-	/* The entry of a job is created last, so it is not in an earlier segment than any member. */
+	/*
+	 * Look for the job's result only in this and later segments: the job's entry in tasks/ is created after all its
+	 * members.
+	 */
 	for (const struct node *child = reply->children; child && child < reply->children + reply->child_count; child++)
 		if (child->kind == NODE_DONE_SEG && child->seg >= lookup->id.seg)
 			plan_get(&lookup->call->plan, 0, 0,
@@ -59,7 +62,10 @@ is_found(const struct job_lookup *lookup)
 	return lookup->job->summary || (lookup->has_record && lookup->has_data);
 }
 
-/* The records are read before the result, because the job moves in that direction. */
+/*
+ * Finds a live or ended job. Its records in jobs/ are read before its result, so a job that ends meanwhile is not
+ * missed.
+ */
 static int
 look_up_job(struct job_lookup *lookup, bool segment_known)
 {
@@ -138,7 +144,7 @@ job_member_states(const struct job_info *job)
 
 /* ---- the members ---- */
 
-/* A listing shows that a member is in this place. */
+/* A member that was found in a listing, and the kind of znode that it has. */
 struct sighting {
 	uint32_t number;
 	enum node_kind kind; /* NODE_TASK, NODE_DEAD or NODE_RESULT */
@@ -215,8 +221,9 @@ on_listing(void *context, const struct zk_reply *reply)
 }
 
 /*
- * The listings are in the order in which a member moves, so they cannot miss it. Marks are removed only after the end
- * of the job, so they are complete if its record still exists afterwards.
+ * Lists the live tasks, dead letters and results of a segment, as far as the filter needs them. That is the order in
+ * which a member moves, so the listings cannot miss it. The end marks, which name the unsuccessful members, are removed
+ * only after the job has ended, so they are complete if its record still exists afterwards.
  */
 static int
 list_segment(struct scan *scan, uint32_t seg)
@@ -249,7 +256,7 @@ result_may_match(const struct scan *scan, uint32_t number)
 {
 	const enum task_state state = scan->states[number] > STATE_DONE ? scan->states[number] : STATE_DONE;
 
-	/* A dead letter may have been discarded since. */
+	/* A member that ended as a dead letter may have been discarded since, so its result can have another state. */
 	return !scan->states_known || state == STATE_DEAD ||
 	    filter_allows_state(scan->search->filter, task_state_word(state));
 }
@@ -327,7 +334,10 @@ job_members(struct zkq_call *call, struct member_search *search)
 		if (scan.next < end && error == ZKQ_OK)
 			error = pass_members(&scan, end);
 	}
-	/* Which numbers the job has is not stored, but none can be missing if as many were found as it has members. */
+	/*
+	 * The job's member numbers are not stored, but if as many members were found as the job has, retention has
+	 * removed none.
+	 */
 	if (scan.seen == search->job->size)
 		search->removed = false;
 	free(scan.states);

@@ -48,7 +48,7 @@ struct member_search {
 };
 
 /*
- * Passes on the members that may match, in ascending order. It reads only listings, of one segment at a time, so the
- * caller must check the states if they matter.
+ * Calls search->each for the members that may match, in ascending order. It reads only listings, of one segment at a
+ * time, so the caller must check the states if they matter.
  */
 int job_members(struct zkq_call *call, struct member_search *search);

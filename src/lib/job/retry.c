@@ -38,7 +38,7 @@ struct rebuild {
 	const struct job_retry *retry;
 	struct job_info job;
 	bool from_results;
-	uint8_t *states;  /* by number: how a member ended that is to be repeated, or 0 */
+	uint8_t *states;  /* by member number: the end state of a member that is to be repeated, or 0 */
 	int unsuccessful; /* members that did not succeed, less those whose own retries did */
 	int accounted;    /* with from_results: how many of these have been found */
 	json_t *stages;   /* the stages of the new job */
@@ -106,7 +106,10 @@ map_dependencies(const struct rebuild *rebuild)
 	return error;
 }
 
-/* Takes ownership of stage. As for any task, only a member that was skipped keeps its times and its hold. */
+/*
+ * Adds a stage to the new job, and takes ownership of it. As in the retry of a single task, the start times and the
+ * hold are kept only for members that were skipped.
+ */
 static void
 add_stage(struct rebuild *rebuild, json_t *stage, bool skipped)
 {
@@ -173,7 +176,10 @@ on_member_reply(void *context, const struct zk_reply *reply)
 		put_bool(member->task, "hold", true);
 }
 
-/* A member that was retried alone counts as done if that retry is. */
+/*
+ * Checks a member that was already retried on its own. Sets *done if its latest retry has succeeded, and fails with
+ * ZKQ_EBUSY if that retry has not ended.
+ */
 static int
 check_own_retry(struct rebuild *rebuild, const struct old_member *member, uint32_t number, bool *done)
 {
@@ -336,7 +342,10 @@ ignore_answer(void *context, const struct answer *answer)
 {
 }
 
-/* If this fails, the dead letters stay listed, but cannot be retried a second time by accident. */
+/*
+ * Discards the dead letters of the retried members. If this fails, they stay listed, but cannot be retried a second
+ * time by accident.
+ */
 static void
 discard_dead_letters(const struct rebuild *rebuild, const char *new_id)
 {

@@ -15,8 +15,9 @@ struct job_retry {
 };
 
 /*
- * Submits a job with the members that are not done, under their old numbers, and with all final members. Returns as
- * job_submit() does. A job that cannot be retried gives ZKQ_EINVAL or ZKQ_EBUSY, and a message in call->error.
+ * Submits a job with the members that are not done, under their old numbers, and with all final members (those that run
+ * at the end in any case). Returns as job_submit() does. A job that cannot be retried gives ZKQ_EINVAL or ZKQ_EBUSY,
+ * and a message in call->error.
  */
 int job_retry(struct zkq_call *call, const struct job_retry *retry, json_t *reply);
 /*

@@ -15,7 +15,10 @@
 #include "lib/job/workers.h"
 #include "lib/task/dependencies.h"
 
-/* Parts that are passed to the submitter together. After a refusal, the rest of them is sent in vain. */
+/*
+ * A job is written in parts, of which this many are passed to the submitter at once. If one is refused, the rest of
+ * them are sent in vain.
+ */
 #define PARTS_TOGETHER 64
 
 /* ---- validating ---- */
@@ -59,7 +62,7 @@ normalize_task(struct zkq_call *call, const json_t *task, enum task_source sourc
 	return normal;
 }
 
-/* Names the task of the request that a stage was made from. */
+/* Sets "index" in the error to the position, in the request, of the task that this stage was made from. */
 static void
 blame_stage(struct zkq_call *call, const json_t *job, size_t index)
 {
@@ -69,7 +72,10 @@ blame_stage(struct zkq_call *call, const json_t *job, size_t index)
 		put_int(call->error, "index", get_int(stage, "index", (int64_t)index));
 }
 
-/* Normalizes the task of a stage, or the entry if index is that of no stage. */
+/*
+ * Normalizes the task of the stage at index. An index beyond the stages means the job's entry, the task that represents
+ * the job as a whole.
+ */
 static int
 normalize_stage(struct zkq_call *call, json_t *job, size_t index, const json_t *task, enum task_source source)
 {
@@ -180,7 +186,10 @@ on_key_read(void *context, const struct zk_reply *reply)
 		job->id = task_id_of(job->queue, key->seg, key->token);
 }
 
-/* The last transaction decides. This only saves sending the members again, for which the queue may have no room. */
+/*
+ * Checks whether the job's idempotency key is already in use. The transaction that accepts the job checks it again;
+ * this read only avoids sending the members, for which the queue may have no room.
+ */
 static int
 read_key(struct job_submission *job)
 {
@@ -197,7 +206,10 @@ read_key(struct job_submission *job)
 	    job->conflict);
 }
 
-/* Runs count steps of one kind, beginning with that for the part first. */
+/*
+ * Submits count steps of one kind of the job protocol, such as JOB_PART or JOB_COMMIT. first is the index of the first
+ * part.
+ */
 static int
 run_steps(struct job_submission *job, enum job_step_kind kind, int first, int count)
 {

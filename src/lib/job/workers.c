@@ -26,7 +26,10 @@ struct selection {
 
 /* ---- the task ---- */
 
-/* A task that runs again would let the next worker begin while its own is not finished. */
+/*
+ * Rejects options that allow a second attempt. In a rolling run, which visits a limited number of workers at a time,
+ * the next worker would begin while this one's task is not finished.
+ */
 static int
 check_single_attempt(struct zkq_call *call, const struct task_spec *spec)
 {
@@ -50,7 +53,7 @@ check_single_attempt(struct zkq_call *call, const struct task_spec *spec)
 		field));
 }
 
-/* Validates the task, and makes it end when its worker is lost. */
+/* Validates the task, and sets it to fail instead of being requeued if its worker is lost. */
 static int
 prepare_task(struct selection *selection, const char *queue, const json_t *job, json_t *task)
 {

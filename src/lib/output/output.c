@@ -155,7 +155,10 @@ select_attempt(struct output *output, const char *worker, int attempt)
 	output_items_flush(&output->items);
 	if (follows_all_attempts(output) && attempt > 1 && attempt != fetch->attempt)
 		call_emit(output->call, json_pack("{si}", "attempt", attempt));
-	/* The number of lines limits only what was written before the call. */
+	/*
+	 * The options "lines" and "from" apply only to the first attempt that is read; later attempts are delivered in
+	 * full.
+	 */
 	if (fetch->reached)
 		output->items.skip = output->options.lines = 0;
 	else if (fetch->attempt && fetch->attempt != attempt)
@@ -494,7 +497,10 @@ follow_claims(struct output *output)
 			pause_ms = PAUSE_MIN_MS;
 		else
 			pause_ms = back_off(pause_ms, fetch->address[0] ? RECONNECT_PAUSE_MS : SEARCH_PAUSE_MS);
-		/* A worker that cannot be reached may have lost the task. */
+		/*
+		 * If the worker cannot be reached, search for the claim again: the task may have moved to another
+		 * worker.
+		 */
 		if (!fetch->address[0])
 			output->claim.attempt = 0;
 	}

@@ -17,8 +17,9 @@
 struct edit {
 	struct zkq_call *call;
 	const char *queue, *name;
-	json_t *before;   /* the item of schedule.list at the start; NULL = there is none */
-	const char *base; /* the comparable_record() that the request was completed from, or NULL */
+	json_t *before; /* the item of schedule.list at the start; NULL = there is none */
+	/* for a partial change: the comparable_record() that it is based on, to detect a concurrent change; or NULL */
+	const char *base;
 
 	/* Set by read_schedule(): */
 	enum rc queue_rc, parent_rc, record_rc;
@@ -142,7 +143,7 @@ find_schedule(struct edit *edit)
 	return error;
 }
 
-/* Without an answer, this assumes that there is a leader. */
+/* Returns whether a dispatcher is the leader. If the dispatchers cannot be read, assumes that one is. */
 static bool
 has_leader(struct zkq_call *call)
 {

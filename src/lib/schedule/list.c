@@ -107,8 +107,8 @@ on_listing(void *context, const struct zk_reply *reply)
 }
 
 /*
- * The leader records a successful task in the cursor minutes later. Where that delay could make a schedule look
- * overdue, as after an outage, the results of the newer tasks decide.
+ * Plans reads of the results of runs after the last recorded success. The leader records a success in the schedule's
+ * cursor znode only minutes later, and that delay could make the schedule look overdue, as after an outage.
  */
 static void
 plan_recent_results(struct plan *plan, uint64_t arg, const struct rec_cursor *cursor)

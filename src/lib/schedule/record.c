@@ -20,7 +20,7 @@
 
 /* ---- times ---- */
 
-/* Formats what clocks show at a local time, which is counted as if it were UTC. */
+/* Formats a local time with strftime(). local_s is in seconds since 1970, with the zone's UTC offset already added. */
 static const char *
 format_local(int64_t local_s, const char *format, char text[64])
 {

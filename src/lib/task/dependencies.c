@@ -69,7 +69,7 @@ add_dependency(struct zkq_call *call, const char *text, json_t *found)
 static void
 plan_listings(struct zkq_call *call, json_t *found)
 {
-	/* A task only moves forward in this order, so the listings cannot miss it. */
+	/* A task moves through these parents only in this order, so listing them in the same order cannot miss it. */
 	static const enum node_kind parents[] = { NODE_SEGMENT, NODE_DEAD_SEG, NODE_DONE_SEG };
 	json_t *segments = json_object();
 	const json_t *unused;
@@ -170,7 +170,10 @@ warn_gone(struct zkq_call *call, size_t index, const char *id)
 	put_string(warning, "id", id);
 }
 
-/* Expands one member of the task, and adds the number of its tasks to *total. */
+/*
+ * Replaces the ids in one dependency field of the task, such as "after", by complete ids, and adds their number to
+ * *total. Fails if there are too many, or if a required task does not exist.
+ */
 static int
 expand_member(struct zkq_call *call, json_t *task, size_t index, const struct kind *kind, const json_t *found,
     size_t *total)

@@ -34,12 +34,12 @@ json_t *describe_progress(const struct rec_job *job);
 void describe_live_job(json_t *task, const struct rec_job *job);
 /* Adds a member whose value is a task id, unless the token of the id is empty. */
 void put_id(json_t *object, const char *key, const struct task_id *id);
-/* Adds what became of changes to the time limit of the running or last attempt, if there were any. */
+/* Adds the outcome of changes to the time limit of the running or last attempt, if there were any. */
 void describe_limit_change(json_t *task, const struct limit_change *limit);
 /* Returns a new object for an element of "attempts". */
 json_t *describe_attempt(const struct rec_attempt *attempt);
 
-/* Six hexadecimal digits: short enough to type, and a hundred causes rarely share one. */
+/* An error hash has six hexadecimal digits: short enough to type, and a hundred different errors rarely share one. */
 #define ERROR_HASH_SIZE 7
 
 /* Writes the hash that error lines with the same pattern share (core/model/error_line.h). Returns hash. */

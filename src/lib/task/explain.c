@@ -142,7 +142,10 @@ describe_candidate(struct arena *arena, const struct found_task *found, const st
 	/* The record of a lost worker disappeared with its session. */
 	const enum refusal refusal =
 	    worker->place.lost ? REFUSAL_LOST : place_refusal(&kind, &worker->place, false, &resource);
-	/* A mismatch or a loss is reported anyway, because it also prevents a move to this worker. */
+	/*
+	 * For a task that is to move to another worker, report that as the reason. A mismatch or a lost worker takes
+	 * precedence, because it would also prevent a move to this worker.
+	 */
 	const bool moved = to && strcmp(worker->name, to) != 0 && (refusal == REFUSAL_NONE || refusal > REFUSAL_LOST);
 	json_t *object = json_object();
 
@@ -366,7 +369,10 @@ put_position(const struct found_task *found)
 	put_int(found->object, "behind", position.behind);
 	put_int(found->object, "beside", position.beside);
 	put_int(found->object, "weights", position.weights);
-	/* The conditions of a reservation in core/placement/round.c. */
+	/*
+	 * Report when a worker will start to keep room free for this task. The conditions mirror
+	 * core/placement/round.c.
+	 */
 	if (position.fits && may_starve && found->reason > REASON_LIMIT && found->reason != REASON_SPREAD)
 		put_time(found->object, "reserve",
 		    get_time(found->object, "submitted") + (task->suspect ? 0 : RESERVE_AFTER_MS));
@@ -463,7 +469,10 @@ explain_live_task(const struct found_task *found)
 	arena_free(&arena);
 }
 
-/* Unless the job itself waits for something, its next member explains it. */
+/*
+ * Explains a job. If the job as a whole waits for something, such as a hold, adds the remedy for that. Otherwise
+ * explains the member that would start next.
+ */
 static void
 explain_job(const struct found_task *job)
 {
@@ -502,7 +511,10 @@ explain_task(struct zkq_call *call, const struct found_task *found, void *contex
 	}
 }
 
-/* A job without an entry is not found as a task. */
+/*
+ * Emits an item. A live job whose entry in tasks/ was deleted is not found as a task, so it gets a more specific error
+ * message.
+ */
 static void
 emit_explanation(void *call, json_t *task)
 {

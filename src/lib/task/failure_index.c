@@ -21,7 +21,7 @@
 
 /* Retry records change, so every scan reads them again. It counts those beyond this number as unexamined. */
 #define RETRY_RECORDS_MAX 500
-/* A call that shares the budget of watches reads this many new results, so that it ends within seconds. */
+/* A rate-limited call reads at most this many new results, so that it ends within seconds. */
 #define PACED_RESULTS_MAX 1000
 #define SEGMENT_KEY_SIZE (QUEUE_NAME_MAX + 12)
 
@@ -398,7 +398,10 @@ failure_scan_run(struct failure_scan *scan)
 		scan->unread[i].backlog = get_int(scan->backlogs, scan->unread[i].id.queue, 0);
 	if (scan->unread_count)
 		qsort(scan->unread, (size_t)scan->unread_count, sizeof *scan->unread, compare_unread);
-	/* The results of jobs in the first pass name the members for the second one. */
+	/*
+	 * Pass 0 reads the likely failures. The results of jobs among them name more failed members, which pass 1
+	 * reads. Pass 2 reads the rest.
+	 */
 	for (int pass = 0; pass < 3 && error == ZKQ_OK; pass++)
 		error = read_results(scan, pass == 2);
 	free(scan->unread);

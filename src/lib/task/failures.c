@@ -40,13 +40,17 @@ struct grouping {
 	struct group *groups[2];              /* by FAILURE_FINAL and FAILURE_ATTEMPT: a hash by error hash */
 	json_t *job_ids;                      /* by token */
 	json_t *jobs_with_skipped;            /* a set of ids */
-	json_t *keys;                         /* sets of the keys that are of interest and that exist; see key_name() */
+	/* the set of existing idempotency keys; wanted is the set of the parent znodes to list. See key_name(). */
+	json_t *keys;
 	json_t *wanted;
 };
 
 /* ---- tasks that were retried by hand ---- */
 
-/* Names an idempotency key, or with a hash that has only its top byte, the parent of such keys. */
+/*
+ * Formats "QUEUE.HASH", the name of an idempotency key in the sets of struct grouping. A hash that has only its top
+ * byte names the parent znode of such keys.
+ */
 static const char *
 key_name(const char *queue, uint64_t hash, char name[ID_MAX + 1])
 {

@@ -132,7 +132,7 @@ filter_parse(const json_t *request, enum select_scope scope)
 	filter.member_states = states ? filter.states : scopes[scope].states;
 	if (!states)
 		filter.states = json_object_get(request, "ids") ? ANY_STATE : scopes[scope].states;
-	/* A condition that no job can meet is meant for its members. */
+	/* A condition that a job as a whole can never meet, such as a worker, selects the members of jobs instead. */
 	filter.members = get_bool(request, "members") || filter.worker || filter.error ||
 	    !(filter.member_states & ~(unsigned)NEVER_OF_JOB);
 	filter.since_submitted = scope == SELECT_WAITING || scope == SELECT_LIVE || !filter_allows_ended(&filter);

@@ -26,7 +26,7 @@
 
 /* Tasks that are read together. This bounds the memory, and the cost of matching replies with tasks. */
 #define CHUNK_SIZE 500
-/* The first segments of each queue show which tasks are next. */
+/* This many leading segments of each queue are read, to predict which tasks start next. */
 #define HEAD_SEGMENTS 4
 
 struct lookup {
@@ -320,7 +320,10 @@ on_definition(void *context, const struct zk_reply *reply)
 	}
 }
 
-/* Returns whether the task is a member of a job, and no earlier live task is one of the same job. Sets its token. */
+/*
+ * Returns whether the task is a member of a job, and the first live task of that job in the chunk. Stores the job's
+ * token in job.
+ */
 static bool
 is_first_of_job(const struct chunk *chunk, const struct lookup *lookup, char job[TOKEN_LEN + 1])
 {
@@ -383,7 +386,10 @@ fetch_claim_and_hold(struct chunk *chunk, const struct lookup *lookup)
 		fetch(chunk, lookup, claim_node(task->aux.claim), REC_STARTED);
 }
 
-/* Returns the first member that waits only for its turn, or else the first that no worker has, or NULL. */
+/*
+ * Returns the first member of the job that is ready to start, or else the first that is not assigned to a worker, or
+ * NULL.
+ */
 static struct task *
 find_next_member(const struct job *job)
 {
@@ -456,7 +462,9 @@ read_cluster(struct chunk *chunk)
 
 	if (!live && !any_in_place(chunk, PLACE_INBOX))
 		return ZKQ_OK;
-	/* The reason of a task in an inbox depends only on the leader. */
+	/*
+	 * Why a task in an inbox waits depends only on the leader, so the queues are read only for tasks in segments.
+	 */
 	chunk->snapshot->conf = (struct observer_conf){ .no_queues = !live,
 		.segments_max = chunk->inspect ? 0 : HEAD_SEGMENTS,
 		.wants = wants_segment,
@@ -465,7 +473,9 @@ read_cluster(struct chunk *chunk)
 	if (error != ZKQ_OK)
 		return error;
 	observer_evaluate(chunk->snapshot->observer, find_in_snapshot, chunk);
-	/* During the evaluation, the tasks that would start next appear to be claimed. */
+	/*
+	 * Describe the tasks only after the evaluation, during which those that would start next appear to be claimed.
+	 */
 	EACH_LOOKUP (lookup, chunk) {
 		if (lookup->place != PLACE_SEGMENT)
 			continue;

@@ -13,7 +13,10 @@
 #include "core/util/alloc.h"
 #include "lib/job/members.h"
 
-/* Finding a job that has ended costs a request for each later segment. Members of further jobs keep their own ids. */
+/*
+ * The most jobs whose ids are looked up, because an ended job costs a request for each later segment. Members of
+ * further jobs are listed without "job_id".
+ */
 #define JOBS_NAMED_MAX 100
 
 static bool
@@ -57,7 +60,7 @@ find_queues(const struct task_list *list, const struct queue **queues)
 	return only && count == 0 ? ZKQ_ENOQUEUE : ZKQ_OK;
 }
 
-/* Stands between the listing and the callback of the caller. */
+/* Wraps the caller's callback, in order to add "job_id" to the members of jobs. */
 struct job_namer {
 	struct zkq_call *call;
 	listed_fn *each;

@@ -356,6 +356,9 @@ list_ended_tasks(struct task_list *list, const struct queue *const *queues)
 		error = list_rows(&scan);
 	free(scan.segments);
 	free(scan.rows);
-	/* A summary names what is unreadable. Without one, an incomplete list must not look complete. */
+	/*
+	 * With all_counts, the summary names the unreadable parts. Otherwise fail, so that an incomplete list does not
+	 * look complete.
+	 */
 	return error == ZKQ_OK && scan.denied && !list->all_counts ? ZKQ_ENOAUTH : error;
 }

@@ -138,7 +138,7 @@ summarize(struct task_list *list)
 
 struct page {
 	struct zkq_call *call;
-	int64_t skip; /* the remainder of the offset */
+	int64_t skip; /* the number of tasks still to be skipped for the request's offset */
 };
 
 static void

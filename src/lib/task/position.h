@@ -18,12 +18,14 @@ struct position {
 	int64_t behind; /* later ones of the same queue: of the same priority and group, or of a lower priority */
 	int64_t beside; /* competing tasks of the same priority in other queues */
 	int weights;    /* the sum of the weights of those queues and of its own */
-	bool fits;      /* a worker that accepts tasks could run it if it were idle; false if it is to move */
+	/* a worker that accepts tasks could run it if that worker were idle; false if the task is being migrated */
+	bool fits;
 };
 
 /*
- * Tasks that are held or delayed, or that no worker can run, do not count. A task that is to move to a worker precedes
- * all others there, so it competes only with tasks that are to move there too.
+ * Counts the competitors of a waiting task. Tasks that are held or delayed, or that no worker can run, do not count. A
+ * task that is being migrated to a worker precedes all others on that worker, so it competes only with tasks that are
+ * being migrated to the same one.
  */
 struct position position_of(const struct tree *tree, const struct task *task);
 /* Returns whether the worker accepts tasks, and could run this one if it were idle. */

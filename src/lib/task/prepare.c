@@ -77,7 +77,10 @@ find_mistake(struct arena *arena, const struct task_spec *spec, const struct sub
 	return NULL;
 }
 
-/* Standard input and sent files have limits of their own. */
+/*
+ * Returns the size of the task's JSON without its standard input and sent files, which have size limits of their own.
+ * Returns len unchanged if it is within the limit anyway.
+ */
 static size_t
 size_without_input(struct arena *arena, struct task_spec spec, size_t len)
 {

@@ -32,7 +32,10 @@
 /* Without a dispatcher, no request takes effect, so a longer wait would be useless. */
 #define NO_DISPATCHER_TIMEOUT_MS 1000
 #define RECOUNT_TIMEOUT_MS 2000
-/* A hold or update of a waiting task takes less than this. After it, the remaining tasks are polled: they may run. */
+/*
+ * A hold or update of a waiting task takes effect within this time. After it, the remaining tasks are polled, because
+ * they may be running.
+ */
 #define POLL_DELAY_MS 300
 #define POLL_INTERVAL_MS 1000
 #define POLL_TASKS_MAX 1000
@@ -42,18 +45,19 @@ enum stage {
 	STAGE_NEW,       /* the request is certainly not in the tree */
 	STAGE_SENT,      /* the request may be in the tree */
 	STAGE_REQUESTED, /* the request is or was in the tree */
-	STAGE_UNBOUND,   /* a migration is over, but where the task is now remains to be read */
-	STAGE_ANSWERED,  /* the request has had its effect, but the task's job or members may still keep it waiting */
-	STAGE_FINISHED,  /* the task's item has been emitted */
+	/* a migration request is finished, but the task must still be read to see whether it has moved */
+	STAGE_UNBOUND,
+	STAGE_ANSWERED, /* the request has had its effect, but the task's job or members may still keep it waiting */
+	STAGE_FINISHED, /* the task's item has been emitted */
 };
 
 struct target {
 	const struct selected *selected;
 	enum stage stage;
 	char request[TOKEN_MAX + 1]; /* the name of the task's request */
-	const char *fence;           /* for a hold: of the attempt that the last poll found, or NULL */
-	bool applied;                /* in STAGE_ANSWERED: the request has changed something */
-	enum stage answered_in;      /* the stage before STAGE_ANSWERED */
+	const char *fence;      /* for a hold: the fencing token of the attempt that the last poll found, or NULL */
+	bool applied;           /* in STAGE_ANSWERED: the request has changed something */
+	enum stage answered_in; /* the stage before STAGE_ANSWERED */
 };
 
 struct change;
@@ -65,10 +69,10 @@ struct change {
 	struct zkq_call *call;
 	const struct request_kind *kind;
 	struct call work;        /* for the submitter; run_step() adds the kind and the tasks */
-	enum call_kind wait;     /* initially that of the kind */
+	enum call_kind wait;     /* how to wait for the effect; defaults to kind->wait */
 	review_fn *poll;         /* for requests that stay open while their task runs, or NULL */
 	int64_t timeout_ms;      /* for the effect */
-	enum select_scope scope; /* initially that of the kind */
+	enum select_scope scope; /* the tasks that a selector without ids means; defaults to kind->scope */
 	bool members;            /* the change applies to the members of a job, regardless of the request */
 	inspect_fn *inspect;     /* for check, or NULL */
 	review_fn *check;  /* if not NULL, the tasks are read first, and it may finish those that need no request */
@@ -180,7 +184,10 @@ static const struct request_kind kind_anywhere = {
 	.no_dispatcher = "requested; may run anywhere when a dispatcher is back",
 };
 
-/* A discard is a transaction of the client. The submitter takes quadratic time for many of them. */
+/*
+ * A discard needs no dispatcher: the client writes it directly. The batches are limited because the submitter takes
+ * quadratic time for many of them.
+ */
 static const struct request_kind kind_discard = {
 	.member = "discarded",
 	.write = CALL_DISCARD,
@@ -330,7 +337,10 @@ verdict_of_result(const struct change *change, const struct target *target, json
 	return verdict;
 }
 
-/* A new start time does not remove dependencies, so it is an error if the task was to start at once. */
+/*
+ * Returns the outcome of an update for a task that still waits for its dependencies. A new start time does not remove
+ * them, so that is an error if the task was to start at once, and a warning for a later time.
+ */
 static struct task_verdict
 verdict_of_blocked(const struct change *change, const struct task_id *id)
 {
@@ -379,7 +389,10 @@ verdict_of_answer(const struct change *change, const struct target *target, cons
 	}
 }
 
-/* Whether a request that has succeeded may fail to start the task: a job and its members have separate conditions. */
+/*
+ * Returns whether the task may still be kept waiting although its release or update has succeeded. A job and its
+ * members have separate holds, start times and dependencies, and the request changes only one side.
+ */
 static bool
 may_still_wait(const struct change *change, const struct target *target, const struct task_verdict *verdict)
 {
@@ -412,7 +425,10 @@ ignore_task(void *context, int index, json_t *task)
 {
 }
 
-/* Returns why the task still waits in the way that the request was to end, or NULL. */
+/*
+ * Returns a message if the job of this member, or the members of this job, still have the kind of condition that the
+ * request removed. Otherwise returns NULL.
+ */
 static const char *
 find_other_condition(const struct change *change, const struct target *target, const json_t *task)
 {
@@ -515,7 +531,11 @@ review_tasks(struct change *change, enum stage stage, int most, inspect_fn *insp
 	return error;
 }
 
-/* A cancelled member is no failure, so a rolling run would go on although the command has not finished its work. */
+/*
+ * Sets "has_turn" for an assigned member of a rolling run, a job that visits a limited number of workers at a time.
+ * Cancelling it would not count as a failure, so the run would continue with the next worker although this one is
+ * unfinished.
+ */
 static void
 inspect_cancel(struct zkq_call *call, const struct found_task *found, void *context)
 {
@@ -555,8 +575,8 @@ check_running(struct change *change, struct target *target, json_t *task)
 }
 
 /*
- * The leader does not answer a hold while the task runs. A worker immediately returns a task that it has not started,
- * so an attempt that two polls find is running.
+ * Polls a task with a pending hold, and reports it as running if two polls find the same attempt. The leader does not
+ * answer a hold while the task runs, and a worker would immediately return a task that it has not started.
  */
 static void
 check_held(struct change *change, struct target *target, json_t *task)
@@ -575,7 +595,10 @@ check_time_limit(struct change *change, struct target *target, json_t *task)
 	const int64_t stored_ms = definition ? get_ms(definition, "time_limit", 0) : -1;
 	const bool refused = get_bool(task, "time_limit_refused");
 
-	/* A new limit that stops the task can be followed by the refusal of a repeated order. */
+	/*
+	 * Check for the new limit first: if it stops the task, the worker may refuse a repeated order with the same
+	 * limit.
+	 */
 	if (get_ms(task, "time_limit_seconds", refused ? -1 : stored_ms) == change->work.ids.time_limit_ms)
 		finish(change, target, (struct task_verdict){ .applied = true, .message = change->kind->applied });
 	else if (refused)
@@ -593,7 +616,10 @@ check_is_job(struct change *change, struct target *target, json_t *task)
 			.message = "not changed: it is not a job, and only a job has a limit on running members" });
 }
 
-/* A priority and a time limit belong to the members, but a start time and dependencies to the job. */
+/*
+ * Rejects a job in an update that mixes two kinds of change: a priority and a time limit belong to the members, but a
+ * start time and dependencies to the job.
+ */
 static void
 check_is_no_job(struct change *change, struct target *target, json_t *task)
 {
@@ -730,7 +756,10 @@ await_effects(struct change *change)
 			error = review_tasks(change, STAGE_UNBOUND, unfinished, NULL, check_moved);
 		} else if (now_ms >= poll_ms) {
 			error = review_tasks(change, STAGE_REQUESTED, POLL_TASKS_MAX, NULL, change->poll);
-			/* Leave most of the server's time to the dispatcher. */
+			/*
+			 * Pause for at least four times as long as the poll took, to leave most of the server's time to
+			 * the dispatcher.
+			 */
 			poll_ms = link_now_ms() + POLL_INTERVAL_MS + 4 * (link_now_ms() - now_ms);
 		} else {
 			error = call_wait(change->call, poll_ms);
@@ -801,7 +830,7 @@ count_dispatchers(struct zkq_call *call)
 static void
 finish_remaining(struct change *change, int dispatchers)
 {
-	/* A dispatcher that died just before the call is known to be gone by now. */
+	/* Count the dispatchers again: the session of one that died just before the call may have expired by now. */
 	call_set_timeout(change->call, RECOUNT_TIMEOUT_MS);
 	if (dispatchers > 0 && change->call->handle->connected && count_dispatchers(change->call) == 0)
 		dispatchers = 0;
@@ -840,7 +869,7 @@ send_requests(struct change *change, int dispatchers)
 		error = review_tasks(change, STAGE_ANSWERED, change->answered, NULL, NULL);
 	if (change->unfinished)
 		finish_remaining(change, dispatchers);
-	/* The effect of later pages would be late as well. */
+	/* After one timeout, wait only briefly for later pages, whose requests would be just as slow. */
 	if (error == ZKQ_ETIMEOUT && change->timeout_ms > NO_DISPATCHER_TIMEOUT_MS)
 		change->timeout_ms = NO_DISPATCHER_TIMEOUT_MS;
 	return error == ZKQ_ETIMEOUT || error == ZKQ_EUNREACHABLE ? ZKQ_OK : error;
@@ -870,7 +899,7 @@ change_targets(struct change *change)
 
 	if (dispatchers < 0)
 		error = dispatchers;
-	/* Nothing has been written so far, which only ZKQ_EUNREACHABLE promises. */
+	/* Nothing has been written yet, so report a timeout as ZKQ_EUNREACHABLE, which promises that. */
 	if (error != ZKQ_OK)
 		return error == ZKQ_ETIMEOUT ? ZKQ_EUNREACHABLE : error;
 	return send_requests(change, dispatchers);
@@ -895,7 +924,10 @@ change_page(void *context, const struct selection *page)
 		else
 			has_member |= token_is_member(target->selected->id.token, NULL, NULL);
 	}
-	/* The check reads the whole cluster state, which is too slow for each page of a large selection. */
+	/*
+	 * Check for members of rolling runs only if the selection has one page, because the check reads the whole
+	 * cluster state.
+	 */
 	if (change->kind == &kind_cancel && has_member && !page->more && !change->processed) {
 		change->inspect = inspect_cancel;
 		change->check = check_cancel;

@@ -50,14 +50,16 @@ struct retry {
 	bool locked;     /* by lock_jobs() */
 	const char *why; /* details of the error that ends the call, or NULL */
 	struct selection named;
-	int reported;                   /* named tasks whose items have been emitted */
-	struct retry_task **dependents; /* the other tasks that are answered, in that order */
+	int reported; /* named tasks whose items have been emitted */
+	/* the tasks with an outcome that the request did not name, in the order of their outcomes */
+	struct retry_task **dependents;
 	int dependent_count, dependent_room;
 	/* The job of the member that was checked last: */
 	char job_token[TOKEN_LEN + 1];
 	struct job_info job;
 	struct task_id job_retried_as;
-	bool job_over_limit; /* more of its members for one worker are selected than it lets run at once */
+	/* more of its members that are pinned to a worker are selected than its max_running allows */
+	bool job_over_limit;
 };
 
 /* ---- items ---- */
@@ -128,7 +130,10 @@ on_job_key(void *context, const struct zk_reply *reply)
 	retry->job_retried_as = retry_key_read(reply, &retry->job.id);
 }
 
-/* The retries of members all start at once, which must not take down more workers than a rolling run allowed. */
+/*
+ * Returns whether more of the job's members that are pinned to a worker are selected than its max_running allows. Their
+ * retries would all start at once, and take down more workers than the rolling run did.
+ */
 static bool
 exceeds_rolling_limit(const struct retry *retry)
 {
@@ -184,8 +189,9 @@ detach_member(struct retry *retry, struct retry_task *task)
 }
 
 /*
- * A job and a member have different keys, and the retry of each reads the key of the other before it writes its own.
- * This lock keeps two clients from doing that at the same time. It looks like a job that is being submitted.
+ * Takes the queue's lock for retries of jobs and their members. A job and a member have different retry keys, and the
+ * retry of each reads the key of the other before it writes its own. The lock keeps two clients from doing that at the
+ * same time. It is an ephemeral znode that looks like a job that is being submitted.
  */
 static int
 lock_jobs(struct retry *retry, const char *queue)
@@ -225,7 +231,10 @@ unlock_jobs(struct retry *retry, const char *queue)
 	retry->locked = false;
 }
 
-/* Takes the lock for a job or a member. Answers for a member that cannot be retried alone. */
+/*
+ * Takes the lock if the task is a job or a member. Records an error as the outcome of a member that cannot be retried
+ * alone.
+ */
 static int
 prepare_job_task(struct retry *retry, struct retry_task *task)
 {
@@ -234,7 +243,10 @@ prepare_job_task(struct retry *retry, struct retry_task *task)
 
 	if (error == ZKQ_OK && is_member)
 		error = read_job(retry, task);
-	/* Conditions also match members that were retried with their job, which is no error. */
+	/*
+	 * A selector without ids also matches members that were already retried with their job. Report those as
+	 * retried, not as errors.
+	 */
 	if (error == ZKQ_OK && is_member && retry->job_retried_as.token[0] && !task->again &&
 	    !json_object_get(retry->set.call->request, "ids")) {
 		id_write(&retry->job_retried_as, task->new_id);
@@ -328,7 +340,9 @@ find_counterpart(struct zkq_call *call, const char *job_id, const struct task_id
 	return resolve_one(call, arena_printf(&call->arena, "%s[%u]", job_id, number), id);
 }
 
-/* A member has no key of its own if it was retried with its job. */
+/*
+ * Sets member->retried_as if the member's whole job was retried. In that case the member has no retry key of its own.
+ */
 static int
 follow_job_retry(struct retry *retry, struct retry_task *member)
 {
@@ -599,7 +613,7 @@ keep_times_and_hold(const struct retry_task *task, struct start_rule *when)
 		when->in_ms = old->in_ms;
 }
 
-/* Fills *to with the new task. Returns false after answering for a task that cannot be retried. */
+/* Fills *to with the new task. If the task cannot be retried, records the error as its outcome and returns false. */
 static bool
 make_task(struct retry *retry, struct retry_task *task, struct arena *arena, struct submit_task *to)
 {
@@ -613,7 +627,10 @@ make_task(struct retry *retry, struct retry_task *task, struct arena *arena, str
 	}
 	if (!retry->no_deps && is_skipped(task))
 		keep_times_and_hold(task, &when);
-	/* The new task would expire at once, which counts as a failure and starts the tasks that wait for one. */
+	/*
+	 * Refuse a start deadline in the past: the new task would expire at once, which counts as a failure and starts
+	 * the tasks that wait for one.
+	 */
 	if (when.by_ms && when.by_ms <= link_wall_ms()) {
 		answer(retry, task, ZKQ_EINVAL,
 		    "its start deadline has passed; to run it anyway, retry it with --no-deps");
@@ -627,7 +644,10 @@ make_task(struct retry *retry, struct retry_task *task, struct arena *arena, str
 	to->text = task_text_for_retry(arena, task->result.task, strlen(task->result.task), task->name, &when,
 	    retry->set.call->handle->by, link_wall_ms(), &to->len);
 	to->condition_count = start_rule_conditions(arena, &when, link_wall_ms(), &to->conditions);
-	/* A repeated retry is recorded as the successor of the latest one, so that the latest no longer counts. */
+	/*
+	 * If the task was retried before, use the retry key of its latest retry, so that the new task is recorded as
+	 * the successor of that one.
+	 */
 	struct retry_task *latest = find_latest(&retry->set, &task->id);
 	if (!latest->retried_as.token[0] && !latest->key_used && (latest == task || !latest->selected)) {
 		latest->key_used = true;
@@ -739,7 +759,9 @@ submit_all(struct retry *retry)
 
 /* ---- the method ---- */
 
-/* Selects the named tasks that can be retried, and answers for the others. Returns whether any was selected. */
+/*
+ * Selects the named tasks that can be retried, and records the outcome of the others. Returns whether any was selected.
+ */
 static bool
 select_named(struct retry *retry)
 {

@@ -88,7 +88,10 @@ decode_result(struct arena *arena, struct retry_task *task, const char *json, si
 	task->key_hash = affinity_hash(spec.affinity);
 	task->class_text = class_text_of(arena, &spec);
 	task->class_hash = text_hash(task->class_text, strlen(task->class_text));
-	/* The class follows from the task, unless it was created by hand. Then it is read from the tree. */
+	/*
+	 * The class is normally derived from the task. If the stored hash differs, as for a task created by hand, the
+	 * class is read from the tree.
+	 */
 	if (task->result.class_hash && task->result.class_hash != task->class_hash) {
 		task->class_hash = task->result.class_hash;
 		task->class_text = NULL;
@@ -112,7 +115,10 @@ on_key(void *context, const struct zk_reply *reply)
 		task->retried_as = retry_key_read(reply, &task->id);
 }
 
-/* The keys are read first, because a submit that is refused for its key costs a write and delays the next one. */
+/*
+ * Reads the idempotency keys that record earlier retries. This comes first, because a submit that is refused for its
+ * key costs a write and delays the next one.
+ */
 static int
 read_keys(struct slice *slice)
 {

@@ -18,12 +18,13 @@ struct retry_task {
 
 	/* Set by retry_set_read(). */
 	bool read;
-	bool key_used;             /* this call has given the retry key of the task to a new task */
-	struct task_id retried_as; /* by an earlier call; token "" = none. If set, nothing below is. */
+	bool key_used; /* this call has given the retry key of the task to a new task */
+	/* the task that an earlier call created to replace it; token "" = none. If set, the members below are not. */
+	struct task_id retried_as;
 	bool live, ended, dead;
 	struct rec_result result; /* if ended; its state is STATES if it cannot be decoded */
-	int error;                /* why it cannot be retried, or ZKQ_OK; then the next six are set */
-	const char *why;          /* details of error, or NULL */
+	int error;       /* why it cannot be retried; with ZKQ_OK, the members from when to has_needs are set */
+	const char *why; /* details of error, or NULL */
 	struct start_rule when;
 	int64_t submitted_ms;
 	const char *class_text;

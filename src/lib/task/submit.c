@@ -90,12 +90,15 @@ submit_tasks(struct zkq_call *call, const char *queue, const struct submit_task 
 		submission_start(call, &submission, work, on_answer, &outcomes);
 	while (error == ZKQ_OK && submission.unanswered)
 		error = call_wait(call, NEVER);
-	/* The answers to giving up are no progress: describe_unknown() must still see the timeout. */
+	/*
+	 * Stopping produces final answers. They must not restart the timeout, because describe_unknown() must still see
+	 * that it has expired.
+	 */
 	const bool polling = call->polling;
 	call->polling = true;
 	submission_stop(&submission);
 	call->polling = polling;
-	/* No answer comes if nothing was started. */
+	/* If the submission was never started, the tasks have no answers, so give them the error of the call. */
 	for (int i = 0; i < count; i++) {
 		if (!json_is_null(json_array_get(items, (size_t)i)))
 			continue;

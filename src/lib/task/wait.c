@@ -190,7 +190,7 @@ count_page(void *count, const struct selection *page)
 	return ZKQ_OK;
 }
 
-/* page is the first one. */
+/* Emits an item with the number of selected tasks and their first ids. page is the first page of the selection. */
 static int
 announce(struct waiter *waiter, const struct selection *page)
 {
@@ -273,7 +273,10 @@ parse_filter(const json_t *request)
 {
 	if (json_object_get(request, "ids") || json_object_get(request, "states"))
 		return filter_parse(request, SELECT_ALL);
-	/* Ended tasks count too, or the outcome would depend on whether a task fails before the listing. */
+	/*
+	 * Except with "any", ended tasks count too, or the outcome would depend on whether a task fails before the
+	 * listing.
+	 */
 	struct filter filter = filter_parse(request, get_bool(request, "any") ? SELECT_LIVE : SELECT_ALL);
 
 	/* "since" excludes only tasks that ended earlier, never one that is still live. */

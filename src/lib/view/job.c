@@ -19,9 +19,12 @@
 #include "lib/view/progress.h"
 #include "lib/view/row.h"
 
-/* A browser draws this many squares within 50 ms. */
+/*
+ * The console shows members as colored squares. A browser draws this many within 50 ms; beyond that, members share a
+ * square.
+ */
 #define SQUARES_MAX 6000
-/* Members whose times are read: two seconds of the budget of a watch. */
+/* The number of members whose times are read. At the rate limit of cluster.watch, that takes two seconds. */
 #define SAMPLE_SIZE 1000
 /* Besides the sample, the first running members of a stage are read, because they have run for longest. */
 #define OLDEST_RUNNING 20
@@ -245,7 +248,10 @@ plan_sample(struct job_view *view, int stage, uint32_t number, int weight)
 	    (struct sample){ .stage = stage, .number = number, .weight = weight };
 }
 
-/* A power of two, so that the sample of a growing job needs no results that an earlier sample has left out. */
+/*
+ * Returns N such that every Nth member of the stage is sampled. N is a power of two, so that as a job progresses, its
+ * sample needs no results that an earlier sample has left out.
+ */
 static int
 sample_weight(const struct job_view *view, const json_t *stage)
 {

@@ -110,7 +110,10 @@ add_waiting(struct overview *overview, const struct task *task)
 	waiting->several_queues |= waiting->first->segment->queue != task->segment->queue;
 	if (until_ms && (!waiting->next_ms || until_ms < waiting->next_ms))
 		waiting->next_ms = until_ms;
-	/* A rolling run drains the worker of its next member by itself. */
+	/*
+	 * Record tasks that need an operator. For a task that is pinned to a worker, a drain does not count, because a
+	 * rolling run drains the worker of its next member by itself.
+	 */
 	if (reason >= REASON_CLASS_UNKNOWN && reason <= (task->phase == TASK_BOUND ? REASON_NO_MATCH : REASON_DRAINING))
 		add_stuck(&overview->facts, task, reason);
 }
@@ -121,7 +124,10 @@ add_manual(struct overview *overview, const char *code, const char *subject)
 	return add_value(overview->manual, json_pack("{ss ss}", "code", code, "subject", subject));
 }
 
-/* Plans the read of the remark of the first hold. */
+/*
+ * Adds a row for the count held tasks of a queue, and plans the read of the first one's hold, which has its author and
+ * reason.
+ */
 static void
 add_holds(struct overview *overview, const struct task *first, int64_t count)
 {

@@ -25,7 +25,7 @@
 #define DOCTOR_INTERVAL_MS 300000
 /* While a finding is shown as a problem, the doctor runs more often, so that the repair shows soon. */
 #define DOCTOR_RECHECK_MS 60000
-/* The findings that this file derives from current facts. */
+/* Findings of cluster.doctor that are ignored, because this file derives the same problems from newer facts. */
 #define OWN_FINDINGS \
 	" NoLeader NoWorker NoWorkerAvailable WorkerLost WorkerDegraded WorkerFailing QueueUnserved " \
 	"QueueWorkersUnavailable TasksMatchNoWorker QueueUnreadable ScheduleInvalid ScheduleOverdue NoSession "
@@ -120,7 +120,10 @@ add_stuck_tasks(const struct cluster_facts *facts, json_t *problems)
 
 /* ---- workers and queues ---- */
 
-/* Such tasks explain both the failures on a worker and the dead letters of their queue. */
+/*
+ * Returns whether a problem already reports tasks or a schedule of this queue as failing. That explains both the
+ * failures on a worker and the dead letters of the queue.
+ */
 static bool
 has_failing_tasks(json_t *problems, const char *queue)
 {
@@ -131,7 +134,10 @@ has_failing_tasks(json_t *problems, const char *queue)
 	return false;
 }
 
-/* A series of failures points to the worker only if the others of the queue have none. */
+/*
+ * Returns whether the queue has at least as many healthy workers as workers on which its tasks keep failing. Only then
+ * do the failures point to the workers.
+ */
 static bool
 fails_alone(const struct cluster_facts *facts, const char *queue)
 {
@@ -214,7 +220,10 @@ add_queue(const struct cluster_facts *facts, json_t *problems, const json_t *que
 		    "zkq", "doctor");
 }
 
-/* A run that was started by hand makes up for a missed one. */
+/*
+ * Returns whether the problem is a missed run, and a task of that schedule, such as one started by hand, is running
+ * now.
+ */
 static bool
 is_made_up(const struct cluster_facts *facts, const json_t *problem)
 {

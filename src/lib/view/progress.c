@@ -86,7 +86,10 @@ put_progress(struct zkq_call *call, json_t *row, const json_t *task, struct job_
 	put_int(row, "running", running);
 	if (error != ZKQ_OK || !is_job || job->summary || !running || done + failed == 0)
 		return error;
-	/* Assumes the rate up to the last change. The running members are then half done, except for the newest. */
+	/*
+	 * Extrapolate from the rate up to the last change of the job's record. At that moment, the running members
+	 * count as half done, except for the newest, which had just started.
+	 */
 	plan_exists(&call->plan, 0, 0, node_job(NODE_JOB, id.queue, id.token), false);
 	error = call_read(call, keep_change_time, &changed_ms);
 	const double share = ((double)(done + failed) + (double)(running - 1) / 2) / (double)size;

@@ -45,7 +45,7 @@ enum problem {
 
 /* Failures count for this long. */
 #define FAILURES_PERIOD_MS (24 * HOUR_MS)
-/* A pause without an end counts as forgotten after this time, even if it holds nothing up. */
+/* A pause without an end time is reported as forgotten after this long, even if no task is waiting for it. */
 #define FORGOTTEN_MS (24 * HOUR_MS)
 
 /*

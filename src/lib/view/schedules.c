@@ -178,7 +178,10 @@ find_error(struct arena *arena, const json_t *failures, const char *name, const 
 	return describe_failure(arena, run, NULL);
 }
 
-/* index is that of the newest failed run. The failures before success_ms are over. */
+/*
+ * Returns a new problem row for a schedule's failed runs. index is that of the newest one. Failures before success_ms,
+ * the time of the last success, are ignored.
+ */
 static json_t *
 describe_failures(const struct evaluation *evaluation, const json_t *schedule, size_t index, int64_t success_ms,
     const json_t *failures)
@@ -198,7 +201,7 @@ describe_failures(const struct evaluation *evaluation, const json_t *schedule, s
 				      "%s (%lld runs in a row)", error, (long long)count)
 				: problem_new(PROBLEM_SCHEDULE_FAILED, "schedule", name, since_ms, "%s", error);
 	json_t *request = json_pack("{ss ss}", "schedule", name, "queue", get_string(schedule, "queue"));
-	/* The bound keeps the failures of an earlier incident from running again. */
+	/* Limit the proposed retry by time, so that the failures of an earlier incident do not run again. */
 	put_time(request, "since", since_ms);
 	PUT_COMMAND(row, "zkq", "retry", "--failed", "--schedule", name, "--since",
 	    arena_printf(arena, "%lldh", (long long)((link_wall_ms() - since_ms) / HOUR_MS + 1)), queue ? "-Q" : NULL,
@@ -259,7 +262,10 @@ find_problem(const struct evaluation *evaluation, const json_t *schedule, const 
 	return row;
 }
 
-/* A failure before the period of the failures may have been made up for before that period too. */
+/*
+ * If the last run of a schedule failed or was missed more than FAILURES_PERIOD_MS ago, scans the results back to that
+ * time, because a run started by hand may have succeeded since.
+ */
 static int
 scan_older_results(struct zkq_call *call, json_t *schedules)
 {

@@ -33,7 +33,10 @@ put_worker_step(json_t *row, const json_t *worker)
 	}
 }
 
-/* Adds the names of all labels, and returns the one whose largest group is the smallest, or NULL. */
+/*
+ * Adds the names of all labels to the reply, and returns the label that splits the workers most evenly (its largest
+ * group is the smallest), or NULL.
+ */
 static const char *
 choose_label(json_t *workers, json_t *reply)
 {

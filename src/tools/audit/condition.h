@@ -2,7 +2,8 @@
 /*
  * condition.h: checks requests about tasks, and the condition znodes that keep a task from being assigned.
  *
- * I4: a held task is not assigned, and a task that is bound to a worker is assigned only to that worker.
+ * I4: a held task is not assigned, and a task whose condition names a worker, as after zkq migrate, is assigned only to
+ * that worker.
  *
  * I21: a task is not assigned before its start time, or before its dependencies have ended in the required way.
  *

@@ -136,7 +136,7 @@ segment_created(struct step *step, struct segment *segment, struct queue *queue,
 		session_fault(step, "I4", "segment %s is created a second time, so task ids are reused", change->path);
 	if (queue->known && !step_find(step, CHANGE_CREATE, NODE_QUEUE, queue->name, UINT32_MAX, NULL) &&
 	    !step_find(step, CHANGE_SET, NODE_TASKS, queue->name, UINT32_MAX, NULL) &&
-	    /* recreated after a manual deletion */
+	    /* the parent tasks/ may have been recreated after a manual deletion */
 	    !step_find(step, CHANGE_CREATE, NODE_TASKS, queue->name, UINT32_MAX, NULL))
 		session_by_hand(step, NULL, "I4", change->path, "created without updating the tail record");
 	segment->there = segment->known = true;

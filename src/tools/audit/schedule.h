@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * schedule.h: checks how the leader handles the scheduled times of each schedule.
+ * schedule.h: checks how the leader handles the scheduled times of each schedule. A schedule's cursor is the znode in
+ * which the leader records the last scheduled time that it has handled.
  *
  * I17: the leader moves a schedule's cursor only forward. It counts each scheduled time exactly once, as made, skipped
  * or missed, and never early. The transaction creates exactly the task that it counts as made.

@@ -34,12 +34,13 @@ struct task {
 	bool held_now;    /* the leader put it on hold in this transaction */
 	bool hold_wanted; /* the task's retry record asks for a hold */
 	bool requested;   /* the task had a request or a condition, so its assignment order is not checked */
-	int64_t asked_ms; /* when the request named after it was written; 0 = there is none */
+	int64_t asked_ms; /* when the request znode named after this task was written; 0 = there is none */
 	uint8_t results, letters;
-	bool in_job;                     /* the task is the entry or a member of a job, which controls its start */
-	bool final;                      /* the task is a final member of a job */
-	bool counts_as_running;          /* the task counts towards the max-running limit of its job */
-	uint8_t marked_now;              /* state in the mark that this transaction creates for it, or 0 */
+	bool in_job;            /* the task is the entry or a member of a job, which controls its start */
+	bool final;             /* the task is a final member of a job, which runs after the others in any case */
+	bool counts_as_running; /* the task counts towards the max-running limit of its job */
+	/* the end state in the mark znode that this transaction creates for this job member, or 0 */
+	uint8_t marked_now;
 	enum before before;              /* how the last claim ended */
 	bool just_created, just_deleted; /* the task's znode was created or deleted in this transaction */
 	bool writes;                     /* according to the history, it writes to the ledger */
