@@ -33,6 +33,7 @@ void put_string(json_t *object, const char *key, const char *text);
 void put_string_or_null(json_t *object, const char *key, const char *text);
 /* Sets a member to a printf-formatted message. If it is not valid UTF-8, non-ASCII bytes become question marks. */
 void put_format(json_t *object, const char *key, const char *format, ...) __attribute__((format(printf, 3, 4)));
+/* Sets KEY to len bytes as a string, or KEY_base64 if they are not valid UTF-8. */
 void put_bytes(json_t *object, const char *key, const char *data, size_t len);
 void put_bool(json_t *object, const char *key, bool value);
 void put_int(json_t *object, const char *key, int64_t value);

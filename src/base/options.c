@@ -596,7 +596,9 @@ options_arguments(const struct options *options, int argc, char **argv, int *cou
 		list[used++] = xstrdup(argv[0]);
 	for (int i = 0; i < row_count; i++) {
 		const struct origin *origin = &last.origins[i];
-		/* Options add to the list of a file. */
+		/*
+		 * For a list, always pass the file's value, because options in argv add to it instead of replacing it.
+		 */
 		const struct conf_value *value = rows[i]->kind == OPTION_LIST && rows[i]->section
 		    ? conf_find(&last.conf, rows[i]->section, rows[i]->name)
 		    : NULL;
@@ -818,7 +820,10 @@ report_bad_argument(const struct options *options, const struct option_row *row,
 	char text[WHY_SIZE];
 
 	snprintf(text, sizeof text, "%s", why);
-	/* A number that is out of range was meant for this option. */
+	/*
+	 * Give no hint about other tools if the argument is a number: it was meant for this option, and is out of
+	 * range.
+	 */
 	if (optarg && optarg[strspn(optarg, "-0123456789")])
 		add_letter_hint(options, letter, text);
 	return options_error(options, "option '--%s': '%s': %s", row->name, optarg, text);

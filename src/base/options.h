@@ -56,8 +56,15 @@ struct option_row {
 	const char *help;    /* The description for the help, which wraps it and appends the default. */
 	bool once;           /* Repeating the option is an error. Otherwise, the last occurrence wins. */
 	const char *section; /* the section of zkq.conf in which name is a key; NULL = command line only */
-	bool live; /* options_reload() applies changes. Not for lists. A text is valid until the next reload. */
-	/* If not NULL, the key may also appear in sections named [EACH NAME]; see options_each_named(). */
+	/*
+	 * A change in the configuration file takes effect in options_reload(), without a restart. Not for lists. The
+	 * value of a text option is then valid only until the next reload.
+	 */
+	bool live;
+	/*
+	 * If not NULL, a kind of section, such as "queue": the key may then also appear in sections such as [queue
+	 * NAME]. See options_each_named().
+	 */
 	const char *each;
 	/* Validates a text, list item or time. Returns NULL, or a static description of the error. May be NULL. */
 	const char *(*check)(const char *text);
@@ -66,8 +73,9 @@ struct option_row {
 /* A hint for users who type an option of another tool. */
 struct option_hint {
 	/*
-	 * Long names, letters, and groups of letters with their dash: "partition p -it". NULL ends a list. If the
-	 * program has the letter itself, the hint is shown when the argument is invalid.
+	 * The other tool's options, separated by spaces: long names, letters, and groups of letters with their dash, as
+	 * in "partition p -it". NULL ends a list of hints. If this program also has an option with that letter, the
+	 * hint is shown when its argument is invalid.
 	 */
 	const char *names;
 	const char *text; /* the equivalent in zkq, such as "use --queue" */
@@ -119,8 +127,8 @@ enum {
  */
 int options_parse(const struct options *options, int argc, char **argv);
 /*
- * For options.named: whether the first operand is certainly the name, because it was the first word or "--" followed
- * it. Otherwise the user may have forgotten the name.
+ * For a program that sets options.named: returns whether the first operand is certainly the name, because it was the
+ * first word or "--" followed it. Otherwise the user may have forgotten the name.
  */
 bool options_name_is_certain(void);
 /* Returns whether the option with this long name was on the command line. */

@@ -16,7 +16,7 @@ struct table_column {
 	int max;           /* maximum width; 0 = unlimited */
 	const char *field; /* the column's name for table_choose() */
 	bool extra;        /* shown only if chosen explicitly; such columns come last */
-	int drop;          /* order in which columns are omitted on a narrow terminal, from 1; 0 = never */
+	int drop;          /* on a narrow terminal, columns are omitted in this order, starting at 1; 0 = never */
 	int least;         /* minimum width to which a narrow terminal may shrink the column; 0 = never shrink */
 	bool whole;        /* never truncate a cell, because users copy it; a long one shifts the rest of its row */
 };

@@ -60,7 +60,8 @@ struct tarball_target {
 	bool keep_existing;          /* fail rather than replace a file that has other contents */
 	const char *const *patterns; /* NULL-terminated; each name must match one or be below a match. NULL = any */
 	/*
-	 * Descriptor of the archive that was sent, or NULL. A file unchanged from there never replaces an existing one.
+	 * Descriptor of the archive of files that were sent with the task, or NULL. A returned file that is identical
+	 * to its sent version never replaces an existing file.
 	 */
 	const int *original_fd;
 	void (*on_file)(void *context, const char *name); /* called for each regular file when it is in place */

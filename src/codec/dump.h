@@ -22,6 +22,7 @@ struct dump {
 	enum dump_kind kind;
 	/* DUMP_HEAD */
 	const char *root; /* path of the exported tree; informational only */
+	/* The user who made the export; at_wall_ms is its time. */
 	const char *by;
 	int64_t at_wall_ms;
 	/* DUMP_ZNODE */

@@ -320,7 +320,7 @@ record_encode(struct arena *arena, const struct record *record, size_t *len)
 		/* fall through */
 	default:
 		text_open(&text, arena, version_of(record->kind));
-		/* result is the start of the union of all kinds */
+		/* All kinds of records share a union, so the address of result is that of any of them. */
 		fields_write(&text, fields_of[record->kind], &record->result);
 		return text_close(&text, len);
 	}
@@ -349,7 +349,7 @@ decode_object(struct arena *arena, const char *data, size_t len, struct record *
 		len = 2;
 	}
 	if (reader_open(&reader, arena, text, len, version_of(record->kind))) {
-		/* result is the start of the union of all kinds */
+		/* All kinds of records share a union, so the address of result is that of any of them. */
 		fields_read(&reader, fields_of[record->kind], &record->result);
 		ok = reader_close(&reader);
 	}

@@ -62,18 +62,25 @@ struct task_spec {
 	enum on_lost on_lost;
 	struct start_rule when;
 	struct hooks hooks;
-	struct placing placing; /* need.slots is 0 if unset */
+	struct placing placing; /* placement constraints; need.slots is 0 if unset */
 	const char *affinity;   /* affinity key; NULL = none */
 	const char *by;         /* the submitter; NULL = unset */
 	const char *retry_of;   /* the id of the retried task; NULL = none */
-	/* The following fields apply to members of a job. */
+	/* The following fields apply to members of a job, which are the tasks that it consists of. */
 	bool has_index; /* the task is an element of an array, and index is valid */
 	int index;
-	const char *label;             /* label of the task's stage; NULL = none */
-	const char *needs, *needs_any; /* ranges of the member numbers that the task waits for; NULL = none */
+	const char *label; /* name of the task's stage (its entry in the job); NULL = none */
+	/*
+	 * Numbers of the members that this one waits for, as ranges such as "1,5-9": those in needs must succeed, and
+	 * those in needs_any must end. NULL = none.
+	 */
+	const char *needs, *needs_any;
 	bool final;
 	bool job_files; /* the script and sent files are stored with the job */
-	/* For a hook task: the subject that triggered it, and the ended task's name and state. NULL for other tasks. */
+	/*
+	 * For a hook task, which runs a hook such as --on-fail: the id of the task that triggered it, or a summary of
+	 * the events, and the ended task's name and state. NULL for other tasks.
+	 */
 	const char *hook_of, *hook_name, *hook_state;
 	/* The following fields apply to tasks created by a schedule; schedule is NULL for other tasks. */
 	const char *schedule, *instant; /* instant is the scheduled time, such as "2026-12-24T01:30:00Z" */
@@ -128,9 +135,10 @@ struct job_plan;
 struct json_t;
 
 /*
- * Splits a job in its numbered form (zkq-api(7)) into parts that each fit into one transaction, allocating in arena.
- * submitted_ms is the time from which "start_in" counts. Returns NULL on success, or an error message; *index is then
- * the position of the invalid stage, or -1.
+ * Compiles a job into *plan: splits it into parts that each fit into one transaction, allocating in arena. job must be
+ * in its numbered form (zkq-api(7)), a list of stages that each have a task template and the numbers of the members
+ * created from it. submitted_ms is the time from which "start_in" counts. Returns NULL on success, or an error message;
+ * *index is then the position of the invalid stage, or -1.
  */
 const char *job_compile(struct arena *arena, struct json_t *job, int64_t submitted_ms, struct job_plan *plan,
     int *index);
@@ -141,10 +149,16 @@ const char *job_compile(struct arena *arena, struct json_t *job, int64_t submitt
 typedef void job_member_fn(void *context, uint32_t number, const struct rec_task *task, const char *item);
 /* Calls visit for each member of a stage that job_compile() has accepted, in the order of their numbers. */
 void job_stage_visit(struct json_t *stage, job_member_fn *visit, void *context);
-/* Returns a new JSON object with the fields of a job (in its numbered form) that make up the job's entry task. */
+/*
+ * Returns a new JSON object for the job's entry task, a no-op that represents the whole job in its queue. It has the
+ * fields of job (see job_compile()) except for its stages, shared files and job limits. The caller releases it.
+ */
 struct json_t *job_entry_of(const struct json_t *job);
 
-/* Returns the canonical JSON of the task's class, either in arena or static. */
+/*
+ * Returns the canonical JSON of the task's class: the scheduling requirements, such as mode, resources and placement,
+ * that it shares with similar tasks. The text is either in arena or static.
+ */
 const char *class_text_of(struct arena *arena, const struct task_spec *spec);
 /* Returns the hash of an affinity key, which is 0 only if key is NULL. */
 uint64_t affinity_hash(const char *key);
@@ -174,7 +188,10 @@ uint64_t class_default_hash(void);
  */
 const char *queue_text_paused(struct arena *arena, const char *text, bool paused, int64_t for_ms, const char *by,
     const char *reason, int64_t wall_ms);
-/* Like queue_text_paused(), but marks the queue as being deleted. */
+/*
+ * Like queue_text_paused(), but marks the queue as being deleted. With force, the deletion does not wait for the
+ * remaining tasks.
+ */
 const char *queue_text_deleting(struct arena *arena, const char *text, bool force, const char *by, int64_t wall_ms);
 /*
  * Like queue_text_paused(), but applies the weight, limit, policy, retention and hooks in settings.

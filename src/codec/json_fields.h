@@ -29,6 +29,7 @@ struct text {
 void text_open(struct text *text, struct arena *arena, int version);
 /* Appends the closing brace. Returns the text and sets *len. */
 const char *text_close(struct text *text, size_t *len);
+/* Append len bytes, or a NUL-terminated string, without quoting or escaping. */
 void text_raw(struct text *text, const char *bytes, size_t len);
 void text_append(struct text *text, const char *string);
 /* Appends "key": to an object, preceded by a comma if necessary. */
@@ -49,6 +50,7 @@ void text_seconds(struct text *text, const char *key, int64_t ms);
 void text_thousandths(struct text *text, const char *key, int64_t value);
 void text_double(struct text *text, const char *key, double value);
 void text_time(struct text *text, const char *key, int64_t wall_ms);
+/* Appends len bytes as a quoted base64 string, without a key. */
 void text_base64(struct text *text, const char *bytes, size_t len);
 /* Returns the length that text_quoted() would write, or 0 if the bytes are not UTF-8 or contain a NUL. */
 size_t text_quoted_len(const char *bytes, size_t len);
@@ -79,18 +81,23 @@ bool reader_open(struct reader *reader, struct arena *arena, const char *data, s
 bool reader_close(struct reader *reader);
 /* Records the error "key: phrase" in reader->why, unless an earlier error is there. */
 void reader_fail(struct reader *reader, const char *key, const char *phrase);
-/* If reader->asked is set, fails on the first field that was not read. The message refers to the manual page. */
+/*
+ * If reader->asked is set, records an error for the first field that was not read. The message refers to page, the name
+ * of a manual page.
+ */
 void reader_reject_unknown(struct reader *reader, const char *page);
 /*
- * Returns a reader of the same object that only marks fields as known. It starts in the failed state, so it reports no
- * errors.
+ * Returns a reader of the same object whose reads only add their keys to reader->asked, so that reader_reject_unknown()
+ * accepts those fields. It starts in the failed state, so it reports no errors.
  */
 struct reader reader_for_marking(const struct reader *reader);
 /* Returns the value of a field as a borrowed reference, or NULL if it is absent or null. */
 struct json_t *read_field(struct reader *reader, const char *key);
+/* Returns a copy of a string field in the reader's arena, or NULL if it is absent or invalid. */
 const char *read_string(struct reader *reader, const char *key);
 /* Returns the decoded bytes of a base64 field and sets *len, or NULL if the field is absent or invalid. */
 const char *read_base64(struct reader *reader, const char *key, size_t *len);
+/* Read a number within the given bounds, or a boolean. For a missing field they return absent (read_uint(): 0). */
 int64_t read_int(struct reader *reader, const char *key, int64_t least, int64_t most, int64_t absent);
 uint64_t read_uint(struct reader *reader, const char *key);
 double read_double(struct reader *reader, const char *key, double least, double absent);
@@ -99,7 +106,9 @@ bool read_bool(struct reader *reader, const char *key, bool absent);
 int64_t read_ms(struct reader *reader, const char *key, int64_t absent);
 /* Like read_ms(), for a duration written by a user: it must be at least 0.001 s, or at least 0 if zero_too is set. */
 int64_t read_duration(struct reader *reader, const char *key, bool zero_too, int64_t absent);
+/* Reads an RFC 3339 time in UTC, and returns milliseconds since 1970, or 0 if the field is absent. */
 int64_t read_time(struct reader *reader, const char *key);
+/* Reads a required task id. Returns false and records an error if it is missing or invalid. */
 bool read_id(struct reader *reader, const char *key, struct task_id *id);
 /* Sets up inner to read a nested object; do not close it. Returns false if the field is absent or not an object. */
 bool read_object(struct reader *reader, const char *key, struct reader *inner);
@@ -168,17 +177,18 @@ struct field {
 	enum field_type type;
 	size_t at;           /* offset of the member in the record */
 	int64_t least, most; /* valid range of a number; most 0 = the type's maximum. LIST: maximum length */
-	int64_t absent;      /* value of a number if the field is absent */
+	int64_t absent;      /* the value that a number gets if its field is missing */
 	bool required;       /* a record without the field is invalid */
 	/*
-	 * Always write the field. Otherwise a number is written only if positive, or negative while least is negative.
+	 * Write the field whatever its value. Otherwise a number is omitted unless it is positive, or it is negative
+	 * and the member least allows negative values.
 	 */
 	bool always;
-	bool zero_too;                       /* also write 0; implied by a negative absent */
+	bool zero_too;                       /* also write the value 0; implied if the member absent is negative */
 	bool lenient;                        /* WORD: treat an unknown word, perhaps from a later version, as absent */
 	bool (*ok)(const char *text);        /* STRING: validates the value; may be NULL */
 	const char *(*word)(unsigned value); /* WORD: returns the word for a value, or NULL to omit the field */
-	bool omit_default;                   /* WORD: omit the field if its value equals absent */
+	bool omit_default;                   /* WORD: omit the field if its value is the default in absent */
 	const char *phrase;                  /* STRING, WORD, LIST: the error message */
 	const struct field *fields;          /* OBJECT: table of nested fields of the same record; LIST: of one item */
 	size_t count_at, size;               /* LIST, RANGES: offset of the item count; LIST: size of one item */
@@ -257,7 +267,10 @@ void encode_amounts(struct text *text, const char *key, const struct amounts *am
 void decode_amounts(struct reader *reader, const char *key, struct amounts *amounts);
 void encode_labels(struct text *text, const struct labels *labels);
 void decode_labels(struct reader *reader, struct labels *labels);
-/* Encode and decode ranges of claim numbers, as in "key":["1-814","816"]. */
+/*
+ * Encode and decode ranges of claim numbers, which identify the tasks assigned to a worker, as in
+ * "key":["1-814","816"].
+ */
 void write_ranges(struct text *text, const char *key, const struct range *ranges, int count);
 const struct range *read_ranges(struct reader *reader, const char *key, int *count);
 /* Encode and decode the retry fields of a task. Decoding requires policy->retries and policy->restart to be set. */
@@ -268,17 +281,28 @@ void decode_policy(struct reader *reader, struct retry_policy *policy);
  * required policy if none was given, and rejects any other.
  */
 void validate_placement_policy(struct reader *reader, struct placing *placing, const char *affinity);
-/* Marks every field that a task may have as known. */
+/* Marks every field that a task may have as known, so that reader_reject_unknown() accepts it. */
 void mark_task_fields_known(const struct reader *reader);
-/* Returns the text of a task without its sent files. Such a task is invalid, so it cannot run without them. */
+/*
+ * Returns the JSON of a task without the archive of its sent files, in arena, or text itself if it has none. A task
+ * whose files were removed is marked so that it fails validation, and cannot be run without them.
+ */
 const char *task_text_without_files(struct arena *arena, const char *text);
 /* Decodes a task into *task, allocating in arena. An invalid task sets task->invalid instead of failing. */
 void decode_task(struct arena *arena, const char *data, size_t len, struct rec_task *task);
-/* Returns the task's JSON with its changed time limit and the fields of its schedule applied, in arena. */
+/*
+ * Returns the task's JSON in arena, with the changes in *task applied: a new time limit, and for a task that a schedule
+ * creates, the schedule's name, scheduled time, missed runs and start deadline.
+ */
 const char *encode_changed_task(struct arena *arena, const struct rec_task *task, size_t *len);
+/* Returns the JSON, in arena, of a task that runs a hook command or sends a notification. */
 const char *encode_hook_task(struct arena *arena, const struct hook_task *task, size_t *len);
+/* Decodes a JSON array of tasks into *batch, in arena. Returns false with the reason in *why if it is malformed. */
 bool decode_batch(struct arena *arena, const char *data, size_t len, struct rec_batch *batch, const char **why);
-/* Expands a block of a job into its member tasks. Positions that the block does not define are marked invalid. */
+/*
+ * Decodes a block, the znode that stores the templates for a range of a job's members, and expands it into one task per
+ * member. Positions that the block does not define are marked invalid. Returns false with the reason in *why.
+ */
 bool decode_block(struct arena *arena, const char *data, size_t len, struct rec_batch *batch, const char **why);
 /* Encode and decode the field "job" of a struct rec_result. */
 void encode_job_result(struct text *text, const void *record);

@@ -190,7 +190,7 @@ write_task(struct text *text, const void *record)
 		    result->outcome.limit.applied ? encode_changed_task(text->arena, &changed, &len) : result->task;
 
 		task = one_line(text->arena, task, len);
-		/* A dead letter keeps its sent files, because it may still be run. */
+		/* Drop the sent files to save space, except from a dead letter, which may still be run. */
 		if (result->outcome.state != STATE_DEAD)
 			task = task_text_without_files(text->arena, task);
 		text_key(text, "task");

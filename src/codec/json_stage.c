@@ -1,8 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * json_stage.c: compiles and expands the stages of a job. A stage consists of a task template, the numbers of the
- * members created from it, and their input items. job_compile() splits the stages into blocks, and decode_block()
- * expands a block into ordinary tasks.
+ * member tasks created from it, and their input items.
+ *
+ * job_compile() splits the stages into blocks, and groups these into parts. A block is one znode with the templates and
+ * items for a range of member numbers; a part is what one transaction creates. decode_block() expands a block into
+ * ordinary tasks.
  */
 #include <jansson.h>
 #include <stdlib.h>
@@ -249,7 +252,10 @@ struct compiler {
 	struct job_block *blocks;
 	struct job_part *parts;
 	int member_count, block_count, part_count;
-	/* The current unit: a block with its members, or one member with its own JSON. A unit never spans two parts. */
+	/*
+	 * The unit being built, which is the smallest thing that is added to a part: a block with its members, or one
+	 * member with its own JSON. A unit never spans two parts.
+	 */
 	struct job_part unit;
 	int unit_creates, part_creates;
 	int64_t block;              /* first member number of the most recent block, or -1 */
@@ -515,7 +521,10 @@ allocate_lists(struct compiler *c, const json_t *stages, struct job_plan *plan)
 	return NULL;
 }
 
-/* Returns the stages with only what shows the shape of the job, or NULL if even that exceeds max_bytes. */
+/*
+ * Returns an outline of the stages as JSON: their numbers, names, dependencies and a few settings, without commands and
+ * items. Returns NULL if even that exceeds max_bytes.
+ */
 static const char *
 outline_stages(struct arena *arena, const json_t *stages, size_t max_bytes)
 {

@@ -128,7 +128,7 @@ write_live(struct out *out, const struct node *node)
 	out_add(out, "live-%" PRIu32, node->r);
 }
 
-/* "2026-12-24T18", in UTC. */
+/* Writes the name of a znode that stands for one hour, such as "2026-12-24T18", in UTC. */
 static void
 write_hour(struct out *out, const struct node *node)
 {
@@ -173,7 +173,10 @@ write_task(struct out *out, const struct node *node)
 	out_task(out, &node->task, out->sequence);
 }
 
-/* Returns true if name is the token of a batch, or of the first possible member of a block. */
+/*
+ * Returns true if name can follow "b." in a znode name: the plain token of a batch of tasks, or the token of a job
+ * member whose number is the first of a block (a multiple of MULTI_TASKS_MAX).
+ */
 static bool
 batch_ok(const char *name)
 {

@@ -27,8 +27,8 @@ int path_write(const char *root, const struct node *node, bool sequence, char *b
 bool path_parse(const char *root, const char *path, struct node *node);
 
 /*
- * Parses the name of a child of the znode parent. Never fails: a name that is not valid there yields NODE_FOREIGN.
- * node->text points into name.
+ * Parses the name of a child of the znode parent into *node. Never fails: a name that zkq does not use below that
+ * parent yields the kind NODE_FOREIGN. node->text points into name.
  */
 void name_parse(const struct node *parent, const char *name, struct node *node);
 
@@ -37,8 +37,12 @@ bool queue_name_ok(const char *name);    /* [a-z0-9][a-z0-9_-]{0,31} */
 bool worker_name_ok(const char *name);   /* [A-Za-z0-9][A-Za-z0-9_-]{0,63}; a dot is a separator in assign/ */
 bool resource_name_ok(const char *name); /* [a-z][a-z0-9_]{0,31}; also used for label names */
 bool needs_ok(const char *text);         /* ascending ranges of member numbers without steps: "1,5-9" */
-bool path_ok(const char *path);          /* any valid ZooKeeper path, including "/"; others abort the client library */
-/* "/a", "/a/b", etc.; no trailing slash, no empty or dot components, not in /zookeeper */
+/* Returns true for any valid ZooKeeper path, including "/". An invalid path would abort the client library. */
+bool path_ok(const char *path);
+/*
+ * Returns true for a path that can be the root of a tree, such as "/a" or "/a/b": no trailing slash, no empty or dot
+ * components, and not in /zookeeper.
+ */
 bool root_ok(const char *root);
 
 /* A task id has the form <queue>.<segment>.<token>. id_parse() returns false for any other text. */
@@ -46,7 +50,7 @@ bool root_ok(const char *root);
 bool id_parse(const char *text, struct task_id *id);
 void id_write(const struct task_id *id, char buffer[ID_MAX + 1]);
 
-/* Convert between a fencing token and its 32 hexadecimal digits. */
+/* Convert between a fencing token, which orders the assignments of tasks, and its 32 hexadecimal digits. */
 void fence_write(struct fence fence, char buffer[33]);
 bool fence_parse(const char *text, struct fence *fence);
 

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * template.h: expands replacement strings, such as {} and {#}, in the task template of an array.
+ * template.h: expands replacement strings in the task template of an array, which creates one task (member) for each
+ * index or input item. {} is replaced by the item and {#} by the index; see zkq-jobs(7).
  */
 #pragma once
 

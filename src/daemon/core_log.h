@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * core_log.h: writes the log messages of a step function to the daemon's log.
+ * core_log.h: writes the log messages of a daemon's state machine, which does no I/O itself, to the daemon's log.
  */
 #pragma once
 

@@ -148,7 +148,10 @@ link_run(void *context)
 	link_dispatch(driver->link);
 	if (zk_refusal(zk) != driver->refusal)
 		log_refusal(driver->refusal = zk_refusal(zk));
-	/* A worker whose own access key was revoked must also replace its output token. */
+	/*
+	 * Also report the keys if the tree no longer lists ours (TREE_LOCKED): a worker whose own access key was
+	 * revoked must still replace the token that protects its task output.
+	 */
 	if (driver->conf.on_keys && (zk_keys_current(zk) || driver->refusal == TREE_LOCKED))
 		driver->conf.on_keys(driver->conf.context, zk_keys(zk));
 	int format = zk_other_format(zk);

@@ -1,8 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * driver.h: runs a step function (core/model/plan.h) in a daemon. The driver feeds it ZooKeeper and timer events, and
- * executes the effects common to both daemons: ZooKeeper requests, new sessions, log messages, and checks whether a
- * process is dead. All functions and callbacks run in the event loop's thread.
+ * driver.h: runs the state machine of a daemon. Its step function takes one event and returns a plan, which is a list
+ * of effects to execute (core/model/plan.h). The driver feeds it ZooKeeper and timer events, and executes the effects
+ * common to both daemons: ZooKeeper requests, new sessions, log messages, and checks whether a process is dead. All
+ * functions and callbacks run in the event loop's thread.
  */
 #pragma once
 
@@ -22,7 +23,8 @@ struct driver_conf {
 	int64_t session_timeout_ms;
 	void *context;
 	void (*step)(void *context, const struct core_event *event, struct plan *plan); /* the step function */
-	void (*carry_out)(void *context, const struct effect *effect);                  /* executes all other effects */
+	/* Executes the effects that are specific to this daemon. */
+	void (*carry_out)(void *context, const struct effect *effect);
 	/* receives each ZooKeeper event, and must pass it to driver_step() */
 	void (*on_link)(void *context, const struct core_event *event);
 	/* called whenever the access keys of the tree may have changed; may be NULL */
@@ -40,10 +42,14 @@ struct driver {
 	struct timer *soon; /* fires to deliver the deferred events in answers */
 	struct core_event answers[ANSWERS_MAX];
 	int answer_count;
-	bool decisions_pending; /* the last event had "more" set, so the step function has postponed its decisions */
-	bool ending;            /* driver_end() was called; no further steps run */
+	/*
+	 * The step function has postponed its decisions, because the last event announced another one
+	 * (core_event.more).
+	 */
+	bool decisions_pending;
+	bool ending; /* driver_end() was called; no further steps run */
 	int exit_code;
-	enum tree_trust refusal; /* last logged value of zk_refusal() */
+	enum tree_trust refusal; /* the last logged reason for refusing the tree; see zk_refusal() */
 };
 
 /*

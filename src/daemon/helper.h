@@ -22,6 +22,7 @@ struct helper_conf {
 	const char *name;     /* name in log messages, such as "coordinator" */
 	int listener;         /* descriptor to pass as HELPER_LISTENER; 0 = none */
 	int extra;            /* descriptor to pass as HELPER_EXTRA, only with a listener; 0 = none */
+	/* The helper gets SIGKILL when its parent exits. */
 	bool dies_with_us;
 	bool without_secrets; /* remove the credential from the helper's environment */
 	void *context;

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * http_process.h: supervises the HTTP process from the daemon's main process, without ever blocking the main loop. The
- * HTTP process is restarted when it exits or hangs. It is sent a snapshot on request, and also periodically to verify
- * that it still reads its input.
+ * HTTP process is restarted when it exits or hangs. It is sent a snapshot of the daemon's metrics and readiness
+ * (snapshot.h) on request, and also periodically to verify that it still reads its input.
  *
  * The HTTP process sends two messages: HTTP_PROCESS_ACK acknowledges a snapshot, and HTTP_PROCESS_REQUEST requests one.
  */

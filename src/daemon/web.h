@@ -55,7 +55,10 @@ void web_receive_snapshot(struct web *web, enum web_source source, const char *d
  * termination signals, which the main process handles.
  */
 void web_confine(void);
-/* Calls sandbox_enter() of io/sandbox.h and logs a failure. Call this after the process has finished its setup. */
+/*
+ * Restricts the system calls of this process with sandbox_enter() of io/sandbox.h, and logs a failure. With read_files
+ * it can still open files for reading. Call this after the process has finished its setup.
+ */
 void web_enter_sandbox(bool read_files);
 /*
  * The main function of an HTTP process that serves only the endpoints above. Reads snapshots from the socket fd, and

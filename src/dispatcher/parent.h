@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * parent.h: the parent process of zkq-dispatcher, which immediately restarts a dispatcher that was killed. The parent
- * has reaped the old process, so it is certainly dead. Its successor can therefore delete its candidate znode instead
- * of waiting for its session to expire.
+ * has reaped the old process, so it is certainly dead. The new dispatcher can therefore delete the old one's candidate
+ * znode (its entry in the leader election) instead of waiting for that session to expire.
  */
 #pragma once
 

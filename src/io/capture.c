@@ -87,7 +87,10 @@ capture_create_file(const struct capture *capture, const char *word, const char 
 		return -1;
 	snprintf(name, sizeof name, "%s.%s%s", conf->prefix, word, suffix);
 	int file = openat(folder, name, flags, 0600);
-	/* The file is left from a run that did not count as an attempt. Replace it, and remove its timestamps too. */
+	/*
+	 * An existing file is left from an earlier run that had the same attempt number. Replace it, and remove its
+	 * timestamps too.
+	 */
 	if (file < 0 && errno == EEXIST && unlinkat(folder, name, 0) == 0) {
 		snprintf(times, sizeof times, "%s" TIMESTAMPS_SUFFIX, name);
 		unlinkat(folder, times, 0);

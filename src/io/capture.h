@@ -32,6 +32,7 @@ struct capture_conf {
 	const char *folder;        /* name of the output directory, which is the task id */
 	const struct owner *owner; /* owner of the output files (copied); NULL = this process */
 	const char *prefix;        /* file name prefix: "1" gives "1.stdout" and "1.stderr" */
+	/* Per stream: how many of the first and of the last bytes are kept; see the top of this file. */
 	uint64_t head_bytes;
 	size_t end_bytes;
 	size_t tail_bytes; /* size of capture_result.tail, which merges both streams in order of arrival */

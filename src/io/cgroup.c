@@ -24,7 +24,9 @@
 #include "core/util/alloc.h"
 #include "io/directory.h"
 
-/* cgroup v2 forbids processes in a group whose children have controllers, so ours move to this leaf group. */
+/*
+ * cgroup v2 forbids processes in a group whose children have controllers, so our own processes move to this leaf group.
+ */
 #define LEAF "/zkq-runner"
 
 #define DEFAULT_WEIGHT 100   /* cpu.weight of a new group */

@@ -20,24 +20,31 @@ uint64_t cgroup_cpus(void);
 uint64_t cgroup_memory(void);
 /* Creates the group name below our own. Returns NULL if cgroup v2, delegation or cgroup.kill is not available. */
 struct cgroup *cgroup_new(const char *name);
-/* Opens the group that another process of our own group has made. NULL if there is none. */
+/*
+ * Opens the group name below our own, which another process has created with cgroup_new(). Returns NULL if it does not
+ * exist.
+ */
 struct cgroup *cgroup_open(const char *name);
 /* Whether a controller, such as "memory", is available to the sub-groups. */
 bool cgroup_has_controller(const struct cgroup *cgroup, const char *controller);
 /* Whether a process is in one of the sub-groups. */
 bool cgroup_contains(const struct cgroup *cgroup, pid_t pid);
-/* Removes the group and its sub-groups if they are empty. */
+/* Removes the group and its sub-groups if they are empty, and frees cgroup, which may be NULL. */
 void cgroup_free(struct cgroup *cgroup);
 /* Prevents processes in the sub-groups from binding to a port. Returns false and sets errno on failure. */
 bool cgroup_forbid_port(struct cgroup *cgroup, int port);
 /*
- * Returns the number, above 0, whose decimal form names the next sub-group. With may_reuse, this is one that was passed
- * to cgroup_release(), if there is any: creating and removing a group is a large part of the cost of a short task.
+ * Returns a positive number whose decimal form is the name to use for a new task's sub-group. With may_reuse, this is
+ * the number of a sub-group that cgroup_release() has kept, if there is any: creating and removing a group is a large
+ * part of the cost of a short task.
  */
 uint64_t cgroup_next_number(struct cgroup *cgroup, bool may_reuse);
 /* Whether the sub-group has neither processes nor groups below it. */
 bool cgroup_is_unused(const struct cgroup *cgroup, const char *child);
-/* Keeps an unused sub-group for reuse, or removes it. The caller must not use the sub-group afterwards. */
+/*
+ * Releases an unused sub-group. With reuse, it is kept for cgroup_next_number() unless too many are kept already;
+ * otherwise it is removed. The caller must not use the sub-group afterwards.
+ */
 void cgroup_release(struct cgroup *cgroup, uint64_t number, bool reuse);
 /* Creates a sub-group if necessary. Returns a descriptor for spawn.cgroup_fd, which the caller closes, or -1. */
 int cgroup_create_child(struct cgroup *cgroup, const char *child);

@@ -23,7 +23,7 @@
 enum connection_state {
 	IDLE,      /* no complete request has arrived */
 	ANSWERING, /* a response is being prepared or written */
-	HELD,      /* the same without a time limit */
+	HELD,      /* like ANSWERING, but without a time limit and never dropped */
 	STATES
 };
 
@@ -37,7 +37,7 @@ struct connection {
 	enum connection_state state;
 	int64_t since_ms;
 	int requests;
-	struct connection *prev, *next; /* in the list of its state, the oldest first */
+	struct connection *prev, *next; /* links in the list of all connections in this state, oldest first */
 };
 
 struct connections {
@@ -45,10 +45,10 @@ struct connections {
 	int max;
 	struct connection *lists[STATES];
 	int in_list[STATES];
-	struct bufferevent *newest;         /* accepted in this turn of the loop, not yet in a list */
-	int accepted;                       /* in this turn */
-	struct event *end_of_turn;          /* at the end of this turn */
-	struct event *listen_again, *sweep; /* timers */
+	struct bufferevent *newest;         /* connection accepted in this loop iteration, not yet in a list */
+	int accepted;                       /* number of connections accepted in this loop iteration */
+	struct event *end_of_turn;          /* fires at the end of a loop iteration that accepted connections */
+	struct event *listen_again, *sweep; /* timers: resume accepting; drop connections that are too slow */
 	uint64_t dropped;
 };
 
@@ -93,7 +93,7 @@ is_connected(const struct connection *connection)
 	return fstat(connection->fd, &stat) == 0 && S_ISSOCK(stat.st_mode) && stat.st_ino == connection->inode;
 }
 
-/* evhttp sees the end of the connection and frees what belongs to it. */
+/* Shuts the socket down and forgets the connection. evhttp then sees end of file, and closes and frees it. */
 static void
 drop_connection(struct connections *c, struct connection *connection)
 {
@@ -104,7 +104,10 @@ drop_connection(struct connections *c, struct connection *connection)
 	forget_connection(c, connection);
 }
 
-/* Drops the oldest connection that is not held, so that a new client always has time to send its request. */
+/*
+ * While there are too many connections, drops the oldest one that is not HELD. Dropping the oldest gives a new client
+ * time to send its request.
+ */
 static void
 make_room(struct connections *c)
 {
@@ -133,7 +136,10 @@ add_connection(struct connections *c, int fd)
 	make_room(c);
 }
 
-/* The last accepted buffer has its descriptor by now, and no other callback can have freed it yet. */
+/*
+ * Starts tracking the connection that was accepted last. Its buffer has a descriptor by now, and no other callback can
+ * have freed it yet.
+ */
 static void
 add_newest(struct connections *c)
 {

@@ -8,10 +8,10 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#define CONNECTIONS_MAX 256 /* of a daemon, which has few scrapers and log readers */
-#define ACCEPTS_MAX 32      /* per turn of the event loop, so that established connections are served in between */
-#define WAIT_S 30           /* to receive a whole request, counted from the accept or the previous response */
-#define ANSWER_S 30         /* to prepare and send a whole response, unless the connection is held */
+#define CONNECTIONS_MAX 256 /* connection limit of a daemon, which has few scrapers and log readers */
+#define ACCEPTS_MAX 32      /* accepts per loop iteration, so that established connections are served in between */
+#define WAIT_S 30           /* seconds allowed to receive a whole request, from the accept or the previous response */
+#define ANSWER_S 30 /* seconds allowed to prepare and send a whole response, unless connections_hold() is used */
 
 struct bufferevent;
 struct connections;
@@ -20,15 +20,18 @@ struct event_base;
 
 /* Limits the connections that listener accepts to max. The listener is borrowed. */
 struct connections *connections_new(struct event_base *base, struct evconnlistener *listener, int max);
-/* Does not close the connections themselves. The loop must not run afterwards. */
+/* Frees the bookkeeping, but does not close the connections. The event loop must not run afterwards. */
 void connections_free(struct connections *connections);
-/* Reports a new connection. buffer gets its descriptor after the current callback has returned. */
+/*
+ * Reports a new connection. buffer need not have its descriptor yet; it is read after the current callback has
+ * returned.
+ */
 void connections_accepted(struct connections *connections, struct bufferevent *buffer);
 /* Reports a request on fd. Returns the number of requests on that connection, including this one. */
 int connections_request_seen(struct connections *connections, int fd);
 /*
- * Exempts fd from being dropped until its response has been sent. Returns false if half of the allowed connections are
- * held already; the other half is reserved for short requests.
+ * Holds the connection fd: it has no time limit and is not dropped until its response has been sent. Returns false if
+ * half of the allowed connections are held already; the other half is reserved for short requests.
  */
 bool connections_hold(struct connections *connections, int fd);
 /* Reports that the response on fd has been sent. */

@@ -25,7 +25,7 @@
 #include "io/connections.h"
 
 #define PLAIN "text/plain; charset=utf-8"
-#define ERROR_PAGE_END "</BODY></HTML>\n" /* of the pages that evhttp generates */
+#define ERROR_PAGE_END "</BODY></HTML>\n" /* the end of the error pages that evhttp generates */
 /* All methods that evhttp parses, so that the response to an unsupported one can list the allowed ones. */
 #define METHODS \
 	(EVHTTP_REQ_GET | EVHTTP_REQ_HEAD | EVHTTP_REQ_POST | EVHTTP_REQ_PUT | EVHTTP_REQ_DELETE | \
@@ -45,7 +45,7 @@ struct http_request {
 	struct evhttp_request *request;
 	struct evkeyvalq query;
 	char *path;
-	int fd;        /* of its connection */
+	int fd;        /* the socket of the request's connection */
 	bool failed;   /* a header could not be added, so the response would be wrong */
 	bool aborting; /* close the connection when the output has been written */
 	const struct http_stream_callbacks *callbacks;
@@ -204,7 +204,10 @@ find_problem(const struct http_request *request, int *code)
 	return NULL;
 }
 
-/* evhttp accepts only "name=value", so "?verbose" becomes "?verbose=". */
+/*
+ * Parses the query string into request->query, and returns false if it is malformed. evhttp accepts only "name=value",
+ * so "?verbose" is first changed to "?verbose=".
+ */
 static bool
 read_query(struct http_request *request, const char *query)
 {
@@ -236,7 +239,7 @@ read_uri(struct http_request *request)
 	    (!query || (!strstr(query, "%00") && read_query(request, query)));
 }
 
-/* Nothing that follows a refused request on its connection is read. */
+/* Replies with an error and closes the connection, so that no data after the refused request is parsed. */
 static void
 refuse_request(struct http_request *request, int code, const char *why)
 {
@@ -426,7 +429,10 @@ http_header(struct http_request *request, const char *name, const char *value)
 		request->failed = true;
 }
 
-/* Returns false if a header is missing. The request has then been answered with 503. */
+/*
+ * Adds the standard response headers and calls on_answer(). Returns false if any header of the response could not be
+ * added; the request has then been answered with 503 and freed.
+ */
 static bool
 begin_answer(struct http_request *request, int code, const char *type)
 {
@@ -479,7 +485,7 @@ on_closed(struct evhttp_connection *connection, void *context)
 	struct http_request *request = context;
 
 	(void)connection;
-	connections_answered(request->server->connections, request->fd); /* it is no longer held */
+	connections_answered(request->server->connections, request->fd); /* end the exemption of connections_hold() */
 	/* Unless the server is being freed, evhttp has detached the request from its connection and left it to us. */
 	if (!evhttp_request_get_connection(request->request))
 		evhttp_request_free(request->request);

@@ -9,11 +9,16 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#define HTTP_HEADERS_MAX 8192      /* of a daemon, with the request line: a bearer token and what a browser adds */
-#define HTTP_REFUSED_BODY_MAX 4096 /* a server that takes no bodies reads this much, in order to explain its refusal */
-#define HTTP_QUIET_S 30            /* the longest time without progress while reading a request or writing a response */
-#define HTTP_PIECE_MAX 65536       /* the backlog at which a stream should wait for ready(); bounds its memory */
-#define HTTP_REQUESTS_MAX 1000     /* per connection, so that no connection lasts forever */
+/*
+ * A daemon's limit for the request line and headers, in bytes: enough for a bearer token and the headers that a browser
+ * adds.
+ */
+#define HTTP_HEADERS_MAX 8192
+/* bytes that a server without body support reads, so that it can explain its refusal */
+#define HTTP_REFUSED_BODY_MAX 4096
+#define HTTP_QUIET_S 30        /* the longest time without progress while reading a request or writing a response */
+#define HTTP_PIECE_MAX 65536   /* unsent bytes at which a stream should wait for ready(); bounds its memory */
+#define HTTP_REQUESTS_MAX 1000 /* requests per connection, so that no connection lasts forever */
 
 struct bufferevent;
 struct event_base;
@@ -44,7 +49,7 @@ void http_server_free(struct http_server *server);
 /* Sets a function to call before each response. path is NULL if the request did not reach the handler. */
 void http_server_on_answer(struct http_server *server, void (*on_answer)(void *context, const char *path, int code));
 int http_server_connections(const struct http_server *server);
-uint64_t http_server_dropped(const struct http_server *server); /* connections; see connections.h */
+uint64_t http_server_dropped(const struct http_server *server); /* see connections_dropped() */
 
 /* ---- the request; its strings are valid until it ends ---- */
 
@@ -81,11 +86,15 @@ struct http_stream_callbacks {
 
 /* Lets the handler return before it has replied. gone() is called if the connection closes before the reply. */
 void http_defer(struct http_request *request, const struct http_stream_callbacks *callbacks, void *context);
-/* Lets the response take longer than ANSWER_S. Returns false if too many connections are held already. */
+/*
+ * Lets the response take longer than ANSWER_S, and keeps the connection from being dropped to make room for others.
+ * Returns false if too many connections are already held in this way.
+ */
 bool http_hold(struct http_request *request);
 /*
- * Holds the connection and begins a response of unknown length. Returns false if the request has ended instead: it was
- * HEAD, or the connection could not be held and the client got status 503.
+ * Begins a response of unknown length with the given media type, and exempts the connection from limits as http_hold()
+ * does. Returns false if the request has ended instead: it was HEAD, or http_hold() failed and the client got status
+ * 503.
  */
 bool http_stream(struct http_request *request, const char *type, const struct http_stream_callbacks *callbacks,
     void *context);
@@ -96,8 +105,8 @@ size_t http_stream_backlog(const struct http_request *request);
 /* Ends the stream and the request. */
 void http_stream_end(struct http_request *request);
 /*
- * Writes the backlog, then closes the connection without the last chunk, which clients report as an error. Requires
- * http_has_chunks() and an earlier http_stream_send(). gone() follows.
+ * Writes the data that is still unsent, then closes the connection without the last chunk, which clients report as an
+ * error. Requires http_has_chunks() and an earlier http_stream_send(). gone() follows.
  */
 void http_stream_abort(struct http_request *request);
 /* Resets the connection, which every client reports as an error but which may discard data. gone() follows. */

@@ -28,7 +28,9 @@ int listener_open_preferring(const char *address, int preferred_port, bool *take
  * false on error, or if host is needed but NULL.
  */
 bool listener_address(int fd, const char *host, char buffer[ADDRESS_SIZE]);
-/* Whether address, HOST[:PORT], is numeric and can be used only on this machine. */
+/*
+ * Returns whether address, HOST[:PORT], is a numeric loopback or link-local address, which other machines cannot use.
+ */
 bool listener_is_local_only(const char *address);
 /*
  * Finds a numeric address of this machine that other machines can use, preferring that of the default route. If port is

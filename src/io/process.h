@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * process.h: inspects other processes through /proc: their identity, whether they have exited, and the task that they
- * belong to. Also kills the orphaned processes of a worker incarnation.
+ * belong to. Also kills the orphaned processes of an incarnation, which is one run of a worker, identified by a random
+ * string.
  */
 #pragma once
 
@@ -63,7 +64,8 @@ bool process_others_hidden(void);
 /* Calls each for every live process marked with the incarnation. Returns false if the scan was incomplete. */
 bool process_each(const char *incarnation, void (*each)(void *context, pid_t pid, uint64_t mark), void *context);
 /*
- * Sends signal number to pid if the process still has this mark. Returns 0, or -1 with errno (ESRCH for another mark).
+ * Sends the signal number to pid if the process still has this mark, so that a reused pid is never signaled. Returns 0,
+ * or -1 with errno (ESRCH if the process has another mark).
  */
 int process_signal(pid_t pid, uint64_t mark, int number);
 /* Returns the inode number of the pipe at descriptor fd of process pid, or 0 if it is not a pipe or not accessible. */

@@ -36,8 +36,8 @@ void self_host(char *buffer, size_t size);
 /* Returns the maximum number of open files of this process. */
 int self_max_open_files(void);
 /*
- * Makes self_cpus() and self_memory() report the limits of process pid. Used for the runner, whose limits tasks
- * inherit.
+ * Makes self_cpus() and self_memory() report the limits of process pid instead of ours. A worker's coordinator passes
+ * the pid of its runner, because tasks inherit the runner's limits.
  */
 void self_use_limits_of(pid_t pid);
 /* Returns the number of usable CPUs (at least 1), considering the CPU affinity and the cgroup v2 quota. */

@@ -435,7 +435,7 @@ run_child(const void *context, bool outside)
 		error->in_root_directory = true;
 	}
 	if (spawn->task)
-		umask(spawn->umask); /* only now, because a directory created above may be shared by all tasks */
+		umask(spawn->umask); /* set late: a directory created above may be shared by all tasks */
 	error->stage = SPAWN_OUTPUT;
 	if (!redirect_output(spawn, error))
 		goto failed;

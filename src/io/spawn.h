@@ -33,7 +33,7 @@ const char *spawn_stage_word(enum spawn_stage stage);
 struct spawn_error {
 	enum spawn_stage stage;
 	int error;
-	bool in_root_directory; /* cwd could not be entered, and may_lack_cwd applied */
+	bool in_root_directory; /* cwd could not be entered, so the child uses /; see spawn.may_lack_cwd */
 	int stream;             /* SPAWN_OUTPUT: the index in spawn.output_paths */
 	bool there;             /* SPAWN_EXEC: the file exists, but lacks its interpreter, its loader or a permission */
 	/* SPAWN_EXEC: the unusable interpreter from the "#!" line, including any trailing carriage return */
@@ -68,9 +68,10 @@ struct spawn {
 	uint64_t mark;               /* tasks only: identifies its processes; see process_mark() */
 	int64_t start_by_ms;         /* deadline on clock_boot_ms(), after which the start fails with ETIME; 0 = none */
 	bool dies_with_us;           /* the child gets SIGKILL when this process exits */
-	const struct identity *identity; /* NULL = inherit; otherwise requires root, and see spawn_guards_memory() */
-	int nice;                        /* nice value, set with the rights of identity; 0 = inherit */
-	bool no_new_privileges;          /* set no_new_privs, so that sudo(8) and other setuid programs gain nothing */
+	/* The user and groups to run as; NULL = inherit. Switching requires root; see also spawn_guards_memory(). */
+	const struct identity *identity;
+	int nice;               /* nice value, set with the rights of identity; 0 = inherit */
+	bool no_new_privileges; /* set no_new_privs, so that sudo(8) and other setuid programs gain nothing */
 };
 
 /*

@@ -62,7 +62,10 @@ timestamp_writer_head(struct timestamp_writer *writer, uint64_t at, uint64_t num
 		if (!writer->waits)
 			put_marks(writer, &mark, 1);
 	}
-	/* Reserve the last mark for "time unknown", which the code above writes when the limit is reached. */
+	/*
+	 * Record a jump in the sequence numbers, unless only one mark is left. That one is reserved for "time unknown",
+	 * which the code above writes when the limit is reached.
+	 */
 	if (number != writer->number && writer->count + 1 < writer->max) {
 		put_first_mark(writer);
 		writer->count++;

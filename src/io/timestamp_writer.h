@@ -1,7 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * timestamp_writer.h: writes the timestamp file of a captured stream; timestamps.h describes the format. After a write
- * error the stream has no timestamps, but its capture continues. "Head" and "end" are as in capture.h.
+ * timestamp_writer.h: writes the timestamp file of a captured stream, an array of marks that timestamps.h describes.
+ * After a write error the stream has no timestamps, but its capture continues.
+ *
+ * As in capture.h, the "head" is the first part of a stream, which is written to its file immediately. The "end" is the
+ * last part, which is buffered in memory and appended when the task ends.
  */
 #pragma once
 
@@ -35,12 +38,15 @@ struct timestamp_writer {
 struct timestamp_writer timestamp_writer_new(uint64_t head_bytes, size_t end_bytes, int (*make_file)(void *context),
     void *context);
 void timestamp_writer_free(struct timestamp_writer *writer);
-/* Records that data arrives now at file offset at. number is the sequence number of its first byte in both streams. */
+/*
+ * Records that data for the head arrives now, at file offset at. number is the sequence number of its first byte,
+ * counted over stdout and stderr together.
+ */
 void timestamp_writer_head(struct timestamp_writer *writer, uint64_t at, uint64_t number);
 /* Like timestamp_writer_head(), for data that is buffered for the end of the file. at is the offset after the head. */
 void timestamp_writer_end(struct timestamp_writer *writer, uint64_t at, uint64_t number);
 /*
- * Writes the marks of the buffered end when it is appended to the file at offset at. lost is the number of bytes
- * dropped before it, and line is the file offset of the notice about them.
+ * Writes the marks of the buffered end when that is appended to the output file at offset at. lost is the number of
+ * bytes dropped between head and end, and line is the file offset of the "bytes dropped" notice.
  */
 void timestamp_writer_put_end(struct timestamp_writer *writer, uint64_t line, uint64_t at, uint64_t lost);

@@ -17,8 +17,12 @@
 #include <stdint.h>
 
 #define TIMESTAMPS_SUFFIX ".times"
-#define TIMESTAMP_MS 10        /* resolution of the timestamps; limits continuous output to 100 time marks per second */
-#define TIMESTAMP_PER_BYTES 64 /* at most one mark per this many bytes of output quota, which adds 25 % to it */
+#define TIMESTAMP_MS 10 /* resolution of the timestamps; limits continuous output to 100 time marks per second */
+/*
+ * At most one mark is stored per this many bytes that the output file may hold, so the marks add at most 25 % to that
+ * limit.
+ */
+#define TIMESTAMP_PER_BYTES 64
 
 /* A mark as stored on disk. It is in host byte order, because only this machine reads it. */
 struct timestamp_mark {

@@ -13,7 +13,7 @@
 #include <stdbool.h>
 #include <sys/types.h>
 
-#define ATTACH_SOCKETS 2 /* number of sockets passed to a coordinator: to the keeper and to the watchdog */
+#define ATTACH_SOCKETS 2 /* number of sockets passed to a coordinator: one to the keeper, one to the watchdog */
 
 /*
  * Listens at path, replacing a stale socket that a dead runner has left. Returns the listening socket, or -1 with a
@@ -21,9 +21,9 @@
  */
 int attach_listen(const char *path, const char **why);
 /*
- * Accepts a connection from a coordinator that runs as root, as the runner's user or as WORKER_USER, and passes the
- * executable and the sockets to it. If refusal is not NULL, that text is sent instead and the connection is closed.
- * Returns the connected socket and sets *peer to the coordinator's pid, or returns -1.
+ * Accepts a connection from a coordinator that runs as root, as the runner's user or as the worker's service user
+ * (WORKER_USER), and passes the executable and the sockets to it. If refusal is not NULL, that text is sent instead and
+ * the connection is closed. Returns the connected socket and sets *peer to the coordinator's pid, or returns -1.
  */
 int attach_accept(int listener, const char *refusal, const int sockets[ATTACH_SOCKETS], pid_t *peer);
 /*

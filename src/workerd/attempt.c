@@ -34,7 +34,10 @@
 #include "workerd/users.h"
 #include "workerd/watchdog_client.h"
 
-/* Timeouts, counted in calls of attempt_poll(). These are seconds during which the runner itself was running. */
+/*
+ * Timeouts in seconds. They are counted in calls of attempt_poll(), so that time during which the runner itself was
+ * stalled does not count.
+ */
 #define TERMINATE_POLLS 2   /* after this, the thread that sends SIGTERM is assumed to be blocked */
 #define SLOW_DISK_POLLS 2   /* after this, slow file operations trigger a check of the state directory */
 #define PREPARE_POLLS 6     /* after this, the start is abandoned so that another worker can run the task */
@@ -143,8 +146,8 @@ umask_of(const struct task_spec *spec)
 }
 
 /*
- * Returns the identity to switch to, or NULL to keep the runner's. Tasks of root keep it, because some containers have
- * no other user and even forbid setgroups(2).
+ * Returns the user and groups that a child must switch to, or NULL to keep the runner's. Tasks that run as root keep
+ * the runner's, because some containers have no other user and even forbid setgroups(2).
  */
 static const struct identity *
 identity_of(const struct user *user)
@@ -293,7 +296,10 @@ terminate_processes(struct attempt *attempt)
 		terminate_group(attempt);
 }
 
-/* Orders the watchdog to kill all processes in grace_ms. An earlier deadline remains in effect. */
+/*
+ * Orders the watchdog to kill all processes of the attempt after grace_ms. If it already has an earlier deadline, that
+ * one remains in effect.
+ */
 static void
 begin_grace(struct attempt *attempt, int64_t grace_ms)
 {
@@ -736,10 +742,16 @@ attempt_clear(struct attempt *attempt)
 	termination_end(attempt->termination);
 	attempt->termination = NULL;
 	pack_files(attempt);
-	/* Until the watchdog has answered, it may still freeze or kill the group on behalf of this attempt. */
+	/*
+	 * The cgroup is reused only after the watchdog's reply (WATCHDOG_RELEASED). Until then, the watchdog may still
+	 * freeze or kill it on behalf of this attempt.
+	 */
 	send_order(attempt,
 	    (struct watchdog_message){ .kind = WATCHDOG_REMOVE, .group = reuse ? attempt->group_number : 0 });
-	/* The watchdog's report of a kill can arrive after the processes have died. A ping flushes such reports. */
+	/*
+	 * The watchdog's report of a kill can arrive after the processes have died. Send a ping, whose reply follows
+	 * all such reports, and wait for it before deciding the outcome.
+	 */
 	attempt->awaits_reports = (died_of_sigkill(attempt) || had_orphans) &&
 	    send_order(attempt, (struct watchdog_message){ .kind = WATCHDOG_PING });
 	return true;
@@ -800,7 +812,10 @@ handle_limit_set(struct attempt *attempt, int64_t time_limit_ms, int64_t timeout
 	if (attempt->warn_timer && !attempt->stop_due && !attempt->paused) {
 		timer_stop(attempt->warn_timer);
 		attempt->warn_at_ms = 0;
-		/* A task that was warned of the old limit is warned of the new one, too. */
+		/*
+		 * If the new limit leaves more than warn_before_ms, warn again, even if the task was warned of the old
+		 * limit.
+		 */
 		attempt->warned &= end_ms - now_ms <= attempt->warn_before_ms;
 		if (end_ms != INT64_MAX && end_ms > now_ms)
 			attempt_warn(attempt, end_ms - now_ms);
@@ -846,7 +861,7 @@ attempt_on_report(struct attempt *attempt, const struct watchdog_message *report
 {
 	switch (report->kind) {
 	case WATCHDOG_TIMEOUT:
-		/* If the runner was delayed, the task may have ended before its limit. */
+		/* Check whether the task still runs: if the runner was delayed, it may have ended before its limit. */
 		attempt->timed_out = true;
 		if (main_process_runs(attempt))
 			attempt_stop(attempt, STATE_TIMEOUT, END_TIME_LIMIT, -1);
@@ -926,7 +941,7 @@ create_cgroup(struct attempt *attempt, struct spawn *request)
 	attempt->group_number = cgroup_next_number(attempt->host->cgroup, attempt->default_group);
 	snprintf(attempt->group, sizeof attempt->group, "%llu", (unsigned long long)attempt->group_number);
 	request->cgroup_fd = cgroup_create_child(attempt->host->cgroup, attempt->group);
-	/* The task can run without a cgroup. Its orphaned processes are then found by their mark. */
+	/* The task can run without a cgroup. Its orphaned processes are then found by their mark (io/process.h). */
 	if (request->cgroup_fd < 0) {
 		log_warning("task %s: cannot create its cgroup: %s", attempt->id, strerror(errno));
 		attempt->group[0] = '\0';
@@ -1083,7 +1098,10 @@ apply_features(struct attempt *attempt, const char *const **environment)
 		*environment = environment_override(arena, *environment, gpus_variables(arena, &attempt->grant));
 	if (!spec->image)
 		return true;
-	/* The leader checks the features, but the configuration may have been reloaded since. */
+	/*
+	 * The leader assigns such a task only to a worker with an image-command, but the configuration may have been
+	 * reloaded since.
+	 */
 	const char *image_command = users_settings(attempt->host->users, attempt->claim.queue)->image_command;
 	if (!image_command) {
 		refuse_start(attempt, END_UNAVAILABLE, "this worker has no image-command for its queue");
@@ -1263,8 +1281,8 @@ prepare(struct attempt *attempt, const struct message *message)
 	if ((spec->files || spec->returns) && identity_of(conf.user))
 		copy_identity(attempt, identity_of(conf.user));
 	/*
-	 * The process must start under the current lease. A later lease may belong to a new registration, made after
-	 * the claim was revoked.
+	 * An exclusive task must start before the current lease ends. A later lease is no proof that the task is still
+	 * ours: the leader may have revoked the claim, and the worker registered again.
 	 */
 	attempt->start_by_ms = attempt->exclusive ? host->lease.kill_by_ms : 0;
 	attempt->kill_grace_ms = spec->kill_grace_ms >= 0 ? spec->kill_grace_ms : KILL_GRACE_MS;

@@ -49,11 +49,14 @@ struct transfer;
 struct users;
 struct watchdog_client;
 
-/* Events that an attempt reports to its host. After NEWS_ENDED and NEWS_DUE the host may free the attempt. */
+/*
+ * Events that an attempt reports to its host, the code that owns it (struct attempt_host). After NEWS_ENDED and
+ * NEWS_DUE the host may free the attempt.
+ */
 enum attempt_event {
 	NEWS_PREPARING,  /* the attempt was accepted; reported by attempts.c */
 	NEWS_STARTED,    /* the main process has been started */
-	NEWS_KILLED,     /* killed while CLEARING: the host must kill its orphaned processes */
+	NEWS_KILLED,     /* the attempt was killed while CLEARING; the host must kill its orphaned processes */
 	NEWS_STDOUT,     /* the file for standard output exists now */
 	NEWS_STDERR,     /* the file for standard error exists now */
 	NEWS_MESSAGE,    /* the progress message or the paused time has changed */
@@ -61,13 +64,17 @@ enum attempt_event {
 	NEWS_SLOW_DISK,  /* creating or closing its files takes unusually long */
 	NEWS_UNKILLABLE, /* a process has survived SIGKILL for a minute */
 	NEWS_ENDED,      /* the attempt's outcome is complete */
-	NEWS_DUE,        /* the delay of attempt_delay_end() is over */
+	NEWS_DUE,        /* the delay that attempt_delay_end() started is over, so the end may be reported now */
 };
 
 /* The resources and the callback that all attempts of a runner share. */
 struct attempt_host {
 	struct event_base *base;
-	const char *inc;          /* the runner's incarnation, which is part of the mark of each task process */
+	/*
+	 * Random id of this run of the runner (its incarnation). It is part of the mark that identifies each task
+	 * process; see process_mark().
+	 */
+	const char *inc;
 	int logs_fd;              /* descriptor of the output directory, or -1 */
 	int scratch_fd;           /* descriptor of the scratch directory (workerd/scratch.h) */
 	const char *scratch_path; /* absolute path of the scratch directory */
@@ -75,39 +82,53 @@ struct attempt_host {
 	struct users *users;      /* the user of each queue; NULL (in tests) = all tasks run as the runner's user */
 	struct cgroup *cgroup;    /* the parent of the attempts' cgroups; NULL = cgroups are unavailable */
 	struct watchdog_client *watchdog;
-	struct lease lease; /* an exclusive task is started only while this lease is valid */
+	/*
+	 * The time until which the leader will not reassign this worker's exclusive tasks. Such a task is started only
+	 * while the lease is valid.
+	 */
+	struct lease lease;
 	void *context;
 	void (*on_event)(void *context, struct attempt *attempt, enum attempt_event event);
 };
 
 struct attempt {
 	const struct attempt_host *host;
+	/* The name of the claim znode, which assigns the task to this worker; claim.n identifies the attempt. */
 	struct node claim;
 	char id[ID_MAX + 1];
 	struct grant grant; /* the assigned resources; the strings are allocated in arena */
 	struct arena arena;
+	/* The task must never run twice at once, so it runs only while the worker's lease is valid. */
 	bool exclusive;
 	bool has_gpus; /* the worker has GPUs, so the task must be restricted to those of its grant */
 	enum attempt_phase phase;
-	int polls;      /* calls of attempt_poll() since the phase began, or since it was killed or terminated */
+	int polls;      /* calls of attempt_poll() since the phase began, or since the last SIGTERM or SIGKILL */
 	bool forgotten; /* the result is no longer needed, so the attempt is freed when it ends */
 
 	/* Startup */
 	struct task_spec spec; /* strings are in spec_arena, which is freed at the start or after packing */
 	struct arena spec_arena;
-	bool prepared;       /* the attempt has entered the phase PREPARING */
-	int64_t start_by_ms; /* end of the lease under which the attempt was accepted; 0 = no lease is needed */
+	bool prepared; /* the attempt has entered the phase PREPARING */
+	/*
+	 * The process must start before this time, which is the end of the lease under which the attempt was accepted;
+	 * 0 = no lease is needed.
+	 */
+	int64_t start_by_ms;
 	struct spawn_error *error;
 	bool not_started;    /* the start failed because of this machine: END_SPAWN_FAILED, END_UNAVAILABLE */
 	bool own_cwd;        /* the task runs in the worker's default working directory */
 	int failed_at;       /* the enum spawn_stage at which the start failed; SPAWN_STAGES = no failure */
 	const char *hint;    /* static advice that is added to the error if the program is not found */
-	struct timer *delay; /* see attempt_delay_end() */
+	struct timer *delay; /* timer that postpones reporting a failed start; see attempt_delay_end() */
 
 	/* Processes */
-	pid_t pid;             /* pid, process group and session of the main process; 0 = not started */
-	uint64_t mark;         /* identifies all processes of the attempt; see io/process.h */
-	uid_t only_uid;        /* the user of all its processes; (uid_t)-1 = they may have any user */
+	pid_t pid;     /* pid, process group and session of the main process; 0 = not started */
+	uint64_t mark; /* identifies all processes of the attempt; see io/process.h */
+	/*
+	 * If all its processes must have the same user, that user; otherwise (uid_t)-1. Used to find the attempt that
+	 * an orphaned process belongs to.
+	 */
+	uid_t only_uid;
 	char group[24];        /* name of its cgroup, "" = none */
 	uint64_t group_number; /* the cgroup's name as a number; 0 = none */
 	bool default_group;    /* the cgroup has no settings of its own, so other tasks may use it before and after */
@@ -120,11 +141,12 @@ struct attempt {
 	struct task_io *io; /* NULL once the output is finished or abandoned */
 	bool output_lost;   /* the output could not be written to disk */
 	char *message;      /* the last progress message; NULL = none */
+	/* The last bytes of output, which outcome.tail points to; NULL = none. */
 	char *tail;
-	struct transfer *transfer;       /* while its files are being unpacked or packed */
+	struct transfer *transfer;       /* the helper process that is unpacking or packing its files; NULL = none */
 	const struct identity *identity; /* the user that transfers run as, in spec_arena; NULL = the runner's user */
-	const char *return_error;        /* why its files or its result file were not kept; in arena */
-	bool return_unmatched;           /* return_error only reports a pattern that matched no file */
+	const char *return_error; /* why the files to return, or the result file, could not be stored; in arena */
+	bool return_unmatched;    /* return_error only reports a pattern that matched no file */
 
 	/* Warning signal and termination */
 	int64_t kill_grace_ms;
@@ -143,8 +165,12 @@ struct attempt {
 	struct termination *termination; /* the thread that sends SIGTERM; NULL if none was needed or could start */
 	bool killed;                     /* SIGKILL has been sent */
 	bool unkillable;                 /* a process still exists long after SIGKILL */
-	bool timed_out, fenced; /* the time limit or the lease ran out; may be set after the main process has exited */
-	bool awaits_reports;    /* while FINISHING: reports from the watchdog may still be in transit */
+	/*
+	 * The time limit was reached (timed_out), or the attempt was killed because it was no longer allowed to run
+	 * (fenced; see attempt_fence()). Both may be set after the main process has exited.
+	 */
+	bool timed_out, fenced;
+	bool awaits_reports; /* while FINISHING: reports from the watchdog may still be in transit */
 
 	/* Outcome */
 	int status; /* wait status of the main process; valid from CLEARING on */
@@ -162,7 +188,8 @@ struct attempt {
 
 /*
  * Creates an attempt from a MSG_START message. Normally its phase is ATTEMPT_PREPARING, and NEWS_STARTED or NEWS_ENDED
- * is reported later. If there is nothing to start, its phase is ATTEMPT_ENDED, and no NEWS_ENDED is reported.
+ * is reported later. If there is nothing to start, its phase is ATTEMPT_ENDED, and no NEWS_ENDED is reported. host is
+ * borrowed; the caller frees the attempt with attempt_free().
  */
 struct attempt *attempt_new(const struct attempt_host *host, const struct message *message);
 void attempt_free(struct attempt *attempt);
@@ -185,7 +212,10 @@ void attempt_stop_warned(struct attempt *attempt, enum task_state state, enum en
  * time. If left_ms is 0, the signal is sent immediately, even if it has been sent before.
  */
 void attempt_warn(struct attempt *attempt, int64_t left_ms);
-/* Like attempt_warn(), for the deadline of a drain, which a change of the time limit does not move. */
+/*
+ * Like attempt_warn(), for the deadline by which a draining worker stops its tasks. That deadline is remembered, so
+ * that a later change of the task's time limit does not postpone the warning.
+ */
 void attempt_warn_of_drain(struct attempt *attempt, int64_t left_ms);
 /*
  * Replaces the time limit (0 = none), and moves the warning with it. Unless the attempt ends first, NEWS_MESSAGE
@@ -200,7 +230,10 @@ void attempt_send_signal(struct attempt *attempt, int number);
  */
 void attempt_fence(struct attempt *attempt, const char *why);
 #define ATTEMPT_LEASE_ENDED "the lease expired because ZooKeeper did not respond in time"
-/* Asks the watchdog to resume a paused attempt; see deadlines_thaw() for the lease. */
+/*
+ * Asks the watchdog to resume an attempt that it froze because the lease was expiring. lease is the one that was held
+ * when the attempt's claim was confirmed; the watchdog refuses if it is about to end (deadlines_thaw()).
+ */
 void attempt_thaw(struct attempt *attempt, const struct lease *lease);
 /* Handles a report of the watchdog about this attempt. The host may have freed the attempt on return. */
 void attempt_on_report(struct attempt *attempt, const struct watchdog_message *report);
@@ -216,12 +249,13 @@ void attempt_main_ended(struct attempt *attempt, bool success);
  */
 void attempt_reaped(struct attempt *attempt, int status, const struct rusage *usage);
 /*
- * Checks a CLEARING attempt, after the host has set orphans to the number of its processes outside its cgroup. Returns
- * true if no process is left: then it is FINISHING, and NEWS_ENDED follows from the loop.
+ * Checks whether a CLEARING attempt still has processes. The host must first set attempt->orphans to the number of
+ * those outside its cgroup. Returns true if no process is left: the attempt is then FINISHING, and NEWS_ENDED is
+ * reported later from the event loop.
  */
 bool attempt_clear(struct attempt *attempt);
 /*
- * Returns true if the attempt ended because this machine could not start it. The caller must then postpone reporting
- * the end until NEWS_DUE, so that a broken machine does not fail tasks in a tight loop.
+ * If the attempt ended because this machine could not start it, starts a short delay and returns true. The caller must
+ * then postpone reporting the end until NEWS_DUE, so that a broken machine does not fail tasks in a tight loop.
  */
 bool attempt_delay_end(struct attempt *attempt);

@@ -151,7 +151,7 @@ has_processes(const struct attempt *attempt)
 	return attempt->phase == ATTEMPT_RUNNING || attempt->phase == ATTEMPT_CLEARING;
 }
 
-/* Returns the attempt whose processes have that mark, or NULL. */
+/* Returns the attempt whose processes are tagged with mark (see process_mark()), or NULL. */
 static struct attempt *
 owner_of(const struct attempts *attempts, uint64_t mark)
 {
@@ -194,8 +194,9 @@ kill_orphan(pid_t pid, const struct attempt *owner)
 }
 
 /*
- * Handles an orphaned process whose mark matches no attempt: it has changed its mark, or the health command started it.
- * The process counts for every attempt that it may descend from, and is killed when none of them may run any longer.
+ * Handles an orphaned process whose mark (see process_mark()) matches no attempt: it has changed its mark, or the
+ * health command started it. The process is counted in the orphans of every attempt that it may descend from, and is
+ * killed when none of these attempts may run any longer.
  */
 static void
 check_unknown_orphan(struct attempts *attempts, pid_t pid, uint64_t mark)
@@ -252,7 +253,7 @@ check_orphan(struct attempts *attempts, pid_t pid)
 	}
 }
 
-/* Finishes the attempts that have no process left. Each one depends on its own processes only. */
+/* Finishes the CLEARING attempts that have no process left. No attempt waits for the processes of another. */
 static void
 on_recheck(void *context)
 {

@@ -25,7 +25,7 @@ struct attempts {
 	int unended;              /* number of attempts that are not ENDED */
 	struct timer *recheck;    /* triggers the next check of the CLEARING attempts */
 	int64_t recheck_ms;
-	struct timer *poll; /* set while unended > 0, and for up to a second longer */
+	struct timer *poll; /* calls attempt_poll() every second while unended > 0, and for up to a second longer */
 	bool polling;
 };
 
@@ -36,7 +36,7 @@ struct attempts {
 bool attempts_begin(struct attempts *attempts);
 /* Frees all attempts without stopping their processes. */
 void attempts_free(struct attempts *attempts);
-/* Returns the attempt with claim number n, or NULL. */
+/* Returns the attempt whose claim has the number n (attempt.claim.n), or NULL. */
 struct attempt *attempts_find(const struct attempts *attempts, uint64_t n);
 /* Creates an attempt from a MSG_START message and adds it. NEWS_ENDED always follows, possibly before this returns. */
 void attempts_start(struct attempts *attempts, const struct message *message);
@@ -44,5 +44,8 @@ void attempts_start(struct attempts *attempts, const struct message *message);
 void attempts_drop(struct attempts *attempts, struct attempt *attempt);
 /* Kills all attempts. Those that were running end as lost, with that reason. */
 void attempts_kill(struct attempts *attempts, enum end_reason reason);
-/* Call this when the lease has expired. Kills the exclusive attempts that the watchdog has not frozen or killed. */
+/*
+ * Call this when the worker's lease has expired, after which the leader may reassign its exclusive tasks. Kills the
+ * exclusive attempts that the watchdog has not already frozen or killed.
+ */
 void attempts_fence(struct attempts *attempts);

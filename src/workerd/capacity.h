@@ -13,7 +13,7 @@ struct capacity {
 	struct resource resources[RESOURCES_MAX];
 	int resource_count;
 	struct labels labels;
-	bool has_gpus; /* detected or configured, even as gpu(0); set by capacity_add_gpus() */
+	bool has_gpus; /* GPUs were detected or configured, even as gpu(0); set by capacity_add_gpus() */
 };
 
 /*
@@ -30,8 +30,9 @@ const char *capacity_check_labels(const char *text);
 const char *capacity_read(const struct option_list *resources, const struct option_list *labels,
     struct capacity *capacity);
 /*
- * Call once after capacity_read(). Adds the detected number of GPUs, unless the configuration names gpu; removes
- * gpu(0). Returns NULL, or a static phrase if the GPUs cannot be added.
+ * Call once after capacity_read(). Adds a resource gpu with the detected number of GPUs, unless the configuration
+ * already has that resource. A configured gpu(0), which means "offer no GPUs", is removed from the list. Returns NULL,
+ * or a static phrase if the GPUs cannot be added.
  */
 const char *capacity_add_gpus(struct capacity *capacity, int detected);
 void capacity_free(struct capacity *capacity);

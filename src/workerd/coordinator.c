@@ -1,11 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * coordinator.c: executes the plans of core/worker.h, as requests to ZooKeeper and messages to the runner. It makes no
- * decisions about tasks. If the runner dies, the coordinator exits as soon as no task process is left.
+ * coordinator.c: executes the decisions (plans) of the worker's state machine in core/worker.h, as requests to
+ * ZooKeeper and messages to the runner. It makes no decisions about tasks itself. If the runner dies, the coordinator
+ * exits as soon as no task process is left.
  *
- * An attached coordinator (attach.h) is a separate service: it handles signals, reads the configuration files and
- * notifies the service manager. It can exit without updating ZooKeeper or stopping tasks, because its successor
- * replaces its session and takes over the runner's attempts.
+ * An attached coordinator is one that was started as a separate service and has connected to the runner (attach.h). It
+ * handles signals, reads the configuration files and notifies the service manager. It can exit without updating
+ * ZooKeeper or stopping tasks, because its successor replaces its session and takes over the runner's attempts.
  */
 #include "config.h"
 
@@ -56,7 +57,11 @@
 #define SILENT_MIN_MS 30000    /* a runner is killed after a silence of this or twice lost_after, whichever is longer */
 #define GONE_POLL_MS 50        /* initial interval between checks for the processes of a dead runner */
 #define GONE_POLL_MAX_MS 1000  /* the interval doubles up to this limit while processes remain */
-#define KEEPER_WAIT_MS 10000   /* how long to wait for a dead runner's keeper, which may see more processes */
+/*
+ * How long to wait for the keeper (keeper.h) to clean up after a dead runner. The keeper has more privileges, so it may
+ * see processes that the coordinator cannot.
+ */
+#define KEEPER_WAIT_MS 10000
 #define KEEPER_FD HELPER_LISTENER
 #define WATCHDOG_FD HELPER_EXTRA
 #define FLUSH_MS 5000    /* timeout for sending to the runner, which normally reads within microseconds */
@@ -64,13 +69,13 @@
 #define SWEEP_WARN_PASSES 200
 
 struct coordinator {
-	struct driver driver;           /* executes the plans of worker */
-	struct worker *worker;          /* the core's state; NULL until MSG_HELLO has arrived */
+	struct driver driver;           /* feeds events to the state machine and executes its plans */
+	struct worker *worker;          /* the state machine; NULL until MSG_HELLO has arrived */
 	char name[WORKER_NAME_MAX + 1]; /* the worker's name, as reported by the runner */
 	int64_t drain_deadline_ms;      /* the current value, which a reload can change; < 0 = none */
 	struct event_base *base;
 	struct channel *channel;
-	struct alarm *guard;
+	struct alarm *guard;     /* fires when the lease expires; see on_lease_guard() */
 	struct lease lease;      /* the most recent lease */
 	int64_t sent_kill_by_ms; /* kill_by_ms of the last lease sent to the watchdog */
 	bool watchdog_silent;    /* the watchdog has not answered the last ping */
@@ -80,26 +85,36 @@ struct coordinator {
 	char boot[BOOT_ID_SIZE];
 	char inc[INC_MAX + 1]; /* the runner's incarnation; "" = not yet known */
 	pid_t runner;
-	bool address_sent;         /* MSG_ATTACH has been repeated with our local address */
-	bool connected, fresh_due; /* a session is connected; the core has yet to be notified of a new session */
+	bool address_sent; /* MSG_ATTACH was sent again, with the local address of the ZooKeeper connection */
+	/*
+	 * connected: a ZooKeeper session is connected. fresh_due: the state machine has not received the EV_CONNECTED
+	 * of a new session yet; see replay_session().
+	 */
+	bool connected, fresh_due;
 	struct core_event session; /* the last EV_CONNECTED */
+	/* While sweeping is set: the earlier incarnation whose orphaned processes are being killed. */
 	char sweep_inc[INC_MAX + 1];
 	bool sweeping;
 	int sweep_passes;
 	/* Disk space for task output. The runner measures it, so that a hung disk cannot block the coordinator. */
 	struct disk_space disk;
-	int64_t heard_ms; /* when the last message from the runner arrived */
-	int64_t asked_ms; /* when the oldest unanswered message was sent to the runner; 0 = none */
-	bool timing_answer, unresponsive;
-	int64_t runner_gone_ms; /* when the runner was found dead; 0 = it is alive */
-	int64_t gone_poll_ms;   /* delay until the next check for the dead runner's processes */
+	int64_t heard_ms;                 /* when the last message from the runner arrived */
+	int64_t asked_ms;                 /* when the oldest unanswered message was sent to the runner; 0 = none */
+	bool timing_answer, unresponsive; /* the timer "answer" is set; the runner has missed UNRESPONSIVE_MS */
+	int64_t runner_gone_ms;           /* when the runner was found dead; 0 = it is alive */
+	int64_t gone_poll_ms;             /* delay until the next check for the dead runner's processes */
+	/* The warning that the runner is stopped by a signal has been logged. */
 	bool stop_logged;
 	bool outdated;                   /* attached only: exiting to restart with a newly installed version */
 	int stopping;                    /* attached only: number of stop requests; 1 = drain, 2 = stop immediately */
 	int64_t stopping_ms;             /* when the first stop request arrived */
 	char log_secret[TRUST_MAC_SIZE]; /* the runner's secret for output tokens; "" = it serves no output */
 	struct keys token_keys;          /* the access keys from which the current output token was derived */
-	uint64_t token_ping;             /* the number of the ping that was sent after that token; 0 = none */
+	/*
+	 * Number of the ping that was sent to the runner after the latest output token. Its reply confirms that the
+	 * runner has the token. 0 = none.
+	 */
+	uint64_t token_ping;
 };
 
 /* ---- effects ---- */
@@ -164,8 +179,8 @@ send_registered(struct coordinator *c, const struct fx_lease *lease)
 	service_manager_ready(); /* does nothing unless the coordinator is attached */
 	notify_status(c);
 	/*
-	 * The runner must store the registration number before it is used in ZooKeeper, so that a later coordinator
-	 * never reuses it.
+	 * Each registration of the worker in ZooKeeper has a new number. The runner must receive it before it is used
+	 * in ZooKeeper, so that a later coordinator never reuses it.
 	 */
 	if (channel_flush(c->channel, FLUSH_MS) != 0) {
 		log_error("worker: the runner is not responding");
@@ -205,7 +220,10 @@ send_lease(struct coordinator *c, const struct fx_lease *lease)
 {
 	send_to_runner(c, &(struct message){ .kind = MSG_LEASE, .lease = *lease });
 	c->lease = (struct lease){ .kill_by_ms = lease->kill_by_ms, .freeze_ms = lease->freeze_ms };
-	/* A busy worker renews its lease with every result, which is not worth waking the watchdog for. */
+	/*
+	 * A busy worker renews its lease with every result. To save wake-ups, notify the watchdog only if the lease has
+	 * grown noticeably.
+	 */
 	if (lease->kill_by_ms > c->sent_kill_by_ms + lease->freeze_ms / 4) {
 		c->sent_kill_by_ms = lease->kill_by_ms;
 		watchdog_send_lease(WATCHDOG_FD, &c->lease, false);
@@ -546,7 +564,10 @@ on_load(void *context)
 		notify_status(c);
 	timer_set(c->load, every_ms);
 	watch_runner(c, every_ms);
-	/* The core pings only once, and a watchdog may have died between reading the ping and answering it. */
+	/*
+	 * Repeat an unanswered ping. The state machine orders only one, and a watchdog may have died between reading
+	 * the ping and answering it.
+	 */
 	if (c->watchdog_silent)
 		ping_watchdog(c);
 	send_number(c, MSG_PING, 0);
@@ -648,7 +669,10 @@ on_link(void *context, const struct core_event *event)
 			return;
 		}
 	} else if (event->kind == EV_DISCONNECTED || event->kind == EV_EXPIRED) {
-		/* The client library notices a silent server after two thirds of the session timeout. */
+		/*
+		 * The client library notices a silent server after two thirds of the session timeout, so the session
+		 * may expire after the remaining third.
+		 */
 		if (c->connected)
 			timer_set(c->token_expiry, c->session.session.timeout_ms / 3);
 		c->connected = false;
@@ -658,7 +682,10 @@ on_link(void *context, const struct core_event *event)
 
 /* ---- messages from the runner ---- */
 
-/* Replaces the output token when the access keys of the tree have changed. */
+/*
+ * Replaces the output token, which HTTP clients need to read task output, when the access keys of the tree have
+ * changed. A client whose key was revoked does not know the new token.
+ */
 static void
 on_keys(void *context, const struct keys *keys)
 {
@@ -690,8 +717,9 @@ publish_token(struct coordinator *c)
 }
 
 /*
- * Withdraws the output token when the session may have expired. Without a session, the worker would not notice that an
- * access key was revoked, and the revocation would not wait for this worker.
+ * Withdraws the token for reading task output when the ZooKeeper session may have expired. Without a session, the
+ * worker would not notice that an access key was revoked, and the command that revokes it would not wait for this
+ * worker to replace the token.
  */
 static void
 on_token_expiry(void *context)
@@ -907,7 +935,10 @@ on_frame(void *context, const char *data, size_t len)
 		log_error("worker: invalid message from the runner");
 }
 
-/* Runs the core's decisions once after a batch of messages from the runner, instead of after each message. */
+/*
+ * Lets the state machine make its decisions once after a batch of messages from the runner, instead of after each
+ * message.
+ */
 static void
 on_idle(void *context)
 {

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * coordinator.h: the worker process that communicates with ZooKeeper. It executes the plans of core/worker.h, and
- * directs the runner to start and stop tasks.
+ * coordinator.h: the worker process that communicates with ZooKeeper. It executes the decisions of the worker's state
+ * machine (core/worker.h), and directs the runner, the parent process of all tasks, to start and stop them.
  */
 #pragma once
 

@@ -33,10 +33,10 @@ static pid_t peer;                  /* pid of the current or most recent coordin
 static int sockets[ATTACH_SOCKETS]; /* the coordinator's sockets to the keeper and the watchdog */
 static int listen_fd = -1;          /* the Unix socket on which coordinators attach */
 static void (*on_attached)(void);
-static struct timer *watch, *alone; /* watch detects a hung coordinator, and alone a missing one */
+static struct timer *watch, *alone; /* timers: watch detects a hung coordinator, and alone a missing one */
 static bool is_alone;
-static bool dismissed; /* own is being killed to make way for an attaching coordinator */
-static bool heard;     /* a message has arrived since watch was last set */
+static bool dismissed; /* the runner's own coordinator is being killed so that a separate one can attach */
+static bool heard;     /* a message from the coordinator has arrived since the timer watch was last set */
 static bool stopping, leaving;
 
 static void
@@ -90,7 +90,8 @@ coordinators_detached(void *context)
 }
 
 /*
- * Starts a substitute when no coordinator has attached for ALONE_MS, for example because its configuration is invalid.
+ * Starts the runner's own coordinator as a substitute when no separately started one has attached for ALONE_MS, for
+ * example because its configuration is invalid.
  */
 static void
 on_no_coordinator(void *context)

@@ -26,8 +26,9 @@ struct runner;
 
 /*
  * Starts a coordinator or, if worker_options.runner is set, listens on that socket for one. Each coordinator receives
- * the sockets keeper_fd and watchdog_fd. attached is called when a coordinator has connected; that process has just
- * read the configuration. Returns false with errno if a system call fails.
+ * the sockets keeper_fd and watchdog_fd. attached is called when a separately started coordinator has connected. That
+ * coordinator has just read the configuration files, so the runner should reread them too. Returns false with errno if
+ * a system call fails.
  */
 bool coordinators_begin(struct event_base *base, struct runner *runner, int keeper_fd, int watchdog_fd,
     void (*attached)(void));
@@ -37,8 +38,8 @@ void coordinators_detached(void *context);
 /* Call this when the worker must stop. If there is no coordinator, the runner starts one to drain the worker. */
 void coordinators_stop(void);
 /*
- * Call this when no task is left. No further coordinator is started or accepted. The current one may still be closing
- * its ZooKeeper session.
+ * Call this when the worker is exiting and no task is left. No further coordinator is started or accepted. The current
+ * one may still be closing its ZooKeeper session.
  */
 void coordinators_disable(void);
 /* Sends SIGKILL to the coordinator if it is a child of the runner. */

@@ -14,12 +14,12 @@ struct attempt;
 struct metrics;
 
 struct worker_counters {
-	uint64_t started; /* attempts whose process was started */
-	uint64_t ended[STATES];
-	uint64_t not_started[SPAWN_STAGES];
-	uint64_t left_overs, self_fenced;
+	uint64_t started;                      /* attempts whose process was started */
+	uint64_t ended[STATES];                /* ended attempts, by final state */
+	uint64_t not_started[SPAWN_STAGES];    /* failed starts, by the step that failed */
+	uint64_t left_overs, self_fenced;      /* orphaned processes killed; attempts lost through attempt_fence() */
 	uint64_t log_bytes, log_dropped_bytes; /* output of ended attempts; log_bytes includes the dropped bytes */
-	struct histogram run;
+	struct histogram run;                  /* run times of the attempts whose process was started */
 };
 
 /* Adds an attempt that has ENDED to the counters. */

@@ -49,12 +49,13 @@ struct directories {
 	const char *inc;
 	struct thread_call *checker, *cleaner;
 	struct timer *timer; /* the timeout of the running check, or the delay before a retry */
+	/* A check or cleanup is running; again = another check was requested while one was running. */
 	bool checking, cleaning, again;
 	int64_t checked_ms, cleaned_ms;
 	/* Owned by the checker thread while a check runs. */
-	const char *_Atomic at; /* the path that is being checked, for the timeout message */
-	bool test_write, renewed;
-	bool writable; /* an earlier check could write to the work directory */
+	const char *_Atomic at;   /* the path that is being checked, for the timeout message */
+	bool test_write, renewed; /* this check includes a test write; it found the state directory replaced */
+	bool writable;            /* an earlier check could write to the work directory */
 	struct directory_space space;
 	char fault[DIRECTORY_FAULT_SIZE];
 	/* Owned by the cleaner thread while a cleanup runs. */
@@ -281,7 +282,10 @@ probe_work_directory(struct directories *dirs, int fd)
 			return true;
 		errno = ENOSPC;
 	}
-	/* The tasks' users may have a permission that the worker never had, as on NFS with root_squash. */
+	/*
+	 * A permission error counts only if an earlier check could write. Otherwise the tasks' users may have a
+	 * permission that the worker never had, as on NFS with root_squash.
+	 */
 	if (errno == EACCES || errno == EPERM)
 		return !dirs->writable;
 	/*
@@ -355,8 +359,9 @@ directories_scratch(const struct directories *dirs)
 /* ---- old output ---- */
 
 /*
- * Returns the amount of space (bytes or inodes) to free, or 0 if enough is available. The threshold is wanted, capped
- * at an eighth of total but not below least. The target is 1.5 times the threshold.
+ * Returns the amount of space (bytes or inodes) to free, or 0 if available is above the threshold. The threshold is the
+ * argument wanted, capped at an eighth of total but not below least. The amount brings the free space up to 1.5 times
+ * the threshold.
  */
 static uint64_t
 amount_to_free(uint64_t available, uint64_t total, uint64_t wanted, uint64_t least)

@@ -17,7 +17,10 @@ struct owner;
 struct directories_conf {
 	const char *state_dir, *work_dir; /* borrowed; work_dir is "" if there is no work directory */
 	uint64_t min_free_bytes;          /* minimum free space in state_dir for accepting tasks; 0 = no minimum */
-	/* The owner of work_dir if root has to create it; NULL = tasks of several users share it. Borrowed. */
+	/*
+	 * The owner to give work_dir if the worker runs as root and has to create it. NULL = tasks of several users
+	 * share the directory. Borrowed.
+	 */
 	const struct owner *work_owner;
 	void *context;
 	/*
@@ -27,7 +30,8 @@ struct directories_conf {
 	void (*seen)(void *context, const char *fault, uint64_t free_bytes, uint64_t total_bytes);
 	void (*renewed)(void *context); /* the state directory was recreated, and its contents are lost */
 	void (*removed)(void *context, uint64_t tasks, uint64_t bytes); /* old output has been removed */
-	void (*running)(void *context); /* must call directories_keep() for the output of each running task */
+	/* Called before old output is removed. It must call directories_keep() for the output of each running task. */
+	void (*running)(void *context);
 };
 
 /*
@@ -45,14 +49,17 @@ int directories_logs(const struct directories *dirs);
 int directories_scratch(const struct directories *dirs);
 
 /*
- * Starts the background checks; from now on the callbacks are called from the event loop. inc is the incarnation of the
- * runner, and is borrowed. Returns false if the threads cannot be created.
+ * Starts the background checks; from now on the callbacks are called from the event loop. inc is the id of this run of
+ * the runner (its incarnation), and is borrowed. Returns false if the threads cannot be created.
  */
 bool directories_begin(struct directories *dirs, struct event_base *base, const char *inc);
 /*
- * Starts a check of the directories, unless there was one in the last few seconds. Set now after an error that a
- * directory may have caused: the check then starts immediately, and includes a test write to the state directory.
+ * Starts a check of the directories, unless there was one in the last few seconds. Pass now = true after an error that
+ * a directory may have caused: the check then starts immediately, and includes a test write to the state directory.
  */
 void directories_check(struct directories *dirs, bool now);
-/* Protects the output directory name of a running task from cleanup. Call this only from the running() callback. */
+/*
+ * Protects the output of a running task from cleanup; name is its subdirectory of "logs". Call this only from the
+ * running() callback.
+ */
 void directories_keep(struct directories *dirs, const char *name);

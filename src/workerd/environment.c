@@ -35,8 +35,8 @@ same_name(const char *entry, const char *name)
 }
 
 /*
- * Appends a "NAME=VALUE" entry to list, or replaces the variable of the same name. The first fixed entries cannot be
- * replaced.
+ * Appends a "NAME=VALUE" entry to list, or replaces the variable of the same name. The entries at indexes below fixed
+ * cannot be replaced.
  */
 static void
 set_variable(const char **list, size_t fixed, size_t *count, const char *entry)

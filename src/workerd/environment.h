@@ -32,8 +32,9 @@ const char *const *environment_override(struct arena *arena, const char *const *
  */
 const char *const *environment_add_memory_limit(struct arena *arena, const char *const *environment, uint64_t bytes);
 /*
- * Returns a copy of environment, in arena, with ZKQ_VARIABLES: the names of the variables that belong in a container.
- * These are all but the worker's defaults for PATH, HOME and the like. requested is the task's own list, or NULL.
+ * Returns a copy of environment, in arena, with the added variable ZKQ_VARIABLES. It lists the names of the variables
+ * that the image-command should pass into the container: all but the worker's defaults for PATH, HOME and the like.
+ * requested is the list of variables that the task sets itself, or NULL.
  */
 const char *const *environment_add_names(struct arena *arena, const char *const *environment,
     const char *const *requested);

@@ -85,7 +85,10 @@ gpus_variables(struct arena *arena, const struct grant *grant)
 	/* AMD's HIP also reads CUDA_VISIBLE_DEVICES, as indexes into the devices that ROCR_VISIBLE_DEVICES leaves. */
 	list[1] = arena_printf(arena, "CUDA_VISIBLE_DEVICES=%s",
 	    has_amd_gpus && *devices ? renumber_devices(arena, devices) : devices);
-	/* Fix the order, or two tasks could refer to the same device by different numbers. */
+	/*
+	 * Make CUDA number the devices by bus address, or two tasks could refer to the same device by different
+	 * numbers.
+	 */
 	list[2] = "CUDA_DEVICE_ORDER=PCI_BUS_ID";
 	return list;
 }

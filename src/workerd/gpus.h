@@ -13,7 +13,7 @@
 /* Returns the number of NVIDIA GPUs or, if there is none, of AMD GPUs. */
 int gpus_count(void);
 /*
- * Returns the "NAME=VALUE" entries that restrict a task to the GPUs of its grant, which may have none. The list is in
- * arena and ends with NULL.
+ * Returns the "NAME=VALUE" entries that restrict a task to the GPUs in grant, the resources assigned to it. If the
+ * grant has no GPU, the entries hide all of them. The list is in arena and ends with NULL.
  */
 const char *const *gpus_variables(struct arena *arena, const struct grant *grant);

@@ -13,8 +13,8 @@ struct event_base;
 
 /*
  * Creates the state for running command, which is borrowed. on_result is called after each run, with a description of
- * the failure or NULL for success; the text is valid only during the call. The command's processes get mark
- * (io/process.h). The first run starts with health_command_run_now().
+ * the failure or NULL for success; the text is valid only during the call. The command's processes are tagged with
+ * mark, so that they can be found and killed (see process_mark()). The first run starts with health_command_run_now().
  */
 struct health_command *health_command_new(struct event_base *base, const char *command, uint64_t mark,
     void (*on_result)(void *context, const char *text), void *context);

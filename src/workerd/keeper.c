@@ -31,8 +31,8 @@
 #define INCARNATIONS_MAX 64
 #define INCARNATIONS_SIZE 4096
 /*
- * How long to wait for killed processes to die. The keeper retries later for any that survive, and the coordinator
- * keeps their claims until then.
+ * How long to wait for killed processes to die. The keeper retries later for any that survive. Until they are dead, the
+ * coordinator keeps the claims of their tasks, so that these do not start elsewhere.
  */
 #define KILL_WAIT_MS 1000
 
@@ -121,7 +121,7 @@ on_started(void *context, int fd)
 	bool sent = send(fd, own, INC_MAX, MSG_NOSIGNAL) == INC_MAX;
 	for (const char *inc = incarnations; sent && inc < own; inc += INC_MAX + 1)
 		sent = send(fd, inc, INC_MAX, MSG_NOSIGNAL) == INC_MAX;
-	/* A watchdog announces itself only once, possibly to an earlier keeper. */
+	/* Send the watchdog's pid, because a watchdog announces it only once, possibly to an earlier keeper. */
 	const uint64_t watchdog = (uint64_t)get_watchdog_pid();
 	if (sent && watchdog)
 		sent = send(caller_fd, &watchdog, sizeof watchdog, MSG_DONTWAIT | MSG_NOSIGNAL) == sizeof watchdog;
@@ -189,7 +189,7 @@ handle_requests(int calls, const char *inc, int *watchdog)
 			close(*watchdog);
 		*watchdog = (int)syscall(SYS_pidfd_open, (pid_t)mark, 0);
 	}
-	/* A process may have forked during the scan. */
+	/* Scan again until nothing is found, because a process may have forked during the scan. */
 	for (sweep.found = sweep.count > 0; sweep.found && clock_boot_ms() < until_ms;) {
 		sweep.found = false;
 		process_each(inc, kill_if_listed, &sweep);
@@ -213,8 +213,8 @@ is_stopped(pid_t pid)
 
 /*
  * The keeper's main loop. Returns false when the runner closes its socket, or true if the runner must be killed. It
- * keeps retrying to kill earlier incarnations, because a process can be blocked on a disk for hours, and its task
- * cannot start elsewhere until it has died.
+ * keeps trying to kill the processes of earlier incarnations, because a process can be blocked on a disk for hours, and
+ * its task cannot start elsewhere until it has died.
  */
 static bool
 guard_runner(int fd, int calls, const char *own_inc)

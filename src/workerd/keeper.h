@@ -33,15 +33,17 @@ bool keeper_sweep(const char *inc, struct process_sweep *found);
 struct helper *keeper_start(struct event_base *base, int state_fd, const char *inc, const int calls[2],
     pid_t (*watchdog_pid)(void));
 /*
- * Writes the list of incarnations to the state directory if the last write failed, or if gone is set because the
- * directory has been recreated.
+ * Writes the list of incarnations that may still have processes to the state directory. Does nothing unless the last
+ * write failed, or the caller sets gone because the directory has been recreated.
  */
 void keeper_write_incarnations(bool gone);
 
 /*
- * The main function of the keeper; returns the exit code. On the stream socket fd, the runner sends its own incarnation
- * and then the earlier ones whose processes survived, INC_MAX characters each. On the packet socket calls, each
- * uint64_t is the mark of processes to kill, the pid of a new watchdog, or 0 from keeper_kill_runner().
+ * The main function of the keeper; returns the exit code.
+ *
+ * On the stream socket fd, the runner sends its own incarnation and then the earlier ones whose processes survived,
+ * INC_MAX characters each. On the packet socket calls, each message is a uint64_t with one of three meanings: a mark
+ * (process_mark()) whose processes are to be killed, the pid of a new watchdog, or 0 from keeper_kill_runner().
  */
 int keeper_run(int fd, int calls);
 

@@ -14,9 +14,15 @@ struct message;
 struct runner;
 
 void log_feed_begin(struct event_base *base, struct runner *runner);
-/* Sets the token that readers of output must present; it is copied. Without one (NULL, initially) all are refused. */
+/*
+ * Sets the bearer token that HTTP clients must present to read task output; it is copied. While the token is NULL, as
+ * it is initially, all such requests are refused.
+ */
 void log_feed_set_token(const char *token);
-/* The callbacks listen, log_event and snapshot of struct runner_conf. */
+/*
+ * Callbacks for struct runner_conf. log_feed_listen() is listen: it starts the HTTP process and returns its address, or
+ * NULL. log_feed_send() is log_event and snapshot: it forwards message to the HTTP process.
+ */
 const char *log_feed_listen(void *context, const char *address);
 void log_feed_send(void *context, const struct message *message);
 /* Returns the HTTP process, or NULL if it has not been started. */

@@ -54,7 +54,7 @@
 #define YEAR_10000_MS 253402300800000 /* timestamps from this time on do not fit in PREFIX */
 #define FRAME 4                       /* length of a frame header */
 #define LINES_SPAN (4 * 1024 * 1024)  /* bytes searched for the last lines; the search blocks other clients */
-#define ENDED_MAX 4096                /* attempts remembered, so that one without output is not a 404 */
+#define ENDED_MAX 4096                /* ended attempts that are remembered, so that one without output is not a 404 */
 #define POLL_MS 500                   /* polling interval for followed files; barely noticeable to a user */
 
 #define ATTEMPT_DIGITS 10
@@ -254,8 +254,8 @@ read_part(struct reader *reader, int stream, struct rest *rest)
 
 /*
  * Returns the stream whose next buffered byte was written first, and sets *run to the number of bytes that it wrote
- * consecutively. Returns -1 if the buffers are empty, or if an older byte of the other stream may still be unread. The
- * caller sets sure if it has ruled out the latter.
+ * consecutively. Returns -1 if the buffers are empty, or if the other stream's file may have an older byte that has not
+ * been read yet. The caller sets sure if it knows that there is no such byte.
  */
 static int
 first_stream(struct reader *reader, struct rest rests[CAPTURE_STREAMS], bool sure, uint64_t *run)

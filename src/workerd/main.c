@@ -51,7 +51,7 @@ start_worker(int argc, char **argv)
 		self_set_name(http ? "zkq-http" : "zkq-coordinator");
 	}
 	if (attached)
-		/* the default slots and memory come from the runner's limits */
+		/* Derive the default slots and memory from the runner's limits, which tasks inherit, not from ours. */
 		self_use_limits_of(attach_peer(HELPER_SOCKET));
 	/* Helpers read no configuration files. The runner passes its settings as options; see daemon/helper.c. */
 	if ((code = worker_options_read(argc, argv, !coordinator && !http, !http)) >= 0)

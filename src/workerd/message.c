@@ -485,7 +485,10 @@ is_valid_grant(const struct grant *grant)
 	return grant->need.slots >= 0;
 }
 
-/* The runner binds this address. With a port, the coordinator could make root listen on a privileged one. */
+/*
+ * Returns whether text is a numeric address without a port. The runner listens on this address, so with a port the less
+ * privileged coordinator could make root listen on a privileged one.
+ */
 static bool
 is_numeric_host(const char *text)
 {

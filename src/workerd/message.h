@@ -3,8 +3,9 @@
  * message.h: the messages that the runner exchanges with the coordinator and with the HTTP process. Both ends run the
  * same build, so the encoding is simply the sequence of fields. It is private to message.c.
  *
- * The comment on each kind names the member of struct message that it uses, and the effect (FX_) or event (EV_) of the
- * core that it carries.
+ * The comment on each kind names the member of struct message that it uses, and what it carries: an effect (FX_) that
+ * the worker's state machine has ordered, or an event (EV_) for that state machine. Both are described in
+ * core/model/plan.h.
  */
 #pragma once
 
@@ -21,39 +22,43 @@ struct channel;
 enum message_kind {
 	/* coordinator to runner */
 	MSG_ATTACH,     /* attach: a new coordinator's first message; answered by MSG_HELLO */
-	MSG_REGISTERED, /* lease.r: FX_REGISTERED */
-	MSG_LEASE,      /* lease: FX_LEASE */
-	MSG_THAW,       /* thaw: FX_THAW */
+	MSG_REGISTERED, /* lease.r: FX_REGISTERED, the number of the worker's new registration in ZooKeeper */
+	MSG_LEASE,      /* lease: FX_LEASE, which extends the time for which exclusive tasks may run */
+	MSG_THAW,       /* thaw: FX_THAW, which resumes a paused attempt */
 	MSG_START,      /* start: FX_START */
 	MSG_KILL,       /* kill: FX_KILL */
-	MSG_WARN,       /* warn: FX_WARN */
-	MSG_LIMIT,      /* limit: FX_LIMIT */
-	MSG_FORGET,     /* number: FX_FORGET of that claim */
+	MSG_WARN,       /* warn: FX_WARN, which schedules the warning signal of an attempt */
+	MSG_LIMIT,      /* limit: FX_LIMIT, which changes the time limit of an attempt */
+	MSG_FORGET,     /* number: FX_FORGET; the outcome of the attempt with that claim number is no longer needed */
 	/* number, which MSG_PONG echoes. Sent every few seconds, so that each end notices when the other hangs. */
 	MSG_PING,
 	MSG_EXIT,     /* number: the exit code with which the worker must exit */
 	MSG_SETTINGS, /* settings: the reloaded configuration; sent in either direction by the process that read it */
 	/* runner to coordinator */
-	MSG_HELLO,      /* hello */
-	MSG_STARTED,    /* number: the claim whose process has started */
-	MSG_ENDED,      /* ended */
+	MSG_HELLO,      /* hello: the runner's identity and all attempts that it holds */
+	MSG_STARTED,    /* number: the claim number of an attempt whose process has started */
+	MSG_ENDED,      /* ended: the outcome of an attempt */
 	MSG_PROGRESS,   /* progress: EV_RUNNER_PROGRESS */
-	MSG_PAUSED,     /* number: EV_RUNNER_PAUSED of that claim */
+	MSG_PAUSED,     /* number: EV_RUNNER_PAUSED; the attempt with that claim number is frozen */
 	MSG_UNKILLABLE, /* unkillable: EV_RUNNER_UNKILLABLE */
-	MSG_HEALTH,     /* text: EV_HEALTH */
+	MSG_HEALTH,     /* text: EV_HEALTH, whether this machine can accept tasks */
 	MSG_PONG,
 	MSG_QUEUES,    /* queues: EV_QUEUES; sent after MSG_HELLO once the users are known, and after each change */
 	MSG_DISK_FREE, /* disk: the space on the disk that stores task output */
 	/*
-	 * A request to stop the worker (EV_STOP). An attached coordinator also sends it, with number 1 = drain or 2 =
-	 * stop immediately.
+	 * A request to stop the worker (EV_STOP). A separately started coordinator (attach.h) also sends it to the
+	 * runner, with number 1 = drain or 2 = stop immediately.
 	 */
 	MSG_STOP,
 	MSG_GET_SNAPSHOT, /* requests metrics and health for the HTTP process; answered by MSG_SNAPSHOT */
 	/* coordinator to runner, and runner to HTTP process */
 	MSG_SNAPSHOT, /* snapshot */
 	/* runner to HTTP process */
-	MSG_SERVE,     /* serve; the first message. The coordinator sends each new token, which the runner passes on */
+	/*
+	 * serve: the token for reading task output. This is the first message to the HTTP process. The coordinator
+	 * sends each new token to the runner, which forwards it.
+	 */
+	MSG_SERVE,
 	MSG_LOG_BEGIN, /* log: an attempt has begun */
 	MSG_LOG_FILE,  /* log: the attempt's file for log.stream has been created */
 	MSG_LOG_END,   /* log: the attempt has ended, and its files are complete */
@@ -93,13 +98,13 @@ struct message {
 		struct {
 			char inc[INC_MAX + 1];
 			const char *name; /* the worker's name */
-			uint32_t r;
+			uint32_t r;       /* the highest registration number that any coordinator has used */
 			struct process_id process;
 			const char *log;        /* address of the HTTP process, NULL = none */
 			const char *log_token;  /* the secret for trust_output_token() */
-			const char *unenforced; /* as in struct worker_conf */
-			struct disk_space disk; /* as MSG_DISK_FREE */
-			int gpus;               /* gpus_count() */
+			const char *unenforced; /* describes the limits that this machine cannot enforce */
+			struct disk_space disk; /* space for task output, as in MSG_DISK_FREE */
+			int gpus;               /* number of GPUs detected by gpus_count() */
 			bool stopping;          /* a stop was requested before this coordinator attached */
 			const struct held_attempt *attempts;
 			int count;
@@ -109,8 +114,8 @@ struct message {
 		struct ev_queues queues;
 		struct {
 			const char *folder; /* the task's id, which names its output directory */
-			uint32_t run;
-			uint32_t stream; /* enum capture_stream */
+			uint32_t run;       /* the attempt number */
+			uint32_t stream;    /* enum capture_stream */
 		} log;
 		struct {
 			const char *token; /* the bearer token that clients need to read output */
@@ -124,7 +129,7 @@ struct message {
 			uint32_t log_level, log_format; /* enums of base/log.h */
 			int64_t drain_deadline_ms;      /* < 0 = none */
 			const char *keys;               /* the access keys, one per line; NULL = unchanged */
-			bool open;                      /* daemon_options.open; applies together with keys */
+			bool open; /* accept an unprotected tree (--open); valid only if keys is set */
 		} settings;
 	};
 };

@@ -18,14 +18,14 @@ struct worker_options {
 	char name[WORKER_NAME_MAX + 1];
 	int slots;
 	struct capacity capacity;
-	int weight;                       /* 0 = not configured */
+	int weight;                       /* share of tasks relative to other workers; 0 = not configured */
 	const char *location;             /* NULL = none */
-	struct served served[QUEUES_MAX]; /* valid until worker_options_reload() */
+	struct served served[QUEUES_MAX]; /* the queues to serve; valid until worker_options_reload() */
 	int served_count;
 	int64_t lost_after_ms, session_timeout_ms;
-	int64_t drain_deadline_ms;                 /* < 0 = none */
-	int64_t idle_exit_ms;                      /* 0 = never */
-	double max_load;                           /* maximum load average per CPU; 0 = no limit */
+	int64_t drain_deadline_ms; /* time from a stop request until running tasks are stopped; < 0 = none */
+	int64_t idle_exit_ms;      /* exit after this long without a task; 0 = never */
+	double max_load;           /* maximum load average per CPU; 0 = no limit */
 	uint64_t min_memory_bytes, min_disk_bytes; /* free memory and disk space required to accept tasks */
 	const char *health_command;                /* NULL = none */
 	char state_dir[1024], work_dir[1024];      /* work_dir "" = the home directory of the task's user */

@@ -18,14 +18,17 @@ struct secrets;
 struct progress {
 	const char *name;              /* the file's name; borrowed */
 	char *text;                    /* the last message: UTF-8, at most MESSAGE_BYTES; NULL = none */
-	const struct secrets *secrets; /* masked in text; set by the caller, may be NULL */
+	const struct secrets *secrets; /* values to hide in text; set by the caller, may be NULL */
 	int fd;                        /* 0 = not open */
 	bool again;                    /* read the file once more, because a write may have raced with the last read */
 	off_t size;
 	struct timespec changed;
 };
 
-/* Prepares the file as scratch_prepare_file() does, and opens it. name must stay valid until progress_end(). */
+/*
+ * Creates or reuses the file name in the scratch directory, as scratch_prepare_file() does, and opens it. name must
+ * stay valid until progress_end(). Returns false on failure.
+ */
 bool progress_begin(struct progress *progress, int scratch_fd, const char *name, uid_t uid);
 /* Rereads the file if it has changed, and returns whether text has changed. Reads little more than MESSAGE_BYTES. */
 bool progress_poll(struct progress *progress);

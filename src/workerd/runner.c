@@ -38,7 +38,7 @@ struct runner {
 	char inc[INC_MAX + 1];
 	char boot[BOOT_ID_SIZE];
 	uint64_t start;
-	uint32_t r;               /* the highest registration number that a coordinator has used */
+	uint32_t r; /* the highest number with which a coordinator has registered this worker in ZooKeeper */
 	struct attempts attempts; /* also holds the lease, in host.lease */
 	struct alarm *lease_alarm;
 	char unenforced[400];    /* describes the limits that this machine cannot enforce; "" = none */
@@ -220,7 +220,10 @@ on_lease_end(void *context)
 {
 	struct runner *runner = context;
 
-	/* If the runner was stopped, the watchdog has received renewals that are still unread here. */
+	/*
+	 * If the runner was suspended, the lease may have been renewed in messages that it has not read yet. The
+	 * watchdog has received these renewals, so read them before killing anything.
+	 */
 	if (runner->channel && channel_has_input(runner->channel))
 		alarm_set(runner->lease_alarm, clock_boot_ms() + UNREAD_WAIT_MS);
 	else if (!lease_holds(&runner->attempts.host.lease, clock_boot_ms()))
@@ -402,7 +405,9 @@ handle_message(struct runner *runner, const struct message *message)
 			attempt_thaw(attempt, &message->thaw.lease);
 		break;
 	case MSG_START:
-		/* The keeper finds processes by the incarnation in their claim, so it must be ours. */
+		/*
+		 * The keeper finds orphaned processes by the incarnation in their claim, so it must be this runner's.
+		 */
 		if (strcmp(message->start.claim.inc, runner->inc) != 0)
 			log_error("runner: ignoring a claim of incarnation %s", message->start.claim.inc);
 		else if (!attempts_find(&runner->attempts, message->start.claim.n) && !runner->leaving)

@@ -18,10 +18,11 @@ struct runner;
 struct users;
 
 struct runner_conf {
-	const char *name; /* the worker's name; coordinators adopt it, because it is part of each claim */
+	const char *name; /* the worker's name; coordinators must use it, because claim znodes contain it */
 	const char *host;
 	/* The default working directory; "" = the home directory of the task's user. All strings here are borrowed. */
 	const char *work_dir;
+	/* The secret from which the coordinator derives the bearer token for reading task output. */
 	const char *log_token;
 	int logs_fd;                   /* descriptor of the output directory, or -1 */
 	int scratch_fd;                /* descriptor of the scratch directory (workerd/scratch.h) */
@@ -51,7 +52,10 @@ struct runner_conf {
 	void (*helper_ended)(void *context, pid_t pid, int status);
 };
 
-/* Creates a runner with a new random incarnation (runner_inc()). Returns NULL if a system call fails. */
+/*
+ * Creates a runner with a new incarnation: a random id of this run, which runner_inc() returns. Returns NULL if a
+ * system call fails.
+ */
 struct runner *runner_new(struct event_base *base, const struct runner_conf *conf);
 /* Frees the runner. Task processes are not stopped; they die with this process. The loop must not run afterwards. */
 void runner_free(struct runner *runner);
@@ -67,7 +71,7 @@ int runner_attach(struct runner *runner, int fd);
 /* Closes the connection to the coordinator. */
 void runner_detach(struct runner *runner);
 bool runner_attached(const struct runner *runner);
-/* Returns whether the runner has an attempt, running or ended, that a coordinator has yet to record. */
+/* Returns whether the runner has an attempt, running or ended, whose outcome has yet to be written to ZooKeeper. */
 bool runner_has_attempts(const struct runner *runner);
 /* Forwards a stop request to the current coordinator, and to every coordinator that attaches later. */
 void runner_stop(struct runner *runner);

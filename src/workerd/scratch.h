@@ -19,13 +19,17 @@
  */
 bool scratch_prepare_file(int scratch_fd, const char *name, uid_t uid);
 /*
- * Reads at most size bytes of such a file, and removes it unless it is empty. Returns their number, or -1 with errno.
+ * Reads at most size bytes of a file from scratch_prepare_file() into buffer, and removes the file unless it is empty.
+ * Returns the number of bytes read, or -1 with errno.
  */
 ssize_t scratch_take_file(int scratch_fd, const char *name, char *buffer, size_t size);
 
-/* Creates a private directory for a task. uid and gid may be -1. Returns false with errno. */
+/* Creates a private directory for a task, owned by uid and gid (-1 = the runner's). Returns false with errno. */
 bool scratch_create_directory(int scratch_fd, const char *name, uid_t uid, gid_t gid);
-/* Removes such a directory in a thread of its own, because a large one takes long. */
+/*
+ * Removes a directory from scratch_create_directory() with its contents. A separate thread does this, because a large
+ * directory takes long.
+ */
 void scratch_remove_directory(int scratch_fd, const char *name);
-/* Removes everything that runners other than the incarnation inc have left. */
+/* Removes all entries left by earlier runners. inc is the incarnation (random id) of the current runner. */
 void scratch_remove_stale(int scratch_fd, const char *inc);

@@ -13,7 +13,10 @@
 
 #include "core/limits.h"
 
-/* secrets_mask() hides each run of this many bytes of a value. Shorter runs would often match ordinary text. */
+/*
+ * secrets_mask() hides any part of a secret that is at least this many bytes long. Shorter parts would often match
+ * ordinary text.
+ */
 #define SECRET_RUN 8
 
 struct secrets;
@@ -42,10 +45,10 @@ const char *secrets_read(struct secrets *secrets);
 /* After secrets_read() has succeeded: returns the "NAME=VALUE" entries, ending with NULL. */
 const char *const *secrets_variables(const struct secrets *secrets);
 /*
- * Overwrites the values, and parts of them of at least SECRET_RUN bytes, with asterisks. Quotes, backslashes and white
- * space are ignored on both sides, so that a value is also found in shell traces and JSON. Returns whether
- * anything was found. secrets may be NULL.
+ * Overwrites each secret value in text, and each part of one that has at least SECRET_RUN bytes, with asterisks.
+ * Quotes, backslashes and white space are ignored in both text and values, so that a value is also found in shell
+ * traces and JSON. Returns whether anything was found. secrets may be NULL.
  */
 bool secrets_mask(const struct secrets *secrets, char *text, size_t len);
-/* secrets may be NULL. */
+/* Frees the result of secrets_select(). secrets may be NULL. */
 void secrets_free(struct secrets *secrets);

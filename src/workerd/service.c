@@ -163,7 +163,7 @@ note_running(void *running, const struct message *message)
 
 /*
  * Returns whether the shutdown should wait another LEAVE_MS. After a second stop request, tasks get their kill grace
- * period, and then the coordinator gets LEAVE_MS to return them.
+ * period, and then the coordinator gets LEAVE_MS to return them to their queues.
  */
 static bool
 waits_for_tasks(void)
@@ -185,7 +185,7 @@ on_shutdown_timeout(void *context)
 		coordinators_kill();
 		loop_stop(loop);
 	} else if (waits_for_tasks()) {
-		runner_stop(runner); /* repeat it, because a new coordinator learns only of the first request */
+		runner_stop(runner); /* repeat the request, because a new coordinator learns only of the first one */
 		timer_set(shutdown_timer, LEAVE_MS);
 	} else {
 		log_warning("worker %s: exiting without updating ZooKeeper", worker_options.name);

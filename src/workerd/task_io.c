@@ -28,7 +28,7 @@
 #include "workerd/secrets.h"
 #include "workerd/users.h"
 
-#define LOG_HEAD_BYTES (64ULL * 1024 * 1024) /* per stream */
+#define LOG_HEAD_BYTES (64ULL * 1024 * 1024) /* the first bytes of each output stream that are written to its file */
 #define LOG_END_BYTES (1024 * 1024)
 #define MESSAGE_POLL_MS 1000
 #define NOWHERE "/dev/null"
@@ -56,10 +56,10 @@ struct task_io {
 	char id[ID_MAX + 1];
 	struct owner owner_copy;
 	const struct owner *owner;
-	uid_t uid; /* (uid_t)-1 = unchanged */
+	uid_t uid; /* owner of the files and pipes; (uid_t)-1 = the runner's user */
 	gid_t gid;
 	uint64_t number;      /* identifies this task_io in the names of the files that it reuses */
-	uint64_t task_number; /* unique in the runner, in the name of the scratch directory */
+	uint64_t task_number; /* serial number of the task in this runner, which names its scratch directory */
 	/* Written by the thread before the event that announces them. */
 	struct task_io_setup setup;
 	struct capture_result result;

@@ -26,19 +26,20 @@ enum task_io_event {
 	TASK_IO_STDOUT,   /* the file for standard output exists now */
 	TASK_IO_STDERR,   /* the file for standard error exists now */
 	TASK_IO_MESSAGE,  /* task_io_message() has changed */
-	TASK_IO_FINISHED, /* task_io_result() is valid during the callback; afterwards the task_io is gone */
+	TASK_IO_FINISHED, /* task_io_result() is valid during the callback; afterwards io must not be used */
 	TASK_IO_EVENTS
 };
 
 struct task_io_conf {
 	int logs_fd; /* descriptor of the output directory, or -1 */
 	int scratch_fd;
-	const char *scratch_path, *inc; /* borrowed for the life of the process */
-	bool needs_directory;           /* create a scratch directory, and remove it at the end */
-	bool returns_files;             /* create the archive file for the files that the task returns */
-	const char *id;                 /* the task's id; copied */
-	uint32_t run;
-	bool service; /* the task is a service: keep only the output of its last RESTART_LOGS_KEPT attempts */
+	/* path of the scratch directory, and the runner's incarnation; never freed by the caller */
+	const char *scratch_path, *inc;
+	bool needs_directory; /* create a scratch directory, and remove it at the end */
+	bool returns_files;   /* create the archive file for the files that the task returns */
+	const char *id;       /* the task's id; copied */
+	uint32_t run;         /* the attempt number */
+	bool service;         /* the task is a service: keep only the output of its last RESTART_LOGS_KEPT attempts */
 	const struct user *user; /* the owner of the files and pipes; copied. NULL = the runner's user */
 	/* The secrets to read and mask, or NULL. task_io_open() takes ownership, even if it fails. */
 	struct secrets *secrets;
@@ -48,15 +49,18 @@ struct task_io_conf {
 
 struct task_io_setup {
 	int error;                /* errno if the pipes could not be created; then the other members are not set */
-	int fds[CAPTURE_STREAMS]; /* for the task to write to; open until the task_io is finished */
+	int fds[CAPTURE_STREAMS]; /* write ends of the stdout and stderr pipes; open until TASK_IO_FINISHED */
 	const char *secret_error; /* why a secret could not be read, or NULL */
 	const char *const *secret_variables;    /* "NAME=VALUE", ending with NULL; NULL without secrets */
 	const char *message_file, *result_file; /* absolute paths */
 	const char *directory;                  /* the path of the scratch directory, or NULL */
-	int archive_fd;                         /* for the returned files, or -1; open until the task_io is finished */
+	int archive_fd; /* archive for the files that the task returns, or -1; open until TASK_IO_FINISHED */
 };
 
-/* Starts to create the pipes and the message file. Returns NULL with errno if no thread can be started. */
+/*
+ * Starts to create the pipes and files in the attempt's thread; TASK_IO_READY follows. Returns NULL with errno if no
+ * thread can be started.
+ */
 struct task_io *task_io_open(struct event_base *base, const struct task_io_conf *conf);
 const struct task_io_setup *task_io_setup(const struct task_io *io);
 /* Returns the last text of the message file, or NULL. It is valid until the loop runs again. */

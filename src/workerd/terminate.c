@@ -20,7 +20,7 @@
 #include "io/thread_call.h"
 
 #define PIPES_MAX 8
-#define DESCRIPTORS_MAX 16 /* examined in each process: shells and popen(3) use the lowest ones for pipes */
+#define DESCRIPTORS_MAX 16 /* descriptors examined per process; shells and popen(3) use low ones for pipes */
 #define THREAD_STACK (512 * 1024)
 
 struct termination {

@@ -20,13 +20,20 @@ struct termination_conf {
 	const char *inc; /* the runner's incarnation; copied */
 	uint64_t mark;   /* the mark of the attempt's processes (io/process.h) */
 	pid_t group;     /* process group of the main process; 0 = the main process has been reaped */
-	int members;     /* from cgroup_open_members(); closed by the thread. -1 = no cgroup */
-	uint64_t output_pipes[CAPTURE_STREAMS]; /* process_pipe() of the output pipes, which need not be held open */
+	int members; /* the cgroup's process list, from cgroup_open_members(); the thread closes it. -1 = no cgroup */
+	/*
+	 * Inode numbers (process_pipe()) of the stdout and stderr pipes. The runner reads those, so they need not be
+	 * held open.
+	 */
+	uint64_t output_pipes[CAPTURE_STREAMS];
 };
 
 /* Starts the thread. Returns NULL if it cannot be created, in which case no signal is sent. */
 struct termination *termination_start(const struct termination_conf *conf);
-/* Cancels the signal to the process group. Returns true if the thread had not sent it, because it is blocked. */
+/*
+ * Prevents the thread from signaling the process group later. Returns true if it had not done so yet, typically because
+ * it is blocked; the caller can then send the signal itself.
+ */
 bool termination_cancel_group(struct termination *termination);
 /* Closes the pipes and frees the termination, without waiting for the thread. termination may be NULL. */
 void termination_end(struct termination *termination);

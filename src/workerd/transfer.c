@@ -118,7 +118,7 @@ transfer_start(const struct transfer_conf *conf)
 	transfer.report_fd = memfd_create("report", MFD_CLOEXEC);
 	if (transfer.report_fd < 0)
 		return NULL;
-	/* The rest of the runner's environment may contain a credential. */
+	/* Pass on only LD_LIBRARY_PATH, because the rest of the runner's environment may contain a credential. */
 	char *variable = libraries ? xasprintf("LD_LIBRARY_PATH=%s", libraries) : NULL;
 	transfer.pid = spawn(
 	    &(struct spawn){
@@ -183,7 +183,7 @@ read_report(const struct transfer *transfer, int status, struct tarball_report *
 		report->message[sizeof report->message - 1] = '\0';
 		return;
 	}
-	/* An archive that crashes the child would crash it on every worker. */
+	/* A crash counts as an invalid archive, because it would recur on every worker. */
 	const bool crashed = WIFSIGNALED(status) && WTERMSIG(status) != SIGKILL;
 	*report = (struct tarball_report){ .status = crashed ? TARBALL_INVALID : TARBALL_FAILED };
 	if (transfer->error->error)

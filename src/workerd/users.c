@@ -51,12 +51,12 @@ struct users {
 	struct timer *timer; /* starts the next lookup, or is the timeout of the current one */
 	struct served served[QUEUES_MAX];
 	int count;
-	struct user_entry entries[QUEUES_MAX + 1]; /* the users that served names, and WORKER_USER */
+	struct user_entry entries[QUEUES_MAX + 1]; /* the users of the served queues, and WORKER_USER */
 	int entry_count;
 	bool resolved; /* a lookup of all configured users has finished, or none is needed */
-	bool guarded;  /* the last result of spawn_guards_memory() */
+	bool guarded;  /* spawn_guards_memory(): task users cannot read the memory of a starting child */
 	pid_t pid;
-	bool again; /* served has changed during the current lookup, so another one is needed */
+	bool again; /* the served queues changed during the current lookup, so another one is needed */
 	int output;
 	struct spawn_error *error;
 	char why[WHY_SIZE], unserved[UNSERVED_SIZE];

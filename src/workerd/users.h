@@ -19,10 +19,13 @@ struct users;
 
 #define QUEUES_MAX 64 /* maximum number of queues that one worker serves */
 #define HELPER_USERS "--users"
-/* the user of the network-facing processes. It can read all output, so tasks must not run as it. */
+/*
+ * The service user that the worker's network-facing processes (coordinator and HTTP process) run as. It can read all
+ * task output, so tasks must not run as it.
+ */
 #define WORKER_USER "zkq-worker"
 
-/* The settings of a queue. NULL = not set; a worker that is not root needs no user. */
+/* The settings of a queue that this worker serves. NULL = not set; user is required only if the worker is root. */
 struct served {
 	const char *queue, *user;
 	const char *secrets;       /* "NAME=FILE,...": see secrets.h */
@@ -32,7 +35,7 @@ struct served {
 struct user {
 	const char *name, *home, *shell;
 	struct identity identity;
-	struct owner owner; /* owner and group of the user's output files: the HTTP process and the user's group */
+	struct owner owner; /* the user's output files belong to the HTTP process's user, and to the user's group */
 };
 
 /* The main function of the lookup process: prints the account data of each name, and returns the exit code. */

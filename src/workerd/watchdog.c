@@ -66,7 +66,10 @@ kill_processes(const struct entry *entry)
 	}
 	if (entry->pid > 0 && kill(-entry->pid, SIGKILL) != 0)
 		kill(entry->pid, SIGKILL);
-	/* Processes that have left the group can be found only by a scan, which can block: see keeper_run(). */
+	/*
+	 * Processes that have left the process group can be found only by a scan of /proc. That can block, so ask the
+	 * keeper to do it; see keeper_run().
+	 */
 	uint64_t mark = process_mark(watchdog.inc, entry->n);
 	send(watchdog.keeper, &mark, sizeof mark, MSG_DONTWAIT | MSG_NOSIGNAL);
 }
@@ -147,7 +150,10 @@ renew_lease(const struct lease *lease)
 	/* Ignore an older lease, and values from the less privileged coordinator that would overflow. */
 	if (lease->kill_by_ms <= watchdog.lease.kill_by_ms || lease->freeze_ms < 0)
 		return;
-	/* If the old lease has run out unnoticed, the new one must not save the attempts that ran under it. */
+	/*
+	 * Enforce overdue deadlines first: if the old lease has expired unnoticed, the new one must not keep the
+	 * attempts alive that ran under it.
+	 */
 	if (clock_boot_ms() >= watchdog.alarm_ms)
 		on_alarm(NULL);
 	watchdog.lease = *lease;
@@ -301,7 +307,7 @@ watchdog_run(const char *inc, int runner, int coordinator, int keeper)
 
 	watchdog.inc = inc;
 	watchdog.keeper = fcntl(keeper, F_GETFD) >= 0 ? keeper : -1;
-	/* The keeper kills the tasks if this process dies while the runner cannot react. */
+	/* Send our pid to the keeper, which kills the tasks if this process dies while the runner cannot react. */
 	const uint64_t pid = (uint64_t)getpid();
 	send(watchdog.keeper, &pid, sizeof pid, MSG_DONTWAIT | MSG_NOSIGNAL);
 	self_set_undumpable();

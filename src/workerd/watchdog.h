@@ -28,21 +28,26 @@ enum watchdog_kind {
 	/* Orders from the runner about attempt n. Each comment lists the members that are used. */
 	WATCHDOG_ADD,     /* the attempt starts at at_ms: exclusive, group, lease, time_limit_ms, grace_ms */
 	WATCHDOG_STARTED, /* the main process exists: pid, pause_limit_ms */
-	WATCHDOG_REAPING, /* the main process has ended, and pid is about to become invalid */
-	WATCHDOG_STOP,    /* kill it at at_ms, or at once if it is paused */
-	WATCHDOG_THAW,    /* resume it: lease */
+	WATCHDOG_REAPING, /* the main process has ended and is about to be reaped, so its pid must not be signaled */
+	WATCHDOG_STOP,    /* kill the attempt at at_ms, or at once if it is paused */
+	WATCHDOG_THAW,    /* resume the paused attempt if lease is still valid */
 	WATCHDOG_LIMIT,   /* replace its time limit: time_limit_ms */
-	WATCHDOG_REMOVE,  /* all its processes are gone; with group, answer with WATCHDOG_RELEASED */
-	WATCHDOG_PING,    /* answer with WATCHDOG_PONG and the same n, after all earlier reports */
+	/* Forget the attempt, because all its processes are gone. If group is set, answer with WATCHDOG_RELEASED. */
+	WATCHDOG_REMOVE,
+	WATCHDOG_PING, /* answer with WATCHDOG_PONG and the same n, after all earlier reports */
 	/* Reports from the watchdog about attempt n. */
 	WATCHDOG_TIMEOUT,       /* the time limit is reached, and the kill grace has begun */
 	WATCHDOG_PAUSED,        /* the attempt is frozen; repeated when a thaw is refused */
-	WATCHDOG_RESUMED,       /* paused_ms; at_ms is the new end of its time limit, or INT64_MAX */
+	WATCHDOG_RESUMED,       /* the attempt was thawed: paused_ms; at_ms is when its time limit ends, or INT64_MAX */
 	WATCHDOG_LIMIT_SET,     /* time_limit_ms is in effect; at_ms as for WATCHDOG_RESUMED */
 	WATCHDOG_LIMIT_REFUSED, /* the limit was not changed, because the attempt is already being stopped */
 	WATCHDOG_KILLED,        /* killed after its grace period, or stopped while paused: paused_ms */
 	WATCHDOG_FENCED,        /* the attempt was killed because the lease expired: paused_ms */
-	WATCHDOG_RELEASED, /* the watchdog will not touch group again; reusable if it has not frozen or killed it */
+	/*
+	 * The watchdog will not touch the cgroup group again. reusable is set if it never froze or killed that cgroup,
+	 * so that another task can use it.
+	 */
+	WATCHDOG_RELEASED,
 	WATCHDOG_PONG,
 };
 

@@ -17,7 +17,7 @@ struct keys {
 	int count;  /* number of ids; 0 = the root lists no access keys */
 	bool open;  /* if count is 0: the root grants all permissions to world:anyone, and new znodes do too */
 	char ids[KEYS_MAX][KEY_ID_MAX + 1]; /* "NAME:HASH", in the format of ZooKeeper's digest scheme */
-	bool closing;                       /* as in struct rec_root */
+	bool closing; /* "zkq admin secure" is in progress, so the tree still counts as unprotected */
 	int64_t root_czxid;
 	int32_t root_acl_version;
 };

@@ -27,7 +27,10 @@ struct pending {
 	enum node_kind acl_kind;
 };
 
-/* The last successful ACL request. Replies arrive in order, so the next reply is that of the read itself. */
+/*
+ * The result of the last successful ACL request. Such a request is sent just before the read of the same znode, and
+ * replies arrive in order, so the next reply is that of the read.
+ */
 struct checked_acl {
 	uint64_t number; /* 0 = none yet */
 	struct znode_stat stat;
@@ -134,8 +137,10 @@ is_guarded_read(enum zk_request_kind kind, const struct node *node)
 }
 
 /*
- * Decides what the owner may see of a successful read: RC_OK, RC_UNTRUSTED, or RC_NOTSENT if the ACL of exactly this
- * state of the znode is unknown, so that the owner reads it again.
+ * Returns the result to report for a successful read, after checking the znode's ACL if its kind requires that: RC_OK,
+ * or RC_UNTRUSTED if a client without an access key may have written the znode. Returns RC_NOTSENT, which makes the
+ * caller read again, if the ACL was not fetched or has changed since. Sets *unprotected if such a client could change
+ * the znode.
  */
 static enum rc
 check_read(const struct link *link, const struct pending *pending, const struct znode_stat *stat, bool *unprotected)

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * link.h: connects a step function of the core to a ZooKeeper handle. The link executes the FX_REQUEST effects of a
- * plan and delivers EV_CONNECTED, EV_DISCONNECTED, EV_EXPIRED, EV_REPLY and EV_WATCH events, in order and one at a
- * time.
+ * link.h: connects a state machine of src/core, which does no I/O itself, to a ZooKeeper handle. The link sends the
+ * requests that the state machine orders (FX_REQUEST effects), and delivers EV_CONNECTED, EV_DISCONNECTED, EV_EXPIRED,
+ * EV_REPLY and EV_WATCH events, in order and one at a time.
  */
 #pragma once
 
@@ -50,8 +50,9 @@ const struct link_counts *link_counts(const struct link *link);
 const char *link_kind_word(enum zk_request_kind kind);
 const char *link_result_word(enum link_result result);
 /*
- * Sends one FX_REQUEST; copies all it needs. In a closed tree, a read of a guarded znode (trust_is_guarded()) also
- * reads its ACL, and can fail with RC_UNTRUSTED.
+ * Sends the request of one FX_REQUEST effect, and copies all it needs; the reply arrives as EV_REPLY. In a tree that is
+ * protected by access keys, a read of a znode that other clients may have created (trust_is_guarded()) also reads its
+ * ACL, and can fail with RC_UNTRUSTED.
  */
 void link_request(struct link *link, const struct zk_request *request);
 /*
@@ -64,10 +65,13 @@ void link_raw(struct link *link, const struct raw_request *raw, link_raw_fn *on_
 bool link_set_auth(struct link *link, const char *auth);
 /* Executes FX_NEW_SESSION: closes the session and opens a new one. */
 void link_new_session(struct link *link);
+/* Returns a descriptor that is readable when link_dispatch() has work. The caller must not close it. */
 int link_fd(const struct link *link);
 /* Makes link_fd() readable, which interrupts a poll() on it. Async-signal-safe. */
 void link_wake(struct link *link);
+/* Returns the milliseconds until link_dispatch() must be called in any case, or -1 for no deadline. */
 int link_timeout(const struct link *link);
+/* Delivers pending events to the callbacks and sends queued requests; see zk_dispatch(). */
 void link_dispatch(struct link *link);
 struct zk *link_zk(struct link *link);
 /* CLOCK_BOOTTIME and CLOCK_REALTIME in milliseconds. Events are stamped with these clocks. */

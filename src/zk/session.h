@@ -26,7 +26,7 @@ enum post_kind {
 struct post {
 	struct message message;
 	enum post_kind kind;
-	uint64_t generation; /* identifies the session that produced the message */
+	uint64_t generation; /* serial number of the session that produced the message */
 };
 
 enum session_state {
@@ -110,7 +110,7 @@ enum sent {
 };
 /* Passes a request to the client library. The caller must have validated raw with request_bytes(). */
 enum sent session_send(struct session *session, struct flight *flight, const struct raw_request *raw);
-/* Adds access keys (one per line) to the session. They cannot be removed from it again. */
+/* Authenticates the session with additional access keys (one per line). Keys cannot be removed from a session. */
 void session_add_auth(struct session *session, const char *more);
 /* Sends the access keys that the library has not accepted yet. Call this after each connect. */
 void session_authenticate(struct session *session);

@@ -185,8 +185,9 @@ trust_znode(enum node_kind kind, const struct keys *keys, const char *auth, cons
 {
 	const bool record = trust_is_user_record(kind), changed = reply->stat.version > 0;
 	/*
-	 * Only user records need the seal of a currently listed access key. Parent znodes briefly keep their old seals
-	 * after all access keys were replaced, and their queue must keep running meanwhile.
+	 * For records that users create, the seal must be from an access key that the root currently lists. For parent
+	 * znodes any of our keys is enough: they briefly keep their old seals after all access keys were replaced, and
+	 * their queue must keep running meanwhile.
 	 */
 	const bool forgeable = trust_is_guarded(kind) && reply->stat.acl_version > 0 &&
 	    !trust_is_sealed(record ? keys : NULL, auth, reply);

@@ -19,10 +19,10 @@
 
 enum tree_trust {
 	TREE_UNCHECKED, /* the root has not been read, is missing, or this process has no access key */
-	TREE_CLOSED,    /* sealed with one of our access keys, and no other client may change the root */
-	TREE_OPEN,      /* every client may change the root, or "zkq admin secure" has not finished */
-	TREE_FOREIGN,   /* looks closed, but another client may have created it or may change it */
-	TREE_LOCKED,    /* none of our access keys belongs to it */
+	TREE_CLOSED,  /* protected: the root has a seal of one of our access keys, and only key holders may change it */
+	TREE_OPEN,    /* every client may change the root, or "zkq admin secure" has not finished */
+	TREE_FOREIGN, /* looks protected, but a client without an access key may have created it or may change it */
+	TREE_LOCKED,  /* the root lists access keys, but none of ours */
 	TREE_NEEDS_SASL /* the ensemble rejects this client before any request */
 };
 
@@ -41,28 +41,38 @@ struct sealed_acl {
 
 /* Classifies an existing tree by its root. keys comes from the root's record. auth must not be empty. */
 enum tree_trust trust_tree(const struct keys *keys, const char *auth, const struct raw_reply *reply);
-/* Returns true if znodes in a tree with this trust level must be checked with trust_znode(). */
+/* Returns true if the znodes of a tree with this classification must be checked with trust_znode(). */
 bool trust_checks_znodes(enum tree_trust trust);
-/* Classifies a znode of that kind in a tree whose root names keys. */
+/*
+ * Decides whether a znode of the given kind can be trusted, from its ACL and stat in reply. keys are the access keys
+ * that the tree's root lists.
+ */
 enum znode_trust trust_znode(enum node_kind kind, const struct keys *keys, const char *auth,
     const struct raw_reply *reply);
 
 /*
- * Whether the ACL of such a znode is checked each time it is read, and is sealed when it is replaced. These are the
- * kinds that users create with other ZooKeeper clients and that zkq itself modifies.
+ * Returns whether znodes of this kind are "guarded": their ACL is checked each time they are read, and gets a seal when
+ * it is replaced. These are the kinds that users create with other ZooKeeper clients and that zkq itself modifies.
  */
 bool trust_is_guarded(enum node_kind kind);
-/* Whether such a znode is a record without children that users may create with other clients. */
+/* Returns whether znodes of this kind are records without children that users may create with other clients. */
 bool trust_is_user_record(enum node_kind kind);
-/* Whether the ACL lets a client change the znode or its children without an access key of the tree or of auth. */
+/*
+ * Returns whether the ACL lets a client change the znode or its children without holding an access key that is listed
+ * in keys or auth.
+ */
 bool trust_admits_others(const struct keys *keys, const char *auth, const struct raw_reply *reply);
-/* Whether the ACL has a seal of one of the access keys in auth. If keys is not NULL, it must also name that key. */
+/*
+ * Returns whether the ACL has a seal made with one of the access keys in auth. If keys is not NULL, the seal counts
+ * only if keys also lists that access key.
+ */
 bool trust_is_sealed(const struct keys *keys, const char *auth, const struct raw_reply *reply);
-/* Appends a seal for each of the first KEYS_MAX access keys in auth. stat is that of the znode. */
+/* Appends to acl a seal for each of the first KEYS_MAX access keys in auth. stat is that of the znode to be sealed. */
 void trust_seal(struct sealed_acl *acl, const char *auth, const struct znode_stat *stat);
 
 /*
- * Derives the token for a worker's output from its secret. The token changes whenever the access keys of the tree or
- * the ACL of its root change, so that a revoked client does not know the current one.
+ * Derives the bearer token that HTTP clients need to read a worker's task output, from the worker's secret. The token
+ * changes whenever the access keys of the tree or the ACL of its root change, so that a revoked client does not know
+ * the current one.
  */
 void trust_output_token(const char *secret, const struct keys *keys, char token[TRUST_MAC_SIZE]);

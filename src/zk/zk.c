@@ -54,7 +54,7 @@
 #define GIVE_UP_MS 30000
 #define STATE_DELAY_MS 1000    /* time allowed for a state change of the library to reach the mailbox */
 #define TIMEOUT_MAX_MS 3600000 /* keeps the result of zk_timeout() within an int */
-#define RECHECK_PAUSE_MS 1000  /* before a refused tree, or one of another format, is checked again */
+#define RECHECK_PAUSE_MS 1000  /* delay before the root of a refused or unsupported tree is read again */
 #define REFUSE_PAUSE_MS 20     /* delay before reporting RC_NOTSENT while connected; slows down retries */
 
 enum phase {
@@ -201,8 +201,8 @@ static void
 set_trust(struct zk *zk, enum tree_trust trust)
 {
 	/*
-	 * A new tree looks foreign until its creator has sealed it, so report TREE_FOREIGN only when seen twice in a
-	 * row.
+	 * A new tree looks as if another client had created it (TREE_FOREIGN) until its creator has added a seal to the
+	 * root's ACL. So report that result only when it is seen twice in a row.
 	 */
 	const bool confirmed = trust != TREE_FOREIGN || zk->trust == TREE_FOREIGN;
 
@@ -450,8 +450,9 @@ on_connected(struct zk *zk, const struct state_post *post)
 	bool fresh = zk->session_id != post->session_id;
 	char server[80];
 
-	lose_connection(zk);    /* if the disconnect was never reported, report it now */
-	zk->keys_known = false; /* the watch event for a change during the outage would arrive too late */
+	lose_connection(zk); /* if the disconnect was never reported, report it now */
+	/* read the root again: a watch event for a change during the outage would be too late */
+	zk->keys_known = false;
 	zk->keys_request = REQ_GET;
 	session_authenticate(zk->session);
 	zk->connected = true;

@@ -32,7 +32,10 @@
 
 struct zk;
 
-/* Which trees a handle with access keys accepts. Requests for any other tree are held back; see zk_refusal(). */
+/*
+ * Which trees a handle with access keys accepts. A closed tree can be changed only by holders of an access key, and an
+ * open one by every client (enum tree_trust). Requests for a tree that is not accepted stay queued; see zk_refusal().
+ */
 enum zk_accept {
 	ZK_ACCEPT_CLOSED,
 	ZK_ACCEPT_OPEN, /* accept both closed and open trees */
@@ -124,25 +127,31 @@ bool zk_server(const struct zk *zk, char *buffer, size_t size);
 /* Returns the access keys used for the ACLs of new znodes. The list is empty until the root has been read. */
 const struct keys *zk_keys(const struct zk *zk);
 
-/* Whether zk_keys() and zk_trust() describe the present root. */
+/* Returns whether zk_keys() and zk_trust() are up to date: the root znode has not changed since it was read. */
 bool zk_keys_current(const struct zk *zk);
-/* The result of the last check of the root. */
+/* Returns the result of the last check of who can change the root znode; see enum tree_trust. */
 enum tree_trust zk_trust(const struct zk *zk);
 /*
- * The reason why no request is sent, or TREE_UNCHECKED if there is none. The handle keeps checking, so the owner can
- * either wait or give up.
+ * If the handle holds back all requests because it does not accept the tree (enum zk_accept), returns the tree's
+ * classification; otherwise returns TREE_UNCHECKED. The handle keeps checking, so the owner can either wait or give up.
  */
 enum tree_trust zk_refusal(const struct zk *zk);
 /* Replaces zk_conf.accept, and checks the root again. ZK_ACCEPT_ANY fails all queued requests with RC_NOTSENT. */
 void zk_set_accept(struct zk *zk, enum zk_accept accept);
-/* Classifies a znode by a successful reply to REQ_ACL. Always ZNODE_PROTECTED in a tree that is not closed. */
+/*
+ * Decides whether a znode can be trusted, from a successful reply to REQ_ACL; see trust_znode(). Always returns
+ * ZNODE_PROTECTED in a tree whose znodes are not checked, such as an open one (trust_checks_znodes()).
+ */
 enum znode_trust zk_trust_znode(const struct zk *zk, enum node_kind kind, const struct raw_reply *reply);
-/* Whether zk_trust_znode() may need the ACL of a znode that is read now. */
+/*
+ * Returns whether the caller must also request the ACL of a znode that it reads now, because zk_trust_znode() may need
+ * it when the reply arrives.
+ */
 bool zk_may_check_znodes(const struct zk *zk);
 
 /*
- * The format of the tree if it is not TREE_FORMAT, otherwise 0. Writes to such a tree are never sent, so the owner must
- * check this and give up.
+ * Returns the format version of the tree if this build does not support it (it is not TREE_FORMAT), otherwise 0. Writes
+ * to such a tree are never sent, so the owner must check this and give up.
  */
 int zk_other_format(const struct zk *zk);
 
