@@ -24,13 +24,14 @@
 #include "core/tree/task.h"
 #include "core/tree/worker.h"
 
-#define RATE_SAVED_MS 100 /* unused rate is saved for this long; a longer burst would disturb other ZooKeeper clients */
+/* unused rate accumulates for at most this long; a longer burst would disturb other ZooKeeper clients */
+#define RATE_SAVED_MS 100
 
 /*
  * Returns whether the claim may be part of a range, which stores many claims in one znode. Ranges are used only on
  * workers that prefetch many tasks, which implies that the tasks are short; a long task is easier to inspect and to
- * revoke in a znode of its own. A range also cannot store a start mark, which some classes need to decide what happens
- * to a task when its worker is lost.
+ * revoke in a znode of its own. A range also cannot record that a task has started, which some classes need to decide
+ * what happens to a task when its worker is lost.
  */
 static bool
 may_share_znode(const struct claim *claim)
@@ -246,8 +247,9 @@ compare_by_pick(const void *a, const void *b)
 }
 
 /*
- * The placement round deals prefetched tasks to the workers round-robin. Tasks of one class are interchangeable, so
- * redistribute them to give each worker the same number of consecutive tasks: such a range needs only one znode.
+ * The placement round distributes prefetched tasks over the workers round-robin. Tasks of one class are
+ * interchangeable, so swap them to make each worker's tasks consecutive, without changing how many it gets: consecutive
+ * claims need only one znode.
  */
 static void
 make_ranges_consecutive(struct dispatcher *d)

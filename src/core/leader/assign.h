@@ -1,11 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* assign.h: writes the claims that a placement round (core/tree/match.h) has chosen. */
+/*
+ * assign.h: assigns tasks to workers, by writing the claim znodes that a placement round (core/tree/match.h) has
+ * chosen.
+ */
 #pragma once
 
 #include "core/leader/rule.h"
 
 struct assign_rule {
-	uint64_t fence_counter; /* the counter of the last fencing token issued */
+	uint64_t fence_counter; /* the second half of the last fencing token issued; increases with each claim */
 	/*
 	 * Token bucket for max_rate: the assignments allowed now, in thousandths of a task, and the time of the last
 	 * refill.

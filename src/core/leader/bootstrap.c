@@ -8,7 +8,7 @@
 #include "core/leader/election.h"
 
 #define EXIT_NO_TREE 78 /* EX_CONFIG: an administrator must create the tree and choose its permissions */
-/* the read of the root; its reply comes last, except for creates that were never sent */
+/* The arg of the final read of the root. Its reply comes after those of all creates that were actually sent. */
 #define ASK_ROOT (TREE_PARTS + 1)
 
 static void

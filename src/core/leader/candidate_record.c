@@ -27,8 +27,8 @@
 #define EXCLUDED_MAX 100 /* excluded workers listed in the record; with more, the cause is not the individual workers */
 #define UNREADABLE_MAX 100 /* unreadable items listed in the record; the log lists all of them */
 /*
- * The minimum interval between writes caused by tree.known_due. With many short tasks, the reservations can change in
- * every round.
+ * The minimum interval between writes for changed reservations or unreadable znodes (tree.known_due). With many short
+ * tasks, the reservations can change in every placement round.
  */
 #define KNOWN_PAUSE_MS 1000
 

@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * checkpoint.c: keeps the checkpoints of core/tree/clock.h in the data of the znode "candidates", so that ages keep
- * growing across leaders. Errors are ignored: a missing checkpoint only delays the expiry of old results.
+ * checkpoint.c: saves the checkpoints of core/tree/clock.h, which measure the age of znodes without a wall clock, in
+ * the data of the znode "candidates". Ages therefore keep growing when the leader changes. Errors are ignored: a
+ * missing checkpoint only delays the expiry of old results.
  */
 #include <assert.h>
 

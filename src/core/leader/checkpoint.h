@@ -1,5 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* checkpoint.h: passes the checkpoints of core/tree/clock.h on to the next leader. */
+/*
+ * checkpoint.h: saves the checkpoints by which the age of znodes is measured (core/tree/clock.h) for the next leader.
+ */
 #pragma once
 
 #include "core/leader/rule.h"

@@ -42,7 +42,7 @@ struct candidate {
 	uint64_t hash;
 	struct read *read;
 	char *text;  /* the data of the class; NULL = leave the class alone */
-	bool closed; /* the data version is not 0, so no new task can use it */
+	bool closed; /* the class znode's data version is not 0, so no new task can use the class */
 };
 
 struct class_cleanup {
@@ -101,8 +101,8 @@ on_deleted(struct dispatcher *d, struct txn *txn, const struct zk_reply *reply)
 }
 
 /*
- * Enters the phase, and adds a write of classes/ to txn. Its data version becomes odd when a cleanup begins, and even
- * when it ends.
+ * Enters the given phase, and adds a write of the parent znode classes/ to txn. That znode's data version becomes odd
+ * when a cleanup begins, and even when it ends.
  */
 static struct txn *
 begin_step_txn(struct class_cleanup *cleanup, struct txn *txn, enum class_cleanup_phase phase)
@@ -216,8 +216,8 @@ on_class_read(struct tree *tree, struct read *read, const struct zk_reply *reply
 
 		one->closed = reply->stat.version > 0;
 		/*
-		 * When completing another leader's cleanup, take only the classes that it has closed. Otherwise take
-		 * only open classes that are old enough.
+		 * When completing another leader's cleanup, select only the classes that it has closed to new tasks.
+		 * Otherwise select only open classes that are old enough.
 		 */
 		if (one->closed == cleanup->unfinished && (cleanup->unfinished || !young))
 			one->text = xstrdup(reply->record.class.text);

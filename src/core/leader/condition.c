@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * condition.c: applies the requests whose effect lasts. The effect is stored as condition znodes next to the task
- * (core/tree/condition.h). Such requests hold or release a task, bind it to a worker, change its start time, remove its
- * dependencies, or change the concurrency limit of a job.
+ * condition.c: applies the user requests that have a lasting effect on when or where a task starts. The effect is
+ * stored as condition znodes next to the task (core/tree/condition.h). Such requests hold or release a task, migrate it
+ * to a worker, change its start time, remove its dependencies, or change the concurrency limit of a job.
  *
  * A task that must be held after the loss of its worker has a hold flag in its retry record. One transaction creates
  * the hold condition and clears that flag; otherwise the task would be held again after its release.
@@ -92,8 +92,8 @@ condition_wanted(const struct request_item *asked)
 	const struct condition_diff difference = compute_diff(asked);
 
 	/*
-	 * The worker of a claimed task may be returning it with the hold flag at this moment. A release therefore
-	 * always needs a transaction, whose check of the claim detects that.
+	 * The worker of an assigned task may be returning it at this moment, with a flag that asks for it to be held.
+	 * Releasing such a task therefore always needs a transaction, which fails if the claim is gone.
 	 */
 	return asked->request->past || difference.hold.kind || difference.old_count || difference.new_count ||
 	    first_removed_dependency(asked) || (asked->task->phase == TASK_CLAIMED && asked->request->wanted.hold == 0);

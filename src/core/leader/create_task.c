@@ -107,7 +107,7 @@ create_job(struct txn *txn, const struct queue *queue, const char *token, const 
 
 	assert(queue->ready && entry->instant_ms);
 	run.entry = *entry;
-	/* The members learn which run they belong to from the fields that they share. */
+	/* Add the scheduled time and the number of missed runs to the JSON fields that all tasks of the job share. */
 	run.shared =
 	    arena_printf(arena, "{\"instant\":\"%s\",\"missed\":%lld%s%s", start_rule_time(arena, entry->instant_ms),
 		(long long)entry->missed, job->shared ? "," : "}", job->shared ? job->shared + 1 : "");

@@ -32,8 +32,8 @@ enum create_class create_prepare(struct dispatcher *d, struct queue *queue, uint
 void create_task(struct txn *txn, const struct queue *queue, const char *token, const struct rec_task *task,
     int64_t submitted_ms);
 /*
- * Like create_task(), but creates the job for one run of a schedule. entry replaces job->entry, and supplies the
- * conditions.
+ * Like create_task(), but creates the job for one run of a schedule. entry is the task that represents the job as a
+ * whole; it is used instead of job->entry, and supplies the start conditions.
  */
 void create_job(struct txn *txn, const struct queue *queue, const char *token, const struct job_plan *job,
     const struct rec_task *entry, int64_t submitted_ms);

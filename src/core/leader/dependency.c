@@ -22,7 +22,7 @@
 #include "core/tree/segment.h"
 #include "core/tree/task.h"
 
-#define TXN_OPS_MAX 250    /* a transaction with more operations than this takes no further task */
+#define TXN_OPS_MAX 250    /* no further task is added to a transaction with more operations than this */
 #define PENDING_TXNS_MAX 8 /* the maximum number of pending transactions */
 
 /* ---- evaluating conditions ---- */
@@ -70,7 +70,10 @@ choose_action(const struct condition_znode *znode, struct after_fail group)
 	case CONDITION_AFTER:
 		if (has_ended(znode))
 			return znode->awaited->end == STATE_DONE ? ACTION_DELETE : ACTION_SKIP;
-		/* The other task may be about to be skipped. A whole chain then ends together. */
+		/*
+		 * Skip the task if the one that it depends on is about to be skipped, so that a whole chain ends
+		 * together.
+		 */
 		return znode->awaited && znode->awaited->why ? ACTION_SKIP : ACTION_KEEP;
 	case CONDITION_AFTER_ANY:
 		return has_ended(znode) ? ACTION_DELETE : ACTION_KEEP;

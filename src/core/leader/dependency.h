@@ -1,5 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* dependency.h: releases or skips tasks when the tasks that they depend on have ended. */
+/*
+ * dependency.h: lets tasks start, or ends them as skipped, when the tasks that they depend on have ended.
+ */
 #pragma once
 
 #include "core/leader/rule.h"

@@ -35,7 +35,7 @@ dispatcher_new(const struct dispatcher_conf *conf)
 	d->tree->record_due = false; /* the candidate znode is created with the key fingerprints */
 	d->no_tree = xstrdup(conf->no_tree);
 	d->by = xasprintf("dispatcher %s", d->name);
-	d->booted = conf->former; /* the previous process has already seen the tree */
+	d->booted = conf->former; /* the process that this one replaces has already found the tree complete */
 	d->waits_for_tree = conf->waits_for_tree || conf->former;
 	d->pid = conf->pid;
 	d->start = conf->start;

@@ -48,8 +48,8 @@ replace_string(char **where, const char *name)
 }
 
 /*
- * Remembers this dispatcher's candidate for deletion, because its session has ended for the client. The servers may
- * keep the session and its candidate until the timeout, and other candidates should not have to wait for that.
+ * Remembers this dispatcher's candidate znode for deletion, because the client has given up its session. The servers
+ * may keep the session and its candidate until the timeout, and other candidates should not have to wait for that.
  */
 static void
 retire_candidate(struct dispatcher *d)
@@ -327,7 +327,8 @@ on_ranked(struct dispatcher *d, const struct zk_reply *reply)
 		d->lower = lower;
 		set_phase(d, STAND_BEHIND);
 		d->look_ms = d->now_ms + PERMISSION_POLL_MS;
-		d->before_new = d->before_new || changed; /* logged once its record has provided the name */
+		/* the new predecessor is logged once its record, which has its name, has been read */
+		d->before_new = d->before_new || changed;
 		read_predecessors(d, reply, before);
 	}
 }

@@ -11,10 +11,10 @@ void election_lost(struct dispatcher *d);                  /* the session has ex
 void election_reply(struct dispatcher *d, const struct zk_reply *reply);
 void election_watch(struct dispatcher *d, const struct node *node);
 /*
- * Runs after each event. If the tree must be read again from scratch (tree.over), ends the session, which removes this
- * dispatcher's candidate: other candidates then do not wait for a dispatcher that cannot lead, and the next leader
- * reads everything. If the candidate znode has been deleted, steps down and registers again. Also runs the election's
- * timers.
+ * Runs after each event. If the leader's copy of the tree is invalid and must be read again (tree.over), ends the
+ * session, which removes this dispatcher's candidate znode: other candidates then do not wait for a dispatcher that
+ * cannot lead, and the next leader reads everything. If the candidate znode has been deleted, steps down and registers
+ * again. Also runs the election's timers.
  */
 void election_tick(struct dispatcher *d);
 

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * end_task.c: ends a task that no worker has claimed: one that was cancelled, one that can never start, or the entry of
- * a job.
+ * end_task.c: ends a task that is not assigned to a worker: one that was cancelled, one that can never start, or the
+ * entry of a job (the task that represents the job as a whole).
  */
 #include <assert.h>
 
@@ -50,7 +50,7 @@ end_begin(struct dispatcher *d, txn_done *done)
 	return txn_new(d, "end", done, NULL);
 }
 
-/* Adds the summary to the result of a job, and deletes its records. */
+/* Adds a summary of the job's tasks to its result, and adds the deletion of the job's znodes to txn. */
 static void
 add_job_end(struct dispatcher *d, struct txn *txn, const struct request_item *asked, struct rec_result *result)
 {
@@ -110,7 +110,7 @@ end_add(struct dispatcher *d, struct txn *txn, const struct request_item *asked)
 	struct rec_result result;
 
 	assert(asked->out);
-	/* The members of an abandoned job were never accepted, so they get no result. */
+	/* The tasks of a job whose submission was abandoned were never accepted, so they get no result. */
 	if (asked->request->end != STATE_DISCARDED) {
 		result = build_result(d, asked);
 		end.result = &result;
@@ -138,7 +138,7 @@ on_task_ended(struct dispatcher *d, struct request_item *asked)
 
 	if (task->is_job)
 		plan_note(d->plan, NOTE_INFO, "job %s: %s", task_id_text(d->tree, task), task_state_word(state));
-	else if (!task->job) /* members are not logged, because a job may have a million */
+	else if (!task->job) /* the tasks of a job are not logged, because there may be a million */
 		plan_note(d->plan, NOTE_INFO, "task %s: %s while waiting", task_id_text(d->tree, task),
 		    task_state_word(state));
 	counters_end(d->tree, counter_for_state(&task->segment->queue->counts, state));

@@ -1,13 +1,15 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * history.c: keeps R/history/<hour>. No decision depends on the history.
+ * history.c: records the activity of the cluster in the znodes R/history/<hour>, for display only.
  *
- * When a step ends, the leader reads the record of its hour, and appends the step unless the record has it already.
- * After any failure it starts again with the read. So a step is written at most once, and is never changed.
+ * Activity is counted in intervals of HISTORY_STEP_MS, called steps. When a step ends, the leader reads the record of
+ * its hour, and appends the step unless the record has it already. After any failure it starts again with the read. So
+ * a step is written at most once, and is never changed.
  *
- * The same transaction stores the totals of the workers' reports as the data of R/history. The tasks that have ended
- * since are the current totals less the stored ones; the difference is too small if a worker has left, but never too
- * large. Clients show the unfinished step in this way, and a new leader recovers what its predecessor had counted.
+ * The same transaction stores the sums of the task counters in the workers' reports as the data of R/history. The
+ * number of tasks that have ended since is the current sum minus the stored one; the difference is too small if a
+ * worker has left, but never too large. Clients show the unfinished step in this way, and a new leader recovers what
+ * its predecessor had counted.
  */
 #include <stdlib.h>
 #include <string.h>
@@ -18,8 +20,8 @@
 #include "core/tree/read.h"
 #include "core/tree/worker.h"
 
-#define SAMPLE_MS 10000      /* between two samples of the slots, each of which visits every worker */
-#define WRITE_PAUSE_MS 10000 /* after a failed write; nothing waits for the history */
+#define SAMPLE_MS 10000      /* interval for sampling slot usage; each sample visits every worker */
+#define WRITE_PAUSE_MS 10000 /* retry delay after a failed write; the history is not urgent */
 
 static int64_t
 step_start(int64_t time_ms)
@@ -52,7 +54,10 @@ find_queue(const struct rec_step *step, const char *queue)
 	return i;
 }
 
-/* Adds up the reports of the workers. With too many queues, the result is empty and has no start. */
+/*
+ * Sums the workers' counters of ended tasks per queue. With more than HISTORY_TOTALS_MAX queues, returns a zeroed
+ * struct.
+ */
 static struct rec_step
 sum_reports(struct dispatcher *d, struct arena *arena)
 {
@@ -87,7 +92,10 @@ set_totals(struct dispatcher *d, struct txn *txn, const struct rec_step *totals)
 
 /* ---- taking over ---- */
 
-/* Both the leader's own count and the difference of the totals are lower bounds, so the larger one is better. */
+/*
+ * Recovers the tasks that ended in the current interval before this leader took over: the workers' counters now, minus
+ * those stored in R/history. Both that difference and the leader's own count are lower bounds, so the larger is used.
+ */
 static void
 on_totals_read(struct tree *tree, struct read *read, const struct zk_reply *reply)
 {
@@ -147,7 +155,10 @@ compare_activities(const void *a, const void *b)
 	return strcmp(one->queue, other->queue);
 }
 
-/* Moves the counts of the queues into the step. Idle queues are left out, and the least busy ones are added up. */
+/*
+ * Moves the activity counters of the queues into step, and resets them. Idle queues are left out, and those beyond the
+ * HISTORY_QUEUES_MAX busiest are merged into one entry.
+ */
 static void
 collect_queues(struct dispatcher *d, struct arena *arena, struct rec_step *step)
 {
@@ -174,7 +185,10 @@ collect_queues(struct dispatcher *d, struct arena *arena, struct rec_step *step)
 	step->queue_count = count;
 }
 
-/* A step that could not be written for a whole step is dropped, and leaves a gap. */
+/*
+ * Ends the current interval, marks it for writing, and begins the one at next_ms. If the previous interval is still
+ * unwritten, it is dropped and leaves a gap in the history.
+ */
 static void
 end_step(struct dispatcher *d, int64_t next_ms)
 {
@@ -204,7 +218,10 @@ compare_hours(const void *a, const void *b)
 	return (*(const uint32_t *)a > *(const uint32_t *)b) - (*(const uint32_t *)a < *(const uint32_t *)b);
 }
 
-/* The limit is a number of hours and not an age, so that a wrong clock cannot delete the history. */
+/*
+ * Deletes the oldest hours beyond HISTORY_HOURS_KEPT. The limit is a number of znodes and not an age, so that a wrong
+ * clock cannot delete the history.
+ */
 static void
 on_hours_listed(struct tree *tree, struct read *read, const struct zk_reply *reply)
 {
@@ -216,12 +233,15 @@ on_hours_listed(struct tree *tree, struct read *read, const struct zk_reply *rep
 		if (reply->children[i].kind == NODE_HOUR)
 			hours[count++] = reply->children[i].hour;
 	qsort(hours, (size_t)count, sizeof *hours, compare_hours);
-	/* One hour is added at a time, so deleting two at most catches up with any excess. */
+	/* Only one hour is added at a time, so deleting up to two each time eventually removes any excess. */
 	for (int i = 0; i < count - HISTORY_HOURS_KEPT && i < 2; i++)
 		txn_delete(txn_new(tree->leader, "history", NULL, NULL), node_hour(hours[i] * HOUR_MS), ANY_VERSION);
 }
 
-/* Whatever the outcome, the record is read again; only that read ends the attempts to write the step. */
+/*
+ * Handles the reply to writing an interval. Whatever the outcome, the hour's record is read again, and the interval
+ * counts as written only when that read finds it.
+ */
 static void
 on_written(struct dispatcher *d, struct txn *txn, const struct zk_reply *reply)
 {
@@ -277,7 +297,10 @@ history_run(struct dispatcher *d)
 		history->busy = true;
 		read_start(d->tree, REQ_GET, node_plain(NODE_HISTORY), REC_HISTORY, false, on_totals_read, NULL);
 	}
-	/* A small correction of the clock must not begin the previous step again. */
+	/*
+	 * End the interval when its time is over. A clock that was set back does so only if it moved by more than an
+	 * interval.
+	 */
 	if (server_ms >= history->start_ms + HISTORY_STEP_MS || server_ms < history->start_ms - HISTORY_STEP_MS)
 		end_step(d, step_start(server_ms));
 	if (!history->samples || d->now_ms >= history->sample_ms)

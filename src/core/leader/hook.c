@@ -1,13 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * hook.c: replaces the records in a queue's "hooks" with hook tasks.
+ * hook.c: creates the tasks that run hooks. An event that triggers hooks, such as the end of a task, leaves a record
+ * below the queue's "hooks" znode, and the leader replaces these records with hook tasks.
  *
  * One transaction deletes records and creates what they ask for, so each record takes effect exactly once. After any
- * answer other than success, the leader forgets what it knew and lists the records again.
+ * answer other than success, the leader discards its copies and lists the records again.
  *
- * A command gets one task for each event. Messages to a target are spaced by a growing interval. Events that arrive in
- * between are merged into a digest, which is stored as a record with that single target. The intervals exist only in
- * memory, so a new leader sends a stored digest at once.
+ * A command gets one task for each event. Messages to a target (a notification address) are spaced by a growing
+ * interval. Events that arrive in between are merged into a digest, which is stored as a record with that single
+ * target. The intervals exist only in memory, so a new leader sends a stored digest at once.
  *
  * The marker <schedule>.failed exists from a failure of a schedule's task to the next success, which is then reported
  * as a recovery.
@@ -27,12 +28,12 @@
 #define TXN_BYTES (64 * 1024)  /* a transaction is not extended beyond this size */
 #define DIGEST_MAX (24 * 1024) /* with escapes, HOOK_TARGETS_MAX digests still fit into one request */
 #define DIGEST_REWRITE_MS 100  /* a stored digest is rewritten at most this often, unless records pile up */
-#define FIRST_INTERVAL_MS 2000 /* between the first two messages to a target */
-#define INTERVAL_FACTOR 4      /* an hour of failures gives about ten messages */
+#define FIRST_INTERVAL_MS 2000 /* minimum interval between the first two messages to a target */
+#define INTERVAL_FACTOR 4      /* growth of that interval; an hour of failures gives about ten messages */
 #define INTERVAL_MAX_MS (15 * 60 * 1000)
-#define QUIET_MS 60000 /* without an event for this long after an interval, the intervals start over */
+#define QUIET_MS 60000 /* a target that is idle this long beyond its interval starts again with the first one */
 
-/* A child of "hooks": a record or a marker. */
+/* A child of the "hooks" znode: the record of an event, or the marker of a failed schedule. */
 struct entry {
 	char *name;
 	UT_hash_handle hh;
@@ -52,8 +53,8 @@ struct digest {
 	char *subject; /* the subject of the first event */
 	char *events;  /* JSON Lines; NULL = the digest is empty */
 	size_t len;
-	int64_t count, omitted; /* all events, and those for which there was no room */
-	struct entry *stored;   /* the record that holds it, or NULL */
+	int64_t count, omitted; /* the number of all events, and of those that did not fit into the digest */
+	struct entry *stored;   /* the hook record in which the digest is stored, or NULL */
 };
 
 struct target {
@@ -69,7 +70,7 @@ struct pending_hooks {
 	struct read *list;
 	struct entry *entries; /* hash by name */
 	struct entry *unread;  /* list of records, oldest first */
-	struct entry *page;    /* list of records that are read, or being read */
+	struct entry *page;    /* list of the records in the current batch, which have been or are being read */
 	int reading;
 	struct target *targets; /* hash by address */
 	const char *class_text; /* the class of hook tasks; a static string */
@@ -134,7 +135,7 @@ drop_entry(struct dispatcher *d, struct entry *entry)
 	free(entry);
 }
 
-/* A record that cannot be read or deleted must not block the others. */
+/* Sets aside a record that cannot be read or deleted, so that it does not block the others. It is retried later. */
 static void
 quarantine_entry(struct dispatcher *d, struct entry *entry, enum rc rc)
 {
@@ -257,7 +258,10 @@ on_record_read(struct tree *tree, struct read *read, const struct zk_reply *repl
 	}
 }
 
-/* A page ends only between segments, because names do not show the order in which the tasks of a segment ended. */
+/*
+ * Starts reading the next batch of records. A batch always includes all records of a segment, because their names do
+ * not show the order in which the tasks ended.
+ */
 static void
 read_page(struct dispatcher *d, struct pending_hooks *hooks)
 {
@@ -297,7 +301,10 @@ drop_target(struct pending_hooks *hooks, struct target *target)
 	free(target);
 }
 
-/* Returns whether a stored digest is due, and plans the wake-up for the others. Forgets the quiet targets. */
+/*
+ * Returns whether a target has a digest that may be sent now, and schedules a wake-up for those that must wait. Frees
+ * the targets that have been idle for QUIET_MS.
+ */
 static bool
 check_targets(struct dispatcher *d, struct pending_hooks *hooks)
 {
@@ -354,7 +361,10 @@ add_task(struct dispatcher *d, struct txn *txn, const struct hook_task *contents
 	create_task(txn, hooks->queue, token, &task, 0);
 }
 
-/* Creates or deletes the marker of the record's schedule. Returns the events for its targets, or NULL if none. */
+/*
+ * Creates or deletes the marker that shows that the last task of the record's schedule has failed. Returns the events
+ * to send to the record's targets, or NULL if there are none.
+ */
 static const char *
 track_schedule(struct dispatcher *d, struct txn *txn, const struct rec_hook *record)
 {
@@ -436,7 +446,10 @@ store_digest(struct dispatcher *d, struct txn *txn, struct target *target)
 	txn->flag = true;
 }
 
-/* Sends or stores the digest of each target that has new events, and sends the due ones as far as room allows. */
+/*
+ * Sends or stores the digest of each target that has new events. Also sends the other digests that are due, as far as
+ * the size limit of the transaction allows.
+ */
 static void
 add_digests(struct dispatcher *d, struct txn *txn, size_t bytes)
 {
@@ -461,7 +474,7 @@ add_digests(struct dispatcher *d, struct txn *txn, size_t bytes)
 	}
 }
 
-/* Estimates what the record adds to the transaction. */
+/* Estimates how many bytes the record adds to the transaction. */
 static size_t
 estimate_size(struct pending_hooks *hooks, const struct rec_hook *record)
 {

@@ -82,7 +82,7 @@ struct inbox_task {
 	char *key; /* idempotency key, or NULL */
 	uint64_t idempotency_hash, fingerprint;
 	bool key_dir_missing;
-	struct task_id original; /* the task that this one duplicates; token "" = none */
+	struct task_id original; /* the earlier task with the same idempotency key; token "" = none */
 	char token[TOKEN_LEN + 1];
 };
 
@@ -357,8 +357,8 @@ create_shard(struct dispatcher *d, struct queue *queue, uint32_t shard)
 }
 
 /*
- * Returns whether the task's shard and class exist, and starts to create them if not. Marks the task as invalid if the
- * queue has too many classes, and quarantines it if its class is invalid.
+ * Returns whether the task's class and its parent znode in moved/ (the shard) exist, and starts to create them if not.
+ * Marks the task as invalid if the queue has too many classes, and quarantines it if its class is invalid.
  */
 static bool
 ensure_prepared(struct dispatcher *d, struct inbox_task *task)
@@ -585,7 +585,7 @@ move_tasks(struct dispatcher *d, struct queue *queue, bool full)
 		data += task->len;
 		picked[count++] = task;
 		if (task->key)
-			break; /* the next task may have the same key */
+			break; /* end the transaction here, because the next task may have the same idempotency key */
 	}
 	if (!count)
 		return;
@@ -615,7 +615,10 @@ inbox_bytes(const struct queue *queue)
 	return inbox_count(queue) * (ZNODE_BYTES + mean);
 }
 
-/* Returns how many tasks exceed the queue's share of memory. The share keeps inboxes alone from filling all queues. */
+/*
+ * Returns by how many tasks the inbox exceeds its share of the memory budget. The share is limited so that inboxes
+ * alone cannot make all queues full.
+ */
 static int64_t
 count_overflow(const struct dispatcher *d, const struct queue *queue)
 {

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * job.c: core/tree/job_gate.c decides about the members that wait. This rule applies the same decisions to members that
- * workers have, and publishes the progress of jobs. Nothing depends on the progress; it saves clients from listing
- * every segment of a job.
+ * job.c: core/tree/job_gate.c decides whether the waiting members (tasks) of a job may start or must end. This file
+ * applies the same decisions to members that are already assigned to workers, and publishes the progress of jobs. The
+ * progress is informational; it saves clients from listing every segment of a job.
  */
 #include <string.h>
 
@@ -13,8 +13,8 @@
 #include "core/tree/read.h"
 #include "core/tree/worker.h"
 
-#define CHECK_INTERVAL_MS 500 /* often enough for a progress bar */
-#define RECORDS_MAX 250       /* in one transaction */
+#define CHECK_INTERVAL_MS 500 /* interval between progress updates; often enough for a progress bar */
+#define RECORDS_MAX 250       /* job records written in one transaction */
 
 /* ---- claimed members ---- */
 
@@ -34,7 +34,10 @@ order_member(struct dispatcher *d, struct claim *claim)
 		order_claim(d, claim, verb, "job");
 }
 
-/* Sends the orders that the claimed members need, and counts the running members of each job. */
+/*
+ * Counts the running tasks of each job. Orders workers to kill or return the tasks of jobs that are stopped, may not
+ * start tasks now, or are over their concurrency limit.
+ */
 static void
 check_claims(struct dispatcher *d)
 {

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * leader.c: starts and stops leadership, and runs the rules in order.
+ * leader.c: starts and stops leadership, and runs the leader's rules (its duties, one per file) in order.
  */
 #include "core/leader/leader.h"
 
@@ -26,7 +26,7 @@ leader_start(struct dispatcher *d)
 	repair_tree_start(d);
 }
 
-/* Starts the per-queue rules, once the queue has been read completely. */
+/* Starts the leader's per-queue duties, once the queue has been read completely. */
 static void
 start_queue_rules(struct dispatcher *d, struct queue *queue)
 {
@@ -92,8 +92,8 @@ log_ready(struct dispatcher *d)
 }
 
 /*
- * Retries the quarantined items periodically, because the error may have been temporary, or an operator may have
- * repaired the znode.
+ * Periodically retries the items that were set aside (quarantined) after an error, because the error may have been
+ * temporary, or an operator may have repaired the znode.
  */
 static void
 retry_unreadable(struct dispatcher *d)

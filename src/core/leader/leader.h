@@ -3,8 +3,9 @@
  * leader.h: the state of a dispatcher, both as an election candidate and as the leader, which acts on the tree
  * (core/tree).
  *
- * Each rule is one file. After every event, leader_run() lets each rule inspect the tree and do what is due, so a lost
- * reply only causes a repetition. All writes are transactions (txn.h). Only the counters survive the end of a session.
+ * A rule is one duty of the leader, such as assigning tasks or removing old results, and has one file. After every
+ * event, leader_run() lets each rule inspect the tree and do what is due, so a lost reply only causes a repetition. All
+ * writes are transactions (txn.h). Only the counters survive the end of a session.
  */
 #pragma once
 
@@ -30,7 +31,8 @@
 #include "core/leader/segment_roll.h"
 #include "core/util/rng.h"
 
-#define STRANGER_PAUSE_MS 60000 /* retry interval for a znode that cannot be deleted, e.g. because of a foreign child */
+/* retry interval for a znode that cannot be deleted, e.g. for a child that zkq did not create */
+#define STRANGER_PAUSE_MS 60000
 
 /* The state of the rules, each member named after the only file that writes it: see rule.h. */
 struct rules {
@@ -78,8 +80,8 @@ struct worker_rules {
 
 enum candidacy {
 	STAND_NOT,    /* no session */
-	STAND_BOOT,   /* creating the tree */
-	STAND_CREATE, /* the candidate is being created */
+	STAND_BOOT,   /* creating the top-level znodes */
+	STAND_CREATE, /* creating this dispatcher's candidate (election) znode */
 	STAND_FIND,   /* the outcome of the creation is unknown; searching for the candidate */
 	STAND_OWN,    /* reading this dispatcher's candidate */
 	STAND_RANK,   /* listing the candidates */
@@ -88,7 +90,7 @@ enum candidacy {
 	STAND_LATER, /* a request failed; retrying at stand_at_ms */
 };
 
-#define SUSPECTS_MAX 8 /* candidates probed at a time; further ones are found in the next pass */
+#define SUSPECTS_MAX 8 /* earlier candidates whose processes are checked at a time; the rest wait for the next pass */
 
 struct dispatcher {
 	char *name, *host, *boot, *http, *by, *no_tree;
@@ -100,7 +102,7 @@ struct dispatcher {
 	struct rng rng;
 	bool stopping;
 	int exit_code; /* valid if stopping is set */
-	/* The current step: */
+	/* The event that is being handled, with the plan that collects its effects: */
 	struct plan *plan;
 	int64_t now_ms, wall_ms;
 	struct tree *tree;
@@ -120,8 +122,8 @@ struct dispatcher {
 	enum rc boot_said;   /* the last bootstrap error logged, to avoid repeating it */
 	char *mine, *before; /* names of this dispatcher's candidate and of the predecessor that it watches */
 	/*
-	 * The candidate of an earlier session or of a dead process, or NULL. It is deleted when the next one is
-	 * created.
+	 * This dispatcher's candidate znode from an earlier session, or that of the dead process that it replaces; NULL
+	 * = none. It is deleted when the next candidate is created.
 	 */
 	char *former;
 	bool before_new; /* the current predecessor has not been logged yet */
@@ -131,17 +133,17 @@ struct dispatcher {
 	int64_t refused_ms; /* the current backoff after permission errors */
 	int64_t stood_ms;   /* the creation time of this dispatcher's candidate, on the servers' clock */
 	char *find_name;    /* the candidate whose ephemeral owner is being checked */
-	char *first;        /* the leader's candidate */
-	int lower;          /* the number of earlier candidates */
+	char *first;        /* the name of the leader's candidate znode */
+	int lower;          /* the number of candidates ahead of this one in the election */
 	int64_t sign_mzxid; /* the zxid of the leader's last heartbeat */
 	/* when the heartbeat was last checked, and for how long it has not changed */
 	int64_t sign_looked_ms, silent_ms;
 	/*
-	 * The czxid of a leader's candidate that has not completed its takeover (0 = none), and when that was first
-	 * seen.
+	 * The czxid of the candidate znode of a leader that cannot read enough of the tree to assign tasks (0 = none),
+	 * and when that was first seen.
 	 */
 	int64_t stuck_czxid, stuck_ms;
-	char *suspects[SUSPECTS_MAX]; /* candidates whose processes are being probed */
+	char *suspects[SUSPECTS_MAX]; /* earlier candidates whose processes are being checked for having exited */
 	int suspect_count;
 	/* Leadership: */
 	struct txn *txns; /* hash by id */
@@ -173,7 +175,7 @@ void order_claim(struct dispatcher *d, struct claim *claim, enum verb verb, cons
 /* Like order_claim(), on behalf of a user. by and why may be NULL; for a kill, they appear in the result. */
 void order_claim_for(struct dispatcher *d, struct claim *claim, enum verb verb, const char *by, const char *why);
 
-/* request_apply.c: applies requests about tasks, in order */
+/* request_apply.c: applies users' requests about tasks (cancel, update, hold and others), in order */
 void request_apply_run(struct dispatcher *d, struct queue *queue);
 bool request_apply_idle(const struct queue *queue); /* true if none of its transactions is pending */
 
@@ -186,16 +188,18 @@ void inbox_start(struct dispatcher *d, struct queue *queue);
 void inbox_end(struct dispatcher *d, struct queue *queue);
 void inbox_notify(struct dispatcher *d, struct queue *queue);
 void inbox_run(struct dispatcher *d, struct queue *queue);
-int64_t inbox_bytes(const struct queue *queue);              /* estimated memory of the tasks not moved yet */
-bool inbox_idle(const struct queue *queue);                  /* true if none of its transactions is pending */
-void inbox_again(struct dispatcher *d, struct queue *queue); /* retries the quarantined tasks */
+int64_t inbox_bytes(const struct queue *queue); /* estimated server memory of the tasks still in the inbox */
+bool inbox_idle(const struct queue *queue);     /* true if none of its transactions is pending */
+void inbox_again(struct dispatcher *d, struct queue *queue); /* retries the tasks set aside after errors */
 
 /* hook.c: turns hook records into tasks */
 void hook_start(struct dispatcher *d, struct queue *queue);
 void hook_end(struct dispatcher *d, struct queue *queue);
 void hook_notify(struct dispatcher *d, struct queue *queue);
 void hook_run(struct dispatcher *d, struct queue *queue);
-/* If the schedule is marked as failed, adds the deletion of the marker to txn and returns true. */
+/*
+ * If the schedule has the marker that its last task failed, adds the deletion of that marker to txn and returns true.
+ */
 bool hook_clear_failure(struct dispatcher *d, struct txn *txn, struct queue *queue, const char *schedule);
 
 /* schedule.c: creates the tasks of schedules */

@@ -97,8 +97,8 @@ on_published(struct dispatcher *d, struct txn *txn, const struct zk_reply *reply
 }
 
 /*
- * Writes the full flag to the queue's tail record. A concurrent segment roll cannot overwrite the flag, because a roll
- * writes the record only at the version that it has read.
+ * Writes the full flag to the queue's tail record, which names its open segment. A client that opens the next segment
+ * at the same time cannot overwrite the flag, because it writes the record only at the version that it has read.
  */
 static void
 publish_state(struct dispatcher *d, struct queue *queue)

@@ -11,7 +11,7 @@ struct memory_budget_rule {
 
 struct memory_budget_queue {
 	bool full;          /* the queue accepts no more tasks */
-	bool publishing;    /* the transaction that writes full is pending */
+	bool publishing;    /* the transaction that publishes the value of "full" is pending */
 	int64_t bytes;      /* the estimate for the queue's tasks and dead letters */
 	int64_t task_bytes; /* the average size of one task */
 };

@@ -80,7 +80,7 @@ migrate_end(struct dispatcher *d, struct conditions *conditions)
 	segment->refs++;
 }
 
-/* Makes sure that the moves are checked again no later than ms. */
+/* Makes sure that the migrations are checked again no later than the time ms. */
 static void
 schedule_check(struct dispatcher *d, int64_t ms)
 {
@@ -88,7 +88,7 @@ schedule_check(struct dispatcher *d, int64_t ms)
 		d->rules.migrate.check_ms = ms;
 }
 
-/* Returns why the move is finished or impossible, as text for the log, or NULL if it is still in progress. */
+/* Returns why the migration is finished or impossible, as text for the log, or NULL if it is still in progress. */
 static const char *
 move_end_reason(struct dispatcher *d, struct conditions *conditions)
 {

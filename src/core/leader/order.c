@@ -21,7 +21,8 @@ handle_refused(struct dispatcher *d, struct claim *claim, enum verb verb, const 
 {
 	struct worker *worker = claim->worker;
 	bool gone = reply_refused(reply, OP_CHECK, NODE_CLAIM, RC_NONODE);
-	bool moved = gone && claim->together > 1; /* a split of the range may have moved the claim to another znode */
+	/* the claim shared a znode, and the worker may have moved it to another one */
+	bool moved = gone && claim->together > 1;
 
 	claim_set_order(claim, verb, false);
 	if (moved)
@@ -114,7 +115,10 @@ on_ordered(struct dispatcher *d, struct request_item *asked)
 	task_check_requests(d->tree, asked->task);
 }
 
-/* Usually the worker has not yet deleted the previous order of this kind, so the order is tried again later. */
+/*
+ * Handles an order that could not be created. Usually the worker has not yet deleted the previous order of this kind,
+ * so the order is tried again later.
+ */
 static bool
 on_order_refused(struct dispatcher *d, struct request_item *asked, const struct zk_reply *reply)
 {

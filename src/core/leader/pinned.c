@@ -1,12 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * pinned.c: tasks with the condition "on", which can run on one worker only. core/tree/match.c assigns them. Such a
- * task ends as lost if, when its turn has come, that worker is down or unsuitable for LOST_AFTER_MS.
+ * task ends as lost if it is ready to start and that worker stays down or unsuitable for LOST_AFTER_MS.
  *
  * With the condition "drain", the leader first creates R/drain/<worker> with the id of the task. The worker then starts
- * no other task, and gets this one when it is empty. The leader deletes the drain if the task ends as done, or ends
- * without having touched a healthy worker. Otherwise the drain stays until an operator removes it, or until a task with
- * the same tag, such as a retry, takes it over. All of this is in the tree, so a new leader continues.
+ * no other task, and gets this one when it is empty. The leader deletes the drain if the task succeeds, or if it is
+ * withdrawn before it starts and the worker was in service before. Otherwise the drain stays until an operator removes
+ * it, or until a task with the same tag, such as a retry, takes it over. All of this is stored in znodes, so a new
+ * leader continues.
  */
 #include <string.h>
 #include <utlist.h>
@@ -22,7 +23,7 @@
 #include "core/tree/task.h"
 #include "core/tree/worker.h"
 
-#define CHECK_EVERY_MS 1000 /* the loss of a worker causes no placement round, so it is polled for */
+#define CHECK_EVERY_MS 1000 /* polling interval, needed because the loss of a worker causes no placement round */
 
 /* ---- the drain znode ---- */
 
@@ -228,7 +229,10 @@ pinned_run(struct dispatcher *d)
 
 	if (!d->tree->workers_ready)
 		return;
-	/* A rolling run drains the next worker only after the previous one is back in service. */
+	/*
+	 * Begin no new drain while another worker is about to return to service, so that a task that is run on each
+	 * worker in turn does not take more of them out of service at once.
+	 */
 	for (struct worker *worker = d->tree->workers; worker; worker = worker->hh.next)
 		returning |= !worker->gone && worker->live == LIVE_PRESENT && follow_drain(d, worker);
 	if (!d->tree->pinned)

@@ -1,5 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* pinned.h: tasks that can run on one worker only, and the drains that they ask for. */
+/*
+ * pinned.h: tasks that can run on one particular worker only, some of which need that worker to be drained first.
+ */
 #pragma once
 
 #include "core/leader/rule.h"
@@ -14,7 +16,7 @@ struct pinned_worker {
 	struct task_id task; /* the task for which the leader has drained the worker; token "" = none */
 	char tag[WORKER_NAME_MAX + 1];
 	bool after_failure; /* as in struct rec_drain */
-	bool failed;        /* the task has ended, and the drain stays */
+	bool failed;        /* that task has ended without success, so the worker stays drained */
 	bool writing;
 };
 

@@ -66,9 +66,9 @@ leader_hangs(struct dispatcher *d, const struct zk_reply *reply)
 }
 
 /*
- * Returns the name of the znode that has kept the leader from assigning any task for the grace period, because it is
- * unreadable; otherwise NULL. This dispatcher may have access keys that work. If no dispatcher does, they take turns as
- * leader, which is harmless.
+ * If the leader has been unable to assign any task for STUCK_MS because it may not read a znode, returns the name of
+ * that znode; otherwise NULL. The leader is then removed, because this dispatcher may have access keys that work. If no
+ * dispatcher does, they take turns as leader, which is harmless.
  */
 static const char *
 leader_stuck_reason(struct dispatcher *d, const struct zk_reply *reply)

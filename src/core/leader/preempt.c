@@ -82,7 +82,7 @@ choose_victims(const struct worker *worker, const struct place_kind *kind, struc
 	}
 	if (!fits(kind, &simulated))
 		return 0;
-	/* Spare the victims that turn out to be unnecessary, beginning with the most urgent. */
+	/* Remove from the selection the tasks that need not be stopped after all, beginning with the most urgent. */
 	for (int i = chosen; i-- > 0;) {
 		const struct place_class *place = &claims[i]->task->class->round.place;
 

@@ -25,9 +25,12 @@
 #include "core/tree/worker.h"
 
 #define TAKE_OVER_MS 2000 /* the time that a new leader needs to take over after the old leader's session has expired */
-#define COOLDOWN_MS 60000 /* pause in prefetching after a recall, because a returned task costs twice as many writes */
+#define COOLDOWN_MS 60000 /* pause after a worker had to return its tasks, which doubles the writes per task */
 #ifndef LONG_LINE_MS      /* the simulator overrides this, because its backlogs are shorter */
-/* The minimum backlog, in milliseconds of work: the prefetched tasks, plus a session timeout, plus lost_after. */
+/*
+ * The minimum backlog for prefetching, in milliseconds of work: the prefetched tasks, plus a session timeout, plus the
+ * time after which a worker is declared lost.
+ */
 #define LONG_LINE_MS(failover_ms, lost_after_ms) (2 * (failover_ms) + (lost_after_ms))
 #endif
 

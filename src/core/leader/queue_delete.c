@@ -101,8 +101,8 @@ seal_refused(struct dispatcher *d, struct deletion *deletion, const struct zk_re
 		retry_later(d, deletion, RETRY_PAUSE_MS);
 	} else {
 		/*
-		 * The segment was already sealed or rolled, or the outcome is unknown. New listings show which, before
-		 * the next attempt.
+		 * The segment was already closed, with or without a successor, or the outcome is unknown. New listings
+		 * show which, before the next attempt.
 		 */
 		deletion->tried = true;
 		deletion->tried_tail = queue->tail_seg;
@@ -133,8 +133,8 @@ on_sealed(struct dispatcher *d, struct txn *txn, const struct zk_reply *reply)
 }
 
 /*
- * Returns whether the listings requested after a failed seal are still pending. Retrying before they arrive would
- * request them again, which on slow servers could go on forever.
+ * Returns whether the listings requested after a failed attempt to close the last segment (to seal the queue) are still
+ * pending. Retrying before they arrive would request them again, which on slow servers could repeat forever.
  */
 static bool
 awaits_listings(const struct deletion *deletion, const struct segment *tail)
@@ -146,8 +146,8 @@ awaits_listings(const struct deletion *deletion, const struct segment *tail)
 }
 
 /*
- * Returns whether a failed or unknown seal has taken effect after all: new listings show that the segment is closed and
- * is still the queue's last one.
+ * Returns whether an attempt to seal the queue against new tasks has taken effect despite an error or a lost reply: new
+ * listings show that the segment is closed and is still the queue's last one.
  */
 static bool
 was_sealed(const struct deletion *deletion, const struct segment *tail)
@@ -427,7 +427,7 @@ next_part(struct dispatcher *d, struct deletion *deletion)
 		return;
 	}
 	struct txn *txn = txn_new(d, "mark-results", on_part_marked, deletion);
-	/* Two writes guarantee a data version of at least 2, which is the removal mark. */
+	/* Two writes guarantee a data version of at least 2, which shows submitters that results are being removed. */
 	txn_set(txn, deletion->parts[at], ANY_VERSION, &stamp);
 	txn_set(txn, deletion->parts[at], ANY_VERSION, &stamp);
 }

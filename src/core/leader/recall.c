@@ -28,7 +28,7 @@ on_ordered(struct dispatcher *d, struct txn *txn, const struct zk_reply *reply)
 	struct worker *worker = txn->owner;
 	const bool there = reply_refused(reply, OP_CREATE, NODE_ORDER, RC_NODEEXISTS);
 	const bool gone = reply_refused(reply, OP_CHECK, NODE_CLAIM, RC_NONODE);
-	bool moved = false; /* a split of a range may have moved a claim to another znode */
+	bool moved = false; /* a claim that shared a znode may have been moved to another one */
 
 	assert(worker->rules->recall.pending);
 	worker->rules->recall.pending = false;
@@ -151,13 +151,14 @@ recall_prefetched(struct dispatcher *d, struct worker *worker)
 
 	recall_claims(d, worker, claims, count, "other tasks are waiting");
 	worker->rules->recall.surplus =
-	    /* repeat for pending assignments and for claims that did not fit */
+	    /* recall again later if an assignment is pending, or if not all orders fit into the transaction */
 	    worker->assigning || count > RELEASES_MAX;
 }
 
 /*
- * Returns the claims that wait for a slot on the worker, least urgent first. Its report names them, but may be a second
- * old, so the claims beyond its slots count too.
+ * Stores the claims that wait for a slot on the worker in *claims, least urgent first, and returns their number. The
+ * worker's report names them, but may be a second old, so the claims beyond its slots count too. Tasks pinned to the
+ * worker are left out.
  */
 static int
 unstarted_claims(struct dispatcher *d, struct worker *worker, struct claim ***claims)
@@ -196,8 +197,9 @@ recall_late(struct dispatcher *d, struct worker *worker)
 }
 
 /*
- * Returns whether long tasks occupy the worker while tasks are waiting both on it and in the queues. No worker becomes
- * idle in that situation, so the two groups would start without regard to each other's priorities.
+ * Returns whether long tasks occupy the worker while other tasks are waiting, both on the worker and in
+ * the queues. No worker becomes idle in that situation, so without a recall the tasks on the worker and those in the
+ * queues would start without regard to each other's priorities.
  */
 static bool
 is_stalled(const struct dispatcher *d, const struct worker *worker)
@@ -215,7 +217,7 @@ recall_stalled(struct dispatcher *d, struct worker *worker)
 	recall_claims(d, worker, claims, count, "its slots are taken by long tasks");
 }
 
-/* Counts the free slots that are needed for tasks which are moving to a worker. */
+/* Sets aside one slot on the target worker of each migration, so that no other task is recalled in order to use it. */
 static void
 promise_to_moves(struct dispatcher *d)
 {

@@ -1,16 +1,18 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* recall.h: orders workers to return claims that have not started. */
+/*
+ * recall.h: recalls tasks, that is, orders workers to return assigned tasks (claims) that they have not started.
+ */
 #pragma once
 
 #include "core/leader/rule.h"
 
 struct recall_rule {
-	int64_t check_ms; /* the earliest time of the next search for late claims */
+	int64_t check_ms; /* the earliest time of the next search for claims that have waited too long on a worker */
 };
 
 struct recall_worker {
 	bool pending; /* a transaction with orders is pending */
-	bool surplus; /* the worker must return the tasks that it has prefetched */
+	bool surplus; /* the worker must return the tasks that it holds beyond what it has asked for */
 	int promised; /* during recall_run(): how many of its free slots are set aside for tasks of other workers */
 };
 

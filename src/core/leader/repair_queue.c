@@ -62,8 +62,8 @@ open_next(struct dispatcher *d, struct queue *queue, int32_t version)
 }
 
 /*
- * Opens a new segment if the one that tasks/ names is missing. A roll also writes tasks/, so the version check in
- * open_next() distinguishes a deleted segment from an outdated read.
+ * Opens a new segment if the one that the data of tasks/ names as open is missing. Opening a segment normally also
+ * writes tasks/, so the version check in open_next() distinguishes a deleted segment from an outdated read.
  */
 static void
 on_last_segment_read(struct tree *tree, struct read *read, const struct zk_reply *reply)

@@ -250,8 +250,8 @@ order_worker(struct dispatcher *d, struct claim *claim, enum verb verb, const st
 }
 
 /*
- * Applies the request to a claimed task. Returns false if the caller must queue the item again, because no later event
- * would.
+ * Applies the request to a task that is assigned to a worker. Returns false if the caller must queue the item for
+ * another try, because no later event would do so.
  */
 static bool
 apply_to_claimed(struct dispatcher *d, struct request_item *asked, struct claim *claim)
@@ -259,7 +259,7 @@ apply_to_claimed(struct dispatcher *d, struct request_item *asked, struct claim 
 	const struct rec_request *wanted = &asked->request->wanted;
 
 	if (claim->phase != CLAIM_HELD || claim->worker->unsettled)
-		/* the pending reply queues the item again */
+		/* the reply to the pending assignment queues the item again */
 		return claim->phase == CLAIM_SENDING || claim->phase == CLAIM_FROZEN;
 	if (wanted->cancel && asked->request->own) { /* the task has started after all, or its worker is returning it */
 		request_queue_complete(asked);
@@ -320,7 +320,8 @@ apply_to_waiting(struct dispatcher *d, struct request_item *asked, struct task *
 }
 
 /*
- * Applies a request to one task. Returns false if the caller must queue the item again, because no later event would.
+ * Applies a request to one task. Returns false if the caller must queue the item for another try, because no later
+ * event would do so.
  */
 static bool
 apply_request(struct dispatcher *d, struct request_item *asked)
@@ -445,7 +446,10 @@ complete_requests(struct dispatcher *d, struct queue *queue)
 		}
 		DL_DELETE(queue->requests.touched, request);
 		request->touched = false;
-		/* A blocked request may exist for a long time, so watch it for changes. */
+		/*
+		 * A request whose remaining tasks are all blocked may exist for a long time, so watch its znode for
+		 * changes.
+		 */
 		if (request->standing && request->get && !request->get->watch) {
 			request->get->watch = true;
 			request_read(d->tree, request);

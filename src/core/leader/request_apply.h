@@ -20,7 +20,7 @@ struct request_action {
 	void (*add)(struct dispatcher *d, struct txn *txn, const struct request_item *asked);
 	/*
 	 * Called when the transaction has succeeded. The task is either claimed or in TASK_UNREAD; this callback must
-	 * move it on.
+	 * advance it to its next phase.
 	 */
 	void (*applied)(struct dispatcher *d, struct request_item *asked);
 	/*
@@ -35,5 +35,8 @@ extern const struct request_action end_work, update_work, condition_work, order_
 bool update_wants_text(const struct request_item *asked);
 /* Returns why the task cannot be updated, or NULL if it can. The payload must have been read. */
 const char *update_obstacle(struct dispatcher *d, const struct request_item *asked);
-/* Returns whether the request needs a transaction that creates or deletes conditions. */
+/*
+ * Returns whether the request needs a transaction that creates or deletes condition znodes of the task, such as a hold
+ * or a start time.
+ */
 bool condition_wanted(const struct request_item *asked);

@@ -11,10 +11,10 @@
  * Otherwise one large batch would replace the history of a whole week. The timestamps of done/<seg> identify a burst
  * without further reads.
  *
- * done/<seg> is marked (data version 2 or more) before any child of it or of dead/<seg> is deleted, so that a submitter
- * resolving an unknown outcome can distinguish "never accepted" from "already removed". A mark written only for dead
- * letters has the "thinned" flag; the results then stay, and their age restarts. For how ages are measured, see
- * core/tree/clock.h.
+ * done/<seg> is "stamped" with the number and size of its results when the segment is deleted (data version 1). It is
+ * "marked" (data version 2 or more) before any child of it or of dead/<seg> is deleted, so that a submitter resolving
+ * an unknown outcome can distinguish "never accepted" from "already removed". A mark written only for dead letters has
+ * the "thinned" flag; the results then stay, and their age restarts. For how ages are measured, see core/tree/clock.h.
  */
 #include <assert.h>
 #include <stdlib.h>
@@ -35,7 +35,10 @@
 #define LETTER_SAMPLES 4          /* dead letters sampled per segment to estimate their size */
 #define STUCK_MS (10 * 60 * 1000) /* the retry delay after a failed removal */
 #define FRESH_MS 10000 /* the minimum lifetime of a result in a live segment, so that waiting clients can read it */
-/* A segment that is in use for this long is not part of a burst. A week of them fits into the default limits. */
+/*
+ * A segment that was in use for this long is from a quiet period, not from a burst of tasks. A week of such
+ * segments fits into the default limits.
+ */
 #define QUIET_SPAN_MS (3600 * 1000)
 #define EARLY_WARNING_MS (3600 * 1000) /* the minimum interval between warnings that results are removed early */
 
@@ -47,7 +50,7 @@ struct old_results {
 	struct read *stamp;
 	bool in_tree, read;
 	bool removing;
-	int32_t version; /* 0 = not stamped, 2 or more = marked */
+	int32_t version; /* data version of done/<seg>: 0 = no totals written yet, 2 or more = marked for removal */
 	int64_t count, bytes;
 	int64_t zxid, time_ms; /* the last write to the data of done/<seg> */
 	int64_t not_before_ms;
@@ -83,8 +86,8 @@ struct retention {
 	struct old_results *past;
 	struct dead_letters *letters;
 	struct sweep *sweep;
-	struct old_results *removing; /* the results that are being marked or swept */
-	uint32_t reading;             /* the number of pending reads of stamps */
+	struct old_results *removing; /* the results whose removal is in progress */
+	uint32_t reading;             /* the number of pending reads of the data of done/<seg> znodes */
 	bool marking, passing;
 	int64_t pass_at_ms, side_at_ms, letters_at_ms, warn_at_ms;
 	enum side side;
@@ -144,7 +147,10 @@ letters_over_budget(const struct dispatcher *d, const struct queue *queue)
 
 /* ---- results ---- */
 
-/* Returns the segment if it is closed and more than half of its capacity is empty; otherwise NULL. */
+/*
+ * Returns the segment if it accepts no more tasks and holds fewer than half of the tasks that fit into it; otherwise
+ * NULL.
+ */
 static const struct segment *
 lingering_segment(const struct queue *queue, uint32_t seg)
 {
@@ -290,7 +296,8 @@ retention_mark(struct dispatcher *d, struct retention *retention, struct old_res
 
 	txn_set(txn, folder, past->version, &record);
 	if (!past->version)
-		txn_set(txn, folder, 1, &record); /* the mark needs version 2 */
+		/* a second write, because the removal mark is a data version of at least 2 */
+		txn_set(txn, folder, 1, &record);
 	retention->marking = true;
 	retention->removing = past;
 }
@@ -315,8 +322,8 @@ warn_of_early_removal(struct dispatcher *d, struct retention *retention, const s
 }
 
 /*
- * Starts to remove the results of one segment, if any must go. Runs when all stamps have been read, and again after
- * each removal.
+ * Starts to remove the results of one segment, if a retention limit is exceeded. Runs when all done/<seg> znodes have
+ * been read, and again after each removal.
  */
 static void
 expire_results(struct dispatcher *d, struct retention *retention)
@@ -353,7 +360,10 @@ expire_results(struct dispatcher *d, struct retention *retention)
 	const bool by_age = victim && !victim->removing;
 	if (!victim && oldest &&
 	    (count > queue->retain_count || bytes > queue->retain_bytes || results_over_budget(d, queue))) {
-		/* A burst may use at least half of the space, because clients are still waiting for its results. */
+		/*
+		 * Remove the results of a burst first, unless quiet periods have more than half of all results: clients
+		 * are still waiting for those of the burst.
+		 */
 		victim = oldest_burst && quiet <= count / 2 ? oldest_burst : oldest;
 		warn_of_early_removal(d, retention, victim, count);
 	}
@@ -405,14 +415,14 @@ want_stamp(struct dispatcher *d, struct retention *retention, struct old_results
 	if (past->stamp && !past->read)
 		return; /* a read is pending */
 	if (past->read && (past->live ? lingering_segment(past->queue, past->seg) != NULL : past->version > 0))
-		return; /* the stamp is already known */
+		return; /* the data of done/<seg> is already known */
 	if (!past->stamp)
 		past->stamp =
 		    read_new(d->tree, REQ_GET, node_of_segment(NODE_DONE_SEG, retention->queue->name, past->seg),
 			REC_STAMP, false, on_stamp_read, past);
 	if (!past->stamp)
 		return;
-	past->stamp->late = true; /* there may be many stamps, and a new leader has more urgent reads */
+	past->stamp->late = true; /* low priority: there may be many segments, and a new leader has more urgent reads */
 	past->read = false;
 	retention->reading++;
 	read_want(d->tree, past->stamp);
@@ -520,8 +530,8 @@ key_is_old(struct dispatcher *d, void *owner, const struct zk_reply *reply)
 }
 
 /*
- * Chooses the shard or key parent to sweep, round-robin: the lowest whose number is at least turn, or else the lowest
- * of all.
+ * Chooses the next child of moved/ or of the idempotency key directory to clean, round-robin: the lowest whose number
+ * is at least turn, or else the lowest of all.
  */
 static const struct node *
 next_child(const struct zk_reply *reply, enum node_kind kind, uint32_t turn)
@@ -614,8 +624,8 @@ on_letters_marked(struct dispatcher *d, struct txn *txn, const struct zk_reply *
 }
 
 /*
- * Removes the segment's dead letters if done/<seg> is marked or gone. If it is only stamped, marks it first; if it is
- * not even stamped, does nothing.
+ * Removes the segment's dead letters if done/<seg> is gone or has the removal mark (data version 2 or more). At version
+ * 1, writes the mark first. At version 0, the segment has not been deleted yet, so nothing is done.
  */
 static void
 on_letters_stamp_read(struct tree *tree, struct read *read, const struct zk_reply *reply)

@@ -1,12 +1,15 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * revoke.c: revokes the claims of a worker incarnation whose session has ended, and then deletes its assignment znode.
+ * revoke.c: revokes the claims of a worker incarnation (one run of a worker) whose session has ended, and then deletes
+ * its assignment znode.
  *
- * Exclusive claims are revoked no earlier than lost_after after this leader saw the session missing. Each transaction
- * checks that the assignment znode still has the version seen then; a worker that registers again changes that version.
+ * Claims of exclusive tasks, whose attempts must never overlap, are revoked no earlier than lost_after after this
+ * leader saw the session missing. Each transaction checks that the assignment znode still has the version seen then; a
+ * worker that registers again changes that version.
  *
- * A revoked task is normally requeued, possibly as a suspect or held. It becomes a dead letter if it was marked as
- * started in too many worker losses. It ends as lost if it must not run twice, or if its on_lost setting asks for that.
+ * A revoked task is normally requeued, possibly held or as a suspect, which must run alone. It becomes a dead letter if
+ * it was marked as started in too many worker losses. It ends as lost if it must not run twice, or if its on_lost
+ * setting asks for that.
  */
 #include "core/leader/txn.h"
 #include "core/model/task_end.h"
@@ -22,7 +25,10 @@
 #include <assert.h>
 #include <stdlib.h>
 
-/* Claims per transaction, each with up to six operations. A range is never split, so it may exceed this. */
+/*
+ * Claims per transaction, each with up to six operations. Claims that share a znode are revoked together, and may
+ * exceed this.
+ */
 #define REVOKES_MAX 100
 #define REVOKE_BYTES 2048 /* the estimated size of one claim's operations, excluding payloads and attempts */
 #define ATTEMPT_BYTES 256 /* the estimated size of one attempt in a retry record */
@@ -63,7 +69,10 @@ crashes_after(const struct claim *claim)
 	return loss_crashes(history_of(claim->past), claim->started == STARTED_YES);
 }
 
-/* Returns the task's number of losses including this one. A claim that is known not to have started does not count. */
+/*
+ * Returns how many workers have been lost with this task, including this one. A claim that is known not to have started
+ * does not count.
+ */
 static uint32_t
 losses_after(const struct claim *claim)
 {
@@ -73,13 +82,16 @@ losses_after(const struct claim *claim)
 static bool
 suspect_after(const struct claim *claim)
 {
-	/* A service lives long enough to lose many workers, and as a suspect it would occupy a whole worker forever. */
+	/*
+	 * A service is never suspected of crashing its worker: it runs long enough to lose many workers, and if it had
+	 * to run alone it would occupy a whole worker forever.
+	 */
 	if (claim->task->class->service)
 		return false;
 	return history_of(claim->past)->suspect || lost_is_suspect(losses_after(claim));
 }
 
-/* Returns whether the outcome for tasks of this class depends on the claim's start mark. */
+/* Returns whether the outcome for a lost task of this class depends on whether its worker had marked it as started. */
 static bool
 wants_mark(const struct class *class)
 {
@@ -277,7 +289,10 @@ revoke_later(struct dispatcher *d, struct worker *worker, const struct zk_reply 
 	    rc_word(reply->rc));
 }
 
-/* Handles a failure caused by an operation for this claim, by correcting the assumption that was wrong. */
+/*
+ * Handles a failed operation for this claim. Corrects the leader's view of the task or claim, so that a retry can
+ * succeed.
+ */
 static void
 handle_refused_claim(struct dispatcher *d, struct claim *claim, const struct zk_reply *reply)
 {
@@ -346,9 +361,9 @@ on_revoked(struct dispatcher *d, struct txn *txn, const struct zk_reply *reply)
 }
 
 /*
- * Stores the claim in picked, with the other remaining claims of its range, and returns their number, or 0 if they are
- * not ready. A range can be revoked as a whole, because its tasks are of one class, and none has a start mark or an
- * earlier attempt.
+ * Stores the claim in picked, with the other remaining claims that share its znode (a range), and returns their number,
+ * or 0 if they are not ready. A range can be revoked as a whole, because its tasks are of one class, and none is marked
+ * as started or has an earlier attempt.
  */
 static int
 pick_claims(struct dispatcher *d, struct claim *claim, struct claim **picked)

@@ -18,7 +18,7 @@
 #include "core/tree/read.h"
 #include "core/tree/worker.h"
 
-#define LIST_EVERY_MS (3600 * 1000) /* precise enough for an age of days */
+#define LIST_EVERY_MS (3600 * 1000) /* interval for finding expired entries, which are kept for days */
 
 struct roster_name {
 	struct roster_name *prev, *next;
@@ -34,7 +34,9 @@ add_name(struct dispatcher *d, const char *name)
 	DL_APPEND(d->rules.roster.due, due);
 }
 
-/* Ends the check of the first name. With again, the name is checked once more after the others. */
+/*
+ * Ends the check of the first worker in the list. If again is set, that worker is checked once more after the others.
+ */
 static void
 end_check(struct dispatcher *d, bool again)
 {

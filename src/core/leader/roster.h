@@ -7,9 +7,10 @@
 struct roster_name;
 
 struct roster_rule {
-	struct roster_name *due; /* list of the names to check; the first one is being checked if busy */
+	/* names of the workers whose roster entry must be checked; if busy, the first is in progress */
+	struct roster_name *due;
 	bool busy;
-	char *record; /* the record of the worker being checked; NULL = it is not registered */
+	char *record; /* the data of R/workers/<name> for that first worker; NULL = it is not registered */
 	size_t record_len;
 	struct read *list;
 	int64_t list_ms;       /* when the roster is next searched for expired entries */
@@ -17,7 +18,7 @@ struct roster_rule {
 };
 
 struct roster_worker {
-	uint32_t r; /* the registration for which the entry was last checked; 0 = none */
+	uint32_t r; /* the worker's registration number when its roster entry was last checked; 0 = never */
 };
 
 void roster_run(struct dispatcher *d);

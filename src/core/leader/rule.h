@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * rule.h: the types that the header of a leader's rule may name.
+ * rule.h: forward declarations for the headers of the leader's rules. A rule is one duty of the leader, such as
+ * assigning tasks.
  *
  * A rule NAME.c declares its state in NAME.h. leader.h embeds that state as the member NAME of struct rules (one per
  * leader), struct queue_rules or struct worker_rules. The state starts as zeros whenever a dispatcher takes over. Other

@@ -2,10 +2,10 @@
 /*
  * schedule.c: creates the tasks of schedules.
  *
- * A schedule is checked when its next run is due: the leader reads its cursor and then its record, and
- * core/time/schedule_run.c decides what happens to the run. One transaction writes the cursor and creates the task or
- * the whole job, provided that the cursor and the record are unchanged. No run is therefore processed twice, whichever
- * dispatchers lead, and after a lost reply it is enough to check again.
+ * A schedule is checked when its next run is due: the leader reads its cursor (the znode that records the last run
+ * processed) and then its record, and core/time/schedule_run.c decides what happens to the run. One transaction writes
+ * the cursor and creates the task or the whole job, provided that the cursor and the record are unchanged. No run is
+ * therefore processed twice, even if the leader changes, and after a lost reply it is enough to check again.
  *
  * Individual schedules are not watched, because 10,000 watches would have to be restored after each reconnection.
  * Instead, a client that changes a schedule also writes to schedules/. After such a write, and once a minute, the
@@ -32,7 +32,10 @@
 #define REREAD_INTERVAL_MS 60000 /* a manual change that does not write to schedules/ takes effect within this time */
 #define CHANGES_MS 1000          /* changes in quick succession are read together */
 #define CLOCK_MOVED_MS 1000      /* a larger jump of the clock makes all schedules due for a check */
-/* A success is recorded in the cursor together with the next run, unless that is further away than this. */
+/*
+ * The time of a task's success is saved in the cursor with the next run, to avoid a write, unless that run is further
+ * away than this.
+ */
 #define SUCCESS_DELAY_MAX_MS (SCHEDULE_GRACE_MS / 2)
 
 enum check_phase {
@@ -47,18 +50,18 @@ struct schedule {
 	UT_hash_handle hh;
 	struct schedule *prev, *next; /* schedules.due */
 	struct queue *queue;
-	bool listed, paused;    /* whether the last listing showed the schedule, and its pause znode */
-	bool logged;            /* the current problem has been logged */
-	struct task_id waits;   /* the task whose end a late run waits for, without further reads; token "" = none */
+	bool listed, paused;  /* whether the last listing showed the schedule, and its pause znode */
+	bool logged;          /* the current problem has been logged */
+	struct task_id waits; /* the next run is delayed until this task ends, without further reads; token "" = none */
 	int64_t waits_until_ms; /* the end of that wait: the next scheduled time, on the servers' clock */
-	bool asked; /* a request named after the task to be replaced already exists, so another name is needed */
+	bool asked; /* a request named after the task to cancel exists, so the cancel request needs another name */
 	struct read *record, *cursor;
 	struct read *pause; /* NULL = the schedule was never paused */
 	int64_t paused_ms;  /* when the schedule was paused; 0 = not known yet */
 	int64_t pause_czxid;
 	int64_t mzxid;    /* the record's mzxid at the last check; 0 = never checked */
 	int64_t check_ms; /* the time of the next check; NEVER = only after a change */
-	int64_t ahead_ms; /* since when the cursor has been in the future; 0 = it is not */
+	int64_t ahead_ms; /* when the cursor was first seen to be ahead of the clock; 0 = it is not */
 	/* During a check: */
 	enum check_phase check;
 	struct arena arena; /* holds the strings of 'settled', the cursor as it was read */
@@ -70,7 +73,8 @@ struct schedule {
 	struct task_id sent; /* the schedule's last task, if the transaction succeeds */
 	int64_t next_ms;     /* the time of the next check, on the servers' clock */
 	struct task_id made; /* the last task created; token "" = none */
-	uint32_t mark;       /* only a listing of that task's segment with a higher read.sent is sure to include it */
+	/* read.sent of its segment's listing at its creation; only later listings are sure to include it */
+	uint32_t mark;
 	/* To find the time of the last success, one task at a time is tracked until it ends: */
 	struct task_id followed;     /* the tracked task; token "" = the outcome of the last task is known */
 	struct read *result;         /* reads the tracked task's result */
@@ -415,7 +419,7 @@ complete_input(struct dispatcher *d, struct schedule *schedule, struct schedule_
 		input->started = unfinished->phase == TASK_CLAIMED || unfinished->runs > 0 ||
 		    (unfinished->job && unfinished->job->started_ms);
 		input->blocked = last && previous;
-		sure &= unfinished->phase != TASK_READING; /* runs is not known yet */
+		sure &= unfinished->phase != TASK_READING; /* its number of attempts is not known yet */
 	}
 	input->queue_full = queue->rules->memory_budget.full || (int64_t)queue->waiting + size > queue->waiting_max;
 	if (input->queue_full)
@@ -425,7 +429,9 @@ complete_input(struct dispatcher *d, struct schedule *schedule, struct schedule_
 	return sure;
 }
 
-/* Returns whether the cursor has been in the future for so long that the clock must have been set back. */
+/*
+ * Returns whether the cursor has been ahead of the servers' clock for so long that the clock must have been set back.
+ */
 static bool
 is_set_back(const struct dispatcher *d, const struct schedule *schedule)
 {

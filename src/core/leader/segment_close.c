@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * segment_close.c: deletes a segment when it is closed and its last task has ended. One transaction deletes the segment
- * and the parent znodes that belong to it, and stamps done/<seg> with the number and size of its results.
+ * and the parent znodes that belong to it, and writes the number and size of its results to done/<seg> (the "stamp").
  *
  * Before that, this rule deletes batches (shared payloads) that no task needs any more, and the conditions of tasks
  * that have ended.
@@ -166,7 +166,8 @@ retry_after(struct dispatcher *d, struct segment *segment, int64_t pause_ms)
 {
 	segment->closing.under_way = false;
 	segment->closing.at_ms = d->now_ms + pause_ms;
-	read_want_at(d->tree, segment->list, segment->closing.at_ms); /* the reply marks the segment as changed */
+	/* the reply causes the segment to be processed again */
+	read_want_at(d->tree, segment->list, segment->closing.at_ms);
 }
 
 /* Logs, once, that the segment cannot be deleted without an operator's help, and retries later. */
@@ -199,8 +200,8 @@ on_orphans_deleted(struct dispatcher *d, struct txn *txn, const struct zk_reply 
 }
 
 /*
- * Returns whether a child of retry/<seg> may be deleted. That includes marks, because a segment is deleted only when no
- * job needs them any more.
+ * Returns whether a child of retry/<seg> may be deleted: a retry record, or a mark that records unsuccessful tasks of a
+ * job. A segment is deleted only when no job needs its marks any more.
  */
 static bool
 is_orphan(const struct node *node)
@@ -259,7 +260,7 @@ handle_refused(struct dispatcher *d, struct segment *segment, const struct zk_re
 	else if (node == NODE_DONE_SEG && missing)
 		closing->done_missing = true;
 	else if (node == NODE_DONE_SEG && reply->rc == RC_BADVERSION)
-		; /* retention has marked it meanwhile; the retry lists the results again */
+		; /* retention has written done/<seg> meanwhile; the retry lists the results again */
 	else if (multi_outcome(reply) == MULTI_REFUSED) {
 		report_stuck(d, segment, rc_word(reply->rc));
 		return;
@@ -297,7 +298,10 @@ close_segment(struct dispatcher *d, struct segment *segment)
 
 	assert(closing->under_way && !closing->samples_left);
 	assert(segment->seg < segment->queue->tail_seg); /* the open segment is never deleted */
-	/* A second stamp raises the version to 2. The flag keeps it from being taken for retention's removal mark. */
+	/*
+	 * If done/<seg> was written before, this write raises its version to 2 or more, which normally means that its
+	 * results are being removed. The flag shows that they are not.
+	 */
 	stamp.stamp.thinned = closing->done_version > 0;
 	if (closing->samples_ok)
 		stamp.stamp.bytes = closing->sample_bytes * closing->result_count / closing->samples_ok;
@@ -384,7 +388,7 @@ process_segment(struct dispatcher *d, struct segment *segment)
 		return;
 	if (d->now_ms < closing->at_ms) {
 		if ((segment->final && !segment->task_count) || segment->batches_free || condition_orphans(segment))
-			/* the reply brings the segment here again */
+			/* the reply causes the segment to be processed again */
 			read_want_at(d->tree, segment->list, closing->at_ms);
 		return;
 	}

@@ -1,5 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* segment_close.h: deletes unused batches and conditions, and segments whose tasks have all ended. */
+/*
+ * segment_close.h: deletes unused batches (znodes with the payloads of several tasks) and start conditions, and
+ * segments whose tasks have all ended.
+ */
 #pragma once
 
 #include "core/leader/rule.h"

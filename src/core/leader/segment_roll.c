@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * segment_roll.c: rolls queues to a new segment, and creates the default queue. Any client that finds the open segment
- * full closes it and opens the next one, in one transaction.
+ * segment_roll.c: opens new segments (the parent znodes of a queue's tasks), and creates the default queue. Any client
+ * that finds the open segment full closes it and opens the next one, in one transaction called a "roll".
  */
 #include <assert.h>
 
@@ -18,7 +18,8 @@ on_rolled(struct dispatcher *d, struct txn *txn, const struct zk_reply *reply)
 	queue->rules->segment_roll.pending = false;
 	if (reply->rc == RC_OK)
 		plan_note(d->plan, NOTE_DEBUG, "queue %s: opened segment %u", queue->name, queue->tail_seg + 1);
-	read_want(d->tree, queue->tail); /* even after a failure, because a submitter may have rolled first */
+	/* even after a failure, because a submitter may have opened the segment first */
+	read_want(d->tree, queue->tail);
 }
 
 void

@@ -64,8 +64,9 @@ dispatcher_view(const struct dispatcher *d, struct dispatcher_view *view)
 }
 
 /*
- * Returns for how long the queue's oldest waiting task has waited, or -1 if there is none. Only the head of each heap
- * is examined. That is slightly inexact, because a requeued task returns to its original position.
+ * Returns for how many milliseconds the queue's oldest waiting task has waited, or -1 if there is none. Only the first
+ * task of each waiting list (a heap) is examined. That is slightly inexact, because a requeued task returns to its
+ * original position.
  */
 static int64_t
 oldest_ms(const struct queue *queue, int64_t now_ms)

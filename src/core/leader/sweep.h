@@ -17,7 +17,7 @@ typedef void sweep_end(struct dispatcher *d, void *owner, bool gone);
 struct sweep_conf {
 	struct node folder;
 	sweep_test *test;             /* NULL: all children are removed without being read */
-	enum record_kind record_kind; /* for the test; REC_NONE: the stat is enough */
+	enum record_kind record_kind; /* how to decode each child's data for the test; REC_NONE = read only its stat */
 	sweep_end *end;
 	void *owner;
 	uint32_t turn; /* if there are too many children to test in one sweep, the index at which to start */

@@ -6,8 +6,9 @@
  * same sequence number, so that the task keeps its position. This is the only create that can happen in a closed
  * segment, and only the leader does it, so the set of tasks in a closed segment's listing is still final.
  *
- * The time limit is part of the payload. A batch cannot be modified, because workers cache it, so a task from a batch
- * gets its own copy of the payload, and the "whole" flag in its name.
+ * The time limit is part of the payload. A batch (one znode with the payloads of several tasks) cannot be modified,
+ * because workers cache it. A task from a batch therefore gets its own copy of the payload, and the "whole" flag in its
+ * name.
  */
 #include <assert.h>
 
@@ -20,7 +21,10 @@ update_begin(struct dispatcher *d, txn_done *done)
 	return txn_new(d, "update", done, NULL);
 }
 
-/* A task from a batch has no data of its own, so a change of its name alone needs no read. */
+/*
+ * Recreating the task's znode requires its data. The exception is a change of only the priority of a task whose payload
+ * is in a batch znode, because its own znode is empty.
+ */
 bool
 update_wants_text(const struct request_item *asked)
 {

@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * hash_ring.h: consistent hashing for POLICY_HASH; only policy.c uses it. Each worker of a choice has a position on a
- * ring of 2^64 points. The ring is the caller's array, sorted by position, so no memory is allocated.
+ * hash_ring.h: consistent hashing for POLICY_HASH; only policy.c uses it. Each candidate worker (struct choice in
+ * policy.h) has a position on a ring of 2^64 points. The ring is the caller's array, sorted by position, so no memory
+ * is allocated.
  */
 #pragma once
 

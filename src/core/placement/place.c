@@ -73,8 +73,8 @@ place_room(const struct place_worker *worker, int priority, bool waiting)
 	if (behind <= 0)
 		return room;
 	/*
-	 * A worker that has stopped asking for prefetch would still start the claims that it keeps. Allow enough tasks
-	 * of the higher priority to take its next free slots.
+	 * A worker that no longer asks for prefetch still holds the claims that were not recalled (worker->keeps), and
+	 * would start them next. Allow enough tasks of the higher priority to take its next free slots instead.
 	 */
 	if (waiting && worker->keeps && worker->ahead < worker->load.slots)
 		room += worker->load.slots - worker->ahead;
@@ -160,7 +160,7 @@ place_match(const struct place_class *class, const struct place_worker *worker, 
 
 /*
  * Returns whether a task would fit even if the task that the worker is reserved for were already running. Tasks are not
- * prefetched onto reserved slots.
+ * assigned to wait for reserved slots.
  */
 static bool
 fits_beside_reserved(const struct placing *placing, const struct place_worker *worker)
@@ -224,8 +224,8 @@ is_failing(const struct streak *streak)
 }
 
 /*
- * Returns whether the class fails on at least two workers that are not barred from any other class. The tasks are then
- * to blame, and there is no point in waiting for a busy worker.
+ * Returns whether the class fails on at least two workers that are not barred (excluded) from any other class. The
+ * tasks rather than the workers are then at fault, and there is no point in waiting for a busy worker.
  */
 static bool
 tasks_are_at_fault(const struct place_class *class, uint64_t hash, struct place_worker *const *workers, int count)
@@ -249,7 +249,8 @@ enum bar
 place_bar(const struct place_class *class, uint64_t hash, struct place_worker *const *workers, int count,
     const struct place_worker *well, bool busy)
 {
-	int least = STREAK_MAX, second = STREAK_MAX; /* the two lowest streak lengths among the alternative workers */
+	/* the two shortest failure streaks among the workers that could do better */
+	int least = STREAK_MAX, second = STREAK_MAX;
 	const struct place_worker *best = NULL;
 	enum bar bar = BAR_NONE;
 	bool proved = false;
@@ -323,8 +324,9 @@ place_now(const struct place_kind *kind, const struct place_worker *worker, bool
 }
 
 /*
- * Refines a refusal for display. A missing resource takes precedence over missing slots, because slots become free soon
- * while resources may be held for long. A reservation or a suspect is the reason only if the task would otherwise fit.
+ * Chooses the most useful refusal for display. A missing resource takes precedence over missing slots, because slots
+ * become free soon while resources may be held for long. A reservation, or another task that must run alone, is the
+ * reason only if the task would otherwise fit.
  */
 static enum refusal
 refine_refusal(enum refusal refusal, const struct place_kind *kind, const struct place_worker *worker,
@@ -398,7 +400,9 @@ place_spread(const struct place_class *class, struct place_worker *const *worker
 			for (struct place_worker *worker = first->neighbour; worker != first;
 			     worker = worker->neighbour)
 				worker->beside = first->beside;
-	/* The labels of a lost worker may be unknown, so its tasks count against every label value. */
+	/*
+	 * The labels of a lost worker may be unknown, so its tasks count towards the spread limit of every label value.
+	 */
 	for (int i = 0; i < count; i++)
 		workers[i]->beside = workers[i]->labels->count ? workers[i]->beside + unlabeled : all;
 }

@@ -3,6 +3,9 @@
  * place.h: whether a worker can take a task of a given class now, and if not, why. The leader, zkq explain and zkq
  * simulate all use these functions, which have no side effects outside their arguments. Slots are counted in
  * thousandths (core/placement/resources.h).
+ *
+ * A class is a set of tasks with the same requirements, and a claim is a task that is assigned to a worker. A suspect
+ * is a task that may have crashed a worker, and therefore runs alone.
  */
 #pragma once
 
@@ -28,10 +31,10 @@ enum refusal {
 	REFUSAL_UNFIT,     /* Unfit: the worker reports that it is unhealthy */
 	REFUSAL_FAILING,   /* Failing: the class keeps failing here, and other workers may do better */
 	REFUSAL_SPREAD,    /* Spread: the class has reached its spread limit for this worker's label value */
-	REFUSAL_SUSPECT,   /* NoFreeSlot: the task is a suspect, and the worker has other tasks */
+	REFUSAL_SUSPECT,   /* NoFreeSlot: the task must run alone (a suspect), and the worker has other tasks */
 	REFUSAL_RESOURCE,  /* NoResource(gpu): other tasks are using the resource */
 	REFUSAL_NO_SLOT,   /* NoSlot: all slots and the prefetch allowance are taken */
-	REFUSAL_ALONE,     /* Alone: the worker runs a suspect, or is being emptied for one */
+	REFUSAL_ALONE,     /* Alone: the worker runs a task that must run alone, or is being emptied for one */
 	REFUSAL_RESERVED,  /* Reserved: the free capacity is reserved for a long-waiting task */
 	REFUSALS
 };
@@ -44,7 +47,7 @@ struct place_class {
 	const char *queue;
 	struct placing placing;
 	struct where where; /* placing.where, parsed */
-	int tries;          /* number of trial tasks that may still go to barred workers */
+	int tries;          /* tasks that may still be sent, as a trial, to workers on which the class keeps failing */
 };
 
 /* A set of tasks that are interchangeable for placement. */
@@ -56,46 +59,50 @@ struct place_kind {
 
 struct place_worker {
 	struct policy_worker load; /* must be first; load.free = slots not taken by claims, and may be < 0 */
-	int64_t ahead;             /* slots' worth of unstarted claims that the worker has asked to prefetch */
-	int64_t bridge; /* further prefetch that the leader grants for the class prefetch_class (leader/prefetch.c) */
+	/* slots' worth of tasks that the worker asks to hold in addition to those that it runs (prefetch) */
+	int64_t ahead;
+	int64_t bridge; /* additional prefetch for prefetch_class, to last through a failover (leader/prefetch.c) */
 	const struct place_class *prefetch_class;
 	int prefetch_priority;
-	int64_t keeps; /* the part of that further prefetch that is not recalled */
+	int64_t keeps; /* slots' worth of that additional prefetch that the leader does not ask the worker to return */
 	int claims;
-	bool alone; /* the worker has a suspect, and gets no other task */
+	bool alone; /* the worker has a task that must run alone (a suspect), and gets no other task */
 	bool draining, lost, unfit;
 	bool closed; /* no assignment can be sent to the worker right now */
 	/*
-	 * The worker is reserved for one task. If that task is a suspect, the worker gets no other task at or below
-	 * reserved_priority. Otherwise such tasks get only the capacity that remains beside reserved_need.
+	 * The worker is reserved for one waiting task. If that task must run alone (reserved_suspect), the worker gets
+	 * no other task at or below reserved_priority. Otherwise such tasks get only the capacity that remains after
+	 * subtracting reserved_need.
 	 */
 	bool reserved, reserved_suspect;
 	int reserved_priority;
-	const struct streak *streaks; /* failure streaks from the worker's report */
+	const struct streak *streaks; /* consecutive task failures per class, from the worker's report */
 	int streak_count;
-	const struct place_class *barred[STREAKS_MAX]; /* classes that this worker must leave to others (place_bar()) */
+	/* classes that keep failing here, and go to other workers (place_bar()) */
+	const struct place_class *barred[STREAKS_MAX];
 	int barred_count;
 	const void *reserved_for;       /* class of the reserved task; only compared, never dereferenced */
 	struct need reserved_need;      /* the requirements of the reserved task, or a part of them */
 	int64_t held[PRIORITY_MAX + 1]; /* slots taken by claims, per priority */
 	const char (*queues)[QUEUE_NAME_MAX + 1];
 	int queue_count;
-	const struct labels *labels;    /* from labels_of() */
-	const char *features;           /* as in struct rec_worker; may be NULL */
-	const struct amounts *all;      /* total resources */
-	struct amounts taken;           /* resources taken by claims */
-	struct fractions fractions;     /* fractional shares of indexed resources among those */
-	int of_class;                   /* scratch: tasks of the current class on this worker */
-	int beside;                     /* scratch: that count for all workers with the same spread label value */
-	struct place_worker *neighbour; /* scratch: circular list of those workers */
+	const struct labels *labels; /* from labels_of() */
+	const char *features;        /* as in struct rec_worker; may be NULL */
+	const struct amounts *all;   /* total resources */
+	struct amounts taken;        /* resources taken by claims */
+	struct fractions fractions;  /* the part of taken that consists of fractions of a unit, such as half a GPU */
+	int of_class;                /* scratch: tasks of the current class on this worker */
+	int beside; /* scratch: sum of of_class over the workers with the same value of the spread label */
+	struct place_worker *neighbour; /* scratch: circular list of the workers with that label value */
 	struct place_worker *other;     /* scratch: next list in the same hash bucket */
 };
 
 /* Initializes a class and parses placing->where. Returns false if the expression, and thus the class, is invalid. */
 bool place_class_init(struct place_class *class, const char *queue, const struct placing *placing);
 /*
- * Returns whether tasks of the class may be prefetched, that is, wait on a busy worker. This applies to tasks that need
- * at most one slot and have no resources, spread or named limits, because many of them may run per second.
+ * Returns whether tasks of the class may be prefetched, that is, assigned to a busy worker to wait there. This applies
+ * to tasks that need at most one slot and have no resources, spread or named limits, because many of them may run per
+ * second.
  */
 bool place_may_prefetch(const struct place_class *class);
 /*
@@ -127,9 +134,10 @@ bool place_fits(const struct place_class *class, const struct place_worker *work
 /* Returns the name of a resource, other than slots, that the worker lacks for one more task, or NULL. */
 const char *place_missing_resource(const struct place_class *class, const struct place_worker *worker);
 /*
- * place_bar() bars workers on which a class keeps failing, so that they get no more of its tasks while another worker
- * could do better. Another worker counts if it has capacity for such a task, is running one, or is "well" (the last
- * that completed one), unless its report shows the same failures. If the class fails everywhere, no worker is barred.
+ * place_bar() bars (excludes) workers on which a class keeps failing, so that they get no more of its tasks while
+ * another worker could do better. Another worker counts if it has capacity for such a task, is running one, or is the
+ * argument "well" (the last worker that completed one, or NULL), unless its report shows the same failures. If the
+ * class fails everywhere, no worker is barred.
  *
  * hash is the hash of the class. If busy is set, workers without capacity also count, unless the class fails on two
  * workers that are not barred from anything. Call the function for all classes without busy first, and then with it.
@@ -137,15 +145,21 @@ const char *place_missing_resource(const struct place_class *class, const struct
  */
 enum bar {
 	BAR_NONE,
-	BAR_GUESSED, /* workers were barred, but no other worker has tried the class */
+	BAR_GUESSED, /* workers were barred, but no other worker has shown that it can run the class */
 	BAR_PROVED
 };
 enum bar place_bar(const struct place_class *class, uint64_t hash, struct place_worker *const *workers, int count,
     const struct place_worker *well, bool busy);
-/* Returns the failure streak that the worker reports for the class, or NULL. */
+/*
+ * Returns the consecutive failures that the worker reports for the class, whose hash is given, or NULL if it reports
+ * none.
+ */
 const struct streak *place_streak(const struct place_worker *worker, const struct place_class *class, uint64_t hash);
 bool place_barred(const struct place_worker *worker, const struct place_class *class);
-/* Computes "beside" for each worker from the of_class counts. */
+/*
+ * Sets each worker's "beside" to the number of tasks of the class on all workers that share its value of the spread
+ * label. of_class must be set.
+ */
 void place_spread(const struct place_class *class, struct place_worker *const *workers, int count);
 /* Updates "beside" after one task was assigned to the worker. Nothing else may have changed since place_spread(). */
 void place_spread_one(struct place_worker *worker);

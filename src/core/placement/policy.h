@@ -12,12 +12,12 @@
 #include "core/util/rng.h"
 
 #define POLICY_DEFAULT POLICY_LEAST_LOADED /* chosen by measurement; see the table in zkq-simulate(1) */
-#define HASH_BOUND 1.25 /* a worker gets no tasks by affinity key above this multiple of the mean load */
+#define HASH_BOUND 1.25                    /* hash policy: a worker above this multiple of the mean load is skipped */
 #define RING_PARTS 256
 
 /*
  * The view that policies have of a worker. The struct lives as long as the worker is known, and may be part of only one
- * choice at a time. Slots are in thousandths.
+ * struct choice at a time. Slots are in thousandths.
  */
 struct policy_worker {
 	const char *name;
@@ -30,9 +30,9 @@ struct policy_worker {
 	const char *location; /* NULL = none */
 	/* Private to the policies; zero for a new worker: */
 	double credit;   /* weighted: progress towards the worker's next turn, -0.5 to 0.5 */
-	uint64_t served; /* value of policy_history.served when the worker last got a task */
+	uint64_t served; /* policy_history.served when the worker last got a task; lower = longer ago */
 	uint64_t point;  /* hash: position on the ring */
-	/* Valid only during a choice: */
+	/* Valid only between choice_begin() and choice_end(): */
 	int at;
 	double rank;   /* the worker with the smallest rank is next */
 	uint64_t turn; /* breaks ties in rank; the smallest is next */
@@ -51,7 +51,7 @@ struct choice {
 	int count;                      /* the first count workers are still candidates */
 	struct policy_history *past;
 	struct rng *rng;
-	double now; /* weighted: the current virtual time */
+	double now; /* weighted policy: the rank (virtual time) of the latest selection */
 	/* State of POLICY_HASH (core/placement/hash_ring.h): */
 	bool ring;
 	double slots, taken;

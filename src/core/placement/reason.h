@@ -15,7 +15,7 @@ enum reason {
 	REASON_SUBMITTING,  /* the task's job has not been accepted yet */
 	REASON_NO_LEADER,   /* no dispatcher leads, so nothing is assigned */
 	REASON_TAKING_OVER, /* a new leader is still reading the tree */
-	REASON_INBOX,       /* not yet moved from the inbox into the queue */
+	REASON_INBOX,       /* the leader has not yet moved the task from the inbox into the queue */
 	REASON_WORKER_LOST, /* assigned to a worker whose session has ended */
 	REASON_NOT_STARTED, /* assigned to a worker that has not started it yet */
 	REASON_DELAYED,     /* waiting for its start time, or for a retry or snooze delay */
@@ -36,10 +36,10 @@ enum reason {
 	REASON_NO_RESOURCE, /* other tasks are using a resource that it needs */
 	REASON_PRIORITY,    /* no slot is free, and tasks of a higher priority get the next ones */
 	REASON_NO_SLOT,     /* all slots are taken, or will be by earlier tasks */
-	REASON_ALONE,       /* the free slots are on a worker that runs or awaits a suspect */
+	REASON_ALONE,       /* the free slots are on a worker that is kept for a task that must run alone */
 	REASON_RESERVED,    /* the free slots are reserved for a task that has waited longer */
 	REASON_RATE,        /* slots are free, but the dispatcher's rate limit applies */
-	REASON_READY,       /* a slot is free, and the leader's next round assigns the task */
+	REASON_READY,       /* a slot is free, and the leader is about to assign the task */
 	REASON_NONE,        /* the task is running */
 	REASON_UNKNOWN,     /* the data that determines the reason was not read */
 	REASONS

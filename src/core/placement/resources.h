@@ -57,7 +57,7 @@ struct resource {
 	const char *const *things;
 };
 
-/* The resources that a worker has granted to an attempt. */
+/* The resources that a worker has allocated to one attempt (execution) of a task. */
 struct grant {
 	struct need need;
 	/* For each entry of need.resources, the granted units, such as "0,2"; NULL = the resource is only counted. */

@@ -8,7 +8,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-/* The lines of a group at the current priority. */
+/* The waiting tasks of one fair-share group at the priority that is being placed, as one line per class. */
 struct round_group {
 	struct round_class *class; /* the class that holds the group's state */
 	struct round_line *top;    /* root of a pairing heap, the line with the oldest first task; NULL = empty */
@@ -73,7 +73,10 @@ round_class_add(struct round_queue *queue, struct round_class *class)
 		class->lines[i] = (struct round_line){ .class = class, .suspect = i };
 }
 
-/* Removes a class from its group. If the class holds the group's state, another member takes that over. */
+/*
+ * Removes a class from its fair-share group. If the class stores the group's state, another class of the group takes
+ * that over.
+ */
 static void
 leave_group(struct round_class *class)
 {
@@ -272,9 +275,9 @@ find_streak_class(const struct round *round, const struct streak *streak)
 }
 
 /*
- * Lets trial tasks through to barred workers if no other worker has tried the class. The others may stay busy for
- * hours, and the tasks rather than the barred workers may be at fault. The number of trial tasks doubles every
- * TRIAL_INTERVAL_MS.
+ * Allows a few trial tasks onto workers that are barred because the class keeps failing there, if no other worker has
+ * shown that it can run the class. The others may stay busy for hours, and the tasks rather than the barred workers may
+ * be at fault. The number of trial tasks doubles every TRIAL_INTERVAL_MS.
  */
 static void
 allow_trial_tasks(struct round *round, struct round_class *class)
@@ -299,7 +302,7 @@ allow_trial_tasks(struct round *round, struct round_class *class)
 		round->again_ms = class->try_ms;
 }
 
-/* Calls place_bar() for each class that has a failure streak on some worker. */
+/* Excludes workers from the classes that keep failing on them, by calling place_bar() once for each such class. */
 static void
 bar_failing_classes(struct round *round, bool busy)
 {
@@ -340,7 +343,10 @@ end_choice(struct round *round)
 	round->chooser = NULL;
 }
 
-/* Starts a choice among all workers that can take a task of the line at its current stage. */
+/*
+ * Collects the workers that can take a task of the line, and starts the policy's choice among them. line->stage
+ * determines whether the task must start at once or may wait on the worker.
+ */
 static void
 begin_choice(struct round *round, struct round_line *line, int priority)
 {
@@ -395,8 +401,8 @@ is_full(const struct place_worker *worker, int priority)
 }
 
 /*
- * Samples workers for a random policy. Each suitable worker is as likely as in a choice among all of them. Returns NULL
- * if the sample has too few.
+ * Selects a worker for a randomized policy by drawing a few at random. Each suitable worker is as likely as in a choice
+ * among all of them. Returns NULL if too few of the drawn workers can take the task.
  */
 static struct place_worker *
 draw_worker(struct round *round, const struct round_line *line, const struct place_kind *kind, enum policy policy)
@@ -424,8 +430,8 @@ draw_worker(struct round *round, const struct round_line *line, const struct pla
 }
 
 /*
- * Returns the next suitable worker from an ordered choice that all classes share, or NULL after DRAWS misses. Workers
- * that cannot take this task are removed from the choice temporarily.
+ * Returns the next worker, in the policy's order, that can take the task, or NULL after DRAWS unsuitable ones. All
+ * classes share this order, so unsuitable workers are removed from it only temporarily.
  */
 static struct place_worker *
 next_worker(struct round *round, const struct round_line *line, const struct place_kind *kind, enum policy policy)
@@ -460,9 +466,9 @@ next_worker(struct round *round, const struct round_line *line, const struct pla
 }
 
 /*
- * Tries to find a worker without a full scan, which, repeated whenever another class has its turn, would cost tasks
- * times workers. Returns NULL if a full scan is needed, because few workers can take the task or the policy depends on
- * the task.
+ * Tries to find a worker without scanning all of them. A scan at every change of class would take time proportional to
+ * tasks times workers. Returns NULL if a full scan is needed, because few workers can take the task or the policy
+ * depends on the task.
  */
 static struct place_worker *
 sample_workers(struct round *round, const struct round_line *line, const struct place_kind *kind)
@@ -688,8 +694,8 @@ may_assign(const struct round *round)
 }
 
 /*
- * Assigns tasks of the queue for one turn. Returns true if the queue's deficit is used up, and false if nothing more
- * can be assigned from it in this round.
+ * Assigns tasks of the queue for one turn of the deficit round robin. Returns true if the queue has used up its credit
+ * of slots (deficit), and false if nothing more can be assigned from it in this round.
  */
 static bool
 serve_queue(struct round *round, struct round_queue *queue, int priority)
@@ -752,7 +758,7 @@ place_priority(struct round *round, int priority)
 
 /* ---- reservations ---- */
 
-/* A line whose first task needs a reservation. */
+/* A line whose first waiting task needs a worker to be reserved for it. */
 struct starving {
 	struct round_line *line;
 	const struct place_worker *was; /* the worker reserved for the line in the previous round, or NULL */
@@ -768,13 +774,13 @@ struct reservation {
 	struct starving *list;
 	int count, room;
 	int idling;   /* number of workers on which slots are kept idle */
-	bool suspect; /* a worker is already being emptied for a suspect */
+	bool suspect; /* a worker is already being emptied for a task that must run alone */
 };
 
 /*
  * Returns whether the line needs no reservation, because its tasks are small enough for any slot that becomes free, and
- * only some of the workers are ever reserved. This fails if just one worker matches, which may be reserved again and
- * again.
+ * only some of the workers are ever reserved. That does not hold if just one worker matches, which may be reserved for
+ * others again and again, unless the class already has assigned tasks.
  */
 static bool
 gets_next_free_slot(const struct round *round, const struct round_line *line)
@@ -810,7 +816,8 @@ is_starving(const struct round *round, const struct reservation *reservations, s
 }
 
 /*
- * Returns whether the task gets its reservation ahead of others, which must not take the capacity being freed for it.
+ * Returns whether the task gets its reservation ahead of others: it must run alone, or tasks are being preempted for
+ * it. Other tasks must not take the capacity that is being freed for it.
  */
 static bool
 comes_first(const struct starving *one)
@@ -819,8 +826,8 @@ comes_first(const struct starving *one)
 }
 
 /*
- * Returns whether a class of single-slot tasks has assigned tasks. Such a class is not starving, even if its tasks are
- * older than a larger one.
+ * Returns whether the class needs at most one slot and no resources, and has assigned tasks. Such a class is not
+ * starving, so it yields to a class of larger tasks even if its own have waited longer.
  */
 static bool
 makes_progress(const struct round_class *class)
@@ -828,7 +835,10 @@ makes_progress(const struct round_class *class)
 	return class->claims && class->place.placing.need.slots <= UNIT && !class->place.placing.need.resources.count;
 }
 
-/* Orders starving lines by precedence. The last criterion is the waiting time, so that no task is overtaken forever. */
+/*
+ * Orders the lines that need a reservation by precedence. The last criterion is the waiting time, so that no task is
+ * overtaken forever.
+ */
 static int
 compare_by_wait(const void *a, const void *b)
 {
@@ -897,8 +907,9 @@ compute_outlook(const struct round_line *line, const struct place_worker *worker
 }
 
 /*
- * Returns whether worker "one" is a better reservation than "other". With the same outlook, the previously reserved
- * worker wins; otherwise each round could start over with another worker.
+ * Returns whether worker "one" is better to reserve than "other". If both are expected to have capacity equally soon
+ * (enum outlook), "was", the worker reserved in the previous round, wins; otherwise each round could start over with
+ * another worker.
  */
 static bool
 frees_up_sooner(const struct round_line *line, const struct place_worker *one, const struct place_worker *other,
@@ -1021,8 +1032,8 @@ reserve_workers(struct round *round)
 /* ---- tasks bound to one worker ---- */
 
 /*
- * Sets capacity aside for a bound task that cannot start yet; it counts as taken until round_unbook(). For a suspect,
- * the worker must become empty, so it gets no other tasks.
+ * Sets capacity aside for a task that must go to one particular worker and cannot start yet; the capacity counts as
+ * taken until round_unbook(). If the task must run alone, the worker must become empty, so it gets no other tasks.
  */
 static void
 book_slots(struct round *round, struct round_bound *bound)
@@ -1038,7 +1049,10 @@ book_slots(struct round *round, struct round_bound *bound)
 	bound->booked = true;
 }
 
-/* A worker on which tasks of the class keep failing still gets those that cannot run elsewhere. */
+/*
+ * Returns whether the task fits on its worker now. A pinned task cannot run elsewhere, so it is accepted even if tasks
+ * of its class keep failing on that worker.
+ */
 static bool
 has_room_for(const struct round_bound *bound, const struct place_kind *kind)
 {

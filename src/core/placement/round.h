@@ -5,8 +5,9 @@
  * embeds them in its own queues, classes and workers. The cost of a round depends on the numbers of queues, classes,
  * workers and assigned tasks, but not on the number of waiting tasks.
  *
- * A "line" holds the waiting tasks of one class and priority in order of arrival; suspects have a separate line. Tasks
- * are chosen by these rules, from the outermost to the innermost:
+ * A "line" holds the waiting tasks of one class and priority in order of arrival. Suspects (tasks that may have crashed
+ * a worker, and so must run alone) have a separate line. A "group" is a name that submitters give to tasks, in order to
+ * share a queue fairly. Tasks are chosen by these rules, from the outermost to the innermost:
  *
  *     priority   The highest goes first. A task that fits on no worker does not block others.
  *     queues     Queues share the slots by weight, using deficit round robin (Shreedhar and Varghese, 1995).
@@ -27,9 +28,9 @@
 struct round_queue;
 struct round_class;
 
-/* The first task of a line. */
+/* The first task of a line, which is the list of waiting tasks of one class and priority. */
 struct round_task {
-	uint32_t seg, seq; /* order of arrival */
+	uint32_t seg, seq; /* segment and sequence number, which give the order of arrival */
 	uint64_t key;      /* hash of the affinity key; 0 = none */
 	int64_t since_ms;  /* time since which the task has been waiting */
 	const char *avoid; /* name of a worker to use only as a last resort, or NULL */
@@ -54,21 +55,22 @@ struct round_class {
 	struct round_queue *queue;
 	struct round_class *next; /* next class of the queue */
 	bool known;               /* round_class_set_placing() has set place; until then, no task is assigned */
-	bool unread; /* still being read; if the class has claims, the free capacity of workers is unknown */
-	int claims;  /* tasks that are assigned to workers */
+	/* the class znode is still being read; if it has claims, the free capacity of workers is unknown */
+	bool unread;
+	int claims;                    /* tasks that are assigned to workers */
 	int waiting[PRIORITY_MAX + 1]; /* waiting tasks per priority, including suspects */
 	/* Private to round.c: */
-	struct round_line lines[2];      /* indexed by whether the tasks are suspects */
-	struct round_class *group;       /* the class that holds the state of this class's group */
-	int64_t served;                  /* slots given to the group, in thousandths */
-	struct round_group *visit;       /* the group's heap at the current priority */
+	struct round_line lines[2];      /* the waiting tasks: [0] ordinary ones, [1] those that must run alone */
+	struct round_class *group;       /* the class that stores served and visit for the whole fair-share group */
+	int64_t served;                  /* slots assigned so far to the fair-share group, in thousandths */
+	struct round_group *visit;       /* the group's lines at the priority that is being placed */
 	int uses[LIMITS_MAX];            /* index in round.uses of each named limit */
 	const struct place_worker *well; /* last worker that completed a task of the class; never dereferenced */
-	int64_t last_success_ms;         /* when that happened */
-	uint32_t barred_round;           /* the last pass in which place_bar() was called for the class */
-	enum bar bar;                    /* the result of that call */
-	int tried;                       /* size of the last batch of trial tasks for barred workers */
-	int64_t try_ms;                  /* time of the next batch of trial tasks; 0 = none planned */
+	int64_t last_success_ms;         /* the time of that completion */
+	uint32_t barred_round;           /* value of round.round when place_bar() was last called for the class */
+	enum bar bar;                    /* whether that call excluded workers on which the class fails */
+	int tried;                       /* number of tasks last allowed onto the excluded workers as a trial */
+	int64_t try_ms;                  /* when the next such trial begins; 0 = none planned */
 };
 
 struct round_queue {
@@ -76,21 +78,21 @@ struct round_queue {
 	struct round_queue *next;
 	struct round_class *classes;
 	bool open;   /* the queue has been read and is not being deleted */
-	bool paused; /* only hook tasks are assigned */
+	bool paused; /* the queue is paused: only hook tasks are assigned */
 	enum policy policy;
 	int weight;    /* 1 to WEIGHT_MAX */
-	int64_t limit; /* 0 = none */
+	int64_t limit; /* maximum number of assigned tasks; 0 = no limit */
 	int claims;
 	int waiting[PRIORITY_MAX + 1];
 	/* Private to round.c: */
 	int64_t deficit[PRIORITY_MAX + 1];
-	int64_t served; /* "served" of the group that was served last; new groups start at this value */
+	int64_t served; /* round_class.served of the group that got a task last; new groups start at this value */
 	struct round_visit *visit;
 };
 
 /*
- * A task that is bound to one worker. It goes there before all other tasks as soon as it fits, and capacity is set
- * aside for it until then.
+ * A task that must go to one particular worker, because it is pinned to it or is migrating to it. It is assigned before
+ * all other tasks as soon as it fits, and capacity is set aside for it until then.
  */
 struct round_bound {
 	struct round_class *class;
@@ -111,8 +113,8 @@ struct round_limit {
 };
 
 /*
- * A reservation of a worker for the first task of a line. The pointers are only compared and never dereferenced,
- * because their targets may have been freed.
+ * A reservation of a worker for the first waiting task of a class. The pointers are only compared and never
+ * dereferenced, because their targets may have been freed.
  */
 struct round_reserved {
 	const struct round_line *line;
@@ -123,7 +125,7 @@ struct round_reserved {
 };
 
 #define RESERVED_MAX 8   /* each reservation costs a scan of all workers in every round */
-#define RESERVED_PART 10 /* reservations keep slots idle on at most one worker in this many (but at least one) */
+#define RESERVED_PART 10 /* at most 1 / RESERVED_PART of the workers (but at least one) keep reserved slots idle */
 
 struct round {
 	/* Set by the caller: */
@@ -133,7 +135,8 @@ struct round {
 	int waiting[PRIORITY_MAX + 1];
 	const struct round_limit *limits;
 	int limit_count;
-	struct round_bound *bound; /* only of open queues and known classes, in order of precedence */
+	/* tasks for one particular worker; only of open queues and known classes, in order of precedence */
+	struct round_bound *bound;
 	int bound_count;
 	int most; /* maximum number of tasks to assign; 0 = no limit, < 0 = none */
 	struct rng *rng;
@@ -144,8 +147,8 @@ struct round {
 	/* Assigns the first task of the line to the worker. Must call round_add_waiting() and round_add_claim(). */
 	void (*give)(void *context, struct round_line *line, int priority, struct place_worker *worker);
 	/*
-	 * Called when a bound task fits on its worker. Assigns it like give(), or, if it is away, recalls it from the
-	 * other worker. The second case may be repeated in later rounds.
+	 * Called when a task for one particular worker fits there. Assigns it like give(), or, if another worker still
+	 * has it (bound->away), asks that worker to return it. The second case may be repeated in later rounds.
 	 */
 	void (*give_bound)(void *context, const struct round_bound *bound);
 	/* Returns the number of tasks of the class that the worker has. */
@@ -153,9 +156,10 @@ struct round {
 	/* Private to round.c: */
 	struct round_queue *turn[PRIORITY_MAX + 1];
 	struct policy_history past;
-	struct choice choice;       /* the current choice of workers */
-	struct round_line *chooser; /* the line that choice is for; NULL = no choice is in progress */
-	struct round_line anybody;  /* placeholder chooser for a choice that all classes share */
+	struct choice choice; /* the current choice of workers */
+	/* the line whose tasks "choice" selects workers for; NULL = no choice is in progress */
+	struct round_line *chooser;
+	struct round_line anybody; /* a dummy line: chooser points to it while all classes share one choice */
 	struct round_reserved reserved[RESERVED_MAX];
 	int reserved_count;
 	struct arena *arena;
@@ -172,7 +176,7 @@ struct round {
 
 /* A worker counts as healthy for a class for this long after a success, even while it is busy. */
 #define RECENT_SUCCESS_MS (10 * 60 * 1000)
-/* If the other workers are busy, trial tasks go to barred workers at this interval. */
+/* While the other workers are busy, workers on which a class keeps failing get a few of its tasks at this interval. */
 #define TRIAL_INTERVAL_MS 30000
 #define RESERVE_AFTER_MS (5 * 60 * 1000) /* waiting time after which capacity is reserved for a task */
 #ifndef PREEMPT_AFTER_MS
@@ -185,8 +189,8 @@ void round_queue_remove(struct round *round, struct round_queue *queue);
 void round_class_add(struct round_queue *queue, struct round_class *class);
 void round_class_remove(struct round_class *class);
 /*
- * Sets the requirements of a class. The caller must call round_remove_claim() for each of its claims before, and
- * round_add_claim() afterwards. Returns false and leaves the class unchanged if the requirements are invalid.
+ * Sets the requirements of a class. The caller must call round_remove_claim() for each of its assigned tasks before,
+ * and round_add_claim() afterwards. Returns false and leaves the class unchanged if the requirements are invalid.
  */
 bool round_class_set_placing(struct round_class *class, const struct placing *placing);
 
@@ -199,15 +203,18 @@ bool round_class_open(const struct round_class *class);
  */
 void round_add_claim(struct round_class *class, int priority, struct place_worker *worker);
 void round_remove_claim(struct round_class *class, int priority, struct place_worker *worker);
-/* Records that a task has ended on the worker. This counts as a success unless the worker reports a failure streak. */
+/*
+ * Records that a task has ended on the worker. The worker then counts as healthy for the class (see RECENT_SUCCESS_MS),
+ * unless it reports that the latest tasks of the class have failed.
+ */
 void round_ended(struct round_class *class, const struct place_worker *worker, int64_t now_ms);
 /* Adds "more", which may be negative, to the number of waiting tasks. */
 void round_add_waiting(struct round *round, struct round_class *class, int priority, int more);
 
 /*
- * Counts the claims against each named limit, in round->arena. Returns false if a class with claims is still being
- * read, because it may name any limit. All classes are counted even then: round_within_limits() is also called after
- * the round.
+ * Counts the assigned tasks that use each named concurrency limit, in round->arena. Returns false if a class with
+ * assigned tasks is still being read, because it may name any limit. All classes are counted even then:
+ * round_within_limits() is also called after the round.
  */
 bool round_count_limits(struct round *round);
 /*
@@ -220,7 +227,10 @@ void round_use_limits(struct round *round, const struct round_class *class, int6
 
 /* Returns whether the limits allow one more task of the class. After a round, the round's arena must still be valid. */
 bool round_within_limits(const struct round *round, const struct round_class *class);
-/* If the class has a spread limit, sets of_class and beside of every worker for it. */
+/*
+ * If the class has a spread limit, counts its tasks per worker (place_worker.of_class) and per value of the spread
+ * label (place_worker.beside).
+ */
 void round_count_spread(struct round *round, const struct round_class *class);
 /*
  * Reserves the worker for the first task of the class, however long that has waited, because tasks there are being
@@ -229,11 +239,12 @@ void round_count_spread(struct round *round, const struct round_class *class);
 void round_reserve(struct round *round, struct round_class *class, int priority, struct place_worker *worker);
 
 /*
- * Runs a round and returns the number of tasks assigned. Temporary memory comes from arena. Bound tasks go first,
- * regardless of round->most.
+ * Runs a round and returns the number of tasks assigned. Temporary memory comes from arena. Tasks that must go to one
+ * particular worker (round->bound) are assigned first, even beyond the maximum in round->most.
  */
 int round_place(struct round *round, struct arena *arena);
 /*
- * Releases the capacity that the round has set aside for bound tasks. Call this after the last query about the round.
+ * Releases the capacity that the round has set aside for tasks that wait for one particular worker (round->bound). Call
+ * this after the last query about the round.
  */
 void round_unbook(struct round *round);

@@ -175,7 +175,10 @@ assign_tokens(struct submitter *s, struct group *group)
 	for (int i = 0; i < group->item_count; i++) {
 		struct item *item = group->items[i];
 
-		/* A token from an earlier attempt can be reused, because the task is certainly not stored. */
+		/*
+		 * The token (the random part of the task's id) of an earlier attempt can be reused, because the task is
+		 * certainly not stored.
+		 */
 		if (!item->in_batch && (!item->token[0] || token_is_batch(item->token, NULL, NULL)))
 			rng_token(&s->rng, item->token, TOKEN_LEN);
 	}
@@ -347,8 +350,8 @@ group_send(struct submitter *s, struct group *group, struct plan *plan)
 	group->settled = false;
 	group->settled_ms = 0;
 	/*
-	 * Use a new token for each attempt, so that a delayed earlier request cannot recreate the znode after its job
-	 * was abandoned.
+	 * Give the job a new token (id) for each attempt, so that a delayed earlier request cannot recreate its
+	 * ephemeral znode after the job was abandoned.
 	 */
 	if (group->items[0]->job.kind == JOB_BEGIN)
 		rng_token(&s->rng, group->items[0]->token, TOKEN_LEN);

@@ -33,7 +33,7 @@ struct group {
 	struct group *next;
 	struct submit_queue *queue;
 	enum group_state state;
-	uint64_t series; /* id of the request series in progress; 0 = none */
+	uint64_t series; /* id carried by the group's current ZooKeeper requests (series_new()); 0 = none */
 	uint32_t seg;    /* segment that the group was last sent to */
 	int64_t session; /* ZooKeeper session in which the group was last sent */
 	struct item *items[MULTI_TASKS_MAX];
@@ -46,8 +46,8 @@ struct group {
 	} classes[MULTI_TASKS_MAX];
 	int class_count;
 	int class_missing; /* in GROUP_CLASS: index of the missing class in classes */
-	/* The remaining members are used in GROUP_UNKNOWN. */
-	bool settled;       /* the lost request can no longer be applied */
+	/* The remaining members are used in GROUP_UNKNOWN, to find out whether the tasks were stored. */
+	bool settled;       /* the submit request whose reply was lost can no longer be applied */
 	int64_t settled_ms; /* if closing the segment failed: when the old session is certainly over; 0 = not set */
 	int lookup_pending; /* number of outstanding replies of the lookup */
 	bool lookup_found, lookup_failed;
@@ -58,9 +58,9 @@ struct group {
 struct group *group_form(struct submitter *s, struct submit_queue *queue);
 /* Sends a group in GROUP_WAITING to the open segment of its queue. */
 void group_send(struct submitter *s, struct group *group, struct plan *plan);
-/* Handles a reply to the group's current request series. May free the group. */
+/* Handles a reply to one of the group's current ZooKeeper requests. May free the group. */
 void group_reply(struct submitter *s, struct group *group, const struct core_event *event, struct plan *plan);
-/* Changes the state and ends the current request series, so that late replies to it are ignored. */
+/* Changes the group's state and resets group->series, so that late replies to its earlier requests are ignored. */
 void group_set_state(struct submitter *s, struct group *group, enum group_state state);
 /* Gives every task of the group the same answer, and frees the group. */
 void group_answer(struct submitter *s, struct group *group, enum answer_kind kind, enum refused_code code,

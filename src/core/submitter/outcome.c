@@ -44,8 +44,8 @@ on_close_reply(struct submitter *s, struct group *group, const struct core_event
 }
 
 /*
- * Looks for the group's first task. A task moves from tasks to done, or to dead and from there to done, so reading in
- * that order cannot miss it. One token is enough, because the group is stored atomically.
+ * Looks for the group's first task. A task moves from tasks/ to done/, or to dead/ and from there to done/, so reading
+ * in that order cannot miss it. One task is enough, because the group is stored atomically.
  */
 static void
 find_token(struct group *group, struct plan *plan)
@@ -93,7 +93,7 @@ lists_token(const struct zk_reply *reply, const char *token)
 	return false;
 }
 
-/* The group is certainly not stored, so it can be sent again with the same tokens. */
+/* The group's tasks are certainly not stored, so they can be sent again with the same tokens (ids). */
 static void
 handle_not_accepted(struct submitter *s, struct group *group)
 {
@@ -134,7 +134,10 @@ on_lookup_reply(struct submitter *s, struct group *group, const struct core_even
 	} else if (reply->tag == TAG_LOOK_RESULT && reply->rc == RC_OK) {
 		group->lookup_found = true;
 	} else if (reply->tag == TAG_LOOK_PARENT) {
-		/* Up to version 1, the results are complete. Version 2 means that removal has begun. */
+		/*
+		 * Up to data version 1 of done/<seg>, its results are complete. Version 2 means that their removal has
+		 * begun.
+		 */
 		group->lookup_results_gone = reply->rc != RC_OK || reply->stat.version >= 2;
 	} else if (reply->tag != TAG_LOOK_SYNC && reply->rc != RC_OK && reply->rc != RC_NONODE) {
 		group_answer(s, group, ANSWER_UNKNOWN, REFUSED_NONE,

@@ -72,7 +72,7 @@ struct submitter {
 	int32_t session_timeout_ms;
 	int64_t pause_until_ms; /* no request is sent before this time */
 	uint64_t last_series;
-	int in_flight; /* number of groups in GROUP_SENT */
+	int in_flight; /* number of submit transactions in flight (groups in GROUP_SENT) */
 	struct submission *submissions;
 	struct submit_queue *queues;
 	struct wait_segment *wait_segments[WAIT_SEGMENT_BUCKETS];

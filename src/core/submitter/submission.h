@@ -12,8 +12,8 @@ struct item {
 	struct submission *owner;
 	int index;      /* position in the call */
 	bool batch;     /* the payload may share a batch znode with other tasks */
-	bool in_batch;  /* the payload is in a batch znode of the current group */
-	bool forgotten; /* the caller gave up and has its answer; must not be sent again */
+	bool in_batch;  /* the payload shares a batch znode with other tasks of its submit transaction */
+	bool forgotten; /* the caller has given up and has been answered, so the task must not be sent again */
 	const char *text;
 	size_t len;
 	int priority;
@@ -22,9 +22,9 @@ struct item {
 	struct condition *conditions;
 	int condition_count;
 	struct rec_result *dead_letter; /* dead letter that this task replaces, or NULL */
-	bool no_result;                 /* keep no result for the dead letter: retention has removed done/<seg> */
+	bool no_result; /* replace the dead letter without writing a result, because done/<seg> has been removed */
 	struct job_step job;
-	char token[TOKEN_MAX + 1]; /* for a JOB_PART, the token of its first member */
+	char token[TOKEN_MAX + 1]; /* last part of the task's id; for a JOB_PART, that of its first task */
 };
 
 /* A submit call. The submission owns its items and their strings. */

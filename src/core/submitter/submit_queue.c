@@ -126,8 +126,8 @@ submit_queue_accepted(struct submit_queue *queue, uint32_t seg, int tasks, size_
 /* ---- reading the queue state ---- */
 
 /*
- * Returns an upper bound on the live tasks: the last count, plus the larger of the capacity of the segments opened
- * since then and the number of tasks that this client has submitted since then.
+ * Returns an upper bound on the queue's unfinished tasks: the last count, plus the larger of the capacity of the
+ * segments opened since then and the number of tasks that this client has submitted since then.
  */
 static int64_t
 live_estimate(const struct submit_queue *queue)
@@ -139,8 +139,8 @@ live_estimate(const struct submit_queue *queue)
 
 /*
  * Returns true if the next item would exceed waiting_max in a queue that holds the given number of tasks. A job is
- * checked once, at its beginning, for all members. Otherwise two large jobs could fill the queue together and both be
- * refused.
+ * checked once, when its submission begins, for all of its tasks. Otherwise two large jobs could fill the queue
+ * together and both be refused.
  */
 static bool
 exceeds_waiting_max(const struct submit_queue *queue, int64_t tasks)

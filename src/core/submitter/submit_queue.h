@@ -30,12 +30,12 @@ enum tail_error {
 struct submit_queue {
 	struct submit_queue *next;
 	char name[QUEUE_NAME_MAX + 1];
-	struct item *first, **last; /* tasks that are in no group yet */
+	struct item *first, **last; /* tasks that are not yet part of a submit transaction (group) */
 	struct group *groups;       /* in submission order */
 
-	enum tail_state state; /* in READING, MISSING and ROLLING, the requests of series are in flight */
+	enum tail_state state; /* in READING, MISSING and ROLLING, requests with the id "series" are in flight */
 	uint64_t series;
-	int left;                /* number of outstanding replies of the series */
+	int left;                /* number of those requests that have no reply yet */
 	enum tail_error trouble; /* most significant error in the replies so far */
 	bool sync;               /* sync before the next read, because the server may be lagging */
 
@@ -53,7 +53,7 @@ struct submit_queue {
 	int64_t leader_checked_until_ms; /* time until which the last check for a leader remains valid */
 	bool alone;    /* the last check found no dispatcher, so no leader enforces the memory budget */
 	bool counted;  /* count and count_tail are valid */
-	int64_t count; /* upper bound on the live tasks at the time when the tail was count_tail */
+	int64_t count; /* upper bound on the queue's unfinished tasks when segment count_tail was the open one */
 	uint32_t count_tail;
 	int64_t accepted; /* tasks of this client accepted since count was taken */
 	int64_t full_until_ms;
@@ -86,13 +86,16 @@ bool submit_queue_has_room(struct submitter *s, struct submit_queue *queue, cons
 /* Records that tasks with bytes of payload were stored in segment seg. last_seq is their highest sequence number. */
 void submit_queue_accepted(struct submit_queue *queue, uint32_t seg, int tasks, size_t bytes, uint32_t last_seq);
 /*
- * Counts a failure that the tasks themselves did not cause. Returns true after so many failures without an accepted
- * task that the queue's znodes must be damaged.
+ * Counts a failed attempt to submit that the tasks themselves did not cause. Returns true once there have been so many
+ * in a row, with no task accepted, that the queue's znodes must be damaged.
  */
 bool submit_queue_count_failure(struct submit_queue *queue);
 /* Handles the discovery that another client or the leader has closed segment seg. */
 void submit_queue_closed(struct submit_queue *queue, uint32_t seg, const struct core_event *event);
-/* Invalidates the cached tail, so that it is read again after a sync. Counts as a failure. */
+/*
+ * Invalidates the cached number of the open segment, so that it is read again after a sync. Also counts a failed
+ * attempt, as submit_queue_count_failure() does.
+ */
 void submit_queue_invalidate(struct submit_queue *queue);
 
 /*

@@ -45,9 +45,10 @@
 #include "core/submitter/state.h"
 #include "core/util/alloc.h"
 
-#define IN_FLIGHT_MAX 250  /* concurrent ZooKeeper requests; leaves server capacity for the daemons */
-#define WATCHED_MAX 1000   /* a reconnect must send all watches of the session in one request */
-#define MOVED_POLL_MS 1000 /* rate limit for listings, because other tasks change a segment constantly */
+#define IN_FLIGHT_MAX 250 /* concurrent ZooKeeper requests; leaves server capacity for the daemons */
+#define WATCHED_MAX 1000  /* a reconnect must send all watches of the session in one request */
+/* minimum interval between listings during a migration; other tasks change a segment constantly */
+#define MOVED_POLL_MS 1000
 
 enum request_state {
 	REQUEST_LIST,
@@ -64,8 +65,9 @@ struct request_task {
 	struct request_task *same; /* next entry for the same task, if the call names it more than once */
 	bool answered;             /* the task has been answered */
 	/*
-	 * State from the last listing. bound: the task waits for the target worker of a migration. blocked: it waits
-	 * for other tasks. For a release, held and bound are also set if a pending request might set them.
+	 * State from the last listing of the segment. live: the task exists and has not ended. bound: it waits for the
+	 * target worker of a migration. blocked: it waits for other tasks. For a release, held and bound are also set
+	 * if a pending request might set them.
 	 */
 	bool live, held, bound, blocked;
 	bool pinned;         /* the task was submitted for one specific worker */
@@ -87,9 +89,9 @@ struct task_request {
 	struct request_task **by_token; /* the same tasks, sorted by token */
 	int count, open;                /* open: number of tasks without an answer */
 	enum request_state state;
-	uint64_t series; /* id of the request series in flight; 0 = none */
+	uint64_t series; /* id of the ZooKeeper requests in flight (series_new()); 0 = none */
 	int left;        /* number of outstanding replies */
-	bool again;      /* a read of the series failed, so the series must be repeated */
+	bool again;      /* one of those reads failed, so all of them must be repeated */
 	bool second;     /* some tasks were not found, and everything is being read again after a sync */
 	bool synced;
 	bool maybe_written;       /* the reply to a write was lost, so the write may have been applied */
@@ -162,7 +164,10 @@ task_request_finish(struct task_request *request, struct request_task *task, enu
 	task_request_answer(request, task, &(struct answer){ .kind = kind, .blocked = task->blocked }, plan);
 }
 
-/* Gives the same answer to all unanswered tasks whose live flag equals live. */
+/*
+ * Gives the same answer to all unanswered tasks that were in the last listing (if live is true), or that were not (if
+ * it is false).
+ */
 static void
 task_request_answer_all(struct task_request *request, bool live, const struct answer *what, struct plan *plan)
 {
@@ -513,7 +518,7 @@ next_state(struct task_request *request, enum request_state state)
 	for (struct request_task *task = task_request_find(request, token); task; task = task->same) \
 		if (!task->answered)
 
-/* Returns true for the conditions that order the members of a job. No request removes them. */
+/* Returns true for the conditions that define the order of tasks within a job. No request removes them. */
 static bool
 orders_members(const struct condition *condition)
 {
@@ -716,7 +721,7 @@ on_request_read(struct submitter *s, struct task_request *request, const struct 
 
 	assert(request->state == REQUEST_LOOK && request_settles(request));
 	if (reply->rc == RC_NONODE && request->kind == CALL_RELEASED) {
-		EACH_OPEN (request, task) /* no listing: the tasks may have run and ended by now */
+		EACH_OPEN (request, task) /* do not check the tasks: they may have run and ended by now */
 			task_request_finish(request, task, ANSWER_RELEASED, plan);
 	} else if (request->kind == CALL_CANCELLED &&
 	    (reply->rc == RC_NONODE || (reply->rc == RC_OK && reply->stat.version))) {
@@ -827,7 +832,7 @@ on_result_reply(struct submitter *s, struct task_request *request, const struct 
 	if (request->left)
 		return;
 	if (request->again) {
-		/* List first, because the unanswered tasks may all be live. */
+		/* Begin with the listing, because the unanswered tasks may all be unfinished. */
 		next_state(request, request->kind == CALL_DISCARD ? REQUEST_RESULT : REQUEST_LIST);
 		return;
 	}

@@ -341,7 +341,8 @@ on_get_reply(struct submitter *s, struct wait_segment *segment, const struct cor
 		if (task->done == GET_MISSING && task->dead == GET_MISSING && !task->live)
 			answer_without_result(s, segment, task, ANSWER_NOTASK, REFUSED_NONE, plan);
 		else if (task->done != GET_ASKED && task->dead != GET_ASKED)
-			segment->check_ms = event->now_ms; /* the task existed a moment ago: find it again */
+			/* the task existed a moment ago, so list tasks/<seg> again */
+			segment->check_ms = event->now_ms;
 	} else if (reply->rc == RC_NOAUTH) {
 		answer_without_result(s, segment, task, ANSWER_REFUSED, REFUSED_NOAUTH, plan);
 	} else {

@@ -199,7 +199,7 @@ grant_new(struct worker *worker, struct claim *claim, const struct need *need)
 	claim->grant = xcalloc(1, sizeof *claim->grant);
 	claim->grant->need = *need;
 	worker->capacity.taken.slots += need->slots;
-	/* Adopted attempts may name more kinds of resources than the table holds. */
+	/* Attempts from before a restart of the coordinator may use more kinds of resources than the table holds. */
 	if (!need_take(need, &worker->capacity.taken.resources))
 		out_of_memory();
 	return claim->grant;

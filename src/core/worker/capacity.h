@@ -35,6 +35,9 @@ bool capacity_fits(const struct worker *worker, const struct need *need, const s
 bool capacity_is_fragmented(const struct worker *worker, const struct need *need);
 /* Grants need to the claim. The caller has checked capacity_fits(). */
 void capacity_take(struct worker *worker, struct claim *claim, const struct need *need);
-/* Records the grant of an attempt that an earlier coordinator started. held NULL = one slot. */
+/*
+ * Records the resources of an attempt that was started before the worker's coordinator process restarted. If held is
+ * NULL, the attempt takes one slot.
+ */
 void capacity_adopt(struct worker *worker, struct claim *claim, const struct grant *held);
 void capacity_release(struct worker *worker, struct claim *claim); /* Releases the claim's grant, if it has one. */

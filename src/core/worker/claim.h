@@ -24,10 +24,10 @@ struct worker;
 enum claim_state {
 	CLAIM_SEEN,        /* the task, class or retry record has yet to be read */
 	CLAIM_READY,       /* waiting for a slot */
-	CLAIM_MARKING,     /* the "started" mark is being written */
-	CLAIM_RUNNING,     /* handed to the runner */
+	CLAIM_MARKING,     /* the start is being recorded in the claim's znode, before the task runs */
+	CLAIM_RUNNING,     /* handed to the runner, the process that executes tasks */
 	CLAIM_DOOMED,      /* revoked while running: the znode is gone, and the attempt is being killed */
-	CLAIM_OVER,        /* waiting to be included in a finish transaction */
+	CLAIM_OVER,        /* ended or to be returned; waiting for a finish transaction to remove it */
 	CLAIM_LEAVING,     /* included in the finish transaction that is in flight */
 	CLAIM_QUARANTINED, /* the finish transaction failed, and is retried later */
 	CLAIM_STATES
@@ -56,18 +56,19 @@ struct claim {
 	enum claim_state state;
 	uint32_t listed_in; /* number of the last listing that contained the claim */
 	int64_t seen_ms;
-	int64_t started_ms; /* when the attempt started; 0 = not yet, or under an earlier coordinator */
+	int64_t started_ms; /* when the attempt started; 0 = not yet, or before the coordinator restarted */
 
 	/* Orders from the leader (order.c). The masks have the bit 1 << verb. */
-	unsigned orders;                    /* orders whose znode has been listed */
-	unsigned orders_reading;            /* orders whose data is being read */
-	int64_t signal_czxid;               /* identifies the last signal order that was executed */
-	bool cancel_read;                   /* the data of the kill order has been read */
+	unsigned orders;         /* orders whose znode has been listed */
+	unsigned orders_reading; /* orders whose data is being read */
+	int64_t signal_czxid;    /* czxid of the last signal order that was executed, so that it is not repeated */
+	bool cancel_read;        /* the data of the kill order has been read */
 	char *cancelled_by, *cancel_reason; /* from the kill order; owned, may be NULL */
 
 	/* The claim's znode, which it may share with a range of claims (range.c). */
-	bool split;  /* the claim needs a znode of its own */
-	bool moving; /* the transaction in flight moves it to the range given by to_together and to_place */
+	bool split; /* the claim needs a znode of its own */
+	/* the transaction in flight moves the claim to position to_place in a znode of to_together claims */
+	bool moving;
 	uint16_t to_together, to_place;
 
 	/* The task, its class and its retry record (fetch.c). */
@@ -75,17 +76,18 @@ struct claim {
 	bool gone, whole_task; /* gone: the task does not exist; whole_task: read its own znode, not its batch */
 	struct cached_class *class;
 	struct batch *batch;
-	struct batch *shared;   /* holds the shared fields of its job as the only item; NULL = not needed */
+	/* the fields that all tasks of its job share, cached as a batch of one item; NULL = not needed */
+	struct batch *shared;
 	struct payload own;     /* the payload of a task that is not in a batch; see payload_of() */
 	struct arena own_arena; /* owns own.hooks */
 	bool has_retry;         /* a retry record exists, and must be deleted when the task ends */
 	struct history *past;   /* the contents of the retry record; NULL = none */
 
 	/* The attempt. */
-	bool adopted;              /* the attempt was started by an earlier coordinator of this incarnation */
+	bool adopted;              /* the attempt was already running when this coordinator process started */
 	bool in_runner;            /* the runner holds the attempt, so FX_FORGET is needed at the end */
-	bool marked;               /* the claim's znode has the "started" mark */
-	bool paused;               /* frozen by the watchdog; waits for pause_drive() */
+	bool marked;               /* the claim's znode records that the task has started */
+	bool paused;               /* the watchdog has frozen its processes; pause_drive() resumes or kills them */
 	bool killed;               /* FX_KILL has been sent */
 	bool returning;            /* the attempt is being killed in order to return the task */
 	struct grant *grant;       /* the granted resources while MARKING, RUNNING or DOOMED; otherwise NULL */
@@ -93,7 +95,7 @@ struct claim {
 	bool message_due;          /* the claim's znode does not have that message yet */
 	int64_t message_at_ms;     /* earliest time for writing the next message */
 	double paused_seconds;     /* total duration of its completed pauses; written with the message */
-	struct limit_change limit; /* as reported by the runner; written with the message */
+	struct limit_change limit; /* a changed time limit, as reported by the runner; written with the message */
 	struct outcome outcome;    /* the outcome's strings point to message, reason, tail and result */
 	char *reason, *tail, *result;
 
@@ -104,7 +106,7 @@ struct claim {
 	int64_t delay_ms;        /* for LEAVE_RETURN: minimum delay before the next attempt */
 	uint32_t backoff;        /* for RETURN_RESTART: the backoff level for the retry record */
 	bool hold;               /* for LEAVE_RETURN: the leader must hold the task */
-	int children;            /* foreign child znodes of the task whose deletion is in flight */
+	int children;            /* children of the task's znode that zkq did not create, and that are being deleted */
 	bool children_stay;      /* some of those children could not be deleted */
 };
 
@@ -135,13 +137,16 @@ void claim_leave(struct worker *worker, struct claim *claim, enum leave leave);
 void claim_remove(struct worker *worker, struct claim *claim);
 /* Removes a claim whose znode was deleted by another client, normally the leader. */
 void claim_revoked(struct worker *worker, struct claim *claim);
-/* Resolves the claim numbers from..to, whose znodes have disappeared, as returned. */
+/* Records the claim numbers from..to, whose znodes have disappeared, as returned, for the next report to the leader. */
 void claim_vanished(struct worker *worker, uint64_t from, uint64_t to);
 /* Returns whether the claim's task is a service, which is always restarted; false until the task has been read. */
 bool claim_is_service(const struct claim *claim);
 /* Returns whether the worker is draining with no task exempt from the drain. */
 bool claim_all_drained(const struct worker *worker);
-/* Returns whether the claim may start although the worker drains, because the drain is for its task. */
+/*
+ * Returns whether the claim may start although the worker is draining, because the worker was drained in order to run
+ * this task.
+ */
 bool claim_is_exempt(const struct worker *worker, const struct node *claim);
 /* Returns all claims that have not started to the leader. With keep_exempt, one that claim_is_exempt() is kept. */
 void claim_return_unstarted(struct worker *worker, bool keep_exempt);
@@ -153,7 +158,10 @@ void claim_keep_outcome(struct claim *claim, const struct outcome *outcome);
  */
 void claim_kill(struct worker *worker, struct claim *claim, enum end_reason reason, enum task_state state,
     int64_t grace_ms);
-/* Warns and stops a running attempt, so that its task is returned. Does nothing if it is already being killed. */
+/*
+ * Stops a running attempt so that its task is returned to the leader, after sending the task's warning signal. Does
+ * nothing if the attempt is already being killed.
+ */
 void claim_requeue(struct worker *worker, struct claim *claim, enum end_reason reason);
 /* Notifies the runner that the attempt will be stopped in left_ms (FX_WARN). */
 void claim_warn(struct worker *worker, const struct claim *claim, int64_t left_ms);
@@ -173,7 +181,7 @@ struct orders {
 /* Adds an order to the list. If the list is full, the order is dropped; a later listing finds it again. */
 void order_add(struct orders *orders, uint64_t n, enum verb verb);
 void order_delete(struct worker *worker, struct zk_request *multi, const char *inc, const struct orders *orders);
-/* Executes the listed orders of the claim, as far as they apply in its current state. */
+/* Executes the leader's orders for the claim, such as kill or return, as far as they apply in its current state. */
 void order_execute(struct worker *worker, struct claim *claim);
 /* Reads the data of the orders that need it. */
 void order_drive(struct worker *worker);

@@ -36,7 +36,7 @@ has_own_claim(const struct worker *worker, const struct node *znode)
 	return false;
 }
 
-/* Resolves the unresolved claims of the znode as returned, and returns their number. */
+/* Records the claims in the znode that are not yet finished or returned as returned. Returns their number. */
 static int
 return_claims(struct worker *worker, const struct node *znode)
 {
@@ -54,9 +54,9 @@ return_claims(struct worker *worker, const struct node *znode)
 }
 
 /*
- * Returns the claims that the leader assigned before it saw the drain. The live- znode is already gone, so the
- * transaction is guarded by the version of the assignment znode instead. A leader that revokes these claims checks the
- * same version.
+ * Returns to the leader the claims that it assigned before it saw the drain. The live- znode (the registration) is
+ * already gone, so the transaction is guarded by the version of the assignment znode instead. A leader that revokes
+ * these claims checks the same version.
  */
 static void
 on_claims_listed(struct worker *worker, const struct zk_reply *reply)
@@ -92,8 +92,9 @@ deregister_reply(struct worker *worker, const struct zk_reply *reply)
 	if (reply->tag == TAG_LEAVE && reply->rc == RC_OK) {
 		worker->reg.state = REG_LEFT;
 		/*
-		 * Remove an idle worker from the roster. This is separate from the "leave" transaction because the
-		 * entry may not exist, and after "leave" the leader can no longer create it.
+		 * Remove a worker that exits because it is idle from the roster of known workers. This is separate from
+		 * the "leave" transaction because the entry may not exist, and after "leave" the leader can no longer
+		 * create it.
 		 */
 		if (worker->stop.idle)
 			add_delete(worker->plan, plan_multi(worker->plan, "forget", TAG_FORGET, 0),

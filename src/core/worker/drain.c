@@ -29,8 +29,9 @@ stop_attempts(struct worker *worker, int64_t grace_ms)
 }
 
 /*
- * A service never finishes, so a drain moves it. Its claim is returned only after its processes have ended. This runs
- * in every step of a drain, because an adopted attempt is known to be a service only when its task has been read.
+ * Stops the services, which never finish by themselves, so that they restart on other workers. A service's claim is
+ * returned only after its processes have ended. This runs in every step of a drain, because an attempt from before a
+ * coordinator restart is known to be a service only when its task has been read.
  */
 static void
 move_services(struct worker *worker)
@@ -120,8 +121,9 @@ drain_idle_drive(struct worker *worker)
 /* ---- drain requests ---- */
 
 /*
- * The record's mtime is a lower bound on the servers' current time, and a close one when the record is first read. So
- * keep the largest offset. Later times are computed from it with the local clock.
+ * Estimates the offset of the servers' clock. The mtime of the worker's record is a lower bound on the servers' current
+ * time, and a close one when the record is first read, so the largest offset is kept. Later times are computed from it
+ * with the local clock.
  */
 void
 drain_measure_clock(struct worker *worker, const struct znode_stat *stat)
@@ -232,7 +234,7 @@ drain_reply(struct worker *worker, const struct zk_reply *reply)
 
 		drain->known = true;
 		if (drain->exists && (drain->mzxid == reply->stat.mzxid || reply->stat.version > 0))
-			return; /* already known, or modified; a request counts as it was created */
+			return; /* the request is already known, or was modified later; modifications are ignored */
 		drain->mzxid = reply->stat.mzxid;
 		drain_begin(worker, bad ? &unreadable : &reply->record.drain, reply->stat.mtime_ms);
 	}

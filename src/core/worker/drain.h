@@ -17,7 +17,7 @@ struct stop {
 	int64_t give_up_ms;     /* when to exit if ZooKeeper is still unreachable; 0 = not set */
 	int64_t idle_exit_ms;   /* as in worker_conf */
 	int64_t idle_until_ms;  /* when idle-exit takes effect; 0 = the worker is not idle */
-	int64_t serve_until_ms; /* do not exit before this time, so that clients can fetch returned files */
+	int64_t serve_until_ms; /* do not exit before this time, so that clients can download tasks' output files */
 };
 
 /* The state of an operator's drain request, the znode R/drain/<w>. */
@@ -27,7 +27,7 @@ struct drain {
 	bool exists;       /* the znode exists, and the following members are valid */
 	enum drain_mode mode;
 	bool leave;
-	struct task_id task; /* the worker still starts this task; token "" = none */
+	struct task_id task; /* the only task that the worker still starts while drained; token "" = none */
 	int64_t mzxid;
 	int64_t end_ms;      /* the drain deadline on the local clock; NEVER = none */
 	bool over;           /* the deadline has passed */
@@ -45,5 +45,8 @@ void drain_reply(struct worker *worker, const struct zk_reply *reply);
 void drain_measure_clock(struct worker *worker, const struct znode_stat *stat);
 /* Advances a drain that is in progress. Returns false if the worker has exited or has begun to deregister. */
 bool drain_drive(struct worker *worker);
-/* An attempt has returned an archive of this size. The worker stays until a client has had time to fetch it. */
+/*
+ * Records that an attempt has produced an archive of output files of this size. The worker does not exit until a client
+ * has had time to download it.
+ */
 void drain_note_files(struct worker *worker, uint64_t bytes);

@@ -26,9 +26,9 @@ is_failing(const struct cached_class *class)
 }
 
 /*
- * Returns whether a successful task ended long before the point at which others fail. That is weak evidence that the
- * problem is gone, so such successes end a streak only if more of them come in a row than it has failures, as they do
- * where a few tasks reach their time limit.
+ * Returns whether a successful task ran for less than half as long as the last failed one. That is weak evidence that
+ * the problem is gone. Such successes therefore end a failure streak only if more of them occur in a row than the
+ * streak has failures, as happens when merely a few tasks reach their time limit.
  */
 static bool
 is_inconclusive(const struct class_streak *streak, int64_t run_ms)
@@ -49,7 +49,10 @@ record_success(struct worker *worker, struct cached_class *class, int64_t run_ms
 	if (is_failing(class))
 		plan_note(worker->plan, NOTICE, "worker %s: tasks of class %016llx of queue %s succeed here again",
 		    worker->name, (unsigned long long)class->hash, class->queue);
-	/* A worst streak of STREAK_MIN turns the detection off, which one lucky run of short tasks must not do. */
+	/*
+	 * Raising worst to STREAK_MIN would turn the detection off (streak_limit()). A few short successes must not do
+	 * that, so they raise it only by one.
+	 */
 	if (streak->failed > streak->worst)
 		streak->worst = inconclusive ? streak->worst + 1 : streak->failed;
 	streak->failed = streak->ignored = 0;
@@ -124,7 +127,8 @@ failure_streak_ended(struct worker *worker, const struct claim *claim)
 }
 
 /*
- * Returns how long a task must run before more of its class start. A trial after a pause must outlast the last failure.
+ * Returns how long a task must run before the number of starting tasks of its class is no longer limited. A trial task
+ * after a pause must run longer than the last failed task did.
  */
 static int64_t
 settle_time_ms(const struct class_streak *streak)
@@ -135,8 +139,8 @@ settle_time_ms(const struct class_streak *streak)
 }
 
 /*
- * Until a task of the class has succeeded or run for a while, start only as many as would complete a streak if they all
- * failed.
+ * Limits concurrent starts, so that a broken worker fails few tasks. Until a task of the class has succeeded or run for
+ * a while, at most STREAK_MIN may have just started or failed in a row, but one may always run.
  */
 bool
 failure_streak_may_start(struct worker *worker, const struct claim *wanted)

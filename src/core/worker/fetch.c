@@ -27,7 +27,7 @@ lacks_shared(const struct claim *claim)
 	    (!claim->shared || claim->shared->reading != READ_COMPLETE);
 }
 
-/* The script and the sent files of a job are read once for all of its members. */
+/* Reads the fields that all tasks of the claim's job share: its script and input files. They are read once per job. */
 static void
 read_shared(struct worker *worker, struct claim *claim)
 {

@@ -81,8 +81,9 @@ estimate_size(const struct claim *claim, size_t *data)
 }
 
 /*
- * Returns whether enough is known to finish the claim. An adopted attempt must wait until its task has been read,
- * because the result includes the name, and until it has been listed, because its znode may be a range.
+ * Returns whether enough is known to finish the claim. An attempt from before a coordinator restart must wait until its
+ * task has been read, because the result includes the name, and until it has been listed, because it may share its
+ * znode with other claims.
  */
 static bool
 can_leave(const struct claim *claim)
@@ -293,7 +294,10 @@ select_batch(struct worker *worker)
 	worker->orders.count = 0;
 }
 
-/* A routine report waits for the watchdog, so that it also renews the lease. A change of health cannot wait. */
+/*
+ * Returns whether a report may be sent now. A routine report waits until the watchdog has answered, because only then
+ * does it also renew the lease. A stop or a change of health is reported at once.
+ */
 static bool
 may_report(struct worker *worker)
 {
@@ -381,7 +385,10 @@ finish_settle(struct worker *worker, const struct rec_report *report)
 		finish_applied(worker);
 	else if (worker->reg.state == REG_DONE)
 		finish_not_applied(worker);
-	/* Otherwise the old session may still commit it. The register transaction rules that out. */
+	/*
+	 * Otherwise the old session may still commit the transaction, until the next registration makes that
+	 * impossible.
+	 */
 }
 
 void

@@ -13,18 +13,18 @@
  */
 struct finish {
 	bool busy;
-	bool renews_lease; /* renew_allowed() was true when the transaction was sent */
+	bool renews_lease; /* a commit also renews the lease: renew_allowed() was true when it was sent */
 	bool unknown;      /* the reply was lost, so the transaction may or may not have been committed */
 	bool verifying;    /* the report is being read to find that out */
-	bool relist;       /* an operation on a range znode failed, so list the claims before a retry */
-	bool split_wanted; /* a claim in a range needs a znode of its own */
+	bool relist;       /* an operation on a znode with several claims failed, so list the claims before a retry */
+	bool split_wanted; /* a claim that shares a znode with others needs one of its own */
 	int64_t sent_ms;
 	struct claim *items[FINISH_TASKS_MAX];
 	int count;
 	struct orders orders;
-	int limit;                /* current maximum number of claims per transaction */
-	int64_t at_ms;            /* earliest time for the next transaction, after an unexpected error */
-	int contested;            /* consecutive transactions that failed on the report's version */
+	int limit;     /* current maximum number of claims per transaction */
+	int64_t at_ms; /* earliest time for the next transaction, after an unexpected error */
+	int contested; /* consecutive transactions that failed because the report had an unexpected version */
 	int64_t quarantine_at_ms; /* when the quarantined claims are retried */
 };
 
@@ -46,16 +46,24 @@ void finish_verify_drive(struct worker *worker);
 void quarantine_add(struct worker *worker, struct claim *claim, const char *why);
 void quarantine_drive(struct worker *worker);
 void quarantine_reply(struct worker *worker, const struct zk_reply *reply);
-/* Quarantines the claim, and creates the missing segment znode that is the parent of its record of that kind. */
+/* Quarantines the claim, and creates the missing parent znode (such as done/<seg>) for its record of the given kind. */
 void quarantine_repair(struct worker *worker, struct claim *claim, enum node_kind record);
-/* Quarantines the claim, and tries to delete the foreign child znodes that prevent deleting its task. */
+/*
+ * Quarantines the claim, and tries to delete the children of its task's znode, which zkq did not create and which
+ * prevent deleting the task.
+ */
 void quarantine_clear(struct worker *worker, struct claim *claim);
 
 /* ---- range.c ---- */
-#define SPLITS_MAX 100 /* maximum number of claims that one transaction splits off */
-/* Returns true if the claim shares a range znode, and then requests a znode of its own for it. */
+#define SPLITS_MAX 100 /* maximum number of claims that one transaction moves to znodes of their own */
+/*
+ * Returns true if the claim shares its znode with other claims (a range), and then requests a znode of its own for it.
+ */
 bool range_split(struct worker *worker, struct claim *claim);
-/* Adds the operations on range znodes that LEAVING and split claims need to a finish transaction. */
+/*
+ * Adds to a finish transaction the operations on shared (range) znodes for the claims that it removes, and for those
+ * that need a znode of their own.
+ */
 void range_leave(struct worker *worker, struct zk_request *multi);
 /* Updates the claims after that transaction has been committed (applied) or has failed. */
 void range_settle(struct worker *worker, bool applied);

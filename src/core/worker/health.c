@@ -103,7 +103,7 @@ health_load(struct worker *worker, const struct ev_load *load)
 	health->short_of_disk = short_of_disk;
 }
 
-/* Setting unfit as well as problem keeps health_drive() from logging a warning at every startup. */
+/* unfit is set to the same text as problem, so that health_drive() sees no change and logs no warning at startup. */
 void
 health_await_command(struct worker *worker)
 {

@@ -74,10 +74,11 @@ same_claim(const struct node *a, const struct node *b)
 }
 
 /*
- * Resolves the unknown claim numbers below highest, the largest listed one. Claims are created in ascending order, so
- * such a claim has either ended or was never created because its assignment failed. The leader may not know which, so
- * the number is reported as returned, like any vanished claim. Numbers of earlier leaders are only resolved, because
- * the leader that created highest has already listed which of their claims exist.
+ * Accounts for the claim numbers below highest, the largest listed one, that the worker has never seen. Claims are
+ * created in ascending order, so such a claim has either ended or was never created because its assignment failed. The
+ * leader may not know which, so the number is reported as returned, like any vanished claim. Numbers of earlier leaders
+ * are reported as resolved but not as returned, because the leader that created highest has already listed which of
+ * their claims exist.
  */
 static void
 resolve_gaps(struct worker *worker, uint64_t highest)
@@ -105,8 +106,8 @@ resolve_gaps(struct worker *worker, uint64_t highest)
 }
 
 /*
- * Returns whether all claims in the znode have already been reported as resolved. Such a znode should not exist, so a
- * server must have returned a wrong answer.
+ * Returns whether all claims in the znode have already been reported as finished or returned. Such a znode should not
+ * exist, so a server must have returned a wrong answer.
  */
 static bool
 is_finished(const struct worker *worker, const struct node *znode)
@@ -118,7 +119,10 @@ is_finished(const struct worker *worker, const struct node *znode)
 	return true;
 }
 
-/* Adds or confirms the claims of a listed znode. In a range, those that are already resolved are skipped. */
+/*
+ * Adds or confirms the claims of a listed znode. If it holds several, those that are already finished or returned are
+ * skipped.
+ */
 static void
 process_znode(struct worker *worker, const struct node *znode)
 {

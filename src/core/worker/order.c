@@ -61,8 +61,11 @@ execute_running(struct worker *worker, struct claim *claim)
 	bool cancel = claim->orders & 1u << VERB_KILL;
 
 	assert(claim->in_runner);
-	mark_done(worker, claim, VERB_RELEASE); /* only an unstarted claim can be released */
-	/* A cancel does not wait for a task that is still saving its work. */
+	mark_done(worker, claim, VERB_RELEASE); /* this order returns only unstarted claims, so it has come too late */
+	/*
+	 * Do not stop an attempt twice. The exception is a cancel during a stop for requeuing, which must not wait
+	 * while the task saves its work.
+	 */
 	if (claim->killed && !(cancel && claim->returning))
 		return;
 	if (cancel) {
@@ -111,7 +114,8 @@ order_drive(struct worker *worker)
 		if (!claim->cancel_read)
 			read_order(worker, claim, VERB_KILL);
 		read_order(worker, claim, VERB_SIGNAL);
-		if (claim->state == CLAIM_RUNNING) /* an unstarted claim is returned, and the leader changes its task */
+		/* an unstarted claim is returned instead, and the leader changes the time limit */
+		if (claim->state == CLAIM_RUNNING)
 			read_order(worker, claim, VERB_LIMIT);
 	}
 }
@@ -120,7 +124,7 @@ order_drive(struct worker *worker)
 static void
 on_signal_read(struct worker *worker, struct claim *claim, const struct zk_reply *reply)
 {
-	if (reply->rc == RC_NONODE) { /* deleting it again could remove its successor unread */
+	if (reply->rc == RC_NONODE) { /* already gone; another delete could remove the next signal order unread */
 		claim->orders &= ~(1u << VERB_SIGNAL);
 		return;
 	}
@@ -138,7 +142,10 @@ on_signal_read(struct worker *worker, struct claim *claim, const struct zk_reply
 	effect->warn.signal = wanted->signal;
 }
 
-/* Executing the same order twice changes nothing, because the limit counts from the start of the attempt. */
+/*
+ * Applies an order that changes the time limit. Executing it twice changes nothing, because the limit counts from the
+ * start of the attempt.
+ */
 static void
 on_limit_read(struct worker *worker, struct claim *claim, const struct zk_reply *reply)
 {

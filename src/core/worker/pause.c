@@ -18,11 +18,16 @@ pause_begin(struct worker *worker, uint64_t n)
 	if (!claim || claim->state != CLAIM_RUNNING || claim->killed || claim->paused)
 		return;
 	claim->paused = worker->claims.any_paused = true;
-	/* Every thaw needs a new listing, so a refused one is not repeated in a tight loop. */
+	/*
+	 * Require a new listing before each resume, so that a resume that is refused is not repeated in a tight loop.
+	 */
 	worker->listing.lease = (struct lease){ 0 };
 }
 
-/* Returns whether the last listing allows a thaw. If it is too old, requests another once the lease is valid. */
+/*
+ * Returns whether the last listing of the claims is recent enough to resume paused attempts. If not, requests another
+ * once the lease is valid.
+ */
 static bool
 confirm_claims(struct worker *worker)
 {

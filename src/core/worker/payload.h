@@ -50,11 +50,11 @@ struct cached_class {
 	enum on_lost on_lost;
 	struct need need;
 	bool missing;    /* the class is missing or unreadable; its tasks are treated as at-most-once */
-	uint32_t passed; /* the last start round in which the class was skipped */
+	uint32_t passed; /* value of worker.starting.round when a claim of the class last could not start */
 	struct class_streak {
-		int failed, worst;          /* as in struct streak */
-		int ignored;                /* short successes since the last failure */
-		unsigned well;              /* successes counted since worst became nonzero */
+		int failed, worst;          /* consecutive failures now, and the most that were followed by a success */
+		int ignored;                /* successes since the last failure that were too short to end the streak */
+		unsigned well;              /* successes while worst is nonzero; worst is halved at regular counts */
 		int64_t last_success_ms;    /* time of the last success; 0 = none */
 		int64_t run_ms;             /* run time of the last failed task */
 		int64_t pause_ms, again_ms; /* length and end of the pause before a failing class is tried again */
@@ -68,7 +68,10 @@ const struct payload *payload_of(const struct claim *claim);
 void payload_keep(struct claim *claim, const struct rec_task *task);
 /* Frees the claim's own payload, and releases its references to batches. */
 void payload_drop(struct worker *worker, struct claim *claim);
-/* Returns the claim's batch. The first call takes a reference, and creates an empty cache entry if necessary. */
+/*
+ * Returns the claim's batch, the znode that holds the payloads of several tasks. The first call takes a reference, and
+ * creates an empty cache entry if necessary.
+ */
 struct batch *payload_batch(struct worker *worker, struct claim *claim, const char *token);
 /* Like payload_batch(), for the shared fields of the claim's job. */
 struct batch *payload_shared(struct worker *worker, struct claim *claim, const char *job);

@@ -28,7 +28,7 @@ progress_received(struct worker *worker, const struct ev_progress *progress)
 	claim->paused_seconds = progress->paused_seconds;
 	if (progress->limit.applied != claim->limit.applied || progress->limit.refused != claim->limit.refused ||
 	    progress->limit.time_limit_ms != claim->limit.time_limit_ms)
-		claim->message_at_ms = 0; /* write at once: a user is waiting for the new limit */
+		claim->message_at_ms = 0; /* write at once: a user is waiting for the new time limit */
 	claim->limit = progress->limit;
 	claim->message_due = true;
 	worker->progress.wanted = true;

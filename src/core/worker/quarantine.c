@@ -31,7 +31,7 @@ quarantine_drive(struct worker *worker)
 
 /* ---- missing parent znode ---- */
 
-/* The transaction checks the task, so that no parent znode is created for a task that no longer exists. */
+/* The transaction checks that the task's znode exists, so that no parent znode is created for a task that is gone. */
 void
 quarantine_repair(struct worker *worker, struct claim *claim, enum node_kind record)
 {

@@ -3,9 +3,9 @@
  * range.c: handles range znodes, which hold the claims of several consecutive tasks (core/model/node.h).
  *
  * A range claims only those of its tasks that still exist. So a task that ends leaves the range without changing the
- * znode, and the last one deletes it. A claim that is returned must be removed from the range, and one that needs a
- * mark or a message must get a znode of its own. In both cases, one transaction deletes the range and creates new
- * znodes for the claims that remain.
+ * znode, and the last one deletes it. A claim that is returned must be removed from the range, and one that must record
+ * its start or a progress message needs a znode of its own. In both cases, one transaction deletes the range and
+ * creates new znodes for the claims that remain.
  */
 #include <assert.h>
 

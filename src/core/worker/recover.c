@@ -16,7 +16,7 @@
 
 #define RECOVER_CLAIMS_MAX 100  /* claims per transaction, exceeded only to complete a range */
 #define RECOVER_ATTEMPTS_MAX 20 /* after this many conflicts, the incarnation is left to the leader */
-#define VOUCH_PART 4            /* processes that survive for lost_after / VOUCH_PART might outlive their claims */
+#define VOUCH_PART 4 /* re-register an incarnation whose processes are still alive after lost_after / VOUCH_PART */
 
 static uint64_t
 arg_of(const struct recovery *recovery, int index)
@@ -208,8 +208,8 @@ decide_return(struct recover_claim *claim)
 		return;
 	claim->past.crashes += claim->past.suspect;
 	/*
-	 * The claim is marked, so its task may have run. Leave it to the leader if the task must not simply run again,
-	 * or has crashed too many workers; the leader ends or holds it.
+	 * The claim is marked as started, so its task may have run. Leave it to the leader if the task must not simply
+	 * run again, or has crashed too many workers; the leader ends or holds it.
 	 */
 	if (class_needs_start_mark(claim->mode, claim->on_lost) ||
 	    loss_limit_reached(claim->past.crashes, claim->crash_limit))
@@ -247,8 +247,8 @@ add_return(struct worker *worker, struct zk_request *multi, const struct recover
 }
 
 /*
- * Returns whether the claim is in the same range znode as the previous one. The claims of a range are returned
- * together, and none of them is marked.
+ * Returns whether the claim shares its znode (a range) with the previous one. The claims of a range are returned
+ * together, and none of them is marked as started.
  */
 static bool
 shares_znode(const struct recovery *recovery, int index)
@@ -451,7 +451,10 @@ on_claim_read(struct worker *worker, const struct zk_reply *reply)
 			retry_copy(&recovery->arena, &reply->record.retry, &claim->past);
 		else if (reply->rc != RC_NONODE)
 			claim->for_leader = true;
-		/* This loss would make the task a suspect, unless it is a service, which only its class shows. */
+		/*
+		 * This loss would make the task a suspect, which must run alone. Services are exempt, so read the class
+		 * to find out whether it is one.
+		 */
 		if (!claim->past.suspect && lost_is_suspect(claim->past.losses + 1))
 			read_class(worker, claim, reply->arg);
 		break;

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * recover.h: returns the claims that dead earlier incarnations of this worker have left behind.
+ * recover.h: returns to the leader the claims that earlier incarnations (runs) of this worker left behind when they
+ * died.
  */
 #pragma once
 
@@ -12,16 +13,17 @@ enum recover_state {
 	RECOVER_DIR,      /* reading the incarnation's report */
 	RECOVER_PROBING,  /* checking that its runner is dead */
 	RECOVER_SWEEPING, /* killing its orphaned processes */
-	RECOVER_VOUCHING, /* processes survive, so its registration is being renewed to keep its claims */
+	RECOVER_VOUCHING, /* some processes cannot be killed; re-registering it so that its tasks do not run twice */
 	RECOVER_LISTING,
-	RECOVER_READING, /* reading the marks, retry records and classes of its claims */
+	RECOVER_READING, /* reading whether its claims have started, and their retry records and classes */
 	RECOVER_RETURNING,
 };
 
 struct recover_claim {
 	struct node node;
-	bool gone, for_leader; /* gone: already deleted; for_leader: the leader must decide about it */
-	int32_t version;       /* version of the claim's znode; 1 or more = marked as started */
+	/* gone: already deleted; for_leader: not returned here, but left for the leader to revoke */
+	bool gone, for_leader;
+	int32_t version; /* version of the claim's znode; 1 or more = marked as started */
 	bool has_retry;
 	struct rec_retry past; /* the retry record; its strings are in recovery.arena */
 	enum class_mode mode;
@@ -38,12 +40,12 @@ struct recovery {
 
 	enum recover_state state;
 	char inc[INC_MAX + 1];
-	uint32_t epoch;           /* incremented on each restart, so that stale replies can be dropped */
-	int32_t version;          /* version of the incarnation's assignment znode */
+	uint32_t epoch;  /* incremented whenever the recovery starts over, so that stale replies can be dropped */
+	int32_t version; /* version of the incarnation's assignment znode */
 	struct rec_report report; /* the incarnation's report; its strings are in arena */
 	struct arena arena;
 	struct resolved resolved;
-	uint32_t live[8]; /* numbers of its live- znodes that still exist */
+	uint32_t live[8]; /* numbers of its registration znodes (live-<r>) that still exist */
 	int live_count;
 	struct orders orders;
 	struct recover_claim *claims;
@@ -51,7 +53,7 @@ struct recovery {
 	int sent_from, sent_count; /* the range of claims in the transaction in flight */
 	int attempts;
 	bool swept;
-	int64_t vouch_at_ms; /* when to protect its claims if processes still survive */
+	int64_t vouch_at_ms; /* when to re-register the old incarnation if its processes are still alive */
 };
 
 void recover_drive(struct worker *worker);

@@ -127,8 +127,8 @@ handle_contested(struct worker *worker, uint32_t r)
 }
 
 /*
- * Processes the stored report, which settles a finish transaction with an unknown outcome. Returns false if another
- * coordinator has taken over, so that this one must exit.
+ * Processes the report stored in the assignment znode, which also shows whether a finish transaction with a lost reply
+ * was committed. Returns false if another coordinator has taken over, so that this one must exit.
  */
 static bool
 on_report_read(struct worker *worker, const struct zk_reply *reply)
@@ -152,8 +152,8 @@ on_report_read(struct worker *worker, const struct zk_reply *reply)
 	report_note_mtime(worker, report->at_wall_ms + report->clock_ahead_ms, reply->stat.mtime_ms, 0);
 	if (!worker->reg.ever) {
 		/*
-		 * Resume from the report of this incarnation's previous coordinator, including its lost_after, which
-		 * must not change.
+		 * Resume from the report written before this coordinator process restarted, including its lost_after
+		 * timeout, which must not change within an incarnation.
 		 */
 		resolved_load(&worker->resolved, report);
 		if (report->lost_after_ms >= lease_smallest_lost_after())
@@ -169,7 +169,10 @@ on_report_missing(struct worker *worker)
 	worker->folder.exists = false;
 	worker->folder.r = 0;
 	finish_settle(worker, NULL);
-	/* Resolve all numbers seen so far. The leader continues numbering from the report, so they are never reused. */
+	/*
+	 * Record all claim numbers seen so far as resolved. The leader continues numbering from the report, so they are
+	 * never reused.
+	 */
 	resolved_add(&worker->resolved, 1, worker->claims.highest_n);
 }
 
@@ -280,7 +283,8 @@ handle_registered(struct worker *worker)
 	worker->reg.name_wanted = true;
 	worker->reg.key_wanted = worker->log_token[0] != '\0';
 	worker->reg.key_replace = false;
-	finish_not_applied(worker); /* had it committed, the register transaction would have failed its version check */
+	/* had the finish transaction committed, the registration would have failed its version check */
+	finish_not_applied(worker);
 	plan_note(worker->plan, NOTE_INFO, "worker %s: registered as incarnation %s (registration %u), %d slots",
 	    worker->name, worker->inc, worker->r, worker->self.slots);
 	worker->reg.ever = true;
@@ -335,8 +339,8 @@ register_probed(struct worker *worker, bool dead)
 }
 
 /*
- * Probes the runner of the incarnation that holds the name. The runner's lifetime defines the incarnation, but
- * workers/<w> only names the coordinator, so the runner is taken from the report.
+ * Checks whether the runner process of the worker that holds this name is dead. That worker lives as long as its
+ * runner, but workers/<w> only names its coordinator process, so the runner is taken from its report.
  */
 static void
 on_holder_report_read(struct worker *worker, const struct zk_reply *reply)

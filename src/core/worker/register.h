@@ -9,7 +9,7 @@
 
 struct worker;
 
-#define EXIT_CONTESTED 70 /* EX_SOFTWARE: two coordinators of one incarnation */
+#define EXIT_CONTESTED 70 /* EX_SOFTWARE: another coordinator process is acting for the same worker incarnation */
 
 enum registration_state {
 	REG_NEEDED,  /* a registration must be started at at_ms */
@@ -36,10 +36,11 @@ struct registration {
 	int waiting;                 /* in REG_READING: number of outstanding replies */
 	bool broken;                 /* a read in REG_READING failed */
 	bool denied;                 /* a read in REG_READING failed for lack of permission */
-	bool del_holder, del_live;   /* the register transaction deletes the old workers/<w> and live- znode */
+	bool del_holder, del_live;   /* the register transaction deletes the old workers/<w>, and the old live-<r> */
 	bool queues_sent;            /* the last registration lists the current queues */
 	bool name_wanted, name_busy; /* workers/<w> must be checked and watched; that request is in flight */
-	bool key_wanted, key_busy, key_replace; /* state of publishing the output token in logkeys/<w> */
+	/* the token for reading task output, logkeys/<w>: must be written; in flight; replaces an old one */
+	bool key_wanted, key_busy, key_replace;
 };
 
 /* The record in workers/<w>, which identifies the process that holds this worker's name. That may be this one. */
@@ -48,16 +49,17 @@ struct holder {
 	int64_t owner;    /* the session that owns the znode */
 	char inc[INC_MAX + 1];
 	uint32_t r;
-	struct process_id process; /* the holder's coordinator; its strings are in arena */
+	struct process_id process; /* the holder's coordinator process; its strings are in arena */
 	struct arena arena;
-	uint32_t no_live_r; /* with no_live_inc: a live- znode that is known to be deleted */
+	/* with no_live_inc: identifies a registration znode (live-<r>) that is known to be deleted */
+	uint32_t no_live_r;
 	char no_live_inc[INC_MAX + 1];
 };
 
 /* ---- register.c ---- */
 void register_drive(struct worker *worker);
 void register_reply(struct worker *worker, const struct zk_reply *reply);
-/* Starts a new registration, because the session or the live- znode is gone. */
+/* Starts a new registration, because the session or the worker's registration znode (live-<r>) is gone. */
 void register_begin(struct worker *worker);
 /* Starts a new registration if reg.lost or reg.refused was set while handling the event. */
 void register_repair(struct worker *worker);
@@ -76,15 +78,19 @@ void deregister_begin(struct worker *worker);
 void deregister_reply(struct worker *worker, const struct zk_reply *reply);
 
 /* ---- renew.c ---- */
-/* Returns whether the lease was renewed recently enough to start an exclusive or a non-exclusive task. */
-bool renew_holds(const struct worker *worker, bool exclusive);
 /*
- * Returns whether the watchdog or the runner has answered recently. Only then may a report or a check renew the lease.
+ * Returns whether the lease was renewed recently enough to start a task. exclusive means that the task may run only
+ * under a valid lease, which is the stricter test.
  */
+bool renew_holds(const struct worker *worker, bool exclusive);
+/* Returns whether the watchdog or the runner has answered recently. Only then may a transaction renew the lease. */
 bool renew_allowed(const struct worker *worker);
 /* Returns renew_allowed(), and pings the watchdog if that is false. */
 bool renew_runner_answers(struct worker *worker);
-/* Extends the lease after a transaction that checked the live- znode has committed. sent_ms is when it was sent. */
+/*
+ * Extends the lease after a transaction that checked the registration znode (live-<r>) has committed. sent_ms is when
+ * the transaction was sent.
+ */
 void renew_confirmed(struct worker *worker, int64_t sent_ms);
 /* Returns when the next renewal is due, or NEVER if no task needs the lease. */
 int64_t renew_due_ms(const struct worker *worker);

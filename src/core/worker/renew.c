@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * renew.c: renews the lease under which exclusive attempts run. Only a committed transaction that checks the worker's
- * live- znode proves that the worker is still registered. If no such transaction is sent for another reason, one with
- * only that check is sent.
+ * renew.c: renews the lease under which exclusive attempts run, those that must never overlap with another attempt of
+ * their task. Only a committed transaction that checks the worker's live- znode proves that the worker is still
+ * registered. If no such transaction is sent for another reason, one with only that check is sent.
  */
 #include <assert.h>
 
@@ -13,7 +13,9 @@ renew_holds(const struct worker *worker, bool exclusive)
 {
 	int64_t interval = lease_interval(worker->lost_after_ms);
 
-	/* A task that may overlap needs no lease, but a worker without a recent renewal starts no new task. */
+	/*
+	 * A task whose attempts may overlap needs no lease, but a worker without a recent renewal starts no new task.
+	 */
 	if (!exclusive)
 		return worker->lease.kill_by_ms && worker->now_ms < worker->proof.sent_ms + 2 * interval;
 	/* The remaining lease must last for one interval, so that the next renewal has time to arrive. */

@@ -19,8 +19,8 @@
 #define ROUND_TRIP_EXTRA_MS 20 /* allowance for pauses between listings and for scheduling */
 /* Tasks this short cost ZooKeeper more than they cost the worker, unless many share a transaction. */
 #define TINY_TASK_SECONDS 0.01
-#define STREAM_MIN 100      /* consecutive successes required, because a broken worker is fast, too */
-#define STREAM_EXTRA_MS 300 /* extra prefetch while streaming; results are sent after about half of it */
+#define STREAM_MIN 100      /* consecutive successes before report_is_streaming(); a broken worker is fast, too */
+#define STREAM_EXTRA_MS 300 /* extra prefetch while report_is_streaming(); results are sent after about half of it */
 #define LEAP_MS 60000       /* a larger jump of the servers' clock is accepted only after lasting this long */
 
 /* ---- measurements ---- */
@@ -273,8 +273,8 @@ load_changed(const struct ev_load *now, const struct ev_load *reported)
 }
 
 /*
- * Returns the earliest time for the next load report. While the lease is being renewed, the report replaces one of the
- * renewals. It does so only about once per lost_after, because the leader reads every report.
+ * Returns the earliest time for the next load report. A report also renews the lease, so while renewals are needed it
+ * is sent in place of one. That happens only about once per lost_after, because the leader reads every report.
  */
 static int64_t
 load_due_ms(const struct worker *worker)
@@ -310,7 +310,10 @@ report_due(struct worker *worker)
 	    reported->keys_version != now.keys_version || (reported->ahead == 0 && now.ahead > 0) ||
 	    now.clock_ahead_ms > reported->clock_ahead_ms + CLOCK_WRONG_MS)
 		return true;
-	/* Vanished claims must be reported, because the leader may not know of them and does not list the claims. */
+	/*
+	 * Claims whose znodes have disappeared must be reported, because the leader may not know that and does not list
+	 * the claims.
+	 */
 	const bool claims_vanished = reported->returned_total != now.returned_total;
 	const bool prefetch_changed = now.ahead != reported->ahead &&
 	    (now.ahead == 0 || differs_significantly(now.ahead, reported->ahead, worker->self.slots));

@@ -25,7 +25,7 @@ struct reported_values {
 	uint64_t returned_total;
 	struct ev_load load;
 	int64_t at_ms;
-	int64_t wall_ms, clock_ahead_ms; /* the wall clock, and the correction that was subtracted from it */
+	int64_t wall_ms, clock_ahead_ms; /* the wall clock, and how far it was ahead of the servers' clock */
 	bool first;                      /* the report was written by a register transaction */
 	int keys_version;
 };
@@ -47,13 +47,13 @@ struct health {
 	struct health_limits limits;
 	bool measured;  /* worker->load is known */
 	bool disk_full; /* there is no disk space for output */
-	/* the threshold was crossed, and the value has not recovered */
+	/* each is set from when its threshold is crossed until the value has recovered */
 	bool overloaded, short_of_memory, short_of_disk;
 	/* messages that were formatted when each threshold was crossed */
 	char overload[64], memory_shortage[64], disk_shortage[64];
 	char problem[HEALTH_TEXT_MAX]; /* the problem reported by EV_HEALTH; "" = none */
 	int start_failures;  /* consecutive failures to start; from START_FAILURES_MAX on, only a trial task starts */
-	int64_t probe_at_ms; /* earliest time for the next trial task */
+	int64_t probe_at_ms; /* earliest time for the next trial task, which tests whether tasks can start again */
 	uint64_t probe;      /* claim number of the trial task; 0 = none */
 	int64_t probe_since_ms;
 	uint64_t unkillable; /* number of a claim whose process cannot be killed; 0 = none */
@@ -72,7 +72,10 @@ int report_ahead(int slots, double took_ms, double run_seconds);
  */
 bool report_is_streaming(const struct worker *worker);
 void report_add_run(struct worker *worker, const struct outcome *outcome);
-/* Builds the report for the given resolved claims. Its strings live as long as the plan. */
+/*
+ * Builds the report to the leader, which lists the claims in resolved as finished or returned. Its strings live as long
+ * as the plan.
+ */
 void report_write(struct worker *worker, struct rec_report *report, const struct resolved *resolved);
 /* Records that the last report built by report_write() has been committed. */
 void report_sent(struct worker *worker, const struct zk_reply *reply);

@@ -12,7 +12,8 @@
 #define URGENT_READ_MS 100 /* how long a free slot waits for a higher-priority claim that is being read */
 #define OVERTAKE_MS 30000  /* how long other claims may overtake one that is waiting for capacity */
 /*
- * After this long, a claim that is blocked only by fragmented units is returned. Another worker may have a whole unit.
+ * After this long, a claim is returned if enough of a resource is free, but only spread over partly used units (such as
+ * GPUs). Another worker may have a whole unit.
  */
 #define FRAGMENTED_MS 60000
 
@@ -145,7 +146,7 @@ send_mark(struct worker *worker, struct claim *claim)
 	struct record record = { .kind = REC_STARTED };
 
 	assert(claim->state == CLAIM_READY && !claim->marked && !claim->in_runner);
-	/* The mark is the data of the znode, so the claim needs a znode of its own. */
+	/* The start is recorded in the data of the znode, so the claim needs a znode of its own. */
 	assert(claim->node.together <= 1);
 	assert(worker->connected);
 	add_set(worker->plan, step_txn(worker, "start", TAG_MARK, claim->node.n), claim->node, 0, &record);
@@ -161,9 +162,9 @@ start_marked(struct worker *worker, const struct zk_reply *reply)
 		return;
 	if (reply->rc == RC_OK || reply_refused(reply, OP_SET, NODE_CLAIM, RC_BADVERSION)) {
 		/*
-		 * BADVERSION means that the mark already exists, from our own transaction whose reply was lost or from
-		 * an earlier coordinator. The attempt has not started in either case, or the runner would have reported
-		 * it.
+		 * BADVERSION means that the claim is already marked as started, by our own transaction whose reply was
+		 * lost or by an earlier coordinator process. The attempt has not started in either case, or the runner
+		 * would have reported it.
 		 */
 		claim->marked = true;
 		claim_move(worker, claim, CLAIM_READY);
@@ -200,7 +201,10 @@ may_be_late(const struct worker *worker, const struct claim *claim)
 	return by_ms && (!servers_ms || servers_ms >= by_ms);
 }
 
-/* Ends the tasks whose start-by time has passed. If they were returned, they might be assigned again. */
+/*
+ * Ends the unstarted tasks whose start deadline has passed, as expired. They are not returned to the leader, which
+ * might assign them again.
+ */
 static void
 expire_late_claims(struct worker *worker)
 {

@@ -51,7 +51,7 @@ struct worker {
 
 	/* The worker's identity. */
 	char *name;
-	char inc[INC_MAX + 1]; /* the incarnation, as reported by the runner */
+	char inc[INC_MAX + 1]; /* the incarnation, which identifies this run of the worker; reported by the runner */
 	uint32_t r;            /* number of the latest registration, whose znode is live-<r> */
 	/* The worker's record, except for inc, r and at. Its strings are owned. queues is NULL until they are known. */
 	struct rec_worker self;
@@ -69,7 +69,7 @@ struct worker {
 		bool ping_logged;
 	} runner;
 	struct {
-		uint64_t arg; /* identifies the outstanding FX_PROBE; 0 = none */
+		uint64_t arg; /* identifies the pending check whether a process is dead (FX_PROBE); 0 = none */
 		uint64_t count;
 	} probe;
 
@@ -93,11 +93,11 @@ struct worker {
 	struct {
 		bool wanted, busy;
 		bool done;         /* a listing has been processed since the current registration */
-		int64_t at_ms;     /* earliest time for the next listing */
+		int64_t at_ms;     /* earliest time for the next listing of the assignment znode */
 		uint32_t sequence; /* sequence number of the last listing */
 		/*
-		 * The worker's lease when the listing in flight was requested, and when the last processed one was
-		 * requested.
+		 * Copies of the worker's lease from when the listing in flight was requested, and from when the last
+		 * processed one was. pause.c resumes attempts only on a listing whose lease is still valid.
 		 */
 		struct lease pending_lease, lease;
 	} listing;
@@ -123,7 +123,7 @@ struct worker {
 	} queue_hooks;
 	struct {
 		uint32_t round;
-		int64_t mark_at_ms; /* earliest time for writing a mark, after an unexpected error */
+		int64_t mark_at_ms; /* after an unexpected error, the earliest time for marking a claim as started */
 		/*
 		 * Until this time, claims wait for higher-priority claims that are still being read; 0 = there are
 		 * none.
@@ -133,7 +133,7 @@ struct worker {
 		int64_t late_ms;
 	} starting;
 	struct {
-		bool wanted; /* a claim has message_due set */
+		bool wanted; /* a claim has a progress message that is not written yet */
 		bool busy;
 		uint64_t claims[PROGRESS_MAX]; /* the claim numbers in the transaction in flight */
 		int count;

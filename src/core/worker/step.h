@@ -58,8 +58,8 @@ int64_t step_pause(struct worker *worker);
 /* Returns whether the time at_ms has been reached. If not, schedules a wake-up for it. */
 bool step_due(struct worker *worker, int64_t at_ms);
 /*
- * Begins a transaction with a check of the worker's live- znode, so that it commits only while the registration is
- * valid.
+ * Begins a transaction with a check of the worker's registration znode (live-<r>), so that it commits only while the
+ * registration is valid. name is for logs; tag and arg are returned in the reply.
  */
 struct zk_request *step_txn(struct worker *worker, const char *name, uint32_t tag, uint64_t arg);
 /* Returns whether the request failed because the connection was lost, and so must be repeated. */

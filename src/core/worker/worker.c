@@ -189,7 +189,8 @@ on_connected(struct worker *worker, const struct core_event *event)
 	if (worker->reg.state == REG_NEEDED)
 		worker->reg.at_ms = worker->now_ms;
 	else if (worker->reg.state == REG_BLOCKED)
-		register_holder_gone(worker); /* the holder's exit may have been missed while disconnected */
+		/* the worker that held this name may have exited unnoticed while disconnected */
+		register_holder_gone(worker);
 }
 
 static void
@@ -307,7 +308,8 @@ drive_all(struct worker *worker)
 	if (worker->connected) {
 		finish_verify_drive(worker);
 		progress_drive(worker);
-		finish_drive(worker); /* after start_drive() and progress_drive(), which may request splits */
+		/* after start_drive() and progress_drive(), which may request separate znodes for claims */
+		finish_drive(worker);
 		recover_drive(worker);
 		renew_drive(worker);
 	}
