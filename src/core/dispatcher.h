@@ -1,6 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * dispatcher.h: the step function of a dispatcher, which is first a candidate, then takes over, and then leads.
+ * dispatcher.h: the step function (core/model/plan.h) of a dispatcher, the daemon that assigns tasks to workers. A
+ * dispatcher starts as a candidate in the leader election. The winner first reads the cluster state ("takes over"), and
+ * then acts as the leader.
  *
  * Every write of a leader is a transaction that begins with a check of its own candidate znode. If that check fails
  * with RC_NONODE, the dispatcher steps down and enters the election again. A new leader reads all of its state from
@@ -22,14 +24,15 @@ struct dispatcher_conf {
 	const char *host;
 	int64_t pid;
 	/*
-	 * Boot id of the host and start time of the process, as in struct process_id. If boot is NULL, the dispatcher
-	 * does not probe for a dead predecessor, but waits until that session expires.
+	 * Boot id of the host and start time of this process, as in struct process_id. They let a dispatcher prove that
+	 * an earlier candidate on the same host has died. If boot is NULL, it waits until that candidate's session
+	 * expires.
 	 */
 	const char *boot;
 	uint64_t start;
 	/*
-	 * Candidate name (FX_CANDIDATE) of a dispatcher that is known to be dead, so that its session need not expire
-	 * first; NULL = none.
+	 * Name of the candidate znode (from FX_CANDIDATE) of the dead dispatcher process that this one replaces. The
+	 * election then need not wait until the old session expires. NULL = none.
 	 */
 	const char *former;
 	const char *http;    /* address of the HTTP process; may be NULL */
@@ -39,8 +42,8 @@ struct dispatcher_conf {
 	const char *keys;    /* fingerprints of the access keys, as in struct rec_candidate; may be NULL */
 	const char *no_tree; /* message to log if the tree does not exist; NULL = create the tree instead */
 	/*
-	 * After logging no_tree, retry instead of exiting with status 78. A dispatcher that has seen the tree before
-	 * always retries.
+	 * If the tree does not exist: after logging no_tree, keep waiting for it instead of exiting with status 78. A
+	 * dispatcher that has seen the tree before always waits.
 	 */
 	bool waits_for_tree;
 };
@@ -58,13 +61,14 @@ enum dispatcher_role {
  */
 struct dispatcher_view {
 	enum dispatcher_role role;
-	bool has_leader;                          /* this dispatcher leads, or another candidate precedes it */
-	uint64_t epoch;                           /* first part of this leader's fencing tokens; 0 = none yet */
+	bool has_leader; /* this dispatcher is the leader, or another candidate is ahead of it in the election */
+	uint64_t epoch;  /* first part of this leader's fencing tokens; 0 = none yet */
 	uint64_t waiting, claimed, held, delayed; /* tasks known to the leader */
-	uint64_t frozen;                          /* claimed tasks whose assign transaction has an unknown outcome */
+	uint64_t frozen; /* tasks whose assignment may or may not have been committed, because the reply was lost */
+	/* set_aside: quarantined items, which cannot be read or checked (core/tree/quarantine.h). */
 	uint64_t segments, workers, set_aside;
-	uint64_t assigned_total, revoked_total, refused_total; /* refused: transactions that failed a check */
-	uint64_t fenced_total;                                 /* refusals in which the leadership check failed */
+	uint64_t assigned_total, revoked_total, refused_total; /* refused: transactions that ZooKeeper rejected */
+	uint64_t fenced_total; /* transactions rejected because this dispatcher was no longer the leader */
 	uint64_t elections_won_total, elections_lost_total;
 	uint64_t workers_draining, workers_lost; /* subsets of workers */
 	uint64_t slots, slots_used; /* slots of workers that are neither lost nor draining; used: as last reported */
@@ -107,8 +111,8 @@ void dispatcher_free(struct dispatcher *dispatcher);
  */
 void dispatcher_step(struct dispatcher *dispatcher, const struct core_event *event, struct plan *plan);
 /*
- * Records that the session now authenticates with other access keys. A leader publishes their fingerprints in its
- * candidate znode; a dispatcher that does not lead needs a new session.
+ * Records that the ZooKeeper session now authenticates with other access keys; keys has their fingerprints. A leader
+ * publishes them in its candidate znode; a dispatcher that is not the leader needs a new session.
  */
 void dispatcher_set_keys(struct dispatcher *dispatcher, const char *keys);
 void dispatcher_view(const struct dispatcher *dispatcher, struct dispatcher_view *view);

@@ -13,13 +13,13 @@
 #define SCHEDULE_NAME_MAX 64 /* same as for worker names */
 #define RUNS_KEPT 50         /* recent scheduled times kept in a schedule's history, about 5 KB */
 #define WORKER_NAME_MAX 64   /* a host name label, possibly with a suffix */
-#define INC_MAX 8            /* incarnation id: exactly 8 of [a-z0-9], 41 bits, unique per worker name */
-#define TOKEN_LEN 12         /* token of a single task: 12 of [a-z0-9], 62 bits */
-#define TOKEN_MAX 20         /* TOKEN_LEN plus "_<number>" for a job member, or "x<index>" in a batch */
+#define INC_MAX 8    /* id of one run (incarnation) of a worker: exactly 8 of [a-z0-9], 41 bits, unique per name */
+#define TOKEN_LEN 12 /* a token is the random part of a task id: 12 of [a-z0-9], 62 bits */
+#define TOKEN_MAX 20 /* TOKEN_LEN plus "_<number>" for a job member, or "x<index>" in a batch */
 #define BATCH_INDEX_DIGITS 3
 #define UUID_LEN 32        /* hex digits in the UUID of a candidate or session */
 #define INBOX_NAME_MAX 128 /* inbox entries with longer names are quarantined */
-#define SHARD_SIZE 1000    /* inbox names per moved/<shard>, which keeps each listing short */
+#define SHARD_SIZE 1000    /* records of moved inbox tasks per moved/<shard>, which keeps each listing short */
 
 /* Sizes. The server drops the connection on a request above 1,048,575 bytes, which looks like a connection loss. */
 #define PAYLOAD_DEFAULT_MAX (64 * 1024) /* one task, as JSON */
@@ -37,7 +37,10 @@
 #define FINISH_TASKS_MAX 250
 
 #ifndef CLAIM_RANGE_MIN /* tests/sim uses a lower value */
-/* Minimum number of claims that share a znode. Fewer are cheap, and easier to inspect and undo individually. */
+/*
+ * Minimum number of claims (task assignments) for which one shared znode is written. Fewer claims get a znode each,
+ * which is cheap enough, and easier to inspect and undo.
+ */
 #define CLAIM_RANGE_MIN 10
 #endif
 
@@ -45,20 +48,23 @@
 #define REQUESTS_IN_FLIGHT_MAX 512 /* per process: below the server's global limit of 1,000 */
 #define SUBMITS_IN_FLIGHT_MAX 2    /* submit transactions per process */
 #define LIST_PAUSE_MIN_MS 2        /* shortest pause between two listings of the same znode */
-/* The pause is 1 ms for this many children; listing them costs the ensemble about 1% of that time. */
+/*
+ * The pause between two listings is 1 ms per this many children; listing them costs the ensemble about 1% of that time.
+ */
 #define LIST_PAUSE_NAMES 50
 #define LIST_PAUSE_MAX_MS 1000
 #define ASK_AGAIN_PAUSE_MS 20 /* delay before a request with an inconclusive reply is retried */
 
 /*
- * A leader's claim numbers start at the sequence number of its candidate znode times this value. A revoked claim
- * appears in neither the listing nor the worker's report, yet its number must never be reused for that incarnation.
+ * Claims (task assignments) are numbered per worker. A leader's numbers start at the sequence number of its candidate
+ * znode times this value, so they exceed those of earlier leaders. A new leader could not find the highest used number
+ * otherwise: a revoked claim appears in neither the worker's znodes nor its report.
  */
 #define CLAIMS_PER_LEADER 1000000000ULL
 
 /* Queues. */
 #ifndef SEGMENT_SIZE     /* tests/sim uses a lower value */
-#define SEGMENT_SIZE 500 /* soft limit: a submitter that gets this sequence number opens the next segment */
+#define SEGMENT_SIZE 500 /* tasks per segment; a soft limit: the submitter that reaches it opens the next segment */
 #endif
 #define WAITING_DEFAULT_MAX 200000 /* waiting tasks per queue; each takes 340-430 bytes of server heap */
 #define ZNODE_BYTES 320            /* server heap used by a znode, excluding its data */
@@ -68,13 +74,16 @@
  */
 #define TREE_BYTES (64LL * 1024 * 1024)
 #define QUEUE_BYTES (TREE_BYTES * 7 / 10) /* share for the tasks and dead letters of one queue */
-/* Classes per queue, because scheduling time grows with their number. class_has_room() admits more simple classes. */
+/*
+ * Classes (distinct sets of task requirements) per queue, because scheduling time grows with their number. Classes with
+ * simple requirements may exceed this limit; see class_has_room().
+ */
 #define CLASSES_MAX 1000
 #define TOO_MANY_CLASSES_MESSAGE \
 	"too many classes (%lld distinct sets of task requirements); use the same resources, constraints, " \
 	"groups and limits for many tasks, or another queue"
 #ifndef CLASSES_KEPT     /* tests/sim uses a lower value */
-#define CLASSES_KEPT 500 /* above this number, unused classes are deleted */
+#define CLASSES_KEPT 500 /* a queue with more classes than this has its unused ones deleted */
 #endif
 #define PRIORITY_MIN 0
 #define PRIORITY_MAX 9 /* the highest priority, which starts first */
@@ -97,7 +106,7 @@
 #define LIMITS_MAX 4      /* named limits per task */
 #define LIMIT_NAME_MAX 32 /* same as for queue names */
 #define GROUP_MAX 64
-#define REMARK_MAX 256 /* user name or reason in a request; each of 100,000 held tasks may store one */
+#define REMARK_MAX 256 /* bytes of a user name or reason in a request; each of 100,000 held tasks may store one */
 #define LOCATION_MAX 128
 #define KEYS_MAX 4               /* access keys per role: two during a rotation, and two stale ones */
 #define KEY_FINGERPRINTS_MAX 256 /* bytes in a daemon's list of access key fingerprints */
@@ -109,13 +118,13 @@
 #define NOTIFY_TARGET_MAX 1024            /* URLs of webhooks contain long tokens */
 #define NOTIFY_MAX 8                      /* targets per task and per queue; one transaction creates a task for each */
 #define HOOK_TARGETS_MAX (2 * NOTIFY_MAX) /* per event: the targets of the task and of its queue */
-#define HOOK_COMMANDS_MAX 4               /* per event: on_end and one other, for both the task and its queue */
+#define HOOK_COMMANDS_MAX 4 /* per event: on_end and either on_fail or on_done, for both the task and its queue */
 /* Notifications are retried for about a day, so that they outlast an outage of the receiver. */
 #define NOTIFY_RETRIES 30
 #define NOTIFY_TIME_LIMIT_MS (5 * 60 * 1000) /* per attempt; a receiver that hangs must not occupy a slot */
 
 /* Jobs. */
-#define JOB_SIZE_MAX 1000000         /* members per job; this many take about 400 MB of each server's heap */
+#define JOB_SIZE_MAX 1000000         /* tasks (members) per job; this many take about 400 MB of each server's heap */
 #define MEMBER_NUMBER_MAX 9999999    /* a token has room for seven digits */
 #define MEMBER_LISTS_MAX (64 * 1024) /* bytes of member numbers in a job's result; longer lists are omitted */
 #define SCHEDULE_JOB_MAX 1200        /* members of a scheduled job, which must fit into one transaction */
@@ -130,31 +139,46 @@
 #define RETAIN_DEAD_COUNT 10000
 #endif
 #define KEY_TTL_MS (7LL * 24 * 3600 * 1000)
-#define ROSTER_AGE_MS (7LL * 24 * 3600 * 1000) /* a worker that is down stays listed during a week of repairs */
-#define CHECKPOINTS_MAX 128                    /* enough for a year at full resolution (core/tree/clock.h) */
+/* a worker that is down stays in the list of known workers during a week of repairs */
+#define ROSTER_AGE_MS (7LL * 24 * 3600 * 1000)
+#define CHECKPOINTS_MAX 128 /* samples that relate zxids to elapsed time (core/tree/clock.h); enough for a year */
 
-/* The history: core/leader/history.c. With these limits it takes 3 MB at most. */
+/*
+ * The activity history (core/leader/history.c) has task counts per ten-minute interval, called a step. With these
+ * limits it takes 3 MB at most.
+ */
 #define HOUR_MS (60LL * 60 * 1000)
 #define HISTORY_STEPS 6 /* in an hour; each costs one transaction */
 #define HISTORY_STEP_MS (HOUR_MS / HISTORY_STEPS)
 #define HISTORY_HOURS_KEPT (8 * 24 + 1) /* a day can be compared with the same day of the previous week */
-#define HISTORY_QUEUES_MAX 20           /* the busiest queues of a step; the others are added up */
-#define HISTORY_TOTALS_MAX 1000         /* queues in the data of R/history, which must fit into a request */
-#define HISTORY_COUNT_MAX (1LL << 40)   /* tasks in one count; millions of counts can be added without overflow */
+#define HISTORY_QUEUES_MAX 20 /* the busiest queues of a step are stored individually; the others are added up */
+/* queues whose running totals are stored in the history znode, which must fit into a request */
+#define HISTORY_TOTALS_MAX 1000
+#define HISTORY_COUNT_MAX (1LL << 40) /* tasks in one count; millions of counts can be added without overflow */
 
 /* Sessions and leases; see core/model/lease.h. */
 #define SESSION_TIMEOUT_MS 10000 /* long enough to survive a rolling restart of the ensemble */
+/* Default time from the end of a worker's session until the leader takes its tasks away. */
 #define LOST_AFTER_MS 30000
-#define REPORT_AHEAD_MS 300000 /* a report dated more than this after its znode's mtime is implausible */
+/* a worker's report dated more than this after its znode's mtime reveals a wrong clock */
+#define REPORT_AHEAD_MS 300000
 /* A worker whose clock is ahead of the server clock by more than this corrects the timestamps of its reports. */
 #define CLOCK_WRONG_MS 60000
-#define RETURNED_LAST_MAX 256 /* returned claim numbers listed in a report */
-#define LOSSES_FORGIVEN 1     /* worker losses before a task is a suspect; one crash must not serialize its tasks */
-#define CRASH_LIMIT 5         /* worker losses that make a task a dead letter; it runs alone for the last ones */
+/* a worker's report lists this many of the claims that it most recently returned unfinished */
+#define RETURNED_LAST_MAX 256
+/*
+ * A task that was on more lost workers than this is suspected of crashing them, and runs alone on a worker. One loss is
+ * forgiven, or a single crash would make all tasks of that worker suspects.
+ */
+#define LOSSES_FORGIVEN 1
+#define CRASH_LIMIT 5 /* lost workers after which a task becomes a dead letter; it runs alone for the last ones */
 
 /* Tasks. */
 #define KILL_GRACE_MS 30000
-/* A paused task keeps its locks, so a worker that stays unreachable kills it after this time. */
+/*
+ * A task is paused (frozen) while its worker cannot reach ZooKeeper. It keeps its locks meanwhile, so the worker kills
+ * it after this time.
+ */
 #define PAUSE_LIMIT_MS (15 * 60 * 1000)
 /* Processes that outlive the main one may finish for this long (at most the kill grace), as in "tee >(gzip >f)". */
 #define ORPHAN_GRACE_MS 3000
@@ -163,29 +187,37 @@
 #define RESULT_FILE_BYTES 4096 /* size of ZKQ_RESULT_FILE, which is stored in the result */
 #define RETURN_PATTERNS_MAX 64 /* per task; a pattern can match any number of files */
 #define MESSAGE_EVERY_MS 5000  /* minimum interval between a task's messages; each is a ZooKeeper write */
-#define WARN_BEFORE_MS 60000   /* time for a warned task to write a checkpoint, as with sbatch --signal */
+/* time from the warning signal to the stop, for writing a checkpoint, as with sbatch --signal */
+#define WARN_BEFORE_MS 60000
 #define RETRIES_MAX 1000
 #define RETRY_DELAY_MS 10000 /* before the first retry, so that a transient failure can pass */
 #define RETRY_MAX_DELAY_MS (3600LL * 1000)
-/* A service should be back at once after a single crash, and within a minute after a lasting cause has been fixed. */
+/*
+ * A service (a task that is always restarted) should be back at once after a single crash, and within a minute after a
+ * lasting cause has been fixed.
+ */
 #define RESTART_DELAY_MS 1000
 #define RESTART_MAX_DELAY_MS 60000
 #define RESTART_RESET_MS 60000  /* a run of this length is not part of a crash loop, and resets the backoff */
 #define RESTART_LOGS_KEPT 10    /* attempts of a service whose output is kept; it may restart indefinitely */
 #define RETRY_JITTER_PERCENT 25 /* plus or minus, so that tasks that failed together do not retry together */
 #define SNOOZE_RULES_MAX 8      /* exit codes per task that request a later run */
-#define SNOOZES_MAX 100         /* per task; a further snooze counts as a failure */
+#define SNOOZES_MAX 100 /* times that a task may ask to run again later; a further request counts as a failure */
 #define SNOOZED_MAX_MS (24LL * 3600 * 1000) /* total snooze time per task, so that it cannot wait forever */
 #define ATTEMPTS_KEPT 8                     /* a record keeps this many first and last attempts; 16 take about 3 KB */
-#define TAIL_DONE_BYTES 512                 /* output tail in a result; a million results must fit in the server heap */
+/* end of the output in a successful result; a million results must fit in the server heap */
+#define TAIL_DONE_BYTES 512
 #define TAIL_OTHER_BYTES 4096
-#define ERROR_LINE_MAX 200                /* bytes: a line on a screen. A record has one for each failed attempt */
+#define ERROR_LINE_MAX 200 /* bytes in the one-line summary of a failure; a record has one for each failed attempt */
 #define DISK_FULL_BYTES (1024 * 1024)     /* with less free space for output, a worker takes no new tasks */
 #define DISK_ROOM_BYTES (2 * 1024 * 1024) /* free space at which the worker takes tasks again */
-#define STREAK_MIN 4   /* after this many consecutive failures of a class, the worker may be at fault */
-#define STREAK_MAX 12  /* streaks are not counted beyond this length */
+#define STREAK_MIN 4   /* after this many consecutive failures of tasks of one class, the worker may be at fault */
+#define STREAK_MAX 12  /* consecutive failures are not counted beyond this number */
 #define STREAKS_MAX 32 /* classes whose failure streaks a report lists, about 2 KB */
-/* Prefetched claims per worker. With half as many, the ensemble is idle between two placement rounds. */
+/*
+ * Maximum number of tasks that are assigned to a worker in advance, beyond its slots (prefetch). With half as many, the
+ * ensemble is idle between two placement rounds.
+ */
 #define PREFETCH_MAX 1000
 #define UNSTARTED_MAX 50      /* ranges of unstarted claims that a report lists, for display */
-#define PREFETCH_WORK_MS 1000 /* a worker prefetches at most this much work */
+#define PREFETCH_WORK_MS 1000 /* a worker prefetches at most as many tasks as it can run in this time */

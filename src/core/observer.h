@@ -21,9 +21,9 @@ struct tree;
 
 struct observer_conf {
 	int reads_max;    /* maximum number of requests in flight, which bounds the load on ZooKeeper */
-	bool no_queues;   /* read only the workers, their claims and the classes of those claims */
+	bool no_queues;   /* read only the workers, their claims (assigned tasks) and the classes of those tasks */
 	int segments_max; /* number of leading segments to read in each queue; 0 = all */
-	/* Selects segments to read in addition to the first segments_max; NULL = none. */
+	/* Returns whether to read a segment that is beyond the first segments_max; NULL = read none of those. */
 	bool (*wants)(const void *context, const char *queue, uint32_t seg);
 	const void *context;
 };
@@ -38,8 +38,8 @@ void observer_step(struct observer *observer, const struct core_event *event, st
 /* Returns whether everything that is readable has been read. */
 bool observer_done(const struct observer *observer);
 /*
- * Runs the leader's next placement round, calls ask(), which may call observer_reason(), and then undoes the round.
- * Call this only after observer_done() has returned true.
+ * Simulates the leader's next placement round, in which waiting tasks are matched with workers. Then calls ask(), which
+ * may call observer_reason(), and finally undoes the round. Call this only after observer_done() has returned true.
  */
 void observer_evaluate(struct observer *observer, void (*ask)(void *context), void *context);
 

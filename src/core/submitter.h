@@ -20,8 +20,9 @@ enum call_kind {
 	CALL_SUBMIT, /* submit tasks; one answer per task */
 	CALL_WAIT,   /* wait for results; one answer per id, as soon as its result exists */
 	/*
-	 * The following calls write one request for all ids that are in the same segment. The answer is
-	 * ANSWER_REQUESTED once the request is stored, ANSWER_RESULT if the task has already ended, or ANSWER_NOTASK.
+	 * The following calls ask the leader to act on tasks, by storing one request znode for all ids that are in the
+	 * same segment. The answer is ANSWER_REQUESTED once the request is stored, ANSWER_RESULT if the task has
+	 * already ended, or ANSWER_NOTASK.
 	 */
 	CALL_CANCEL,
 	CALL_UPDATE, /* change waiting tasks */
@@ -29,7 +30,7 @@ enum call_kind {
 	CALL_SIGNAL,   /* send a signal to running tasks */
 	CALL_RELEASE,  /* release held tasks; ANSWER_FREE if a task is not held */
 	CALL_MIGRATE,  /* move tasks to a given worker */
-	CALL_ANYWHERE, /* undo CALL_MIGRATE; ANSWER_FREE if a task is not bound to a worker */
+	CALL_ANYWHERE, /* undo CALL_MIGRATE; ANSWER_FREE if a task has no target worker */
 	/*
 	 * The following calls wait until the leader has applied a request. ANSWER_RESULT and ANSWER_NOTASK are as
 	 * above.
@@ -41,7 +42,8 @@ enum call_kind {
 	 */
 	CALL_SETTLE,
 	/*
-	 * Wait for a hold: ANSWER_HELD, or ANSWER_FREE if the task was released again. No answer comes while it runs.
+	 * Wait until a hold is in effect: ANSWER_HELD, or ANSWER_FREE if the task was released again. No answer comes
+	 * while the task is still running.
 	 */
 	CALL_HELD,
 	CALL_RELEASED, /* wait for a release, a signal or CALL_ANYWHERE: ANSWER_RELEASED */
@@ -51,7 +53,10 @@ enum call_kind {
 	 * a result, or ANSWER_NOTASK.
 	 */
 	CALL_DISCARD,
-	/* Abandon a job unless it was accepted. The only id is the answer to its JOB_BEGIN. This call has no answer. */
+	/*
+	 * Give up submitting a job, so that the leader removes its parts; has no effect if the job was already
+	 * accepted. Pass one id, the one that JOB_BEGIN returned. This call has no answer.
+	 */
 	CALL_ABANDON,
 	/*
 	 * Abort the call with this call.id. In the same step, each of its tasks and requests gets a final answer:
@@ -79,8 +84,8 @@ struct job_step {
 	const struct job_plan *plan;
 	char token[TOKEN_LEN + 1];   /* PART, COMMIT: token of the job */
 	const struct job_part *part; /* PART: the members to create */
-	const uint32_t *part_segs;   /* COMMIT: the segments in the answers to the parts */
-	size_t data_bytes;           /* PART: as in struct job_part, which may be gone when the reply arrives */
+	const uint32_t *part_segs;   /* COMMIT: for each part, the segment number from the answer to its JOB_PART */
+	size_t data_bytes; /* PART: copy of part->data_bytes, because the part may be freed before the reply arrives */
 };
 
 struct submit_task {
@@ -92,8 +97,8 @@ struct submit_task {
 	uint64_t key_hash;         /* hash of the affinity key; 0 = none */
 	const char *key;           /* idempotency key or NULL; such tasks are submitted one by one */
 	uint64_t idempotency_hash; /* hash of key */
-	uint64_t fingerprint;      /* as in struct rec_key */
-	/* Start conditions of the task. A hold records the "by" and "reason" of the call. */
+	uint64_t fingerprint;      /* hash of the task, to detect reuse of the key for another task (struct rec_key) */
+	/* Start conditions of the task. A hold condition is stored with call.submit.by and call.submit.reason. */
 	const struct condition *conditions;
 	int condition_count;
 	/*
@@ -104,7 +109,10 @@ struct submit_task {
 	struct job_step job;
 };
 
-/* Returns a step of a job. token, part (an index) and part_segs are used only by the steps that need them. */
+/*
+ * Returns the submit_task for one step of submitting a job. token is the job's token (JOB_PART, JOB_COMMIT), part is an
+ * index into plan->parts (JOB_PART), and part_segs is as in struct job_step (JOB_COMMIT).
+ */
 struct submit_task submit_job_step(enum job_step_kind kind, const struct job_plan *plan, const char *token, int part,
     const uint32_t *part_segs);
 
@@ -123,15 +131,19 @@ struct call {
 		struct {
 			const struct task_id *ids; /* copied during the step */
 			int count;
-			const char *by, *reason; /* recorded in requests and by DISCARD */
-			int priority;            /* UPDATE, SETTLE: -1 = unchanged */
-			int64_t time_limit_ms;   /* UPDATE, SETTLE: -1 = unchanged, 0 = no limit */
-			int64_t start_at_ms;     /* UPDATE, SETTLE: -1 = unchanged, 0 = immediately */
-			bool no_deps;            /* UPDATE, SETTLE: remove the dependencies */
-			int max_running;         /* UPDATE, SETTLE of a job: -1 = no limit, 0 = unchanged */
-			int signal;              /* SIGNAL: the signal number */
-			const char *to;          /* MIGRATE, MOVED: the target worker */
-			/* CANCELLED, SETTLE, HELD, RELEASED, MOVED: answer.request for each id; copied */
+			/* user name and reason, stored in requests and in the results of DISCARD */
+			const char *by, *reason;
+			int priority;          /* UPDATE, SETTLE: -1 = unchanged */
+			int64_t time_limit_ms; /* UPDATE, SETTLE: -1 = unchanged, 0 = no limit */
+			int64_t start_at_ms;   /* UPDATE, SETTLE: -1 = unchanged, 0 = immediately */
+			bool no_deps;          /* UPDATE, SETTLE: remove the dependencies */
+			int max_running;       /* UPDATE, SETTLE of a job: -1 = no limit, 0 = unchanged */
+			int signal;            /* SIGNAL: the signal number */
+			const char *to;        /* MIGRATE, MOVED: the target worker */
+			/*
+			 * CANCELLED, SETTLE, HELD, RELEASED, MOVED: for each id, the request to wait for, from
+			 * answer.request; copied
+			 */
 			const char (*requests)[TOKEN_MAX + 1];
 		} ids;
 	};
@@ -148,7 +160,7 @@ enum answer_kind {
 	ANSWER_CANCELLED, /* CANCELLED: the task was cancelled while it was waiting */
 	ANSWER_UPDATED,   /* SETTLE: the task has the requested values */
 	ANSWER_HELD,      /* HELD: no attempt starts until the task is released */
-	ANSWER_FREE,      /* HELD, RELEASE, ANYWHERE: the task is not held, or not bound to a worker */
+	ANSWER_FREE,      /* HELD, RELEASE, ANYWHERE: the task is not held, or has no target worker */
 	ANSWER_RELEASED,  /* RELEASED: the request was applied */
 	ANSWER_MOVED,     /* MOVED: the migration has ended */
 	ANSWER_DISCARDED, /* DISCARD: the dead letter is now a result */
@@ -179,6 +191,7 @@ struct answer {
 	enum refused_code code;
 	const char *text; /* human-readable explanation; may be NULL */
 	struct rec_result result;
+	/* RESULT: the result is a dead letter. */
 	bool dead;
 	bool blocked;                /* UPDATED, BUSY: the task still waits for other tasks */
 	char request[TOKEN_MAX + 1]; /* REQUESTED: identifies the request in calls that wait for it */

@@ -1,10 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * worker.h: the step function of a worker's coordinator. It registers the worker, starts claimed tasks in order of
- * priority, records results, returns claims, writes reports, executes orders, drains, and recovers the claims of a dead
- * incarnation.
+ * worker.h: the step function (core/model/plan.h) of a worker's coordinator, the process that talks to ZooKeeper. It
+ * registers the worker, starts assigned tasks (claims) in order of priority, records results, returns claims that it
+ * will not finish, writes status reports, executes the leader's orders, drains, and recovers the claims that a dead
+ * earlier run (incarnation) of the worker has left.
  *
- * The coordinator never touches a process. The runner does that when it receives FX_START, FX_KILL and FX_LEASE.
+ * The coordinator never touches a task's processes. A separate process, the runner, does that when it receives
+ * FX_START, FX_KILL and FX_LEASE.
  */
 #pragma once
 
@@ -31,7 +33,7 @@ struct health_limits {
 struct worker_conf {
 	const char *name;                 /* worker name; copied, like all strings in this struct */
 	struct process_id process;        /* the coordinator process */
-	int slots;                        /* > 0; an attempt takes one, unless its class asks for another amount */
+	int slots;                        /* > 0; a running task takes one slot, unless it asks for another amount */
 	const struct resource *resources; /* other resources; at most RESOURCES_MAX, with unique names */
 	int resource_count;
 	struct labels labels;
@@ -39,26 +41,32 @@ struct worker_conf {
 	const char *location;
 	const char *const *queues; /* queues to serve; NULL = register only after EV_QUEUES has named them */
 	int queue_count;
-	int64_t lost_after_ms;     /* at least lease_smallest_lost_after() */
+	/*
+	 * time from the end of the session until the leader may reassign the tasks; at least
+	 * lease_smallest_lost_after()
+	 */
+	int64_t lost_after_ms;
 	int64_t drain_deadline_ms; /* time from EV_STOP until running attempts are stopped; < 0 = never */
-	int64_t idle_exit_ms;      /* exit after this long without a claim; 0 = never */
+	int64_t idle_exit_ms;      /* exit after this long without an assigned task; 0 = never */
 	struct health_limits health;
 	bool health_command;   /* a health command is configured: take no task before the first EV_HEALTH */
 	const char *log;       /* address of the HTTP process, may be NULL */
 	const char *log_token; /* bearer token for R/logkeys/<name>, may be NULL */
 	const char *version;
-	const char *unenforced; /* human-readable list of what the worker cannot enforce; NULL = nothing */
-	const char *keys;       /* fingerprints of the access keys, as in struct rec_report; may be NULL */
+	/* human-readable list of task restrictions that the worker cannot enforce; NULL = none */
+	const char *unenforced;
+	const char *keys; /* fingerprints of the access keys, as in struct rec_report; may be NULL */
 	uint64_t seed;
 };
 
 struct worker_view {
 	bool registered, draining, disk_full;
 	const char *unfit; /* why the worker takes no new tasks; NULL = healthy. Valid until the next step */
-	int slots, running, unstarted, ending; /* ending: ended, not yet recorded */
-	int services;                          /* running tasks that are services (always restarted) */
+	/* numbers of tasks; ending: the process has exited, but the result is not stored yet */
+	int slots, running, unstarted, ending;
+	int services; /* running tasks that are services (always restarted) */
 	uint64_t started_total, finished_total, returned_total, revoked_total;
-	int64_t kill_by_ms;    /* the end of the lease */
+	int64_t kill_by_ms;    /* when the lease ends unless it is renewed (core/model/lease.h) */
 	struct histogram wait; /* latency from first seeing a claim until its start */
 };
 

@@ -43,17 +43,23 @@ struct deadlines {
 	bool exclusive;
 	int64_t started_at_ms;
 	int64_t grace_ms;       /* from the time limit to SIGKILL */
-	int64_t pause_limit_ms; /* longest pause; 0 = it is killed when the lease ends */
+	int64_t pause_limit_ms; /* longest pause; 0 = the attempt is killed instead of paused when the lease ends */
 	int64_t timeout_at_ms;  /* INT64_MAX = no time limit, or it has been reached */
 	int64_t kill_at_ms;     /* end of the kill grace; INT64_MAX = it is not being stopped */
 	int64_t paused_at_ms;   /* FREEZING, PAUSED: when freezing began */
-	int64_t frozen_by_ms;   /* FREEZING: the end of the lease that it ran under */
+	int64_t frozen_by_ms;   /* FREEZING: the attempt is killed unless frozen by this time, the end of its lease */
 	int64_t paused_ms;      /* total of the pauses that have ended, by a thaw or a kill */
 };
 
-/* Returns the deadlines of an attempt that has no process yet. Such an attempt is killed, never paused. */
+/*
+ * Returns the deadlines of an attempt that has no process yet. Such an attempt is killed, never paused. exclusive means
+ * that the attempt may run only while the worker has a lease (lease.h).
+ */
 struct deadlines deadlines_new(bool exclusive);
-/* Records the start of the process. time_limit_ms 0 = none. Pass pause_limit_ms 0 if it cannot be frozen. */
+/*
+ * Records the start of the process. time_limit_ms 0 = none. grace_ms is the time from SIGTERM to SIGKILL at the time
+ * limit. Pass pause_limit_ms 0 if the process cannot be frozen.
+ */
 void deadlines_start(struct deadlines *deadlines, int64_t now_ms, int64_t time_limit_ms, int64_t grace_ms,
     int64_t pause_limit_ms);
 /*
@@ -72,7 +78,8 @@ enum deadline_action deadlines_next(struct deadlines *deadlines, const struct le
 /* Returns when deadlines_next() has to be called again, or INT64_MAX. In RUN_FREEZING, also call it once frozen. */
 int64_t deadlines_wake(const struct deadlines *deadlines, const struct lease *lease);
 /*
- * Resumes a paused attempt. lease: the one that was held when its claim was seen. Returns true if the caller must thaw
- * the processes, and false if the attempt is not paused, is due to be killed, or that lease is over or about to end.
+ * Resumes a paused attempt. lease is the lease that the worker held when it verified that the task is still assigned to
+ * it. Returns true if the caller must thaw the processes, and false if the attempt is not paused, is due to be killed,
+ * or that lease is over or about to end.
  */
 bool deadlines_thaw(struct deadlines *deadlines, const struct lease *lease, int64_t now_ms);

@@ -9,11 +9,11 @@
 #define ELLIPSIS "\xe2\x80\xa6"
 #define DIGITS "0123456789"
 #define LETTERS "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ"
-#define SEPARATORS " \"'`()[]{}<>,;=" /* of the words that a pattern keeps or replaces as a whole */
+#define SEPARATORS " \"'`()[]{}<>,;=" /* delimit the words that a pattern keeps or replaces as a whole */
 #define SIGNAL_ABORT 6                /* a program that aborts has usually printed the reason */
-#define WORD_NUMBER_MAX 2             /* a word with more numbers in it is taken for an id */
+#define WORD_NUMBER_MAX 2             /* a word with more groups of digits than this is treated as an id */
 
-/* The last line of the highest rank is chosen. */
+/* How well a line of output explains a failure, from worst to best. The last line of the highest rank is chosen. */
 enum rank {
 	RANK_BLANK,
 	RANK_DETAIL, /* belongs to an earlier line, such as a stack frame */
@@ -83,7 +83,7 @@ read_line(const char *text, const char *end, char line[ERROR_LINE_MAX + 1])
 	return text < end ? text + 1 : end;
 }
 
-/* Sets best to the line that a reader of the text would pick, without its indentation. Returns its rank. */
+/* Copies the last line of the highest rank in text to best, without its indentation. Returns that rank. */
 static enum rank
 choose_line(const char *text, size_t len, char best[ERROR_LINE_MAX + 1])
 {
@@ -107,7 +107,7 @@ choose_line(const char *text, size_t len, char best[ERROR_LINE_MAX + 1])
 	return best_rank;
 }
 
-/* Returns NULL if the output explains the failure better than zkq can. */
+/* Returns zkq's own explanation of the failure, or NULL if the task's output explains it better. */
 static const char *
 known_reason(const struct outcome *outcome)
 {
@@ -140,7 +140,7 @@ error_line_find(struct arena *arena, const struct outcome *outcome, const char *
 	const char *where = arena_printf(arena, " on %s", worker ? worker : "");
 	const char *found = reason && worker ? strstr(reason, where) : NULL;
 
-	/* A command that is missing on every worker is one cause. */
+	/* Remove " on WORKER", so that the same problem on different workers gives the same line. */
 	if (found && strchr(" :;", found[strlen(where)]))
 		reason = arena_printf(arena, "%.*s%s", (int)(found - reason), reason, found + strlen(where));
 	if (reason && choose_line(reason, strlen(reason), line) != RANK_BLANK)
@@ -198,7 +198,10 @@ void
 error_line_pattern(const char *line, char pattern[ERROR_PATTERN_SIZE])
 {
 	char text[ERROR_LINE_MAX + 1];
-	/* In the lines that error_line_find() makes up, the number is all that tells the causes apart. */
+	/*
+	 * Keep the number in the "exit code" and "killed by signal" lines of error_line_find(), because only the number
+	 * distinguishes their causes.
+	 */
 	const bool made_up = strncmp(line, "exit code ", 10) == 0 || strncmp(line, "killed by signal ", 17) == 0;
 
 	utf8_copy(line, strlen(line), text, sizeof text);

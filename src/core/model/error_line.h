@@ -16,13 +16,19 @@
  * which may be NULL, is removed from a reason.
  */
 const char *error_line_find(struct arena *arena, const struct outcome *outcome, const char *worker);
-/* Returns the line that the result has or should get. Returns NULL for a job, and for a task that has not failed. */
+/*
+ * Returns the error line stored in the result or, if there is none, computes one in arena. Returns NULL for a job, and
+ * for a task that has not failed.
+ */
 const char *result_error_line(struct arena *arena, const struct rec_result *result);
-/* Returns NULL unless the attempt has failed or was lost with its worker. */
+/* Returns the error line of an earlier attempt; NULL unless the attempt has failed or was lost with its worker. */
 const char *attempt_error_line(const struct rec_attempt *attempt);
 
-/* A placeholder takes three bytes, and replaces at least one. */
+/* Buffer size for a pattern. In the worst case, each byte of the line becomes a three-byte ellipsis. */
 #define ERROR_PATTERN_SIZE (3 * ERROR_LINE_MAX + 1)
 
-/* Copies the line with an ellipsis in place of each number, path and id. A longer line than usual is truncated. */
+/*
+ * Copies the line to pattern with an ellipsis in place of each number, path and id, so that similar errors compare
+ * equal. The line is first truncated to ERROR_LINE_MAX bytes.
+ */
 void error_line_pattern(const char *line, char pattern[ERROR_PATTERN_SIZE]);

@@ -20,10 +20,14 @@ struct hooks {
 	int notify_count;
 	/* Only for a task: */
 	const char *schedule; /* the schedule that created it, or NULL */
-	const char *hook_of;  /* the subject of a hook task, else NULL; the end of a hook task fires no hooks */
+	/* if the task itself runs a hook: its hook_task.subject, else NULL; such a task fires no hooks */
+	const char *hook_of;
 };
 
-/* The contents of a hook task, from which the codec makes its JSON. */
+/*
+ * The contents of a hook task, which is a task that runs one hook command or sends one notification. The codec builds
+ * the task's JSON from this.
+ */
 struct hook_task {
 	const char *command, *target; /* exactly one is set */
 	const char *input;            /* the events as JSON Lines */

@@ -43,7 +43,10 @@ add_job_part(struct plan *plan, struct zk_request *multi, const char *queue, uin
 		token_of_member(token, member->number, name.token);
 		add_create(plan, multi, node_task(queue, seg, &name), CREATE_SEQUENCE, member->text ? &record : NULL);
 	}
-	/* The conditions come last: only members with consecutive sequence numbers can share a claim. */
+	/*
+	 * Create the conditions last, so that the members get consecutive sequence numbers. Only then can their
+	 * assignments share a znode (see claim_follows()).
+	 */
 	for (const struct job_member *member = part->members; member < part->members + part->member_count; member++)
 		for (int i = 0; i < member->stage->condition_count; i++) {
 			token_of_member(token, member->number, member_token);
@@ -86,7 +89,10 @@ add_job_commit(struct plan *plan, struct zk_request *multi, const char *queue, u
 	assert(strlen(token) == TOKEN_LEN);
 	strcpy(name.token, token);
 	entry.task.text = arena_copy(&plan->arena, job->entry.text, job->entry.len);
-	/* Data version 1 makes any later request of the submitter fail, in particular one that abandons the job. */
+	/*
+	 * Create and then set the job's znode, which gives it data version 1. Any later request of the submitter that
+	 * expects version 0 then fails, in particular one that abandons the job.
+	 */
 	add_create(plan, multi, node_job(NODE_JOB, queue, token), 0, NULL);
 	add_set(plan, multi, node_job(NODE_JOB, queue, token), 0, &record);
 	add_create(plan, multi, node_job(NODE_JOB_DATA, queue, token), 0, &data);

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * job.h: a job that is ready to be created, and the operations that create it. See "Jobs" in zkq-znodes(7).
+ * job.h: a job that is ready to be created, and the operations that create it. A job is a set of tasks, its members,
+ * plus an entry task that represents the whole job in the queue and never runs. See "Jobs" in zkq-znodes(7).
  *
  * The codec makes a job_plan (job_compile()). It contains neither the token of the job nor segment numbers.
  */
@@ -22,10 +23,10 @@ struct job_stage {
 struct job_member {
 	uint32_t number;
 	const struct job_stage *stage;
-	const char *text; /* NULL if the member's text is in a block */
+	const char *text; /* the member's JSON; NULL if that is stored in a job_block */
 };
 
-/* The texts of members whose numbers are from first to first + MULTI_TASKS_MAX - 1. */
+/* One batch znode with the JSON of the members whose numbers are from first to first + MULTI_TASKS_MAX - 1. */
 struct job_block {
 	uint32_t first;
 	const char *text;
@@ -51,21 +52,25 @@ struct job_plan {
 	uint64_t fingerprint;                  /* as in struct rec_key */
 };
 
-/* Appends the creation of a part in an open segment. The caller checks the segment and the classes of the members. */
+/*
+ * Appends to multi the operations that create the members of a part in segment seg. token is the job's token. The
+ * caller must add the checks that the segment is still open and that the classes of the members exist.
+ */
 void add_job_part(struct plan *plan, struct zk_request *multi, const char *queue, uint32_t seg, const char *token,
     const struct job_part *part);
 /*
- * Appends the creation of the job's records and of its entry, which makes the job accepted. part_segs has the segment
- * of each part, or is NULL if all are in seg. The caller checks the segment and the class of the entry, and deletes the
- * ephemeral NODE_JOB first if the parts were created by earlier transactions.
+ * Appends to multi the creation of the job's records and of its entry task; once that commits, the job is accepted.
+ * part_segs has the segment of each part, or is NULL if all are in seg. The caller must add the checks that seg is open
+ * and that the entry task's class exists, and first delete the ephemeral NODE_JOB if the parts were created by earlier
+ * transactions.
  */
 void add_job_commit(struct plan *plan, struct zk_request *multi, const char *queue, uint32_t seg, const char *token,
     const struct job_plan *job, const uint32_t *part_segs);
-/* Returns whether one transaction can create the whole job, as that of a schedule does. */
+/* Returns whether one transaction can create the whole job, which is required for the job of a schedule. */
 bool job_fits_transaction(const struct job_plan *job);
 
 /* Return deep copies, allocated in arena. job_record_copy() returns NULL if job is NULL. */
 struct rec_job_data job_data_copy(struct arena *arena, const struct rec_job_data *data);
 const struct rec_job *job_record_copy(struct arena *arena, const struct rec_job *job);
-/* Returns the segment in which the member with this number is, if the job has such a member. */
+/* Returns the segment that holds the member with this number. The result is meaningless if there is no such member. */
 uint32_t job_segment_of(const struct rec_job_data *data, uint32_t number);

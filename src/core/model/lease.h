@@ -1,10 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * lease.h: how long an exclusive attempt may run without proof that its claim is still valid (see zkq-znodes(7)).
+ * lease.h: how long a worker may keep running a task without proof that the task is still assigned to it (see
+ * zkq-znodes(7)). The lease applies to exclusive attempts, which must never run on two workers at once.
  *
- * A committed transaction that checks the worker's live- znode proves that the incarnation was alive at some time after
- * the transaction was sent. The leader revokes claims no earlier than lost_after after it saw that znode missing. The
- * runner may therefore let exclusive attempts run until
+ * A committed transaction that checks the worker's ephemeral live- znode proves that the worker's session was alive at
+ * some time after the transaction was sent (t_send). The leader takes tasks away no earlier than lost_after after it
+ * saw that znode missing. The worker may therefore let exclusive attempts run until
  *
  *     kill_by = t_send + lost_after - margin
  *     margin  = kill_time + slack + lost_after / 1000     (the last term covers clock drift)

@@ -20,61 +20,64 @@ enum node_kind {
 	NODE_LOGKEYS,    /* R/logkeys */
 	NODE_LOGKEY,     /* R/logkeys/<worker> */
 	NODE_ASSIGN,     /* R/assign */
-	NODE_ASSIGNMENT, /* R/assign/<worker>.<inc>: the assignment znode; data = the worker's report */
-	NODE_LIVE,       /* R/assign/<worker>.<inc>/live-<r> */
-	/* R/assign/<worker>.<inc>/<n>:<queue>:<seg>:<task name>:<run>:<fence>, or <n>-<m>:... for a range of tasks */
+	NODE_ASSIGNMENT, /* R/assign/<worker>.<inc>: parent of the worker's claims; data = the worker's status report */
+	NODE_LIVE,       /* R/assign/<worker>.<inc>/live-<r>: ephemeral; exists while the worker has a session */
+	/*
+	 * R/assign/<worker>.<inc>/<n>:<queue>:<seg>:<task name>:<run>:<fence>: a claim, which assigns a task to the
+	 * worker; <n>-<m>:... for a range of tasks
+	 */
 	NODE_CLAIM,
-	NODE_ORDER,          /* R/assign/<worker>.<inc>/o:<n>:<verb> */
-	NODE_QUEUES,         /* R/queues */
-	NODE_QUEUE,          /* R/queues/<queue>: data = configuration */
-	NODE_CLASSES,        /* R/queues/<queue>/classes */
-	NODE_CLASS,          /* .../classes/<hash> */
-	NODE_INBOX,          /* R/queues/<queue>/inbox */
-	NODE_INBOX_TASK,     /* .../inbox/<text> */
-	NODE_MOVED,          /* R/queues/<queue>/moved */
-	NODE_SHARD,          /* .../moved/<seg>: seg = number of the shard, or SHARD_OTHER = "x" */
-	NODE_MOVED_TASK,     /* .../moved/<seg>/<text> */
-	NODE_TASKS,          /* R/queues/<queue>/tasks: data = the number of the open (tail) segment */
-	NODE_SEGMENT,        /* .../tasks/<seg> */
-	NODE_TASK,           /* .../tasks/<seg>/<priority>.<class>.<key>.<token>-<seq> */
-	NODE_TASK_CHILD,     /* .../tasks/<seg>/<task name>/<text>: foreign, as tasks have no children */
-	NODE_BATCH,          /* .../tasks/<seg>/b.<batch> */
-	NODE_CONDITION,      /* .../tasks/<seg>/c.<token>.<condition>: a start condition of the task */
-	NODE_RETRY_ALL,      /* R/queues/<queue>/retry */
-	NODE_RETRY_SEG,      /* .../retry/<seg> */
-	NODE_RETRY,          /* .../retry/<seg>/<token> */
-	NODE_MARK,           /* .../retry/<seg>/e.<token>[-<last>].<state>: job members that ended unsuccessfully */
-	NODE_DONE_ALL,       /* R/queues/<queue>/done */
-	NODE_DONE_SEG,       /* .../done/<seg> */
-	NODE_RESULT,         /* .../done/<seg>/<token> */
-	NODE_DEAD_ALL,       /* R/queues/<queue>/dead */
-	NODE_DEAD_SEG,       /* .../dead/<seg> */
-	NODE_DEAD,           /* .../dead/<seg>/<token> */
-	NODE_JOBS,           /* R/queues/<queue>/jobs */
-	NODE_JOB,            /* .../jobs/<token>: ephemeral until the job is accepted, then its progress */
-	NODE_JOB_DATA,       /* .../jobs/<token>.data: the segments of the members, and their shared data */
-	NODE_REQUESTS,       /* R/queues/<queue>/requests */
-	NODE_REQUEST,        /* .../requests/<seg>.<token> */
-	NODE_KEYS,           /* R/queues/<queue>/keys */
-	NODE_KEY_DIR,        /* .../keys/<2 hex>: from the top byte of hash */
-	NODE_KEY,            /* .../keys/<2 hex>/<hash> */
-	NODE_SCHEDULES,      /* R/queues/<queue>/schedules */
-	NODE_SCHEDULE,       /* .../schedules/<schedule> */
-	NODE_CURSOR,         /* .../schedules/<schedule>.cursor: the leader's progress through the schedule */
+	NODE_ORDER,      /* R/assign/<worker>.<inc>/o:<n>:<verb>: the leader's order about claim n, such as kill */
+	NODE_QUEUES,     /* R/queues */
+	NODE_QUEUE,      /* R/queues/<queue>: data = configuration */
+	NODE_CLASSES,    /* R/queues/<queue>/classes */
+	NODE_CLASS,      /* .../classes/<hash>: requirements that many tasks share */
+	NODE_INBOX,      /* R/queues/<queue>/inbox */
+	NODE_INBOX_TASK, /* .../inbox/<text>: a task from any ZooKeeper client, which the leader moves into the queue */
+	NODE_MOVED,      /* R/queues/<queue>/moved */
+	NODE_SHARD,      /* .../moved/<seg>: seg = number of the shard, or SHARD_OTHER = "x" */
+	NODE_MOVED_TASK, /* .../moved/<seg>/<text>: the id that was given to an inbox task */
+	NODE_TASKS,      /* R/queues/<queue>/tasks: data = the number of the open (tail) segment */
+	NODE_SEGMENT,    /* .../tasks/<seg>: a segment, which holds about SEGMENT_SIZE tasks */
+	NODE_TASK,       /* .../tasks/<seg>/<priority>.<class>.<key>.<token>-<seq> */
+	NODE_TASK_CHILD, /* .../tasks/<seg>/<task name>/<text>: not created by zkq, whose tasks have no children */
+	NODE_BATCH,      /* .../tasks/<seg>/b.<batch>: the payloads of several tasks */
+	NODE_CONDITION,  /* .../tasks/<seg>/c.<token>.<condition>: a start condition of the task */
+	NODE_RETRY_ALL,  /* R/queues/<queue>/retry */
+	NODE_RETRY_SEG,  /* .../retry/<seg> */
+	NODE_RETRY,      /* .../retry/<seg>/<token> */
+	NODE_MARK,       /* .../retry/<seg>/e.<token>[-<last>].<state>: job members that ended unsuccessfully */
+	NODE_DONE_ALL,   /* R/queues/<queue>/done */
+	NODE_DONE_SEG,   /* .../done/<seg> */
+	NODE_RESULT,     /* .../done/<seg>/<token> */
+	NODE_DEAD_ALL,   /* R/queues/<queue>/dead */
+	NODE_DEAD_SEG,   /* .../dead/<seg> */
+	NODE_DEAD,       /* .../dead/<seg>/<token> */
+	NODE_JOBS,       /* R/queues/<queue>/jobs */
+	NODE_JOB,        /* .../jobs/<token>: ephemeral until the job is accepted, then its progress */
+	NODE_JOB_DATA,   /* .../jobs/<token>.data: the segments of the members, and their shared data */
+	NODE_REQUESTS,   /* R/queues/<queue>/requests */
+	NODE_REQUEST,    /* .../requests/<seg>.<token> */
+	NODE_KEYS,       /* R/queues/<queue>/keys */
+	NODE_KEY_DIR,    /* .../keys/<2 hex>: from the top byte of hash */
+	NODE_KEY,        /* .../keys/<2 hex>/<hash>: an idempotency key */
+	NODE_SCHEDULES,  /* R/queues/<queue>/schedules */
+	NODE_SCHEDULE,   /* .../schedules/<schedule> */
+	NODE_CURSOR,     /* .../schedules/<schedule>.cursor: the leader's progress through the schedule */
 	NODE_SCHEDULE_PAUSE, /* .../schedules/<schedule>.paused: exists while the schedule is paused */
 	NODE_HOOKS,          /* R/queues/<queue>/hooks */
 	NODE_HOOK,           /* .../hooks/<seg>.<token>: events for which hook tasks are to be created */
 	NODE_FAILED,         /* .../hooks/<schedule>.failed: the last task of the schedule has failed */
 	NODE_RETIRED_ALL,    /* R/retired */
-	NODE_RETIRED,        /* R/retired/<queue>: data = the first segment that a queue of this name may have */
-	NODE_DRAIN,          /* R/drain */
-	NODE_DRAIN_WORKER,   /* R/drain/<worker> */
-	NODE_LIMITS,         /* R/limits */
-	NODE_LIMIT,          /* R/limits/<name>: a named limit; the name is stored in node.queue */
-	NODE_ROSTER,         /* R/roster */
-	NODE_ROSTER_WORKER,  /* R/roster/<worker>: the worker's last record, kept while it is down */
-	NODE_HISTORY,        /* R/history: data = the totals of the reports when the unfinished step began */
-	NODE_HOUR,           /* R/history/<hour>: the steps of that hour */
+	NODE_RETIRED,       /* R/retired/<queue>: a deleted queue; data = the first segment number if it is recreated */
+	NODE_DRAIN,         /* R/drain */
+	NODE_DRAIN_WORKER,  /* R/drain/<worker> */
+	NODE_LIMITS,        /* R/limits */
+	NODE_LIMIT,         /* R/limits/<name>: a named limit; the name is stored in node.queue */
+	NODE_ROSTER,        /* R/roster */
+	NODE_ROSTER_WORKER, /* R/roster/<worker>: the worker's last record, kept while it is down */
+	NODE_HISTORY, /* R/history: data = the task totals that workers had reported when the current interval began */
+	NODE_HOUR,    /* R/history/<hour>: the activity in each ten-minute interval of that hour */
 	NODE_KINDS
 };
 
@@ -84,9 +87,9 @@ enum node_kind {
 enum condition_kind {
 	CONDITION_UNKNOWN,    /* written by a later version of zkq; never met */
 	CONDITION_HOLD,       /* a user has released the task */
-	CONDITION_TO,         /* the named worker has capacity for the task */
+	CONDITION_TO,         /* the named worker, to which a user is moving the task, has capacity for it */
 	CONDITION_ON,         /* like CONDITION_TO, but permanent: the task never runs elsewhere */
-	CONDITION_DRAIN,      /* the worker of CONDITION_ON is empty and drained for this task */
+	CONDITION_DRAIN,      /* the worker of CONDITION_ON has been drained for this task, and has no other tasks */
 	CONDITION_AT,         /* time_ms has been reached */
 	CONDITION_START_BY,   /* time_ms has not been reached yet, or the task has run before */
 	CONDITION_AFTER,      /* the named task has succeeded */
@@ -97,7 +100,7 @@ enum condition_kind {
 	CONDITION_NEEDS_ANY, /* the members with these numbers have ended in any state */
 	CONDITION_FINAL,     /* always met: the member runs even if its job is cancelled or stopped by max-fails */
 	/* For the entry task of a job; they apply to the start of each member: */
-	CONDITION_MAX_RUNNING, /* fewer members than this have a claim */
+	CONDITION_MAX_RUNNING, /* fewer members than this are assigned to workers */
 	CONDITION_MAX_FAILS,   /* no more members than this have failed */
 };
 
@@ -105,12 +108,13 @@ struct condition {
 	enum condition_kind kind;
 	int64_t time_ms; /* AT, START_BY: since 1970, server clock */
 	/*
-	 * Borrowed. TO, ON: worker name; DRAIN: a tag; AFTER*: task id; NEEDS*, MAX*: numbers; UNKNOWN: the unparsed
-	 * text.
+	 * Borrowed. TO, ON: worker name; DRAIN: the tag of the drain (see struct rec_drain); AFTER*: task id; NEEDS*,
+	 * MAX*: numbers; UNKNOWN: the unparsed text.
 	 */
 	const char *text;
 };
 
+/* The orders that the leader can give a worker about one of its claims (NODE_ORDER). */
 enum verb {
 	VERB_KILL,
 	VERB_SIGNAL,
@@ -133,8 +137,9 @@ struct task_id {
  */
 struct task_name {
 	uint8_t priority; /* 0-9; 9 is the highest */
-	bool whole;       /* the payload is in the task's own znode, although it has a batch token */
-	bool job;         /* the entry task of a job, which is never assigned to a worker */
+	/* the payload is in the task's own znode, although the token is that of a batch (token_is_batch()) */
+	bool whole;
+	bool job; /* the entry task of a job, which is never assigned to a worker */
 	uint64_t class_hash;
 	uint64_t key_hash; /* hash of the affinity key; 0 = none, encoded as "-" */
 	char token[TOKEN_MAX + 1];
@@ -142,8 +147,8 @@ struct task_name {
 };
 
 /*
- * A fencing token: the leader's number (leader/fence.c) and that leader's counter. Tokens increase in the order in
- * which claims are committed, whatever happens to the ensemble.
+ * A fencing token, which orders the assignments of tasks: the leader's number (leader/fence.c) and that leader's
+ * counter. Tokens increase in the order in which claims are committed, even if the ensemble is rebuilt or restored.
  */
 struct fence {
 	uint64_t leader;
@@ -162,7 +167,8 @@ struct node {
 	char inc[INC_MAX + 1];
 	char batch[TOKEN_MAX + 1]; /* NODE_BATCH */
 	/*
-	 * NODE_TASK, NODE_TASK_CHILD, NODE_CLAIM; only the token for CONDITION RETRY RESULT DEAD MARK JOB REQUEST HOOK
+	 * NODE_TASK, NODE_TASK_CHILD, NODE_CLAIM: the task's name. Only task.token is set for CONDITION RETRY RESULT
+	 * DEAD MARK JOB REQUEST HOOK.
 	 */
 	struct task_name task;
 	union {
@@ -172,7 +178,7 @@ struct node {
 	};
 	union {
 		uint32_t run;  /* NODE_CLAIM: attempt number, which is 1 + the runs in the retry record */
-		uint32_t last; /* NODE_MARK: the number of its last member; the token is that of the first */
+		uint32_t last; /* NODE_MARK: number of the last job member in the range; task.token names the first */
 	};
 	uint64_t n;                 /* NODE_CLAIM, NODE_ORDER: number of the claim, from 1 */
 	struct fence fence;         /* NODE_CLAIM */
@@ -197,7 +203,10 @@ bool task_id_is(const struct task_id *id, const char *queue, uint32_t seg, const
  * The node_*() constructors return a node whose other members are zero. A comment lists the kinds that a constructor
  * accepts. Passing a string that exceeds its limit is a bug in the caller, and fails an assertion.
  */
-/* ROOT CANDIDATES WORKERS LOGKEYS ASSIGN QUEUES RETIRED_ALL DRAIN LIMITS ROSTER HISTORY */
+/*
+ * Returns a node that has no variable part: ROOT CANDIDATES WORKERS LOGKEYS ASSIGN QUEUES RETIRED_ALL DRAIN LIMITS
+ * ROSTER HISTORY.
+ */
 struct node node_plain(enum node_kind kind);
 struct node node_of_worker(enum node_kind kind, const char *worker); /* WORKER LOGKEY DRAIN_WORKER ROSTER_WORKER */
 struct node node_assignment(const char *worker, const char *inc);
@@ -215,27 +224,27 @@ struct node node_claim(const char *worker, const char *inc, uint64_t n, const ch
 bool claim_follows(const struct node *a, const struct node *b);
 /* Returns the claim at index place (less than claim->together) in the same znode as claim. */
 struct node claim_at(const struct node *claim, int place);
-/* Returns first as the claim at index 0 of a range of count consecutive claims. */
+/* Returns a copy of the claim "first" that stands for the first of count consecutive claims in one znode. */
 struct node claim_range(const struct node *first, int count);
 /* Returns the number of claims in the claim's znode, at least 1. */
 int claim_count(const struct node *claim);
 /* Returns whether two claims of the same incarnation are in the same range znode. */
 bool claim_same_znode(const struct node *a, const struct node *b);
-/* QUEUE, the direct children of a queue, RETIRED LIMIT */
+/* Returns a node that is identified by one name: QUEUE, the direct children of a queue, RETIRED, LIMIT. */
 struct node node_of_queue(enum node_kind kind, const char *queue);
 struct node node_of_segment(enum node_kind kind, const char *queue, uint32_t seg); /* *_SEG SEGMENT SHARD */
 struct node node_task(const char *queue, uint32_t seg, const struct task_name *task);
-/* RETRY RESULT DEAD REQUEST HOOK */
+/* Returns a node that is identified by a task id: RETRY RESULT DEAD REQUEST HOOK. */
 struct node node_of_token(enum node_kind kind, const char *queue, uint32_t seg, const char *token);
 struct node node_condition(const char *queue, uint32_t seg, const char *token, struct condition condition);
 struct node node_hold(const char *queue, uint32_t seg, const char *token);                   /* CONDITION_HOLD */
 struct node node_to(const char *queue, uint32_t seg, const char *token, const char *worker); /* CONDITION_TO */
-/* SCHEDULE CURSOR SCHEDULE_PAUSE FAILED */
+/* Returns a node that belongs to a schedule: SCHEDULE CURSOR SCHEDULE_PAUSE FAILED. */
 struct node node_schedule(enum node_kind kind, const char *queue, const char *schedule);
 struct node node_batch(const char *queue, uint32_t seg, const char *batch);
 struct node node_job(enum node_kind kind, const char *queue, const char *token); /* JOB JOB_DATA */
 struct node node_of_hash(enum node_kind kind, const char *queue, uint64_t hash); /* CLASS KEY KEY_DIR */
-/* INBOX_TASK MOVED_TASK CANDIDATE */
+/* Returns a node whose name is text, which is borrowed: INBOX_TASK MOVED_TASK CANDIDATE. */
 struct node node_of_text(enum node_kind kind, const char *queue, uint32_t seg, const char *text);
 
 bool condition_same(const struct condition *a, const struct condition *b);
@@ -244,9 +253,10 @@ bool condition_is_dependency(const struct condition *condition);
 /* Returns the shard of moved/ for an inbox name: its trailing ten digits / SHARD_SIZE, or SHARD_OTHER. */
 uint32_t node_shard_of(const char *inbox_name);
 /*
- * Returns whether the token belongs to a batch: "<batch>x<index>", or a job member, whose batch is the block
- * "<job>_<first number>". The payload of such a task is in the batch znode unless task_name.whole is set. On success,
- * stores the name of the batch and the task's index in it; either pointer may be NULL.
+ * Returns whether the token is that of a task in a batch, a znode that holds the payloads of several tasks. Such tokens
+ * are "<batch>x<index>", and those of job members, whose batch is "<job>_<first number of the block>". The payload is
+ * in the batch znode unless task_name.whole is set. On success, stores the name of the batch and the task's index in
+ * it; either pointer may be NULL.
  */
 bool token_is_batch(const char *token, char batch[TOKEN_MAX + 1], uint32_t *index);
 /* Whether a token is that of a member of a job: "<job>_<number>". Then job and *number are set if not NULL. */

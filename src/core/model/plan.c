@@ -214,8 +214,8 @@ add_check(struct plan *plan, struct zk_request *multi, struct node node, int32_t
 }
 
 /*
- * Returns how many bytes of a record must be copied. Results are written by the hundred, and the largest member of the
- * union is ten times their size.
+ * Returns how many bytes of a record must be copied. For a result, that is only the used part of the union: a
+ * transaction can hold hundreds of results, and the union is ten times as large as one.
  */
 static size_t
 used_size(const struct record *record)

@@ -63,7 +63,7 @@ struct op {
 	int flags;       /* CREATE */
 	/* CREATE, SET; NULL = no data. A pointer, because records are large and most operations have none. */
 	const struct record *record;
-	int item; /* see struct zk_request */
+	int item; /* the value of zk_request.item when the operation was added */
 };
 
 /* Identifies an operation in the reply to a transaction by its action and its kind of znode, as zkq-znodes(7) does. */
@@ -71,7 +71,7 @@ struct op_name {
 	enum op_kind op;
 	enum node_kind node; /* NODE_FOREIGN = no operation */
 	enum verb verb;      /* NODE_ORDER */
-	int item;            /* see struct zk_request */
+	int item;            /* as in struct op */
 };
 #define NO_OP ((struct op_name){ .item = -1 })
 
@@ -97,7 +97,10 @@ struct zk_request {
 	struct op *ops;               /* MULTI */
 	int op_count;
 	const char *name; /* MULTI: transaction name as in zkq-znodes(7); a string constant */
-	/* MULTI: the caller's index for the operations added next, so that it can attribute a failure; initially -1. */
+	/*
+	 * MULTI: copied into each operation that is added. The caller sets it to an index of its own, such as that of a
+	 * task, to find out from the reply which of its items has failed. Initially -1.
+	 */
 	int item;
 };
 
@@ -129,7 +132,11 @@ struct zk_reply {
 	struct znode_stat stat; /* GET LIST EXISTS on RC_OK; MULTI: stat after its last SET, or all zero */
 	struct record record;   /* GET on RC_OK; undecodable data is returned as REC_BYTES with bad set */
 	bool bad;               /* GET: the data cannot be decoded as record_kind; record.bytes holds it */
-	bool unprotected; /* GET: the znode would become RC_UNTRUSTED if it were set, so it must be replaced instead */
+	/*
+	 * GET: the znode's data is trusted only while it is unmodified (zk/trust.h), so replace the znode instead of
+	 * setting its data
+	 */
+	bool unprotected;
 	const struct node *children; /* LIST: unordered; unrecognized names are NODE_FOREIGN */
 	int child_count;
 	const struct op_result *results; /* MULTI: one per operation; NULL unless applied or definitely rejected */
@@ -170,11 +177,14 @@ enum event_kind {
 	EV_REPLY, /* exactly one for each request */
 	EV_WATCH, /* a watch has fired; see watch.* */
 	EV_STOP,  /* SIGTERM: shut down gracefully; on a second one, immediately */
-	/* Worker only, from the runner and the driver: */
+	/*
+	 * Worker only, from the driver and from the runner, the process that forks and supervises tasks. An attempt is
+	 * identified by n, the number of its claim.
+	 */
 	EV_RUNNER_HELLO,   /* the runner is connected; hello.* lists all of its attempts */
 	EV_RUNNER_STARTED, /* attempt.n has been forked */
 	EV_RUNNER_ENDED,   /* attempt.n has ended and has no processes left; see attempt.outcome */
-	/* Attempt said.n has a new progress message or was resumed. Repeated after EV_RUNNER_HELLO. */
+	/* Attempt said.n has a new progress message or time limit, or was resumed. Repeated after EV_RUNNER_HELLO. */
 	EV_RUNNER_PROGRESS,
 	/* Attempt unkillable.n has survived SIGKILL for a long time. EV_RUNNER_ENDED still follows when it ends. */
 	EV_RUNNER_UNKILLABLE,
@@ -185,7 +195,7 @@ enum event_kind {
 	EV_RUNNER_PAUSED,
 	EV_RUNNER_PONG, /* answer to FX_PING */
 	EV_PROBED,      /* answer to FX_PROBE */
-	EV_SWEPT,       /* answer to FX_SWEEP: no process of that incarnation is left */
+	EV_SWEPT,       /* answer to FX_SWEEP: no task process of that earlier run of the worker is left */
 	EV_LOAD,        /* a new measurement is in load.* */
 	EV_QUEUES,      /* queues.* lists the queues to serve; a change causes a new registration */
 	/* The result of the directory checks or the health command is in health: the problem, or NULL if healthy. */
@@ -201,7 +211,7 @@ enum watch_kind {
 	WATCH_CHILDREN
 };
 
-/* An attempt that the runner has when a coordinator connects or reconnects. */
+/* An attempt that the runner is already supervising when the worker's coordinator connects or reconnects to it. */
 struct held_attempt {
 	struct node claim;
 	const struct grant *grant; /* the resources granted to it; NULL = one slot */
@@ -230,7 +240,8 @@ struct core_event {
 		} watch;
 		struct {
 			char inc[INC_MAX + 1];
-			uint32_t r;                /* registrations requested so far; the next one is r + 1 */
+			/* how often this incarnation has tried to register; the next live- znode gets r + 1 */
+			uint32_t r;
 			struct process_id process; /* the runner process */
 			const struct held_attempt *attempts;
 			int count;
@@ -281,23 +292,23 @@ enum effect_kind {
 	FX_EXIT,        /* end the program with exit_code */
 	FX_NEW_SESSION, /* close this session and open a fresh one (EV_EXPIRED, then EV_CONNECTED follow) */
 	/*
-	 * Dispatcher: candidate names its new candidate znode. The driver passes it to a successor as
-	 * dispatcher_conf.former.
+	 * Dispatcher: candidate is the name of its new candidate znode. If the process is restarted, the driver passes
+	 * that name to the new process as dispatcher_conf.former.
 	 */
 	FX_CANDIDATE,
 	/* Worker, to the runner, which receives them in plan order: */
-	FX_REGISTERED, /* lease.r: remember this registration number */
+	FX_REGISTERED, /* lease.r: remember this registration number, and report it in EV_RUNNER_HELLO */
 	FX_LEASE,      /* lease.*: pause or kill exclusive attempts by this time unless the lease is renewed */
 	FX_THAW,       /* thaw.*: resume a paused attempt; see deadlines_thaw() */
 	FX_START,      /* start.*: fork an attempt; refused with END_LEASE_EXPIRED if the lease has ended */
 	FX_KILL,       /* kill.*: stop an attempt */
 	FX_WARN,       /* warn.*: send the task's warning signal, if it has one, ahead of a stop */
 	FX_LIMIT,      /* limit.*: change the time limit of an attempt; the outcome arrives as EV_RUNNER_PROGRESS */
-	FX_FORGET,     /* kill.n: the attempt's result is recorded or void, so discard its state */
+	FX_FORGET,     /* kill.n: the attempt's result is stored or no longer needed, so discard its state */
 	FX_PING,       /* answer with EV_RUNNER_PONG */
 	/* Worker, to the driver: */
 	FX_PROBE, /* probe.*: check whether a process is provably dead */
-	FX_SWEEP, /* sweep.inc: find and kill the orphaned processes of a dead incarnation */
+	FX_SWEEP, /* sweep.inc: find and kill the orphaned processes of a dead earlier run of the worker */
 	/* Submitter, to its caller: */
 	FX_ANSWER, /* answer: see core/submitter.h */
 };
@@ -332,7 +343,8 @@ struct effect {
 		} lease;
 		struct fx_thaw {
 			uint64_t n;
-			struct lease lease; /* held when the listing that showed the claim was requested */
+			/* the lease at the time of the listing request that confirmed the attempt's claim */
+			struct lease lease;
 		} thaw;
 		struct {
 			struct node claim;
@@ -390,18 +402,23 @@ void plan_wake(struct plan *plan, int64_t at_ms);
  * Appends an effect of this kind with all other members zero. The pointer is valid until the next effect is appended.
  */
 struct effect *plan_effect(struct plan *plan, enum effect_kind kind);
+/* Appends a log message, formatted as by printf() and truncated to 1023 bytes. */
 void plan_note(struct plan *plan, enum note_level level, const char *format, ...) __attribute__((format(printf, 3, 4)));
 /* Logs a per-task debug message. The arguments are evaluated only if debug logging is enabled. */
 #define PLAN_DEBUG(plan, ...) ((plan)->quiet ? (void)0 : plan_note(plan, NOTE_DEBUG, __VA_ARGS__))
-/* Appends a read request. node.text is copied. */
+/*
+ * Appends a request to read the data of a znode, which is decoded as a record of this kind. The reply carries tag and
+ * arg. watch sets a one-shot watch. node.text is copied.
+ */
 void plan_get(struct plan *plan, uint32_t tag, uint64_t arg, struct node node, enum record_kind kind, bool watch);
 /* Returns a hash for in-memory tables. It is never stored in ZooKeeper, so the function may change. */
 uint32_t name_hash(const char *name);
 /*
- * Returns how long to wait before listing a znode again that had this number of children. The pause depends on the size
- * rather than on the latency of the reply, because latency mostly measures queueing and not cost.
+ * Returns how long to wait before listing a znode again that had "names" children. The pause depends on the size rather
+ * than on the latency of the reply, because latency mostly measures queueing and not cost.
  */
 int64_t list_pause_ms(int names);
+/* Like plan_get(), but these append REQ_LIST, REQ_EXISTS and REQ_SYNC. */
 void plan_list(struct plan *plan, uint32_t tag, uint64_t arg, struct node node, bool watch);
 void plan_exists(struct plan *plan, uint32_t tag, uint64_t arg, struct node node, bool watch);
 void plan_sync(struct plan *plan, uint32_t tag, uint64_t arg, struct node node);

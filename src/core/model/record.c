@@ -86,8 +86,9 @@ report_returned(const struct rec_report *report, uint64_t n)
 
 /*
  * Users can invent a new name or amount for every task, and each creates a class. Such tasks must not lock out simpler
- * ones, so each simpler kind of class gets CLASSES_MAX more entries. Classes without any requirement are always
- * admitted, because there are only a few of them.
+ * ones, so the limit has tiers: CLASSES_MAX for classes with a group, named limit or placement constraint, twice that
+ * for those with named resources, and three times that for those with only a CPU count. Classes without any of these
+ * are always admitted, because there are only a few of them.
  */
 bool
 class_has_room(const char *text, int64_t count)
@@ -202,7 +203,7 @@ history_totals(const struct rec_history *record, int32_t version, int64_t ctime_
 {
 	if (record && record->step_count == 1)
 		return record->steps[0];
-	/* No task had ended when the tree was created. */
+	/* Version 0 means that no totals were stored since the tree was created, when they were all zero. */
 	return (struct rec_step){ .start_ms = version == 0 ? ctime_ms - ctime_ms % HISTORY_STEP_MS : 0 };
 }
 

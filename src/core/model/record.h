@@ -27,12 +27,12 @@ enum record_kind {
 	REC_CANDIDATE, /* NODE_CANDIDATE */
 	REC_WORKER,    /* NODE_WORKER */
 	REC_REPORT,    /* NODE_ASSIGNMENT */
-	REC_STARTED,   /* NODE_CLAIM that is marked as started; an unmarked claim has no data */
+	REC_STARTED,   /* NODE_CLAIM once the worker has recorded the task's start in it; until then, it has no data */
 	REC_RETRY,     /* NODE_RETRY */
 	REC_TAIL,      /* NODE_TASKS, NODE_RETIRED */
 	REC_QUEUE,     /* NODE_QUEUE */
 	REC_CLASS,     /* NODE_CLASS */
-	REC_STAMP,     /* NODE_DONE_SEG, after its segment has been deleted */
+	REC_STAMP,     /* NODE_DONE_SEG: a summary of the results, written when the segment is deleted */
 	REC_MOVED,     /* NODE_MOVED_TASK */
 	REC_REMARK,    /* NODE_CONDITION, NODE_ORDER: user, time and reason */
 	REC_REQUEST,   /* NODE_REQUEST, and NODE_ORDER with the verb "signal" or "limit" */
@@ -89,20 +89,23 @@ struct rec_task {
 	const char *command;   /* command line for the result, from task_command(); may be NULL */
 	int64_t time_limit_ms; /* 0 = none */
 	bool set_time_limit;   /* encoding only: replace the time limit in the text with time_limit_ms */
-	/* Encoding only: if not NULL, schedule, instant_ms, missed and when.by_ms replace the values in the text. */
+	/*
+	 * Encoding only: name of the schedule that creates the task. If not NULL, then schedule, instant_ms, missed and
+	 * when.by_ms replace the corresponding values in the text.
+	 */
 	const char *schedule;
 	int64_t instant_ms; /* scheduled time of this run */
 	int64_t missed;     /* number of earlier scheduled times that got no task */
 	int64_t kill_grace_ms;
-	const char *key;           /* idempotency key, or NULL; only inbox tasks use it and the next two */
+	const char *key; /* idempotency key, or NULL; this and the next two members are used only for inbox tasks */
 	uint64_t idempotency_hash; /* hash of key */
 	uint64_t fingerprint;      /* as in struct rec_key */
 	bool noop;
 	bool job_files;                    /* the script and files are stored with the job, in rec_job_data.shared */
 	const struct retry_policy *policy; /* NULL = the task ends with its first completed attempt */
 	/*
-	 * The start rule as submitted. The condition znodes are authoritative, except for by_ms, which the worker
-	 * checks.
+	 * The start conditions as submitted. Later changes are made only in the condition znodes, so those take
+	 * precedence, except for by_ms, which the worker checks.
 	 */
 	struct start_rule when;
 	const struct hooks *hooks;         /* decoded only; NULL = nothing is set */
@@ -136,7 +139,10 @@ enum task_state {
 
 /* Returns the name of a state as it is stored in records, such as "waiting" or "done". */
 const char *task_state_word(enum task_state state);
-/* Whether a task that ended in this state satisfies after-fail. A discarded task does, because it was a dead letter. */
+/*
+ * Returns whether a task that ended in this state has failed, for example for after-fail dependencies. A discarded task
+ * has, because it was a dead letter.
+ */
 bool task_state_is_failure(enum task_state state);
 
 /* The effect of orders to change the time limit of a running attempt. */
@@ -171,12 +177,12 @@ struct outcome {
 	uint32_t files_crc32;
 };
 
-/* How an attempt ended that did not produce the task's result. Stored as "failed", "timeout" and so on. */
+/* How an attempt ended after which the task was queued again. Stored as "failed", "timeout" and so on. */
 enum attempt_end {
 	ATTEMPT_FAILED,
 	ATTEMPT_TIMEOUT,
 	ATTEMPT_SNOOZED,  /* the task asked to run again later */
-	ATTEMPT_RETURNED, /* stopped and returned by its worker: drain, expired lease or order */
+	ATTEMPT_RETURNED, /* stopped by its worker and queued again, because of a drain, an expired lease or an order */
 	ATTEMPT_LOST,     /* the worker was lost */
 	ATTEMPT_DONE,     /* a service exited with 0 */
 	ATTEMPT_ENDS
@@ -210,8 +216,10 @@ struct job_place {
 struct rec_job_data {
 	const struct job_place *parts; /* sorted by first */
 	int part_count;
-	const char *shared;  /* a JSON object with the fields of the members that have job_files; NULL = none */
-	const char *stages;  /* for a retry, a JSON array of all stages or, if too large, the final ones; or NULL */
+	/* a JSON object with the script and files that members share (rec_task.job_files); NULL = none */
+	const char *shared;
+	/* JSON array of the stages, for retrying the job; only the final stages if too large; or NULL */
+	const char *stages;
 	const char *outline; /* if the stages are too large: all of them without commands and items; or NULL */
 };
 
@@ -219,12 +227,12 @@ struct rec_job_data {
 struct rec_job {
 	struct task_id id;
 	int size;
-	int counts[STATES]; /* members per state, if running or ended; the others are waiting */
+	int counts[STATES]; /* number of members in each running or final state; the remaining members are waiting */
 	int64_t started_ms; /* time of the first assignment of a member, server clock; 0 = none yet */
 	int max_running;    /* 0 = no limit */
 	int max_fails;      /* -1 = no limit */
 	/* The remaining members are set only in a result. */
-	bool has_members;            /* false if the lists would be too long */
+	bool has_members;            /* "members" is valid; false if the lists would exceed MEMBER_LISTS_MAX */
 	const char *members[STATES]; /* member numbers per final state other than done; NULL = none */
 	struct rec_job_data data;
 };
@@ -252,11 +260,11 @@ struct rec_result {
 	int64_t at_wall_ms;
 	const struct rec_attempt *attempts; /* earlier attempts, as in the retry record */
 	int attempt_count;
-	const char *message;       /* last text that the task wrote to ZKQ_MESSAGE_FILE; NULL = none */
-	const char *task;          /* the task's JSON if it did not succeed, else NULL */
-	uint64_t class_hash;       /* encoded together with task; 0 = not given */
-	int priority;              /* encoded together with task, and also decoded; < 0 = not given */
-	bool held;                 /* the task was held when it was skipped, so a retry is held too */
+	const char *message; /* last text that the task wrote to ZKQ_MESSAGE_FILE; NULL = none */
+	const char *task;    /* the task's JSON if it did not succeed, else NULL */
+	uint64_t class_hash; /* class of the task, stored only if "task" is set; 0 = not given */
+	int priority;        /* priority of the task, stored only if "task" is set; < 0 = not given */
+	bool held;           /* the task was on hold when it was skipped, so a resubmitted copy starts on hold too */
 	const struct rec_job *job; /* NULL unless it is the result of a job */
 	int64_t submitted_wall_ms; /* decoded only: submission time on the submitter's clock; 0 = unknown */
 	int64_t ctime_ms;          /* decoded only: creation time of the znode, server clock; 0 = unknown */
@@ -265,7 +273,7 @@ struct rec_result {
 /* Facts that only the leader knows, and that it publishes in its candidate znode. */
 enum leader_fact_kind {
 	KNOWN_EXCLUDED,   /* a worker gets no assignments; text: the reason */
-	KNOWN_DOUBTED,    /* like KNOWN_EXCLUDED, and the claim numbers in the worker's report are ignored */
+	KNOWN_DOUBTED,    /* like KNOWN_EXCLUDED, and the leader distrusts the report's list of finished claims */
 	KNOWN_UNREADABLE, /* some tasks are not assigned because a znode is unreadable; text: which znode */
 	KNOWN_RESERVED,   /* capacity on a worker is reserved for a long-waiting task; text: the task id */
 	KNOWN_PREEMPTING, /* like KNOWN_RESERVED, and running tasks are preempted for that task */
@@ -298,7 +306,7 @@ struct rec_candidate {
 	int max_rate; /* maximum number of assignments per second; 0 = no limit */
 	const struct rec_leader_fact *known;
 	int known_count;
-	bool importing;   /* this candidate is an import, which keeps dispatchers from leading while it runs */
+	bool importing; /* this candidate is not a dispatcher but an import, which blocks the election while it runs */
 	const char *keys; /* fingerprints of the access keys in use: "admin:zJ3vQ8kx admin:9kQxW2ab"; NULL = none */
 };
 
@@ -358,7 +366,8 @@ struct queue_count {
 };
 
 /*
- * Consecutive failures of one class on a worker: the current streak, and the longest that ended with a success.
+ * Consecutive failures of tasks of one class on a worker. "failed" is the length of the current streak, and "worst"
+ * that of the longest earlier streak that was followed by a success.
  */
 struct streak {
 	const char *queue;
@@ -367,8 +376,8 @@ struct streak {
 };
 
 /*
- * Returns how many consecutive failures indicate a faulty worker, given the longest streak that ended in a success:
- * more than three times as many. For classes that often fail, the result exceeds STREAK_MAX and is never reached.
+ * Returns how many consecutive failures indicate a faulty worker: STREAK_MIN if worst (see struct streak) is 0,
+ * otherwise 3 * worst + 1. For classes that often fail, the result exceeds STREAK_MAX and is never reached.
  */
 int streak_limit(int worst);
 
@@ -377,17 +386,18 @@ int streak_limit(int worst);
  * state, so the leader may miss one without harm.
  */
 struct rec_report {
-	int64_t lost_after_ms;     /* constant during the incarnation */
+	/* time from the end of the session until tasks may be reassigned; constant per incarnation */
+	int64_t lost_after_ms;
 	uint32_t r;                /* number of the registration (live-<r>) that wrote the report */
 	struct process_id process; /* the runner process, whose lifetime is that of the incarnation */
-	uint64_t low;              /* all claim numbers up to this one are resolved (finished or returned) */
-	const struct range *done;  /* further resolved claim numbers, ascending */
+	uint64_t low; /* all claims up to this number are resolved: the worker has finished or returned their tasks */
+	const struct range *done; /* further resolved claim numbers, ascending */
 	int done_count;
 	uint64_t returned_total;       /* number of resolved claims that were returned instead of finished */
 	const uint64_t *returned_last; /* the last RETURNED_LAST_MAX returned numbers, oldest first */
 	int returned_count;
 	int slots, in_use; /* in_use: attempts started and not ended */
-	int ahead;         /* number of claims to prefetch beyond the slots */
+	int ahead;         /* number of tasks that the worker accepts in advance, beyond its slots (prefetch) */
 	/* Claims that wait for a slot on the worker, ascending; at most UNSTARTED_MAX ranges. */
 	const struct range *unstarted;
 	int unstarted_count;
@@ -415,13 +425,14 @@ struct rec_started {
 	struct limit_change limit;
 };
 
+/* The retry record of a task: what is known about its earlier attempts. */
 struct rec_retry {
-	uint32_t runs;      /* attempts that ended without a result, whatever the reason */
-	uint32_t failures;  /* runs that used up a retry */
-	uint32_t losses;    /* runs whose worker was lost */
-	uint32_t crashes;   /* losses while the task was a suspect and marked as started */
-	bool suspect;       /* the task may have crashed its worker: run it alone and mark its start */
-	bool hold;          /* the leader must hold the task before it assigns it again */
+	uint32_t runs;     /* attempts that ended without a result, whatever the reason */
+	uint32_t failures; /* runs that used up a retry */
+	uint32_t losses;   /* runs whose worker was lost */
+	uint32_t crashes;  /* lost workers on which the task had started while it was a suspect */
+	bool suspect; /* the task may have crashed a worker, so it runs alone, and its start is recorded in the claim */
+	bool hold;    /* the leader must put the task on hold instead of assigning it again */
 	uint32_t snoozes;   /* runs that ended with a request to run later */
 	int64_t snoozed_ms; /* total delay of those snoozes */
 	uint32_t backoff;   /* services: restarts since the last long run; each doubles the delay */
@@ -434,6 +445,7 @@ struct rec_retry {
 	int64_t at_wall_ms;
 };
 
+/* The data of tasks/. tail is the number of the open segment, which receives new tasks. */
 struct rec_tail {
 	uint32_t tail;
 	bool full; /* the queue currently rejects new tasks */
@@ -469,6 +481,10 @@ struct rec_queue {
 	const char *text;   /* the JSON as read, so that a rewrite keeps unknown fields; may be NULL */
 };
 
+/*
+ * Guarantees for a task whose worker loses contact. EXCLUSIVE: two attempts never run at once. OVERLAP: the old attempt
+ * may still run while the next one starts. AT_MOST_ONCE: a task that has started is not run again.
+ */
 enum class_mode {
 	MODE_EXCLUSIVE,
 	MODE_OVERLAP,
@@ -495,7 +511,7 @@ struct limit {
 };
 
 /* Features are what a worker's configuration provides to the tasks of a queue, and what a task may need of it. */
-#define FEATURE_IMAGE "image"    /* an image-command */
+#define FEATURE_IMAGE "image"    /* the worker has an image-command, to run tasks in a container image */
 #define FEATURE_SECRET "secret:" /* followed by the name of the secret */
 #define FEATURES_SIZE (sizeof FEATURE_IMAGE + SECRETS_MAX * (sizeof FEATURE_SECRET + SECRET_NAME_MAX))
 
@@ -507,14 +523,14 @@ struct placing {
 	int not_on_count;
 	/* Label name: at most spread_max tasks of the class run on workers that share a value of this label. */
 	char spread[RESOURCE_NAME_MAX + 1];
-	int spread_max;                  /* 0 = no limit */
-	char group[GROUP_MAX + 1];       /* the groups of a queue take turns; "" = the default group */
+	int spread_max;            /* 0 = no limit */
+	char group[GROUP_MAX + 1]; /* fair-share group: the groups of a queue take turns; "" = the default group */
 	struct limit limits[LIMITS_MAX]; /* sorted by name */
 	int limit_count;
 	enum policy policy;           /* POLICY_UNSET = use the queue's policy */
 	char near[LOCATION_MAX + 1];  /* for POLICY_NEAREST */
 	bool preemptible;             /* may be stopped for tasks of a higher priority */
-	bool hook;                    /* a hook task, to which the queue's pause and limit do not apply */
+	bool hook;                    /* the task runs a hook, so the queue's pause and limit do not apply to it */
 	char features[FEATURES_SIZE]; /* only in a class: required features, such as "image,secret:DB" */
 };
 
@@ -535,7 +551,8 @@ struct rec_stamp {
 	int64_t bytes; /* their size, estimated from a sample */
 	bool removing; /* retention has begun to remove the results (data version 2 or higher) */
 	/*
-	 * The high data version only means that dead letters of the segment were removed, or that it was closed twice.
+	 * The znode has data version 2 or higher although no results were removed: only dead letters of the segment
+	 * were removed, or this record was written twice.
 	 */
 	bool thinned;
 };
@@ -601,8 +618,8 @@ struct rec_drain {
 	const char *by, *reason; /* may be NULL */
 	int64_t at_wall_ms;
 	struct task_id task; /* the one task that the worker still starts (core/leader/pinned.c); token "" = none */
-	const char *tag;     /* tag of that task's drain condition; may be NULL */
-	bool after_failure;  /* "task" has inherited the drain from a task that failed */
+	const char *tag;     /* a task with the same tag may take over the drain if "task" fails; may be NULL */
+	bool after_failure;  /* "task" has taken over the drain from an earlier task that failed */
 };
 
 struct rec_limit {
@@ -625,7 +642,10 @@ struct rec_key {
 const char *key_conflict(struct arena *arena, const char *queue, const struct rec_key *stored, const char *key,
     uint64_t fingerprint);
 
-/* Leaders have run for age_ms in total since the transaction zxid: core/tree/clock.h. */
+/*
+ * A sample for measuring ages without the wall clock: since the ZooKeeper transaction zxid, a leader has been running
+ * for age_ms in total (core/tree/clock.h).
+ */
 struct rec_checkpoint {
 	int64_t zxid, age_ms;
 };
@@ -644,10 +664,10 @@ struct rec_clock {
 struct rec_root {
 	int format;          /* TREE_FORMAT; 0 = an import of the tree has not finished */
 	const char *cluster; /* random name given at creation; during an import, the hash of its input */
-	int64_t fence;       /* fencing number of the last leader; 0 = none recorded yet */
+	int64_t fence; /* number of the last leader, the first half of its fencing tokens; 0 = none recorded yet */
 	/*
-	 * "NAME:HASH" ids of the administrator access keys, newest first; if empty, the creator of a znode sets its
-	 * ACL.
+	 * "NAME:HASH" ids of the administrator access keys, newest first. If there are none, each client that creates a
+	 * znode chooses its ACL.
 	 */
 	const char *keys[KEYS_MAX];
 	int key_count;
@@ -664,7 +684,7 @@ struct rec_exception {
 enum overlap {
 	OVERLAP_SKIP,    /* no task is created; the run counts as skipped */
 	OVERLAP_ALLOW,   /* both tasks run */
-	OVERLAP_QUEUE,   /* the new task waits for the old one; like SKIP if the old one has not started */
+	OVERLAP_QUEUE,   /* the new task waits for the old one to end; like SKIP if the old one has not started */
 	OVERLAP_REPLACE, /* the old task is cancelled, and the new one waits until it has ended */
 	OVERLAPS
 };
@@ -690,9 +710,10 @@ struct rec_schedule {
 	int exception_count;
 	enum overlap overlap;
 	enum catch_up catch_up;
-	int64_t start_within_ms;    /* a task expires if not started this long after its scheduled time; 0 = never */
-	struct rec_task task;       /* the task to create, or the entry task of the job */
-	const char *job_text;       /* the job in its numbered form; NULL = the schedule creates a single task */
+	int64_t start_within_ms; /* a task expires if not started this long after its scheduled time; 0 = never */
+	struct rec_task task;    /* the task to create, or the entry task of the job */
+	/* the job's JSON in its numbered form (zkq-api(7)); NULL = the schedule creates a single task */
+	const char *job_text;
 	const struct job_plan *job; /* decoded only: job_text, compiled */
 	bool removed;               /* a user has removed the schedule, and the leader will delete it */
 	const char *by;
@@ -724,17 +745,23 @@ struct rec_run {
 
 /* The leader's progress through a schedule, which it updates in the transaction that creates each task. */
 struct rec_cursor {
-	int64_t at_ms;            /* last scheduled time that was handled; since 1970, server clock */
-	const char *times, *zone; /* the schedule's values at that time; after a change, counting restarts */
-	struct task_id id;        /* the last task created; token "" = none yet */
-	struct task_id before;    /* the task that the last one had to wait for; token "" = none */
-	int64_t late_ms;          /* scheduled times up to this one are caught up one at a time; 0 = none so far */
+	int64_t at_ms; /* last scheduled time that was handled; since 1970, server clock */
+	/* cron expression and time zone at that time, to detect that the schedule was changed */
+	const char *times, *zone;
+	struct task_id id;     /* the last task created; token "" = none yet */
+	struct task_id before; /* the task that the last one had to wait for; token "" = none */
+	/*
+	 * End of the backlog of late runs: a run scheduled up to this time is not skipped for overlap, but waits until
+	 * the previous task has ended. 0 = there has been no backlog.
+	 */
+	int64_t late_ms;
 	/* Time of the last successful task, server clock; 0 = unknown. The value may lag behind. */
 	int64_t done_ms;
-	int64_t paused_ms;             /* last scheduled time that was skipped because of a pause; 0 = none */
-	int64_t made, skipped, missed; /* counts of scheduled times since the schedule was created */
-	int64_t missed_since;          /* scheduled times missed since the last task was created */
-	const struct rec_run *last;    /* history, oldest first; at most RUNS_KEPT entries */
+	int64_t paused_ms; /* last scheduled time that was skipped because of a pause; 0 = none */
+	/* totals of scheduled times that got a task, were skipped (pause, overlap) or missed */
+	int64_t made, skipped, missed;
+	int64_t missed_since;       /* scheduled times missed since the last task was created */
+	const struct rec_run *last; /* history, oldest first; at most RUNS_KEPT entries */
 	int last_count;
 };
 
@@ -746,7 +773,7 @@ struct rec_hook {
 	enum task_state state;
 	const char *schedule;
 	const char *events; /* JSON Lines, see zkq-hooks(7) */
-	int64_t omitted;    /* number of further events that did not fit into a digest */
+	int64_t omitted;    /* number of further events that did not fit into this combined notification */
 	/* Encoding only: instead of events, the result of a task or the missed runs of a schedule. */
 	const struct rec_result *result;
 	const struct missed_runs {
@@ -757,15 +784,19 @@ struct rec_hook {
 	/* Decoded only: */
 	int event_count;
 	const char *subject,
-	    *name;              /* From the first event: the task id or "schedule NAME", and the task name or NULL. */
-	const char *recovered;  /* the first event, rewritten as a recovery event */
+	    *name; /* From the first event: the task id or "schedule NAME", and the task name or NULL. */
+	/* the first event, rewritten to report that the schedule succeeds again after a failure */
+	const char *recovered;
 	const char *class_text; /* class of hook tasks; a static string */
 	uint64_t class_hash;
 };
 
 #define HISTORY_OTHER_QUEUES "*"
 
-/* The tasks of a queue in one step of the history. Members of jobs count as tasks; the jobs themselves do not. */
+/*
+ * The task counts of a queue in one step (ten-minute interval) of the history. Members of jobs count as tasks; the jobs
+ * themselves do not.
+ */
 struct rec_activity {
 	const char *queue; /* or HISTORY_OTHER_QUEUES */
 	int64_t submitted, done, failed;
@@ -775,7 +806,7 @@ struct rec_activity {
 struct rec_step {
 	int64_t start_ms; /* a multiple of HISTORY_STEP_MS, by the servers' clock */
 	bool partial;     /* no single leader saw all of the step, so the counts may be too small */
-	int64_t slots;    /* the mean during the step, as is slots_taken */
+	int64_t slots;    /* mean number of slots during the step; slots_taken is the mean number in use */
 	double slots_taken;
 	const struct rec_activity *queues;
 	int queue_count;
@@ -827,11 +858,13 @@ struct record {
  * until resumed. mtime_ms is the modification time of the queue's znode.
  */
 int64_t queue_pause_end(const struct rec_queue *queue, int64_t mtime_ms);
-/* Returns whether a task is suspected of crashing workers after this many losses, including the latest. */
+/*
+ * Returns whether a task is suspected of crashing workers after it was on this many lost workers, including the latest.
+ */
 bool lost_is_suspect(uint32_t losses);
 /*
- * Returns whether the handling of a lost task depends on whether it had started. If so, the worker must mark the claim
- * as started before each start.
+ * Returns whether the handling of a task on a lost worker depends on whether it had started. If so, the worker must
+ * record the start in the claim's znode (REC_STARTED) before it starts the task.
  */
 bool class_needs_start_mark(enum class_mode mode, enum on_lost on_lost);
 /*
@@ -841,7 +874,10 @@ bool class_needs_start_mark(enum class_mode mode, enum on_lost on_lost);
 const char *request_token(const struct rec_request *request, const char *own, int i);
 /* Whether the request changes only the time limit. Such a request also applies to a running attempt. */
 bool request_is_time_limit(const struct rec_request *request);
-/* Return whether the report lists claim number n as resolved, or among the most recently returned claims. */
+/*
+ * report_resolves() returns whether the report lists claim number n as finished or returned. report_returned() returns
+ * whether n is among the most recently returned claims.
+ */
 bool report_resolves(const struct rec_report *report, uint64_t n);
 bool report_returned(const struct rec_report *report, uint64_t n);
 /*
@@ -857,8 +893,9 @@ uint64_t report_highest(const struct rec_report *report);
 /* Returns whether the report's timestamp is implausibly far after mtime_ms, the modification time of its znode. */
 bool report_from_future(const struct rec_report *report, int64_t mtime_ms);
 /*
- * Returns the totals of the workers' reports at the start of the unfinished step; its start_ms is 0 if they are
- * unknown. record is the data of R/history, or NULL if that has none. version and ctime_ms are those of that znode.
+ * Returns the task totals that the workers had reported at the start of the current step (ten-minute interval) of the
+ * history; start_ms is 0 if they are unknown. record is the data of R/history, or NULL if that has none. version and
+ * ctime_ms are those of that znode.
  */
 struct rec_step history_totals(const struct rec_history *record, int32_t version, int64_t ctime_ms);
 /* Adds a count from a report to a sum. An absurd count is ignored, so that sums cannot overflow. */

@@ -12,7 +12,7 @@
 enum verdict {
 	VERDICT_END,     /* the attempt's outcome becomes the task's result */
 	VERDICT_RETRY,   /* requeue after delay_ms, and count a failure */
-	VERDICT_SNOOZE,  /* requeue after delay_ms, without counting a failure */
+	VERDICT_SNOOZE,  /* the task asked to run later: requeue after delay_ms, without counting a failure */
 	VERDICT_DEAD,    /* the retries are used up, so the task becomes a dead letter */
 	VERDICT_RESTART, /* a service: requeue after delay_ms, without counting a failure */
 };
@@ -20,7 +20,7 @@ enum verdict {
 struct decision {
 	enum verdict verdict;
 	int64_t delay_ms; /* RETRY, SNOOZE, RESTART */
-	uint32_t backoff; /* RESTART: the new value for the retry record */
+	uint32_t backoff; /* RESTART: the new value of rec_retry.backoff */
 };
 
 #define SIGNAL_CODE 128 /* like a shell, zkq reports death by signal N as exit code 128 + N */
@@ -53,14 +53,14 @@ enum loss_action {
 
 /*
  * Decides what happens to a task whose worker is lost. class is NULL if unknown, past is the retry record before this
- * loss, and started is whether the claim was marked as started.
+ * loss, and started is whether the worker had recorded the task's start in the claim.
  */
 enum loss_action loss_outcome(const struct rec_class *class, const struct rec_retry *past, bool started);
 /* Returns the value of rec_retry.crashes after this loss. */
 uint32_t loss_crashes(const struct rec_retry *past, bool started);
 /*
- * Returns whether a task with this number of crashes becomes a dead letter. The losses that made it a suspect also
- * count towards the limit, but only once it has crashed a worker while running alone.
+ * Returns whether a task with this value of rec_retry.crashes has reached the crash limit, and becomes a dead letter.
+ * The earlier lost workers that made it a suspect also count towards the limit, but only if crashes is at least 1.
  */
 bool loss_limit_reached(uint32_t crashes, uint32_t limit);
 
@@ -80,8 +80,8 @@ void retry_copy(struct arena *arena, const struct rec_retry *retry, struct rec_r
 void result_copy(struct arena *arena, const struct rec_result *result, struct rec_result *copy);
 #define RESULT_REMARK_MAX 200 /* bytes; results are numerous, and all of them are in the servers' memory */
 /*
- * Records who ended a task and why, each cut to RESULT_REMARK_MAX bytes and allocated from arena. The state of the
- * result must be set. by and reason may be NULL.
+ * Stores in the result why the task was ended and, if its state is cancelled, by whom. Both are cut to
+ * RESULT_REMARK_MAX bytes and allocated from arena. The state of the result must be set. by and reason may be NULL.
  */
 void result_set_remark(struct arena *arena, struct rec_result *result, const char *by, const char *reason);
 /*

@@ -53,7 +53,7 @@ start_rule_conditions(struct arena *arena, const struct start_rule *when, int64_
 	*conditions = list;
 	if (when->hold)
 		list[count++] = (struct condition){ CONDITION_HOLD, 0, NULL };
-	if (at_ms) /* even if it seems to be in the past, because the submitter's clock may be ahead */
+	if (at_ms) /* even if the time seems to have passed, because the submitter's clock may be ahead */
 		list[count++] = (struct condition){ CONDITION_AT, at_ms, NULL };
 	if (when->by_ms)
 		list[count++] = (struct condition){ CONDITION_START_BY, when->by_ms, NULL };

@@ -19,7 +19,8 @@ struct start_rule {
 	const char *after_any;  /* start after these tasks have ended */
 	const char *after_fail; /* start after these tasks have ended, and only if at least one has failed */
 	const char *on;         /* run only on this worker; NULL = any worker */
-	const char *drain;      /* first drain that worker, using this tag; NULL = do not drain */
+	/* first drain that worker; the value is the drain's tag (struct rec_drain); NULL = no drain */
+	const char *drain;
 };
 
 /* Sets *conditions to the conditions of a task submitted at submitted_ms, allocated in arena. Returns their number. */

@@ -19,8 +19,8 @@ last_mark(struct zk_request *multi)
 }
 
 /*
- * Records the final state of a job member. Consecutive members with the same state share one mark, so cancelling a
- * large job creates few znodes.
+ * Records the final state of an unsuccessful job member in an end mark (NODE_MARK). Consecutive members with the same
+ * state share one such znode, so cancelling a large job creates few of them.
  */
 static void
 add_mark(struct plan *plan, struct zk_request *multi, const struct task_id *id, uint32_t number, enum task_state state)
@@ -41,7 +41,7 @@ static void
 add_hook_record(struct plan *plan, struct zk_request *multi, const struct task_ending *end,
     const struct rec_result *result)
 {
-	/* The queue's hooks and the schedule's recovery apply once to a whole job, not to each member. */
+	/* The queue's hooks and the schedule's notifications apply once to a whole job, not to each member. */
 	const bool member = token_is_member(result->token, NULL, NULL);
 	const struct hooks *const both[] = { end->task_hooks, member ? NULL : end->queue_hooks };
 	const enum task_state state = result->outcome.state;
@@ -61,7 +61,10 @@ add_hook_record(struct plan *plan, struct zk_request *multi, const struct task_e
 		 */
 		if (result->outcome.reason_code != END_QUEUE_FULL)
 			hooks_add_commands(arena, both[i], failed, hook);
-		/* Only the leader knows whether the success of a schedule's task is a recovery. */
+		/*
+		 * Also add the targets for a successful task of a schedule: they are notified if the previous task had
+		 * failed, which only the leader knows.
+		 */
 		if (failed || hook->schedule)
 			hooks_add_targets(arena, both[i], hook);
 	}

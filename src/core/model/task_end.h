@@ -3,8 +3,8 @@
  * task_end.h: the operations that end a task.
  *
  * Every result and every dead letter is written by add_task_end(): by a worker, the leader, a client that discards a
- * dead letter, or an import. Anything that must happen atomically with the end of a task belongs there.
- * That includes the mark of a member of a job that ends in another state than done.
+ * dead letter, or an import. Anything that must happen atomically with the end of a task belongs in that function, such
+ * as the znode (NODE_MARK) that records that a member of a job has not succeeded.
  */
 #pragma once
 

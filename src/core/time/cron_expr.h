@@ -18,7 +18,7 @@ struct cron_expr {
 	uint16_t months;
 	uint8_t weekdays;
 	bool either;       /* both day fields are restricted, so a day matches if either does */
-	bool each;         /* the minute or hour field begins with "*"; see calendar.h */
+	bool each;         /* the minute or hour field begins with "*", which affects DST changes (calendar.h) */
 	bool no_such_date; /* set on failure if the fields are valid, but name a date like 31 February */
 };
 

@@ -108,8 +108,9 @@ overlap_message(struct arena *arena, const struct task_id *id)
 }
 
 /*
- * Returns whether the schedule was paused before the run at at_s, or while that run waited in the backlog. A pause
- * dated in the future is an old one from before the clock was set back.
+ * Returns whether the run at at_s is skipped because of a pause: the schedule was paused before that run, or while the
+ * run was late and waited for earlier ones. A pause dated in the future is an old one from before the clock was set
+ * back.
  */
 static bool
 was_paused(const struct schedule_run_input *input, const struct rec_cursor *cursor, int64_t at_s)
@@ -138,9 +139,10 @@ runs_in_sequence(const struct rec_schedule *schedule)
 }
 
 /*
- * Adds all due runs to the backlog (cursor.late_ms) if the oldest one is late, or if it became due while a late task
- * was unfinished: the overlap policy must not skip runs because of a delay that catching up has caused. The backlog
- * ends with the first run that can start on time. Returns whether a run was added.
+ * The backlog is the runs up to cursor.late_ms, each of which waits for the previous task to end instead of being
+ * skipped. Adds all due runs to it if the oldest one is late, or if it became due while a late task was unfinished: the
+ * overlap policy must not skip runs because of a delay that catching up has caused. The backlog ends with the first run
+ * that can start on time. Returns whether a run was added.
  */
 static bool
 extend_backlog(const struct schedule_run_input *input, struct schedule_run_decision *decision, int64_t oldest_s,
@@ -167,8 +169,8 @@ waits_in_backlog(const struct schedule_run_input *input, struct schedule_run_dec
 	if (!input->lives || oldest_s * 1000 > decision->cursor.late_ms)
 		return false;
 	/*
-	 * With OVERLAP_REPLACE, each new run replaces one task; otherwise a task that never ends would stop the
-	 * schedule.
+	 * With OVERLAP_REPLACE, whenever a new run becomes due, the oldest waiting run replaces the unfinished task.
+	 * Otherwise a task that never ends would stop the schedule.
 	 */
 	return !extended || input->schedule->overlap != OVERLAP_REPLACE || input->blocked ||
 	    is_expired(input, oldest_s);
@@ -188,7 +190,10 @@ may_follow(const struct schedule_run_input *input, int64_t at_s)
 	return input->schedule->overlap == OVERLAP_QUEUE && input->started;
 }
 
-/* Decides about the runs in due, and returns how many were decided. Either all of them are paused, or none is. */
+/*
+ * Decides what happens at the count scheduled times in due (seconds since 1970), and returns how many were decided.
+ * more is true if further runs are due. The caller ensures that a pause affects either all of them or none.
+ */
 static int
 decide_due(struct arena *arena, const struct schedule_run_input *input, struct schedule_run_decision *decision,
     const int64_t *due, int count, bool more)

@@ -10,12 +10,13 @@
 #include "core/time/zone.h"
 #include "core/util/arena.h"
 
-#define SCHEDULE_RUN_LATE_MS 60000                 /* CATCH_UP_NONE: a run that is later than this is missed */
-#define SCHEDULE_RUN_CATCH_UP_MAX 1000             /* CATCH_UP_ALL: beyond this many late runs, the oldest are missed */
-#define SCHEDULE_RUN_ON_TIME_MS 1000               /* CATCH_UP_ALL: a run that is found this late starts a backlog */
-#define SCHEDULE_RUN_TURN_MS 100                   /* polling interval while a late run waits for the previous task */
-#define SCHEDULE_RUN_SKEW_MS 1000                  /* maximum error in the leader's estimate of the server clock */
-#define SCHEDULE_RUN_SET_BACK_MS (3 * 3600 * 1000) /* after a smaller backward jump, wait for the clock to catch up */
+#define SCHEDULE_RUN_LATE_MS 60000     /* CATCH_UP_NONE: a run that is later than this is missed */
+#define SCHEDULE_RUN_CATCH_UP_MAX 1000 /* CATCH_UP_ALL: beyond this many late runs, the oldest are missed */
+#define SCHEDULE_RUN_ON_TIME_MS 1000   /* CATCH_UP_ALL: a run that is this late is queued (rec_cursor.late_ms) */
+#define SCHEDULE_RUN_TURN_MS 100       /* polling interval while a late run waits for the previous task */
+#define SCHEDULE_RUN_SKEW_MS 1000      /* maximum error in the leader's estimate of the server clock */
+/* if the clock is set back by less, wait until it reaches the cursor */
+#define SCHEDULE_RUN_SET_BACK_MS (3 * 3600 * 1000)
 
 /* The input of a decision. All times are on the server clock. */
 struct schedule_run_input {
@@ -25,10 +26,10 @@ struct schedule_run_input {
 	int64_t created_ms, changed_ms;  /* ctime and mtime of the schedule's znode */
 	const struct rec_cursor *cursor; /* NULL = none has been written yet */
 	int64_t now_ms;
-	bool set_back;     /* the clock was set back some time ago and has not been corrected */
+	bool set_back;     /* the cursor has stayed far in the future, so the clock must have been set back */
 	int64_t paused_ms; /* when the schedule was paused, which affects later runs only; 0 = not paused */
-	const char *wrong; /* why no task can be created; NULL = no obstacle */
-	bool queue_full;   /* the reason in wrong is temporary */
+	const char *wrong; /* message why no task can be created now; NULL = a task can be created */
+	bool queue_full;   /* "wrong" is set because the queue is full, which is temporary */
 	/* The schedule's last task if it has not ended, else the one before if that has not ended, else NULL. */
 	const struct task_id *lives;
 	bool started;        /* the task in "lives" is assigned, or is waiting for a further attempt */
@@ -40,13 +41,16 @@ struct schedule_run_decision {
 	struct rec_cursor cursor;
 	bool changed;               /* the cursor has changed and must be written */
 	int64_t made_ms;            /* scheduled time for which to create a task; 0 = none */
-	int64_t missed;             /* runs that were missed before that one */
+	int64_t missed;             /* runs missed since the previous task was created */
 	int newly_missed;           /* runs that this decision counts as missed */
 	struct rec_run last_missed; /* the last of those runs */
 	int64_t next_ms;            /* time of the next decision, which may be now; NEVER = none */
-	/* If > 0, a late run waits for the previous task, and only the end of that task matters before this time. */
+	/*
+	 * If > 0, a late run is waiting for the previous task to end. This is the next scheduled time; before it, the
+	 * decision changes only if that task ends.
+	 */
 	int64_t waits_until_ms;
-	bool ahead; /* the cursor is far in the future, so the caller must determine set_back */
+	bool ahead; /* the cursor is far in the future; if that lasts, the caller must pass input.set_back */
 };
 
 /*

@@ -1,11 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * age.c: finds out how long tasks had been waiting before this leader took over. A new leader treats all tasks as new,
- * so without this a starving task would have to wait for its reservation again after every failover.
+ * age.c: finds out how long tasks had been waiting before this leader took over. A task that has waited for
+ * RESERVE_AFTER_MS gets capacity reserved on a worker. A new leader treats all tasks as new, so without this file that
+ * wait would restart after every failover.
  *
- * The ctime of a task's znode gives its age, but reading it for every task would be too expensive. Only the first task
- * of a line can get a reservation, so only that task is read, only if it stays first for a while, and only during the
- * first RESERVE_AFTER_MS.
+ * The ctime of a task's znode gives its age, but reading it for every task would be too expensive. Only the first
+ * waiting task of a class and priority can get a reservation, so only that task is read, only if it is still waiting
+ * after SCAN_INTERVAL_MS, and only during the leader's first RESERVE_AFTER_MS.
  */
 #include "core/tree/age.h"
 
@@ -40,8 +41,8 @@ on_stat(struct tree *tree, struct read *read, const struct zk_reply *reply)
 }
 
 /*
- * Reads the age of the first task of one line. Tasks with a retry record are skipped, as they wait only since their
- * last attempt.
+ * Starts reading the creation time of at most one task of the class: the first waiting task of the highest priority
+ * that still needs it. Tasks with a retry record are skipped, as they have waited only since their last attempt.
  */
 static void
 read_age(struct tree *tree, struct class *class)

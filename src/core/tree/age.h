@@ -6,5 +6,8 @@
 
 #include "core/tree/tree.h"
 
-/* Reads the creation times of tasks that may need a reservation. Call it at the end of each step. */
+/*
+ * Reads the creation times of tasks that may have waited long enough to have worker capacity reserved for them. Call it
+ * at the end of each step.
+ */
 void age_run(struct tree *tree);

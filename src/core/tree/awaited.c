@@ -161,7 +161,10 @@ awaited_gone(struct tree *tree, const struct task *task)
 
 	if (!task->awaited)
 		return;
-	/* Without a listing, the task was known only by its claim, and the listing may still show it. */
+	/*
+	 * If the segment has not been listed yet, the task was known only from its claim. Its end is then not certain,
+	 * because the listing may still show it.
+	 */
 	look_up_again(tree, awaited_find(tree, task->segment, task->token), task->segment->listed);
 	if (token_is_batch(task->token, batch, NULL))
 		look_up_again(tree, awaited_find(tree, task->segment, batch), false);

@@ -28,10 +28,10 @@ struct awaited {
 	UT_hash_handle hh;               /* tree.awaited */
 	struct awaited *prev, *next;     /* links of the tree's list for the current phase */
 	struct condition_znode *waiting; /* list of the conditions that name this task */
-	bool known_gone;                 /* NEW: the task was seen in the tree and has left it */
-	uint32_t mark;       /* NEW: a segment listing with a send count above this one is conclusive; 0 = not set */
+	bool known_gone;                 /* NEW: the task was seen among the live tasks, and has ended since */
+	uint32_t mark; /* NEW: only a segment listing whose read.sent exceeds this is recent enough; 0 = not set */
 	struct read *result; /* SOUGHT: the pending read of the result */
-	int looks;           /* SOUGHT: number of result locations that have been tried */
+	int looks;           /* SOUGHT: number of reads below done/ and dead/ that have not found the result */
 	enum awaited_phase phase;
 	enum task_state end; /* ENDED: the final state; STATES = no result was found */
 	char *why;           /* why the task can never start and is being ended; NULL otherwise */
@@ -40,17 +40,22 @@ struct awaited {
 
 /* Parses a task id such as "default.4.k3v9q7xa2m4t", which must be well-formed. */
 struct task_id task_id_from_text(const char *id);
-/* Register or unregister a dependency condition. The entry of a task exists while at least one condition names it. */
+/*
+ * Register or unregister a dependency condition. A struct awaited exists while at least one condition names its task.
+ */
 void awaited_add(struct tree *tree, struct condition_znode *znode);
 void awaited_remove(struct tree *tree, struct condition_znode *znode);
-/* Records that the task has left the tree, so that its result is looked up. */
+/* Records that the task has ended, so that its result is looked up if other tasks depend on it. */
 void awaited_gone(struct tree *tree, const struct task *task);
 /* Records that the task can never start and will be ended. why is copied to awaited.why. */
 void awaited_mark_unstartable(struct tree *tree, const struct task *task, const char *why);
 /* For awaited_lookup.c: change the phase, or record the final state. */
 void awaited_move(struct tree *tree, struct awaited *awaited, enum awaited_phase phase);
 void awaited_ended(struct tree *tree, struct awaited *awaited, enum task_state end);
-/* Add the conditions to tree.unsettled, the work list of leader/dependency.c, or remove them from it. */
+/*
+ * Add a task's conditions to tree.unsettled, so that leader/dependency.c re-evaluates its dependencies, or remove them
+ * from that list.
+ */
 void awaited_inspect(struct tree *tree, struct conditions *conditions);
 void awaited_inspected(struct tree *tree, struct conditions *conditions);
 /*

@@ -67,8 +67,8 @@ is_stale(const struct read *list)
 }
 
 /*
- * Like is_stale(), for a segment. A segment that receives tasks continuously always has an unread change, so any
- * listing that was sent after the first check is accepted.
+ * Returns whether the lookup must wait for a newer listing of the segment. A segment that receives tasks continuously
+ * is always stale, so any listing that was requested after the first call is accepted.
  */
 static bool
 is_unlisted(struct awaited *awaited, const struct segment *segment)
@@ -83,8 +83,9 @@ is_unlisted(struct awaited *awaited, const struct segment *segment)
 }
 
 /*
- * Returns the task with this token, or any live task of the batch with this token. Only the command line expands the id
- * of a batch, and after-any must not take a running batch for a task that has ended.
+ * Returns the live task with this token or, if the token names a batch of tasks, any live task of that batch; NULL if
+ * there is none. Only the command line replaces a batch id with task ids, so a dependency can name a batch, which must
+ * not be mistaken for a task that has ended.
  */
 static struct task *
 find_live(const struct segment *segment, const char *token)
@@ -138,7 +139,7 @@ awaited_lookup_run(struct tree *tree)
 	int found = 0;
 
 	if (!tree->ready)
-		return; /* there may be many, and no dependency is settled before the tree is ready */
+		return; /* there may be many lookups, and none is needed before the initial read is complete */
 	DL_FOREACH_SAFE (tree->awaited_new, awaited, next) {
 		if (found == LOOKUPS_MAX) {
 			plan_wake(tree->plan, tree->now_ms + 1);

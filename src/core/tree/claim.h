@@ -11,6 +11,7 @@
 enum claim_phase {
 	CLAIM_SENDING, /* the assign transaction is being built or is in flight */
 	CLAIM_FROZEN,  /* the outcome of the assign transaction is unknown */
+	/* The claim exists in ZooKeeper. */
 	CLAIM_HELD,
 	CLAIM_REVOKING, /* a transaction that deletes the claim is in flight */
 };
@@ -33,20 +34,22 @@ struct claim {
 	uint8_t orders;           /* pending orders, as a bit set of enum verb */
 	uint16_t together, place; /* as in struct node */
 	bool seen;                /* present in the listing that is being processed */
-	bool any;         /* until the claim is sent, its task may be swapped for one of the same class and priority */
-	int64_t given_ms; /* when the claim was created or adopted */
-	/* Data that leader/revoke.c reads before it revokes the claim: */
-	struct read *fetch;       /* pending read of the retry record or the started mark */
+	bool any; /* until the claim is written, its task may be swapped for one of the same class and priority */
+	int64_t given_ms; /* when the leader created the claim, or found it in a listing */
+	/* Data that leader/revoke.c reads before it takes the task away from a lost worker: */
+	struct read *fetch;       /* pending read of the retry record, or of whether the task has started */
 	struct history *past;     /* the retry record; NULL = not read, or this is the first attempt */
 	struct task_payload text; /* payload of the task, if the revocation ends it */
+	/* enum loss_action: what the revocation does with the task. */
 	uint8_t fate;
 	/* Facts that leader/revoke.c has learned from failed transactions: */
 	bool retry_create;        /* the retry record must be created, although run > 1 */
 	bool retry_set;           /* the retry record already exists, although run is 1 */
 	bool retry_create_parent; /* the parent znode of the retry record must be created */
 	bool retry_gone;          /* there is no retry record to delete */
-	bool hold_unknown;        /* a revocation may have held the task; a segment listing decides */
-	bool task_missing;        /* the task's znode was deleted by hand, so delete only the claim */
+	/* a revocation with a lost reply may have put the task on hold; list the segment to find out */
+	bool hold_unknown;
+	bool task_missing; /* the task's znode was deleted by hand, so delete only the claim */
 };
 
 /* Creates claim number n of the worker in phase CLAIM_SENDING, and moves the task to TASK_CLAIMED. */
@@ -60,7 +63,7 @@ struct node claim_node(const struct claim *claim);
 int claim_compare_urgency(const void *a, const void *b);
 /* Changes the phase of a claim and updates tree.frozen. */
 void claim_set_phase(struct tree *tree, struct claim *claim, enum claim_phase phase);
-/* Records whether an order with this verb exists for the claim. */
+/* Records whether ("there") the znode of an order with this verb, such as kill, exists for the claim. */
 void claim_set_order(struct claim *claim, enum verb verb, bool there);
 /* Starts reading the task's retry record into claim->past. When the reply arrives, a placement round is requested. */
 void claim_read_retry(struct tree *tree, struct claim *claim);

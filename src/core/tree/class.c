@@ -14,7 +14,10 @@
 #include "core/tree/worker.h"
 #include "core/util/alloc.h"
 
-/* Calls count() for each claim of the class, so that worker loads can be recomputed when its requirements change. */
+/*
+ * Calls count() for each assigned task of the class. It is used to subtract the tasks from the loads of their workers
+ * before the class's requirements change, and to add them again afterwards.
+ */
 static void
 count_claims(struct tree *tree, struct class *class, void (*count)(struct round_class *, int, struct place_worker *))
 {

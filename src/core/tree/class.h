@@ -29,11 +29,15 @@ struct class
 	uint32_t crash_limit;
 	bool service;
 	uint32_t tasks; /* number of tasks of this class */
-	/* Waiting tasks, indexed by priority and by whether they are suspects. Each heap is ordered by arrival. */
+	/*
+	 * Waiting tasks, indexed by priority and by whether they are suspected of crashing workers. Each heap is in
+	 * submission order.
+	 */
 	struct heap ready[PRIORITY_MAX + 1][2];
-	/* Cache of waiting.c: the reasons in "why" are valid for the round with this number. */
+	/* The placement round for which waiting.c has cached its results in "why". */
 	uint32_t why_round;
-	uint8_t why[PRIORITY_MAX + 1][2]; /* enum reason + 1; 0 = not computed yet */
+	/* why the tasks in each ready heap wait: enum reason + 1; 0 = not computed yet */
+	uint8_t why[PRIORITY_MAX + 1][2];
 };
 
 /* Returns the class with this hash, creating it if necessary. Its znode is read when its first task appears. */

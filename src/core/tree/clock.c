@@ -57,7 +57,7 @@ clock_restore(struct tree *tree, const struct rec_clock *saved)
 
 	assert(own.known && own.checkpoint_count > 0);
 	tree->clock.checkpoint_count = 0;
-	/* A zxid from the future belongs to another ensemble, whose data was copied. */
+	/* Skip checkpoints with a zxid above the current one: the data was copied from another ensemble. */
 	for (int i = 0; i < saved->checkpoint_count; i++)
 		if (saved->checkpoints[i].zxid < own.checkpoints[0].zxid)
 			add_checkpoint(tree, saved->checkpoints[i].zxid, own.since_ms - saved->checkpoints[i].age_ms);

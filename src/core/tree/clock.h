@@ -1,9 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * clock.h: the time by the clock of the ZooKeeper servers, which assign the timestamps of znodes.
+ * clock.h: estimates the current time on the ZooKeeper servers, whose clock sets the timestamps of znodes.
  *
- * That clock may be wrong now, or may have been wrong when a znode was written. So deletion by age needs a second
- * measure that no wall clock affects: checkpoints, which relate zxids to the time that leaders have run since.
+ * That clock may be wrong now, or may have been wrong when a znode was written. Deletion by age therefore needs a
+ * second measure that no wall clock affects: checkpoints. Each pairs a zxid (ZooKeeper's transaction number) with the
+ * total time for which a leader has been running since that transaction.
  */
 #pragma once
 
@@ -32,14 +33,17 @@ struct clock {
 	int checkpoint_count;
 };
 
-/* Set the estimate from the stat of a write that was made just now: initially, and after each later write. */
+/*
+ * Update the estimate from the stat of a znode that this process has just written: clock_begin() for the first write,
+ * and clock_learn_exact() for each later one.
+ */
 void clock_begin(struct tree *tree, const struct znode_stat *stat);
 void clock_learn_exact(struct tree *tree, const struct znode_stat *stat);
 /* Refines the estimate from the stat of any znode, whose mtime is a lower bound for the server time. */
 void clock_learn(struct tree *tree, const struct znode_stat *stat);
 /*
- * Detects a backward jump from the reply to a GET. If the znode has changed, it was written after the previous GET was
- * sent, which gives an upper bound for the server time.
+ * Detects a backward jump of the server clock from the reply to a repeated GET. If the znode has changed, it was
+ * written after the previous GET was sent, so its mtime is an upper bound for the server time at that moment.
  */
 void clock_learn_upper_bound(struct tree *tree, struct read *read, const struct zk_reply *reply);
 /* Returns the server time in ms since 1970, or 0 if it is not known. */

@@ -355,7 +355,8 @@ condition_task_known(struct task *task)
 		return;
 	task->conditions = conditions;
 	conditions->task = task;
-	conditions->changed = false; /* the task has not been evaluated yet, so there is nothing to revise */
+	/* the new task's first evaluation is still to come, and will see these conditions */
+	conditions->changed = false;
 }
 
 void

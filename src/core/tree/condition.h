@@ -17,12 +17,12 @@ struct condition_znode {
 	struct condition_znode *next;
 	struct condition is; /* is.text is allocated together with this struct */
 	bool seen;           /* present in the listing that is being processed */
-	/* The owner of this znode. The remaining members are used only by dependencies. */
+	/* The set of conditions that this one belongs to. The members below it are used only by dependencies. */
 	struct conditions *conditions;
 	struct awaited *awaited;                             /* the task that the dependency names */
 	struct condition_znode *waiting_prev, *waiting_next; /* awaited.waiting */
 	bool settling;                                       /* leader/dependency.c is deleting this znode */
-	bool relaxing; /* the deletion also creates an after-any condition in its place */
+	bool relaxing; /* that transaction also creates an after-any condition in its place */
 };
 
 struct conditions {
@@ -38,7 +38,10 @@ struct conditions {
 	struct conditions *unsettled_prev, *unsettled_next; /* tree.unsettled */
 	int64_t time_ms;     /* earliest future time among the conditions, server clock; 0 = none */
 	uint32_t time_index; /* position in tree.times */
-	/* For CONDITION_TO (leader/migrate.c) and CONDITION_ON (leader/pinned.c), which takes precedence: */
+	/*
+	 * For a task with a target worker: CONDITION_TO (leader/migrate.c) or CONDITION_ON (leader/pinned.c). If the
+	 * task has both, CONDITION_ON applies.
+	 */
 	struct conditions *prev, *next; /* tree.moves or tree.pinned */
 	bool moves, pinned;             /* which of the two lists this struct is in */
 	bool drained;                   /* the worker has been ordered to drain for this task */
@@ -53,18 +56,18 @@ const struct condition *condition_find(const struct conditions *conditions, enum
 /* Records that all condition znodes of a task have been deleted. conditions may be NULL. */
 void condition_forget(struct tree *tree, struct conditions *conditions);
 /*
- * Record that a condition znode was created or deleted. The caller must re-evaluate the task afterwards, and must call
- * condition_task_known() if the task had no conditions before.
+ * Record that a condition znode was created or deleted. The caller must call task_proceed() or otherwise re-evaluate
+ * the task afterwards, and must call condition_task_known() if the task had no conditions before.
  */
 void condition_add(struct tree *tree, struct segment *segment, const struct node *node);
 void condition_remove(struct tree *tree, struct segment *segment, const struct node *node);
-/* Returns whether the task is held, either by a user or by a condition that this version does not know. */
+/* Returns whether the task is on hold, either by a user or because of a condition that this version does not know. */
 bool condition_holds(const struct task *task);
 /* Returns whether the task depends on another task. */
 bool condition_blocks(const struct task *task);
-/* Returns the name of the worker that the task is bound to, or NULL. */
+/* Returns the name of the only worker that the task may be assigned to (CONDITION_ON or CONDITION_TO), or NULL. */
 const char *condition_bound_worker(const struct task *task);
-/* Returns whether the task is bound to that worker permanently (CONDITION_ON). */
+/* Returns whether the task is permanently restricted to one worker (CONDITION_ON). */
 bool condition_pins(const struct task *task);
 /* Returns the task's future start time on the server clock, or 0 if it may start now or has run before. */
 int64_t condition_start_ms(const struct tree *tree, const struct task *task);
@@ -73,8 +76,8 @@ int64_t condition_start_by_ms(const struct task *task);
 /* Returns the start deadline if it has passed, else 0. */
 int64_t condition_missed_ms(const struct tree *tree, const struct task *task);
 /*
- * Returns the next task whose start time or deadline has been reached, once per time. If there is none, returns NULL
- * and requests a wake-up for the next such time.
+ * Returns the next task whose start time or start deadline has been reached; each such time is reported once. If there
+ * is none, returns NULL and requests a wake-up for the next such time.
  */
 struct task *condition_next_due(struct tree *tree);
 /* Updates the conditions from a listing of the segment. Call it before creating the listing's new tasks. */

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * demand.c: for each class, takes the ready tasks that the limits allow, and places as many as fit on copies of the
- * workers. The rest would run if there were another worker.
+ * demand.c: simulates placing the ready tasks that the concurrency limits allow on copies of the workers. The slots
+ * needed by the tasks that do not fit are the demand: those tasks would run if there were another worker.
  */
 #include "core/tree/demand.h"
 
@@ -32,7 +32,7 @@ copy_workers(struct demand *demand, struct arena *arena)
 	for (const struct worker *worker = demand->tree->workers; worker; worker = worker->hh.next) {
 		struct place_worker *copy = arena_alloc(arena, sizeof *copy);
 
-		/* The flags in worker.place are those of the last round. */
+		/* The flags in worker.place date from the last placement round, so reset them in the copy. */
 		*copy = worker->place;
 		copy->closed = false;
 		copy->alone = worker->unresolved == 1 && worker->claims->task->suspect;
@@ -85,7 +85,10 @@ may_start(const struct class *class)
 	    (!class->queue->paused || class->round.place.placing.hook);
 }
 
-/* Claims beyond the slots of a worker wait there, and the leader recalls them when another worker is idle. */
+/*
+ * Counts the tasks that are assigned to a worker beyond its slots (prefetched) like waiting tasks, because the leader
+ * would move them to an idle worker.
+ */
 static void
 add_prefetched(struct demand *demand, const struct worker *worker)
 {

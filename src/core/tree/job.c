@@ -29,14 +29,17 @@ job_changed(struct tree *tree, struct job *job)
 	job->due = true;
 }
 
-/* The read was sent after a znode of the job was seen, so a missing record can never come back. */
+/*
+ * Handles the job's record. It is read only after another znode of the job was seen, and is never created later, so a
+ * missing record means that the job was abandoned or has ended.
+ */
 static void
 on_record_read(struct tree *tree, struct read *read, const struct zk_reply *reply)
 {
 	struct job *job = read->owner;
 	const bool watched = read->watch;
 
-	/* Accepted jobs are not watched: there may be more of them than a reconnect can restore watches. */
+	/* Watch only during submission: accepted jobs can be too many to restore their watches after a reconnect. */
 	read->watch = reply->rc == RC_OK && reply->stat.owner != 0;
 	if (read->watch) {
 		job->standing = JOB_SUBMITTING;
@@ -281,8 +284,9 @@ barrier_of(struct job *job, const struct condition *condition)
 }
 
 /*
- * Drops the members that have ended from the top of the ranges. The highest number tends to end last, so a barrier is
- * rarely woken, and it checks each member only once.
+ * Removes members that have ended from the barrier's ranges, from the highest number down to the first one that has
+ * not, and notes any failure. The highest number tends to end last, so a barrier is rarely woken, and it checks each
+ * member only once.
  */
 static void
 advance_barrier(const struct job *job, struct barrier *barrier)
@@ -355,7 +359,8 @@ pin_segment(struct job *job, struct segment *segment)
 }
 
 /*
- * Applies an end mark. A member that still seems live is skipped, and is handled by the listing that follows its end.
+ * Records the final state of the members that an end mark names. A member that still seems live is left out; the marks
+ * are listed again once its end is noticed.
  */
 static void
 take_mark(struct tree *tree, struct segment *segment, struct job *job, const struct node *mark)
@@ -415,8 +420,8 @@ on_marks_listed(struct tree *tree, struct read *read, const struct zk_reply *rep
 }
 
 /*
- * Makes an ended member unsettled and lists the end marks. The member counts against the limit until that reply
- * arrives.
+ * Records that a member has ended with an unknown outcome, and requests a listing of the end marks to find it out. The
+ * member counts against the job's limit until that reply arrives.
  */
 static void
 await_mark(struct tree *tree, const struct task *task)
@@ -492,10 +497,10 @@ job_task_count(struct tree *tree, struct task *task, int more)
 	if (task->is_job || more < 0 || task->phase == TASK_UNREAD || task->phase == TASK_DOUBT ||
 	    task->phase == TASK_ENDING)
 		return;
-	/* A member whose retry record is being read has run before, and keeps its turn even under a new leader. */
+	/* A member whose retry record is being read has run before, so it stays admitted even under a new leader. */
 	const bool has_run = task->phase == TASK_CLAIMED || task->phase == TASK_READING;
 	job_admit(tree, task, has_run || task->phase == TASK_WAITING || task->phase == TASK_BOUND);
-	/* The claims that an observer makes after reading are only a forecast. */
+	/* An observer's simulated assignments do not start the job. */
 	if (has_run && !job->started_ms && !(tree->once && tree->ready))
 		job->started_ms = clock_now(tree) > 0 ? clock_now(tree) : tree->wall_ms;
 }
@@ -514,7 +519,9 @@ job_task_gone(struct tree *tree, struct task *task, bool ended)
 	}
 	block_of(job, task->number)->tasks[task->number % MULTI_TASKS_MAX] = NULL;
 	job->live--;
-	/* While a segment is being taken over, the first listing of its marks is still to come. */
+	/*
+	 * If retry/<seg> has not been listed yet, as during a takeover, that first listing will show the member's mark.
+	 */
 	if (ended && task->segment->retries_listed)
 		await_mark(tree, task);
 	job_admit(tree, task, false);

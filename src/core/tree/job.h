@@ -1,11 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * job.h: the state of a job: its entry task, its live members, and how the other members have ended. See "Jobs" in
- * zkq-znodes(7).
+ * job.h: the state of a job: its entry task, which represents the job in the queue, its live (unfinished) member tasks,
+ * and how the other members have ended. See "Jobs" in zkq-znodes(7).
  *
- * A member that does not succeed leaves an end mark, a znode below retry/<seg>. A member that leaves the tree is
- * therefore "unsettled" until the marks of its segment have been listed again; if it has no mark then, it has
- * succeeded. Absence proves success only once all members have been seen, that is, when job.known is set.
+ * A member that does not succeed leaves an end mark, a znode below retry/<seg>. A member that has ended is therefore
+ * "unsettled" (its outcome is unknown) until the marks of its segment have been listed again; if it has no mark then,
+ * it has succeeded. The absence of a member proves success only once all members have been seen, that is, when
+ * job.known is set.
  *
  * This file only tracks the state. job_gate.h decides which members may start, and core/leader/job.c does the writing.
  */
@@ -16,17 +17,20 @@
 
 enum job_status {
 	JOB_UNREAD,
-	JOB_SUBMITTING, /* the job's record is still ephemeral */
+	JOB_SUBMITTING, /* the submitter is still creating the members; the job's record is ephemeral */
 	JOB_ACCEPTED,
 	JOB_MISSING, /* the job has no record: it was abandoned, or has ended */
 };
 
-/* Values of member_block.ends other than the state of an end mark. They reuse states that never occur in marks. */
+/*
+ * member_block.ends holds the final state of each unsuccessful member, or one of these special values. They reuse
+ * states that are never final.
+ */
 #define MEMBER_DONE STATE_WAITING /* the member has succeeded, is live, or does not exist */
 #define MEMBER_UNSETTLED STATE_RUNNING
 #define MEMBER_DOOMED STATE_BLOCKED /* the member is live but is being skipped, so it can never succeed */
 
-/* The members with MULTI_TASKS_MAX consecutive numbers. */
+/* The state of MULTI_TASKS_MAX members with consecutive numbers, indexed by number % MULTI_TASKS_MAX. */
 struct member_block {
 	struct task *tasks[MULTI_TASKS_MAX];
 	uint8_t ends[MULTI_TASKS_MAX];
@@ -34,12 +38,12 @@ struct member_block {
 	struct barrier *watchers; /* list of the barriers that wait for a member of this block */
 };
 
-/* A needs or needs-any condition, shared by all members that have it. */
+/* A dependency on other members of the job (a needs or needs-any condition), shared by all members that have it. */
 struct barrier {
 	UT_hash_handle hh;
 	struct barrier *prev, *next; /* member_block.watchers or job.woken, while it has waiters */
 	bool any;                    /* true for needs-any */
-	struct number_range *ranges; /* members not yet known to have ended; the barrier watches the highest */
+	struct number_range *ranges; /* members not yet known to have ended; the highest is awaited first */
 	int range_count;
 	int64_t failed;    /* number of a member that did not succeed; -1 = none so far */
 	uint32_t *waiters; /* numbers of the members that this barrier blocks */
@@ -51,6 +55,7 @@ struct barrier {
 struct job_stop {
 	enum task_state state; /* STATE_WAITING = no stop; STATE_DISCARDED = remove them without results */
 	enum end_reason code;
+	/* Members with CONDITION_FINAL still run. */
 	bool spares_final;
 	char *by, *reason; /* may be NULL */
 };
@@ -70,24 +75,24 @@ struct job {
 	struct member_block **blocks; /* indexed by number / MULTI_TASKS_MAX; may contain NULL */
 	uint32_t block_count;
 	int live, unsettled, gated, claimed;
-	int admitted;      /* members that count against the limit: admitted ones, even while unsettled */
-	int failing;       /* members that the leader is ending as failed, until they are settled */
+	int admitted; /* members that count against "limit": those allowed to start, until their outcome is known */
+	int failing;  /* members that the leader is ending as failed, until their end marks have been listed */
 	int marks[STATES]; /* number of end marks per state */
 	uint32_t *pinned;  /* segments that hold the job's end marks, and must be kept */
 	int pinned_count, pinned_room;
 	struct barrier *barriers; /* hash by key */
-	struct barrier *woken;    /* list of barriers whose waiters must be re-evaluated */
+	struct barrier *woken;    /* barriers whose awaited member has ended; their waiters must be re-evaluated */
 	/* Maintained by job_gate.c: */
 	bool known;           /* all members have been seen */
-	bool open;            /* no condition or request of the entry task keeps members from starting */
-	int limit;            /* maximum of admitted; INT_MAX = no limit */
-	uint32_t first_gated; /* no earlier block has a gated member */
+	bool open;            /* members may start: no condition or request of the entry task prevents it */
+	int limit;            /* maximum for "admitted", normally the job's max-running; INT_MAX = no limit */
+	uint32_t first_gated; /* index of the first block that may have a member in TASK_GATED */
 	struct job_stop stop;
-	uint32_t swept; /* number of leading blocks to which the stop has been applied */
+	uint32_t swept; /* number of leading blocks whose members have been checked against "stop" */
 	int running;    /* claims that workers have started; maintained by core/leader/job.c */
 };
 
-/* An unsettled member, which has left its segment. */
+/* A member that has ended, and whose outcome is unknown until the end marks of its segment are listed. */
 struct member_exit {
 	struct job *job;
 	uint32_t number;
@@ -109,17 +114,24 @@ int job_setting(const struct job *job, enum condition_kind kind, int absent);
 /* Returns how many members count against max-fails. */
 int job_failures(const struct job *job);
 /*
- * Sets task->failing of a member and updates the job's count. The leader must set it before it writes a failure of an
- * unclaimed member, because such a member may have no place under the limit that would hold back the others.
+ * Records whether the leader is ending this member as failed (task->failing), and updates the job's count. Set it
+ * before writing the failure of an unassigned member. Such a member may not count against the job's limit, so other
+ * members could otherwise start although max-fails is about to be exceeded.
  */
 void job_set_failing(struct tree *tree, struct task *task, bool failing);
-/* Returns the size, counts, start time and limits of a known job. Running members are not counted. */
+/*
+ * Returns the size, counts, start time and limits of a job whose members have all been seen. Only members that have
+ * ended are counted.
+ */
 struct rec_job job_summary(const struct job *job);
 /* Returns whether all members have ended and their final states are known. */
 bool job_is_drained(const struct job *job);
 /* Returns whether a member must end because of job.stop. */
 bool job_stops(const struct task *task);
-/* Returns the summary for the result of a drained job, with the lists of its members, in arena. */
+/*
+ * Returns the summary for the result of a job whose members have all ended, including the numbers of the unsuccessful
+ * members. It is allocated in arena.
+ */
 struct rec_job *job_result(struct arena *arena, const struct job *job);
 
 /* ---- for task.c ---- */
@@ -128,9 +140,14 @@ struct rec_job *job_result(struct arena *arena, const struct job *job);
 void job_task_new(struct tree *tree, struct task *task);
 /* Updates the job's counts when an entry task or member enters (more = 1) or leaves (more = -1) its phase. */
 void job_task_count(struct tree *tree, struct task *task, int more);
-/* Sets task->admitted and updates the job's count. */
+/*
+ * Sets whether the member counts against the job's limit of running members (task->admitted), and updates that count.
+ */
 void job_admit(struct tree *tree, struct task *task, bool admitted);
-/* Unregisters a task that is about to be freed. ended is true if it has left the tree, and is not merely forgotten. */
+/*
+ * Unregisters a task that is about to be freed. ended is true if the task has ended, and false if only the in-memory
+ * copy is being discarded.
+ */
 void job_task_gone(struct tree *tree, struct task *task, bool ended);
 
 enum needs {
@@ -148,7 +165,8 @@ enum needs job_check_needs(struct tree *tree, struct task *task, uint32_t *faile
 /* ---- for listing.c ---- */
 
 /*
- * Takes the end marks from a listing of retry/<seg>, and settles the members that have left the segment. reply is NULL
- * if the segment is gone. first is true for the first listing, which may name jobs that are not known yet.
+ * Applies the end marks in a listing of retry/<seg>. Members that have ended in this segment and have no mark are
+ * recorded as successful. reply is NULL if the segment is gone. first is true for the first listing, which may name
+ * jobs that are not known yet.
  */
 void job_marks_listed(struct tree *tree, struct segment *segment, const struct zk_reply *reply, bool first);

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * job_gate.c: admits, withdraws and stops the members of jobs, and ends their entry tasks.
+ * job_gate.c: lets members of jobs start up to the job's limit, holds them back or ends them, and ends a job's entry
+ * task after its last member.
  */
 #include "core/tree/job_gate.h"
 
@@ -17,7 +18,10 @@
 #include "core/tree/request_queue.h"
 #include "core/tree/segment.h"
 
-/* Members of a stopped job that are being ended at a time. Each of them takes memory until its result is written. */
+/*
+ * Maximum number of members of a stopped job that are being ended at once. Each takes memory until its result is
+ * written.
+ */
 #define ENDING_MAX 2500
 
 /* ---- decisions ---- */
@@ -109,7 +113,10 @@ is_about_to_stop(const struct job *job)
 
 /* ---- members ---- */
 
-/* Takes members out of the ready lists, the highest numbers first, until no more than "most" are admitted. */
+/*
+ * Moves members that are ready to start back to TASK_GATED, the highest numbers first, until no more than "most" count
+ * against the job's limit. If any are assigned to workers, requests their recall.
+ */
 static void
 withdraw_members(struct tree *tree, struct job *job, int most)
 {
@@ -150,7 +157,10 @@ update_gate(struct tree *tree, struct job *job)
 	if (by_ms && by_ms <= clock_for_deadlines(tree) && !job->stop.state && !has_started(job))
 		task_end(tree, entry, STATE_EXPIRED, start_rule_expired(&tree->plan->arena, by_ms));
 	const struct request *end = entry ? read_requests(entry, &open, &limit) : NULL;
-	/* Final members must clean up after those that ran, and a release would wait behind the cancel. */
+	/*
+	 * If a started job is cancelled, ignore any hold: its final members (CONDITION_FINAL) must run to clean up, and
+	 * a user's release would not be applied before the cancellation is complete.
+	 */
 	open |= end && end->end == STATE_CANCELLED && job->known && has_started(job);
 	if (set_stop(job, choose_stop(job, end, open)) || (job->open && !open))
 		withdraw_members(tree, job, 0);
@@ -172,7 +182,10 @@ revisit_block(struct tree *tree, struct member_block *block)
 	}
 }
 
-/* Applies the stop to as many members as ENDING_MAX allows. Returns false if some are left for a later step. */
+/*
+ * Requests the end of the members of a stopped job, as many as ENDING_MAX allows. Returns false if some are left for a
+ * later step.
+ */
 static bool
 sweep_members(struct tree *tree, struct job *job)
 {
@@ -208,7 +221,7 @@ wake_members(struct tree *tree, struct job *job)
 	}
 }
 
-/* Admits gated members in the order of their numbers, up to the job's limit. */
+/* Lets members in TASK_GATED become ready to start, in the order of their numbers, up to the job's limit. */
 static void
 admit_members(struct tree *tree, struct job *job)
 {
@@ -241,7 +254,10 @@ final_state(const struct job *job)
 	return summary.counts[STATE_CANCELLED] && !job_failures(job) ? STATE_CANCELLED : STATE_FAILED;
 }
 
-/* Ends the entry task of a drained job, by its pending end request or else according to the outcome of the members. */
+/*
+ * Ends the entry task of a job whose members have all ended. A pending cancel or end request determines the final
+ * state; otherwise the outcomes of the members do.
+ */
 static void
 end_entry(struct tree *tree, struct job *job)
 {
@@ -292,7 +308,10 @@ job_gate_run(struct tree *tree)
 			DL_DELETE(tree->jobs_due, job);
 			job->due = false;
 		}
-		/* The requests that end tasks may already have had their turn in this step. */
+		/*
+		 * If run_job() has queued requests to end tasks, wake up again: the leader may already have processed
+		 * the requests in this step.
+		 */
 		if (job->queue->requests.due && job->queue->requests.due->prev != last)
 			plan_wake(tree->plan, tree->now_ms + 1);
 	}

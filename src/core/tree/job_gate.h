@@ -2,8 +2,9 @@
 /*
  * job_gate.h: decides for each job whether its members may start, how many of them, or whether they must end.
  *
- * Everything is derived from what the tree shows: the conditions of the entry, the requests about it, and the marks.
- * So a new leader comes to the same decisions. task_proceed() applies them to each member.
+ * Everything is derived from znodes: the conditions of the job's entry task, the user requests about it, and the end
+ * marks of unsuccessful members. A new leader therefore comes to the same decisions. task_proceed() applies them to
+ * each member.
  */
 #pragma once
 

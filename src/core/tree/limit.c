@@ -36,8 +36,8 @@ describe_error(const struct zk_reply *reply)
 }
 
 /*
- * An unreadable limit counts as not set, so each task's own value applies. A znode that was modified in place keeps its
- * previous value, because zkq always replaces these znodes.
+ * An unreadable limit counts as not set, so each task's own value applies. zkq changes a limit by deleting and
+ * recreating its znode, so data that was modified in place is not from zkq, and the previous value is kept.
  */
 static void
 on_limit_read(struct tree *tree, struct read *read, const struct zk_reply *reply)

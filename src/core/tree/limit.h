@@ -10,5 +10,8 @@
 void limit_start(struct tree *tree);
 void limit_end(struct tree *tree);
 void limit_notify(struct tree *tree, const struct node *node);
-/* Fills round->limits, allocated in arena. Returns false if some are still being read; no task may be placed then. */
+/*
+ * Copies the limits that operators have set to round->limits, allocated in arena. Returns false if some are still being
+ * read; no task may be assigned then.
+ */
 bool limit_fill_round(const struct tree *tree, struct round *round, struct arena *arena);

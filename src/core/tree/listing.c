@@ -35,8 +35,9 @@ note_batches(struct tree *tree, struct segment *segment, const struct segment_na
 }
 
 /*
- * Uses a listing to decide about the tasks that were in doubt before it was sent. Also drops parked tasks that are
- * missing from it: they were deleted by hand, and nothing else would reveal that.
+ * Uses a listing to decide whether the tasks that were in TASK_DOUBT before it was requested still exist. sent is the
+ * listing's read.sent. Also drops tasks that wait for a condition or job (task_is_parked()) but are missing from it:
+ * they were deleted by hand, and nothing else would reveal that.
  */
 static void
 resolve_uncertain_tasks(struct tree *tree, struct segment *segment, uint32_t sent, const struct segment_names *names)
@@ -52,7 +53,8 @@ resolve_uncertain_tasks(struct tree *tree, struct segment *segment, uint32_t sen
 		if (found && parked)
 			continue;
 		if (found) {
-			task->priority = found->priority; /* the doubt may be due to an update of these fields */
+			/* an update of the task may have changed these parts of its name */
+			task->priority = found->priority;
 			task->whole = found->whole;
 			task_proceed(tree, task);
 		} else
@@ -132,8 +134,8 @@ apply_listing(struct tree *tree, struct read *read, const struct zk_reply *reply
 	if (!read_same(tree, read, reply))
 		return;
 	/*
-	 * Every unknown task in the listing is new. If this session has learned of a task's end, that was before this
-	 * reply, so the listing no longer contains the task.
+	 * Every unknown task in the listing is new, and not one that was already dropped as ended: replies arrive in
+	 * order, so a task whose end was seen earlier cannot appear in this listing.
 	 */
 	condition_all_listed(tree, segment, reply);
 	if (tree->once)
@@ -253,7 +255,8 @@ listing_start(struct tree *tree, struct segment *segment, bool taken_over)
 		segment->retries = read_new(tree, REQ_LIST, segment_dir(segment, NODE_RETRY_SEG), REC_NONE, false,
 		    on_retries_listed, segment);
 	else
-		proceed_unread(tree, segment); /* tasks that are known from a claim which has since been returned */
+		/* tasks known only from a claim, which their worker has since returned */
+		proceed_unread(tree, segment);
 	read_want(tree, segment->list);
 	read_want(tree, segment->retries);
 }

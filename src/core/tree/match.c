@@ -39,8 +39,9 @@ takes_tasks(const struct tree *tree, const struct worker *worker)
 }
 
 /*
- * Returns whether the worker runs a suspect, which is always its only claim. If a claim from an earlier leader may be
- * one, this reads the retry record and returns true until the reply arrives.
+ * Returns whether the worker runs a task that is suspected of crashing workers; such a task always runs alone. If a
+ * task assigned by an earlier leader may be a suspect, this reads its retry record and returns true until the reply
+ * arrives.
  */
 static bool
 has_suspect(struct tree *tree, const struct worker *worker)
@@ -65,8 +66,8 @@ match_inspect(struct tree *tree, struct worker *worker)
 	place->draining = worker->draining;
 	place->unfit = worker->unfit;
 	/*
-	 * The capabilities of a worker are unknown if it is lost or its record belongs to another incarnation. A worker
-	 * without a report is closed or unfit instead.
+	 * The capabilities of a worker are unknown if its session has ended or its record belongs to another
+	 * incarnation. A worker that only lacks a report is not "lost"; place.closed or place.unfit excludes it.
 	 */
 	place->lost = worker->live == LIVE_MISSING || (worker->live == LIVE_PRESENT && !worker->record_known);
 	place->closed = !takes_tasks(tree, worker);
@@ -85,7 +86,10 @@ pick_task(struct tree *tree, struct worker *worker, struct task *task)
 
 	struct claim *claim = claim_new(tree, worker, worker->next_n, task, task->runs + 1, (struct fence){ 0 });
 
-	/* A deleted assignment znode can be recreated by a coordinator that is unaware of earlier claim numbers. */
+	/*
+	 * Keep claim_base at the highest number used. If the worker's assignment znode is deleted and recreated,
+	 * numbering continues from there, so no claim number is reused.
+	 */
 	if (worker->next_n > tree->claim_base)
 		tree->claim_base = worker->next_n;
 	worker->next_n++;
@@ -126,7 +130,10 @@ assign_task(void *context, struct round_line *line, int priority, struct place_w
 	task->aux.claim->any = !line->suspect && !task->key_hash && !task->avoid;
 }
 
-/* Assigns a bound task or, if another worker still has it, asks the leader to recall it. */
+/*
+ * Assigns a task to the one worker that it is restricted to or, if it is still assigned to another worker, asks the
+ * leader to recall it.
+ */
 static void
 assign_bound(void *context, const struct round_bound *bound)
 {
@@ -150,9 +157,12 @@ match_count(void *context, const struct round_class *class, const struct place_w
 	return count;
 }
 
-/* ---- tasks bound to one worker ---- */
+/* ---- tasks that are restricted (bound) to one worker ---- */
 
-/* Returns whether the task can be recalled from another worker, or was just returned and is being read. */
+/*
+ * Returns whether the task is on a worker other than "to" and can be recalled, or was just returned and its retry
+ * record is being read.
+ */
 static bool
 is_on_other_worker(const struct task *task, const struct worker *to)
 {
@@ -181,8 +191,9 @@ match_order(const struct task *x, const struct task *y)
 }
 
 /*
- * Orders bound tasks: those that are being recalled keep their capacity, and the others follow in submission order. The
- * order of the requests is not stored in the tree, and the next leader must reach the same result.
+ * Orders tasks that are restricted to one worker. Those that are already being recalled come first, so that they keep
+ * the capacity set aside for them, and the others follow in submission order. The order of the users' migration
+ * requests is not used, because it is not stored, and the next leader must reach the same result.
  */
 static int
 compare_by_turn(const void *a, const void *b)
@@ -194,7 +205,10 @@ compare_by_turn(const void *a, const void *b)
 	return match_order(x, y);
 }
 
-/* Adds a task that is bound to a worker to the round, if it can go there now. */
+/*
+ * Adds a task that is restricted to one worker to round.bound, unless it cannot be assigned or moved to that worker
+ * now.
+ */
 static void
 add_bound(struct tree *tree, const struct conditions *conditions)
 {

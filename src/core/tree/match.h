@@ -15,18 +15,20 @@ struct rng;
 struct task;
 struct worker;
 
-/* Returns false while something that a round needs is still being read. */
+/* Prepares a placement round. Returns false if the named limits are still being read; no round may run then. */
 bool match_prepare(struct tree *tree);
 /*
  * Runs a round, after match_prepare() in the same step, and returns the number of tasks assigned. most is the maximum:
- * 0 = no limit, < 0 = only tasks that are bound to a worker. The caller must call round_unbook() afterwards.
+ * 0 = no limit, < 0 = only tasks that are restricted to one worker (condition_bound_worker()). The caller must call
+ * round_unbook() afterwards.
  */
 int match_run(struct tree *tree, struct rng *rng, int most);
 
 /* Returns whether tasks of the queue may be assigned, ignoring a pause. */
 bool match_queue_open(const struct queue *queue);
 /*
- * Returns the number of claims of the class that a worker has. place must belong to a struct worker; context is unused.
+ * Returns how many tasks of the class are assigned to a worker. place must belong to a struct worker; context is
+ * unused.
  */
 int match_count(void *context, const struct round_class *class, const struct place_worker *place);
 /* Refreshes the flags in worker.place that prevent assignments. They are not kept current between rounds. */
@@ -34,7 +36,7 @@ void match_inspect(struct tree *tree, struct worker *worker);
 /* Returns the live, fully read incarnation of the worker with this name, or NULL. */
 struct worker *match_worker(const struct tree *tree, const char *name);
 /*
- * Compares tasks by queue and then by arrival, like strcmp(). This is the order within a class and priority, and among
- * the tasks that are to move to one worker.
+ * Compares tasks by queue name and then by submission order, like strcmp(). This is the start order within a class and
+ * priority, and among the tasks that are restricted to the same worker.
  */
 int match_order(const struct task *x, const struct task *y);

@@ -44,7 +44,10 @@ observer_new(const struct observer_conf *conf)
 	observer->tree.segments_max = (uint32_t)conf->segments_max;
 	observer->tree.wants = conf->wants;
 	observer->tree.wants_context = conf->context;
-	/* The choice of workers may differ from the leader's, but the remaining capacity does not. */
+	/*
+	 * A fixed seed is enough: the random choice of workers may differ from the leader's, but the remaining capacity
+	 * does not.
+	 */
 	rng_seed(&observer->rng, 1);
 	return observer;
 }
@@ -134,7 +137,7 @@ on_root_seen(struct tree *tree, struct read *read, const struct zk_reply *reply)
 
 /* ---- steps ---- */
 
-/* Starts the reads that a round needs to find out whether workers have suspects. */
+/* Starts reading the retry records that show whether a worker runs a task that must run alone (a suspect). */
 static void
 inspect_workers(struct tree *tree)
 {
@@ -235,7 +238,10 @@ task_named(const struct tree *tree, const char *text)
 	return segment ? segment_by_token(segment, id.token) : NULL;
 }
 
-/* Adopts the leader's published reservations, which persist between rounds and cannot be recomputed. */
+/*
+ * Copies the capacity reservations for long-waiting tasks that the leader has published. They persist between rounds,
+ * so an observer cannot recompute them.
+ */
 static void
 reserve_as_leader(struct tree *tree)
 {
@@ -307,8 +313,9 @@ observer_evaluate(struct observer *observer, void (*ask)(void *context), void *c
 	quarantine_as_leader(tree);
 	observer->partial = is_partial(tree);
 	/*
-	 * With a rate limit or unread segments, it is unknown which tasks go first. The round then assigns only bound
-	 * tasks, so that no task takes capacity from another.
+	 * With a rate limit or unread segments, it is unknown which tasks the leader would assign first. The round then
+	 * assigns only tasks that are restricted to one worker, which always take precedence, so that no other task is
+	 * wrongly shown as taking capacity.
 	 */
 	observer->blind = !read_all_answered(tree) || !match_prepare(tree);
 	reserve_as_leader(tree);

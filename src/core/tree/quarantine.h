@@ -10,5 +10,8 @@
 
 /* Starts the timer unless it is running. The caller has already counted the item in tree.quarantined. */
 void quarantine_begin(struct tree *tree);
-/* Returns whether quarantined items are due for a retry, and requests a wake-up for the next one. */
+/*
+ * Returns whether quarantined items are due for a retry, and restarts the timer if so. Requests a wake-up for the next
+ * retry.
+ */
 bool quarantine_over(struct tree *tree);

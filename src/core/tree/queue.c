@@ -123,9 +123,9 @@ handle_vanished(struct tree *tree, struct queue *queue)
 }
 
 /*
- * Computes the end of a pause on the local clock. The pause counts from the mtime of the record. Its end is late by at
- * most the latency of a request, and never more than its length after this leader saw it. The record is not rewritten
- * when the pause ends; every reader computes the end itself.
+ * Computes the end of a pause on the local clock. The pause counts from the mtime of the record. The computed end is
+ * late by at most the latency of a request, and even with a wrong clock, the remaining time is at most the full length
+ * of the pause. The record is not rewritten when the pause ends; every reader computes the end itself.
  */
 static void
 set_pause_end(struct tree *tree, struct queue *queue, const struct rec_queue *record, int64_t mtime_ms)
@@ -159,7 +159,7 @@ static void
 handle_config_denied(struct tree *tree, struct queue *queue, enum rc rc)
 {
 	assert(rc == RC_NOAUTH || rc == RC_UNTRUSTED);
-	if (queue->ready) { /* another dispatcher may still have the permission that this leader has lost */
+	if (queue->ready) { /* step down, because another dispatcher may still have the permission */
 		read_denied(tree,
 		    arena_printf(&tree->plan->arena, "read the record of queue %s any more", queue->name));
 		return;
@@ -306,7 +306,10 @@ is_excluded(const struct tree *tree, const struct queue *queue, uint32_t at, uin
 	    !(tree->wants && tree->wants(tree->wants_context, queue->name, seg));
 }
 
-/* Updates the segments from a sorted listing, in which any numbers above the tail are known to be foreign. */
+/*
+ * Updates the segments from a sorted listing of tasks/. The caller has verified that any numbers above the tail were
+ * not created by zkq, so they are ignored.
+ */
 static void
 apply_segments(struct tree *tree, struct queue *queue, const uint32_t *numbers, uint32_t count)
 {
@@ -327,9 +330,10 @@ apply_segments(struct tree *tree, struct queue *queue, const uint32_t *numbers, 
 		else if (!segment->list)
 			listing_start(tree, segment, first);
 		else if (!segment->final && segment->seg < queue->tail_seg)
-			read_want(tree, segment->list); /* closed in the meantime: get its final listing */
+			/* the segment was closed in the meantime: get its final listing */
+			read_want(tree, segment->list);
 		else if (segment->final)
-			/* may have been closed and empty before its successor was known */
+			/* An empty closed segment can be deleted now that its successor is known. */
 			segment_changed(tree, segment);
 	}
 	queue->tail_read = tree->size_changed = true;
@@ -412,7 +416,7 @@ on_tail_listed(struct tree *tree, struct read *read, const struct zk_reply *repl
 	assert(queue->tail == read);
 	if (queue->gone)
 		return;
-	/* Another dispatcher may still have the permission that this leader has lost. */
+	/* Step down, because another dispatcher may still have the permission that this leader has lost. */
 	if (reply->rc == RC_NOAUTH && queue->ready) {
 		read_denied(tree, arena_printf(&tree->plan->arena, "list the tasks of queue %s any more", queue->name));
 		return;

@@ -24,7 +24,7 @@ struct queue {
 	struct read *config;
 	bool config_read;
 	bool ours;             /* the znode holds a valid queue record; otherwise zkq did not create it */
-	uint32_t records_read; /* number of successful reads, to detect a read after a given event */
+	uint32_t records_read; /* number of successful reads of the record; a change shows that it was read again */
 	int32_t config_version;
 	int64_t config_mzxid; /* mzxid of the record from which pause_end_ms was computed */
 	bool paused;
@@ -42,15 +42,15 @@ struct queue {
 	struct read *tail_data; /* data of tasks/, which names the tail segment */
 	bool tail_read;
 	uint32_t tail_seg;
-	uint32_t *strays; /* segment numbers of an earlier listing; those above the tail are foreign and ignored */
+	uint32_t *strays; /* an earlier listing of tasks/; its numbers above the tail are not from zkq, and ignored */
 	uint32_t stray_count;
-	uint32_t *unproven; /* a listing with numbers above the known tail, pending until tail_data is reread */
-	uint32_t unproven_count, unproven_mark; /* mark: only a reply with a higher send count is conclusive */
+	uint32_t *unproven; /* a listing with numbers above the known tail, applied once tail_data has been reread */
+	uint32_t unproven_count, unproven_mark; /* mark: that reread must have a read.sent above this */
 	enum rc broken;                         /* the logged error that makes the queue unreadable; RC_OK = none */
 	uint32_t unread;                        /* number of segments that have not been listed yet */
 	bool partial;                           /* some segments are not read at all, because of tree.segments_max */
 	bool incomplete;                        /* some znodes of the queue are missing */
-	bool tail_lost;                         /* the tail segment is among them */
+	bool tail_lost;                         /* the missing znodes include the tail segment */
 	struct segment *segments;
 	struct class *classes;
 	struct job *jobs; /* hash by token */
@@ -58,13 +58,13 @@ struct queue {
 	/* Numbers of tasks by phase, and totals for metrics: */
 	uint32_t waiting, claimed, held, blocked, delayed, bound;
 	struct queue_counts counts;
-	struct rec_activity activity; /* in the unfinished step of the history */
+	struct rec_activity activity; /* task counts for the current interval of the history */
 	struct {
-		int64_t claims; /* claims, plus the waiting tasks that the queue's limit still allows */
-		int64_t slots;  /* thousandths */
+		int64_t claims; /* assigned tasks, plus the waiting tasks that the limits still allow */
+		int64_t slots;  /* additional slots wanted, in thousandths */
 	} demand;               /* private to demand.c */
 	/* Samples for estimating the use of server memory (size.h): */
-	int64_t inbox_bytes; /* total size of the inbox_sampled sampled inbox tasks */
+	int64_t inbox_bytes; /* total size of the sampled inbox tasks, whose number is inbox_sampled */
 	uint32_t inbox_sampled;
 	bool marked_full; /* the tail record marks the queue as full */
 	/*
@@ -72,7 +72,7 @@ struct queue {
 	 * queue may start.
 	 */
 	bool burying;
-	struct queue_rules *rules; /* see tree.queue_rules_size */
+	struct queue_rules *rules; /* the leader's private state for this queue; see tree.queue_rules_size */
 };
 
 struct queue *queue_find(const struct tree *tree, const char *name); /* returns NULL if unknown */
@@ -86,6 +86,7 @@ void queue_revive(struct tree *tree, struct queue *queue);
 void queue_all_listed(struct tree *tree, struct read *read, const struct zk_reply *reply);
 /* Marks the queue as ready once it has been read completely. Returns true only on that transition. */
 bool queue_becomes_ready(struct tree *tree, struct queue *queue);
+/* Handles a watch event for a znode of the queue, by reading that znode again. */
 void queue_notify(struct tree *tree, struct queue *queue, const struct node *node);
 /* Ends a timed pause that has expired, or requests a wake-up for its end. */
 void queue_pause_run(struct tree *tree, struct queue *queue);

@@ -23,8 +23,8 @@ struct read {
 	bool queued, busy, dirty; /* queued: in the agenda; busy: in flight; dirty: must be sent (again) */
 	bool denied;              /* the last reply was "permission denied" */
 	bool late;                /* low priority: sent after all other waiting reads */
-	uint32_t sent;            /* number of requests sent, which shows whether a reply is newer than an event */
-	uint32_t answered;        /* value of sent at the last conclusive reply */
+	uint32_t sent;     /* number of requests sent; save it at an event, and answered > saved means a newer reply */
+	uint32_t answered; /* value of sent at the last conclusive reply */
 	int64_t mzxid, looked_ms; /* GET: mzxid of the last reply, and when it was requested; 0 = none yet */
 	int64_t czxid;            /* czxid of the znode that was read before; see read_same() */
 	int64_t not_before_ms;
@@ -33,12 +33,17 @@ struct read {
 	char *text; /* owns node.text */
 	enum record_kind record_kind;
 	bool watch;
-	const char *must; /* if not NULL, the read is essential, and NOAUTH calls read_denied() with this text */
+	/* if not NULL, the read is essential: a permission error calls read_denied() with this text */
+	const char *must;
 	read_callback *got;
 	void *owner;
 };
 
-/* Creates a read without sending it. node.text is copied. */
+/*
+ * Creates a read without sending it. kind is REQ_GET, REQ_LIST or REQ_EXISTS, and record_kind selects the decoder for a
+ * GET. got is called for each conclusive reply, and owner is stored for its use. node.text is copied. Release the read
+ * with read_free().
+ */
 struct read *read_new(struct tree *tree, enum zk_request_kind kind, struct node node, enum record_kind record_kind,
     bool watch, read_callback *got, void *owner);
 /* Like read_new(), followed by read_want(). */
@@ -66,7 +71,10 @@ void read_reply(struct tree *tree, const struct zk_reply *reply);
  */
 bool read_same(struct tree *tree, struct read *read, const struct zk_reply *reply);
 
-/* Discards the known state, which must be read again in a new session. why must live as long as the plan. */
+/*
+ * Declares the in-memory state invalid by setting tree.over, so that it is read again in a new session. why must live
+ * as long as the plan.
+ */
 void read_abandon(struct tree *tree, const char *why);
 /* Calls read_abandon() because a part of the queue was deleted by hand and created again. */
 void read_queue_recreated(struct tree *tree, const char *queue);

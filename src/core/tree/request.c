@@ -151,7 +151,9 @@ find_task(struct tree *tree, struct request_item *asked)
 		request_queue_attach(asked, task);
 		if (task->is_job && task->job)
 			job_changed(tree, task->job);
-		/* The task must not be assigned while its request is queued; task_proceed() returns to the request. */
+		/*
+		 * Take the task out of the ready heap, so that it is not assigned before the request has been applied.
+		 */
 		if (task->phase == TASK_WAITING)
 			task_move(tree, task, TASK_UNREAD);
 		if (asked->stage != ITEM_COMPLETE) /* a later request may already have superseded the item */
@@ -163,7 +165,7 @@ find_task(struct tree *tree, struct request_item *asked)
 	} else {
 		set_stage(asked, ITEM_AWAITS_TAIL);
 		asked->mark = queue->tail->sent;
-		/* otherwise the segment is deliberately not read, and no listing would help */
+		/* An observer may skip the segment on purpose (queue.partial); no listing would help then. */
 		if (!segment || !queue->partial)
 			read_want(tree, queue->tail);
 	}
@@ -348,7 +350,7 @@ on_requests_listed(struct tree *tree, struct read *read, const struct zk_reply *
 
 	if (queue->gone)
 		return;
-	requests->listed = true; /* even on error, which must not block the queue */
+	requests->listed = true; /* even on error, or no task of the queue would ever be assigned */
 	if (reply->rc != RC_OK) {
 		if (reply->rc == RC_NONODE)
 			queue_incomplete(queue, false);

@@ -31,12 +31,12 @@ struct request_item {
 	struct request_item *later;       /* the next item for the same task, in request order */
 	struct request_item *prev, *next; /* requests.due or requests.ready */
 	enum stage stage;
-	uint32_t mark; /* only a listing with a higher send count is conclusive */
+	uint32_t mark; /* ITEM_AWAITS_*: only a listing whose read.sent exceeds this is recent enough */
 	bool due;      /* in requests.due, for the leader to process */
-	bool standing; /* blocked until something else happens; see request_queue_block() */
+	bool standing; /* waits until a worker returns the task, or an earlier request is complete */
 	bool out;      /* a read or transaction for this item is pending */
 	bool ordered;  /* the worker has been ordered to send the signal or to change the time limit */
-	bool changed;  /* the priority and time limit have been applied, or cannot be */
+	bool changed;  /* the changes of priority and time limit have been applied, or cannot be */
 	/* Used by leader/request_apply.c: */
 	const struct request_action *work; /* the pending action */
 	struct task_payload *text;         /* payload of the task, if the action needs it; else NULL */
@@ -74,34 +74,37 @@ struct request {
 	/* An internal request of the leader, which has no znode: request_queue_hold(), task_end(). */
 	bool own;
 	char *own_reason;
-	struct history *past; /* the retry record (at "version") that asks for a hold, or NULL */
-	enum task_state end;  /* the state in which the tasks end, if wanted.cancel is set */
+	/* for an internal hold: the retry record that asks for it, at data version "version"; else NULL */
+	struct history *past;
+	enum task_state end; /* the state in which the tasks end, if wanted.cancel is set */
 };
 
 /* The requests of one queue. */
 struct requests {
 	struct read *list;
 	bool listed;
-	bool read; /* the requests that existed at takeover are known; until then, no task is assigned */
+	bool read; /* the requests that existed at takeover have been read; until then, no task is assigned */
 	/*
 	 * The number of requests that are listed but not read. No request is applied until all are read, because only
 	 * then is their order known. A new listing is deferred until then too, and is remembered in "again".
 	 */
 	int unread;
 	bool again;
-	int unfound;                      /* number of items whose task is being looked up */
-	bool tail_listed;                 /* segments were added or removed; request_run() must check again */
-	struct request *all;              /* hash by name */
-	struct request *own;              /* list of internal requests */
-	struct request *touched;          /* list of requests whose items have made progress */
-	struct request_item *due, *ready; /* lists; leader/request_apply.c sends the ready items together */
-	int ready_count, preparing;       /* preparing: items that are ready or will be */
-	int out;                          /* items with a pending read or transaction */
-	bool over;                        /* request_end() is running, so no new internal request may be created */
+	int unfound;             /* number of items whose task is being looked up */
+	bool tail_listed;        /* segments were added or removed; request_run() must check again */
+	struct request *all;     /* hash by name */
+	struct request *own;     /* list of internal requests */
+	struct request *touched; /* list of requests whose items have made progress */
+	/* lists of items to process, and of prepared items that share the next transaction */
+	struct request_item *due, *ready;
+	int ready_count, preparing; /* preparing: items that are ready or will be */
+	int out;                    /* items with a pending read or transaction */
+	bool over;                  /* request_end() is running, so no new internal request may be created */
 };
 
 /* Starts reading the requests of a queue that has become ready. */
 void request_start(struct tree *tree, struct queue *queue);
+/* Stops reading the requests of the queue, and frees them all. */
 void request_end(struct tree *tree, struct queue *queue);
 /* Repeats the lookup of unknown tasks after new listings have arrived. Call it at the end of each step. */
 void request_run(struct tree *tree);
@@ -110,6 +113,7 @@ void request_notify(struct tree *tree, struct queue *queue, const struct node *n
 struct node request_node(const struct request *request);
 /* Frees a request that has been deleted or is complete, and lets its tasks proceed. */
 void request_free(struct tree *tree, struct request *request);
+/* Frees the task payload that was read for the item (asked->text), and cancels any read of it. */
 void request_free_payload(struct tree *tree, struct request_item *asked);
 /*
  * Marks a request as unread and reads it again. Use this if the znode may have been deleted and recreated with the same

@@ -4,7 +4,7 @@
  * payloads.
  *
  * Sequence numbers only increase, so new tasks are those above the highest number seen. A segment whose data version is
- * 1 or more is closed, and its listing is final.
+ * 1 or more is closed: no tasks can be added, so a listing made after that is "final".
  */
 #pragma once
 
@@ -28,6 +28,7 @@ struct batch_use {
 /* State of leader/segment_close.c for the deletion of a segment. */
 struct closing {
 	bool under_way;
+	/* The segment's znode below done/, dead/ or retry/ is missing; keep_dead: it still has dead letters. */
 	bool done_missing, dead_missing, retry_missing, keep_dead;
 	int32_t done_version; /* version of done/<seg> when its results were listed */
 	bool stuck_logged;
@@ -35,6 +36,7 @@ struct closing {
 	struct read *samples[SAMPLES_MAX];
 	int sample_count, samples_left, samples_ok;
 	int64_t sample_bytes, result_count;
+	/* After a failure, the earliest time for the next deletion. */
 	int64_t at_ms;
 	int64_t batches_at_ms; /* deadline for deleting unused batches; 0 = there are none */
 };
@@ -50,11 +52,12 @@ struct segment {
 	bool listed, retries_listed, final;
 	bool relisted; /* a new listing has arrived; request_run() must check again */
 	bool gone;
-	bool in_tree;          /* present in the listing of tasks/ that is being processed */
-	bool counted;          /* counted in queue->unread */
-	uint32_t unused_mark;  /* only a listing with a higher send count proves that a class is unused */
+	bool in_tree; /* present in the listing of tasks/ that is being processed */
+	bool counted; /* counted in queue->unread */
+	/* list->sent when leader/class_cleanup.c asked for a fresh listing, to prove classes unused */
+	uint32_t unused_mark;
 	int64_t retry_bytes;   /* server memory used by the retry records of the tasks */
-	int64_t sampled_bytes; /* total size of the "looked" sampled tasks that hold their own payload (size.h) */
+	int64_t sampled_bytes; /* total size of the sampled task znodes (size.h), whose number is "looked" */
 	uint32_t looked;
 	uint32_t doubts;     /* number of tasks in TASK_DOUBT */
 	struct task **tasks; /* sorted by segment_order() */
@@ -68,7 +71,7 @@ struct segment {
 	int refs;                      /* pending transactions that refer to this segment */
 	/* For members of jobs (job.h): */
 	struct read *marks;        /* listing of retry/<seg>; NULL until a member ends */
-	struct member_exit *exits; /* the unsettled members */
+	struct member_exit *exits; /* members that have ended, and whose outcome the next listing of the marks shows */
 	int exit_count, exit_room;
 	int pins;            /* number of jobs that need the segment's end marks */
 	uint32_t mark_count; /* number of end marks in the last listing */
@@ -81,7 +84,8 @@ struct segment *segment_find(const struct queue *queue, uint32_t seg);
 struct segment *segment_of(struct tree *tree, struct queue *queue, uint32_t seg);
 /* Frees a segment that has no tasks. No transaction may refer to it. */
 void segment_free(struct tree *tree, struct segment *segment);
-struct node segment_dir(const struct segment *segment, enum node_kind kind); /* such as done/<seg> */
+/* returns the znode of this kind for the segment, such as done/<seg> */
+struct node segment_dir(const struct segment *segment, enum node_kind kind);
 struct task *segment_by_name(const struct segment *segment, const struct task_name *name);
 struct task *segment_by_token(const struct segment *segment, const char *token);
 /* Preallocates memory for count tasks, which is freed with the segment. May be called only once per segment. */
@@ -97,7 +101,7 @@ void segment_batch_size(struct segment *segment, const char *batch, int32_t byte
 void segment_forget_samples(struct tree *tree, struct segment *segment); /* frees closing.samples */
 /*
  * Compares two tasks like strcmp(), by sequence number and then by token. ZooKeeper never repeats a sequence number,
- * but another client can create a name with any number, and such a name must not hide a real task.
+ * but another client can create a name with any number; the token keeps such a name distinct from the real task.
  */
 int segment_order(uint32_t seq, const char *token, uint32_t other_seq, const char *other_token);
 /* Records the data size of the task's retry record; 0 = there is none. */

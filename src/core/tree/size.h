@@ -6,5 +6,8 @@
 
 #include "core/tree/tree.h"
 
-/* Offers a task, inbox task or batch for sampling. Batches are always sampled, and so is a task if first is set. */
+/*
+ * Reads the size of a task, inbox task or batch znode if it is selected as a sample. Batches are always selected, and
+ * so is any znode if first is set; of the others, a pseudo-random fraction is.
+ */
 void size_sample(struct tree *tree, struct queue *queue, const struct node *node, bool first);

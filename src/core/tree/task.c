@@ -188,7 +188,7 @@ task_new(struct tree *tree, struct segment *segment, const struct task_name *nam
 		class = class_of(tree, segment->queue, name->class_hash);
 	struct task *task = segment_alloc(segment);
 
-	/* A task cannot be submitted without its class, so a missing class has been created again. */
+	/* If the class's znode was missing, read it again now: submitting this task must have recreated it. */
 	if (class->phase == CLASS_BAD && !class->there) {
 		class->read->not_before_ms = 0;
 		read_want(tree, class->read);
@@ -260,9 +260,9 @@ remember_worker(struct task *task, const struct rec_retry *retry)
 }
 
 /*
- * Applies the retry delay, which counts from the mtime of the retry record. Whatever the clocks show, the remaining
- * time is at most the whole delay. If the delay is over, a task found at takeover has been waiting since its end, and a
- * task that was just returned starts waiting now.
+ * Applies the retry delay, which counts from the mtime of the retry record. Even with a wrong clock, the remaining time
+ * is at most the whole delay. If the delay is over, the waiting time counts from the end of the delay for a task found
+ * at takeover, and from now for a task that was just returned.
  */
 static void
 read_delay(struct tree *tree, struct task *task, const struct rec_retry *retry, int64_t mtime_ms)
@@ -273,7 +273,10 @@ read_delay(struct tree *tree, struct task *task, const struct rec_retry *retry, 
 		task->seen_ms = tree->now_ms + left;
 }
 
-/* Counts how attempt number run ended. If the task was returned before it started, the record has no such attempt. */
+/*
+ * Updates the queue's metrics with the way in which attempt number "run" ended. If the task was returned before it
+ * started, the record has no such attempt.
+ */
 static void
 count_returned(struct queue *queue, const struct rec_retry *retry, uint32_t run)
 {
@@ -367,8 +370,8 @@ park_task(struct tree *tree, struct task *task, enum phase phase)
 }
 
 /*
- * Returns the phase in which a member must wait for its job, or TASK_UNREAD if the job admits it. If it can never
- * start, this also asks for its end; an observer only shows it as waiting.
+ * Returns the phase in which a job member must wait, or TASK_UNREAD if its job lets it start. If the member can never
+ * start, this also requests its end, except in an observer.
  */
 static enum phase
 consult_job(struct tree *tree, struct task *task)
@@ -416,13 +419,13 @@ task_proceed(struct tree *tree, struct task *task)
 		job_phase = TASK_JOB;
 	else if (task->job)
 		job_phase = consult_job(tree, task);
-	/* The deadline of a job applies only until a member has started: job_gate.c. */
+	/* For a job, job_gate.c checks the start deadline, which applies only until a member has started. */
 	const int64_t missed_ms = task->is_job ? 0 : condition_missed_ms(tree, task);
 	if (missed_ms)
 		request_queue_end(task, STATE_EXPIRED, start_rule_expired(&tree->plan->arena, missed_ms));
 	set_start(tree, task);
 	if (request_queue_add_first(task))
-		return; /* the request decides */
+		return; /* the pending request is applied first */
 	if (condition_holds(task)) {
 		park_task(tree, task, TASK_HELD);
 	} else if (condition_blocks(task)) {
@@ -475,7 +478,7 @@ task_run_delayed(struct tree *tree)
 		task_proceed(tree, task);
 	if (task)
 		plan_wake(tree->plan, task->seen_ms);
-	/* Tasks with a claim or a pending operation are evaluated when that ends. */
+	/* Skip tasks that are assigned or have a pending operation; they are re-evaluated afterwards. */
 	while ((task = condition_next_due(tree)))
 		if (task->phase != TASK_CLAIMED && task->phase != TASK_ENDING && task->phase != TASK_READING &&
 		    task->phase != TASK_DOUBT)

@@ -24,12 +24,12 @@ enum phase {
 	TASK_WAITING,     /* ready for placement, at aux.position in a ready heap of its class */
 	TASK_DELAYED,     /* not ready before seen_ms; at aux.position in tree.delayed */
 	TASK_CLAIMED,     /* has the claim aux.claim, in any claim phase */
-	TASK_DOUBT,       /* may have ended; a segment listing with a send count above aux.mark decides */
+	TASK_DOUBT,       /* may have ended; waits for a segment listing whose read.sent exceeds aux.mark */
 	TASK_ENDING,      /* a transaction that ends or changes the task is in flight */
-	TASK_HELD,        /* has a condition that only a user can remove (condition.h) */
+	TASK_HELD,        /* on hold: has a condition that only a user can remove (condition.h) */
 	TASK_BLOCKED,     /* waits for another task to end */
 	TASK_BOUND,       /* waits for one specific worker (leader/migrate.c, leader/pinned.c) */
-	TASK_GATED,       /* a member that its job has not admitted yet (job_gate.h) */
+	TASK_GATED,       /* a job member that may not start yet, such as over max-running (job_gate.h) */
 	TASK_JOB,         /* the entry task of a job, which waits for its members */
 	TASK_QUARANTINED, /* cannot be read or checked (quarantine.h) */
 };
@@ -44,20 +44,21 @@ struct task {
 		uint32_t mark;
 	} aux;
 	uint64_t key_hash;
-	int64_t seen_ms; /* known start of the wait; if in the future, the earliest start time */
+	int64_t seen_ms; /* start of the task's wait, on the now_ms clock; if in the future, its earliest start time */
 	uint32_t seq;
 	uint32_t number;     /* member number, if the task belongs to a job */
-	uint32_t runs;       /* from the retry record; valid if retry_known */
+	uint32_t runs;       /* number of earlier attempts, from the retry record; valid if retry_known */
 	uint16_t retry_size; /* server memory used by the retry record */
 	uint8_t priority;
 	uint8_t phase;
-	bool retry_known : 1;  /* runs, suspect and the delay match the retry record */
+	bool retry_known : 1;  /* the retry record has been read, or is known to be absent */
 	bool retry_exists : 1; /* a retry record exists; valid if retry_known */
+	/* The task is suspected of crashing workers, so it must run alone. */
 	bool suspect : 1;
-	bool back : 1;              /* just returned by a worker; the attempt is counted when the record is read */
+	bool back : 1;              /* just returned by a worker; reading the retry record then updates queue.counts */
 	bool whole : 1;             /* as in struct task_name */
 	bool is_job : 1;            /* the entry task of a job */
-	bool admitted : 1;          /* counts against the limit of its job */
+	bool admitted : 1;          /* counts against its job's limit of running members */
 	bool failing : 1;           /* a member that the leader is ending as failed; counted in job.failing */
 	bool quarantine_logged : 1; /* the quarantine has been logged */
 	bool awaited : 1;           /* other tasks depend on this one (awaited.h) */
@@ -66,7 +67,7 @@ struct task {
 	struct request_item *asked;    /* list of the requests for this task (request_queue.h) */
 	struct conditions *conditions; /* start conditions; NULL = none */
 	struct job *job;               /* the job, if this is an entry task or a member; else NULL */
-	char *avoid;                   /* name of the worker on which the last attempt failed, or NULL */
+	char *avoid; /* worker to avoid, because the last attempt failed or found no room there; or NULL */
 };
 
 /* Adds a task that was found in ZooKeeper, in phase TASK_UNREAD. */
@@ -81,13 +82,14 @@ void task_free(struct tree *tree, struct task *task);
  */
 void task_move(struct tree *tree, struct task *task, enum phase phase);
 /*
- * Decides the next phase of a task for which no transaction is pending: it may be handed to a request, or be held,
- * blocked, delayed or ready. Reads the retry record first if that is not known. Frees the task if its segment is gone.
+ * Decides the next phase of a task for which no transaction is pending: it may have to wait for a request to be
+ * applied, or be on hold, blocked, delayed or ready. Reads the retry record first if that is not known. Frees the task
+ * if its segment is gone.
  */
 void task_proceed(struct tree *tree, struct task *task);
 /*
- * Re-evaluates a task after its requests have changed: makes the first one due, or lets the task proceed if it has
- * none.
+ * Re-evaluates a task after its requests have changed: queues the first one for processing or, if none is left, calls
+ * task_proceed() for a task that was waiting on them.
  */
 void task_check_requests(struct tree *tree, struct task *task);
 /*

@@ -42,9 +42,9 @@ struct task_payload {
 };
 
 /*
- * Frees the previous contents of text and starts reading. got is called once, in a later step, unless
- * task_payload_free() is called first. Until then, task and text must not move, and the task must be in a phase in
- * which nothing else ends or changes it.
+ * Frees the previous contents of text, and starts reading the task's payload into it. got is called once, in a later
+ * step, unless task_payload_free() is called first; owner is stored for its use. Until then, task and text must stay at
+ * their addresses, and the task must be in a phase in which nothing else ends or changes it.
  */
 void task_payload_read(struct tree *tree, struct task_payload *text, const struct task *task, task_payload_fn *got,
     void *owner);

@@ -109,9 +109,9 @@ tree_reconnected(struct tree *tree)
 
 	plan_sync(tree->plan, TAG_OF_READ(tree), 0, node_plain(NODE_ROOT));
 	/*
-	 * Repeat all watched reads. One transaction can fire several watches, and if the connection breaks between two
-	 * events, the client has seen the zxid and the server considers the rest delivered. Reads that were never sent
-	 * keep their order.
+	 * Repeat all watched reads, because watch events may have been lost. One transaction can fire several watches;
+	 * if the connection breaks between two of those events, the client has already seen the transaction's zxid, so
+	 * the server does not resend the rest. Reads that were never sent are left alone, to keep their order.
 	 */
 	HASH_ITER (hh, tree->reads, read, next)
 		if (read->watch && read->sent)

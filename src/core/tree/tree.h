@@ -52,7 +52,7 @@ struct tree {
 	bool connected;
 	bool once;                 /* observer mode: each znode is read once, and no watch is set */
 	struct dispatcher *leader; /* opaque to the tree; NULL for an observer */
-	/* Recalls a task that is bound to one worker from another worker; NULL for an observer. */
+	/* Takes a task back from its current worker, because it must move to another one; NULL for an observer. */
 	void (*call_back)(struct tree *tree, struct task *task);
 	/*
 	 * Size of the zeroed private state that each queue and each worker has for the leader's rules. The tree frees
@@ -74,7 +74,7 @@ struct tree {
 	int denied; /* number of reads whose last reply was "permission denied" (unreadable.h) */
 	/* Contents: */
 	struct worker *workers;
-	struct worker *workers_by_name; /* hash of one incarnation per name; worker.namesake links the others */
+	struct worker *workers_by_name; /* hash by name, with one incarnation each; worker.namesake links the others */
 	struct queue *queues;
 	struct limit_set *limits;  /* hash by name */
 	struct conditions *moves;  /* list of tasks that are to move to a worker (condition.h) */
@@ -88,7 +88,7 @@ struct tree {
 	struct heap times;          /* conditions with a future time (condition.h) */
 	struct batch_text *batches; /* hash of the batches that are being read (task_payload.c) */
 	struct lost_numbers *lost_numbers;
-	uint64_t claim_base; /* claim numbers of new workers start above this, so that none is reused */
+	uint64_t claim_base; /* claim numbers of newly seen workers start above this, so that none is reused */
 	struct read *worker_list, *queue_list, *limit_list;
 	/* Progress of the initial read: */
 	bool workers_listed, workers_ready; /* ready: all workers of the first listing have been read */
@@ -104,14 +104,15 @@ struct tree {
 	 * The leader must rewrite its candidate znode, to publish a change or to learn the server time from the write.
 	 */
 	bool record_due;
-	bool known_due;         /* like record_due, for frequent changes: reservations and unreadable znodes */
-	bool aged;              /* a task has waited longer than was known */
-	bool job_recall_due;    /* a job needs some of its assigned members to be recalled */
+	bool known_due; /* like record_due, for changes that can be frequent: reservations and unreadable znodes */
+	bool aged;      /* age.c has found that a task has waited longer, so preemption must be checked again */
+	/* a job has been stopped, held or limited, so its assigned members may have to be recalled */
+	bool job_recall_due;
 	bool no_queue;          /* the tree has no queue at all */
 	enum node_kind missing; /* a top-level znode that was found missing; NODE_FOREIGN = none */
 	const char *over;       /* if not NULL, why the state is invalid and must be reread in a new session */
-	bool refused;           /* "over" names an action for which permission was denied */
-	/* The state of the current leader: */
+	bool refused;           /* the cause of "over" is a permission error, and "over" names the denied action */
+	/* What is known about the current leader; "there" is whether there is one: */
 	struct leads {
 		bool there;
 		bool reading; /* the leader is still reading the tree, and assigns nothing */
@@ -133,7 +134,7 @@ struct tree {
 	int64_t last_assign_wall_ms, last_end_wall_ms;
 };
 
-/* Starts reading the tree. For correctness, the workers are read before the queues. */
+/* Starts reading the tree. The workers are read before the queues, or an assigned task could appear to be waiting. */
 void tree_start(struct tree *tree);
 /* Frees the contents of the tree. The leader must first have freed its own state for the queues. */
 void tree_stop(struct tree *tree);

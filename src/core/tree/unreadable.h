@@ -12,9 +12,14 @@ struct queue;
 struct task;
 struct tree;
 
-/* Returns a description of the part of the queue that this client was denied, or NULL if there is none. */
+/*
+ * Returns a description of the part of the queue that this client has no permission to read, or NULL if there is none.
+ */
 const char *unreadable_part(const struct tree *tree, const struct queue *queue);
-/* Returns the leader's description of what it cannot read for a name as in rec_leader_fact.of, or NULL. */
+/*
+ * If the leader has published that it cannot read the object called name (as in rec_leader_fact.of), returns its
+ * description of the problem; otherwise NULL.
+ */
 const char *unreadable_reported(const struct tree *tree, const char *name);
 /* Like unreadable_reported(), for the whole tree or the task's queue, segment or id, whichever is reported. */
 const char *unreadable_of_task(const struct tree *tree, const struct task *task);

@@ -22,8 +22,8 @@
 /* ---- reasons per worker ---- */
 
 /*
- * Returns why one worker does not take the task. Its capacity may be taken by tasks that this round has picked, which a
- * slow leader may not have assigned yet.
+ * Returns why one worker does not take a task of this kind. Tasks that this round has picked count as using the
+ * worker's capacity, even if the leader has not assigned them yet.
  */
 static enum reason
 reason_at_worker(const struct tree *tree, const struct place_kind *kind, const struct worker *worker)
@@ -43,9 +43,9 @@ reason_at_worker(const struct tree *tree, const struct place_kind *kind, const s
 }
 
 /*
- * Ranks how far a worker is from taking a task; the closest worker determines the reason. fits means that the worker
- * has enough free slots. Such a worker ranks before a full one, because users who see free slots want to know why those
- * are not used.
+ * Ranks how far a worker is from taking a task, from 0 (about to take it) to 4 (can never take it, or is unavailable);
+ * the closest worker determines the reason. fits means that the worker has enough free slots. Such a worker ranks
+ * before a full one, because users who see free slots want to know why those are not used.
  */
 static int
 distance_of(enum reason reason, bool fits)
@@ -79,7 +79,10 @@ nearest_reason(const struct tree *tree, const struct place_kind *kind)
 
 /* ---- competition for the next free slot ---- */
 
-/* Returns the capacity that the worker needs for one task, on a scale that includes its prefetch allowance. */
+/*
+ * Returns the free capacity that the worker needs for one task of the class. Free capacity here includes the worker's
+ * prefetch allowance (ahead), so that is added for a task that cannot be prefetched.
+ */
 static int64_t
 room_for(const struct place_class *class, const struct place_worker *worker)
 {
@@ -87,8 +90,9 @@ room_for(const struct place_class *class, const struct place_worker *worker)
 }
 
 /*
- * Records in worker.next_room that tasks of the class wait for slots at this priority. A worker is skipped if a task of
- * the same or a higher priority already waits there for no more capacity.
+ * Lowers worker.next_room, for this priority and the lower ones, on each worker where tasks of the class wait only for
+ * a slot. A worker is skipped if a task of the same or a higher priority already waits there and needs no more
+ * capacity.
  */
 static void
 add_next(struct tree *tree, struct class *class, int priority)
@@ -169,7 +173,7 @@ is_outranked(struct tree *tree, const struct class *class, const struct place_ki
 	return true;
 }
 
-/* ---- tasks of one line ---- */
+/* ---- tasks of one class and priority ---- */
 
 /* Returns the reason for tasks whose class is not known. */
 static enum reason
@@ -219,7 +223,10 @@ waiting_line(struct tree *tree, struct class *class, int priority, bool suspect)
 
 /* ---- one task ---- */
 
-/* Returns the entry of a bound task for which the round has set capacity aside, or NULL. */
+/*
+ * Returns the round's entry for a task that is restricted to one worker, if the round has set capacity aside for it
+ * there; otherwise NULL.
+ */
 static const struct round_bound *
 find_booked(const struct round *round, const struct task *task)
 {
@@ -229,7 +236,10 @@ find_booked(const struct round *round, const struct task *task)
 	return NULL;
 }
 
-/* Returns the reason for a task that is bound to a worker, where it precedes all other tasks. */
+/*
+ * Returns why a task that is restricted to one worker waits. On that worker, it takes precedence over all unrestricted
+ * tasks.
+ */
 static enum reason
 bound_reason(struct tree *tree, const struct task *task)
 {

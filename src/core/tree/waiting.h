@@ -16,8 +16,9 @@ struct task;
 
 /* Returns the state of a live task: waiting, held, blocked, delayed, running or stopping. May be called at any time. */
 enum task_state waiting_state(const struct task *task);
+/* Returns why the task is not running; REASON_NONE if it is. */
 enum reason waiting_reason(struct tree *tree, const struct task *task);
-/* Returns the reason that is common to the ready tasks of a class with this priority and suspect flag. */
+/* Returns why the ready tasks in class->ready[priority][suspect] have not been assigned; they all share one reason. */
 enum reason waiting_line(struct tree *tree, struct class *class, int priority, bool suspect);
 /*
  * Returns why a task in an inbox waits: there is no leader, the leader is still reading, or it has not moved the task

@@ -227,7 +227,10 @@ claim_listed(struct tree *tree, struct worker *worker, const struct node *node)
 	}
 }
 
-/* Handles one listed claim znode. Claims in a range that the report has already resolved are not adopted again. */
+/*
+ * Handles one listed claim znode, which may hold a range of claims. Those in a range that the report lists as finished
+ * or returned are skipped.
+ */
 static void
 znode_listed(struct tree *tree, struct worker *worker, const struct node *znode)
 {
@@ -420,8 +423,8 @@ apply_report(struct tree *tree, struct worker *worker, const struct rec_report *
 }
 
 /*
- * Makes a returned task avoid this worker. A task that cannot be prefetched but comes back unstarted did not fit there
- * after all (core/worker/capacity.c).
+ * Makes the next assignment of a returned task avoid this worker. This applies only to tasks that cannot be prefetched:
+ * if one comes back unstarted, it did not fit on the worker after all (core/worker/capacity.c).
  */
 static void
 avoid_worker(struct task *task, const struct worker *worker)
@@ -433,8 +436,8 @@ avoid_worker(struct task *task, const struct worker *worker)
 }
 
 /*
- * Ends a claim that the report lists as resolved. jumped means that more claims were returned than the report can list,
- * so the task may have been returned even if it is not listed.
+ * Removes a claim that the report lists as finished or returned, and drops or requeues its task. jumped means that more
+ * claims were returned than the report can list, so the task may have been returned even if it is not listed.
  */
 static void
 resolve_claim(struct tree *tree, struct claim *claim, const struct rec_report *report, bool jumped)
@@ -520,7 +523,10 @@ worker_release(struct tree *tree, struct worker *worker)
 		end_reported_claims(tree, worker);
 }
 
-/* Resolves an unknown outcome from a fresh listing and report. A claim that is in neither does not exist. */
+/*
+ * After a transaction whose reply was lost, determines from a fresh listing and report which claims exist. A claim that
+ * is in neither was never created, or has been deleted.
+ */
 static void
 resolve_unknown_outcome(struct tree *tree, struct worker *worker)
 {
@@ -581,7 +587,8 @@ worker_missing(struct tree *tree, struct worker *worker)
 	worker->loss_seen = false;
 	worker->loss_mark = worker->report->sent;
 	for (struct claim *claim = worker->claims; claim; claim = claim->hh.next)
-		claim->started = STARTED_UNKNOWN; /* the claim may have been marked since it was last read */
+		/* the worker may have recorded a start in the claim since it was last read */
+		claim->started = STARTED_UNKNOWN;
 	if (worker->read_once && !worker->loss_logged) {
 		plan_note(tree->plan, worker->unresolved ? NOTE_WARNING : NOTICE,
 		    "worker %s: its ZooKeeper session has ended, %u claims", worker->name, worker->unresolved);
@@ -665,7 +672,10 @@ update_from_record(struct worker *worker, const struct rec_worker *record)
 	struct policy_worker *load = &worker->place.load;
 
 	if (!worker->reported)
-		/* without a report, the worker must appear as unfit rather than too small */
+		/*
+		 * Use the record's slots, so that a worker without a report is shown as unhealthy rather than too
+		 * small.
+		 */
 		set_slots(worker, record->slots);
 	labels_of(worker->name, record, &worker->labels);
 	free(worker->features);

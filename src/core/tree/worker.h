@@ -1,11 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * worker.h: one incarnation of a worker: its assignment znode assign/<worker>.<inc> with the claims and the report, its
- * ephemeral znode live-<r>, and its record in workers/.
+ * worker.h: the leader's view of one incarnation (run) of a worker: its assignment znode assign/<worker>.<inc> with the
+ * claims and the status report, its ephemeral znode live-<r>, and its record in workers/.
  *
  * These are first read in the order listing, report, live znode, record. Afterwards, the report is reread whenever it
- * changes, and the live znode is watched. The report shows which claims are resolved, so the claims are listed again
- * only after a transaction on them has had an unknown outcome.
+ * changes, and the live znode is watched. The report shows which claims are resolved (finished or returned), so the
+ * claims are listed again only after a transaction on them has had an unknown outcome.
  */
 #pragma once
 
@@ -28,11 +28,12 @@ struct worker {
 	UT_hash_handle hh, by_name;
 	struct worker *namesake; /* the next incarnation with the same name */
 	struct read *list, *report, *live_read, *record;
-	struct read *drain, *drain_result; /* reads of leader/pinned.c, or NULL; freed with the worker */
-	bool in_tree;                      /* present in the listing of assign/ that is being processed */
-	bool listed, reported;             /* the listing and the report have each been read at least once */
-	bool read_once;                    /* the initial read is complete */
-	bool closed;                       /* permission to list the claims is denied, and they were never listed */
+	/* reads of the drain znode and of its task's result (leader/pinned.c), or NULL; owned */
+	struct read *drain, *drain_result;
+	bool in_tree;          /* present in the listing of assign/ that is being processed */
+	bool listed, reported; /* the listing and the report have each been read at least once */
+	bool read_once;        /* the initial read is complete */
+	bool closed;           /* permission to list the claims is denied, and they were never listed */
 	bool record_read, error_logged, gone;
 	/* From the report: */
 	int32_t version;
@@ -42,7 +43,8 @@ struct worker {
 	uint64_t low;
 	struct range *done;
 	int done_count;
-	uint64_t returned_total, returned_base; /* base: returned_total when all claims were last checked */
+	/* base: returned_total when the last report was fully applied to the claims */
+	uint64_t returned_total, returned_base;
 	uint64_t *returned;
 	int returned_count;
 	struct range unstarted[UNSTARTED_MAX];
@@ -54,16 +56,16 @@ struct worker {
 	bool future;                        /* the report is dated in the future, which makes the worker unhealthy */
 	struct streak streaks[STREAKS_MAX]; /* storage for place.streaks */
 	char streak_queues[STREAKS_MAX][QUEUE_NAME_MAX + 1];
-	bool doubted;          /* the report resolves claim numbers that were never assigned */
+	bool doubted; /* the report is distrusted, because it lists claims as resolved that were never assigned */
 	struct tally *tallies; /* per-queue totals of the last report; NULL before the first */
 	int tally_count;
 	/* The session: */
 	enum live live;
-	bool loss_seen;          /* the report was reread, at lost_version, after the live znode was found missing */
-	bool lost_version_stale; /* a transaction failed on lost_version, so the report must be reread */
+	bool loss_seen; /* the report was reread after the live znode was found missing; lost_version is its version */
+	bool lost_version_stale; /* a transaction that checked lost_version has failed, so the report must be reread */
 	int32_t lost_version;
 	int64_t lost_since_ms;
-	uint32_t loss_mark; /* report->sent when live- was found missing */
+	uint32_t loss_mark; /* report->sent when the live znode was found missing; only a later read sets loss_seen */
 	bool loss_logged;
 	/* From the record: */
 	bool record_known; /* the record has been read and belongs to this incarnation */
@@ -75,12 +77,13 @@ struct worker {
 	/* Claims: */
 	struct claim *claims; /* hash by n */
 	uint64_t next_n;
+	/* The number of claims, and the number of those that the worker was ordered to release. */
 	uint32_t unresolved;
 	uint32_t release_ordered;
 	struct node *strays; /* orders without a claim, found by the last listing */
 	int stray_count;
 	bool unsettled; /* a transaction's outcome is unknown: list the claims, then read the report */
-	uint32_t settle_list, settle_report; /* send counts that those two reads must exceed */
+	uint32_t settle_list, settle_report; /* read.sent values that the listing and the report must exceed */
 	bool settle_listed;
 	int refs; /* pending transactions that refer to this worker */
 
@@ -88,13 +91,13 @@ struct worker {
 	bool assigning;             /* an assign transaction for this worker is pending */
 	enum rc refused;            /* error of the last assign transaction; RC_OK = none */
 	int64_t not_before_ms;      /* the worker gets no tasks before this time */
-	struct worker_rules *rules; /* see tree.worker_rules_size */
+	struct worker_rules *rules; /* the leader's private state for this worker; see tree.worker_rules_size */
 
 	struct claim *picked[MULTI_TASKS_MAX]; /* claims created by the current round */
 	int picked_count;
 	/*
-	 * For waiting.c: the capacity that is free once a task ends and, per priority, the least capacity that a task
-	 * of that or a higher priority is waiting for.
+	 * For waiting.c. free_next is the capacity that is free once the worker's smallest task ends. next_room[p] is
+	 * the least capacity needed by any task of priority p or higher that waits for a slot on this worker.
 	 */
 	int64_t free_next, next_room[PRIORITY_MAX + 1];
 };
@@ -107,18 +110,23 @@ struct tally {
 
 /* Handles the reply to tree.worker_list, the listing of all assignment znodes. */
 void worker_all_listed(struct tree *tree, struct read *read, const struct zk_reply *reply);
+/* Frees the worker and its claims. Their tasks are left in TASK_UNREAD. */
 void worker_forget(struct tree *tree, struct worker *worker);
+/* Frees the next claim numbers that were remembered for removed workers. */
 void worker_forget_numbers(struct tree *tree);
 void worker_notify(struct tree *tree, const struct node *node);
 /*
  * Resolves the unknown outcome of a transaction on the worker's claims, by rereading the listing and then the report.
  */
 void worker_settle(struct tree *tree, struct worker *worker);
-/* ZooKeeper has refused lost_version. Sets lost_version_stale until the report has been read again. */
+/*
+ * Rereads the report after a transaction that checked its version (lost_version) has failed. Sets lost_version_stale
+ * until the reply arrives.
+ */
 void worker_reread(struct tree *tree, struct worker *worker);
 /*
- * Drops the reference of a completed transaction, and ends the claims that were reported as resolved meanwhile. Frees
- * the worker if it is gone and this was the last reference.
+ * Decrements worker.refs when a transaction is complete, and removes the claims that the worker has meanwhile reported
+ * as finished or returned. Frees the worker if it is gone and this was the last reference.
  */
 void worker_release(struct tree *tree, struct worker *worker);
 /* Returns an incarnation of the worker with this name, or NULL. worker.namesake links the others. */
