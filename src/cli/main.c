@@ -445,6 +445,6 @@ main(int argc, char **argv)
 		code = dispatch_command(argc - 1, argv + 1);
 	}
 	if (output_stream_lost_stderr())
-		code = cli_own(EXIT_IO);
-	return output_close("zkq", code, cli_own(EXIT_IO));
+		code = cli_error_exit_code(EXIT_IO);
+	return output_close("zkq", code, cli_error_exit_code(EXIT_IO));
 }

@@ -81,26 +81,27 @@ capture_create_file(const struct capture *capture, const char *word, const char 
 	const struct capture_conf *conf = &capture->conf;
 	int flags = O_WRONLY | O_CREAT | O_EXCL | O_NOFOLLOW | O_CLOEXEC | O_APPEND;
 	char name[64], times[80];
-	int folder = conf->logs_fd < 0 ? -1 : directory_open_for_owner(conf->logs_fd, conf->folder, conf->owner);
+	int subdirectory =
+	    conf->logs_fd < 0 ? -1 : directory_open_for_owner(conf->logs_fd, conf->subdirectory, conf->owner);
 
-	if (folder < 0)
+	if (subdirectory < 0)
 		return -1;
 	snprintf(name, sizeof name, "%s.%s%s", conf->prefix, word, suffix);
-	int file = openat(folder, name, flags, 0600);
+	int file = openat(subdirectory, name, flags, 0600);
 	/*
 	 * An existing file is left from an earlier run that had the same attempt number. Replace it, and remove its
 	 * timestamps too.
 	 */
-	if (file < 0 && errno == EEXIST && unlinkat(folder, name, 0) == 0) {
+	if (file < 0 && errno == EEXIST && unlinkat(subdirectory, name, 0) == 0) {
 		snprintf(times, sizeof times, "%s" TIMESTAMPS_SUFFIX, name);
-		unlinkat(folder, times, 0);
-		file = openat(folder, name, flags, 0600);
+		unlinkat(subdirectory, times, 0);
+		file = openat(subdirectory, name, flags, 0600);
 	}
 	/* Ignore a failure here: its only effect is that the owner cannot read the file directly. */
 	if (file >= 0)
 		directory_set_owner(file, conf->owner);
 	int error = errno;
-	close(folder);
+	close(subdirectory);
 	errno = error;
 	return file;
 }
@@ -187,7 +188,7 @@ capture_new(struct event_base *base, const struct capture_conf *conf)
 		capture->conf.owner = &capture->owner;
 	}
 	capture->tail = (struct tail_buffer){ .kept = xcheck(evbuffer_new()), .max = conf->tail_bytes };
-	capture->conf.folder = xstrdup(conf->folder);
+	capture->conf.subdirectory = xstrdup(conf->subdirectory);
 	capture->conf.prefix = xstrdup(conf->prefix);
 	for (int i = 0; i < CAPTURE_STREAMS; i++) {
 		struct stream *stream = &capture->streams[i];
@@ -225,7 +226,7 @@ capture_free(struct capture *capture)
 	}
 	if (capture->tail.kept)
 		evbuffer_free(capture->tail.kept);
-	free((char *)capture->conf.folder);
+	free((char *)capture->conf.subdirectory);
 	free((char *)capture->conf.prefix);
 	free(capture);
 }

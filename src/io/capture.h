@@ -29,7 +29,7 @@ extern const char *const capture_words[CAPTURE_STREAMS]; /* "stdout", "stderr" *
 
 struct capture_conf {
 	int logs_fd;               /* parent of the task's output directory; -1 = write no files */
-	const char *folder;        /* name of the output directory, which is the task id */
+	const char *subdirectory;  /* name of the output directory, which is the task id */
 	const struct owner *owner; /* owner of the output files (copied); NULL = this process */
 	const char *prefix;        /* file name prefix: "1" gives "1.stdout" and "1.stderr" */
 	/* Per stream: how many of the first and of the last bytes are kept; see the top of this file. */

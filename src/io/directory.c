@@ -61,20 +61,20 @@ directory_set_owner(int fd, const struct owner *owner)
 int
 directory_open_for_owner(int fd, const char *name, const struct owner *owner)
 {
-	int folder = directory_open_below(fd, name);
+	int subdirectory = directory_open_below(fd, name);
 
 	/*
 	 * In a container the group may be unmapped, so that fchown() fails. The group then cannot list the directory.
 	 */
-	if (folder >= 0 && owner)
-		fchmod(folder, fchown(folder, geteuid(), owner->gid) == 0 ? 0751 : 0711);
-	return folder;
+	if (subdirectory >= 0 && owner)
+		fchmod(subdirectory, fchown(subdirectory, geteuid(), owner->gid) == 0 ? 0751 : 0711);
+	return subdirectory;
 }
 
 int
-directory_open_file(int fd, const char *folder, const char *name)
+directory_open_file(int fd, const char *subdirectory, const char *name)
 {
-	int parent = openat(fd, folder, O_PATH | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC);
+	int parent = openat(fd, subdirectory, O_PATH | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC);
 
 	if (parent < 0)
 		return -1;

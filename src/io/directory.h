@@ -30,10 +30,10 @@ int directory_set_owner(int fd, const struct owner *owner);
  */
 int directory_open_for_owner(int fd, const char *name, const struct owner *owner);
 /*
- * Opens the file folder/name below fd for reading, without following symbolic links or blocking on a FIFO. Returns a
- * descriptor, or -1 with errno.
+ * Opens the file subdirectory/name below fd for reading, without following symbolic links or blocking on a FIFO.
+ * Returns a descriptor, or -1 with errno.
  */
-int directory_open_file(int fd, const char *folder, const char *name);
+int directory_open_file(int fd, const char *subdirectory, const char *name);
 /*
  * Locks the directory fd through a file named "lock". The lock lasts until this process exits and is not inherited by
  * children. Call this only once per process and directory. Returns 0 on success, -1 with errno on error, or 1 if

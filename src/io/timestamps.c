@@ -26,9 +26,9 @@
 #define AT_ONCE_MS 200
 
 struct timestamps {
-	int folder_fd, file_fd;
+	int directory_fd, file_fd;
 	int fd; /* the timestamp file; -1 = it does not exist yet */
-	char *folder, *name;
+	char *subdirectory, *name;
 	int64_t wall_ms;              /* arrival time at the current offset */
 	struct timestamp_mark number; /* the last sequence number mark, with TIMESTAMP_NUMBER cleared */
 	bool numbered;                /* a sequence number mark has been seen */
@@ -39,14 +39,14 @@ struct timestamps {
 };
 
 struct timestamps *
-timestamps_open(int folder_fd, const char *folder, const char *name, int fd)
+timestamps_open(int directory_fd, const char *subdirectory, const char *name, int fd)
 {
 	struct timestamps *marks = xcalloc(1, sizeof *marks);
 
-	marks->folder_fd = folder_fd;
+	marks->directory_fd = directory_fd;
 	marks->file_fd = fd;
 	marks->fd = -1;
-	marks->folder = xstrdup(folder);
+	marks->subdirectory = xstrdup(subdirectory);
 	marks->name = xasprintf("%s" TIMESTAMPS_SUFFIX, name);
 	return marks;
 }
@@ -58,7 +58,7 @@ timestamps_close(struct timestamps *marks)
 		return;
 	if (marks->fd >= 0)
 		close(marks->fd);
-	free(marks->folder);
+	free(marks->subdirectory);
 	free(marks->name);
 	free(marks);
 }
@@ -86,7 +86,7 @@ timestamps_refresh(struct timestamps *marks)
 {
 	marks->all = false;
 	if (marks->fd < 0)
-		marks->fd = directory_open_file(marks->folder_fd, marks->folder, marks->name);
+		marks->fd = directory_open_file(marks->directory_fd, marks->subdirectory, marks->name);
 	if (marks->fd < 0)
 		marks->wall_ms = time_of_file(marks->file_fd);
 	else if (!marks->read)

@@ -34,10 +34,10 @@ struct timestamp_mark {
 struct timestamps;
 
 /*
- * Creates a reader for the marks of the output file folder/name below folder_fd, which is open as fd. The timestamp
- * file need not exist yet. Copies the strings, and borrows both descriptors until timestamps_close().
+ * Creates a reader for the marks of the output file subdirectory/name below directory_fd, which is open as fd. The
+ * timestamp file need not exist yet. Copies the strings, and borrows both descriptors until timestamps_close().
  */
-struct timestamps *timestamps_open(int folder_fd, const char *folder, const char *name, int fd);
+struct timestamps *timestamps_open(int directory_fd, const char *subdirectory, const char *name, int fd);
 void timestamps_close(struct timestamps *marks);
 /* Looks for new marks. Call this after reading output and before querying its times. */
 void timestamps_refresh(struct timestamps *marks);

@@ -40,7 +40,7 @@ static uint64_t free_bytes, total_bytes; /* disk space for task output */
  * healthy until the health command has run once.
  */
 static void
-report_fault(void)
+report_health_problem(void)
 {
 	const char *text = directory_fault[0] ? directory_fault : command_fault;
 	const char *fault = text[0] ? text : NULL;
@@ -61,7 +61,7 @@ on_command_result(void *context, const char *fault)
 	(void)context;
 	command_has_run = true;
 	snprintf(command_fault, sizeof command_fault, "%s", fault ? fault : "");
-	report_fault();
+	report_health_problem();
 }
 
 static void
@@ -74,7 +74,7 @@ on_directories_checked(void *context, const char *fault, uint64_t bytes, uint64_
 		keeper_write_incarnations(false);
 	snprintf(directory_fault, sizeof directory_fault, "%s", fault ? fault : "");
 	if (changed)
-		report_fault();
+		report_health_problem();
 	if (free_bytes != bytes) {
 		free_bytes = bytes;
 		total_bytes = total;
@@ -106,7 +106,7 @@ static void
 keep_log(void *context, const struct message *message)
 {
 	(void)context;
-	directories_keep(dirs, message->log.folder);
+	directories_keep(dirs, message->log.subdirectory);
 }
 
 static void
@@ -221,7 +221,7 @@ worker_health_begin(struct event_base *base, struct runner *owner)
 void
 worker_health_report(void)
 {
-	report_fault();
+	report_health_problem();
 	report_free_bytes();
 	health_command_run_now(checker);
 }

@@ -81,7 +81,7 @@ struct reader {
 	struct log_server *server;
 	struct http_request *request;
 	char key[KEY_SIZE];
-	char folder[ID_MAX + 1];
+	char subdirectory[ID_MAX + 1];
 	struct part parts[CAPTURE_STREAMS];
 	bool both;         /* both streams are sent, in frames */
 	uint64_t expected; /* with both: the sequence number that follows the last byte sent */
@@ -169,7 +169,7 @@ open_part(struct reader *reader, struct part *part)
 {
 	const struct log_server *server = reader->server;
 
-	part->fd = directory_open_file(server->logs_fd, reader->folder, part->file);
+	part->fd = directory_open_file(server->logs_fd, reader->subdirectory, part->file);
 	if (part->fd < 0)
 		return errno == ENOENT;
 	if (reader->follow && running(server, reader->key)) {
@@ -179,7 +179,7 @@ open_part(struct reader *reader, struct part *part)
 	}
 	if (!reader->times && !reader->both)
 		return true;
-	part->marks = timestamps_open(server->logs_fd, reader->folder, part->file, part->fd);
+	part->marks = timestamps_open(server->logs_fd, reader->subdirectory, part->file, part->fd);
 	return true;
 }
 
@@ -437,7 +437,7 @@ parse_path(const char *path, struct reader *reader)
 	snprintf(again, sizeof again, "/log/%s/%s/%s", id, attempt, stream);
 	if (strcmp(again, path) != 0 || !id_parse(id, &task_id) || strlen(id) > ID_MAX)
 		return false;
-	snprintf(reader->folder, sizeof reader->folder, "%.*s", ID_MAX, id);
+	snprintf(reader->subdirectory, sizeof reader->subdirectory, "%.*s", ID_MAX, id);
 	snprintf(reader->key, sizeof reader->key, "%.*s/%s", ID_MAX, id, attempt);
 	bool known = false;
 	for (int i = 0; i < CAPTURE_STREAMS; i++) {
@@ -691,7 +691,7 @@ on_frame(void *context, const char *data, size_t len)
 	}
 	if (message.kind != MSG_LOG_BEGIN && message.kind != MSG_LOG_FILE && message.kind != MSG_LOG_END)
 		return;
-	snprintf(key, sizeof key, "%s/%u", message.log.folder ? message.log.folder : "", message.log.run);
+	snprintf(key, sizeof key, "%s/%u", message.log.subdirectory ? message.log.subdirectory : "", message.log.run);
 	if (message.kind != MSG_LOG_FILE)
 		record_attempt(server, key, message.kind == MSG_LOG_BEGIN);
 	wake(server, key);

@@ -424,7 +424,7 @@ walk_message(struct walk *walk, struct message *message)
 	case MSG_LOG_BEGIN:
 	case MSG_LOG_FILE:
 	case MSG_LOG_END:
-		walk_string(walk, &message->log.folder);
+		walk_string(walk, &message->log.subdirectory);
 		FIELD(walk, message->log.run);
 		FIELD(walk, message->log.stream);
 		break;

@@ -113,9 +113,9 @@ struct message {
 		struct ev_progress progress;
 		struct ev_queues queues;
 		struct {
-			const char *folder; /* the task's id, which names its output directory */
-			uint32_t run;       /* the attempt number */
-			uint32_t stream;    /* enum capture_stream */
+			const char *subdirectory; /* the task's id, which names its output directory */
+			uint32_t run;             /* the attempt number */
+			uint32_t stream;          /* enum capture_stream */
 		} log;
 		struct {
 			const char *token; /* the bearer token that clients need to read output */

@@ -186,7 +186,7 @@ open_files(struct task_io *io)
 	io->capture = capture_new(io->base,
 	    &(struct capture_conf){
 		.logs_fd = io->conf.logs_fd,
-		.folder = io->id,
+		.subdirectory = io->id,
 		.prefix = prefix,
 		.head_bytes = LOG_HEAD_BYTES,
 		.owner = io->owner,

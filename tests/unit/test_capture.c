@@ -32,7 +32,7 @@ setup(void)
 	base = event_base_new();
 	conf = (struct capture_conf){
 		.logs_fd = logs,
-		.folder = "q.0.t",
+		.subdirectory = "q.0.t",
 		.prefix = "1",
 		.head_bytes = 1000,
 		.end_bytes = 100,

@@ -260,9 +260,12 @@ static bool
 capture_with(bool files_in_the_way)
 {
 	static char text[2000];
-	struct capture_conf conf = {
-		.logs_fd = top, .folder = "t", .prefix = "1", .head_bytes = HEAD, .end_bytes = END, .tail_bytes = TAIL
-	};
+	struct capture_conf conf = { .logs_fd = top,
+		.subdirectory = "t",
+		.prefix = "1",
+		.head_bytes = HEAD,
+		.end_bytes = END,
+		.tail_bytes = TAIL };
 	struct capture_result result;
 	enum call call = failing;
 

@@ -105,7 +105,7 @@ tell(enum message_kind kind, const char *text)
 		message.snapshot.data = text;
 		message.snapshot.len = SNAPSHOT_SIZE;
 	} else {
-		message.log.folder = text;
+		message.log.subdirectory = text;
 		message.log.run = 1;
 	}
 	const char *data = message_encode(&arena, &message, &len);

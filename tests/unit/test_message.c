@@ -173,11 +173,11 @@ START_TEST(other_messages_round_trip)
 	back = round_trip(&message);
 	ck_assert_int_eq(back.warn.left_ms, 1234);
 	message = (struct message){ .kind = MSG_LOG_FILE };
-	message.log.folder = "default.3.abcdefghijkl";
+	message.log.subdirectory = "default.3.abcdefghijkl";
 	message.log.run = 2;
 	message.log.stream = 1;
 	back = round_trip(&message);
-	ck_assert_str_eq(back.log.folder, "default.3.abcdefghijkl");
+	ck_assert_str_eq(back.log.subdirectory, "default.3.abcdefghijkl");
 	ck_assert_int_eq(back.log.run, 2);
 	message = (struct message){ .kind = MSG_PROGRESS };
 	message.progress.n = 9;

@@ -116,12 +116,12 @@ END_TEST
 
 START_TEST(prefetch_follows_run_time)
 {
-	ck_assert_int_eq(report_ahead(4, 5, 0), 0);   /* nothing measured */
-	ck_assert_int_eq(report_ahead(4, 5, 1.0), 0); /* long tasks wait for nobody */
-	ck_assert_int_eq(report_ahead(4, 5, 0.1), 1); /* 4 slots, 40 ms, 100 ms each */
-	ck_assert_int_eq(report_ahead(4, 5, 0.01), 16);
-	ck_assert_int_eq(report_ahead(4, 5, 0.000001), PREFETCH_MAX);
-	ck_assert_int_eq(report_ahead(1, 100000, 0.01), 100); /* never more than a second of work */
+	ck_assert_int_eq(report_prefetch_count(4, 5, 0), 0);   /* nothing measured */
+	ck_assert_int_eq(report_prefetch_count(4, 5, 1.0), 0); /* long tasks wait for nobody */
+	ck_assert_int_eq(report_prefetch_count(4, 5, 0.1), 1); /* 4 slots, 40 ms, 100 ms each */
+	ck_assert_int_eq(report_prefetch_count(4, 5, 0.01), 16);
+	ck_assert_int_eq(report_prefetch_count(4, 5, 0.000001), PREFETCH_MAX);
+	ck_assert_int_eq(report_prefetch_count(1, 100000, 0.01), 100); /* never more than a second of work */
 }
 END_TEST
 

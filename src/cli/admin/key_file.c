@@ -69,25 +69,25 @@ key_file_read(struct key_file *file)
 static int
 make_directory(const char *path, const struct group *group)
 {
-	char *folder = xstrdup(path), why[1024];
+	char *directory = xstrdup(path), why[1024];
 	int code = 0;
 
-	for (char *slash = strchr(folder + 1, '/'); slash && !code; slash = strchr(slash + 1, '/')) {
+	for (char *slash = strchr(directory + 1, '/'); slash && !code; slash = strchr(slash + 1, '/')) {
 		bool last = !strchr(slash + 1, '/');
 
 		*slash = '\0';
-		if (mkdir(folder, last || geteuid() != 0 ? 0700 : 0755) == 0) {
-			if (last && group && (chown(folder, 0, group->gr_gid) != 0 || chmod(folder, 0750) != 0))
-				code = key_file_fail("change", folder);
+		if (mkdir(directory, last || geteuid() != 0 ? 0700 : 0755) == 0) {
+			if (last && group && (chown(directory, 0, group->gr_gid) != 0 || chmod(directory, 0750) != 0))
+				code = key_file_fail("change", directory);
 		} else if (errno != EEXIST) {
-			code = key_file_fail("make", folder);
+			code = key_file_fail("make", directory);
 		}
 		*slash = '/';
 		/* Another user may have created the directory since key_file_read() found it missing. */
 		if (!code && trusted_path_check(path, why, sizeof why) == TRUST_REFUSED)
 			code = cli_fail(EXIT_CONFIG, "Config", NULL, true, "cannot use the key file %s: %s", path, why);
 	}
-	free(folder);
+	free(directory);
 	return code;
 }
 

@@ -80,7 +80,7 @@ cli_report(json_t *reply)
 {
 	json_t *error = json_object_get(reply, "error");
 	const char *message = get_string(error, "message"), *hint = get_string(error, "hint");
-	const int code = cli_own(cli_exit_code(error));
+	const int code = cli_error_exit_code(cli_exit_code(error));
 
 	if (has_string(error, "code", "Usage"))
 		return cli_usage("%s", message);

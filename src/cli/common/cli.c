@@ -160,7 +160,7 @@ cli_catch_signals(void (*on_signal)(int number))
 /* ---- errors ---- */
 
 int
-cli_own(int code)
+cli_error_exit_code(int code)
 {
 	return code != EXIT_OK && as_task ? EXIT_ZKQ_ERROR : code;
 }
@@ -238,9 +238,9 @@ cli_fail(int code, const char *word, const char *id, bool retry_safe, const char
 	va_start(list, format);
 	char *text = print_message(format, list);
 	va_end(list);
-	print_error(cli_own(code), word, id, retry_safe, text);
+	print_error(cli_error_exit_code(code), word, id, retry_safe, text);
 	free(text);
-	return cli_own(code);
+	return cli_error_exit_code(code);
 }
 
 int
@@ -302,13 +302,13 @@ cli_name_hint(const char *text)
 static void
 report_usage_error(const char *message)
 {
-	print_error(cli_own(EXIT_USAGE), "Usage", NULL, true, message);
+	print_error(cli_error_exit_code(EXIT_USAGE), "Usage", NULL, true, message);
 }
 
 static void
 report_configuration_error(const char *message)
 {
-	print_error(cli_own(EXIT_CONFIG), "Config", NULL, true, message);
+	print_error(cli_error_exit_code(EXIT_CONFIG), "Config", NULL, true, message);
 }
 
 int
@@ -321,7 +321,7 @@ cli_usage(const char *format, ...)
 	va_end(list);
 	options_error(&parsed, "%s", text);
 	free(text);
-	return cli_own(EXIT_USAGE);
+	return cli_error_exit_code(EXIT_USAGE);
 }
 
 int
@@ -542,7 +542,7 @@ parse_words(const struct options *options, const struct option_list *first, cons
 	if (operand > 0 && second->count == 0 && (operand < argc || strcmp(argv[argc - 1], "--") == 0))
 		operand = options_error(options, "'%s' is not an option", argv[operand < argc ? operand : argc - 1]);
 	free(argv);
-	return operand < 0 ? cli_own(EXIT_USAGE) : 0;
+	return operand < 0 ? cli_error_exit_code(EXIT_USAGE) : 0;
 }
 
 int
@@ -586,9 +586,9 @@ cli_run(const struct command *command, int argc, char **argv)
 	if (first == OPTIONS_DONE)
 		return EXIT_OK;
 	if (first == OPTIONS_WRONG)
-		return cli_own(EXIT_USAGE);
+		return cli_error_exit_code(EXIT_USAGE);
 	if (first == OPTIONS_WRONG_FILE)
-		return cli_own(EXIT_CONFIG);
+		return cli_error_exit_code(EXIT_CONFIG);
 	as_task = command->as_task;
 	settings.timeout_given = options_given("timeout");
 	if (settings.fields && strcmp(settings.fields, "json") == 0) { /* Accept "-o json", as kubectl does. */

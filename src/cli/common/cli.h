@@ -94,7 +94,7 @@ int cli_usage(const char *format, ...) __attribute__((format(printf, 1, 2)));
 /*
  * Prints an error message, and with --json also an error object whose member "code" is word, such as "NotFound". id is
  * the task concerned, or NULL. retry_safe reports whether the command can safely be run again. code is the exit code;
- * returns cli_own(code).
+ * returns cli_error_exit_code(code).
  */
 int cli_fail(int code, const char *word, const char *id, bool retry_safe, const char *format, ...)
     __attribute__((format(printf, 5, 6)));
@@ -116,7 +116,7 @@ int cli_fail_file(int code, const char *what, const char *name);
 /* Advice to append to an error about an unknown id, if the text may be a task name; else "". Static. */
 const char *cli_name_hint(const char *text);
 /* Returns the exit code for an error of zkq itself: code, or EXIT_ZKQ_ERROR if the command exits like its task. */
-int cli_own(int code);
+int cli_error_exit_code(int code);
 /* Makes the command exit with the task's exit code from now on, as submit does with --wait. */
 void cli_set_as_task(void);
 

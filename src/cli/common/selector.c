@@ -97,7 +97,7 @@ add_id(json_t *ids, const char *text)
 	 * Commands that only show tasks also accept the znode name of a task that is still in an inbox, and has no id
 	 * yet.
 	 */
-	const bool inbox = cli_only_reads() && cli_own(EXIT_NO) == EXIT_NO && !choice.no_inbox_names;
+	const bool inbox = cli_only_reads() && cli_error_exit_code(EXIT_NO) == EXIT_NO && !choice.no_inbox_names;
 	char last[ZKQ_ID_SIZE];
 	char *stem = xasprintf("%.*s", (int)strcspn(text, "["), text);
 	const char *members = text + strlen(stem);

@@ -81,7 +81,7 @@ freeze_claims(struct dispatcher *d, struct txn *txn)
 		claim_set_phase(d->tree, txn->items[i], CLAIM_FROZEN);
 	plan_note(d->plan, NOTICE, "worker %s: the outcome of assigning %d tasks is unknown; checking its claims",
 	    worker->name, txn->item_count);
-	worker_settle(d->tree, worker);
+	worker_resolve_unknown(d->tree, worker);
 }
 
 static void
@@ -116,7 +116,7 @@ handle_refused(struct dispatcher *d, struct txn *txn, const struct zk_reply *rep
 	} else if (reply->rc == RC_NONODE) {
 		read_want(d->tree, d->tree->worker_list);
 	} else if (reply->rc == RC_NODEEXISTS) {
-		worker_settle(d->tree, worker);
+		worker_resolve_unknown(d->tree, worker);
 	} else if (reply->rc == RC_NOAUTH && worker->rules->assign.succeeded) {
 		read_denied(d->tree, arena_printf(&d->plan->arena, "assign tasks to worker %s", worker->name));
 	} else if (worker->refused != reply->rc) {

@@ -167,7 +167,7 @@ end_refused(struct dispatcher *d, struct request_item *asked, const struct zk_re
 		return false;
 	if (reply_refused(reply, OP_DELETE, NODE_JOB, RC_NONODE)) {
 		read_want(d->tree, task->job->read); /* the job record was deleted by hand, or a reply was lost */
-		task_doubt(d->tree, task);
+		task_invalidate(d->tree, task);
 		return true;
 	}
 	task_quarantine(d->tree, task,

@@ -188,7 +188,7 @@ quarantine_task(struct dispatcher *d, struct inbox_task *task, const char *why)
 }
 
 void
-inbox_again(struct dispatcher *d, struct queue *queue)
+inbox_retry_quarantined(struct dispatcher *d, struct queue *queue)
 {
 	struct inbox_task *task, *next;
 

@@ -42,7 +42,7 @@ void
 leader_stop(struct dispatcher *d)
 {
 	for (struct queue *queue = d->tree->queues; queue; queue = queue->hh.next) {
-		queue_delete_leave(d, queue);
+		queue_delete_stop_rules(d, queue);
 		queue_delete_end(d, queue);
 		repair_queue_end(d, queue);
 	}
@@ -102,7 +102,7 @@ retry_unreadable(struct dispatcher *d)
 		return;
 	for (struct queue *queue = d->tree->queues; queue; queue = queue->hh.next)
 		if (!queue->gone && !queue->deleted) {
-			inbox_again(d, queue);
+			inbox_retry_quarantined(d, queue);
 			task_retry_quarantined(d->tree, queue);
 		}
 }

@@ -190,7 +190,7 @@ void inbox_notify(struct dispatcher *d, struct queue *queue);
 void inbox_run(struct dispatcher *d, struct queue *queue);
 int64_t inbox_bytes(const struct queue *queue); /* estimated server memory of the tasks still in the inbox */
 bool inbox_idle(const struct queue *queue);     /* true if none of its transactions is pending */
-void inbox_again(struct dispatcher *d, struct queue *queue); /* retries the tasks set aside after errors */
+void inbox_retry_quarantined(struct dispatcher *d, struct queue *queue); /* retries the tasks set aside after errors */
 
 /* hook.c: turns hook records into tasks */
 void hook_start(struct dispatcher *d, struct queue *queue);
@@ -224,4 +224,4 @@ void class_cleanup_notify(struct dispatcher *d, struct queue *queue); /* the chi
 void queue_delete_run(struct dispatcher *d, struct queue *queue);
 void queue_delete_end(struct dispatcher *d, struct queue *queue);
 /* Stops the queue's other rules and frees their state. */
-void queue_delete_leave(struct dispatcher *d, struct queue *queue);
+void queue_delete_stop_rules(struct dispatcher *d, struct queue *queue);

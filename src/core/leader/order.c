@@ -26,7 +26,7 @@ handle_refused(struct dispatcher *d, struct claim *claim, enum verb verb, const 
 
 	claim_set_order(claim, verb, false);
 	if (moved)
-		worker_settle(d->tree, worker);
+		worker_resolve_unknown(d->tree, worker);
 	if (claim->task->asked && (moved || multi_outcome(reply) == MULTI_UNKNOWN || reply->rc == RC_NOTSENT))
 		task_check_requests(d->tree, claim->task);
 	else if (gone)
@@ -50,7 +50,7 @@ on_order_reply(struct dispatcher *d, struct txn *txn, const struct zk_reply *rep
 	else if (claim && !reply_refused(reply, OP_CREATE, NODE_ORDER, RC_NODEEXISTS))
 		handle_refused(d, claim, verb, reply);
 	if (multi_outcome(reply) == MULTI_UNKNOWN)
-		worker_settle(d->tree, worker);
+		worker_resolve_unknown(d->tree, worker);
 	worker_release(d->tree, worker);
 }
 

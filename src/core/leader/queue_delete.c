@@ -45,8 +45,8 @@ struct deletion {
 	/* For removing the znodes of a deleted queue: */
 	struct read *top, *list;
 	struct sweep *sweep;
-	struct node folder; /* the child of the queue's znode that is being emptied */
-	struct node *parts; /* the children of 'folder' that have children themselves */
+	struct node parent_znode; /* the child of the queue's znode that is being emptied */
+	struct node *parts;       /* the children of 'parent_znode' that have children themselves */
 	int part_count, part_at;
 };
 
@@ -224,7 +224,7 @@ is_idle(struct queue *queue)
 /* ---- freeing the queue's state ---- */
 
 void
-queue_delete_leave(struct dispatcher *d, struct queue *queue)
+queue_delete_stop_rules(struct dispatcher *d, struct queue *queue)
 {
 	inbox_end(d, queue);
 	hook_end(d, queue);
@@ -245,7 +245,7 @@ mark_deleted(struct dispatcher *d, struct queue *queue)
 		return;
 	}
 	queue_delete_end(d, queue);
-	queue_delete_leave(d, queue);
+	queue_delete_stop_rules(d, queue);
 	request_end(d->tree, queue);
 	queue_forget(d->tree, queue);
 	queue->needs_cleanup = queue->burying = false;
@@ -376,23 +376,23 @@ static void
 on_swept(struct dispatcher *d, void *owner, bool is_gone)
 {
 	struct deletion *deletion = owner;
-	bool folder = deletion->part_at > deletion->part_count;
+	bool parent_znode = deletion->part_at > deletion->part_count;
 
 	assert(deletion->sweep && deletion->acting);
 	sweep_free(d, deletion->sweep);
 	deletion->sweep = NULL;
 	if (!is_gone)
 		report_stuck(d, deletion, "a znode that does not belong to zkq");
-	else if (folder)
+	else if (parent_znode)
 		deletion->acting = false; /* continue with the next child of the queue */
 	else
 		next_part(d, deletion);
 }
 
 static void
-sweep_node(struct dispatcher *d, struct deletion *deletion, struct node folder)
+sweep_node(struct dispatcher *d, struct deletion *deletion, struct node parent_znode)
 {
-	struct sweep_conf conf = { .folder = folder, .end = on_swept, .owner = deletion };
+	struct sweep_conf conf = { .parent_znode = parent_znode, .end = on_swept, .owner = deletion };
 
 	assert(!deletion->sweep && deletion->acting);
 	deletion->sweep = sweep_new(d, &conf);
@@ -419,7 +419,7 @@ next_part(struct dispatcher *d, struct deletion *deletion)
 	int at = deletion->part_at++;
 
 	if (at >= deletion->part_count) {
-		sweep_node(d, deletion, deletion->folder);
+		sweep_node(d, deletion, deletion->parent_znode);
 		return;
 	}
 	if (deletion->parts[at].kind != NODE_DONE_SEG) {
@@ -487,8 +487,8 @@ on_top_listed(struct tree *tree, struct read *read, const struct zk_reply *reply
 	for (size_t k = 0; k < sizeof order / sizeof *order; k++)
 		for (int i = 0; i < reply->child_count; i++)
 			if (reply->children[i].kind == order[k]) {
-				deletion->folder = reply->children[i];
-				deletion->list = read_start(d->tree, REQ_LIST, deletion->folder, REC_NONE, false,
+				deletion->parent_znode = reply->children[i];
+				deletion->list = read_start(d->tree, REQ_LIST, deletion->parent_znode, REC_NONE, false,
 				    on_parts_listed, deletion);
 				deletion->acting = true;
 				return;

@@ -43,7 +43,7 @@ on_ordered(struct dispatcher *d, struct txn *txn, const struct zk_reply *reply)
 			claim_set_order(claim, VERB_RELEASE, false);
 	}
 	if (multi_outcome(reply) == MULTI_UNKNOWN || moved)
-		worker_settle(d->tree, worker);
+		worker_resolve_unknown(d->tree, worker);
 	worker_release(d->tree, worker);
 }
 

@@ -80,13 +80,13 @@ handle_task_reply(struct dispatcher *d, struct request_item *asked, const struct
 		asked->not_before_ms = d->now_ms + RETRY_PAUSE_MS;
 	if (claimed && refused && reply->refused.node == NODE_CLAIM)
 		/* the claim has ended, or has moved to another znode */
-		worker_settle(d->tree, task->aux.claim->worker);
+		worker_resolve_unknown(d->tree, task->aux.claim->worker);
 	else if (claimed)
 		read_want(d->tree, task->segment->list);
 	if (claimed)
 		task_check_requests(d->tree, task);
 	else if (stale || multi_outcome(reply) == MULTI_UNKNOWN)
-		task_doubt(d->tree, task);
+		task_invalidate(d->tree, task);
 	else
 		task_proceed(d->tree, task);
 }
@@ -375,7 +375,7 @@ on_dropped(struct dispatcher *d, struct txn *txn, const struct zk_reply *reply)
 		} else if (refused && reply->rc == RC_BADVERSION) {
 			request_read(d->tree, request);
 		} else if (multi_outcome(reply) == MULTI_UNKNOWN) {
-			request_doubt(d->tree, request);
+			request_invalidate(d->tree, request);
 		} else {
 			const bool stuck = refused && multi_outcome(reply) == MULTI_REFUSED;
 

@@ -244,7 +244,7 @@ result_is_settled(struct dispatcher *d, void *owner, const struct zk_reply *repl
 static void
 remove_results(struct dispatcher *d, struct retention *retention, struct old_results *past)
 {
-	struct sweep_conf conf = { .folder = node_of_segment(NODE_DONE_SEG, retention->queue->name, past->seg),
+	struct sweep_conf conf = { .parent_znode = node_of_segment(NODE_DONE_SEG, retention->queue->name, past->seg),
 		.end = on_result_dir_gone,
 		.owner = retention,
 		.keep_folder = past->live };
@@ -288,16 +288,16 @@ retention_mark(struct dispatcher *d, struct retention *retention, struct old_res
 	assert(!retention_busy(retention));
 	assert(past->read && !past->removing);
 
-	const struct node folder = node_of_segment(NODE_DONE_SEG, retention->queue->name, past->seg);
+	const struct node parent_znode = node_of_segment(NODE_DONE_SEG, retention->queue->name, past->seg);
 	struct record record = { .kind = REC_STAMP,
 		.stamp = {
 		    .count = past->count, .bytes = past->bytes, .removing = !past->live, .thinned = past->live } };
 	struct txn *txn = txn_new(d, "mark-results", on_marked, retention);
 
-	txn_set(txn, folder, past->version, &record);
+	txn_set(txn, parent_znode, past->version, &record);
 	if (!past->version)
 		/* a second write, because the removal mark is a data version of at least 2 */
-		txn_set(txn, folder, 1, &record);
+		txn_set(txn, parent_znode, 1, &record);
 	retention->marking = true;
 	retention->removing = past;
 }
@@ -481,10 +481,10 @@ on_side_swept(struct dispatcher *d, void *owner, bool gone)
 }
 
 static void
-start_sweep(struct dispatcher *d, struct retention *retention, struct node folder, sweep_test *test,
+start_sweep(struct dispatcher *d, struct retention *retention, struct node parent_znode, sweep_test *test,
     enum record_kind record_kind, bool keep_folder)
 {
-	struct sweep_conf conf = { .folder = folder,
+	struct sweep_conf conf = { .parent_znode = parent_znode,
 		.test = test,
 		.record_kind = record_kind,
 		.end = on_side_swept,

@@ -45,7 +45,7 @@ on_claim_seen(struct tree *tree, struct read *read, const struct zk_reply *reply
 	if (reply->rc == RC_OK)
 		claim->started = reply->stat.version > 0 ? STARTED_YES : STARTED_NO;
 	else if (reply->rc == RC_NONODE)
-		worker_settle(tree, claim->worker);
+		worker_resolve_unknown(tree, claim->worker);
 	else {
 		read_want_at(tree, read, tree->now_ms + RETRY_PAUSE_MS);
 		return;
@@ -298,7 +298,7 @@ handle_refused_claim(struct dispatcher *d, struct claim *claim, const struct zk_
 {
 	assert(reply->rc != RC_OK);
 	if (reply_refused(reply, OP_DELETE, NODE_CLAIM, RC_NONODE))
-		worker_settle(d->tree, claim->worker);
+		worker_resolve_unknown(d->tree, claim->worker);
 	else if (reply_refused(reply, OP_DELETE, NODE_CLAIM, RC_BADVERSION))
 		claim->started = STARTED_YES;
 	else if (reply_refused(reply, OP_CREATE, NODE_RETRY, RC_NODEEXISTS)) {
@@ -348,7 +348,7 @@ on_revoked(struct dispatcher *d, struct txn *txn, const struct zk_reply *reply)
 		plan_note(d->plan, NOTICE, "worker %s: lost for %lld ms, %d claims revoked", worker->name,
 		    (long long)(d->now_ms - worker->lost_since_ms), txn->item_count);
 	} else if (multi_outcome(reply) == MULTI_UNKNOWN) {
-		worker_settle(d->tree, worker);
+		worker_resolve_unknown(d->tree, worker);
 	} else if (reply_refused(reply, OP_CHECK, NODE_ASSIGNMENT, RC_BADVERSION)) {
 		worker_reread(d->tree, worker);
 	} else if (reply_refused(reply, OP_CHECK, NODE_ASSIGNMENT, RC_NONODE)) {

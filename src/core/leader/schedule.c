@@ -84,12 +84,12 @@ struct schedule {
 
 struct schedules {
 	/* the children of schedules/, and its stat, which changes with every update of a schedule */
-	struct read *list, *folder;
+	struct read *list, *parent_znode;
 	struct schedule *all; /* hash by name */
 	struct schedule *due; /* list: the schedules not being checked, in order of check_ms */
 	int checks;           /* the number of checks in progress */
 	int64_t round_ms;     /* when all records are read again */
-	int64_t folder_mzxid;
+	int64_t parent_znode_mzxid;
 	int64_t ahead_ms; /* the offset of the servers' clock from now_ms with which the check times were computed */
 };
 
@@ -801,9 +801,9 @@ on_dir_read(struct tree *tree, struct read *read, const struct zk_reply *reply)
 	struct schedules *schedules = ((struct queue *)read->owner)->rules->schedule;
 
 	read->not_before_ms = tree->now_ms + CHANGES_MS;
-	if (reply->rc == RC_OK && schedules->folder_mzxid != reply->stat.mzxid)
+	if (reply->rc == RC_OK && schedules->parent_znode_mzxid != reply->stat.mzxid)
 		schedules->round_ms = tree->now_ms;
-	schedules->folder_mzxid = reply->rc == RC_OK ? reply->stat.mzxid : 0;
+	schedules->parent_znode_mzxid = reply->rc == RC_OK ? reply->stat.mzxid : 0;
 }
 
 void
@@ -812,7 +812,7 @@ schedule_notify(struct dispatcher *d, struct queue *queue)
 	if (!queue->rules->schedule)
 		return;
 	read_want(d->tree, queue->rules->schedule->list);
-	read_want(d->tree, queue->rules->schedule->folder);
+	read_want(d->tree, queue->rules->schedule->parent_znode);
 }
 
 /* Makes all schedules due for a check if the servers' clock has jumped, because their check times are then wrong. */
@@ -890,7 +890,7 @@ schedule_start(struct dispatcher *d, struct queue *queue)
 	queue->rules->schedule = xcalloc(1, sizeof *queue->rules->schedule);
 	queue->rules->schedule->list = read_new(d->tree, REQ_LIST, node_of_queue(NODE_SCHEDULES, queue->name), REC_NONE,
 	    true, on_schedules_listed, queue);
-	queue->rules->schedule->folder = read_new(d->tree, REQ_EXISTS, node_of_queue(NODE_SCHEDULES, queue->name),
+	queue->rules->schedule->parent_znode = read_new(d->tree, REQ_EXISTS, node_of_queue(NODE_SCHEDULES, queue->name),
 	    REC_NONE, true, on_dir_read, queue);
 	schedule_notify(d, queue);
 }
@@ -906,7 +906,7 @@ schedule_end(struct dispatcher *d, struct queue *queue)
 		schedule_free(d, schedule);
 	assert(!queue->rules->schedule->due && !queue->rules->schedule->checks);
 	read_free(d->tree, queue->rules->schedule->list);
-	read_free(d->tree, queue->rules->schedule->folder);
+	read_free(d->tree, queue->rules->schedule->parent_znode);
 	free(queue->rules->schedule);
 	queue->rules->schedule = NULL;
 }

@@ -20,7 +20,7 @@
 #define WORTHWHILE_RATIO 4 /* another sweep is worthwhile if more than one in this many children was deleted */
 
 struct sweep {
-	struct node folder;
+	struct node parent_znode;
 	struct read *list;
 	sweep_test *test;
 	sweep_end *end;
@@ -102,7 +102,7 @@ delete_dir(struct dispatcher *d, struct sweep *sweep)
 	if (sweep->keep_folder)
 		sweep_finish(d, sweep, false);
 	else
-		txn_delete(txn_new(d, "sweep", on_dir_deleted, sweep), sweep->folder, ANY_VERSION);
+		txn_delete(txn_new(d, "sweep", on_dir_deleted, sweep), sweep->parent_znode, ANY_VERSION);
 }
 
 static void
@@ -225,7 +225,7 @@ sweep_new(struct dispatcher *d, const struct sweep_conf *conf)
 
 	assert(conf->end);
 	assert(conf->test || conf->record_kind == REC_NONE);
-	sweep->folder = conf->folder;
+	sweep->parent_znode = conf->parent_znode;
 	sweep->test = conf->test;
 	sweep->end = conf->end;
 	sweep->owner = conf->owner;
@@ -233,6 +233,6 @@ sweep_new(struct dispatcher *d, const struct sweep_conf *conf)
 	sweep->record_kind = conf->record_kind;
 	sweep->turn = conf->turn;
 	sweep->keep_folder = conf->keep_folder;
-	sweep->list = read_start(d->tree, REQ_LIST, conf->folder, REC_NONE, false, on_listed, sweep);
+	sweep->list = read_start(d->tree, REQ_LIST, conf->parent_znode, REC_NONE, false, on_listed, sweep);
 	return sweep;
 }

@@ -15,7 +15,7 @@ typedef bool sweep_test(struct dispatcher *d, void *owner, const struct zk_reply
 typedef void sweep_end(struct dispatcher *d, void *owner, bool gone);
 
 struct sweep_conf {
-	struct node folder;
+	struct node parent_znode;
 	sweep_test *test;             /* NULL: all children are removed without being read */
 	enum record_kind record_kind; /* how to decode each child's data for the test; REC_NONE = read only its stat */
 	sweep_end *end;

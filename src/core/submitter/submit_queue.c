@@ -315,7 +315,7 @@ on_leader_reply(struct submitter *s, struct submit_queue *queue, const struct co
 }
 
 static void
-set_trouble(struct submit_queue *queue, enum tail_error trouble)
+set_tail_error(struct submit_queue *queue, enum tail_error trouble)
 {
 	if (trouble > queue->trouble)
 		queue->trouble = trouble;
@@ -325,9 +325,9 @@ static void
 on_tail_reply(struct submit_queue *queue, const struct zk_reply *reply)
 {
 	if (reply->rc == RC_NONODE) {
-		set_trouble(queue, TROUBLE_NO_TASKS);
+		set_tail_error(queue, TROUBLE_NO_TASKS);
 	} else if (reply->rc != RC_OK || reply->bad) {
-		set_trouble(queue, TROUBLE_UNREADABLE);
+		set_tail_error(queue, TROUBLE_UNREADABLE);
 	} else {
 		queue->tail = reply->record.tail.tail;
 		queue->tail_version = reply->stat.version;
@@ -344,7 +344,7 @@ on_config_reply(struct submit_queue *queue, const struct zk_reply *reply)
 	if (reply->rc != RC_OK || reply->bad)
 		return;
 	if (config->deleting || config->deleted)
-		set_trouble(queue, TROUBLE_DELETING);
+		set_tail_error(queue, TROUBLE_DELETING);
 	else if (config->waiting_max > 0)
 		queue->waiting_max = config->waiting_max;
 }
@@ -356,9 +356,9 @@ on_read_reply(struct submitter *s, struct submit_queue *queue, const struct core
 
 	assert((queue->state == TAIL_READING || queue->state == TAIL_MISSING) && queue->left > 0);
 	if (series_unanswered(s, event))
-		set_trouble(queue, TROUBLE_NO_ANSWER);
+		set_tail_error(queue, TROUBLE_NO_ANSWER);
 	else if (reply->rc == RC_NOAUTH)
-		set_trouble(queue, TROUBLE_FORBIDDEN);
+		set_tail_error(queue, TROUBLE_FORBIDDEN);
 	else if (reply->tag == TAG_QUEUE_TAIL)
 		on_tail_reply(queue, reply);
 	else if (reply->tag == TAG_QUEUE_CONFIG)
@@ -368,9 +368,9 @@ on_read_reply(struct submitter *s, struct submit_queue *queue, const struct core
 	else if (reply->tag == TAG_QUEUE_COUNT && reply->rc == RC_OK)
 		queue->count += reply->stat.children;
 	else if (reply->tag == TAG_QUEUE_EXISTS && reply->rc == RC_NONODE)
-		set_trouble(queue, TROUBLE_NO_QUEUE);
+		set_tail_error(queue, TROUBLE_NO_QUEUE);
 	else if (reply->tag == TAG_QUEUE_ROOT && reply->rc == RC_NONODE)
-		set_trouble(queue, TROUBLE_NO_ROOT);
+		set_tail_error(queue, TROUBLE_NO_ROOT);
 	if (--queue->left == 0)
 		finish_reading(s, queue, event, plan);
 }

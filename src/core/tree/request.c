@@ -306,7 +306,7 @@ request_read(struct tree *tree, struct request *request)
 }
 
 void
-request_doubt(struct tree *tree, struct request *request)
+request_invalidate(struct tree *tree, struct request *request)
 {
 	assert(!request->own);
 	request->queue->requests.unread += request->known;

@@ -119,6 +119,6 @@ void request_free_payload(struct tree *tree, struct request_item *asked);
  * Marks a request as unread and reads it again. Use this if the znode may have been deleted and recreated with the same
  * name and version; the leader does not act on it until the reply arrives.
  */
-void request_doubt(struct tree *tree, struct request *request);
+void request_invalidate(struct tree *tree, struct request *request);
 /* Reads the request's znode, or reads it again. */
 void request_read(struct tree *tree, struct request *request);

@@ -488,7 +488,7 @@ task_run_delayed(struct tree *tree)
 /* ---- doubt and quarantine ---- */
 
 void
-task_doubt(struct tree *tree, struct task *task)
+task_invalidate(struct tree *tree, struct task *task)
 {
 	struct segment *segment = task->segment;
 

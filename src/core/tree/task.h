@@ -105,7 +105,7 @@ bool task_is_early(const struct tree *tree, const struct task *task);
 /* Re-evaluates tasks whose delay, start time or start deadline has been reached, and requests the next wake-up. */
 void task_run_delayed(struct tree *tree);
 /* Moves the task to TASK_DOUBT, and requests a listing of its segment to find out whether it still exists. */
-void task_doubt(struct tree *tree, struct task *task);
+void task_invalidate(struct tree *tree, struct task *task);
 /* Quarantines the task and logs that once. why may be NULL, and must live as long as the plan. */
 void task_quarantine(struct tree *tree, struct task *task, const char *why);
 

@@ -144,7 +144,7 @@ handle_vanished(struct tree *tree, struct worker *worker)
 		struct task *task = claim->task;
 
 		claim_free(tree, claim);
-		task_doubt(tree, task);
+		task_invalidate(tree, task);
 	}
 	remember_numbers(tree, worker); /* even a drained worker may come back and take claims again */
 	worker_forget(tree, worker);
@@ -163,7 +163,7 @@ check_read_complete(struct tree *tree, struct worker *worker)
 }
 
 void
-worker_settle(struct tree *tree, struct worker *worker)
+worker_resolve_unknown(struct tree *tree, struct worker *worker)
 {
 	worker->unsettled = true;
 	worker->settle_listed = false;
@@ -463,11 +463,11 @@ resolve_claim(struct tree *tree, struct claim *claim, const struct rec_report *r
 		task->back = true;
 		task->runs = run - 1;
 		if (hold_unknown)
-			task_doubt(tree, task);
+			task_invalidate(tree, task);
 		else
 			task_proceed(tree, task);
 	} else if (jumped || !worker->read_once)
-		task_doubt(tree, task);
+		task_invalidate(tree, task);
 	else
 		task_gone(tree, task);
 }
@@ -550,7 +550,7 @@ resolve_unknown_outcome(struct tree *tree, struct worker *worker)
 			}
 		} else if (claim->phase == CLAIM_HELD && !claim->seen && !resolved) {
 			claim_free(tree, claim); /* revoked by a transaction whose reply was lost */
-			task_doubt(tree, task);
+			task_invalidate(tree, task);
 		}
 	}
 	tree->place_due = true;

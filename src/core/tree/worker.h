@@ -118,7 +118,7 @@ void worker_notify(struct tree *tree, const struct node *node);
 /*
  * Resolves the unknown outcome of a transaction on the worker's claims, by rereading the listing and then the report.
  */
-void worker_settle(struct tree *tree, struct worker *worker);
+void worker_resolve_unknown(struct tree *tree, struct worker *worker);
 /*
  * Rereads the report after a transaction that checked its version (lost_version) has failed. Sets lost_version_stale
  * until the reply arrives.

@@ -100,7 +100,7 @@ claim_move(struct worker *worker, struct claim *claim, enum claim_state state)
 }
 
 void
-claim_leave(struct worker *worker, struct claim *claim, enum leave leave)
+claim_set_finish_action(struct worker *worker, struct claim *claim, enum leave leave)
 {
 	claim->leave = leave;
 	claim_move(worker, claim, CLAIM_OVER);
@@ -135,7 +135,7 @@ claim_return_unstarted(struct worker *worker, bool keep_exempt)
 
 		if ((claim->state == CLAIM_SEEN || claim->state == CLAIM_READY) &&
 		    !(keep_exempt && claim_is_exempt(worker, &claim->node)))
-			claim_leave(worker, claim, LEAVE_RETURN);
+			claim_set_finish_action(worker, claim, LEAVE_RETURN);
 	}
 }
 

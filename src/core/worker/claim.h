@@ -101,7 +101,7 @@ struct claim {
 
 	/* The decision about the task, made once the claim is OVER (outcome.c). */
 	enum leave leave;
-	bool decided;            /* outcome_leave() has set leave, back and delay_ms */
+	bool decided;            /* outcome_decide_finish() has set leave, back and delay_ms */
 	enum return_reason back; /* for LEAVE_RETURN: why the claim is returned */
 	int64_t delay_ms;        /* for LEAVE_RETURN: minimum delay before the next attempt */
 	uint32_t backoff;        /* for RETURN_RESTART: the backoff level for the retry record */
@@ -132,7 +132,7 @@ struct claim *claim_add(struct worker *worker, const struct node *node, enum cla
  */
 void claim_move(struct worker *worker, struct claim *claim, enum claim_state state);
 /* Moves the claim to OVER, and records how it is to be finished. */
-void claim_leave(struct worker *worker, struct claim *claim, enum leave leave);
+void claim_set_finish_action(struct worker *worker, struct claim *claim, enum leave leave);
 /* Frees the claim, and orders the runner to forget its attempt. */
 void claim_remove(struct worker *worker, struct claim *claim);
 /* Removes a claim whose znode was deleted by another client, normally the leader. */
@@ -217,7 +217,7 @@ void outcome_ended(struct worker *worker, uint64_t n, const struct outcome *outc
  * Decides whether the task of an OVER claim ends, is retried or becomes a dead letter. Call this once its task, class
  * and retry record have been read. Later calls do nothing.
  */
-void outcome_leave(struct worker *worker, struct claim *claim);
+void outcome_decide_finish(struct worker *worker, struct claim *claim);
 /*
  * Builds the retry record of a claim that is being returned, with strings in the plan's arena. Returns false if the
  * record does not need to change.

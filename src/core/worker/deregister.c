@@ -81,7 +81,7 @@ on_claims_listed(struct worker *worker, const struct zk_reply *reply)
 		return;
 	}
 	report_write(worker, &record.report, &worker->resolved);
-	add_set(plan, multi, node_assignment(worker->name, worker->inc), worker->folder.version, &record);
+	add_set(plan, multi, node_assignment(worker->name, worker->inc), worker->assignment.version, &record);
 	plan_note(plan, NOTE_INFO, "worker %s: returning %d tasks that were assigned during shutdown", worker->name,
 	    count);
 }

@@ -307,7 +307,7 @@ wait_for_zookeeper(struct worker *worker)
  * is in flight.
  */
 static bool
-may_leave(const struct worker *worker)
+may_deregister(const struct worker *worker)
 {
 	const bool quiet = !worker->listing.busy && !worker->listing.wanted && !worker->finish.busy &&
 	    !worker->finish.unknown && !worker->proof.busy;
@@ -331,7 +331,7 @@ drain_drive(struct worker *worker)
 	if (worker->reg.state != REG_DONE || !worker->connected || !worker->listing.done)
 		return true;
 	claim_return_unstarted(worker, true);
-	if ((!worker->stop.wanted && !worker->drain.leave) || !may_leave(worker))
+	if ((!worker->stop.wanted && !worker->drain.leave) || !may_deregister(worker))
 		return true;
 	if (!worker->stop.now && worker->stop.serve_until_ms && !step_due(worker, worker->stop.serve_until_ms))
 		return true;

@@ -69,7 +69,7 @@ return_claims(struct worker *worker, const struct cached_class *class)
 		struct claim *claim = worker->claims.list[i];
 
 		if (claim->class == class && (claim->state == CLAIM_SEEN || claim->state == CLAIM_READY))
-			claim_leave(worker, claim, LEAVE_RETURN);
+			claim_set_finish_action(worker, claim, LEAVE_RETURN);
 	}
 }
 

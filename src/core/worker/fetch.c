@@ -54,7 +54,7 @@ check_complete(struct worker *worker, struct claim *claim)
 	if (claim->gone) {
 		plan_note(worker->plan, NOTE_WARNING, "task %s: its znode was deleted manually before it could start",
 		    claim_id(worker, claim));
-		claim_leave(worker, claim, LEAVE_TASKLESS);
+		claim_set_finish_action(worker, claim, LEAVE_TASKLESS);
 		return;
 	}
 	worker->reading.wanted |= lacks_shared(claim) && !claim->shared;
@@ -69,7 +69,7 @@ check_complete(struct worker *worker, struct claim *claim)
 		plan_note(worker->plan, NOTE_WARNING, "task %s: cannot be run: %s; it becomes a dead letter",
 		    claim_id(worker, claim), invalid);
 		claim_keep_outcome(claim, &outcome);
-		claim_leave(worker, claim, LEAVE_DEAD);
+		claim_set_finish_action(worker, claim, LEAVE_DEAD);
 		return;
 	}
 	claim_move(worker, claim, CLAIM_READY);
@@ -79,7 +79,7 @@ check_complete(struct worker *worker, struct claim *claim)
 		plan_note(worker->plan, NOTE_WARNING,
 		    "task %s: needs more resources than this worker has; returning it to the dispatcher",
 		    claim_id(worker, claim));
-		claim_leave(worker, claim, LEAVE_RETURN);
+		claim_set_finish_action(worker, claim, LEAVE_RETURN);
 	}
 }
 

@@ -86,7 +86,7 @@ estimate_size(const struct claim *claim, size_t *data)
  * znode with other claims.
  */
 static bool
-can_leave(const struct claim *claim)
+can_finish(const struct claim *claim)
 {
 	return (!claim->adopted || (claim->listed_in && fetch_done(claim))) && !order_awaits_remark(claim);
 }
@@ -171,8 +171,8 @@ add_claim(struct worker *worker, struct zk_request *multi, struct claim *claim)
 	const struct node *node = &claim->node;
 	const bool ends = claim->leave != LEAVE_RETURN && claim->leave != LEAVE_TASKLESS;
 
-	assert(claim->state == CLAIM_OVER && can_leave(claim) && !claim->grant);
-	if (node->together <= 1) /* range_leave() handles a range znode */
+	assert(claim->state == CLAIM_OVER && can_finish(claim) && !claim->grant);
+	if (node->together <= 1) /* range_add_finish_ops() handles a range znode */
 		add_delete(plan, multi, *node, ANY_VERSION);
 	for (enum verb verb = 0; verb < VERBS; verb++)
 		if (claim->orders & 1u << verb)
@@ -225,16 +225,16 @@ finish_send(struct worker *worker, const struct record *report)
 
 	/* Only one transaction sets the report at a time, because each expects the version that the last one left. */
 	assert(!finish->busy && !finish->unknown);
-	assert(worker->reg.state == REG_DONE && worker->folder.exists);
+	assert(worker->reg.state == REG_DONE && worker->assignment.exists);
 	assert(worker->claims.in_state[CLAIM_LEAVING] == 0);
 	for (int i = 0; i < finish->count; i++) {
 		multi->item = i;
 		add_claim(worker, multi, finish->items[i]);
 	}
 	multi->item = -1;
-	range_leave(worker, multi);
+	range_add_finish_ops(worker, multi);
 	order_delete(worker, multi, worker->inc, &finish->orders);
-	add_set(worker->plan, multi, node_assignment(worker->name, worker->inc), worker->folder.version, report);
+	add_set(worker->plan, multi, node_assignment(worker->name, worker->inc), worker->assignment.version, report);
 	finish->busy = true;
 	finish->renews_lease = renew_allowed(worker);
 	finish->sent_ms = worker->now_ms;
@@ -276,9 +276,9 @@ select_batch(struct worker *worker)
 	     i < worker->claims.count && finish->count < finish->limit && worker->claims.in_state[CLAIM_OVER]; i++) {
 		struct claim *claim = worker->claims.list[i];
 
-		if (claim->state != CLAIM_OVER || !can_leave(claim) || task_is_in_batch(finish, claim))
+		if (claim->state != CLAIM_OVER || !can_finish(claim) || task_is_in_batch(finish, claim))
 			continue;
-		outcome_leave(worker, claim);
+		outcome_decide_finish(worker, claim);
 		if (claim->leave != LEAVE_RETURN && !queue_hooks_known(worker, claim->node.queue))
 			continue;
 		size_t claim_data = 0, size = estimate_size(claim, &claim_data);
@@ -351,7 +351,7 @@ finish_applied(struct worker *worker)
 		claim_remove(worker, claim);
 	}
 	assert(worker->claims.in_state[CLAIM_LEAVING] == 0);
-	range_settle(worker, true);
+	range_apply_finish(worker, true);
 	finish->count = 0;
 	finish->unknown = false;
 	finish->contested = 0;
@@ -365,13 +365,13 @@ finish_not_applied(struct worker *worker)
 	assert(worker->claims.in_state[CLAIM_LEAVING] == finish->count);
 	for (int i = 0; i < finish->count; i++)
 		claim_move(worker, finish->items[i], CLAIM_OVER);
-	range_settle(worker, false);
+	range_apply_finish(worker, false);
 	finish->count = 0;
 	finish->unknown = false;
 }
 
 void
-finish_settle(struct worker *worker, const struct rec_report *report)
+finish_resolve_unknown(struct worker *worker, const struct rec_report *report)
 {
 	struct finish *finish = &worker->finish;
 	bool all = report != NULL;
@@ -555,7 +555,7 @@ finish_reply(struct worker *worker, const struct zk_reply *reply)
 	if (reply->rc == RC_OK ? finish->orders.count == ORDERS_MAX : finish->orders.count > 0)
 		worker->listing.wanted = true;
 	if (reply->rc == RC_OK) {
-		worker->folder.version++;
+		worker->assignment.version++;
 		report_sent(worker, reply);
 		if (finish->renews_lease)
 			renew_confirmed(worker, reply->sent_ms);

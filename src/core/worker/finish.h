@@ -35,7 +35,7 @@ void finish_reply(struct worker *worker, const struct zk_reply *reply);
  * Determines from the stored report whether a transaction with a lost reply was committed. report is NULL if the
  * assignment znode is missing or unreadable.
  */
-void finish_settle(struct worker *worker, const struct rec_report *report);
+void finish_resolve_unknown(struct worker *worker, const struct rec_report *report);
 /* Call this when the transaction is known never to commit. Moves its claims back to OVER. */
 void finish_not_applied(struct worker *worker);
 /* Reads the stored report if the outcome of the last transaction is unknown. */
@@ -64,6 +64,6 @@ bool range_split(struct worker *worker, struct claim *claim);
  * Adds to a finish transaction the operations on shared (range) znodes for the claims that it removes, and for those
  * that need a znode of their own.
  */
-void range_leave(struct worker *worker, struct zk_request *multi);
+void range_add_finish_ops(struct worker *worker, struct zk_request *multi);
 /* Updates the claims after that transaction has been committed (applied) or has failed. */
-void range_settle(struct worker *worker, bool applied);
+void range_apply_finish(struct worker *worker, bool applied);

@@ -131,7 +131,7 @@ process_znode(struct worker *worker, const struct node *znode)
 	assert(znode->kind == NODE_CLAIM);
 	if (left) {
 		left->listed_in = worker->listing.sequence;
-		claim_leave(worker, left, LEAVE_TASKLESS);
+		claim_set_finish_action(worker, left, LEAVE_TASKLESS);
 		return;
 	}
 	for (int place = 0; place < claim_count(znode); place++) {

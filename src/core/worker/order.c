@@ -48,10 +48,10 @@ execute_unstarted(struct worker *worker, struct claim *claim)
 		/* Wait until the task has been read, because the result needs its name. */
 		if (claim->state == CLAIM_READY) {
 			claim_keep_outcome(claim, &outcome);
-			claim_leave(worker, claim, LEAVE_DONE);
+			claim_set_finish_action(worker, claim, LEAVE_DONE);
 		}
 	} else if (claim->orders) {
-		claim_leave(worker, claim, LEAVE_RETURN);
+		claim_set_finish_action(worker, claim, LEAVE_RETURN);
 	}
 }
 

@@ -95,7 +95,7 @@ describe_end(struct worker *worker, const struct outcome *outcome)
 }
 
 static void
-decide_leave(struct worker *worker, struct claim *claim)
+decide_finish_action(struct worker *worker, struct claim *claim)
 {
 	const bool service = claim_is_service(claim);
 
@@ -135,13 +135,13 @@ decide_leave(struct worker *worker, struct claim *claim)
 }
 
 void
-outcome_leave(struct worker *worker, struct claim *claim)
+outcome_decide_finish(struct worker *worker, struct claim *claim)
 {
 	assert(claim->state == CLAIM_OVER);
 	if (claim->decided)
 		return;
 	claim->decided = true;
-	decide_leave(worker, claim);
+	decide_finish_action(worker, claim);
 	const enum task_state state = claim->outcome.state;
 	if (claim->leave != LEAVE_DONE || state == STATE_DONE || state == STATE_CANCELLED)
 		return;
@@ -232,5 +232,5 @@ outcome_ended(struct worker *worker, uint64_t n, const struct outcome *outcome)
 	    outcome->state == STATE_CANCELLED || outcome->state == STATE_TIMEOUT ? NULL : reason_text(outcome);
 	PLAN_DEBUG(worker->plan, "task %s: %s%s%s, run %u", claim_id(worker, claim), word, reason ? ", " : "",
 	    reason ? reason : "", claim->node.run);
-	claim_leave(worker, claim, again ? LEAVE_RETURN : LEAVE_DONE);
+	claim_set_finish_action(worker, claim, again ? LEAVE_RETURN : LEAVE_DONE);
 }

@@ -102,7 +102,7 @@ add_split(struct worker *worker, struct zk_request *multi, const struct node *zn
 }
 
 void
-range_leave(struct worker *worker, struct zk_request *multi)
+range_add_finish_ops(struct worker *worker, struct zk_request *multi)
 {
 	struct node znode = { .together = 0 };
 	int splits = 0;
@@ -123,7 +123,7 @@ range_leave(struct worker *worker, struct zk_request *multi)
 }
 
 void
-range_settle(struct worker *worker, bool applied)
+range_apply_finish(struct worker *worker, bool applied)
 {
 	for (int i = 0; i < worker->claims.count; i++) {
 		struct claim *claim = worker->claims.list[i];

@@ -134,13 +134,13 @@ static bool
 on_report_read(struct worker *worker, const struct zk_reply *reply)
 {
 	assert(reply->rc == RC_OK);
-	worker->folder.exists = true;
-	worker->folder.version = reply->stat.version;
+	worker->assignment.exists = true;
+	worker->assignment.version = reply->stat.version;
 	if (reply->bad || reply->record.kind != REC_REPORT) {
 		plan_note(worker->plan, NOTE_WARNING, "worker %s: its report in ZooKeeper is unreadable; rewriting it",
 		    worker->name);
-		worker->folder.r = 0;
-		finish_settle(worker, NULL);
+		worker->assignment.r = 0;
+		finish_resolve_unknown(worker, NULL);
 		return true;
 	}
 	const struct rec_report *report = &reply->record.report;
@@ -148,7 +148,7 @@ on_report_read(struct worker *worker, const struct zk_reply *reply)
 		handle_contested(worker, report->r);
 		return false;
 	}
-	worker->folder.r = report->r;
+	worker->assignment.r = report->r;
 	report_note_mtime(worker, report->at_wall_ms + report->clock_ahead_ms, reply->stat.mtime_ms, 0);
 	if (!worker->reg.ever) {
 		/*
@@ -159,16 +159,16 @@ on_report_read(struct worker *worker, const struct zk_reply *reply)
 		if (report->lost_after_ms >= lease_smallest_lost_after())
 			worker->lost_after_ms = report->lost_after_ms;
 	}
-	finish_settle(worker, report);
+	finish_resolve_unknown(worker, report);
 	return true;
 }
 
 static void
 on_report_missing(struct worker *worker)
 {
-	worker->folder.exists = false;
-	worker->folder.r = 0;
-	finish_settle(worker, NULL);
+	worker->assignment.exists = false;
+	worker->assignment.r = 0;
+	finish_resolve_unknown(worker, NULL);
 	/*
 	 * Record all claim numbers seen so far as resolved. The leader continues numbering from the report, so they are
 	 * never reused.
@@ -207,11 +207,11 @@ send_registration(struct worker *worker)
 	if (worker->reg.del_live)
 		add_delete(plan, multi, node_live(worker->name, worker->holder.inc, worker->holder.r), ANY_VERSION);
 	add_create(plan, multi, name, CREATE_EPHEMERAL, &record);
-	struct node folder = node_assignment(worker->name, worker->inc);
-	if (worker->folder.exists)
-		add_set(plan, multi, folder, worker->folder.version, &report);
+	struct node assignment = node_assignment(worker->name, worker->inc);
+	if (worker->assignment.exists)
+		add_set(plan, multi, assignment, worker->assignment.version, &report);
 	else
-		add_create(plan, multi, folder, 0, &report);
+		add_create(plan, multi, assignment, 0, &report);
 	add_create(plan, multi, node_live(worker->name, worker->inc, worker->r), CREATE_EPHEMERAL, NULL);
 	worker->reg.state = REG_SENT;
 	worker->reg.unknown = true;
@@ -269,7 +269,7 @@ static void
 handle_registered(struct worker *worker)
 {
 	assert(worker->reg.state == REG_SENT || worker->reg.state == REG_READING);
-	assert(worker->r > 0 && worker->folder.exists && worker->folder.r == worker->r);
+	assert(worker->r > 0 && worker->assignment.exists && worker->assignment.r == worker->r);
 	worker->reg.state = REG_DONE;
 	worker->reg.unknown = false;
 	worker->pause_ms = RETRY_MIN_MS;
@@ -306,7 +306,7 @@ register_decide(struct worker *worker)
 		 * This may be our own transaction whose reply was lost. It is atomic, so the registration is then
 		 * complete.
 		 */
-		if (ours && worker->reg.unknown && holder->r == worker->r && worker->folder.r == worker->r)
+		if (ours && worker->reg.unknown && holder->r == worker->r && worker->assignment.r == worker->r)
 			handle_registered(worker);
 		else
 			take_over(worker);
@@ -416,9 +416,9 @@ static void
 registration_reply(struct worker *worker, const struct zk_reply *reply)
 {
 	if (reply->rc == RC_OK) {
-		worker->folder.version = worker->folder.exists ? worker->folder.version + 1 : 0;
-		worker->folder.exists = true;
-		worker->folder.r = worker->r;
+		worker->assignment.version = worker->assignment.exists ? worker->assignment.version + 1 : 0;
+		worker->assignment.exists = true;
+		worker->assignment.r = worker->r;
 		report_sent(worker, reply);
 		handle_registered(worker);
 		renew_confirmed(worker, reply->sent_ms);

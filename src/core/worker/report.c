@@ -67,7 +67,7 @@ expected_run_seconds(const struct worker *worker)
 }
 
 int
-report_ahead(int slots, double took_ms, double run_seconds)
+report_prefetch_count(int slots, double took_ms, double run_seconds)
 {
 	double round_trip_ms = ROUND_TRIP_FACTOR * took_ms + ROUND_TRIP_EXTRA_MS;
 
@@ -107,8 +107,8 @@ current_values(const struct worker *worker)
 		.clock_ahead_ms = worker->report.clock_ahead_ms };
 
 	if (!idle)
-		now.ahead = report_ahead(worker->self.slots, worker->report.took_ms + extra_ms / ROUND_TRIP_FACTOR,
-		    expected_run_seconds(worker));
+		now.ahead = report_prefetch_count(worker->self.slots,
+		    worker->report.took_ms + extra_ms / ROUND_TRIP_FACTOR, expected_run_seconds(worker));
 	memcpy(now.unfit, worker->health.unfit, sizeof now.unfit);
 	return now;
 }

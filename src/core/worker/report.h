@@ -66,7 +66,7 @@ struct health {
  * Returns how many tasks to prefetch so that the slots stay busy during one round trip to the leader. took_ms is the
  * latency of a request, and run_seconds the mean run time. Tasks of a second or more need no prefetch.
  */
-int report_ahead(int slots, double took_ms, double run_seconds);
+int report_prefetch_count(int slots, double took_ms, double run_seconds);
 /*
  * Returns whether the worker is completing a long series of very short tasks, whose results should be batched longer.
  */

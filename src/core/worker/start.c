@@ -230,7 +230,7 @@ expire_late_claims(struct worker *worker)
 		}
 		outcome.reason = start_rule_expired(&worker->plan->arena, by_ms);
 		claim_keep_outcome(claim, &outcome);
-		claim_leave(worker, claim, LEAVE_DONE);
+		claim_set_finish_action(worker, claim, LEAVE_DONE);
 	}
 	if (worker->starting.late_ms)
 		plan_wake(worker->plan, worker->starting.late_ms);
@@ -267,7 +267,7 @@ start_drive(struct worker *worker)
 			if (worker->now_ms < claim->seen_ms + OVERTAKE_MS)
 				continue;
 			if (worker->now_ms >= claim->seen_ms + FRAGMENTED_MS && capacity_is_fragmented(worker, need)) {
-				claim_leave(worker, claim, LEAVE_RETURN);
+				claim_set_finish_action(worker, claim, LEAVE_RETURN);
 				continue;
 			}
 		} else if (!failure_streak_may_start(worker, claim)) {

@@ -81,7 +81,8 @@ struct worker {
 		bool exists;
 		int32_t version;
 		uint32_t r; /* the registration that wrote the stored report */
-	} folder; /* the assignment znode, assign/<w>.<inc>: its data is the report, and its children are the claims */
+		/* the assignment znode, assign/<w>.<inc>: its data is the report, and its children are the claims */
+	} assignment;
 	struct lease lease;
 	struct {
 		int64_t sent_ms; /* when the last committed renewal was sent */

@@ -374,7 +374,7 @@ check_block(const struct inspection *state, const struct tree_node *block)
 }
 
 bool
-inspect_lives(const struct inspection *state, const struct node *claim)
+inspect_claim_is_live(const struct inspection *state, const struct node *claim)
 {
 	for (int i = 0; i < state->tree->count; i++) {
 		const struct tree_node *node = &state->tree->list[i];
@@ -389,7 +389,7 @@ inspect_lives(const struct inspection *state, const struct node *claim)
 void
 inspect_taskless(const struct inspection *state, const struct tree_node *claim, const char *text)
 {
-	bool lives = inspect_lives(state, &claim->node);
+	bool lives = inspect_claim_is_live(state, &claim->node);
 	struct violation *one = violation_add(state, VIOLATION_CLAIM_WITHOUT_TASK, claim->path, text,
 	    lives ? "no action needed: its worker discards it when it is due to start" : "delete it");
 

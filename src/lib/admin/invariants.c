@@ -93,7 +93,7 @@ group_of(const struct inspection *state, int first, int *next)
 static const char *
 return_claims_advice(const struct inspection *state, const struct tree_node *claim)
 {
-	if (!inspect_lives(state, &claim->node))
+	if (!inspect_claim_is_live(state, &claim->node))
 		return "no action needed: the leader revokes the claims of a lost worker";
 	return arena_printf(&state->broken->arena, "zkq worker drain --wait --mode=requeue %s", claim->node.worker);
 }

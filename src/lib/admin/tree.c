@@ -87,20 +87,20 @@ visit_last_segment(struct tree *tree, const struct tree_node *tasks, const struc
 }
 
 static void
-take_children(struct tree *tree, const struct tree_node *folder, const struct raw_reply *reply)
+take_children(struct tree *tree, const struct tree_node *parent_znode, const struct raw_reply *reply)
 {
 	struct node child;
 
-	if (tree->frame && folder->node.kind == NODE_TASKS) {
-		visit_last_segment(tree, folder, reply);
+	if (tree->frame && parent_znode->node.kind == NODE_TASKS) {
+		visit_last_segment(tree, parent_znode, reply);
 		return;
 	}
 	for (int i = 0; reply->rc == RC_OK && i < reply->child_count; i++) {
 		child = (struct node){ .kind = NODE_FOREIGN };
-		if (folder->known)
-			name_parse(&folder->node, reply->children[i], &child);
+		if (parent_znode->known)
+			name_parse(&parent_znode->node, reply->children[i], &child);
 		if (tree_wanted(tree, &child))
-			visit(tree, arena_printf(&tree->arena, "%s/%s", folder->path, reply->children[i]));
+			visit(tree, arena_printf(&tree->arena, "%s/%s", parent_znode->path, reply->children[i]));
 	}
 }
 
@@ -167,10 +167,10 @@ on_reply(void *context, uint64_t arg, const struct raw_request *request, const s
 		}
 		break;
 	case REQ_LIST: {
-		struct tree_node folder = tree->asked[at]; /* the list moves when it grows */
+		struct tree_node parent_znode = tree->asked[at]; /* the list moves when it grows */
 
-		folder.path = request->path;
-		take_children(tree, &folder, reply);
+		parent_znode.path = request->path;
+		take_children(tree, &parent_znode, reply);
 		break;
 	}
 	default:

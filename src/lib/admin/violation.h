@@ -117,7 +117,7 @@ void violation_create(const struct inspection *state, struct violation *broken, 
 /* inspect_znode.c: checks a znode by itself. */
 void inspect_znode(const struct inspection *state, const struct tree_node *node);
 /* Returns whether the worker process (incarnation) that holds this claim still has a ZooKeeper session. */
-bool inspect_lives(const struct inspection *state, const struct node *claim);
+bool inspect_claim_is_live(const struct inspection *state, const struct node *claim);
 /* Reports a claim without a task. */
 void inspect_taskless(const struct inspection *state, const struct tree_node *claim, const char *text);
 

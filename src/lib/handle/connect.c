@@ -68,7 +68,7 @@ wait_for_session(struct zkq_call *call, int64_t until_ms)
 
 /* Returns ": " and the reason why there is no connection, or "". */
 static const char *
-describe_trouble(struct zkq_call *call)
+describe_connect_error(struct zkq_call *call)
 {
 	const struct zkq *handle = call->handle;
 	const char *why = zk_connect_error(link_zk(handle->link));
@@ -83,7 +83,7 @@ call_connection_state(struct zkq_call *call)
 	const char *state = handle->ever_connected ? "connection lost, trying" : "connecting to";
 
 	return arena_printf(&call->arena, "%s %.300s%s", handle->connected ? "connected to" : state, handle->hosts,
-	    describe_trouble(call));
+	    describe_connect_error(call));
 }
 
 int
@@ -104,7 +104,8 @@ call_connect(struct zkq_call *call)
 	put_format(call->error, "hint", "%stry again, or specify other servers (--zk, ZKQ_ZK)",
 	    call->reads ? "" : "nothing was sent: ");
 	return call_fail(call, error, "cannot reach ZooKeeper at %.300s%s%s%s", handle->connect_string,
-	    refused ? "" : " in ", refused ? "" : duration_exact(call->timeout_ms, waited), describe_trouble(call));
+	    refused ? "" : " in ", refused ? "" : duration_exact(call->timeout_ms, waited),
+	    describe_connect_error(call));
 }
 
 int

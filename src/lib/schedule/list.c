@@ -236,7 +236,7 @@ describe_future(json_t *item, const struct schedule_znodes *schedule, const stru
 
 /* Adds the runs of the next 24 hours as series of [first, step, count], in seconds. */
 static void
-describe_ahead(json_t *item, const struct calendar *calendar)
+describe_upcoming_series(json_t *item, const struct calendar *calendar)
 {
 	/* The end is a full hour, so that it does not move all the time. */
 	const int64_t until_s = (link_wall_ms() / HOUR_MS + 25) * (HOUR_MS / 1000), every_s = calendar->times.every_s;
@@ -285,7 +285,7 @@ describe_schedule(struct reading *reading, json_t *item, const struct schedule_z
 	if (!problem && !schedule->paused && !record.schedule.removed) {
 		describe_future(item, schedule, &record.schedule, &calendar);
 		if (reading->query.ahead)
-			describe_ahead(item, &calendar);
+			describe_upcoming_series(item, &calendar);
 		if (reading->query.upcoming)
 			put_upcoming(item, &calendar, link_wall_ms(), reading->query.upcoming);
 	}

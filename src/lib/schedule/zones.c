@@ -35,12 +35,12 @@ zones_read(const char *name, struct zone *zone)
 	static const char unknown[] =
 	    "is not a time zone known to this machine; use a name from /usr/share/zoneinfo (package tzdata), such "
 	    "as Europe/Berlin or UTC";
-	const char *folder = getenv("TZDIR");
+	const char *directory = getenv("TZDIR");
 	unsigned char bytes[FILE_MAX];
 	char path[4096];
 
 	if (!is_valid_name(name) ||
-	    snprintf(path, sizeof path, "%s/%s", folder && *folder ? folder : "/usr/share/zoneinfo", name) >=
+	    snprintf(path, sizeof path, "%s/%s", directory && *directory ? directory : "/usr/share/zoneinfo", name) >=
 		(int)sizeof path)
 		return unknown;
 	FILE *file = fopen(path, "re");
@@ -55,7 +55,7 @@ zones_read(const char *name, struct zone *zone)
 bool
 zones_local(char name[ZONE_NAME_MAX + 1])
 {
-	static const char folder[] = "/zoneinfo/";
+	static const char directory[] = "/zoneinfo/";
 	char path[4096];
 	const ssize_t len = readlink("/etc/localtime", path, sizeof path - 1);
 
@@ -63,10 +63,10 @@ zones_local(char name[ZONE_NAME_MAX + 1])
 	if (len < 0)
 		return errno == ENOENT;
 	path[len] = '\0';
-	const char *found = strstr(path, folder);
-	if (!found || !is_valid_name(found + strlen(folder)))
+	const char *found = strstr(path, directory);
+	if (!found || !is_valid_name(found + strlen(directory)))
 		return false;
-	strcpy(name, found + strlen(folder));
+	strcpy(name, found + strlen(directory));
 	return true;
 }
 

@@ -296,7 +296,7 @@ claim_drop(struct audit *audit, struct claim *claim)
 	while (*at != claim)
 		at = &(*at)->next;
 	*at = claim->next;
-	audit_range_leave(audit, claim);
+	audit_range_remove_claim(audit, claim);
 	HASH_DEL(audit->claims, claim);
 	free(claim->path);
 	free(claim);

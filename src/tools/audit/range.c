@@ -298,7 +298,7 @@ free_range(struct range *range)
 }
 
 void
-audit_range_leave(struct audit *audit, struct claim *claim)
+audit_range_remove_claim(struct audit *audit, struct claim *claim)
 {
 	struct range *range = claim->range;
 
@@ -325,7 +325,7 @@ range_join(struct step *step, const struct change *change, const struct node *zn
 		range->known &= claim || step->audit->totals.whole;
 		if (!claim)
 			continue;
-		audit_range_leave(step->audit, claim);
+		audit_range_remove_claim(step->audit, claim);
 		claim->range = range;
 		range->held++;
 		task = claim->task;
@@ -365,7 +365,7 @@ range_check(struct step *step, const struct txn *txn, const struct node *nodes)
 		if (is_range(&nodes[i]))
 			range_join(step, &txn->changes[i], &nodes[i]);
 		else if ((claim = find_claim(step, &nodes[i])))
-			audit_range_leave(audit, claim);
+			audit_range_remove_claim(audit, claim);
 	}
 	while ((empty = audit->empty_ranges)) {
 		audit->empty_ranges = empty->next;

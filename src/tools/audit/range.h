@@ -19,6 +19,6 @@ void range_expand(struct step *step);
 /* Checks the range znodes after all changes are processed. txn and nodes are those from before range_expand(). */
 void range_check(struct step *step, const struct txn *txn, const struct node *nodes);
 /* Removes a claim from its range. If the range becomes empty, range_check() expects its znode to be deleted. */
-void audit_range_leave(struct audit *audit, struct claim *claim);
+void audit_range_remove_claim(struct audit *audit, struct claim *claim);
 void range_forget_all(struct audit *audit);
 void range_free(struct audit *audit);
