@@ -106,7 +106,13 @@ function connectionNotice({ errors }) {
 	if (serverLost) {
 		return notice(T.state.serverLost(page.status.host ?? location.hostname, asOf && duration(age(asOf))), [
 			T.state.ifStopped,
-			['zkq', 'web', '--http-address', `127.0.0.1:${location.port || 8642}`],
+			[
+				'zkq',
+				'web',
+				'--http-address',
+				`127.0.0.1:${location.port || 8642}`,
+				...(page.status.allow_actions ? ['--allow-actions'] : []),
+			],
 		]);
 	}
 	if (isZookeeperLost())

@@ -51,9 +51,17 @@ export function drawing(...order) {
 	};
 }
 
+const letterWidth = letter => (/[MW@%\u2e80-\uffff]/.test(letter) ? 14 : /[A-Z]/.test(letter) ? 9 : 7);
+
+/** The approximate width of a label in pixels. */
+export const textWidth = text => [...text].reduce((width, letter) => width + letterWidth(letter), 0);
+
 /** Cuts a label to about this many pixels. */
-export const fit = (text, width, length = Math.floor(width / 7)) =>
-	text.length > length ? text.slice(0, Math.max(1, length - 1)) + '…' : text;
+export function fit(text, width) {
+	if (textWidth(text) <= width) return text;
+	let used = textWidth('…');
+	return [...text].filter((letter, i) => (used += letterWidth(letter)) <= width || !i).join('') + '…';
+}
 
 const STEPS = [SECOND, 5 * SECOND, 15 * SECOND, MINUTE, 5 * MINUTE, 15 * MINUTE, HOUR, 3 * HOUR, 6 * HOUR, 12 * HOUR];
 

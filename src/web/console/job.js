@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // One job: its stages as a graph of squares, how many tasks ran over time, and the tasks that stand out.
 
-import { box, drawing, fit, horizontal, pointable, timeAxis, vertical } from './charts.js';
+import { box, drawing, fit, horizontal, pointable, textWidth, timeAxis, vertical } from './charts.js';
 import { h } from './dom.js';
 import { SECOND, date, duration, ms, now, number, stopwatch, sum, when } from './format.js';
 import { address, amend, page, param, pathId } from './page.js';
@@ -88,7 +88,7 @@ function layOut(stages, pitch) {
 		Math.max(
 			0,
 			...column.map(
-				({ count, stage }) => Math.max(count * pitch, 7 * stage.name.length) + GAP - COLUMN,
+				({ count, stage }) => Math.max(count * pitch, textWidth(stage.name)) + GAP - COLUMN,
 			),
 		),
 	);
@@ -299,19 +299,8 @@ const notableTable = job =>
 		task => task.member,
 	);
 
-/** job.get counts skipped and cancelled tasks as done. Returns a copy of its reply that counts them separately. */
-function separateSkipped(job) {
-	const separate = (part, skipped) => ({ ...part, done: Math.max(0, part.done - skipped), skipped });
-	const { skipped, cancelled } = job.task.job?.counts ?? { [job.task.state]: 1 };
-	const stages = job.stages.map(stage =>
-		separate(stage, Math.min(stage.done, (stage.states.split('c').length - 1) * job.per_square)),
-	);
-	return { ...separate(job, sum([skipped, cancelled])), stages };
-}
-
-export function render({ job: jobReply, schedule: reply }) {
-	if (!jobReply) return null;
-	const job = separateSkipped(jobReply);
+export function render({ job, schedule: reply }) {
+	if (!job) return null;
 	const { task, stages } = job;
 	const schedule = reply?.items[0];
 	const { max_running, max_fails } = task.job ?? {};
@@ -386,8 +375,8 @@ export function render({ job: jobReply, schedule: reply }) {
 			),
 			taskCommands(
 				task,
-				[job.kind === 'task' ? ['status'] : ['status', '--members']],
-				job.size - jobReply.done - job.failed,
+				[job.kind === 'task' ? ['status'] : ['status', '-a', '--members']],
+				job.size - job.done - job.skipped - job.failed,
 				job.failed,
 			),
 		),

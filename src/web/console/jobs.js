@@ -120,15 +120,16 @@ export function render({ list, overview, errors }) {
 	if (!list) return null;
 	const items = list.items.filter(item => !item.error);
 	const depth = Number(param('depth')) || MAX_EXAMINED;
+	const isFiltered = param('state') || FILTERS.some(param);
 	const total = list.matching ?? (Number(param('from')) || 0) + items.length + (list.truncated ? 1 : 0);
 	return [
 		headline(
-			S.title(total, list.unexamined || list.truncated, param('state') || FILTERS.some(param)),
-			overview && T.overview.totals(overview.summary),
+			S.title(total, list.unexamined || list.truncated, isFiltered),
+			!isFiltered && overview && T.overview.totals(overview.summary),
 		),
 		filters(),
 		table(
-			'jobs',
+			'jobs stack',
 			[
 				[
 					C.name,
@@ -140,7 +141,7 @@ export function render({ list, overview, errors }) {
 				[
 					null,
 					'26%',
-					'second',
+					'second below',
 					row =>
 						row.job
 							? progress(counts(row.job))
@@ -169,7 +170,7 @@ export function render({ list, overview, errors }) {
 					row => h('a', { href: amend({ queue: row.queue, from: 0 }) }, row.queue),
 				],
 				[C.started, 110, 'right second wide', row => when(row.started ?? row.claimed)],
-				[C.time, 90, 'right second wide', row => duration(runTime(row))],
+				[C.time, 90, 'right second', row => duration(runTime(row))],
 			],
 			items,
 			row => row.id,

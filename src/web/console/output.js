@@ -169,7 +169,8 @@ export function outputPane(task, attempt, attempts, end) {
 	const shown = attempts.find(each => each.attempt === attempt);
 	const isOpen = !end && shown && isLive(shown);
 	const stderr = [...log.lines.values()].filter(line => line.stream === 'stderr').length;
-	const option = (name, [label, off, on]) => h('span.wide', label, link(toggled(name), param(name) ? off : on));
+	const option = (name, [label, set, unset]) =>
+		h('span.wide', label, link(toggled(name), param(name) ? set : unset));
 	const download = `/v1/tasks/${encodeURIComponent(task.id)}/output?attempt=${attempt}`;
 	return h(
 		'div.output',

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // The overview: what needs attention, how the last day went, what is running, and what is waiting and why.
 
-import { box, drawing, fit, horizontal, pointable, timeAxis, vertical } from './charts.js';
+import { box, drawing, fit, horizontal, pointable, textWidth, timeAxis, vertical } from './charts.js';
 import { h } from './dom.js';
 import { DAY, HOUR, MINUTE, SECOND, UNKNOWN, age, duration, ms, now, number, when } from './format.js';
 import { address, jobAddress, page, param, taskAddress, toggled } from './page.js';
@@ -97,7 +97,7 @@ function annotate(picture, axis, problems, schedules, base) {
 	const flag = (name, time, kind) => {
 		const x = Math.round(axis.x(time)) + 0.5;
 		const text = fit(name, 170);
-		const width = 6.2 * text.length + 16;
+		const width = 0.9 * textWidth(text) + 16;
 		const collides = y =>
 			taken.some(
 				other =>
@@ -276,7 +276,7 @@ const manualTable = ({ manual, manual_more }) =>
 		'manual stack',
 		[
 			[C.manual, 0, '', row => S.manual[row.code](row, row.until && when(row.until))],
-			[C.by, 130, 'second', row => row.by],
+			[C.by, 130, 'second', S.by],
 			[C.why, '22%', 'second below', row => row.reason],
 			[C.since, 90, 'second right', row => duration(age(row.since))],
 			[null, '33%', 'right below', command],

@@ -14,6 +14,7 @@ const PER_SECTION = 5;
 const MAX_SCHEDULES = 100; // the most that schedule.list returns at once
 const TYPING_PAUSE = 150; // milliseconds without a key before tasks are looked up
 const FILTER = /\b(state|queue|name|worker|user|schedule|error|since|until):(\S+)/g;
+const MEMBER = /^(.+)(\[\d+\])$/; // as taskName() shows it
 const S = T.search;
 
 let search = null; // while the dialog is open
@@ -36,24 +37,26 @@ async function fetchInto(name, method, request, signal) {
 /** The filters of the task list that the query stands for: free text is a worker's name or part of a task's name. */
 function taskFilters({ filters, text }) {
 	if (allWorkers().some(([name]) => name === text)) return { worker: text, ...filters };
-	return text ? { name: `*${text.replace(/[[\]\\]/g, '\\$&')}*`, ...filters } : filters;
+	return text ? { name: `*${text.replace(MEMBER, '$1').replace(/[[\]\\]/g, '\\$&')}*`, ...filters } : filters;
 }
 
 function lookUpTasks(filters, text) {
 	search.controller?.abort();
 	const { signal } = (search.controller = new AbortController());
 	Object.assign(search, { byId: null, tasks: null, selected: 0 });
-	setTimeout(() => {
+	setTimeout(async () => {
 		if (signal.aborted || !search || !Object.keys(filters).length) return;
 		const request = listRequest(name => filters[name], PER_SECTION);
-		fetchInto('tasks', 'task.list', request, signal);
-		if (/^\S{4,}$/.test(text))
-			fetchInto(
-				'byId',
-				'task.list',
-				{ ids: [text], fields: request.fields, count: PER_SECTION },
-				signal,
-			);
+		const byName = fetchInto('tasks', 'task.list', request, signal);
+		const ids = /^\S{4,}$/.test(text) ? [text] : [];
+		const [, name, index] = MEMBER.exec(text) ?? [];
+		if (index) {
+			await byName;
+			for (const item of search?.tasks?.items ?? [])
+				if (item.job && item.name === name) ids.push(item.id + index);
+		}
+		if (ids.length && search)
+			fetchInto('byId', 'task.list', { ids, fields: request.fields, count: PER_SECTION }, signal);
 	}, TYPING_PAUSE);
 }
 

@@ -45,7 +45,7 @@ export const T = {
 	failure: task =>
 		task.error_line?.startsWith('exit code')
 			? task.error_line
-			: list([T.ending(task), task.error_line ?? task.reason], ': '),
+			: list([...new Set([T.ending(task), task.error_line ?? task.reason])], ': '),
 
 	run: 'Run',
 	copy: line => `Copy: ${line}`,
@@ -175,10 +175,11 @@ export const T = {
 
 	overview: {
 		title: n => (n ? attention(n, 'problem') : 'No problems.'),
-		totals: ({ running, waiting }, history) =>
+		totals: ({ running, waiting, held }, history) =>
 			list([
 				`${tasks(running)} running`,
 				`${number(waiting)} waiting`,
+				held && `${number(held)} held`,
 				history?.done > 0 &&
 					`${atLeast(history.partial, number(history.done))} done in the last 24 hours`,
 			]) + '.',
@@ -202,6 +203,7 @@ export const T = {
 			if (reason === 'QueuePaused' && queue) return `queue ${queue} is paused`;
 			return next ? `delayed; the next at ${time}` : (T.reasons[reason] ?? reason);
 		},
+		by: ({ code, count: n, by }) => by && (code === 'Held' && n > 1 ? `first: ${by}` : by),
 		manual: {
 			QueuePaused: (row, until) =>
 				`Queue ${row.subject} is paused` + (until ? ` until ${until}` : ''),
@@ -235,7 +237,14 @@ export const T = {
 				live
 					? task.started
 						? `${task.state} since ${when(task.started)}`
-						: list([task.state, T.reasons[task.reason]], ': ')
+						: list(
+								[
+									task.state,
+									task.reason !== 'Held' &&
+										T.reasons[task.reason],
+								],
+								': ',
+							)
 					: `${task.state} at ${when(task.ended)}`,
 				list([
 					`${number(done)} of ${tasks(size)} done`,
@@ -303,7 +312,7 @@ export const T = {
 
 	task: {
 		state: state => ({ dead: 'Failed (dead letter)', timeout: 'Timed out' })[state] ?? capitalize(state),
-		sentences,
+		delayed: (time, retry) => `${retry ? 'the next attempt' : 'it'} may start at ${time}`,
 		on: ' on ',
 		by: ' by ',
 		attempts: 'Attempts',
@@ -321,7 +330,7 @@ export const T = {
 		retriedAs: 'Retried as',
 		id: 'ID',
 		runTime: (time, live) => (live ? ` for ${time}` : ` after ${time}`),
-		message: text => `Message: ${text}`,
+		message: text => `message: ${text}`,
 		usual: time => `usual ${time}`,
 		limit: time => `limit ${time}`,
 		timeBar: (usual, limit) => `usual time ${usual}, limit ${limit}`,
@@ -335,8 +344,8 @@ export const T = {
 		title: 'Output',
 		find: 'Find in output',
 		download: 'Download',
-		time: ['time ', 'of day', 'since start'],
-		wrap: ['wrap ', 'off', 'on'],
+		time: ['time: ', 'since start', 'of day'],
+		wrap: ['wrap: ', 'off', 'on'],
 		attempt: n => `attempt ${n}`,
 		lines: n => count(n, 'line'),
 		stderr: (n, more) => `${number(n)}${more ? '+' : ''} on stderr`,
@@ -355,8 +364,8 @@ export const T = {
 	schedules: {
 		title: (n, total) => (n ? attention(n, 'schedule') : `${count(total, 'schedule')}, no problems.`),
 		summary: (shown, total, runs, more) =>
-			`${shown < total ? 'On this page, ' : ''}${count(shown, 'schedule')} ran ` +
-			`${atLeast(more, count(runs, 'time'))} in the last 24 hours.`,
+			capitalize(atLeast(more, count(runs, 'run'))) +
+			` in the last 24 hours${shown < total ? ' for the schedules on this page' : ''}.`,
 		none: ['No schedules yet.', 'A schedule runs a command at given times, like cron.'],
 		create: 'Run a command every five minutes',
 		all: 'All schedules',

@@ -47,20 +47,28 @@ export function watches({ explanation }) {
 	};
 }
 
+/** The phrases that explain the state of a task, without repeating it. */
+function reasonsOf(task) {
+	if (task.reason === 'Delayed' && task.delayed_until)
+		return [S.delayed(when(task.delayed_until, 8), task.attempts?.length)];
+	if (task.reason === 'Held') return [task.remedy];
+	if (task.reason in T.reasons) return [T.reasons[task.reason], task.remedy];
+	return [
+		markOf(task.state) === 'failed' && T.ending(task),
+		task.reason,
+		task.message && S.message(task.message),
+	];
+}
+
 function stateLine(task) {
-	const kind = markOf(task.state);
-	const color = { running: 'blue', failed: 'red' }[kind];
-	const why =
-		kind === 'waiting' || task.reason in T.reasons
-			? [T.reasons[task.reason], task.remedy]
-			: [kind === 'failed' && T.ending(task), task.reason, task.message && S.message(task.message)];
+	const color = { running: 'blue', failed: 'red' }[markOf(task.state)];
+	const why = reasonsOf(task).filter(phrase => phrase && phrase !== task.state);
 	return h(
 		'p',
 		h('b', { class: color }, S.state(task.state)),
 		task.worker && [S.on, workerLink(task.worker)],
 		runTime(task) >= 0 && S.runTime(stopwatch(runTime(task)), isLive(task)),
-		'. ',
-		second(S.sentences(why)),
+		why.length > 0 ? [': ', second(why.join('; '))] : '.',
 	);
 }
 
@@ -106,6 +114,10 @@ function details(task, job, stage) {
 		.match(/[^\s,]+/g)
 		?.slice(0, MAX_ATTEMPTS);
 	const schedule = task.schedule ?? job?.task.schedule;
+	const submitted = task.submitted ?? job?.task.submitted;
+	const submitter = schedule
+		? [T.schedule, ' ', link(scheduleAddress(schedule, task.queue), schedule)]
+		: (task.submitter ?? job?.task.submitter);
 	return facts([
 		[S.command, task.command && h('pre', { tabindex: 0 }, task.command)],
 		[S.directory, code(cwd)],
@@ -125,19 +137,7 @@ function details(task, job, stage) {
 		[T.column.queue, T.queue(task.queue, task.priority)],
 		[
 			S.submitted,
-			joined(
-				[
-					when(task.submitted ?? job?.task.submitted, 8),
-					schedule
-						? [
-								T.schedule,
-								' ',
-								link(scheduleAddress(schedule, task.queue), schedule),
-							]
-						: (task.submitter ?? job?.task.submitter),
-				],
-				S.by,
-			),
+			(submitted || submitter) && [submitted && when(submitted, 8), submitter && [S.by, submitter]],
 		],
 		[S.startsAt, task.delayed_until && when(task.delayed_until, 8)],
 		[S.heldBy, task.held && joined([task.held.by, task.held.reason], ': ')],
