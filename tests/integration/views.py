@@ -91,6 +91,20 @@ class Views(unittest.TestCase):
             repair("letter")
             self.fix(cluster, call, "DeadLetters")
 
+    def test_a_worker_that_is_down(self):
+        with Cluster() as cluster, api.Client(self, cluster, cluster.root) as call:
+            def titles():
+                return [problem["title"] for problem in call("cluster.overview")["problems"]]
+            cluster.dispatcher("d1")
+            cluster.worker("w1")
+            second = cluster.worker("w2")
+            cluster.ready(2)
+            cluster.result(*cluster.submit("--where=worker==w2", "true"))
+            second.kill()
+            cluster.wait(lambda: titles() == ["Worker w2 is down"], 60, "w2 is reported")
+            democlusters.zkq(cluster, "worker", "remove", "w2")
+            self.assertEqual(titles(), [])
+
     def test_a_watch_follows_a_busy_cluster(self):
         """Segments fill, close and are deleted, and tasks fail on one worker. No cached reply may stay behind."""
         with Cluster() as cluster, api.Client(self, cluster, cluster.root) as call, \

@@ -396,7 +396,9 @@ START_TEST(stages_have_a_character_for_each_member)
 	end_member(10, STATE_TIMEOUT);
 	end_member(11, STATE_SKIPPED);
 	end_job(true);
-	ck_assert_str_eq(get_stages("", "states"), "dfdcf c");
+	ck_assert_str_eq(get_stages("", "states done skipped"), "dfdcf:2:1 c:0:1");
+	ck_assert_int_eq(get_int(reply, "done", 0), 2);
+	ck_assert_int_eq(get_int(reply, "skipped", 0), 2);
 	ck_assert_int_eq(invoke("job.get", "{'id':'%s','first':2,'last':1}", job), ZKQ_EREQUEST);
 	ck_assert_int_eq(invoke("job.get", "{'id':'nothing'}"), ZKQ_ENOENT);
 	submit_one();

@@ -198,7 +198,7 @@ START_TEST(schedules_are_judged_by_their_last_runs)
 }
 END_TEST
 
-START_TEST(tasks_of_one_name_fail_every_time)
+START_TEST(tasks_of_one_name_keep_failing)
 {
 	start_daemons();
 	make_result(1, NULL, STATE_DONE, 9);
@@ -207,7 +207,7 @@ START_TEST(tasks_of_one_name_fail_every_time)
 	ck_assert_str_eq(problems(), "");
 	make_result(4, NULL, STATE_FAILED, 6);
 	ck_assert_str_eq(rows("problems", "title detail"),
-	    "import fails every time:exit 2: no such table (3 tasks in a row)");
+	    "import keeps failing:exit 2: no such table (3 tasks in a row)");
 	make_result(5, NULL, STATE_DONE, 5);
 	ck_assert_str_eq(problems(), "");
 }
@@ -284,6 +284,6 @@ int
 main(void)
 {
 	return RUN_TESTS("view", daemons_are_missing, waiting_tasks_add_up, a_pause_is_forgotten_if_it_has_no_end,
-	    every_setting_can_be_undone, schedules_are_judged_by_their_last_runs, tasks_of_one_name_fail_every_time,
+	    every_setting_can_be_undone, schedules_are_judged_by_their_last_runs, tasks_of_one_name_keep_failing,
 	    brief_schedules, future_runs_are_series, brief_workers, lists_in_pages_and_with_a_bounded_search);
 }

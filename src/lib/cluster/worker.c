@@ -215,7 +215,8 @@ struct roster_reader {
 	struct zkq_call *call;
 	roster_fn *each;
 	void *context;
-	enum rc rc; /* the result of listing the children */
+	json_t *skipped; /* a set of names whose records are not read; may be NULL */
+	enum rc rc;      /* the result of listing the children */
 };
 
 static void
@@ -226,38 +227,48 @@ on_roster(void *context, const struct zk_reply *reply)
 	if (reply->kind == REQ_LIST)
 		reader->rc = reply->rc;
 	for (int i = 0; reply->rc == RC_OK && i < reply->child_count; i++)
-		if (reply->children[i].kind == NODE_ROSTER_WORKER)
+		if (reply->children[i].kind == NODE_ROSTER_WORKER &&
+		    !get_bool(reader->skipped, reply->children[i].worker))
 			plan_get(&reader->call->plan, 0, 0, reply->children[i], REC_WORKER, false);
 	if (reply->rc == RC_OK && reply->kind == REQ_GET && !reply->bad)
 		reader->each(reader->context, reply->node.worker, &reply->record.worker,
 		    reply->stat.version > 0 ? reply->stat.mtime_ms : 0);
 }
 
+static int
+read_roster(struct roster_reader *reader)
+{
+	plan_list(&reader->call->plan, 0, 0, node_plain(NODE_ROSTER), false);
+	const int error = call_read(reader->call, on_roster, reader);
+	return error != ZKQ_OK || reader->rc == RC_NONODE ? error : error_of_rc(reader->rc);
+}
+
 int
 worker_read_roster(struct zkq_call *call, roster_fn *each, void *context)
 {
-	struct roster_reader reader = { .call = call, .each = each, .context = context };
-
-	plan_list(&call->plan, 0, 0, node_plain(NODE_ROSTER), false);
-	const int error = call_read(call, on_roster, &reader);
-	return error != ZKQ_OK || reader.rc == RC_NONODE ? error : error_of_rc(reader.rc);
+	return read_roster(&(struct roster_reader){ .call = call, .each = each, .context = context });
 }
 
-struct known_workers {
-	json_t *items;
-	json_t *names; /* the set of the names in items */
-};
-
 static void
-add_down_worker(void *context, const char *name, const struct rec_worker *record, int64_t down_ms)
+add_down_worker(void *array, const char *name, const struct rec_worker *record, int64_t down_ms)
 {
-	const struct known_workers *known = context;
-
-	if (get_bool(known->names, name))
-		return;
-	json_t *item = add_value(known->items, json_pack("{ss ss}", "name", name, "state", "down"));
+	json_t *item = add_value(array, json_pack("{ss ss}", "name", name, "state", "down"));
 	put_time(item, "since", down_ms);
 	add_identity(item, record);
+}
+
+int
+worker_add_down(struct zkq_call *call, json_t *array)
+{
+	struct roster_reader reader = {
+		.call = call, .each = add_down_worker, .context = array, .skipped = json_object()
+	};
+
+	for (size_t i = 0; i < json_array_size(array); i++)
+		put_bool(reader.skipped, get_string(json_array_get(array, i), "name"), true);
+	const int error = read_roster(&reader);
+	json_decref(reader.skipped);
+	return error;
 }
 
 struct listing {
@@ -313,13 +324,9 @@ static int
 read_workers_and_drains(struct zkq_call *call, bool down, json_t **array)
 {
 	int error = worker_read_all(call, array);
-	struct known_workers known = { *array, json_object() };
 
-	for (size_t i = 0; i < json_array_size(*array); i++)
-		put_bool(known.names, get_string(json_array_get(*array, i), "name"), true);
 	if (error == ZKQ_OK && down)
-		error = worker_read_roster(call, add_down_worker, &known);
-	json_decref(known.names);
+		error = worker_add_down(call, *array);
 	return error != ZKQ_OK ? error : worker_add_drains(call, *array);
 }
 

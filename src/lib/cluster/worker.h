@@ -12,6 +12,8 @@ json_t *describe_workers(const struct tree_snapshot *snapshot);
 int worker_read_all(struct zkq_call *call, json_t **array);
 /* Adds all drains to such an array, and the workers that have only a drain. Returns an error of call_read(). */
 int worker_add_drains(struct zkq_call *call, json_t *array);
+/* Adds the workers that are down to such an array. Returns an error of call_read(). */
+int worker_add_down(struct zkq_call *call, json_t *array);
 /* The arguments are valid during the call. down_ms: when a leader found the worker gone; 0 = none has yet. */
 typedef void roster_fn(void *context, const char *name, const struct rec_worker *record, int64_t down_ms);
 /* Calls each for every worker that the leader remembers, running or not. Returns an error of call_read(). */

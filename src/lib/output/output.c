@@ -711,7 +711,7 @@ get_output(struct zkq_call *call, const json_t *request)
 		return call_fail(call, ZKQ_EINVAL, "first_line: requires numbered");
 	/* The timeout applies to the whole call. */
 	call->polling = true;
-	output.error = resolve_one(call, output.options.id, &output.id);
+	output.error = resolve_prefix(call, output.options.id, &output.id);
 	if (output.error == ZKQ_OK) {
 		id_write(&output.id, complete_id);
 		output.options.id = complete_id;

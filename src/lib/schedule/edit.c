@@ -236,7 +236,7 @@ inherit_settings(struct edit *edit)
 
 	if (!edit->before || get_bool(edit->before, "removed"))
 		return call_fail(call, ZKQ_EREQUEST,
-		    "a command is missing: there is no schedule %s whose times could be changed", edit->name);
+		    "a command is missing: there is no schedule %s yet, and a new one needs a task or job", edit->name);
 	const int error = read_schedule(edit);
 	if (error != ZKQ_OK || !edit->text)
 		return error != ZKQ_OK ? error : ZKQ_ENOENT;

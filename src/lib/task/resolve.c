@@ -387,3 +387,17 @@ resolve_one(struct zkq_call *call, const char *text, struct task_id *id)
 	job_info_free(&job);
 	return error;
 }
+
+int
+resolve_prefix(struct zkq_call *call, const char *text, struct task_id *id)
+{
+	const size_t len = strcspn(text, "[");
+	json_t *ids = json_array();
+	int error = complete_id(call, arena_copy(&call->arena, text, len), ids);
+
+	if (error == ZKQ_OK)
+		error = resolve_one(call,
+		    arena_printf(&call->arena, "%s%s", json_string_value(json_array_get(ids, 0)), text + len), id);
+	json_decref(ids);
+	return error;
+}

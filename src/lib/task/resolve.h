@@ -28,3 +28,5 @@ typedef int selected_fn(void *context, const struct selected *task);
 int resolve_ids(struct zkq_call *call, const struct filter *filter, selected_fn *each, void *context);
 /* Parses a complete id, or "JOB[17]" with the complete id of a job. Returns ZKQ_ENOENT if text is neither. */
 int resolve_one(struct zkq_call *call, const char *text, struct task_id *id);
+/* Like resolve_one(), but first completes a unique prefix. Returns ZKQ_EAMBIGUOUS if several ids have it. */
+int resolve_prefix(struct zkq_call *call, const char *text, struct task_id *id);

@@ -248,6 +248,13 @@ plan_sample(struct job_view *view, int stage, uint32_t number, int weight)
 	    (struct sample){ .stage = stage, .number = number, .weight = weight };
 }
 
+/* part is a stage, or the whole job. */
+static int64_t
+count_ended(const json_t *part)
+{
+	return get_int(part, "done", 0) + get_int(part, "skipped", 0) + get_int(part, "failed", 0);
+}
+
 /*
  * Returns N such that every Nth member of the stage is sampled. N is a power of two, so that as a job progresses, its
  * sample needs no results that an earlier sample has left out.
@@ -256,7 +263,7 @@ static int
 sample_weight(const struct job_view *view, const json_t *stage)
 {
 	const json_t *reply = view->call->reply;
-	const int64_t started = get_int(reply, "done", 0) + get_int(reply, "failed", 0) + get_int(reply, "running", 0);
+	const int64_t started = count_ended(reply) + get_int(reply, "running", 0);
 	const int64_t size = get_int(stage, "size", 0);
 	int weight = 1;
 
@@ -270,14 +277,15 @@ static void
 examine_stage(struct job_view *view, json_t *stage, int index)
 {
 	const int weight = sample_weight(view, stage);
-	int done = 0, failed = 0, running = 0, position = 0;
+	int done = 0, skipped = 0, failed = 0, running = 0, position = 0;
 	uint32_t number;
 
 	for (struct numbers numbers = { .rest = get_string(stage, "numbers") }; numbers_next(&numbers, &number);) {
 		const char mark = look_up_member(view, number, NULL);
 		const bool runs = mark == 'r' || mark == 'R', in_sample = position++ % weight == 0;
 
-		done += mark == 'd' || mark == 'c';
+		done += mark == 'd';
+		skipped += mark == 'c';
 		failed += mark == 'f';
 		running += runs;
 		if (strchr("fRW", mark))
@@ -286,6 +294,7 @@ examine_stage(struct job_view *view, json_t *stage, int index)
 			plan_sample(view, index, number, in_sample ? weight : 0);
 	}
 	put_int(stage, "done", done);
+	put_int(stage, "skipped", skipped);
 	put_int(stage, "failed", failed);
 	put_int(stage, "running", running);
 	if (weight > 1)
@@ -409,7 +418,7 @@ put_times(struct job_view *view, json_t *stage, int index)
 		if (median_ms >= 0 && duration_ms(sample) > MAX(SLOW_FACTOR * median_ms, SLOW_MIN_MS))
 			add_notable(view, NOTABLE_SLOW, index, sample->number);
 	put_time(stage, "started", started_ms == NEVER ? 0 : started_ms);
-	if (get_int(stage, "done", 0) + get_int(stage, "failed", 0) == get_int(stage, "size", 0))
+	if (count_ended(stage) == get_int(stage, "size", 0))
 		put_time(stage, "ended", ended_ms);
 }
 
@@ -422,10 +431,9 @@ put_expected_times(const struct job_view *view, int64_t from_ms)
 	int64_t total = 0, before = 0;
 
 	EACH_ITEM (stage, view->stages)
-		total += get_int(stage, "size", 0) - get_int(stage, "done", 0) - get_int(stage, "failed", 0);
+		total += get_int(stage, "size", 0) - count_ended(stage);
 	EACH_ITEM (stage, from_ms && end_ms > from_ms ? view->stages : NULL) {
-		const int64_t left =
-		    get_int(stage, "size", 0) - get_int(stage, "done", 0) - get_int(stage, "failed", 0);
+		const int64_t left = get_int(stage, "size", 0) - count_ended(stage);
 
 		if (left && !get_time(stage, "started"))
 			put_time(stage, "expected_start", from_ms + (end_ms - from_ms) * before / total);
@@ -508,7 +516,7 @@ describe_single_task(struct job_view *view, const json_t *task)
 	const bool retried = json_array_size(json_object_get(task, "attempts")) > 0;
 	put_format(stage, "states", "%c", state < STATES ? mark_of(state, retried) : '?');
 	copy_members(stage, task, "name started ended");
-	copy_members(stage, view->call->reply, "size done failed running");
+	copy_members(stage, view->call->reply, "size done skipped failed running");
 	put_int(view->call->reply, "per_square", 1);
 	put_int(view->call->reply, "stages_more", 0);
 }
@@ -570,7 +578,7 @@ run_get(struct zkq_call *call, const json_t *request)
 
 	if (get_int(request, "first", 0) > get_int(request, "last", MEMBER_NUMBER_MAX))
 		return call_fail(call, ZKQ_EREQUEST, "first: must not be greater than last");
-	int error = resolve_one(call, get_string(request, "id"), &id);
+	int error = resolve_prefix(call, get_string(request, "id"), &id);
 	if (error == ZKQ_OK && token_is_member(id.token, NULL, NULL))
 		error = job_read_of_member(call, &id, &view.job);
 	if (error == ZKQ_OK) {

@@ -126,10 +126,10 @@ add_manual(struct overview *overview, const char *code, const char *subject)
 
 /*
  * Adds a row for the count held tasks of a queue, and plans the read of the first one's hold, which has its author and
- * reason.
+ * reason. holds counts a job once, whereas count includes its members.
  */
 static void
-add_holds(struct overview *overview, const struct task *first, int64_t count)
+add_holds(struct overview *overview, const struct task *first, int64_t holds, int64_t count)
 {
 	const struct task_id id = id_of(first);
 	char text[ID_MAX + 1];
@@ -139,9 +139,9 @@ add_holds(struct overview *overview, const struct task *first, int64_t count)
 	    node_hold(id.queue, id.seg, id.token), REC_REMARK, false);
 	json_t *row = add_manual(overview, "Held", id.queue);
 	put_int(row, "count", count);
-	PUT_COMMAND(row, "zkq", "release", count == 1 ? text : "-Q", count == 1 ? NULL : id.queue);
+	PUT_COMMAND(row, "zkq", "release", holds == 1 ? text : "-Q", holds == 1 ? NULL : id.queue);
 	put_action(row, "task.release",
-	    count == 1 ? json_pack("{s[s]}", "ids", text) : json_pack("{ss}", "queue", id.queue), count);
+	    holds == 1 ? json_pack("{s[s]}", "ids", text) : json_pack("{ss}", "queue", id.queue), count);
 }
 
 static void
@@ -160,7 +160,7 @@ static void
 examine_queue(struct overview *overview, const struct queue *queue)
 {
 	const struct task *first_held = NULL;
-	int64_t held = 0;
+	int64_t holds = 0, held = 0;
 
 	for (const struct segment *segment = queue->segments; segment; segment = segment->hh.next)
 		for (uint32_t i = 0; i < segment->task_count; i++) {
@@ -171,11 +171,14 @@ examine_queue(struct overview *overview, const struct queue *queue)
 				add_waiting(overview, task);
 			else if (task->is_job || !task->job)
 				add_running(overview, task);
-			if (state == STATE_HELD && condition_holds(task) && (task->is_job || !task->job) && held++ == 0)
+			if (state != STATE_HELD || !condition_holds(task) || (task->job && !task->is_job))
+				continue;
+			held += task->job ? task->job->live - task->job->claimed : 1;
+			if (holds++ == 0)
 				first_held = task;
 		}
-	if (held)
-		add_holds(overview, first_held, held);
+	if (holds)
+		add_holds(overview, first_held, holds, held);
 }
 
 static void
@@ -346,6 +349,8 @@ read_parts(struct cluster_facts *facts)
 	put_real(summary, "slots_used", used);
 	json_object_set(summary, "failed", json_object_get(facts->failures, "tasks"));
 	json_object_set(summary, "failed_unexamined", json_object_get(facts->failures, "unexamined"));
+	if (error == ZKQ_OK)
+		error = ignore_denial(worker_add_down(call, parts->workers));
 	if (error == ZKQ_OK)
 		error = ignore_denial(worker_add_drains(call, parts->workers));
 	if (error == ZKQ_OK && json_array_size(parts->schedules) <= SCHEDULES_MAX)

@@ -20,8 +20,10 @@
 #include "lib/view/workers.h"
 
 #define PROBLEMS_MAX 20
-/* Tasks of one name fail every time if this many have failed alike since the last success. */
+/* Tasks of one name keep failing if this many have failed alike since the last success. */
 #define FAILURES_MIN 3
+/* The name of every script that was sent without one, so it does not identify a piece of work. */
+#define UNNAMED_SCRIPT "script"
 #define DOCTOR_INTERVAL_MS 300000
 /* While a finding is shown as a problem, the doctor runs more often, so that the repair shows soon. */
 #define DOCTOR_RECHECK_MS 60000
@@ -57,8 +59,8 @@ add_failing_tasks(const struct cluster_facts *facts, json_t *problems)
 		const json_t *last = json_object_get(group, "last");
 		const char *name = get_string(last, "name");
 
-		if (!name || get_int(group, "name_count", 0) != 1 || get_int(group, "schedule_count", 0) ||
-		    json_object_get(last, "member"))
+		if (!name || strcmp(name, UNNAMED_SCRIPT) == 0 || get_int(group, "name_count", 0) != 1 ||
+		    get_int(group, "schedule_count", 0) || json_object_get(last, "member"))
 			continue;
 		const int64_t success_ms = failure_last_success(facts->call->handle, get_string(last, "queue"), name);
 		const int64_t count = count_failures_after(facts->failures, group, success_ms);
@@ -184,6 +186,30 @@ find_worker_problem(const struct cluster_facts *facts, json_t *problems, const j
 	failure = failure ? failure : find_failure_on(facts->failures, "groups", name);
 	return problem_new(PROBLEM_WORKER_FAILING, "worker", name, 0, "Tasks of queue %s fail only on this worker%s%s",
 	    queue, failure ? ": " : "", failure ? describe_failure(&facts->call->arena, failure, NULL) : "");
+}
+
+/* One row names the last worker that went down, because a shrinking cluster may have many. A drain shows intent. */
+static void
+add_down_workers(const struct cluster_facts *facts, json_t *problems)
+{
+	const json_t *last = NULL;
+	int others = -1;
+
+	EACH_ITEM (worker, facts->parts.workers) {
+		if (!has_string(worker, "state", "down") || json_object_get(worker, "drain") ||
+		    get_time(worker, "since") < link_wall_ms() - FAILURES_PERIOD_MS)
+			continue;
+		others++;
+		if (get_time(worker, "since") > get_time(last, "since"))
+			last = worker;
+	}
+	if (!last)
+		return;
+	json_t *row = problem_new(PROBLEM_WORKER_DOWN, "worker", get_string(last, "name"), get_time(last, "since"),
+	    "%sStart it again, or dismiss it with zkq worker remove",
+	    others ? arena_printf(&facts->call->arena, "%d other worker%s also went down. ", others, plural_s(others))
+		   : "");
+	put_worker_step(add_value(problems, row), last);
 }
 
 static void
@@ -330,6 +356,7 @@ problems_describe(const struct cluster_facts *facts)
 		if (row)
 			put_worker_step(add_value(problems, row), worker);
 	}
+	add_down_workers(facts, problems);
 	EACH_ITEM (row, call->handle->findings)
 		json_array_append(has_string(row, "level", "advice") ? advice : problems, row);
 	sort_rows(problems, "severity");

@@ -68,7 +68,8 @@ keep_change_time(void *context, const struct zk_reply *reply)
 int
 put_progress(struct zkq_call *call, json_t *row, const json_t *task, struct job_info *job)
 {
-	const int64_t done = count_states(task, (const char *[]){ "done", "cancelled", "skipped", "discarded", NULL });
+	const int64_t done = count_states(task, (const char *[]){ "done", NULL });
+	const int64_t skipped = count_states(task, (const char *[]){ "cancelled", "skipped", "discarded", NULL });
 	const int64_t failed =
 	    count_states(task, (const char *[]){ "failed", "timeout", "lost", "dead", "expired", NULL });
 	const int64_t running = count_states(task, (const char *[]){ "running", "stopping", NULL });
@@ -82,6 +83,7 @@ put_progress(struct zkq_call *call, json_t *row, const json_t *task, struct job_
 	put_string(row, "kind", is_job ? find_kind(job) : "task");
 	put_int(row, "size", size);
 	put_int(row, "done", done);
+	put_int(row, "skipped", skipped);
 	put_int(row, "failed", failed);
 	put_int(row, "running", running);
 	if (error != ZKQ_OK || !is_job || job->summary || !running || done + failed == 0)
@@ -92,7 +94,7 @@ put_progress(struct zkq_call *call, json_t *row, const json_t *task, struct job_
 	 */
 	plan_exists(&call->plan, 0, 0, node_job(NODE_JOB, id.queue, id.token), false);
 	error = call_read(call, keep_change_time, &changed_ms);
-	const double share = ((double)(done + failed) + (double)(running - 1) / 2) / (double)size;
+	const double share = ((double)(done + failed) + (double)(running - 1) / 2) / (double)(size - skipped);
 	const int64_t end_ms = started_ms + (int64_t)((double)(changed_ms - started_ms) / share);
 	if (started_ms && end_ms > link_wall_ms())
 		put_time(row, "expected_end", end_ms - end_ms % END_STEP_MS + END_STEP_MS);

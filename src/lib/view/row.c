@@ -18,7 +18,7 @@ static const struct {
 	[PROBLEM_NO_LEADER] = { "NoLeader", "error", "No ", " is running" },
 	[PROBLEM_NO_WORKER] = { "NoWorker", "error", "No ", " is running" },
 	[PROBLEM_DOCTOR_ERROR] = { NULL, "error", "Problem with ", "" },
-	[PROBLEM_ALWAYS_FAILS] = { "AlwaysFails", "error", "", " fails every time" },
+	[PROBLEM_ALWAYS_FAILS] = { "AlwaysFails", "error", "", " keeps failing" },
 	[PROBLEM_SCHEDULE_INVALID] = { "ScheduleInvalid", "error", "Schedule ", " is invalid" },
 	[PROBLEM_SCHEDULE_FAILED] = { "ScheduleFailed", "error", "The last run of ", " failed" },
 	[PROBLEM_SCHEDULE_MISSED] = { "ScheduleMissed", "warning", "Schedule ", " missed a run" },
@@ -31,6 +31,7 @@ static const struct {
 	[PROBLEM_SCHEDULE_PAUSED] = { "SchedulePaused", "warning", "Schedule ", " is still paused" },
 	[PROBLEM_SCHEDULE_OVERDUE] = { "ScheduleOverdue", "warning", "Schedule ", " is overdue" },
 	[PROBLEM_DEAD_LETTERS] = { "DeadLetters", "warning", "Queue ", " has dead letters" },
+	[PROBLEM_WORKER_DOWN] = { "WorkerDown", "warning", "Worker ", " is down" },
 	[PROBLEM_QUEUE_UNREADABLE] = { "QueueUnreadable", "warning", "Queue ", " cannot be read" },
 	[PROBLEM_DOCTOR_WARNING] = { NULL, "warning", "Problem with ", "" },
 };
