@@ -125,11 +125,11 @@ sign_in(struct exchange *exchange)
 
 	if (!body)
 		return false;
-	const bool valid = get_string(body, "key") && link_key_matches(get_string(body, "key"));
+	const bool given = get_string(body, "key"), valid = given && link_key_matches(get_string(body, "key"));
 	json_decref(body);
 	if (!valid)
-		return exchange_fail(exchange, "Unauthorized",
-		    "wrong link key; 'zkq web --print-link' prints the link");
+		return exchange_fail(exchange, "Unauthorized", "%s; 'zkq web --print-link' prints the link",
+		    given ? "wrong link key" : "the body must have the link key as its member \"key\"");
 	set_cookie(exchange, link_key_cookie());
 	return true;
 }

@@ -73,7 +73,7 @@ format_http_error(int status, const char *why)
 	if (status == 413) {
 		put_string(error, "code", "TooLarge");
 		put_format(error, "message",
-		    "the request body is larger than %s (--max-body), or its chunks are malformed",
+		    "the request body is larger than %s (--max-body); invalid chunked encoding also causes this error",
 		    size_short(settings.max_body, size));
 	}
 	char *text = format_json(reply);

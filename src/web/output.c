@@ -9,17 +9,38 @@
 
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
+#include "base/conf.h"
 #include "base/exit_codes.h"
 #include "core/util/alloc.h"
+#include "io/timer.h"
 #include "web/handlers.h"
+#include "web/settings.h"
 
 #define TEXT "text/plain; charset=utf-8"
+/* A silent task is queried after this time, and then at doubling intervals, so that short tasks cost no query. */
+#define QUERY_FIRST_MS 3000
+#define QUERY_INTERVAL_MAX_MS 30000
+/* The reasons for waiting that pass within moments, and are not worth a line. */
+#define TRANSIENT_REASONS "Cancelling Inbox NotStarted Ready Submitting TakingOver Unknown"
+
+/* Reports why a followed task waits. It outlives its exchange while a query is running. */
+struct reporter {
+	struct exchange *exchange; /* NULL = stopped */
+	struct session *session;
+	struct zkq_call *query;
+	struct timer *timer;
+	int64_t interval_ms;
+	char reason[32]; /* the code that was reported last */
+};
 
 struct download {
 	const char *type;
 	bool mid_line; /* the last byte sent was not a newline */
+	bool active;   /* data was sent since the reporter last ran */
 	char id[ZKQ_ID_SIZE];
+	struct reporter *reporter;
 };
 
 bool
@@ -40,6 +61,7 @@ on_data(struct exchange *exchange, json_t *item)
 	if (len && exchange_stream(exchange, download->type)) {
 		http_stream_send(exchange->http, data, len);
 		download->mid_line = data[len - 1] != '\n';
+		download->active = true;
 	}
 	free(data);
 }
@@ -116,6 +138,79 @@ static void __attribute__((format(printf, 2, 3))) send_line(struct exchange *exc
 }
 
 static void
+free_reporter(struct reporter *reporter)
+{
+	timer_free(reporter->timer);
+	session_release(reporter->session, 0);
+	free(reporter);
+}
+
+static void
+stop_reporter(struct exchange *exchange)
+{
+	struct download *download = exchange->state;
+	struct reporter *reporter = download->reporter;
+
+	if (!reporter)
+		return;
+	download->reporter = NULL;
+	reporter->exchange = NULL;
+	if (reporter->query)
+		session_cancel(reporter->session, reporter->query);
+	else
+		free_reporter(reporter);
+}
+
+static void
+on_explained(void *context, int error, json_t *reply)
+{
+	struct reporter *reporter = context;
+	const json_t *task = json_array_get(json_object_get(reply, "items"), 0);
+	const char *remedy = get_string(task, "remedy"), *reason = remedy ? get_string(task, "reason_code") : NULL;
+
+	reporter->query = NULL;
+	if (!reporter->exchange) {
+		free_reporter(reporter);
+		return;
+	}
+	if (reason && reporter->exchange->http && !has_word(TRANSIENT_REASONS, reason) &&
+	    strcmp(reason, reporter->reason) != 0)
+		send_line(reporter->exchange, "waiting (%s): %s", reason, remedy);
+	if (error == ZKQ_OK)
+		snprintf(reporter->reason, sizeof reporter->reason, "%s", reason ? reason : "");
+	reporter->interval_ms = MIN(2 * reporter->interval_ms, QUERY_INTERVAL_MAX_MS);
+	timer_set(reporter->timer, reporter->interval_ms);
+}
+
+static void
+on_query_due(void *context)
+{
+	struct reporter *reporter = context;
+	struct download *download = reporter->exchange->state;
+
+	if (!download->active)
+		reporter->query = session_call(reporter->session, "task.explain",
+		    json_pack("{s[s] sb}", "ids", download->id, "brief", true), NULL, on_explained, reporter);
+	if (!reporter->query)
+		timer_set(reporter->timer, reporter->interval_ms);
+	download->active = false;
+}
+
+static void
+start_reporter(struct exchange *exchange)
+{
+	struct reporter *reporter = xmalloc(sizeof *reporter);
+
+	*reporter = (struct reporter){ .exchange = exchange,
+		.session = session_retain(exchange->session),
+		.timer = timer_new(settings.base, on_query_due, reporter),
+		.interval_ms = QUERY_FIRST_MS };
+	timer_set(reporter->timer, reporter->interval_ms);
+	((struct download *)exchange->state)->reporter = reporter;
+	exchange->on_free = stop_reporter;
+}
+
+static void
 on_task_end(struct exchange *exchange, json_t *reply)
 {
 	const json_t *task = json_object_get(reply, "task"), *incomplete = json_object_get(reply, "incomplete");
@@ -124,6 +219,7 @@ on_task_end(struct exchange *exchange, json_t *reply)
 	const bool output_lost = incomplete && !json_object_get(task, "job");
 	const int code = output_lost && task_exit_code(task) == EXIT_OK ? EXIT_ZKQ_ERROR : task_exit_code(task);
 
+	stop_reporter(exchange);
 	if (output_lost)
 		send_line(exchange, "%s", get_string(incomplete, "message"));
 	if (reason && code != EXIT_OK && !has_string(task, "state", reason))
@@ -143,6 +239,7 @@ follow_submitted(struct exchange *exchange, const char *id, bool existed)
 	if (!exchange_stream(exchange, TEXT))
 		return;
 	send_line(exchange, existed ? "submitted earlier with this idempotency key" : "submitted");
+	start_reporter(exchange);
 	exchange_call(exchange, "task.output", json_pack("{ss sb sb}", "id", id, "follow", true, "raw", true),
 	    on_task_end);
 }

@@ -99,7 +99,8 @@ find_route(struct exchange *exchange)
 		first++;
 	if (first == ROUTES_END || !match_path(first->path, path, exchange->parameters) ||
 	    (first->serve == serve_method && !spec_method(get_string(exchange->parameters, "method"))))
-		return exchange_fail(exchange, "NotFound", "%.200s is not served over HTTP; see zkq-http(7)", path);
+		return exchange_fail(exchange, "NotFound",
+		    "%.200s: no such page or route; the console is at /, and zkq-http(7) lists the routes", path);
 	for (const struct route *route = first; route < ROUTES_END && strcmp(route->path, first->path) == 0; route++) {
 		if (strcmp(route->verb, verb) == 0)
 			exchange->route = route;

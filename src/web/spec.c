@@ -13,6 +13,8 @@
 #include <math.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
+#include <time.h>
 
 #include "base/conf.h"
 #include "base/duration.h"
@@ -102,6 +104,9 @@ find_parameter(const json_t *operation, const char *name)
 	return NULL;
 }
 
+/* Holds a description of valid text that is not a constant, until the next parameter is converted. */
+static char expectation[160];
+
 static json_t *
 convert_number(const json_t *schema, const char *text, const char **expected)
 {
@@ -113,10 +118,26 @@ convert_number(const json_t *schema, const char *text, const char **expected)
 	*expected = integer ? "an integer" : "a number";
 	if (!*text || *end || !(fabs(number) <= 0x1p53))
 		return NULL;
-	*expected = "a number in the range that /v1/openapi.json gives";
+	if (minimum && maximum)
+		snprintf(expectation, sizeof expectation, "%.15g to %.15g", json_number_value(minimum),
+		    json_number_value(maximum));
+	else
+		snprintf(expectation, sizeof expectation, "at %s %.15g", minimum ? "least" : "most",
+		    json_number_value(minimum ? minimum : maximum));
+	*expected = expectation;
 	if ((minimum && number < json_number_value(minimum)) || (maximum && number > json_number_value(maximum)))
 		return NULL;
 	return number == (double)(json_int_t)number ? json_integer((json_int_t)number) : json_real(number);
+}
+
+static json_t *
+time_ago(int64_t ms)
+{
+	const time_t then = MAX(1, time(NULL) - ms / 1000);
+	char text[sizeof "2026-11-20T08:30:00Z"];
+	struct tm parts;
+
+	return json_stringn(text, strftime(text, sizeof text, "%FT%TZ", gmtime_r(&then, &parts)));
 }
 
 /* Returns a new value, or NULL and a description of valid text in *expected. */
@@ -135,9 +156,17 @@ convert_value(const json_t *schema, const char *text, const char **expected)
 		return yes || has_word("0 false", text) ? json_boolean(yes) : NULL;
 	}
 	if (has_string(schema, "format", "zkq-duration")) {
-		*expected = "a duration such as 90, 30s or 1h30m";
-		return duration_parse(text, &ms) ? NULL : json_real((double)ms / 1000);
+		const char *problem = duration_parse(text, &ms);
+
+		if (!problem)
+			return json_real((double)ms / 1000);
+		snprintf(expectation, sizeof expectation, "a duration such as 90, 30s or 1h30m (%s)", problem);
+		*expected = expectation;
+		return NULL;
 	}
+	/* A duration with a unit means that long ago. libzkq validates all other times. */
+	if (has_string(schema, "format", "date-time") && strpbrk(text, "smhd") && !duration_parse(text, &ms))
+		return time_ago(ms);
 	if (has_string(schema, "format", "zkq-size")) {
 		*expected = "a size such as 512M or 16G";
 		return size_parse(text, &bytes) ? NULL : json_integer((json_int_t)bytes);

@@ -28,6 +28,12 @@ read_definitions(struct exchange *exchange)
 		put_bytes(add_value(definitions, json_object()), "script", body, len);
 		return definitions;
 	}
+	if (len >= 3 && memcmp(body, "\xef\xbb\xbf", 3) == 0) {
+		exchange_fail(exchange, "Usage",
+		    "the body begins with a byte order mark; save it as UTF-8 without BOM");
+		json_decref(definitions);
+		return NULL;
+	}
 	do {
 		json_t *definition = json_loadb(body + offset, len - offset,
 		    JSON_ALLOW_NUL | JSON_REJECT_DUPLICATES | JSON_DISABLE_EOF_CHECK, &error);

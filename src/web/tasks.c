@@ -133,10 +133,17 @@ on_selection_end(struct exchange *exchange, json_t *reply)
 void
 serve_task_list(struct exchange *exchange)
 {
+	const char *cursor = get_string(exchange->parameters, "cursor");
+
+	/* An id has the form QUEUE.SEGMENT.TOKEN. */
+	if (cursor && *cursor && strchr(cursor, '.') == strrchr(cursor, '.')) {
+		exchange_fail(exchange, "Usage", "cursor: expected the next_cursor of the previous page");
+		return;
+	}
 	struct page *page = exchange->state = xcalloc(1, sizeof *page);
 	json_t *request = json_copy(exchange->parameters);
 
-	page->cursor = get_string(exchange->parameters, "cursor");
+	page->cursor = cursor;
 	page->size = (size_t)get_int(exchange->parameters, "limit", PAGE_SIZE_DEFAULT);
 	page->ids = json_array();
 	json_object_del(request, "cursor");

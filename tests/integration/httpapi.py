@@ -46,7 +46,8 @@ class Tasks(unittest.TestCase):
             self.assertRegex(run("#!/bin/sh\nkill -9 $$\n").stdout, r"exit code 137\n$")
             self.assertRegex(run(json.dumps({"tasks": [TRUE, {"argv": ["false"]}]})).stdout, r"failed, exit code 1\n$")
             for script, reason in (("echo hi\n", "begins with #!"), ("#!/bin/shecho hi", "--data-binary"),
-                                   ("#!/bin/sh\r\n", "carriage return"), ("#!/bin/sh\n#ZKQ --cpus=2\n", "#ZKQ")):
+                                   ("#!/bin/sh\r\n", "carriage return"), ("\ufeff#!/bin/sh\n", "byte order mark"),
+                                   ("#!/bin/sh\n#ZKQ --cpus=2\n", "#ZKQ")):
                 done = run(script)
                 self.assertEqual(done.returncode, 22)
                 self.assertIn(reason, done.stdout)
@@ -59,6 +60,38 @@ class Tasks(unittest.TestCase):
             open_gate(cluster)
             output = web("GET", response.headers["Location"] + "/output?follow=1&stream=stdout&from=3")
             self.assertEqual((output.body, output.complete), (b"ly\nlate\n", True))
+
+    def test_run_reports_why_the_task_waits(self):
+        with serve() as (_, web):
+            connection = web.send("POST", "/v1/queues/default/run?cpus=999", "#!/bin/sh\ntrue\n")
+            response = connection.getresponse()
+            response.readline()
+            self.assertRegex(response.readline(), rb"^zkq: task \S+: waiting \(NoMatch\): .*needs 999")
+            web("POST", response.headers["Location"] + "/cancel")
+            self.assertIn(b"never started", response.readline())
+            self.assertIn(b"cancelled, exit code", response.readline())
+            connection.close()
+
+    def test_proposed_commands(self):
+        """Scripts cannot be retried, unnamed ones are unrelated, and a release counts the members of jobs."""
+        with serve() as (cluster, web):
+            script = "#!/bin/sh\necho broken >&2; exit 1\n"
+            for query in [""] * 3 + ["&name=check"] * 3:
+                last = web.submit(script, "?wait=1m" + query)["id"]
+                if not query:
+                    self.assertNotIn("AlwaysFails", [row["code"] for row in web("POST", "/v1/cluster.overview")["problems"]])
+            group, = web("POST", "/v1/failure.list")["groups"]
+            self.assertEqual((group["count"], group["retryable"], group["command"][1]), (6, 0, "logs"))
+            self.assertNotIn("action", group)
+            self.assertEqual(web("GET", "/v1/tasks/%s/output" % last[:-4]).body, b"broken\n")
+            # The result of a job keeps its script.
+            web.submit({"defaults": {"script": script}, "tasks": [{"array": "1-2"}]}, "?wait=1m")
+            action = web("POST", "/v1/failure.list")["groups"][0]["action"]
+            retried = [item for item in web("POST", "/v1/task.retry", action["request"])["items"] if "error" not in item]
+            self.assertEqual((action["count"], len(retried)), (2, 2))
+            web.submit(HELD)
+            cluster.submit("--hold", "--array=1-5", "true")
+            self.assertEqual([row["action"]["count"] for row in web("POST", "/v1/cluster.overview")["manual"]], [6])
 
     def test_submit(self):
         with serve() as (cluster, web):
@@ -113,6 +146,9 @@ class Tasks(unittest.TestCase):
                     self.assertEqual(web("POST", "/v1/tasks/%s/cancel" % cursor, status=409).code, "Ended")
             self.assertEqual(listed, sorted(ids))
             self.assertEqual(web("GET", "/v1/tasks?name=other")["items"], [])
+            self.assertEqual([len(web("GET", "/v1/tasks?%s=2h" % name)["items"]) for name in ("since", "until")], [6, 0])
+            web("GET", "/v1/tasks?cursor=zz", status=400)
+            self.assertIn("1 to 1000", web("GET", "/v1/tasks?limit=0", status=400)["error"]["message"])
             task = "/v1/tasks/" + listed[0]
             self.assertEqual(web("GET", task + "/explain")["reason_code"], "Held")
             self.assertEqual(web("GET", task + "/output", status=409).code, "NotStarted")

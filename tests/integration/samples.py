@@ -52,7 +52,7 @@ EXCEPTIONS = {  # page, begin of the sample: why it is not run
     ("README.md", "sudo apt install"): ETC,
     ("README.md", "$ zkq run --all-workers"): "needs workers with a role; rolling.py runs it",
     ("README.md", " zkq, libzkq, zkCli"): DRAWING,
-    ("zkq-http.7", "curl ... | tee log"): "part of a script; httpapi.py checks the line that it reads",
+    ("zkq-http.7", "set -o pipefail"): "part of a script; httpapi.py checks the line that it reads",
     ("zkq-http.7", '{"script":'): "a request body; httpapi.py sends such bodies",
     ("zkq-web.1", "$ zkq web\n"): "never ends, and uses a fixed port",
     ("zkq-web.1", "$ ssh "): "needs an SSH server",
