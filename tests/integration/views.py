@@ -114,12 +114,12 @@ class Views(unittest.TestCase):
             cluster.worker("bad")
             cluster.ready(2)
             replies, deadline = [], time.monotonic() + 120
+            tasks = [{"argv": ["sh", "-c", 'test "$ZKQ_WORKER" = good'], "retries": 20, "retry_delay": 0}] * 40
 
             def is_final(item):
                 if not replies:
                     other("job.submit", job={"tasks": [{"noop": True, "array": "1-1200"}]})
-                    other("task.submit", tasks=[{"argv": ["sh", "-c", 'test "$ZKQ_WORKER" = good'], "retries": 20,
-                                                 "retry_delay": 0}] * 40)
+                    other("task.submit", tasks=tasks)
                 if "reply" in item:
                     replies.append(item["reply"])
                 fresh = other("cluster.overview")
@@ -128,6 +128,12 @@ class Views(unittest.TestCase):
                     replies[-1][key] == fresh[key] for key in ("running", "waiting", "queues")) and all(
                     replies[-1]["summary"][key] == fresh["summary"][key] for key in ("results", "failed", "slots_used"))
             call("cluster.watch", method="cluster.overview", interval_seconds=0.1, until=is_final)
+
+            # The bad worker may have been busy with the job, so that it got none of the tasks.
+            def is_failing():
+                other("task.wait", ids=[item["id"] for item in other("task.submit", tasks=tasks)["items"]])
+                return "WorkerFailing" in [problem["code"] for problem in other("cluster.overview")["problems"]]
+            cluster.wait(is_failing, 60, "the bad worker is reported")
             self.fix(cluster, other, "WorkerFailing")
             self.assertEqual([row["subject"] for row in other("cluster.overview")["manual"]], ["bad"])
 
