@@ -82,7 +82,10 @@ make_result(int number, const char *schedule, enum task_state state, int minutes
 	make_record(&node, &record);
 }
 
-/* Creates a schedule with a run for each of the last hours: d = done, f = failed, m = missed, s = skipped. */
+/*
+ * Creates a schedule with a run for each of the last hours: d = done, f = failed, m = missed, s = skipped.
+ * n is a run that has just been created, and whose task is not visible yet.
+ */
 static void
 make_schedule(const char *name, const char *runs)
 {
@@ -99,7 +102,11 @@ make_schedule(const char *name, const char *runs)
 			.reason = runs[i] == 'm' ? NO_TASK_LATE : NO_TASK_OVERLAP };
 		if (runs[i] == 'm' || runs[i] == 's')
 			continue;
-		make_result(++number, name, runs[i] == 'd' ? STATE_DONE : STATE_FAILED, (count - i) * 60 - 1);
+		number++;
+		if (runs[i] == 'n')
+			last[i].at_ms += 60 * MINUTE_MS;
+		else
+			make_result(number, name, runs[i] == 'd' ? STATE_DONE : STATE_FAILED, (count - i) * 60 - 1);
 		snprintf(ids_of_runs[i], ZKQ_ID_SIZE, "default.0.%012d", number);
 		last[i] = (struct rec_run){ .at_ms = last[i].at_ms, .id = ids_of_runs[i] };
 	}
@@ -182,6 +189,7 @@ START_TEST(schedules_are_judged_by_their_last_runs)
 		{ "dmd", "" },
 		{ "dds", "" },
 		{ "fdf", "ScheduleFailed:1" },
+		{ "ffn", "AlwaysFails:2" },
 		{ "fdfsfmf", "AlwaysFails:3" },
 		{ "ddm", "ScheduleMissed:-" },
 	};

@@ -27,6 +27,8 @@
 #define PAGE_RUNS 1000
 /* The runs of the last day are shown, but at least this many. */
 #define RUNS_SHOWN_MIN 14
+/* A run this recent that has neither a task nor a result was created after the snapshot was taken. */
+#define NEW_RUN_MS 60000
 
 struct evaluation {
 	struct zkq_call *call;
@@ -102,6 +104,11 @@ on_run(void *context, const struct zk_reply *reply)
 	dead.kind = NODE_DEAD;
 	if (reply->rc == RC_NONODE && reply->node.kind == NODE_RESULT)
 		plan_get(&evaluation->call->plan, 0, reply->arg, dead, REC_RESULT, false);
+	if (reply->rc == RC_NONODE && reply->node.kind == NODE_DEAD &&
+	    get_time(run, "at") > link_wall_ms() - NEW_RUN_MS) {
+		put_string(run, "state", "waiting");
+		plan_runs(evaluation, position, index + 1);
+	}
 	if (reply->rc != RC_OK || reply->bad)
 		return;
 	if (reply->node.kind == NODE_CLAIM) {
