@@ -196,7 +196,8 @@ static const struct field step_fields[] = { TIME(rec_step, "start", start_ms), F
 	END };
 
 static const struct field history_fields[] = { LIST(rec_history, "steps", steps, step_count, step_fields,
-						   .most = HISTORY_STEPS, .phrase = "must be an array of steps"),
+						   .most = HISTORY_STEPS,
+						   .phrase = "must be an array of ten-minute steps"),
 	END };
 
 static const struct field root_fields[] = { FIELD(rec_root, "format", format, .required = true, .always = true),

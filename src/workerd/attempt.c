@@ -850,7 +850,7 @@ handle_kill(struct attempt *attempt, const struct watchdog_message *report)
 {
 	attempt->outcome.paused_seconds = (double)report->paused_ms / 1000;
 	if (report->kind == WATCHDOG_FENCED)
-		attempt_fence(attempt, attempt->paused ? "its pause limit has been reached" : ATTEMPT_LEASE_ENDED);
+		attempt_fence(attempt, attempt->paused ? "paused for longer than --pause-limit" : ATTEMPT_LEASE_ENDED);
 	else if (attempt_is_alive(attempt))
 		kill_processes(attempt);
 	attempt->killed = true;

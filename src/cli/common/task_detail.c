@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * task_detail.c: the parts of the output that "zkq show" and "zkq explain" share.
+ * task_detail.c: prints task details for "zkq show", "zkq explain" and "zkq cron show".
  */
 #include "config.h"
 

@@ -156,7 +156,7 @@ struct limit_change {
 struct outcome {
 	enum task_state state; /* DONE, FAILED, TIMEOUT, CANCELLED or LOST */
 	enum end_reason reason_code;
-	const char *reason; /* human-readable, never compared; NULL = store the standard text */
+	const char *reason; /* text for users, on which no decision depends; NULL = store the standard text */
 	bool has_exit;
 	int exit_code;                          /* valid if has_exit */
 	int signal;                             /* 0 = none */

@@ -31,12 +31,17 @@ struct registration {
 	bool unknown;  /* the last register transaction may have been committed */
 	bool ever;     /* this coordinator has registered at least once */
 	bool no_tree_logged, blocked_logged, refused_logged;
-	int64_t refused_until_ms;    /* earliest retry after permission was denied */
-	int64_t session;             /* the session that owns the registration's znodes; 0 = none */
-	int waiting;                 /* in REG_READING: number of outstanding replies */
-	bool broken;                 /* a read in REG_READING failed */
-	bool denied;                 /* a read in REG_READING failed for lack of permission */
-	bool del_holder, del_live;   /* the register transaction deletes the old workers/<w>, and the old live-<r> */
+	int64_t refused_until_ms; /* earliest retry after permission was denied */
+	int64_t session;          /* the session that owns the registration's znodes; 0 = none */
+	int waiting;              /* in REG_READING: number of outstanding replies */
+	bool broken;              /* a read in REG_READING failed */
+	bool denied;              /* a read in REG_READING failed for lack of permission */
+	/*
+	 * Whether the register transaction also deletes two ephemeral znodes of an earlier session: the worker's record
+	 * (workers/<w>), and the marker that shows the session to be alive (live-<r>, where r is its registration
+	 * number).
+	 */
+	bool del_holder, del_live;
 	bool queues_sent;            /* the last registration lists the current queues */
 	bool name_wanted, name_busy; /* workers/<w> must be checked and watched; that request is in flight */
 	/* the token for reading task output, logkeys/<w>: must be written; in flight; replaces an old one */

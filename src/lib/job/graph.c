@@ -113,8 +113,8 @@ check_dependencies(const struct graph *graph, const struct vertex *vertex, const
 			return reject(graph, vertex,
 			    "after_fail: takes only ids; to handle a failure of %s, use on_fail or a final task", text);
 		if (source && get_bool(source->given, "final") && !get_bool(vertex->given, "final"))
-			return reject(graph, vertex, "%s: %s is final, so only another final task can wait for it", key,
-			    text);
+			return reject(graph, vertex,
+			    "%s: cannot wait for %s, which is final and so runs after all others", key, text);
 	}
 	return ZKQ_OK;
 }
