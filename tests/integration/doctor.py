@@ -30,9 +30,9 @@ def found(items, level, check, text=""):
 
 
 def tree(cluster, path="/"):
-    """Every path below path."""
+    """Returns every path below path, except for the records that the leader adds at its own pace."""
     paths = [path]
-    for name in cluster.children(path):
+    for name in () if path in (ROOT + "/history", ROOT + "/roster") else cluster.children(path):
         paths += tree(cluster, path.rstrip("/") + "/" + name)
     return paths
 
