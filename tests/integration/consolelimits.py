@@ -88,9 +88,11 @@ class Budgets(unittest.TestCase):
         earlier = len(stream_events(page, "reply", "patch", "status"))
         started, packets_before, rounds = time.monotonic(), packets(), itertools.count()
         while time.monotonic() < started + seconds or not stream_events(page, "patch"):
-            large.report(range(len(large.workers)), load=next(rounds) % 2)
+            # The server keeps its last 500 requests in memory, and larger ones would exhaust its heap.
+            batch = next(rounds)
+            large.report(range(100 * batch, 100 * batch + 100), load=100 * batch // len(large.workers) % 2)
             self.assertLess(time.monotonic(), started + seconds + 120, "the page gets no updates")
-            time.sleep(0.25)
+            time.sleep(0.025)
         reads = packets() - packets_before - next(rounds)
         sizes = sorted(size([event]) for event in stream_events(page, "reply", "patch", "status")[earlier:])
         elapsed = time.monotonic() - started
