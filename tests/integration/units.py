@@ -24,10 +24,12 @@ SERVERS = "zk1:2181,zk2:2181,zk3:2181"      # of the README
 PR_SET_PDEATHSIG = 1
 INSTALL = """set -e
 install -D -t /usr/local/sbin /opt/build/zkq-dispatcher /opt/build/zkq-worker
-install -D -t /usr/local/bin /opt/build/.libs/zkq
+install -D -t /usr/local/bin /opt/build/.libs/zkq /opt/build/.libs/zkq-web
+install -D -m 644 -t /usr/local/share/zkq /opt/source/src/lib/api/openapi.json
+cp -r /opt/source/src/web/console /usr/local/share/zkq
 cp -P /opt/build/.libs/libzkq.so* /usr/local/lib && ldconfig
 install -D -m 644 -t /usr/local/lib/systemd/system /opt/build/etc/systemd/*.service
-sed -i "s|^ExecStart=[^ ]*/|ExecStart=/usr/local/sbin/|" /usr/local/lib/systemd/system/zkq-*.service
+sed -i "/zkq-web/!s|^ExecStart=[^ ]*/|ExecStart=/usr/local/sbin/|" /usr/local/lib/systemd/system/zkq-*.service
 systemd-sysusers /opt/source/etc/systemd/zkq.sysusers
 systemd-tmpfiles --create /opt/source/etc/systemd/zkq.tmpfiles
 systemctl daemon-reload
@@ -276,7 +278,7 @@ class Units(unittest.TestCase):
             service = machine.run("zkq submit --restart=always -- sleep infinity").strip()
 
             def wait_for_attempt(number):
-                wait_until(lambda: re.search("RUNNING .* attempt %d " % number, machine.run("zkq show " + service)), 60,
+                wait_until(lambda: re.search("RUNNING .* attempt %d\\b" % number, machine.run("zkq show " + service)), 60,
                            "attempt %d runs" % number)
 
             wait_for_attempt(1)
