@@ -48,11 +48,11 @@ def main():
     path = sys.argv[1] if sys.argv[1:] else HERE + "/console.png"
     start_workload()
     with Browser(WIDTH) as page:
+        page.devtools("Emulation.setScrollbarsHidden", hidden=True)
         page.sign_in(os.environ["ZKQ_WEB_LINK"])
         page.wait_for_text("gpu-train")
         page.wait(lambda: "import-orders" in page.text(".problems") and "8 of 12" in page.text(), "the jobs are under way", 300)
         page.resize(WIDTH, page.run("return Math.ceil(document.body.getBoundingClientRect().height)"), SCALE)
-        page.devtools("Emulation.setScrollbarsHidden", hidden=True)
         page.settle()
         page.driver.save_screenshot(path)
     if shutil.which("pngquant"):
