@@ -26,13 +26,13 @@ class Packages(unittest.TestCase):
         for unit in "zkq-dispatcher", "zkq-worker":
             self.assertEqual(machine.run("systemctl is-active %s" % unit, check=False), "inactive\n")
             self.assertIn("/etc/zkq/zkq.conf", machine.run("journalctl -u %s" % unit))
+        self.assertEqual(machine.run("systemctl is-active zkq-web", check=False), "inactive\n")
         self.assertIn("Linux", machine.run("set -e\n" + "\n".join(others)))
         return servers
 
     def check_console(self, machine, task):
         """The service serves the installed page and the cluster's data, is confined, and does not log its key."""
-        self.assertEqual(machine.run("systemctl is-active zkq-web", check=False), "inactive\n")
-        machine.run("systemctl start zkq-web")
+        self.assertEqual(machine.run("systemctl is-active zkq-web", check=False), "active\n")
         origin, _, key = machine.run("zkq web --print-link").strip().partition("/#key=")
         curl = "curl -fsS --noproxy '*' -b /run/cookies -c /run/cookies "
         self.assertIn("/console/", machine.run(curl + origin))
