@@ -664,8 +664,8 @@ END_TEST
 /* The content of the message file is reported to each coordinator while the task runs, and is part of the outcome. */
 START_TEST(progress_messages)
 {
-	struct message message = task("mkfifo fifo; echo '  one of two ' > $ZKQ_MESSAGE_FILE; read x < fifo;"
-				      " echo two > $ZKQ_MESSAGE_FILE; read x < fifo; echo three >"
+	struct message message = task("mkfifo fifo next; echo '  one of two ' > $ZKQ_MESSAGE_FILE; read x < fifo;"
+				      " echo two > $ZKQ_MESSAGE_FILE; read x < next; echo three >"
 				      " $ZKQ_MESSAGE_FILE"),
 		       answer;
 	char command[64], path[256];
@@ -682,6 +682,8 @@ START_TEST(progress_messages)
 	ck_assert_str_eq(expect(MSG_PROGRESS).progress.text, "two");
 	attach();
 	ck_assert_str_eq(expect(MSG_PROGRESS).progress.text, "two");
+	/* With one FIFO for both steps, the second read could see the first writer close it. */
+	snprintf(command, sizeof command, "echo > %s/next", dir);
 	ck_assert_int_eq(system(command), 0);
 	while ((answer = next_message()).kind == MSG_PROGRESS)
 		ck_assert_str_eq(answer.progress.text, "three");
