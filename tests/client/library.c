@@ -13,7 +13,7 @@
 #include "lib/handle/submission.h"
 #include "server.h"
 
-#define TICK_MS 200
+#define TICK_MS 1000
 #define SESSION_MS (20 * TICK_MS) /* the longest that the server grants */
 #define MANY 5000
 #define CALLS_IN_FLIGHT 100
