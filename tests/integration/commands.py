@@ -430,6 +430,9 @@ class Development(unittest.TestCase):
                 self.assertTrue(json.load(reply)["allow_actions"])
         dev = Dev()
         script = 'echo "${ZKQ_WEB_URL-none} ${ZKQ_WEB_LINK-none}"'
+        # The command with which the page suggests restarting the console leads to the same link.
+        restart = 'test "$ZKQ_WEB_LINK" = "$(zkq web --allow-actions --print-link --http-address "${ZKQ_WEB_URL#*//}")"'
+        subprocess.run(["zkq", "dev", "--workers=0", "--", "sh", "-c", restart], env=dev.environment, timeout=90, check=True)
         environment = dict(dev.environment, ZKQ_WEB_LINK="stale", LD_LIBRARY_PATH=stories.OPTIONS.build + "/.libs")
         for name in ".libs/zkq", "zkq-dispatcher", "zkq-worker":
             shutil.copy(os.path.join(stories.OPTIONS.build, name), dev.folder)

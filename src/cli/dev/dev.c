@@ -374,7 +374,8 @@ static void
 start_console(void)
 {
 	char *program = xasprintf("%s/zkq-web", dev.bin);
-	char *key_option = xasprintf("--link-key-file=%s/web-key", dev.directory);
+	/* The link is normally derived from the access key, so a console that is restarted by hand accepts it too. */
+	char *key_option = open_to_all ? xasprintf("--link-key-file=%s/web-key", dev.directory) : NULL;
 	char *argv[] = { program, "--http-address=127.0.0.1:0", "--allow-actions", key_option, NULL };
 
 	if (access(program, X_OK) == 0)
