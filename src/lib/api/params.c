@@ -5,6 +5,7 @@
 #include "config.h"
 
 #include <math.h>
+#include <stdio.h>
 #include <string.h>
 
 #include "base/conf.h"
@@ -117,6 +118,17 @@ find_param(const struct param *params, const char *name)
 	return strcmp(name, timeout.name) == 0 ? &timeout : NULL;
 }
 
+static int
+reject_unknown(struct zkq_call *call, const struct param *params, const char *name)
+{
+	char known[512] = "";
+
+	for (; params && params->name; params++)
+		snprintf(known + strlen(known), sizeof known - strlen(known), "%s, ", params->name);
+	return call_fail(call, ZKQ_EREQUEST, "%s has no parameter '%.80s'; it accepts %stimeout_seconds",
+	    call->method->name, name, known);
+}
+
 int
 params_validate(struct zkq_call *call, const struct param *params)
 {
@@ -136,7 +148,7 @@ params_validate(struct zkq_call *call, const struct param *params)
 			return call_fail(call, ZKQ_EREQUEST, "%.*s: expected text in UTF-8", (int)(encoded - name),
 			    name);
 		if (!param)
-			return call_fail(call, ZKQ_EREQUEST, "%s has no parameter '%.80s'", call->method->name, name);
+			return reject_unknown(call, params, name);
 		if (json_is_null(value) && !param->selects)
 			json_object_del(call->request, name);
 		else if (validate_value(call, param, value) != ZKQ_OK)
