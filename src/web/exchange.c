@@ -8,6 +8,7 @@
 
 #include <stdlib.h>
 #include <string.h>
+#include <utlist.h>
 
 #include "base/conf.h"
 #include "base/size.h"
@@ -83,6 +84,9 @@ format_http_error(int status, const char *why)
 
 /* ---- lifetime ---- */
 
+static struct exchange *exchanges;
+static bool stopping;
+
 /* The exchange must stay valid as the context of a running call, so its reply frees it. */
 static void
 release_exchange(struct exchange *exchange)
@@ -97,6 +101,7 @@ release_exchange(struct exchange *exchange)
 	session_release(exchange->session, 0);
 	json_decref(exchange->parameters);
 	free(exchange->state);
+	DL_DELETE(exchanges, exchange);
 	free(exchange);
 }
 
@@ -125,6 +130,7 @@ exchange_new(struct http_request *http)
 
 	exchange->http = http;
 	exchange->parameters = json_object();
+	DL_APPEND(exchanges, exchange);
 	http_defer(http, &callbacks, exchange);
 	return exchange;
 }
@@ -147,9 +153,10 @@ on_reply(void *context, int error, json_t *reply)
 {
 	struct exchange *exchange = context;
 
-	(void)error;
 	exchange->call = NULL;
 	session_check_reply(exchange->session, reply);
+	if (stopping && error == ZKQ_ECANCELLED)
+		put_string(json_object_get(reply, "error"), "message", "zkq web is stopping");
 	if (exchange->http)
 		exchange->next_step(exchange, reply);
 	else
@@ -173,6 +180,22 @@ void
 exchange_cancel(struct exchange *exchange)
 {
 	session_cancel(exchange->session, exchange->call);
+}
+
+bool
+exchange_cancel_all(void)
+{
+	struct exchange *exchange;
+	bool found = false;
+
+	stopping = true;
+	DL_FOREACH (exchanges, exchange) {
+		if (!exchange->call)
+			continue;
+		exchange_cancel(exchange);
+		found = true;
+	}
+	return found;
 }
 
 /* ---- responses ---- */

@@ -31,6 +31,7 @@ struct exchange {
 	void (*on_ready)(struct exchange *exchange);              /* the stream's backlog is written; may be NULL */
 
 	/* Private: */
+	struct exchange *prev, *next;
 	struct zkq_call *call;
 	exchange_step_fn *next_step;
 };
@@ -40,6 +41,8 @@ struct exchange *exchange_new(struct http_request *http);
 void exchange_call(struct exchange *exchange, const char *method, json_t *request, exchange_step_fn *next_step);
 /* Cancels the running call. Its next step still runs. */
 void exchange_cancel(struct exchange *exchange);
+/* Cancels the running calls of all exchanges, because the server is stopping. Returns true if there was one. */
+bool exchange_cancel_all(void);
 
 /* Replies with data of a media type, and ends the exchange. */
 void exchange_reply_as(struct exchange *exchange, int status, const char *type, const char *data, size_t len);

@@ -4,6 +4,7 @@
  */
 #include "config.h"
 
+#include <event2/event.h>
 #include <limits.h>
 #include <netinet/in.h>
 #include <netinet/tcp.h>
@@ -23,6 +24,7 @@
 #include "core/util/alloc.h"
 #include "io/listener.h"
 #include "io/loop.h"
+#include "web/exchange.h"
 #include "web/link_key.h"
 #include "web/routes.h"
 #include "web/settings.h"
@@ -34,6 +36,8 @@
 #define HEADERS_MAX 32768
 /* Probes find clients that have vanished during a long poll, and keep NAT entries alive while a task is silent. */
 #define KEEPALIVE_S 60
+/* After a signal, the requests in progress have this long to send their last line or error. */
+#define STOP_GRACE_MS 500
 
 struct web_settings settings;
 
@@ -309,8 +313,10 @@ is_stdout_the_journal(void)
 static void
 on_stop(void *context)
 {
+	const struct timeval grace = { .tv_usec = exchange_cancel_all() ? STOP_GRACE_MS * 1000 : 0 };
+
 	(void)context;
-	loop_stop(settings.base);
+	event_base_loopexit(settings.base, &grace);
 }
 
 static void

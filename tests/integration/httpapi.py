@@ -61,6 +61,20 @@ class Tasks(unittest.TestCase):
             output = web("GET", response.headers["Location"] + "/output?follow=1&stream=stdout&from=3")
             self.assertEqual((output.body, output.complete), (b"ly\nlate\n", True))
 
+    def test_stopping_server_answers_waiting_clients(self):
+        with serve() as (cluster, web):
+            poll = web.send("GET", "/v1/tasks/%s?wait=1m" % web.submit(HELD)["id"])
+            run = web.send("POST", "/v1/queues/default/run", gated(cluster, "echo early", "true"))
+            response = run.getresponse()
+            self.assertEqual((response.readline()[:4], response.readline()), (b"zkq:", b"early\n"))
+            self.assertEqual(web.terminate(), 0)
+            rest, polled = Response(response), Response(poll.getresponse())
+            self.assertRegex(rest.body, rb"cannot follow the task \(zkq web is stopping\), exit code 125\n$")
+            self.assertEqual((rest.complete, polled.status, polled.code), (False, 503, "Cancelled"))
+            run.close()
+            poll.close()
+            open_gate(cluster)
+
     def test_run_reports_why_the_task_waits(self):
         with serve() as (_, web):
             connection = web.send("POST", "/v1/queues/default/run?cpus=999", "#!/bin/sh\ntrue\n")
@@ -134,7 +148,7 @@ class Tasks(unittest.TestCase):
             web.submit(dict(TRUE, files={"a": "x", "a/b": "y"}), status=400)
 
     def test_resources(self):
-        with serve() as (_, web):
+        with serve() as (cluster, web):
             ids = [item["id"] for item in web.submit(json.dumps(HELD) * 7)["items"]]
             listed, cursor = [], ""
             while cursor is not None:
@@ -171,7 +185,8 @@ class Tasks(unittest.TestCase):
             web("POST", "/v1/queues/default/resume")
             self.assertFalse(web("GET", "/v1/queues")["items"][0]["paused"])
             web("POST", "/v1/workers/w1/drain")
-            self.assertEqual(web("GET", "/v1/workers/w1")["state"], "draining")
+            self.assertEqual(web("GET", "/v1/workers/w1")["drain"]["then"], "stay")
+            cluster.wait(lambda: web("GET", "/v1/workers/w1")["state"] == "draining", 30, "w1 reports the drain")
             web("POST", "/v1/workers/w1/resume")
             web("POST", "/v1/workers/w1/resume", status=409)
             self.assertEqual([worker["name"] for worker in web("GET", "/v1/workers?all=1")["items"]], ["w1"])
