@@ -283,11 +283,6 @@ void decode_policy(struct reader *reader, struct retry_policy *policy);
 void validate_placement_policy(struct reader *reader, struct placing *placing, const char *affinity);
 /* Marks every field that a task may have as known, so that reader_reject_unknown() accepts it. */
 void mark_task_fields_known(const struct reader *reader);
-/*
- * Returns the JSON of a task without the archive of its sent files, in arena, or text itself if it has none. A task
- * whose files were removed is marked so that it fails validation, and cannot be run without them.
- */
-const char *task_text_without_files(struct arena *arena, const char *text);
 /* Decodes a task into *task, allocating in arena. An invalid task sets task->invalid instead of failing. */
 void decode_task(struct arena *arena, const char *data, size_t len, struct rec_task *task);
 /*

@@ -125,7 +125,6 @@ write_ended(struct text *text, const struct rec_hook *hook)
 {
 	struct rec_result result = *hook->result;
 	struct rec_job job = result.job ? *result.job : (struct rec_job){ 0 };
-	const char *task = result.task;
 
 	/* Omit the bulky fields, because the event becomes the standard input of a task, whose size is limited. */
 	job.data.part_count = job.has_members = 0;
@@ -136,8 +135,6 @@ write_ended(struct text *text, const struct rec_hook *hook)
 	text_string(text, "queue", result.id.queue);
 	text_string(text, "schedule", hook->schedule);
 	fields_write(text, result_fields, &result);
-	if (task && result.outcome.state != STATE_DEAD && task_text_without_files(text->arena, task) != task)
-		text_bool(text, "files_removed", true);
 	text_append(text, "}");
 }
 

@@ -190,9 +190,6 @@ write_task(struct text *text, const void *record)
 		    result->outcome.limit.applied ? encode_changed_task(text->arena, &changed, &len) : result->task;
 
 		task = one_line(text->arena, task, len);
-		/* Drop the sent files to save space, except from a dead letter, which may still be run. */
-		if (result->outcome.state != STATE_DEAD)
-			task = task_text_without_files(text->arena, task);
 		text_key(text, "task");
 		text_append(text, task);
 	} else {

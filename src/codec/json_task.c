@@ -482,10 +482,7 @@ read_files(struct reader *reader, void *record)
 	struct task_spec *spec = record;
 
 	spec->files = read_base64(reader, "files_base64", &spec->files_len);
-	if (read_field(reader, "files_removed"))
-		reader_fail(reader, "files_removed",
-		    "results do not keep the script or files of a task; submit it again");
-	else if (spec->files && (spec->files_len == 0 || spec->files_len > SENT_FILES_MAX))
+	if (spec->files && (spec->files_len == 0 || spec->files_len > SENT_FILES_MAX))
 		reader_fail(reader, "files_base64", "must be a gzipped tar archive of at most 65536 bytes");
 	else if (!spec->files && read_bool(reader, "script", false) && !read_bool(reader, "job_files", false))
 		reader_fail(reader, "script", "requires files_base64");
@@ -890,23 +887,6 @@ encode_changed_task(struct arena *arena, const struct rec_task *task, size_t *le
 	} else {
 		*len = task->len;
 		text = arena_copy(arena, task->text, task->len);
-	}
-	json_decref(object);
-	return text;
-}
-
-const char *
-task_text_without_files(struct arena *arena, const char *text)
-{
-	/* Also parse if there are \u escapes, which could disguise the field name. */
-	const bool must_parse = strstr(text, "files_base64") || strstr(text, "\\u00");
-	json_t *object = must_parse ? json_read_parse(arena, text, strlen(text), NULL) : NULL;
-	size_t len;
-
-	if (json_is_string(json_object_get(object, "files_base64"))) {
-		json_object_del(object, "files_base64");
-		jansson_set(object, "files_removed", json_true());
-		text = jansson_format(arena, object, &len);
 	}
 	json_decref(object);
 	return text;

@@ -5,6 +5,7 @@ import glob
 import io
 import json
 import os
+import random
 import subprocess
 import tarfile
 import unittest
@@ -205,17 +206,21 @@ class Files(unittest.TestCase):
         # The next task does not inherit the result file.
         self.assertNotIn("result", self.cluster.result(client.submit("true")))
 
-    def test_only_dead_letters_keep_files(self):
+    def test_retry_keeps_files(self):
+        """Failed and cancelled tasks and dead letters can be retried with files of almost the maximum size."""
         client = self.client
-        client.write("job.sh", "#!/bin/sh\ntest -e %s" % client.path("fixed"))
-        failed, dead = client.submit("--idempotency-key=script", "./job.sh"), client.submit("-r", "1", "--retry-delay=1ms", "./job.sh")
-        self.assertNotIn("files_base64", self.cluster.result(failed)["task"])
-        self.assertIn("results do not keep the script", client.zkq("retry", failed, code=1).stderr)
-        self.assertIn("again, use a new key", client.zkq("submit", "--idempotency-key=script", "./job.sh").stderr)
-        client.zkq("wait", dead, code=1)
+        client.write("job.sh", "#!/bin/sh\ntest -e %s && test $(wc -c <data) = 108000" % client.path("fixed"))
+        client.write("data", random.Random(1).randbytes(54000).hex())
+        job = ("--send=data", "./job.sh")
+        failed, dead = client.submit(*job), client.submit("-r", "1", "--retry-delay=1ms", *job)
+        cancelled = [client.submit("--hold", *job) for _ in range(15)]     # more than fit into one request
+        client.zkq("cancel", *cancelled)
+        client.zkq("wait", failed, dead, code=1)
         client.write("fixed", "")
-        self.assertEqual(self.cluster.result(client.zkq("retry", dead).stdout.strip())["state"], "done")
-        self.assertNotIn("files_base64", json.dumps(self.cluster.result(dead)))
+        for task in (failed, dead, cancelled[-1]):
+            result = self.cluster.result(client.zkq("retry", task).stdout.strip())
+            self.assertEqual(result["state"], "done")
+            self.assertNotIn("files_base64", json.dumps(result))
 
     @stories.sanitized
     def test_hostile_archives(self):

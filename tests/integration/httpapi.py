@@ -87,7 +87,7 @@ class Tasks(unittest.TestCase):
             connection.close()
 
     def test_proposed_commands(self):
-        """Scripts cannot be retried, unnamed ones are unrelated, and a release counts the members of jobs."""
+        """Scripts can be retried, unnamed ones are unrelated, and a release counts the members of jobs."""
         with serve() as (cluster, web):
             script = "#!/bin/sh\necho broken >&2; exit 1\n"
             for query in [""] * 3 + ["&name=check"] * 3:
@@ -95,14 +95,12 @@ class Tasks(unittest.TestCase):
                 if not query:
                     self.assertNotIn("AlwaysFails", [row["code"] for row in web("POST", "/v1/cluster.overview")["problems"]])
             group, = web("POST", "/v1/failure.list")["groups"]
-            self.assertEqual((group["count"], group["retryable"], group["command"][1]), (6, 0, "logs"))
-            self.assertNotIn("action", group)
+            self.assertEqual((group["count"], group["command"][1]), (6, "retry"))
             self.assertEqual(web("GET", "/v1/tasks/%s/output" % last[:-4]).body, b"broken\n")
-            # The result of a job keeps its script.
             web.submit({"defaults": {"script": script}, "tasks": [{"array": "1-2"}]}, "?wait=1m")
             action = web("POST", "/v1/failure.list")["groups"][0]["action"]
             retried = [item for item in web("POST", "/v1/task.retry", action["request"])["items"] if "error" not in item]
-            self.assertEqual((action["count"], len(retried)), (2, 2))
+            self.assertEqual((action["count"], len(retried)), (8, 8))
             web.submit(HELD)
             cluster.submit("--hold", "--array=1-5", "true")
             self.assertEqual([row["action"]["count"] for row in web("POST", "/v1/cluster.overview")["manual"]], [6])

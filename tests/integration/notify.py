@@ -193,24 +193,6 @@ class Alerts(unittest.TestCase):
             self.assertEqual([mail["Subject"] for mail in to.mails[1:]], ["zkq: backup has recovered"])
             cluster.judge()
 
-    @stories.slow
-    def test_advice_for_a_script(self):
-        """zkq retry refuses a task whose script was sent, unless it is a dead letter."""
-        with Receivers() as to, Cluster() as cluster:
-            self.start(cluster, to)
-            with open(cluster.folder + "/job.sh", "w", encoding="ascii") as file:
-                file.write("#!/bin/sh\nexit 1\n")
-            script = "--script=%s/job.sh" % cluster.folder
-            self.zkq(cluster, "submit", script, "--notify=%s/once" % to.url)
-            self.zkq(cluster, "submit", script, "--notify=%s/dead" % to.url, "--retries=1", "--retry-delay=1ms")
-            self.zkq(cluster, "cron", "set", "nightly", "--at=@yearly", script, "--notify=%s/cron" % to.url)
-            self.zkq(cluster, "cron", "run", "nightly")
-            cluster.wait(lambda: len(to.posts) == 3, 30, "all are reported")
-            texts = {post["path"].rpartition("/")[2]: post["text"] for post in to.posts}
-            self.assertNotIn("Run it again", texts["once"])
-            self.assertIn("Run it again: zkq retry", texts["dead"])
-            self.assertIn("Run it again: zkq cron run -Q default nightly", texts["cron"])
-
     def test_retries_keep_the_message_id(self):
         with Receivers() as to, Cluster() as cluster:
             to.status = 503

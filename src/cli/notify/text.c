@@ -134,11 +134,8 @@ print_next_steps(FILE *out, const json_t *event)
 
 	if (id)
 		print_line(out, "Full output:  zkq logs %s", id);
-	if (id && task_has_failed(event) && !get_bool(event, "files_removed"))
+	if (id && task_has_failed(event))
 		print_line(out, "Run it again: zkq retry %s", id);
-	else if (task_has_failed(event) && get_string(event, "schedule"))
-		print_line(out, "Run it again: zkq cron run -Q %s %s", member_or(event, "queue", "default"),
-		    name_of(event));
 	if (get_string(event, "schedule"))
 		print_line(out, "Recent runs:  zkq cron show -Q %s %s", member_or(event, "queue", "default"),
 		    name_of(event));

@@ -93,12 +93,9 @@ submit_warn_if_failed(const json_t *item)
 	if (!result)
 		return;
 	const char *outcome = task_outcome(result, buffer);
-	const char *advice = "to run it again, use zkq retry or a new key";
+	const char *advice =
+	    get_string(result, "retried_as") ? "nothing was added" : "to run it again, use zkq retry or a new key";
 
-	if (get_string(result, "retried_as"))
-		advice = "nothing was added";
-	else if (get_bool(json_object_get(result, "task"), "files_removed"))
-		advice = "to run it again, use a new key";
 	cli_message("%s: the %s with this idempotency key has already ended as %s%s%s%s; %s", id,
 	    json_object_get(result, "job") ? "job" : "task", task_state_title(result, state), *outcome ? " (" : "",
 	    outcome, *outcome ? ")" : "", advice);

@@ -155,8 +155,7 @@ take_result(struct failure_scan *scan, struct segment_index *segment, const stru
 	struct failure failure = { .id = task_id_of(reply->node.queue, reply->node.seg, reply->node.task.token),
 		.task_state = outcome->state,
 		.name = result->name,
-		.schedule = result->schedule,
-		.files_removed = result->task && strstr(result->task, "\"files_removed\":true") };
+		.schedule = result->schedule };
 	char final_hash[ERROR_HASH_SIZE] = "", hash[ERROR_HASH_SIZE];
 
 	if (outcome->state == STATE_DONE && !token_is_member(failure.id.token, NULL, NULL))

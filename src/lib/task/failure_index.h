@@ -25,7 +25,6 @@ struct failure {
 	enum task_state task_state; /* STATE_WAITING for any live task */
 	bool done_elsewhere;        /* the task has then succeeded on another worker */
 	bool has_skipped;           /* members of the job were skipped */
-	bool files_removed;         /* the result lacks the script or files that a retry needs */
 	struct rec_attempt attempt; /* the attempt that failed; its reason is not kept */
 	const char *line, *name, *schedule;
 	char hash[ERROR_HASH_SIZE];

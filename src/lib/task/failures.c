@@ -28,7 +28,7 @@ struct group {
 	UT_hash_handle hh;
 	struct failure last; /* the strings are in the arena of the call */
 	bool lines_differ, jobs_differ, done_elsewhere;
-	int64_t count, retryable, done, live, first_ms;
+	int64_t count, done, live, first_ms;
 	json_t *names, *workers, *schedules; /* sets */
 	int histogram[HISTOGRAM_STEPS + 1];
 };
@@ -160,7 +160,6 @@ add_to_group(void *context, const struct failure *failure)
 	if (ended_ms < group->first_ms)
 		group->first_ms = ended_ms;
 	group->count++;
-	group->retryable += !failure->files_removed;
 	group->done_elsewhere |= failure->done_elsewhere;
 	group->done += failure->task_state == STATE_DONE;
 	group->live += failure->task_state == STATE_WAITING;
@@ -214,11 +213,6 @@ propose_retry(const struct grouping *grouping, const struct group *group, json_t
 	const bool hours = grouping->period_ms % HOUR_MS == 0;
 	char period[32];
 
-	put_int(object, "retryable", group->retryable);
-	if (!group->retryable) {
-		PUT_COMMAND(object, "zkq", "logs", get_string(json_object_get(object, "last"), "id"));
-		return;
-	}
 	if (job_id && !group->jobs_differ && get_bool(grouping->jobs_with_skipped, job_id)) {
 		PUT_COMMAND(object, "zkq", "retry", job_id);
 		put_action(object, "task.retry", json_pack("{s[s]}", "ids", job_id), 0);
@@ -231,7 +225,7 @@ propose_retry(const struct grouping *grouping, const struct group *group, json_t
 	put_time(request, "since", group->first_ms);
 	PUT_COMMAND(object, "zkq", "retry", "--error", hash, "--since", period, grouping->queue ? "--queue" : NULL,
 	    grouping->queue);
-	put_action(object, "task.retry", request, group->retryable);
+	put_action(object, "task.retry", request, group->count);
 }
 
 static void

@@ -43,8 +43,6 @@ retry_set_add(struct retry_set *set, const struct task_id *id)
 
 /* ---- decoding ---- */
 
-#define FILES_REMOVED "files_removed: " /* how the codec starts its message about this field */
-
 static void
 refuse(struct retry_task *task, int error, const char *why)
 {
@@ -73,10 +71,7 @@ decode_result(struct arena *arena, struct retry_task *task, const char *json, si
 		return;
 	}
 	if (!task_decode(arena, task->result.task, strlen(task->result.task), &spec, &why)) {
-		const bool lacks_files = strncmp(why, FILES_REMOVED, strlen(FILES_REMOVED)) == 0;
-
-		refuse(task, ZKQ_EINVAL,
-		    lacks_files ? why + strlen(FILES_REMOVED) : arena_printf(arena, "its task is not valid: %s", why));
+		refuse(task, ZKQ_EINVAL, arena_printf(arena, "its task is not valid: %s", why));
 		return;
 	}
 	if (task->result.priority < 0)

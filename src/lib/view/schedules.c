@@ -185,16 +185,6 @@ find_error(struct arena *arena, const json_t *failures, const char *name, const 
 	return describe_failure(arena, run, NULL);
 }
 
-/* The runs of a schedule with a script or files cannot be retried, because their results do not keep those. */
-static bool
-can_retry(const json_t *failures, const char *name)
-{
-	EACH_ITEM (group, json_object_get(failures, "groups"))
-		if (contains_string(json_object_get(group, "schedules"), name) && !get_int(group, "retryable", 0))
-			return false;
-	return true;
-}
-
 /*
  * Returns a new problem row for a schedule's failed runs. index is that of the newest one. Failures before success_ms,
  * the time of the last success, are ignored.
@@ -217,10 +207,6 @@ describe_failures(const struct evaluation *evaluation, const json_t *schedule, s
 	json_t *row = count > 1 ? problem_new(PROBLEM_ALWAYS_FAILS, "schedule", name, since_ms,
 				      "%s (%lld runs in a row)", error, (long long)count)
 				: problem_new(PROBLEM_SCHEDULE_FAILED, "schedule", name, since_ms, "%s", error);
-	if (!can_retry(failures, name)) {
-		put_schedule_step(row, evaluation->schedules, schedule, "run", true);
-		return row;
-	}
 	json_t *request = json_pack("{ss ss}", "schedule", name, "queue", get_string(schedule, "queue"));
 	/* Limit the proposed retry by time, so that the failures of an earlier incident do not run again. */
 	put_time(request, "since", since_ms);

@@ -142,7 +142,7 @@ export function command({ command: argv, action }) {
 }
 
 /** The commands that apply to a task, or to a job with so many live and failed tasks. */
-export function taskCommands({ id, state, retried_as, task }, others, live = 1, failed = 1) {
+export function taskCommands({ id, state, retried_as }, others, live = 1, failed = 1) {
 	const step = (verb, count) => ({
 		command: ['zkq', verb, id],
 		action: { method: 'task.' + verb, request: { ids: [id] }, count },
@@ -150,7 +150,7 @@ export function taskCommands({ id, state, retried_as, task }, others, live = 1, 
 	return h(
 		'div.inline.commands',
 		[
-			markOf(state) === 'failed' && !retried_as && !task?.files_removed && step('retry', failed),
+			markOf(state) === 'failed' && !retried_as && step('retry', failed),
 			state === 'held' && step('release', live),
 			...others.map(words => ({ command: ['zkq', ...words, id] })),
 			isLive({ state }) && step('cancel', live),
