@@ -10,13 +10,75 @@
 
 #include "base/conf.h"
 #include "core/util/alloc.h"
+#include "io/timer.h"
 #include "web/handlers.h"
 #include "web/request.h"
 #include "web/routes.h"
+#include "web/settings.h"
 #include "web/spec.h"
 
 /* The items of one reply, as text: about 100,000 tasks. The output of a task could otherwise exhaust the memory. */
 #define ITEMS_BYTES_MAX (32 << 20)
+#define JSON_LINES "application/x-ndjson"
+/* An empty line at this interval lets a client notice a dead connection, and keeps proxies from closing it. */
+#define HEARTBEAT_MS 15000
+
+/* ---- POST /v1/METHOD as JSON lines ---- */
+
+struct heartbeat {
+	struct timer *timer;
+};
+
+static void
+free_heartbeat(struct exchange *exchange)
+{
+	timer_free(((struct heartbeat *)exchange->state)->timer);
+}
+
+static void
+on_heartbeat(void *context)
+{
+	struct exchange *exchange = context;
+
+	if (!exchange->http || !exchange_stream(exchange, JSON_LINES))
+		return;
+	http_stream_send(exchange->http, "\n", 1);
+	timer_set(((struct heartbeat *)exchange->state)->timer, HEARTBEAT_MS);
+}
+
+/* The stream begins with the first line, so that an earlier error still gets its status. */
+static void
+send_line(struct exchange *exchange, json_t *object)
+{
+	char *text = format_json(object);
+	const size_t len = strlen(text);
+
+	text[len] = '\n';
+	if (exchange_stream(exchange, JSON_LINES))
+		http_stream_send(exchange->http, text, len + 1);
+	free(text);
+}
+
+static void
+on_last_line(struct exchange *exchange, json_t *reply)
+{
+	if (!exchange->streaming && exchange_pass_error(exchange, reply))
+		return;
+	send_line(exchange, reply);
+	exchange_end(exchange, true);
+}
+
+static void
+stream_method(struct exchange *exchange, const char *method, json_t *request)
+{
+	struct heartbeat *heartbeat = exchange->state = xmalloc(sizeof *heartbeat);
+
+	heartbeat->timer = timer_new(settings.base, on_heartbeat, exchange);
+	timer_set(heartbeat->timer, HEARTBEAT_MS);
+	exchange->on_free = free_heartbeat;
+	exchange->on_item = send_line;
+	exchange_call(exchange, method, request, on_last_line);
+}
 
 /* ---- POST /v1/METHOD ---- */
 
@@ -97,6 +159,11 @@ serve_method(struct exchange *exchange)
 
 	if (!request || !request_prepare(exchange, method, request))
 		return;
+	const char *accepted = http_request_header(exchange->http, "Accept");
+	if (accepted && strstr(accepted, JSON_LINES)) {
+		stream_method(exchange, method, request);
+		return;
+	}
 	struct collector *collector = exchange->state = xcalloc(1, sizeof *collector);
 	collector->out = xcheck(open_memstream(&collector->text, &collector->len));
 	collector->has_items = spec_has_items(spec_method(method));
