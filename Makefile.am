@@ -48,6 +48,7 @@ include src/daemon/local.mk
 include src/dispatcher/local.mk
 include src/io/local.mk
 include src/lib/local.mk
+include src/python/local.mk
 include src/tools/audit/local.mk
 include src/tools/bench/local.mk
 include src/tools/simulate/local.mk

@@ -93,7 +93,17 @@ AC_SUBST([tmpfilesdir], ['${prefix}/lib/tmpfiles.d'])
 LIBS="-Wl,--as-needed $EVENT_LIBS $ZOOKEEPER_LIBS $JANSSON_LIBS $INIH_LIBS $ZLIB_LIBS $NETTLE_LIBS $LIBS"
 
 AC_PATH_PROG([MANDOC], [mandoc], [no])
-AC_PATH_PROG([PYTHON3], [python3], [/usr/bin/python3])
+
+# Choose a directory below the prefix that the system's Python searches. AM_PATH_PYTHON does not do that on Debian.
+AC_PATH_PROG([PYTHON3], [python3], [/usr/bin/python3], [/usr/bin:$PATH])
+AC_ARG_WITH([pythondir],
+    [AS_HELP_STRING([--with-pythondir=DIR], [install the Python package there; default: below PREFIX/lib])],
+    [], [zkq_prefix=$prefix
+     test "x$zkq_prefix" != xNONE || zkq_prefix=$ac_default_prefix
+     zkq_site=`"$PYTHON3" -c 'import site; print(*site.getsitepackages(), sep="\n")' 2> /dev/null |
+         sed -n "s|^$zkq_prefix/lib/||p" | sed 1q`
+     with_pythondir='${prefix}'/lib/${zkq_site:-python3/dist-packages}])
+AC_SUBST([pythondir], [$with_pythondir])
 
 AC_CONFIG_FILES([Makefile src/lib/zkq.pc])
 AC_OUTPUT

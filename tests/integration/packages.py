@@ -45,6 +45,12 @@ class Packages(unittest.TestCase):
         self.assertEqual(machine.run("stat -c %%U /proc/%s" % machine.pid("zkq-web")), "zkq-web\n")
         machine.run("systemd-analyze security --threshold=15 zkq-web")
 
+    def check_python(self, machine):
+        """The Python package finds the library and the configuration, and pytest finds its fixtures."""
+        program = "import zkq; print(zkq.Executor(cpus=0.1).submit(pow, 2, 10).result())"
+        self.assertEqual(machine.run("/usr/bin/python3 -c '%s'" % program), "1024\n")
+        self.assertIn("zkq_client", machine.run("mkdir /run/empty; cd /run/empty; /usr/bin/python3 -m pytest --fixtures"))
+
     def test_install_upgrade_remove_purge(self):
         """Nothing starts until servers are configured. Running tasks survive an upgrade, and removal waits for them. A
         purge keeps the data in ZooKeeper and its access keys."""
@@ -62,6 +68,7 @@ class Packages(unittest.TestCase):
             self.assertNotIn(machine.pid("zkq-dispatcher"), (dispatcher, "0"))
             self.assertNotIn(machine.pid("zkq-web"), (web, "0"))
             self.assertIn(servers, machine.run("cat /etc/zkq/zkq.conf"))
+            self.check_python(machine)
             with tempfile.TemporaryFile("w+") as said:
                 removal = subprocess.Popen(machine.command("dpkg --remove zkq-worker"), stdout=said, stderr=said)
                 wait_until(lambda: "draining" in machine.run("systemctl show -P StatusText zkq-worker"), 20, "the worker drains")
@@ -73,7 +80,7 @@ class Packages(unittest.TestCase):
             self.assertEqual(machine.end(task), ("done", 1))
 
             key = machine.run("cut -d: -f2- /etc/zkq/keys/admin").strip()
-            self.assertIn("/etc/zkq/keys", machine.run("dpkg --purge zkq-web zkq-worker zkq-dispatcher libzkq-dev zkq libzkq0"))
+            self.assertIn("/etc/zkq/keys", machine.run("dpkg --purge python3-zkq zkq-web zkq-worker zkq-dispatcher libzkq-dev zkq libzkq0"))
             self.assertEqual(machine.run("find /etc/zkq /var/lib/zkq* -type f", check=False), "/etc/zkq/keys/admin\n")
             self.assertIn("queues", machine.run("/usr/bin/python3 -c 'import kazoo.client as k; c = k.KazooClient(\"%s\"); c.start(); "
                                                 "c.add_auth(\"digest\", \"%s\"); print(c.get_children(\"/zkq\"))'" % (servers, key)))

@@ -580,6 +580,20 @@ run_until_stopped(bool command)
 	}
 }
 
+/* A build tree has the Python package beside zkq, where Python would not find it. */
+static void
+export_python_path(void)
+{
+	const char *path = getenv("PYTHONPATH");
+	char *package = xasprintf("%s/python/zkq", dev.bin);
+	char *joined = xasprintf("%s/python%s%s", dev.bin, path && *path ? ":" : "", path ? path : "");
+
+	if (access(package, F_OK) == 0)
+		setenv("PYTHONPATH", joined, 1);
+	free(joined);
+	free(package);
+}
+
 static void
 set_environment(void)
 {
@@ -596,6 +610,7 @@ set_environment(void)
 	char *joined = xasprintf("%s:%s", dev.bin, path ? path : "/usr/bin:/bin");
 	setenv("PATH", joined, 1);
 	free(joined);
+	export_python_path();
 	unsetenv("ZKQ_WEB_LINK");
 	unsetenv("ZKQ_WEB_URL");
 }

@@ -1,0 +1,90 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Shared fixtures. All tests use one private cluster, and those that take "client" run on both transports."""
+import os
+import subprocess
+import sys
+import textwrap
+import time
+import uuid
+
+import pytest
+
+import zkq
+
+SLOTS = 6
+# Only a hang takes this long.
+PATIENCE_S = 60
+
+
+def pytest_collection_modifyitems(config, items):
+    if not os.environ.get("ZKQ_TEST_ALL"):
+        config.hook.pytest_deselected(items=[item for item in items if item.get_closest_marker("slow")])
+        items[:] = [item for item in items if not item.get_closest_marker("slow")]
+
+
+def pytest_terminal_summary(terminalreporter):
+    """Print the lines that tests/run counts."""
+    for outcome, word in (("passed", "PASS"), ("skipped", "SKIP"), ("failed", "FAIL"), ("error", "FAIL")):
+        for report in terminalreporter.stats.get(outcome, []):
+            if word != "PASS" or not sys.stdout.isatty():
+                terminalreporter.write_line(f"{word}: python/{report.nodeid}")
+            if word == "SKIP":
+                terminalreporter.write_line(f"reason: {report.longrepr[2]}")
+            if word == "FAIL":
+                terminalreporter.write_line(f"rerun: src/python/tests/run BUILD '{report.nodeid}'")
+
+
+@pytest.fixture(scope="session")
+def cluster():
+    with zkq.dev(slots=SLOTS) as cluster:
+        yield cluster
+
+
+@pytest.fixture(scope="session", params=["libzkq", "http"])
+def url(request, cluster):
+    """The argument of Client() that selects the transport."""
+    return cluster.url if request.param == "http" else None
+
+
+@pytest.fixture(scope="session")
+def client(url):
+    with zkq.Client(url) as client:
+        yield client
+
+
+@pytest.fixture
+def name():
+    """A name that no other test uses."""
+    return "t" + uuid.uuid4().hex[:12]
+
+
+@pytest.fixture
+def until():
+    """A function that returns the value of a condition as soon as it is true."""
+
+    def wait(condition):
+        deadline = time.monotonic() + PATIENCE_S
+        while not (value := condition()):
+            assert time.monotonic() < deadline, "the condition has not become true"
+            time.sleep(0.01)
+        return value
+
+    return wait
+
+
+@pytest.fixture
+def script(tmp_path, cluster):
+    """A function that starts a Python program in tmp_path, with pipes for its output."""
+    processes = []
+
+    def start(source, *arguments):
+        (tmp_path / "main.py").write_text(textwrap.dedent(source))
+        command = [sys.executable, "main.py", *(argument or "" for argument in arguments)]
+        pipes = {"stdout": subprocess.PIPE, "stderr": subprocess.PIPE}
+        processes.append(subprocess.Popen(command, cwd=tmp_path, text=True, **pipes))
+        return processes[-1]
+
+    yield start
+    for process in processes:
+        process.kill()
+        process.communicate()

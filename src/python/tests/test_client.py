@@ -1,0 +1,190 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Tasks, jobs, schedules, output, files and errors, in the plain and the await form."""
+import asyncio
+import datetime
+import os
+import pickle
+
+import pytest
+
+import zkq
+
+
+def test_submit_wait_and_output(client):
+    command = 'cat; echo "$X"; echo err >&2; printf value >"$ZKQ_RESULT_FILE"'
+    task = client.submit(command, shell=True, input=b"\xff\n", env={"X": "é"}, name="hello")
+    assert not task.ended and not task.existed
+    assert task.wait(check=True) is task
+    assert (task.state, task.ok, task.exit_code, task.name, task.worker) == ("done", True, 0, "hello", "w1")
+    assert (task.output(), task.output("stderr"), task.result) == (b"\xff\n" + "é\n".encode(), b"err\n", b"value")
+    assert client.task(task.id[:-2]).id == task.id
+    assert task.wait(0).ok
+
+
+def test_failure_and_retry(client):
+    task = client.submit(["sh", "-c", "echo no input >&2; exit 3"])
+    with pytest.raises(zkq.TaskFailed, match="exit code 3: no input") as caught:
+        task.wait(check=True)
+    assert caught.value.task is task and task.exit_code == 3
+    assert pickle.loads(pickle.dumps(caught.value)).id == task.id
+    again = task.retry()
+    assert again.id != task.id and again.wait().exit_code == 3
+    assert client.submit("kill -9 $$", shell=True).wait().exit_code == -9
+
+
+def test_idempotency_key(client, name):
+    first, second = (client.submit(["true"], key=name, files={"a": "b"}) for _ in range(2))
+    assert (second.id, second.existed) == (first.id, True)
+    with pytest.raises(zkq.Conflict) as caught:
+        client.submit(["false"], key=name)
+    assert caught.value.code == "KeyReused"
+
+
+def test_hold_update_release_and_dependencies(client, name):
+    first = client.submit(["true"], name=name, start_at=datetime.datetime.now() + datetime.timedelta(hours=1), mem="1M")
+    second = client.submit(["true"], name=name, after=first)
+    with pytest.raises(TimeoutError, match="continues"):
+        second.wait(0.01)
+    assert {task.id for task in client.tasks(name=name)} == {first.id, second.id}
+    first.hold("later")
+    assert first.explain()["held"]["reason"] == "later"
+    first.update(start_at="now", priority=7)
+    first.release()
+    assert {task.id for task in client.as_completed([first, second]) if task.ok} == {first.id, second.id}
+    assert len(client.tasks(name=name, states="done")) == 2
+
+
+def test_units():
+    options = dict(time_limit="1h30m", kill_grace=datetime.timedelta(minutes=1), mem="1.5G", array=[3, 1], cpus=None)
+    assert zkq._definition.make_task(options) == dict(time_limit=5400, kill_grace=60, mem=3 << 29, array="3,1")
+
+
+def test_follow_and_cancel(client):
+    task = client.submit("echo started; exec sleep 600", shell=True)
+    pieces = iter(task.follow())
+    assert next(pieces) == b"started\n"
+    assert task.cancel("enough") and task.state == "cancelled"
+    assert list(pieces) == []
+    assert not task.cancel()
+
+
+def test_large_output_reaches_a_slow_reader(client):
+    size = 8_000_000  # more than the backlog of a call
+    task = client.submit(f"yes {'x' * 100} | head -c {size}", shell=True).wait(check=True)
+    pieces = iter(task.follow())
+    first = next(pieces)
+    assert len(task.output()) == size
+    assert len(first) + sum(map(len, pieces)) == size
+
+
+def test_send_and_return_files(client, tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    (tmp_path / "data/deep").mkdir(parents=True)
+    (tmp_path / "data/deep/a").write_text("a")
+    (tmp_path / "job.sh").write_text('#!/bin/sh\nmkdir out; cat data/deep/a b >out/"$1"\n')
+    task = client.submit(["./job.sh", "x y"], send="data", files={"b": b"\xff"}, returns="out").wait(check=True)
+    assert task.files() == {"out/x y": b"a\xff"}
+    assert [path.read_bytes() for path in task.download(tmp_path / "got")] == [b"a\xff"]
+    assert os.listdir(tmp_path / "got/out") == ["x y"]
+    (tmp_path / "out").symlink_to("/tmp")
+    with pytest.raises(zkq.Invalid, match="symbolic link"):
+        task.download()
+    with pytest.raises(zkq.OutputIncomplete):
+        client.submit(["true"]).wait().files()
+
+
+def test_map(client, tmp_path):
+    job = client.map("printf %s {}", ["a b", b"\xff", tmp_path, 7], shell=True, max_running=2).wait(check=True)
+    assert (job.size, job.counts["done"]) == (4, 4)
+    assert [member.output() for member in job.members()] == [b"a b", b"\xff", bytes(tmp_path), b"7"]
+    assert isinstance(client.task(job.id), zkq.Job)
+
+
+def test_map_with_script_and_returned_files(client, tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    (tmp_path / "job.sh").write_text('#!/bin/sh\necho "$2" >"$1.out"\n')
+    job = client.map(["./job.sh", "{1}", "{2}"], [("a", 1), ("b", 2)], returns="{1}.out").wait(check=True)
+    assert job.member(2).files() == {"b.out": b"2\n"}
+
+
+def test_array(client):
+    job = client.array(["test", "{}", "-ne", 4], range(0, 7, 2))
+    with pytest.raises(zkq.TaskFailed):
+        job.wait(check=True)
+    assert [member.info["member"] for member in job.members("failed")] == [4]
+    assert job.member(6).wait().ok
+    assert job.retry().wait().size == 1
+
+
+def test_graph(client, tmp_path):
+    tasks = [
+        dict(label="merge", after="part", command="cat 1 2"),
+        dict(label="part", array="1-2", command="echo ${X}{} >{}"),
+    ]
+    job = client.graph(tasks, shell=True, cwd=tmp_path, env={"X": "x"}, name="graph").wait(check=True)
+    assert (job.name, job.member(3).output()) == ("graph", b"x1\nx2\n")
+
+
+def test_schedules(client, name):
+    schedule = client.set_schedule(name, "@yearly", ["echo", "hi"], zone="Europe/Paris", start_within="1h")
+    assert (schedule.info["zone"], schedule.info["start_within_seconds"]) == ("Europe/Paris", 3600)
+    assert schedule.run().wait().output() == b"hi\n"
+    schedule.pause("holiday")
+    assert client.schedule(name).info["paused"]
+    schedule.resume()
+    assert not schedule.refresh().info["paused"]
+    assert client.set_schedule(name, "@yearly", ["echo"], items="a b".split()).run().wait().size == 2
+    assert name in [other.name for other in client.schedules()]
+    schedule.remove()
+    with pytest.raises(zkq.NotFound):
+        client.schedule(name)
+
+
+def test_any_method(client):
+    assert [worker["name"] for worker in client.call("worker.list")["items"]] == ["w1"]
+    held, ended = client.submit(["true"], hold=True), client.submit(["true"])
+    assert next(iter(client.stream("task.wait", ids=[held, ended])))["id"] == ended.id
+    held.cancel(wait=False)
+
+
+@pytest.mark.parametrize(
+    "kind, text, action",
+    [
+        (zkq.NotFound, "nowhere", lambda c: c.submit(["true"], queue="nowhere")),
+        (zkq.NotFound, "no such task", lambda c: c.task("default.0.aaaaaaaaaaaa")),
+        (zkq.Invalid, "cpu", lambda c: c.submit(["true"], cpu=1)),
+        (zkq.Invalid, "not a size", lambda c: c.submit(["true"], mem="much")),
+        (zkq.Invalid, "not a duration", lambda c: c.submit(["true"], time_limit="soon")),
+        (zkq.Invalid, "argv", lambda c: c.submit([])),
+        (zkq.Invalid, "items", lambda c: c.map(["true"], [])),
+        (zkq.Invalid, "relative", lambda c: c.submit(["true"], files={"../a": ""})),
+        (zkq.Invalid, "name", lambda c: c.tasks(name=None)),
+        (zkq.Invalid, "times", lambda c: c.set_schedule("bad", "sometimes", ["true"])),
+        (zkq.TooLarge, "64 KiB", lambda c: c.submit(["true"], files={"a": os.urandom(70_000)})),
+        (zkq.Invalid, "stdin", lambda c: c.submit(["true"], input=bytes(70_000))),
+        (TypeError, "shell=True", lambda c: c.submit("ls -l")),
+        (TypeError, "collection", lambda c: c.map(["true"], "abc")),
+        (FileNotFoundError, "missing", lambda c: c.submit(["true"], send="missing")),
+    ],
+)
+def test_invalid_input(client, kind, text, action):
+    with pytest.raises(kind, match=text):
+        action(client)
+
+
+def test_await_forms(url):
+    async def main():
+        async with zkq.Client(url) as client:
+            # The first task ends only if the event loop goes on to release it.
+            held = await client.submit.aio(["echo", "a"], hold=True)
+            with pytest.raises(asyncio.TimeoutError):
+                await asyncio.wait_for(held.wait.aio(), 0.01)
+            with pytest.raises(zkq.Timeout):
+                await held.wait.aio(0.01)
+            await asyncio.gather(held, held.release.aio())
+            assert [piece async for piece in held.follow()] == [b"a\n"]
+            assert await held.output.aio() == held.output() == b"a\n"
+            job = await (await client.map.aio(["echo"], "a b".split()))
+            assert [task.ok async for task in client.as_completed(await job.members.aio())] == [True, True]
+
+    asyncio.run(main())

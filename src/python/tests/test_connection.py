@@ -1,0 +1,126 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Wrong settings, unreachable servers and lost replies."""
+import contextlib
+import socket
+import threading
+import urllib.parse
+
+import pytest
+
+import zkq
+
+
+@pytest.fixture
+def closed_port():
+    with socket.socket() as unused:
+        unused.bind(("127.0.0.1", 0))
+        yield "127.0.0.1:%d" % unused.getsockname()[1]
+
+
+class Proxy:
+    """Forwards TCP connections. From a request that contains the trigger on, it drops replies until heal()."""
+
+    def __init__(self, address, trigger, hang_up):
+        host, port = address.split(":")
+        self.target, self.trigger, self.hang_up = (host, int(port)), trigger, hang_up
+        self.triggered = threading.Event()
+        self.listener = socket.create_server(("127.0.0.1", 0))
+        self.address = "127.0.0.1:%d" % self.listener.getsockname()[1]
+        threading.Thread(target=self.accept, daemon=True).start()
+
+    def heal(self):
+        self.trigger = None
+
+    def close(self):
+        self.listener.shutdown(socket.SHUT_RDWR)
+        self.listener.close()
+
+    def accept(self):
+        with contextlib.suppress(OSError):
+            while True:
+                near, far = self.listener.accept()[0], socket.create_connection(self.target)
+                for arguments in (near, far, True), (far, near, False):
+                    threading.Thread(target=self.forward, args=arguments, daemon=True).start()
+
+    def forward(self, source, target, is_request):
+        with contextlib.suppress(OSError), source:
+            while data := source.recv(65536):
+                if is_request and self.trigger and self.trigger in data:
+                    self.triggered.set()
+                if is_request or not (self.trigger and self.triggered.is_set()):
+                    target.sendall(data)
+                elif self.hang_up:
+                    break
+            target.shutdown(socket.SHUT_RDWR)
+
+
+def test_unreachable(cluster, closed_port):
+    for settings in {"hosts": closed_port}, {"url": "http://" + closed_port}:
+        with zkq.Client(timeout=0.2, **settings) as client, pytest.raises(zkq.Unreachable) as caught:
+            client.submit(["true"])
+        assert caught.value.retry_safe and closed_port in str(caught.value)
+
+
+def test_wrong_settings(cluster):
+    with pytest.raises(zkq.ConfigError, match="/missing"):
+        zkq.Client(auth_file="/missing")
+    with pytest.raises(zkq.ConfigError, match="expected http"):
+        zkq.Client("localhost:8642")
+    with pytest.raises(zkq.NotAllowed):
+        zkq.Client(cluster.url, token="digest:zkq:wrong").submit(["true"])
+
+
+def test_link_of_the_console_is_a_url_with_a_token(cluster, monkeypatch):
+    monkeypatch.delenv("ZKQ_AUTH")
+    assert zkq.Client(cluster.link).call("cluster.ping")["ready"]
+
+
+def test_body_too_large_for_the_server(cluster):
+    with pytest.raises(zkq.TooLarge, match="max-body"):
+        zkq.Client(cluster.url).map(["true"], ["x" * 1000] * 20_000)
+
+
+def test_http_needs_neither_libzkq_nor_cloudpickle(script, cluster, monkeypatch):
+    monkeypatch.setenv("ZKQ_LIBRARY", "/missing")
+    source = """
+        import sys
+        sys.modules["cloudpickle"] = None
+        import zkq
+        print(zkq.Client(sys.argv[1]).submit(["true"]).wait().state)
+        for make in zkq.Client, zkq.Executor:
+            try:
+                make()
+            except (zkq.ConfigError, ImportError) as error:
+                print(error)
+        """
+    state, library, executor = script(source, cluster.url).communicate()[0].splitlines()
+    assert state == "done" and "install the package libzkq0" in library and "python3-cloudpickle" in executor
+
+
+def test_lost_reply_of_zookeeper_gives_the_id(cluster, name, until):
+    proxy = Proxy(cluster.hosts, name.encode(), False)
+    with contextlib.closing(proxy), zkq.Client(hosts=proxy.address) as client:
+        client.call("cluster.ping")
+        with pytest.raises(zkq.OutcomeUnknown) as caught:
+            client.call("task.submit", tasks=[{"argv": ["echo", name]}], timeout_seconds=1)
+        proxy.heal()
+        assert not caught.value.retry_safe
+        assert zkq.Client().task(caught.value.id).wait().output() == name.encode() + b"\n"
+
+
+def test_lost_response_of_the_http_server_gives_a_key(cluster, name):
+    address = urllib.parse.urlsplit(cluster.url).netloc
+    with contextlib.closing(Proxy(address, name.encode(), True)) as proxy:
+        client = zkq.Client("http://" + proxy.address)
+        with pytest.raises(zkq.OutcomeUnknown) as caught:
+            client.submit(["echo", name])
+        proxy.heal()
+        assert client.submit(["echo", name], key=caught.value.key).existed
+
+
+def test_wait_continues_after_a_broken_connection(cluster, caplog, until):
+    address = urllib.parse.urlsplit(cluster.url).netloc
+    with contextlib.closing(Proxy(address, b"task.wait", True)) as proxy:
+        task = zkq.Client("http://" + proxy.address).submit(["true"])
+        threading.Thread(target=lambda: (until(lambda: caplog.records), proxy.heal())).start()
+        assert task.wait().ok and "trying to reconnect" in caplog.text

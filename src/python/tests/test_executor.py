@@ -1,0 +1,214 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Executor. The functions are local, so that they are pickled by value."""
+import asyncio
+import concurrent.futures
+import os
+import sys
+import threading
+import time
+
+import pytest
+
+import zkq
+
+
+@pytest.fixture
+def executor(client, name):
+    with zkq.Executor(client=client, name=name) as executor:
+        yield executor
+
+
+@pytest.fixture
+def plain(cluster):
+    """An executor for the tests whose outcome does not depend on the transport."""
+    with zkq.Executor() as executor:
+        yield executor
+
+
+def test_values(executor):
+    offset = 5
+    small = executor.submit(lambda x, fn: x + fn + offset, 1, fn=2)
+    large = executor.submit(os.urandom, 5_000_000)
+    assert isinstance(executor, concurrent.futures.Executor) and isinstance(small, concurrent.futures.Future)
+    assert (small.result(), len(large.result())) == (8, 5_000_000)
+    assert small.task.ok and small.task.result and not large.task.result
+
+
+def test_own_exception_with_the_remote_traceback(executor):
+    class Problem(Exception):
+        pass
+
+    def fail():
+        print("working")
+        raise Problem("no input", 3)
+
+    future = executor.submit(fail)
+    with pytest.raises(Problem) as caught:
+        future.result()
+    assert caught.value.args == ("no input", 3)
+    assert "in fail" in str(caught.value.__cause__) and future.task.id in str(caught.value.__cause__)
+    assert (future.task.state, future.task.output()) == ("failed", b"working\n")
+
+
+def test_outcomes_that_cannot_come_back(plain):
+    class Picky(Exception):
+        def __init__(self, first, second):
+            super().__init__(first + second)
+
+    def fail():
+        raise Picky("a", "b")
+
+    lock, picky, crash = plain.submit(lambda: threading.Lock()), plain.submit(fail), plain.submit(os._exit, 9)
+    for future, kind, text in (
+        (lock, zkq.RemoteError, "value that cannot be pickled"),
+        (picky, zkq.RemoteError, "Picky: ab"),
+        (crash, zkq.TaskFailed, "exit code 9"),
+    ):
+        with pytest.raises(kind, match=text):
+            future.result()
+
+
+def test_arguments_that_cannot_be_sent(plain):
+    with pytest.raises(zkq.TooLarge, match="shared file"):
+        plain.submit(len, os.urandom(70_000))
+    with pytest.raises(TypeError, match="pickle"):
+        plain.submit(len, threading.Lock())
+    assert list(plain.map(len, [os.urandom(40_000), os.urandom(40_001)], chunksize=2)) == [40_000, 40_001]
+
+
+def test_map_is_one_job_of_chunks(executor, client, name):
+    assert list(executor.map(pow, range(100), [2] * 100, chunksize=40)) == [x * x for x in range(100)]
+    [job] = client.tasks(name=name, scope="all")
+    assert job.wait().size == 3
+    assert list(executor.map(abs, [])) == []
+
+
+def test_default_chunks_follow_the_slots(plain):
+    with zkq.Client() as client:
+        slots = client.call("worker.list")["items"][0]["slots"]
+    assert len(set(plain.map(lambda _: os.environ["ZKQ_ID"], range(40 * slots)))) == 4 * slots
+
+
+def test_map_stops_at_the_first_exception(executor, client, name):
+    results = executor.map(lambda x: time.sleep(x - 1) or x, [1, 0, 600], chunksize=2)
+    assert next(results) == 1
+    with pytest.raises(ValueError):
+        next(results)
+    [job] = client.tasks(name=name, scope="all")
+    assert [member.state for member in job.wait().members()] == ["failed", "cancelled"]
+
+
+def test_cancel_stops_the_task(executor, until):
+    early, running = executor.submit(time.sleep, 600), executor.submit(time.sleep, 600)
+    assert early.cancel()
+    until(running.running)
+    assert running.cancel() and not running.running()
+    assert not concurrent.futures.wait([early, running], 60).not_done
+    assert running.task.wait().state == "cancelled"
+
+
+def test_task_cancelled_by_an_operator(plain, until):
+    future = plain.submit(time.sleep, 600)
+    until(lambda: future.task).cancel("maintenance")
+    assert future.exception().task.state == "cancelled"
+
+
+def test_shutdown_cancels_only_what_has_not_started(client, tmp_path, until):
+    def wait_for(path):
+        while not path.exists():
+            time.sleep(0.01)
+        return "finished"
+
+    executor = zkq.Executor(1, client=client)
+    first = executor.submit(wait_for, tmp_path / "go")
+    until(first.running)
+    others = [executor.submit(abs, 1) for _ in range(3)]
+    until(lambda: others[0].task)
+    executor.shutdown(wait=False, cancel_futures=True)
+    until(lambda: all(future.cancelled() for future in others))
+    (tmp_path / "go").touch()
+    executor.shutdown()
+    assert first.result(0) == "finished" and others[0].task.wait().state == "cancelled"
+    with pytest.raises(RuntimeError, match="after shutdown"):
+        executor.submit(abs, 1)
+
+
+def test_as_completed_and_asyncio(executor):
+    async def main():
+        return await asyncio.get_running_loop().run_in_executor(executor, abs, -4)
+
+    slow, fast = executor.submit(time.sleep, 600), executor.submit(abs, -1)
+    assert next(concurrent.futures.as_completed([slow, fast])) is fast
+    assert asyncio.run(main()) == 4
+    slow.cancel()
+
+
+def test_rejected_submission_fails_the_futures(client):
+    with zkq.Executor(client=client, queue="nowhere") as executor:
+        assert isinstance(executor.submit(abs, 1).exception(), zkq.NotFound)
+        with pytest.raises(zkq.NotFound):
+            list(executor.map(abs, [1, 2]))
+
+
+def test_options_apply_to_the_tasks(cluster):
+    def read():
+        assert os.environ["ZKQ_ATTEMPT"] == "2"
+        return open("a").read() + os.environ["X"]
+
+    with zkq.Executor(files={"a": "1"}, env={"X": "2"}, retries=1, retry_delay=0.01) as executor:
+        assert executor.submit(read).result() == "12"
+
+
+def test_other_python_version(cluster, monkeypatch):
+    monkeypatch.setattr(zkq._runner, "get_version", lambda: "cpython-3.1")
+    with zkq.Executor() as other, zkq.Executor(python="/missing/python") as missing:
+        futures = other.submit(abs, 1), missing.submit(abs, 1)
+    assert "on worker w1" in str(futures[0].exception()) and "client uses cpython-3.1" in str(futures[0].exception())
+    assert "no Python interpreter found; tried: /missing/python" in str(futures[1].exception())
+
+
+def test_main_and_local_modules_on_a_worker_with_only_python(script, tmp_path):
+    files = {
+        "python": f'#!/bin/sh\nexec {sys.executable} -S "$@"\n',
+        "helper.py": "from shapes import square\nclass Box:\n    def __init__(self, x): self.area = square.area(x)",
+        "shapes/__init__.py": "",
+        "shapes/square.py": "def area(x): return x * x",
+        "lazy.py": "ONE = 1",
+        "large.py": f"DATA = {os.urandom(70_000)!r}\ndef f(): pass",
+        "site-packages/installed.py": "def f(): pass",
+    }
+    for path, text in files.items():
+        (tmp_path / path).parent.mkdir(exist_ok=True)
+        (tmp_path / path).write_text(text)
+    (tmp_path / "python").chmod(0o755)
+    source = """
+        import dataclasses, os, sys, zkq
+        sys.path.append("site-packages")
+        import helper, installed, large
+
+        @dataclasses.dataclass
+        class Pair:
+            box: helper.Box
+            one: int
+
+        def make(x):
+            import lazy
+            return Pair(helper.Box(x), lazy.ONE)
+
+        with zkq.Executor(python=os.path.abspath("python")) as executor:
+            pair, *failures = executor.submit(make, 3), executor.submit(installed.f), executor.submit(large.f)
+        print(type(pair.result()) is Pair, pair.result().box.area, pair.result().one)
+        print(*(future.exception() for future in failures), sep="\\n")
+        """
+    output, errors = script(source).communicate()
+    assert errors == ""
+    value, missing, large = output.splitlines()
+    assert value == "True 9 1"
+    assert "has no module 'installed'; install it there" in missing
+    assert "too large to be sent: large" in large
+
+
+@pytest.mark.slow
+def test_more_futures_than_the_server_has_connections(executor):
+    futures = [executor.submit(abs, -number) for number in range(300)]
+    assert [future.result() for future in futures] == list(range(300))

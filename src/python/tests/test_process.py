@@ -1,0 +1,103 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Ctrl-C, threads, fork, and the end of a client."""
+import concurrent.futures
+import gc
+import signal
+import threading
+
+import pytest
+
+import zkq
+
+
+def test_ctrl_c_interrupts_a_wait_and_keeps_the_client(script, url):
+    process = script(
+        """
+        import os, signal, sys, threading, zkq
+        client = zkq.Client(sys.argv[1] or None)
+        task = client.submit(["echo", "survived"], hold=True)
+        for block in task.wait, lambda: list(task.follow()):
+            try:
+                threading.Timer(0.05, os.kill, (os.getpid(), signal.SIGINT)).start()
+                block()
+            except KeyboardInterrupt:
+                print("interrupted")
+        task.release()
+        print(task.wait().output().decode(), end="")
+        """,
+        url,
+    )
+    assert process.communicate() == ("interrupted\ninterrupted\nsurvived\n", "")
+
+
+@pytest.mark.parametrize("use", ["with executor: future.result()", "with executor: pass", "future.result()"])
+def test_ctrl_c_cancels_the_calls_of_an_executor(script, cluster, name, until, use):
+    process = script(
+        f"""
+        import sys, time, zkq
+        executor = zkq.Executor(1, name=sys.argv[1])
+        future = executor.submit(time.sleep, 600)
+        executor.map(time.sleep, [600])
+        {use}
+        """,
+        name,
+    )
+    with zkq.Client() as client:
+        until(lambda: len(client.tasks(name=name)) == 2 and client.tasks(name=name, states="running"))
+        tasks = client.tasks(name=name)
+        process.send_signal(signal.SIGINT)
+        assert process.communicate()[1].endswith("KeyboardInterrupt\n")
+        assert not any(task.ok for task in client.as_completed(tasks, 60))
+
+
+def test_exit_waits_for_the_calls_of_an_executor(script, tmp_path):
+    process = script("import os, zkq; zkq.Executor().submit(os.mkdir, os.path.abspath('made'))")
+    assert process.communicate() == ("", "") and (tmp_path / "made").exists()
+
+
+def test_threads_share_a_client(client):
+    with concurrent.futures.ThreadPoolExecutor(8) as pool:
+        outputs = pool.map(lambda number: client.submit(["echo", number]).wait().output(), range(16))
+        assert list(map(int, outputs)) == list(range(16))
+
+
+def test_fork(script, url):
+    process = script(
+        """
+        import os, sys, zkq
+        client = zkq.Client(sys.argv[1] or None)
+        executor = zkq.Executor(client=client)
+        held = client.submit(["echo", "held"], hold=True)
+        waiting = zkq.Executor(client=client, after=held).submit(abs, -1)
+        assert executor.submit(abs, -2).result() == 2
+        if os.fork() == 0:
+            assert held.refresh().state == "held" and executor.submit(abs, -3).result() == 3
+            sys.exit(7)  # a normal exit must neither wait for the parent's call nor close its session
+        assert os.waitstatus_to_exitcode(os.wait()[1]) == 7
+        held.release()
+        print(waiting.result())
+        """,
+        url,
+    )
+    assert process.communicate() == ("1\n", "")
+
+
+def test_close_ends_the_calls_of_other_threads(url):
+    client = zkq.Client(url)
+    task = client.submit(["true"], hold=True)
+    items = iter(client.stream("task.wait", ids=[task], announce=True))
+    next(items)
+    with concurrent.futures.ThreadPoolExecutor() as pool:
+        future = pool.submit(list, items)
+        client.close()
+        assert future.exception().code == "Cancelled"
+    with pytest.raises(zkq.Error, match="closed"):
+        task.refresh()
+
+
+def test_unreferenced_objects_release_their_threads(cluster, until):
+    before = set(threading.enumerate())
+    zkq.Client().call("cluster.ping")
+    assert zkq.Executor().submit(abs, -1).result() == 1
+    gc.collect()
+    until(lambda: set(threading.enumerate()) <= before)

@@ -1,0 +1,93 @@
+# SPDX-License-Identifier: Apache-2.0
+"""The tar archives in which files travel to and from tasks."""
+from __future__ import annotations
+
+import base64
+import gzip
+import io
+import os
+import shutil
+import tarfile
+import tempfile
+from pathlib import Path, PurePosixPath
+from typing import IO, Iterator, Mapping
+
+from ._errors import Invalid, TooLarge
+
+# The limits of zkq-task(5) for files_base64.
+SENT_MAX = 64 << 10
+UNPACKED_MAX = 64 << 20
+TOO_LARGE = "the files to send exceed 64 KiB after compression; use a shared file system, or let the task download them"
+
+
+def name_of(path: str | os.PathLike[str]) -> str:
+    """Return the name of a sent file on the worker: its path below the current directory, or else its base name."""
+    relative = Path(os.path.relpath(path))
+    return os.path.basename(os.path.abspath(path)) if ".." in relative.parts else str(relative)
+
+
+def collect(paths: list[str], contents: Mapping[str, str | bytes]) -> dict[str, bytes]:
+    """Return the files that the options "send" and "files" describe, by their names on the worker."""
+    files = {name: data.encode() if isinstance(data, str) else data for name, data in contents.items()}
+    size = 0
+    for top in map(Path, paths):
+        for path in filter(Path.is_file, top.rglob("*")) if top.is_dir() else [top]:
+            size += path.stat().st_size
+            if size > UNPACKED_MAX:
+                raise TooLarge(TOO_LARGE)
+            name, data = str(name_of(top) / path.relative_to(top)), path.read_bytes()
+            if files.setdefault(name, data) != data:
+                raise Invalid(f"send: two different files would both be named {name} on the worker; rename one")
+    return files
+
+
+def pack(files: Mapping[str, bytes]) -> str:
+    """Return the field files_base64. The same files give the same text, as idempotency keys require."""
+    buffer = io.BytesIO()
+    with tarfile.open(fileobj=buffer, mode="w", format=tarfile.GNU_FORMAT) as archive:
+        for name, data in sorted(files.items()):
+            if not _is_below(name):
+                raise Invalid(f"file {name!r}: the name must be a relative path without '..'")
+            entry = tarfile.TarInfo(name)
+            entry.size, entry.mode = len(data), 0o755
+            archive.addfile(entry, io.BytesIO(data))
+    packed = gzip.compress(buffer.getvalue(), mtime=0)
+    if len(packed) > SENT_MAX or buffer.tell() > UNPACKED_MAX:
+        raise TooLarge(TOO_LARGE)
+    return base64.b64encode(packed).decode()
+
+
+def unpack(file: IO[bytes]) -> Iterator[tuple[tarfile.TarInfo, IO[bytes]]]:
+    """Yield the regular files of a returned archive, which is not trusted."""
+    with tarfile.open(fileobj=file, mode="r:") as archive:
+        entries = [entry for entry in archive if not entry.isdir()]
+        for entry in entries:
+            if not entry.isreg() or not _is_below(entry.name):
+                raise Invalid(f"returned file {entry.name!r}: not a regular file with a relative path")
+        for entry in entries:
+            content = archive.extractfile(entry)
+            assert content
+            yield entry, content
+
+
+def extract(file: IO[bytes], directory: Path) -> list[Path]:
+    """Write the files of a returned archive below a directory. Each appears complete or not at all."""
+    paths = []
+    for entry, content in unpack(file):
+        path = directory / entry.name
+        if not path.parent.resolve().is_relative_to(directory.resolve()):
+            raise Invalid(f"returned file {entry.name!r}: a symbolic link leads out of {directory}")
+        path.parent.mkdir(parents=True, exist_ok=True)
+        with tempfile.TemporaryDirectory(dir=path.parent, prefix=".zkq-") as temporary:
+            partial = Path(temporary, path.name)
+            partial.touch(0o777 if entry.mode & 0o100 else 0o666)
+            with partial.open("wb") as target:
+                shutil.copyfileobj(content, target)
+            partial.replace(path)
+        paths.append(path)
+    return paths
+
+
+def _is_below(name: str) -> bool:
+    path = PurePosixPath(name)
+    return bool(path.parts) and not path.is_absolute() and ".." not in path.parts

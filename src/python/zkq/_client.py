@@ -1,0 +1,288 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Client: submits and finds tasks, jobs and schedules. Every operation is a call of a method of zkq-api(7)."""
+from __future__ import annotations
+
+import asyncio
+import functools
+import logging
+import os
+import time
+import uuid
+import weakref
+from typing import Any, AsyncGenerator, Callable, Iterable, Mapping
+
+from ._async import Stream, operation, sleep
+from ._definition import Command, make_job, make_single_stage_job, make_task, to_json, to_request, to_seconds
+from ._errors import Error, Invalid, Json, NotFound, OutcomeUnknown, Timeout, Unreachable, check_item, make_error
+from ._http import HttpTransport
+from ._library import LibraryTransport
+from ._schedule import Schedule
+from ._task import Job, Task, make_handle
+from ._transport import Transport
+
+# The pause before an interrupted wait is continued.
+RECONNECT_DELAY_S = 1.0
+
+log = logging.getLogger("zkq")
+
+
+class Client:
+    """A connection to a cluster.
+
+    Client() uses libzkq, and finds the cluster and the access key as the zkq command does; hosts, root, auth,
+    auth_file and config override its settings. Client(url=...) uses the HTTP API of zkq-web instead, with token or else
+    $ZKQ_AUTH as the access key. timeout is the longest time in seconds that an operation may make no progress; the
+    default is 10. It does not apply to waiting for tasks or output.
+
+    Methods that contact the cluster block, and have an await form: "await client.submit.aio(...)". Threads may share a
+    client. After fork(), the child gets a connection of its own.
+    """
+
+    def __init__(
+        self,
+        url: str | None = None,
+        *,
+        token: str | None = None,
+        hosts: str | None = None,
+        root: str | None = None,
+        auth: str | None = None,
+        auth_file: str | os.PathLike[str] | None = None,
+        config: str | os.PathLike[str] | None = None,
+        timeout: float | None = None,
+    ) -> None:
+        given = {"hosts": hosts, "root": root, "auth": auth, "auth_file": auth_file, "config": config}
+        settings = {name: value for name, value in given.items() if value is not None}
+        if url is not None and settings:
+            raise TypeError(f"{', '.join(settings)} cannot be combined with url; pass the access key as token")
+        if url is None and token is not None:
+            raise TypeError("token requires url; without it, pass the access key as auth")
+        if timeout is not None and timeout <= 0:
+            raise ValueError("timeout must be greater than 0")
+        self._over_http = url is not None
+        self._open: Callable[[], Transport]
+        if url is None:
+            self._open = lambda: LibraryTransport(settings, timeout)
+        else:
+            self._open = functools.partial(HttpTransport, url, token, timeout)
+        self._transports = {os.getpid(): self._open()}
+        self._finalizer = weakref.finalize(self, _close_own, self._transports)
+
+    def close(self) -> None:
+        """Disconnect. Calls that are still running raise Error; tasks continue."""
+        self._finalizer()
+
+    def __enter__(self) -> Client:
+        return self
+
+    def __exit__(self, *exception: object) -> None:
+        self.close()
+
+    async def __aenter__(self) -> Client:
+        return self
+
+    async def __aexit__(self, *exception: object) -> None:
+        await asyncio.to_thread(self.close)
+
+    # ---- submitting ----
+
+    @operation
+    async def submit(self, /, command: Command, *, queue: str = "default", **options: Any) -> Task:
+        """Submit a command, and return when the cluster has accepted it.
+
+        command is a list of arguments, or a string with shell=True. A relative path to a local script is sent with the
+        task. The options are the fields of zkq-task(5), such as name, cpus, mem, env, time_limit, retries and after,
+        and these:
+
+            key      an idempotency key: submitting it again returns the first task
+            input    the standard input, as str or bytes
+            send     local files and directories to place in the task's working directory
+            files    the same, as a mapping from names to contents
+            returns  patterns of the files that Task.files() and Task.download() return
+        """
+        task = make_task({"command": command, **options})
+        item = await self._submit("task.submit", {"queue": queue, "tasks": [task]}, task)
+        return Task(self, {"id": item["id"], "state": "waiting"}, item["existed"])
+
+    @operation
+    async def map(self, /, command: Command, items: Iterable[Any], *, queue: str = "default", **options: Any) -> Job:
+        """Submit one job that runs the command for each item, with the item in place of "{}"; see zkq-jobs(7).
+
+        The options are those of submit(), and max_running and max_fails. There must be at least one item.
+        """
+        return await self._submit_job(queue, make_single_stage_job({"command": command, "items": items, **options}))
+
+    @operation
+    async def array(
+        self, /, command: Command, indexes: Iterable[int] | str, *, queue: str = "default", **options: Any
+    ) -> Job:
+        """Like map(), for indexes such as range(100) or "1-9:2". A member also has its index in $ZKQ_INDEX."""
+        return await self._submit_job(queue, make_single_stage_job({"command": command, "array": indexes, **options}))
+
+    @operation
+    async def graph(self, /, tasks: Iterable[Mapping[str, Any]], *, queue: str = "default", **options: Any) -> Job:
+        """Submit tasks that depend on each other as one job; see GRAPHS in zkq-jobs(7).
+
+        Each task is a mapping with "command", the options of submit(), and optionally "label", "after", "items",
+        "array" and "final". The options of this method are as for map(), and are defaults for all tasks.
+        """
+        shell = options.pop("shell", None)
+        members = [make_task({"shell": shell, **task}) for task in tasks]
+        return await self._submit_job(queue, make_job(members, make_task(options)))
+
+    async def _submit_job(self, queue: str, job: Json) -> Job:
+        reply = await self._submit("job.submit", {"queue": queue, "job": job}, job)
+        return Job(self, {"id": reply["id"], "state": "waiting", "job": {"size": reply["size"]}}, reply["existed"])
+
+    async def _submit(self, method: str, request: Json, definition: Json) -> Json:
+        # The server chooses the id, so only a key can identify the task if the response is lost.
+        if self._over_http:
+            definition.setdefault("idempotency_key", uuid.uuid4().hex)
+        try:
+            reply = await self._call(method, request)
+        except OutcomeUnknown as error:
+            error.id = error.id or next((item.get("id") for item in error.items), None)
+            error.key = definition.get("idempotency_key")
+            raise
+        return check_item(reply["items"][0]) if reply["items"] else reply
+
+    # ---- finding and awaiting tasks ----
+
+    @operation
+    async def task(self, id: str) -> Task:
+        """Return the task or Job with this id or unique prefix. Raise NotFound if there is none."""
+        items = (await self._call("task.get", {"ids": [id]}))["items"]
+        if len(items) != 1:
+            raise Invalid(f"{id} stands for {len(items)} tasks; use Client.tasks(ids=...)")
+        return make_handle(self, check_item(items[0]))
+
+    @operation
+    async def tasks(self, /, **selector: Any) -> list[Task]:
+        """Return the tasks and jobs that meet all conditions, such as queue, name, states or since; see zkq-api(7).
+
+        Without states or ids, only live tasks are returned, unless scope is "all" or "failed".
+        """
+        # Unlike an option, a condition that is None is not left out, because that would select more tasks.
+        request = {**dict.fromkeys(selector), **to_request(selector)}
+        return [make_handle(self, check_item(item)) for item in (await self._call("task.list", request))["items"]]
+
+    def as_completed(self, tasks: Iterable[Task], timeout: float | None = None) -> Stream[Task]:
+        """Yield the tasks as they end. Raise Timeout if some are left after timeout seconds."""
+
+        async def generate() -> AsyncGenerator[Task, None]:
+            pending: dict[str, list[Task]] = {}
+            for task in tasks:
+                pending.setdefault(task.id, []).append(task)
+            async for item in self._await_ends(set(pending), timeout):
+                for task in pending.pop(item["id"]):
+                    task.info = check_item(item)
+                    yield task
+
+        return Stream(generate())
+
+    async def _await_ends(self, ids: set[str], timeout: float | None = None) -> AsyncGenerator[Json, None]:
+        """Yield an item for each task as it ends, and remove it from ids. Outages only delay the items.
+
+        The "id" of an item is the element of ids, which may have the form JOB[17].
+        """
+        deadline = None if timeout is None else time.monotonic() + timeout
+        warned = False
+        while ids:
+            try:
+                async for item in self._messages("task.wait", {"ids": sorted(ids), "literal_ids": True}, deadline):
+                    for id in ids & {item.get("id", ""), f"{item.get('job_id')}[{item.get('member')}]"}:
+                        ids.remove(id)
+                        yield {**item, "id": id}
+                if ids:
+                    raise NotFound(f"{min(ids)}: no such task")
+            except (Unreachable, Timeout) as error:
+                remaining = RECONNECT_DELAY_S if deadline is None else deadline - time.monotonic()
+                if remaining <= 0:
+                    raise Timeout(f"task {min(ids)} has not ended within {timeout:g} s; it continues") from None
+                if not warned:
+                    log.warning("still waiting for task %s, and trying to reconnect: %s", min(ids), error)
+                warned = True
+                await sleep(min(remaining, RECONNECT_DELAY_S))
+
+    # ---- schedules ----
+
+    @operation
+    async def set_schedule(
+        self, /, name: str, times: str, command: Command, *, queue: str = "default", **options: Any
+    ) -> Schedule:
+        """Create or replace a schedule that submits the command at times such as "30 2 * * *" or "@daily".
+
+        zone, overlap, catch_up and start_within are as in zkq-cron(1). The other options are those of submit(); with
+        items or array, each run is a job.
+        """
+        request = to_request({key: options.pop(key, None) for key in ("zone", "overlap", "catch_up", "start_within")})
+        if "start_within" in request:
+            request["start_within_seconds"] = to_seconds("start_within", request.pop("start_within"))
+        if "items" in options or "array" in options:
+            request["job"] = make_single_stage_job({"command": command, **options})
+        else:
+            request["task"] = make_task({"command": command, **options})
+        await self._call("schedule.set", {"name": name, "queue": queue, "times": times, **request})
+        return await self.schedule.aio(name, queue=queue)
+
+    @operation
+    async def schedule(self, name: str, *, queue: str = "default") -> Schedule:
+        """Return the schedule with this name. Raise NotFound if there is none."""
+        return await Schedule(self, {"name": name, "queue": queue}).refresh.aio()
+
+    @operation
+    async def schedules(self, *, queue: str | None = None) -> list[Schedule]:
+        """Return the schedules of all queues, or of one."""
+        return [Schedule(self, item) for item in (await self._call("schedule.list", {"queue": queue}))["items"]]
+
+    # ---- any method ----
+
+    @operation
+    async def call(self, method: str, /, **request: Any) -> Json:
+        """Call any method of zkq-api(7), such as call("queue.pause", queue="render").
+
+        Return its reply, with a list of its "items". An error that concerns only one item is not raised.
+        """
+        return await self._call(method, to_json(request))
+
+    def stream(self, method: str, /, **request: Any) -> Stream[Json]:
+        """Like call(), but yield the items as they arrive."""
+        return Stream(message async for message in self._messages(method, to_json(request)) if "schema" not in message)
+
+    async def _call(self, method: str, request: Json) -> Json:
+        messages: list[Json] = []
+        try:
+            async for message in self._messages(method, request):
+                messages.append(message)
+        except Error as error:
+            error.items = messages
+            raise
+        return {**messages.pop(), "items": messages}
+
+    async def _messages(self, method: str, request: Json, deadline: float | None = None) -> AsyncGenerator[Json, None]:
+        """Yield the items of a call and then its reply, or raise its error. Ending early cancels the call."""
+        call = self._get_transport().start(method, request)
+        try:
+            while "schema" not in (message := await call.get(deadline)):
+                yield message
+        finally:
+            call.close()
+        if "error" in message:
+            raise make_error(message["error"])
+        yield message
+
+    def _get_transport(self) -> Transport:
+        if not self._finalizer.alive:
+            raise make_error({"code": "Cancelled", "message": "the client is closed"})
+        # A forked child has neither the threads nor the session of its parent. No lock is used here, because it could
+        # have been held during fork().
+        pid = os.getpid()
+        if pid not in self._transports:
+            transport = self._open()
+            if self._transports.setdefault(pid, transport) is not transport:
+                transport.close()
+        return self._transports[pid]
+
+
+def _close_own(transports: dict[int, Transport]) -> None:
+    if os.getpid() in transports:
+        transports[os.getpid()].close()

@@ -1,0 +1,167 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Turns commands and keyword arguments into the JSON objects of zkq-task(5) and zkq-jobs(7).
+
+Only the representation is converted here. libzkq validates the fields, so new ones need no change to this package.
+"""
+from __future__ import annotations
+
+import base64
+import os
+import re
+from datetime import datetime, timedelta, timezone
+from typing import Any, Mapping, Sequence, Union
+
+from . import _archive
+from ._errors import Invalid, Json
+
+Argument = Union[str, bytes, int, float, "os.PathLike[str]"]
+Command = Union[str, Sequence[Argument]]
+
+# "return" is a keyword of Python, and "input" is the name that subprocess uses.
+RENAMED = {"key": "idempotency_key", "input": "stdin", "returns": "return"}
+DURATIONS = {"kill_grace", "pause_limit", "retry_delay", "retry_max_delay", "start_in", "time_limit", "warn_before"}
+LISTS = {"after", "after_any", "after_fail", "ids", "no_retry_on", "not_on", "notify", "retry_on", "return", "secrets"}
+LISTS |= {"send", "states"}
+# These fields apply to a job as a whole, and all others to each of its members.
+JOB_FIELDS = {"after", "after_any", "after_fail", "hold", "idempotency_key", "max_fails", "max_running", "name"}
+JOB_FIELDS |= {"notify", "on_done", "on_end", "on_fail", "start_at", "start_in"}
+SECONDS = {"ms": 0.001, "s": 1, "m": 60, "h": 3600, "d": 86400}
+NUMBER = r"(\d+(?:\.\d+)?)"
+
+
+def to_json(value: Any) -> Any:
+    """Convert the Python objects within a value: times, durations, paths, collections, and tasks to their ids."""
+    if value is None or isinstance(value, (str, bytes, int, float)):
+        return value
+    if isinstance(value, datetime):
+        return value.astimezone(timezone.utc).isoformat(timespec="milliseconds").replace("+00:00", "Z")
+    if isinstance(value, timedelta):
+        return value.total_seconds()
+    if isinstance(value, os.PathLike):
+        return os.fspath(value)
+    if isinstance(value, Mapping):
+        return {name: to_json(member) for name, member in value.items()}
+    if hasattr(value, "__iter__"):
+        return [to_json(element) for element in value]
+    return getattr(value, "id", value)
+
+
+def to_request(options: Mapping[str, Any]) -> Json:
+    """Convert keyword arguments. None means absent, and a single value may stand for a list."""
+    request = {}
+    for name, value in options.items():
+        if value is not None:
+            name, value = RENAMED.get(name, name), to_json(value)
+            request[name] = [value] if name in LISTS and not isinstance(value, list) else value
+    return request
+
+
+def to_seconds(name: str, value: Any) -> Any:
+    """Convert a duration such as "1h30m" to seconds."""
+    if not isinstance(value, str):
+        return value
+    part = NUMBER + "(ms|s|m|h|d)"
+    if not re.fullmatch(f"(?:{part})+", value):
+        raise Invalid(f"{name}: {value!r} is not a duration; use seconds, a timedelta, or a string such as '1h30m'")
+    return sum(float(number) * SECONDS[unit] for number, unit in re.findall(part, value))
+
+
+def _to_size(text: str) -> int:
+    match = re.fullmatch(NUMBER + "([KMGT])(?:i?B)?", text, re.IGNORECASE)
+    if not match:
+        raise Invalid(f"mem: {text!r} is not a size; use bytes, or a string such as '4G'")
+    return int(float(match[1]) * (1024 << 10 * "KMGT".index(match[2].upper())))
+
+
+def _to_bytes(argument: Any) -> bytes:
+    return os.fsencode(str(argument) if isinstance(argument, (int, float)) else argument)
+
+
+def encode(data: bytes) -> str:
+    """Return data in Base64."""
+    return base64.b64encode(data).decode()
+
+
+def decode(fields: Json, name: str) -> bytes | None:
+    """Return the bytes of a field of a reply, which has the suffix _base64 if they are not UTF-8."""
+    if name + "_base64" in fields:
+        return base64.b64decode(fields[name + "_base64"])
+    return str(fields[name]).encode() if name in fields else None
+
+
+def to_item(item: Any) -> Any:
+    """Convert an item of a job. A list or a tuple gives its columns."""
+    if isinstance(item, (list, tuple)):
+        return [to_item(column) for column in item]
+    try:
+        return _to_bytes(item).decode()
+    except UnicodeDecodeError:
+        return {"base64": encode(_to_bytes(item))}
+
+
+def _add_command(task: Json, command: Any) -> None:
+    if task.pop("shell", False):
+        if not isinstance(command, str):
+            raise TypeError("with shell=True, the command must be a string")
+        command = ["/bin/sh", "-c", command]
+    elif not isinstance(command, list):
+        raise TypeError(f"the command must be a list such as ['ls', '-l'], or a string with shell=True: {command!r}")
+    argv = [_to_bytes(argument) for argument in command]
+    program = os.fsdecode(argv[0]) if argv else ""
+    if "/" in program and not os.path.isabs(program) and "cwd" not in task and os.path.isfile(program):
+        task.setdefault("send", []).append(program)
+        task["script"] = True
+        argv[0] = os.fsencode("./" + _archive.name_of(program))
+    try:
+        task["argv"] = [argument.decode() for argument in argv]
+    except UnicodeDecodeError:
+        task["argv_base64"] = [encode(argument) for argument in argv]
+
+
+def make_task(options: Mapping[str, Any]) -> Json:
+    """Return a task of zkq-task(5). options are as for Client.submit(), and may include the command."""
+    task = to_request(options)
+    if "command" in task:
+        _add_command(task, task.pop("command"))
+    for name in DURATIONS & task.keys():
+        task[name] = to_seconds(name, task[name])
+    if isinstance(task.get("mem"), str):
+        task["mem"] = _to_size(task["mem"])
+    if isinstance(task.get("stdin"), bytes):
+        task["stdin_base64"] = encode(task.pop("stdin"))
+    if "items" in task:
+        if not isinstance(task["items"], list):
+            raise TypeError("items must be a collection, not a single string")
+        task["items"] = [to_item(item) for item in task["items"]]
+    if isinstance(task.get("array"), list):
+        task["array"] = _format_indexes(task["array"])
+    files = _archive.collect(task.pop("send", []), task.pop("files", {}))
+    if files:
+        task["files_base64"] = _archive.pack(files)
+    return task
+
+
+def _format_indexes(indexes: list[int]) -> str:
+    if not indexes:
+        raise Invalid("array: there are no indexes")
+    step = indexes[1] - indexes[0] if len(indexes) > 1 else 0
+    if step > 0 and indexes == list(range(indexes[0], indexes[-1] + 1, step)):
+        return f"{indexes[0]}-{indexes[-1]}:{step}"
+    return ",".join(map(str, indexes))
+
+
+def make_job(tasks: list[Json], defaults: Json) -> Json:
+    """Return a job of zkq-jobs(7). The arguments are results of make_task()."""
+    job = {name: value for name, value in defaults.items() if name in JOB_FIELDS}
+    shared = {name: value for name, value in defaults.items() if name not in JOB_FIELDS}
+    return {**job, "tasks": tasks, "defaults": shared}
+
+
+def make_single_stage_job(options: Mapping[str, Any]) -> Json:
+    """Return a job that runs one command for each of the "items" or for each index of the "array"."""
+    defaults = make_task(options)
+    own = {"argv", "argv_base64", "array", "items", "script"} & defaults.keys()
+    stage = {name: defaults.pop(name) for name in own}
+    if "name" in defaults:
+        stage["name"] = defaults["name"]
+    return make_job([stage], defaults)

@@ -1,0 +1,255 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Task and Job: handles for what has been submitted."""
+from __future__ import annotations
+
+import contextlib
+import os
+import tempfile
+from pathlib import Path
+from typing import IO, TYPE_CHECKING, Any, AsyncGenerator, AsyncIterator, Generator, Literal
+
+from . import _archive
+from ._async import Stream, operation
+from ._definition import decode, to_request, to_seconds
+from ._errors import Error, Json, OutputIncomplete, TaskFailed, Timeout, Unreachable, check_item, make_error
+
+if TYPE_CHECKING:
+    from ._client import Client
+
+OutputStream = Literal["stdout", "stderr", "both"]
+
+LIVE_STATES = {"waiting", "held", "blocked", "delayed", "running", "stopping"}
+# After its timeout, wait() reads the state once more, for at most this long, so that wait(0) can succeed.
+LAST_READ_S = 1
+# How long cancel(wait=False) lets the request take. ZooKeeper normally stores it within milliseconds.
+CANCEL_REQUEST_S = 1
+
+
+class Task:
+    """A submitted task. Its attributes show the state at the last refresh() or wait(); "await task" waits for it.
+
+    Attributes:
+        id: the id that Client.task() and the zkq command accept.
+        info: all fields of the task, as the method task.get of zkq-api(7) returns them.
+        existed: whether the submission found an earlier task with its idempotency key.
+    """
+
+    def __init__(self, client: Client, info: Json, existed: bool = False) -> None:
+        self._client = client
+        self.id: str = info["id"]
+        self.info = info
+        self.existed = existed
+
+    def __repr__(self) -> str:
+        return f"<zkq.{type(self).__name__} {self.id} {self.state}>"
+
+    def __await__(self) -> Generator[Any, None, Task]:
+        return self.wait.aio().__await__()
+
+    @property
+    def name(self) -> str | None:
+        """The name that listings show."""
+        return self.info.get("name")
+
+    @property
+    def state(self) -> str:
+        """A state of zkq-status(1), such as "waiting", "running", "done" or "failed"."""
+        return str(self.info["state"])
+
+    @property
+    def ended(self) -> bool:
+        """Whether the task has ended, successfully or not."""
+        return self.state not in LIVE_STATES
+
+    @property
+    def ok(self) -> bool:
+        """Whether the task has ended successfully."""
+        return self.state == "done"
+
+    @property
+    def exit_code(self) -> int | None:
+        """The exit code, the negative number of the signal that ended the command, or None if there is neither."""
+        return -self.info["signal"] if self.info.get("signal") else self.info.get("exit")
+
+    @property
+    def reason(self) -> str | None:
+        """A short reason why the task waits or how it ended, such as "Held"; explain() has the details."""
+        return self.info.get("reason")
+
+    @property
+    def worker(self) -> str | None:
+        """The worker that has or had the task."""
+        return self.info.get("worker")
+
+    @property
+    def result(self) -> bytes | None:
+        """What the ended task has written to $ZKQ_RESULT_FILE."""
+        return decode(self.info, "result")
+
+    # ---- state ----
+
+    @operation
+    async def refresh(self) -> Task:
+        """Read the current state, and return self."""
+        self.info = await self._call("task.get")
+        return self
+
+    @operation
+    async def wait(self, timeout: float | None = None, *, check: bool = False) -> Task:
+        """Wait until the task has ended, and return self. The wait continues through outages.
+
+        Raise Timeout after timeout seconds. With check, raise TaskFailed unless the task is done.
+        """
+        try:
+            async for _ in self._client.as_completed([self], timeout):
+                pass
+        except Timeout:
+            with contextlib.suppress(Timeout, Unreachable):
+                self.info = await self._call("task.get", timeout_seconds=LAST_READ_S)
+            if not self.ended:
+                raise
+        if check and not self.ok:
+            raise make_failure(self)
+        return self
+
+    @operation
+    async def explain(self) -> Json:
+        """Return the fields of zkq-explain(1), such as the "reason_code" for waiting and a "remedy"."""
+        return await self._call("task.explain")
+
+    # ---- output and files ----
+
+    @operation
+    async def output(self, stream: OutputStream = "stdout") -> bytes:
+        """Return what the task has written so far. Raise OutputIncomplete if the worker cannot deliver all of it."""
+        pieces = []
+        try:
+            async for piece in self._download(stream):
+                pieces.append(piece)
+        except OutputIncomplete as error:
+            error.output = b"".join(pieces)
+            raise
+        return b"".join(pieces)
+
+    def follow(self, stream: OutputStream = "both") -> Stream[bytes]:
+        """Yield the output from its beginning, in pieces as it is written, until the task has ended."""
+        return Stream(self._download(stream, follow=True))
+
+    @operation
+    async def files(self) -> dict[str, bytes]:
+        """Return the files that the ended task has returned, by name."""
+        async with self._fetch_archive() as file:
+            return {entry.name: content.read() for entry, content in _archive.unpack(file)}
+
+    @operation
+    async def download(self, directory: str | os.PathLike[str] = ".") -> list[Path]:
+        """Write the returned files below a directory, replacing files of the same name, and return their paths."""
+        async with self._fetch_archive() as file:
+            return _archive.extract(file, Path(directory))
+
+    @contextlib.asynccontextmanager
+    async def _fetch_archive(self) -> AsyncIterator[IO[bytes]]:
+        with tempfile.TemporaryFile() as file:
+            async for piece in self._download("files"):
+                file.write(piece)
+            file.seek(0)
+            yield file
+
+    async def _download(self, stream: str, follow: bool = False) -> AsyncGenerator[bytes, None]:
+        request = {"id": self.id, "raw": True, "follow": follow, "stream": None if stream == "both" else stream}
+        async for message in self._client._messages("task.output", request):
+            if data := decode(message, "data"):
+                yield data
+        self.info = message.get("task", self.info)
+        if "incomplete" in message:
+            raise make_error({"id": self.id, **message["incomplete"]}, OutputIncomplete)
+
+    # ---- changes ----
+
+    @operation
+    async def cancel(self, reason: str | None = None, *, wait: bool = True) -> bool:
+        """Cancel the task, also if it is running. Return False if it had already ended.
+
+        The method waits for the end of the task for at most the client's timeout, or one second if wait is false. The
+        request stays in effect after that; use wait() to be sure that the task has ended.
+        """
+        try:
+            await self._call("task.cancel", reason=reason, timeout_seconds=None if wait else CANCEL_REQUEST_S)
+        except Error as error:
+            if error.code != "Ended":
+                raise
+            return False
+        return True
+
+    @operation
+    async def hold(self, reason: str | None = None) -> None:
+        """Keep the waiting task from starting until release()."""
+        await self._call("task.hold", reason=reason)
+
+    @operation
+    async def release(self) -> None:
+        """Let the held task start."""
+        await self._call("task.release")
+
+    @operation
+    async def update(self, /, **changes: Any) -> None:
+        """Change priority, time_limit, start_at, no_deps or max_running; see zkq-update(1)."""
+        changes["time_limit_seconds"] = to_seconds("time_limit", changes.pop("time_limit", None))
+        await self._call("task.update", **changes)
+
+    @operation
+    async def retry(self, /, **options: Any) -> Task:
+        """Submit the failed task again, or the members of a job that are not done, and return the new task or job.
+
+        The options are again and no_deps; see zkq-retry(1).
+        """
+        return await self._client.task.aio((await self._call("task.retry", **options))["retried_as"])
+
+    async def _call(self, method: str, **request: Any) -> Json:
+        """Call a method for this task, and return the first item. Raise the error of any item."""
+        reply = await self._client._call(method, to_request({"ids": self.id, "literal_ids": True, **request}))
+        items: list[Json] = reply["items"]
+        if method == "task.cancel" and "task" in items[0]:
+            self.info = items[0]["task"]
+        return [check_item(item) for item in items][0]
+
+
+class Job(Task):
+    """Many tasks under one id; see zkq-jobs(7). A job is done if all its members are. Output belongs to the members."""
+
+    @property
+    def size(self) -> int:
+        """The number of members."""
+        return int(self.info["job"]["size"])
+
+    @property
+    def counts(self) -> dict[str, int]:
+        """The number of members in each state."""
+        return dict(self.info["job"].get("counts", {}))
+
+    @operation
+    async def members(self, states: str | list[str] | None = None) -> list[Task]:
+        """Return the members in the order of their numbers, optionally only those in certain states."""
+        reply = await self._client._call("task.get", to_request({"ids": f"{self.id}[*]", "states": states}))
+        return [Task(self._client, check_item(item)) for item in reply["items"]]
+
+    @operation
+    async def member(self, number: int) -> Task:
+        """Return one member. Items and the tasks of a graph are numbered from 1, and an array by its indexes."""
+        return await self._client.task.aio(f"{self.id}[{number}]")
+
+
+def make_handle(client: Client, info: Json) -> Task:
+    """Return a Task or a Job for an item of a reply."""
+    return (Job if "job" in info else Task)(client, info)
+
+
+def make_failure(task: Task) -> TaskFailed:
+    """Return the exception for a task that has ended without success."""
+    details = [task.reason, task.info.get("error_line")]
+    if task.exit_code and not task.reason:
+        details[0] = f"exit code {task.exit_code}" if task.exit_code > 0 else f"signal {-task.exit_code}"
+    text = "".join(f": {detail}" for detail in details if detail and detail != task.state)
+    error = TaskFailed(f"task {task.id} ({task.name}) ended in the state {task.state}{text}; see 'zkq show {task.id}'")
+    error.id, error.task = task.id, task
+    return error
