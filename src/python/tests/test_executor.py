@@ -50,6 +50,12 @@ def test_own_exception_with_the_remote_traceback(executor):
     assert (future.task.state, future.task.output()) == ("failed", b"working\n")
 
 
+def test_exception_after_the_last_retry(cluster):
+    with zkq.Executor(retries=1, retry_delay=0.01) as executor:
+        future = executor.submit(divmod, 1, 0)
+    assert isinstance(future.exception(), ZeroDivisionError) and future.task.refresh().state == "dead"
+
+
 def test_outcomes_that_cannot_come_back(plain):
     class Picky(Exception):
         def __init__(self, first, second):

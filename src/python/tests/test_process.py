@@ -101,3 +101,8 @@ def test_unreferenced_objects_release_their_threads(cluster, until):
     assert zkq.Executor().submit(abs, -1).result() == 1
     gc.collect()
     until(lambda: set(threading.enumerate()) <= before)
+
+
+def test_no_calls_after_the_end_of_the_program(script):
+    process = script("import atexit, zkq; atexit.register(zkq.Executor().submit, abs, 1)")
+    assert "RuntimeError: cannot schedule new futures" in process.communicate()[1]

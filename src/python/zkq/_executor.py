@@ -40,7 +40,7 @@ class Executor(concurrent.futures.Executor):
 
     Args:
         max_workers: the most tasks of this executor that run at once. The default is no limit.
-        client: the connection to use. By default, the executor opens Client() and closes it at shutdown.
+        client: the connection to use. The default is a Client() that all executors share.
         queue: the queue for the tasks.
         python: the interpreter on the workers, which must have the same minor version as this one. The default is the
             path of this interpreter if it exists there, and otherwise python3.N or python3 in the worker's PATH.
@@ -72,7 +72,7 @@ class Executor(concurrent.futures.Executor):
         command = ["/bin/sh", "-c", LAUNCHER, _payload.RUNNER, _runner.get_version(), *pythons]
         self._template = make_task({**options, "command": command, "return": _runner.VALUES_FILE})
         self._max_workers, self._queue = max_workers, queue
-        self._client, self._owns_client = client or Client(), client is None
+        self._client = client or _get_default_client()
         self._archives: dict[frozenset[str], tuple[str, list[str]]] = {}
         self._tracker: Tracker | None = None
         self._shut_down = False
@@ -127,8 +127,6 @@ class Executor(concurrent.futures.Executor):
             tracker.close(cancel_waiting=cancel_futures)
             if wait:
                 _join(tracker)
-        elif self._owns_client:
-            self._client.close()
 
     def __enter__(self) -> Executor:
         return self
@@ -149,7 +147,7 @@ class Executor(concurrent.futures.Executor):
         with _lock:
             self._check_open()
             if self._tracker is None or self._tracker not in _trackers:  # at first, and in a forked child
-                self._tracker = Tracker(self._client, self._queue, self._owns_client)
+                self._tracker = Tracker(self._client, self._queue)
                 _trackers.add(self._tracker)
                 weakref.finalize(self, _close_abandoned, self._tracker)
             self._tracker.add(work)
@@ -168,6 +166,15 @@ class Executor(concurrent.futures.Executor):
             return 1
         slots = self._max_workers or self._client.call("queue.list", queue=self._queue)["items"][0].get("slots", 0)
         return math.ceil(count / max(CHUNKS_MIN, CHUNKS_PER_SLOT * slots))
+
+
+_default_clients: weakref.WeakValueDictionary[frozenset[tuple[str, str]], Client] = weakref.WeakValueDictionary()
+
+
+def _get_default_client() -> Client:
+    """Return a shared client for the current environment. It stays open while an executor or a future uses it."""
+    key = frozenset(item for item in os.environ.items() if item[0].startswith("ZKQ_"))
+    return _default_clients.get(key) or _default_clients.setdefault(key, Client())
 
 
 def _split(fn: Callable[..., Any], calls: list[tuple[Any, ...]], modules: set[str]) -> list[bytes]:

@@ -35,7 +35,9 @@ class Future(concurrent.futures.Future[T]):
 
     def running(self) -> bool:
         """Ask the cluster whether a worker is running the call."""
-        return not self.done() and self.task is not None and self.task.refresh().state == "running"
+        task = None if self.done() else self.task
+        # refresh() could replace the result that the tracker has just stored with an older state.
+        return task is not None and task._client.task(task.id).state == "running"
 
 
 class RemoteTraceback(Exception):
@@ -58,8 +60,8 @@ class Work:
 class Tracker:
     """Runs an event loop in a thread. Its public methods may be called by any thread, the others only by that one."""
 
-    def __init__(self, client: Client, queue: str, owns_client: bool) -> None:
-        self._client, self._queue, self._owns_client = client, queue, owns_client
+    def __init__(self, client: Client, queue: str) -> None:
+        self._client, self._queue = client, queue
         self._unsent: list[Work] = []
         self._open: dict[Future[Any], tuple[bool, list[str]]] = {}  # is_job and unsent_modules of unfinished futures
         self._by_id: dict[str, Future[Any]] = {}
@@ -69,7 +71,8 @@ class Tracker:
         self._closing = self._cancel_waiting = False
         self._loop = asyncio.new_event_loop()
         self._ready, self._ended = threading.Event(), threading.Event()
-        threading.Thread(target=self._run, name="zkq-executor", daemon=True).start()
+        self._thread = threading.Thread(target=self._run, name="zkq-executor", daemon=True)
+        self._thread.start()
         self._ready.wait()
 
     def add(self, work: Work) -> None:
@@ -82,6 +85,8 @@ class Tracker:
 
     def join(self) -> None:
         """Wait for the end of the thread. Thread.join() cannot be repeated after Ctrl-C has interrupted it."""
+        if threading.current_thread() is self._thread:
+            raise RuntimeError("the callback of a future cannot wait for its executor; use shutdown(wait=False)")
         self._ended.wait()
 
     def _post(self, function: Any, *args: Any) -> None:
@@ -98,8 +103,6 @@ class Tracker:
         self._loop.run_until_complete(self._serve())
         self._loop.run_until_complete(self._loop.shutdown_asyncgens())
         self._loop.close()
-        if self._owns_client:
-            self._client.close()
         self._ended.set()
 
     async def _serve(self) -> None:
