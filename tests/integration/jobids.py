@@ -180,6 +180,7 @@ class JobIds(unittest.TestCase):
         self.assertIn("zkq release '%s[2]'" % job, zkq("explain", job + "[2]").stdout)
         self.assertEqual(zkq("status", "--members", "--name=named", "-s", "held,failed", "--no-header", "-o", "id").stdout.split(),
                          [job + "[2]", job + "[1]"])
+        self.assertCountEqual(zkq("status", "--members", job, "--no-header", "-o", "state").stdout.split(), ["FAILED", "HELD"])
         self.assertIn(job + "[500]: ", zkq("submit", "--after", job + "[500]", "true", code=1).stderr)
         zkq("cancel", job)
 

@@ -376,13 +376,13 @@ max_rows(void)
 }
 
 static const char *
-choose_scope(void)
+choose_scope(bool has_ids)
 {
 	if (choice.failed || choice.error)
 		return "failed";
-	if (is_overview())
+	if (is_overview() && !has_ids)
 		return "recent";
-	return all || choice.schedule || choice.since || choice.until ? "all" : "live";
+	return all || has_ids || choice.schedule || choice.since || choice.until ? "all" : "live";
 }
 
 static int
@@ -398,7 +398,7 @@ cmd_status(int argc, char **argv)
 		json_decref(request);
 		return code;
 	}
-	put_string(request, "scope", choose_scope());
+	put_string(request, "scope", choose_scope(view.named));
 	put_int(request, "count", max_rows());
 	put_bool(request, "newest_first", true);
 	put_bool(request, "summary", true);
