@@ -62,9 +62,8 @@ report_packing_error(const struct tarball_report *report)
 {
 	if (report->status == TARBALL_TOO_LARGE)
 		return cli_fail(EXIT_DATA, "TooLarge", NULL, false,
-		    "cannot send the script and files: %s; use --here on a shared file "
-		    "system, or let the task download "
-		    "them (see FILES in zkq-submit(1))",
+		    "cannot send the script and files: %s; use --here on a shared file system, or let the task "
+		    "download them (see 'zkq help cookbook')",
 		    report->message);
 	return cli_fail(report->status == TARBALL_INVALID ? EXIT_NO_INPUT : EXIT_IO, "Invalid", NULL, false,
 	    "cannot send the files: %s", report->message);

@@ -242,6 +242,24 @@ add_all_workers(json_t *job, json_t *tasks)
 		put_int(job, "max_fails", 0);
 }
 
+/* Unlike the command on the command line, a local script that a line names is not sent automatically. */
+static void
+warn_about_local_programs(const json_t *defaults, const json_t *tasks)
+{
+	struct option_list programs = { 0 };
+
+	for (size_t i = 0; i < json_array_size(tasks); i++) {
+		const json_t *task = json_array_get(tasks, i);
+		const char *program = json_string_value(json_array_get(json_object_get(task, "argv"), 0));
+
+		if (program && strchr(program, '/') && !get_string(task, "cwd") && !get_string(task, "files_base64"))
+			option_list_add(&programs, program);
+	}
+	option_list_add(&programs, NULL);
+	files_warn_if_unsent(defaults, (char *const *)programs.items);
+	option_list_free(&programs);
+}
+
 static int
 add_lines(json_t *job, json_t *tasks)
 {
@@ -254,9 +272,13 @@ add_lines(json_t *job, json_t *tasks)
 	json_t *probe = json_copy(json_object_get(job, "defaults"));
 	if (!json_object_get(probe, "argv") && !json_object_get(probe, "argv_base64"))
 		task_set_command(probe, (const char *[]){ "true", NULL });
-	const int code = task_options_check(probe);
+	int code = task_options_check(probe);
 	json_decref(probe);
-	return code ? code : job_input_read(&input, tasks);
+	if (code == 0)
+		code = job_input_read(&input, tasks);
+	if (code == 0)
+		warn_about_local_programs(json_object_get(job, "defaults"), tasks);
+	return code;
 }
 
 int

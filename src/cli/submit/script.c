@@ -16,6 +16,7 @@
 #include "core/util/alloc.h"
 
 #define DIRECTIVE "#ZKQ"
+#define SLURM_DIRECTIVE "#SBATCH"
 #define BLANK " \t\r"
 
 /*
@@ -67,7 +68,7 @@ apply_directives(struct script *script)
 	static struct option_list words;
 	static char *text; /* the options keep pointing into it */
 	char *rest = text = xstrdup(script->data);
-	bool in_header = true;
+	bool in_header = true, has_slurm_options = false;
 	int code = 0;
 
 	for (int number = 1; rest && code == 0; number++) {
@@ -75,6 +76,7 @@ apply_directives(struct script *script)
 
 		line += strspn(line, BLANK);
 		in_header &= line[0] == '#' || line[0] == '\0';
+		has_slurm_options |= in_header && strncmp(line, SLURM_DIRECTIVE, strlen(SLURM_DIRECTIVE)) == 0;
 		if (strncmp(line, DIRECTIVE, strlen(DIRECTIVE)) != 0 || !strchr(BLANK, line[strlen(DIRECTIVE)]))
 			continue;
 		char *where = xasprintf("%s, line %d", script->path, number);
@@ -85,6 +87,11 @@ apply_directives(struct script *script)
 		script->has_options |= in_header;
 		free(where);
 	}
+	/* A script with both kinds of lines is meant for both systems. */
+	if (has_slurm_options && !script->has_options && !settings.quiet)
+		cli_message(
+		    "warning: %s: #SBATCH lines are ignored; 'zkq help cookbook' has the equivalent #ZKQ options",
+		    script->path);
 	return code == 0 && script->has_options ? cli_prepend_options(&words) : code;
 }
 

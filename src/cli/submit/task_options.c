@@ -326,7 +326,7 @@ read_input(int fd, const char *name, bool implicit, json_t *task)
 		size += (size_t)n;
 		if (size > INPUT_MAX)
 			return cli_fail(EXIT_DATA, "TooLarge", NULL, false,
-			    "%s: more than 64 KiB: let the task download the input%s", name,
+			    "%s: more than 64 KiB: let the task download the input (see 'zkq help cookbook')%s", name,
 			    implicit ? ", or use --no-stdin if it is not meant for the task" : "");
 	}
 	if (size || !implicit)
@@ -676,6 +676,7 @@ const struct option_hint task_hints[] = {
 	    "tasks are not interactive and have no terminal; 'zkq run' shows their output" },
 	{ "mail-user mail-type mail mailto email webhook",
 	    "--notify=mailto:ADDRESS or --notify=URL reports a failure" },
+	{ "signal", "--warn-signal=USR1@60 sends a signal 60 seconds before the time limit" },
 	{ "wrap", "--shell runs a shell command line" },
 	{ "retry restart", "--retries=N retries a failed task up to N times" },
 	{ "requeue no-requeue",
