@@ -4,6 +4,7 @@
  */
 #include "config.h"
 
+#include <errno.h>
 #include <locale.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -43,6 +44,9 @@ static const struct command *const commands[] = { EACH_COMMAND(LIST) };
 
 #define COMMANDS ((int)(sizeof commands / sizeof commands[0]))
 
+/* "zkq help TOPIC" shows the manual page zkq-TOPIC(7). */
+#define TOPICS "cookbook install jobs hooks guarantees python workflows http api znodes"
+
 /* tests/lint/options checks that this text names every command, and that it fits on a screen. */
 static void
 print_help(FILE *out)
@@ -69,6 +73,7 @@ print_help(FILE *out)
 	      "  zkq dev -- zkq run -- uname -a     (starts a private cluster to try zkq)\n"
 	      "  zkq submit ./job.sh && zkq logs -f last\n"
 	      "\n"
+	      "Recipes for common jobs: zkq help cookbook\n"
 	      "More: zkq help COMMAND, zkq --help-all. Manual: zkq(1), zkq(7)\n",
 	    out);
 }
@@ -78,13 +83,13 @@ print_all_commands(void)
 {
 	fputs("Usage: zkq COMMAND [OPTIONS] [ARGUMENTS]\n"
 	      "       zkq --check-config [-c FILE]\n"
-	      "       zkq help COMMAND\n"
+	      "       zkq help COMMAND | TOPIC\n"
 	      "\n"
 	      "Commands:\n",
 	    stdout);
 	for (int i = 0; i < COMMANDS; i++)
 		printf("  %-15s%s\n", commands[i]->name, commands[i]->about);
-	fputs("\nManual: zkq(1), zkq(7)\n", stdout);
+	fputs("\nTopics: " TOPICS "\nManual: zkq(1), zkq(7)\n", stdout);
 }
 
 /* Returns whether word is the command name, or its first word, as "queue" is for "queue pause". */
@@ -361,6 +366,18 @@ print_options(void)
 	}
 }
 
+/* Replaces this process with man(1). Returns only if that fails. */
+static int
+show_topic(const char *topic)
+{
+	char page[32];
+
+	snprintf(page, sizeof page, "zkq-%s", topic);
+	execlp("man", "man", "7", page, (char *)NULL);
+	fprintf(stderr, "zkq: cannot show %s(7): man: %s; install the package man-db\n", page, strerror(errno));
+	return EXIT_NO;
+}
+
 static int
 run_help(int argc, char **argv)
 {
@@ -375,6 +392,8 @@ run_help(int argc, char **argv)
 		print_help(stdout);
 		return EXIT_OK;
 	}
+	if (has_word(TOPICS, argv[0]))
+		return show_topic(argv[0]);
 	const struct command *command = find_command(argv[0], argv[1], &words, &group);
 	if (group && argc == 1 && has_subcommands(argv[0])) {
 		print_group_help(argv[0]);
