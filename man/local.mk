@@ -33,6 +33,7 @@ dist_man_MANS = \
 	%D%/zkq-worker.1 \
 	%D%/zkq-worker.8 \
 	%D%/zkq-api.7 \
+	%D%/zkq-cookbook.7 \
 	%D%/zkq-guarantees.7 \
 	%D%/zkq-hooks.7 \
 	%D%/zkq-http.7 \

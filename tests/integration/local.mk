@@ -26,6 +26,7 @@ EXTRA_DIST += \
 	%D%/console.py \
 	%D%/consolelimits.py \
 	%D%/containers.py \
+	%D%/cookbook.py \
 	%D%/cron.py \
 	%D%/croncli.py \
 	%D%/deadletters.py \
@@ -73,6 +74,7 @@ EXTRA_DIST += \
 	%D%/placementcheck.py \
 	%D%/priority.py \
 	%D%/proxy.py \
+	%D%/recipes.py \
 	%D%/recovery.py \
 	%D%/resources.py \
 	%D%/retries.py \

@@ -8,6 +8,7 @@ An example is a literal display (.Bd, .Dl, or between ``` in the README). Its te
     {"argv":...}                tasks; zkq submit --stream=- --dry-run must accept them
     create ..., get ...         entered into zkCli; the output is compared
     #include ...                C; compiled, linked with libzkq and run
+    import zkq                  Python; its output is compared with the comments "# prints ..."
     [section]                   configuration; checked by --check-config, or by systemd-analyze for a unit
     groups:, scrape_configs:    Prometheus configuration; checked by promtool
 
@@ -37,6 +38,7 @@ OTHER = "new1,new2,new3"        # an empty ensemble
 HTTP = r"10\.0\.0\.7:979[78]"    # of the daemon that the page describes
 CLI = "/usr/share/zookeeper/bin/zkCli.sh"
 SECONDS = 60
+COOKBOOK = "zkq-cookbook.7"     # cookbook.py runs this page
 CLI_LOG = "^(Connecting to|Welcome to|JLine support|.zk: |WATCHER::|WatchedEvent|SLF4J|[0-9]{4}-|$)"
 UP = r": (on standby|elected leader|registered)\b"     # a daemon says so
 
@@ -52,7 +54,7 @@ EXCEPTIONS = {  # page, begin of the sample: why it is not run
     ("README.md", "sudo apt install"): ETC,
     ("README.md", "$ zkq run --all-workers"): "needs workers with a role; rolling.py runs it",
     ("README.md", " zkq, libzkq, zkCli"): DRAWING,
-    ("zkq-http.7", "set -o pipefail"): "part of a script; httpapi.py checks the line that it reads",
+    ("zkq-http.7", "set -o pipefail"): "part of a script; cookbook.py runs it with the recipe for CI",
     ("zkq-http.7", '{"script":'): "a request body; httpapi.py sends such bodies",
     ("zkq-web.1", "$ zkq web\n"): "never ends, and uses a fixed port",
     ("zkq-web.1", "$ ssh "): "needs an SSH server",
@@ -121,7 +123,7 @@ class Sample:
         first = self.text.split("\n")[0]
         for pattern, kind in ((r"\$ ", "session"), (r'\{"(argv|noop|v)"', "tasks"), (r"(addauth|create|get|ls|set|delete) ", "cli"),
                               (r"\[[\w ]+\]$", "conf"), (r"(groups|scrape_configs):", "prometheus"),
-                              (r"(sudo )?zkq\b", "commands")):
+                              (r"(sudo )?zkq\b", "commands"), ("import zkq$", "python")):
             if "#include" in self.text:
                 return "program"
             if re.match(pattern, first):
@@ -165,7 +167,12 @@ def samples_of(path):
 
 
 def pages():
-    return [TOP + "/README.md"] + sorted(glob.glob(TOP + "/man/*.[1-8]"))
+    return [TOP + "/README.md"] + sorted(set(glob.glob(TOP + "/man/*.[1-8]")) - {TOP + "/man/" + COOKBOOK})
+
+
+def python_environment():
+    """Returns the variables with which Python finds the package zkq and libzkq in the build tree."""
+    return {"PYTHONPATH": stories.OPTIONS.build + "/python", "ZKQ_LIBRARY": stories.OPTIONS.build + "/.libs/libzkq.so"}
 
 
 def check_config(folder, text, environment):
@@ -202,7 +209,53 @@ def check_prometheus(folder, text):
             raise AssertionError("promtool: %s%s" % (done.stdout, done.stderr))
 
 
-class Place:
+class Transcript:
+    """Compares output with the documented output. names maps each documented id to the id that was printed."""
+
+    def real_ids(self, text):
+        for shown, name in self.names.items():
+            text = text.replace(shown, name)
+            if shown.count(".") == 2:
+                text = text.replace("/".join(shown.split(".")[1:]), "/".join(name.split(".")[1:]))
+        return text
+
+    def pattern(self, shown):
+        """The sample's output as a regular expression; groups n0, n1 ... are its ids that are new."""
+        new, parts, at = {}, [], 0
+        while at < len(shown):
+            name = NAMES.match(shown, at) if at == 0 or not shown[at - 1].isalnum() else None
+            if name:
+                if name[0] in self.names:
+                    parts.append(re.escape(self.names[name[0]]))
+                elif name[0] in new:
+                    parts.append("(?P=%s)" % new[name[0]])
+                else:
+                    new[name[0]] = "n%d" % len(new)
+                    parts.append("(?P<%s>%s)" % (new[name[0]], ID if "." in name[0] else r"t-\d{10}"))
+                at = name.end()
+                continue
+            for found, meant in PATTERNS:
+                match = found.match(shown, at) if at == 0 or not (shown[at].isdigit() and shown[at - 1].isalnum()) else None
+                if match:
+                    parts.append(meant)
+                    at = match.end()
+                    break
+            else:
+                parts.append(re.escape(shown[at]))
+                at += 1
+        return new, "".join(parts)
+
+    def compare(self, sample, command, shown, output):
+        new, pattern = self.pattern(shown.replace("\\\n", ""))
+        got = "\n".join(line.rstrip() for line in output.rstrip("\n").split("\n"))
+        match = re.fullmatch(pattern, got)
+        if not match:
+            raise AssertionError("%s: $ %s\nshown:\n%s\ncame:\n%s" % (sample, command, shown, got))
+        for name, group in new.items():
+            self.names[name] = match[group]
+
+
+class Place(Transcript):
     """A cluster of its own for a page: below a chroot of the ensemble, with a folder in which its files lie."""
 
     def __init__(self, cluster, page):
@@ -264,11 +317,7 @@ class Place:
         text = text.replace("zkq bench", "zkq bench --force")       # other pages write meanwhile
         text = text.replace("/var/lib/zookeeper", self.cluster.ensemble.servers[0].data)
         text = re.sub(HTTP, lambda _: self.address(self.page[:-2]), text)
-        for shown, name in self.names.items():
-            text = text.replace(shown, name)
-            if shown.count(".") == 2:
-                text = text.replace("/".join(shown.split(".")[1:]), "/".join(name.split(".")[1:]))
-        return text
+        return self.real_ids(text)
 
     def address(self, program):
         """Where a daemon serves HTTP, from its znode."""
@@ -281,41 +330,6 @@ class Place:
                               stdout=subprocess.PIPE, stderr=subprocess.STDOUT, cwd=self.folder, text=True, timeout=SECONDS,
                               check=False)
         return done.returncode, done.stdout
-
-    def pattern(self, shown):
-        """The sample's output as a regular expression; groups n0, n1 ... are its ids that are new."""
-        new, parts, at = {}, [], 0
-        while at < len(shown):
-            name = NAMES.match(shown, at) if at == 0 or not shown[at - 1].isalnum() else None
-            if name:
-                if name[0] in self.names:
-                    parts.append(re.escape(self.names[name[0]]))
-                elif name[0] in new:
-                    parts.append("(?P=%s)" % new[name[0]])
-                else:
-                    new[name[0]] = "n%d" % len(new)
-                    parts.append("(?P<%s>%s)" % (new[name[0]], ID if "." in name[0] else r"t-\d{10}"))
-                at = name.end()
-                continue
-            for found, meant in PATTERNS:
-                match = found.match(shown, at) if at == 0 or not (shown[at].isdigit() and shown[at - 1].isalnum()) else None
-                if match:
-                    parts.append(meant)
-                    at = match.end()
-                    break
-            else:
-                parts.append(re.escape(shown[at]))
-                at += 1
-        return new, "".join(parts)
-
-    def compare(self, sample, command, shown, output):
-        new, pattern = self.pattern(shown.replace("\\\n", ""))
-        got = "\n".join(line.rstrip() for line in output.rstrip("\n").split("\n"))
-        match = re.fullmatch(pattern, got)
-        if not match:
-            raise AssertionError("%s: $ %s\nshown:\n%s\ncame:\n%s" % (sample, command, shown, got))
-        for name, group in new.items():
-            self.names[name] = match[group]
 
     def compare_soon(self, sample, command, shown, real, times):
         """What looks at others may have to look again until they have done their part."""
@@ -411,6 +425,12 @@ class Place:
         if code != 0:
             raise AssertionError("%s: %s" % (sample, output))
 
+    def python(self, sample):
+        self.environment.update(python_environment())
+        code, output = self.bash("/usr/bin/python3 -", sample.text + "\n")
+        if (code, output) != (0, "".join(re.findall(r"# prints (.*\n)", sample.text + "\n"))):
+            raise AssertionError("%s: exit %d: %s" % (sample, code, output))
+
     def prometheus(self, sample):
         check_prometheus(self.folder, sample.text + "\n")
 
@@ -459,7 +479,7 @@ class Samples(unittest.TestCase):
         self.assertEqual(self.without, [], "no sample in EXAMPLES")
 
     def test_wrong_example_is_detected(self):
-        place = Place.__new__(Place)
+        place = Transcript()
         place.names = {}
         sample = Sample("page", 1, "")
         place.compare(sample, "", "default.1.k3v9q7xa2m4t  DONE  3 s\n...", "default.7.aaaabbbbcccc   DONE  4.25 s\nxyz\n")

@@ -27,6 +27,7 @@ EXTRA_DIST += \
 	%D%/options \
 	%D%/purity \
 	%D%/reasons \
+	%D%/recipes \
 	%D%/rules \
 	%D%/run \
 	%D%/sample \
