@@ -116,12 +116,13 @@ def test_array(client):
     assert job.retry().wait().size == 1
 
 
-def test_graph(client, tmp_path):
+def test_graph(client, tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
     tasks = [
         dict(label="merge", after="part", command="cat 1 2"),
         dict(label="part", array="1-2", command="echo ${X}{} >{}"),
     ]
-    job = client.graph(tasks, shell=True, cwd=tmp_path, env={"X": "x"}, name="graph").wait(check=True)
+    job = client.graph(tasks, shell=True, cwd=".", env={"X": "x"}, name="graph").wait(check=True)
     assert (job.name, job.member(3).output()) == ("graph", b"x1\nx2\n")
 
 

@@ -2,6 +2,7 @@
 """Wrong settings, unreachable servers and lost replies."""
 import contextlib
 import socket
+import subprocess
 import threading
 import urllib.parse
 
@@ -124,3 +125,17 @@ def test_wait_continues_after_a_broken_connection(cluster, caplog, until):
         task = zkq.Client("http://" + proxy.address).submit(["true"])
         threading.Thread(target=lambda: (until(lambda: caplog.records), proxy.heal())).start()
         assert task.wait().ok and "trying to reconnect" in caplog.text
+
+
+def test_stopping_server_counts_as_unreachable(cluster, tmp_path):
+    command = ["zkq-web", "--http-address=127.0.0.1:0", f"--link-key-file={tmp_path}/key"]
+    with subprocess.Popen(command, stdout=subprocess.PIPE, text=True) as server:
+        try:
+            link = next(line for line in server.stdout if "/#key=" in line)
+            client = zkq.Client(link.strip(), token=cluster.token)
+            items = iter(client.stream("task.wait", ids=[client.submit(["true"], hold=True)], announce=True))
+            next(items)
+        finally:
+            server.terminate()
+        with pytest.raises(zkq.Unreachable):
+            next(items)

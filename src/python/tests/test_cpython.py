@@ -1,8 +1,8 @@
 # SPDX-License-Identifier: Apache-2.0
 """The generic executor tests of CPython 3.11 (Debian: libpython3.11-testsuite), applied to zkq.Executor.
 
-The other classes of that module do not apply: they test the Future class alone, initializer= (which zkq.Executor does
-not have, because no process runs more than one task), or private attributes of the thread and process pools.
+The other classes of that module do not apply: they test the Future class alone, private attributes of the thread and
+process pools, or a broken pool. Here, a crash or a failing initializer affects only the calls of its own task.
 """
 import functools
 import os
@@ -14,7 +14,7 @@ import zkq
 
 pytestmark = pytest.mark.slow
 
-GENERIC = ("AsCompletedTests", "ExecutorShutdownTest", "ExecutorTest", "WaitTests")
+GENERIC = ("AsCompletedTests", "ExecutorShutdownTest", "ExecutorTest", "InitializerMixin", "WaitTests")
 OWN_PROGRAM = "its program imports the executor class from concurrent.futures; see test_process.py instead"
 EXCLUDED = {
     "test_cancel_futures": "it assumes that a call starts before an immediate shutdown; see test_executor.py instead",

@@ -165,6 +165,17 @@ def test_options_apply_to_the_tasks(cluster):
         assert executor.submit(read).result() == "12"
 
 
+def test_invalid_options(cluster):
+    for kind, options in (zkq.Invalid, {"cpu": 1}), (TypeError, {"cpus": print}), (TypeError, {"input": "a"}):
+        with pytest.raises(kind):
+            zkq.Executor(**options)
+
+
+def test_initializer(cluster):
+    with zkq.Executor(initializer=os.chdir, initargs=["/usr"]) as executor:
+        assert list(executor.map(os.path.abspath, ["a"])) == ["/usr/a"]
+
+
 def test_other_python_version(cluster, monkeypatch):
     monkeypatch.setattr(zkq._runner, "get_version", lambda: "cpython-3.1")
     with zkq.Executor() as other, zkq.Executor(python="/missing/python") as missing:

@@ -24,7 +24,7 @@ LISTS = {"after", "after_any", "after_fail", "ids", "no_retry_on", "not_on", "no
 LISTS |= {"send", "states"}
 # These fields apply to a job as a whole, and all others to each of its members.
 JOB_FIELDS = {"after", "after_any", "after_fail", "hold", "idempotency_key", "max_fails", "max_running", "name"}
-JOB_FIELDS |= {"notify", "on_done", "on_end", "on_fail", "start_at", "start_in"}
+JOB_FIELDS |= {"all_workers", "drained", "notify", "on_done", "on_end", "on_fail", "start_at", "start_in"}
 SECONDS = {"ms": 0.001, "s": 1, "m": 60, "h": 3600, "d": 86400}
 NUMBER = r"(\d+(?:\.\d+)?)"
 
@@ -125,6 +125,8 @@ def make_task(options: Mapping[str, Any]) -> Json:
         _add_command(task, task.pop("command"))
     for name in DURATIONS & task.keys():
         task[name] = to_seconds(name, task[name])
+    if isinstance(task.get("cwd"), str) and not os.path.isabs(task["cwd"]):
+        task["cwd"] = os.path.join(os.getcwd(), task["cwd"])
     if isinstance(task.get("mem"), str):
         task["mem"] = _to_size(task["mem"])
     if isinstance(task.get("stdin"), bytes):

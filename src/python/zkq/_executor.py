@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import atexit
 import concurrent.futures
+import functools
 import math
 import os
 import sys
@@ -44,6 +45,7 @@ class Executor(concurrent.futures.Executor):
         queue: the queue for the tasks.
         python: the interpreter on the workers, which must have the same minor version as this one. The default is the
             path of this interpreter if it exists there, and otherwise python3.N or python3 in the worker's PATH.
+        initializer: a function that each process calls with initargs before its calls.
         options: as for Client.submit(), such as cpus, mem, env, time_limit, retries or send.
 
     Functions and local modules are sent with the tasks, and installed packages are not. Values come back as pickles,
@@ -57,6 +59,8 @@ class Executor(concurrent.futures.Executor):
         client: Client | None = None,
         queue: str = "default",
         python: str | os.PathLike[str] | None = None,
+        initializer: Callable[..., object] | None = None,
+        initargs: Iterable[Any] = (),
         **options: Any,
     ) -> None:
         if max_workers is not None and max_workers <= 0:
@@ -73,6 +77,8 @@ class Executor(concurrent.futures.Executor):
         self._template = make_task({**options, "command": command, "return": _runner.VALUES_FILE})
         self._max_workers, self._queue = max_workers, queue
         self._client = client or _get_default_client()
+        self._client.call("task.submit", tasks=[self._template], queue=queue, dry_run=True)  # validates the options
+        self._setup = initializer and functools.partial(initializer, *initargs)
         self._archives: dict[frozenset[str], tuple[str, list[str]]] = {}
         self._tracker: Tracker | None = None
         self._shut_down = False
@@ -83,7 +89,7 @@ class Executor(concurrent.futures.Executor):
         The call is pickled immediately. TooLarge is raised if it exceeds 64 KiB after compression.
         """
         modules: set[str] = set()
-        data = _payload.pickle_calls(fn, [args], kwargs, modules)
+        data = _payload.pickle_calls((self._setup, fn, [args], kwargs), modules)
         task, unsent_modules = self._make_task(fn, modules)
         future: Future[T] = Future()
         self._add(Work({**task, "stdin_base64": encode(data)}, [future], unsent_modules))
@@ -111,7 +117,9 @@ class Executor(concurrent.futures.Executor):
             return iter(())
         size = chunksize or self._choose_chunksize(len(calls))
         modules: set[str] = set()
-        chunks = [data for i in range(0, len(calls), size) for data in _split(fn, calls[i : i + size], modules)]
+        chunks = []
+        for first in range(0, len(calls), size):
+            chunks += self._pickle_chunk(fn, calls[first : first + size], modules)
         defaults, unsent_modules = self._make_task(fn, modules)
         members = [{"name": defaults["name"], "stdin_base64": encode(data)} for data in chunks]
         futures: list[Future[Any]] = [Future() for _ in members]
@@ -161,6 +169,16 @@ class Executor(concurrent.futures.Executor):
         name = str(getattr(getattr(fn, "func", fn), "__name__", type(fn).__name__))[:NAME_MAX]
         return {"name": name, **self._template, "files_base64": archive}, unsent_modules
 
+    def _pickle_chunk(self, fn: Callable[..., Any], calls: list[tuple[Any, ...]], modules: set[str]) -> list[bytes]:
+        """Return the input for one task, or for several if the calls do not fit into one."""
+        try:
+            return [_payload.pickle_calls((self._setup, fn, calls, {}), modules)]
+        except TooLarge:
+            if len(calls) == 1:
+                raise
+        half = len(calls) // 2
+        return self._pickle_chunk(fn, calls[:half], modules) + self._pickle_chunk(fn, calls[half:], modules)
+
     def _choose_chunksize(self, count: int) -> int:
         if count <= CHUNKS_MIN:
             return 1
@@ -175,17 +193,6 @@ def _get_default_client() -> Client:
     """Return a shared client for the current environment. It stays open while an executor or a future uses it."""
     key = frozenset(item for item in os.environ.items() if item[0].startswith("ZKQ_"))
     return _default_clients.get(key) or _default_clients.setdefault(key, Client())
-
-
-def _split(fn: Callable[..., Any], calls: list[tuple[Any, ...]], modules: set[str]) -> list[bytes]:
-    """Return the input for one task, or for several if the calls do not fit into one."""
-    try:
-        return [_payload.pickle_calls(fn, calls, {}, modules)]
-    except TooLarge:
-        if len(calls) == 1:
-            raise
-    half = len(calls) // 2
-    return _split(fn, calls[:half], modules) + _split(fn, calls[half:], modules)
 
 
 def _iterate_results(futures: list[Future[Any]], deadline: float | None) -> Iterator[Any]:

@@ -122,6 +122,8 @@ class _HttpCall(Call):
         for line in response:
             if not line.isspace():
                 message = json.loads(line)
+                if "schema" in message and message.get("error", {}).get("code") == "Cancelled":
+                    raise http.client.HTTPException(message["error"]["message"])  # the server is stopping
                 self.put(message)
                 if "schema" in message:
                     return

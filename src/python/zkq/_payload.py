@@ -17,7 +17,7 @@ import sysconfig
 import types
 import zlib
 from pathlib import Path
-from typing import Any, Callable, Iterator
+from typing import Any, Iterator
 
 from . import _archive, _runner
 from ._errors import TooLarge
@@ -41,12 +41,10 @@ def import_cloudpickle() -> Any:
     return cloudpickle
 
 
-def pickle_calls(
-    function: Callable[..., Any], calls: list[tuple[Any, ...]], kwargs: dict[str, Any], modules: set[str]
-) -> bytes:
-    """Return the input for the runner, and add the names of the modules that it refers to. Raise TooLarge."""
+def pickle_calls(calls: tuple[Any, ...], modules: set[str]) -> bytes:
+    """Return the input that _runner.py describes, and add the modules that it refers to. Raise TooLarge."""
     buffer = io.BytesIO()
-    _get_pickler_class()(buffer, modules).dump((function, calls, kwargs))
+    _get_pickler_class()(buffer, modules).dump(calls)
     data = zlib.compress(buffer.getvalue())
     if len(data) > INPUT_MAX:
         raise TooLarge(

@@ -3,9 +3,9 @@
 
 usage: python3 zkq_runner.py VERSION
 
-Standard input is a compressed pickle of (function, [args, ...], kwargs). The outcome is a compressed pickle of
-(values, failure), where the values are those of the calls before the first failure. failure is None or a tuple of the
-pickled exception (None if it is not the function's own), a message and the traceback.
+Standard input is a compressed pickle of (initializer or None, function, [args, ...], kwargs). The outcome is a
+compressed pickle of (values, failure), where the values are those of the calls before the first failure. failure is
+None or a tuple of the pickled exception (None if it is not the function's own), a message and the traceback.
 """
 from __future__ import annotations
 
@@ -53,7 +53,7 @@ def run(version: str) -> tuple[list[object], tuple[bytes | None, str, str] | Non
         message = f"{sys.executable} is {get_version()}, but the client uses {version}"
         return [], (None, f"{message}; install that version, or select it with Executor(python=...)", "")
     try:
-        function, calls, kwargs = pickle.loads(zlib.decompress(sys.stdin.buffer.read()))
+        initializer, function, calls, kwargs = pickle.loads(zlib.decompress(sys.stdin.buffer.read()))
     except ModuleNotFoundError as error:
         remedy = "install it there, or select another interpreter with Executor(python=...)"
         return [], (None, f"{sys.executable} has no module {error.name!r}; {remedy}", describe(error)[2])
@@ -61,6 +61,8 @@ def run(version: str) -> tuple[list[object], tuple[bytes | None, str, str] | Non
         return [], describe(error, "cannot load the function and its arguments")
     values: list[object] = []
     try:
+        if initializer:
+            initializer()
         for args in calls:
             values.append(function(*args, **kwargs))
     except BaseException as error:

@@ -246,9 +246,10 @@ def make_handle(client: Client, info: Json) -> Task:
 
 def make_failure(task: Task) -> TaskFailed:
     """Return the exception for a task that has ended without success."""
-    details = [task.reason, task.info.get("error_line")]
+    details = [task.reason]
     if task.exit_code and not task.reason:
-        details[0] = f"exit code {task.exit_code}" if task.exit_code > 0 else f"signal {-task.exit_code}"
+        status = f"exit code {task.exit_code}" if task.exit_code > 0 else f"signal {-task.exit_code}"
+        details = [status, task.info.get("error_line")]
     text = "".join(f": {detail}" for detail in details if detail and detail != task.state)
     error = TaskFailed(f"task {task.id} ({task.name}) ended in the state {task.state}{text}; see 'zkq show {task.id}'")
     error.id, error.task = task.id, task

@@ -100,10 +100,12 @@ class Tracker:
             pass  # the loop has ended, so all futures are done
 
     def _run(self) -> None:
-        self._loop.run_until_complete(self._serve())
-        self._loop.run_until_complete(self._loop.shutdown_asyncgens())
-        self._loop.close()
-        self._ended.set()
+        try:
+            self._loop.run_until_complete(self._serve())
+            self._loop.run_until_complete(self._loop.shutdown_asyncgens())
+        finally:
+            self._loop.close()
+            self._ended.set()
 
     async def _serve(self) -> None:
         self._changed, self._downloads = asyncio.Event(), asyncio.Semaphore(DOWNLOADS_MAX)
