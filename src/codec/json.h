@@ -120,6 +120,11 @@ bool task_decode(struct arena *arena, const char *data, size_t len, struct task_
 bool task_decode_strict(struct arena *arena, const char *data, size_t len, struct task_spec *spec, const char **why);
 
 /*
+ * Returns the task that an unsuccessful result contains, in arena: without its signature, and with the time limit that
+ * its last attempt had. result->task must be set.
+ */
+const char *task_text_of_result(struct arena *arena, const struct rec_result *result);
+/*
  * Returns the JSON, in arena, of a task that retries the task id. It has no idempotency key, and when, by and
  * at_wall_ms replace the old values. NULL if text is not a JSON object.
  */

@@ -281,12 +281,14 @@ void decode_policy(struct reader *reader, struct retry_policy *policy);
  * required policy if none was given, and rejects any other.
  */
 void validate_placement_policy(struct reader *reader, struct placing *placing, const char *affinity);
+/* Returns whether text is valid as the name of a task. */
+bool task_name_ok(const char *text);
 /* Marks every field that a task may have as known, so that reader_reject_unknown() accepts it. */
 void mark_task_fields_known(const struct reader *reader);
 /* Decodes a task into *task, allocating in arena. An invalid task sets task->invalid instead of failing. */
 void decode_task(struct arena *arena, const char *data, size_t len, struct rec_task *task);
 /*
- * Returns the task's JSON in arena, with the changes in *task applied: a new time limit, and for a task that a schedule
+ * Returns the task's JSON in arena, without its signature and with the changes in *task applied: a new time limit, and for a task that a schedule
  * creates, the schedule's name, scheduled time, missed runs and start deadline.
  */
 const char *encode_changed_task(struct arena *arena, const struct rec_task *task, size_t *len);
@@ -299,6 +301,12 @@ bool decode_batch(struct arena *arena, const char *data, size_t len, struct rec_
  * member. Positions that the block does not define are marked invalid. Returns false with the reason in *why.
  */
 bool decode_block(struct arena *arena, const char *data, size_t len, struct rec_batch *batch, const char **why);
+/*
+ * Returns a block with the signatures of its members added, in arena, and sets *signed_len. id has the queue, segment
+ * and token of the block. An invalid block is returned unchanged.
+ */
+const char *sign_block(struct arena *arena, const char *key, const struct task_id *id, const char *data, size_t len,
+    size_t *signed_len);
 /* Encode and decode the field "job" of a struct rec_result. */
 void encode_job_result(struct text *text, const void *record);
 void decode_job_result(struct reader *reader, void *record);

@@ -112,10 +112,13 @@ read_actions(struct reader *reader, void *record)
 {
 	struct rec_hook *hook = record;
 
+	/* Leave room for the hooks of the queue. */
+	const int targets_max = hook->queue_targets ? NOTIFY_MAX : HOOK_TARGETS_MAX;
+
 	hook->command_count =
-	    read_list(reader, "commands", hook->commands, HOOK_COMMANDS_MAX, hook_command_ok, HOOK_COMMAND_PHRASE);
+	    read_list(reader, "commands", hook->commands, HOOK_COMMANDS_MAX / 2, hook_command_ok, HOOK_COMMAND_PHRASE);
 	hook->target_count =
-	    read_list(reader, "notify", hook->targets, HOOK_TARGETS_MAX, notify_target_ok, NOTIFY_TARGET_PHRASE);
+	    read_list(reader, "notify", hook->targets, targets_max, notify_target_ok, NOTIFY_TARGET_PHRASE);
 	hook->class_text = hook_class_text;
 	hook->class_hash = text_hash(hook_class_text, strlen(hook_class_text));
 }
@@ -185,6 +188,7 @@ read_events(struct reader *reader, void *record)
 	json_t *array = read_field(reader, "events"), *first = json_array_get(array, 0), *event;
 	const char *id = json_string_value(json_object_get(first, "id"));
 	const char *schedule = json_string_value(json_object_get(first, "schedule"));
+	const char *name = json_string_value(json_object_get(first, "name"));
 	struct text lines;
 	size_t i;
 
@@ -199,17 +203,19 @@ read_events(struct reader *reader, void *record)
 	hook->events = lines.data;
 	hook->event_count = (int)json_array_size(array);
 	hook->subject = id ? arena_string(reader->arena, id) : arena_printf(reader->arena, "schedule %s", schedule);
-	hook->name = arena_string(reader->arena, json_string_value(json_object_get(first, "name")));
+	hook->name = name && task_name_ok(name) ? arena_string(reader->arena, name) : NULL;
 	if (hook->state != STATE_DONE)
 		return;
 	jansson_set(first, "event", json_string("recovered"));
 	hook->recovered = format_line(reader->arena, first);
 }
 
-const struct field hook_record_fields[] = { OWN(write_actions, read_actions),
+const struct field hook_record_fields[] = { FIELD(rec_hook, "queue_commands", queue_commands),
+	FIELD(rec_hook, "queue_notify", queue_targets), OWN(write_actions, read_actions),
 	WORD(rec_hook, "state", state, task_state_word, STATES - 1, .least = STATE_DONE, .omit_default = true),
 	FIELD(rec_hook, "schedule", schedule, .ok = worker_name_ok, .phrase = "must be the name of a schedule"),
-	OWN(write_events, read_events), FIELD(rec_hook, "omitted", omitted, .most = INT64_MAX >> 20), END };
+	OWN(write_events, read_events), FIELD(rec_hook, "omitted", omitted, .most = INT64_MAX >> 20),
+	FIELD(rec_hook, "sig", signature), END };
 
 /* ---- hook tasks ---- */
 

@@ -33,6 +33,7 @@ write_data(struct text *text, const void *record)
 	write_json(text, "shared", data->shared);
 	write_json(text, "stages", data->stages);
 	write_json(text, "outline", data->outline);
+	text_string(text, "sig", data->signature);
 }
 
 /* Returns the JSON text of a field, or NULL if it is absent, empty or not of the given type. */
@@ -67,6 +68,7 @@ read_data(struct reader *reader, void *record)
 	data->shared = read_json(reader, "shared", JSON_OBJECT);
 	data->stages = read_json(reader, "stages", JSON_ARRAY);
 	data->outline = read_json(reader, "outline", JSON_ARRAY);
+	data->signature = read_string(reader, "sig");
 }
 
 const struct field job_data_fields[] = { OWN(write_data, read_data), END };

@@ -181,17 +181,8 @@ write_task(struct text *text, const void *record)
 	if (!result->task)
 		return;
 	if (is_object(text->arena, result->task, len)) {
-		/* A retry of the task gets the time limit that its last attempt had. */
-		const struct rec_task changed = { .text = result->task,
-			.len = len,
-			.set_time_limit = true,
-			.time_limit_ms = result->outcome.limit.time_limit_ms };
-		const char *task =
-		    result->outcome.limit.applied ? encode_changed_task(text->arena, &changed, &len) : result->task;
-
-		task = one_line(text->arena, task, len);
 		text_key(text, "task");
-		text_append(text, task);
+		text_append(text, one_line(text->arena, result->task, len));
 	} else {
 		text_key(text, "task_base64");
 		text_base64(text, result->task, len);

@@ -14,6 +14,7 @@
 #include "codec/hash.h"
 #include "codec/json.h"
 #include "codec/json_fields.h"
+#include "codec/signature.h"
 #include "codec/template.h"
 #include "core/model/job.h"
 #include "core/model/numbers.h"
@@ -77,7 +78,7 @@ read_stage(struct arena *arena, json_t *object, struct stage *stage)
 	json_t *task = xcheck(json_copy(read_field(&reader, "task")));
 	stage->text = jansson_format(arena, task, &len);
 	const bool valid = task_decode(arena, stage->text, len, &stage->spec, &why);
-	if (json_object_del(task, "priority") + json_object_del(task, "hold") > -2)
+	if (json_object_del(task, "priority") + json_object_del(task, "hold") + json_object_del(task, "sig") > -3)
 		stage->text = jansson_format(arena, task, &len);
 	json_decref(task);
 	return valid ? NULL : why;
@@ -193,11 +194,18 @@ job_stage_visit(json_t *object, job_member_fn *visit, void *context)
 
 /* ---- blocks ---- */
 
+/* A block whose members are expanded, either to decode them or to sign them. */
+struct expansion {
+	struct arena *arena;
+	const json_t *signatures;           /* the block's field "sigs", or NULL */
+	const char *texts[MULTI_TASKS_MAX]; /* by member number, modulo the size of a block; NULL = no such member */
+};
+
 static const char *
-decode_stage(struct arena *arena, json_t *object, struct rec_batch *batch)
+expand_stage(struct expansion *block, json_t *object)
 {
 	struct stage stage;
-	const char *why = read_stage(arena, object, &stage);
+	const char *why = read_stage(block->arena, object, &stage);
 	struct numbers numbers = { .rest = stage.numbers };
 	uint32_t number;
 
@@ -206,36 +214,81 @@ decode_stage(struct arena *arena, json_t *object, struct rec_batch *batch)
 	if (stage.first / MULTI_TASKS_MAX != stage.last / MULTI_TASKS_MAX)
 		return "numbers: must all belong to one block";
 	for (uint32_t position = 0; numbers_next(&numbers, &number); position++) {
-		const char *text = member_text(arena, &stage, position, number, &why);
-		struct rec_task *task = &batch->tasks[number % MULTI_TASKS_MAX];
+		const char *text = member_text(block->arena, &stage, position, number, &why);
+		const char *signature = json_string_value(json_array_get(block->signatures, number % MULTI_TASKS_MAX));
+		const char **slot = &block->texts[number % MULTI_TASKS_MAX];
 
-		if (!text || task->text)
+		if (!text || *slot)
 			return text ? "numbers: a member is in two stages" : why;
-		decode_task(arena, text, strlen(text), task);
+		size_t len = strlen(text);
+		*slot = signature ? signature_attach(block->arena, text, &len, signature) : text;
 	}
 	return NULL;
+}
+
+/* Fills block->texts. Returns NULL, or an error message. */
+static const char *
+expand_block(struct expansion *block, const char *data, size_t len)
+{
+	struct reader reader;
+
+	if (!reader_open(&reader, block->arena, data, len, 1))
+		return reader.why;
+	const json_t *stages = read_field(&reader, "stages");
+
+	block->signatures = read_field(&reader, "sigs");
+	if (json_array_size(stages) == 0)
+		reader_fail(&reader, "stages", "must be an array of stages");
+	for (size_t i = 0; !reader.why && i < json_array_size(stages); i++)
+		reader.why = expand_stage(block, json_array_get(stages, i));
+	reader_close(&reader);
+	return reader.why;
 }
 
 bool
 decode_block(struct arena *arena, const char *data, size_t len, struct rec_batch *batch, const char **why)
 {
-	struct reader reader;
+	struct expansion block = { .arena = arena };
 
 	*batch = (struct rec_batch){ arena_alloc(arena, MULTI_TASKS_MAX * sizeof *batch->tasks), MULTI_TASKS_MAX };
-	if (reader_open(&reader, arena, data, len, 1)) {
-		const json_t *stages = read_field(&reader, "stages");
-
-		if (json_array_size(stages) == 0)
-			reader_fail(&reader, "stages", "must be an array of stages");
-		for (size_t i = 0; !reader.why && i < json_array_size(stages); i++)
-			reader.why = decode_stage(arena, json_array_get(stages, i), batch);
-		reader_close(&reader);
-	}
+	*why = expand_block(&block, data, len);
 	for (int i = 0; i < MULTI_TASKS_MAX; i++)
-		if (!batch->tasks[i].text)
+		if (block.texts[i])
+			decode_task(arena, block.texts[i], strlen(block.texts[i]), &batch->tasks[i]);
+		else
 			batch->tasks[i].invalid = "the task is missing from its block";
-	*why = reader.why;
-	return !reader.why;
+	return !*why;
+}
+
+const char *
+sign_block(struct arena *arena, const char *key, const struct task_id *id, const char *data, size_t len,
+    size_t *signed_len)
+{
+	struct arena scratch = { 0 };
+	struct expansion block = { .arena = &scratch };
+	struct text text = { .arena = arena };
+	struct task_id member = *id;
+	const char *signatures[MULTI_TASKS_MAX];
+	uint32_t first;
+	int count = 0;
+
+	if (!token_is_member(id->token, NULL, &first) || expand_block(&block, data, len)) {
+		text_raw(&text, data, *signed_len = len);
+		arena_free(&scratch);
+		return text.data;
+	}
+	for (int i = 0; i < MULTI_TASKS_MAX; i++) {
+		signatures[i] = "";
+		if (!block.texts[i])
+			continue;
+		token_of_member(id->token, first + (uint32_t)i, member.token);
+		signatures[i] = signature_of_task(&scratch, key, &member, block.texts[i], strlen(block.texts[i]));
+		count = i + 1;
+	}
+	text_raw(&text, data, len - 1); /* without the closing brace */
+	text_strings(&text, "sigs", signatures, count);
+	arena_free(&scratch);
+	return text_close(&text, signed_len);
 }
 
 /* ---- splitting stages into blocks and parts ---- */

@@ -14,6 +14,7 @@
 #include "codec/json_fields.h"
 #include "codec/path.h"
 #include "codec/signal.h"
+#include "codec/signature.h"
 #include "codec/time.h"
 #include "core/util/alloc.h"
 #include "core/util/utf8.h"
@@ -28,8 +29,8 @@
 #define INPUT_MAX (64 * 1024) /* standard input is stored in the task; larger input belongs in a file */
 #define OUTPUT_PATH_PHRASE "must be a path other than -, in which { may only begin {id}, {name} or {attempt}"
 
-static bool
-name_ok(const char *text)
+bool
+task_name_ok(const char *text)
 {
 	return strlen(text) <= NAME_MAX_BYTES && utf8_printable(text);
 }
@@ -615,6 +616,13 @@ read_hold(struct reader *reader, void *record)
 	((struct task_spec *)record)->hold = read_bool(reader, "hold", false);
 }
 
+/* The signature is never encoded from a specification, because it is valid only for one text and task id. */
+static void
+read_signature(struct reader *reader, void *record)
+{
+	((struct task_spec *)record)->hooks.signature = read_string(reader, "sig");
+}
+
 /* ---- field tables ---- */
 
 #define MEMBER(field_type, member) .type = field_type, .at = offsetof(struct task_spec, member)
@@ -719,7 +727,7 @@ decode(struct arena *arena, const char *data, size_t len, struct task_spec *spec
 
 	memset(spec, 0, sizeof *spec);
 	*why = NULL;
-	if (len > PAYLOAD_HARD_MAX) {
+	if (len > PAYLOAD_HARD_MAX && len - signature_size(data, len) > PAYLOAD_HARD_MAX) {
 		*why = "larger than 524288 bytes";
 		return false;
 	}
@@ -854,6 +862,7 @@ apply_changes(json_t *object, const struct rec_task *task)
 {
 	char instant[25];
 
+	json_object_del(object, "sig");
 	if (task->set_time_limit && task->time_limit_ms <= 0)
 		json_object_del(object, "time_limit");
 	else if (task->set_time_limit)
@@ -890,6 +899,19 @@ encode_changed_task(struct arena *arena, const struct rec_task *task, size_t *le
 	}
 	json_decref(object);
 	return text;
+}
+
+const char *
+task_text_of_result(struct arena *arena, const struct rec_result *result)
+{
+	const struct limit_change *limit = &result->outcome.limit;
+	const struct rec_task task = { .text = result->task,
+		.len = strlen(result->task),
+		.set_time_limit = limit->applied,
+		.time_limit_ms = limit->time_limit_ms };
+	size_t len;
+
+	return encode_changed_task(arena, &task, &len);
 }
 
 /* Returns the fields that a retry replaces, as a JSON object. */

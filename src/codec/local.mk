@@ -25,6 +25,7 @@ libcodec_a_SOURCES = \
 	%D%/placing.c %D%/placing.h \
 	%D%/raw.h \
 	%D%/signal.c %D%/signal.h \
+	%D%/signature.c %D%/signature.h \
 	%D%/task_fields.h \
 	%D%/template.c %D%/template.h \
 	%D%/time.c %D%/time.h \

@@ -841,6 +841,7 @@ static const struct {
 	[NODE_SCHEDULE] = { NODE_SCHEDULES, NULL, write_schedule, read_schedule },
 	[NODE_CURSOR] = { NODE_SCHEDULES, NULL, write_schedule, read_schedule },
 	[NODE_SCHEDULE_PAUSE] = { NODE_SCHEDULES, NULL, write_schedule, read_schedule },
+	[NODE_SIGNING_KEY] = { NODE_QUEUE, "signing-key", NULL, NULL },
 	[NODE_HOOKS] = { NODE_QUEUE, "hooks", NULL, NULL },
 	[NODE_HOOK] = { NODE_HOOKS, NULL, write_request, read_request },
 	[NODE_FAILED] = { NODE_HOOKS, NULL, write_schedule, read_schedule },

@@ -28,7 +28,7 @@
 	INTERNAL("argv", (.write = write_argv, .read = read_argv)) \
 	INTERNAL("noop", (MEMBER(FIELD_BOOL, noop))) \
 	PLAIN("name", TEXT, name, 0, 0, \
-	    (.ok = name_ok, .phrase = "must be at most 128 bytes without control characters"), \
+	    (.ok = task_name_ok, .phrase = "must be at most 128 bytes without control characters"), \
 	    .letter = 'n', .name = "name", .argument = "TEXT", \
 	    .help = "name in lists (default: base name of COMMAND)") \
 	INTERNAL("by", (MEMBER(FIELD_STRING, by))) \
@@ -150,20 +150,21 @@
 	    .name = "idempotency-key", .argument = "TEXT", .help = "submit nothing if a task with this key exists") \
 	INTERNAL("hold", (.read = read_hold)) \
 	INTERNAL("index", (.write = write_index, .read = read_index)) \
-	INTERNAL("label", (MEMBER(FIELD_STRING, label), .ok = name_ok, \
+	INTERNAL("label", (MEMBER(FIELD_STRING, label), .ok = task_name_ok, \
 	    .phrase = "must be at most 128 bytes without control characters")) \
 	INTERNAL("needs", (MEMBER(FIELD_STRING, needs), .ok = needs_ok, .phrase = NEEDS_PHRASE)) \
 	INTERNAL("needs_any", (MEMBER(FIELD_STRING, needs_any), .ok = needs_ok, .phrase = NEEDS_PHRASE)) \
 	INTERNAL("final", (MEMBER(FIELD_BOOL, final))) \
 	INTERNAL("job_files", (MEMBER(FIELD_BOOL, job_files))) \
 	INTERNAL("retry_of", (MEMBER(FIELD_STRING, retry_of))) \
-	INTERNAL("hook_of", (MEMBER(FIELD_STRING, hook_of), .ok = name_ok, \
+	INTERNAL("hook_of", (MEMBER(FIELD_STRING, hook_of), .ok = task_name_ok, \
 	    .phrase = "must be at most 128 bytes without control characters")) \
 	INTERNAL("hook_name", (MEMBER(FIELD_STRING, hook_name))) \
 	INTERNAL("hook_state", (MEMBER(FIELD_STRING, hook_state))) \
 	INTERNAL("schedule", (MEMBER(FIELD_STRING, schedule))) \
 	INTERNAL("instant", (MEMBER(FIELD_STRING, instant))) \
-	INTERNAL("missed", (MEMBER(FIELD_INT64, missed)))
+	INTERNAL("missed", (MEMBER(FIELD_INT64, missed))) \
+	INTERNAL("sig", (.read = read_signature))
 
 /* The fields that determine when a task may start. A schedule's task has none of them, and a retry replaces them. */
 #define TASK_START_FIELDS(BOUND, CUSTOM) \

@@ -9,6 +9,7 @@
 
 #include "codec/json.h"
 #include "codec/path.h"
+#include "codec/signature.h"
 #include "core/util/alloc.h"
 
 /*
@@ -47,8 +48,8 @@ raw_op(struct arena *arena, const char *root, const struct op *op, struct raw_op
 		raw->flags = op->flags;
 		raw->acl = op->node.kind;
 	}
-	raw->data = op->record ? record_encode(arena, op->record, &raw->len) : "";
-	return RC_OK;
+	raw->data = signature_encode(arena, op, &raw->len);
+	return raw->data ? RC_OK : RC_INVALID;
 }
 
 static enum rc
@@ -100,6 +101,7 @@ wire_pending_init(struct wire_pending *pending, const struct zk_request *request
 		.sent_ms = now_ms,
 	};
 	pending->node.text = xstrdup(request->node.text);
+	pending->signing_key = request->kind == REQ_GET ? xstrdup(request->signing_key) : NULL;
 	for (int i = 0; i < count; i++)
 		pending->ops[i] = op_name(&request->ops[i]);
 }
@@ -108,15 +110,26 @@ void
 wire_pending_free(struct wire_pending *pending)
 {
 	free((char *)pending->node.text);
+	free(pending->signing_key);
 	free(pending->ops);
 }
 
 /* ---- replies ---- */
 
-/* Returns false if a result names a different task than the path of its znode. Any client may have written it. */
+/*
+ * Returns false if a result, or a hook record with commands, is about a different task than the path of its znode
+ * names. A worker may have written it, and a hook command receives the id in its environment.
+ */
 static bool
 matches_path(const struct node *node, const struct record *record)
 {
+	if (record->kind == REC_HOOK && (record->hook.command_count || record->hook.queue_commands)) {
+		const struct task_id id = task_id_of(node->queue, node->seg, node->task.token);
+		char text[ID_MAX + 1];
+
+		id_write(&id, text);
+		return record->hook.event_count == 1 && strcmp(record->hook.subject, text) == 0;
+	}
 	if (record->kind == REC_RESULT && (node->kind == NODE_RESULT || node->kind == NODE_DEAD))
 		return strcmp(record->result.queue, node->queue) == 0 && record->result.seg == node->seg &&
 		    strcmp(record->result.token, node->task.token) == 0;
@@ -125,9 +138,15 @@ matches_path(const struct node *node, const struct record *record)
 
 /* Sets the record fields that derive from the znode's name or stat rather than from its data. */
 static void
-set_znode_fields(const struct node *node, const struct znode_stat *stat, struct record *record)
+set_znode_fields(const struct wire_pending *pending, const struct znode_stat *stat, struct record *record)
 {
-	if (record->kind == REC_CLASS)
+	const struct node *node = &pending->node;
+
+	if (record->kind == REC_HOOK && pending->signing_key) {
+		const struct task_id id = task_id_of(node->queue, node->seg, node->task.token);
+
+		signature_verify_hook(pending->signing_key, &id, &record->hook);
+	} else if (record->kind == REC_CLASS)
 		record->class.hash_matches = record->class.hash == node->hash;
 	else if (record->kind == REC_RESULT)
 		record->result.ctime_ms = stat->ctime_ms;
@@ -159,7 +178,7 @@ decode_data(struct arena *arena, const struct wire_pending *pending, const struc
 	if (reply->bad)
 		record_decode(arena, REC_BYTES, data, len, &reply->record, &why);
 	else
-		set_znode_fields(&pending->node, &raw->stat, &reply->record);
+		set_znode_fields(pending, &raw->stat, &reply->record);
 }
 
 static void

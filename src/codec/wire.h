@@ -22,7 +22,8 @@ struct wire_pending {
 	uint32_t tag;
 	uint64_t arg;
 	struct node node;
-	const char *name; /* name, ops and op_count apply only to MULTI */
+	char *signing_key; /* GET only; may be NULL */
+	const char *name;  /* name, ops and op_count apply only to MULTI */
 	struct op_name *ops;
 	int op_count;
 	int64_t sent_ms;

@@ -111,6 +111,7 @@
 #define KEYS_MAX 4               /* access keys per role: two during a rotation, and two stale ones */
 #define KEY_FINGERPRINTS_MAX 256 /* bytes in a daemon's list of access key fingerprints */
 #define KEY_ID_MAX 128           /* an access key id, "NAME:HASH" */
+#define SIGNING_KEY_LEN 64       /* hex digits in the key with which the tasks of a queue are signed: 256 bits */
 #define WEIGHT_MAX 1000          /* largest weight of a queue or worker */
 
 /* Hooks. Their text is stored with each task that has them. */

@@ -48,6 +48,7 @@ EXTRA_DIST += \
 	%D%/faultstest.py \
 	%D%/faulttraffic.py \
 	%D%/files.py \
+	%D%/forgery.py \
 	%D%/formats.py \
 	%D%/gpus.py \
 	%D%/guarantees.py \

@@ -4,6 +4,8 @@
 
 #include "tests/lib/fixture.h"
 
+#include "codec/signature.h"
+
 #include <stdarg.h>
 #include <stdlib.h>
 
@@ -97,6 +99,7 @@ void
 make_queue(const char *queue, const char *settings)
 {
 	static const char *const firsts[] = { "tasks/0", "retry/0", "done/0", "dead/0" };
+	const struct record key = { .kind = REC_BYTES, .bytes = { SIGNING_KEY, SIGNING_KEY_LEN } };
 	const struct record nothing = { .kind = REC_NONE };
 
 	make("/zkq/queues/%s", settings, queue);
@@ -104,7 +107,7 @@ make_queue(const char *queue, const char *settings)
 	for (int i = 0; i < QUEUE_PARTS; i++) {
 		const struct node part = queue_part(queue, i);
 
-		make_record(&part, &nothing);
+		make_record(&part, part.kind == NODE_SIGNING_KEY ? &key : &nothing);
 	}
 	for (size_t i = 0; i < sizeof firsts / sizeof *firsts; i++)
 		make("/zkq/queues/%s/%s", "", queue, firsts[i]);
@@ -150,7 +153,18 @@ uint64_t more_bytes; /* of either stream, than lie in the result */
 uint64_t more_out;   /* of standard output */
 uint64_t dropped_bytes;
 
+bool kept_as_is;
 const char *kept_task, *end_reason; /* that results carry which did not end well; NULL = none */
+
+const char *
+signed_text(const struct task_id *task, const char *text)
+{
+	static struct arena arena;
+	size_t len = strlen(text);
+
+	arena_free(&arena);
+	return signature_attach(&arena, text, &len, signature_of_task(&arena, SIGNING_KEY, task, text, len));
+}
 
 void
 finish(const char *id_text, enum task_state state, int exit_code, const char *out, uint32_t attempt, bool dead)
@@ -177,6 +191,8 @@ finish(const char *id_text, enum task_state state, int exit_code, const char *ou
 	memcpy(record.result.queue, task.queue, sizeof record.result.queue);
 	memcpy(record.result.token, task.task.token, sizeof record.result.token);
 	record.result.task = state == STATE_DONE ? NULL : kept_task;
+	if (record.result.task && !kept_as_is)
+		record.result.task = signed_text(&record.result.id, kept_task);
 	record.result.class_hash = task.task.class_hash;
 	record.result.priority = task.task.priority;
 	struct node result = node_of_token(dead ? NODE_DEAD : NODE_RESULT, task.queue, task.seg, task.task.token);

@@ -17,6 +17,7 @@
 #include "zkq.h"
 
 #define IDS_MAX 2000
+#define SIGNING_KEY "0123456789abcdef0123456789abcdef0123456789abcdef0123456789abcdef" /* of every queue */
 
 #define RUN_TESTS(name, ...) \
 	run_tests(name, (const TTest *const[]){ __VA_ARGS__ }, \
@@ -69,6 +70,7 @@ extern bool worker_drains, worker_renders;
 /* Settings for finish(): output beyond the tail (both streams, stdout), the task of failures, the reason. */
 extern uint64_t more_bytes, more_out, dropped_bytes;
 extern const char *kept_task, *end_reason;
+extern bool kept_as_is; /* finish() does not sign kept_task */
 
 /* Creates a znode. format and the arguments after data give its path. */
 void make(const char *format, const char *data, ...) __attribute__((format(printf, 1, 3)));
@@ -77,6 +79,8 @@ void make_record(const struct node *node, const struct record *record);
 void make_queue(const char *queue, const char *settings);
 void make_tree(void);
 struct node find_task(const char *id_text);
+/* Returns text with the signature that it would have as that task. The result is valid until the next call. */
+const char *signed_text(const struct task_id *task, const char *text);
 void finish(const char *id_text, enum task_state state, int exit_code, const char *out, uint32_t attempt, bool dead);
 void make_worker(const char *log);
 void claim(uint32_t run);

@@ -98,7 +98,7 @@ end_job(bool has_members)
 	    &(struct record){ .kind = REC_RESULT,
 		.result = { .id = job_id,
 		    .outcome.state = STATE_FAILED,
-		    .task = "{\"noop\":true,\"name\":\"nightly\"}",
+		    .task = signed_text(&job_id, "{\"noop\":true,\"name\":\"nightly\"}"),
 		    .priority = -1,
 		    .job = &summary } });
 	delete_node(find_task(job));
@@ -328,6 +328,33 @@ START_TEST(retry_respects_the_retry_of_a_member)
 }
 END_TEST
 
+/* A worker can end a job's entry and write the job's result, with stages and shared files of its choice. */
+START_TEST(forged_job_is_not_retried)
+{
+	for (int shared = 0; shared < 2; shared++) {
+		submit_job("'stages':[{'task':{'argv':['a']},'numbers':'0'}]");
+		end_member(0, STATE_FAILED);
+		if (shared)
+			summary.data.shared = "{\"env\":{\"LD_PRELOAD\":\"evil\"}}";
+		else
+			summary.data.stages = "[{\"task\":{\"argv\":[\"evil\"]},\"numbers\":\"0\"}]";
+		end_job(true);
+		check_contains(retry("", "error.message"), "no valid signature");
+		check_contains(retry("[0]", "error.message"), "no valid signature");
+	}
+}
+END_TEST
+
+START_TEST(forged_member_is_not_retried)
+{
+	kept_as_is = true;
+	fail_graph(false);
+	kept_as_is = false;
+	check_contains(retry("", "error.message"), "member 2: its stored definition has no valid signature");
+	check_contains(retry("[2]", "error.message"), "no valid signature");
+}
+END_TEST
+
 static void
 export_and_import(void)
 {
@@ -451,7 +478,7 @@ main(void)
 	return RUN_TESTS("job", members_by_number, a_job_is_one_item, member_of_a_large_held_job_is_held,
 	    failures_are_found_without_reading_other_results, removed_results_are_reported, wait_reports_progress,
 	    changes_go_to_the_job_or_to_its_members, retry_repeats_what_is_not_done, retry_from_the_results_of_members,
-	    retry_respects_the_retry_of_a_member, import_keeps_jobs_and_their_failures,
-	    stages_have_a_character_for_each_member, stages_of_a_large_definition,
+	    retry_respects_the_retry_of_a_member, forged_job_is_not_retried, forged_member_is_not_retried,
+	    import_keeps_jobs_and_their_failures, stages_have_a_character_for_each_member, stages_of_a_large_definition,
 	    a_square_of_a_large_job_has_the_worst_state);
 }

@@ -68,6 +68,52 @@ START_TEST(tasks_that_cannot_be_retried)
 }
 END_TEST
 
+START_TEST(forged_result_is_not_retried)
+{
+	static const char *const formats[] = { SIMPLE_TASK, "{\"argv\":[\"x\"],\"sig\":\"\"}",
+		"{\"v\":1,\"argv\":[\"y\"]%s", "{\"v\":1,\"argv\":[\"x\"],\"cwd\":\"/\"%s" };
+	struct task_id task;
+	char text[200];
+
+	kept_as_is = true;
+	kept_task = text;
+	for (size_t i = 0; i < sizeof formats / sizeof *formats; i++) {
+		submit_one();
+		ck_assert(id_parse(id, &task));
+		const char *signature = strstr(signed_text(&task, SIMPLE_TASK), ",\"sig\"");
+		const size_t len = strcspn(formats[i], "%");
+
+		snprintf(text, sizeof text, "%.*s%s", (int)len, formats[i], formats[i][len] ? signature : "");
+		finish(id, STATE_FAILED, 3, "", 1, false);
+		ck_assert_str_eq(retry(id, ""), "false:Invalid");
+		ck_assert_ptr_nonnull(strstr(items_as("error.message"), "no valid signature"));
+	}
+	ck_assert_int_eq(invoke("task.retry", "{'states':['failed'],'unsigned':true}"), ZKQ_EINVAL);
+	ck_assert_str_eq(retry(id, ",'unsigned':true"), "false:-");
+	kept_as_is = false;
+}
+END_TEST
+
+/* The same text is signed for another token, another segment and another queue. */
+START_TEST(old_text_under_new_id)
+{
+	struct task_id other;
+
+	kept_as_is = true;
+	for (int part = 0; part < 3; part++) {
+		submit_one();
+		ck_assert(id_parse(id, &other));
+		other.token[0] ^= part == 0;
+		other.seg += part == 1;
+		other.queue[0] += part == 2;
+		kept_task = signed_text(&other, SIMPLE_TASK);
+		finish(id, STATE_FAILED, 3, "", 1, false);
+		ck_assert_str_eq(retry(id, ""), "false:Invalid");
+	}
+	kept_as_is = false;
+}
+END_TEST
+
 START_TEST(task_named_twice)
 {
 	kept_task = SIMPLE_TASK;
@@ -125,7 +171,7 @@ START_TEST(tasks_that_were_retried)
 	ck_assert_ptr_null(strstr(items_as("existed"), "false"));
 	ck_assert_str_eq(items_as("id retried_as error"), created);
 	ck_assert_int_eq(writes_sent, 0);
-	ck_assert_int_eq(reads_sent, MANY + 1); /* and a sync */
+	ck_assert_int_eq(reads_sent, MANY + 2); /* and a sync, and the signing key */
 	ck_assert_int_lt(link_now_ms() - began_ms, 20);
 	free(created);
 }
@@ -362,8 +408,8 @@ END_TEST
 int
 main(void)
 {
-	return RUN_TESTS("retry", ended_task, tasks_that_cannot_be_retried, task_named_twice, dead_letter,
-	    tasks_that_were_retried, concurrent_retry, connection_lost, order_is_kept,
-	    task_with_two_failed_dependencies, result_of_a_dependency_is_gone, start_deadline_has_passed,
-	    without_dependencies, before_the_dependent_is_skipped);
+	return RUN_TESTS("retry", ended_task, tasks_that_cannot_be_retried, forged_result_is_not_retried,
+	    old_text_under_new_id, task_named_twice, dead_letter, tasks_that_were_retried, concurrent_retry,
+	    connection_lost, order_is_kept, task_with_two_failed_dependencies, result_of_a_dependency_is_gone,
+	    start_deadline_has_passed, without_dependencies, before_the_dependent_is_skipped);
 }

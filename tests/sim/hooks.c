@@ -7,6 +7,7 @@
 
 #include "codec/json.h"
 #include "codec/path.h"
+#include "codec/signature.h"
 
 #define OMITTED "{\"event\":\"omitted\",\"count\":"
 
@@ -107,12 +108,21 @@ check_end(struct check *check, const struct change *change, const struct node *n
 }
 
 static void
-count_record(struct check *check, const struct blob *blob, int sign)
+count_record(struct check *check, const struct node *node, const struct blob *blob, int sign)
 {
-	struct record record;
+	const struct task_id id = task_id_of(node->queue, node->seg, node->task.token);
+	const struct blob *key = find_blob(check, node_of_queue(NODE_SIGNING_KEY, node->queue));
+	struct record record, config;
+	char text[ID_MAX + 1];
 
 	if (!decode(check, blob, REC_HOOK, &record))
 		return;
+	id_write(&id, text);
+	if ((record.hook.command_count || record.hook.queue_commands) && strcmp(record.hook.subject, text) != 0)
+		return;
+	signature_verify_hook(key ? key->data : "", &id, &record.hook);
+	if (decode(check, find_blob(check, node_of_queue(NODE_QUEUE, node->queue)), REC_QUEUE, &config))
+		record.hook = hooks_with_queue(&check->arena, &record.hook, &config.queue.hooks);
 	const int64_t events = (record.hook.event_count + record.hook.omitted) * record.hook.target_count;
 	check->commands += sign * record.hook.command_count;
 	*(record.hook.state == STATE_DONE ? &check->successes : &check->events) += sign * events;
@@ -159,12 +169,12 @@ hooks_txn(struct invariant *invariant, const struct tree *tree, const char *root
 			check.recovers |= node.kind == NODE_FAILED;
 			if (node.kind == NODE_HOOK && by_leader && !is_deleted(&check, node.queue)) {
 				check.consumes = true;
-				count_record(&check, change->old, 1);
+				count_record(&check, &node, change->old, 1);
 			}
 		} else if (node.kind == NODE_RESULT || node.kind == NODE_DEAD) {
 			check_end(&check, change, &node);
 		} else if (node.kind == NODE_HOOK && check.consumes) {
-			count_record(&check, change->blob, -1);
+			count_record(&check, &node, change->blob, -1);
 		} else if (node.kind == NODE_TASK && !find_change(&check, CHANGE_DELETE, NODE_TASK, &node) &&
 		    by_leader) {
 			count_task(&check, change->blob);

@@ -5,6 +5,7 @@
  * 1. The transaction that ends a task creates its hook record if one of the task's own hooks fires. It creates none
  *    for a task that is cancelled or skipped, or that is a hook task.
  * 2. Events are conserved: whatever the deleted records ask for, the same transaction creates as tasks or digests.
+ *    Commands and targets without a valid signature do not count, so they must create nothing.
  */
 #ifndef ZKQ_SIM_HOOKS_H
 #define ZKQ_SIM_HOOKS_H

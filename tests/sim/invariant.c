@@ -1584,6 +1584,7 @@ is_structure(enum node_kind kind)
 	case NODE_REQUESTS:
 	case NODE_KEYS:
 	case NODE_HOOKS:
+	case NODE_SIGNING_KEY:
 	case NODE_JOBS:
 		return true;
 	default:

@@ -30,6 +30,7 @@ check_LIBRARIES += %D%/libsim.a
 	%D%/reached.c %D%/reached.h \
 	%D%/request.c \
 	%D%/runner.c \
+	%D%/signatures.c %D%/signatures.h \
 	%D%/small.h \
 	%D%/swarm.c %D%/swarm.h \
 	%D%/trace.c \

@@ -175,10 +175,10 @@ void
 person_create_queue(struct cluster *cluster, const char *queue)
 {
 	static const char *const parts[] = { "", "/tasks", "/classes", "/inbox", "/moved", "/retry", "/done", "/dead",
-		"/requests", "/keys" };
+		"/requests", "/keys", "/signing-key" };
 	static const char *const firsts[] = { "tasks", "retry", "done", "dead" };
 	struct raw_op ops[20];
-	char paths[20][PATH_BUFFER], tail[64];
+	char paths[20][PATH_BUFFER], tail[64], key[SIGNING_KEY_LEN + 1];
 	struct node node = node_of_queue(NODE_RETIRED, queue);
 	unsigned first = 0;
 	int count = 0;
@@ -195,9 +195,12 @@ person_create_queue(struct cluster *cluster, const char *queue)
 		count++;
 	}
 	snprintf(tail, sizeof tail, "{\"v\":1,\"tail\":%u}", first);
+	snprintf(key, sizeof key, "%0*u", SIGNING_KEY_LEN, first); /* differs from that of the deleted queue */
 	for (size_t i = 0; i < sizeof parts / sizeof *parts; i++, count++) {
 		const char *data = i == 0 ? "{\"v\":1}" : i == 1 ? tail : "";
 
+		if (strcmp(parts[i], "/signing-key") == 0)
+			data = key;
 		snprintf(paths[count], PATH_BUFFER, "%s/queues/%s%s", SIM_ROOT, queue, parts[i]);
 		ops[count] =
 		    (struct raw_op){ .kind = OP_CREATE, .path = paths[count], .data = data, .len = strlen(data) };

@@ -21,7 +21,7 @@
 
 #include "replies.h"
 
-#define SITES_MAX 1024
+#define SITES_MAX 2048
 #define PAIRS_MAX 24 /* kinds of ops in a multi */
 #define EVER_US (30 * SECOND_US)
 #define PLAY_SECONDS 60    /* of CPU time, so that load does not matter; most plays take milliseconds */

@@ -314,14 +314,86 @@ START_TEST(damaged_hooks_do_not_block)
 	story_run_ms(story, 70000);
 	ck_assert_int_eq(count_tasks("F", ""), 1);
 	actor_freeze(cluster_leader(cluster), cluster->agenda.now_us + 2 * SECOND_US);
-	person_make(cluster, HOOKS "/0.bbbbbbbbbbbb", "{\"commands\":[\"B\"],\"events\":[{\"id\":\"x\"}]}");
+	person_make(cluster, HOOKS "/0.bbbbbbbbbbbb", "{\"events\":[{\"id\":\"x\"}]}");
 	person_make(cluster, HOOKS "/0.bbbbbbbbbbbb/child", "");
 	user_submit_fields(user, 1, false, FAILS "\"on_fail\":\"F\"");
 	story_run_ms(story, 10000);
 	ck_assert_int_eq(count_tasks("F", ""), 2);
 	person_delete(cluster, HOOKS "/0.bbbbbbbbbbbb/child");
 	story_run_ms(story, 61000);
-	ck_assert_int_eq(count_tasks("B", ""), 1);
+	ck_assert(!has_records());
+	end();
+}
+END_TEST
+
+/* Creates a hook record, as a stolen worker key could. actions are JSON members; id is that of the event. */
+static void
+forge_record(const char *name, const char *actions, const char *id)
+{
+	person_make(cluster, arena_printf(&arena, HOOKS "/%s", name),
+	    arena_printf(&arena, "{%s,\"state\":\"failed\",\"events\":[{\"id\":\"%s\"}]}", actions, id));
+}
+
+static int
+count_dead_letters(const char *text)
+{
+	const struct znode *dead = tree_find(ensemble_tree(cluster->ensemble), SIM_ROOT "/queues/default/dead");
+	int count = 0;
+
+	for (const struct znode *segment = dead->children; segment; segment = segment->next)
+		for (const struct znode *letter = segment->children; letter; letter = letter->next)
+			count += strstr(letter->blob->data, text) != NULL;
+	return count;
+}
+
+START_TEST(worker_forges_hook)
+{
+	begin();
+	user_submit_fields(user, 1, false, FAILS "\"on_fail\":\"F\"");
+	run_until(has_records);
+	const struct znode *genuine = tree_find(ensemble_tree(cluster->ensemble), HOOKS)->children;
+	const char *name = arena_string(&arena, genuine->name), *sig = strstr(genuine->blob->data, "\"sig\":");
+
+	sig = arena_copy(&arena, sig, strlen(sig) - 1);
+	story_drain(story);
+	forge_record("0.aaaaaaaaaaaa", "\"commands\":[\"evil\"]", "default.0.aaaaaaaaaaaa");
+	forge_record("0.bbbbbbbbbbbb", "\"notify\":[\"mailto:evil\"]", "default.0.bbbbbbbbbbbb");
+	/* A genuine signature, for another task and for another command. */
+	forge_record("0.cccccccccccc", arena_printf(&arena, "\"commands\":[\"F\"],%s", sig), "default.0.cccccccccccc");
+	forge_record(name, arena_printf(&arena, "\"commands\":[\"evil\"],%s", sig),
+	    arena_printf(&arena, "default.%s", name));
+	story_run_ms(story, 10000);
+	ck_assert_int_eq(seen_count, 1);
+	ck_assert_int_eq(count_dead_letters("\"Unsigned\""), 4);
+	ck_assert_int_eq(count_dead_letters("\"task\""), 0);
+	end();
+}
+END_TEST
+
+/* A hook command receives the id in its environment, and may use it as a file name. */
+START_TEST(worker_forges_event)
+{
+	begin();
+	person_configure(cluster, "default", "{\"v\":1,\"on_fail\":\"Q\"}");
+	forge_record("0.aaaaaaaaaaaa", "\"queue_commands\":true", "../..");
+	story_run_ms(story, 10000);
+	ck_assert(!has_records() && !has_hook_task());
+	end();
+}
+END_TEST
+
+START_TEST(queue_hook_is_replaced_before_it_fires)
+{
+	begin();
+	person_configure(cluster, "default", "{\"v\":1,\"on_fail\":\"old\"}");
+	story_run_ms(story, 1000);
+	user_submit_fields(user, 1, false, FAILS "\"name\":\"x\"");
+	run_until(has_records);
+	actor_freeze(cluster_leader(cluster), cluster->agenda.now_us + SECOND_US);
+	person_configure(cluster, "default", "{\"v\":1,\"on_fail\":\"new\"}");
+	story_run_ms(story, 10000);
+	ck_assert_int_eq(count_tasks("new", ""), 1);
+	ck_assert_int_eq(seen_count, 1);
 	end();
 }
 END_TEST
@@ -355,6 +427,9 @@ story_hook(void)
 	tcase_add_loop_test(tcase, storm_gives_a_digest, 0, 2);
 	tcase_add_test(tcase, schedule_reports_recovery);
 	tcase_add_test(tcase, schedule_reports_missed_runs);
+	tcase_add_test(tcase, worker_forges_hook);
+	tcase_add_test(tcase, worker_forges_event);
+	tcase_add_test(tcase, queue_hook_is_replaced_before_it_fires);
 	tcase_add_test(tcase, damaged_hooks_do_not_block);
 	tcase_add_loop_test(tcase, queue_with_hooks_is_deleted, 0, 2);
 	suite_add_tcase(suite, tcase);

@@ -9,6 +9,7 @@
 #include "codec/path.h"
 #include "hooks.h"
 #include "instants.h"
+#include "signatures.h"
 
 /* Incarnations by number, for traces. */
 struct sim_inc {
@@ -205,6 +206,7 @@ trace_txn(void *context, const struct txn *txn)
 	instants_txn(cluster->invariant, ensemble_tree(cluster->ensemble), SIM_ROOT, txn,
 	    invariant_has_jumped(cluster->invariant));
 	hooks_txn(cluster->invariant, ensemble_tree(cluster->ensemble), SIM_ROOT, txn);
+	signatures_txn(cluster->invariant, ensemble_tree(cluster->ensemble), SIM_ROOT, txn);
 	if (actor && txn->rc == RC_OK && cluster->on_commit)
 		cluster->on_commit(cluster->commit_context, actor);
 	if (!cluster->on_line && !cluster->conf.verbose)

@@ -498,7 +498,7 @@ START_TEST(test_creates_the_tree)
 	ck_assert_str_eq(children(ROOT),
 	    "assign candidates drain history limits logkeys queues retired roster workers ");
 	ck_assert_str_eq(children(QUEUE),
-	    "classes dead done hooks inbox jobs keys moved requests retry schedules tasks ");
+	    "classes dead done hooks inbox jobs keys moved requests retry schedules signing-key tasks ");
 	ck_assert_str_eq(children(QUEUE "/tasks"), "0 ");
 }
 END_TEST
@@ -1175,7 +1175,7 @@ START_TEST(test_counters_restart_with_each_leader)
 	ck_assert_uint_eq(queue.waiting, 1);
 	ck_assert_uint_eq(queue.claimed, 1);
 	ck_assert_int_gt(queue.oldest_ms, 900);
-	ck_assert_int_le(queue.oldest_ms, 1000);
+	ck_assert_int_le(queue.oldest_ms, 1010); /* includes the time that the reply to the submit took */
 	snprintf(claim, sizeof claim, "%s", claim_name(0));
 	op(OP_DELETE, 0, "", ROOT "/assign/w1.aaaaaaaa/%s", claim);
 	op(OP_DELETE, 0, "", QUEUE "/tasks/0/5.%016llx.-.aaaaaaaaaaa1-0000000000",
@@ -2036,7 +2036,7 @@ START_TEST(test_schedule)
 	char name[128];
 	snprintf(name, sizeof name, "%.*s", (int)strcspn(names, " "), names);
 	const char *says = strstr(data_of(QUEUE "/tasks/0/%s", name), ",\"schedule\":\"a\",\"instant\":\"20");
-	ck_assert(says && strstr(says, "Z\",\"missed\":0}"));
+	ck_assert(says && strstr(says, "Z\",\"missed\":0,\"sig\":"));
 	/* Changed: an instant that nobody takes note of is skipped while the last task waits. */
 	set_schedule("a", true, EVERY_2_S(""));
 	run_ms(4000);

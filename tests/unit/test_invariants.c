@@ -47,6 +47,7 @@ queue(const char *record, int parts, bool inbox, int closed)
 	add("/zkq/queues/q", record, 1);
 	add("/zkq/queues/q/schedules", "", 0);
 	add("/zkq/queues/q/hooks", "", 0);
+	add("/zkq/queues/q/signing-key", "", 0);
 	add("/zkq/queues/q/jobs", "", 0);
 	for (int i = 0; i < (parts == ALL ? 12 : parts); i++) {
 		snprintf(paths[i], sizeof paths[i], "/zkq/queues/q/%s", folders[i]);

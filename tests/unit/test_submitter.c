@@ -27,6 +27,25 @@ teardown(void)
 	plan_free(&plan);
 }
 
+/* Answers a request for the signing key at once, and hides it from the test. It is never the last reply of its series. */
+static void
+answer_signing_key(struct effect *effect)
+{
+	static const char key[SIGNING_KEY_LEN] = "secret";
+	struct plan own = { 0 };
+	const struct core_event event = { .kind = EV_REPLY,
+		.now_ms = now,
+		.reply = { .tag = effect->request.tag,
+		    .arg = effect->request.arg,
+		    .kind = REQ_GET,
+		    .record = { .kind = REC_BYTES, .bytes = { key, sizeof key } } } };
+
+	submitter_step(s, &event, &own);
+	ck_assert_int_eq(own.count, 0);
+	plan_free(&own);
+	effect->kind = FX_NOTE;
+}
+
 static void
 step(struct core_event *event)
 {
@@ -35,6 +54,9 @@ step(struct core_event *event)
 	event->now_ms = now;
 	event->wall_ms = 1700000000000;
 	submitter_step(s, event, &plan);
+	for (int i = 0; i < plan.count; i++)
+		if (plan.effects[i].kind == FX_REQUEST && plan.effects[i].request.node.kind == NODE_SIGNING_KEY)
+			answer_signing_key(&plan.effects[i]);
 }
 
 static void
@@ -909,10 +931,15 @@ START_TEST(key_resolves_unknown_outcome)
 	if (_i) {
 		answer_rc(&get, RC_NONODE);
 		answer_rc(&done, _i == 1 ? RC_OK : RC_NONODE);
-		if (_i == 1)
-			want(REQ_MULTI, 0);
-		else /* the queue was deleted, and its keys with it */
+		if (_i == 2) { /* the queue was deleted, and its keys with it */
 			want_answer(ANSWER_UNKNOWN, 10, 0);
+			return;
+		}
+		/* The new session reads the signing key again, together with the tail. */
+		struct zk_request tail_get = want(REQ_GET, NODE_TASKS), conf = want(REQ_GET, NODE_QUEUE);
+		answer_tail(&tail_get, 4);
+		answer_queue(&conf, 200000);
+		want(REQ_MULTI, 0);
 		return;
 	}
 	struct core_event event = reply_to(&get, RC_OK);

@@ -10,7 +10,7 @@
 #include "cli/common/request.h"
 #include "cli/common/task_view.h"
 
-static bool again, no_deps;
+static bool again, no_deps, allow_unsigned;
 
 static const struct option_row options[] = {
 	{ .name = "failed",
@@ -24,6 +24,10 @@ static const struct option_row options[] = {
 	    .kind = OPTION_FLAG,
 	    .into = &no_deps,
 	    .help = "start them at once, and do not retry the tasks that were skipped because of them" },
+	{ .name = "unsigned",
+	    .kind = OPTION_FLAG,
+	    .into = &allow_unsigned,
+	    .help = "also retry the given ids if their signature is missing or invalid" },
 	{ 0 },
 };
 
@@ -123,11 +127,14 @@ cmd_retry(int argc, char **argv)
 
 	if (choice.failed && argc > 0)
 		return cli_usage("--failed selects all failed tasks; unexpected argument '%s'", argv[0]);
+	if (allow_unsigned && argc == 0)
+		return cli_usage("--unsigned requires the ids of the tasks; check each with 'zkq show' first");
 	if ((choice.failed || request_reason_part) && !choice.states)
 		choice.states = FAILED_STATES;
 	json_t *request = json_object();
 	put_bool(request, "again", again);
 	put_bool(request, "no_deps", no_deps);
+	put_bool(request, "unsigned", allow_unsigned);
 	state.by_options = argc == 0;
 	state.created = json_array();
 	const int code = request_run(&command, argv, request);

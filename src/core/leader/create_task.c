@@ -94,6 +94,7 @@ create_task(struct txn *txn, const struct queue *queue, const char *token, const
 	assert(queue->ready);
 	assert(strlen(token) == TOKEN_LEN);
 	strcpy(name.token, token);
+	txn_sign(txn, queue);
 	txn_create_next(txn, node_task(queue->name, queue->tail_seg, &name), &record);
 	create_conditions(txn, queue, token, &task->when, submitted_ms);
 }
@@ -106,6 +107,7 @@ create_job(struct txn *txn, const struct queue *queue, const char *token, const 
 	struct job_plan run = *job;
 
 	assert(queue->ready && entry->instant_ms);
+	txn_sign(txn, queue);
 	run.entry = *entry;
 	/* Add the scheduled time and the number of missed runs to the JSON fields that all tasks of the job share. */
 	run.shared =

@@ -10,6 +10,9 @@
  * interval. Events that arrive in between are merged into a digest, which is stored as a record with that single
  * target. The intervals exist only in memory, so a new leader sends a stored digest at once.
  *
+ * Workers write hook records, so the commands and targets in a record count only with a valid signature. The hooks of
+ * the queue are taken from the queue's own record, which workers cannot write.
+ *
  * The marker <schedule>.failed exists from a failure of a schedule's task to the next success, which is then reported
  * as a recovery.
  */
@@ -19,10 +22,12 @@
 #include <utlist.h>
 
 #include "core/leader/txn.h"
+#include "core/model/task_end.h"
 #include "core/tree/class.h"
 #include "core/tree/queue.h"
 #include "core/tree/read.h"
 #include "core/util/alloc.h"
+#include "core/util/utf8.h"
 
 #define PAGE_MIN 250           /* the minimum number of records read in one batch */
 #define TXN_BYTES (64 * 1024)  /* a transaction is not extended beyond this size */
@@ -225,6 +230,8 @@ keep_record(struct entry *entry, const struct rec_hook *record)
 		copy->commands[i] = arena_string(arena, record->commands[i]);
 	for (int i = 0; i < record->target_count; i++)
 		copy->targets[i] = arena_string(arena, record->targets[i]);
+	copy->signature = NULL;
+	copy->rejected = arena_string(arena, record->rejected);
 	copy->schedule = arena_string(arena, record->schedule);
 	copy->events = arena_string(arena, record->events);
 	copy->recovered = arena_string(arena, record->recovered);
@@ -271,6 +278,7 @@ read_page(struct dispatcher *d, struct pending_hooks *hooks)
 
 		move_entry(entry, &hooks->page);
 		entry->read = read_start(d->tree, REQ_GET, entry->node, REC_HOOK, false, on_record_read, entry);
+		entry->read->signing_key = hooks->queue->signing_key;
 		hooks->reading++;
 	}
 }
@@ -348,6 +356,26 @@ extend_digest(struct target *target, const struct rec_hook *record, const char *
 
 /* ---- the transaction ---- */
 
+/* Adds a dead letter that shows the rejected command or target. It contains no task, so it cannot be retried. */
+static void
+add_dead_letter(struct dispatcher *d, struct txn *txn, const struct entry *entry)
+{
+	const char *rejected = entry->record.rejected;
+	const struct queue *queue = entry->hooks->queue;
+	char *command = arena_alloc(&d->plan->arena, COMMAND_BYTES + 1);
+	struct rec_result result = { .id = task_id_of(queue->name, queue->tail_seg, ""),
+		.outcome = { .state = STATE_DEAD, .reason_code = END_UNSIGNED },
+		.name = "hook",
+		.hook_of = arena_printf(&d->plan->arena, "%s.%s", queue->name, entry->name),
+		.command = command,
+		.by = d->by,
+		.at_wall_ms = d->wall_ms };
+
+	rng_token(&d->rng, result.id.token, TOKEN_LEN);
+	utf8_copy(rejected, strlen(rejected), command, COMMAND_BYTES + 1);
+	add_task_end(d->plan, txn->multi, &(struct task_ending){ .result = &result });
+}
+
 static void
 add_task(struct dispatcher *d, struct txn *txn, const struct hook_task *contents)
 {
@@ -385,12 +413,11 @@ track_schedule(struct dispatcher *d, struct txn *txn, const struct rec_hook *rec
 
 /*
  * Adds the deletion of a hook record to txn, with the tasks for its commands, and extends the digests of its targets.
- * The entry is kept until the reply, which may identify it as the cause of a failure.
+ * record includes the hooks of the queue. The entry is kept until the reply, which may identify it as the cause of a failure.
  */
 static void
-add_record(struct dispatcher *d, struct txn *txn, struct entry *entry)
+add_record(struct dispatcher *d, struct txn *txn, struct entry *entry, const struct rec_hook *record)
 {
-	const struct rec_hook *record = &entry->record;
 	struct arena *arena = &d->plan->arena;
 
 	move_entry(entry, NULL);
@@ -403,6 +430,8 @@ add_record(struct dispatcher *d, struct txn *txn, struct entry *entry)
 			.subject = arena_string(arena, record->subject),
 			.name = arena_string(arena, record->name),
 			.state = task_state_word(record->state) });
+	if (record->rejected)
+		add_dead_letter(d, txn, entry);
 	const char *events = track_schedule(d, txn, record);
 	for (int i = 0; events && i < record->target_count; i++)
 		extend_digest(target_of(entry->hooks, record->targets[i]), record, events);
@@ -441,6 +470,7 @@ store_digest(struct dispatcher *d, struct txn *txn, struct target *target)
 		    .omitted = target->digest.omitted } };
 
 	rng_token(&d->rng, node.task.token, TOKEN_LEN);
+	txn_sign(txn, hooks->queue);
 	txn_create(txn, node, &record);
 	target->digest.stored = add_entry(d, hooks, &node);
 	txn->flag = true;
@@ -478,7 +508,7 @@ add_digests(struct dispatcher *d, struct txn *txn, size_t bytes)
 static size_t
 estimate_size(struct pending_hooks *hooks, const struct rec_hook *record)
 {
-	size_t bytes = 0;
+	size_t bytes = record->rejected ? ZNODE_BYTES + COMMAND_BYTES : 0;
 
 	for (int i = 0; i < record->command_count; i++)
 		bytes += ZNODE_BYTES + strlen(record->commands[i]) + strlen(record->events);
@@ -551,16 +581,20 @@ fire_hooks(struct dispatcher *d, struct pending_hooks *hooks)
 
 	assert(!hooks->sending && !hooks->reading);
 	txn_check(txn, node_of_segment(NODE_SEGMENT, queue->name, queue->tail_seg), 0);
+	/* A worker may have seen a new hook of the queue before this leader has. */
+	if (queue->ours)
+		txn_check(txn, node_of_queue(NODE_QUEUE, queue->name), queue->config_version);
 	if (hooks->class_text)
 		txn_check(txn, node_of_hash(NODE_CLASS, queue->name, hooks->class_hash), 0);
 	DL_SORT(hooks->page, compare_by_age);
 	while (hooks->page && txn->item_count < MULTI_TASKS_MAX) {
-		const size_t size = estimate_size(hooks, &hooks->page->record);
+		const struct rec_hook record = hooks_with_queue(&d->plan->arena, &hooks->page->record, queue->hooks);
+		const size_t size = estimate_size(hooks, &record);
 
 		if (bytes && size && bytes + size > TXN_BYTES)
 			break;
 		bytes += size;
-		add_record(d, txn, hooks->page);
+		add_record(d, txn, hooks->page, &record);
 	}
 	add_digests(d, txn, bytes);
 	hooks->sending = true;

@@ -297,6 +297,7 @@ add_missed(struct dispatcher *d, struct txn *txn, const struct schedule *schedul
 	hooks_add_targets(arena, queue->hooks, &hook.hook);
 	if (!hook.hook.target_count)
 		return;
+	txn_sign(txn, queue);
 	*missed = (struct missed_runs){ .queue = arena_string(arena, queue->name),
 		.schedule = arena_string(arena, schedule->name),
 		.count = decided->newly_missed,

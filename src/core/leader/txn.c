@@ -7,6 +7,7 @@
 #include <assert.h>
 #include <stdlib.h>
 
+#include "core/tree/queue.h"
 #include "core/tree/read.h"
 #include "core/util/alloc.h"
 #include "core/util/array.h"
@@ -55,6 +56,13 @@ txn_no_item(struct txn *txn)
 {
 	assert(is_open(txn));
 	txn->multi->item = -1;
+}
+
+void
+txn_sign(struct txn *txn, const struct queue *queue)
+{
+	assert(is_open(txn));
+	txn->multi->signing_key = arena_string(&txn->plan->arena, queue->signing_key);
 }
 
 void

@@ -39,6 +39,11 @@ void txn_item(struct txn *txn, void *item);
 /* Associates the operations added from now on with no item. */
 void txn_no_item(struct txn *txn);
 /*
+ * Signs the tasks and hook records that are added from now on with the queue's key. None of their commands may come
+ * from a znode that a worker can write, unless it has been verified.
+ */
+void txn_sign(struct txn *txn, const struct queue *queue);
+/*
  * Each of these adds one operation. version is the required data version, or ANY_VERSION. record is NULL for no data;
  * the strings that it points to must live as long as the plan.
  */

@@ -73,6 +73,7 @@ update_change(struct dispatcher *d, struct txn *txn, const struct request_item *
 		record.task.time_limit_ms = wanted->time_limit_ms;
 	}
 	const struct record *data = record.task.text ? &record : NULL;
+	txn_sign(txn, task->segment->queue);
 	if (name.priority == task->priority && name.whole == task->whole) {
 		txn_set(txn, task_node(task), ANY_VERSION, data);
 		return;

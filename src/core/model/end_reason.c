@@ -35,6 +35,7 @@ static const struct {
 	[END_IMPORTED] = { "Imported", "the task had already started when the tree was exported" },
 	[END_DISCARDED] = { "Discarded", "discarded" },
 	[END_RETRIED] = { "Retried", "retried" },
+	[END_UNSIGNED] = { "Unsigned", "hook not run: it has no valid signature, so a worker may have forged it" },
 };
 
 const char *

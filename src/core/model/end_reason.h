@@ -35,6 +35,7 @@ enum end_reason {
 	END_IMPORTED,
 	END_DISCARDED,
 	END_RETRIED,
+	END_UNSIGNED,
 	END_REASONS
 };
 

@@ -28,6 +28,7 @@ hooks_copy(struct arena *arena, const struct hooks *hooks)
 	copy->on_end = arena_string(arena, hooks->on_end);
 	copy->schedule = arena_string(arena, hooks->schedule);
 	copy->hook_of = arena_string(arena, hooks->hook_of);
+	copy->signature = arena_string(arena, hooks->signature);
 	for (int i = 0; i < hooks->notify_count; i++)
 		copy->notify[i] = arena_string(arena, hooks->notify[i]);
 	return copy;
@@ -59,4 +60,16 @@ hooks_add_commands(struct arena *arena, const struct hooks *hooks, bool failed, 
 	assert(record->command_count + 2 <= HOOK_COMMANDS_MAX);
 	add_unique(arena, record->commands, &record->command_count, failed ? hooks->on_fail : hooks->on_done);
 	add_unique(arena, record->commands, &record->command_count, hooks->on_end);
+}
+
+struct rec_hook
+hooks_with_queue(struct arena *arena, const struct rec_hook *record, const struct hooks *queue_hooks)
+{
+	struct rec_hook all = *record;
+
+	if (record->queue_commands)
+		hooks_add_commands(arena, queue_hooks, record->state != STATE_DONE, &all);
+	if (record->queue_targets)
+		hooks_add_targets(arena, queue_hooks, &all);
+	return all;
 }

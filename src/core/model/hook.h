@@ -22,6 +22,7 @@ struct hooks {
 	const char *schedule; /* the schedule that created it, or NULL */
 	/* if the task itself runs a hook: its hook_task.subject, else NULL; such a task fires no hooks */
 	const char *hook_of;
+	const char *signature; /* the field "sig" of the task, which proves its hooks; or NULL */
 };
 
 /*
@@ -43,3 +44,8 @@ const struct hooks *hooks_copy(struct arena *arena, const struct hooks *hooks);
 void hooks_add_targets(struct arena *arena, const struct hooks *hooks, struct rec_hook *record);
 /* Like hooks_add_targets(), but adds on_end and either on_fail (if failed) or on_done. */
 void hooks_add_commands(struct arena *arena, const struct hooks *hooks, bool failed, struct rec_hook *record);
+/*
+ * Returns a shallow copy of record to which those of queue_hooks, which may be NULL, are added that the record asks for.
+ * The added strings are in arena.
+ */
+struct rec_hook hooks_with_queue(struct arena *arena, const struct rec_hook *record, const struct hooks *queue_hooks);

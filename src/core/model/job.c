@@ -133,6 +133,7 @@ job_data_copy(struct arena *arena, const struct rec_job_data *data)
 		.shared = arena_string(arena, data->shared),
 		.stages = arena_string(arena, data->stages),
 		.outline = arena_string(arena, data->outline),
+		.signature = arena_string(arena, data->signature),
 	};
 }
 

@@ -27,12 +27,13 @@ enum node_kind {
 	 * worker; <n>-<m>:... for a range of tasks
 	 */
 	NODE_CLAIM,
-	NODE_ORDER,      /* R/assign/<worker>.<inc>/o:<n>:<verb>: the leader's order about claim n, such as kill */
-	NODE_QUEUES,     /* R/queues */
-	NODE_QUEUE,      /* R/queues/<queue>: data = configuration */
-	NODE_CLASSES,    /* R/queues/<queue>/classes */
-	NODE_CLASS,      /* .../classes/<hash>: requirements that many tasks share */
-	NODE_INBOX,      /* R/queues/<queue>/inbox */
+	NODE_ORDER,       /* R/assign/<worker>.<inc>/o:<n>:<verb>: the leader's order about claim n, such as kill */
+	NODE_QUEUES,      /* R/queues */
+	NODE_QUEUE,       /* R/queues/<queue>: data = configuration */
+	NODE_SIGNING_KEY, /* R/queues/<queue>/signing-key: the secret for signatures, which workers cannot read */
+	NODE_CLASSES,     /* R/queues/<queue>/classes */
+	NODE_CLASS,       /* .../classes/<hash>: requirements that many tasks share */
+	NODE_INBOX,       /* R/queues/<queue>/inbox */
 	NODE_INBOX_TASK, /* .../inbox/<text>: a task from any ZooKeeper client, which the leader moves into the queue */
 	NODE_MOVED,      /* R/queues/<queue>/moved */
 	NODE_SHARD,      /* .../moved/<seg>: seg = number of the shard, or SHARD_OTHER = "x" */
@@ -194,7 +195,7 @@ struct node {
 #define TREE_PARTS 11
 struct node tree_part(int part);
 /* queue_part() returns the children of a queue other than tasks/. They are all created together with the queue. */
-#define QUEUE_PARTS 11
+#define QUEUE_PARTS 12
 struct node queue_part(const char *queue, int part);
 
 struct task_id task_id_of(const char *queue, uint32_t seg, const char *token);

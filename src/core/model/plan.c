@@ -113,13 +113,14 @@ add_request(struct plan *plan, enum zk_request_kind kind, uint32_t tag, uint64_t
 	return &effect->request;
 }
 
-void
+struct zk_request *
 plan_get(struct plan *plan, uint32_t tag, uint64_t arg, struct node node, enum record_kind kind, bool watch)
 {
 	struct zk_request *request = add_request(plan, REQ_GET, tag, arg, &node);
 
 	request->record_kind = kind;
 	request->watch = watch;
+	return request;
 }
 
 void
@@ -178,9 +179,18 @@ add_op(struct plan *plan, struct zk_request *multi, enum op_kind kind, const str
 	op->kind = kind;
 	op->node = *node;
 	op->item = multi->item;
+	op->signing_key = multi->signing_key;
 	copy_node_text(plan, &op->node);
 	multi->op_count++;
 	return op;
+}
+
+void
+reply_signing_key(const struct zk_reply *reply, char key[SIGNING_KEY_LEN + 1])
+{
+	memset(key, 0, SIGNING_KEY_LEN + 1);
+	if (reply->rc == RC_OK && reply->record.bytes.len == SIGNING_KEY_LEN)
+		memcpy(key, reply->record.bytes.data, SIGNING_KEY_LEN);
 }
 
 uint32_t

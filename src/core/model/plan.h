@@ -63,7 +63,8 @@ struct op {
 	int flags;       /* CREATE */
 	/* CREATE, SET; NULL = no data. A pointer, because records are large and most operations have none. */
 	const struct record *record;
-	int item; /* the value of zk_request.item when the operation was added */
+	int item;                /* the value of zk_request.item when the operation was added */
+	const char *signing_key; /* likewise, that of zk_request.signing_key */
 };
 
 /* Identifies an operation in the reply to a transaction by its action and its kind of znode, as zkq-znodes(7) does. */
@@ -102,6 +103,11 @@ struct zk_request {
 	 * task, to find out from the reply which of its items has failed. Initially -1.
 	 */
 	int item;
+	/*
+	 * A signing key (codec/signature.h) that lives as long as the plan, or NULL. MULTI: the tasks and hook records
+	 * that are added from now on are signed with it. GET: a hook record is verified with it.
+	 */
+	const char *signing_key;
 };
 
 struct znode_stat {
@@ -162,6 +168,9 @@ enum multi_outcome multi_outcome(const struct zk_reply *reply);
  * such operations, reply->refused.item identifies the one that failed.
  */
 bool reply_refused(const struct zk_reply *reply, enum op_kind op, enum node_kind node, enum rc rc);
+
+/* Copies the key from the reply to a GET of NODE_SIGNING_KEY as REC_BYTES. Sets it to "" if there is no valid key. */
+void reply_signing_key(const struct zk_reply *reply, char key[SIGNING_KEY_LEN + 1]);
 
 /* ---- events ---- */
 
@@ -408,9 +417,10 @@ void plan_note(struct plan *plan, enum note_level level, const char *format, ...
 #define PLAN_DEBUG(plan, ...) ((plan)->quiet ? (void)0 : plan_note(plan, NOTE_DEBUG, __VA_ARGS__))
 /*
  * Appends a request to read the data of a znode, which is decoded as a record of this kind. The reply carries tag and
- * arg. watch sets a one-shot watch. node.text is copied.
+ * arg. watch sets a one-shot watch. node.text is copied. The result is valid until the next effect is appended.
  */
-void plan_get(struct plan *plan, uint32_t tag, uint64_t arg, struct node node, enum record_kind kind, bool watch);
+struct zk_request *plan_get(struct plan *plan, uint32_t tag, uint64_t arg, struct node node, enum record_kind kind,
+    bool watch);
 /* Returns a hash for in-memory tables. It is never stored in ZooKeeper, so the function may change. */
 uint32_t name_hash(const char *name);
 /*

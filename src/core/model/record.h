@@ -220,7 +220,8 @@ struct rec_job_data {
 	const char *shared;
 	/* JSON array of the stages, for retrying the job; only the final stages if too large; or NULL */
 	const char *stages;
-	const char *outline; /* if the stages are too large: all of them without commands and items; or NULL */
+	const char *outline;   /* if the stages are too large: all of them without commands and items; or NULL */
+	const char *signature; /* proves shared and stages (codec/signature.h); may be NULL */
 };
 
 /* The progress of a job, or its summary in its result. */
@@ -772,8 +773,11 @@ struct rec_hook {
 	/* Only for the end of a task: its state, and its schedule or NULL. */
 	enum task_state state;
 	const char *schedule;
-	const char *events; /* JSON Lines, see zkq-hooks(7) */
-	int64_t omitted;    /* number of further events that did not fit into this combined notification */
+	/* The leader adds the commands, or the targets, that the queue has when it processes the record. */
+	bool queue_commands, queue_targets;
+	const char *events;    /* JSON Lines, see zkq-hooks(7) */
+	int64_t omitted;       /* number of further events that did not fit into this combined notification */
+	const char *signature; /* proves the commands and targets (codec/signature.h); may be NULL */
 	/* Encoding only: instead of events, the result of a task or the missed runs of a schedule. */
 	const struct rec_result *result;
 	const struct missed_runs {
@@ -782,6 +786,7 @@ struct rec_hook {
 		struct rec_run last;
 	} * missed;
 	/* Decoded only: */
+	const char *rejected; /* a command or target that was removed because it has no valid signature, or NULL */
 	int event_count;
 	const char *subject,
 	    *name; /* From the first event: the task id or "schedule NAME", and the task name or NULL. */

@@ -43,7 +43,6 @@ add_hook_record(struct plan *plan, struct zk_request *multi, const struct task_e
 {
 	/* The queue's hooks and the schedule's notifications apply once to a whole job, not to each member. */
 	const bool member = token_is_member(result->token, NULL, NULL);
-	const struct hooks *const both[] = { end->task_hooks, member ? NULL : end->queue_hooks };
 	const enum task_state state = result->outcome.state;
 	/* A discarded task already fired its hooks when it became a dead letter. */
 	const bool failed = task_state_is_failure(state) && state != STATE_DISCARDED;
@@ -54,22 +53,23 @@ add_hook_record(struct plan *plan, struct zk_request *multi, const struct task_e
 	struct record record = { .kind = REC_HOOK, .hook.state = state };
 	struct rec_hook *hook = &record.hook;
 	hook->schedule = member ? NULL : result->schedule;
-	for (int i = 0; i < 2; i++) {
-		/*
-		 * Hook commands run as tasks, and must not add to a queue that has just rejected a task because it is
-		 * full.
-		 */
-		if (result->outcome.reason_code != END_QUEUE_FULL)
-			hooks_add_commands(arena, both[i], failed, hook);
-		/*
-		 * Also add the targets for a successful task of a schedule: they are notified if the previous task had
-		 * failed, which only the leader knows.
-		 */
-		if (failed || hook->schedule)
-			hooks_add_targets(arena, both[i], hook);
+	/* Hook commands run as tasks, and must not add to a queue that has just rejected a task because it is full. */
+	if (result->outcome.reason_code != END_QUEUE_FULL) {
+		hooks_add_commands(arena, end->task_hooks, failed, hook);
+		hook->queue_commands = !member;
 	}
-	if (!hook->command_count && !hook->target_count)
+	/*
+	 * Also add the targets for a successful task of a schedule: they are notified if the previous task had failed,
+	 * which only the leader knows.
+	 */
+	if (failed || hook->schedule) {
+		hooks_add_targets(arena, end->task_hooks, hook);
+		hook->queue_targets = !member;
+	}
+	const struct rec_hook all = hooks_with_queue(arena, hook, end->queue_hooks);
+	if (!all.command_count && !all.target_count)
 		return;
+	hook->signature = end->task_hooks ? arena_string(arena, end->task_hooks->signature) : NULL;
 	hook->result = (const struct rec_result *)arena_copy(arena, result, sizeof *result);
 	add_create(plan, multi, node_of_token(NODE_HOOK, result->queue, result->seg, result->token), 0, &record);
 }

@@ -355,7 +355,9 @@ group_send(struct submitter *s, struct group *group, struct plan *plan)
 	 */
 	if (group->items[0]->job.kind == JOB_BEGIN)
 		rng_token(&s->rng, group->items[0]->token, TOKEN_LEN);
-	add_submit(plan, plan_multi(plan, "submit", TAG_SUBMIT, group->series), group);
+	struct zk_request *multi = plan_multi(plan, "submit", TAG_SUBMIT, group->series);
+	multi->signing_key = group->queue->signing_key;
+	add_submit(plan, multi, group);
 }
 
 /* ---- prerequisites: a class, or the parent znode of an idempotency key or a job ---- */

@@ -84,6 +84,14 @@ submit_queue_invalidate(struct submit_queue *queue)
 		    "seconds, so try again, then see zkq admin fsck");
 }
 
+void
+submit_queue_forget_key(struct submitter *s, const char *name)
+{
+	for (struct submit_queue *queue = s->queues; queue; queue = queue->next)
+		if (!name || !strcmp(queue->name, name))
+			queue->signing_key[0] = '\0';
+}
+
 static void
 next_tail(struct submit_queue *queue, bool supposed)
 {
@@ -175,6 +183,9 @@ read_tail(struct submitter *s, struct submit_queue *queue, struct plan *plan)
 		plan_sync(plan, TAG_QUEUE_SYNC, queue->series, tasks);
 	plan_get(plan, TAG_QUEUE_TAIL, queue->series, tasks, REC_TAIL, false);
 	plan_get(plan, TAG_QUEUE_CONFIG, queue->series, node_of_queue(NODE_QUEUE, queue->name), REC_QUEUE, false);
+	if (!queue->signing_key[0])
+		plan_get(plan, TAG_QUEUE_SIGNING_KEY, queue->series, node_of_queue(NODE_SIGNING_KEY, queue->name),
+		    REC_BYTES, true);
 	if (!queue->counted)
 		plan_list(plan, TAG_QUEUE_SEGMENTS, queue->series, tasks, false);
 	queue->left = plan->count - before;
@@ -197,6 +208,9 @@ refuse_for(struct submit_queue *queue, enum tail_error trouble)
 		enum refused_code code;
 		const char *text;
 	} refusals[] = {
+		[TROUBLE_NO_SIGNING_KEY] = { REFUSED_OTHER,
+		    "the queue's signing-key znode is missing or invalid; delete it if it exists, and try again when a "
+		    "dispatcher has recreated it" },
 		[TROUBLE_UNREADABLE] = { REFUSED_OTHER, "the queue's tail record cannot be read; see zkq admin fsck" },
 		[TROUBLE_FORBIDDEN] = { REFUSED_NOAUTH, NULL },
 		[TROUBLE_NO_TASKS] = { REFUSED_OTHER,
@@ -350,6 +364,14 @@ on_config_reply(struct submit_queue *queue, const struct zk_reply *reply)
 }
 
 static void
+on_signing_key_reply(struct submit_queue *queue, const struct zk_reply *reply)
+{
+	reply_signing_key(reply, queue->signing_key);
+	if (!queue->signing_key[0])
+		set_tail_error(queue, TROUBLE_NO_SIGNING_KEY);
+}
+
+static void
 on_read_reply(struct submitter *s, struct submit_queue *queue, const struct core_event *event, struct plan *plan)
 {
 	const struct zk_reply *reply = &event->reply;
@@ -363,6 +385,8 @@ on_read_reply(struct submitter *s, struct submit_queue *queue, const struct core
 		on_tail_reply(queue, reply);
 	else if (reply->tag == TAG_QUEUE_CONFIG)
 		on_config_reply(queue, reply);
+	else if (reply->tag == TAG_QUEUE_SIGNING_KEY)
+		on_signing_key_reply(queue, reply);
 	else if (reply->tag == TAG_QUEUE_SEGMENTS && reply->rc == RC_OK)
 		count_segments(queue, reply, plan);
 	else if (reply->tag == TAG_QUEUE_COUNT && reply->rc == RC_OK)
@@ -410,6 +434,8 @@ submit_queue_add_roll(struct plan *plan, struct zk_request *multi, const char *q
 bool
 submit_queue_ready(struct submitter *s, struct submit_queue *queue, bool wanted, struct plan *plan)
 {
+	if (queue->state == TAIL_KNOWN && !queue->signing_key[0])
+		set_state(queue, TAIL_UNKNOWN, 0);
 	if (queue->state == TAIL_UNKNOWN && wanted)
 		read_tail(s, queue, plan);
 	if (queue->state != TAIL_KNOWN)

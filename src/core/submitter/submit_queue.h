@@ -18,6 +18,7 @@ enum tail_state {
 /* Reasons why reading the tail failed. If several apply, the one listed last takes precedence. */
 enum tail_error {
 	TROUBLE_NONE,
+	TROUBLE_NO_SIGNING_KEY,
 	TROUBLE_UNREADABLE,
 	TROUBLE_FORBIDDEN,
 	TROUBLE_NO_TASKS,
@@ -47,6 +48,7 @@ struct submit_queue {
 	bool may_not_roll;
 	int consecutive_failures; /* consecutive failures; see submit_queue_count_failure() */
 
+	char signing_key[SIGNING_KEY_LEN + 1]; /* "" = not read yet */
 	int64_t waiting_max;
 	bool full;                       /* the leader has marked the queue as full in the tail record */
 	int64_t sent_bytes;              /* payload submitted by this client since the tail record was read */
@@ -71,6 +73,8 @@ struct submit_queue *submit_queue_get(struct submitter *s, const char *name);
 void submit_queue_append(struct submit_queue *queue, struct item *item);
 /* Marks the waiting tasks for refusal by submit.c. text is a static string or NULL. */
 void submit_queue_refuse(struct submit_queue *queue, enum refused_code code, const char *text);
+/* Makes the next submit to the named queue, or to any if name is NULL, read the signing key again. */
+void submit_queue_forget_key(struct submitter *s, const char *name);
 void submit_queue_reply(struct submitter *s, const struct core_event *event, struct plan *plan);
 /*
  * Returns true if tasks can be sent to the open segment now. Otherwise starts what is needed: reading the tail if it is

@@ -5,6 +5,7 @@
 #include <stdlib.h>
 
 #include "core/submitter/state.h"
+#include "core/submitter/submit_queue.h"
 #include "core/util/alloc.h"
 
 struct submitter *
@@ -92,6 +93,8 @@ submitter_step(struct submitter *s, const struct core_event *event, struct plan 
 		/* A watch event may have been lost while disconnected, even if the session survived. */
 		wait_recheck(s);
 		task_request_recheck(s);
+		if (event->session.fresh)
+			submit_queue_forget_key(s, NULL); /* the watches have ended with the old session */
 		s->connected = true;
 		s->session = event->session.id;
 		s->session_timeout_ms = event->session.timeout_ms;
@@ -105,6 +108,8 @@ submitter_step(struct submitter *s, const struct core_event *event, struct plan 
 		dispatch_reply(s, event, plan);
 		break;
 	case EV_WATCH:
+		if (event->watch.node.kind == NODE_SIGNING_KEY)
+			submit_queue_forget_key(s, event->watch.node.queue);
 		wait_watch(s, event);
 		task_request_watch(s, event, plan);
 		break;

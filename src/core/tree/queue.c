@@ -73,6 +73,7 @@ forget_contents(struct tree *tree, struct queue *queue)
 	assert(!queue->held && !queue->blocked && !queue->bound);
 	read_free(tree, queue->tail);
 	read_free(tree, queue->tail_data);
+	read_free(tree, queue->signing_key_read);
 	free(queue->strays);
 	free(queue->unproven);
 }
@@ -82,7 +83,7 @@ queue_forget(struct tree *tree, struct queue *queue)
 {
 	assert(queue->needs_cleanup);
 	forget_contents(tree, queue);
-	queue->tail = queue->tail_data = NULL;
+	queue->tail = queue->tail_data = queue->signing_key_read = NULL;
 	queue->strays = queue->unproven = NULL;
 	queue->stray_count = queue->unproven_count = queue->unread = 0;
 	queue->ready = queue->tail_read = queue->deleting = false;
@@ -226,6 +227,19 @@ on_config_read(struct tree *tree, struct read *read, const struct zk_reply *repl
 	tree->place_due = true;
 }
 
+static void
+on_signing_key_read(struct tree *tree, struct read *read, const struct zk_reply *reply)
+{
+	struct queue *queue = read->owner;
+
+	reply_signing_key(reply, queue->signing_key);
+	if (reply->rc == RC_OK || queue->gone)
+		return;
+	if (reply->rc == RC_NONODE)
+		queue_incomplete(queue, false);
+	read_want_at(tree, read, tree->now_ms + (reply->rc == RC_NONODE ? RETRY_PAUSE_MS : REREAD_DELAY_MS));
+}
+
 void
 queue_pause_run(struct tree *tree, struct queue *queue)
 {
@@ -247,6 +261,8 @@ queue_becomes_ready(struct tree *tree, struct queue *queue)
 	struct segment *segment, *next;
 
 	if (queue->ready || queue->gone || !queue->config_read || !queue->tail_read || queue->unread)
+		return false;
+	if (queue->signing_key_read && !queue->signing_key_read->answered)
 		return false;
 	assert(tree->workers_ready);
 	queue->ready = true;
@@ -455,6 +471,9 @@ queue_start(struct tree *tree, struct queue *queue)
 	if (!queue->tail_data)
 		queue->tail_data = read_new(tree, REQ_GET, node_of_queue(NODE_TASKS, queue->name), REC_TAIL, false,
 		    on_tail_read, queue);
+	if (!queue->signing_key_read && !tree->once)
+		queue->signing_key_read = read_start(tree, REQ_GET, node_of_queue(NODE_SIGNING_KEY, queue->name),
+		    REC_BYTES, true, on_signing_key_read, queue);
 	if (!queue->config_read)
 		read_want(tree, queue->config);
 	if (!queue->tail_read)
@@ -534,6 +553,9 @@ queue_notify(struct tree *tree, struct queue *queue, const struct node *node)
 		break;
 	case NODE_QUEUE:
 		read_want(tree, queue->config);
+		break;
+	case NODE_SIGNING_KEY:
+		read_want(tree, queue->signing_key_read);
 		break;
 	case NODE_TASKS:
 		read_want(tree, queue->tail);

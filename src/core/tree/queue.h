@@ -32,6 +32,8 @@ struct queue {
 	int64_t waiting_max, retain_age_ms, retain_count, retain_bytes;
 	const struct hooks *hooks; /* in hooks_arena; NULL = none */
 	struct arena hooks_arena;
+	struct read *signing_key_read;         /* NULL for an observer, which may not be allowed to read the key */
+	char signing_key[SIGNING_KEY_LEN + 1]; /* "" = missing or invalid */
 	bool deleting, delete_force;
 	bool needs_cleanup; /* the record is marked as deleted, but the contents are still in memory */
 	bool deleted;       /* queue_forget() has discarded the contents */

@@ -148,7 +148,8 @@ read_send(struct tree *tree, struct read *read)
 	read->sent++;
 	tree->reads_out++;
 	if (read->kind == REQ_GET)
-		plan_get(tree->plan, tag, read->id, read->node, read->record_kind, watch);
+		plan_get(tree->plan, tag, read->id, read->node, read->record_kind, watch)->signing_key =
+		    arena_string(&tree->plan->arena, read->signing_key);
 	else if (read->kind == REQ_LIST)
 		plan_list(tree->plan, tag, read->id, read->node, watch);
 	else

@@ -32,6 +32,7 @@ struct read {
 	struct node node;
 	char *text; /* owns node.text */
 	enum record_kind record_kind;
+	const char *signing_key; /* GET: as in struct zk_request; must live as long as the read */
 	bool watch;
 	/* if not NULL, the read is essential: a permission error calls read_denied() with this text */
 	const char *must;

@@ -167,12 +167,13 @@ static void
 check_dir(const struct inspection *state, struct node node)
 {
 	const char *path = violation_path(state, node);
+	const bool has_data = node.kind == NODE_TASKS || node.kind == NODE_SIGNING_KEY;
 
 	if (znode_exists(state, &node))
 		return;
 	struct violation *one = violation_add(state, VIOLATION_MISSING_ZNODE, path, "is missing",
-	    node.kind == NODE_TASKS ? "start a dispatcher, which recreates it within seconds" : "create it");
-	if (node.kind != NODE_TASKS)
+	    has_data ? "start a dispatcher, which recreates it within seconds" : "create it");
+	if (!has_data)
 		violation_create(state, one, node, NULL);
 }
 

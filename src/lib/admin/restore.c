@@ -140,7 +140,9 @@ emit_queue(struct restore *restore, const char *queue, int index)
 	tail.tail.tail = new_tail(restore, queue, tasks);
 	emit_node(restore, node_of_queue(NODE_TASKS, queue), &tail);
 	for (int i = 0; i < QUEUE_PARTS; i++)
-		emit_node(restore, queue_part(queue, i), NULL);
+		if (queue_part(queue, i).kind !=
+		    NODE_SIGNING_KEY) /* if the export lacks it, the leader generates one */
+			emit_node(restore, queue_part(queue, i), NULL);
 	for (size_t i = 0; i < sizeof firsts / sizeof *firsts; i++)
 		emit_node(restore, node_of_segment(firsts[i], queue, tail.tail.tail), NULL);
 }

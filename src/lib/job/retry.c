@@ -13,12 +13,14 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "codec/signature.h"
 #include "core/model/numbers.h"
 #include "core/util/alloc.h"
 #include "core/util/array.h"
 #include "lib/job/submit.h"
 #include "lib/task/get.h"
 #include "lib/task/retry_key.h"
+#include "lib/task/retry_set.h"
 
 /* Results that are read together, and dead letters that are discarded together. */
 #define SLICE_SIZE 250
@@ -31,6 +33,7 @@ struct old_member {
 	struct task_id id, retried_as;
 	json_t *task; /* from its result, or NULL */
 	bool skipped;
+	bool forged; /* the task in its result has no valid signature */
 };
 
 struct rebuild {
@@ -168,7 +171,12 @@ on_member_reply(void *context, const struct zk_reply *reply)
 		    sizeof member->id) = member->id;
 	if (reply->rc != RC_OK || reply->bad || !result->task || member->task || !rebuild->from_results)
 		return;
-	member->task = json_loads(result->task, 0, NULL);
+	struct arena arena = { 0 };
+	const char *key = rebuild->retry->signing_key;
+
+	member->forged = key && !signature_verify_task(key, &member->id, result->task);
+	member->task = json_loads(task_text_of_result(&arena, result), 0, NULL);
+	arena_free(&arena);
 	member->skipped = result->outcome.state == STATE_SKIPPED;
 	if (json_is_object(member->task) && result->priority >= 0)
 		put_int(member->task, "priority", result->priority);
@@ -211,6 +219,8 @@ take_member(struct rebuild *rebuild, const struct old_member *member)
 		rebuild->unsuccessful--;
 		return error;
 	}
+	if (member->forged)
+		return call_fail(rebuild->call, ZKQ_EINVAL, "member %u: " UNSIGNED_MESSAGE, number);
 	rebuild->accounted += member->task != NULL;
 	if (member->task && !get_bool(member->task, "final"))
 		add_stage(rebuild, json_pack("{sO so}", "task", member->task, "numbers", json_sprintf("%u", number)),
@@ -290,6 +300,10 @@ static int
 make_stages(struct rebuild *rebuild)
 {
 	const struct rec_job *summary = rebuild->job.summary;
+	const char *key = rebuild->retry->signing_key;
+
+	if (key && !signature_verify_job(key, rebuild->retry->id, &summary->data))
+		return call_fail(rebuild->call, ZKQ_EINVAL, UNSIGNED_MESSAGE);
 	json_t *old = summary->data.stages ? json_loads(summary->data.stages, 0, NULL) : NULL;
 
 	rebuild->from_results = !summary->has_members || !has_all_members(old, summary->size);

@@ -10,6 +10,7 @@ struct job_retry {
 	const struct task_id *id; /* the old job, which has ended */
 	const char *entry;        /* the JSON of the task that stands for the new job */
 	const char *key;          /* the idempotency key of the new job, or NULL */
+	const char *signing_key;  /* the key with which the stored tasks are verified; NULL = accept unsigned ones */
 	bool hold;
 	bool no_deps; /* members lose their dependencies on tasks outside the job, their start times and their holds */
 };

@@ -205,6 +205,7 @@ describe_result(const struct task_id *id, const struct rec_result *result, bool 
 		describe_ended_job(task, result->job);
 	if (result->task)
 		put_json(task, "task", result->task, strlen(result->task));
+	json_object_del(json_object_get(task, "task"), "sig");
 	put_string(task, "hook_of", result->hook_of);
 	put_string(task, "schedule",
 	    result->schedule ? result->schedule : get_string(json_object_get(task, "task"), "schedule"));
@@ -288,6 +289,7 @@ describe_definition(json_t *task, const char *json, size_t len, int64_t created_
 
 	if (json)
 		put_json(task, "task", json, len);
+	json_object_del(json_object_get(task, "task"), "sig");
 	const json_t *definition = json_object_get(task, "task");
 	const char *name = get_string(definition, "name");
 	const json_t *words = json_object_get(definition, "argv");

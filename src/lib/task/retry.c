@@ -16,6 +16,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "codec/signature.h"
 #include "core/tree/awaited.h"
 #include "core/tree/condition.h"
 #include "core/tree/queue.h"
@@ -184,6 +185,9 @@ detach_member(struct retry *retry, struct retry_task *task)
 		    retry->job.name);
 	if (task->has_needs && task->result.attempt == 0 && !retry->no_deps)
 		return "it waits for other members; retry the job, or use --no-deps to run it anyway";
+	if (!task->allow_unsigned &&
+	    !signature_verify_job(retry_set_signing_key(&retry->set, task->id.queue), &retry->job.id, &retry->job.data))
+		return UNSIGNED_MESSAGE;
 	task->result.task = job_detach_member(arena, &retry->job, task->result.task);
 	return task->result.task ? NULL : "its sent files were removed together with its job: submit it again";
 }
@@ -687,6 +691,7 @@ submit_job(struct retry *retry, struct retry_task *task, const struct submit_tas
 	const struct job_retry job = { .id = &task->id,
 		.entry = entry->text,
 		.key = entry->key,
+		.signing_key = task->allow_unsigned ? NULL : retry_set_signing_key(&retry->set, task->id.queue),
 		.hold = entry->condition_count && entry->conditions[0].kind == CONDITION_HOLD,
 		.no_deps = retry->no_deps };
 	json_t *reply = json_object();
@@ -798,6 +803,7 @@ retry_page(void *context, const struct selection *page)
 		struct retry_task *task = retry_set_add(&retry.set, &retry.named.tasks[i].id);
 		task->named = true;
 		task->again = get_bool(request, "again");
+		task->allow_unsigned = get_bool(request, "unsigned");
 	}
 	int error = retry_set_read(&retry.set);
 
@@ -822,6 +828,9 @@ retry_tasks(struct zkq_call *call, const json_t *request)
 {
 	const struct filter filter = filter_parse(request, SELECT_FAILED);
 
+	/* A selector could match a forged result that the caller has not checked. */
+	if (get_bool(request, "unsigned") && !json_object_get(request, "ids"))
+		return call_fail(call, ZKQ_EINVAL, "unsigned: requires the ids of the tasks");
 	return select_tasks(call, &filter, retry_page, call);
 }
 
@@ -832,6 +841,7 @@ const struct method method_task_retry = {
 		SELECTOR_PARAMS,
 		{ "again", .type = PARAM_BOOLEAN },
 		{ "no_deps", .type = PARAM_BOOLEAN },
+		{ "unsigned", .type = PARAM_BOOLEAN },
 		{ 0 },
 	    },
 	.run = retry_tasks,

@@ -9,6 +9,7 @@
 #include <string.h>
 
 #include "codec/hash.h"
+#include "codec/signature.h"
 #include "lib/task/retry_key.h"
 
 /* Tasks that are read together. Finding their distinct segments takes quadratic time. */
@@ -41,6 +42,43 @@ retry_set_add(struct retry_set *set, const struct task_id *id)
 	return task;
 }
 
+/* ---- signing keys ---- */
+
+struct signing_key {
+	struct signing_key *next;
+	const char *queue;
+	char key[SIGNING_KEY_LEN + 1];
+	bool denied;
+};
+
+static struct signing_key *
+find_signing_key(const struct retry_set *set, const char *queue)
+{
+	struct signing_key *key = set->keys;
+
+	while (key && strcmp(key->queue, queue) != 0)
+		key = key->next;
+	return key;
+}
+
+const char *
+retry_set_signing_key(const struct retry_set *set, const char *queue)
+{
+	return find_signing_key(set, queue)->key;
+}
+
+/* Requests the signing key of the task's queue, unless that has been done. */
+static void
+fetch_signing_key(struct retry_set *set, const struct retry_task *task)
+{
+	if (find_signing_key(set, task->id.queue))
+		return;
+	struct signing_key *key = arena_alloc(&set->call->arena, sizeof *key);
+	*key = (struct signing_key){ .next = set->keys, .queue = task->id.queue };
+	set->keys = key;
+	plan_get(&set->call->plan, 0, 0, node_of_queue(NODE_SIGNING_KEY, key->queue), REC_BYTES, false);
+}
+
 /* ---- decoding ---- */
 
 static void
@@ -51,8 +89,10 @@ refuse(struct retry_task *task, int error, const char *why)
 }
 
 static void
-decode_result(struct arena *arena, struct retry_task *task, const char *json, size_t len)
+decode_result(const struct retry_set *set, struct retry_task *task, const char *json, size_t len)
 {
+	struct arena *arena = &set->call->arena;
+	const struct signing_key *key = find_signing_key(set, task->id.queue);
 	struct record record;
 	struct task_spec spec;
 	const char *why;
@@ -63,6 +103,7 @@ decode_result(struct arena *arena, struct retry_task *task, const char *json, si
 		return;
 	}
 	task->result = record.result;
+	task->result.id = task->id; /* not the id that the writer of the record claims */
 	if (!task->result.task) {
 		refuse(task, ZKQ_EINVAL,
 		    task->result.outcome.state == STATE_DONE
@@ -74,6 +115,13 @@ decode_result(struct arena *arena, struct retry_task *task, const char *json, si
 		refuse(task, ZKQ_EINVAL, arena_printf(arena, "its task is not valid: %s", why));
 		return;
 	}
+	const bool verified = signature_verify_task(key->key, &task->id, task->result.task);
+
+	if (!verified && !task->allow_unsigned) {
+		refuse(task, key->denied ? ZKQ_ENOAUTH : ZKQ_EINVAL, key->denied ? NULL : UNSIGNED_MESSAGE);
+		return;
+	}
+	task->result.task = task_text_of_result(arena, &task->result);
 	if (task->result.priority < 0)
 		task->result.priority = spec.priority >= 0 ? spec.priority : PRIORITY_DEFAULT;
 	task->error = ZKQ_OK;
@@ -85,9 +133,9 @@ decode_result(struct arena *arena, struct retry_task *task, const char *json, si
 	task->class_hash = text_hash(task->class_text, strlen(task->class_text));
 	/*
 	 * The class is normally derived from the task. If the stored hash differs, as for a task created by hand, the
-	 * class is read from the tree.
+	 * class is read from the tree. The signature does not cover the stored hash, so a signed task never uses it.
 	 */
-	if (task->result.class_hash && task->result.class_hash != task->class_hash) {
+	if (!verified && task->result.class_hash && task->result.class_hash != task->class_hash) {
 		task->class_hash = task->result.class_hash;
 		task->class_text = NULL;
 	}
@@ -96,6 +144,7 @@ decode_result(struct arena *arena, struct retry_task *task, const char *json, si
 /* ---- reading ---- */
 
 struct slice {
+	struct retry_set *set;
 	struct zkq_call *call;
 	struct retry_task *tasks[SLICE_MAX];
 	int count;
@@ -104,10 +153,17 @@ struct slice {
 static void
 on_key(void *context, const struct zk_reply *reply)
 {
-	struct retry_task *task = ((struct slice *)context)->tasks[reply->arg];
+	const struct slice *slice = context;
+	struct retry_task *task = slice->tasks[reply->arg];
 
-	if (reply->kind != REQ_SYNC)
+	if (reply->node.kind == NODE_SIGNING_KEY) {
+		struct signing_key *key = find_signing_key(slice->set, reply->node.queue);
+
+		reply_signing_key(reply, key->key);
+		key->denied = reply->rc == RC_NOAUTH;
+	} else if (reply->kind != REQ_SYNC) {
 		task->retried_as = retry_key_read(reply, &task->id);
+	}
 }
 
 /*
@@ -118,8 +174,10 @@ static int
 read_keys(struct slice *slice)
 {
 	plan_sync(&slice->call->plan, 0, 0, node_plain(NODE_ROOT));
-	for (int i = 0; i < slice->count; i++)
+	for (int i = 0; i < slice->count; i++) {
+		fetch_signing_key(slice->set, slice->tasks[i]);
 		retry_key_fetch(&slice->call->plan, (uint64_t)i, &slice->tasks[i]->id);
+	}
 	return call_read(slice->call, on_key, slice);
 }
 
@@ -143,7 +201,7 @@ on_record(void *context, const struct zk_reply *reply)
 		return;
 	task->ended = true;
 	task->dead = reply->node.kind == NODE_DEAD;
-	decode_result(arena, task, arena_copy(arena, reply->record.bytes.data, len), len);
+	decode_result(slice->set, task, arena_copy(arena, reply->record.bytes.data, len), len);
 }
 
 /* Reads the dead letter before the result, because a discarded task moves in that direction. */
@@ -242,7 +300,7 @@ retry_set_read(struct retry_set *set)
 	int error = ZKQ_OK;
 
 	for (struct retry_task *task = set->tasks; task && error == ZKQ_OK;) {
-		struct slice slice = { .call = set->call };
+		struct slice slice = { .set = set, .call = set->call };
 
 		for (; task && slice.count < SLICE_MAX; task = task->hh.next) {
 			if (task->read)

@@ -14,6 +14,7 @@ struct retry_task {
 	struct task_id id;
 	char name[ID_MAX + 1]; /* the id as text */
 	bool again;            /* read its result even if it was retried before */
+	bool allow_unsigned;   /* accept it without a valid signature */
 	UT_hash_handle hh;
 
 	/* Set by retry_set_read(). */
@@ -41,7 +42,12 @@ struct retry_task {
 struct retry_set {
 	struct zkq_call *call;    /* the call, whose arena owns the tasks */
 	struct retry_task *tasks; /* hash by name, in the order of their addition */
+	struct signing_key *keys; /* the keys of the queues, as far as they have been read */
 };
+
+#define UNSIGNED_MESSAGE \
+	"its stored definition has no valid signature, so a worker may have forged it; check it with 'zkq show', and " \
+	"use --unsigned if it is genuine"
 
 #define EACH_RETRY_TASK(set, task) for (struct retry_task *task = (set)->tasks; task; task = task->hh.next)
 
@@ -51,3 +57,5 @@ struct retry_task *retry_set_find(const struct retry_set *set, const struct task
 struct retry_task *retry_set_add(struct retry_set *set, const struct task_id *id);
 /* Reads all unread tasks. Returns ZKQ_OK or an error of call_read(). */
 int retry_set_read(struct retry_set *set);
+/* Returns the signing key of a queue from which a task has been read; "" if the queue has none. */
+const char *retry_set_signing_key(const struct retry_set *set, const char *queue);
