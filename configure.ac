@@ -72,8 +72,17 @@ PKG_CHECK_MODULES([NETTLE], [nettle])
 # ZooKeeper's client ships no pkg-config file.
 AC_CHECK_HEADER([zookeeper/zookeeper.h], [],
     [AC_MSG_ERROR([zookeeper/zookeeper.h is missing: apt-get install libzookeeper-mt-dev])])
-AC_CHECK_LIB([zookeeper_mt], [zoo_amulti], [ZOOKEEPER_LIBS="-lzookeeper_mt -lpthread"],
-    [AC_MSG_ERROR([libzookeeper_mt is missing: apt-get install libzookeeper-mt-dev])], [-lpthread])
+# Kerberos needs a client that was built with SASL, which may be static; see etc/packaging/build-zookeeper-client.
+PKG_CHECK_MODULES([KERBEROS], [libsasl2 mit-krb5-gssapi], [have_kerberos=yes], [have_kerberos=no])
+AS_IF([test "x$have_kerberos" = xyes],
+    [AC_CHECK_LIB([zookeeper_mt], [zookeeper_init_sasl], [:], [have_kerberos=no], [$KERBEROS_LIBS -lm -lpthread])])
+AS_IF([test "x$have_kerberos" = xyes],
+    [AC_DEFINE([HAVE_KERBEROS], [1], [Define if ZooKeeper's client supports SASL.])
+     CPPFLAGS="$CPPFLAGS $KERBEROS_CFLAGS"
+     ZOOKEEPER_LIBS="-lzookeeper_mt $KERBEROS_LIBS -lm -lpthread"],
+    [AC_CHECK_LIB([zookeeper_mt], [zoo_amulti], [ZOOKEEPER_LIBS="-lzookeeper_mt -lpthread"],
+        [AC_MSG_ERROR([libzookeeper_mt is missing: apt-get install libzookeeper-mt-dev])], [-lpthread])])
+AC_MSG_NOTICE([Kerberos support: $have_kerberos])
 zkq_save_LIBS=$LIBS
 LIBS="$ZOOKEEPER_LIBS $LIBS"
 AC_CHECK_FUNC([zoo_set_servers_resolution_delay], [],

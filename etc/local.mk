@@ -6,13 +6,14 @@ EXTRA_DIST += \
 	%D%/quickstart \
 	%D%/systemd/zkq-dispatcher.service.in \
 	%D%/systemd/zkq-runner.service.in \
+	%D%/systemd/zkq-tunnel.service.in \
 	%D%/systemd/zkq-web.service.in \
 	%D%/systemd/zkq-worker.service.in \
 	%D%/systemd/zkq.sysusers \
 	%D%/systemd/zkq.tmpfiles
 
 dist_doc_DATA += %D%/monitoring/zkq-alerts.yml
-dist_pkgdata_SCRIPTS = %D%/containers/run-apptainer %D%/containers/run-podman
+dist_pkgdata_SCRIPTS = %D%/containers/run-apptainer %D%/containers/run-podman %D%/zkq-tunnel
 exampledir = $(docdir)/examples
 dist_example_DATA = %D%/examples/zkq-scaler %D%/zkq.conf
 
@@ -20,15 +21,18 @@ dist_example_DATA = %D%/examples/zkq-scaler %D%/zkq.conf
 systemdsystemunit_DATA = \
 	%D%/systemd/zkq-dispatcher.service \
 	%D%/systemd/zkq-runner.service \
+	%D%/systemd/zkq-tunnel.service \
 	%D%/systemd/zkq-web.service \
 	%D%/systemd/zkq-worker.service
 CLEANFILES += $(systemdsystemunit_DATA)
 $(systemdsystemunit_DATA): Makefile
 	$(AM_V_GEN)$(MKDIR_P) %D%/systemd && \
-	    sed 's|@bindir[@]|$(bindir)|; s|@sbindir[@]|$(sbindir)|; s|@sysconfdir[@]|$(sysconfdir)|' \
+	    sed -e 's|@bindir[@]|$(bindir)|; s|@sbindir[@]|$(sbindir)|; s|@sysconfdir[@]|$(sysconfdir)|' \
+	    -e 's|@pkgdatadir[@]|$(pkgdatadir)|' \
 	    '$(srcdir)/$@.in' > $@.tmp && mv $@.tmp $@
 %D%/systemd/zkq-dispatcher.service: $(srcdir)/%D%/systemd/zkq-dispatcher.service.in
 %D%/systemd/zkq-runner.service: $(srcdir)/%D%/systemd/zkq-runner.service.in
+%D%/systemd/zkq-tunnel.service: $(srcdir)/%D%/systemd/zkq-tunnel.service.in
 %D%/systemd/zkq-web.service: $(srcdir)/%D%/systemd/zkq-web.service.in
 %D%/systemd/zkq-worker.service: $(srcdir)/%D%/systemd/zkq-worker.service.in
 

@@ -56,7 +56,7 @@ enum zkq_error {
 	ZKQ_EAMBIGUOUS = -25,  /* several task ids begin with the given prefix */
 	ZKQ_EFOREIGN = -30,    /* the tree is not sealed with the access key, so another client may have created it */
 	ZKQ_EUNTRUSTED = -31,  /* a client without an access key may have changed the queue or schedule */
-	ZKQ_ESASL = -32,       /* the ensemble requires SASL, which libzkq does not support */
+	ZKQ_ESASL = -32,       /* the ensemble requires Kerberos, which is not configured or has failed */
 };
 
 /* Returns a short static description of an error. */
@@ -98,7 +98,9 @@ struct zkq_options {
 	int flags;              /* the flags above */
 	/* Called once if the handle has an access key but the tree is open, so that every client can read the tasks. */
 	void (*on_open_tree)(const char *root);
-	void *reserved[8]; /* must be zero */
+	const char *kerberos_service; /* the servers' service name or principal; "" = no Kerberos; default: zkq.conf */
+	const char *kerberos_keytab;  /* default: zkq.conf, the ticket cache */
+	void *reserved[6];            /* must be zero */
 };
 
 /*

@@ -48,13 +48,13 @@ _zkq_own()
 	'admin fsck') echo '--repair --delete=' ;;
 	audit) echo '--root= --since= --until= --task= --ledger= --history= --strict --drained' ;;
 	web) echo "--http-address= --allow-actions --allow-host= --tls-cert= --tls-key= --behind-proxy --link-key-file= --print-link" \
-	    "--max-body= --max-connections= --max-sessions= --max-viewers= --zk= --root= --auth-file= $log" ;;
+	    "--max-body= --max-connections= --max-sessions= --max-viewers= --zk= --root= --auth-file= --kerberos-service= --kerberos-keytab= $log" ;;
 	bench) echo '--force' ;;
 	doctor) echo '--no-write' ;;
 	simulate) echo '--workers= --tasks= --policy= --seed=' ;;
 	dev) echo '--dispatchers= --workers= --slots= --open --pids=' ;;
-	zkq-dispatcher) echo "--zk= --root= --auth-file= --name= --session-timeout= --max-rate= --tree-memory= --open --http-address= $log" ;;
-	zkq-worker) echo "--zk= --root= --auth-file= --name= --slots= --resource= --label= --weight= --location= --queues= --user=" \
+	zkq-dispatcher) echo "--zk= --root= --auth-file= --kerberos-service= --kerberos-keytab= --name= --session-timeout= --max-rate= --tree-memory= --open --http-address= $log" ;;
+	zkq-worker) echo "--zk= --root= --auth-file= --kerberos-service= --kerberos-keytab= --name= --slots= --resource= --label= --weight= --location= --queues= --user=" \
 	    "--secrets= --image-command= --lost-after= --session-timeout= --state-dir= --work-dir= --open --drain-deadline= --idle-exit= --max-load= --min-memory= --min-disk= --health-command= --http-address= --runner= --attach= $log" ;;
 	'') echo '--check-config' ;;
 	esac
@@ -68,7 +68,7 @@ _zkq_common()
 	zkq-*) ;;
 	audit) echo '--json --utc' ;;
 	dev | notify | simulate) echo '--json --no-header --color= --utc' ;;
-	*) echo '--zk= --root= --auth-file= --timeout= --config= --json --no-header --color= --utc' ;;
+	*) echo '--zk= --root= --auth-file= --kerberos-service= --kerberos-keytab= --timeout= --config= --json --no-header --color= --utc' ;;
 	esac
 	case $1 in
 	status | results | simulate | 'cron list' | 'cron import' | 'limit list' | 'queue list' | 'worker list') echo '--output=' ;;
@@ -124,7 +124,7 @@ _zkq_value()
 	--on-lost) COMPREPLY=($(compgen -W 'requeue fail hold' -- "$2")) ;;
 	--priority) COMPREPLY=($(compgen -W '0 1 2 3 4 5 6 7 8 9' -- "$2")) ;;
 	--warn-signal | --signal) COMPREPLY=($(compgen -W 'USR1 USR2 INT HUP' -- "$2")) ;;
-	--auth-file | --commands | --config | --each | --env-file | --file | --history | --ledger | --pids | --script | --send | --stderr | --stdout | --stdin | --stream | --tasks | --workers) compopt -o filenames 2>/dev/null; COMPREPLY=($(compgen -f -- "$2")) ;;
+	--auth-file | --commands | --config | --each | --env-file | --file | --history | --kerberos-keytab | --ledger | --pids | --script | --send | --stderr | --stdout | --stdin | --stream | --tasks | --workers) compopt -o filenames 2>/dev/null; COMPREPLY=($(compgen -f -- "$2")) ;;
 	--chdir | --directory | --state-dir | --work-dir) compopt -o filenames 2>/dev/null; COMPREPLY=($(compgen -d -- "$2")) ;;
 	--color) COMPREPLY=($(compgen -W 'auto always never' -- "$2")) ;;
 	--log-level) COMPREPLY=($(compgen -W 'error warning info debug' -- "$2")) ;;

@@ -5,6 +5,7 @@
 #include "codec/connect.h"
 
 #include <arpa/inet.h>
+#include <nettle/sha2.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -85,7 +86,15 @@ bool
 server_name_parse(const char *text, size_t len, struct server_name *name)
 {
 	char buffer[HOST_SIZE + sizeof "[]:65535"];
+	const size_t prefix_len = strlen(TLS_PREFIX);
 
+	/* "tls:2181" is a host named tls. TLS has no default port. */
+	name->tls = len > prefix_len && !memcmp(text, TLS_PREFIX, prefix_len) &&
+	    memchr(text + prefix_len, ':', len - prefix_len);
+	if (name->tls) {
+		text += prefix_len;
+		len -= prefix_len;
+	}
 	name->port = PORT_DEFAULT;
 	if (len < 1 || len >= sizeof buffer || memchr(text, '\0', len))
 		return false;
@@ -97,6 +106,32 @@ server_name_parse(const char *text, size_t len, struct server_name *name)
 	strcpy(name->host, buffer);
 	name->literal = host_is_literal(name->host);
 	return true;
+}
+
+void
+server_name_use_tunnel(struct server_name *name)
+{
+	char text[HOST_SIZE + sizeof ":65535"];
+	uint8_t digest[SHA256_DIGEST_SIZE];
+	struct sha256_ctx hash;
+
+	if (!name->tls)
+		return;
+	snprintf(text, sizeof text, "%s:%d", name->host, name->port);
+	sha256_init(&hash);
+	sha256_update(&hash, strlen(text), (const uint8_t *)text);
+	sha256_digest(&hash, sizeof digest, digest);
+	snprintf(name->host, sizeof name->host, "127.%d.%d.%d", digest[0], digest[1], digest[2]);
+	name->port = TUNNEL_PORT;
+	name->literal = true;
+}
+
+bool
+hosts_use_tls(const char *hosts)
+{
+	struct server_name first;
+
+	return server_name_parse(hosts, strcspn(hosts, ",/"), &first) && first.tls;
 }
 
 bool
@@ -113,9 +148,11 @@ connect_string_split(const char *connect, const char *root, char *hosts, size_t 
 		struct server_name name;
 		size_t entry = strcspn(at, ",/");
 
-		if (!server_name_parse(at, entry, &name))
+		/* In a mixed list, a forgotten prefix would send the access keys unencrypted. */
+		if (!server_name_parse(at, entry, &name) || name.tls != hosts_use_tls(connect))
 			return false;
-		int more = snprintf(hosts + used, hosts_size - used, "%s%s:%d", used ? "," : "", name.host, name.port);
+		int more = snprintf(hosts + used, hosts_size - used, "%s%s%s:%d", used ? "," : "",
+		    name.tls ? TLS_PREFIX : "", name.host, name.port);
 		if (more < 0 || (size_t)more >= hosts_size - used)
 			return false;
 		used += (size_t)more;

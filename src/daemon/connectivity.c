@@ -45,8 +45,7 @@ on_state(void *context, enum zk_state state, const char *detail)
 	if (outage_state(&connectivity->outage, state, detail, clock_boot_ms(), line, sizeof line))
 		log_info("%s", line);
 	else if (state == ZK_AUTH_FAILED)
-		log_error("ZooKeeper: authentication failed: %s; check the access key",
-		    detail ? detail : "no reason given");
+		log_error("ZooKeeper: %s", detail ? detail : "authentication failed");
 	schedule_warning(connectivity);
 }
 

@@ -168,6 +168,8 @@ driver_open(struct driver *driver, struct event_base *base, const struct driver_
 		.hosts = daemon_options.hosts,
 		.session_timeout_ms = (int)conf->session_timeout_ms,
 		.auth = daemon_options.credential.keys,
+		.kerberos_service = daemon_options.kerberos_service,
+		.kerberos_keytab = daemon_options.kerberos_keytab,
 		.accept = accepted_trees(),
 		.seed = random_number(),
 	};

@@ -13,10 +13,12 @@
 #include "base/exit_codes.h"
 #include "base/log.h"
 #include "base/trusted_path.h"
+#include "codec/connect.h"
 #include "codec/json.h"
 #include "core/util/alloc.h"
 #include "io/loop.h"
 #include "io/self.h"
+#include "zk/kerberos.h"
 
 #define WHY_SIZE 1024
 /*
@@ -39,9 +41,9 @@ check_zk(const char *text)
 {
 	char hosts[HOSTS_SIZE], root[ROOT_MAX + 1];
 
-	return connect_string_split(text, "/zkq", hosts, sizeof hosts, root, sizeof root)
-	    ? NULL
-	    : "not HOST[:PORT],...[/PATH]";
+	if (connect_string_split(text, "/zkq", hosts, sizeof hosts, root, sizeof root))
+		return NULL;
+	return strstr(text, TLS_PREFIX) ? "not tls:HOST:PORT,tls:HOST:PORT,...[/PATH]" : "not HOST[:PORT],...[/PATH]";
 }
 
 static const char *
@@ -77,6 +79,19 @@ const struct option_row daemon_zk_rows[] = {
 	    .env_instead = "ZKQ_AUTH",
 	    .section = "zookeeper",
 	    .help = "access key file with lines digest:NAME:SECRET (default: $ZKQ_AUTH, else /etc/zkq/keys)" },
+	{ .name = "kerberos-service",
+	    .argument = "NAME",
+	    .kind = OPTION_TEXT,
+	    .into = &daemon_options.kerberos_service,
+	    .section = "zookeeper",
+	    .check = kerberos_check_service,
+	    .help = "authenticate with Kerberos to this service, usually zookeeper" },
+	{ .name = "kerberos-keytab",
+	    .argument = "FILE",
+	    .kind = OPTION_TEXT,
+	    .into = &daemon_options.kerberos_keytab,
+	    .section = "zookeeper",
+	    .help = "keytab for Kerberos (default: the ticket cache)" },
 	{ 0 },
 };
 

@@ -15,11 +15,12 @@
 #define SESSION_MAX_MS (10 * 60 * 1000)
 
 struct daemon_options {
-	char hosts[HOSTS_SIZE];       /* ZooKeeper servers, without a chroot path */
-	char root[ROOT_MAX + 1];      /* full path of the root znode, including any chroot */
-	struct credential credential; /* access keys for authenticating to ZooKeeper */
-	bool open;                    /* --open: also accept a tree that clients without an access key can change */
-	bool check;                   /* --check-config */
+	const char *kerberos_service, *kerberos_keytab; /* NULL = not set */
+	char hosts[HOSTS_SIZE];                         /* ZooKeeper servers, without a chroot path */
+	char root[ROOT_MAX + 1];                        /* full path of the root znode, including any chroot */
+	struct credential credential;                   /* access keys for authenticating to ZooKeeper */
+	bool open;  /* --open: also accept a tree that clients without an access key can change */
+	bool check; /* --check-config */
 };
 
 extern struct daemon_options daemon_options;

@@ -153,6 +153,8 @@ session_open(const struct identity *identity, const char **why)
 {
 	const struct zkq_options options = { .hosts = settings.zk,
 		.root = settings.root,
+		.kerberos_service = settings.kerberos_service,
+		.kerberos_keytab = settings.kerberos_keytab,
 		.config = settings.config,
 		.auth = identity->keys,
 		.auth_file = identity->keys ? NULL : settings.auth_file,

@@ -7,7 +7,7 @@
 #include "base/options.h"
 
 struct web_settings {
-	const char *zk, *root, *auth_file, *config;
+	const char *zk, *root, *auth_file, *kerberos_service, *kerberos_keytab, *config;
 	const char *address, *tls_cert, *tls_key, *link_key_file;
 	struct option_list allowed_hosts;
 	bool allow_actions, behind_proxy, print_link;

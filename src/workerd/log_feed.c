@@ -107,7 +107,8 @@ on_started(void *context, struct channel *channel)
 /*
  * A worker on the machine of a ZooKeeper server may reach it over loopback, which clients on other machines cannot.
  * Output is then served at an external address on which that server listens. If the server listens on loopback only,
- * the cluster is private to this machine, and the output stays private too.
+ * the cluster is private to this machine, and the output stays private too. The TLS tunnel is always reached over
+ * loopback, wherever the servers are.
  */
 static const char *
 choose_default_host(const char *local_address, char external[ADDRESS_SIZE])
@@ -119,7 +120,8 @@ choose_default_host(const char *local_address, char external[ADDRESS_SIZE])
 		return local_address;
 	for (const char *at = daemon_options.hosts; *at; at += len + (at[len] == ',')) {
 		len = strcspn(at, ",");
-		if (server_name_parse(at, len, &server) && listener_external_host(server.port, external))
+		if (server_name_parse(at, len, &server) &&
+		    listener_external_host(server.tls ? 0 : server.port, external))
 			return external;
 	}
 	return local_address;

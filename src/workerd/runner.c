@@ -371,7 +371,7 @@ guard_ports(const struct runner *runner, const char *servers)
 	for (const char *at = servers; at && *at; at += len + (at[len] == ',')) {
 		len = strcspn(at, ",");
 		if (!server_name_parse(at, len, &server) ||
-		    cgroup_forbid_port(runner->attempts.host.cgroup, server.port))
+		    cgroup_forbid_port(runner->attempts.host.cgroup, server.tls ? TUNNEL_PORT : server.port))
 			continue;
 		log_info("runner: cannot block tasks from listening on the ZooKeeper ports (%s); do not run tasks on "
 			 "ZooKeeper servers",

@@ -189,6 +189,7 @@ resolve_server(struct four_letter_server *server, int index, struct exchange *ex
 		server->why = "invalid server name";
 		return;
 	}
+	server_name_use_tunnel(&name);
 	snprintf(port, sizeof port, "%d", name.port);
 	int error = getaddrinfo(name.host, port, &hints, &found);
 	if (error) {
@@ -253,7 +254,8 @@ record_addresses(struct four_letter *result, struct exchange *exchanges, int cou
 		char host[NI_MAXHOST], port[NI_MAXSERV];
 
 		if (!exchange->connected && !server->address[0])
-			server->why = failure_reason(exchange->error);
+			server->why =
+			    hosts_use_tls(server->name) ? FOUR_LETTER_NO_TUNNEL : failure_reason(exchange->error);
 		if (!exchange->connected && !server->address[0])
 			server->refused = exchange->error == ECONNREFUSED;
 		if (!exchange->connected || server->address[0])
@@ -271,10 +273,13 @@ static void
 store_answer(struct four_letter_server *server, struct exchange *exchange)
 {
 	if (exchange->command == LARGE) {
-		server->large_known = exchange->connected && !exchange->error;
+		server->large_known = exchange->connected && !exchange->error && !server->why;
 		server->large_ok = !exchange->closed;
 		return;
 	}
+	/* The tunnel accepts connections even if it cannot reach the server. */
+	if (exchange->command == FOUR_LETTER_SRVR && !exchange->len && hosts_use_tls(server->name))
+		server->why = FOUR_LETTER_TUNNEL_CLOSED;
 	if (!exchange->len)
 		return;
 	if (strstr(exchange->text, "not in the whitelist")) {

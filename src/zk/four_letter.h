@@ -9,9 +9,19 @@
 
 #define FOUR_LETTER_REFUSED "connection refused"
 #define FOUR_LETTER_CLOSED_AT_ONCE \
-	"the server closes connections immediately: maxClientCnxns reached for this host, or no quorum"
+	"the server closes connections immediately: the port requires TLS (write tls:HOST:PORT), maxClientCnxns " \
+	"reached for this host, or no quorum"
 /* Variant for a client that has had a session: a server also rejects a client that has seen a newer zxid. */
-#define FOUR_LETTER_CLOSED_ON_RECONNECT FOUR_LETTER_CLOSED_AT_ONCE ", or the ensemble has lost its data"
+#define FOUR_LETTER_CLOSED_ON_RECONNECT \
+	"the server closes connections immediately: maxClientCnxns reached for this host, or no quorum, or the " \
+	"ensemble has lost its data"
+/* The equivalents for a TLS server. Only the tunnel knows why it closes a connection. */
+#define FOUR_LETTER_NO_TUNNEL \
+	"no TLS tunnel to this server is running: name it in the system's zkq.conf, and run systemctl " \
+	"restart zkq-tunnel"
+#define FOUR_LETTER_TUNNEL_CLOSED \
+	"the TLS tunnel closes connections: the server is down or has no quorum, or a certificate was rejected; see " \
+	"journalctl -u zkq-tunnel"
 
 enum four_letter_command {
 	FOUR_LETTER_SRVR,

@@ -3,6 +3,7 @@ noinst_LIBRARIES += libzk.a
 libzk_a_SOURCES = \
 	%D%/acl.c %D%/acl.h \
 	%D%/four_letter.c %D%/four_letter.h \
+	%D%/kerberos.c %D%/kerberos.h \
 	%D%/link.c %D%/link.h \
 	%D%/mailbox.c %D%/mailbox.h \
 	%D%/outage.c %D%/outage.h \

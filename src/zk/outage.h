@@ -20,7 +20,7 @@ struct outage {
 	bool connected, said, explained;
 	/* When the outage began, and when the next warning is due. */
 	int64_t since_ms, due_ms;
-	char detail[256]; /* the most recently reported cause; "" = unknown */
+	char detail[KERBEROS_ERROR_SIZE]; /* the most recently reported cause; "" = unknown */
 };
 
 /* Starts an outage at now_ms. */

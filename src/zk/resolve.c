@@ -10,7 +10,6 @@
 #include <string.h>
 #include <sys/socket.h>
 
-#include "codec/connect.h"
 #include "core/util/alloc.h"
 
 #define SERVERS_MAX 64        /* an ensemble has 3 to 7 servers, each with a few addresses at most */
@@ -19,6 +18,7 @@
 struct servers {
 	char list[SERVERS_MAX][SERVER_SIZE];
 	int count;
+	char *names; /* a line "ADDRESS:PORT SERVER" for each element of list */
 };
 
 bool
@@ -28,7 +28,7 @@ resolve_is_literal(const char *hosts)
 		size_t len = strcspn(hosts, ",");
 		struct server_name name;
 
-		if (server_name_parse(hosts, len, &name) && !name.literal)
+		if (server_name_parse(hosts, len, &name) && !name.literal && !name.tls)
 			return false;
 		hosts += len + (hosts[len] == ',');
 	}
@@ -51,10 +51,11 @@ add_server(struct servers *servers, const char *address, int port)
 
 /* Adds every address of the named server to servers. Returns NULL on success, or a static error text. */
 static const char *
-look_up(struct servers *servers, const struct server_name *name)
+look_up(struct servers *servers, struct server_name *name)
 {
 	struct addrinfo hints = { .ai_family = AF_UNSPEC, .ai_socktype = SOCK_STREAM }, *found;
 
+	server_name_use_tunnel(name);
 	if (name->literal) {
 		add_server(servers, name->host, name->port);
 		return NULL;
@@ -73,6 +74,18 @@ look_up(struct servers *servers, const struct server_name *name)
 	return NULL;
 }
 
+/* Records that the addresses from index first on belong to the server that is written as the len bytes at text. */
+static void
+add_names(struct servers *servers, int first, const char *text, size_t len)
+{
+	for (int i = first; i < servers->count; i++) {
+		char *before = servers->names;
+
+		servers->names = xasprintf("%s%s %.*s\n", before, servers->list[i], (int)len, text);
+		free(before);
+	}
+}
+
 static char *
 join_servers(const struct servers *servers)
 {
@@ -87,27 +100,42 @@ join_servers(const struct servers *servers)
 }
 
 char *
-resolve_hosts(const char *hosts, const char **why)
+resolve_hosts(const char *hosts, char **names, const char **why)
 {
 	struct servers *servers = xcalloc(1, sizeof *servers);
 	char *text = NULL;
 
+	servers->names = xstrdup("");
 	*why = "no servers are configured";
 	while (*hosts) {
 		size_t len = strcspn(hosts, ",");
 		const char *error = "invalid server name";
+		const int first = servers->count;
 		struct server_name name;
 
 		if (server_name_parse(hosts, len, &name))
 			error = look_up(servers, &name);
+		add_names(servers, first, hosts, len);
 		if (error)
 			*why = error;
 		hosts += len + (hosts[len] == ',');
 	}
 	if (servers->count)
 		text = join_servers(servers);
+	*names = servers->names;
 	free(servers);
 	return text;
+}
+
+bool
+resolve_find_name(const char *names, const char *address, struct server_name *name)
+{
+	const size_t len = strlen(address);
+
+	for (; *names; names += strcspn(names, "\n") + 1)
+		if (strncmp(names, address, len) == 0 && names[len] == ' ')
+			return server_name_parse(names + len + 1, strcspn(names + len + 1, "\n"), name);
+	return false;
 }
 
 static bool

@@ -8,6 +8,8 @@
 
 #include <stdbool.h>
 
+#include "codec/connect.h"
+
 /* Returns true if every server in "host[:port],..." is a numeric address, so that resolve_hosts() will not block. */
 bool resolve_is_literal(const char *hosts);
 
@@ -17,9 +19,11 @@ bool resolve_is_literal(const char *hosts);
  * with an even count the library skips half of the servers after a failed pass.
  *
  * Blocks during DNS lookups. Returns a string that the caller frees, or NULL with a static reason in *why if no address
- * was found.
+ * was found. Also sets *names, which the caller frees in either case, to a table for resolve_find_name().
  */
-char *resolve_hosts(const char *hosts, const char **why);
+char *resolve_hosts(const char *hosts, char **names, const char **why);
+/* Finds the configured server that was resolved to address ("10.0.0.1:2181"). Returns false if there is none. */
+bool resolve_find_name(const char *names, const char *address, struct server_name *name);
 
 /* Returns true if two results of resolve_hosts() contain the same servers, in any order. */
 bool resolve_same(const char *a, const char *b);

@@ -2,6 +2,8 @@
 /*
  * session.c: the binding to the ZooKeeper C client library.
  */
+#include "config.h"
+
 #include "zk/session.h"
 
 #include <arpa/inet.h>
@@ -16,6 +18,9 @@
 #include <time.h>
 #include <unistd.h>
 
+#ifdef HAVE_KERBEROS
+#define HAVE_CYRUS_SASL_H /* makes the header declare zookeeper_init_sasl() */
+#endif
 #include <zookeeper/zookeeper.h>
 
 #include "core/util/alloc.h"
@@ -397,6 +402,12 @@ session_authenticate(struct session *session)
 	}
 }
 
+bool
+session_auth_failed(struct session *session)
+{
+	return zoo_state(session->handle) == ZOO_AUTH_FAILED_STATE;
+}
+
 void
 session_add_auth(struct session *session, const char *more)
 {
@@ -407,16 +418,30 @@ session_add_auth(struct session *session, const char *more)
 	session_authenticate(session);
 }
 
+static zhandle_t *
+init_library(struct session *session, const char *servers, int timeout_ms, const struct sasl_callback *sasl)
+{
+#ifdef HAVE_KERBEROS
+	/* kerberos.c ignores the service and the host, and names each server itself. */
+	zoo_sasl_params_t params = { .service = "zookeeper", .mechlist = KERBEROS_MECHANISM, .callbacks = sasl };
+
+	if (sasl)
+		return zookeeper_init_sasl(servers, on_event, timeout_ms, NULL, session, 0, on_log, &params);
+#endif
+	assert(!sasl);
+	return zookeeper_init2(servers, on_event, timeout_ms, NULL, session, 0, on_log);
+}
+
 /* Creates the library handle with all signals blocked, so that the library's threads leave them to the event loop. */
 static zhandle_t *
-open_handle(struct session *session, const char *servers, int timeout_ms)
+open_handle(struct session *session, const char *servers, int timeout_ms, const struct sasl_callback *sasl)
 {
 	sigset_t all, before;
 
 	zoo_set_debug_level(ZOO_LOG_LEVEL_WARN);
 	sigfillset(&all);
 	sigprocmask(SIG_SETMASK, &all, &before);
-	zhandle_t *handle = zookeeper_init2(servers, on_event, timeout_ms, NULL, session, 0, on_log);
+	zhandle_t *handle = init_library(session, servers, timeout_ms, sasl);
 	sigprocmask(SIG_SETMASK, &before, NULL);
 	/* By default the library resolves the servers again on every iteration of its I/O loop. */
 	if (handle)
@@ -425,14 +450,15 @@ open_handle(struct session *session, const char *servers, int timeout_ms)
 }
 
 struct session *
-session_open(const char *servers, int timeout_ms, const char *auth, struct mailbox *box, uint64_t generation)
+session_open(const char *servers, int timeout_ms, const char *auth, struct mailbox *box, uint64_t generation,
+    const struct sasl_callback *sasl)
 {
 	struct session *session = xcalloc(1, sizeof *session);
 
 	session->box = box;
 	session->generation = generation;
 	session->auth = session->auth_due = xstrdup(auth);
-	session->handle = open_handle(session, servers, timeout_ms);
+	session->handle = open_handle(session, servers, timeout_ms, sasl);
 	if (!session->handle)
 		goto free_auth;
 	session_authenticate(session);

@@ -13,6 +13,7 @@
 
 #include "codec/raw.h"
 #include "zk/acl.h"
+#include "zk/kerberos.h"
 #include "zk/mailbox.h"
 
 enum post_kind {
@@ -85,10 +86,11 @@ void session_free_flight(struct flight *flight);
 
 /*
  * Starts connecting to servers, a list of numeric addresses. Events are posted to box. auth has one "scheme:credential"
- * per line, or is empty. Returns NULL and sets errno if the library cannot create the handle.
+ * per line, or is empty. sasl is the result of kerberos_begin(), or NULL. Returns NULL and sets errno if the library
+ * cannot create the handle.
  */
 struct session *session_open(const char *servers, int timeout_ms, const char *auth, struct mailbox *box,
-    uint64_t generation);
+    uint64_t generation, const struct sasl_callback *sasl);
 /*
  * Sets the access keys from which the ACLs of new znodes are built (see acl_for()), and the path of the root znode that
  * lists them. Both must stay valid until the session is closed. Watch events for root are not posted but counted; see
@@ -116,6 +118,8 @@ void session_add_auth(struct session *session, const char *more);
 void session_authenticate(struct session *session);
 /* Returns true if the client library considers itself connected, even if that event has not been delivered yet. */
 bool session_believes_connected(struct session *session);
+/* Returns true if authentication has failed. The library posts no event if that happens during SASL. */
+bool session_auth_failed(struct session *session);
 bool session_local_address(struct session *session, char *buffer, size_t size);
 /* Writes the address of the connected server, such as "10.0.0.1:2181". Returns false if not connected. */
 bool session_server(struct session *session, char *buffer, size_t size);

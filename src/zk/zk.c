@@ -22,6 +22,7 @@
 
 #include "core/util/alloc.h"
 #include "core/util/rng.h"
+#include "zk/four_letter.h"
 #include "zk/mailbox.h"
 #include "zk/request.h"
 #include "zk/resolve.h"
@@ -44,6 +45,7 @@
  */
 #define STEADY_FACTOR 3
 #define AUTH_PAUSE_MS 5000     /* retry delay after an authentication failure, which is rarely transient */
+#define KERBEROS_POLL_MS 100   /* while connecting; see session_auth_failed() */
 #define RESOLVE_AGAIN_MS 30000 /* interval of DNS lookups while disconnected; the servers may have moved */
 /*
  * A session is abandoned after GIVE_UP_FACTOR session timeouts without a connection, but at least GIVE_UP_MS. It could
@@ -67,11 +69,13 @@ struct resolution {
 	struct post post;
 	char *hosts;   /* the host list to resolve */
 	char *servers; /* the resulting addresses, or NULL with the reason in why */
+	char *names;
 	const char *why;
 };
 
 struct zk {
 	char *hosts, *auth, *root;
+	struct kerberos *kerberos; /* NULL = not used */
 	int session_timeout_ms;
 	struct zk_callbacks callbacks;
 	void *context;
@@ -84,6 +88,7 @@ struct zk {
 	unsigned failures; /* failed attempts since the last stable session */
 	bool resolving;    /* a host name lookup is in progress */
 	char *servers;     /* the addresses with which the session was opened */
+	char *names;       /* their configured names; see resolve_find_name() */
 
 	struct session *session; /* set in PHASE_OPEN */
 	uint64_t generation;
@@ -448,7 +453,7 @@ static void
 on_connected(struct zk *zk, const struct state_post *post)
 {
 	bool fresh = zk->session_id != post->session_id;
-	char server[80];
+	char server[ZK_SERVER_SIZE];
 
 	lose_connection(zk); /* if the disconnect was never reported, report it now */
 	/* read the root again: a watch event for a change during the outage would be too late */
@@ -462,7 +467,7 @@ on_connected(struct zk *zk, const struct state_post *post)
 		zk->begun_ms = zk_now_ms();
 	zk->state_pending = false;
 	request_keys(zk); /* must be the first request: no other reply is usable until the tree format is known */
-	report_state(zk, ZK_CONNECTED, fresh, session_server(zk->session, server, sizeof server) ? server : NULL);
+	report_state(zk, ZK_CONNECTED, fresh, zk_server(zk, server, sizeof server) ? server : NULL);
 }
 
 static void
@@ -480,7 +485,7 @@ on_state(struct zk *zk, const struct state_post *post)
 		break;
 	case SESSION_AUTH_FAILED:
 		zk->auth_failed = true;
-		close_soon(zk, "authentication failed");
+		close_soon(zk, "authentication failed; check the access key");
 	}
 }
 
@@ -506,6 +511,7 @@ resolution_free(struct resolution *resolution)
 		return;
 	free(resolution->hosts);
 	free(resolution->servers);
+	free(resolution->names);
 	free(resolution);
 }
 
@@ -515,7 +521,7 @@ resolution_work(struct message *message)
 {
 	struct resolution *resolution = (struct resolution *)message;
 
-	resolution->servers = resolve_hosts(resolution->hosts, &resolution->why);
+	resolution->servers = resolve_hosts(resolution->hosts, &resolution->names, &resolution->why);
 }
 
 static void
@@ -534,7 +540,8 @@ open_session(struct zk *zk, char *servers)
 	zk->servers = servers;
 	zk->generation++;
 	zk->session_id = 0;
-	zk->session = session_open(servers, zk->session_timeout_ms, zk->auth, zk->box, zk->generation);
+	zk->session = session_open(servers, zk->session_timeout_ms, zk->auth, zk->box, zk->generation,
+	    kerberos_begin(zk->kerberos, zk->names));
 	if (zk->session) {
 		session_set_keys(zk->session, zk->root, &zk->keys);
 		zk->keys_known = false;
@@ -553,6 +560,10 @@ on_resolved(struct zk *zk, struct resolution *resolution)
 	char *servers = resolution->servers;
 	const char *why = resolution->why;
 
+	if (zk->phase == PHASE_RESOLVING) {
+		free(zk->names);
+		zk->names = xstrdup(resolution->names);
+	}
 	resolution->servers = NULL;
 	resolution_free(resolution);
 	zk->resolving = false;
@@ -730,11 +741,22 @@ give_up_ms(const struct zk *zk)
 	return sessions > GIVE_UP_MS ? sessions : GIVE_UP_MS;
 }
 
+static bool
+awaits_kerberos(const struct zk *zk)
+{
+	return zk->kerberos && zk->phase == PHASE_OPEN && !zk->connected;
+}
+
 static void
 check_session(struct zk *zk)
 {
 	int64_t now = zk_now_ms();
 
+	if (awaits_kerberos(zk) && !zk->must_close && session_auth_failed(zk->session)) {
+		zk->auth_failed = true;
+		close_soon(zk, kerberos_error(zk->kerberos));
+		return;
+	}
 	if (now < next_deadline(zk))
 		return;
 	if (zk->phase == PHASE_WAITING) {
@@ -781,6 +803,7 @@ zk_new(const struct zk_conf *conf, const struct zk_callbacks *callbacks, void *c
 		free(zk);
 		return NULL;
 	}
+	zk->kerberos = kerberos_new(conf->kerberos_service, conf->kerberos_keytab);
 	zk->phase = PHASE_WAITING; /* the first zk_dispatch() starts connecting */
 	mailbox_wake(zk->box);
 	return zk;
@@ -807,6 +830,8 @@ zk_free(struct zk *zk)
 	free(zk->auth);
 	free(zk->root);
 	free(zk->servers);
+	free(zk->names);
+	kerberos_free(zk->kerberos);
 	free(zk);
 }
 
@@ -916,6 +941,8 @@ zk_timeout(const struct zk *zk)
 		at = zk->refuse_ms;
 	if (zk->connected && !zk->keys_in_flight && !keys_current(zk) && zk->keys_retry_ms < at)
 		at = zk->keys_retry_ms;
+	if (awaits_kerberos(zk) && zk_now_ms() + KERBEROS_POLL_MS < at)
+		return KERBEROS_POLL_MS;
 	if (at == INT64_MAX)
 		return -1;
 	int64_t left = at - zk_now_ms();
@@ -955,7 +982,13 @@ zk_local_address(const struct zk *zk, char *buffer, size_t size)
 bool
 zk_server(const struct zk *zk, char *buffer, size_t size)
 {
-	return zk->connected && session_server(zk->session, buffer, size);
+	struct server_name name;
+
+	if (!zk->connected || !session_server(zk->session, buffer, size))
+		return false;
+	if (resolve_find_name(zk->names, buffer, &name) && name.tls)
+		snprintf(buffer, size, TLS_PREFIX "%s:%d", name.host, name.port);
+	return true;
 }
 
 const struct keys *
@@ -997,5 +1030,9 @@ zk_may_check_znodes(const struct zk *zk)
 const char *
 zk_connect_error(const struct zk *zk)
 {
-	return zk->connected || zk->phase != PHASE_OPEN ? NULL : session_connect_error();
+	const char *why = zk->connected || zk->phase != PHASE_OPEN ? NULL : session_connect_error();
+
+	if (!why || !hosts_use_tls(zk->hosts))
+		return why;
+	return strcmp(why, FOUR_LETTER_REFUSED) == 0 ? FOUR_LETTER_NO_TUNNEL : FOUR_LETTER_TUNNEL_CLOSED;
 }

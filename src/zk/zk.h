@@ -20,12 +20,12 @@
 #include <stdbool.h>
 #include <stdint.h>
 
+#include "zk/kerberos.h"
 #include "zk/trust.h"
 
 #define ZK_SASL_MESSAGE \
 	"the ZooKeeper ensemble requires SASL (Kerberos) or another authentication that this client lacks " \
-	"(enforce.auth.enabled, sessionRequireClientSASLAuth); zkq supports only digest keys: use an ensemble " \
-	"that accepts them"
+	"(enforce.auth.enabled, sessionRequireClientSASLAuth): " KERBEROS_ADVICE
 #define ZK_FOREIGN_MESSAGE \
 	"the tree is not sealed with your access key, so another client may have created it; if it is yours, run " \
 	"\"zkq admin secure\", otherwise delete it and run \"zkq admin init\""
@@ -50,6 +50,8 @@ struct zk_conf {
 	 * accessible only to key holders; without, to every client.
 	 */
 	const char *auth;
+	/* See kerberos_new(). The service must have passed kerberos_check_service(); NULL = no Kerberos. */
+	const char *kerberos_service, *kerberos_keytab;
 	uint64_t seed; /* seeds the jitter of reconnection delays */
 	/*
 	 * Path of the root znode, whose record lists the access keys for the ACLs of new znodes; NULL = none. Requests
@@ -65,7 +67,7 @@ enum zk_state {
 	ZK_CONNECTED, /* the session id and timeout are valid; fresh is true for a new session */
 	ZK_DISCONNECTED,
 	ZK_EXPIRED,
-	ZK_AUTH_FAILED, /* the server rejected the credential; a new session is attempted after a long delay */
+	ZK_AUTH_FAILED, /* an access key or Kerberos has failed; a new session is attempted after a long delay */
 	ZK_UNRESOLVED,  /* no host name could be resolved; the handle will retry */
 };
 
@@ -121,7 +123,11 @@ bool zk_connected(const struct zk *zk);
 /* Writes the local address of the connection, such as "10.0.0.7" or "fd00::7". Returns false if not connected. */
 bool zk_local_address(const struct zk *zk, char *buffer, size_t size);
 
-/* Writes the address of the connected server, such as "10.0.0.1:2181". Returns false if not connected. */
+#define ZK_SERVER_SIZE 272 /* "tls:", a DNS name and a port */
+/*
+ * Writes the address of the connected server, such as "10.0.0.1:2181", or the name of a TLS server, such as
+ * "tls:zk1:2281". Returns false if not connected.
+ */
 bool zk_server(const struct zk *zk, char *buffer, size_t size);
 
 /* Returns the access keys used for the ACLs of new znodes. The list is empty until the root has been read. */

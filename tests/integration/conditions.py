@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 """Helpers that keep tests independent of the machine's load and of the privileges of the user who runs them."""
+import ctypes
 import os
 import subprocess
 import tempfile
@@ -34,6 +35,15 @@ def require_mounts():
     with tempfile.TemporaryDirectory() as directory:
         if not succeeds("unshare", "-m", "sh", "-c", 'mount -t tmpfs none "$0" && mount --bind /etc "$0"', directory):
             raise unittest.SkipTest("needs permission to create a mount namespace and to mount (CAP_SYS_ADMIN)")
+
+
+def use_private_mounts():
+    """Moves this process into a mount namespace of its own, or skips the test."""
+    require_mounts()
+    clone_newns = 0x20000
+    if ctypes.CDLL(None).unshare(clone_newns) != 0:
+        raise OSError("cannot create a mount namespace")
+    subprocess.run(["mount", "--make-rprivate", "/"], check=True)
 
 
 def can_create_cgroup():

@@ -84,6 +84,8 @@ EXTRA_DIST += \
 	%D%/samples.py \
 	%D%/scaling.py \
 	%D%/secret.py \
+	%D%/secured.py \
+	%D%/securedservers.py \
 	%D%/services.py \
 	%D%/shutdown.py \
 	%D%/status.py \

@@ -190,7 +190,7 @@ class Trust(unittest.TestCase):
             cluster.dispatcher("d1", hosts=ensemble.connect_string)
             cluster.worker("w1", hosts=ensemble.connect_string)
             for words in ("status",), ("submit", "true"), ("ping",):
-                self.assertIn("requires SASL", self.zkq(cluster, *words, code=78))
+                self.assertRegex(self.zkq(cluster, *words, code=78), "requires SASL.*see KERBEROS in zkq-install")
             self.assertRegex(self.zkq(cluster, "doctor", code=78), "error +session: none: .*requires SASL")
             cluster.environment["ZKQ_AUTH"] = "digest:" + KEY
             self.assertIn("requires SASL", self.zkq(cluster, "admin", "init", code=78))

@@ -26,10 +26,11 @@ INSTALL = """set -e
 install -D -t /usr/local/sbin /opt/build/zkq-dispatcher /opt/build/zkq-worker
 install -D -t /usr/local/bin /opt/build/.libs/zkq /opt/build/.libs/zkq-web
 install -D -m 644 -t /usr/local/share/zkq /opt/source/src/lib/api/openapi.json
+install -t /usr/local/share/zkq /opt/source/etc/zkq-tunnel
 cp -r /opt/source/src/web/console /usr/local/share/zkq
 cp -P /opt/build/.libs/libzkq.so* /usr/local/lib && ldconfig
 install -D -m 644 -t /usr/local/lib/systemd/system /opt/build/etc/systemd/*.service
-sed -i "/zkq-web/!s|^ExecStart=[^ ]*/|ExecStart=/usr/local/sbin/|" /usr/local/lib/systemd/system/zkq-*.service
+sed -i "/zkq-web\\|zkq-tunnel/!s|^ExecStart=[^ ]*/|ExecStart=/usr/local/sbin/|" /usr/local/lib/systemd/system/zkq-*.service
 systemd-sysusers /opt/source/etc/systemd/zkq.sysusers
 systemd-tmpfiles --create /opt/source/etc/systemd/zkq.tmpfiles
 systemctl daemon-reload
@@ -38,6 +39,10 @@ systemctl daemon-reload
 
 class Machine:
     """A systemd of its own, without a network but loopback."""
+
+    def __init__(self, share=None):
+        """share: a directory to mount at /opt/share. The machine then uses the host's network, to reach its servers."""
+        self.isolation = "--bind-ro=%s:/opt/share" % share if share else "--private-network"
 
     def __enter__(self):
         self.before = ""    # what each command line begins with
@@ -57,7 +62,7 @@ class Machine:
         with open(self.folder + "/console", "wb") as console:
             self.process = subprocess.Popen(
                 # Nobody else sees the mount: it is this machine's own root, and might be taken for a folder that can be removed.
-                ["unshare", "-m", "sh", "-c", 'mount --bind / "$0" && exec "$@"', self.root, "systemd-nspawn", "-q", "--register=no", "--keep-unit", "--private-network", "--volatile=overlay", "-D", self.root,
+                ["unshare", "-m", "sh", "-c", 'mount --bind / "$0" && exec "$@"', self.root, "systemd-nspawn", "-q", "--register=no", "--keep-unit", self.isolation, "--volatile=overlay", "-D", self.root,
                  "--bind-ro=%s:/opt/build" % OPTIONS.build, "--bind-ro=%s:/opt/source" % SOURCE, "--boot", "systemd.unit=basic.target"],
                 stdin=subprocess.DEVNULL, stdout=console, stderr=console, preexec_fn=self.join)
         try:

@@ -122,6 +122,8 @@ class Server:
         self.process = None
         self.paused = False
         self.jars = JARS
+        self.settings = []      # additional lines of zoo.cfg
+        self.tls = None         # if the port accepts only TLS, the ssl.SSLContext with which to connect
         os.makedirs(folder)
         with open(os.path.join(folder, "myid"), "w", encoding="ascii") as file:
             file.write("%d\n" % number)
@@ -148,7 +150,8 @@ class Server:
     def ask(self, word, timeout=2.0):
         """The answer to a four-letter word, or None when there is none."""
         try:
-            with socket.create_connection((self.address, self.port), timeout) as link:
+            link = socket.create_connection((self.address, self.port), timeout)
+            with self.tls.wrap_socket(link) if self.tls else link as link:
                 link.settimeout(timeout)
                 link.sendall(word.encode())
                 parts = []
@@ -233,11 +236,12 @@ class Ensemble:
         return peer.quorum_port, peer.election_port
 
     def _write_config(self, server):
+        kind = "secureClient" if server.tls else "client"
         lines = ["tickTime=%d" % self.tick_ms, "initLimit=%d" % self.init_limit, "syncLimit=%d" % self.sync_limit,
                  "dataDir=%s" % server.folder,
-                 "clientPort=%d" % server.port, "clientPortAddress=%s" % server.address, "maxClientCnxns=%d" % self.max_connections,
+                 "%sPort=%d" % (kind, server.port), "%sPortAddress=%s" % (kind, server.address), "maxClientCnxns=%d" % self.max_connections,
                  "maxSessionTimeout=%d" % self.max_session_ms, "admin.enableServer=false",
-                 "4lw.commands.whitelist=srvr,mntr,ruok,cons,wchs,dump", "autopurge.purgeInterval=0"]
+                 "4lw.commands.whitelist=srvr,mntr,ruok,cons,wchs,dump", "autopurge.purgeInterval=0", *server.settings]
         if len(self.servers) > 1:
             lines += ["server.%d=%s:%d:%d" % (peer.number, peer.address, *self.peer_ports(server, peer))
                       for peer in self.servers]

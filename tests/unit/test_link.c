@@ -131,8 +131,10 @@ say(enum session_state state)
 }
 
 struct session *
-session_open(const char *servers, int timeout_ms, const char *auth, struct mailbox *box, uint64_t generation)
+session_open(const char *servers, int timeout_ms, const char *auth, struct mailbox *box, uint64_t generation,
+    const struct sasl_callback *sasl)
 {
+	ck_assert_ptr_null(sasl);
 	struct session *new = calloc(1, sizeof *new);
 
 	(void)servers, (void)timeout_ms, (void)auth;
@@ -203,6 +205,13 @@ session_believes_connected(struct session *which)
 	(void)which;
 	return true;
 }
+bool
+session_auth_failed(struct session *which)
+{
+	(void)which;
+	return false;
+}
+
 bool
 session_local_address(struct session *which, char *buffer, size_t size)
 {

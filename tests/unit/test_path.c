@@ -472,10 +472,12 @@ START_TEST(connect_strings)
 		{ "fe80::abcd", "fe80::abcd:2181", "/zkq" },
 		{ "[fe80::1%eth0]:1,a", "fe80::1%eth0:1,a:2181", "/zkq" },
 		{ "[2001:db8::1]:2181/x", "2001:db8::1:2181", "/x/zkq" },
+		{ "tls:a:1,tls:[::1]:2/x", "tls:a:1,tls:::1:2", "/x/zkq" },
+		{ "tls:2181,b", "tls:2181,b:2181", "/zkq" },
 	};
 	static const char *const bad[] = { "", "/", "/a", ",", "a,", ",a", "a,,b", "a:", "a:0", "a:65536", "a:x", ":1",
 		"a b", "[::1", "[::1]x", "[::1]:", "[a]:1", "[]:1", "::1]:1", "a/b/", "a//b", "a/b,c", "a/..", "a:1:2",
-		"a\n" };
+		"a\n", "tls:a", "tls:a:1,b:1", "a:1,tls:b:1", "tls::1" };
 	char hosts[200], root[ROOT_MAX + 1];
 
 	for (size_t i = 0; i < sizeof good / sizeof good[0]; i++) {

@@ -253,7 +253,7 @@ static void
 setup(void)
 {
 	box = mailbox_new();
-	session = session_open("127.0.0.1:2181", 4000, "", box, 1);
+	session = session_open("127.0.0.1:2181", 4000, "", box, 1, NULL);
 	ck_assert_ptr_nonnull(session);
 }
 
@@ -373,7 +373,7 @@ START_TEST(acl_follows_the_root)
 	expect_acl(&multi, "31 digest:admin:a=, 31 digest:admin:b=, 1 world:anyone");
 	expect_acl(&set, "1 digest:x:y"); /* does not depend on the root's record */
 	session_close(session);
-	session = session_open("127.0.0.1:2181", 4000, "digest:a:b", box, 1);
+	session = session_open("127.0.0.1:2181", 4000, "digest:a:b", box, 1, NULL);
 	expect_acl(&multi, "31 auth:");
 	/* Its changes are counted, not told. */
 	session_set_keys(session, "/zkq", &keys);
@@ -414,14 +414,14 @@ END_TEST
 START_TEST(several_keys)
 {
 	presented[0] = '\0';
-	struct session *other = session_open("127.0.0.1:2181", 4000, "digest:a:b\r\n\ndigest:c:d:e\n", box, 2);
+	struct session *other = session_open("127.0.0.1:2181", 4000, "digest:a:b\r\n\ndigest:c:d:e\n", box, 2, NULL);
 	ck_assert_str_eq(presented, "digest a:b;digest c:d:e;");
 	session_authenticate(other);
 	ck_assert_str_eq(presented, "digest a:b;digest c:d:e;");
 	session_close(other);
 	presented[0] = '\0';
 	refusal = ZSYSTEMERROR;
-	other = session_open("127.0.0.1:2181", 4000, "digest:a:b\ndigest:c:d", box, 2);
+	other = session_open("127.0.0.1:2181", 4000, "digest:a:b\ndigest:c:d", box, 2, NULL);
 	ck_assert_str_eq(presented, "");
 	refusal = ZOK;
 	session_authenticate(other);

@@ -63,8 +63,10 @@ session_free_flight(struct flight *flight)
 }
 
 struct session *
-session_open(const char *servers, int timeout_ms, const char *auth, struct mailbox *box, uint64_t generation)
+session_open(const char *servers, int timeout_ms, const char *auth, struct mailbox *box, uint64_t generation,
+    const struct sasl_callback *sasl)
 {
+	ck_assert_ptr_null(sasl);
 	(void)timeout_ms;
 	(void)auth;
 	ck_assert_ptr_null(session);
@@ -144,6 +146,13 @@ session_believes_connected(struct session *which)
 {
 	(void)which;
 	return believes_connected;
+}
+
+bool
+session_auth_failed(struct session *which)
+{
+	(void)which;
+	return false;
 }
 
 bool
@@ -637,8 +646,9 @@ static void
 resolves(const char *hosts, const char *want)
 {
 	const char *why;
-	char *servers = resolve_hosts(hosts, &why);
+	char *names, *servers = resolve_hosts(hosts, &names, &why);
 
+	free(names);
 	ck_assert_pstr_eq(servers, want);
 	if (want)
 		ck_assert(resolve_is_literal(hosts));
@@ -791,6 +801,7 @@ START_TEST(address_literals)
 	resolves("[::1]", "::1:2181");
 	resolves("::1:5", "::1:5");
 	resolves("fe80::abcd", "fe80::abcd:2181");
+	resolves("tls:zk1:2281", "127.80.232.217:281"); /* as computed by etc/zkq-tunnel */
 	resolves("", NULL);
 	ck_assert(!resolve_is_literal("localhost") && !resolve_is_literal("127.0.0.1,a:1"));
 	ck_assert(resolve_same("a:1,b:2,a:1", "b:2,a:1") && !resolve_same("a:1", "a:1,b:2") &&

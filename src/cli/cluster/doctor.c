@@ -102,7 +102,7 @@ cmd_doctor(int argc, char **argv)
 
 		if (has_string(finding, "code", "NoSession"))
 			code = EXIT_UNAVAILABLE;
-		else if (has_string(finding, "code", "SaslRequired"))
+		else if (has_string(finding, "code", "SaslRequired") || has_string(finding, "code", "KerberosFailed"))
 			code = EXIT_CONFIG;
 		if (settings.json || (settings.quiet && minor))
 			continue;

@@ -59,6 +59,18 @@ const struct option_row connection_options[] = {
 	    .env_instead = "ZKQ_AUTH",
 	    .section = "zookeeper",
 	    .help = "access key file (default: $ZKQ_AUTH, or the files in ~/.config/zkq/keys and /etc/zkq/keys)" },
+	{ .name = "kerberos-service",
+	    .argument = "NAME",
+	    .kind = OPTION_TEXT,
+	    .into = &settings.kerberos_service,
+	    .section = "zookeeper",
+	    .help = "authenticate with Kerberos to this service, usually zookeeper" },
+	{ .name = "kerberos-keytab",
+	    .argument = "FILE",
+	    .kind = OPTION_TEXT,
+	    .into = &settings.kerberos_keytab,
+	    .section = "zookeeper",
+	    .help = "keytab for Kerberos (default: the ticket cache)" },
 	{ .name = "timeout",
 	    .argument = "TIME",
 	    .kind = OPTION_TIME,
@@ -621,6 +633,8 @@ cli_open_handle(struct zkq **handle)
 	const struct zkq_options options = { .hosts = settings.zk,
 		.root = settings.root,
 		.auth_file = settings.auth_file,
+		.kerberos_service = settings.kerberos_service,
+		.kerberos_keytab = settings.kerberos_keytab,
 		.config = settings.config,
 		.session_timeout_ms = settings.session_ms,
 		.timeout_ms = (int)settings.timeout_ms,
@@ -628,7 +642,7 @@ cli_open_handle(struct zkq **handle)
 		.flags = settings.timeout_given ? ZKQ_PROBE_SERVERS : ZKQ_FAIL_FAST,
 		.on_open_tree = strncmp(running->name, "admin", 5) != 0 && !running->reads ? on_open_tree : NULL };
 	/* An offline command needs neither servers nor valid keys, but a handle always connects. Port 1 is unused. */
-	const struct zkq_options local = { .hosts = "127.0.0.1:1", .root = "/zkq", .auth = "" };
+	const struct zkq_options local = { .hosts = "127.0.0.1:1", .root = "/zkq", .auth = "", .kerberos_service = "" };
 
 	return zkq_open(running->local && running->reads ? &local : &options, handle);
 }

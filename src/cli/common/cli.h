@@ -43,7 +43,7 @@ struct command {
 
 /* The values of the options that all commands have. */
 struct settings {
-	const char *zk, *root, *auth_file, *config;
+	const char *zk, *root, *auth_file, *kerberos_service, *kerberos_keytab, *config;
 	int64_t timeout_ms; /* how long to wait for ZooKeeper */
 	bool timeout_given; /* --timeout was given, so it also limits waiting for tasks */
 	int session_ms;     /* the session timeout to request, set by commands; 0 = the library's default */

@@ -46,17 +46,19 @@ static struct {
 static void
 request_cancel(const char *reason)
 {
-	char *argv[16] = { "zkq-cancel", "--quiet", "--reason", (char *)reason, "-z", (char *)settings.zk, "--root",
+	/* --config is needed because the key files are found relative to it. */
+	const char *const optional[][2] = { { "--auth-file", settings.auth_file }, { "--config", settings.config },
+		{ "--kerberos-service", settings.kerberos_service },
+		{ "--kerberos-keytab", settings.kerberos_keytab } };
+	char *argv[20] = { "zkq-cancel", "--quiet", "--reason", (char *)reason, "-z", (char *)settings.zk, "--root",
 		(char *)settings.root };
 	int count = 8;
 
-	if (settings.auth_file) {
-		argv[count++] = "--auth-file";
-		argv[count++] = (char *)settings.auth_file;
-	}
-	if (settings.config) { /* the key files are found relative to it */
-		argv[count++] = "--config";
-		argv[count++] = (char *)settings.config;
+	for (size_t i = 0; i < sizeof optional / sizeof *optional; i++) {
+		if (!optional[i][1])
+			continue;
+		argv[count++] = (char *)optional[i][0];
+		argv[count++] = (char *)optional[i][1];
 	}
 	argv[count++] = "--";
 	argv[count] = state.id;

@@ -45,7 +45,7 @@ describe_cluster(struct zkq_call *call, const struct ping *ping, const json_t *d
 	static const char *const stale[] = { "reason", "message", "leader_host", "candidate_since" };
 	const json_t *leader = json_array_get(dispatchers, 0);
 	json_t *reply = call->reply;
-	char server[64];
+	char server[ZK_SERVER_SIZE];
 
 	for (size_t i = 0; i < sizeof stale / sizeof *stale; i++)
 		json_object_del(reply, stale[i]);

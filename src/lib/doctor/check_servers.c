@@ -67,7 +67,7 @@ check_server(const struct checker *checker, const struct fact_server *server)
 	else if (server->srvr == NOT_SAID)
 		REPORT(checker, LEVEL_WARNING, "ServerSilent", "{server}", "accepts connections, but does not answer",
 		    "see its log: it may be hung, overloaded or in a long garbage collection; or this port belongs "
-		    "to TLS or to another service",
+		    "to TLS (write tls:HOST:PORT; see TLS in zkq-install(7)) or to another service",
 		    .values = { SERVER(server) });
 	else
 		REPORT(checker, LEVEL_OK, "ServerOk", "{server}",
@@ -250,7 +250,10 @@ check_session(const struct checker *checker)
 
 	if (facts->trust == TREE_NEEDS_SASL)
 		REPORT(checker, LEVEL_ERROR, "SaslRequired", "session", "none: " ZK_SASL_MESSAGE,
-		    "see SECURITY in zkq(7)");
+		    "see KERBEROS in zkq-install(7)");
+	else if (facts->kerberos_failed)
+		REPORT(checker, LEVEL_ERROR, "KerberosFailed", "session", "none: {error}",
+		    "see KERBEROS in zkq-install(7)", .values = { TEXT("error", facts->trouble) });
 	else if (!facts->connected)
 		REPORT(checker, LEVEL_ERROR, "NoSession", "session", "none: {error}",
 		    "check the servers above: more than half of them must be running",

@@ -229,7 +229,7 @@ examine_cluster(struct doctor *doctor)
 	struct zkq_call *call = doctor->call;
 	struct zkq *handle = call->handle;
 	struct facts *facts = &doctor->facts;
-	char server[64];
+	char server[ZK_SERVER_SIZE];
 	enum rc rc;
 
 	int error = call_connect(call);
@@ -241,6 +241,7 @@ examine_cluster(struct doctor *doctor)
 	facts->trust = zk_trust(link_zk(handle->link));
 	if (error == ZKQ_EUNREACHABLE || error == ZKQ_ESASL) {
 		facts->trouble = call_connection_state(call);
+		facts->kerberos_failed = handle->kerberos_failed;
 		return ZKQ_OK;
 	}
 	facts->connected = true;

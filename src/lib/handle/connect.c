@@ -9,6 +9,7 @@
 #include <stdio.h>
 
 #include "base/duration.h"
+#include "lib/handle/loop.h"
 #include "zk/four_letter.h"
 
 /* A connection that takes longer than this is probably failing, so the servers are probed, for at most as long. */
@@ -61,8 +62,12 @@ wait_for_session(struct zkq_call *call, int64_t until_ms)
 {
 	int error = ZKQ_OK;
 
-	while (error == ZKQ_OK && !may_start(call) && link_now_ms() < until_ms)
+	while (error == ZKQ_OK && !may_start(call) && link_now_ms() < until_ms) {
+		/* After the first session, this counts as an outage instead: the user or the KDC may recover. */
+		if (call->handle->kerberos_failed && !call->handle->ever_connected)
+			return call_fail(call, ZKQ_ESASL, "ZooKeeper%s", call->handle->trouble);
 		error = call_wait(call, until_ms);
+	}
 	return error;
 }
 
@@ -134,6 +139,5 @@ call_restore_tree_check(struct zkq_call *call)
 		return;
 	handle->any_tree_call = NULL;
 	zk_set_accept(link_zk(handle->link), ZK_ACCEPT_OPEN);
-	for (struct zkq_call *other = handle->running; other; other = other->next)
-		call_wake(other);
+	loop_wake_all(handle);
 }

@@ -30,11 +30,13 @@ struct zkq {
 	/* The connection: */
 	struct link *link;
 	bool connected, ever_connected;
-	int64_t session_id;             /* the session of the last connection */
-	int session_timeout_ms;         /* as negotiated */
-	char trouble[160];              /* why there is no connection, if that is known */
-	int broken;                     /* the error for a tree that the handle refuses to use, or 0 */
-	struct zkq_call *any_tree_call; /* see call_accept_any_tree() */
+	int64_t session_id;                       /* the session of the last connection */
+	int session_timeout_ms;                   /* as negotiated */
+	char *kerberos_service, *kerberos_keytab; /* NULL = not set */
+	bool kerberos_failed;              /* the last attempt to open a session has failed because of Kerberos */
+	char trouble[KERBEROS_ERROR_SIZE]; /* why there is no connection, if that is known */
+	int broken;                        /* the error for a tree that the handle refuses to use, or 0 */
+	struct zkq_call *any_tree_call;    /* see call_accept_any_tree() */
 
 	/* The event loop: */
 	int epoll_fd; /* the link's descriptor, and the sockets of call_poll() */

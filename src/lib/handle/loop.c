@@ -11,8 +11,8 @@
 #include "lib/handle/requests.h"
 #include "lib/handle/submission.h"
 
-static void
-wake_all(struct zkq *handle)
+void
+loop_wake_all(struct zkq *handle)
 {
 	for (struct zkq_call *call = handle->running; call; call = call->next)
 		call_wake(call);
@@ -48,7 +48,7 @@ check_tree(struct zkq *handle)
 		handle->on_open_tree = NULL;
 	}
 	if (handle->broken)
-		wake_all(handle);
+		loop_wake_all(handle);
 }
 
 void
@@ -78,7 +78,7 @@ loop_event(void *context, const struct core_event *event)
 	if (event->kind == EV_CONNECTED)
 		requests_resend(handle);
 	if (event->kind == EV_CONNECTED || event->kind == EV_DISCONNECTED || event->kind == EV_EXPIRED)
-		wake_all(handle);
+		loop_wake_all(handle);
 }
 
 void

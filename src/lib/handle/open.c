@@ -17,6 +17,7 @@
 #include "base/credential.h"
 #include "base/duration.h"
 #include "base/exit_codes.h"
+#include "codec/connect.h"
 #include "core/util/alloc.h"
 #include "lib/handle/cache.h"
 #include "lib/handle/error.h"
@@ -40,6 +41,9 @@ on_state(void *context, enum zk_state state, const char *detail)
 		    detail ? detail : "the credential was refused");
 	else
 		handle->trouble[0] = '\0';
+	handle->kerberos_failed = state == ZK_AUTH_FAILED && handle->kerberos_service;
+	if (handle->kerberos_failed)
+		loop_wake_all(handle);
 }
 
 /* ---- open and close ---- */
@@ -73,6 +77,8 @@ handle_free(struct zkq *handle)
 	free(handle->root);
 	free(handle->chroot);
 	free(handle->auth);
+	free(handle->kerberos_service);
+	free(handle->kerberos_keytab);
 	free(handle->by);
 	free(handle->key_advice);
 	free(handle->connect_string);
@@ -95,12 +101,12 @@ keys_ok(const char *keys)
 	return true;
 }
 
-/* Returns the first that is set of an option, an environment variable and a key of section [zookeeper]. */
+/* Returns the first that is set of an option, an environment variable (or NULL) and a key of section [zookeeper]. */
 static char *
 choose_setting(const char *option, const char *variable, const struct conf *conf, const char *key, const char *preset)
 {
 	const struct conf_value *value = conf_find(conf, "zookeeper", key);
-	const char *text = getenv(variable);
+	const char *text = variable ? getenv(variable) : NULL;
 
 	if (option)
 		return xstrdup(option);
@@ -134,6 +140,17 @@ read_keys(struct zkq *handle, const struct zkq_options *options, const struct co
 	return ZKQ_OK;
 }
 
+static int
+read_kerberos_settings(struct zkq *handle, const struct zkq_options *options, const struct conf *conf)
+{
+	if (options->kerberos_service && !*options->kerberos_service)
+		return ZKQ_OK;
+	handle->kerberos_service = choose_setting(options->kerberos_service, NULL, conf, "kerberos-service", NULL);
+	handle->kerberos_keytab = choose_setting(options->kerberos_keytab, NULL, conf, "kerberos-keytab", NULL);
+	const char *why = handle->kerberos_service ? kerberos_check_service(handle->kerberos_service) : NULL;
+	return why ? error_remember(ZKQ_ECONFIG, "kerberos-service: %s", why) : ZKQ_OK;
+}
+
 /* Takes each setting from the options, the environment or the configuration files, in this order. */
 static int
 configure(struct zkq *handle, const struct zkq_options *options)
@@ -155,6 +172,8 @@ configure(struct zkq *handle, const struct zkq_options *options)
 		error = error_remember(ZKQ_ECONFIG, "%s:%d: invalid timeout", timeout->file, timeout->line);
 	if (error == ZKQ_OK)
 		error = read_keys(handle, options, &conf, location.directories);
+	if (error == ZKQ_OK)
+		error = read_kerberos_settings(handle, options, &conf);
 	conf_free(&conf);
 	conf_location_free(&location);
 	return error;
@@ -175,8 +194,10 @@ open_link(struct zkq *handle)
 		sizeof root))
 		return error_remember(ZKQ_ECONFIG,
 		    "cannot use servers '%.80s' with root '%.80s': they must be host[:port],...[/chroot] "
-		    "and a path such as /zkq, not below /zookeeper",
-		    handle->connect_string, handle->relative_root);
+		    "and a path such as /zkq, not below /zookeeper%s",
+		    handle->connect_string, handle->relative_root,
+		    strstr(handle->connect_string, TLS_PREFIX) ? "; with TLS, write every server as tls:host:port"
+							       : "");
 	handle->hosts = xstrdup(hosts);
 	handle->root = xstrdup(root);
 	handle->chroot = xasprintf("%.*s", (int)(strlen(root) - strlen(handle->relative_root)), root);
@@ -184,6 +205,8 @@ open_link(struct zkq *handle)
 	if (handle->epoll_fd >= 0 && getrandom(seeds, sizeof seeds, 0) == sizeof seeds) {
 		const struct zk_conf conf = { .hosts = hosts,
 			.auth = handle->auth,
+			.kerberos_service = handle->kerberos_service,
+			.kerberos_keytab = handle->kerberos_keytab,
 			.accept = handle->flags & ZKQ_ANY_TREE ? ZK_ACCEPT_ANY : ZK_ACCEPT_OPEN,
 			.seed = seeds[1],
 			.session_timeout_ms = handle->asked_timeout_ms };
