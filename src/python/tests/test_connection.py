@@ -127,6 +127,14 @@ def test_wait_continues_after_a_broken_connection(cluster, caplog, until):
         assert task.wait().ok and "trying to reconnect" in caplog.text
 
 
+def test_wait_needs_no_reply_after_the_last_item(cluster, monkeypatch):
+    task = zkq.Client().submit(["true"]).wait()
+    put = zkq._transport.Call.put
+    lost = {"schema": "zkq.error/1", "error": {"code": "Unreachable", "message": "the connection broke"}}
+    monkeypatch.setattr(zkq._transport.Call, "put", lambda call, item: put(call, lost if "schema" in item else item))
+    assert task.wait().ok
+
+
 def test_stopping_server_counts_as_unreachable(cluster, tmp_path):
     command = ["zkq-web", "--http-address=127.0.0.1:0", f"--link-key-file={tmp_path}/key"]
     with subprocess.Popen(command, stdout=subprocess.PIPE, text=True) as server:

@@ -64,7 +64,8 @@ def test_threads_share_a_client(client):
 def test_fork(script, url):
     process = script(
         """
-        import os, sys, zkq
+        import os, sys, warnings, zkq
+        warnings.filterwarnings("ignore", ".*multi-threaded")  # from Python 3.12 on
         client = zkq.Client(sys.argv[1] or None)
         executor = zkq.Executor(client=client)
         held = client.submit(["echo", "held"], hold=True)

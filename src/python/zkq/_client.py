@@ -195,6 +195,8 @@ class Client:
                 if ids:
                     raise NotFound(f"{min(ids)}: no such task")
             except (Unreachable, Timeout) as error:
+                if not ids:  # only the reply was missing
+                    return
                 remaining = RECONNECT_DELAY_S if deadline is None else deadline - time.monotonic()
                 if remaining <= 0:
                     raise Timeout(f"task {min(ids)} has not ended within {timeout:g} s; it continues") from None
