@@ -69,6 +69,7 @@ EXCEPTIONS = {  # page, begin of the sample: why it is not run
     ("zkq-jobs.7", "$ zkq run --all-workers"): "needs workers with a role; rolling.py runs it",
     ("zkq-notify.1", "zkq run -Q render"): "needs a mail server; notify.py has one",
     ("zkq-notify.1", "zkq show --name=notify"): "needs a notification that has failed; notify.py has one",
+    ("zkq-python.7", ""): "src/python/tests/test_package.py runs these examples",
     ("zkq-worker.8", "image-command = "): "needs a container runtime; containers.py uses these commands",
     ("zkq-worker.8", "usermod "): "changes the users of the machine",
     ("zkq-worker.8", "sh zkq-scaler"): "never ends; scaling.py runs it",
