@@ -48,7 +48,7 @@ class Tasks(unittest.TestCase):
     def test_converter(self, site):
         """With --all, the list of files is too long for the job's result, so the retry reads the members' results."""
         count = 2000 if stories.OPTIONS.all else 50
-        site.replacements.update({"1998": str(count - 2), "2000": str(count)})
+        site.replacements["1,998 done"] = "%s done" % format(count - 2, ",")
         site.workers("node07", "node08")
         log, names = site.share("log"), ["%04d" % number for number in range(1, count + 1)]
         names[-1] += " it's $(late)"
@@ -62,7 +62,7 @@ class Tasks(unittest.TestCase):
         self.assertEqual(len(glob.glob(site.srv + "/mp3/*.mp3")), count - 2)
         for name in ("0017", "0042"):
             write("%s/audio/%s.wav" % (site.srv, name), name + "\n")
-        site.run()
+        site.run_text(site.take().replace("2000", str(count)))
         self.assertEqual([read("%s/mp3/%s.mp3" % (site.srv, name)) for name in names], ["mp3 of %s\n" % name for name in names])
         self.assertEqual(len(read(log + "/calls").splitlines()), count + 2)
 
@@ -289,9 +289,10 @@ class Clients(unittest.TestCase):
         require("javac")
         site.workers("node07")
         desk = site.desk
-        desk.environment.update(URL=desk.web_url(), KEY=KEY)
+        site.replacements["http://127.0.0.1:8642"] = desk.web_url()
         site.save()
         site.run()
+        desk.environment.update(URL=desk.web_url(), KEY=KEY)
         write(desk.home + "/task.json", '{"argv":["sh","-c","exit 3"],"env":{"state":"done"},"start_in":0.5}')
         code, output = desk.bash("java Submit.java task.json")
         self.assertEqual((code, output.split("\n")[1]), (1, "failed, exit code 3"))
@@ -323,7 +324,7 @@ class Operations(unittest.TestCase):
     @recipe("A pool that scales to zero")
     def test_scale_to_zero(self, site):
         _, *pool = site.workers("node07", "burst-1", "burst-2")
-        site.replacements["idle-exit = 5m"] = "idle-exit = 1s"
+        site.replacements["idle-exit = 5m"] = "idle-exit = 2s"
         site.desk.environment["INTERVAL"] = "0.2"
         site.configure(*pool)
         site.run(*pool)
