@@ -13,12 +13,12 @@ _zkq_own()
 	case $1 in
 	submit) echo "$task $start $job --stream= --wait --follow --hold --dry-run" ;;
 	run) echo "$task $start $job --no-stdin --tag --keep-order" ;;
-	status) echo "$choice --all --failed --count= --watch" ;;
+	status) echo "$choice --all --failed --count= --watch --outcome" ;;
 	show) echo "$choice --short" ;;
 	explain) echo "$choice" ;;
 	wait) echo "$choice --any --progress" ;;
 	migrate) echo "$choice --to= --anywhere --wait" ;;
-	cancel) echo "$choice --reason= --signal= --dry-run --yes" ;;
+	cancel) echo "$choice --reason= --signal= --no-wait --dry-run --yes" ;;
 	hold) echo "$choice --reason=" ;;
 	release | results) echo "$choice" ;;
 	retry) echo "$choice --failed --reason-contains= --again --no-deps --unsigned" ;;

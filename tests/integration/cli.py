@@ -522,6 +522,10 @@ def cancelling():
            out="default.1.bbbbbbbbbbbb  already FAILED (exit 2)\n")
     expect("cancel: no dispatcher", run(["cancel", "default.1.iiiiiiiiiiii"]), 75,
            out="default.1.iiiiiiiiiiii  requested; takes effect when a dispatcher is back\n")
+    expect("cancel --no-wait", run(["cancel", "--no-wait", "default.1.iiiiiiiiiiii"]), 0,
+           out="default.1.iiiiiiiiiiii  requested\n")
+    expect("cancel --no-wait: ended", run(["cancel", "--no-wait", "default.1.bbbbbbbbbbbb"]), 1,
+           out="default.1.bbbbbbbbbbbb  already FAILED (exit 2)\n")
     expect("cancel: unknown", run(["cancel", "default.1.zzzzzzzzzzzz"]), 1, out="", err_has="no such task")
     expect("cancel: a mixture", run(["cancel", "default.1.zzzzzzzzzzzz", "default.1.iiiiiiiiiiii",
                                      "default.1.eeeeeeeeeeee"]), 75)
@@ -745,6 +749,12 @@ def listing():
     expect("status, cut between characters", done, 0, out_has="exit 1: " + 60 * "\u20ac")
     if b"\\x" in done.stdout:
         failures.append("status cuts a character: %r" % done.stdout)
+    for word, tokens in ("success", "a"), ("failed", "befgj"), ("running", "hi"):
+        for token in tokens:
+            expect("status --outcome", run(["status", "--outcome", "default.1." + token * 12]), 0, out=word + "\n")
+    expect("status --outcome: unknown", run(["status", "--outcome", "default.1.zzzzzzzzzzzz"]), 1, out="",
+           err_has="no such task")
+    expect("status --outcome: no id", run(["status", "--outcome"]), 64, out="", err_has="exactly one id")
     expect("status --failed", run(["status", "--failed", "-q"]), 0, out_has=["default.1.bbbbbbbbbbbb",
         "default.1.gggggggggggg"])
     expect("status -s", run(["status", "-q", "--no-header", "-s", "LOST,dead", "-a"]), 0,

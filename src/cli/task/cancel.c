@@ -11,7 +11,7 @@
 #include "cli/common/task_view.h"
 
 static const char *reason, *signal_name;
-static bool dry_run, yes;
+static bool no_wait, dry_run, yes;
 
 static const struct option_row options[] = {
 	SELECTOR_ROWS,
@@ -25,6 +25,7 @@ static const struct option_row options[] = {
 	    .kind = OPTION_TEXT,
 	    .into = &signal_name,
 	    .help = "only send this signal to running tasks: USR1" },
+	{ .name = "no-wait", .kind = OPTION_FLAG, .into = &no_wait, .help = "do not wait for the tasks to end" },
 	{ .name = "dry-run", .kind = OPTION_FLAG, .into = &dry_run, .help = "list the tasks, and change nothing" },
 	{ .letter = 'y', .name = "yes", .kind = OPTION_FLAG, .into = &yes, .help = "do not ask for confirmation" },
 	{ 0 },
@@ -71,6 +72,8 @@ cmd_cancel(int argc, char **argv)
 
 	if (signal_name && reason)
 		return cli_usage("--reason has no effect with --signal, which does not end the task");
+	if (signal_name && no_wait)
+		return cli_usage("--no-wait has no effect with --signal, which does not wait for the task to end");
 	choice.members |= signal_name != NULL;
 	/* The confirmation must count only the tasks that would be signalled. */
 	if (signal_name && argc == 0 && selector_has_filter() && !choice.states)
@@ -79,6 +82,8 @@ cmd_cancel(int argc, char **argv)
 	put_string(request, "signal", signal_name);
 	put_string(request, "reason", reason);
 	put_bool(request, "dry_run", dry_run);
+	if (no_wait)
+		put_bool(request, "no_wait", true);
 	/* The text output shows only the state of each result, so the details are needed only with --json. */
 	if (!signal_name)
 		put_bool(request, "brief", !settings.json);
@@ -90,7 +95,7 @@ const struct command command_cancel = {
 	.about = "cancel waiting or running tasks",
 	.usage = "zkq cancel [OPTIONS] ID...\n"
 		 "zkq cancel [OPTIONS] [-Q QUEUE] [--name=PATTERN] [-s STATE] [-u USER]",
-	.everyday = "Options: reason signal dry-run yes\n"
+	.everyday = "Options: reason signal no-wait dry-run yes\n"
 		    "Selection: queue name state",
 	.examples = "zkq cancel last\n"
 		    "zkq cancel --queue=render --name='frame-*'",

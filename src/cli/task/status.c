@@ -13,6 +13,7 @@
 #include "base/output.h"
 #include "base/timestamp.h"
 #include "cli/common/selector.h"
+#include "cli/common/task_detail.h"
 #include "cli/common/task_view.h"
 #include "cli/cron/cron.h"
 
@@ -21,7 +22,7 @@
 #define FAILURE_LINES 5
 #define CLEAR_SCREEN "\x1b[H\x1b[2J"
 
-static bool all;
+static bool all, outcome;
 static int count;
 static int64_t watch_ms;
 
@@ -49,6 +50,10 @@ static const struct option_row options[] = {
 	    .min = 100,
 	    .max = 86400000,
 	    .help = "refresh every TIME (default: 2s)" },
+	{ .name = "outcome",
+	    .kind = OPTION_FLAG,
+	    .into = &outcome,
+	    .help = "print one word for the task: running, success or failed" },
 	{ 0 },
 };
 
@@ -385,9 +390,31 @@ choose_scope(bool has_ids)
 	return all || has_ids || choice.schedule || choice.since || choice.until ? "all" : "live";
 }
 
+static void
+print_outcome(const json_t *task, bool first)
+{
+	if (task_has_ended(task))
+		puts(has_string(task, "state", "done") ? "success" : "failed");
+	else
+		puts("running");
+}
+
+/* Accepts one id only, because the words of several tasks could not be matched with their ids if one were unknown. */
+static int
+show_outcome(int argc, char **argv)
+{
+	if (argc != 1 || strcmp(argv[0], "-") == 0 || selector_has_filter())
+		return cli_usage("--outcome requires exactly one id, and no options that select tasks");
+	if (watch_ms || settings.json || settings.fields)
+		return cli_usage("--outcome cannot be combined with --watch, --json or --output");
+	return task_query("task.get", argv, print_outcome);
+}
+
 static int
 cmd_status(int argc, char **argv)
 {
+	if (outcome)
+		return show_outcome(argc, argv);
 	struct view view = { .named = argc > 0 };
 	json_t *request = json_object(), *reply;
 	int code = selector_request(argv, request);

@@ -711,10 +711,11 @@ on_answer(void *context, const struct answer *answer)
 	} else if (answer->kind == ANSWER_REQUESTED) {
 		target->stage = STAGE_REQUESTED;
 		memcpy(target->request, answer->request, sizeof target->request);
-		if (change->wait == NO_WAIT)
-			finish(change, target,
-			    (struct task_verdict){ .message = arena_printf(&change->call->arena, "will move to %s",
-						       change->work.ids.to) });
+		if (change->wait != NO_WAIT)
+			return;
+		const char *to = change->work.ids.to;
+		const char *message = to ? arena_printf(&change->call->arena, "will move to %s", to) : "requested";
+		finish(change, target, (struct task_verdict){ .message = message });
 	} else if (answer->kind == ANSWER_MOVED) {
 		target->stage = STAGE_UNBOUND;
 		change->unbound++;
@@ -974,6 +975,8 @@ cancel_tasks(struct zkq_call *call, const json_t *request)
 
 	if (get_bool(request, "brief"))
 		change.wait = CALL_CANCELLED;
+	if (get_bool(request, "no_wait"))
+		change.wait = NO_WAIT;
 	return run_change(&change, NULL, get_bool(request, "dry_run") ? check_cancel : NULL);
 }
 
@@ -1077,6 +1080,7 @@ const struct method method_task_cancel = {
 		SELECTOR_PARAMS,
 		{ "reason", PARAM_STRING, .check = check_remark },
 		{ "brief", .type = PARAM_BOOLEAN },
+		{ "no_wait", .type = PARAM_BOOLEAN },
 		{ "dry_run", .type = PARAM_BOOLEAN },
 		{ 0 },
 	    },
