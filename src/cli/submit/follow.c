@@ -25,6 +25,7 @@
 #define NAMES_SHOWN 5        /* the number of received files that are listed by name */
 #define REASON_DELAY_MS 3000 /* after this time, print why the task has not started */
 #define KILL_GRACE_MS 30000  /* the default kill grace of a task */
+#define SUBMIT_GRACE_S 2     /* how long a signal waits for the id of a task that is being submitted */
 
 static struct {
 	char id[ZKQ_ID_SIZE];
@@ -32,6 +33,7 @@ static struct {
 	bool owner;
 	bool service; /* the task restarts whenever it ends, so the output of all attempts is shown */
 	volatile sig_atomic_t interrupted; /* the signal because of which the task is being cancelled */
+	volatile sig_atomic_t deferred;    /* a signal that arrived during the submission */
 	unsigned cancel_s;                 /* how long a cancel may take */
 	bool mixed;                        /* standard output also holds the output of an earlier attempt */
 	json_t *awaited;                   /* the ids for follow_waiting() */
@@ -107,18 +109,34 @@ on_signal(int signal_number)
 	errno = saved;
 }
 
+/* Handles SIGINT, SIGTERM and SIGALRM while the task is being submitted. */
 static void
-catch_signals(void)
+on_early_signal(int signal_number)
 {
-	struct sigaction action = { .sa_handler = on_signal, .sa_flags = SA_RESTART };
+	if (state.deferred)
+		_exit(EXIT_SIGNAL + state.deferred);
+	state.deferred = signal_number;
+	alarm(SUBMIT_GRACE_S);
+}
+
+static void
+catch_signals(void (*on_interrupt)(int), void (*on_timeout)(int))
+{
+	struct sigaction action = { .sa_handler = on_interrupt, .sa_flags = SA_RESTART };
 
 	sigemptyset(&action.sa_mask);
 	sigaddset(&action.sa_mask, SIGINT);
 	sigaddset(&action.sa_mask, SIGTERM);
 	sigaction(SIGINT, &action, NULL);
 	sigaction(SIGTERM, &action, NULL);
-	action.sa_handler = on_alarm;
+	action.sa_handler = on_timeout;
 	sigaction(SIGALRM, &action, NULL);
+}
+
+void
+follow_defer_signals(void)
+{
+	catch_signals(on_early_signal, on_early_signal);
 }
 
 /* ---- messages ---- */
@@ -223,7 +241,9 @@ follow_begin(const char *id, const char *noun, bool owner, const json_t *task)
 	state.owner = owner;
 	state.cancel_s = cancel_s < INT_MAX ? (unsigned)cancel_s : INT_MAX;
 	output_stream_begin(false);
-	catch_signals();
+	catch_signals(on_signal, on_alarm);
+	if (state.deferred)
+		raise(state.deferred);
 	follow_waiting(ids);
 	json_decref(ids);
 }
@@ -355,6 +375,10 @@ report_result(const json_t *task)
 		cli_print_item("task.wait", task);
 	follow_warn_of_orphans(task);
 	follow_report_end(task);
+	/* Even with --quiet: neither the output nor the exit code shows that zkq has stopped the command. */
+	if (settings.quiet && state.owner && !state.interrupted && !has_string(task, "state", "done") &&
+	    !has_string(task, "state", "failed"))
+		print_end(task, NULL, false);
 	/* A local command that is interrupted exits with the code of the signal, too. */
 	if (state.interrupted && task_exit_code(task) == EXIT_ZKQ_ERROR && has_string(task, "state", "cancelled"))
 		return EXIT_SIGNAL + state.interrupted;

@@ -22,6 +22,12 @@ int follow_task(const char *id, bool output, bool owner, const json_t *task);
  */
 void follow_waiting(json_t *ids);
 
+/*
+ * Call before submitting a task that Ctrl-C is to cancel. SIGINT and SIGTERM then wait for follow_task(), which knows
+ * the id. The process exits on a second signal, or if the submission takes more than a moment.
+ */
+void follow_defer_signals(void);
+
 /* The following functions are the steps of follow_task(), exported for jobs. */
 
 /* Installs the signal handlers. noun is "task" or "job", and must stay valid. */

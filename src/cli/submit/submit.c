@@ -291,6 +291,8 @@ submit_task(json_t *task, enum submit_then then)
 	json_t *request = json_pack("{ss s[O] sb sb}", "queue", task_options_queue(), "tasks", task, "hold", hold,
 	    "dry_run", then == SUBMIT_DRY);
 
+	if (then == SUBMIT_RUN)
+		follow_defer_signals();
 	if (cli_try("task.submit", request, NULL, NULL, &reply) != ZKQ_OK)
 		return report_failure(task, reply, task_options_report);
 	submit_print_warnings(reply);
