@@ -364,6 +364,7 @@ struct queue_count {
 	const char *queue;
 	uint64_t done, failed; /* totals for the incarnation; failed = any end other than done */
 	uint64_t cancelled;    /* the part of failed that was cancelled */
+	uint64_t dead;         /* the part of failed that became a dead letter */
 };
 
 /*

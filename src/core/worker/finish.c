@@ -200,7 +200,7 @@ finish_resolve(const struct finish *finish, struct resolved *resolved)
 		else
 			resolved_add(resolved, n, n);
 		if (claim->leave == LEAVE_DONE || claim->leave == LEAVE_DEAD)
-			resolved_count(resolved, claim->node.queue, claim->outcome.state);
+			resolved_count(resolved, claim->node.queue, claim->outcome.state, claim->leave == LEAVE_DEAD);
 	}
 }
 
