@@ -1,6 +1,7 @@
 # zkq-alerts.yml: alerting rules for Prometheus; see METRICS in zkq-dispatcher(8) and zkq-worker(8).
 #
 # The rules require scraping every dispatcher and worker. Cluster-wide metrics come from the leader, with its instance label.
+# zkq-prometheus.yml is a matching scrape configuration.
 groups:
   - name: zkq
     rules:
@@ -28,6 +29,14 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} has no connection to ZooKeeper."
 
+      # A daemon whose main loop hangs fails its scrapes, too.
+      - alert: ZkqDaemonDown
+        expr: up{job="zkq"} == 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} cannot be scraped."
+
       - alert: ZkqNoWorker
         expr: zkq_workers{state="up"} == 0
         for: 5m
@@ -35,12 +44,12 @@ groups:
         annotations:
           summary: No worker is up.
 
+      # A worker counts as lost only until its tasks are reassigned, by default for 30 seconds.
       - alert: ZkqWorkerLost
-        expr: zkq_workers{state="lost"} > 0
-        for: 1m
+        expr: max_over_time(zkq_workers{state="lost"}[15m]) > 0
         labels: {severity: warning}
         annotations:
-          summary: "{{ $value }} workers have lost their ZooKeeper sessions; their tasks will be reassigned."
+          summary: "{{ $value }} workers have lost their ZooKeeper sessions in the last 15 minutes."
 
       - alert: ZkqWorkerFenced
         expr: increase(zkq_worker_self_fenced_total[15m]) > 0
@@ -69,8 +78,9 @@ groups:
         annotations:
           summary: "{{ $value }} tasks cannot be read, moved or deleted."
 
+      # The counter of elections would miss a leader that crashes repeatedly, because each new process counts from 0.
       - alert: ZkqLeaderChanges
-        expr: sum(increase(zkq_dispatcher_elections_total{result="won"}[1h])) > 5
+        expr: changes(max(zkq_dispatcher_leader_epoch)[1h:]) > 5
         labels: {severity: warning}
         annotations:
           summary: The leader has changed more than 5 times within an hour.
