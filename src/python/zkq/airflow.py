@@ -1,0 +1,153 @@
+# SPDX-License-Identifier: Apache-2.0
+"""ZkqOperator: an operator for Airflow 3 that runs a command as a zkq task; see zkq-workflows(7).
+
+Airflow keeps no state between the tries of a task instance, so the state is kept in zkq. The zkq tasks of an instance
+have the idempotency keys PREFIX/1, PREFIX/2 and so on, and their names end with the number of the try that submitted
+them. Each try submits these keys in order until it reaches a task that it can use: a new one, one that is still live,
+or one that has succeeded without Airflow noticing. A key is submitted only after the task of the previous key has
+ended, so an instance never has two live tasks.
+"""
+from __future__ import annotations
+
+import codecs
+import itertools
+import re
+from datetime import datetime
+from typing import Any, Mapping
+
+from airflow.sdk import BaseOperator, Connection, Context
+
+from ._client import Client
+from ._definition import Command
+from ._errors import Conflict, NotFound, OutputIncomplete
+from ._task import Task
+
+__all__ = ["ZkqOperator"]
+
+# A task name has at most 128 bytes. This many are left for the ids of the DAG and the task.
+NAME_MAX = 100
+# Output without line breaks is logged in pieces of about this many characters.
+LINE_MAX = 65536
+
+
+class ZkqOperator(BaseOperator):
+    """Run a command on a zkq cluster, and copy its output to the task log.
+
+    The operator returns what the command has written to $ZKQ_RESULT_FILE, if anything. The XCom "zkq_id" has the id of
+    the zkq task. command, env, zkq_queue and task_options are templated.
+
+    Args:
+        command: a list of arguments, or a string for /bin/sh.
+        env: environment variables for the command.
+        zkq_queue: the zkq queue. The argument queue belongs to Airflow.
+        task_options: further options of Client.submit(), such as {"cpus": 4, "mem": "8G"}.
+        conn_id: an Airflow connection whose extra field has the arguments of zkq.Client. By default, the settings of
+            the zkq command are used.
+        key_prefix: distinguishes Airflow installations that run DAGs with the same ids in one zkq queue.
+    """
+
+    template_fields = ("command", "env", "zkq_queue", "task_options")
+    template_fields_renderers = {"env": "json", "task_options": "json"}
+
+    def __init__(
+        self,
+        *,
+        command: Command,
+        env: Mapping[str, str] | None = None,
+        zkq_queue: str = "default",
+        task_options: Mapping[str, Any] | None = None,
+        conn_id: str | None = None,
+        key_prefix: str = "airflow",
+        **options: Any,
+    ) -> None:
+        super().__init__(**options)
+        self.command = command
+        self.env = env
+        self.zkq_queue = zkq_queue
+        self.task_options = task_options
+        self.conn_id = conn_id
+        self.key_prefix = key_prefix
+        self._settings: dict[str, Any] = {}
+        self._zkq_id: str | None = None
+        self._killed = False
+
+    def execute(self, context: Context) -> str | None:
+        """Find or submit the zkq task, and wait for it. Raise TaskFailed unless it succeeds."""
+        if reserved := {"name", "key", "idempotency_key", "queue"} & set(self.task_options or ()):
+            raise ValueError(f"task_options must not contain {', '.join(sorted(reserved))}, which the operator sets")
+        self._settings = Connection.get(self.conn_id).extra_dejson if self.conn_id else {}
+        with Client(**self._settings) as client:
+            task = self._find_or_submit(client, context)
+            self._zkq_id = task.id
+            if self._killed:
+                self.on_kill()
+            context["ti"].xcom_push("zkq_id", task.id)
+            self._log_output(task)
+            result = task.wait(check=True).result
+        return None if result is None else result.decode(errors="replace").rstrip("\n")
+
+    def on_kill(self) -> None:
+        """Cancel the zkq task."""
+        self._killed = True
+        if self._zkq_id:
+            # This is a signal handler, which may have interrupted a call of the other client.
+            with Client(**self._settings) as client:
+                client.task(self._zkq_id).cancel("stopped by Airflow", wait=False)
+
+    def _find_or_submit(self, client: Client, context: Context) -> Task:
+        instance = context["ti"]
+        prefix = f"{self.key_prefix}/{instance.dag_id}/{instance.run_id}/{instance.task_id}/{instance.map_index}"
+        name = f"{instance.dag_id}.{instance.task_id}".encode()[-NAME_MAX:].decode(errors="ignore")
+        options = {"env": self.env, **(self.task_options or {}), "name": f"{name}#{instance.try_number}"}
+        keys = (f"{prefix}/{number}" for number in itertools.count(1))
+        while True:
+            try:
+                task = client.submit(self.command, shell=isinstance(self.command, str), queue=self.zkq_queue,
+                                     key=next(keys), **options)
+                if not task.existed:
+                    self.log.info("Submitted zkq task %s", task.id)
+                    return task
+                task_id = task.id
+            except Conflict as error:
+                # The key belongs to an earlier try, whose task has another name.
+                owner = re.search(r"task (\S+) has this key", str(error))
+                if not owner:
+                    raise
+                task_id = owner[1]
+            try:
+                task = client.task(task_id)
+            except NotFound:
+                continue  # retention has removed the result
+            if task.state == "stopping" or task.info.get("reason_code") == "Cancelling":
+                self.log.info("Waiting for the end of zkq task %s, which is being stopped", task.id)
+                task.wait()
+            if not task.ended or self._is_unnoticed_success(task, context):
+                self.log.info("Found zkq task %s of an earlier try; its state is %s", task.id, task.state)
+                return task
+
+    def _is_unnoticed_success(self, task: Task, context: Context) -> bool:
+        """Whether an earlier try of this DAG run submitted the successful task, and nobody has cleared it since."""
+        if not task.ok:
+            return False
+        instance = context["ti"]
+        # Clearing an instance sets max_tries to the number of its past tries plus retries.
+        first_try = instance.max_tries - (self.retries or 0) + 1
+        submitting_try = int(str(task.name).rpartition("#")[2])
+        # A DAG run that was deleted and created again has the same id.
+        ended = datetime.fromisoformat(task.info["ended"].replace("Z", "+00:00"))
+        return bool(first_try <= submitting_try < instance.try_number and ended >= context["dag_run"].start_date)
+
+    def _log_output(self, task: Task) -> None:
+        decoder, rest = codecs.getincrementaldecoder("utf-8")("replace"), ""
+        try:
+            for piece in task.follow():
+                *lines, rest = (rest + decoder.decode(piece)).split("\n")
+                if len(rest) >= LINE_MAX:
+                    lines, rest = [*lines, rest], ""
+                for line in lines:
+                    self.log.info("%s", line)
+        except OutputIncomplete as error:
+            # Missing output is no reason to run a successful command again.
+            self.log.warning("%s", error)
+        if rest:
+            self.log.info("%s", rest)
