@@ -1,4 +1,4 @@
-# Configuration, systemd units, shell completion, monitoring rules and packaging.
+# Configuration, systemd units, shell completion, monitoring, adapters for workflow tools, and packaging.
 EXTRA_DIST += \
 	%D%/demo \
 	%D%/package \
@@ -12,8 +12,15 @@ EXTRA_DIST += \
 	%D%/systemd/zkq.sysusers \
 	%D%/systemd/zkq.tmpfiles
 
-dist_doc_DATA += %D%/monitoring/zkq-alerts.yml
+dist_doc_DATA += %D%/monitoring/zkq-alerts.yml %D%/monitoring/zkq-dashboard.json %D%/monitoring/zkq-prometheus.yml
 dist_pkgdata_SCRIPTS = %D%/containers/run-apptainer %D%/containers/run-podman %D%/zkq-tunnel
+dist_bin_SCRIPTS = %D%/workflows/zkq-sh
+snakemakedir = $(pkgdatadir)/snakemake
+dist_snakemake_DATA = %D%/workflows/snakemake/config.yaml %D%/workflows/snakemake/zkq-snakemake-job
+dist_snakemake_SCRIPTS = \
+	%D%/workflows/snakemake/zkq-snakemake-cancel \
+	%D%/workflows/snakemake/zkq-snakemake-status \
+	%D%/workflows/snakemake/zkq-snakemake-submit
 exampledir = $(docdir)/examples
 dist_example_DATA = %D%/examples/zkq-scaler %D%/zkq.conf
 

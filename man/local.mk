@@ -40,6 +40,7 @@ dist_man_MANS = \
 	%D%/zkq-install.7 \
 	%D%/zkq-jobs.7 \
 	%D%/zkq-python.7 \
+	%D%/zkq-workflows.7 \
 	%D%/zkq-znodes.7 \
 	%D%/zkq.1 \
 	%D%/zkq.3 \

@@ -8,6 +8,7 @@ EXTRA_DIST += \
 	%D%/RESULTS.md \
 	%D%/acls.py \
 	%D%/admin.py \
+	%D%/alerts.yml \
 	%D%/api.py \
 	%D%/arrays.py \
 	%D%/badinput.py \
@@ -68,6 +69,7 @@ EXTRA_DIST += \
 	%D%/lease.py \
 	%D%/logs.py \
 	%D%/logtest.py \
+	%D%/monitoring.py \
 	%D%/notify.py \
 	%D%/orphans.py \
 	%D%/outage.py \
@@ -99,5 +101,7 @@ EXTRA_DIST += \
 	%D%/versions.py \
 	%D%/views.py \
 	%D%/web.py \
+	%D%/workflows.py \
+	%D%/workflowspy.py \
 	%D%/zkserver.py \
 	%D%/zkservertest.py

@@ -74,6 +74,7 @@ EXCEPTIONS = {  # page, begin of the sample: why it is not run
     ("zkq-worker.8", "usermod "): "changes the users of the machine",
     ("zkq-worker.8", "sh zkq-scaler"): "never ends; scaling.py runs it",
     ("zkq-worker.8", "zkq-worker   "): DRAWING,
+    ("zkq-workflows.7", ""): "needs the workflow tools; workflows.py and workflowspy.py run these examples",
     ("zkq-znodes.7", '"keys":'): NOTATION,
     ("zkq-znodes.7", "R      "): DRAWING,
     ("zkq-znodes.7", "          submit"): DRAWING,

@@ -1,0 +1,279 @@
+# SPDX-License-Identifier: Apache-2.0
+"""zkq-workflows(7) with the real Dask and Airflow. The stage "workflows" of tests/run installs them.
+
+ZKQ_TEST_TOOLS names a Python environment that has dask-jobqueue and Airflow 3.
+"""
+import glob
+import json
+import os
+import signal
+import textwrap
+import unittest
+import urllib.request
+
+import stories
+import web
+import workflows
+from stories import Ledger
+from workflows import example
+from zkserver import free_port
+
+PREFIX = os.environ.get("ZKQ_TEST_TOOLS", "")
+
+
+@stories.slow
+@unittest.skipUnless(PREFIX, "ZKQ_TEST_TOOLS is not set; use 'sh tests/run workflows'")
+class PythonWorkflow(workflows.Workflow):
+    def setUp(self):
+        super().setUp()
+        self.environment.update(PATH="%s/bin:%s" % (PREFIX, self.environment["PATH"]), HOME=self.cluster.folder,
+                                PYTHONPATH=stories.OPTIONS.build + "/python")
+
+
+class Dask(PythonWorkflow):
+    PROLOGUE = """\
+import os, signal, subprocess, time
+import distributed, zkq
+from zkq.dask import ZkqCluster
+
+def start(**options):
+    cluster = ZkqCluster(cores=1, memory="1GiB", **options)
+    return cluster, distributed.Client(cluster)
+
+def wait(condition):
+    while not condition():
+        time.sleep(0.1)
+
+def workers(client):
+    return client.run(lambda: (os.environ["ZKQ_ID"], int(os.environ["ZKQ_ATTEMPT"]), os.getpid(), os.getppid()))
+
+def slow_square(x):
+    time.sleep(0.05)
+    return x * x
+
+tasks = zkq.Client()
+"""
+
+    def setUp(self):
+        super().setUp()
+        os.makedirs(self.cluster.folder + "/.config/dask")
+        self.write("../.config/dask/test.json", json.dumps({
+            "distributed": {"deploy": {"lost-worker-timeout": "10m"}},     # a restart is slow on a loaded machine
+            "jobqueue": {"zkq": {"scheduler-options": {"host": "127.0.0.1", "dashboard_address": "127.0.0.1:0"},
+                                 "local-directory": self.cluster.folder, "worker-extra-args": ["--no-dashboard"]}}}))
+
+    def python(self, program):
+        self.write("program.py", self.PROLOGUE + textwrap.dedent(program))
+        return self.start("python", "program.py")
+
+    def test_example(self):
+        self.write("program.py", example("from dask.distributed"))
+        self.assertIn("328350\n", self.finish(self.start("python", "program.py"), 0))
+        self.assertEqual((len(self.tasks()), self.cluster.live()), (2, []))
+
+    def test_scale_and_adapt(self):
+        output = self.finish(self.python("""
+            cluster, client = start(walltime="01:30:00", task_options={"env": {"COLOUR": "red"}})
+            cluster.scale(5)
+            client.wait_for_workers(4)
+            wait(lambda: len(tasks.tasks()) == 5)
+            task = tasks.task(tasks.tasks()[0].id).info["task"]
+            assert (task["time_limit"], task["resources"]) == (5400, {"mem": 1 << 30}), task
+            assert client.submit(os.getenv, "COLOUR").result() == "red"
+            assert isinstance(client.submit(divmod, 1, 0).exception(), ZeroDivisionError)
+            cluster.scale(0)
+            wait(lambda: not tasks.tasks())
+
+            cluster.adapt(minimum=0, maximum=2, interval="200ms")
+            assert sum(client.gather(client.map(slow_square, range(100)))) == 328350
+            wait(lambda: not tasks.tasks())
+            client.close()
+            cluster.close()
+            """), 0)
+        self.assertNotIn("Dask worker", output)
+
+    def test_killed_and_cancelled_workers(self):
+        """zkq restarts a killed worker. Dask reports a cancelled one, and adaptive scaling replaces it."""
+        output = self.finish(self.python("""
+            cluster, client = start(n_workers=1)
+            client.wait_for_workers(1)
+            (first, _, worker, nanny), = workers(client).values()
+            futures = client.map(slow_square, range(100))
+            distributed.wait(futures, return_when="FIRST_COMPLETED")
+            os.kill(nanny, signal.SIGKILL)
+            assert sum(client.gather(futures)) == 328350
+            assert [one[:2] for one in workers(client).values()] == [(first, 2)]
+
+            cluster.adapt(minimum=1, maximum=1, interval="200ms")
+            (second, *_), = workers(client).values()
+            subprocess.run(["zkq", "cancel", second], check=True)
+            assert client.submit(os.getenv, "ZKQ_ID").result() != second
+            client.close()
+            cluster.close()
+            assert not tasks.tasks()
+            """), 0)
+        self.assertRegex(output, "Dask worker .* ended in the state cancelled")
+
+    def test_worker_cannot_start(self):
+        output = self.finish(self.python("""
+            cluster, client = start(n_workers=1, python="/no/such/python")
+            wait(lambda: tasks.tasks(states=["failed"]) and not cluster.workers)
+            other = ZkqCluster(cores=1, memory="1GiB", queue="nowhere", n_workers=1)
+            wait(lambda: other.workers)
+            """), 0)
+        self.assertRegex(output, "Dask worker .* failed.*/no/such/python")
+        self.assertRegex(output, "cannot submit Dask worker .*nowhere")
+
+    def test_interrupt(self):
+        """Ctrl-C cancels the running and the waiting tasks, even if the program never closes the cluster."""
+        program = self.python("""
+            cluster, client = start(n_workers=5)
+            client.submit(os.system, "echo $ZKQ_ID >> '%s/started'; sleep 600" % os.getcwd()).result()
+            """)
+        self.wait_started(1)
+        os.killpg(program.pid, signal.SIGINT)
+        self.finish(program, -signal.SIGINT)
+        self.wait(lambda: not self.cluster.live(), "no task is left")
+
+
+class Airflow(PythonWorkflow):
+    """One test, because Airflow's scheduler and API server take long to start."""
+    DAGS = """
+import os
+from datetime import timedelta
+from airflow.sdk import DAG
+from zkq.airflow import ZkqOperator
+
+def record_pid(context):
+    with open(DIRECTORY + "/" + context["ti"].dag_id + ".pids", "a") as file:
+        print(os.getpid(), file=file)
+
+def define(name, command, **options):
+    with DAG(name) as globals()[name]:
+        ZkqOperator(task_id="t", command="echo $ZKQ_ID >> {{ dag.dag_id }}.started; " + command,
+                    task_options={"cwd": DIRECTORY, "cpus": 0.25}, retry_delay=timedelta(0),
+                    on_execute_callback=record_pid, **options)
+
+WAIT = "echo first line; until [ -e {{ dag.dag_id }}.go ]; do sleep 0.1; done; printf 'last line'"
+define("flaky", "echo try $TRY; [ $TRY != 1 ] || exit 3", env={"TRY": "{{ ti.try_number }}"}, retries=1, conn_id="zkq")
+define("reattach", WAIT, retries=1)
+define("unnoticed", WAIT, retries=1)
+define("stopped", WAIT)
+define("cancelled", WAIT)
+define("timeout", WAIT, execution_timeout=timedelta(seconds=10))
+"""
+
+    def setUp(self):
+        super().setUp()
+        port = free_port("127.0.0.1")
+        self.address = "127.0.0.1:%d" % port
+        settings = {
+            "CORE__DAGS_FOLDER": self.directory, "CORE__LOAD_EXAMPLES": "False", "CORE__PARALLELISM": "3",
+            "CORE__DAGS_ARE_PAUSED_AT_CREATION": "False", "CORE__SIMPLE_AUTH_MANAGER_ALL_ADMINS": "True",
+            "API__HOST": "127.0.0.1", "API__PORT": str(port), "API__WORKERS": "1",
+            "API__BASE_URL": "http://" + self.address,
+            "CORE__EXECUTION_API_SERVER_URL": "http://%s/execution/" % self.address}
+        self.environment.update({"AIRFLOW__" + name: value for name, value in settings.items()},
+                                AIRFLOW_HOME=self.cluster.folder + "/airflow",
+                                AIRFLOW_CONN_ZKQ=json.dumps({"conn_type": "generic", "extra": {"timeout": 60}}))
+        self.write("dags.py", "DIRECTORY = %r\n%s" % (self.directory, self.DAGS))
+        self.write("example.py", example("from airflow.sdk"))
+        self.finish(self.start("airflow", "db", "migrate"), 0)
+        self.finish(self.start("airflow", "dags", "reserialize"), 0)
+        for server in self.start("airflow", "api-server"), self.start("airflow", "scheduler", "--skip-serve-logs"):
+            self.addCleanup(os.killpg, server.pid, signal.SIGKILL)
+        self.wait(lambda: web.ask(self.address, "/api/v2/version")[0] == 200, "the API server is up")
+        self.token = json.loads(web.ask(self.address, "/auth/token", seconds=60)[1])["access_token"]
+
+    def api(self, path, body=None, method=None):
+        request = urllib.request.Request(
+            "http://%s/api/v2/dags/%s" % (self.address, path), body and json.dumps(body).encode(), method=method,
+            headers={"Authorization": "Bearer " + self.token, "Content-Type": "application/json"})
+        with urllib.request.urlopen(request, timeout=workflows.SECONDS) as response:
+            return json.loads(response.read() or "null")
+
+    def trigger(self, dag):
+        self.api(dag + "/dagRuns", {"dag_run_id": "r1", "logical_date": "2020-01-02T00:00:00Z"})
+
+    def wait_state(self, dag, state, try_number):
+        def has_ended():
+            instance.update(self.api(dag + "/dagRuns/r1/taskInstances")["task_instances"][0])
+            return instance["state"] in ("success", "failed") and instance["try_number"] >= try_number
+        instance = {}
+        self.wait(has_ended, "the task of %s has ended" % dag)
+        self.assertEqual((instance["state"], instance["try_number"]), (state, try_number), self.log(dag, try_number))
+        self.wait(lambda: self.api(dag + "/dagRuns/r1")["state"] == state, "the run of %s has ended" % dag)
+
+    def log(self, dag, try_number):
+        text = ""
+        for path in glob.glob("%s/airflow/logs/dag_id=%s/*/*/attempt=%d.log" % (self.cluster.folder, dag, try_number)):
+            text += self.read(path)
+        return text
+
+    def started(self, dag):
+        """The ids of the zkq tasks that have run for the DAG."""
+        return [line[0] for line in Ledger(self.directory, dag + ".started").lines()]
+
+    def run_until_output(self, dag):
+        """Returns the id of the zkq task and the process id of the Airflow task, once output has reached the log."""
+        self.trigger(dag)
+        self.wait(lambda: '"first line"' in self.log(dag, 1), "the output of %s is logged" % dag)
+        return self.started(dag)[0], int(self.read(dag + ".pids"))
+
+    def test_operator(self):
+        for scenario in (self.check_example, self.check_retry_and_clear, self.check_restart,
+                         self.check_success_while_down, self.check_cancels):
+            with self.subTest(scenario.__name__):
+                scenario()
+        self.assertEqual(self.cluster.live(), [])
+
+    def check_example(self):
+        self.trigger("report")
+        self.wait_state("report", "success", 1)
+        self.assertIn('"report for 2020-01-02"', self.log("report", 1))
+        self.assertEqual(self.api("report/dagRuns/r1/taskInstances/build/xcomEntries/return_value")["value"], "42")
+
+    def check_retry_and_clear(self):
+        """A failure, a clear, and a new run with the id of a deleted one each start a new task."""
+        self.trigger("flaky")
+        self.wait_state("flaky", "success", 2)
+        self.assertIn("exit code 3", self.log("flaky", 1))
+        self.api("flaky/clearTaskInstances", {"dry_run": False, "only_failed": False, "dag_run_id": "r1"})
+        self.wait_state("flaky", "success", 3)
+        self.assertIn('"try 3"', self.log("flaky", 3))
+        self.api("flaky/dagRuns/r1", method="DELETE")
+        self.trigger("flaky")
+        self.wait_state("flaky", "success", 2)
+        self.assertEqual(len(set(self.started("flaky"))), 5)
+
+    def check_restart(self):
+        task_id, pid = self.run_until_output("reattach")
+        os.kill(pid, signal.SIGKILL)
+        self.wait(lambda: "Found zkq task " + task_id in self.log("reattach", 2), "the second try finds the task")
+        self.write("reattach.go", "")
+        self.wait_state("reattach", "success", 2)
+        self.assertRegex(self.log("reattach", 2), '(?s)"first line".*"last line"')
+        self.assertEqual(self.started("reattach"), [task_id])
+
+    def check_success_while_down(self):
+        task_id, pid = self.run_until_output("unnoticed")
+        os.kill(pid, signal.SIGSTOP)
+        self.write("unnoticed.go", "")
+        self.cluster.result(task_id)
+        os.kill(pid, signal.SIGKILL)
+        self.wait_state("unnoticed", "success", 2)
+        self.assertEqual(self.started("unnoticed"), [task_id])
+
+    def check_cancels(self):
+        self.trigger("timeout")
+        task_id, _ = self.run_until_output("stopped")
+        self.api("stopped/dagRuns/r1/taskInstances/t", {"new_state": "failed"}, "PATCH")
+        self.assertEqual(self.cluster.result(task_id, workflows.SECONDS)["state"], "cancelled")
+
+        task_id, _ = self.run_until_output("cancelled")
+        self.cancel(task_id)
+        self.wait_state("cancelled", "failed", 1)
+        self.assertIn("ended in the state cancelled", self.log("cancelled", 1))
+
+        self.wait_state("timeout", "failed", 1)
+        self.assertEqual(self.cluster.result(self.started("timeout")[0])["state"], "cancelled")
