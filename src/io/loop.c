@@ -80,6 +80,13 @@ loop_stop(struct event_base *base)
 	event_base_loopbreak(base);
 }
 
+void
+loop_stop_after(struct event_base *base, int delay_ms)
+{
+	if (event_base_loopexit(base, &(struct timeval){ delay_ms / 1000, delay_ms % 1000 * 1000 }) != 0)
+		loop_stop(base);
+}
+
 static void
 on_watched(evutil_socket_t fd, short what, void *context)
 {

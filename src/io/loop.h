@@ -20,6 +20,8 @@ void loop_free(struct event_base *base);
 /* Runs the loop until loop_stop(). Returns 0, or -1 on a system error. */
 int loop_run(struct event_base *base);
 void loop_stop(struct event_base *base);
+/* Like loop_stop(), but the loop keeps running for delay_ms. */
+void loop_stop_after(struct event_base *base, int delay_ms);
 
 /*
  * Calls on_signal from the loop whenever the signal arrives, until loop_free(). Signals that arrive together may be

@@ -4,7 +4,6 @@
  */
 #include "config.h"
 
-#include <event2/event.h>
 #include <limits.h>
 #include <netinet/in.h>
 #include <netinet/tcp.h>
@@ -325,10 +324,8 @@ is_stdout_the_journal(void)
 static void
 on_stop(void *context)
 {
-	const struct timeval grace = { .tv_usec = exchange_cancel_all() ? STOP_GRACE_MS * 1000 : 0 };
-
 	(void)context;
-	event_base_loopexit(settings.base, &grace);
+	loop_stop_after(settings.base, exchange_cancel_all() ? STOP_GRACE_MS : 0);
 }
 
 static void
