@@ -135,15 +135,31 @@ def test_wait_needs_no_reply_after_the_last_item(cluster, monkeypatch):
     assert task.wait().ok
 
 
-def test_stopping_server_counts_as_unreachable(cluster, tmp_path):
-    command = ["zkq-web", "--http-address=127.0.0.1:0", f"--link-key-file={tmp_path}/key"]
+@contextlib.contextmanager
+def start_server(directory, *options):
+    """Runs another zkq-web, and yields its port."""
+    command = ["zkq-web", "--http-address=127.0.0.1:0", f"--link-key-file={directory}/key", *options]
     with subprocess.Popen(command, stdout=subprocess.PIPE, text=True) as server:
         try:
-            link = next(line for line in server.stdout if "/#key=" in line)
-            client = zkq.Client(link.strip(), token=cluster.token)
-            items = iter(client.stream("task.wait", ids=[client.submit(["true"], hold=True)], announce=True))
-            next(items)
+            yield urllib.parse.urlsplit(next(line for line in server.stdout if "/#key=" in line).strip()).port
         finally:
             server.terminate()
-        with pytest.raises(zkq.Unreachable):
-            next(items)
+
+
+def test_stopping_server_counts_as_unreachable(cluster, tmp_path):
+    with start_server(tmp_path) as port:
+        client = zkq.Client(f"http://127.0.0.1:{port}")
+        items = iter(client.stream("task.wait", ids=[client.submit(["true"], hold=True)], announce=True))
+        next(items)
+    with pytest.raises(zkq.Unreachable):
+        next(items)
+
+
+def test_https_verifies_the_certificate(cluster, tmp_path, monkeypatch):
+    request = "openssl req -x509 -newkey ed25519 -nodes -keyout tls.key -out tls.crt -subj /CN=test"
+    subprocess.run([*request.split(), "-addext", "subjectAltName=IP:127.0.0.1"], cwd=tmp_path, check=True)
+    with start_server(tmp_path, f"--tls-cert={tmp_path}/tls.crt", f"--tls-key={tmp_path}/tls.key") as port:
+        with pytest.raises(zkq.ConfigError, match="SSL_CERT_FILE"):
+            zkq.Client(f"https://127.0.0.1:{port}").call("cluster.ping")
+        monkeypatch.setenv("SSL_CERT_FILE", str(tmp_path / "tls.crt"))
+        assert zkq.Client(f"https://127.0.0.1:{port}").submit(["echo", "a"]).wait().output() == b"a\n"
