@@ -145,7 +145,7 @@ def test_any_method(client):
     assert [worker["name"] for worker in client.call("worker.list")["items"]] == ["w1"]
     held, ended = client.submit(["true"], hold=True), client.submit(["true"])
     assert next(iter(client.stream("task.wait", ids=[held, ended])))["id"] == ended.id
-    held.cancel(wait=False)
+    assert held.cancel(wait=False) and held.wait().state == "cancelled"
 
 
 @pytest.mark.parametrize(

@@ -21,8 +21,6 @@ OutputStream = Literal["stdout", "stderr", "both"]
 LIVE_STATES = {"waiting", "held", "blocked", "delayed", "running", "stopping"}
 # After its timeout, wait() reads the state once more, for at most this long, so that wait(0) can succeed.
 LAST_READ_S = 1
-# How long cancel(wait=False) lets the request take. ZooKeeper normally stores it within milliseconds.
-CANCEL_REQUEST_S = 1
 
 
 class Task:
@@ -170,11 +168,11 @@ class Task:
     async def cancel(self, reason: str | None = None, *, wait: bool = True) -> bool:
         """Cancel the task, also if it is running. Return False if it had already ended.
 
-        The method waits for the end of the task for at most the client's timeout, or one second if wait is false. The
-        request stays in effect after that; use wait() to be sure that the task has ended.
+        Unless wait is false, the method waits for the end of the task for at most the client's timeout. The request
+        stays in effect after that; use wait() to be sure that the task has ended.
         """
         try:
-            await self._call("task.cancel", reason=reason, timeout_seconds=None if wait else CANCEL_REQUEST_S)
+            await self._call("task.cancel", reason=reason, no_wait=not wait)
         except Error as error:
             if error.code != "Ended":
                 raise
