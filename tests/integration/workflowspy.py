@@ -160,7 +160,7 @@ define("reattach", WAIT, retries=1)
 define("unnoticed", WAIT, retries=1)
 define("stopped", WAIT)
 define("cancelled", WAIT)
-define("timeout", WAIT, execution_timeout=timedelta(seconds=10))
+define("timeout", WAIT, execution_timeout=timedelta(seconds=20))
 """
 
     def setUp(self):
