@@ -30,6 +30,7 @@
 #include "io/vfork.h"
 
 #define CHILDREN_MAX 8192 /* concurrent children; a worker has tens or hundreds of slots */
+#define USER_PART 4 /* one user may have a quarter of the machine's processes, so a fork bomb leaves room for others */
 
 /* An error slot for each child. Unlike a pipe per child, shared memory needs no descriptors and no waiting. */
 static struct spawn_error *errors;
@@ -37,7 +38,8 @@ static int *unused, unused_count;
 /* The parameters of the child in each slot. They are copied, because spawn() returns before the child has used them. */
 static struct spawn_request *requests[CHILDREN_MAX];
 static struct rlimit original_file_limit;
-static bool proc_hides_users; /* /proc hides other users, so a task that changed its user could not be found */
+static struct rlimit process_limit; /* for tasks of other users; see read_process_limit() */
+static bool proc_hides_users;       /* /proc hides other users, so a task that changed its user could not be found */
 
 const char *
 spawn_stage_word(enum spawn_stage stage)
@@ -45,6 +47,31 @@ spawn_stage_word(enum spawn_stage stage)
 	static const char *const words[] = { "fork", "setup", "nice", "chdir", "output", "exec" };
 
 	return words[stage];
+}
+
+/*
+ * Returns the number of processes and threads that the user of a task may have: a part of what the machine allows, or
+ * our own limit if that is lower. Unlike pids.max, it needs no cgroup, and covers all tasks of the user together.
+ */
+static struct rlimit
+read_process_limit(void)
+{
+	static const char *const maxima[] = { "/proc/sys/kernel/pid_max", "/proc/sys/kernel/threads-max" };
+	struct rlimit limit = { RLIM_INFINITY, RLIM_INFINITY };
+	char text[32];
+
+	getrlimit(RLIMIT_NPROC, &limit);
+	for (size_t i = 0; i < sizeof maxima / sizeof *maxima; i++) {
+		const rlim_t part = directory_read(AT_FDCWD, maxima[i], text, sizeof text) > 0
+		    ? strtoul(text, NULL, 10) / USER_PART
+		    : 0;
+
+		if (part && part < limit.rlim_max)
+			limit.rlim_max = part;
+	}
+	if (limit.rlim_cur > limit.rlim_max)
+		limit.rlim_cur = limit.rlim_max;
+	return limit;
 }
 
 int
@@ -57,6 +84,7 @@ spawn_init(void)
 		return -1;
 	struct rlimit raised = { original_file_limit.rlim_max, original_file_limit.rlim_max };
 	setrlimit(RLIMIT_NOFILE, &raised);
+	process_limit = read_process_limit();
 	proc_hides_users = process_others_hidden();
 	unused = xcalloc(CHILDREN_MAX, sizeof *unused);
 	errors = mmap(NULL, CHILDREN_MAX * sizeof *errors, PROT_READ | PROT_WRITE, MAP_SHARED | MAP_ANONYMOUS, -1, 0);
@@ -263,6 +291,8 @@ switch_user(const struct identity *identity)
 	 * here, the task cannot use keyrings either.
 	 */
 	syscall(SYS_keyctl, KEYCTL_JOIN_SESSION_KEYRING, NULL);
+	/* This only lowers the limit, so it can fail only in a sandbox that does not support it. */
+	setrlimit(RLIMIT_NPROC, &process_limit);
 	if (syscall(SETGROUPS, (size_t)identity->group_count, identity->groups) != 0 ||
 	    syscall(SETRESGID, identity->gid, identity->gid, identity->gid) != 0 ||
 	    syscall(SETRESUID, identity->uid, identity->uid, identity->uid) != 0)

@@ -426,6 +426,8 @@ classify_spawn_error(const struct attempt *attempt, const struct spawn_error *er
 		return END_SPAWN_FAILED;
 	switch (error->error) {
 	case EAGAIN:
+		/* From execve(), this means that the task's user has too many processes. Other users are not affected. */
+		return error->stage == SPAWN_EXEC ? END_UNAVAILABLE : END_SPAWN_FAILED;
 	case ENOMEM:
 	case ENFILE:
 	case EMFILE:
@@ -464,6 +466,8 @@ spawn_error_hint(const struct attempt *attempt, const struct spawn_error *error)
 		return "; a negative value requires root, or LimitNICE= in the worker's service";
 	if (error->stage == SPAWN_EXEC && error->error == ENOENT && !error->there)
 		return attempt->hint;
+	if (error->stage == SPAWN_EXEC && error->error == EAGAIN)
+		return "; the task's user has too many processes";
 	return "";
 }
 

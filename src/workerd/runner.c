@@ -550,7 +550,7 @@ report_unenforced(struct runner *runner)
 	if (!cgroup || !cgroup_has_controller(cgroup, "memory"))
 		add_unenforced(runner, "no memory controller: --mem does not limit a task as a whole");
 	if (!cgroup || !cgroup_has_controller(cgroup, "pids"))
-		add_unenforced(runner, "no pids controller: a task can start any number of processes");
+		add_unenforced(runner, "no pids controller: processes are limited only per user, not per task");
 }
 
 struct runner *

@@ -35,7 +35,9 @@ user = dora
 [queue later]
 user = carl
 """
-ROOMS = 'mount --bind "$1/passwd" /etc/passwd && mount --bind "$1/group" /etc/group && shift && exec "$@"'
+PID_MAX = 400       # as the worker sees it, so that a fork bomb reaches its limit at once
+ROOMS = 'mount --bind "$1/passwd" /etc/passwd && mount --bind "$1/group" /etc/group && ' \
+    'mount --bind "$1/pid_max" /proc/sys/kernel/pid_max && shift && exec "$@"'
 
 
 class Machine(Cluster):
@@ -45,7 +47,8 @@ class Machine(Cluster):
         super().__init__()
         self.environment["ZKQ_AUTH"] = "digest:zkq:" + SECRET
         os.chmod(self.folder, 0o711)
-        for name, text in (("passwd", PEOPLE % self.folder), ("group", GROUPS), ("zkq.conf", CONFIG)):
+        for name, text in (("passwd", PEOPLE % self.folder), ("group", GROUPS), ("zkq.conf", CONFIG),
+                           ("pid_max", "%d\n" % PID_MAX)):
             with open("%s/%s" % (self.folder, name), "w", encoding="ascii") as file:
                 file.write(text)
         os.mkdir(self.folder + "/anna", 0o700)
@@ -210,6 +213,22 @@ class Users(unittest.TestCase):
         self.cluster.write_people(PEOPLE % self.cluster.folder)
         self.worker.signal(signal.SIGHUP)
         self.cluster.wait(lambda: why in self.cluster.zkq("worker", "list").stdout, 10, "the queue is not served any more")
+
+    @stories.alone
+    def test_fork_bomb_stays_inside(self):
+        cluster = self.cluster
+        count = cluster.folder + "/anna/count"
+        # The loop is bounded in case the limit is missing. A subshell ends when it cannot fork.
+        bomb = self.begin("(for i in $(seq %d); do sleep 600 & echo $i >%s.new; done); read n <%s.new; echo $n >%s; exec sleep 600"
+                          % (PID_MAX, count, count, count))
+        cluster.wait(lambda: os.path.exists(count) and os.path.getsize(count), 60, "the task can fork no more")
+        with open(count, encoding="ascii") as file:
+            self.assertLess(int(file.read()), PID_MAX // 4)
+        own = [cluster.submit("-Q", "studio", "sleep", "600")[0] for _ in range(3)]
+        cluster.wait(lambda: "too many processes" in self.worker.log(), 30, "a task of the same user cannot start")
+        self.assertEqual(self.run_task("id -u; true | cat", "default"), "%d\n" % BERT)
+        self.assertNotIn("cannot start tasks", cluster.zkq("worker", "list").stdout)
+        self.assertEqual(cluster.zkq("cancel", bomb, *own).returncode, 0)
 
     def test_claim_for_unserved_queue(self):
         cluster = self.cluster
