@@ -133,7 +133,7 @@
 	    .name = "group", .argument = "NAME", .help = "share the queue fairly between groups") \
 	CUSTOM("limits", LIST, add_count, (), \
 	    .name = "limit", .argument = "NAME:N", \
-	    .help = "run at most N tasks with this named limit at once in the cluster") \
+	    .help = "run at most N tasks of the queue with this named limit at once") \
 	CUSTOM("mutex", LIST, add_words, (), \
 	    .name = "mutex", .argument = "NAME", .help = "the same as --limit=NAME:1") \
 	CUSTOM("policy", TEXT, NULL, (), \

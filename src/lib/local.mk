@@ -29,6 +29,7 @@ libclient_a_SOURCES = \
 	%D%/cluster/worker.c %D%/cluster/worker.h \
 	%D%/doctor/check_access.c \
 	%D%/doctor/check_output.c \
+	%D%/doctor/check_quotas.c \
 	%D%/doctor/check_servers.c \
 	%D%/doctor/check_tree.c \
 	%D%/doctor/checks.c \

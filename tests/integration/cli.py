@@ -1124,7 +1124,7 @@ def workers_and_queues():
            "LIMIT  MAX  RUN  SET BY\napi      2    1  (tasks)\ndb       5    1  anna\n", "name, max, running", **limits)
     expect("limit: none", run(["limit"]), 0, out="", err_has="no limit is set")
     expect("limit --json", run(["limit", "--json"], **limits), 0,
-           out_has='{"name":"api","max":2,"set":false,"running":1,"by":null}')
+           out_has='{"name":"api","queue":"default","max":2,"set":false,"running":1,"by":null}')
     expect("limit set", run(["limit", "set", "db", "7"]), 0, out="", err_has="db: at most 7 at once")
     expect("limit set --json", run(["limit", "set", "--json", "db", "7"]), 0, out_has='"name":"db","max":7}')
     expect("limit remove", run(["limit", "remove", "db"], **limits), 0, out="", err_has="db: removed")

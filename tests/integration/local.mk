@@ -89,6 +89,7 @@ EXTRA_DIST += \
 	%D%/secured.py \
 	%D%/securedservers.py \
 	%D%/services.py \
+	%D%/sharing.py \
 	%D%/shutdown.py \
 	%D%/status.py \
 	%D%/stories.py \

@@ -71,7 +71,7 @@ class Places:
         self.classes = {}       # (queue, hash): Request
         self.workers = {}       # folder below assign: Worker
         self.claims = {}        # folder: {path: (queue, hash)}
-        self.named = collections.Counter()      # limit: claims that name it
+        self.named = collections.Counter()      # (queue, limit): claims that name it
         self.changed = set()    # limits that somebody has set: what holds then depends on when the leader heard of it
         self.most = collections.Counter()
 
@@ -99,7 +99,7 @@ class Places:
     def give(self, path):
         one = self.claims.get(path.rpartition("/")[0], {}).pop(path, None)
         if one in self.classes:
-            self.named.subtract(self.classes[one].limits.keys())
+            self.named.subtract((one[0], limit) for limit in self.classes[one].limits)
 
     def take(self, record, path):
         folder, _, name = path.rpartition("/")
@@ -110,7 +110,7 @@ class Places:
             return
         held = self.claims.setdefault(folder, {})
         held[path] = one
-        self.named.update(self.classes[one].limits.keys())
+        self.named.update((one[0], limit) for limit in self.classes[one].limits)
         worker = self.workers.get(folder)
         for text in self.faults(self.classes[one], one, worker, held) if worker else ["is with nobody"]:
             self.wrong.append("place: %s %s at 0x%x" % (path, text, record.zxid))
@@ -127,9 +127,9 @@ class Places:
             if taken > worker.resources.get(name, 0):
                 yield "makes %d thousandths of %d %s taken" % (taken, worker.resources.get(name, 0), name)
         for name, most in request.limits.items():
-            self.most["limit " + name] = max(self.most["limit " + name], self.named[name])
-            if self.named[name] > most and name not in self.changed:
-                yield "is number %d of limit %s, %d" % (self.named[name], name, most)
+            self.most["limit " + name] = max(self.most["limit " + name], self.named[one[0], name])
+            if self.named[one[0], name] > most and name not in self.changed:
+                yield "is number %d of limit %s, %d" % (self.named[one[0], name], name, most)
         for label, most in request.spread.items():
             beside = sum(list(claims.values()).count(one) for folder, claims in self.claims.items()
                          if self.neighbours(worker, self.workers.get(folder), label))

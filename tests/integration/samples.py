@@ -59,6 +59,8 @@ EXCEPTIONS = {  # page, begin of the sample: why it is not run
     ("zkq-web.1", "$ zkq web\n"): "never ends, and uses a fixed port",
     ("zkq-web.1", "$ ssh "): "needs an SSH server",
     ("zkq-web.1", "location /"): "the configuration of nginx",
+    ("zkq-queue.1", "setquota "): "a zkCli command that affects the whole server",
+    ("zkq-queue.1", "addauth "): "zkCli commands that affect the whole server",
     ("zkq-admin.1", "$ sudo zkq admin init"): ETC,
     ("zkq-admin.1", "$ zkq admin key"): "the middle of a change; keys.py does it",
     ("zkq-doctor.1", "QUEUE "): "workers with several users; doctor.py has them",

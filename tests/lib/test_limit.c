@@ -27,6 +27,7 @@ START_TEST(limits_of_tasks_and_operators)
 	ck_assert_int_eq(invoke("limit.set", "{'name':'db','max':7}"), ZKQ_OK);
 	ck_assert_int_eq(invoke("limit.set", "{'name':'later','max':2}"), ZKQ_OK);
 	ck_assert_str_eq(list_limits(), "api:1:false:1 db:7:true:3 later:2:true:0");
+	ck_assert_str_eq(items_as("queue"), "default - -");
 	ck_assert_int_eq(invoke("limit.remove", "{'name':'later'}"), ZKQ_OK);
 	ck_assert_int_eq(invoke("limit.remove", "{'name':'db'}"), ZKQ_OK);
 	ck_assert_int_eq(invoke("limit.remove", "{'name':'db'}"), ZKQ_ENOENT);

@@ -184,8 +184,57 @@ START_TEST(test_limits)
 		add(i % 4, 5, 0, 1000 + i % 13 * 10);
 	go();
 	ck_assert_int_eq(starts, 120);
-	ck_assert_int_eq(at_once(1 << 0 | 1 << 1), 2);
+	/* The two queues use the same name, but do not share the limit. */
+	ck_assert_int_eq(at_once(1 << 0), 2);
+	ck_assert_int_eq(at_once(1 << 1), 2);
+	ck_assert_int_eq(at_once(1 << 0 | 1 << 1), 4);
 	ck_assert_int_eq(at_once(1 << 1 | 1 << 3), 5);
+}
+END_TEST
+
+/* A submitter can mark any task as a hook task. */
+START_TEST(test_hooks_exceed_the_queue_limit_only_a_little)
+{
+	input.worker_count = 8;
+	classes[0].placing.hook = true;
+	queues[0].limit = 1;
+	for (int i = 0; i < 40; i++)
+		add(0, 9, 0, 1000);
+	go();
+	ck_assert_int_eq(at_once(1 << 0), 1 + HOOKS_BEYOND_LIMIT);
+}
+END_TEST
+
+/* Queue a has many classes that wait for a GPU for hours. The large task of queue b must still get a reservation. */
+START_TEST(test_one_queue_does_not_take_all_reservations)
+{
+	static struct simulate_class many[RESERVED_MAX + 3];
+	static struct simulate_worker machines[RESERVED_MAX + 1];
+	static char machine_names[RESERVED_MAX + 1][4];
+	const int gpu = RESERVED_MAX, small = gpu + 1, large = gpu + 2;
+
+	for (int i = 0; i <= RESERVED_MAX; i++) {
+		snprintf(machine_names[i], sizeof machine_names[i], "w%d", i);
+		machines[i] = (struct simulate_worker){ .name = machine_names[i], .record = workers[0].record };
+		amount_add(&machines[i].record.resources, "gpu", UNIT);
+		many[i] = classes[0];
+		amount_add(&many[i].placing.need.resources, "gpu", UNIT);
+		add(gpu, 6, 0, 7200000);
+	}
+	many[small] = classes[0];
+	many[large] = classes[1];
+	many[large].placing.need.slots = 3 * UNIT;
+	input.classes = many;
+	input.class_count = large + 1;
+	input.workers = machines;
+	input.worker_count = RESERVED_MAX + 1;
+	for (int i = 0; i < RESERVED_MAX; i++)
+		add(i, 5, 10, 1000);
+	for (int i = 0; i < 3000; i++)
+		add(small, 5, 10, 9000 + i * 7919 % 5000);
+	add(large, 5, 100, 1000);
+	go();
+	ck_assert_int_le(started_ms[input.task_count - 1], RESERVE_AFTER_MS + 60000);
 }
 END_TEST
 
@@ -617,6 +666,8 @@ main(void)
 	tcase_add_test(tcase, test_weights);
 	tcase_add_test(tcase, test_groups);
 	tcase_add_test(tcase, test_limits);
+	tcase_add_test(tcase, test_hooks_exceed_the_queue_limit_only_a_little);
+	tcase_add_test(tcase, test_one_queue_does_not_take_all_reservations);
 	tcase_add_test(tcase, test_limits_with_unread_class);
 	tcase_add_test(tcase, test_spread);
 	tcase_add_loop_test(tcase, test_spread_costs_little, 0, 2);

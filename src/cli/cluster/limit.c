@@ -14,6 +14,7 @@
 
 static const struct table_column columns[] = {
 	{ .title = "LIMIT", .field = "name" },
+	{ .title = "QUEUE", .field = "queue" },
 	{ .title = "MAX", .field = "max", .right = true },
 	{ .title = "RUN", .field = "running", .right = true },
 	{ .title = "SET BY", .field = "by" },
@@ -25,7 +26,9 @@ format_limit(const json_t *limit, json_t *cells)
 {
 	char age[32];
 
-	if (!get_bool(limit, "set"))
+	if (get_bool(limit, "set"))
+		put_string(cells, "queue", "(all)");
+	else
 		put_string(cells, "by", "(tasks)");
 	put_string(cells, "set", cli_format_age(get_time(limit, "at"), age));
 }
@@ -82,8 +85,8 @@ const struct command command_limit_set = {
 	.about = "set how many tasks with a named limit may run at once",
 	.usage = "zkq limit set [OPTIONS] NAME N",
 	.examples = "zkq limit set db 3",
-	.notes = "N overrides the number given with --limit, also for tasks that are already waiting. If N is 0, "
-		 "none of them starts.",
+	.notes = "N overrides the number given with --limit, also for tasks that are already waiting, and counts the "
+		 "tasks of all queues together. If N is 0, none of them starts.",
 	.run = cmd_limit_set,
 };
 

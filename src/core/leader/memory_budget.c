@@ -4,8 +4,9 @@
  * exceeds the budget.
  *
  * Task sizes are extrapolated from samples (core/tree/size.h), and retention.c samples the dead letters of each
- * segment. A queue is full when it uses 70 % of the budget, or when all queues together use 80 %. The leader then sets
- * a flag in the queue's tail record, which submitters read.
+ * segment. A queue is full when it uses 70 % of the budget, or when all queues together use 80 %. The second condition does
+ * not apply to a queue that uses less than its equal share of another 10 %, so that no queue can be shut out by others.
+ * The leader sets a flag in the tail record of a full queue, which submitters read.
  */
 #include <assert.h>
 
@@ -132,9 +133,12 @@ memory_budget_run(struct dispatcher *d)
 		all += queue->rules->memory_budget.bytes = queue_bytes(d, queue);
 	d->rules.memory_budget.tasks_bytes = all;
 	for (struct queue *queue = d->tree->queues; queue; queue = queue->hh.next) {
+		const int64_t share = d->tree_bytes / 10 / HASH_COUNT(d->tree->queues);
+		const int64_t bytes = queue->rules->memory_budget.bytes;
+		const bool full = queue->rules->memory_budget.full;
+
 		queue->rules->memory_budget.full =
-		    is_full(queue->rules->memory_budget.bytes, queue_limit, queue->rules->memory_budget.full) ||
-		    is_full(all, limit, queue->rules->memory_budget.full);
+		    is_full(bytes, queue_limit, full) || (is_full(all, limit, full) && is_full(bytes, share, full));
 		if (queue->ready && !queue->gone && !queue->deleting && !queue->deleted &&
 		    !queue->rules->memory_budget.publishing && !queue->rules->segment_roll.pending &&
 		    queue->rules->memory_budget.full != queue->marked_full)

@@ -19,9 +19,13 @@ struct round_visit {
 	int count;
 };
 
-/* The usage of a named limit: the number of assigned tasks that name it. */
+/*
+ * The usage of a named limit: the number of assigned tasks that name it. Each queue has its own names, so that its tasks
+ * cannot use up a limit of another. Only the limits that an operator has set are shared by all queues.
+ */
 struct round_use {
 	const char *name;
+	const struct round_queue *queue; /* NULL = shared */
 	int64_t claims;
 	int64_t max; /* the value of limits/<name>; < 0 = each task's own value applies */
 };
@@ -165,11 +169,13 @@ round_add_waiting(struct round *round, struct round_class *class, int priority, 
 /* ---- limits ---- */
 
 static int
-find_limit_use(struct round *round, const struct limit *limit)
+find_limit_use(struct round *round, const struct round_queue *queue, const struct limit *limit)
 {
 	int at = 0;
 
-	while (at < round->use_count && strcmp(round->uses[at].name, limit->name) != 0)
+	while (at < round->use_count &&
+	    ((round->uses[at].queue && round->uses[at].queue != queue) ||
+		strcmp(round->uses[at].name, limit->name) != 0))
 		at++;
 	if (at < round->use_count)
 		return at;
@@ -182,10 +188,10 @@ find_limit_use(struct round *round, const struct limit *limit)
 		round->uses = uses;
 		round->use_room = room;
 	}
-	round->uses[at] = (struct round_use){ .name = limit->name, .max = -1 };
+	round->uses[at] = (struct round_use){ .name = limit->name, .queue = queue, .max = -1 };
 	for (int i = 0; i < round->limit_count; i++)
 		if (!strcmp(round->limits[i].name, limit->name))
-			round->uses[at].max = round->limits[i].max;
+			round->uses[at] = (struct round_use){ .name = limit->name, .max = round->limits[i].max };
 	round->use_count++;
 	return at;
 }
@@ -203,7 +209,7 @@ round_count_limits(struct round *round)
 			if (class->unread && class->claims)
 				complete = false;
 			for (int i = 0; i < placing->limit_count; i++) {
-				class->uses[i] = find_limit_use(round, &placing->limits[i]);
+				class->uses[i] = find_limit_use(round, queue, &placing->limits[i]);
 				round->uses[class->uses[i]].claims += class->claims;
 			}
 		}
@@ -214,7 +220,8 @@ int64_t
 round_limit_room(const struct round *round, const struct round_class *class, int64_t queue_claims)
 {
 	const struct placing *placing = &class->place.placing;
-	int64_t room = class->queue->limit > 0 && !placing->hook ? class->queue->limit - queue_claims : INT64_MAX;
+	const int64_t extra = placing->hook ? HOOKS_BEYOND_LIMIT : 0;
+	int64_t room = class->queue->limit > 0 ? class->queue->limit + extra - queue_claims : INT64_MAX;
 
 	for (int i = 0; i < placing->limit_count; i++) {
 		const struct round_use *use = &round->uses[class->uses[i]];
@@ -773,8 +780,9 @@ struct reservation {
 	int was_count;
 	struct starving *list;
 	int count, room;
-	int idling;   /* number of workers on which slots are kept idle */
-	bool suspect; /* a worker is already being emptied for a task that must run alone */
+	bool several_queues; /* the lines in list belong to more than one queue */
+	int idling;          /* number of workers on which slots are kept idle */
+	bool suspect;        /* a worker is already being emptied for a task that must run alone */
 };
 
 /*
@@ -868,6 +876,7 @@ add_starving(struct round *round, struct reservation *reservations, const struct
 		reservations->room = room;
 	}
 	reservations->list[reservations->count++] = *one;
+	reservations->several_queues |= one->line->class->queue != reservations->list[0].line->class->queue;
 }
 
 static void
@@ -1015,6 +1024,21 @@ round_reserve(struct round *round, struct round_class *class, int priority, stru
 		.seq = first.seq };
 }
 
+/*
+ * Returns whether the queue of a starving line has its share of the reservations. One queue may have all of them only
+ * while no other queue needs any.
+ */
+static bool
+has_share_reserved(const struct round *round, const struct reservation *reservations, const struct starving *one)
+{
+	const struct round_queue *queue = one->line->class->queue;
+	int count = 0;
+
+	for (int i = 0; i < round->reserved_count; i++)
+		count += round->reserved[i].line->class->queue == queue;
+	return reservations->several_queues && count >= RESERVED_MAX / 2 && !comes_first(one);
+}
+
 static void
 reserve_workers(struct round *round)
 {
@@ -1026,7 +1050,8 @@ reserve_workers(struct round *round)
 		round->workers[i]->reserved = false;
 	find_starving(round, &reservations);
 	for (int i = 0; i < reservations.count && round->reserved_count < RESERVED_MAX; i++)
-		reserve_one(round, &reservations, &reservations.list[i]);
+		if (!has_share_reserved(round, &reservations, &reservations.list[i]))
+			reserve_one(round, &reservations, &reservations.list[i]);
 }
 
 /* ---- tasks bound to one worker ---- */

@@ -18,6 +18,7 @@
 
 struct limit_usage {
 	const char *name;
+	const char *queue;                /* NULL = an operator has set the limit, so all queues share it */
 	const struct snapshot_limit *set; /* the value that an operator has set; NULL = only tasks define the limit */
 	int64_t smallest;                 /* the smallest value that a running task declares for this limit */
 	int64_t running;
@@ -29,13 +30,13 @@ struct limit_list {
 };
 
 static struct limit_usage *
-find_or_add(struct limit_list *list, const char *name)
+find_or_add(struct limit_list *list, const char *name, const char *queue)
 {
 	for (int i = 0; i < list->count; i++)
-		if (strcmp(list->items[i].name, name) == 0)
+		if (strcmp(list->items[i].name, name) == 0 && (!list->items[i].queue || list->items[i].queue == queue))
 			return &list->items[i];
 	struct limit_usage *usage = array_add(&list->items, &list->count, &list->room, sizeof *usage);
-	*usage = (struct limit_usage){ .name = name, .smallest = INT64_MAX };
+	*usage = (struct limit_usage){ .name = name, .queue = queue, .smallest = INT64_MAX };
 	return usage;
 }
 
@@ -44,7 +45,7 @@ count_running(struct limit_list *list, const struct class *class)
 {
 	for (int i = 0; class->round.claims && i < class->round.place.placing.limit_count; i++) {
 		const struct limit *limit = &class->round.place.placing.limits[i];
-		struct limit_usage *usage = find_or_add(list, limit->name);
+		struct limit_usage *usage = find_or_add(list, limit->name, class->queue->name);
 
 		usage->running += class->round.claims;
 		if (limit->max < usage->smallest)
@@ -55,7 +56,10 @@ count_running(struct limit_list *list, const struct class *class)
 static int
 compare_names(const void *a, const void *b)
 {
-	return strcmp(((const struct limit_usage *)a)->name, ((const struct limit_usage *)b)->name);
+	const struct limit_usage *one = a, *other = b;
+	const int order = strcmp(one->name, other->name);
+
+	return order || !one->queue ? order : strcmp(one->queue, other->queue);
 }
 
 static json_t *
@@ -64,6 +68,7 @@ describe(const struct limit_usage *usage)
 	json_t *item = json_object();
 
 	put_string(item, "name", usage->name);
+	put_string_or_null(item, "queue", usage->queue);
 	put_int(item, "max", usage->set ? usage->set->max : usage->smallest);
 	put_bool(item, "set", usage->set != NULL);
 	put_int(item, "running", usage->running);
@@ -78,7 +83,7 @@ emit_limits(struct zkq_call *call, const struct tree_snapshot *snapshot)
 	struct limit_list list = { 0 };
 
 	for (const struct snapshot_limit *set = snapshot->limits; set; set = set->hh.next)
-		find_or_add(&list, set->name)->set = set;
+		find_or_add(&list, set->name, NULL)->set = set;
 	for (const struct queue *queue = tree_snapshot_tree(snapshot)->queues; queue; queue = queue->hh.next)
 		for (const struct class *class = queue->classes; class; class = class->hh.next)
 			count_running(&list, class);

@@ -36,6 +36,7 @@ static const struct {
 	{ "release", NEEDS_TREE, check_release },
 	{ "queues", NEEDS_TREE, check_queues },
 	{ "schedules", NEEDS_TREE, check_schedules },
+	{ "quotas", NEEDS_TREE, check_quotas },
 	{ "folders", NEEDS_TREE, check_parents },
 	{ "strangers", NEEDS_TREE, check_foreign_znodes },
 	{ "access", NEEDS_TREE, check_access },

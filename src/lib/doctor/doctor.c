@@ -219,6 +219,8 @@ examine_tree(struct doctor *doctor)
 		error = read_schedules(doctor);
 	if (error == ZKQ_OK)
 		error = read_structure(doctor);
+	if (error == ZKQ_OK)
+		error = doctor_read_quotas(doctor);
 	return error == ZKQ_OK ? doctor_read_znodes(doctor) : error;
 }
 

@@ -103,7 +103,7 @@ void
 facts_free(struct facts *facts)
 {
 	json_t *const arrays[] = { facts->dispatchers, facts->workers, facts->queues, facts->schedules,
-		facts->violations, facts->permissions, facts->clocks, facts->parents };
+		facts->violations, facts->permissions, facts->clocks, facts->parents, facts->quotas };
 
 	for (size_t i = 0; i < sizeof arrays / sizeof *arrays; i++)
 		json_decref(arrays[i]);

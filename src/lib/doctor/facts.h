@@ -106,10 +106,12 @@ struct facts {
 	json_t *queues;
 	/* The items of schedule.list, with "other_rules" if this machine has other rules for the time zone. */
 	json_t *schedules;
-	json_t *violations;  /* the findings of admin.fsck about the structure */
-	json_t *permissions; /* "path", "action" and "result": "allowed", "denied", "missing" or "quota" */
-	json_t *clocks;      /* "worker" and "offset_seconds", its clock minus the server's */
-	json_t *parents;     /* "path" and "children" of znodes with more than CHILDREN_MANY */
+	json_t *violations;     /* the findings of admin.fsck about the structure */
+	json_t *permissions;    /* "path", "action" and "result": "allowed", "denied", "missing" or "quota" */
+	json_t *clocks;         /* "worker" and "offset_seconds", its clock minus the server's */
+	json_t *quotas;         /* the paths in the tree that have a hard ZooKeeper quota; NULL = unknown */
+	const char *quota_open; /* a znode that defines such a quota and that every client may change, or NULL */
+	json_t *parents;        /* "path" and "children" of znodes with more than CHILDREN_MANY */
 };
 
 /* Parse the responses to four-letter words. */

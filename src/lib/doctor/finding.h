@@ -89,6 +89,9 @@ void check_schedules(const struct checker *checker);
 void check_parents(const struct checker *checker);
 void check_foreign_znodes(const struct checker *checker);
 
+/* check_quotas.c */
+void check_quotas(const struct checker *checker);
+
 /* check_output.c */
 void check_output(const struct checker *checker);
 void check_colocated(const struct checker *checker);

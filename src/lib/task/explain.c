@@ -187,14 +187,18 @@ limit_max(const struct found_task *found, const struct limit *limit)
 }
 
 static int64_t
-limit_claims(const struct tree *tree, const char *name)
+limit_claims(const struct found_task *found, const char *name)
 {
+	const struct queue *own = found->task->segment->queue;
+	const struct snapshot_limit *shared;
 	int64_t claims = 0;
 
-	for (const struct queue *queue = tree->queues; queue; queue = queue->hh.next)
+	HASH_FIND_STR(found->snapshot->limits, name, shared);
+	for (const struct queue *queue = tree_of(found)->queues; queue; queue = queue->hh.next)
 		for (const struct class *class = queue->classes; class; class = class->hh.next)
 			for (int i = 0; i < class->round.place.placing.limit_count; i++)
-				if (strcmp(class->round.place.placing.limits[i].name, name) == 0)
+				if ((shared || queue == own) &&
+				    strcmp(class->round.place.placing.limits[i].name, name) == 0)
 					claims += class->round.claims;
 	return claims;
 }
@@ -219,7 +223,7 @@ put_limits(const struct found_task *found)
 	if (queue->limit > 0)
 		add_limit(limits, NULL, queue->claims, queue->limit);
 	for (const struct limit *limit = placing->limits; limit < placing->limits + placing->limit_count; limit++)
-		add_limit(limits, limit->name, limit_claims(tree_of(found), limit->name), limit_max(found, limit));
+		add_limit(limits, limit->name, limit_claims(found, limit->name), limit_max(found, limit));
 }
 
 /* ---- remedies ---- */

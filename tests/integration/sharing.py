@@ -1,0 +1,96 @@
+# SPDX-License-Identifier: Apache-2.0
+"""One queue cannot starve another. See SHARING A CLUSTER in zkq-queue(1)."""
+import json
+import unittest
+
+import stories
+from stories import QUEUE, ROOT, Cluster
+
+from kazoo.security import make_acl, make_digest_acl
+
+SUBMITTED = "tasks", "inbox", "keys", "classes", "jobs", "requests", "schedules"
+
+
+class Sharing(unittest.TestCase):
+    def zkq(self, cluster, *arguments):
+        done = cluster.zkq(*arguments, seconds=60)
+        self.assertEqual(done.returncode, 0, done.stderr)
+        return done.stdout
+
+    def start(self, cluster, *options):
+        cluster.dispatcher("d1", extra=options)
+        cluster.worker("w1", 3, queues="default,other")
+        cluster.ready(1)
+        self.zkq(cluster, "queue", "create", "other")
+
+    def test_foreign_limit_name(self):
+        with Cluster() as cluster:
+            self.start(cluster)
+            holder, = cluster.submit("--limit=db:1", "--idempotency-key=k", "sleep", "600")
+            cluster.wait(cluster.claims, 20, "the first task is assigned")
+            self.zkq(cluster, "submit", "--wait", "-Q", "other", "--limit=db:1", "--idempotency-key=k", "true")
+            self.assertRegex(self.zkq(cluster, "limit", "list"), r"db +default +1 +1 +\(tasks\)")
+
+            self.zkq(cluster, "limit", "set", "db", "1")
+            waiting, = cluster.submit("-Q", "other", "--limit=db:1", "true")
+            explained = json.loads(self.zkq(cluster, "explain", "--json", waiting))["items"][0]
+            self.assertEqual(explained["limits"], [{"name": "db", "running": 1, "max": 1}])
+            self.zkq(cluster, "submit", "--wait", "-Q", "other", "true")
+            self.assertEqual(cluster.state(waiting), "waiting")
+            self.zkq(cluster, "cancel", holder)
+            self.zkq(cluster, "wait", waiting)
+
+    def test_full_queue_leaves_room_for_others(self):
+        with Cluster() as cluster:
+            self.start(cluster, "--tree-memory=1M")
+            self.zkq(cluster, "queue", "pause", "default")
+            # Clients check the limit once per MiB, so this overshoots the budget of all queues together.
+            cluster.submit_many([{"argv": ["true"], "stdin": "x" * 50000}] * 19)
+            cluster.wait(lambda: cluster.record(QUEUE + "/tasks").get("full"), 20, "the queue is full")
+            self.assertEqual(cluster.zkq("submit", "true").returncode, 75)
+            self.zkq(cluster, "submit", "--wait", "-Q", "other", "true")
+
+    def test_nailed_down_znode(self):
+        """A team creates znodes that zkq can neither read nor delete."""
+        with Cluster() as cluster:
+            self.start(cluster)
+            own = [make_digest_acl("team", "secret", all=True)]
+            task, = cluster.submit("--hold", "true")
+            name, = [name for name in cluster.children(QUEUE + "/tasks/0") if not name.startswith("c.")]
+            nails = cluster.client.transaction()
+            nails.create(QUEUE + "/inbox/nailed", b'{"argv":["true"]}', acl=own + [make_acl("world", "anyone", create=True)])
+            nails.create(QUEUE + "/inbox/nailed/child", acl=own)
+            nails.create("%s/tasks/0/%s" % (QUEUE, name.replace(task.split(".")[2], "n" * 12)), b'{"argv":["true"]}', acl=own)
+            self.assertTrue(all(isinstance(path, str) for path in nails.commit()))
+            cluster.client.create(QUEUE + "/inbox/next", b'{"argv":["true"]}')
+            cluster.wait(lambda: cluster.record(QUEUE + "/moved/x/next"), 20, "the next task leaves the inbox")
+            self.zkq(cluster, "release", task)
+            self.zkq(cluster, "wait", task, cluster.record(QUEUE + "/moved/x/next")["id"])
+            self.zkq(cluster, "submit", "--wait", "-Q", "other", "true")
+            cluster.wait(lambda: "default.0." + "n" * 12 in cluster.zkq("doctor").stdout, 20, "doctor names the task")
+            self.assertIn("'nailed' in the inbox is quarantined", cluster.daemons[0].log())
+
+    @stories.slow
+    def test_quotas(self):
+        def findings():
+            items = json.loads(cluster.zkq("doctor", "--json").stdout)["items"]
+            return [item["code"] for item in items if item["check"] == "quotas"]
+
+        with Cluster(own_server=True) as cluster:
+            cluster.environment["ZKQ_AUTH"] = "digest:admin:secret"
+            self.zkq(cluster, "admin", "init")
+            self.assertEqual(findings(), [])
+            self.zkq(cluster, "queue", "create", "other")
+            self.assertEqual(findings(), ["QuotaMissing"])
+            cluster.client.add_auth("digest", "admin:secret")
+            limits = b"count=-1,bytes=-1=;byteHardLimit=1000000;countHardLimit=-1"
+            paths = ["/zookeeper/quota%s/queues/%s/%s/zookeeper_limits" % (ROOT, queue, child)
+                     for queue in ("default", "other") for child in SUBMITTED]
+            for path in paths:
+                cluster.client.create(path, limits, makepath=True)
+            self.assertEqual(findings(), ["QuotasOk", "QuotaUnprotected"])
+            for path in paths:
+                cluster.client.set_acls(path, [make_digest_acl("admin", "secret", all=True), make_acl("world", "anyone", read=True)])
+            self.assertEqual(findings(), ["QuotasOk"])
+            cluster.client.create("/zookeeper/quota%s/zookeeper_limits" % QUEUE, limits)
+            self.assertEqual(findings(), ["QuotaTooWide", "QuotaUnprotected"])
