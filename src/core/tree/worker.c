@@ -604,7 +604,12 @@ watch_live(struct tree *tree, struct worker *worker, uint32_t r)
 	read_free(tree, worker->live_read);
 	worker->r = r;
 	worker->live_read =
-	    read_start(tree, REQ_EXISTS, node_live(worker->name, worker->inc, r), REC_NONE, true, on_live_read, worker);
+	    read_new(tree, REQ_EXISTS, node_live(worker->name, worker->inc, r), REC_NONE, true, on_live_read, worker);
+	/* An observer needs no watch, so it saves a request if the listing has already shown the znode. */
+	if (tree->once && worker->r_listed == r)
+		worker->live = LIVE_PRESENT;
+	else
+		read_want(tree, worker->live_read);
 	read_want(tree, worker->record);
 }
 
