@@ -148,7 +148,25 @@ START_TEST(a_watch_reads_marked_members_first_and_reports_what_is_left)
 	}
 	watch_failures(replies);
 	ck_assert_str_eq(members_of(replies, "tasks examined unexamined retried_unexamined"),
-	    "3:1000:0:1500 3:2000:0:500 3:2500:0:0");
+	    "3:100:0:2400 3:1100:0:1400 3:2100:0:400 3:2500:0:0");
+	json_decref(replies);
+}
+END_TEST
+
+START_TEST(concurrent_watches_request_each_result_once)
+{
+	json_t *replies = json_array();
+	char token[TOKEN_MAX + 1];
+
+	for (int i = 0; i < 3000; i++) {
+		snprintf(token, sizeof token, "%012d", i);
+		put_result(0, token, STATE_DONE, "", 0);
+	}
+	reads_sent = 0;
+	zkq_call(handle, "cluster.watch", "{\"method\":\"cluster.overview\"}", NULL, NULL, NULL, NULL);
+	watch_failures(replies);
+	ck_assert_int_eq(get_int(json_array_get(replies, json_array_size(replies) - 1), "examined", 0), 3000);
+	ck_assert_int_lt(reads_sent, 3200);
 	json_decref(replies);
 }
 END_TEST
@@ -168,7 +186,7 @@ START_TEST(a_busy_queue_does_not_hide_the_failures_of_a_small_one)
 		put_result(0, token, STATE_DONE, "", 0);
 	}
 	watch_failures(replies);
-	ck_assert_str_eq(members_of(replies, "tasks unexamined"), "1:501 1:0");
+	ck_assert_str_eq(members_of(replies, "tasks unexamined"), "1:1401 1:401 1:0");
 	json_decref(replies);
 }
 END_TEST
@@ -235,6 +253,6 @@ main(void)
 	return RUN_TESTS("failures", groups_the_failures_of_the_period,
 	    a_closed_segment_is_read_once_but_retries_are_noticed,
 	    attempts_that_succeed_elsewhere_point_to_their_worker,
-	    a_watch_reads_marked_members_first_and_reports_what_is_left,
+	    a_watch_reads_marked_members_first_and_reports_what_is_left, concurrent_watches_request_each_result_once,
 	    a_busy_queue_does_not_hide_the_failures_of_a_small_one, history_omits_unknown_steps_and_adds_the_open_one);
 }

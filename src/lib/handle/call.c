@@ -21,6 +21,8 @@
 #define EVENTS_MAX 64
 /* Coroutines are reused, because creating a stack costs more than submitting a task. */
 #define IDLE_EXECUTORS_MAX 256
+/* Short compared with the reading that call_wait_turn() waits for. */
+#define TURN_POLL_MS 10
 
 /* A coroutine that runs one call after another. */
 struct executor {
@@ -157,6 +159,14 @@ call_sleep(struct zkq_call *call, int64_t ms)
 	while (error == ZKQ_OK && link_now_ms() < until_ms)
 		error = call_wait(call, until_ms);
 	return error;
+}
+
+int
+call_wait_turn(struct zkq_call *call)
+{
+	if (call->handle->connected && !call->polling)
+		call_progress(call);
+	return call_wait(call, link_now_ms() + TURN_POLL_MS);
 }
 
 int

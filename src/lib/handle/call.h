@@ -89,6 +89,8 @@ int call_wait(struct zkq_call *call, int64_t until_ms);
 void call_wake(struct zkq_call *call);
 /* Blocks for ms milliseconds between two polls. From then on, only call_progress() restarts the timeout. */
 int call_sleep(struct zkq_call *call, int64_t ms);
+/* Waits briefly for another call of the handle. While there is a connection, this does not use up the timeout. */
+int call_wait_turn(struct zkq_call *call);
 /* Returns the error that call_wait() would return now. Use it before starting work that cannot be taken back. */
 int call_check(const struct zkq_call *call);
 /* Returns ZKQ_EUNKNOWN if error is a timeout or an outage that hides whether a write was applied; otherwise error. */

@@ -74,6 +74,7 @@ struct zkq {
 	/* task/failure_index.c: */
 	struct segment_index *failures;            /* a hash by queue and segment */
 	void (*free_failures)(struct zkq *handle); /* NULL until the index is used */
+	bool reading_results;                      /* a scan is reading new results */
 
 	/* view/problems.c: */
 	/* the findings of the last cluster.doctor, as rows of cluster.overview; NULL = none yet */

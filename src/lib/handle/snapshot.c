@@ -19,7 +19,6 @@
 #define TRIES 3        /* a queue may be recreated while it is being read */
 /* Cached calls that hold a snapshot at the same time. 100,000 tasks and 1,000 workers take 45 MB. */
 #define SNAPSHOT_CALLS_MAX 2
-#define SNAPSHOT_POLL_MS 10
 
 /* ---- records that the tree does not keep ---- */
 
@@ -176,18 +175,32 @@ on_observed(void *context, const struct zk_reply *reply)
 	observe(snapshot, &event);
 }
 
-/* Bounds the memory of a handle that serves many viewers. A call that has a snapshot must not wait for another. */
-static int
-wait_for_room(struct zkq_call *call)
+/*
+ * The limit bounds the memory of a handle that serves many viewers. The calls that fill its cache run one at a time,
+ * because a second one would only repeat the requests of the first.
+ */
+static bool
+must_wait(const struct zkq_call *call)
+{
+	for (const struct zkq_call *other = call->handle->running; other && !call->paced; other = other->next)
+		if (other->snapshots && !other->paced)
+			return true;
+	return call->handle->snapshot_calls >= SNAPSHOT_CALLS_MAX;
+}
+
+int
+tree_snapshot_reserve(struct zkq_call *call, struct tree_snapshot *snapshot)
 {
 	struct zkq *handle = call->handle;
+	const bool reserved = snapshot->call != NULL;
 	int error = ZKQ_OK;
 
-	while (error == ZKQ_OK && !call->snapshots && handle->snapshot_calls >= SNAPSHOT_CALLS_MAX) {
-		if (handle->connected && !call->polling)
-			call_progress(call);
-		error = call_wait(call, link_now_ms() + SNAPSHOT_POLL_MS);
-	}
+	snapshot->call = call;
+	if (reserved || !call->cached)
+		return ZKQ_OK;
+	/* A call that has a snapshot must not wait for another. */
+	while (error == ZKQ_OK && !call->snapshots && must_wait(call))
+		error = call_wait_turn(call);
 	handle->snapshot_calls += call->snapshots++ == 0;
 	return error;
 }
@@ -197,9 +210,8 @@ tree_snapshot_load(struct zkq_call *call, struct tree_snapshot *snapshot)
 {
 	enum observed result = OBSERVED_CHANGED;
 
-	snapshot->call = call;
 	snapshot->conf.reads_max = READS_MAX;
-	const int waited = call->cached ? wait_for_room(call) : ZKQ_OK;
+	const int waited = tree_snapshot_reserve(call, snapshot);
 	if (waited != ZKQ_OK)
 		return waited;
 	for (int tries = 0; result == OBSERVED_CHANGED; tries++) {

@@ -63,6 +63,11 @@ struct tree_snapshot {
  * ZKQ_ENOTREE or ZKQ_ENOAUTH. In any case, call tree_snapshot_free() afterwards.
  */
 int tree_snapshot_load(struct zkq_call *call, struct tree_snapshot *snapshot);
+/*
+ * Waits until the call may hold a snapshot, which tree_snapshot_load() otherwise does by itself. Returns an error of
+ * call_wait(). In any case, call tree_snapshot_free() afterwards.
+ */
+int tree_snapshot_reserve(struct zkq_call *call, struct tree_snapshot *snapshot);
 
 void tree_snapshot_free(struct tree_snapshot *snapshot);
 

@@ -23,6 +23,8 @@
 #define RETRY_RECORDS_MAX 500
 /* A rate-limited call reads at most this many new results, so that it ends within seconds. */
 #define PACED_RESULTS_MAX 1000
+/* If the first reply of a watch cannot cover all results anyway, it waits for only this many. */
+#define FIRST_RESULTS_MAX 100
 #define SEGMENT_KEY_SIZE (QUEUE_NAME_MAX + 12)
 
 /* The indexed results and dead letters of one segment. */
@@ -365,6 +367,28 @@ read_results(struct failure_scan *scan, bool all)
 	return call_read(scan->call, on_record, scan);
 }
 
+/* Scans take turns, because concurrent ones would request the same results and share the request budget. */
+static int
+read_unread(struct failure_scan *scan)
+{
+	struct zkq *handle = scan->call->handle;
+	int error = ZKQ_OK;
+
+	while (error == ZKQ_OK && scan->unread_count && handle->reading_results)
+		error = call_wait_turn(scan->call);
+	if (error != ZKQ_OK || !scan->unread_count)
+		return error;
+	handle->reading_results = true;
+	/*
+	 * Pass 0 reads the likely failures. The results of jobs among them name more failed members, which pass 1
+	 * reads. Pass 2 reads the rest.
+	 */
+	for (int pass = 0; pass < 3 && error == ZKQ_OK; pass++)
+		error = read_results(scan, pass == 2);
+	handle->reading_results = false;
+	return error;
+}
+
 int64_t
 failure_scan_budget(const struct zkq_call *call)
 {
@@ -376,6 +400,7 @@ failure_scan_run(struct failure_scan *scan)
 {
 	struct zkq *handle = scan->call->handle;
 	const int64_t began_ms = link_now_ms();
+	const bool first = scan->call->watched && !handle->free_failures;
 	struct segment_index *segment, *next;
 
 	handle->free_failures = free_index;
@@ -398,12 +423,10 @@ failure_scan_run(struct failure_scan *scan)
 		scan->unread[i].backlog = get_int(scan->backlogs, scan->unread[i].id.queue, 0);
 	if (scan->unread_count)
 		qsort(scan->unread, (size_t)scan->unread_count, sizeof *scan->unread, compare_unread);
-	/*
-	 * Pass 0 reads the likely failures. The results of jobs among them name more failed members, which pass 1
-	 * reads. Pass 2 reads the rest.
-	 */
-	for (int pass = 0; pass < 3 && error == ZKQ_OK; pass++)
-		error = read_results(scan, pass == 2);
+	if (first && scan->unread_count > scan->budget)
+		scan->budget = FIRST_RESULTS_MAX;
+	if (error == ZKQ_OK)
+		error = read_unread(scan);
 	free(scan->unread);
 	json_decref(scan->backlogs);
 	return error != ZKQ_OK ? error : scan->error;

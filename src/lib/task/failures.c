@@ -371,6 +371,20 @@ failures_describe(struct zkq_call *call, const char *queue, int64_t period_ms, j
 	return error == ZKQ_OK ? read_outputs(call, json_object_get(reply, "groups")) : error;
 }
 
+int
+failures_load_with_snapshot(struct zkq_call *call, json_t *failures, struct tree_snapshot *snapshot)
+{
+	/* The calls that fill the cache take turns for both parts. A rate-limited scan is too slow for that. */
+	int error = call->paced ? ZKQ_OK : tree_snapshot_reserve(call, snapshot);
+
+	/* The failures take longest, so the snapshot is newer if it comes after them. */
+	if (error == ZKQ_OK)
+		error = failures_describe(call, NULL, FAILURES_PERIOD_MS, failures);
+	if (error == ZKQ_ENOAUTH)
+		json_object_clear(failures);
+	return error == ZKQ_OK || error == ZKQ_ENOAUTH ? tree_snapshot_load(call, snapshot) : error;
+}
+
 static int
 list_failures(struct zkq_call *call, const json_t *request)
 {

@@ -393,13 +393,8 @@ run_overview(struct zkq_call *call, const json_t *request)
 		.list.call = call,
 		.manual = json_array(),
 	};
-	/* The failures take longest, so the snapshot is newer if it comes after them. */
-	int error = failures_describe(call, NULL, FAILURES_PERIOD_MS, overview.facts.failures);
+	int error = failures_load_with_snapshot(call, overview.facts.failures, &overview.list.snapshot);
 
-	if (error == ZKQ_ENOAUTH)
-		json_object_clear(overview.facts.failures);
-	if (ignore_denial(error) == ZKQ_OK)
-		error = tree_snapshot_load(call, &overview.list.snapshot);
 	if (error == ZKQ_OK)
 		error = read_parts(&overview.facts);
 	if (error == ZKQ_OK)

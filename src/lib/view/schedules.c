@@ -385,10 +385,8 @@ emit_brief(struct zkq_call *call, json_t *schedules)
 {
 	struct tree_snapshot snapshot = { 0 };
 	json_t *failures = json_object();
-	int error = failures_describe(call, NULL, FAILURES_PERIOD_MS, failures);
+	int error = failures_load_with_snapshot(call, failures, &snapshot);
 
-	if (error == ZKQ_OK || error == ZKQ_ENOAUTH)
-		error = tree_snapshot_load(call, &snapshot);
 	if (error == ZKQ_OK)
 		error = schedules_evaluate(call, &snapshot, schedules, failures);
 	struct evaluation page = { call, &snapshot, take_page(call, schedules), true };
