@@ -440,7 +440,8 @@ begin_answer(struct http_request *request, int code, const char *type)
 
 	evhttp_connection_set_closecb(evhttp_request_get_connection(request->request), NULL, NULL);
 	http_header(request, "Content-Type", type);
-	http_header(request, "Cache-Control", "no-store");
+	if (!evhttp_find_header(evhttp_request_get_output_headers(request->request), "Cache-Control"))
+		http_header(request, "Cache-Control", "no-store");
 	http_header(request, "X-Content-Type-Options", "nosniff");
 	if (server->on_answer)
 		server->on_answer(server->context, request->path, request->failed ? HTTP_SERVUNAVAIL : code);

@@ -72,7 +72,7 @@ bool http_bearer_is(const struct http_request *request, const char *token);
 
 /* ---- the response ---- */
 
-/* Adds a header to a response that has not begun yet. */
+/* Adds a header to a response that has not begun yet. Without a Cache-Control header, it gets "no-store". */
 void http_header(struct http_request *request, const char *name, const char *value);
 /* Replies with UTF-8 text and ends the request. */
 void http_reply(struct http_request *request, int code, const char *text);

@@ -4,7 +4,9 @@
  */
 #include "config.h"
 
+#include <dirent.h>
 #include <fcntl.h>
+#include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -16,6 +18,8 @@
 #include "web/handlers.h"
 #include "web/routes.h"
 #include "web/settings.h"
+
+#define CONSOLE "/console/"
 
 /* ---- files ---- */
 
@@ -42,42 +46,100 @@ find_type(const char *name)
 	return NULL;
 }
 
-/* name begins with a slash. Files are read for every request, so that the console can be edited without a restart. */
-static void
-send_file(struct exchange *exchange, const char *name)
+/*
+ * Returns the contents of a file, or NULL after ending the exchange. name begins with a slash. Files are read for every
+ * request, so that the console can be edited without a restart.
+ */
+static char *
+read_file(struct exchange *exchange, const char *name, size_t *len)
 {
 	char *path = xasprintf("%s%s", settings.data_directory, name);
-	const char *type = find_type(name);
-	const int fd = type ? open(path, O_RDONLY | O_CLOEXEC) : -1;
+	const int fd = find_type(name) ? open(path, O_RDONLY | O_CLOEXEC) : -1;
 	struct stat status;
-	char *data = fd >= 0 && fstat(fd, &status) == 0 ? xmalloc((size_t)status.st_size) : NULL;
+	char *data = fd >= 0 && fstat(fd, &status) == 0 ? xcalloc((size_t)status.st_size + 1, 1) : NULL;
 
-	if (data && read(fd, data, (size_t)status.st_size) == status.st_size)
-		exchange_reply_as(exchange, 200, type, data, (size_t)status.st_size);
-	else
+	if (data && read(fd, data, (size_t)status.st_size) == status.st_size) {
+		*len = (size_t)status.st_size;
+	} else {
 		exchange_fail(exchange, "NotFound", "%.200s: no such file", name);
+		free(data);
+		data = NULL;
+	}
 	if (fd >= 0)
 		close(fd);
-	free(data);
 	free(path);
+	return data;
 }
 
+static void
+send_file(struct exchange *exchange, const char *name, bool cacheable)
+{
+	size_t len;
+	char *data = read_file(exchange, name, &len);
+
+	if (!data)
+		return;
+	if (cacheable)
+		http_header(exchange->http, "Cache-Control", "private, max-age=2592000, immutable");
+	exchange_reply_as(exchange, 200, find_type(name), data, len);
+	free(data);
+}
+
+/* Returns a number that changes whenever a file of the console does. Unlike an mtime, a ctime cannot be preserved. */
+static uint64_t
+find_version(void)
+{
+	char *path = xasprintf("%s" CONSOLE, settings.data_directory);
+	DIR *directory = opendir(path);
+	uint64_t version = 0;
+	struct stat status;
+
+	for (const struct dirent *entry; directory && (entry = readdir(directory));)
+		if (entry->d_name[0] != '.' && fstatat(dirfd(directory), entry->d_name, &status, 0) == 0)
+			version += (uint64_t)status.st_ctim.tv_sec * 1000000000 + (uint64_t)status.st_ctim.tv_nsec;
+	if (directory)
+		closedir(directory);
+	free(path);
+	return version;
+}
+
+/* Inserts the version into the addresses of the files, so that browsers can cache them and still notice a change. */
 void
 serve_index(struct exchange *exchange)
 {
-	send_file(exchange, "/console/index.html");
+	const uint64_t version = find_version();
+	size_t len;
+	char *html = read_file(exchange, CONSOLE "index.html", &len), *text;
+	const char *rest = html;
+
+	if (!html)
+		return;
+	FILE *out = xcheck(open_memstream(&text, &len));
+	for (const char *found; (found = strstr(rest, CONSOLE)); rest = found + strlen(CONSOLE))
+		fprintf(out, "%.*s" CONSOLE "%" PRIx64 "/", (int)(found - rest), rest, version);
+	fputs(rest, out);
+	if (fclose(out) != 0)
+		out_of_memory();
+	exchange_reply_as(exchange, 200, find_type(".html"), text, len);
+	free(text);
+	free(html);
 }
 
+/* A tab that was opened before an upgrade asks for an old version. It gets the current file, but must not cache it. */
 void
 serve_console_file(struct exchange *exchange)
 {
-	send_file(exchange, http_path(exchange->http));
+	const char *version = get_string(exchange->parameters, "version");
+	char *name = xasprintf(CONSOLE "%s", get_string(exchange->parameters, "file"));
+
+	send_file(exchange, name, version && strtoull(version, NULL, 16) == find_version());
+	free(name);
 }
 
 void
 serve_openapi(struct exchange *exchange)
 {
-	send_file(exchange, "/openapi.json");
+	send_file(exchange, "/openapi.json", false);
 }
 
 /* ---- /plain ---- */

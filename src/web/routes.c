@@ -28,7 +28,7 @@ static const struct route routes[] = {
 	{ "GET", "/task/{id}", serve_index, .public = true },
 	{ "GET", "/workers", serve_index, .public = true },
 	{ "GET", "/console/{file}", serve_console_file, .public = true },
-	{ "GET", "/console/{directory}/{file}", serve_console_file, .public = true },
+	{ "GET", "/console/{version}/{file}", serve_console_file, .public = true },
 	{ "GET", "/plain", serve_plain, .method = "cluster.overview" },
 
 	{ "GET", API "/openapi.json", serve_openapi, .public = true },

@@ -34,6 +34,9 @@ addEventListener('unhandledrejection', event => pageErrors.push(event.reason?.st
 addEventListener('securitypolicyviolation', event => pageErrors.push(`CSP: ${event.violatedDirective} ${event.blockedURI}`));
 """
 
+# Imports one of the modules that the page itself uses. Their addresses contain a version.
+IMPORT_MODULE = "window.importModule = name => import(new URL(name, document.querySelector('script').src));"
+
 # Returns the visible texts that overlap another text or leave the window. Text that an ancestor clips is not visible.
 FIND_LAYOUT_PROBLEMS = """
 const problems = [], boxes = [], width = document.documentElement.clientWidth;
@@ -88,7 +91,7 @@ class Browser:
         options.ignore_local_proxy_environment_variables()
         self.driver = webdriver.Chrome(service=Service(shutil.which("chromedriver")), options=options)
         self.driver.set_script_timeout(TIMEOUT_S * PATIENCE)
-        self.inject(RECORD_ERRORS)
+        self.inject(RECORD_ERRORS + IMPORT_MODULE)
         self.resize(*self.size)
         if self.record_network:
             self.driver.get_log("performance")      # discard the events of the start page
@@ -138,7 +141,7 @@ class Browser:
 
     def visit(self, path, *texts):
         """Like open(), but follows a link within the loaded page, which is much cheaper."""
-        self.run("return import('/console/page.js').then(({ go }) => go(arguments[0]))", path)
+        self.run("return importModule('page.js').then(({ go }) => go(arguments[0]))", path)
         self.wait_for_text(*texts)
 
     def press(self, *keys):

@@ -351,7 +351,7 @@ class Console(unittest.TestCase):
             page.open("/", "zkq")
             for noon, hours in ("2027-03-28T10:00Z", 23), ("2027-10-31T11:00Z", 25), ("2027-11-01T11:00Z", 24):
                 midnights = page.run("""const noon = Date.parse(arguments[0]), day = 864e5;
-                    return import('/console/charts.js').then(({ timeAxis }) => timeAxis(noon - day, noon + day, 0, 1440, 60)
+                    return importModule('charts.js').then(({ timeAxis }) => timeAxis(noon - day, noon + day, 0, 1440, 60)
                         .ticks.filter(tick => tick.midnight).map(tick => tick.x));""", noon)
                 self.assertEqual([round((b - a) / 30) for a, b in itertools.pairwise(midnights)], [hours], noon)
 
@@ -361,7 +361,7 @@ class Console(unittest.TestCase):
             defined = set(page.run("""
                 const paths = (value, path) => value?.constructor !== Object ? [path] :
                     [path, ...Object.entries(value).flatMap(([key, child]) => paths(child, path + '.' + key))];
-                return import('/console/strings.js').then(({ T }) => paths(T, 'T'));"""))
+                return importModule('strings.js').then(({ T }) => paths(T, 'T'));"""))
         tables = {path.rpartition(".")[0] for path in defined}
         named, computed = set(), {}     # computed: tables that are indexed or passed on, and the code that does so
         for name in glob.glob(SOURCE + "/src/web/console/*.js"):
@@ -485,7 +485,7 @@ class Hostile(unittest.TestCase):
 
     def check_quoting(self, cluster, page):
         """Each text survives as one argument when the page quotes it and a shell reads it."""
-        line = page.run("return import('/console/format.js').then(({ shellLine }) => shellLine(arguments[0]))",
+        line = page.run("return importModule('format.js').then(({ shellLine }) => shellLine(arguments[0]))",
                         ["printf", "%s\\0", *HOSTILE])
         self.assertNotRegex(line, "[\0-\x1f\u202a-\u202e\u2066-\u2069]")
         for shell in "sh", "bash":

@@ -26,7 +26,7 @@ RECORD_FIRST_TEXT = """new MutationObserver(() => {
 MEASURE_FILES = """return performance.getEntries().filter(entry => entry.decodedBodySize && !entry.name.includes('/v1/'))
     .reduce((total, entry) => total + entry.decodedBodySize, 0);"""
 
-MEASURE_UPDATES = """return import('/console/page.js').then(({ page }) => Array.from({ length: 9 }, () => {
+MEASURE_UPDATES = """return importModule('page.js').then(({ page }) => Array.from({ length: 9 }, () => {
     const start = performance.now();
     page.redraw();
     document.body.getBoundingClientRect();

@@ -125,7 +125,9 @@ export function connect() {
 			expectEvent();
 			if (type === 'status' && statusCount++ > 0) shareConnection(source);
 			cancelAnimationFrame(frame);
-			frame = requestAnimationFrame(page.redraw);
+			// The first reply does not wait for a frame. It is quick to draw, and often has the headline.
+			if (type === 'reply' && replies.size === 1) page.redraw();
+			else frame = requestAnimationFrame(page.redraw);
 		});
 	}
 	expectEvent();

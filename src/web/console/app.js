@@ -25,6 +25,7 @@ let lastKey;
 let leaderLost;
 let showsKeys = false;
 
+const currentView = () => VIEWS.find(name => name === location.pathname.split('/')[1]) ?? 'overview';
 const openSearch = () => setQuery(' ');
 const views = {};
 
@@ -130,7 +131,7 @@ const keysDialog = () =>
 	);
 
 function redraw() {
-	const viewName = VIEWS.find(name => name === location.pathname.split('/')[1]) ?? 'overview';
+	const viewName = currentView();
 	const view = loadView(viewName);
 	page.narrow = narrowScreen.matches;
 	page.width = document.body.clientWidth - (page.narrow ? 32 : 80);
@@ -245,4 +246,4 @@ addEventListener('popstate', () => {
 });
 document.addEventListener('visibilitychange', connect);
 setInterval(() => document.hidden || redraw(), SECOND);
-redraw();
+loadView(currentView());

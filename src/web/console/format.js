@@ -42,9 +42,10 @@ export function when(time, length) {
 	return `${day} ${clock(time, length)}`.trim();
 }
 
-const zoneNames = new Intl.DateTimeFormat('en-GB', { timeZoneName: 'short' });
-export const zoneName = () => (param('utc') ? 'UTC' : zoneNames.formatToParts(now()).at(-1).value);
-export const zone = () => (param('utc') ? 'UTC' : zoneNames.resolvedOptions().timeZone);
+let zoneFormat; // slow to create, so it must not delay the first request
+const zoneNames = () => (zoneFormat ??= new Intl.DateTimeFormat('en-GB', { timeZoneName: 'short' }));
+export const zoneName = () => (param('utc') ? 'UTC' : zoneNames().formatToParts(now()).at(-1).value);
+export const zone = () => (param('utc') ? 'UTC' : zoneNames().resolvedOptions().timeZone);
 
 /** A rounded duration: 24 s, 38 min, 6 h 44 min, 13 h, 2 d. */
 export function duration(length) {
