@@ -42,6 +42,7 @@ libclient_a_SOURCES = \
 	%D%/handle/call.c %D%/handle/call.h \
 	%D%/handle/connect.c %D%/handle/connect.h \
 	%D%/handle/coroutine.c %D%/handle/coroutine.h \
+	%D%/handle/ensemble_clock.c %D%/handle/ensemble_clock.h \
 	%D%/handle/error.c %D%/handle/error.h \
 	%D%/handle/handle.h \
 	%D%/handle/loop.c %D%/handle/loop.h \

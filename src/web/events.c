@@ -26,6 +26,7 @@
 #define STATUS_INTERVAL_MS 2000 /* lets a client notice a dead connection, and keeps proxies from closing it */
 #define BYTES_PER_MS 5          /* the average rate of patches, which suits a mobile connection */
 #define BURST_MS 2000           /* unused budget is saved for this long */
+#define CLOCK_STEP_MS 1000      /* a larger correction of the time is reported at once */
 
 struct subscription {
 	struct viewer *viewer; /* NULL if it has gone while call is still running */
@@ -43,8 +44,9 @@ struct viewer {
 	struct exchange *exchange;
 	struct timer *timer;
 	int64_t next_update_ms, next_status_ms;
-	int64_t paid_until_ms; /* when the patches sent so far fit the rate */
-	bool connected;        /* as last reported */
+	int64_t paid_until_ms;   /* when the patches sent so far fit the rate */
+	int64_t clock_offset_ms; /* as last reported; see struct watch */
+	bool connected;          /* as last reported */
 	int count;
 	struct subscription *subscriptions[WATCHES_MAX];
 };
@@ -106,8 +108,8 @@ send_status(struct viewer *viewer, int64_t as_of_ms)
 	json_t *status = json_pack("{sb sn sb ss}", "connected", viewer->connected, "as_of", "allow_actions",
 	    settings.allow_actions || !viewer->exchange->by_link, "version", zkq_version());
 
-	put_time(status, "time", clock_wall_ms());
-	put_time(status, "as_of", as_of_ms);
+	put_time(status, "time", clock_wall_ms() + viewer->clock_offset_ms);
+	put_time(status, "as_of", as_of_ms ? as_of_ms + viewer->clock_offset_ms : 0);
 	put_format(status, "host", "%s", settings.host);
 	put_format(status, "cluster", "%s%s", settings.zk, settings.root);
 	send_event(viewer, "status", status);
@@ -119,7 +121,7 @@ update_viewer(void *context)
 {
 	struct viewer *viewer = context;
 	const int64_t now_ms = clock_boot_ms();
-	int64_t as_of_ms = 0;
+	int64_t as_of_ms = 0, offset_ms = viewer->clock_offset_ms;
 	bool connected = true, behind = false;
 	size_t len = 0;
 
@@ -130,6 +132,8 @@ update_viewer(void *context)
 			continue;
 		len += update_subscription(subscription, now_ms >= viewer->next_update_ms);
 		connected &= !subscription->watch->disconnected;
+		if (subscription->watch->as_of_ms)
+			offset_ms = subscription->watch->clock_offset_ms;
 		behind |= subscription->sent != subscription->watch->reply;
 		if (subscription->as_of_ms && !subscription->ended)
 			as_of_ms = as_of_ms ? MIN(as_of_ms, subscription->as_of_ms) : subscription->as_of_ms;
@@ -138,7 +142,9 @@ update_viewer(void *context)
 		viewer->paid_until_ms = MAX(viewer->paid_until_ms, now_ms - BURST_MS) + (int64_t)len / BYTES_PER_MS;
 		viewer->next_update_ms = MAX(now_ms + UPDATE_INTERVAL_MS, viewer->paid_until_ms);
 	}
-	if (now_ms >= viewer->next_status_ms || connected != viewer->connected) {
+	if (now_ms >= viewer->next_status_ms || connected != viewer->connected ||
+	    llabs(offset_ms - viewer->clock_offset_ms) > CLOCK_STEP_MS) {
+		viewer->clock_offset_ms = offset_ms;
 		viewer->connected = connected;
 		send_status(viewer, as_of_ms);
 	}

@@ -10,6 +10,7 @@
 #include <utlist.h>
 
 #include "core/util/alloc.h"
+#include "io/clock.h"
 #include "io/timer.h"
 #include "web/settings.h"
 
@@ -51,8 +52,10 @@ on_item(void *context, json_t *item)
 	const bool was_disconnected = watch->disconnected;
 
 	watch->disconnected = json_is_false(json_object_get(item, "connected"));
-	if (get_time(item, "as_of"))
-		watch->as_of_ms = get_time(item, "as_of");
+	if (get_time(item, "as_of")) {
+		watch->clock_offset_ms = get_time(item, "time") - clock_wall_ms();
+		watch->as_of_ms = get_time(item, "as_of") - watch->clock_offset_ms;
+	}
 	if (reply) {
 		json_decref(watch->reply);
 		watch->reply = json_incref(reply);

@@ -8,6 +8,7 @@ import json
 import os
 import re
 import shlex
+import shutil
 import subprocess
 import time
 import unittest
@@ -342,6 +343,26 @@ class Console(unittest.TestCase):
                     hours, minutes = map(int, page.text(selector).split(":")[:2])
                     self.assertLess(((hours - local.hour) * 60 + minutes - local.minute) % 1440, 5, selector)
                 page.press("u")
+
+    @stories.slow
+    def test_server_clock(self):
+        """Ages follow ZooKeeper's clock even if that of zkq-web is an hour off."""
+        if not shutil.which("faketime"):
+            self.skipTest("faketime is missing")
+        library = subprocess.check_output(["faketime", "-m", "-f", "+1s", "printenv", "LD_PRELOAD"], text=True).strip()
+        with open_console(democlusters.start_empty) as (cluster, _, page):
+            task, = cluster.submit("--shell", "echo started; exec sleep 1000")
+            for weight, offset in enumerate(("-1h", "+1h"), 2):
+                web = start_web(cluster, name="web" + offset, LD_PRELOAD=library, FAKETIME=offset,
+                                FAKETIME_DONT_FAKE_MONOTONIC="1",
+                                ASAN_OPTIONS=cluster.environment["ASAN_OPTIONS"] + ":verify_asan_link_order=0")
+                page.sign_in(web.link)
+                page.open("/task/" + task, "Running", "1 line")
+                zkq(cluster, "queue", "set", "--weight=%d" % weight, "default")     # a clock that is ahead needs a change
+                page.wait(lambda: abs(page.run("return importModule('format.js').then(({ now }) => now())") / 1000 -
+                                      time.time()) < 30, "the page has ZooKeeper's time")
+                page.wait(lambda: re.search(r"Running on w1 for \d:(?!00)\d\d\.", page.text("main")), "the age is right")
+                page.wait_for_text("leader d1", selector="header")
 
     @stories.slow
     def test_clock_change(self):

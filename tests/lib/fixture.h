@@ -52,10 +52,11 @@ void submit_many(int count);
 extern struct agenda agenda;
 extern struct ensemble *ensemble;
 extern struct ensemble_conf conf;
-extern void (*world)(void);         /* if set, runs once per virtual millisecond */
-extern int reads_sent, writes_sent; /* by the library */
-extern bool foreign_tree;           /* makes zk_refusal() return TREE_FOREIGN */
-extern int other_format;            /* what zk_other_format() returns */
+extern void (*world)(void);          /* if set, runs once per virtual millisecond */
+extern int reads_sent, writes_sent;  /* by the library */
+extern int64_t local_clock_error_ms; /* link_wall_ms() minus the servers' clock */
+extern bool foreign_tree;            /* makes zk_refusal() return TREE_FOREIGN */
+extern int other_format;             /* what zk_other_format() returns */
 
 /* The connection of the handle that was opened last. */
 struct client *library_client(void);

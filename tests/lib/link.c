@@ -29,6 +29,8 @@ struct sent {
 	void *raw_context;
 };
 
+int64_t local_clock_error_ms;
+
 struct link {
 	struct client *client;
 	char root[256];
@@ -56,7 +58,7 @@ link_now_ms(void)
 int64_t
 link_wall_ms(void)
 {
-	return ensemble ? ensemble_time_ms(ensemble) : 1700000000000;
+	return (ensemble ? ensemble_time_ms(ensemble) : 1700000000000) + local_clock_error_ms;
 }
 
 static void

@@ -214,6 +214,44 @@ START_TEST(moves_sliding_bounds)
 }
 END_TEST
 
+static int64_t
+clock_error_ms(void)
+{
+	return llabs(get_time(last_with("time"), "time") - (link_wall_ms() - local_clock_error_ms));
+}
+
+START_TEST(counts_ages_by_the_clock_of_the_servers)
+{
+	for (int sign = -1; sign <= 1; sign += 2) {
+		reset_fixture();
+		make_worker(NULL);
+		submit_one();
+		local_clock_error_ms = sign * 3600000;
+		start_watch("queue.list", json_object());
+		ck_assert_int_eq(clock_error_ms() < 5000, sign < 0);
+		ck_assert_int_eq(invoke("queue.set", "{'queue':'default','max_running':3}"), ZKQ_OK);
+		run_for(3000);
+		ck_assert_int_lt(clock_error_ms(), 5000);
+		ck_assert_int_lt(llabs(age_ms() - local_clock_error_ms), 5000);
+		ck_assert(get_real(json_array_get(json_object_get(last_reply(), "items"), 0), "oldest_seconds") < 10);
+		local_clock_error_ms = 0;
+		stop_watch();
+	}
+}
+END_TEST
+
+START_TEST(a_change_during_an_outage_does_not_set_the_clock_back)
+{
+	start_watch("queue.list", json_object());
+	client_silence(library_client(), agenda.now_us + 8 * SECOND_US);
+	ck_assert_int_eq(do_op(OP_SET, "/zkq/queues/default", "{\"weight\":2}", 0), RC_OK);
+	run_for(13000);
+	ck_assert_str_eq(last_items("weight"), "2");
+	ck_assert_int_eq(handle->clock.ahead_ms, 0);
+	stop_watch();
+}
+END_TEST
+
 START_TEST(reports_an_outage)
 {
 	start_watch("task.list", json_object());
@@ -248,6 +286,7 @@ int
 main(void)
 {
 	return RUN_TESTS("watch", delivers_only_changes, notices_a_znode_that_was_absent, refuses_other_methods,
-	    all_readers_share_the_budget, reads_a_result_once, moves_sliding_bounds, reports_an_outage,
-	    catches_up_after_an_outage);
+	    all_readers_share_the_budget, reads_a_result_once, moves_sliding_bounds,
+	    counts_ages_by_the_clock_of_the_servers, a_change_during_an_outage_does_not_set_the_clock_back,
+	    reports_an_outage, catches_up_after_an_outage);
 }

@@ -98,7 +98,7 @@ run_method(struct zkq_call *call)
 		strcmp(method->name, "task.wait") != 0))
 		use_cache(call);
 	put_format(call->reply, "schema", "zkq.%s/1", method->name);
-	put_time(call->reply, "time", link_wall_ms());
+	put_time(call->reply, "time", ensemble_clock_now(call->handle));
 	return method->run(call, call->request);
 }
 

@@ -4,6 +4,7 @@
  */
 #pragma once
 
+#include "lib/handle/ensemble_clock.h"
 #include "lib/handle/error.h"
 #include "lib/handle/requests.h"
 

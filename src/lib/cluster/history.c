@@ -205,7 +205,7 @@ describe_steps(struct history_reader *reader, int64_t now_ms, json_t *reply)
 int
 history_describe(struct zkq_call *call, const char *queue, int64_t period_ms, json_t *reply)
 {
-	const int64_t now_ms = link_wall_ms(), since_ms = now_ms - period_ms;
+	const int64_t now_ms = ensemble_clock_now(call->handle), since_ms = now_ms - period_ms;
 	struct history_reader reader = { .call = call,
 		.queue = queue,
 		.since_ms = since_ms - since_ms % HISTORY_STEP_MS,

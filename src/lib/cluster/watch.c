@@ -8,7 +8,6 @@
  */
 #include "config.h"
 
-#include <stdlib.h>
 #include <string.h>
 #include <sys/param.h>
 
@@ -30,7 +29,7 @@ struct watch {
 	struct zkq_call *round; /* the running call of the watched method; NULL between rounds */
 	int error;
 	json_t *reply;                /* the last reply that was delivered */
-	int64_t started_ms, round_ms; /* the start of the watch and of the last round, by link_wall_ms() */
+	int64_t started_ms, round_ms; /* the start of the watch and of the last round, by link_now_ms() */
 	int64_t as_of_ms;             /* the time at which the reply was known to be current, as last delivered */
 	int64_t earliest_ms;          /* the earliest start of the next round, by link_now_ms() */
 	bool connected;               /* the connection state that was last reported to the caller */
@@ -50,11 +49,12 @@ can_follow(const struct method *method)
 static void
 deliver(struct watch *watch, json_t *reply)
 {
-	const int64_t heard_ms = watch->call->handle->heard_ms;
+	const int64_t heard_ms = watch->call->handle->heard_ms, time_ms = ensemble_clock_now(watch->call->handle);
 	json_t *item = json_object();
 
 	watch->as_of_ms = watch->call->watch_fired ? MIN(watch->round_ms, heard_ms) : heard_ms;
-	put_time(item, "as_of", watch->as_of_ms);
+	put_time(item, "time", time_ms);
+	put_time(item, "as_of", time_ms - (link_now_ms() - watch->as_of_ms));
 	if (reply) {
 		json_decref(watch->reply);
 		watch->reply = json_incref(put_value(item, "reply", json_incref(reply)));
@@ -92,7 +92,7 @@ start_round(struct watch *watch)
 	json_t *request = json_is_object(given) ? json_copy(given) : json_object();
 	size_t i;
 
-	watch->round_ms = link_wall_ms();
+	watch->round_ms = link_now_ms();
 	json_array_foreach (json_object_get(call->request, "sliding"), i, member)
 		if (get_time(given, json_string_value(member)))
 			put_time(request, json_string_value(member),
@@ -128,7 +128,7 @@ advance(struct watch *watch)
 	if (wanted && link_now_ms() >= watch->earliest_ms)
 		return start_round(watch);
 	cache_probe(handle);
-	if (!watch->round && !call->watch_fired && labs(handle->heard_ms - watch->as_of_ms) >= CONFIRM_MS)
+	if (!watch->round && !call->watch_fired && handle->heard_ms - watch->as_of_ms >= CONFIRM_MS)
 		deliver(watch, NULL);
 	call->watch_fired |= link_now_ms() >= watch->earliest_ms + REFRESH_MS && !watch->round;
 	const int error = call_wait(call, wanted ? watch->earliest_ms : link_now_ms() + CONFIRM_MS / 2);
@@ -138,7 +138,7 @@ advance(struct watch *watch)
 static int
 run_watch(struct zkq_call *call, const json_t *request)
 {
-	struct watch watch = { .call = call, .started_ms = link_wall_ms(), .connected = true };
+	struct watch watch = { .call = call, .started_ms = link_now_ms(), .connected = true };
 
 	call->sets_watches = true;
 	call->handle->watch_count++;

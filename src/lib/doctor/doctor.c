@@ -205,7 +205,7 @@ examine_tree(struct doctor *doctor)
 	int error = describe_dispatchers(doctor->call, &facts->dispatchers);
 
 	EACH_ITEM (dispatcher, facts->dispatchers) {
-		const int64_t age_ms = link_wall_ms() - get_time(dispatcher, "since");
+		const int64_t age_ms = ensemble_clock_now(doctor->call->handle) - get_time(dispatcher, "since");
 
 		put_ms(dispatcher, "candidate_seconds", age_ms > 0 ? age_ms : 0);
 	}

@@ -11,6 +11,7 @@
 #include "core/util/alloc.h"
 #include "lib/doctor/doctor.h"
 #include "lib/doctor/finding.h"
+#include "lib/handle/ensemble_clock.h"
 
 #define INBOX_SAMPLES 8 /* the lowest names, which probably are the oldest tasks */
 #define PROBE_NAME "doctor-probe-"
@@ -286,7 +287,7 @@ on_inbox_task(void *context, uint64_t arg, const struct raw_request *request, co
     bool repeated)
 {
 	json_t *queue = json_array_get(((struct doctor *)context)->facts.queues, arg);
-	const int64_t age_ms = link_wall_ms() - reply->stat.ctime_ms;
+	const int64_t age_ms = ensemble_clock_now(((struct doctor *)context)->call->handle) - reply->stat.ctime_ms;
 
 	if (reply->rc == RC_OK && age_ms > get_ms(queue, "inbox_age_seconds", 0))
 		put_ms(queue, "inbox_age_seconds", age_ms);

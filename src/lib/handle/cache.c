@@ -14,6 +14,7 @@
 #include <utlist.h>
 
 #include "core/util/alloc.h"
+#include "lib/handle/ensemble_clock.h"
 
 /* With the burst, no second has more than 500 requests, which is about 2.5 % of what one server can answer. */
 #define READS_PER_SECOND 450
@@ -23,6 +24,8 @@
 /* The size limit for cached replies that never change; enough for about 20,000 results. */
 #define CONSTANT_BYTES_MAX (16 << 20)
 #define PROBE_MS 1000
+/* At most one request in this time serves only to compare the clocks. */
+#define SAMPLE_MS 10000
 
 struct cache_entry {
 	UT_hash_handle hh;
@@ -247,6 +250,7 @@ cache_store(struct zkq *handle, const struct zk_reply *reply)
 	}
 	if (reply->rc != RC_OK)
 		return;
+	ensemble_clock_learn(handle, &reply->stat, 0);
 	copy_data(&entry, reply);
 	add_entry(handle, reply->kind, key, entry);
 	while (cache->constant_bytes > CONSTANT_BYTES_MAX)
@@ -263,7 +267,7 @@ cache_store(struct zkq *handle, const struct zk_reply *reply)
 void
 cache_probe(struct zkq *handle)
 {
-	if (!handle->connected || handle->cache.probing || labs(link_wall_ms() - handle->heard_ms) < PROBE_MS)
+	if (!handle->connected || handle->cache.probing || link_now_ms() - handle->heard_ms < PROBE_MS)
 		return;
 	handle->cache.probing = true;
 	send_request(handle, (struct zk_request){ .kind = REQ_EXISTS, .node = node_plain(NODE_ROOT) });
@@ -284,25 +288,48 @@ invalidate(struct zkq *handle, enum watch_kind kind, const struct node *node)
 		drop_entry(&handle->cache, find_entry(handle, REQ_LIST, key));
 }
 
+/*
+ * Requests the mtime of a znode that has just changed. Its watch event would have preceded any later reply, so the
+ * change happened after heard_ms.
+ */
+static void
+sample_clock(struct zkq *handle, const struct node *node)
+{
+	if (!handle->cache.entries || link_now_ms() < handle->cache.next_sample_ms)
+		return;
+	handle->cache.next_sample_ms = link_now_ms() + SAMPLE_MS;
+	send_request(handle,
+	    (struct zk_request){ .kind = REQ_EXISTS, .node = *node, .arg = (uint64_t)handle->heard_ms });
+}
+
 bool
 cache_handle_event(struct zkq *handle, const struct core_event *event)
 {
 	const struct zk_reply *reply = event->kind == EV_REPLY ? &event->reply : NULL;
 
 	if (event->kind == EV_CONNECTED || (reply && reply->rc != RC_UNKNOWN && reply->rc != RC_NOTSENT))
-		handle->heard_ms = event->wall_ms;
+		handle->heard_ms = event->now_ms;
 	/*
 	 * Only a new session invalidates the cache. Within a session, the server reports the changes that happened
 	 * while the connection was down.
 	 */
-	if (event->kind == EV_CONNECTED && event->session.fresh)
+	if (event->kind == EV_CONNECTED && event->session.fresh) {
 		cache_free(handle);
+		handle->clock.newest_zxid = 0;
+	} else if (event->kind == EV_CONNECTED) {
+		handle->cache.next_sample_ms = event->now_ms + SAMPLE_MS; /* those changes are not recent */
+	}
+	if (event->kind == EV_WATCH && event->watch.kind == WATCH_CHANGED)
+		sample_clock(handle, &event->watch.node);
 	if (event->kind == EV_WATCH)
 		invalidate(handle, event->watch.kind, &event->watch.node);
 	if (!reply || reply->tag != TAG_CACHE)
 		return event->kind == EV_CONNECTED || event->kind == EV_WATCH;
 	if (reply->kind == REQ_EXISTS) {
-		handle->cache.probing = false;
+		if (!reply->arg)
+			handle->cache.probing = false;
+		else if (reply->rc == RC_OK)
+			ensemble_clock_learn(handle, &reply->stat, (int64_t)reply->arg);
 		return false;
 	}
 	/* The znode may have changed before this additional watch was set. */

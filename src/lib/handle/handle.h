@@ -61,9 +61,16 @@ struct zkq {
 		size_t watch_bytes; /* the total length of the watched paths */
 		/* the request of cache_probe() is outstanding */
 		bool probing;
+		int64_t next_sample_ms; /* when a changed znode may next be read for its mtime */
 	} cache;
-	int64_t heard_ms;     /* when the server last answered, by link_wall_ms() */
+	int64_t heard_ms;     /* when the server last answered, by link_now_ms() */
 	int64_t next_read_us; /* when the request budget (the rate limit in cache.h) allows the next request */
+
+	/* ensemble_clock.c: */
+	struct {
+		int64_t ahead_ms;    /* the servers' clock minus link_now_ms(); 0 = the local clock seems right */
+		int64_t newest_zxid; /* the latest change that was read */
+	} clock;
 
 	/* Calls that use the cache: */
 	/* calls that start before this time are exempt from the budget; NEVER = none has started */

@@ -14,6 +14,7 @@
 #include "core/tree/queue.h"
 #include "core/tree/segment.h"
 #include "core/tree/task.h"
+#include "lib/handle/ensemble_clock.h"
 
 #define READS_MAX 1000 /* the maximum number of outstanding reads */
 #define TRIES 3        /* a queue may be recreated while it is being read */
@@ -150,7 +151,7 @@ observe(struct tree_snapshot *snapshot, struct core_event *event)
 	const int first = plan->count;
 
 	event->now_ms = link_now_ms();
-	event->wall_ms = link_wall_ms();
+	event->wall_ms = ensemble_clock_now(snapshot->call->handle);
 	observer_step(snapshot->observer, event, plan);
 	for (int i = first; i < plan->count; i++) {
 		struct zk_request *request = &plan->effects[i].request;

@@ -111,11 +111,11 @@ on_listing(void *context, const struct zk_reply *reply)
  * cursor znode only minutes later, and that delay could make the schedule look overdue, as after an outage.
  */
 static void
-plan_recent_results(struct plan *plan, uint64_t arg, const struct rec_cursor *cursor)
+plan_recent_results(struct plan *plan, uint64_t arg, const struct rec_cursor *cursor, int64_t now_ms)
 {
 	struct task_id id;
 
-	for (int i = 0; cursor->done_ms + SCHEDULE_GRACE_MS <= link_wall_ms() && i < cursor->last_count; i++) {
+	for (int i = 0; cursor->done_ms + SCHEDULE_GRACE_MS <= now_ms && i < cursor->last_count; i++) {
 		const struct rec_run *run = &cursor->last[i];
 
 		if (run->id && run->at_ms > cursor->done_ms && id_parse(run->id, &id))
@@ -159,7 +159,8 @@ on_znode(void *context, const struct zk_reply *reply)
 	} else if (record_decode(&reading->arena, REC_CURSOR, text, len, &record, &why)) {
 		schedule->has_cursor = true;
 		schedule->cursor = record.cursor;
-		plan_recent_results(&reading->call->plan, reply->arg, &schedule->cursor);
+		plan_recent_results(&reading->call->plan, reply->arg, &schedule->cursor,
+		    ensemble_clock_now(reading->call->handle));
 	}
 }
 
@@ -219,14 +220,14 @@ describe_history(json_t *item, const struct rec_cursor *cursor, int count, const
 
 static void
 describe_future(json_t *item, const struct schedule_znodes *schedule, const struct rec_schedule *record,
-    const struct calendar *calendar)
+    const struct calendar *calendar, int64_t now_ms)
 {
 	const struct rec_cursor *cursor = schedule->has_cursor ? &schedule->cursor : NULL;
 	const int64_t since_ms = cursor && schedule_continues(record, cursor) ? cursor->at_ms : schedule->set_ms;
 	const int64_t next_s = calendar_next(&calendar->times, &calendar->zone, since_ms / 1000);
 
 	put_bool(item, "overdue",
-	    schedule_overdue_ms(&calendar->times, &calendar->zone, cursor, schedule->set_ms) <= link_wall_ms());
+	    schedule_overdue_ms(&calendar->times, &calendar->zone, cursor, schedule->set_ms) <= now_ms);
 	if (next_s == CALENDAR_NEVER)
 		return;
 	put_zoned_time(item, "next", next_s * 1000, &calendar->zone);
@@ -236,11 +237,11 @@ describe_future(json_t *item, const struct schedule_znodes *schedule, const stru
 
 /* Adds the runs of the next 24 hours as series of [first, step, count], in seconds. */
 static void
-describe_upcoming_series(json_t *item, const struct calendar *calendar)
+describe_upcoming_series(json_t *item, const struct calendar *calendar, int64_t now_ms)
 {
 	/* The end is a full hour, so that it does not move all the time. */
-	const int64_t until_s = (link_wall_ms() / HOUR_MS + 25) * (HOUR_MS / 1000), every_s = calendar->times.every_s;
-	int64_t at_s = calendar_next(&calendar->times, &calendar->zone, link_wall_ms() / 1000), total = 0;
+	const int64_t until_s = (now_ms / HOUR_MS + 25) * (HOUR_MS / 1000), every_s = calendar->times.every_s;
+	int64_t at_s = calendar_next(&calendar->times, &calendar->zone, now_ms / 1000), total = 0;
 	json_t *ahead = put_value(item, "ahead", json_array());
 
 	while (at_s <= until_s && json_array_size(ahead) < SERIES_MAX && total < AHEAD_RUNS_MAX) {
@@ -283,11 +284,13 @@ describe_schedule(struct reading *reading, json_t *item, const struct schedule_z
 	put_zoned_time(item, "paused_at", schedule->paused_ms, zone);
 	put_bool(item, "overdue", false);
 	if (!problem && !schedule->paused && !record.schedule.removed) {
-		describe_future(item, schedule, &record.schedule, &calendar);
+		const int64_t now_ms = ensemble_clock_now(reading->call->handle);
+
+		describe_future(item, schedule, &record.schedule, &calendar, now_ms);
 		if (reading->query.ahead)
-			describe_upcoming_series(item, &calendar);
+			describe_upcoming_series(item, &calendar, now_ms);
 		if (reading->query.upcoming)
-			put_upcoming(item, &calendar, link_wall_ms(), reading->query.upcoming);
+			put_upcoming(item, &calendar, now_ms, reading->query.upcoming);
 	}
 	describe_history(item, &schedule->cursor, reading->query.history, zone);
 	put_json(item, "schedule", schedule->text, schedule->len);

@@ -334,7 +334,7 @@ failures_describe(struct zkq_call *call, const char *queue, int64_t period_ms, j
 {
 	struct failure_scan scan = { .call = call,
 		.queue = queue,
-		.since_ms = link_wall_ms() - period_ms,
+		.since_ms = ensemble_clock_now(call->handle) - period_ms,
 		.budget = failure_scan_budget(call) };
 	const int64_t step_ms = period_ms / HISTOGRAM_STEPS;
 	struct grouping grouping = { .call = call,

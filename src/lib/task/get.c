@@ -289,7 +289,7 @@ static void
 keep_retry(struct chunk *chunk, struct lookup *lookup, const struct rec_retry *retry, int64_t written_ms)
 {
 	retry_copy(&chunk->arena, retry, &lookup->found.retry);
-	if (retry->delay_ms > 0 && written_ms + retry->delay_ms > link_wall_ms())
+	if (retry->delay_ms > 0 && written_ms + retry->delay_ms > ensemble_clock_now(chunk->call->handle))
 		lookup->delayed_until_ms = written_ms + retry->delay_ms;
 	if (retry->hold)
 		lookup->hold.at_wall_ms = written_ms;

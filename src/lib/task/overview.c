@@ -178,7 +178,7 @@ run_list(struct zkq_call *call, const json_t *request)
 	if (json_object_get(request, "ids"))
 		return select_objects(call, &list.filter, list.brief, list.each, list.context);
 	if (has_string(request, "scope", "recent")) {
-		filter_add_failures(&list.filter, link_wall_ms() - RECENT_MS);
+		filter_add_failures(&list.filter, ensemble_clock_now(call->handle) - RECENT_MS);
 		list.newest_first = true;
 		list.max_ended = list.max ? RECENT_SHOWN : 0;
 		list.sample = RECENT_SAMPLE;

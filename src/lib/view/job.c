@@ -376,11 +376,11 @@ on_sample(void *context, const struct zk_reply *reply)
 }
 
 static int64_t
-duration_ms(const struct sample *sample)
+duration_ms(const struct job_view *view, const struct sample *sample)
 {
 	if (!sample->start_ms)
 		return 0;
-	return (sample->end_ms ? sample->end_ms : link_wall_ms()) - sample->start_ms;
+	return (sample->end_ms ? sample->end_ms : ensemble_clock_now(view->call->handle)) - sample->start_ms;
 }
 
 /* The longest first. */
@@ -413,9 +413,9 @@ put_times(struct job_view *view, json_t *stage, int index)
 	}
 	EACH_SAMPLE (sample, view, index)
 		if (sample->done && seen++ == done / 2)
-			put_ms(stage, "median_seconds", median_ms = duration_ms(sample));
+			put_ms(stage, "median_seconds", median_ms = duration_ms(view, sample));
 	EACH_SAMPLE (sample, view, index)
-		if (median_ms >= 0 && duration_ms(sample) > MAX(SLOW_FACTOR * median_ms, SLOW_MIN_MS))
+		if (median_ms >= 0 && duration_ms(view, sample) > MAX(SLOW_FACTOR * median_ms, SLOW_MIN_MS))
 			add_notable(view, NOTABLE_SLOW, index, sample->number);
 	put_time(stage, "started", started_ms == NEVER ? 0 : started_ms);
 	if (count_ended(stage) == get_int(stage, "size", 0))

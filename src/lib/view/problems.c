@@ -197,7 +197,7 @@ add_down_workers(const struct cluster_facts *facts, json_t *problems)
 
 	EACH_ITEM (worker, facts->parts.workers) {
 		if (!has_string(worker, "state", "down") || json_object_get(worker, "drain") ||
-		    get_time(worker, "since") < link_wall_ms() - FAILURES_PERIOD_MS)
+		    get_time(worker, "since") < ensemble_clock_now(facts->call->handle) - FAILURES_PERIOD_MS)
 			continue;
 		others++;
 		if (get_time(worker, "since") > get_time(last, "since"))
@@ -222,7 +222,7 @@ add_queue(const struct cluster_facts *facts, json_t *problems, const json_t *que
 	json_t *row;
 
 	if (get_bool(queue, "paused") && !get_time(queue, "paused_until") &&
-	    (waiting || link_wall_ms() > paused_ms + FORGOTTEN_MS)) {
+	    (waiting || ensemble_clock_now(facts->call->handle) > paused_ms + FORGOTTEN_MS)) {
 		row = add_value(problems,
 		    problem_new(PROBLEM_QUEUE_PAUSED, "queue", name, paused_ms,
 			"%s, with no resume time; %lld task%s waiting", describe_pause(&facts->call->arena, queue),

@@ -96,7 +96,7 @@ put_progress(struct zkq_call *call, json_t *row, const json_t *task, struct job_
 	error = call_read(call, keep_change_time, &changed_ms);
 	const double share = ((double)(done + failed) + (double)(running - 1) / 2) / (double)(size - skipped);
 	const int64_t end_ms = started_ms + (int64_t)((double)(changed_ms - started_ms) / share);
-	if (started_ms && end_ms > link_wall_ms())
+	if (started_ms && end_ms > ensemble_clock_now(call->handle))
 		put_time(row, "expected_end", end_ms - end_ms % END_STEP_MS + END_STEP_MS);
 	return error;
 }

@@ -105,7 +105,7 @@ on_run(void *context, const struct zk_reply *reply)
 	if (reply->rc == RC_NONODE && reply->node.kind == NODE_RESULT)
 		plan_get(&evaluation->call->plan, 0, reply->arg, dead, REC_RESULT, false);
 	if (reply->rc == RC_NONODE && reply->node.kind == NODE_DEAD &&
-	    get_time(run, "at") > link_wall_ms() - NEW_RUN_MS) {
+	    get_time(run, "at") > ensemble_clock_now(evaluation->call->handle) - NEW_RUN_MS) {
 		put_string(run, "state", "waiting");
 		plan_runs(evaluation, position, index + 1);
 	}
@@ -211,8 +211,9 @@ describe_failures(const struct evaluation *evaluation, const json_t *schedule, s
 	/* Limit the proposed retry by time, so that the failures of an earlier incident do not run again. */
 	put_time(request, "since", since_ms);
 	PUT_COMMAND(row, "zkq", "retry", "--failed", "--schedule", name, "--since",
-	    arena_printf(arena, "%lldh", (long long)((link_wall_ms() - since_ms) / HOUR_MS + 1)), queue ? "-Q" : NULL,
-	    queue);
+	    arena_printf(arena, "%lldh",
+		(long long)((ensemble_clock_now(evaluation->call->handle) - since_ms) / HOUR_MS + 1)),
+	    queue ? "-Q" : NULL, queue);
 	put_action(row, "task.retry", request, count);
 	return row;
 }
@@ -243,7 +244,8 @@ find_problem(const struct evaluation *evaluation, const json_t *schedule, const 
 
 	if (get_bool(schedule, "paused")) {
 		verb = "resume";
-		if (get_time(run_at(schedule, 0), "at") > paused_ms || link_wall_ms() > paused_ms + FORGOTTEN_MS)
+		if (get_time(run_at(schedule, 0), "at") > paused_ms ||
+		    ensemble_clock_now(evaluation->call->handle) > paused_ms + FORGOTTEN_MS)
 			row = problem_new(PROBLEM_SCHEDULE_PAUSED, "schedule", name, paused_ms,
 			    "%s; its runs are skipped", describe_pause(&evaluation->call->arena, schedule));
 	} else if (get_string(schedule, "wrong")) {
@@ -284,7 +286,8 @@ scan_older_results(struct zkq_call *call, json_t *schedules)
 		if ((is_failed(run) || is_missed(run)) && !get_bool(schedule, "paused"))
 			scan.since_ms = MIN(scan.since_ms, get_time(run, "at"));
 	}
-	const int error = scan.since_ms < link_wall_ms() - FAILURES_PERIOD_MS ? failure_scan_run(&scan) : ZKQ_OK;
+	const int error =
+	    scan.since_ms < ensemble_clock_now(call->handle) - FAILURES_PERIOD_MS ? failure_scan_run(&scan) : ZKQ_OK;
 	call->watch_fired |= scan.budget == 0;
 	free(scan.live);
 	return error == ZKQ_ENOAUTH ? ZKQ_OK : error;
@@ -369,7 +372,7 @@ take_page(struct zkq_call *call, json_t *schedules)
 		json_t *runs = json_object_get(schedule, "last");
 
 		for (size_t size; (size = json_array_size(runs)) > RUNS_SHOWN_MIN &&
-		     get_time(json_array_get(runs, size - 1), "at") < link_wall_ms() - 24 * HOUR_MS;)
+		     get_time(json_array_get(runs, size - 1), "at") < ensemble_clock_now(call->handle) - 24 * HOUR_MS;)
 			json_array_remove(runs, size - 1);
 		total_runs += json_array_size(runs);
 	}
