@@ -19,9 +19,9 @@ SERVER_BYTES = 150 * 10 ** 6
 FIRST_TEXT_MS, FIRST_TEXT_AFTER_START_MS, UPDATE_MS = 100, 1000, 50
 IDLE_S = 60     # zkq web closes its ZooKeeper session this long after the last viewer has left
 
-RECORD_FIRST_TEXT = """new MutationObserver(() => {
-    if (document.querySelector('h1')) window.firstTextMs ??= performance.now();
-}).observe(document, { childList: true, subtree: true });"""
+RECORD_FIRST_TEXT = """window.firstText = new Promise(done => new MutationObserver(() => {
+    if (document.querySelector('h1')) done(Math.round(performance.now()));
+}).observe(document, { childList: true, subtree: true }));"""
 
 MEASURE_FILES = """return performance.getEntries().filter(entry => entry.decodedBodySize && !entry.name.includes('/v1/'))
     .reduce((total, entry) => total + entry.decodedBodySize, 0);"""
@@ -104,17 +104,24 @@ class Budgets(unittest.TestCase):
     @stories.slow
     @stories.alone
     def test_speed(self):
-        with open_console(Large, own_server=True) as (cluster, large, page):
+        def first_text_ms(restart):
+            if restart:
+                page.driver.get("about:blank")
+                cluster.web.terminate()
+                cluster.web = start_web(cluster, port=cluster.web.port, name="web%d" % len(cluster.daemons))
+            page.open("/")
+            elapsed = page.run("return firstText")      # polling would compete with the page for the CPU
+            self.assertIn("92,800 waiting", page.text())
+            page.wait_for_text("schedule-")
+            page.settle()
+            return elapsed
+        # zkq(7) asks for a heap of four times the tree. With less, the server mostly collects garbage.
+        with open_console(Large, own_server=True, heap="1g") as (cluster, large, page):
             page.inject(RECORD_FIRST_TEXT)
-            page.driver.get("about:blank")
-            cluster.web.terminate()
-            start_web(cluster, port=cluster.web.port)
-            times = []
-            for _ in range(6):
-                page.open("/", *large_views(large)["/"])
-                times.append(page.run("return firstTextMs"))
-            figures = {"first text after a start": (times[0], FIRST_TEXT_AFTER_START_MS),
-                       "first text": (statistics.median(times[1:]), FIRST_TEXT_MS)}
+            cold, warm = [first_text_ms(True) for _ in range(3)], [first_text_ms(False) for _ in range(9)]
+            print("first text in ms: %s after a start, then %s" % (cold, warm))
+            figures = {"first text after a start": (statistics.median(cold), FIRST_TEXT_AFTER_START_MS),
+                       "first text": (statistics.median(warm), FIRST_TEXT_MS)}
             for path, texts in large_views(large).items():
                 large.report(())
                 page.open(path, *texts)

@@ -2,6 +2,7 @@
 """Who may use zkq-web, its limits, and its behaviour when clients, ZooKeeper or the server itself fail."""
 import json
 import os
+import re
 import select
 import shutil
 import signal
@@ -73,6 +74,12 @@ class Access(unittest.TestCase):
             self.assertEqual(web("GET", "/v1/openapi.json", token=None).json, schema.SPEC)
             for path in "/console/../openapi.json", "/console/%2e%2e/openapi.json", "/console/local.mk", "/console//etc/passwd":
                 web("GET", path, status=404)
+
+            # Only the files of the current version may be cached.
+            script = re.search(r'src="(/console/[0-9a-f]+/app.js)"', web("GET", "/").body.decode())[1]
+            self.assertIn("immutable", web("GET", script).headers["Cache-Control"])
+            for path in "/", "/console/app.js", "/console/1/app.js", "/v1/tasks":
+                self.assertEqual(web("GET", path, **console).headers["Cache-Control"], "no-store", path)
 
             # No operation changes the tree, and none that could is even validated.
             before = len(cluster.history())
