@@ -374,12 +374,25 @@ START_TEST(follow_misses_an_attempt)
 }
 END_TEST
 
+static void
+replace_claim(void)
+{
+	const struct node task = find_task(id);
+	const struct node first =
+	    node_claim("w1", "abcdefgh", 1, task.queue, task.seg, &task.task, 1, (struct fence){ 7, 1 });
+	char path[PATH_BUFFER];
+
+	path_write("/zkq", &first, false, path, sizeof path);
+	ck_assert_int_eq(do_op(OP_DELETE, path, NULL, 0), RC_OK);
+	claim(2);
+}
+
 START_TEST(follow_one_attempt)
 {
 	submit_one();
 	start_server();
 	claim(1);
-	EXPECT({ "/1/stdout?from=0&follow=1", "", BODY("one\n"), false, claim_again },
+	EXPECT({ "/1/stdout?from=0&follow=1", "", BODY("one\n"), false, replace_claim },
 	    { "/1/stdout?from=4&follow=1", "", BODY("two\n") });
 	ck_assert_str_eq(output("'follow':true,'attempt':1,'stream':'stdout'"), "worker: one\ntwo\n");
 }
