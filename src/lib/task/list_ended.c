@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * list_ended.c: the results and dead letters of a list. They are read one segment at a time, which bounds the memory.
+ * list_ended.c: the results and dead letters of a list. They are read a few segments at a time to bound the memory.
  */
 #include "config.h"
 
@@ -17,6 +17,8 @@
 #define SAMPLE_PER_QUEUE 20
 /* The sample is taken from this many segments of each queue, namely those that changed last. */
 #define SAMPLE_SEGMENTS 32
+/* A list without a limit reads this many segments together, because each batch waits for three round trips. */
+#define BATCH_SEGMENTS 8
 
 struct result_segment {
 	uint32_t seg;
@@ -27,7 +29,8 @@ struct result_segment {
 struct row {
 	struct task_id id;
 	bool dead;
-	int rank; /* the position among the rows of its queue */
+	int rank;       /* the position among the rows of its queue */
+	uint32_t group; /* rows are ordered by this, and then by time: the segment, or 0 in a sample */
 	int64_t created_ms;
 	json_t *task; /* NULL unless it was read and matches */
 };
@@ -130,6 +133,7 @@ on_result_names(void *context, const struct zk_reply *reply)
 		struct row *row = array_add(&scan->rows, &scan->row_count, &scan->row_room, sizeof *row);
 		row->id = task_id_of(child->queue, child->seg, child->task.token);
 		row->dead = child->kind == NODE_DEAD;
+		row->group = scan->list->sample ? 0 : child->seg;
 		row->rank = scan->queue_rows++;
 	}
 }
@@ -219,6 +223,8 @@ compare_rows(const void *a, const void *b)
 {
 	const struct row *one = a, *other = b;
 
+	if (one->group != other->group)
+		return one->group < other->group ? -1 : 1;
 	if (one->created_ms != other->created_ms)
 		return one->created_ms < other->created_ms ? -1 : 1;
 	return strcmp(one->id.token, other->id.token);
@@ -260,6 +266,7 @@ list_queue(struct scan *scan, const char *queue)
 	struct task_list *list = scan->list;
 	/* If every result matches, the names are enough to count those beyond the limit. */
 	const bool all_match = filter_allows_all_results(&list->filter);
+	const int batch = list->max || list->max_ended || list->max_examined ? 1 : BATCH_SEGMENTS;
 	int error = read_segments(scan, queue);
 
 	for (int i = 0; error == ZKQ_OK && i < scan->segment_count; i++) {
@@ -268,6 +275,8 @@ list_queue(struct scan *scan, const char *queue)
 			break;
 		plan_result_names(scan, queue,
 		    scan->segments[is_newest_first(list) ? scan->segment_count - 1 - i : i].seg);
+		if ((i + 1) % batch != 0 && i + 1 < scan->segment_count)
+			continue;
 		error = call_read(list->call, on_result_names, scan);
 		if (has_room(list) && list->max_examined && list->examined >= list->max_examined) {
 			list->unexamined += scan->row_count;
