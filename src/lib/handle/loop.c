@@ -55,6 +55,7 @@ void
 loop_event(void *context, const struct core_event *event)
 {
 	struct zkq *handle = context;
+	const int64_t clock_ahead_ms = handle->clock.ahead_ms;
 
 	if (handle->closing)
 		return;
@@ -75,6 +76,9 @@ loop_event(void *context, const struct core_event *event)
 		requests_on_reply(handle, &event->reply);
 	else if (event->kind != EV_REPLY || event->reply.tag != TAG_CACHE)
 		submissions_step(handle, event);
+	/* The ages in the replies were computed with the wrong time. */
+	if (handle->clock.ahead_ms != clock_ahead_ms)
+		loop_notify_watchers(handle);
 	if (event->kind == EV_CONNECTED)
 		requests_resend(handle);
 	if (event->kind == EV_CONNECTED || event->kind == EV_DISCONNECTED || event->kind == EV_EXPIRED)
