@@ -7,6 +7,7 @@
  */
 #include "codec/template.h"
 
+#include <ctype.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -349,6 +350,17 @@ append_escaped(struct expansion *expansion, struct text *out, const char *value,
 	}
 }
 
+/* Whether a script ends with a reference such as $NAME, whose name a digit would extend. */
+static bool
+ends_with_variable(const struct text *script)
+{
+	size_t len = script->len;
+
+	while (len > 0 && (isalnum((unsigned char)script->data[len - 1]) || script->data[len - 1] == '_'))
+		len--;
+	return len > 0 && len < script->len && script->data[len - 1] == '$';
+}
+
 /*
  * Appends the value of a replacement string, escaped for syntax. next is the character that follows it in the template.
  */
@@ -358,8 +370,9 @@ append_replacement(struct expansion *expansion, struct text *out, const struct r
 {
 	const int first = found->column ? found->column - 1 : 0;
 	const int end = found->column || found->number ? first + 1 : expansion->column_count;
-	/* An index can be inserted literally, except before < or >, where the shell would read it as a descriptor. */
-	const bool is_number = (found->number || !expansion->has_item) && next != '<' && next != '>';
+	/* An index can be inserted literally, unless the shell would read it as a descriptor or as part of a name. */
+	const bool is_number =
+	    (found->number || !expansion->has_item) && next != '<' && next != '>' && !ends_with_variable(out);
 
 	if (end > expansion->column_count) {
 		expansion->why =
