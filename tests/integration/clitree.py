@@ -4,6 +4,7 @@
 Each tree has a chroot of its own, so the root can be /zkq. No daemon runs on a tree unless a test asks for one.
 """
 import datetime
+import hmac
 import json
 import os
 import re
@@ -28,6 +29,7 @@ default.1.mmmmmmmmmmmm|inbox|done|0|||"""
 PAST = "2026-11-20T07:11:07.123Z"
 QUEUE = "/zkq/queues/default"
 PLAIN_CLASS = {"mode": "exclusive", "on_lost": "requeue", "crash_limit": 5}
+SIGNING_KEY = b"0123456789abcdef" * 4
 BERLIN = {"zone": "Europe/Berlin", "rule": "CET-1CEST,M3.5.0,M10.5.0/3"}
 ID = re.compile(rb"default\.\d+\.([a-z0-9]{12}(?:x\d+)?)")
 
@@ -48,6 +50,12 @@ def class_hash(record):
     for shift, factor in ((30, 0xbf58476d1ce4e5b9), (27, 0x94d049bb133111eb), (31, 1)):
         value = (value ^ value >> shift) * factor % 2 ** 64
     return "%016x" % value
+
+
+def signed(task_id, task):
+    """Returns the task with its signature, as "Signed tasks" in zkq-znodes(7) specifies it."""
+    text = json.dumps(task, separators=(",", ":"))[:-1]
+    return {**task, "sig": hmac.new(SIGNING_KEY, ("task\0%s\0%s" % (task_id, text)).encode(), "sha256").hexdigest()[:32]}
 
 
 def worker_znodes(name, slots=4, live=True, report=None, **record):
@@ -88,6 +96,7 @@ def tree_znodes(tasks=TASKS, leaders=0, workers=True, lost=False, queue=None, ta
     znodes.update(("%s/%s" % (QUEUE, name), b"") for name in "hooks inbox keys moved requests schedules".split())
     znodes.update(("%s/%s/%d" % (QUEUE, name, segment), b"") for name in ("tasks", "done", "dead", "retry")
                   for segment in segments)
+    znodes[QUEUE + "/signing-key"] = SIGNING_KEY
     znodes.update({QUEUE: queue or {}, QUEUE + "/tasks": {"v": 2, "tail": segments[-1]},
                    QUEUE + "/classes/" + class_hash(needs): needs})
     for number in range(leaders):
@@ -117,7 +126,7 @@ def tree_znodes(tasks=TASKS, leaders=0, workers=True, lost=False, queue=None, ta
                   "log_complete": True, "tail": tail or None, **(result or {})}
         record["at"] = record["ended"]
         if state != "done":
-            record.update({"task": payload, "class": class_hash(needs), "priority": 5})
+            record.update({"task": signed(task_id, payload), "class": class_hash(needs), "priority": 5})
         znodes["%s/%s/%s/%s" % (QUEUE, "dead" if state == "dead" else "done", segment, token)] = record
     for path, record in (more or {}).items():
         if record is None:

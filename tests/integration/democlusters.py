@@ -303,6 +303,7 @@ class Large:
         self.znodes.update(("%s/%s" % (path, name), b"")
                            for name in "classes dead done hooks inbox jobs keys moved requests retry schedules".split())
         self.znodes[path + "/tasks"] = {"v": 2, "tail": segments + 1}
+        self.znodes[path + "/signing-key"] = clitree.SIGNING_KEY
         self.znodes["%s/classes/%s" % (path, clitree.class_hash(clitree.PLAIN_CLASS))] = clitree.PLAIN_CLASS
         for segment in range(1, segments + 2):
             self.znodes.update(("%s/%s/%d" % (path, name, segment), b"") for name in ("tasks", "done", "dead", "retry"))
@@ -343,7 +344,8 @@ class Large:
                   "ended": iso(now - number), "at": iso(now - number), "log_complete": True}
         if state == "failed":
             result.update({"exit": 2, "tail": "error: cannot open /srv/%s\n" % self.long_name("file-%d-" % number),
-                           "task": task, "class": clitree.class_hash(clitree.PLAIN_CLASS), "priority": 5})
+                           "task": clitree.signed(task_id, task), "class": clitree.class_hash(clitree.PLAIN_CLASS),
+                           "priority": 5})
         return result
 
 
