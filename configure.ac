@@ -89,6 +89,8 @@ AC_CHECK_FUNC([zoo_set_servers_resolution_delay], [],
     [AC_MSG_ERROR([libzookeeper_mt is older than 3.7: zoo_set_servers_resolution_delay is missing])])
 LIBS=$zkq_save_LIBS
 AC_SUBST([ZOOKEEPER_LIBS])
+# The same list for -Wl, which keeps libtool from moving the libraries in front of the archives that need them.
+AC_SUBST([ZOOKEEPER_LINKER_ARGS], [`echo $ZOOKEEPER_LIBS | tr ' ' ,`])
 
 # Below the prefix, so that an installation into a home directory or of distcheck stays there.
 AC_ARG_WITH([systemdsystemunitdir],

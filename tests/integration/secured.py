@@ -3,6 +3,7 @@
 
 The tests need root. Those of Kerberos also need a build with Kerberos support, as made by "sh tests/run kerberos".
 """
+import ctypes
 import json
 import os
 import re
@@ -216,6 +217,10 @@ class Kerberos(unittest.TestCase):
     def setUp(self):
         if not has_kerberos():
             self.skipTest("this build has no Kerberos support; see sh tests/run kerberos")
+
+    def test_library_names_its_dependencies(self):
+        """A program that does not link the Kerberos libraries itself, such as Python, can load libzkq."""
+        ctypes.CDLL(OPTIONS.build + "/.libs/libzkq.so", os.RTLD_NOW)
 
     def test_reconnect_after_tickets_have_expired(self):
         """The daemons get new tickets from the keytab, for each server's own principal, and keep their sessions."""
