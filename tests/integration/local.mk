@@ -61,6 +61,7 @@ EXTRA_DIST += \
 	%D%/httpapi.py \
 	%D%/httpclient.py \
 	%D%/httpspec.py \
+	%D%/images.py \
 	%D%/jobids.py \
 	%D%/keys.py \
 	%D%/kills.py \
