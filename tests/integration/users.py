@@ -214,21 +214,22 @@ class Users(unittest.TestCase):
         self.worker.signal(signal.SIGHUP)
         self.cluster.wait(lambda: why in self.cluster.zkq("worker", "list").stdout, 10, "the queue is not served any more")
 
-    @stories.alone
     def test_fork_bomb_stays_inside(self):
-        cluster = self.cluster
-        count = cluster.folder + "/anna/count"
-        # The loop is bounded in case the limit is missing. A subshell ends when it cannot fork.
-        bomb = self.begin("(for i in $(seq %d); do sleep 600 & echo $i >%s.new; done); read n <%s.new; echo $n >%s; exec sleep 600"
-                          % (PID_MAX, count, count, count))
-        cluster.wait(lambda: os.path.exists(count) and os.path.getsize(count), 60, "the task can fork no more")
-        with open(count, encoding="ascii") as file:
-            self.assertLess(int(file.read()), PID_MAX // 4)
-        own = [cluster.submit("-Q", "studio", "sleep", "600")[0] for _ in range(3)]
+        # The limit counts all processes of a user id, so no test that runs at the same time may use this one.
+        cluster, uid = self.cluster, 55000 + os.getpid() % 5000
+        cluster.write_people(PEOPLE % cluster.folder + "bomber:x:%d:%d::/:/bin/sh\n" % (uid, uid))
+        with open(cluster.folder + "/zkq.conf", "a", encoding="ascii") as file:
+            file.write("\n[queue bomb]\nuser = bomber\n")
+        cluster.zkq("queue", "create", "bomb")
+        self.worker.signal(signal.SIGHUP)
+        # The loop is bounded in case the limit is missing. The subshell exits when it cannot fork.
+        bomb = self.begin("(for i in $(seq %d); do sleep 600 & done); echo stopped $?; exec sleep 600" % PID_MAX, "bomb")
+        cluster.wait(lambda: "stopped 2" in cluster.zkq("logs", bomb).stdout, 60, "the task can fork no more")
+        others = [cluster.submit("-Q", "bomb", "sleep", "600")[0] for _ in range(3)]
         cluster.wait(lambda: "too many processes" in self.worker.log(), 30, "a task of the same user cannot start")
         self.assertEqual(self.run_task("id -u; true | cat", "default"), "%d\n" % BERT)
         self.assertNotIn("cannot start tasks", cluster.zkq("worker", "list").stdout)
-        self.assertEqual(cluster.zkq("cancel", bomb, *own).returncode, 0)
+        self.assertEqual(cluster.zkq("cancel", bomb, *others).returncode, 0)
 
     def test_claim_for_unserved_queue(self):
         cluster = self.cluster
