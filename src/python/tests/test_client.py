@@ -4,6 +4,7 @@ import asyncio
 import datetime
 import os
 import pickle
+import threading
 
 import pytest
 
@@ -16,9 +17,42 @@ def test_submit_wait_and_output(client):
     assert not task.ended and not task.existed
     assert task.wait(check=True) is task
     assert (task.state, task.ok, task.exit_code, task.name, task.worker) == ("done", True, 0, "hello", "w1")
-    assert (task.output(), task.output("stderr"), task.result) == (b"\xff\n" + "é\n".encode(), b"err\n", b"value")
+    assert (task.output(), task.output("stderr"), task.result_data) == (b"\xff\n" + "é\n".encode(), b"err\n", b"value")
     assert client.task(task.id[:-2]).id == task.id
     assert task.wait(0).ok
+
+
+def test_output_and_files_wait_for_the_end(client):
+    held = client.submit(["echo", "late"], hold=True)
+    with pytest.raises(zkq.OutputIncomplete, match="not started"):
+        held.output(wait=False)
+    threading.Timer(0.1, held.release).start()
+    assert held.output() == b"late\n"
+    assert client.submit("sleep 0.1; echo >a", shell=True, returns="a").files() == {"a": b"\n"}
+
+
+def test_run(client, name):
+    assert client.run(["echo", "a"], check=True).output() == b"a\n"
+    assert client.run(["false"]).exit_code == 1
+    with pytest.raises(zkq.TaskFailed):
+        client.run(["false"], check=True)
+
+    async def interrupt():
+        running = asyncio.ensure_future(client.run.aio(["sleep", "600"], name=name))
+        while not await client.tasks.aio(name=name, states="running"):
+            await asyncio.sleep(0.02)
+        running.cancel()
+        await asyncio.wait([running])
+
+    asyncio.run(interrupt())
+    assert client.tasks(name=name, scope="all")[0].wait(60).state == "cancelled"
+
+
+def test_habits_of_other_interfaces(client):
+    with pytest.raises(TypeError, match="zkq.Executor"):
+        client.map(abs, [1])
+    with pytest.raises(TypeError, match="time_limit"):
+        client.run(["true"], timeout=5)
 
 
 def test_failure_and_retry(client):

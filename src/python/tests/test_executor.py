@@ -31,7 +31,7 @@ def test_values(executor):
     large = executor.submit(os.urandom, 5_000_000)
     assert isinstance(executor, concurrent.futures.Executor) and isinstance(small, concurrent.futures.Future)
     assert (small.result(), len(large.result())) == (8, 5_000_000)
-    assert small.task.ok and small.task.result and not large.task.result
+    assert small.task.ok and small.task.result_data and not large.task.result_data
 
 
 def test_own_exception_with_the_remote_traceback(executor):

@@ -2,7 +2,7 @@
 """Run commands and Python functions on a zkq cluster. The manual is zkq-python(7).
 
     with zkq.Client() as client:
-        print(client.submit(["uname", "-a"]).wait(check=True).output())
+        print(client.run(["uname", "-a"], check=True).output())
 
     with zkq.Executor() as executor:
         print(list(executor.map(abs, [-1, -2])))

@@ -104,6 +104,19 @@ class Client:
         return Task(self, {"id": item["id"], "state": "waiting"}, item["existed"])
 
     @operation
+    async def run(self, /, command: Command, *, check: bool = False, **options: Any) -> Task:
+        """Like submit(), but wait until the task has ended. With check, raise TaskFailed unless it is done.
+
+        Ctrl-C, or cancelling the coroutine, cancels the task.
+        """
+        task = await self.submit.aio(command, **options)
+        try:
+            return await task.wait.aio(check=check)
+        except (KeyboardInterrupt, asyncio.CancelledError):
+            await task.cancel.aio("interrupted", wait=False)
+            raise
+
+    @operation
     async def map(self, /, command: Command, items: Iterable[Any], *, queue: str = "default", **options: Any) -> Job:
         """Submit one job that runs the command for each item, with the item in place of "{}"; see zkq-jobs(7).
 

@@ -19,6 +19,12 @@ Command = Union[str, Sequence[Argument]]
 
 # "return" is a keyword of Python, and "input" is the name that subprocess uses.
 RENAMED = {"key": "idempotency_key", "input": "stdin", "returns": "return"}
+# Arguments of subprocess.run() that a task does not have.
+ALTERNATIVES = {
+    "capture_output": "the output is always kept, and Task.output() returns it",
+    "text": "use Task.output().decode()",
+    "timeout": "time_limit limits the run time, and Task.wait(timeout) the time that you wait",
+}
 DURATIONS = {"kill_grace", "pause_limit", "retry_delay", "retry_max_delay", "start_in", "time_limit", "warn_before"}
 LISTS = {"after", "after_any", "after_fail", "ids", "no_retry_on", "not_on", "notify", "retry_on", "return", "secrets"}
 LISTS |= {"send", "states"}
@@ -100,6 +106,8 @@ def to_item(item: Any) -> Any:
 
 
 def _add_command(task: Json, command: Any) -> None:
+    if callable(command):
+        raise TypeError("a Client runs commands; to run a Python function, use zkq.Executor")
     if task.pop("shell", False):
         if not isinstance(command, str):
             raise TypeError("with shell=True, the command must be a string")
@@ -121,6 +129,8 @@ def _add_command(task: Json, command: Any) -> None:
 def make_task(options: Mapping[str, Any]) -> Json:
     """Return a task of zkq-task(5). options are as for Client.submit(), and may include the command."""
     task = to_request(options)
+    for name in ALTERNATIVES.keys() & task.keys():
+        raise TypeError(f"there is no option {name}; {ALTERNATIVES[name]}")
     if "command" in task:
         _add_command(task, task.pop("command"))
     for name in DURATIONS & task.keys():

@@ -80,7 +80,7 @@ class Task:
         return self.info.get("worker")
 
     @property
-    def result(self) -> bytes | None:
+    def result_data(self) -> bytes | None:
         """What the ended task has written to $ZKQ_RESULT_FILE."""
         return decode(self.info, "result")
 
@@ -118,8 +118,13 @@ class Task:
     # ---- output and files ----
 
     @operation
-    async def output(self, stream: OutputStream = "stdout") -> bytes:
-        """Return what the task has written so far. Raise OutputIncomplete if the worker cannot deliver all of it."""
+    async def output(self, stream: OutputStream = "stdout", *, wait: bool = True) -> bytes:
+        """Wait until the task has ended, and return its output. With wait=False, return what it has written so far.
+
+        Raise OutputIncomplete if the worker cannot deliver all of it.
+        """
+        if wait and not self.ended:
+            await self.wait.aio()
         pieces = []
         try:
             async for piece in self._download(stream):
@@ -135,18 +140,20 @@ class Task:
 
     @operation
     async def files(self) -> dict[str, bytes]:
-        """Return the files that the ended task has returned, by name."""
+        """Wait until the task has ended, and return the files that it has returned, by name."""
         async with self._fetch_archive() as file:
             return {entry.name: content.read() for entry, content in _archive.unpack(file)}
 
     @operation
     async def download(self, directory: str | os.PathLike[str] = ".") -> list[Path]:
-        """Write the returned files below a directory, replacing files of the same name, and return their paths."""
+        """Like files(), but write them below a directory, replacing files of the same name, and return their paths."""
         async with self._fetch_archive() as file:
             return _archive.extract(file, Path(directory))
 
     @contextlib.asynccontextmanager
     async def _fetch_archive(self) -> AsyncIterator[IO[bytes]]:
+        if not self.ended:
+            await self.wait.aio()
         with tempfile.TemporaryFile() as file:
             async for piece in self._download("files"):
                 file.write(piece)

@@ -208,7 +208,7 @@ class Tracker:
         task = future.task
         try:
             task.info = check_item(item)
-            data = task.result
+            data = task.result_data
             if not data and "files_bytes" in item:
                 async with self._downloads:
                     data = (await task.files.aio()).get(VALUES_FILE)

@@ -83,7 +83,7 @@ class ZkqOperator(BaseOperator):
                 self.on_kill()
             context["ti"].xcom_push("zkq_id", task.id)
             self._log_output(task)
-            result = task.wait(check=True).result
+            result = task.wait(check=True).result_data
         return None if result is None else result.decode(errors="replace").rstrip("\n")
 
     def on_kill(self) -> None:
