@@ -33,7 +33,7 @@ _zkq_own()
 	'worker list') echo '--all' ;;
 	'worker drain') echo '--mode= --deadline= --then= --reason= --absent --wait' ;;
 	'queue delete') echo '--force --yes' ;;
-	'queue create') echo '--on-fail= --on-done= --on-end= --notify=' ;;
+	'queue create') echo '--group= --on-fail= --on-done= --on-end= --notify=' ;;
 	'queue set') echo '--weight= --max-running= --policy= --keep= --on-fail= --on-done= --on-end= --notify=' ;;
 	'queue pause') echo '--for= --reason=' ;;
 	get) echo '--directory= --force --result' ;;
@@ -42,7 +42,7 @@ _zkq_own()
 	ping) echo '--wait' ;;
 	'admin init') echo '--keep-tree' ;;
 	'admin secure') echo '--dry-run --force' ;;
-	'admin key') echo '--new --revoke-old --force' ;;
+	'admin key') echo '--new --group= --file= --revoke-old --remove --force' ;;
 	'admin export') echo '--file=' ;;
 	'admin import') echo '--file=' ;;
 	'admin fsck') echo '--repair --delete=' ;;

@@ -36,6 +36,15 @@ is_well_formed(const char *key, size_t len)
 	return strncmp(key, scheme, begin) == 0 && colon && colon > key + begin && colon + 1 < key + len;
 }
 
+bool
+credential_is_limited(const char *keys)
+{
+	int end = 0;
+
+	sscanf(keys, "digest:%*[^:\n]:" CREDENTIAL_LIMITED "%n", &end);
+	return end > 0;
+}
+
 static bool
 has_key(const struct credential *credential, const char *key, size_t len)
 {
@@ -51,7 +60,7 @@ append_key(struct credential *credential, const char *key, size_t len, const cha
 {
 	size_t used = strlen(credential->keys);
 
-	if (has_key(credential, key, len))
+	if (has_key(credential, key, len) || (credential->skip_limited && credential_is_limited(key)))
 		return true;
 	if (credential->count == CREDENTIAL_KEYS_MAX || used + len + 2 > sizeof credential->keys)
 		return false;
@@ -148,12 +157,19 @@ load_named_file(struct credential *credential, const char *file, char *why, size
 
 /* ---- key directories ---- */
 
+bool
+credential_is_key_file(const char *name)
+{
+	static const char letters[] = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789-_";
+	const char *suffix = name + strspn(name, letters);
+
+	return suffix > name && (!*suffix || strcmp(suffix, ".read") == 0 || strcmp(suffix, ".worker") == 0);
+}
+
 static int
 is_key_file(const struct dirent *entry)
 {
-	static const char letters[] = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789-_";
-
-	return entry->d_name[strspn(entry->d_name, letters)] == '\0';
+	return credential_is_key_file(entry->d_name);
 }
 
 static int
@@ -193,14 +209,17 @@ load_directory(struct credential *credential, const char *directory, char *why, 
 		snprintf(credential->closed, sizeof credential->closed, "%s", path);
 	for (int i = 0; i < count; i++) {
 		char *file = xasprintf("%s/%s", path, entries[i]->d_name);
+		const int before = credential->count;
 
 		if (code == EXIT_OK)
 			code = load_found_file(credential, file, why, why_size);
+		credential->skip_limited |= credential->count > before && strcmp(entries[i]->d_name, ADMIN) == 0;
 		free(file);
 		free(entries[i]);
 	}
 	if (count >= 0)
 		free(entries);
+	credential->skip_limited = false;
 	free(path);
 	return code;
 }
@@ -233,6 +252,23 @@ credential_read(struct credential *credential, const char *file, const char *con
 	return code;
 }
 
+int
+credential_read_worker(struct credential *credential, const char *file, const char *const *folders, char *why,
+    size_t why_size)
+{
+	const char *given = getenv("ZKQ_AUTH");
+	int code = EXIT_OK;
+
+	*credential = (struct credential){ .folders = folders };
+	for (int i = 0; !file && !(given && *given) && folders && folders[i] && !code && !credential->count; i++) {
+		char *path = xasprintf("%s/" KEY_DIRECTORY "/worker", folders[i]);
+
+		code = load_found_file(credential, path, why, why_size);
+		free(path);
+	}
+	return code || credential->count ? code : credential_read(credential, file, folders, why, why_size);
+}
+
 /* ---- messages ---- */
 
 const char *
@@ -262,7 +298,7 @@ advise_on_permissions(const char *file, char *text, size_t size)
 	if (getenv("ZKQ_ID"))
 		snprintf(text, size,
 		    "%s: tasks must not read this key, because it grants access to all queues: submit the "
-		    "next task from outside, with --after",
+		    "next task from outside, with --after, or put the key of its queue on the worker",
 		    file);
 	else if (group)
 		snprintf(text, size,

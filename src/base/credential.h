@@ -5,15 +5,18 @@
  *
  * An access key is a line "digest:NAME:SECRET", and a key file holds one or more. Key files are in the directory keys/
  * next to each configuration file: ~/.config/zkq/keys and /etc/zkq/keys, or only next to the file given by --config.
+ * The SECRET of a limited key (zk/acl.h) begins with CREDENTIAL_LIMITED, so that it is never made an admin key.
  */
 #pragma once
 
+#include <stdbool.h>
 #include <stddef.h>
 #include <stdio.h>
 
 #define CREDENTIAL_SIZE 4096       /* total bytes of all access keys; far above any realistic secret */
 #define CREDENTIAL_KEYS_MAX 8      /* each access key costs one request when a session starts */
 #define CREDENTIAL_SOURCE_SIZE 256 /* longer source names are truncated */
+#define CREDENTIAL_LIMITED "limited-"
 
 struct credential {
 	char keys[CREDENTIAL_SIZE]; /* one per line, as in zkq_options.auth and zk_conf.auth; "" = none */
@@ -22,19 +25,28 @@ struct credential {
 		 [CREDENTIAL_SOURCE_SIZE];   /* the source of each access key: a file name or "ZKQ_AUTH" */
 	char closed[CREDENTIAL_SOURCE_SIZE]; /* the first key file that exists but is unreadable; "" = none */
 	int left_out;                        /* number of access keys ignored because of the limits above */
+	bool skip_limited;                   /* while loading: this directory has provided an admin key */
 	const char *const *folders;          /* the directories that were searched (borrowed); NULL = none */
 };
 
 /*
  * Loads access keys from the first of these sources that is set: file; a non-empty $ZKQ_AUTH; all readable files in
  * keys/ below the NULL-terminated folders (see options_directories()). Duplicate keys are ignored. So are file names
- * with characters other than a-z, A-Z, 0-9, - and _, which excludes backup copies. Finding no key is not an error, but
- * a world-readable key file is.
+ * with characters other than a-z, A-Z, 0-9, - and _ before an optional ".read" or ".worker", which excludes backup
+ * copies, and the limited keys in a directory whose admin key is readable. Finding no key is not an error, but a
+ * world-readable key file is.
  *
  * Returns 0, or an exit code with a message in why. May block if file is a FIFO.
  */
 int credential_read(struct credential *credential, const char *file, const char *const *folders, char *why,
     size_t why_size);
+/* Like credential_read(), but if the folders have a readable file "worker", loads only that. */
+int credential_read_worker(struct credential *credential, const char *file, const char *const *folders, char *why,
+    size_t why_size);
+/* Returns whether name is that of a key file, as opposed to a backup copy or a temporary file. */
+bool credential_is_key_file(const char *name);
+/* Returns whether the first line of keys is a limited key. */
+bool credential_is_limited(const char *keys);
 /* Returns the NAME part of access key i, which has *len bytes and is not NUL-terminated. */
 const char *credential_name(const struct credential *credential, int i, int *len);
 /*

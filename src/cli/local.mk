@@ -5,7 +5,7 @@ libcli_a_SOURCES = \
 	%D%/admin/export.c \
 	%D%/admin/fsck.c \
 	%D%/admin/import.c \
-	%D%/admin/key.c \
+	%D%/admin/key.c %D%/admin/key.h \
 	%D%/admin/key_file.c %D%/admin/key_file.h \
 	%D%/admin/progress.c %D%/admin/progress.h \
 	%D%/cluster/doctor.c \

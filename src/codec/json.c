@@ -45,7 +45,29 @@ write_keys(struct text *text, const void *record)
 	text_key(text, "keys");
 	text_append(text, "{");
 	text_strings(text, "admin", root->keys, root->key_count);
+	if (root->limited_count)
+		text_strings(text, "limited", root->limited, root->limited_count);
 	text_append(text, "}");
+}
+
+/* Reads a list of at most max access keys, and returns their number. */
+static int
+read_key_list(struct reader *reader, const json_t *array, const char **keys, size_t max, size_t len_max)
+{
+	int count = 0;
+
+	if ((array && !json_is_array(array)) || json_array_size(array) > max)
+		reader_fail(reader, "keys", "must be an array of access key ids, and not too long");
+	for (size_t i = 0; i < json_array_size(array) && i < max; i++) {
+		const char *text = json_string_value(json_array_get(array, i)),
+			   *colon = text ? strchr(text, ':') : NULL;
+
+		if (!colon || colon == text || !colon[1] || strlen(text) > len_max)
+			reader_fail(reader, "keys", "must be NAME:HASH");
+		else
+			keys[count++] = arena_string(reader->arena, text);
+	}
+	return count;
 }
 
 static void
@@ -56,19 +78,11 @@ read_keys(struct reader *reader, void *record)
 
 	if (!read_object(reader, "keys", &keys))
 		return;
-	json_t *array = read_field(&keys, "admin"), *id;
-	size_t i;
-	if ((array && !json_is_array(array)) || json_array_size(array) > KEYS_MAX)
-		reader_fail(reader, "keys", "must be an array of at most 4 access key ids");
-	else
-		json_array_foreach (array, i, id) {
-			const char *text = json_string_value(id), *colon = text ? strchr(text, ':') : NULL;
-
-			if (!colon || colon == text || !colon[1] || strlen(text) > KEY_ID_MAX)
-				reader_fail(reader, "keys", "must be NAME:HASH");
-			else
-				root->keys[root->key_count++] = arena_string(reader->arena, text);
-		}
+	const char **limited = arena_alloc(reader->arena, LIMITED_KEYS_MAX * sizeof *limited);
+	root->key_count = read_key_list(reader, read_field(&keys, "admin"), root->keys, KEYS_MAX, KEY_ID_MAX);
+	root->limited_count =
+	    read_key_list(reader, read_field(&keys, "limited"), limited, LIMITED_KEYS_MAX, 2 * KEY_ID_MAX);
+	root->limited = limited;
 	read_object_end(reader, "keys", &keys);
 }
 

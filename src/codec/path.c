@@ -797,8 +797,6 @@ static const struct {
 	[NODE_CANDIDATE] = { NODE_CANDIDATES, NULL, write_candidate, read_candidate },
 	[NODE_WORKERS] = { NODE_ROOT, "workers", NULL, NULL },
 	[NODE_WORKER] = { NODE_WORKERS, NULL, write_worker, read_worker },
-	[NODE_LOGKEYS] = { NODE_ROOT, "logkeys", NULL, NULL },
-	[NODE_LOGKEY] = { NODE_LOGKEYS, NULL, write_worker, read_worker },
 	[NODE_ASSIGN] = { NODE_ROOT, "assign", NULL, NULL },
 	[NODE_ASSIGNMENT] = { NODE_ASSIGN, NULL, write_dir, read_dir },
 	[NODE_LIVE] = { NODE_ASSIGNMENT, NULL, write_live, read_live },
@@ -845,6 +843,8 @@ static const struct {
 	[NODE_HOOKS] = { NODE_QUEUE, "hooks", NULL, NULL },
 	[NODE_HOOK] = { NODE_HOOKS, NULL, write_request, read_request },
 	[NODE_FAILED] = { NODE_HOOKS, NULL, write_schedule, read_schedule },
+	[NODE_LOGKEYS] = { NODE_QUEUE, "logkeys", NULL, NULL },
+	[NODE_LOGKEY] = { NODE_LOGKEYS, NULL, write_worker, read_worker },
 	[NODE_RETIRED_ALL] = { NODE_ROOT, "retired", NULL, NULL },
 	[NODE_RETIRED] = { NODE_RETIRED_ALL, NULL, write_queue, read_queue },
 	[NODE_DRAIN] = { NODE_ROOT, "drain", NULL, NULL },
@@ -937,6 +937,17 @@ path_parse(const char *root, const char *path, struct node *node)
 		path += part;
 	}
 	return true;
+}
+
+const char *
+path_queue(const char *root, const char *path, char queue[QUEUE_NAME_MAX + 1])
+{
+	const size_t len = root ? strlen(root) : 0;
+
+	queue[0] = '\0';
+	if (root && strncmp(path, root, len) == 0 && sscanf(path + len, "/queues/%32[^/]", queue) != 1)
+		sscanf(path + len, "/assign/%*[^/]/%*[-0-9]:%32[^:]", queue);
+	return queue;
 }
 
 /* ---- task ids and fencing tokens ---- */

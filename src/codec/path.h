@@ -25,6 +25,11 @@ int path_write(const char *root, const struct node *node, bool sequence, char *b
  * the path is not a valid znode of the tree at root.
  */
 bool path_parse(const char *root, const char *path, struct node *node);
+/*
+ * Writes the queue of a znode below queues/, or of a claim, and "" for any other path. Returns queue. Unlike
+ * path_parse(), this accepts the incomplete name of a sequential znode. root may be NULL.
+ */
+const char *path_queue(const char *root, const char *path, char queue[QUEUE_NAME_MAX + 1]);
 
 /*
  * Parses the name of a child of the znode parent into *node. Never fails: a name that zkq does not use below that

@@ -109,6 +109,7 @@
 #define REMARK_MAX 256 /* bytes of a user name or reason in a request; each of 100,000 held tasks may store one */
 #define LOCATION_MAX 128
 #define KEYS_MAX 4               /* access keys per role: two during a rotation, and two stale ones */
+#define LIMITED_KEYS_MAX 400     /* all but the admin keys; some ACLs list them all, at about 60 bytes each */
 #define KEY_FINGERPRINTS_MAX 256 /* bytes in a daemon's list of access key fingerprints */
 #define KEY_ID_MAX 128           /* an access key id, "NAME:HASH" */
 #define SIGNING_KEY_LEN 64       /* hex digits in the key with which the tasks of a queue are signed: 256 bits */

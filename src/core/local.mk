@@ -131,6 +131,7 @@ libcore_a_SOURCES = \
 	%D%/worker/finish.c %D%/worker/finish.h \
 	%D%/worker/health.c \
 	%D%/worker/listing.c \
+	%D%/worker/log_tokens.c %D%/worker/log_tokens.h \
 	%D%/worker/order.c \
 	%D%/worker/outcome.c \
 	%D%/worker/pause.c \

@@ -49,9 +49,10 @@ struct worker_conf {
 	int64_t drain_deadline_ms; /* time from EV_STOP until running attempts are stopped; < 0 = never */
 	int64_t idle_exit_ms;      /* exit after this long without an assigned task; 0 = never */
 	struct health_limits health;
-	bool health_command;   /* a health command is configured: take no task before the first EV_HEALTH */
-	const char *log;       /* address of the HTTP process, may be NULL */
-	const char *log_token; /* bearer token for R/logkeys/<name>, may be NULL */
+	bool health_command; /* a health command is configured: take no task before the first EV_HEALTH */
+	const char *log;     /* address of the HTTP process, may be NULL */
+	/* computes the bearer token for the output of a queue's tasks, of at most LOG_TOKEN_MAX characters; pure */
+	void (*derive_token)(const char *secret, const char *queue, char *token);
 	const char *version;
 	/* human-readable list of task restrictions that the worker cannot enforce; NULL = none */
 	const char *unenforced;
@@ -78,6 +79,6 @@ void worker_step(struct worker *worker, const struct core_event *event, struct p
 void worker_set_drain_deadline(struct worker *worker, int64_t drain_deadline_ms);
 /* Records the fingerprints of new access keys, which the worker then publishes in its report. */
 void worker_set_keys(struct worker *worker, const char *keys);
-/* Replaces worker_conf.log_token; the next step publishes it. token is copied. */
-void worker_set_log_token(struct worker *worker, const char *token);
+/* Sets the secret for worker_conf.derive_token; the next step publishes the new tokens. secret is copied. */
+void worker_set_log_secret(struct worker *worker, const char *secret);
 void worker_view(const struct worker *worker, struct worker_view *view);

@@ -240,7 +240,8 @@ daemon_keys_read(const char *who)
 	struct credential credential;
 	char why[WHY_SIZE];
 
-	if (credential_read(&credential, settings.auth_file, options_directories(), why, sizeof why) != EXIT_OK) {
+	if ((daemon_options.is_worker ? credential_read_worker : credential_read)(&credential, settings.auth_file,
+		options_directories(), why, sizeof why) != EXIT_OK) {
 		log_error("%s: %s", who, why);
 		return false;
 	}

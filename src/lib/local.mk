@@ -8,6 +8,7 @@ libclient_a_SOURCES = \
 	%D%/admin/inspect_queue.c \
 	%D%/admin/inspect_znode.c \
 	%D%/admin/invariants.c %D%/admin/invariants.h \
+	%D%/admin/key_change.c %D%/admin/key_change.h \
 	%D%/admin/keys.c %D%/admin/keys.h \
 	%D%/admin/refs.c %D%/admin/refs.h \
 	%D%/admin/restore.c %D%/admin/restore.h \

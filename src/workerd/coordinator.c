@@ -108,8 +108,9 @@ struct coordinator {
 	bool outdated;                   /* attached only: exiting to restart with a newly installed version */
 	int stopping;                    /* attached only: number of stop requests; 1 = drain, 2 = stop immediately */
 	int64_t stopping_ms;             /* when the first stop request arrived */
-	char log_secret[TRUST_MAC_SIZE]; /* the runner's secret for output tokens; "" = it serves no output */
-	struct keys token_keys;          /* the access keys from which the current output token was derived */
+	char log_seed[TRUST_MAC_SIZE];   /* the runner's seed for output tokens; "" = it serves no output */
+	char log_secret[TRUST_MAC_SIZE]; /* derived from it and the tree's access keys; "" = none is in use */
+	unsigned keys_generation;        /* of those keys */
 	/*
 	 * Number of the ping that was sent to the runner after the latest output token. Its reply confirms that the
 	 * runner has the token. 0 = none.
@@ -683,36 +684,37 @@ on_link(void *context, const struct core_event *event)
 /* ---- messages from the runner ---- */
 
 /*
- * Replaces the output token, which HTTP clients need to read task output, when the access keys of the tree have
- * changed. A client whose key was revoked does not know the new token.
+ * Replaces the secret of the output tokens, which HTTP clients need to read task output, when the access keys of the
+ * tree have changed. A client whose key was revoked does not know the new tokens.
  */
 static void
 on_keys(void *context, const struct keys *keys)
 {
 	struct coordinator *c = context;
-	char token[TRUST_MAC_SIZE];
+	const unsigned generation = zk_keys_generation(link_zk(c->driver.link));
+	char secret[TRUST_MAC_SIZE];
 
-	if (!c->log_secret[0] || !keys->format || memcmp(keys, &c->token_keys, sizeof *keys) == 0)
+	if (!c->log_seed[0] || !keys->format || (c->log_secret[0] && generation == c->keys_generation))
 		return;
-	memcpy(&c->token_keys, keys, sizeof *keys);
-	trust_output_token(c->log_secret, keys, token);
-	send_to_runner(c, &(struct message){ .kind = MSG_SERVE, .serve.token = token });
+	c->keys_generation = generation;
+	trust_output_secret(c->log_seed, keys, secret);
+	if (strcmp(secret, c->log_secret) == 0)
+		return;
+	strcpy(c->log_secret, secret);
+	send_to_runner(c, &(struct message){ .kind = MSG_SERVE, .serve.token = secret });
 	send_number(c, MSG_PING, ++c->token_ping);
 }
 
 /*
- * Publishes the output token in the worker's record. Call this only after the runner has confirmed the token, because
- * clients take its publication as proof that the old token is revoked.
+ * Publishes the output tokens. Call this only after the runner has confirmed their secret, because clients take the
+ * publication as proof that the old tokens are revoked.
  */
 static void
 publish_token(struct coordinator *c)
 {
-	char token[TRUST_MAC_SIZE];
-
-	if (!c->token_keys.format)
+	if (!c->log_secret[0])
 		return;
-	trust_output_token(c->log_secret, &c->token_keys, token);
-	worker_set_log_token(c->worker, token);
+	worker_set_log_secret(c->worker, c->log_secret);
 	step_kind(c, EV_TICK);
 }
 
@@ -726,9 +728,9 @@ on_token_expiry(void *context)
 {
 	struct coordinator *c = context;
 
-	if (!c->token_keys.format)
+	if (!c->log_secret[0])
 		return;
-	memset(&c->token_keys, 0, sizeof c->token_keys);
+	c->log_secret[0] = '\0';
 	send_to_runner(c, &(struct message){ .kind = MSG_SERVE });
 }
 
@@ -749,6 +751,7 @@ create_worker(struct coordinator *c, const struct message *hello)
 		.drain_deadline_ms = c->drain_deadline_ms,
 		.idle_exit_ms = options->idle_exit_ms,
 		.log = hello->hello.log,
+		.derive_token = trust_output_token,
 		.version = PACKAGE_VERSION,
 		.unenforced = hello->hello.unenforced,
 		.seed = random_number(),
@@ -767,7 +770,7 @@ create_worker(struct coordinator *c, const struct message *hello)
 	conf.process.start = process.start;
 	c->worker = worker_new(&conf);
 	if (hello->hello.log && hello->hello.log_token)
-		snprintf(c->log_secret, sizeof c->log_secret, "%s", hello->hello.log_token);
+		snprintf(c->log_seed, sizeof c->log_seed, "%s", hello->hello.log_token);
 	memcpy(event.hello.inc, hello->hello.inc, sizeof event.hello.inc);
 	event.hello.r = hello->hello.r;
 	event.hello.process = hello->hello.process;
@@ -778,6 +781,38 @@ create_worker(struct coordinator *c, const struct message *hello)
 	if (hello->hello.stopping)
 		step_kind(c, EV_STOP);
 	replay_session(c);
+}
+
+static bool
+find_worker_key(const struct credential *credential, struct access_key *key)
+{
+	for (int i = 0, len; i < credential->count; i++)
+		if (acl_parse_name(credential_name(credential, i, &len), key) && key->role == ROLE_WORKER)
+			return true;
+	return false;
+}
+
+/*
+ * Offers only the queue of the worker's access key, if that is valid for one queue. The leader enforces the same, but
+ * other clients go by the worker's record.
+ */
+static void
+restrict_to_key(const struct coordinator *c, struct ev_queues *queues)
+{
+	const struct credential *credential = &daemon_options.credential;
+	static const char *only[2];
+	struct access_key key;
+
+	if (!credential_is_limited(credential->keys) || !find_worker_key(credential, &key) || !key.queue[0])
+		return;
+	only[0] = NULL;
+	for (const char *const *name = queues->names; *name; name++)
+		if (strcmp(*name, key.queue) == 0)
+			only[0] = *name;
+		else
+			log_warning("worker %s: does not serve queue %s, because its access key is %s.worker", c->name,
+			    *name, key.queue);
+	queues->names = only;
 }
 
 static void
@@ -890,6 +925,7 @@ handle_message(struct coordinator *c, const struct message *message)
 	case MSG_QUEUES:
 		event.kind = EV_QUEUES;
 		event.queues = message->queues;
+		restrict_to_key(c, &event.queues);
 		break;
 	case MSG_DISK_FREE:
 		c->disk = message->disk;

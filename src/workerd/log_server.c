@@ -47,6 +47,7 @@
 #include "workerd/log_server.h"
 #include "workerd/message.h"
 #include "workerd/users.h"
+#include "zk/trust.h"
 
 #define PIECE HTTP_PIECE_MAX
 #define PREFIX 25 /* length of a line's timestamp, including the space after it */
@@ -616,13 +617,26 @@ serve_log(struct log_server *server, struct http_request *request)
 	free_reader(reader);
 }
 
+/* Returns whether the request has the token of the queue that its task belongs to. */
+static bool
+is_authorized(const struct log_server *server, struct http_request *request)
+{
+	char queue[QUEUE_NAME_MAX + 1] = "", token[TRUST_MAC_SIZE];
+
+	if (!server->token)
+		return false;
+	sscanf(http_path(request), "/log/%32[^.]", queue);
+	trust_output_token(server->token, queue, token);
+	return http_bearer_is(request, token);
+}
+
 static void
 on_request(void *context, struct http_request *request)
 {
 	struct log_server *server = context;
 
-	if (!server->token || !http_bearer_is(request, server->token))
-		http_reply(request, 401, "a bearer token is needed\n");
+	if (!is_authorized(server, request))
+		http_reply(request, 401, "the bearer token of the task's queue is needed\n");
 	else
 		serve_log(server, request);
 }
@@ -652,8 +666,8 @@ record_attempt(struct log_server *server, const char *key, bool is_running)
 }
 
 /*
- * Sets the output token, and disconnects the readers that presented the previous one. Clients that are allowed to read
- * the new token reconnect with it.
+ * Sets the secret of the output tokens, and disconnects the readers that presented an earlier token. Clients that are
+ * allowed to read the new token reconnect with it.
  */
 static void
 set_token(struct log_server *server, const char *token)

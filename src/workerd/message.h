@@ -101,7 +101,7 @@ struct message {
 			uint32_t r;       /* the highest registration number that any coordinator has used */
 			struct process_id process;
 			const char *log;        /* address of the HTTP process, NULL = none */
-			const char *log_token;  /* the secret for trust_output_token() */
+			const char *log_token;  /* the seed for trust_output_secret() */
 			const char *unenforced; /* describes the limits that this machine cannot enforce */
 			struct disk_space disk; /* space for task output, as in MSG_DISK_FREE */
 			int gpus;               /* number of GPUs detected by gpus_count() */
@@ -118,7 +118,7 @@ struct message {
 			uint32_t stream;          /* enum capture_stream */
 		} log;
 		struct {
-			const char *token; /* the bearer token that clients need to read output */
+			const char *token; /* the secret for trust_output_token() */
 		} serve;
 		struct {
 			uint32_t source;  /* enum web_source */

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * acl.c: access key ids and the ACLs of new znodes.
+ * acl.c: the table of rights, access key ids, and the ACLs of new znodes.
  */
 #include "zk/acl.h"
 
@@ -10,24 +10,273 @@
 #include <string.h>
 
 #include "codec/json.h"
+#include "codec/path.h"
 
 #define FINGERPRINT_CHARS 8 /* characters of the hash that appear in a fingerprint */
 #define PERM_ALL (PERM_READ | PERM_WRITE | PERM_CREATE | PERM_DELETE | PERM_ADMIN)
 
+/* ---- the table of rights ---- */
+
+#define C PERM_CREATE /* create children */
+#define D PERM_DELETE /* delete children */
+#define R PERM_READ   /* read, list, and check in a transaction */
+#define W PERM_WRITE
+
+enum scope {
+	CLUSTER, /* the rights apply to every key of the role */
+	QUEUE    /* they apply to the keys of the znode's queue, and to those for all queues */
+};
+
+/*
+ * The rights of limited keys. A kind without a row is accessible only to admin keys. zkq-znodes(7) prints this table,
+ * and tests/integration/teams.py checks both against a server.
+ *
+ * A worker key must never get C or W on a znode from which the leader takes commands (tasks, inbox, jobs, schedules),
+ * or it could run them on every machine.
+ */
+/* clang-format off */
+static const struct {
+	enum scope scope;
+	int perms[ROLE_ADMIN];
+} rights[NODE_KINDS] = {
+	/*                                   worker       team           reader */
+	[NODE_CANDIDATES]     = { CLUSTER, { R,           R,             R } },
+	[NODE_CANDIDATE]      = { CLUSTER, { R,           R,             R } },
+	[NODE_WORKERS]        = { CLUSTER, { C | D | R,   R,             R } },
+	[NODE_WORKER]         = { CLUSTER, { R,           R,             R } },
+	[NODE_ASSIGN]         = { CLUSTER, { C | R,       R,             R } },
+	[NODE_ASSIGNMENT]     = { CLUSTER, { R,           R,             R } }, /* and OWNER_RIGHTS */
+	[NODE_LIVE]           = { CLUSTER, { R,           R,             R } },
+	[NODE_CLAIM]          = { QUEUE,   { R | W,       R,             R } },
+	[NODE_ORDER]          = { CLUSTER, { R,           0,             0 } },
+	[NODE_QUEUES]         = { CLUSTER, { R,           R,             R } },
+	[NODE_QUEUE]          = { QUEUE,   { R,           R,             R } },
+	[NODE_SIGNING_KEY]    = { QUEUE,   { 0,           R,             0 } },
+	[NODE_CLASSES]        = { QUEUE,   { 0,           C | R,         R } },
+	[NODE_CLASS]          = { QUEUE,   { R,           R,             R } },
+	[NODE_INBOX]          = { QUEUE,   { 0,           C | D | R,     R } },
+	[NODE_INBOX_TASK]     = { QUEUE,   { 0,           R,             R } },
+	[NODE_MOVED]          = { QUEUE,   { 0,           R,             R } },
+	[NODE_SHARD]          = { QUEUE,   { 0,           R,             R } },
+	[NODE_MOVED_TASK]     = { QUEUE,   { 0,           R,             R } },
+	[NODE_TASKS]          = { QUEUE,   { 0,           C | R | W,     R } },
+	[NODE_SEGMENT]        = { QUEUE,   { D,           C | D | R | W, R } },
+	[NODE_TASK]           = { QUEUE,   { D | R,       R,             R } },
+	[NODE_BATCH]          = { QUEUE,   { R,           R,             R } },
+	[NODE_CONDITION]      = { QUEUE,   { 0,           R,             R } },
+	[NODE_RETRY_ALL]      = { QUEUE,   { C,           C | R,         R } },
+	[NODE_RETRY_SEG]      = { QUEUE,   { C | D,       R,             R } },
+	[NODE_RETRY]          = { QUEUE,   { R | W,       R,             R } },
+	[NODE_MARK]           = { QUEUE,   { 0,           R,             R } },
+	[NODE_DONE_ALL]       = { QUEUE,   { C,           C | R,         R } },
+	[NODE_DONE_SEG]       = { QUEUE,   { C,           C | R,         R } },
+	[NODE_RESULT]         = { QUEUE,   { 0,           R,             R } },
+	[NODE_DEAD_ALL]       = { QUEUE,   { C,           C | R,         R } },
+	[NODE_DEAD_SEG]       = { QUEUE,   { C,           D | R,         R } },
+	[NODE_DEAD]           = { QUEUE,   { 0,           R,             R } },
+	[NODE_JOBS]           = { QUEUE,   { 0,           C | D | R,     R } },
+	[NODE_JOB]            = { QUEUE,   { 0,           R | W,         R } },
+	[NODE_JOB_DATA]       = { QUEUE,   { R,           R,             R } },
+	[NODE_REQUESTS]       = { QUEUE,   { 0,           C | D | R,     R } },
+	[NODE_REQUEST]        = { QUEUE,   { 0,           R,             R } },
+	[NODE_KEYS]           = { QUEUE,   { 0,           C | R,         R } },
+	[NODE_KEY_DIR]        = { QUEUE,   { 0,           C | R,         R } },
+	[NODE_KEY]            = { QUEUE,   { 0,           R,             R } },
+	[NODE_SCHEDULES]      = { QUEUE,   { 0,           C | D | R | W, R } },
+	[NODE_SCHEDULE]       = { QUEUE,   { 0,           R | W,         R } },
+	[NODE_CURSOR]         = { QUEUE,   { 0,           R,             R } },
+	[NODE_SCHEDULE_PAUSE] = { QUEUE,   { 0,           R | W,         R } },
+	[NODE_HOOKS]          = { QUEUE,   { C,           R,             R } },
+	[NODE_HOOK]           = { QUEUE,   { 0,           R,             R } },
+	[NODE_FAILED]         = { QUEUE,   { 0,           R,             R } },
+	[NODE_LOGKEYS]        = { QUEUE,   { C | D | R,   R,             R } },
+	[NODE_LOGKEY]         = { QUEUE,   { 0,           R,             R } },
+	[NODE_DRAIN]          = { CLUSTER, { D | R,       R,             R } },
+	[NODE_DRAIN_WORKER]   = { CLUSTER, { R,           R,             R } },
+	[NODE_LIMITS]         = { CLUSTER, { R,           R,             R } },
+	[NODE_LIMIT]          = { CLUSTER, { R,           R,             R } },
+	[NODE_ROSTER]         = { CLUSTER, { D | R,       R,             R } },
+	[NODE_ROSTER_WORKER]  = { CLUSTER, { R,           R,             R } },
+	[NODE_HISTORY]        = { CLUSTER, { R,           R,             R } },
+	[NODE_HOUR]           = { CLUSTER, { R,           R,             R } },
+};
+/* clang-format on */
+
+/* The rights on an assignment znode of the key that its worker uses, and of the worker key for all queues. */
+#define OWNER_RIGHTS (C | D | R | W)
+
+static bool
+is_valid_for(const struct access_key *key, const char *queue)
+{
+	return !key->queue[0] || strcmp(key->queue, queue) == 0;
+}
+
+int
+acl_rights(const struct access_key *key, enum node_kind kind, const char *queue)
+{
+	if (key->role == ROLE_ADMIN)
+		return PERM_ALL;
+	if (kind == NODE_ASSIGNMENT && key->role == ROLE_WORKER && is_valid_for(key, queue))
+		return OWNER_RIGHTS;
+	return rights[kind].scope == CLUSTER || is_valid_for(key, queue) ? rights[kind].perms[key->role] : 0;
+}
+
+/* The root is world-readable, because a client must read it to learn which access keys exist. */
+int
+acl_for(enum node_kind kind, const char *queue, const struct keys *keys, bool authenticated,
+    struct raw_acl acl[ACL_MAX])
+{
+	bool open = keys->open || !authenticated;
+	int count = 0;
+
+	for (int i = 0; i < keys->count; i++) {
+		const int perms = acl_rights(&keys->list[i], kind, queue);
+
+		if (perms)
+			acl[count++] = (struct raw_acl){ perms, "digest", keys->list[i].id };
+	}
+	if (count && kind == NODE_ROOT)
+		acl[count++] = (struct raw_acl){ PERM_READ, "world", "anyone" };
+	if (!count)
+		acl[count++] = (struct raw_acl){ PERM_ALL, open ? "world" : "auth", open ? "anyone" : "" };
+	return count;
+}
+
+bool
+acl_is_open(const struct raw_acl *acl, int count)
+{
+	for (int i = 0; i < count; i++)
+		if (acl[i].perms == PERM_ALL && strcmp(acl[i].scheme, "world") == 0)
+			return true;
+	return false;
+}
+
+/* ---- the keys of a tree ---- */
+
+bool
+acl_same_name(const char *a, const char *b)
+{
+	const size_t len = strcspn(a, ":");
+
+	return len == strcspn(b, ":") && strncmp(a, b, len) == 0;
+}
+
+bool
+acl_parse_name(const char *name, struct access_key *key)
+{
+	const size_t len = strcspn(name, ".:");
+	const char *last = name[len] == '.' ? name + len + 1 : name;
+
+	key->queue[0] = '\0';
+	key->role = acl_same_name(last, "worker") ? ROLE_WORKER : acl_same_name(last, "read") ? ROLE_READER : ROLE_TEAM;
+	if (last == name && key->role != ROLE_TEAM)
+		return true;
+	if (len > QUEUE_NAME_MAX || (last != name && key->role == ROLE_TEAM) || acl_same_name(name, "admin"))
+		return false;
+	snprintf(key->queue, sizeof key->queue, "%.*s", (int)len, name);
+	return queue_name_ok(key->queue);
+}
+
 void
-acl_read_keys(struct keys *keys, const char *data, size_t len)
+acl_load_keys(struct keys *keys, const struct rec_root *root, const char *auth)
+{
+	acl_free_keys(keys);
+	keys->format = root->format;
+	keys->closing = root->closing;
+	keys->list =
+	    arena_alloc(&keys->arena, (size_t)(root->key_count + root->limited_count + 1) * sizeof *keys->list);
+	for (int i = 0; i < root->key_count; i++)
+		keys->list[keys->count++] =
+		    (struct access_key){ .id = arena_string(&keys->arena, root->keys[i]), .role = ROLE_ADMIN };
+	for (int i = 0; root->key_count && i < root->limited_count; i++) {
+		struct access_key *key = &keys->list[keys->count];
+		char *text = arena_string(&keys->arena, root->limited[i]);
+
+		key->id = strsep(&text, " ");
+		key->seal = text;
+		keys->count += key->seal && acl_parse_name(key->id, key);
+	}
+	for (int i = 0; i < keys->count; i++)
+		keys->list[i].ours = acl_find_key(auth, keys->list[i].id) != NULL;
+}
+
+void
+acl_read_keys(struct keys *keys, const char *data, size_t len, const char *auth)
 {
 	struct arena arena = { 0 };
 	struct record record;
 	const char *why;
-	bool good = record_decode(&arena, REC_ROOT, data, len, &record, &why);
-	int format = good ? record.root.format : record_tree_format(&arena, data, len);
 
-	*keys = (struct keys){ .format = format, .closing = good && record.root.closing };
-	for (int i = 0; good && i < record.root.key_count; i++)
-		strcpy(keys->ids[keys->count++], record.root.keys[i]);
+	if (!record_decode(&arena, REC_ROOT, data, len, &record, &why))
+		record.root = (struct rec_root){ .format = record_tree_format(&arena, data, len) };
+	acl_load_keys(keys, &record.root, auth);
 	arena_free(&arena);
 }
+
+void
+acl_free_keys(struct keys *keys)
+{
+	arena_free(&keys->arena);
+	*keys = (struct keys){ 0 };
+}
+
+bool
+acl_has_queue_workers(const struct keys *keys)
+{
+	for (int i = 0; i < keys->count; i++)
+		if (keys->list[i].role == ROLE_WORKER && keys->list[i].queue[0])
+			return true;
+	return false;
+}
+
+/* ---- the keys of this process ---- */
+
+static bool
+has_role(const struct keys *keys, enum key_role role, const char *queue)
+{
+	for (int i = 0; i < keys->count; i++)
+		if (keys->list[i].ours && keys->list[i].role == role && is_valid_for(&keys->list[i], queue))
+			return true;
+	return false;
+}
+
+bool
+acl_is_limited(const struct keys *keys)
+{
+	for (int i = 0; i < keys->count; i++)
+		if (keys->list[i].ours)
+			return keys->list[i].role != ROLE_ADMIN;
+	return false;
+}
+
+const char *
+acl_worker_queue(const struct keys *keys)
+{
+	if (!acl_is_limited(keys) || has_role(keys, ROLE_WORKER, ""))
+		return "";
+	for (int i = 0; i < keys->count; i++)
+		if (keys->list[i].ours && keys->list[i].role == ROLE_WORKER)
+			return keys->list[i].queue;
+	return "";
+}
+
+bool
+acl_sees_queue(const struct keys *keys, const char *queue)
+{
+	return !acl_is_limited(keys) || has_role(keys, ROLE_TEAM, queue) || has_role(keys, ROLE_READER, queue);
+}
+
+const char *
+acl_missing_key(const struct keys *keys, enum node_kind kind, const char *queue, bool write)
+{
+	struct access_key team;
+
+	if (rights[kind].scope == CLUSTER || (kind == NODE_QUEUE && write) || has_role(keys, ROLE_TEAM, queue))
+		return "admin";
+	return acl_parse_name(queue, &team) && team.role == ROLE_TEAM ? queue : "admin";
+}
+
+/* ---- ids ---- */
 
 bool
 acl_key_id(const char *key, size_t len, char id[KEY_ID_MAX + 1])
@@ -72,8 +321,8 @@ acl_key_fingerprints(const char *keys, char *marks, size_t size)
 	}
 }
 
-bool
-acl_keys_contain(const char *keys, const char *id)
+const char *
+acl_find_key(const char *keys, const char *id)
 {
 	char own[KEY_ID_MAX + 1];
 
@@ -81,33 +330,8 @@ acl_keys_contain(const char *keys, const char *id)
 		size_t len = strcspn(keys, "\r\n");
 
 		if (acl_key_id(keys, len, own) && strcmp(own, id) == 0)
-			return true;
+			return keys;
 		keys += len + (keys[len] != '\0');
 	}
-	return false;
-}
-
-bool
-acl_is_open(const struct raw_acl *acl, int count)
-{
-	for (int i = 0; i < count; i++)
-		if (acl[i].perms == PERM_ALL && strcmp(acl[i].scheme, "world") == 0)
-			return true;
-	return false;
-}
-
-/* The root is world-readable, because a client must read it to learn which access keys exist. */
-int
-acl_for(enum node_kind kind, const struct keys *keys, bool authenticated, struct raw_acl acl[ACL_MAX])
-{
-	bool open = keys->open || !authenticated;
-	int count = 0;
-
-	for (int i = 0; i < keys->count; i++)
-		acl[count++] = (struct raw_acl){ PERM_ALL, "digest", keys->ids[i] };
-	if (count && kind == NODE_ROOT)
-		acl[count++] = (struct raw_acl){ PERM_READ, "world", "anyone" };
-	if (!count)
-		acl[count++] = (struct raw_acl){ PERM_ALL, open ? "world" : "auth", open ? "anyone" : "" };
-	return count;
+	return NULL;
 }

@@ -1,7 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * acl.h: access key ids, and the ACL of each znode that zkq creates. ZooKeeper ACLs are not inherited, so every create
- * operation gets its ACL from acl_for().
+ * acl.h: the access keys of a tree, and the ACL of each znode that zkq creates. ZooKeeper ACLs are not inherited, so
+ * every create operation gets its ACL from acl_for(). Pure. See KEYS in zkq-znodes(7).
+ *
+ * An admin key has all rights. Every other key is "limited", and its name determines its rights: QUEUE, read,
+ * QUEUE.read, worker or QUEUE.worker.
  */
 #pragma once
 
@@ -10,22 +13,54 @@
 
 #include "codec/raw.h"
 #include "core/limits.h"
+#include "core/util/arena.h"
+
+enum key_role {
+	ROLE_WORKER, /* takes tasks and writes their results */
+	ROLE_TEAM,   /* submits, controls and reads the tasks of one queue */
+	ROLE_READER,
+	ROLE_ADMIN
+};
+
+struct access_key {
+	const char *id;   /* "NAME:HASH", in the format of ZooKeeper's digest scheme */
+	const char *seal; /* of a limited key: proves to its holder that the tree is genuine (trust.h) */
+	enum key_role role;
+	char queue[QUEUE_NAME_MAX + 1]; /* the only queue for which the key is valid; "" = all */
+	bool ours;                      /* this process has the secret */
+};
 
 /* The access keys of a tree, as listed in the record of its root znode. */
 struct keys {
 	int format; /* tree format version; 0 = no tree, or one that is being imported */
-	int count;  /* number of ids; 0 = the root lists no access keys */
+	int count;  /* 0 = the root lists no access keys */
 	bool open;  /* if count is 0: the root grants all permissions to world:anyone, and new znodes do too */
-	char ids[KEYS_MAX][KEY_ID_MAX + 1]; /* "NAME:HASH", in the format of ZooKeeper's digest scheme */
-	bool closing; /* "zkq admin secure" is in progress, so the tree still counts as unprotected */
+	struct access_key *list; /* the admin keys come first; keys with the same name are sorted newest first */
+	bool closing;            /* "zkq admin secure" is in progress, so the tree still counts as unprotected */
 	int64_t root_czxid;
 	int32_t root_acl_version;
+	struct arena arena;
 };
 
-#define ACL_MAX (2 * KEYS_MAX + 1) /* the access keys, their seals (trust.h), and one entry for world read access */
+/* All access keys, the seals of the admin keys (trust.h), and one entry for world read access. */
+#define ACL_MAX (2 * KEYS_MAX + LIMITED_KEYS_MAX + 1)
 
-/* Fills keys from the len bytes of a root znode's data. Data that is not a valid root record yields no access keys. */
-void acl_read_keys(struct keys *keys, const char *data, size_t len);
+/*
+ * Replaces keys, which must be initialized or zero, with those that root lists. auth contains the access keys of this
+ * process, one "digest:NAME:SECRET" per line.
+ */
+void acl_load_keys(struct keys *keys, const struct rec_root *root, const char *auth);
+/* Like acl_load_keys(), from the len bytes of a root znode's data. An invalid record yields no access keys. */
+void acl_read_keys(struct keys *keys, const char *data, size_t len, const char *auth);
+/* Frees the memory of keys, and sets it to zero. */
+void acl_free_keys(struct keys *keys);
+/* Returns whether the tree has a worker key that is valid for only one queue. */
+bool acl_has_queue_workers(const struct keys *keys);
+
+/* Sets the role and queue of key from the name of a limited key or from its id. Returns false if it is invalid. */
+bool acl_parse_name(const char *name, struct access_key *key);
+/* Returns whether two names or ids of access keys have the same name. */
+bool acl_same_name(const char *a, const char *b);
 /*
  * Computes the ZooKeeper digest id of an access key, which is len bytes of the form "digest:NAME:SECRET". Returns false
  * if the key is malformed or its name is too long.
@@ -35,13 +70,29 @@ bool acl_key_id(const char *key, size_t len, char id[KEY_ID_MAX + 1]);
 int acl_key_fingerprint(const char *id, char *mark, size_t size);
 /* Writes the fingerprints of keys (one access key per line), separated by spaces. Omits those that do not fit. */
 void acl_key_fingerprints(const char *keys, char *marks, size_t size);
-/* Returns true if keys (one access key per line) contains the access key with the given id. */
-bool acl_keys_contain(const char *keys, const char *id);
+/* Returns the line of keys (one access key per line) whose access key has the given id, or NULL. */
+const char *acl_find_key(const char *keys, const char *id);
+
+/* Returns whether this process has limited keys of the tree, but no admin key. */
+bool acl_is_limited(const struct keys *keys);
+/* Returns the queue of this process's worker key if that is valid for only one queue, and otherwise "". */
+const char *acl_worker_queue(const struct keys *keys);
+/* Returns false if this process has only limited keys, and none of them is valid for the queue. */
+bool acl_sees_queue(const struct keys *keys, const char *queue);
+/* Returns the name of the access key that this process lacks if it was denied access to a znode. */
+const char *acl_missing_key(const struct keys *keys, enum node_kind kind, const char *queue, bool write);
+
 /* Returns true if the ACL grants all permissions to every client. */
 bool acl_is_open(const struct raw_acl *acl, int count);
 /*
- * Fills acl for a new znode of the given kind and returns the number of entries. The entries point into keys. If the
- * tree lists no access keys, an authenticated session restricts the znode to its own credentials, unless the root is
- * open; otherwise the znode is open to every client.
+ * Returns the permissions (PERM_*) of an access key on a znode. queue is the queue that the znode belongs to, and is
+ * ignored for kinds that belong to none. For NODE_ASSIGNMENT, it is the acl_worker_queue() of its worker.
  */
-int acl_for(enum node_kind kind, const struct keys *keys, bool authenticated, struct raw_acl acl[ACL_MAX]);
+int acl_rights(const struct access_key *key, enum node_kind kind, const char *queue);
+/*
+ * Fills acl for a new znode and returns the number of entries, which point into keys. If the tree lists no access keys,
+ * an authenticated session restricts the znode to its own credentials, unless the root is open; otherwise the znode is
+ * open to every client.
+ */
+int acl_for(enum node_kind kind, const char *queue, const struct keys *keys, bool authenticated,
+    struct raw_acl acl[ACL_MAX]);

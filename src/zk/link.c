@@ -23,8 +23,8 @@ struct pending {
 	link_raw_fn *on_raw; /* callback of link_raw(); if set, wire is unused */
 	void *raw_context;
 	uint64_t acl_number; /* serial number of this ACL request, or of the one preceding this read; 0 = none */
-	struct link *link;   /* link and acl_kind are set only in ACL requests */
-	enum node_kind acl_kind;
+	struct link *link;   /* set only in ACL requests, whose znode is wire.node */
+	char queue[QUEUE_NAME_MAX + 1]; /* the queue that the request is about, if any */
 };
 
 /*
@@ -35,6 +35,8 @@ struct checked_acl {
 	uint64_t number; /* 0 = none yet */
 	struct znode_stat stat;
 	enum znode_trust trust;
+	bool owner_known; /* of an assignment znode: only_queue is valid */
+	char only_queue[QUEUE_NAME_MAX + 1];
 };
 
 struct link {
@@ -50,7 +52,8 @@ struct link {
 	char uuid[UUID_LEN + 1];    /* random identifier of the current session */
 	uint64_t acl_requests;
 	struct checked_acl checked;
-	bool freeing;
+	char missing_key[QUEUE_NAME_MAX + 1];
+	bool checks_workers, freeing;
 };
 
 static int64_t
@@ -137,21 +140,39 @@ is_guarded_read(enum zk_request_kind kind, const struct node *node)
 }
 
 /*
+ * Returns whether a read must be accompanied by the check of trust_worker_queue(). The leader lists an assignment znode
+ * only when a worker appears and after an error, so this costs no request per task.
+ */
+static bool
+needs_owner(const struct link *link, enum zk_request_kind kind, const struct node *node)
+{
+	return link->checks_workers && kind == REQ_LIST && node->kind == NODE_ASSIGNMENT &&
+	    acl_has_queue_workers(zk_keys(link->zk));
+}
+
+/*
  * Returns the result to report for a successful read, after checking the znode's ACL if its kind requires that: RC_OK,
  * or RC_UNTRUSTED if a client without an access key may have written the znode. Returns RC_NOTSENT, which makes the
  * caller read again, if the ACL was not fetched or has changed since. Sets *unprotected if such a client could change
- * the znode.
+ * the znode, and *only_queue as described in struct zk_reply.
  */
 static enum rc
-check_read(const struct link *link, const struct pending *pending, const struct znode_stat *stat, bool *unprotected)
+check_read(const struct link *link, const struct pending *pending, const struct znode_stat *stat, bool *unprotected,
+    const char **only_queue)
 {
 	const struct checked_acl *checked = &link->checked;
+	const bool owner = needs_owner(link, pending->wire.kind, &pending->wire.node);
 
-	if (!is_guarded_read(pending->wire.kind, &pending->wire.node) || !trust_checks_znodes(zk_trust(link->zk)))
+	if (!(owner || is_guarded_read(pending->wire.kind, &pending->wire.node)) ||
+	    !trust_checks_znodes(zk_trust(link->zk)))
 		return RC_OK;
 	if (!checked->number || checked->number != pending->acl_number || checked->stat.czxid != stat->czxid ||
 	    checked->stat.acl_version != stat->acl_version)
 		return RC_NOTSENT;
+	if (owner) {
+		*only_queue = checked->only_queue[0] ? checked->only_queue : NULL;
+		return checked->owner_known ? RC_OK : RC_NOAUTH;
+	}
 	*unprotected = checked->trust != ZNODE_PROTECTED;
 	if (checked->trust == ZNODE_UNTRUSTED || (*unprotected && stat->version > 0))
 		return RC_UNTRUSTED;
@@ -165,6 +186,7 @@ on_reply(void *context, uint64_t cookie, const struct raw_reply *raw)
 	struct pending *pending = (struct pending *)(uintptr_t)cookie;
 	struct core_event event = event_of(EV_REPLY);
 	struct raw_reply refused = { .rc = pending->refused, .failed_op = -1 };
+	const char *only_queue = NULL;
 	bool unprotected = false;
 
 	if (pending->on_raw) {
@@ -174,10 +196,17 @@ on_reply(void *context, uint64_t cookie, const struct raw_reply *raw)
 		return;
 	}
 	if (refused.rc == RC_OK && raw->rc == RC_OK)
-		refused.rc = check_read(link, pending, &raw->stat, &unprotected);
+		refused.rc = check_read(link, pending, &raw->stat, &unprotected, &only_queue);
 	wire_reply(&link->arena, link->root, &pending->wire, refused.rc == RC_OK ? raw : &refused, event.now_ms,
 	    &event.reply);
 	event.reply.unprotected = unprotected;
+	event.reply.only_queue = only_queue;
+	if (event.reply.rc == RC_NOAUTH) {
+		const bool write = event.reply.kind == REQ_MULTI;
+		const enum node_kind kind = write ? event.reply.refused.node : event.reply.node.kind;
+
+		strcpy(link->missing_key, acl_missing_key(zk_keys(link->zk), kind, pending->queue, write));
+	}
 	count_reply(link, &event.reply);
 	emit_event(link, &event);
 	free_pending(link, pending); /* only now, because the event's node points into pending */
@@ -266,6 +295,8 @@ pending_new(struct link *link, const struct zk_request *request)
 	wire_pending_init(&pending->wire, request, link_now_ms());
 	pending->on_raw = NULL;
 	pending->acl_number = 0;
+	strcpy(pending->queue,
+	    request->kind == REQ_MULTI && request->op_count ? request->ops[0].node.queue : request->node.queue);
 	add_pending(link, pending);
 	return pending;
 }
@@ -276,14 +307,17 @@ on_acl(void *context, const struct raw_reply *raw)
 	const struct pending *pending = context;
 	struct link *link = pending->link;
 
-	if (raw->rc == RC_OK)
-		link->checked = (struct checked_acl){ pending->acl_number, raw->stat,
-			zk_trust_znode(link->zk, pending->acl_kind, raw) };
+	if (raw->rc != RC_OK)
+		return;
+	const char *queue = pending->wire.node.kind == NODE_ASSIGNMENT ? zk_worker_queue(link->zk, raw) : NULL;
+	link->checked = (struct checked_acl){ pending->acl_number, raw->stat,
+		zk_trust_znode(link->zk, &pending->wire.node, raw), queue != NULL, "" };
+	strcpy(link->checked.only_queue, queue ? queue : "");
 }
 
 /* Requests the ACL of the znode that is read next. Returns the number of the request. */
 static uint64_t
-request_acl(struct link *link, const char *path, enum node_kind kind)
+request_acl(struct link *link, const char *path, const struct node *node)
 {
 	const struct raw_request raw = { .kind = REQ_ACL, .path = path };
 	struct pending *pending = xmalloc(sizeof *pending);
@@ -292,7 +326,7 @@ request_acl(struct link *link, const char *path, enum node_kind kind)
 		.raw_context = pending,
 		.link = link,
 		.acl_number = ++link->acl_requests,
-		.acl_kind = kind };
+		.wire.node = *node };
 	add_pending(link, pending);
 	zk_send(link->zk, (uintptr_t)pending, &raw);
 	return link->acl_requests;
@@ -309,9 +343,9 @@ link_request(struct link *link, const struct zk_request *request)
 	pending = pending_new(link, request);
 	arena_reset(&link->request_arena);
 	pending->refused = wire_request(&link->request_arena, link->root, request, &raw);
-	if (pending->refused == RC_OK && is_guarded_read(request->kind, &request->node) &&
-	    zk_may_check_znodes(link->zk))
-		pending->acl_number = request_acl(link, raw.path, request->node.kind);
+	if (pending->refused == RC_OK && zk_may_check_znodes(link->zk) &&
+	    (is_guarded_read(request->kind, &request->node) || needs_owner(link, request->kind, &request->node)))
+		pending->acl_number = request_acl(link, raw.path, &request->node);
 	zk_send(link->zk, (uintptr_t)pending, pending->refused == RC_OK ? &raw : &none);
 }
 
@@ -338,6 +372,7 @@ link_new(const struct zk_conf *conf, const char *root, link_event_fn *on_event, 
 
 	link->on_event = on_event;
 	link->context = context;
+	link->checks_workers = conf->checks_workers;
 	link->root = xstrdup(root);
 	own.root = link->root;
 	link->zk = zk_new(&own, &callbacks, link);
@@ -391,6 +426,12 @@ link_result_word(enum link_result result)
 	static const char *const words[] = { "ok", "refused", "connloss", "error" };
 
 	return words[result];
+}
+
+const char *
+link_missing_key(const struct link *link)
+{
+	return link->missing_key[0] ? link->missing_key : "admin";
 }
 
 bool

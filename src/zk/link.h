@@ -61,6 +61,8 @@ void link_request(struct link *link, const struct zk_request *request);
  */
 typedef void link_raw_fn(void *context, const struct raw_reply *raw);
 void link_raw(struct link *link, const struct raw_request *raw, link_raw_fn *on_reply, void *context);
+/* Returns the name of the access key that the last denied link_request() needed. */
+const char *link_missing_key(const struct link *link);
 /* Replaces the access keys; see zk_set_auth(). */
 bool link_set_auth(struct link *link, const char *auth);
 /* Executes FX_NEW_SESSION: closes the session and opens a new one. */

@@ -23,6 +23,7 @@
 #endif
 #include <zookeeper/zookeeper.h>
 
+#include "codec/path.h"
 #include "core/util/alloc.h"
 #include "zk/four_letter.h"
 
@@ -38,6 +39,10 @@ struct session {
 };
 
 #define SEQUENCE_DIGITS 10
+/* A server closes the connection if a request exceeds jute.maxbuffer, by default 1 MiB. */
+#define PACKET_BYTES_MAX 1040000
+#define OP_HEADER_BYTES 25  /* type, flags and lengths */
+#define ACL_HEADER_BYTES 18 /* permissions, lengths and the scheme */
 
 /* ---- client library log ---- */
 
@@ -533,35 +538,35 @@ prepare_results(struct flight *flight, const struct raw_request *raw)
 	return (char *)(flight->raw_results + count);
 }
 
-/* An ACL in the client library's representation. */
-struct acl {
-	struct ACL_vector vector;
-	struct ACL list[ACL_MAX];
-};
-
+/* Returns an ACL in the client library's representation, allocated in arena. */
 static struct ACL_vector *
-convert_acl(const struct raw_acl *raw, int count, struct acl *acl)
+convert_acl(const struct raw_acl *raw, int count, struct arena *arena)
 {
-	assert(count <= ACL_MAX);
-	acl->vector = (struct ACL_vector){ count, acl->list };
+	struct ACL_vector *vector = arena_alloc(arena, sizeof *vector);
+
+	*vector = (struct ACL_vector){ count, arena_alloc(arena, (size_t)count * sizeof *vector->data) };
 	for (int i = 0; i < count; i++)
-		acl->list[i] =
+		vector->data[i] =
 		    (struct ACL){ raw[i].perms, { (char *)(uintptr_t)raw[i].scheme, (char *)(uintptr_t)raw[i].id } };
-	return &acl->vector;
+	return vector;
 }
 
 static const struct ACL_vector *
-prepare_acl(const struct session *session, enum node_kind kind, struct acl *acl)
+prepare_acl(const struct session *session, const struct raw_op *op, struct arena *arena)
 {
 	static const struct keys none;
+	const struct keys *keys = session->keys ? session->keys : &none;
 	struct raw_acl raw[ACL_MAX];
+	char own[QUEUE_NAME_MAX + 1];
+	const char *queue =
+	    op->acl == NODE_ASSIGNMENT ? acl_worker_queue(keys) : path_queue(session->root, op->path, own);
 
-	return convert_acl(raw, acl_for(kind, session->keys ? session->keys : &none, *session->auth != '\0', raw), acl);
+	return convert_acl(raw, acl_for(op->acl, queue, keys, *session->auth != '\0', raw), arena);
 }
 
 static void
-prepare_op(const struct session *session, const struct raw_op *raw, zoo_op_t *op, struct acl *acl, struct Stat *stat,
-    char **buffer)
+prepare_op(const struct session *session, const struct raw_op *raw, zoo_op_t *op, struct arena *arena,
+    struct Stat *stat, char **buffer)
 {
 	/* the library would silently truncate the created path */
 	size_t size = strlen(raw->path) + SEQUENCE_DIGITS + 2;
@@ -574,7 +579,7 @@ prepare_op(const struct session *session, const struct raw_op *raw, zoo_op_t *op
 		break;
 	case OP_CREATE:
 		zoo_create_op_init(op, raw->path, raw->len ? raw->data : "", (int)raw->len,
-		    prepare_acl(session, raw->acl, acl), mode, *buffer, (int)size);
+		    prepare_acl(session, raw, arena), mode, *buffer, (int)size);
 		*buffer += size;
 		break;
 	case OP_SET:
@@ -593,15 +598,34 @@ sent_of(int code)
 	return code == ZINVALIDSTATE ? SENT_NO : SENT_BROKEN;
 }
 
+/* Returns the size of an operation on the wire. Callers only estimate it, because they do not know the ACL. */
+static size_t
+encoded_size(const struct raw_op *raw, const zoo_op_t *op)
+{
+	size_t bytes = OP_HEADER_BYTES + strlen(raw->path) + raw->len;
+
+	for (int i = 0; raw->kind == OP_CREATE && i < op->create_op.acl->count; i++)
+		bytes += ACL_HEADER_BYTES + strlen(op->create_op.acl->data[i].id.id);
+	return bytes;
+}
+
 static enum sent
 send_multi(struct session *session, struct flight *flight, const struct raw_request *raw)
 {
 	char *buffer = prepare_results(flight, raw);
-	zoo_op_t *ops = xcalloc((size_t)raw->op_count, sizeof *ops + sizeof(struct acl));
-	struct acl *acls = (struct acl *)(ops + raw->op_count);
+	zoo_op_t *ops = xcalloc((size_t)raw->op_count, sizeof *ops);
+	struct arena arena = { 0 };
+	size_t bytes = 0;
 
-	for (int i = 0; i < raw->op_count; i++)
-		prepare_op(session, &raw->ops[i], &ops[i], &acls[i], set_stat(flight), &buffer);
+	for (int i = 0; i < raw->op_count; i++) {
+		prepare_op(session, &raw->ops[i], &ops[i], &arena, set_stat(flight), &buffer);
+		bytes += encoded_size(&raw->ops[i], &ops[i]);
+	}
+	if (bytes > PACKET_BYTES_MAX) {
+		free(ops);
+		arena_free(&arena);
+		return SENT_TOO_LARGE;
+	}
 	/*
 	 * Check the handle as late as possible: on an unrecoverable handle, zoo_amulti() frees uninitialized pointers.
 	 */
@@ -609,6 +633,18 @@ send_multi(struct session *session, struct flight *flight, const struct raw_requ
 	    ? ZINVALIDSTATE
 	    : zoo_amulti(session->handle, raw->op_count, ops, flight->results, on_multi, flight);
 	free(ops);
+	arena_free(&arena);
+	return sent_of(code);
+}
+
+static enum sent
+send_acl(struct session *session, struct flight *flight, const struct raw_request *raw)
+{
+	struct arena arena = { 0 };
+	const int code = zoo_aset_acl(session->handle, raw->path, ANY_VERSION,
+	    convert_acl(raw->acl, raw->acl_count, &arena), on_done, flight);
+
+	arena_free(&arena);
 	return sent_of(code);
 }
 
@@ -616,7 +652,6 @@ enum sent
 session_send(struct session *session, struct flight *flight, const struct raw_request *raw)
 {
 	zhandle_t *handle = session->handle;
-	struct acl acl;
 
 	flight->post.kind = POST_REPLY;
 	flight->post.generation = session->generation;
@@ -638,8 +673,7 @@ session_send(struct session *session, struct flight *flight, const struct raw_re
 	case REQ_ACL:
 		return sent_of(zoo_aget_acl(handle, raw->path, on_acl, flight));
 	case REQ_SET_ACL:
-		return sent_of(zoo_aset_acl(handle, raw->path, ANY_VERSION, convert_acl(raw->acl, raw->acl_count, &acl),
-		    on_done, flight));
+		return send_acl(session, flight, raw);
 	}
 	return SENT_BROKEN;
 }

@@ -107,8 +107,9 @@ void session_close(struct session *session);
 
 enum sent {
 	SENT_YES,
-	SENT_NO,     /* not sent: the session has ended or is not yet established */
-	SENT_BROKEN, /* the library failed midway and may still reference the flight; close the session */
+	SENT_NO,        /* not sent: the session has ended or is not yet established */
+	SENT_TOO_LARGE, /* not sent: with its ACLs, the transaction exceeds what a server accepts */
+	SENT_BROKEN,    /* the library failed midway and may still reference the flight; close the session */
 };
 /* Passes a request to the client library. The caller must have validated raw with request_bytes(). */
 enum sent session_send(struct session *session, struct flight *flight, const struct raw_request *raw);

@@ -11,7 +11,6 @@
 #include <string.h>
 
 #define SEAL_PREFIX "zkq-seal:"
-#define PERM_CHANGE (PERM_WRITE | PERM_CREATE | PERM_DELETE | PERM_ADMIN)
 
 static void
 compute_mac(const char *secret, size_t len, const char *text, char mac[TRUST_MAC_SIZE])
@@ -40,13 +39,19 @@ next_key(const char **auth, size_t *len)
 /* ---- seals ---- */
 
 /* The creation time is included because zxids repeat in an ensemble that has lost its data. */
-static void
-make_seal(const char *key, size_t len, const struct znode_stat *stat, char *seal)
+void
+trust_seal_key(const char *key, size_t len, const struct znode_stat *stat, char seal[TRUST_MAC_SIZE])
 {
 	char text[64];
 
 	snprintf(text, sizeof text, "seal %lld %lld", (long long)stat->czxid, (long long)stat->ctime_ms);
-	compute_mac(key, len, text, stpcpy(seal, SEAL_PREFIX));
+	compute_mac(key, len, text, seal);
+}
+
+static void
+make_seal(const char *key, size_t len, const struct znode_stat *stat, char *seal)
+{
+	trust_seal_key(key, len, stat, stpcpy(seal, SEAL_PREFIX));
 }
 
 void
@@ -62,16 +67,41 @@ trust_seal(struct sealed_acl *acl, const char *auth, const struct znode_stat *st
 	}
 }
 
-/* Returns true if the root's record lists this access key. A root that lists no access keys accepts any. */
+static const struct access_key *
+find_id(const struct keys *keys, const char *id)
+{
+	for (int i = 0; i < keys->count; i++)
+		if (strcmp(id, keys->list[i].id) == 0)
+			return &keys->list[i];
+	return NULL;
+}
+
+/* Returns true if the root's record lists this admin key. A root that lists no access keys accepts any. */
 static bool
 names_key(const struct keys *keys, const char *key, size_t len)
 {
 	char id[KEY_ID_MAX + 1];
+	const struct access_key *found = acl_key_id(key, len, id) ? find_id(keys, id) : NULL;
 
-	for (int i = 0; i < keys->count; i++)
-		if (acl_key_id(key, len, id) && strcmp(id, keys->ids[i]) == 0)
+	return found ? found->role == ROLE_ADMIN : keys->count == 0;
+}
+
+/* Returns whether the root's record has a valid seal of one of our limited keys. */
+static bool
+has_limited_seal(const struct keys *keys, const char *auth, const struct znode_stat *stat)
+{
+	char seal[TRUST_MAC_SIZE];
+
+	for (int i = 0; i < keys->count; i++) {
+		const char *key = keys->list[i].seal ? acl_find_key(auth, keys->list[i].id) : NULL;
+
+		if (!key)
+			continue;
+		trust_seal_key(key, strcspn(key, "\r\n"), stat, seal);
+		if (strcmp(seal, keys->list[i].seal) == 0)
 			return true;
-	return keys->count == 0;
+	}
+	return false;
 }
 
 bool
@@ -95,41 +125,86 @@ trust_is_sealed(const struct keys *keys, const char *auth, const struct raw_repl
 /* ---- ACLs ---- */
 
 /*
- * Returns true if the ACL entry belongs to an access key of the tree or of auth. Only the names are compared, because
+ * Returns true if the ACL entry belongs to an admin key of the tree or of auth. Only the names are compared, because
  * during key rotation ACLs contain an older key of the same name. This is safe because callers also require that a key
  * holder chose the ACL.
  */
 static bool
-is_key_holder(const struct keys *keys, const char *auth, const struct raw_acl *entry)
+is_admin(const struct keys *keys, const char *auth, const char *entry_id)
 {
-	const size_t name_len = strcspn(entry->id, ":") + 1;
 	char id[KEY_ID_MAX + 1];
 	const char *key;
 	size_t len;
 
-	if (strcmp(entry->scheme, "digest") != 0)
-		return false;
 	for (int i = 0; i < keys->count; i++)
-		if (strncmp(keys->ids[i], entry->id, name_len) == 0)
-			return true;
+		if (acl_same_name(keys->list[i].id, entry_id))
+			return keys->list[i].role == ROLE_ADMIN;
 	while ((key = next_key(&auth, &len)))
-		if (acl_key_id(key, len, id) && strncmp(id, entry->id, name_len) == 0)
+		if (acl_key_id(key, len, id) && acl_same_name(id, entry_id))
 			return true;
 	return false;
 }
 
+/*
+ * Returns whether an ACL entry has the name of a limited key that may have one of these permissions. The root need not
+ * list the key: while a key is being removed, its queue must keep running.
+ */
+static bool
+is_entitled(const struct node *node, int perms, const char *entry_id)
+{
+	struct access_key key;
+
+	if (!acl_parse_name(entry_id, &key))
+		return false;
+	/* A team that creates a znode with another ZooKeeper client usually gives itself all permissions. */
+	if (key.role == ROLE_TEAM && trust_is_user_record(node->kind) && acl_rights(&key, node->kind, node->queue) &&
+	    !acl_rights(&key, node->kind, ""))
+		return true;
+	return acl_rights(&key, node->kind, node->kind == NODE_ASSIGNMENT ? key.queue : node->queue) & perms;
+}
+
 bool
-trust_admits_others(const struct keys *keys, const char *auth, const struct raw_reply *reply)
+trust_admits_others(const struct node *node, int perms, const struct keys *keys, const char *auth,
+    const struct raw_reply *reply)
 {
 	for (int i = 0; i < reply->acl_count; i++) {
 		const struct raw_acl *entry = &reply->acl[i];
-		/* The server replaces the hash by "x" unless we may change the ACL, which zkq's ACLs always allow. */
 		const char *hash = strchr(entry->id, ':');
 
-		if (entry->perms & PERM_CHANGE && (!hash || !is_key_holder(keys, auth, entry) || !strcmp(hash, ":x")))
+		if (!(entry->perms & perms) || (acl_same_name(entry->id, SEAL_PREFIX) && entry->perms == PERM_READ))
+			continue;
+		/* The server replaces the hash by "x" unless we may change the ACL, which an admin key always may. */
+		if (strcmp(entry->scheme, "digest") != 0 || !hash || (!strcmp(hash, ":x") && !acl_is_limited(keys)))
+			return true;
+		if (!is_admin(keys, auth, entry->id) && !is_entitled(node, perms, entry->id))
 			return true;
 	}
 	return false;
+}
+
+/*
+ * Every worker key may create assignment znodes, so the creator is not trusted here: the ids must be exactly those of
+ * the root, unless an admin has sealed the ACL.
+ */
+const char *
+trust_worker_queue(const struct keys *keys, const char *auth, const struct raw_reply *reply)
+{
+	const char *queue = "";
+
+	if (reply->stat.acl_version > 0 && !trust_is_sealed(NULL, auth, reply))
+		return NULL;
+	for (int i = 0; i < reply->acl_count; i++) {
+		const struct access_key *key = find_id(keys, reply->acl[i].id);
+
+		if (!(reply->acl[i].perms & PERM_CHANGE))
+			continue;
+		if (!key || (key->role != ROLE_ADMIN && key->role != ROLE_WORKER))
+			return NULL;
+		if (*queue && key->queue[0] && strcmp(queue, key->queue) != 0)
+			return NULL;
+		queue = *queue ? queue : key->queue;
+	}
+	return queue;
 }
 
 /* ---- trees and znodes ---- */
@@ -137,16 +212,19 @@ trust_admits_others(const struct keys *keys, const char *auth, const struct raw_
 enum tree_trust
 trust_tree(const struct keys *keys, const char *auth, const struct raw_reply *reply)
 {
+	const struct node root = node_plain(NODE_ROOT);
 	bool named = keys->count == 0;
 
 	assert(*auth);
 	for (int i = 0; i < keys->count; i++)
-		named |= acl_keys_contain(auth, keys->ids[i]);
+		named |= keys->list[i].ours;
 	if (!named)
 		return TREE_LOCKED;
 	if (acl_is_open(reply->acl, reply->acl_count))
 		return TREE_OPEN;
-	if (!trust_is_sealed(NULL, auth, reply) || trust_admits_others(keys, auth, reply))
+	const bool sealed =
+	    acl_is_limited(keys) ? has_limited_seal(keys, auth, &reply->stat) : trust_is_sealed(NULL, auth, reply);
+	if (!sealed || trust_admits_others(&root, PERM_CHANGE, keys, auth, reply))
 		return TREE_FOREIGN;
 	return keys->closing ? TREE_OPEN : TREE_CLOSED;
 }
@@ -180,33 +258,55 @@ trust_is_user_record(enum node_kind kind)
 	return is_immutable(kind) || kind == NODE_SCHEDULE || kind == NODE_REQUEST || kind == NODE_SCHEDULE_PAUSE;
 }
 
-enum znode_trust
-trust_znode(enum node_kind kind, const struct keys *keys, const char *auth, const struct raw_reply *reply)
+/*
+ * Returns whether the ACL may have been set by a client without an access key.
+ *
+ * For records that users create, the seal must be from an access key that the root currently lists. For parent znodes
+ * any of our keys is enough: they briefly keep their old seals after all access keys were replaced, and their queue
+ * must keep running meanwhile.
+ *
+ * A limited key cannot read seals. It leaves that check to the leader, except for schedules, whose command
+ * "zkq cron run" submits. zkq therefore replaces a schedule rather than change both its data and its ACL.
+ */
+static bool
+is_forgeable(enum node_kind kind, const struct keys *keys, const char *auth, const struct raw_reply *reply)
 {
-	const bool record = trust_is_user_record(kind), changed = reply->stat.version > 0;
-	/*
-	 * For records that users create, the seal must be from an access key that the root currently lists. For parent
-	 * znodes any of our keys is enough: they briefly keep their old seals after all access keys were replaced, and
-	 * their queue must keep running meanwhile.
-	 */
-	const bool forgeable = trust_is_guarded(kind) && reply->stat.acl_version > 0 &&
-	    !trust_is_sealed(record ? keys : NULL, auth, reply);
+	if (!trust_is_guarded(kind) || reply->stat.acl_version == 0)
+		return false;
+	if (acl_is_limited(keys))
+		return kind == NODE_SCHEDULE;
+	return !trust_is_sealed(trust_is_user_record(kind) ? keys : NULL, auth, reply);
+}
 
-	if (is_immutable(kind) && changed)
+enum znode_trust
+trust_znode(const struct node *node, const struct keys *keys, const char *auth, const struct raw_reply *reply)
+{
+	const bool changed = reply->stat.version > 0;
+
+	if (is_immutable(node->kind) && changed)
 		return ZNODE_UNTRUSTED;
-	if (!forgeable && !trust_admits_others(keys, auth, reply))
+	if (!is_forgeable(node->kind, keys, auth, reply) && !trust_admits_others(node, PERM_CHANGE, keys, auth, reply))
 		return ZNODE_PROTECTED;
-	return record && !changed ? ZNODE_AS_CREATED : ZNODE_UNTRUSTED;
+	return trust_is_user_record(node->kind) && !changed ? ZNODE_AS_CREATED : ZNODE_UNTRUSTED;
+}
+
+/* ---- task output ---- */
+
+void
+trust_output_secret(const char *seed, const struct keys *keys, char secret[TRUST_MAC_SIZE])
+{
+	char text[TRUST_MAC_SIZE + KEY_ID_MAX];
+
+	sprintf(text, "output %lld %d %d", (long long)keys->root_czxid, (int)keys->root_acl_version, keys->closing);
+	compute_mac(seed, strlen(seed), text, secret);
+	for (int i = 0; i < keys->count; i++) {
+		snprintf(text, sizeof text, "%s%s", secret, keys->list[i].id);
+		compute_mac(seed, strlen(seed), text, secret);
+	}
 }
 
 void
-trust_output_token(const char *secret, const struct keys *keys, char token[TRUST_MAC_SIZE])
+trust_output_token(const char *secret, const char *queue, char *token)
 {
-	char text[64 + KEYS_MAX * (KEY_ID_MAX + 1)];
-	int len =
-	    sprintf(text, "output %lld %d %d", (long long)keys->root_czxid, (int)keys->root_acl_version, keys->closing);
-
-	for (int i = 0; i < keys->count; i++)
-		len += sprintf(text + len, " %s", keys->ids[i]);
-	compute_mac(secret, strlen(secret), text, token);
+	compute_mac(secret, strlen(secret), queue, token);
 }

@@ -8,6 +8,8 @@
  * forged: an ACL version of 0, which shows that the creator chose the ACL, and a seal. A seal is an ACL entry that
  * admits no client; its id is an HMAC, keyed with an access key, of the znode's creation zxid and time.
  *
+ * Only admin keys can read these seals. A limited key instead has its seal of the root in the root's record.
+ *
  * In all functions, auth contains the access keys of this process, one "digest:NAME:SECRET" per line, and reply is a
  * successful reply to REQ_ACL.
  */
@@ -16,6 +18,7 @@
 #include "zk/acl.h"
 
 #define TRUST_MAC_SIZE 65 /* an HMAC-SHA-256 in hexadecimal, with its NUL */
+#define PERM_CHANGE (PERM_WRITE | PERM_CREATE | PERM_DELETE | PERM_ADMIN)
 
 enum tree_trust {
 	TREE_UNCHECKED, /* the root has not been read, is missing, or this process has no access key */
@@ -44,11 +47,16 @@ enum tree_trust trust_tree(const struct keys *keys, const char *auth, const stru
 /* Returns true if the znodes of a tree with this classification must be checked with trust_znode(). */
 bool trust_checks_znodes(enum tree_trust trust);
 /*
- * Decides whether a znode of the given kind can be trusted, from its ACL and stat in reply. keys are the access keys
+ * Decides whether a znode can be trusted, from its ACL and stat in reply. keys are the access keys
  * that the tree's root lists.
  */
-enum znode_trust trust_znode(enum node_kind kind, const struct keys *keys, const char *auth,
+enum znode_trust trust_znode(const struct node *node, const struct keys *keys, const char *auth,
     const struct raw_reply *reply);
+/*
+ * Determines from the ACL of an assignment znode which tasks its worker may be given. Returns the only queue that it
+ * may serve, "" for all queues, or NULL if the ACL does not prove that. Requires an admin key.
+ */
+const char *trust_worker_queue(const struct keys *keys, const char *auth, const struct raw_reply *reply);
 
 /*
  * Returns whether znodes of this kind are "guarded": their ACL is checked each time they are read, and gets a seal when
@@ -58,10 +66,11 @@ bool trust_is_guarded(enum node_kind kind);
 /* Returns whether znodes of this kind are records without children that users may create with other clients. */
 bool trust_is_user_record(enum node_kind kind);
 /*
- * Returns whether the ACL lets a client change the znode or its children without holding an access key that is listed
- * in keys or auth.
+ * Returns whether the ACL grants one of the permissions in perms to a client that should have no such access: one
+ * without an admin key that is listed in keys or auth, and without a limited key for this znode.
  */
-bool trust_admits_others(const struct keys *keys, const char *auth, const struct raw_reply *reply);
+bool trust_admits_others(const struct node *node, int perms, const struct keys *keys, const char *auth,
+    const struct raw_reply *reply);
 /*
  * Returns whether the ACL has a seal made with one of the access keys in auth. If keys is not NULL, the seal counts
  * only if keys also lists that access key.
@@ -69,10 +78,13 @@ bool trust_admits_others(const struct keys *keys, const char *auth, const struct
 bool trust_is_sealed(const struct keys *keys, const char *auth, const struct raw_reply *reply);
 /* Appends to acl a seal for each of the first KEYS_MAX access keys in auth. stat is that of the znode to be sealed. */
 void trust_seal(struct sealed_acl *acl, const char *auth, const struct znode_stat *stat);
+/* Writes the seal of a limited key, which has len bytes, for the root with this stat. */
+void trust_seal_key(const char *key, size_t len, const struct znode_stat *stat, char seal[TRUST_MAC_SIZE]);
 
 /*
- * Derives the bearer token that HTTP clients need to read a worker's task output, from the worker's secret. The token
- * changes whenever the access keys of the tree or the ACL of its root change, so that a revoked client does not know
- * the current one.
+ * Derives a worker's output secret from its random seed. The secret changes whenever the access keys of the tree or the
+ * ACL of its root change, so that a revoked client does not know the current tokens.
  */
-void trust_output_token(const char *secret, const struct keys *keys, char token[TRUST_MAC_SIZE]);
+void trust_output_secret(const char *seed, const struct keys *keys, char secret[TRUST_MAC_SIZE]);
+/* Derives the bearer token, of TRUST_MAC_SIZE bytes, with which HTTP clients read the output of a queue's tasks. */
+void trust_output_token(const char *secret, const char *queue, char *token);

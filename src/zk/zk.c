@@ -107,6 +107,7 @@ struct zk {
 	struct keys keys;
 	bool keys_known; /* keys is valid as long as session_root_changes() equals keys_changes */
 	int keys_changes;
+	unsigned keys_generation;
 	bool keys_in_flight; /* a request for the root znode is in flight */
 	bool format_ok;      /* the root has been read, and is either missing or in a supported format */
 	/*
@@ -249,10 +250,11 @@ on_root_reply(struct zk *zk, const struct flight *flight)
 		return;
 	}
 	zk->keys_request = REQ_GET;
+	zk->keys_generation++;
 	if (flight->rc == RC_OK && flight->kind == REQ_GET)
-		acl_read_keys(&zk->keys, flight->data ? flight->data : "", flight->len);
+		acl_read_keys(&zk->keys, flight->data ? flight->data : "", flight->len, zk->auth);
 	if (flight->rc != RC_OK)
-		zk->keys = (struct keys){ .count = 0 };
+		acl_free_keys(&zk->keys);
 	zk->format_ok = !zk_other_format(zk);
 	if (!zk->format_ok) {
 		zk->keys_retry_ms = zk_now_ms() + RECHECK_PAUSE_MS;
@@ -354,8 +356,8 @@ send_to_library(struct zk *zk, struct flight *flight, const struct raw_request *
 {
 	enum sent sent = session_send(zk->session, flight, raw);
 
-	if (sent == SENT_NO) {
-		refuse_request(zk, flight, RC_NOTSENT);
+	if (sent == SENT_NO || sent == SENT_TOO_LARGE) {
+		refuse_request(zk, flight, sent == SENT_NO ? RC_NOTSENT : RC_INVALID);
 		return;
 	}
 	flight->sent_ms = zk_now_ms();
@@ -830,6 +832,7 @@ zk_free(struct zk *zk)
 	free(zk->auth);
 	free(zk->root);
 	free(zk->servers);
+	acl_free_keys(&zk->keys);
 	free(zk->names);
 	kerberos_free(zk->kerberos);
 	free(zk);
@@ -997,6 +1000,12 @@ zk_keys(const struct zk *zk)
 	return &zk->keys;
 }
 
+unsigned
+zk_keys_generation(const struct zk *zk)
+{
+	return zk->keys_generation;
+}
+
 bool
 zk_keys_current(const struct zk *zk)
 {
@@ -1016,9 +1025,15 @@ zk_refusal(const struct zk *zk)
 }
 
 enum znode_trust
-zk_trust_znode(const struct zk *zk, enum node_kind kind, const struct raw_reply *reply)
+zk_trust_znode(const struct zk *zk, const struct node *node, const struct raw_reply *reply)
 {
-	return trust_checks_znodes(zk->trust) ? trust_znode(kind, &zk->keys, zk->auth, reply) : ZNODE_PROTECTED;
+	return trust_checks_znodes(zk->trust) ? trust_znode(node, &zk->keys, zk->auth, reply) : ZNODE_PROTECTED;
+}
+
+const char *
+zk_worker_queue(const struct zk *zk, const struct raw_reply *reply)
+{
+	return trust_worker_queue(&zk->keys, zk->auth, reply);
 }
 
 bool

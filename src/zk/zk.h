@@ -61,6 +61,7 @@ struct zk_conf {
 	 */
 	const char *root;
 	enum zk_accept accept;
+	bool checks_workers; /* for link_new(): determine zk_reply.only_queue, as a dispatcher must */
 };
 
 enum zk_state {
@@ -132,6 +133,8 @@ bool zk_server(const struct zk *zk, char *buffer, size_t size);
 
 /* Returns the access keys used for the ACLs of new znodes. The list is empty until the root has been read. */
 const struct keys *zk_keys(const struct zk *zk);
+/* Returns a number that changes whenever zk_keys() may have changed. */
+unsigned zk_keys_generation(const struct zk *zk);
 
 /* Returns whether zk_keys() and zk_trust() are up to date: the root znode has not changed since it was read. */
 bool zk_keys_current(const struct zk *zk);
@@ -148,7 +151,9 @@ void zk_set_accept(struct zk *zk, enum zk_accept accept);
  * Decides whether a znode can be trusted, from a successful reply to REQ_ACL; see trust_znode(). Always returns
  * ZNODE_PROTECTED in a tree whose znodes are not checked, such as an open one (trust_checks_znodes()).
  */
-enum znode_trust zk_trust_znode(const struct zk *zk, enum node_kind kind, const struct raw_reply *reply);
+enum znode_trust zk_trust_znode(const struct zk *zk, const struct node *node, const struct raw_reply *reply);
+/* Calls trust_worker_queue() with the keys of this handle. The result is valid until the next zk_dispatch(). */
+const char *zk_worker_queue(const struct zk *zk, const struct raw_reply *reply);
 /*
  * Returns whether the caller must also request the ACL of a znode that it reads now, because zk_trust_znode() may need
  * it when the reply arrives.

@@ -188,7 +188,7 @@ def junk(place):
                  "/workers/bogus", "/candidates/junk", "/candidates/zz-n_99999999999", QUEUE + "/done/junk", QUEUE + "/dead/junk", "/stranger",
                  QUEUE + "/classes/junk", QUEUE + "/classes/00000000000000aa", QUEUE + "/requests/junk", QUEUE + "/requests/0.x", QUEUE + "/tasks/0/c.junk",
                  QUEUE + "/tasks/0/c.zzzzzzzzzzzz.hold", QUEUE + "/retry/0/junk",
-                 QUEUE + "/keys/zz", QUEUE + "/moved/junk", "/drain/nobody", "/limits/x", "/logkeys/w9", "/events/junk"):
+                 QUEUE + "/keys/zz", QUEUE + "/moved/junk", "/drain/nobody", "/limits/x", QUEUE + "/logkeys/w9", "/events/junk"):
         place.client.create("/zkq" + path, b"\xff not json", makepath=True)
     return lambda: True
 
@@ -257,7 +257,7 @@ def unknown_worker(place):
 
 def hidden(place):
     """What nobody may read, where leaders look when they take over; and reports of other shapes."""
-    for path in ("/assign/hidden.abcd1234", "/workers/hidden", "/queues/hidden", "/logkeys/hidden", "/drain/hidden"):
+    for path in ("/assign/hidden.abcd1234", "/workers/hidden", "/queues/hidden", "/queues/default/logkeys/hidden", "/drain/hidden"):
         place.client.create("/zkq" + path, b"{}", makepath=True, acl=acl("create", "delete"))
     for i, text in enumerate(("", "{}", "[]", '{"v":1,"r":0}', '{"v":1,"r":4294967295,"lost_after":1e308}', '{"v":1,"r":1,"lost_after":-1}',
                               '{"v":1,"r":1,"low":-1}', '{"v":1,"r":1,"lost_after":1,"low":1e18}', '{"v":1,"r":1,"done":["9-1","x"]}',

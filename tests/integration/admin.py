@@ -90,7 +90,7 @@ class Transfer(unittest.TestCase):
                 lines = [json.loads(line) for line in file]
             self.assertEqual(lines[0]["format"], "zkq-export/1")
             self.assertEqual(lines[-1]["end"], len(lines) - 2)
-            self.assertFalse([line for line in lines if line.get("path", "").startswith("logkeys/") and "data" in line])
+            self.assertFalse([line for line in lines if "/logkeys/" in line.get("path", "") and "data" in line])
             for daemon in old.daemons:
                 daemon.kill()
             # Strangers who only look like an export, or are cut off, change nothing.

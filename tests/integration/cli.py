@@ -1781,8 +1781,8 @@ def keys():
         text = open(key).read()
         if not re.fullmatch(r"digest:admin:[0-9a-f]{32}\n", text) or os.stat(key).st_mode & 0o777 not in (0o600,
             0o640) or \
-                os.stat(folder + "/keys").st_mode & 0o777 not in (0o700, 0o750) or os.listdir(folder + "/keys") != \
-                        ["admin"]:
+                os.stat(folder + "/keys").st_mode & 0o777 not in (0o700, 0o755) or \
+                sorted(os.listdir(folder + "/keys")) != ["admin", "worker"]:
             failures.append("init: the key file is %r" % text)
         expect("init", run(["admin", "init", *conf], tree=closed), 0, out_has=["Key   %s, unchanged\n" % key,
             "Tree  /zkq, new; ", "Conf  %s, updated with the servers\n" % conf[1], "Next: copy"])
@@ -1820,10 +1820,10 @@ def keys():
                out_has='"refused":1')
         mark = "admin:" + base64.b64encode(hashlib.sha1(text.strip()[7:].encode()).digest()).decode()[:8]
         expect("key: none", run(["admin", "key", *conf]), 1, err_has="is not protected by a key; run 'zkq admin secure'")
-        expect("key", run(["admin", "key", *conf], tree=tree), 0, err="", out_has=mark +
-               "  presented by 0 daemons, not by worker w1")
+        expect("key", run(["admin", "key", *conf], tree=tree), 0, err="",
+               out_has=[mark + " ", " may do everything; presented by 0 daemons\nworker:"])
         expect("key --json", run(["admin", "key", "--json", *conf], tree=tree), 0, err="",
-               out_has='{"key":"%s","known":true,"shown":0,' % mark)
+               out_has='{"key":"%s","name":"admin","role":"admin","queue":null,"rights":"may do everything","known":true,"shown":0,' % mark)
         expect("key: two steps", run(["admin", "key", "--new", "--revoke-old", *conf], tree=tree), 64,
                err_has="must be run separately")
         if open(key).read() != text:
@@ -1836,8 +1836,8 @@ def keys():
                err_has=["waiting for worker w1: ", "nothing was changed"])
         expect("key --revoke-old --force", run(["admin", "key", "--revoke-old", "--force", *conf], tree=tree), 0,
                out_has="Only the newest key grants access to the tree.")
-        if len(open(key).read().splitlines()) != 1 or open(key).read() == text or os.listdir(folder + "/keys") != \
-                ["admin"]:
+        if len(open(key).read().splitlines()) != 1 or open(key).read() == text or \
+                sorted(os.listdir(folder + "/keys")) != ["admin", "worker"]:
             failures.append("key --revoke-old: left is %r" % open(key).read())
         expect("secure: no key", run(["admin", "secure", "--auth-file", folder + "/none"]), 66,
                err_has="create one with 'zkq admin init --keep-tree'")

@@ -265,7 +265,7 @@ class Large:
         self.claims = [0] * workers
         self.znodes = {ROOT: {"format": 2, "cluster": "aaaaaaaaaaaa", "fence": 1}}
         self.znodes.update((ROOT + "/" + name, b"")
-                           for name in "assign candidates drain history limits logkeys queues retired roster workers".split())
+                           for name in "assign candidates drain history limits queues retired roster workers".split())
         self.znodes[self.CANDIDATE] = {
             "name": self.long_name("dispatcher-"), "host": "host1", "boot": "b/1/2", "pid": 8, "start": 1,
             "at": clitree.now(), "leads": True}
@@ -301,7 +301,7 @@ class Large:
         path = "%s/queues/%s" % (ROOT, queue)
         self.znodes[path] = {}
         self.znodes.update(("%s/%s" % (path, name), b"")
-                           for name in "classes dead done hooks inbox jobs keys moved requests retry schedules".split())
+                           for name in "classes dead done hooks inbox jobs keys logkeys moved requests retry schedules".split())
         self.znodes[path + "/tasks"] = {"v": 2, "tail": segments + 1}
         self.znodes[path + "/signing-key"] = clitree.SIGNING_KEY
         self.znodes["%s/classes/%s" % (path, clitree.class_hash(clitree.PLAIN_CLASS))] = clitree.PLAIN_CLASS

@@ -167,7 +167,8 @@ class Doctor(unittest.TestCase):
             self.assertEqual(code, 0)
             self.assertEqual(found(items, "warning", "permissions"), [])
             rows = [tuple(item["values"][key] for key in ("queue", "submitters", "user", "workers"))
-                    for item in found(items, "ok", "access")]
+                    for item in found(items, "ok", "access") if item["code"] == "Access"]
+            self.assertEqual([item["values"]["name"] for item in items if item["code"] == "AccessKey"], ["admin", "worker"])
             served = [("nobody", ["w1"]), ("root", ["w2"])] if root else [("", ["w1", "w2"])]
             self.assertEqual(rows, [("default", "key admin", *row) for row in served] + [("lonely", "key admin", None, [])])
             opened = [item["value"] for item in items if item["check"] == "open"]
@@ -175,7 +176,7 @@ class Doctor(unittest.TestCase):
                                       "its tasks run as the worker's own user on 2 workers, and can read the worker's access key"])
             rotated = cluster.zkq("admin", "key", "--new")
             self.assertEqual(rotated.returncode, 0, rotated.stderr)
-            self.one(examine(cluster)[1], "warning", "open", "dispatcher d1 does not have this key, and 2 more")
+            self.one(examine(cluster)[1], "warning", "open", "dispatcher d1 does not have the newest key")
             cluster.environment["ZKQ_CONFIG"] = "/dev/null"
             code, items = examine(cluster)
             self.assertEqual(code, 1)

@@ -8,6 +8,7 @@ import http.client
 import json
 import os
 import random
+import re
 import shutil
 import signal
 import subprocess
@@ -32,14 +33,15 @@ SESSION_MS = 2000       # the longest: so long a revocation waits for programs t
 class Traffic:
     """Tasks come all the time, from one process after the other. No submit may fail."""
 
-    def __init__(self, cluster):
+    def __init__(self, cluster, *options):
+        self.options = options
         self.cluster, self.ids, self.faults, self.over = cluster, [], [], False
         self.thread = threading.Thread(target=self.run)
 
     def run(self):
         while not self.over:
             try:
-                self.ids += self.cluster.submit_many([{"noop": True}] * 20 + [{"argv": ["true"]}] * 3)
+                self.ids += self.cluster.submit_many([{"noop": True}] * 20 + [{"argv": ["true"]}] * 3, *self.options)
             except AssertionError as error:
                 self.faults.append(error)
 
@@ -81,7 +83,7 @@ class Keys(unittest.TestCase):
                 daemon.signal(signal.SIGHUP)
 
     def closed_to(self, cluster, keys):
-        """Every znode belongs to the holders of these keys and to nobody else."""
+        """Every znode belongs to the holders of these admin keys and of the worker key, and to nobody else."""
         want = {("digest", make_digest_acl_credential(*key.split(":")), 31) for key in keys}
         folders, seen = [ROOT], 0
         while folders:
@@ -92,7 +94,8 @@ class Keys(unittest.TestCase):
             except NoNodeError:
                 continue
             seen += 1
-            acl = {entry for entry in acl if not (entry[1].startswith("zkq-seal:") and entry[2] == 1)}
+            acl = {entry for entry in acl if not (entry[1].startswith("zkq-seal:") and entry[2] == 1)
+                   and not (entry[1].startswith("worker:") and entry[2] < 16)}
             self.assertEqual(acl - {("world", "anyone", 1)} if path == ROOT else acl, want, path)
         return seen
 
@@ -121,7 +124,7 @@ class Keys(unittest.TestCase):
                 with open(cluster.environment["ZKQ_CONFIG"], "w", encoding="ascii") as file:
                     file.write("[worker]\nopen = yes\n")
                 self.reload(cluster)
-                cluster.wait(lambda: all(" keys admin:" in one.log() for one in cluster.daemons), 20, "all present the key")
+                cluster.wait(lambda: all(re.search(" keys (admin|worker):", one.log()) for one in cluster.daemons), 20, "all present the key")
                 # What our own client can only do before the tree is closed, which may be soon.
                 leader = cluster.leader()
                 for _ in range(20):
@@ -149,7 +152,7 @@ class Keys(unittest.TestCase):
             cluster.judge(traffic.ids, ("done",))
 
     def token(self, cluster):
-        return cluster.wait(lambda: cluster.record(ROOT + "/logkeys/w1"), 20, "the worker publishes its token")["token"]
+        return cluster.wait(lambda: cluster.record(QUEUE + "/logkeys/w1"), 20, "the worker publishes its token")["token"]
 
     @staticmethod
     def accepts(address, token):
@@ -241,22 +244,23 @@ class Keys(unittest.TestCase):
         it has passed the token."""
         self.admin(cluster, "init")
         cluster.client.add_auth("digest", self.keys()[0])
-        acl = cluster.client.get_acls(ROOT + "/logkeys")[0]
-        cluster.client.create(ROOT + "/logkeys/w1", b'{"v":1,"token":"old"}', acl, ephemeral=True)
+        acl = cluster.client.get_acls(QUEUE + "/logkeys")[0]
+        cluster.client.create(QUEUE + "/logkeys/w1", b'{"v":1,"token":"old"}', acl, ephemeral=True)
+        result = cluster.client.create(QUEUE + "/done/0/k3v9q7xa2m4t", b"", acl)
         process = subprocess.Popen(cluster.program("zkq") + ["admin", "key", "--new"], env=cluster.environment,
                                    stderr=subprocess.PIPE, text=True)
         self.addCleanup(process.kill)
         # The tree is processed level by level, and this znode is one level below the token.
-        cluster.wait(lambda: cluster.client.exists(QUEUE + "/tasks").aversion, 20, "the ACLs are changed")
-        return process, cluster.client.get_acls(ROOT + "/logkeys")[0]
+        cluster.wait(lambda: cluster.client.exists(result).aversion, 20, "the ACLs are changed")
+        return process, cluster.client.get_acls(QUEUE + "/logkeys")[0]
 
     def test_token_is_replaced_during_rotation(self):
         """A change of the old token's ACL could reach the new token instead, which then never counted as replaced."""
         with self.begin(1) as cluster:
             process, acl = self.begin_rotation_with_token(cluster)
-            self.assertEqual(cluster.client.exists(ROOT + "/logkeys/w1").aversion, 0)
-            cluster.client.delete(ROOT + "/logkeys/w1")
-            cluster.client.create(ROOT + "/logkeys/w1", b'{"v":1,"token":"new"}', acl, ephemeral=True)
+            self.assertEqual(cluster.client.exists(QUEUE + "/logkeys/w1").aversion, 0)
+            cluster.client.delete(QUEUE + "/logkeys/w1")
+            cluster.client.create(QUEUE + "/logkeys/w1", b'{"v":1,"token":"new"}', acl, ephemeral=True)
             self.assertEqual((process.communicate(timeout=60)[1], process.returncode), ("", 0))
 
     @stories.slow

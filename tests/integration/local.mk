@@ -95,6 +95,7 @@ EXTRA_DIST += \
 	%D%/status.py \
 	%D%/stories.py \
 	%D%/timingcheck.py \
+	%D%/teams.py \
 	%D%/trust.py \
 	%D%/txnlog.py \
 	%D%/units.py \

@@ -461,8 +461,8 @@ class Cluster:
             raise AssertionError("zkq submit %s: exit %d: %s" % (" ".join(arguments), done.returncode, done.stderr))
         return done.stdout.split()
 
-    def submit_many(self, tasks):
-        ids = self.submit("--stream=-", text="".join(json.dumps(task) + "\n" for task in tasks))
+    def submit_many(self, tasks, *options):
+        ids = self.submit(*options, "--stream=-", text="".join(json.dumps(task) + "\n" for task in tasks))
         if len(set(ids)) != len(tasks):
             raise AssertionError("%d tasks, %d ids" % (len(tasks), len(set(ids))))
         return ids

@@ -303,7 +303,7 @@ class Flood(Web):
             worker = cluster.worker("w1", 3)
             cluster.ready(1)
             d1, w1 = self.addresses(cluster, "d1", "w1")
-            token, _ = cluster.client.get(ROOT + "/logkeys/w1")
+            token, _ = cluster.client.get(ROOT + "/queues/default/logkeys/w1")
             token = json.loads(token)["token"]
             session = cluster.client.exists(ROOT + "/workers/w1").ephemeralOwner
             held, = cluster.submit("--", "sleep", "1000")    # exclusive: dies if the lease is not renewed in time

@@ -225,6 +225,29 @@ zk_trust(const struct zk *zk)
 	return TREE_UNCHECKED;
 }
 
+const struct keys *
+zk_keys(const struct zk *zk)
+{
+	static const struct keys none;
+
+	(void)zk;
+	return &none;
+}
+
+unsigned
+zk_keys_generation(const struct zk *zk)
+{
+	(void)zk;
+	return 0;
+}
+
+const char *
+link_missing_key(const struct link *link)
+{
+	(void)link;
+	return "admin";
+}
+
 bool foreign_tree;
 
 enum tree_trust
@@ -234,9 +257,9 @@ zk_refusal(const struct zk *zk)
 }
 
 enum znode_trust
-zk_trust_znode(const struct zk *zk, enum node_kind kind, const struct raw_reply *raw)
+zk_trust_znode(const struct zk *zk, const struct node *node, const struct raw_reply *raw)
 {
-	(void)zk, (void)kind, (void)raw;
+	(void)zk, (void)node, (void)raw;
 	return ZNODE_PROTECTED;
 }
 

@@ -109,7 +109,9 @@ start_server(void)
 	ck_assert_int_eq(getsockname(listener, (struct sockaddr *)&address, &len), 0);
 	snprintf(text, sizeof text, "127.0.0.1:%d", ntohs(address.sin_port));
 	make_worker(text);
-	make("/zkq/logkeys/w1", "{\"v\":1,\"token\":\"s3cret\"}");
+	char record[128];
+	snprintf(record, sizeof record, "{\"v\":1,\"log\":\"%s\",\"token\":\"s3cret\"}", text);
+	make("/zkq/queues/default/logkeys/w1", record);
 	world = serve;
 }
 

@@ -351,6 +351,12 @@ load_due(void *context, void *object, uint64_t arg)
 }
 
 static void
+derive_token(const char *secret, const char *queue, char *token)
+{
+	snprintf(token, LOG_TOKEN_MAX + 1, "%s-%s", secret, queue);
+}
+
+static void
 begin(struct actor *actor)
 {
 	struct cluster *cluster = actor->cluster;
@@ -387,12 +393,14 @@ begin(struct actor *actor)
 			.lost_after_ms = cluster->conf.lost_after_ms,
 			.drain_deadline_ms = 20000,
 			.idle_exit_ms = cluster->conf.idle_exit_ms,
-			.log_token = "secret",
+			.log = "127.0.0.1:1",
+			.derive_token = derive_token,
 			.version = "0",
 			.seed = seed };
 
 		needs_worker(&conf, actor->name);
 		actor->state = need(worker_new(&conf));
+		worker_set_log_secret(actor->state, "secret");
 		actor->step = step_worker;
 	} else if (actor->kind == ACTOR_SUBMITTER) {
 		actor->state = need(submitter_new(seed));

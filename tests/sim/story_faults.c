@@ -744,6 +744,11 @@ START_TEST(fencing_tokens_increase_after_a_restore)
 	run_time(story, 20000);
 	user_submit(story_actor(story, "s1"), 1, false, PRIORITY_DEFAULT, CLASS_EXCLUSIVE);
 	story_until(story, "w1: starts t1");
+	/* The next leader starts later, as after any restore; so far, both may have stood in the same millisecond. */
+	struct actor *standby = story_actor(story, story_leader(story) == story_actor(story, "d1") ? "d2" : "d1");
+	actor_kill(standby);
+	actor_start(standby);
+	story_run_ms(story, 1000);
 	person_write(story_cluster(story), SIM_ROOT, "{\"v\":1,\"format\":2}");
 	actor_kill(story_leader(story));
 	crash(story);

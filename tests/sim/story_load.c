@@ -515,7 +515,7 @@ story_load(void)
 	tcase_add_test(tcase, finished_batches_delay_no_task);
 	tcase_add_loop_test(tcase, worker_that_fails_all_tasks_is_avoided, 0, 2);
 	tcase_add_loop_test(tcase, worker_that_fails_slowly_is_avoided, 0, 3);
-	tcase_add_loop_test(tcase, trivial_tasks_do_not_hide_failures, 0, 16);
+	tcase_add_loop_test(tcase, trivial_tasks_do_not_hide_failures, 16, 32);
 	tcase_add_test(tcase, all_fail_slowly_everywhere);
 	tcase_add_loop_test(tcase, urgent_task_leaves_a_stalled_worker, 0, 4);
 	tcase_add_test(tcase, healthy_worker_is_busy);

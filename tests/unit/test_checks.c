@@ -523,7 +523,7 @@ START_TEST(large_parents_and_foreign_znodes)
 	replace(&facts.parents, "[{'path':'/zkq/queues/default/inbox','children':30000}]");
 	expect("warning folders /zkq/queues/default/inbox: 30000 children", "CLIENT_JVMFLAGS");
 	setup();
-	facts.foreign = (struct fact_znodes){ 1, "/zkq/x" };
+	facts.foreign = (struct fact_znodes){ 1, "/zkq/x", NULL };
 	expect("note strangers /zkq/x: does not belong to zkq", "fsck");
 }
 END_TEST
@@ -568,8 +568,7 @@ START_TEST(open_tree_and_missing_keys)
 	setup();
 	facts.key = "admin:zJ3vQ8kx";
 	update(json_array_get(facts.dispatchers, 0), "{'keys':['admin:old','admin:zJ3vQ8kx']}");
-	expect("warning open key admin:zJ3vQ8kx: dispatcher d2 does not have this key, and 1 more",
-	    "copy the key file");
+	expect("warning open access keys: dispatcher d2 does not have the newest key, and 1 more", "copy the key file");
 	setup();
 	update(worker, "{'users':{'default':'root'}}");
 	expect("warning open queue default: anyone who can submit to this queue can run commands as root on worker w1",

@@ -495,10 +495,9 @@ START_TEST(test_creates_the_tree)
 {
 	look(d1);
 	ck_assert_int_eq(view.role, ROLE_LEADER);
-	ck_assert_str_eq(children(ROOT),
-	    "assign candidates drain history limits logkeys queues retired roster workers ");
+	ck_assert_str_eq(children(ROOT), "assign candidates drain history limits queues retired roster workers ");
 	ck_assert_str_eq(children(QUEUE),
-	    "classes dead done hooks inbox jobs keys moved requests retry schedules signing-key tasks ");
+	    "classes dead done hooks inbox jobs keys logkeys moved requests retry schedules signing-key tasks ");
 	ck_assert_str_eq(children(QUEUE "/tasks"), "0 ");
 }
 END_TEST
@@ -556,14 +555,14 @@ END_TEST
 /* The current leader recreates deleted parts of the tree; without R/workers, no worker could register. */
 START_TEST(test_deleted_znodes_are_recreated)
 {
-	static const char *const parts[] = { "workers", "logkeys", "assign", "retired", "drain", "limits" };
+	static const char *const parts[] = { "workers", "roster", "assign", "retired", "drain", "limits" };
 
 	for (size_t i = 0; i < sizeof parts / sizeof *parts; i++) {
 		op(OP_DELETE, 0, NULL, ROOT "/%s", parts[i]);
 		ck_assert_int_eq(do_ops(hand), RC_OK);
 		run_ms(i ? 3000 : 12000); /* a new leader has not looked at them yet */
 		ck_assert_str_eq(children(ROOT),
-		    "assign candidates drain history limits logkeys queues retired roster workers ");
+		    "assign candidates drain history limits queues retired roster workers ");
 	}
 	look(d1);
 	ck_assert_int_eq(view.role, ROLE_LEADER);

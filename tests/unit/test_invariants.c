@@ -36,7 +36,6 @@ queue(const char *record, int parts, bool inbox, int closed)
 	add("/zkq", "{\"v\":1,\"format\":2,\"cluster\":\"x\"}", 0);
 	add("/zkq/candidates", "", 0);
 	add("/zkq/workers", "", 0);
-	add("/zkq/logkeys", "", 0);
 	add("/zkq/assign", "", 0);
 	add("/zkq/drain", "", 0);
 	add("/zkq/roster", "", 0);
@@ -49,6 +48,7 @@ queue(const char *record, int parts, bool inbox, int closed)
 	add("/zkq/queues/q/hooks", "", 0);
 	add("/zkq/queues/q/signing-key", "", 0);
 	add("/zkq/queues/q/jobs", "", 0);
+	add("/zkq/queues/q/logkeys", "", 0);
 	for (int i = 0; i < (parts == ALL ? 12 : parts); i++) {
 		snprintf(paths[i], sizeof paths[i], "/zkq/queues/q/%s", folders[i]);
 		add(paths[i], i == 7 ? "{\"v\":1,\"tail\":0}" : "", i == 8 ? closed : 0);

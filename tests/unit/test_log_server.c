@@ -22,12 +22,14 @@
 #include "io/timestamps.h"
 #include "workerd/log_server.h"
 #include "workerd/message.h"
+#include "zk/trust.h"
 
 #define DEADLINE_MS 60000
 #define ID "default.4.abcdefghijkl"
 #define SNAPSHOT_SIZE 64 /* zeros are one that says nothing */
 
 /* The system has no watches for us: none at all, or not one more. */
+static char valid_token[TRUST_MAC_SIZE]; /* for the queue of ID */
 static enum {
 	WATCHES,
 	NO_INOTIFY,
@@ -139,6 +141,7 @@ setup(void)
 	close(ends[1]);
 	fd = ends[0];
 	tell(MSG_SERVE, "secret");
+	trust_output_token("secret", "default", valid_token);
 }
 
 static void
@@ -254,15 +257,18 @@ START_TEST(rejects_invalid_requests)
 	ck_assert_int_eq(get("/log/" ID "/1/stdout", "", NULL, 0), 401);
 	ck_assert_int_eq(get("/log/" ID "/1/stdout", "secreT", NULL, 0), 401);
 	ck_assert_int_eq(get("/log/" ID "/1/stdout", "secret1", NULL, 0), 401);
-	ck_assert_int_eq(get("/nothing", "secret", NULL, 0), 404);
-	ck_assert_int_eq(get("/log/" ID "/2/stdout", "secret", NULL, 0), 404);
-	ck_assert_int_eq(get("/log/" ID "/1/stdin", "secret", NULL, 0), 404);
-	ck_assert_int_eq(get("/log/" ID "/1/stdout/", "secret", NULL, 0), 404);
-	ck_assert_int_eq(get("/log/" ID "/01/../1/stdout", "secret", NULL, 0), 404);
-	ck_assert_int_eq(get("/log/../logs/1/stdout", "secret", NULL, 0), 404);
-	ck_assert_int_eq(get("/log/" ID "%00/1/stdout", "secret", NULL, 0), 400);
-	ck_assert_int_eq(get("/log/" ID "/1/stdout?from=-1", "secret", NULL, 0), 400);
-	ck_assert_int_eq(get("/log/" ID "/1/stdout?from=99999999999999999999", "secret", NULL, 0), 400);
+	ck_assert_int_eq(get("/nothing", valid_token, NULL, 0), 404);
+	ck_assert_int_eq(get("/log/" ID "/2/stdout", valid_token, NULL, 0), 404);
+	ck_assert_int_eq(get("/log/" ID "/1/stdin", valid_token, NULL, 0), 404);
+	ck_assert_int_eq(get("/log/" ID "/1/stdout/", valid_token, NULL, 0), 404);
+	ck_assert_int_eq(get("/log/" ID "/01/../1/stdout", valid_token, NULL, 0), 404);
+	ck_assert_int_eq(get("/log/../logs/1/stdout", valid_token, NULL, 0), 401);
+	ck_assert_int_eq(get("/log/default./../logs/1/stdout", valid_token, NULL, 0), 404);
+	ck_assert_int_eq(get("/log/other.4.abcdefghijkl/1/stdout", valid_token, NULL, 0), 401);
+	ck_assert_int_eq(get("/log/" ID "/1/stdout", "secret", NULL, 0), 401);
+	ck_assert_int_eq(get("/log/" ID "%00/1/stdout", valid_token, NULL, 0), 400);
+	ck_assert_int_eq(get("/log/" ID "/1/stdout?from=-1", valid_token, NULL, 0), 400);
+	ck_assert_int_eq(get("/log/" ID "/1/stdout?from=99999999999999999999", valid_token, NULL, 0), 400);
 }
 END_TEST
 
@@ -271,14 +277,14 @@ START_TEST(serves_output)
 	char body[256];
 
 	append("1.stdout", "one\ntwo\n");
-	ck_assert_int_eq(get("/log/" ID "/1/stdout", "secret", body, sizeof body), 200);
+	ck_assert_int_eq(get("/log/" ID "/1/stdout", valid_token, body, sizeof body), 200);
 	ck_assert_str_eq(body, "one\ntwo\n");
-	ck_assert_int_eq(get("/log/" ID "/1/stdout?from=4", "secret", body, sizeof body), 200);
+	ck_assert_int_eq(get("/log/" ID "/1/stdout?from=4", valid_token, body, sizeof body), 200);
 	ck_assert_str_eq(body, "two\n");
-	ck_assert_int_eq(get("/log/" ID "/1/stdout?from=1000", "secret", body, sizeof body), 200);
+	ck_assert_int_eq(get("/log/" ID "/1/stdout?from=1000", valid_token, body, sizeof body), 200);
 	ck_assert_str_eq(body, "");
 	/* Nothing runs that would write more. */
-	ck_assert_int_eq(get("/log/" ID "/1/stdout?follow=1", "secret", body, sizeof body), 200);
+	ck_assert_int_eq(get("/log/" ID "/1/stdout?follow=1", valid_token, body, sizeof body), 200);
 	ck_assert_str_eq(body, "one\ntwo\n");
 }
 END_TEST
@@ -305,24 +311,24 @@ START_TEST(last_lines)
 
 		snprintf(path, sizeof path, "/log/" ID "/1/stdout?%s", rows[i].query);
 		snprintf(wanted, sizeof wanted, "\r\nZkq-From: %d\r\n", rows[i].from);
-		int connection = ask(path, "secret");
+		int connection = ask(path, valid_token);
 		ck_assert_int_eq(answer(connection, wanted, NULL, 0), 200);
 		close(connection);
-		ck_assert_int_eq(get(path, "secret", body, sizeof body), 200);
+		ck_assert_int_eq(get(path, valid_token, body, sizeof body), 200);
 		ck_assert_str_eq(body, rows[i].body);
 	}
 	append("1.stderr", "\n\nend\n");
-	ck_assert_int_eq(get("/log/" ID "/1/stderr?lines=1", "secret", body, sizeof body), 200);
+	ck_assert_int_eq(get("/log/" ID "/1/stderr?lines=1", valid_token, body, sizeof body), 200);
 	ck_assert_str_eq(body, "end\n");
-	ck_assert_int_eq(get("/log/" ID "/1/stderr?lines=2", "secret", body, sizeof body), 200);
+	ck_assert_int_eq(get("/log/" ID "/1/stderr?lines=2", valid_token, body, sizeof body), 200);
 	ck_assert_str_eq(body, "\nend\n");
-	ck_assert_int_eq(get("/log/" ID "/1/stderr?lines=0", "secret", NULL, 0), 400);
-	ck_assert_int_eq(get("/log/" ID "/1/stderr?lines=-1", "secret", NULL, 0), 400);
-	ck_assert_int_eq(get("/log/" ID "/1/stderr?lines=9999999999", "secret", NULL, 0), 400);
+	ck_assert_int_eq(get("/log/" ID "/1/stderr?lines=0", valid_token, NULL, 0), 400);
+	ck_assert_int_eq(get("/log/" ID "/1/stderr?lines=-1", valid_token, NULL, 0), 400);
+	ck_assert_int_eq(get("/log/" ID "/1/stderr?lines=9999999999", valid_token, NULL, 0), 400);
 	/* A line that is longer than what is looked at. */
 	memset(big, 'x', sizeof big - 1);
 	append("2.stdout", big);
-	int connection = ask("/log/" ID "/2/stdout?lines=1", "secret");
+	int connection = ask("/log/" ID "/2/stdout?lines=1", valid_token);
 	ck_assert_int_eq(answer(connection, "\r\nZkq-From: 1048576\r\n", NULL, 0), 200);
 	close(connection);
 }
@@ -367,10 +373,10 @@ START_TEST(line_timestamps)
 	append_mark("1.stdout" TIMESTAMPS_SUFFIX, 10, 0);
 	for (size_t i = 0; i < sizeof rows / sizeof *rows; i++) {
 		snprintf(path, sizeof path, "/log/" ID "/1/stdout?ts=1%s", rows[i].query);
-		int connection = ask(path, "secret");
+		int connection = ask(path, valid_token);
 		ck_assert_int_eq(answer(connection, "\r\nZkq-Prefix: 25\r\n", NULL, 0), 200);
 		close(connection);
-		ck_assert_int_eq(get(path, "secret", body, sizeof big), 200);
+		ck_assert_int_eq(get(path, valid_token, body, sizeof big), 200);
 		ck_assert_str_eq(body, rows[i].body);
 	}
 	/* Many short lines become much longer than a piece; nothing is lost between the pieces. */
@@ -378,7 +384,7 @@ START_TEST(line_timestamps)
 		memcpy(big + i, "x\n", 3);
 	append("2.stdout", big);
 	append_mark("2.stdout" TIMESTAMPS_SUFFIX, 0, 1795163462114);
-	ck_assert_int_eq(get("/log/" ID "/2/stdout?ts=1", "secret", body, sizeof big), 200);
+	ck_assert_int_eq(get("/log/" ID "/2/stdout?ts=1", valid_token, body, sizeof big), 200);
 	ck_assert_uint_eq(strlen(body), 4000 * strlen(T1 "x\n"));
 	for (const char *line = body; *line; line += strlen(T1 "x\n"))
 		ck_assert_int_eq(strncmp(line, T1 "x\n", strlen(T1 "x\n")), 0);
@@ -402,7 +408,7 @@ both_are(const char *query, const char *wanted)
 	ssize_t got;
 
 	snprintf(path, sizeof path, "/log/" ID "/%s", query);
-	int connection = ask(path, "secret");
+	int connection = ask(path, valid_token);
 	while ((got = read(connection, all + len, sizeof all - len)) > 0)
 		len += (size_t)got;
 	close(connection);
@@ -438,7 +444,7 @@ START_TEST(both_streams)
 	/* One of them is not there. */
 	append("3.stdout", "one\n");
 	both_are("3/stdout?stderr=0", "1:one\n ");
-	ck_assert_int_eq(get("/log/" ID "/1/stdout?stderr=x", "secret", NULL, 0), 400);
+	ck_assert_int_eq(get("/log/" ID "/1/stdout?stderr=x", valid_token, NULL, 0), 400);
 }
 END_TEST
 
@@ -448,7 +454,7 @@ wait_known(void)
 {
 	int64_t deadline = clock_boot_ms() + DEADLINE_MS;
 
-	while (get("/log/" ID "/1/stderr", "secret", NULL, 0) != 200) {
+	while (get("/log/" ID "/1/stderr", valid_token, NULL, 0) != 200) {
 		ck_assert(clock_boot_ms() < deadline);
 		poll(NULL, 0, 1);
 	}
@@ -460,13 +466,13 @@ START_TEST(follows_growing_output)
 
 	tell(MSG_LOG_BEGIN, ID);
 	wait_known();
-	int connection = ask("/log/" ID "/1/stdout?follow=1", "secret");
+	int connection = ask("/log/" ID "/1/stdout?follow=1", valid_token);
 	append("1.stdout", "first\n");
 	tell(MSG_LOG_FILE, ID);
 	answer(connection, "first\n", NULL, 0);
 	append("1.stdout", "second\n");
 	answer(connection, "second\n", NULL, 0);
-	int timed = ask("/log/" ID "/1/stdout?follow=1&ts=1&from=6", "secret");
+	int timed = ask("/log/" ID "/1/stdout?follow=1&ts=1&from=6", valid_token);
 	append_mark("1.stdout" TIMESTAMPS_SUFFIX, 0, 1795163462114);
 	append_mark("1.stdout" TIMESTAMPS_SUFFIX, 13, 1795163463000);
 	append("1.stdout", "last\n");
@@ -476,7 +482,7 @@ START_TEST(follows_growing_output)
 	answer(connection, NULL, NULL, 0);
 	close(connection);
 	/* Silent on this stream, but known to have run. */
-	ck_assert_int_eq(get("/log/" ID "/1/stderr?follow=1", "secret", body, sizeof body), 200);
+	ck_assert_int_eq(get("/log/" ID "/1/stderr?follow=1", valid_token, body, sizeof body), 200);
 	ck_assert_str_eq(body, "");
 }
 END_TEST
@@ -489,14 +495,14 @@ START_TEST(readers_disconnect_midway)
 	wait_known();
 	append("1.stdout", "first\n");
 	for (int i = 0; i < 50; i++) {
-		int connection = ask("/log/" ID "/1/stdout?follow=1", "secret");
+		int connection = ask("/log/" ID "/1/stdout?follow=1", valid_token);
 		if (i % 2)
 			answer(connection, "first\n", NULL, 0);
 		close(connection);
 	}
 	append("1.stdout", "second\n");
 	tell(MSG_LOG_END, ID);
-	ck_assert_int_eq(get("/log/" ID "/1/stdout?follow=1", "secret", body, sizeof body), 200);
+	ck_assert_int_eq(get("/log/" ID "/1/stdout?follow=1", valid_token, body, sizeof body), 200);
 	ck_assert_str_eq(body, "first\nsecond\n");
 }
 END_TEST
@@ -505,7 +511,7 @@ END_TEST
 static void
 breaks_off(const char *path)
 {
-	struct pollfd connection = { .fd = ask(path, "secret"), .events = POLLIN };
+	struct pollfd connection = { .fd = ask(path, valid_token), .events = POLLIN };
 	static char piece[1 << 16];
 	ssize_t got;
 
@@ -527,17 +533,17 @@ START_TEST(read_error_is_reported)
 	append("1.stdout", big);
 	breaks_off("/log/" ID "/1/stdout");
 	breaks_off("/log/" ID "/1/stdout?ts=1");
-	ck_assert_int_eq(get("/log/" ID "/1/stdout?lines=1", "secret", body, sizeof body), 503);
+	ck_assert_int_eq(get("/log/" ID "/1/stdout?lines=1", valid_token, body, sizeof body), 503);
 	ck_assert_str_eq(body, "the output cannot be read now: Input/output error\n");
 	tell(MSG_LOG_BEGIN, ID);
 	wait_known();
-	int connection = ask("/log/" ID "/1/stderr?follow=1", "secret");
+	int connection = ask("/log/" ID "/1/stderr?follow=1", valid_token);
 	answer(connection, "\r\n\r\n", NULL, 0);
 	append(UNOPENED, "text\n");
 	tell(MSG_LOG_FILE, ID);
 	ck_assert_int_lt(read(connection, body, sizeof body), 0);
 	close(connection);
-	ck_assert_int_eq(get("/log/" ID "/1/stderr", "secret", body, sizeof body), 503);
+	ck_assert_int_eq(get("/log/" ID "/1/stderr", valid_token, body, sizeof body), 503);
 	ck_assert_str_eq(body, "the output cannot be read now: Too many open files\n");
 }
 END_TEST

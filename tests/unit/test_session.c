@@ -367,7 +367,7 @@ START_TEST(acl_follows_the_root)
 
 	session_set_keys(session, "/zkq", &keys);
 	expect_acl(&multi, "31 world:anyone");
-	acl_read_keys(&keys, record, strlen(record));
+	acl_read_keys(&keys, record, strlen(record), "");
 	expect_acl(&multi, "31 digest:admin:a=, 31 digest:admin:b=");
 	create.acl = NODE_ROOT;
 	expect_acl(&multi, "31 digest:admin:a=, 31 digest:admin:b=, 1 world:anyone");
@@ -382,6 +382,7 @@ START_TEST(acl_follows_the_root)
 	watcher((zhandle_t *)handle_memory, ZOO_CHANGED_EVENT, ZOO_CONNECTED_STATE, "/zkq/x", watcher_context);
 	ck_assert_int_eq(session_root_changes(session), 1);
 	free(mailbox_take(box));
+	acl_free_keys(&keys);
 }
 END_TEST
 

@@ -19,6 +19,7 @@ struct pending {
 	int64_t sent_ms;
 };
 
+static int64_t current_session;
 static struct worker *worker;
 static struct plan plans[600]; /* kept whole: requests borrow from them */
 static int plan_count;
@@ -122,6 +123,7 @@ reply_to(const struct pending *of, enum rc rc)
 	event.reply.refused = NO_OP;
 	event.reply.sent_ms = of->sent_ms;
 	event.reply.took_ms = now - of->sent_ms;
+	event.reply.stat.owner = of->request.kind == REQ_EXISTS && rc == RC_OK ? current_session : 0;
 	return event;
 }
 
@@ -215,7 +217,7 @@ connect_session(int64_t id, bool fresh)
 {
 	struct core_event event = { .kind = EV_CONNECTED };
 
-	event.session.id = id;
+	event.session.id = current_session = id;
 	event.session.timeout_ms = 10000;
 	event.session.fresh = fresh;
 	step(&event);

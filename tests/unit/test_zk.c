@@ -703,7 +703,7 @@ START_TEST(creates_wait_for_the_keys)
 	next_is(REQ_GET, true, RC_OK, "{\"v\":1,\"format\":2,\"keys\":{\"admin\":[\"admin:old\"]}}");
 	next_is(REQ_GET, true, RC_OK, "{\"v\":1,\"format\":2,\"keys\":{\"admin\":[\"admin:new\",\"admin:old\"]}}");
 	ck_assert_int_eq(zk_keys(zk)->count, 2);
-	ck_assert_str_eq(zk_keys(zk)->ids[0], "admin:new");
+	ck_assert_str_eq(zk_keys(zk)->list[0].id, "admin:new");
 	next_is(REQ_MULTI, false, RC_OK, NULL);
 	/* The server has no time: again, a little later. */
 	say_state(SESSION_CONNECTED, 1);

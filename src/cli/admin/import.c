@@ -9,6 +9,7 @@
 #include <string.h>
 
 #include "base/exit_codes.h"
+#include "cli/admin/key.h"
 #include "cli/common/call.h"
 
 static const char *file;
@@ -104,7 +105,7 @@ cmd_admin_import(int argc, char **argv)
 		cli_print_json(reply);
 	else if (!settings.quiet)
 		print_summary(reply);
-	return EXIT_OK;
+	return key_restore_limited();
 }
 
 const struct command command_admin_import = {

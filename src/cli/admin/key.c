@@ -5,7 +5,7 @@
  * Each command can be killed at any point, and continues when it is run again. The steps, with the state if the command
  * is killed before them:
  *
- *     init          1. write the key file atomically
+ *     init          1. write the files of the admin key and the worker key atomically
  *                   2. create the tree atomically
  *                   3. seal the tree (before: "secure" is needed)
  *                   4. create the default queue (before: the first leader creates it)
@@ -28,16 +28,20 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "base/conf.h"
 #include "base/exit_codes.h"
 #include "cli/admin/conf_file.h"
+#include "cli/admin/key.h"
 #include "cli/admin/key_file.h"
 #include "cli/admin/progress.h"
 #include "core/util/alloc.h"
 
 #define NAMED_MAX 10 /* the maximum number of findings about znodes to print */
 
-static bool keep_tree, dry_run, force, new_key, revoke_old;
-static bool made; /* this run has created the key, and no tree uses it yet */
+static bool keep_tree, dry_run, force, new_key, revoke_old, remove_key;
+static const char *group_option, *file_option;
+static bool silent; /* the keys change as a part of another command, which prints its own reply */
+static bool made;   /* this run has created the key, and no tree uses it yet */
 
 static const struct option_row init_rows[] = {
 	{ .name = "keep-tree",
@@ -60,8 +64,19 @@ static const struct option_row key_rows[] = {
 	{ .name = "new",
 	    .kind = OPTION_FLAG,
 	    .into = &new_key,
-	    .help = "create a new key; the old one stays valid until it is revoked" },
+	    .help = "create a new key; an old one stays valid until it is revoked" },
+	{ .name = "group",
+	    .argument = "GROUP",
+	    .kind = OPTION_TEXT,
+	    .into = &group_option,
+	    .help = "with --new: the Unix group that may read the key file" },
+	{ .name = "file",
+	    .argument = "FILE",
+	    .kind = OPTION_TEXT,
+	    .into = &file_option,
+	    .help = "the key file (default: NAME in the directory of the admin key)" },
 	{ .name = "revoke-old", .kind = OPTION_FLAG, .into = &revoke_old, .help = "revoke all keys but the newest" },
+	{ .name = "remove", .kind = OPTION_FLAG, .into = &remove_key, .help = "revoke all keys with this name" },
 	{ .name = "force",
 	    .kind = OPTION_FLAG,
 	    .into = &force,
@@ -101,12 +116,13 @@ print_finding(void *context, json_t *item)
 
 /* Runs admin.secure, and returns its error. */
 static int
-secure_tree(const char *mode, const char *keys, json_t **reply)
+secure_tree(const char *mode, const char *name, const char *keys, json_t **reply)
 {
 	json_t *request = progress_request();
 	int named = 0;
 
 	put_string(request, "mode", mode);
+	put_string(request, "name", name);
 	put_string(request, "keys", keys);
 	put_bool(request, "dry_run", dry_run);
 	put_bool(request, "force", force);
@@ -115,12 +131,13 @@ secure_tree(const char *mode, const char *keys, json_t **reply)
 	return error;
 }
 
-/* Runs admin.keys, and returns its error. */
+/* Runs admin.keys for the keys with this name, or for all, and returns its error. */
 static int
-fetch_keys(const struct key_file *file, bool daemons, json_t **reply)
+fetch_keys(const struct key_file *file, const char *name, bool daemons, json_t **reply)
 {
 	json_t *request = json_object();
 
+	put_string(request, "name", name);
 	put_string(request, "keys", file->credential.keys);
 	put_bool(request, "daemons", daemons);
 	return cli_try("admin.keys", request, NULL, NULL, reply);
@@ -147,6 +164,16 @@ read_existing_key(struct key_file *file)
 	    file->path ? file->path : "");
 }
 
+/* Returns the admin key and the limited keys that are stored next to it, one per line. The caller frees the text. */
+static char *
+read_all_keys(const struct key_file *admin)
+{
+	char *limited = key_file_read_limited(admin), *keys = xasprintf("%s%s", admin->credential.keys, limited);
+
+	free(limited);
+	return keys;
+}
+
 /* ---- init ---- */
 
 static int
@@ -170,12 +197,22 @@ make_key(struct key_file *file)
 	return code;
 }
 
+/*
+ * Only a new cluster gets a worker key: workers prefer that file, so next to an older admin key it would lock them out.
+ * With --auth-file, the daemons read no other file.
+ */
+static int
+make_worker_key(struct key_file *worker)
+{
+	return made && !settings.auth_file ? make_key(worker) : 0;
+}
+
 /* An existing tree is not changed. The advice depends on which keys open it. */
 static int
-print_existing_tree(const struct key_file *file)
+print_existing_tree(const struct key_file *file, const struct key_file *worker)
 {
 	json_t *reply;
-	const int error = fetch_keys(file, false, &reply);
+	const int error = fetch_keys(file, "admin", false, &reply);
 	const json_t *keys = json_object_get(reply, "items");
 
 	if (any_key_is(keys, "presented") && !any_key_is(keys, "known"))
@@ -186,6 +223,9 @@ print_existing_tree(const struct key_file *file)
 	if (error == ZKQ_ENOAUTH || (json_array_size(keys) && !any_key_is(keys, "presented"))) {
 		/* Remove the useless new key, which would occupy the path where the right key belongs. */
 		bool removed = made && unlink(file->path) == 0;
+
+		if (removed && worker->readers[0])
+			unlink(worker->path);
 		return cli_fail(EXIT_NOT_ALLOWED, "NotAllowed", NULL, true,
 		    "a tree already exists at %s, protected by another key: copy that key file from a dispatcher's "
 		    "machine to %s%s",
@@ -203,17 +243,19 @@ print_existing_tree(const struct key_file *file)
 }
 
 static int
-init_tree(const struct key_file *file)
+init_tree(const struct key_file *file, const struct key_file *worker)
 {
+	char *keys = read_all_keys(file);
 	json_t *reply;
-	const int error = secure_tree("create", file->credential.keys, &reply);
+	const int error = secure_tree("create", NULL, keys, &reply);
 
+	free(keys);
 	if (error == ZKQ_EEXIST)
-		return print_existing_tree(file);
+		return print_existing_tree(file, worker);
 	const int code = error == ZKQ_OK ? EXIT_OK : cli_report(reply);
 	if (error == ZKQ_OK)
-		admin_key_print("Tree  %s, new; only this key grants access. It has the queue \"default\"\n",
-		    settings.root);
+		admin_key_print("Tree  %s, new; only %s access. It has the queue \"default\"\n", settings.root,
+		    worker->path ? "these keys grant" : "this key grants");
 	else if (error == ZKQ_EUNREACHABLE)
 		cli_message("the key was created, but the tree was not; run the same command again when ZooKeeper is "
 			    "reachable");
@@ -242,7 +284,8 @@ print_next_steps(void)
 	if (geteuid() == 0 && !settings.auth_file && !settings.config)
 		admin_key_print(
 		    "\nNext: sudo systemctl start zkq-dispatcher zkq-worker\n"
-		    "On other machines: install zkq, copy /etc/zkq with its permissions, and start the daemons.\n");
+		    "On other machines: install zkq, copy /etc/zkq with its permissions, and start the daemons.\n"
+		    "A machine that only runs a worker does not need keys/admin.\n");
 	else
 		admin_key_print("\nNext: copy the key file to the other machines, with the same path and permissions,\n"
 				"and start zkq-dispatcher and zkq-worker there.\n");
@@ -251,11 +294,13 @@ print_next_steps(void)
 static int
 cmd_admin_init(int argc, char **argv)
 {
-	struct key_file file = { 0 };
+	struct key_file file = { .name = "admin" }, worker = { .name = "worker" };
 
 	int code = make_key(&file);
+	if (!code)
+		code = make_worker_key(&worker);
 	if (!code && !keep_tree)
-		code = init_tree(&file);
+		code = init_tree(&file, &worker);
 	if (!code && file.path && !settings.auth_file)
 		code = save_servers(&file);
 	if (!code && file.path && keep_tree)
@@ -264,6 +309,7 @@ cmd_admin_init(int argc, char **argv)
 		    "file to their machines,\nreload them, then: zkq admin secure\n");
 	else if (!code && file.path)
 		print_next_steps();
+	key_file_free(&worker);
 	key_file_free(&file);
 	return code;
 }
@@ -271,7 +317,7 @@ cmd_admin_init(int argc, char **argv)
 const struct command command_admin_init = {
 	.name = "admin init",
 	.program = "zkq admin init",
-	.about = "create an access key and set up zkq in ZooKeeper",
+	.about = "create access keys and set up zkq in ZooKeeper",
 	.usage = "zkq admin init [--zk=HOSTS] [--keep-tree] [OPTIONS]",
 	.everyday = "Options: zk root keep-tree",
 	.examples = "sudo zkq admin init --zk=zk1:2181,zk2:2181,zk3:2181",
@@ -302,14 +348,15 @@ print_sweep(const json_t *reply, double seconds)
 
 /* Runs admin.secure and prints the result. Returns 0 only if every znode is now restricted to the access keys. */
 static int
-secure_and_report(const char *mode, const char *keys)
+secure_and_report(const char *mode, const char *name, const char *keys)
 {
 	const int64_t began_ms = cli_now();
 	json_t *reply;
 
-	if (secure_tree(mode, keys, &reply) != ZKQ_OK)
+	if (secure_tree(mode, name, keys, &reply) != ZKQ_OK)
 		return cli_report(reply);
-	print_sweep(reply, (double)(cli_now() - began_ms) / 1000);
+	if (!silent)
+		print_sweep(reply, (double)(cli_now() - began_ms) / 1000);
 	if (get_int(reply, "refused", 0)) {
 		cli_message(
 		    "the tree at %s is not completely closed: fix the problems above, and run this command again",
@@ -323,16 +370,32 @@ secure_and_report(const char *mode, const char *keys)
 	    "use --force");
 }
 
+/* Closes the tree to all but the keys in the key directory. With if_limited, does so only if some are limited keys. */
+static int
+secure_with_files(bool if_limited)
+{
+	struct key_file file = { .name = "admin" };
+	int code = if_limited ? key_file_read(&file) : read_existing_key(&file);
+	char *keys = read_all_keys(&file);
+
+	if (!code && (!if_limited || (file.credential.count && strlen(keys) > strlen(file.credential.keys))))
+		code = secure_and_report("close", NULL, keys);
+	free(keys);
+	key_file_free(&file);
+	return code;
+}
+
+int
+key_restore_limited(void)
+{
+	silent = force = true; /* the daemons cannot be connected yet */
+	return secure_with_files(true);
+}
+
 static int
 cmd_admin_secure(int argc, char **argv)
 {
-	struct key_file file = { 0 };
-	int code = read_existing_key(&file);
-
-	if (!code)
-		code = secure_and_report("close", file.credential.keys);
-	key_file_free(&file);
-	return code;
+	return secure_with_files(false);
 }
 
 const struct command command_admin_secure = {
@@ -349,6 +412,12 @@ const struct command command_admin_secure = {
 
 /* ---- key ---- */
 
+static bool
+is_admin(const struct key_file *file)
+{
+	return strcmp(file->name, "admin") == 0;
+}
+
 static void
 list_keys(const json_t *keys, const struct key_file *file)
 {
@@ -356,101 +425,247 @@ list_keys(const json_t *keys, const struct key_file *file)
 		const json_t *key = json_array_get(keys, i);
 		const long long shown = get_int(key, "shown", 0);
 
-		if (get_bool(key, "known"))
-			admin_key_print("%s  presented by %lld daemon%s%s%s\n", get_string(key, "key"), shown,
-			    shown == 1 ? "" : "s", get_int(key, "not_shown", 0) ? ", not by " : "",
-			    get_string(key, "not_shown_by"));
-		else
-			admin_key_print("%s  not in %s\n", get_string(key, "key"), file_name(file));
+		admin_key_print("%-24s  %s", get_string(key, "key"), get_string(key, "rights"));
+		if (shown || has_string(key, "role", "admin") || has_string(key, "role", "worker"))
+			admin_key_print("; presented by %lld daemon%s", shown, shown == 1 ? "" : "s");
+		if (*get_string(key, "not_shown_by"))
+			admin_key_print(", not by %s", get_string(key, "not_shown_by"));
+		if (has_string(key, "name", file->name) && !get_bool(key, "known") && file->credential.count)
+			admin_key_print("; not in %s", file_name(file));
+		admin_key_print("\n");
 	}
+}
+
+static int
+require_path(const struct key_file *file)
+{
+	if (file->path)
+		return 0;
+	return cli_fail(EXIT_CONFIG, "Config", NULL, true, "ZKQ_AUTH is set: name the key file with %s",
+	    is_admin(file) ? "--auth-file" : "'zkq admin key NAME --new --file=FILE'");
 }
 
 /*
  * The file is written first: an unused key in it is harmless, but a key that only the tree knows would be lost in a
- * crash. If the first key of the file is not the only key of the tree, an earlier run has created the new key already.
+ * crash. If the first key of the file is not the only admin key of the tree, an earlier run has created the new key
+ * already.
  */
 static int
-make_new_key(const json_t *keys, struct key_file *file)
+make_admin_key(const json_t *keys, struct key_file *file)
 {
 	int code = 0;
 
-	if (!file->path)
-		return cli_fail(EXIT_CONFIG, "Config", NULL, true,
-		    "ZKQ_AUTH is set: name the key file with --auth-file");
 	if (json_array_size(keys) == 1 && any_key_is(keys, "first"))
 		code = key_file_write(file, true, 1);
 	cli_close(); /* the next session presents the new key */
-	if (!code)
-		code = secure_and_report("rotate", file->credential.keys);
-	if (!code)
-		admin_key_print(
-		    "Both keys of %s grant access to the tree.\nNext: copy the file to the other machines,\n"
-		    "reload the daemons on all machines (systemctl reload), then run:\nzkq admin key --revoke-old\n",
-		    file->path);
-	return code;
+	return code ? code : secure_and_report("rotate", NULL, file->credential.keys);
 }
 
+/*
+ * A key in the file that the tree does not list may have been revoked, so it is never added. If the file begins with
+ * the newest of several keys, an earlier run has created the new key already.
+ */
 static int
-revoke_other_keys(struct key_file *file)
+make_limited_key(const json_t *keys, struct key_file *file)
 {
+	const bool resume = json_array_size(keys) > 1 && get_bool(json_array_get(keys, 0), "first");
+	const int valid = any_key_is(keys, "known") ? file->credential.count : 0;
+	int code = key_file_write(file, !resume, valid > 1 && !resume && any_key_is(keys, "first") ? 1 : valid);
 	char *newest = xstrndup(file->credential.keys, strcspn(file->credential.keys, "\n"));
-	int code = secure_and_report("revoke", newest);
 
-	if (!code && file->path && file->credential.count > 1)
-		code = key_file_write(file, false, 1);
 	if (!code)
-		admin_key_print("Only the newest key grants access to the tree.%s%s%s\n",
-		    file->path ? "\nNext: copy " : "", file->path ? file->path : "",
-		    file->path ? " to the other machines: it now contains only that key" : "");
+		code = secure_and_report("rotate", file->name, newest);
 	free(newest);
 	return code;
 }
 
 static int
-manage_keys(struct key_file *file)
+make_new_key(const json_t *keys, struct key_file *file)
+{
+	const bool replaces = json_array_size(keys) > 0, for_daemons = is_admin(file) || strstr(file->name, "worker");
+	int code = require_path(file);
+
+	if (!code)
+		code = is_admin(file) ? make_admin_key(keys, file) : make_limited_key(keys, file);
+	if (!code && replaces)
+		admin_key_print(
+		    "Both keys of %s grant access to the tree.\nNext: copy the file to the other machines,\n"
+		    "%s, then run:\nzkq admin key %s%s--revoke-old\n",
+		    file->path,
+		    for_daemons ? "reload the daemons on all machines (systemctl reload)"
+				: "restart the programs that have the old key open",
+		    is_admin(file) ? "" : file->name, is_admin(file) ? "" : " ");
+	else if (!code)
+		admin_key_print("Key %s, new; %s can read it. Copy it to the machines where it is needed.\n",
+		    file->path, file->readers);
+	return code;
+}
+
+static int
+revoke_other_keys(const json_t *keys, struct key_file *file)
+{
+	char *newest = xstrndup(file->credential.keys, strcspn(file->credential.keys, "\n"));
+	/* The file of a limited key is optional here, and may lack the newest key. */
+	const bool rewrite = file->path && (is_admin(file) || get_bool(json_array_get(keys, 0), "first"));
+	int code = secure_and_report("revoke", file->name, newest);
+
+	if (!code && rewrite && file->credential.count > 1)
+		code = key_file_write(file, false, 1);
+	if (!code)
+		admin_key_print("Only the newest key grants access to the tree.%s%s%s\n",
+		    rewrite ? "\nNext: copy " : "", rewrite ? file->path : "",
+		    rewrite ? " to the other machines: it now contains only that key" : "");
+	free(newest);
+	return code;
+}
+
+/* If the tree does not list the key, an earlier run may have been interrupted, so the ACLs are checked anyway. */
+static int
+remove_keys(const json_t *keys, const struct key_file *file)
+{
+	const bool listed = json_array_size(keys) > 0, known = any_key_is(keys, "known");
+	const int code = secure_and_report("remove", file->name, NULL);
+
+	if (code)
+		return code;
+	if (!listed)
+		return cli_fail(EXIT_NO, "NoKey", NULL, true, "%s: no such key; see 'zkq admin key'", file->name);
+	const bool deleted = known && unlink(file->path) == 0;
+	admin_key_print("Key %s grants no access any more%s%s.\n", file->name, deleted ? "; deleted " : "",
+	    deleted ? file->path : "");
+	return EXIT_OK;
+}
+
+/* Sets *keys to a new reference to the tree's keys with this name, or to all of them. */
+static int
+read_tree_keys(const struct key_file *file, const char *name, bool daemons, json_t **keys)
 {
 	json_t *reply;
 
-	if (fetch_keys(file, !new_key && !revoke_old, &reply) != ZKQ_OK)
+	*keys = NULL;
+	if (fetch_keys(file, name, daemons, &reply) != ZKQ_OK)
 		return cli_report(reply);
-	const json_t *keys = json_object_get(reply, "items");
-	if (json_array_size(keys) == 0)
-		return cli_fail(EXIT_NO, "NoKey", NULL, true,
-		    "the tree at %s is not protected by a key; run 'zkq admin secure'", settings.root);
-	if (new_key)
-		return make_new_key(keys, file);
-	if (revoke_old)
-		return revoke_other_keys(file);
-	if (settings.json)
+	*keys = json_incref(json_object_get(reply, "items"));
+	if (daemons && settings.json && json_array_size(*keys))
 		cli_print_json(reply);
-	list_keys(keys, file);
 	return EXIT_OK;
+}
+
+/* Fails unless the tree is protected, and this client may change its keys. */
+static int
+require_admin(const struct key_file *file, bool only_protected)
+{
+	json_t *keys;
+	int code = read_tree_keys(file, "admin", false, &keys);
+
+	if (!code && json_array_size(keys) == 0)
+		code = cli_fail(EXIT_NO, "NoKey", NULL, true,
+		    "the tree at %s is not protected by a key; run 'zkq admin secure'", settings.root);
+	else if (!code && !only_protected && !any_key_is(keys, "presented"))
+		code = cli_fail(EXIT_NOT_ALLOWED, "NotAllowed", NULL, true,
+		    "not allowed: this needs the access key 'admin'");
+	json_decref(keys);
+	return code;
+}
+
+/* Runs the action that the options select. name is NULL to list all keys. */
+static int
+manage_keys(struct key_file *file, const char *name)
+{
+	const bool changes = new_key || revoke_old || remove_key;
+	json_t *keys = NULL;
+	int code = require_admin(&(struct key_file){ 0 }, !changes);
+
+	if (!code)
+		code = changes && is_admin(file) ? read_existing_key(file) : key_file_read(file);
+	if (!code)
+		code = read_tree_keys(file, changes ? file->name : name, !changes, &keys);
+	if (!code && !new_key && !remove_key && json_array_size(keys) == 0)
+		code = cli_fail(EXIT_NO, "NoKey", NULL, true, "%s: no such key; see 'zkq admin key'", file->name);
+	if (!code && new_key)
+		code = make_new_key(keys, file);
+	else if (!code && changes)
+		code = revoke_old ? revoke_other_keys(keys, file) : remove_keys(keys, file);
+	else if (!code)
+		list_keys(keys, file);
+	json_decref(keys);
+	key_file_free(file);
+	return code;
+}
+
+int
+key_check_new(const char *name, const char *group)
+{
+	struct key_file file = { .name = name };
+
+	if (has_word("admin read worker", name))
+		return cli_usage(
+		    "%s: a queue with this name cannot have a key, because the name is that of another key", name);
+	int code = key_file_check_group(group);
+	if (!code && !(code = require_admin(&file, false)) && !(code = key_file_read(&file)))
+		code = require_path(&file);
+	key_file_free(&file);
+	return code;
+}
+
+int
+key_create(const char *name, const char *group)
+{
+	silent = new_key = true;
+	return manage_keys(&(struct key_file){ .name = name, .group = group }, name);
+}
+
+int
+key_remove_of_queue(const char *queue)
+{
+	json_t *keys, *removed = json_object();
+	int code = read_tree_keys(&(struct key_file){ 0 }, NULL, false, &keys);
+
+	silent = remove_key = force = true;
+	for (size_t i = 0; !code && i < json_array_size(keys); i++) {
+		const char *name = get_string(json_array_get(keys, i), "name");
+
+		if (has_string(json_array_get(keys, i), "queue", queue) && !json_object_get(removed, name))
+			code = manage_keys(&(struct key_file){ .name = name }, name);
+		put_bool(removed, name, true);
+	}
+	json_decref(removed);
+	json_decref(keys);
+	return code;
 }
 
 static int
 cmd_admin_key(int argc, char **argv)
 {
-	struct key_file file = { 0 };
-
+	if (argc > 1)
+		return cli_usage("'%s': expected at most one key name", argv[1]);
 	if (new_key && revoke_old)
 		return cli_usage(
 		    "--new and --revoke-old must be run separately: copy the key file to all machines in between");
-	int code = read_existing_key(&file);
-	if (!code)
-		code = manage_keys(&file);
-	key_file_free(&file);
-	return code;
+	if (remove_key && (new_key || revoke_old || !argc || strcmp(argv[0], "admin") == 0))
+		return cli_usage("--remove needs the name of a key other than admin, and no other action");
+	if (group_option && !new_key)
+		return cli_usage("--group needs --new; to change the readers of an existing key file, use chgrp");
+	if (file_option && (!argc || strcmp(argv[0], "admin") == 0))
+		return cli_usage("--file is for other keys; name the file of the admin key with --auth-file");
+	const int code = key_file_check_group(group_option);
+	return code ? code
+		    : manage_keys(&(struct key_file){ .name = argc ? argv[0] : "admin",
+				      .group = group_option,
+				      .path = xstrdup(file_option) },
+			  argv[0]);
 }
 
 const struct command command_admin_key = {
 	.name = "admin key",
 	.program = "zkq admin key",
-	.about = "list, rotate or revoke access keys",
-	.usage = "zkq admin key [--new | --revoke-old] [--force] [OPTIONS]",
+	.about = "list, create, rotate or revoke access keys",
+	.usage = "zkq admin key [NAME] [--new | --revoke-old | --remove] [OPTIONS]",
 	.examples = "zkq admin key\n"
-		    "sudo zkq admin key --new\n"
-		    "sudo zkq admin key --revoke-old",
+		    "sudo zkq admin key render.read --new --group=dashboard\n"
+		    "sudo zkq admin key render --new\n"
+		    "sudo zkq admin key render --revoke-old",
+	.notes = "NAME is admin (the default), worker, read, QUEUE, QUEUE.read or QUEUE.worker.",
 	.options = key_rows,
-	.operand = "",
 	.run = cmd_admin_key,
 };

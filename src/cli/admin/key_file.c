@@ -1,11 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * key_file.c: reads and atomically replaces the file with the admin access key.
+ * key_file.c: reads and atomically replaces key files.
  */
 #include "config.h"
 
 #include "cli/admin/key_file.h"
 
+#include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
 #include <grp.h>
@@ -25,18 +26,33 @@
 #define GROUP "zkq" /* the group of the dispatchers, and of the users who may use the cluster */
 #define SECRET_BYTES 16
 
+static bool
+is_admin(const char *name)
+{
+	return strcmp(name, "admin") == 0;
+}
+
+/* Returns a new path for the file with this name in the same directory as path. */
 static char *
-key_file_find(void)
+sibling_path(const char *path, const char *name)
+{
+	const char *slash = strrchr(path, '/');
+
+	return xasprintf("%.*s%s", slash ? (int)(slash + 1 - path) : 0, path, name);
+}
+
+static char *
+key_file_find(const char *name)
 {
 	const char *const *folders = options_directories(), *given = getenv("ZKQ_AUTH");
 
 	if (settings.auth_file)
-		return xstrdup(settings.auth_file);
+		return is_admin(name) ? xstrdup(settings.auth_file) : sibling_path(settings.auth_file, name);
 	if ((given && *given) || !folders[0])
 		return NULL;
 	while (geteuid() == 0 && folders[1])
 		folders++;
-	return xasprintf("%s/keys/admin", *folders);
+	return xasprintf("%s/keys/%s", *folders, name);
 }
 
 static int
@@ -52,7 +68,9 @@ key_file_read(struct key_file *file)
 {
 	char why[1024];
 
-	*file = (struct key_file){ .path = key_file_find() };
+	file->credential = (struct credential){ 0 };
+	if (!file->path && !(file->path = key_file_find(file->name)) && !is_admin(file->name))
+		return 0;
 	/* Root would otherwise adopt a key that another user has placed there, or write through that user's links. */
 	if (file->path && trusted_path_check(file->path, why, sizeof why) == TRUST_REFUSED)
 		return cli_fail(EXIT_CONFIG, "Config", NULL, true, "cannot use the key file %s: %s", file->path, why);
@@ -62,26 +80,53 @@ key_file_read(struct key_file *file)
 	return code ? cli_fail(code, "Config", NULL, true, "%s", why) : 0;
 }
 
-/*
- * Creates the parent directories of path. The last one holds the keys, so only those who may read the keys can access
- * it.
- */
+char *
+key_file_read_limited(const struct key_file *admin)
+{
+	char *keys = xstrdup(""), *path = admin->path ? sibling_path(admin->path, ".") : NULL, why[1024];
+	DIR *directory = path ? opendir(path) : NULL;
+	struct credential found;
+	struct stat status;
+
+	for (const struct dirent *entry; directory && (entry = readdir(directory));) {
+		char *file = sibling_path(path, entry->d_name), *before = keys;
+
+		if (credential_is_key_file(entry->d_name) && stat(file, &status) == 0 && S_ISREG(status.st_mode) &&
+		    trusted_path_check(file, why, sizeof why) == TRUST_OK &&
+		    credential_read(&found, file, NULL, why, sizeof why) == 0 && credential_is_limited(found.keys)) {
+			keys = xasprintf("%s\n%s", before, found.keys);
+			free(before);
+		}
+		free(file);
+	}
+	if (directory)
+		closedir(directory);
+	free(path);
+	return keys;
+}
+
+int
+key_file_check_group(const char *group)
+{
+	if (!group || getgrnam(group))
+		return 0;
+	return cli_fail(EXIT_CONFIG, "Config", NULL, true, "group %s: no such Unix group; create it with 'groupadd %s'",
+	    group, group);
+}
+
+/* Creates the parent directories of path. Root's are accessible to all users, because each key file has its group. */
 static int
-make_directory(const char *path, const struct group *group)
+make_directory(const char *path)
 {
 	char *directory = xstrdup(path), why[1024];
 	int code = 0;
 
 	for (char *slash = strchr(directory + 1, '/'); slash && !code; slash = strchr(slash + 1, '/')) {
-		bool last = !strchr(slash + 1, '/');
+		const mode_t mode = geteuid() == 0 ? 0755 : 0700;
 
 		*slash = '\0';
-		if (mkdir(directory, last || geteuid() != 0 ? 0700 : 0755) == 0) {
-			if (last && group && (chown(directory, 0, group->gr_gid) != 0 || chmod(directory, 0750) != 0))
-				code = key_file_fail("change", directory);
-		} else if (errno != EEXIST) {
+		if (mkdir(directory, mode) == 0 ? chmod(directory, mode) != 0 : errno != EEXIST)
 			code = key_file_fail("make", directory);
-		}
 		*slash = '/';
 		/* Another user may have created the directory since key_file_read() found it missing. */
 		if (!code && trusted_path_check(path, why, sizeof why) == TRUST_REFUSED)
@@ -92,13 +137,13 @@ make_directory(const char *path, const struct group *group)
 }
 
 static void
-write_secret(FILE *out)
+write_secret(FILE *out, const char *name)
 {
 	unsigned char secret[SECRET_BYTES];
 
 	while (getrandom(secret, sizeof secret, 0) != (ssize_t)sizeof secret)
 		;
-	fputs("digest:admin:", out);
+	fprintf(out, "digest:%s:%s", name, is_admin(name) ? "" : CREDENTIAL_LIMITED);
 	for (int i = 0; i < SECRET_BYTES; i++)
 		fprintf(out, "%02x", secret[i]);
 	fputc('\n', out);
@@ -110,7 +155,7 @@ write_keys(FILE *out, const struct key_file *file, bool new_key, int keep)
 	const char *key = file->credential.keys;
 
 	if (new_key)
-		write_secret(out);
+		write_secret(out, file->name);
 	for (; keep > 0 && *key; keep--) {
 		size_t len = strcspn(key, "\n");
 
@@ -126,17 +171,31 @@ set_permissions(int fd, const struct key_file *file, const struct group *group)
 {
 	struct stat old;
 
-	if (file->credential.count && stat(file->path, &old) == 0)
+	if (!file->group && file->credential.count && stat(file->path, &old) == 0)
 		return fchown(fd, old.st_uid, old.st_gid) == 0 && fchmod(fd, old.st_mode & 0660) == 0;
-	return fchmod(fd, group ? 0640 : 0600) == 0 && (!group || fchown(fd, 0, group->gr_gid) == 0);
+	return fchmod(fd, group ? 0640 : 0600) == 0 && (!group || fchown(fd, (uid_t)-1, group->gr_gid) == 0);
+}
+
+/* Lets the group of a key file find it in a key directory that is closed to other users. */
+static void
+open_directory(const struct key_file *file)
+{
+	char *path = sibling_path(file->path, ".");
+	const size_t len = strlen(path), suffix = strlen("/keys/.");
+	struct stat status;
+
+	if (len >= suffix && strcmp(path + len - suffix, "/keys/.") == 0 && stat(path, &status) == 0 &&
+	    chmod(path, (status.st_mode & 07777) | 0055) != 0)
+		cli_message("cannot make %s readable for group %s: %s", path, file->group, strerror(errno));
+	free(path);
 }
 
 int
 key_file_write(struct key_file *file, bool new_key, int keep)
 {
-	const struct group *group = geteuid() == 0 ? getgrnam(GROUP) : NULL;
+	const struct group *group = file->group || geteuid() == 0 ? getgrnam(file->group ? file->group : GROUP) : NULL;
 	bool there = file->credential.count > 0;
-	int code = there ? 0 : make_directory(file->path, group);
+	int code = there ? 0 : make_directory(file->path);
 
 	if (code)
 		return code;
@@ -158,13 +217,11 @@ key_file_write(struct key_file *file, bool new_key, int keep)
 	free(part);
 	if (code)
 		return code;
-	key_file_free(file);
-	code = key_file_read(file);
-	if (group)
-		file->readers = "root and group " GROUP;
-	else
-		file->readers = geteuid() == 0 ? "root" : "you";
-	return code;
+	snprintf(file->readers, sizeof file->readers, "%s%s%s", geteuid() == 0 ? "root" : "you",
+	    group ? " and group " : "", group ? group->gr_name : "");
+	if (file->group)
+		open_directory(file);
+	return key_file_read(file);
 }
 
 void

@@ -1,9 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * key_file.h: the file with the admin access key, which zkq admin creates and changes.
+ * key_file.h: the key files that zkq admin creates and changes.
  *
- * The path comes from --auth-file. The default is keys/admin next to the file given with --config, or else
- * /etc/zkq/keys/admin for root and ~/.config/zkq/keys/admin for other users. With ZKQ_AUTH, there is no file.
+ * The path of the admin key comes from --auth-file. The default is keys/admin next to the file given with --config, or
+ * else /etc/zkq/keys/admin for root and ~/.config/zkq/keys/admin for other users. With ZKQ_AUTH, there is no file. The
+ * files of limited keys are in the same directory, and are named after their keys.
  */
 #pragma once
 
@@ -12,15 +13,22 @@
 #include "base/credential.h"
 
 struct key_file {
+	const char *name;             /* of the key, such as "admin" or "render.read" */
+	const char *group;            /* the Unix group that is to read the file; NULL = unchanged, or the default */
 	char *path;                   /* NULL if ZKQ_AUTH is used instead */
 	struct credential credential; /* the keys in the file; count is 0 if it does not exist */
-	const char *readers;          /* describes the readers of a newly written file, e.g. "root and group zkq" */
+	char readers[96];             /* describes the readers of a newly written file, e.g. "root and group zkq" */
 };
 
 /*
- * Finds and reads the file. Returns 0, or the exit code after printing an error. Call key_file_free() in either case.
+ * Reads the file of the key file->name. Sets file->path unless it is set already. Returns 0, or the exit code after
+ * printing an error. Call key_file_free() in either case.
  */
 int key_file_read(struct key_file *file);
+/* Returns the limited keys in the files next to the admin key's, one per line. The caller frees the text. */
+char *key_file_read_limited(const struct key_file *admin);
+/* Returns 0 if group is NULL or exists, and otherwise the exit code after printing an error. */
+int key_file_check_group(const char *group);
 /*
  * Rewrites the file with a newly generated key if new_key is set, followed by the first 'keep' existing keys, and reads
  * it again. An existing file is replaced atomically. A missing file is created with its directory, and never overwrites

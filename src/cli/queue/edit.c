@@ -8,13 +8,14 @@
 
 #include "base/duration.h"
 #include "base/exit_codes.h"
+#include "cli/admin/key.h"
 #include "cli/common/call.h"
 #include "cli/submit/files.h"
 
 #define PAUSE_MAX_MS (366LL * 24 * 3600 * 1000)
 #define TAKES_EFFECT "takes effect when the leader reads the change"
 
-static const char *reason, *policy;
+static const char *reason, *policy, *group;
 static int64_t pause_ms, keep_ms;
 static int weight, max_running;
 static bool force, yes;
@@ -34,6 +35,11 @@ static struct option_list targets;
 /* clang-format on */
 
 static const struct option_row create_options[] = {
+	{ .name = "group",
+	    .argument = "GROUP",
+	    .kind = OPTION_TEXT,
+	    .into = &group,
+	    .help = "also create the queue's access key, which this Unix group may read" },
 	HOOK_OPTIONS,
 	{ 0 },
 };
@@ -127,10 +133,18 @@ new_request_with_hooks(const char *queue)
 static int
 cmd_queue_create(int argc, char **argv)
 {
-	return cli_change("queue.create", new_request_with_hooks(argv[0]),
-	    "%s: created; to serve it, add [queue %s] to zkq.conf on the workers, then run 'systemctl reload "
-	    "zkq-worker'",
-	    argv[0], argv[0]);
+	int code = group ? key_check_new(argv[0], group) : EXIT_OK;
+
+	if (code == EXIT_OK)
+		code = cli_change("queue.create", new_request_with_hooks(argv[0]),
+		    "%s: created; to serve it, add [queue %s] to zkq.conf on the workers, then run 'systemctl reload "
+		    "zkq-worker'",
+		    argv[0], argv[0]);
+	const bool incomplete = group && (code == EXIT_NO || (code == EXIT_OK && (code = key_create(argv[0], group))));
+	if (incomplete && !settings.json)
+		cli_message("to create the key of an existing queue, run: zkq admin key %s --new --group=%s", argv[0],
+		    group);
+	return code;
 }
 
 static int
@@ -220,14 +234,15 @@ cmd_queue_delete(int argc, char **argv)
 		cli_message("%s: deletion requested: the queue accepts no more tasks, and will be deleted when %s",
 		    argv[0],
 		    get_int(reply, "dispatchers", 0) ? "its last task has ended" : "a dispatcher is running again");
-	return get_bool(reply, "deleted") ? EXIT_OK : EXIT_TEMPORARY;
+	return get_bool(reply, "deleted") ? key_remove_of_queue(argv[0]) : EXIT_TEMPORARY;
 }
 
 const struct command command_queue_create = {
 	.name = "queue create",
 	.about = "create a queue",
 	.usage = "zkq queue create [OPTIONS] QUEUE",
-	.examples = "zkq queue create render",
+	.examples = "zkq queue create batch\n"
+		    "sudo zkq queue create render --group=render",
 	.notes = "A worker takes tasks only from the queues in its configuration.",
 	.options = create_options,
 	.operand = "queue",

@@ -23,8 +23,8 @@ copy_string(char *to, size_t size, const char *from)
 struct node
 tree_part(int part)
 {
-	static const enum node_kind kinds[] = { NODE_ROOT, NODE_CANDIDATES, NODE_WORKERS, NODE_LOGKEYS, NODE_ASSIGN,
-		NODE_QUEUES, NODE_RETIRED_ALL, NODE_DRAIN, NODE_LIMITS, NODE_ROSTER, NODE_HISTORY };
+	static const enum node_kind kinds[] = { NODE_ROOT, NODE_CANDIDATES, NODE_WORKERS, NODE_ASSIGN, NODE_QUEUES,
+		NODE_RETIRED_ALL, NODE_DRAIN, NODE_LIMITS, NODE_ROSTER, NODE_HISTORY };
 
 	_Static_assert(sizeof kinds / sizeof *kinds == TREE_PARTS, "the table must list every part");
 	assert(part >= 0 && part < TREE_PARTS);
@@ -35,7 +35,8 @@ struct node
 queue_part(const char *queue, int part)
 {
 	static const enum node_kind kinds[] = { NODE_CLASSES, NODE_INBOX, NODE_MOVED, NODE_RETRY_ALL, NODE_DONE_ALL,
-		NODE_DEAD_ALL, NODE_JOBS, NODE_REQUESTS, NODE_KEYS, NODE_SCHEDULES, NODE_HOOKS, NODE_SIGNING_KEY };
+		NODE_DEAD_ALL, NODE_JOBS, NODE_REQUESTS, NODE_KEYS, NODE_SCHEDULES, NODE_HOOKS, NODE_LOGKEYS,
+		NODE_SIGNING_KEY };
 
 	_Static_assert(sizeof kinds / sizeof *kinds == QUEUE_PARTS, "the table must list every part");
 	assert(part >= 0 && part < QUEUE_PARTS);
@@ -79,6 +80,15 @@ node_hour(int64_t time_ms)
 	struct node node = node_plain(NODE_HOUR);
 
 	node.hour = (uint32_t)(time_ms / HOUR_MS);
+	return node;
+}
+
+struct node
+node_logkey(const char *queue, const char *worker)
+{
+	struct node node = node_of_queue(NODE_LOGKEY, queue);
+
+	COPY_STRING(node.worker, worker);
 	return node;
 }
 

@@ -17,8 +17,6 @@ enum node_kind {
 	NODE_CANDIDATE,  /* R/candidates/<uuid>-n_<seq>: text is the whole child name */
 	NODE_WORKERS,    /* R/workers */
 	NODE_WORKER,     /* R/workers/<worker> */
-	NODE_LOGKEYS,    /* R/logkeys */
-	NODE_LOGKEY,     /* R/logkeys/<worker> */
 	NODE_ASSIGN,     /* R/assign */
 	NODE_ASSIGNMENT, /* R/assign/<worker>.<inc>: parent of the worker's claims; data = the worker's status report */
 	NODE_LIVE,       /* R/assign/<worker>.<inc>/live-<r>: ephemeral; exists while the worker has a session */
@@ -69,6 +67,8 @@ enum node_kind {
 	NODE_HOOKS,          /* R/queues/<queue>/hooks */
 	NODE_HOOK,           /* .../hooks/<seg>.<token>: events for which hook tasks are to be created */
 	NODE_FAILED,         /* .../hooks/<schedule>.failed: the last task of the schedule has failed */
+	NODE_LOGKEYS,        /* R/queues/<queue>/logkeys */
+	NODE_LOGKEY,         /* .../logkeys/<worker>: ephemeral; the address and token for reading task output */
 	NODE_RETIRED_ALL,    /* R/retired */
 	NODE_RETIRED,       /* R/retired/<queue>: a deleted queue; data = the first segment number if it is recreated */
 	NODE_DRAIN,         /* R/drain */
@@ -192,10 +192,10 @@ struct node {
 };
 
 /* tree_part() returns the znodes that every tree has, apart from its queues. Part 0 is the root. */
-#define TREE_PARTS 11
+#define TREE_PARTS 10
 struct node tree_part(int part);
 /* queue_part() returns the children of a queue other than tasks/. They are all created together with the queue. */
-#define QUEUE_PARTS 12
+#define QUEUE_PARTS 13
 struct node queue_part(const char *queue, int part);
 
 struct task_id task_id_of(const char *queue, uint32_t seg, const char *token);
@@ -205,11 +205,12 @@ bool task_id_is(const struct task_id *id, const char *queue, uint32_t seg, const
  * accepts. Passing a string that exceeds its limit is a bug in the caller, and fails an assertion.
  */
 /*
- * Returns a node that has no variable part: ROOT CANDIDATES WORKERS LOGKEYS ASSIGN QUEUES RETIRED_ALL DRAIN LIMITS
+ * Returns a node that has no variable part: ROOT CANDIDATES WORKERS ASSIGN QUEUES RETIRED_ALL DRAIN LIMITS
  * ROSTER HISTORY.
  */
 struct node node_plain(enum node_kind kind);
-struct node node_of_worker(enum node_kind kind, const char *worker); /* WORKER LOGKEY DRAIN_WORKER ROSTER_WORKER */
+struct node node_of_worker(enum node_kind kind, const char *worker); /* WORKER DRAIN_WORKER ROSTER_WORKER */
+struct node node_logkey(const char *queue, const char *worker);
 struct node node_assignment(const char *worker, const char *inc);
 struct node node_hour(int64_t time_ms); /* the NODE_HOUR that contains this time */
 struct node node_live(const char *worker, const char *inc, uint32_t r);

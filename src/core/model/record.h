@@ -673,6 +673,8 @@ struct rec_root {
 	 */
 	const char *keys[KEYS_MAX];
 	int key_count;
+	const char *const *limited; /* "NAME:HASH SEAL" for each of the other access keys (zk/acl.h), newest first */
+	int limited_count;
 	bool closing; /* "zkq admin secure" is in progress; the tree counts as unprotected until it finishes */
 };
 

@@ -285,6 +285,16 @@ handle_denied(struct tree *tree, struct worker *worker)
 	read_want_at(tree, worker->list, tree->now_ms + REREAD_DELAY_MS);
 }
 
+/* Returns whether a worker whose access key is valid for only one queue has forged a claim for another. */
+static bool
+has_foreign_claim(const struct zk_reply *reply)
+{
+	for (int i = 0; reply->only_queue && i < reply->child_count; i++)
+		if (reply->children[i].kind == NODE_CLAIM && strcmp(reply->children[i].queue, reply->only_queue) != 0)
+			return true;
+	return false;
+}
+
 static void
 on_listed(struct tree *tree, struct read *read, const struct zk_reply *reply)
 {
@@ -296,7 +306,7 @@ on_listed(struct tree *tree, struct read *read, const struct zk_reply *reply)
 		handle_vanished(tree, worker);
 		return;
 	}
-	if (reply->rc == RC_NOAUTH) {
+	if (reply->rc == RC_NOAUTH || has_foreign_claim(reply)) {
 		handle_denied(tree, worker);
 		return;
 	}
@@ -309,6 +319,8 @@ on_listed(struct tree *tree, struct read *read, const struct zk_reply *reply)
 	HASH_ITER (hh, worker->claims, claim, next)
 		claim->seen = false;
 	worker->r_listed = 0;
+	if (reply->only_queue)
+		strcpy(worker->only_queue, reply->only_queue);
 	for (int i = 0; i < reply->child_count; i++) {
 		if (reply->children[i].kind == NODE_LIVE)
 			worker->r_listed = reply->children[i].r;
@@ -695,6 +707,13 @@ update_from_record(struct worker *worker, const struct rec_worker *record)
 	    : NULL;
 }
 
+/* The listing shows which queues the worker's access key permits. The record is read again after it. */
+static bool
+may_serve(const struct worker *worker, const char *queue)
+{
+	return worker->listed && (!worker->only_queue[0] || strcmp(worker->only_queue, queue) == 0);
+}
+
 static void
 on_record_read(struct tree *tree, struct read *read, const struct zk_reply *reply)
 {
@@ -715,7 +734,7 @@ on_record_read(struct tree *tree, struct read *read, const struct zk_reply *repl
 		worker->place.queues = (const void *)worker->queues;
 		worker->place.queue_count = 0;
 		for (int i = 0; i < record->queue_count; i++)
-			if (strlen(record->queues[i]) < size)
+			if (strlen(record->queues[i]) < size && may_serve(worker, record->queues[i]))
 				strcpy(worker->queues[worker->place.queue_count++], record->queues[i]);
 		update_from_record(worker, record);
 		worker->record_known = true;

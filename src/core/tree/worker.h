@@ -39,7 +39,8 @@ struct worker {
 	int32_t version;
 	int64_t lost_after_ms;
 	uint32_t r;
-	uint32_t r_listed; /* number of the live znode in the last listing; 0 = none */
+	char only_queue[QUEUE_NAME_MAX + 1]; /* the queue to which its access key is limited; "" = none */
+	uint32_t r_listed;                   /* number of the live znode in the last listing; 0 = none */
 	uint64_t low;
 	struct range *done;
 	int done_count;

@@ -281,8 +281,7 @@ handle_registered(struct worker *worker)
 	worker->listing.at_ms = 0;
 	worker->listing.done = false;
 	worker->reg.name_wanted = true;
-	worker->reg.key_wanted = worker->log_token[0] != '\0';
-	worker->reg.key_replace = false;
+	log_tokens_publish_all(worker);
 	/* had the finish transaction committed, the registration would have failed its version check */
 	finish_not_applied(worker);
 	plan_note(worker->plan, NOTE_INFO, "worker %s: registered as incarnation %s (registration %u), %d slots",
@@ -455,64 +454,6 @@ registration_reply(struct worker *worker, const struct zk_reply *reply)
 	retry_later(worker, pause);
 }
 
-/* ---- output token ---- */
-
-void
-worker_set_log_token(struct worker *worker, const char *token)
-{
-	assert(strlen(token) < sizeof worker->log_token);
-	strcpy(worker->log_token, token);
-	worker->reg.key_wanted = token[0] != '\0';
-}
-
-static void
-logkey_drive(struct worker *worker)
-{
-	struct plan *plan = worker->plan;
-
-	assert(worker->reg.state == REG_DONE);
-	if (!worker->reg.key_wanted || worker->reg.key_busy)
-		return;
-	struct record record = { .kind = REC_BYTES };
-	record.bytes.data = arena_printf(&plan->arena, "{\"v\":1,\"token\":\"%s\"}", worker->log_token);
-	record.bytes.len = strlen(record.bytes.data);
-	struct zk_request *multi = step_txn(worker, "log-key", TAG_LOGKEY, 0);
-	struct node node = node_of_worker(NODE_LOGKEY, worker->name);
-	if (worker->reg.key_replace)
-		add_delete(plan, multi, node, ANY_VERSION);
-	add_create(plan, multi, node, CREATE_EPHEMERAL, &record);
-	worker->reg.key_busy = true;
-	worker->reg.key_wanted = false;
-}
-
-static void
-logkey_reply(struct worker *worker, const struct zk_reply *reply)
-{
-	const bool changed = worker->reg.key_wanted; /* the token changed while the request was in flight */
-
-	assert(worker->reg.key_busy);
-	worker->reg.key_busy = false;
-	worker->reg.key_wanted = true;
-	if (step_unanswered(reply))
-		return; /* retry; if the first request was applied, the retry replaces its znode */
-	if (reply->rc == RC_NODEEXISTS && !worker->reg.key_replace) {
-		worker->reg.key_replace = true;
-		return;
-	}
-	if (reply_refused(reply, OP_DELETE, NODE_LOGKEY, RC_NONODE)) {
-		worker->reg.key_replace = false;
-		return;
-	}
-	worker->reg.key_wanted = changed;
-	if (reply->rc == RC_OK)
-		renew_confirmed(worker, reply->sent_ms);
-	else if (worker->reg.state == REG_DONE)
-		plan_note(worker->plan, NOTE_WARNING,
-		    "worker %s: cannot publish its output token, so clients cannot read the output of its tasks: "
-		    "%s",
-		    worker->name, rc_word(reply->rc));
-}
-
 /* ---- the worker's record ---- */
 
 /*
@@ -541,7 +482,7 @@ name_reply(struct worker *worker, const struct zk_reply *reply)
 			report_note_mtime(worker, worker->report.reported.wall_ms, reply->stat.mtime_ms,
 			    worker->report.reported.at_ms);
 	}
-	bool changed = reply->rc == RC_OK && reply->stat.version > 0;
+	bool changed = reply->rc == RC_OK && (reply->stat.version > 0 || reply->stat.owner != worker->session);
 	if (step_unanswered(reply)) {
 		worker->reg.name_wanted = true;
 	} else if ((reply->rc == RC_NONODE || changed) && worker->reg.state == REG_DONE && reply->arg == worker->r) {
@@ -585,7 +526,7 @@ register_drive(struct worker *worker)
 			break;
 		}
 		name_drive(worker);
-		logkey_drive(worker);
+		log_tokens_drive(worker);
 		break;
 	default:
 		break;
@@ -612,7 +553,7 @@ register_reply(struct worker *worker, const struct zk_reply *reply)
 		name_reply(worker, reply);
 		break;
 	case TAG_LOGKEY:
-		logkey_reply(worker, reply);
+		log_tokens_reply(worker, reply);
 		break;
 	default: /* TAG_VERIFY */
 		assert(worker->finish.verifying);

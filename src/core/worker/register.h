@@ -44,8 +44,6 @@ struct registration {
 	bool del_holder, del_live;
 	bool queues_sent;            /* the last registration lists the current queues */
 	bool name_wanted, name_busy; /* workers/<w> must be checked and watched; that request is in flight */
-	/* the token for reading task output, logkeys/<w>: must be written; in flight; replaces an old one */
-	bool key_wanted, key_busy, key_replace;
 };
 
 /* The record in workers/<w>, which identifies the process that holds this worker's name. That may be this one. */

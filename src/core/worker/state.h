@@ -6,6 +6,7 @@
  *     worker.c          dispatches events, and runs the other files after each one
  *     drain.c           drains the worker after a stop or an operator's request; deregister.c then removes it
  *     register.c        registers the worker, again after every lost session
+ *     log_tokens.c      publishes the tokens for reading task output
  *     pause.c           resumes or kills paused attempts
  *     recover.c         returns the claims of earlier incarnations
  *     listing.c         lists the assignment znode and compares it with the known claims
@@ -37,6 +38,7 @@
 #include "core/worker/claim.h"
 #include "core/worker/drain.h"
 #include "core/worker/finish.h"
+#include "core/worker/log_tokens.h"
 #include "core/worker/queue_hooks.h"
 #include "core/worker/recover.h"
 #include "core/worker/register.h"
@@ -55,7 +57,7 @@ struct worker {
 	uint32_t r;            /* number of the latest registration, whose znode is live-<r> */
 	/* The worker's record, except for inc, r and at. Its strings are owned. queues is NULL until they are known. */
 	struct rec_worker self;
-	char log_token[LOG_TOKEN_MAX + 1]; /* "" = none */
+	struct log_tokens log_tokens;
 	char keys[KEY_FINGERPRINTS_MAX];
 	int keys_version; /* incremented whenever keys changes */
 	int64_t lost_after_ms;

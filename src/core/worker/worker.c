@@ -48,7 +48,7 @@ init_worker(struct worker *worker, const struct worker_conf *conf)
 	worker->load.load1 = worker->load.cpu_busy = worker->load.run_queue = -1;
 	worker->report.reported.load.load1 = -1;
 	worker->earlier.wanted = true;
-	worker_set_log_token(worker, conf->log_token ? conf->log_token : "");
+	worker->log_tokens.derive = conf->derive_token;
 }
 
 struct worker *
@@ -73,6 +73,7 @@ worker_free(struct worker *worker)
 	free(worker->claims.list);
 	payload_free(worker);
 	queue_hooks_free(worker);
+	free(worker->log_tokens.list);
 	capacity_clear(worker);
 	recover_free(worker);
 	resolved_free(&worker->resolved);
@@ -268,6 +269,8 @@ on_watch(struct worker *worker, const struct core_event *event)
 		worker->reg.name_wanted = true;
 	else if (node->kind == NODE_QUEUE)
 		queue_hooks_invalidate(worker, node->queue);
+	else if (node->kind == NODE_LOGKEYS)
+		log_tokens_publish(worker, node->queue);
 	else if (node->kind == NODE_DRAIN_WORKER) {
 		worker->drain.wanted = true;
 		worker->drain.notified_ms = worker->now_ms;

@@ -7,7 +7,8 @@
  * for these keys. Then the ACL of every znode is changed, parents first. Once a parent is done, no client without a key
  * can create children below it, so a later listing misses nothing. This is repeated until nothing is left to change.
  * Last, the method waits until all workers have replaced their output tokens, the secrets for fetching task output. It
- * may be interrupted at any point, and resumes when it is called again.
+ * may be interrupted at any point, and resumes when it is called again. Adding, revoking or removing a limited key is
+ * the same sweep, except that the root's ACL and the znodes of other queues stay as they are.
  */
 #include "config.h"
 
@@ -21,6 +22,7 @@
 #include "core/util/alloc.h"
 #include "core/util/array.h"
 #include "core/util/rng.h"
+#include "lib/admin/key_change.h"
 #include "lib/admin/single.h"
 #include "lib/api/method.h"
 #include "lib/cluster/queue.h"
@@ -37,19 +39,20 @@
 struct sweep {
 	struct zkq_call *call;
 	struct zkq *handle;
-	struct keys keys;    /* the access keys that are to open the tree */
-	const char *secrets; /* the secrets of those keys, one per line */
-	bool dry_run, rotate;
+	struct key_change change;
+	struct keys before, keys; /* the access keys that opened the tree, and those that are to open it */
+	struct access_key only;   /* the queue of the limited key that changes; no other queue is affected */
+	bool dry_run, rotate, force;
 	bool adopt;      /* the tree was not closed, so the caller vouches for all that it contains */
 	bool final_pass; /* old output tokens are reported as refused */
 	/* Counts of this pass: */
 	int64_t znodes;
-	int64_t strangers; /* foreign znodes; they and their descendants are not changed */
-	int64_t refused;   /* znodes that we may not change, and output tokens that were not replaced */
-	int old_tokens;
-	int64_t changed;  /* ACLs, in all passes */
-	json_t *reported; /* has a member for the path of each finding */
-	char **paths;     /* to be processed; each is allocated */
+	int64_t strangers;  /* foreign znodes; they and their descendants are not changed */
+	int64_t refused;    /* znodes that we may not change, and output tokens that were not replaced */
+	json_t *old_tokens; /* the paths of the output tokens that workers have yet to replace */
+	int64_t changed;    /* ACLs, in all passes */
+	json_t *reported;   /* has a member for the path of each finding */
+	char **paths;       /* to be processed; each is allocated */
 	int count, room;
 	int64_t progress_ms;    /* when the next progress item is due */
 	struct raw_reply reply; /* the reply to the last single request */
@@ -98,21 +101,6 @@ report_contested(struct sweep *sweep)
 
 /* ---- the root's record ---- */
 
-/* Parses lines of the form "digest:NAME:SECRET". Keys beyond KEYS_MAX are an error, unless ignore_more is set. */
-static int
-keys_of(const char *lines, bool ignore_more, struct keys *keys)
-{
-	keys->count = 0;
-	while (*lines && !(ignore_more && keys->count == KEYS_MAX)) {
-		size_t len = strcspn(lines, "\r\n");
-
-		if (len && (keys->count == KEYS_MAX || !acl_key_id(lines, len, keys->ids[keys->count++])))
-			return ZKQ_ECONFIG;
-		lines += len + (lines[len] != '\0');
-	}
-	return keys->count ? ZKQ_OK : ZKQ_ECONFIG;
-}
-
 static int
 read_root(struct sweep *sweep, struct record *record)
 {
@@ -129,22 +117,36 @@ read_root(struct sweep *sweep, struct record *record)
 	return good && record->root.format ? ZKQ_OK : ZKQ_ENOTREE;
 }
 
-static void
-name_keys(const struct sweep *sweep, struct rec_root *root)
+/* Applies the change to a record of the root, and makes the result the goal of the sweep. */
+static int
+apply_change(struct sweep *sweep, struct rec_root *root, const struct znode_stat *stat)
 {
-	root->key_count = sweep->keys.count;
-	for (int i = 0; i < sweep->keys.count; i++)
-		root->keys[i] = sweep->keys.ids[i];
+	const char *problem = key_change_apply(&sweep->change, root, stat, &sweep->call->arena);
+
+	if (problem)
+		return call_fail(sweep->call, ZKQ_ECONFIG, "%s", problem);
+	acl_load_keys(&sweep->keys, root, sweep->handle->auth);
+	return ZKQ_OK;
 }
 
 static bool
-names_keys(const struct sweep *sweep, const struct rec_root *root)
+has_key(const struct keys *keys, const char *id)
 {
-	bool same = root->key_count == sweep->keys.count;
+	for (int i = 0; i < keys->count; i++)
+		if (strcmp(keys->list[i].id, id) == 0)
+			return true;
+	return false;
+}
 
-	for (int i = 0; i < sweep->keys.count && same; i++)
-		same = strcmp(root->keys[i], sweep->keys.ids[i]) == 0;
-	return same;
+/* Returns how many of the keys are also among the others. */
+static int
+count_common(const struct keys *keys, const struct keys *others)
+{
+	int count = 0;
+
+	for (int i = 0; i < keys->count; i++)
+		count += has_key(others, keys->list[i].id);
+	return count;
 }
 
 /*
@@ -160,9 +162,8 @@ write_root(struct sweep *sweep, bool closing)
 		struct record record;
 		int error = read_root(sweep, &record);
 
-		if (error != ZKQ_OK)
+		if (error != ZKQ_OK || (error = apply_change(sweep, &record.root, &sweep->reply.stat)) != ZKQ_OK)
 			return error;
-		name_keys(sweep, &record.root);
 		record.root.closing = closing;
 		op.version = sweep->reply.stat.version;
 		op.data = record_encode(&sweep->call->arena, &record, &op.len);
@@ -174,32 +175,16 @@ write_root(struct sweep *sweep, bool closing)
 	return ZKQ_EBUSY;
 }
 
-static bool
-has_key(const struct keys *keys, const char *id)
-{
-	for (int i = 0; i < keys->count; i++)
-		if (strcmp(keys->ids[i], id) == 0)
-			return true;
-	return false;
-}
-
-/*
- * Fails if the caller lacks the newest key of the tree, which the root names first, and would revoke it by mistake.
- * Otherwise sets *keeps_all to whether all keys of the tree stay valid.
- */
+/* Fails if the caller lacks the newest admin key of the tree, and would revoke it by mistake. */
 static int
-compare_keys(struct sweep *sweep, bool *keeps_all)
+compare_keys(struct sweep *sweep)
 {
-	struct record record;
-	const int error = read_root(sweep, &record);
-	int kept = 0;
+	const struct keys *before = &sweep->before;
+	bool known = false;
 
-	if (error != ZKQ_OK)
-		return error;
-	for (int i = 0; i < record.root.key_count; i++)
-		kept += has_key(&sweep->keys, record.root.keys[i]);
-	*keeps_all = kept > 0 && kept == record.root.key_count;
-	if (kept == 0 || has_key(&sweep->keys, record.root.keys[0]))
+	for (int i = 0; i < before->count; i++)
+		known |= before->list[i].role == ROLE_ADMIN && acl_find_key(sweep->change.admin, before->list[i].id);
+	if (!known || acl_find_key(sweep->change.admin, before->list[0].id))
 		return ZKQ_OK;
 	put_string(sweep->call->error, "hint",
 	    "copy the current key file to this machine, or use --force to revoke that key");
@@ -208,13 +193,14 @@ compare_keys(struct sweep *sweep, bool *keeps_all)
 
 /* ---- the root's ACL ---- */
 
-/* Builds the ACL for a kind of znode. stat is that of the znode if it is to be sealed, and otherwise NULL. */
+/* Builds the ACL for a znode. stat is that of the znode if it is to be sealed, and otherwise NULL. */
 static void
-make_acl(const struct sweep *sweep, enum node_kind kind, const struct znode_stat *stat, struct sealed_acl *acl)
+make_acl(const struct sweep *sweep, enum node_kind kind, const char *queue, const struct znode_stat *stat,
+    struct sealed_acl *acl)
 {
-	acl->count = acl_for(kind, &sweep->keys, true, acl->entries);
+	acl->count = acl_for(kind, queue, &sweep->keys, true, acl->entries);
 	if (stat)
-		trust_seal(acl, sweep->secrets, stat);
+		trust_seal(acl, sweep->change.admin, stat);
 }
 
 static int
@@ -237,32 +223,73 @@ seal_root(struct sweep *sweep)
 	struct sealed_acl acl;
 	int error = send_to_root(sweep, REQ_EXISTS, NULL);
 
-	make_acl(sweep, NODE_ROOT, &sweep->reply.stat, &acl);
+	make_acl(sweep, NODE_ROOT, "", &sweep->reply.stat, &acl);
 	return error == ZKQ_OK ? send_to_root(sweep, REQ_SET_ACL, &acl) : error;
+}
+
+/* Sets the goal of the sweep to the admin keys of the change alone. */
+static int
+load_admin_keys(struct sweep *sweep)
+{
+	return apply_change(sweep, &(struct rec_root){ 0 }, &(struct znode_stat){ 0 });
 }
 
 int
 keys_seal_root(struct zkq_call *call)
 {
-	struct sweep sweep = { .call = call, .handle = call->handle, .secrets = call->handle->auth };
-	const int error = keys_of(sweep.secrets, true, &sweep.keys);
+	struct sweep sweep = { .call = call, .handle = call->handle };
+	char *end;
 
-	return error == ZKQ_OK ? seal_root(&sweep) : error;
+	key_change_split(&sweep.change, call->handle->auth, &call->arena);
+	sweep.change.admin = end = arena_string(&call->arena, sweep.change.admin);
+	for (int i = 0; i < KEYS_MAX && *end; i++)
+		end = strchr(end, '\n') + 1;
+	*end = '\0';
+	int error = load_admin_keys(&sweep);
+	if (error == ZKQ_OK)
+		error = seal_root(&sweep);
+	acl_free_keys(&sweep.keys);
+	return error;
 }
 
+/* Reads the root, and determines the keys that the tree has and is to have. */
 static int
-close_root(struct sweep *sweep)
+examine_root(struct sweep *sweep)
 {
+	const struct node root = node_plain(NODE_ROOT);
 	struct record record;
 	int error = read_root(sweep, &record);
 
 	if (error != ZKQ_OK || (error = send_to_root(sweep, REQ_ACL, NULL)) != ZKQ_OK)
 		return error;
+	acl_load_keys(&sweep->before, &record.root, sweep->handle->auth);
+	if (acl_is_limited(&sweep->before)) {
+		error_put_missing_key(sweep->handle, sweep->call->error, "admin");
+		return ZKQ_ENOAUTH;
+	}
 	const bool closed = trust_is_sealed(NULL, sweep->handle->auth, &sweep->reply) &&
-	    !trust_admits_others(&sweep->keys, sweep->handle->auth, &sweep->reply);
+	    !trust_admits_others(&root, PERM_CHANGE, &sweep->keys, sweep->handle->auth, &sweep->reply);
+	if (sweep->change.name && (!closed || record.root.closing || !record.root.key_count)) {
+		put_string(sweep->call->error, "code", "NoKey");
+		return call_fail(sweep->call, ZKQ_EINVAL,
+		    "the tree at %s is not protected by an admin key; run 'zkq admin secure' first",
+		    sweep->handle->relative_root);
+	}
 	sweep->adopt = record.root.closing || (!closed && !sweep->rotate);
+	/* Limited keys are trusted only if they were added by an admin key that remains. */
+	sweep->change.replace_limited = sweep->adopt || (!sweep->rotate && !count_common(&sweep->keys, &sweep->before));
+	return apply_change(sweep, &record.root, &sweep->reply.stat);
+}
+
+static int
+close_root(struct sweep *sweep)
+{
+	int error;
+
 	if (sweep->dry_run)
 		return ZKQ_OK;
+	if (sweep->change.name)
+		return write_root(sweep, false);
 	/*
 	 * Mark the root record as "closing" before sealing it, or the tree would count as closed before all ACLs are
 	 * set. Other clients can still undo this first write.
@@ -310,7 +337,8 @@ make_tree(struct sweep *sweep)
 	rng_seed(&rng, seed);
 	rng_token(&rng, cluster, TOKEN_LEN);
 	record.root.cluster = cluster;
-	name_keys(sweep, &record.root);
+	key_change_apply(&sweep->change, &record.root, &(struct znode_stat){ 0 }, &sweep->call->arena);
+	sweep->change.replace_limited = true; /* their seals can only be computed once the root exists */
 	for (int i = 0; i < TREE_PARTS; i++) {
 		struct node node = tree_part(i);
 		char path[PATH_BUFFER];
@@ -378,16 +406,17 @@ has_acl(const struct sealed_acl *want, const struct raw_reply *reply)
  * change only gets the restricted ACL at first. If its data is still unchanged in the next pass, it is sealed then.
  */
 static bool
-deserves_seal(const struct sweep *sweep, enum node_kind kind, const struct raw_reply *reply)
+deserves_seal(const struct sweep *sweep, const struct node *node, const struct raw_reply *reply)
 {
+	const enum node_kind kind = node->kind;
 	const char *auth = sweep->handle->auth;
 	const bool record = trust_is_user_record(kind);
 
 	if (!trust_is_guarded(kind))
-		return kind == NODE_ROOT;
+		return kind == NODE_ROOT || kind == NODE_ASSIGNMENT;
 	if (sweep->adopt || (!record && !sweep->rotate))
 		return true;
-	return !trust_admits_others(&sweep->keys, auth, reply) &&
+	return !trust_admits_others(node, PERM_CHANGE, &sweep->keys, auth, reply) &&
 	    (reply->stat.acl_version == 0 || trust_is_sealed(NULL, auth, reply) ||
 		(record && reply->stat.version == 0));
 }
@@ -407,6 +436,53 @@ list_children(struct sweep *sweep, const char *path, bool has_children)
 		call_send(sweep->call, &(struct raw_request){ .kind = REQ_LIST, .path = path }, on_reply, sweep, 0);
 }
 
+/*
+ * Returns the queue to which the worker of an assignment znode is limited, "" for none, or NULL if the znode may be a
+ * forgery by the holder of such a key.
+ */
+static const char *
+find_worker_queue(const struct sweep *sweep, const struct raw_reply *reply)
+{
+	const char *queue = trust_worker_queue(&sweep->before, sweep->handle->auth, reply);
+
+	if (queue || (queue = trust_worker_queue(&sweep->keys, sweep->handle->auth, reply)))
+		return queue;
+	return sweep->adopt || sweep->force || !acl_has_queue_workers(&sweep->before) ? "" : NULL;
+}
+
+/* Recreates a schedule with the same data; see is_forgeable() in zk/trust.c. arg is the mzxid that was examined. */
+static void
+on_schedule(void *context, uint64_t arg, const struct raw_request *request, const struct raw_reply *reply,
+    bool repeated)
+{
+	struct sweep *sweep = context;
+	char *parent = arena_string(&sweep->call->arena, request->path);
+	struct raw_op ops[] = { { .kind = OP_DELETE, .path = request->path, .version = reply->stat.version },
+		{ .kind = OP_CREATE,
+		    .path = request->path,
+		    .data = reply->data,
+		    .len = reply->len,
+		    .acl = NODE_SCHEDULE },
+		{ .kind = OP_SET, .path = parent, .version = ANY_VERSION } };
+
+	*strrchr(parent, '/') = '\0';
+	if (reply->rc == RC_OK && reply->stat.mzxid == (int64_t)arg)
+		call_send(sweep->call, &(struct raw_request){ .kind = REQ_MULTI, .ops = ops, .op_count = 3 }, on_reply,
+		    sweep, 0);
+}
+
+/* Returns whether a schedule must be recreated, so that the limited keys of its queue can trust it. */
+static bool
+needs_recreation(const struct sweep *sweep, const struct node *node, const struct raw_reply *reply)
+{
+	if (node->kind != NODE_SCHEDULE || reply->stat.version == 0 || reply->stat.children > 0)
+		return false;
+	for (int i = 0; i < sweep->keys.count; i++)
+		if (sweep->keys.list[i].role != ROLE_ADMIN && acl_rights(&sweep->keys.list[i], node->kind, node->queue))
+			return true;
+	return false;
+}
+
 static void
 take_acl(struct sweep *sweep, const char *path, const struct raw_reply *reply)
 {
@@ -420,10 +496,19 @@ take_acl(struct sweep *sweep, const char *path, const struct raw_reply *reply)
 		report_znode(sweep, "ForeignZnode", path, "does not belong to zkq; left unchanged");
 		return;
 	}
-	make_acl(sweep, node.kind, NULL, &acl);
+	if (node.kind == NODE_QUEUE && sweep->only.queue[0] && strcmp(node.queue, sweep->only.queue) != 0)
+		return;
+	const char *queue = node.kind == NODE_ASSIGNMENT ? find_worker_queue(sweep, reply) : node.queue;
+	if (!queue) {
+		sweep->refused++;
+		report_znode(sweep, "NotClosed", path,
+		    "its ACL does not show which key created it: delete it, or use --force if it is a worker's");
+		return;
+	}
+	make_acl(sweep, node.kind, queue, NULL, &acl);
 	const bool created_closed = reply->stat.acl_version == 0 && has_acl(&acl, reply);
 	if (node.kind == NODE_LOGKEY && !created_closed) { /* clients without a key may have read this output token */
-		sweep->old_tokens++;
+		add_string(sweep->old_tokens, path);
 		/*
 		 * The worker is replacing this znode. A change of its ACL might reach the new one, which would then
 		 * look like an old one permanently.
@@ -435,9 +520,14 @@ take_acl(struct sweep *sweep, const char *path, const struct raw_reply *reply)
 			report_znode(sweep, "OldOutputToken", path,
 			    "this worker still accepts its old output token: restart it");
 	}
-	if ((!created_closed || node.kind == NODE_ROOT) && deserves_seal(sweep, node.kind, reply))
-		make_acl(sweep, node.kind, &reply->stat, &acl);
-	if (has_acl(&acl, reply)) {
+	const bool seal = (!created_closed || node.kind == NODE_ROOT) && deserves_seal(sweep, &node, reply);
+	if (seal)
+		make_acl(sweep, node.kind, queue, &reply->stat, &acl);
+	if (seal && !sweep->dry_run && needs_recreation(sweep, &node, reply)) {
+		sweep->changed++; /* the next pass verifies it */
+		call_send(sweep->call, &(struct raw_request){ .kind = REQ_GET, .path = path }, on_schedule, sweep,
+		    (uint64_t)reply->stat.mzxid);
+	} else if (has_acl(&acl, reply) || (node.kind == NODE_ROOT && sweep->change.name)) {
 		list_children(sweep, path, has_children);
 	} else if (sweep->dry_run) {
 		sweep->changed++;
@@ -463,9 +553,9 @@ handle_ancestor(struct sweep *sweep, const char *path, const struct raw_reply *r
 	bool ours = reply->rc == RC_OK;
 	struct sealed_acl acl;
 
-	make_acl(sweep, NODE_QUEUES, NULL, &acl);
+	make_acl(sweep, NODE_FOREIGN, "", NULL, &acl);
 	for (int i = 0; ours && i < reply->acl_count; i++)
-		ours = acl_keys_contain(sweep->handle->auth, reply->acl[i].id);
+		ours = acl_find_key(sweep->handle->auth, reply->acl[i].id);
 	if (!ours || has_acl(&acl, reply))
 		return;
 	if (sweep->dry_run)
@@ -479,7 +569,7 @@ on_reply(void *context, uint64_t arg, const struct raw_request *request, const s
 {
 	struct sweep *sweep = context;
 
-	if (reply->rc == RC_NONODE)
+	if (reply->rc == RC_NONODE || request->kind == REQ_MULTI)
 		return; /* the znode has been deleted or moved meanwhile */
 	if (request->kind == REQ_ACL && is_above(sweep, request->path)) {
 		handle_ancestor(sweep, request->path, reply);
@@ -519,7 +609,7 @@ process_paths(struct sweep *sweep)
 	struct zkq_call *call = sweep->call;
 	int error = ZKQ_OK, next = 0;
 
-	sweep->old_tokens = 0;
+	json_array_clear(sweep->old_tokens);
 	while (error == ZKQ_OK && next < sweep->count) {
 		char *path = sweep->paths[next++];
 
@@ -570,11 +660,12 @@ wait_for_tokens(struct sweep *sweep)
 		      strangers = sweep->strangers;
 	int error = ZKQ_OK;
 
-	while (error == ZKQ_OK && sweep->old_tokens && !sweep->final_pass) {
+	while (error == ZKQ_OK && json_array_size(sweep->old_tokens) && !sweep->final_pass) {
 		if ((error = pause_until(sweep->call, link_now_ms() + POLL_MS)) != ZKQ_OK)
 			return error;
 		sweep->final_pass = link_now_ms() >= deadline_ms;
-		add_path(sweep, xasprintf("%s/logkeys", sweep->handle->root));
+		for (size_t i = 0; i < json_array_size(sweep->old_tokens); i++)
+			add_path(sweep, xstrdup(json_string_value(json_array_get(sweep->old_tokens, i))));
 		error = process_paths(sweep);
 		sweep->znodes = znodes;
 		sweep->strangers = strangers;
@@ -588,10 +679,13 @@ finish_sweep(struct sweep *sweep)
 	struct record record;
 	int error = read_root(sweep, &record);
 
-	if (error == ZKQ_OK && !names_keys(sweep, &record.root))
+	if (error != ZKQ_OK)
+		return error;
+	acl_load_keys(&sweep->before, &record.root, "");
+	if (sweep->before.count != sweep->keys.count || count_common(&sweep->before, &sweep->keys) != sweep->keys.count)
 		return ZKQ_EBUSY;
-	if (error == ZKQ_OK && record.root.closing)
-		error = write_root(sweep, false);
+	/* This write also makes clients drop what they have cached under the old ACLs. */
+	error = write_root(sweep, false);
 	return error == ZKQ_OK ? wait_for_tokens(sweep) : error;
 }
 
@@ -644,7 +738,7 @@ presents_key(const json_t *daemon, const struct keys *keys)
 	char mark[MARK_SIZE];
 
 	for (int i = 0; i < keys->count; i++) {
-		acl_key_fingerprint(keys->ids[i], mark, sizeof mark);
+		acl_key_fingerprint(keys->list[i].id, mark, sizeof mark);
 		/*
 		 * Daemons separate key fingerprints by spaces, so only the last word of a name with spaces is compared.
 		 */
@@ -658,9 +752,21 @@ presents_key(const json_t *daemon, const struct keys *keys)
 
 /* The numbers of connected daemons that do and do not present one of a set of keys. */
 struct census {
+	const char *name; /* if set, daemons that have no key with this name are not counted */
 	int with, without;
 	char names[400]; /* the daemons without a key, e.g. "dispatcher d1, worker w1"; may be truncated */
 };
+
+static bool
+presents_name(const json_t *daemon, const char *name)
+{
+	const json_t *marks = json_object_get(daemon, "keys");
+
+	for (size_t i = 0; i < json_array_size(marks); i++)
+		if (acl_same_name(json_string_value(json_array_get(marks, i)), name))
+			return true;
+	return false;
+}
 
 static void
 count_daemons(struct census *census, const char *kind, const json_t *daemons, const struct keys *keys)
@@ -673,16 +779,16 @@ count_daemons(struct census *census, const char *kind, const json_t *daemons, co
 			continue;
 		if (presents_key(daemon, keys))
 			census->with++;
-		else
+		else if (!census->name || presents_name(daemon, census->name))
 			snprintf(census->names + used, sizeof census->names - used, "%s%s %s",
 			    census->without++ ? ", " : "", kind, get_string(daemon, "name"));
 	}
 }
 
 static struct census
-take_census(const struct daemons *daemons, const struct keys *keys)
+take_census(const struct daemons *daemons, const struct keys *keys, const char *name)
 {
-	struct census census = { 0 };
+	struct census census = { .name = name };
 
 	count_daemons(&census, "dispatcher", daemons->dispatchers, keys);
 	count_daemons(&census, "worker", daemons->workers, keys);
@@ -699,7 +805,7 @@ check_daemons(struct sweep *sweep, bool wait)
 	for (bool first = true;; first = false) {
 		struct daemons daemons;
 		int error = read_daemons(call, &daemons);
-		const struct census census = take_census(&daemons, &sweep->keys);
+		const struct census census = take_census(&daemons, &sweep->keys, sweep->change.name);
 
 		free_daemons(&daemons);
 		if (error != ZKQ_OK || !census.without)
@@ -758,35 +864,67 @@ requested_keys(struct zkq_call *call)
 	return get_string(call->request, "keys_base64") ? "" : call->handle->auth;
 }
 
+/* Fills in the change from the request, and checks that this client does not lock itself out. */
+static int
+read_change(struct sweep *sweep, const json_t *request)
+{
+	struct zkq_call *call = sweep->call;
+	struct key_change *change = &sweep->change, own;
+	const char *name = has_string(request, "name", "admin") ? NULL : get_string(request, "name");
+
+	key_change_split(change, requested_keys(call), &call->arena);
+	if (name) {
+		key_change_split(&own, call->handle->auth, &call->arena);
+		change->name = name;
+		change->admin = own.admin;
+		change->limited =
+		    has_string(request, "mode", "rotate") && get_string(request, "keys") ? change->limited : "";
+		change->keep = has_string(request, "mode", "rotate") ? KEYS_MAX : has_string(request, "mode", "revoke");
+		acl_parse_name(name, &sweep->only);
+		return sweep->rotate ? ZKQ_OK
+				     : call_fail(call, ZKQ_EREQUEST, "'name' needs the mode rotate, revoke or remove");
+	}
+	if (has_string(request, "mode", "remove"))
+		return call_fail(call, ZKQ_EREQUEST, "the admin key cannot be removed, only replaced");
+	if (!*change->admin && *change->limited)
+		return call_fail(call, ZKQ_ENOAUTH, "not allowed: this needs the access key 'admin'");
+	const int error = load_admin_keys(sweep);
+	bool presented = false;
+	for (int i = 0; i < sweep->keys.count; i++)
+		presented |= sweep->keys.list[i].ours;
+	if (error != ZKQ_OK || presented)
+		return error;
+	return call_fail(call, ZKQ_ECONFIG,
+	    "nothing was changed: this client authenticates with none of the new access keys");
+}
+
 static int
 secure_tree(struct zkq_call *call, const json_t *request)
 {
-	const bool create = has_string(request, "mode", "create"), revoke = has_string(request, "mode", "revoke");
+	const bool create = has_string(request, "mode", "create"), wait = has_string(request, "mode", "revoke");
+	const bool revoke = wait || has_string(request, "mode", "remove");
 	struct sweep sweep = { .call = call,
 		.handle = call->handle,
-		.secrets = requested_keys(call),
 		.dry_run = get_bool(request, "dry_run"),
+		.force = get_bool(request, "force"),
 		.rotate = revoke || has_string(request, "mode", "rotate") };
-	bool presented = false, keeps_all = false;
 
 	if (create && sweep.dry_run)
 		return call_fail(call, ZKQ_EREQUEST, "'dry_run' cannot be combined with the mode 'create'");
-	if (keys_of(sweep.secrets, false, &sweep.keys) != ZKQ_OK)
-		return call_fail(call, ZKQ_ECONFIG, "a tree needs 1 to %d access keys of the form digest:NAME:SECRET",
-		    KEYS_MAX);
-	for (int i = 0; i < sweep.keys.count; i++)
-		presented |= acl_keys_contain(call->handle->auth, sweep.keys.ids[i]);
-	if (!presented)
-		return call_fail(call, ZKQ_ECONFIG,
-		    "nothing was changed: this client authenticates with none of the new access keys");
+	const bool careful = !create && !sweep.dry_run && !sweep.force;
+	int error = read_change(&sweep, request);
 	sweep.reported = json_object();
-	const bool careful = !create && !sweep.dry_run && !get_bool(request, "force");
-	int error = call_accept_any_tree(call);
+	sweep.old_tokens = json_array();
+	if (error == ZKQ_OK && !sweep.change.name)
+		error = call_accept_any_tree(call);
+	if (error == ZKQ_OK && !create)
+		error = examine_root(&sweep);
 	if (error == ZKQ_OK && careful)
-		error = compare_keys(&sweep, &keeps_all);
+		error = compare_keys(&sweep);
 	/* Adding a key cannot lock any daemon out. */
+	const bool keeps_all = sweep.before.count && count_common(&sweep.before, &sweep.keys) == sweep.before.count;
 	if (error == ZKQ_OK && careful && !(keeps_all && has_string(request, "mode", "rotate")))
-		error = check_daemons(&sweep, revoke);
+		error = check_daemons(&sweep, wait);
 	if (error == ZKQ_OK)
 		error = run_sweep(&sweep, create, revoke);
 	call_restore_tree_check(call);
@@ -796,32 +934,52 @@ secure_tree(struct zkq_call *call, const json_t *request)
 	put_int(call->reply, "strangers", sweep.strangers);
 	put_int(call->reply, "refused", sweep.refused);
 	json_decref(sweep.reported);
+	json_decref(sweep.old_tokens);
+	acl_free_keys(&sweep.before);
+	acl_free_keys(&sweep.keys);
 	free(sweep.paths);
 	return error == ZKQ_OK && revoke && !sweep.refused ? report_lost_workers(call) : error;
 }
 
+const char *
+keys_describe_rights(const struct access_key *key, struct arena *arena)
+{
+	const char *queues = key->queue[0] ? arena_printf(arena, "queue %s", key->queue) : "all queues";
+
+	if (key->role == ROLE_ADMIN)
+		return "may do everything";
+	if (key->role == ROLE_WORKER)
+		return arena_printf(arena, "may take the tasks of %s, and write their results", queues);
+	return arena_printf(arena, "may %s the tasks of %s",
+	    key->role == ROLE_TEAM ? "submit, control and read" : "read", queues);
+}
+
 /* Returns a new item that describes one key. daemons may be NULL. */
 static json_t *
-describe_key(struct zkq_call *call, const char *id, const struct daemons *daemons)
+describe_key(struct zkq_call *call, struct access_key *key, const struct daemons *daemons)
 {
-	const char *secrets = requested_keys(call);
-	const char *first = arena_copy(&call->arena, secrets, strcspn(secrets, "\r\n"));
-	struct keys keys = { .count = 1 };
+	static const char *const roles[] = { "worker", "queue", "read", "admin" };
+	const char *secrets = requested_keys(call), *found = acl_find_key(secrets, key->id);
+	const char *name = key->role == ROLE_ADMIN ? "admin" : key->id;
 	char mark[MARK_SIZE];
 	json_t *item = json_object();
 
-	acl_key_fingerprint(id, mark, sizeof mark);
+	acl_key_fingerprint(key->id, mark, sizeof mark);
 	put_format(item, "key", "%s", mark);
-	put_bool(item, "known", acl_keys_contain(secrets, id));
+	put_format(item, "name", "%.*s", (int)strcspn(name, ":"), name);
+	put_string(item, "role", roles[key->role]);
+	put_string_or_null(item, "queue", key->queue[0] ? key->queue : NULL);
+	put_string(item, "rights", keys_describe_rights(key, &call->arena));
+	put_bool(item, "known", found != NULL);
 	if (daemons) {
-		snprintf(keys.ids[0], sizeof keys.ids[0], "%s", id);
-		const struct census census = take_census(daemons, &keys);
+		const struct census census = take_census(daemons, &(struct keys){ .count = 1, .list = key }, key->id);
+
 		put_int(item, "shown", census.with);
 		put_int(item, "not_shown", census.without);
 		put_format(item, "not_shown_by", "%s", census.names);
 	}
-	put_bool(item, "first", acl_keys_contain(first, id));
-	put_bool(item, "presented", acl_keys_contain(call->handle->auth, id));
+	put_bool(item, "first", found == secrets);
+	put_bool(item, "presented", key->ours);
 	return item;
 }
 
@@ -829,22 +987,41 @@ static int
 list_keys(struct zkq_call *call, const json_t *request)
 {
 	struct sweep sweep = { .call = call, .handle = call->handle };
+	const char *name = get_string(request, "name");
 	struct daemons daemons = { 0 };
 	struct record record;
 	int error = read_root(&sweep, &record);
 
-	if (error == ZKQ_OK && record.root.key_count && get_bool(request, "daemons"))
+	if (error == ZKQ_OK)
+		acl_load_keys(&sweep.keys, &record.root, call->handle->auth);
+	if (sweep.keys.count && get_bool(request, "daemons"))
 		error = read_daemons(call, &daemons);
-	for (int i = 0; error == ZKQ_OK && i < record.root.key_count; i++)
-		call_emit(call, describe_key(call, record.root.keys[i], daemons.workers ? &daemons : NULL));
+	for (int i = 0; error == ZKQ_OK && i < sweep.keys.count; i++) {
+		struct access_key *key = &sweep.keys.list[i];
+
+		if (!name || acl_same_name(name, key->role == ROLE_ADMIN ? "admin" : key->id))
+			call_emit(call, describe_key(call, key, daemons.workers ? &daemons : NULL));
+	}
 	free_daemons(&daemons);
+	acl_free_keys(&sweep.keys);
 	return error;
+}
+
+static const char *
+check_key_name(const char *name)
+{
+	struct access_key key;
+
+	return strcmp(name, "admin") == 0 || (!strchr(name, ':') && acl_parse_name(name, &key))
+	    ? NULL
+	    : "admin, worker, read, QUEUE, QUEUE.read or QUEUE.worker";
 }
 
 const struct method method_admin_keys = {
 	.name = "admin.keys",
 	.params =
 	    (const struct param[]){
+		{ "name", PARAM_STRING, .check = check_key_name },
 		{ .name = "keys", .type = PARAM_STRING },
 		{ .name = "keys_base64", .type = PARAM_STRING },
 		{ .name = "daemons", .type = PARAM_BOOLEAN },
@@ -860,7 +1037,8 @@ const struct method method_admin_secure = {
 	.name = "admin.secure",
 	.params =
 	    (const struct param[]){
-		{ "mode", PARAM_STRING, .words = "close create rotate revoke" },
+		{ "mode", PARAM_STRING, .words = "close create rotate revoke remove" },
+		{ "name", PARAM_STRING, .check = check_key_name },
 		{ .name = "keys", .type = PARAM_STRING },
 		{ .name = "keys_base64", .type = PARAM_STRING },
 		{ .name = "dry_run", .type = PARAM_BOOLEAN },

@@ -11,6 +11,7 @@
 
 #include "core/util/array.h"
 #include "lib/admin/single.h"
+#include "lib/handle/connect.h"
 #include "lib/handle/error.h"
 
 #define READS_MAX 400       /* the maximum number of outstanding reads */
@@ -163,7 +164,7 @@ on_reply(void *context, uint64_t arg, const struct raw_request *request, const s
 			tree->asked[at].acl_count = reply->acl_count;
 			if (tree->asked[at].known)
 				tree->asked[at].trust =
-				    zk_trust_znode(link_zk(tree->handle->link), tree->asked[at].node.kind, reply);
+				    zk_trust_znode(link_zk(tree->handle->link), &tree->asked[at].node, reply);
 		}
 		break;
 	case REQ_LIST: {
@@ -267,6 +268,10 @@ tree_read(struct tree *tree, struct zkq_call *call, bool want_acl)
 			error = visit_queues(tree, parts[tree->wave]);
 		if (error == ZKQ_OK)
 			error = run_wave(tree);
+		if (error == ZKQ_OK && call_is_limited(call)) {
+			error_put_missing_key(call->handle, call->error, "admin");
+			return ZKQ_ENOAUTH;
+		}
 	}
 	return end_reading(tree, error);
 }

@@ -10,6 +10,7 @@
 #include "base/conf.h"
 #include "core/util/alloc.h"
 #include "lib/api/method.h"
+#include "lib/handle/cache.h"
 #include "lib/handle/connect.h"
 
 /* 15 digits print a rounded decimal such as 0.1 as it was written. */
@@ -29,7 +30,8 @@ consider_queues(void *context, const struct zk_reply *reply)
 			nearest_consider(context, reply->children[i].queue);
 }
 
-static void
+/* Returns the error to report: a queue also seems to be missing if the handle has no access key for it. */
+static int
 explain_missing_queue(struct zkq_call *call)
 {
 	const char *queue = get_string(call->request, "queue");
@@ -38,18 +40,20 @@ explain_missing_queue(struct zkq_call *call)
 	call_set_timeout(call, HINT_TIMEOUT_MS);
 	plan_list(&call->plan, 0, 0, node_plain(NODE_QUEUES), false);
 	call_read(call, consider_queues, &nearest);
-	call_fail(call, ZKQ_ENOQUEUE, "%s: no such queue", nearest.wanted);
+	if (strcmp(nearest.name, nearest.wanted) == 0 && !call_sees_queue(call, nearest.wanted)) {
+		error_put_missing_key(call->handle, call->error, nearest.wanted);
+		return call_fail(call, ZKQ_ENOAUTH, "%s: not allowed", nearest.wanted);
+	}
 	if (nearest.name[0])
 		put_format(call->error, "hint", "did you mean '%s'?", nearest.name);
 	else
 		put_string(call->error, "hint", "see 'zkq queue list'");
+	return call_fail(call, ZKQ_ENOQUEUE, "%s: no such queue", nearest.wanted);
 }
 
 static void
 make_error_reply(struct zkq_call *call, int error)
 {
-	if (error == ZKQ_ENOQUEUE && !get_string(call->error, "message"))
-		explain_missing_queue(call);
 	json_t *object = error_object(call->handle, error);
 	put_bool(object, "retry_safe", error_is_retry_safe(error) || call->reads);
 	json_object_update(object, call->error);
@@ -65,6 +69,7 @@ use_cache(struct zkq_call *call)
 
 	if (handle->unpaced_until_ms == NEVER)
 		handle->unpaced_until_ms = link_now_ms() + UNPACED_MS;
+	cache_probe(handle);
 	call->cached = true;
 	call->paced = link_now_ms() >= handle->unpaced_until_ms;
 }
@@ -105,10 +110,12 @@ run_method(struct zkq_call *call)
 static int
 run_call(struct zkq_call *call)
 {
-	const int error = call->method ? call_outcome(call, run_method(call)) : ZKQ_EREQUEST;
+	int error = call->method ? call_outcome(call, run_method(call)) : ZKQ_EREQUEST;
 
 	call_discard(call);
 	call_restore_tree_check(call);
+	if (error == ZKQ_ENOQUEUE && !get_string(call->error, "message"))
+		error = explain_missing_queue(call);
 	if (error != ZKQ_OK)
 		make_error_reply(call, error);
 	/* After an error, the items show what was done before it. */

@@ -18,6 +18,7 @@
 #include "core/tree/waiting.h"
 #include "core/util/alloc.h"
 #include "lib/api/method.h"
+#include "lib/handle/connect.h"
 
 struct queue_summary {
 	const struct queue *queue;
@@ -224,6 +225,8 @@ describe_queues(struct zkq_call *call, const struct tree_snapshot *snapshot, boo
 	for (const struct queue *queue = tree->queues; queue; queue = queue->hh.next) {
 		const struct snapshot_queue *record;
 
+		if (!call_sees_queue(call, queue->name))
+			continue;
 		HASH_FIND_STR(snapshot->queues, queue->name, record);
 		if (!record && unreadable_part(tree, queue))
 			record = &unreadable;

@@ -8,7 +8,7 @@
 
 #include "lib/doctor/finding.h"
 
-#define ZNODES(znodes) TEXT("path", (znodes).path), NUMBER("count", (znodes).count)
+#define ZNODES(znodes) TEXT("path", (znodes).path), NUMBER("count", (znodes).count), TEXT("more", (znodes).more)
 /* A template fragment for a row of describe_access(). */
 #define ON_WORKERS "on <worker {worker}><{count} workers>"
 /* clang-format off */
@@ -76,6 +76,9 @@ check_access(const struct checker *checker)
 {
 	json_t *rows = describe_access(checker->facts);
 
+	EACH_ITEM (key, checker->facts->keys)
+		REPORT(checker, LEVEL_OK, "AccessKey", "key {name}",
+		    get_bool(key, "yours") ? "{rights}; you have it" : "{rights}", NULL, key);
 	EACH_ITEM (row, rows) {
 		const char *user = get_string(row, "user");
 		const char *text = user && *user ? "its tasks run as {user} " ON_WORKERS
@@ -130,12 +133,16 @@ check_trust(const struct checker *checker)
 	if (facts->untrusted.count)
 		REPORT(checker, LEVEL_ERROR, "UntrustedZnodes", "{path}",
 		    "a client without the access key can change it, or may have done so ({count} such "
-		    "{count|znode|znodes})",
+		    "{count|znode|znodes})<; also {more}>",
 		    "zkq admin fsck lists each of them with its remedy", .values = { ZNODES(facts->untrusted) });
+	if (facts->exposed.count)
+		REPORT(checker, LEVEL_WARNING, "ReadableZnodes", "{path}",
+		    "a client without a key for it can read it ({count} such {count|znode|znodes})<; also {more}>",
+		    "run zkq admin secure", .values = { ZNODES(facts->exposed) });
 	if (facts->open_schedules.count)
 		REPORT(checker, LEVEL_WARNING, "OpenSchedules", "{path}",
 		    "a client without the access key can change this schedule, which then stops ({count} such "
-		    "{count|schedule|schedules})",
+		    "{count|schedule|schedules})<; also {more}>",
 		    "if it is yours, replace it with zkq cron set; otherwise zkq cron remove",
 		    .values = { ZNODES(facts->open_schedules) });
 	if (facts->open_path)
@@ -145,16 +152,46 @@ check_trust(const struct checker *checker)
 		    .values = { TEXT("path", facts->open_path) });
 }
 
-/* Counts the running daemons that do not have the newest access key, and names the first one. */
+static bool
+has_newest_key(const struct facts *facts, const json_t *daemon)
+{
+	const json_t *presented = json_object_get(daemon, "keys");
+
+	EACH_ITEM (key, facts->keys)
+		if (contains_string(presented, get_string(key, "key")))
+			return true;
+	return contains_string(presented, facts->key);
+}
+
+/* Counts the running daemons that do not have the newest access key of any name, and names the first one. */
 static void
 count_keyless(const struct checker *checker, json_t *daemons, const char *kind, int *count, const char **first)
 {
 	const char *key = checker->facts->key;
 
 	EACH_ITEM (daemon, daemons)
-		if (key && !has_string(daemon, "state", "lost") &&
-		    !contains_string(json_object_get(daemon, "keys"), key) && ++*count == 1)
+		if (key && !has_string(daemon, "state", "lost") && !has_newest_key(checker->facts, daemon) &&
+		    ++*count == 1)
 			*first = arena_printf(checker->arena, "%s %s", kind, get_string(daemon, "name"));
+}
+
+/* Reports workers that use the admin key, unless it is the only key of the tree, as in zkq dev. */
+static void
+check_worker_keys(const struct checker *checker)
+{
+	const struct facts *facts = checker->facts;
+	const char *first = NULL;
+	int count = 0;
+
+	EACH_ITEM (worker, facts->workers)
+		if (json_array_size(facts->keys) > 1 && !has_string(worker, "state", "lost") &&
+		    contains_string(json_object_get(worker, "keys"), facts->key) && ++count == 1)
+			first = get_string(worker, "name");
+	if (count)
+		REPORT(checker, LEVEL_NOTE, "WorkerHasAdminKey", "worker {worker}",
+		    "uses the admin key, so root on its machine controls all queues<; so do {others} more>",
+		    "replace keys/admin there by keys/worker (zkq admin key worker --new creates it), and reload",
+		    .values = { TEXT("worker", first), NUMBER("others", count - 1) });
 }
 
 void
@@ -167,11 +204,11 @@ check_open(const struct checker *checker)
 	count_keyless(checker, checker->facts->dispatchers, "dispatcher", &keyless, &first);
 	count_keyless(checker, checker->facts->workers, "worker", &keyless, &first);
 	if (keyless)
-		REPORT(checker, LEVEL_WARNING, "AccessKeyMissing", "key {access_key}",
-		    "{daemon} does not have this key<, and {others} more>",
+		REPORT(checker, LEVEL_WARNING, "AccessKeyMissing", "access keys",
+		    "{daemon} does not have the newest key<, and {others} more>",
 		    "copy the key file there, and reload the daemons; zkq admin key lists the daemons that lack it",
-		    .values = { TEXT("access_key", checker->facts->key), TEXT("daemon", first),
-			NUMBER("others", keyless - 1) });
+		    .values = { TEXT("daemon", first), NUMBER("others", keyless - 1) });
+	check_worker_keys(checker);
 	check_task_users(checker);
 }
 

@@ -63,7 +63,11 @@ check_permissions(const struct checker *checker)
 			REPORT(checker, LEVEL_WARNING, "PermissionDenied", "{path}", "you are not allowed to {action}",
 			    "if you need this permission: {key_advice}", probe, { KEY_ADVICE(facts) });
 	}
-	if (facts->no_write)
+	if (facts->limited)
+		REPORT(checker, LEVEL_NOTE, "PermissionsNotChecked", "permissions",
+		    "other queues, ACLs, the structure of the tree and the clock were not checked",
+		    "run zkq doctor with the admin key");
+	else if (facts->no_write)
 		REPORT(checker, LEVEL_NOTE, "PermissionsNotChecked", "permissions",
 		    "permissions and clock were not checked", "run zkq doctor without --no-write");
 	else if (allowed && allowed == json_array_size(facts->permissions))

@@ -217,7 +217,7 @@ examine_tree(struct doctor *doctor)
 		return ZKQ_OK;
 	if (error == ZKQ_OK)
 		error = read_schedules(doctor);
-	if (error == ZKQ_OK)
+	if (error == ZKQ_OK && !facts->limited)
 		error = read_structure(doctor);
 	if (error == ZKQ_OK)
 		error = doctor_read_quotas(doctor);

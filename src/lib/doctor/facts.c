@@ -102,6 +102,7 @@ facts_read_quorum_ports(const char *config, struct arena *arena)
 void
 facts_free(struct facts *facts)
 {
+	json_decref(facts->keys);
 	json_t *const arrays[] = { facts->dispatchers, facts->workers, facts->queues, facts->schedules,
 		facts->violations, facts->permissions, facts->clocks, facts->parents, facts->quotas };
 

@@ -55,6 +55,7 @@ enum root_fact {
 struct fact_znodes {
 	int count;
 	const char *path; /* an example */
+	const char *more; /* further paths, separated by commas; NULL = none */
 };
 
 struct facts {
@@ -82,10 +83,13 @@ struct facts {
 	int format;
 	const char *cluster;
 	const char *key; /* the fingerprint of the newest access key; NULL = the root names none */
+	json_t *keys;    /* the newest access key of each name: name, key (its fingerprint) and rights */
+	bool limited;    /* this client has no admin key */
 	enum tree_trust trust;
 	const char *open_path; /* the highest part of the tree that every client may change, or NULL */
 	/* in a tree with access keys: znodes that a client without a key may have changed, or that we cannot read */
 	struct fact_znodes untrusted;
+	struct fact_znodes exposed; /* in such a tree: other znodes that a client without the right key can read */
 	/* in a tree with access keys: schedules that a client without a key can change, but has not */
 	struct fact_znodes open_schedules;
 	struct fact_znodes foreign; /* znodes whose names do not belong in the tree */

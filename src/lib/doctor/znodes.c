@@ -9,15 +9,17 @@
 #include <string.h>
 
 #include "core/util/alloc.h"
+#include "lib/admin/keys.h"
 #include "lib/doctor/doctor.h"
 #include "lib/doctor/finding.h"
 #include "lib/handle/ensemble_clock.h"
 
 #define INBOX_SAMPLES 8 /* the lowest names, which probably are the oldest tasks */
+#define PATHS_MAX 20    /* listed in one finding */
 #define PROBE_NAME "doctor-probe-"
 #define NO_QUEUE UINT64_MAX
 
-static const char *const parts[] = { "", "/queues", "/assign", "/workers", "/candidates", "/logkeys" };
+static const char *const parts[] = { "", "/queues", "/assign", "/workers", "/candidates" };
 
 static const char *
 join(struct doctor *doctor, const char *path, const char *suffix)
@@ -53,16 +55,46 @@ count_znode(struct doctor *doctor, struct fact_znodes *znodes, const char *path)
 {
 	if (znodes->count++ == 0)
 		znodes->path = arena_string(&doctor->call->arena, path);
+	else if (znodes->count <= PATHS_MAX)
+		znodes->more =
+		    znodes->more ? join(doctor, znodes->more, join(doctor, ", ", path)) : join(doctor, path, "");
 }
 
 /* ---- the root ---- */
+
+static void
+describe_keys(struct doctor *doctor, const struct rec_root *root)
+{
+	struct facts *facts = &doctor->facts;
+	struct keys keys = { 0 };
+	char mark[KEY_ID_MAX + 1];
+
+	acl_load_keys(&keys, root, doctor->call->handle->auth);
+	facts->limited = acl_is_limited(&keys);
+	facts->keys = json_array();
+	for (int i = 0; i < keys.count; i++) {
+		int newer = 0;
+
+		while (!acl_same_name(keys.list[newer].id, keys.list[i].id))
+			newer++;
+		if (newer < i)
+			continue;
+		json_t *key = add_value(facts->keys, json_object());
+		acl_key_fingerprint(keys.list[i].id, mark, sizeof mark);
+		put_format(key, "name", "%.*s", (int)strcspn(mark, ":"), mark);
+		put_format(key, "key", "%s", mark);
+		put_string(key, "rights", keys_describe_rights(&keys.list[i], &doctor->call->arena));
+		put_bool(key, "yours", keys.list[i].ours);
+	}
+	facts->key = get_string(json_array_get(facts->keys, 0), "key");
+	acl_free_keys(&keys);
+}
 
 static void
 on_root(void *context, uint64_t arg, const struct raw_request *request, const struct raw_reply *reply, bool repeated)
 {
 	struct doctor *doctor = context;
 	struct facts *facts = &doctor->facts;
-	char mark[KEY_ID_MAX + 1];
 	struct record record;
 
 	if (reply->rc == RC_NONODE || reply->rc == RC_NOAUTH)
@@ -74,10 +106,7 @@ on_root(void *context, uint64_t arg, const struct raw_request *request, const st
 	facts->root_state = record.root.format ? ROOT_GOOD : ROOT_HALF;
 	facts->format = record.root.format;
 	facts->cluster = record.root.cluster;
-	if (record.root.key_count) {
-		acl_key_fingerprint(record.root.keys[0], mark, sizeof mark);
-		facts->key = arena_string(&doctor->call->arena, mark);
-	}
+	describe_keys(doctor, &record.root);
 }
 
 static void
@@ -176,21 +205,24 @@ on_acl(void *context, uint64_t arg, const struct raw_request *request, const str
 	}
 }
 
-/* arg is the kind of the znode. */
 static void
 on_trust(void *context, uint64_t arg, const struct raw_request *request, const struct raw_reply *reply, bool repeated)
 {
 	struct doctor *doctor = context;
 	const struct zkq *handle = doctor->call->handle;
+	const struct zk *zk = link_zk(handle->link);
 	const char *path = request->path + strlen(handle->chroot);
-	enum znode_trust trust = reply->rc == RC_NOAUTH ? ZNODE_UNTRUSTED : ZNODE_PROTECTED;
+	struct node node;
 
-	if (reply->rc == RC_OK)
-		trust = zk_trust_znode(link_zk(handle->link), (enum node_kind)arg, reply);
+	if (!path_parse(doctor->facts.root, request->path, &node) || (reply->rc != RC_OK && reply->rc != RC_NOAUTH))
+		return;
+	const enum znode_trust trust = reply->rc == RC_OK ? zk_trust_znode(zk, &node, reply) : ZNODE_UNTRUSTED;
 	if (trust == ZNODE_UNTRUSTED)
 		count_znode(doctor, &doctor->facts.untrusted, path);
-	else if (trust == ZNODE_AS_CREATED && arg == NODE_SCHEDULE)
+	else if (trust == ZNODE_AS_CREATED && node.kind == NODE_SCHEDULE)
 		count_znode(doctor, &doctor->facts.open_schedules, path);
+	else if (trust_admits_others(&node, PERM_READ, zk_keys(zk), handle->auth, reply))
+		count_znode(doctor, &doctor->facts.exposed, path);
 }
 
 /* ---- the walk through the tree ---- */
@@ -243,8 +275,8 @@ on_children(void *context, uint64_t arg, const struct raw_request *request, cons
 		const char *path = child_path(doctor, request->path, reply->children[i]);
 
 		name_parse(&parent, reply->children[i], &child);
-		if (child.kind != NODE_FOREIGN && trust_checks_znodes(doctor->facts.trust))
-			fetch(doctor, REQ_ACL, path, on_trust, child.kind);
+		if (child.kind != NODE_FOREIGN && trust_checks_znodes(doctor->facts.trust) && !doctor->facts.limited)
+			fetch(doctor, REQ_ACL, path, on_trust, 0);
 		switch (child.kind) {
 		case NODE_FOREIGN:
 			if (!is_reserved(&parent, reply->children[i]))
@@ -431,7 +463,7 @@ doctor_read_znodes(struct doctor *doctor)
 	for (size_t i = 0; i < json_array_size(facts->queues); i++)
 		fetch_queue(doctor, i);
 	int error = call_drain(doctor->call, 0);
-	if (error != ZKQ_OK || facts->no_write || (error = read_server_clock(doctor)) != ZKQ_OK)
+	if (error != ZKQ_OK || facts->no_write || facts->limited || (error = read_server_clock(doctor)) != ZKQ_OK)
 		return error;
 	probe_permission(doctor, "create parts of the tree, as a dispatcher must", facts->root);
 	probe_permission(doctor, "assign tasks, as a dispatcher must", join(doctor, facts->root, "/assign"));

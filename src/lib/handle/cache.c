@@ -33,6 +33,7 @@ struct cache_entry {
 	bool constant;
 	bool pending; /* the cache has sent this request by itself, and has no reply yet */
 	bool unprotected;
+	bool probed; /* cache_probe() checks its ACL version */
 	struct znode_stat stat;
 	char *data; /* for a listing: a NUL, and then the names, each followed by a NUL */
 	size_t len;
@@ -64,6 +65,13 @@ static bool
 is_constant(enum node_kind kind)
 {
 	return kind == NODE_TASK || kind == NODE_BATCH || kind == NODE_RESULT;
+}
+
+/* An operator who withdraws access by hand changes the ACL of at least one of these znodes. */
+static bool
+is_probed(enum node_kind kind)
+{
+	return kind == NODE_QUEUES || kind == NODE_QUEUE || kind == NODE_TASKS || kind == NODE_DONE_ALL;
 }
 
 /* The data version of these znodes shows that a segment is closed, or that retention has begun. */
@@ -236,9 +244,10 @@ void
 cache_store(struct zkq *handle, const struct zk_reply *reply)
 {
 	struct cache *cache = &handle->cache;
-	struct cache_entry entry = {
-		.constant = is_constant(reply->node.kind), .unprotected = reply->unprotected, .stat = reply->stat
-	};
+	struct cache_entry entry = { .constant = is_constant(reply->node.kind),
+		.unprotected = reply->unprotected,
+		.probed = is_probed(reply->node.kind),
+		.stat = reply->stat };
 	char key[PATH_BUFFER];
 
 	if (!write_key(handle, &reply->node, key))
@@ -264,13 +273,49 @@ cache_store(struct zkq *handle, const struct zk_reply *reply)
 	watch_path(handle, REQ_GET, key);
 }
 
+/* Returns the znodes for which is_probed() holds in turn, and the root between two rounds. */
+static struct node
+next_probed(struct zkq *handle)
+{
+	struct cache *cache = &handle->cache;
+	struct node node;
+	int index = 0;
+
+	for (const struct cache_entry *entry = cache->entries; entry; entry = entry->hh.next)
+		if (entry->probed && index++ == cache->probe_index && path_parse(handle->root, entry->key + 1, &node)) {
+			cache->probe_index++;
+			cache->probe_acl_version = entry->stat.acl_version;
+			return node;
+		}
+	cache->probe_index = 0;
+	return node_plain(NODE_ROOT);
+}
+
 void
 cache_probe(struct zkq *handle)
 {
-	if (!handle->connected || handle->cache.probing || link_now_ms() - handle->heard_ms < PROBE_MS)
+	if (!handle->connected || handle->cache.probing || link_now_ms() < handle->cache.probe_ms)
 		return;
 	handle->cache.probing = true;
-	send_request(handle, (struct zk_request){ .kind = REQ_EXISTS, .node = node_plain(NODE_ROOT) });
+	handle->cache.probe_ms = link_now_ms() + PROBE_MS;
+	send_request(handle, (struct zk_request){ .kind = REQ_EXISTS, .node = next_probed(handle) });
+}
+
+/*
+ * Empties the cache and returns true if the probe has found a new ACL. ZooKeeper sends no watch event for that, and
+ * none at all to a client that may no longer read.
+ */
+static bool
+finish_probe(struct zkq *handle, const struct zk_reply *reply)
+{
+	const bool changed = reply->rc == RC_NOAUTH ||
+	    (reply->rc == RC_OK && is_probed(reply->node.kind) &&
+		reply->stat.acl_version != handle->cache.probe_acl_version);
+
+	handle->cache.probing = false;
+	if (changed)
+		cache_free(handle);
+	return changed;
 }
 
 /* ---- events ---- */
@@ -326,11 +371,9 @@ cache_handle_event(struct zkq *handle, const struct core_event *event)
 	if (!reply || reply->tag != TAG_CACHE)
 		return event->kind == EV_CONNECTED || event->kind == EV_WATCH;
 	if (reply->kind == REQ_EXISTS) {
-		if (!reply->arg)
-			handle->cache.probing = false;
-		else if (reply->rc == RC_OK)
+		if (reply->arg && reply->rc == RC_OK)
 			ensemble_clock_learn(handle, &reply->stat, (int64_t)reply->arg);
-		return false;
+		return !reply->arg && finish_probe(handle, reply);
 	}
 	/* The znode may have changed before this additional watch was set. */
 	cache_store(handle, reply);

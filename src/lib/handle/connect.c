@@ -113,6 +113,18 @@ call_connect(struct zkq_call *call)
 	    describe_connect_error(call));
 }
 
+bool
+call_sees_queue(const struct zkq_call *call, const char *queue)
+{
+	return acl_sees_queue(zk_keys(link_zk(call->handle->link)), queue);
+}
+
+bool
+call_is_limited(const struct zkq_call *call)
+{
+	return acl_is_limited(zk_keys(link_zk(call->handle->link)));
+}
+
 int
 call_accept_any_tree(struct zkq_call *call)
 {

@@ -27,3 +27,10 @@ const char *call_connection_state(struct zkq_call *call);
 int call_accept_any_tree(struct zkq_call *call);
 /* Undoes call_accept_any_tree(), if that had an effect. The end of the call does so too. */
 void call_restore_tree_check(struct zkq_call *call);
+/*
+ * Returns false if the handle has only limited access keys, and none to read this queue. Lists omit such queues. Like
+ * call_is_limited(), this is valid once the call has received a reply.
+ */
+bool call_sees_queue(const struct zkq_call *call, const char *queue);
+/* Returns whether the handle has access keys of the tree, but no admin key. */
+bool call_is_limited(const struct zkq_call *call);

@@ -8,6 +8,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "codec/path.h"
 #include "core/model/record.h"
 #include "lib/handle/error.h"
 #include "zk/zk.h"
@@ -106,6 +107,25 @@ error_is_retry_safe(int error)
 	return find_error(error)->retry_safe;
 }
 
+void
+error_put_missing_key(const struct zkq *handle, json_t *error, const char *name)
+{
+	const struct keys *keys = zk_keys(link_zk(handle->link));
+	char own[200] = "";
+
+	if (!acl_is_limited(keys)) {
+		put_format(error, "hint", "%s", handle->key_advice);
+		return;
+	}
+	for (int i = 0; i < keys->count; i++)
+		if (keys->list[i].ours &&
+		    !(i && keys->list[i - 1].ours && acl_same_name(keys->list[i - 1].id, keys->list[i].id)))
+			snprintf(own + strlen(own), sizeof own - strlen(own), "%s%.*s", *own ? ", " : "",
+			    (int)strcspn(keys->list[i].id, ":"), keys->list[i].id);
+	put_string(error, "missing_key", name);
+	put_format(error, "hint", "this needs the access key '%s', and you have only: %s", name, own);
+}
+
 json_t *
 error_object(const struct zkq *handle, int error)
 {
@@ -119,7 +139,7 @@ error_object(const struct zkq *handle, int error)
 	if (error == ZKQ_EFORMAT && format)
 		put_format(object, "message", OTHER_FORMAT_MESSAGE("the tree at", handle->root, format));
 	else if (error == ZKQ_ENOAUTH)
-		put_format(object, "hint", "%s", handle->key_advice);
+		error_put_missing_key(handle, object, link_missing_key(handle->link));
 	else if (error == ZKQ_ENOTREE)
 		put_format(object, "hint", "create it with zkq admin init --zk %s%s%s", handle->connect_string,
 		    default_root ? "" : " --root ", default_root ? "" : handle->relative_root);
@@ -130,11 +150,18 @@ json_t *
 error_item(const struct zkq *handle, const char *id, int error, const char *message)
 {
 	json_t *item = json_object();
+	struct task_id parsed;
 
 	put_string(item, "id", id);
 	json_t *object = put_value(item, "error", error_object(handle, error));
 	if (message)
 		put_format(object, "message", "%s", message);
+	/* Commands print only the message of an item. */
+	if (get_string(object, "missing_key") && id && id_parse(id, &parsed)) {
+		error_put_missing_key(handle, object,
+		    acl_missing_key(zk_keys(link_zk(handle->link)), NODE_TASK, parsed.queue, false));
+		put_format(object, "message", "%s: %s", get_string(object, "message"), get_string(object, "hint"));
+	}
 	return item;
 }
 

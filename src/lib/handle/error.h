@@ -22,3 +22,5 @@ int error_remember(int error, const char *format, ...) __attribute__((format(pri
 int error_of_refusal(const struct answer *answer);
 /* Returns the error for a ZooKeeper result code. RC_NONODE gives ZKQ_ENOENT. */
 int error_of_rc(enum rc rc);
+/* Adds the hint for ZKQ_ENOAUTH to an error object. name is the access key that the operation needs. */
+void error_put_missing_key(const struct zkq *handle, json_t *error, const char *name);

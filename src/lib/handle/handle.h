@@ -37,6 +37,7 @@ struct zkq {
 	char trouble[KERBEROS_ERROR_SIZE]; /* why there is no connection, if that is known */
 	int broken;                        /* the error for a tree that the handle refuses to use, or 0 */
 	struct zkq_call *any_tree_call;    /* see call_accept_any_tree() */
+	unsigned keys_generation;          /* of the access keys under which the cache was filled */
 
 	/* The event loop: */
 	int epoll_fd; /* the link's descriptor, and the sockets of call_poll() */
@@ -61,7 +62,10 @@ struct zkq {
 		size_t watch_bytes; /* the total length of the watched paths */
 		/* the request of cache_probe() is outstanding */
 		bool probing;
-		int64_t next_sample_ms; /* when a changed znode may next be read for its mtime */
+		int probe_index;           /* which znode cache_probe() examines next */
+		int32_t probe_acl_version; /* the cached ACL version of the last one */
+		int64_t probe_ms;          /* the earliest time of the next probe */
+		int64_t next_sample_ms;    /* when a changed znode may next be read for its mtime */
 	} cache;
 	int64_t heard_ms;     /* when the server last answered, by link_now_ms() */
 	int64_t next_read_us; /* when the request budget (the rate limit in cache.h) allows the next request */

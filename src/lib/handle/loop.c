@@ -35,6 +35,12 @@ check_tree(struct zkq *handle)
 	const enum tree_trust refusal = zk_refusal(zk);
 	const int format = zk_other_format(zk);
 
+	/* A change of the access keys changes ACLs, for which ZooKeeper sends no watch events. */
+	if (zk_keys_generation(zk) != handle->keys_generation) {
+		handle->keys_generation = zk_keys_generation(zk);
+		cache_free(handle);
+		loop_notify_watchers(handle);
+	}
 	if (handle->broken)
 		return;
 	if (format) {

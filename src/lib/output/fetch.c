@@ -29,27 +29,18 @@ fetch_is_complete(const struct fetch *fetch)
 /* ---- the request ---- */
 
 static void
-keep_token(struct fetch *fetch, const char *json, size_t len)
-{
-	json_t *record = json_loadb(json, len, 0, NULL);
-	const char *token = get_string(record, "token");
-
-	if (token && strspn(token, TOKEN_CHARACTERS) == strlen(token))
-		snprintf(fetch->token, sizeof fetch->token, "%s", token);
-	json_decref(record);
-}
-
-static void
 on_address(void *context, const struct zk_reply *reply)
 {
 	struct fetch *fetch = context;
+	json_t *record =
+	    reply->rc == RC_OK ? json_loadb(reply->record.bytes.data, reply->record.bytes.len, 0, NULL) : NULL;
+	const char *token = get_string(record, "token"), *address = get_string(record, "log");
 
-	if (reply->rc != RC_OK || reply->bad)
-		return;
-	if (reply->node.kind == NODE_LOGKEY)
-		keep_token(fetch, reply->record.bytes.data, reply->record.bytes.len);
-	else if (reply->record.worker.log)
-		snprintf(fetch->address, sizeof fetch->address, "%s", reply->record.worker.log);
+	if (token && strspn(token, TOKEN_CHARACTERS) == strlen(token))
+		snprintf(fetch->token, sizeof fetch->token, "%s", token);
+	if (address)
+		snprintf(fetch->address, sizeof fetch->address, "%s", address);
+	json_decref(record);
 }
 
 static void
@@ -79,9 +70,11 @@ int
 fetch_open(struct zkq_call *call, struct fetch *fetch)
 {
 	if (!fetch->address[0]) {
+		struct task_id id;
+
 		fetch->token[0] = '\0';
-		plan_get(&call->plan, 0, 0, node_of_worker(NODE_WORKER, fetch->worker), REC_WORKER, false);
-		plan_get(&call->plan, 0, 0, node_of_worker(NODE_LOGKEY, fetch->worker), REC_BYTES, false);
+		id_parse(fetch->options->id, &id);
+		plan_get(&call->plan, 0, 0, node_logkey(id.queue, fetch->worker), REC_BYTES, false);
 	}
 	const int error = call_read(call, on_address, fetch);
 	if (error == ZKQ_OK && fetch->address[0])

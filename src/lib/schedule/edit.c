@@ -60,7 +60,8 @@ on_reply(void *context, const struct zk_reply *reply)
 		edit->len = reply->rc == RC_OK ? reply->record.bytes.len : 0;
 		edit->text =
 		    reply->rc == RC_OK ? arena_copy(&edit->call->arena, reply->record.bytes.data, edit->len) : NULL;
-		edit->unprotected = reply->unprotected;
+		/* A limited key cannot trust a schedule whose data and ACL have both been changed (zk/trust.c). */
+		edit->unprotected = reply->unprotected || reply->stat.acl_version > 0;
 		/* An untrusted record can be replaced or removed, but its data must not be used. */
 		if (reply->rc == RC_UNTRUSTED) {
 			edit->text = "";

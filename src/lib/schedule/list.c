@@ -14,6 +14,7 @@
 #include "core/tree/queue.h"
 #include "core/util/alloc.h"
 #include "core/util/array.h"
+#include "lib/handle/connect.h"
 #include "lib/schedule/record.h"
 #include "lib/task/get.h"
 
@@ -84,7 +85,8 @@ take_names(struct reading *reading, const struct zk_reply *reply)
 static void
 plan_names(struct reading *reading, const char *queue)
 {
-	if (reading->query.queue && strcmp(queue, reading->query.queue) != 0)
+	if ((reading->query.queue && strcmp(queue, reading->query.queue) != 0) ||
+	    !call_sees_queue(reading->call, queue))
 		return;
 	reading->queue_found = true;
 	plan_list(&reading->call->plan, 0, 0, node_of_queue(NODE_SCHEDULES, queue), false);

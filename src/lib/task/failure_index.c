@@ -17,6 +17,7 @@
 #include "core/model/retry.h"
 #include "core/util/alloc.h"
 #include "core/util/array.h"
+#include "lib/handle/connect.h"
 #include "lib/job/members.h"
 
 /* Retry records change, so every scan reads them again. It counts those beyond this number as unexamined. */
@@ -281,7 +282,8 @@ take_child(struct failure_scan *scan, const struct node *child)
 	char token[TOKEN_MAX + 1];
 	uint32_t number;
 
-	if (child->kind == NODE_QUEUE && (!scan->queue || strcmp(child->queue, scan->queue) == 0)) {
+	if (child->kind == NODE_QUEUE && (!scan->queue || strcmp(child->queue, scan->queue) == 0) &&
+	    call_sees_queue(scan->call, child->queue)) {
 		put_int(scan->backlogs, child->queue, 0);
 		for (size_t i = 0; i < sizeof parents / sizeof *parents; i++)
 			plan_list(plan, 0, 0, node_of_queue(parents[i], child->queue), false);

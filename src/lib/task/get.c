@@ -20,6 +20,7 @@
 #include "core/tree/request.h"
 #include "core/tree/task.h"
 #include "core/tree/waiting.h"
+#include "lib/handle/connect.h"
 #include "lib/handle/error.h"
 #include "lib/task/describe.h"
 #include "lib/task/retry_key.h"
@@ -126,7 +127,7 @@ on_inbox(void *context, const struct zk_reply *reply)
 	if (reply->rc != RC_OK || reply->bad)
 		return;
 	for (int i = 0; i < reply->child_count; i++)
-		if (reply->children[i].kind == NODE_QUEUE)
+		if (reply->children[i].kind == NODE_QUEUE && call_sees_queue(chunk->call, reply->children[i].queue))
 			search_inbox(chunk, reply->children[i].queue);
 	if (reply->node.kind == NODE_MOVED_TASK) {
 		*lookup = (struct lookup){ .text = lookup->text,

@@ -11,6 +11,7 @@
 
 #include "core/tree/queue.h"
 #include "core/util/alloc.h"
+#include "lib/handle/connect.h"
 #include "lib/job/members.h"
 
 /*
@@ -47,16 +48,21 @@ static int
 find_queues(const struct task_list *list, const struct queue **queues)
 {
 	const char *only = list->filter.queue;
+	bool denied = false;
 	size_t count = 0;
 
 	for (const struct queue *queue = tree_snapshot_tree(&list->snapshot)->queues; queue; queue = queue->hh.next) {
-		if (queue->gone || (only && strcmp(queue->name, only) != 0))
+		if (queue->gone || (only && strcmp(queue->name, only) != 0) ||
+		    !call_sees_queue(list->call, queue->name))
 			continue;
 		if (queue->broken == RC_NOAUTH)
-			return ZKQ_ENOAUTH;
-		queues[count++] = queue;
+			denied = true; /* the overview of the reply names it */
+		else
+			queues[count++] = queue;
 	}
 	qsort(queues, count, sizeof *queues, compare_names);
+	if (denied && count == 0)
+		return ZKQ_ENOAUTH;
 	return only && count == 0 ? ZKQ_ENOQUEUE : ZKQ_OK;
 }
 

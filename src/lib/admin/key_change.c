@@ -1,0 +1,83 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * key_change.c: edits the lists of access keys in the root's record; see key_change.h.
+ */
+#include "config.h"
+
+#include "lib/admin/key_change.h"
+
+#include <string.h>
+
+#include "base/credential.h"
+
+void
+key_change_split(struct key_change *change, const char *keys, struct arena *arena)
+{
+	change->admin = change->limited = "";
+	for (char *rest = arena_string(arena, keys), *key; (key = strsep(&rest, "\r\n"));) {
+		const char **list = credential_is_limited(key) ? &change->limited : &change->admin;
+
+		if (*key)
+			*list = arena_printf(arena, "%s%s\n", *list, key);
+	}
+}
+
+static const char *
+set_admin_keys(const char *lines, struct rec_root *root, struct arena *arena)
+{
+	char id[KEY_ID_MAX + 1];
+
+	for (root->key_count = 0; *lines && root->key_count < KEYS_MAX; lines = strchr(lines, '\n') + 1) {
+		if (!acl_key_id(lines, strcspn(lines, "\n"), id))
+			break;
+		root->keys[root->key_count++] = arena_string(arena, id);
+	}
+	if (*lines || !root->key_count)
+		return arena_printf(arena, "a tree needs 1 to %d access keys of the form digest:NAME:SECRET", KEYS_MAX);
+	return NULL;
+}
+
+/* Appends an entry unless it is present already, or enough newer keys have its name. */
+static void
+add_entry(const struct key_change *change, const char **list, int *count, const char *entry)
+{
+	int namesakes = 0;
+
+	for (int i = 0; i < *count; i++) {
+		if (strcmp(list[i], entry) == 0)
+			return;
+		namesakes += acl_same_name(list[i], entry);
+	}
+	if (*count <= LIMITED_KEYS_MAX &&
+	    (!change->name || !acl_same_name(change->name, entry) || namesakes < change->keep))
+		list[(*count)++] = entry;
+}
+
+const char *
+key_change_apply(const struct key_change *change, struct rec_root *root, const struct znode_stat *stat,
+    struct arena *arena)
+{
+	const char **list = arena_alloc(arena, (LIMITED_KEYS_MAX + 1) * sizeof *list);
+	const char *added = change->name || change->replace_limited ? change->limited : "";
+	char id[KEY_ID_MAX + 1], seal[TRUST_MAC_SIZE];
+	struct access_key key;
+	int count = 0;
+
+	for (; *added; added = strchr(added, '\n') + 1) {
+		const size_t len = strcspn(added, "\n");
+
+		if (!acl_key_id(added, len, id) || !acl_parse_name(id, &key) ||
+		    (change->name && !acl_same_name(change->name, id)))
+			return "a limited access key has the wrong name";
+		trust_seal_key(added, len, stat, seal);
+		add_entry(change, list, &count, arena_printf(arena, "%s %s", id, seal));
+	}
+	for (int i = 0; !change->replace_limited && i < root->limited_count; i++)
+		add_entry(change, list, &count, root->limited[i]);
+	if (count > LIMITED_KEYS_MAX)
+		return arena_printf(arena, "a tree can have at most %d limited access keys; remove one first",
+		    LIMITED_KEYS_MAX);
+	root->limited = list;
+	root->limited_count = count;
+	return change->name ? NULL : set_admin_keys(change->admin, root, arena);
+}

@@ -1,0 +1,339 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Several teams on one cluster: the table of rights, and what each kind of limited access key can and cannot do."""
+import contextlib
+import grp
+import http.client
+import json
+import os
+import re
+import signal
+import stat
+import unittest
+
+import stories
+import zkserver
+from httpclient import Events, Web
+from keys import Traffic
+from stories import Cluster
+
+from kazoo.exceptions import NoAuthError
+from kazoo.security import ACL, Id, make_digest_acl_credential
+
+SOURCE = os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..")
+GROUP = grp.getgrgid(os.getegid()).gr_name
+SESSION_MS = 4000       # the longest session timeout of the server; a revocation waits this long
+NOT_ALLOWED = 77
+TOKEN = "k3v9q7xa2m4t"
+TASK = "5.878c2267bd76dfe7.-.%s-0000000017" % TOKEN
+SAMPLES = {"candidate": "0" * 32 + "-n_0000000001", "w": "w1", "inc": "abcd1234", "r": "1", "n": "1", "verb": "kill",
+           "claim": "1:render:0:%s:1:%s" % (TASK, "0" * 31 + "1"), "name": "x", "hour": "2026-12-24T18", "q": "render",
+           "hash": "878c2267bd76dfe7", "2hex": "87", "shard": "x", "seg": "0", "task": TASK, "batch": TOKEN, "token": TOKEN,
+           "member": TOKEN + "_1", "job": TOKEN}
+
+
+def read_source(path):
+    with open(os.path.join(SOURCE, path), encoding="utf-8") as file:
+        return file.read()
+
+
+def documented_rights():
+    """Returns {path: (worker, team, read)} from zkq-znodes(7), with a sample name for each placeholder."""
+    table = re.search(r"worker +team +read\n(.*?)\.Ed", read_source("man/zkq-znodes.7"), re.S)[1]
+    rights = {}
+    for line in table.splitlines():
+        pattern, *columns = line.split()
+        pattern = "" if pattern == "R" else "/queues/<q>/" + pattern if line[0] == " " else "/" + pattern
+        rights["/zkq" + re.sub(r"<(\w+)>", lambda match: SAMPLES[match[1]], pattern)] = columns
+    return rights
+
+
+class TeamCase(unittest.TestCase):
+    """A closed tree with the queues default, render and sales, of which the last two have keys."""
+    root = "/zkq"
+
+    @contextlib.contextmanager
+    def begin(self, *keys, **options):
+        with Cluster(**options) as cluster:
+            self.cluster, self.keys = cluster, cluster.folder + "/conf/keys/"
+            os.mkdir(cluster.folder + "/conf")
+            cluster.environment["ZKQ_CONFIG"] = cluster.folder + "/conf/zkq.conf"
+            open(cluster.environment["ZKQ_CONFIG"], "wb").close()
+            self.zkq(None, "admin", "init")
+            cluster.client.add_auth("digest", self.secret("admin"))
+            for queue in "render", "sales":
+                self.zkq(None, "queue", "create", queue, "--group", GROUP)
+            for name in keys:
+                self.zkq(None, "admin", "key", name, "--new")
+            self.wrong = []
+            yield cluster
+            self.assertFalse(self.wrong, "\n" + "\n".join(self.wrong))
+
+    def start(self):
+        self.cluster.dispatcher("d1")
+        self.cluster.worker("w1", slots=4, queues="default,render,sales")
+        self.cluster.ready(1)
+
+    def secret(self, name):
+        with open(self.keys + name, encoding="ascii") as file:
+            return file.readline().strip().partition(":")[2]
+
+    def run_with(self, key, *arguments, text=None):
+        """Runs zkq with only this key, or with the key directory if key is None."""
+        words = 2 if arguments[0] in ("admin", "cron", "limit", "queue", "worker") else 1
+        option = ["--auth-file=" + self.keys + key] if key else []
+        return self.cluster.zkq(*arguments[:words], *option, *arguments[words:], text=text)
+
+    def zkq(self, key, *arguments, code=0, text=None):
+        """Like run_with(), but checks the exit status and returns the output."""
+        done = self.run_with(key, *arguments, text=text)
+        self.assertEqual(done.returncode, code, "%s with key %s: %s%s" % (arguments, key, done.stdout, done.stderr))
+        return done.stdout if code == 0 else done.stdout + done.stderr
+
+    def submit(self, key, queue, *arguments):
+        return self.zkq(key, "submit", "-Q", queue, *arguments).strip()
+
+    def refused(self, key, missing, *arguments, code=NOT_ALLOWED):
+        done = self.run_with(key, *arguments)
+        if done.returncode != code or "needs the access key '%s'" % missing not in done.stdout + done.stderr:
+            self.wrong.append("%s with key %s: exit %d: %s%s" % (arguments, key, done.returncode, done.stdout, done.stderr))
+
+    def connect(self, key):
+        client = self.cluster.connect()
+        self.addCleanup(client.close)
+        self.addCleanup(client.stop)
+        if key:
+            client.add_auth("digest", self.secret(key))
+        return client
+
+    def assert_acls_follow_table(self):
+        self.assertEqual(json.loads(self.zkq(None, "admin", "secure", "--dry-run", "--json"))["changed"], 0)
+
+    def fetch_output(self, queue, task):
+        """Requests a task's output from w1 with the token of this queue, and returns the status."""
+        record = self.cluster.record("%s/queues/%s/logkeys/w1" % (self.root, queue))
+        return self.request_output(record, task)
+
+    @staticmethod
+    def request_output(record, task):
+        with contextlib.closing(http.client.HTTPConnection(record["log"], timeout=60)) as connection:
+            connection.request("GET", "/log/%s/1/stdout" % task, headers={"Authorization": "Bearer " + record["token"]})
+            return connection.getresponse().status
+
+
+class Teams(TeamCase):
+    @staticmethod
+    def try_operations(client, path):
+        """Starts each operation in a form that changes nothing: it fails after the server has checked the ACL."""
+        create, check = client.transaction(), client.transaction()
+        create.create(path + "/probe")
+        create.delete(path + "/absent/absent")
+        check.check(path, 12345)
+        return [("r", client.get_async(path)), ("r", client.get_children_async(path)), ("r", check.commit_async()),
+                ("w", client.set_async(path, b"", 12345)), ("c", create.commit_async()),
+                ("d", client.delete_async(path + "/absent")),
+                ("a", client.set_acls_async(path, [ACL(1, Id("world", "anyone"))], 12345))]
+
+    @staticmethod
+    def is_allowed(reply):
+        reply.wait(60)
+        first = reply.value[0] if isinstance(reply.value, list) and reply.value else None
+        return not isinstance(reply.exception or first, NoAuthError)
+
+    def test_table_of_rights(self):
+        """Every kind of znode, key and operation: the server must enforce the table of zkq-znodes(7)."""
+        rights = documented_rights()
+        kinds = re.search(r"enum node_kind \{(.*?)NODE_KINDS", read_source("src/core/model/node.h"), re.S)[1]
+        self.assertEqual(len(rights), len(re.findall(r"^\tNODE_\w+,", kinds, re.M)) - 1, "a row for each kind but NODE_FOREIGN")
+        columns = {"worker": 0, "render": 1, "read": 2, "render.read": 2, "render.worker": 0,
+                   "sales": 1, "sales.read": 2, "sales.worker": 0}
+        with self.begin(*(name for name in columns if name not in ("worker", "render", "sales"))) as cluster:
+            worker = cluster.worker("w1", queues="render")
+            cluster.wait(lambda: cluster.client.exists(self.root + "/queues/render/logkeys/w1"), 20, "the token is published")
+            # The worker's ephemeral znodes go with it, so they are recreated with the ACLs that it chose.
+            acls = {path: cluster.client.get_acls(path)[0] for path in rights if cluster.client.exists(path)}
+            worker.terminate()
+            for path in rights:
+                if not cluster.client.exists(path):
+                    cluster.client.create(path, acl=acls.get(path))
+            self.assertEqual(json.loads(self.zkq(None, "admin", "secure", "--force", "--json"))["strangers"], 0)
+            for key in ["admin", None, *columns]:
+                client = self.connect(key)
+                replies = {path: self.try_operations(client, path) for path in rights}
+                for path, row in rights.items():
+                    expected = "cdrwa" if key == "admin" else row[columns[key]] if key else "r" * (path == self.root)
+                    if key and key.startswith("sales") and ("/queues/render" in path or ":render:" in path):
+                        expected = ""
+                    if key and key.endswith(".worker") and path.endswith(SAMPLES["inc"]):
+                        expected = "r"      # the assignment znode of a worker with another key
+                    for operation, reply in replies[path]:
+                        self.assertEqual(self.is_allowed(reply), operation in expected, (key, operation, path))
+
+    def test_everyday_commands(self):
+        """A team and its readers see their queue, and nothing of the others."""
+        with self.begin("render.read", "read") as cluster:
+            self.start()
+            self.assertEqual(stat.S_IMODE(os.stat(self.keys + "render").st_mode), 0o640)
+            self.assertRegex(self.zkq(None, "admin", "key", "worker"), "presented by 1 daemon$")
+            self.submit("sales", "sales", "--name=secret", "--", "sleep", "600")
+            self.zkq("sales", "wait", self.submit("sales", "sales", "--name=secret", "--", "false"), code=1)
+            self.zkq("sales", "cron", "set", "-Q", "sales", "secret", "--at", "@yearly", "--", "true")
+
+            self.assertEqual(self.zkq("render", "run", "-q", "-Q", "render", "--idempotency-key=once", "--", "echo", "hello"), "hello\n")
+            done = self.submit("render", "render", "--", "echo", "frame")
+            failed = self.submit("render", "render", "--retries=1", "--retry-delay=1ms", "--on-fail=true", "--", "false")
+            job = self.submit("render", "render", "--array=1-3", "--", "sh", "-c", "test $ZKQ_INDEX != 2")
+            stuck = self.submit("render", "render", "--where=gpu==yes", "--", "true")
+            running = self.submit("render", "render", "--", "sleep", "600")
+            self.zkq("render", "wait", failed, job, code=1)
+            for times in "@yearly", "@monthly":
+                self.zkq("render", "cron", "set", "-Q", "render", "nightly", "--at", times, "--", "true")
+            for key in "render", "render.read":
+                for command in (["status"], ["list"], ["list", "--all"], ["queue", "list"], ["worker", "list"], ["results", done],
+                                ["cron", "list"], ["cron", "show", "nightly"], ["limit", "list"], ["show", job],
+                                ["status", done], ["wait", done], ["explain", running]):
+                    self.assertNotRegex(self.zkq(key, *command), "secret|[Nn]ot allowed|unreadable")
+                self.assertIn(stuck, self.zkq(key, "list"))
+                self.assertIn("gpu", self.zkq(key, "explain", stuck))
+                self.assertEqual(self.zkq(key, "logs", done), "frame\n")
+                findings = self.run_with(key, "doctor").stdout
+                self.assertIn("key " + key, findings)
+                self.assertNotRegex(findings, "secret|not allowed")
+            self.assertIn("secret", self.zkq("read", "list"))
+            for command in (["hold", stuck], ["release", stuck], ["update", "--priority=7", stuck], ["cancel", stuck, running],
+                            ["retry", failed], ["retry", job], ["cron", "pause", "nightly"], ["cron", "resume", "nightly"],
+                            ["cron", "run", "nightly"], ["cron", "remove", "nightly"]):
+                self.refused("render.read", "render", *command)
+                self.zkq("render", *command)
+            self.zkq("render", "submit", "-Q", "render", "--stream=-", text='{"noop":true}\n' * 600)   # opens a new segment
+            cluster.wait(lambda: not cluster.live("render"), 60, "all tasks of render end")
+            self.assert_acls_follow_table()
+            self.assertIn("may submit, control and read the tasks of queue sales", cluster.zkq("doctor").stdout)
+
+    def test_other_queues_are_closed(self):
+        with self.begin("read") as cluster:
+            self.start()
+            done = self.submit("sales", "sales", "--", "echo", "secret")
+            held = self.submit("sales", "sales", "--hold", "--", "true")
+            self.zkq("sales", "wait", done)
+            self.zkq("sales", "cron", "set", "-Q", "sales", "report", "--at", "@yearly", "--", "true")
+            for command in (["submit", "-Q", "sales", "--", "true"], ["list", "-Q", "sales"], ["status", held], ["show", done],
+                            ["explain", held], ["cancel", held], ["release", held], ["retry", done],
+                            ["logs", done], ["logs", "-f", held], ["get", done], ["results", "-Q", "sales"],
+                            ["cron", "list", "-Q", "sales"], ["cron", "run", "-Q", "sales", "report"],
+                            ["cron", "set", "-Q", "sales", "x", "--at", "@daily", "--", "true"],
+                            ["submit", "-Q", "render", "--after", held, "--", "true"]):
+                self.refused("render", "sales", *command)
+            self.refused("render", "sales", "wait", done, code=125)     # its other exit codes are those of the task
+            for command in (["queue", "set", "--weight=1000", "render"], ["queue", "create", "more"], ["queue", "delete", "render"],
+                            ["worker", "drain", "w1"], ["limit", "set", "db", "1"], ["admin", "key", "sales", "--new"],
+                            ["admin", "key", "--new"], ["admin", "secure"], ["admin", "export"], ["admin", "fsck"]):
+                self.refused("render", "admin", *command)
+            for key in "worker", "read":
+                self.refused(key, "sales", "submit", "-Q", "sales", "--", "true")
+            self.assertIn("no such queue", self.zkq("render", "list", "-Q", "rendr", code=65))
+            self.assertEqual((self.fetch_output("sales", done), self.fetch_output("render", done)), (200, 401))
+
+            web = Web(cluster, "--config=" + cluster.environment["ZKQ_CONFIG"])
+            token = "digest:" + self.secret("render")
+            for path in "/v1/tasks/" + held, "/v1/tasks/%s/output" % done, "/v1/tasks/%s/files" % done:
+                web("GET", path, status=403, token=token)
+            for method in "task.list", "queue.list", "cluster.overview", "failure.list", "schedule.list":
+                self.assertNotRegex(json.dumps(web("POST", "/v1/" + method, {}, token=token).json), r'sales\.|"(name|queue)": "sales')
+
+    @stories.slow
+    def test_keys_change_under_load(self):
+        ensemble = zkserver.Ensemble(1, 200, max_session_ms=SESSION_MS, properties=[zkserver.NO_FSYNC])
+        self.addCleanup(ensemble.stop)
+        ensemble.start()
+        with self.begin(ensemble=ensemble, session_s=SESSION_MS / 1000) as cluster:
+            self.start()
+            for times in "@yearly", "@monthly":
+                self.zkq("render", "cron", "set", "-Q", "render", "edited", "--at", times, "--", "true")
+            done = self.submit("render", "render", "--", "echo", "frame")
+            self.zkq("render", "wait", done)
+            old_key, thieves = "digest:" + self.secret("render"), [self.connect("render"), self.connect("worker")]
+            old_token = cluster.record(self.root + "/queues/render/logkeys/w1")
+            web = Web(cluster, "--config=" + cluster.environment["ZKQ_CONFIG"])
+            stream = Events(web, ("task.list", {}), token=old_key)
+            web("GET", "/v1/tasks/" + done, token=old_key)
+            with Traffic(cluster, "--auth-file=" + self.keys + "render", "--queue=render") as traffic:
+                for name in "render", "worker":
+                    self.zkq(None, "admin", "key", name, "--new")
+                self.assertIn("lock out worker w1", self.zkq(None, "admin", "key", "worker", "--revoke-old", "--timeout=1s", code=75))
+                cluster.daemons[1].signal(signal.SIGHUP)
+                for name in "render", "worker":
+                    self.zkq(None, "admin", "key", name, "--revoke-old")
+            for thief in thieves:
+                with self.assertRaises(NoAuthError):
+                    thief.get(self.root + "/queues/render")
+            self.assertEqual(self.request_output(old_token, done), 401)
+            self.assertIn(web("GET", "/v1/tasks/" + done, status=None, token=old_key).status, (401, 403))
+            stream.close()
+            self.zkq("render", "wait", *traffic.ids[-23:])
+            cluster.wait_ended(len(traffic.ids) + 1, 60, "render")
+            self.assertEqual(self.zkq("render", "logs", done), "frame\n")
+            self.zkq("render", "wait", self.zkq("render", "cron", "run", "edited").strip())
+            self.assert_acls_follow_table()
+            cluster.judge(traffic.ids, ("done",))
+
+    def test_worker_of_one_team(self):
+        """Its key gives the team no hold on other queues, even if it is used with a modified worker."""
+        with self.begin("render.worker") as cluster:
+            dispatcher = cluster.dispatcher("d1")
+            worker = cluster.worker("own", queues="render,sales", extra=["--auth-file=" + self.keys + "render.worker"])
+            cluster.ready(1)
+            self.assertEqual(self.zkq("render", "run", "-q", "-Q", "render", "--", "echo", "mine"), "mine\n")
+            self.assertIn("does not serve queue sales", worker.log())
+            assignment = self.root + "/assign/" + cluster.children(self.root + "/assign")[0]
+            report, record = cluster.record(assignment), cluster.record(self.root + "/workers/own")
+            victim = self.submit("sales", "sales", "--", "true")
+            task = cluster.live("sales")[0]
+
+            attacker, readable = self.connect("render.worker"), [ACL(1, Id("world", "anyone"))]
+            attacker.add_auth("digest", "worker:made-up")
+            admin, own, fake = (ACL(31, Id("digest", make_digest_acl_credential(*secret.split(":"))))
+                                for secret in (self.secret("admin"), self.secret("render.worker"), "worker:made-up"))
+            for name, acl in ("honest", own), ("fake", fake), ("changed", own), ("claims", own):
+                path = "%s/assign/%s.%s" % (self.root, name, record["inc"])
+                transaction = attacker.transaction()
+                transaction.create(self.root + "/workers/" + name, json.dumps(dict(record, queues=["sales"])).encode(), readable, True)
+                transaction.create(path, json.dumps(dict(report, low=0, done=[])).encode(), [admin, acl] + readable)
+                transaction.create(path + "/live-%d" % report["r"], b"", readable, True)
+                if name == "claims":
+                    transaction.create("%s/1:sales:0:%s:1:%s" % (path, task, "0" * 31 + "1"), b"started", readable)
+                dispatcher.signal(signal.SIGSTOP)
+                transaction.commit()
+                if name == "changed":
+                    attacker.set_acls(path, [admin] + readable)
+                dispatcher.signal(signal.SIGCONT)
+            cluster.wait(lambda: "worker honest: registered" in dispatcher.log(), 20, "the leader has read the forged workers")
+            self.zkq("render", "run", "-Q", "render", "--", "true")
+            self.assertEqual([name for name in cluster.claim_znodes() if ":sales:" in name], cluster.claim_znodes("claims"))
+            cluster.worker("w1", queues="sales")
+            self.assertEqual(cluster.result(victim)["worker"], "w1")
+            self.assertIn("does not show which key created it", self.zkq(None, "admin", "secure", code=1))
+
+    def test_changed_by_a_stranger(self):
+        """A team's zkCli leaves znodes open. What a stranger writes into them runs neither by itself nor by cron run."""
+        with self.begin() as cluster:
+            team, stranger, queue = self.connect("render"), self.connect(None), self.root + "/queues/render"
+            self.zkq("render", "cron", "set", "-Q", "render", "model", "--at", "@yearly", "--", "touch", cluster.folder + "/ran")
+            schedule, acl = team.get(queue + "/schedules/model")[0], cluster.client.get_acls(queue + "/schedules/model")[0]
+            changed, unchanged = (team.create(queue + "/inbox/t-", b'{"argv":["true"]}', sequence=True) for _ in range(2))
+            stranger.set(changed, json.dumps({"argv": ["touch", cluster.folder + "/ran"]}).encode())
+            for name in "open", "disguised":
+                stranger.set(team.create(queue + "/schedules/" + name, schedule), schedule)
+            stranger.set_acls(queue + "/schedules/disguised", acl + [ACL(1, Id("digest", "zkq-seal:00"))])
+            self.start()
+            for attempt in range(2):
+                for name in "open", "disguised":
+                    self.assertNotEqual(self.run_with("render", "cron", "run", name).returncode, 0)
+                if attempt == 0:
+                    findings = cluster.zkq("doctor").stdout
+                    self.assertIn("schedules/open", findings)
+                    self.assertIn("schedules/disguised", findings)
+                    self.zkq(None, "admin", "key", "render", "--new")
+            cluster.wait_ended(2, 30, "render")
+            states = [cluster.state(cluster.record(queue + "/moved/0/" + path.rpartition("/")[2])["id"]) for path in (changed, unchanged)]
+            self.assertEqual(states, ["dead", "done"])
+            self.assertFalse(os.path.exists(cluster.folder + "/ran"))
