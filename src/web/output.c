@@ -232,6 +232,19 @@ on_task_end(struct exchange *exchange, json_t *reply)
 	exchange_end(exchange, code == EXIT_OK);
 }
 
+/* An attempt that ends within moments may not be shown at all, so the line also says where the others are. */
+static void
+on_followed_item(struct exchange *exchange, json_t *item)
+{
+	const struct download *download = exchange->state;
+	const int attempt = (int)get_int(item, "attempt", 0);
+
+	if (attempt)
+		send_line(exchange, "started again, attempt %d; /v1/tasks/%s/output?attempt=%d has the previous one",
+		    attempt, download->id, attempt - 1);
+	on_data(exchange, item);
+}
+
 void
 follow_submitted(struct exchange *exchange, const char *id, bool existed)
 {
@@ -240,6 +253,7 @@ follow_submitted(struct exchange *exchange, const char *id, bool existed)
 		return;
 	send_line(exchange, existed ? "submitted earlier with this idempotency key" : "submitted");
 	start_reporter(exchange);
+	exchange->on_item = on_followed_item;
 	exchange_call(exchange, "task.output", json_pack("{ss sb sb}", "id", id, "follow", true, "raw", true),
 	    on_task_end);
 }

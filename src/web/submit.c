@@ -28,9 +28,10 @@ read_definitions(struct exchange *exchange)
 		put_bytes(add_value(definitions, json_object()), "script", body, len);
 		return definitions;
 	}
-	if (len >= 3 && memcmp(body, "\xef\xbb\xbf", 3) == 0) {
+	if (len == 0 || (len >= 3 && memcmp(body, "\xef\xbb\xbf", 3) == 0)) {
 		exchange_fail(exchange, "Usage",
-		    "the body begins with a byte order mark; save it as UTF-8 without BOM");
+		    len ? "the body begins with a byte order mark; save it as UTF-8 without BOM"
+			: "the body is empty; with curl, check that the file after --data-binary @ exists");
 		json_decref(definitions);
 		return NULL;
 	}

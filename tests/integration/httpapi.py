@@ -3,6 +3,7 @@
 import hashlib
 import io
 import json
+import re
 import tarfile
 import unittest
 
@@ -43,11 +44,14 @@ class Tasks(unittest.TestCase):
                 self.assertEqual(done.stdout.split("\n")[1:-3], [str(n) for n in range(1, 100001)])
                 self.assertRegex(done.stdout[-100:], r"\nend\nzkq: task \S+: failed, exit code 3\n$")
             self.assertEqual(first.stdout.split()[2], second.stdout.split()[2])
+            retried = run("#!/bin/sh\necho try $ZKQ_ATTEMPT\n[ $ZKQ_ATTEMPT = 2 ]\n", "?retries=1").stdout
+            earlier = re.search(r": started again, attempt 2; (\S+) .*\ntry 2\n", retried)[1]
+            self.assertEqual(web("GET", earlier).body, b"try 1\n")
             self.assertRegex(run("#!/bin/sh\nkill -9 $$\n").stdout, r"exit code 137\n$")
             self.assertRegex(run(json.dumps({"tasks": [TRUE, {"argv": ["false"]}]})).stdout, r"failed, exit code 1\n$")
             for script, reason in (("echo hi\n", "begins with #!"), ("#!/bin/shecho hi", "--data-binary"),
                                    ("#!/bin/sh\r\n", "carriage return"), ("\ufeff#!/bin/sh\n", "byte order mark"),
-                                   ("#!/bin/sh\n#ZKQ --cpus=2\n", "#ZKQ")):
+                                   ("#!/bin/sh\n#ZKQ --cpus=2\n", "#ZKQ"), ("", "the body is empty")):
                 done = run(script)
                 self.assertEqual(done.returncode, 22)
                 self.assertIn(reason, done.stdout)
