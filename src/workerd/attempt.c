@@ -426,7 +426,9 @@ classify_spawn_error(const struct attempt *attempt, const struct spawn_error *er
 		return END_SPAWN_FAILED;
 	switch (error->error) {
 	case EAGAIN:
-		/* From execve(), this means that the task's user has too many processes. Other users are not affected. */
+		/*
+		 * From execve(), this means that the task's user has too many processes. Other users are not affected.
+		 */
 		return error->stage == SPAWN_EXEC ? END_UNAVAILABLE : END_SPAWN_FAILED;
 	case ENOMEM:
 	case ENFILE:

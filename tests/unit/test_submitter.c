@@ -27,7 +27,9 @@ teardown(void)
 	plan_free(&plan);
 }
 
-/* Answers a request for the signing key at once, and hides it from the test. It is never the last reply of its series. */
+/*
+ * Answers a request for the signing key at once, and hides it from the test. It is never the last reply of its series.
+ */
 static void
 answer_signing_key(struct effect *effect)
 {

@@ -413,7 +413,8 @@ track_schedule(struct dispatcher *d, struct txn *txn, const struct rec_hook *rec
 
 /*
  * Adds the deletion of a hook record to txn, with the tasks for its commands, and extends the digests of its targets.
- * record includes the hooks of the queue. The entry is kept until the reply, which may identify it as the cause of a failure.
+ * record includes the hooks of the queue. The entry is kept until the reply, which may identify it as the cause of a
+ * failure.
  */
 static void
 add_record(struct dispatcher *d, struct txn *txn, struct entry *entry, const struct rec_hook *record)

@@ -4,9 +4,9 @@
  * exceeds the budget.
  *
  * Task sizes are extrapolated from samples (core/tree/size.h), and retention.c samples the dead letters of each
- * segment. A queue is full when it uses 70 % of the budget, or when all queues together use 80 %. The second condition does
- * not apply to a queue that uses less than its equal share of another 10 %, so that no queue can be shut out by others.
- * The leader sets a flag in the tail record of a full queue, which submitters read.
+ * segment. A queue is full when it uses 70 % of the budget, or when all queues together use 80 %. The second condition
+ * does not apply to a queue that uses less than its equal share of another 10 %, so that no queue can be shut out by
+ * others. The leader sets a flag in the tail record of a full queue, which submitters read.
  */
 #include <assert.h>
 

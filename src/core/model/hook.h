@@ -45,7 +45,7 @@ void hooks_add_targets(struct arena *arena, const struct hooks *hooks, struct re
 /* Like hooks_add_targets(), but adds on_end and either on_fail (if failed) or on_done. */
 void hooks_add_commands(struct arena *arena, const struct hooks *hooks, bool failed, struct rec_hook *record);
 /*
- * Returns a shallow copy of record to which those of queue_hooks, which may be NULL, are added that the record asks for.
- * The added strings are in arena.
+ * Returns a shallow copy of record to which those of queue_hooks, which may be NULL, are added that the record asks
+ * for. The added strings are in arena.
  */
 struct rec_hook hooks_with_queue(struct arena *arena, const struct rec_hook *record, const struct hooks *queue_hooks);

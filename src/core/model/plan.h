@@ -143,7 +143,9 @@ struct zk_reply {
 	 * setting its data
 	 */
 	bool unprotected;
-	/* LIST of an assignment znode, by the leader: its worker's access key is valid for only this queue; else NULL */
+	/*
+	 * LIST of an assignment znode, by the leader: its worker's access key is valid for only this queue; else NULL
+	 */
 	const char *only_queue;
 	const struct node *children; /* LIST: unordered; unrecognized names are NODE_FOREIGN */
 	int child_count;

@@ -20,8 +20,8 @@ struct round_visit {
 };
 
 /*
- * The usage of a named limit: the number of assigned tasks that name it. Each queue has its own names, so that its tasks
- * cannot use up a limit of another. Only the limits that an operator has set are shared by all queues.
+ * The usage of a named limit: the number of assigned tasks that name it. Each queue has its own names, so that its
+ * tasks cannot use up a limit of another. Only the limits that an operator has set are shared by all queues.
  */
 struct round_use {
 	const char *name;

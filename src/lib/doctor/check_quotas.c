@@ -20,7 +20,10 @@ static const char *const submitted[] = { "tasks", "inbox", "keys", "classes", "j
 
 /* ---- reading ---- */
 
-/* Returns whether the data of a quota, such as "count=-1,bytes=-1=;byteHardLimit=9;countHardLimit=-1", has a hard limit. */
+/*
+ * Returns whether the data of a quota, such as "count=-1,bytes=-1=;byteHardLimit=9;countHardLimit=-1", has a hard
+ * limit.
+ */
 static bool
 has_hard_limit(struct arena *arena, const struct raw_reply *reply)
 {
@@ -132,7 +135,8 @@ check_quotas(const struct checker *checker)
 		    .values = { TEXT("path", wide) });
 	else if (missing && json_array_size(facts->queues) > 1 && facts->trust == TREE_CLOSED)
 		REPORT(checker, LEVEL_NOTE, "QuotaMissing", "{path}",
-		    "has no hard ZooKeeper quota ({count} such {count|znode|znodes}), so a client that ignores zkq's limits can fill the servers' memory",
+		    "has no hard ZooKeeper quota ({count} such {count|znode|znodes}), so a client that "
+		    "ignores zkq's limits can fill the servers' memory",
 		    "if teams do not trust each other, set quotas; see SHARING A CLUSTER in zkq-queue(1)",
 		    .values = { TEXT("path", missing), NUMBER("count", count) });
 	else if (!missing && json_array_size(facts->quotas))
