@@ -249,8 +249,10 @@ class Clients(unittest.TestCase):
         desk = site.desk
         site.install("git", 'case $1 in clone) mkdir shop ;; checkout) echo "$3" >commit ;; esac')
         site.install("make", 'grep -q good commit && echo all 40 tests passed && exit; echo 2 of 40 tests failed; exit 2')
-        desk.environment.update(URL=desk.web_url(), KEY=KEY, CI_JOB_ID="1", CI_COMMIT_SHA="good")
-        os.remove(desk.root + "/etc/zkq/keys/admin")
+        site.run()
+        key = read(desk.root + "/etc/zkq/keys/default").strip()
+        desk.environment.update(URL=desk.web_url(), KEY=key, CI_JOB_ID="1", CI_COMMIT_SHA="good")
+        shutil.rmtree(desk.root + "/etc/zkq/keys")
         write(desk.config, "")
         site.save()
         step, client = site.take(), site.take()
