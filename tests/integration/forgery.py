@@ -1,24 +1,35 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Results and hook records that a ZooKeeper client forges never become commands. See "Signed tasks" in zkq-znodes(7)."""
+"""Results and hook records that are forged with the worker key never become commands. See "Signed tasks" in zkq-znodes(7)."""
 import json
 import os
 import unittest
 
 from stories import QUEUE, Cluster, Ledger
 
+from kazoo.exceptions import NoAuthError
+
 
 class Forgery(unittest.TestCase):
     @classmethod
     def setUpClass(cls):
         cls.cluster = Cluster().__enter__()
+        config = cls.cluster.environment["ZKQ_CONFIG"] = cls.cluster.folder + "/conf/zkq.conf"
+        os.mkdir(os.path.dirname(config))
+        open(config, "wb").close()
+        assert cls.cluster.zkq("admin", "init").returncode == 0
+        cls.thief = cls.cluster.connect()
+        for client, name in (cls.cluster.client, "admin"), (cls.thief, "worker"):
+            with open("%s/keys/%s" % (os.path.dirname(config), name), encoding="ascii") as file:
+                client.add_auth("digest", file.readline().strip().partition(":")[2])
         cls.cluster.dispatcher("d1")
         cls.cluster.worker("w1", 2)
         cls.cluster.ready(1)
-        cls.thief = cls.cluster.client
         cls.proof = cls.cluster.folder + "/forged"
 
     @classmethod
     def tearDownClass(cls):
+        cls.thief.stop()
+        cls.thief.close()
         cls.cluster.__exit__(None, None, None)
 
     def tearDown(self):
@@ -26,14 +37,14 @@ class Forgery(unittest.TestCase):
 
     def read(self, task_id):
         self.cluster.result(task_id)
-        return self.thief.get(self.cluster.result_path(task_id))[0].decode()
+        return self.cluster.client.get(self.cluster.result_path(task_id))[0].decode()
 
     def forge_result(self, text):
         """Ends a new, held task with this result, as a worker can. text is a function of the task's id."""
         task_id, = self.cluster.submit("--hold", "true")
         _, segment, token = task_id.split(".")
         folder = "%s/tasks/%s/" % (QUEUE, segment)
-        name, = [name for name in self.thief.get_children(folder) if token + "-" in name]
+        name, = [name for name in self.cluster.children(folder) if token + "-" in name]
         ending = self.thief.transaction()
         ending.delete(folder + name)
         ending.create(self.cluster.result_path(task_id), text(task_id).encode())
@@ -54,6 +65,8 @@ class Forgery(unittest.TestCase):
         def result(argv):
             return lambda task_id: json.dumps({"id": task_id, "name": "forged", "state": "failed", "task": {"argv": argv}})
 
+        self.assertRaises(NoAuthError, self.thief.get, QUEUE + "/signing-key")
+        self.assertRaises(NoAuthError, self.thief.delete, QUEUE + "/signing-key")
         self.assert_refused(self.forge_result(result(["touch", self.proof])))
         self.assert_refused("--failed", "--name=forged")
         self.assertEqual(self.cluster.zkq("retry", "--failed", "--unsigned").returncode, 64)
