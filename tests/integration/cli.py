@@ -1121,7 +1121,7 @@ def workers_and_queues():
     limits = {"needs": {"limits": {"api": 2, "db": 9}}, "more": {"/zkq/limits/db": {"max": 5, "by": "anna",
         "at": PAST}}}
     fields(["limit", "list"], "name,max,running,by",
-           "LIMIT  MAX  RUN  SET BY\napi      2    1  (tasks)\ndb       5    1  anna\n", "name, max, running", **limits)
+           "LIMIT  MAX  RUN  SET BY\napi      2    1  (tasks)\ndb       5    1  anna\n", "name, queue, max, running", **limits)
     expect("limit: none", run(["limit"]), 0, out="", err_has="no limit is set")
     expect("limit --json", run(["limit", "--json"], **limits), 0,
            out_has='{"name":"api","queue":"default","max":2,"set":false,"running":1,"by":null}')

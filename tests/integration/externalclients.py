@@ -126,7 +126,7 @@ class ClosedTree(unittest.TestCase):
         for words in (("limit", "set", "db", "2"), ("limit", "set", "db", "3"), ("worker", "drain", "w1"), ("worker", "drain", "w1")):
             self.assertEqual(cluster.zkq(*words).returncode, 0, words)
         self.assertEqual([cluster.client.get(path)[1].version for path in (limit, drain)], [0, 0])
-        self.assertRegex(cluster.zkq("limit").stdout, r"db +3 ")
+        self.assertRegex(cluster.zkq("limit").stdout, r"db +\(all\) +3 ")
 
 
 class QueueSize(unittest.TestCase):

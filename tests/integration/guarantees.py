@@ -128,7 +128,7 @@ class Commands(unittest.TestCase):
             succeed(cluster, "limit", "set", "db", "1")
             ids = cluster.submit_many([gated_task(ledger, limits={"db": 3})] * 5)
             self.assert_started(cluster, ledger, 1)
-            self.assertRegex(succeed(cluster, "limit", "list"), r"(?m)^db +1 +1 ")
+            self.assertRegex(succeed(cluster, "limit", "list"), r"(?m)^db +\(all\) +1 +1 ")
             succeed(cluster, "limit", "remove", "db")
             self.assert_started(cluster, ledger, 3)
             open_gate(ledger)
