@@ -12,6 +12,7 @@
 
 #include <errno.h>
 #include <pthread.h>
+#include <stdatomic.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -32,6 +33,7 @@ struct kerberos {
 	char *service, *keytab;
 	const char *names;
 	char error[KERBEROS_ERROR_SIZE];
+	atomic_bool waiting; /* the I/O thread is getting a ticket */
 #ifdef HAVE_KERBEROS
 	sasl_callback_t callbacks[2];
 #endif
@@ -75,6 +77,12 @@ const char *
 kerberos_error(const struct kerberos *kerberos)
 {
 	return kerberos->error;
+}
+
+bool
+kerberos_is_waiting(const struct kerberos *kerberos)
+{
+	return kerberos && atomic_load(&kerberos->waiting);
 }
 
 #ifdef HAVE_KERBEROS
@@ -203,6 +211,7 @@ on_mechanism_new(void *global, sasl_client_params_t *params, void **context)
 	(void)global;
 	params->utils->getcallback(params->utils->conn, CALLBACK_ID, &unused, &kerberos);
 	exchange->kerberos = kerberos;
+	atomic_store(&exchange->kerberos->waiting, true);
 	const int result = import_server_name(exchange, params->ipremoteport);
 	return result == SASL_OK ? acquire_credential(exchange) : result;
 }
@@ -256,6 +265,7 @@ on_mechanism_step(void *context, sasl_client_params_t *params, const char *in, u
 	gss_release_buffer(&ignored, &exchange->output);
 	const int status =
 	    exchange->established ? decline_security_layer(exchange, &input) : establish_context(exchange, &input);
+	atomic_store(&exchange->kerberos->waiting, false);
 	*out = exchange->output.value;
 	*out_len = (unsigned)exchange->output.length;
 	result->user = result->authid = ""; /* Cyrus requires both, but nothing reads them */
@@ -326,6 +336,7 @@ kerberos_begin(struct kerberos *kerberos, const char *names)
 		return NULL;
 	pthread_once(&once, register_plugin);
 	kerberos->names = names;
+	atomic_store(&kerberos->waiting, false);
 	kerberos->callbacks[0] = (sasl_callback_t){ CALLBACK_ID, on_callback, kerberos };
 	strcpy(kerberos->error, "Kerberos authentication failed: cannot initialize the Cyrus SASL library");
 	return kerberos->callbacks;

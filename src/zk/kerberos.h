@@ -10,6 +10,8 @@
 
 #include "config.h"
 
+#include <stdbool.h>
+
 #ifdef HAVE_KERBEROS
 #define KERBEROS_ADVICE "set kerberos-service in zkq.conf; see KERBEROS in zkq-install(7)"
 #else
@@ -37,5 +39,7 @@ void kerberos_free(struct kerberos *kerberos);
  * must stay valid until the session is closed. Returns NULL if kerberos is NULL.
  */
 const struct sasl_callback *kerberos_begin(struct kerberos *kerberos, const char *names);
+/* Returns true if the open session is waiting for a ticket from the KDC. kerberos may be NULL. */
+bool kerberos_is_waiting(const struct kerberos *kerberos);
 /* Returns why the authentication has failed. The text is valid from session_close() until the next session opens. */
 const char *kerberos_error(const struct kerberos *kerberos);

@@ -1047,6 +1047,8 @@ zk_connect_error(const struct zk *zk)
 {
 	const char *why = zk->connected || zk->phase != PHASE_OPEN ? NULL : session_connect_error();
 
+	if (awaits_kerberos(zk) && kerberos_is_waiting(zk->kerberos))
+		return "waiting for a Kerberos ticket: the KDC does not answer";
 	if (!why || !hosts_use_tls(zk->hosts))
 		return why;
 	return strcmp(why, FOUR_LETTER_REFUSED) == 0 ? FOUR_LETTER_NO_TUNNEL : FOUR_LETTER_TUNNEL_CLOSED;
