@@ -220,6 +220,9 @@ on_overview(struct exchange *exchange, json_t *reply)
 	    "Leader: {leader}. Workers: {workers}. Slots in use: {slots_used} of {slots}.\n"
 	    "Tasks: {running} running, {waiting} waiting, {held} held, {failed} failed in the last 24 hours.\n",
 	    summary);
+	if (get_int(summary, "failed_unexamined", 0) > 0)
+		print_template(out, "More may have failed: {failed_unexamined} results have not been checked.\n",
+		    summary);
 	print_section(out, "Problems", "  {level}: {title}\n      {detail}\n", problems,
 	    count - (int64_t)json_array_size(problems));
 	print_section(out, "Running", "  {name} ({id}): {done} of {size} done, {running} running, {failed} failed\n",
