@@ -197,7 +197,7 @@ class Teams(TeamCase):
                 self.assertEqual(self.zkq(key, "logs", done), "frame\n")
                 findings = self.run_with(key, "doctor").stdout
                 self.assertIn("key " + key, findings)
-                self.assertNotRegex(findings, "secret|not allowed")
+                self.assertNotRegex(findings, "secret|not allowed|does not exist")
             self.assertIn("secret", self.zkq("read", "list"))
             for command in (["hold", stuck], ["release", stuck], ["update", "--priority=7", stuck], ["cancel", stuck, running],
                             ["retry", failed], ["retry", job], ["cron", "pause", "nightly"], ["cron", "resume", "nightly"],
@@ -230,7 +230,9 @@ class Teams(TeamCase):
                 self.refused("render", "admin", *command)
             for key in "worker", "read":
                 self.refused(key, "sales", "submit", "-Q", "sales", "--", "true")
+            self.zkq("worker", "list", code=NOT_ALLOWED)
             self.assertIn("no such queue", self.zkq("render", "list", "-Q", "rendr", code=65))
+            self.assertIn("no such queue", self.zkq(None, "admin", "key", "rendr.read", "--new", code=1))
             self.assertEqual((self.fetch_output("sales", done), self.fetch_output("render", done)), (200, 401))
 
             web = Web(cluster, "--config=" + cluster.environment["ZKQ_CONFIG"])
@@ -337,3 +339,56 @@ class Teams(TeamCase):
             states = [cluster.state(cluster.record(queue + "/moved/0/" + path.rpartition("/")[2])["id"]) for path in (changed, unchanged)]
             self.assertEqual(states, ["dead", "done"])
             self.assertFalse(os.path.exists(cluster.folder + "/ran"))
+
+    def test_planted_znodes_stay_in_their_queue(self):
+        """With another ZooKeeper client, a team can write anything below its own queue."""
+        with self.begin() as cluster:
+            self.start()
+            team, queue = self.connect("render"), self.root + "/queues/render"
+            held = self.submit("sales", "sales", "--hold", "--", "true")
+            team.create(queue + "/inbox/t-", b'{"argv":["true"],"queue":"sales"}', sequence=True)
+            team.create(queue + "/requests/" + held.partition(".")[2], b'{"end":"cancelled"}')
+            cluster.wait(lambda: cluster.ended("render") == 1 and not cluster.children(queue + "/requests"), 30, "both are handled")
+            self.assertEqual((cluster.ended("sales"), len(cluster.live("sales"))), (0, 1))
+            roll, only_team = team.transaction(), [ACL(31, Id("auth", ""))]
+            roll.set_data(queue + "/tasks/0", b"")
+            roll.set_data(queue + "/tasks", b'{"v":2,"tail":1}')
+            for parent in "tasks", "done", "dead", "retry":
+                roll.create("%s/%s/1" % (queue, parent), acl=only_team)
+            self.assertFalse([result for result in roll.commit() if isinstance(result, Exception)])
+            cluster.leader().kill()
+            cluster.dispatcher("d2")
+            self.zkq("sales", "run", "-Q", "sales", "--", "true")
+            self.assertIn(held, self.zkq(None, "list", code=1))     # and reports that the list is incomplete
+            self.assertIn("queues/render/tasks/1", cluster.zkq("doctor").stdout)
+
+    def test_console_notices_a_changed_acl(self):
+        with self.begin() as cluster:
+            task = self.submit("sales", "sales", "--", "true")
+            other = self.submit("render", "render", "--", "true")
+            web = Web(cluster, "--config=" + cluster.environment["ZKQ_CONFIG"])
+            console = web.sign_in()
+
+            def listed():
+                return [item["id"] for item in web("POST", "/v1/task.list", {}, **console)["items"]]
+
+            self.assertCountEqual(listed(), [task, other])
+            for path in "/queues/sales/tasks", "/queues/sales":
+                cluster.client.set_acls(self.root + path, [ACL(31, Id("digest", "other:x"))])
+            cluster.wait(lambda: listed() == [other], 60, "the cached task is dropped, and the other queue is still listed")
+
+    @stories.slow
+    def test_keys_of_deleted_and_imported_queues(self):
+        with self.begin("render.read") as cluster:
+            self.start()
+            old = self.connect("render")
+            self.zkq(None, "queue", "delete", "render")
+            self.assertEqual(sorted(os.listdir(self.keys)), ["admin", "sales", "worker"])
+            self.zkq(None, "queue", "create", "render", "--group", GROUP)
+            with self.assertRaises(NoAuthError):
+                old.get(self.root + "/queues/render")
+            self.assertEqual(self.zkq("render", "run", "-q", "-Q", "render", "--", "echo", "again"), "again\n")
+            task = self.submit("sales", "sales", "--hold", "--", "true")
+            self.zkq(None, "admin", "import", "--root=/copy", text=self.zkq(None, "admin", "export"))
+            self.assertIn(task, self.zkq("sales", "list", "--root=/copy"))
+            self.refused("render", "sales", "status", "--root=/copy", task)

@@ -479,12 +479,23 @@ make_limited_key(const json_t *keys, struct key_file *file)
 	return code;
 }
 
+/* Fails if the name of a key is that of a queue that does not exist, which is probably a typing error. */
+static int
+require_queue(const char *name)
+{
+	if (has_word("admin read worker", name))
+		return 0;
+	return cli_call("queue.list", json_pack("{ss#}", "queue", name, (int)strcspn(name, ".")), NULL);
+}
+
 static int
 make_new_key(const json_t *keys, struct key_file *file)
 {
 	const bool replaces = json_array_size(keys) > 0, for_daemons = is_admin(file) || strstr(file->name, "worker");
 	int code = require_path(file);
 
+	if (!code && !replaces)
+		code = require_queue(file->name);
 	if (!code)
 		code = is_admin(file) ? make_admin_key(keys, file) : make_limited_key(keys, file);
 	if (!code && replaces)
@@ -551,17 +562,18 @@ read_tree_keys(const struct key_file *file, const char *name, bool daemons, json
 	return EXIT_OK;
 }
 
-/* Fails unless the tree is protected, and this client may change its keys. */
+/* Fails unless the tree is protected, and if required, unless this client has the admin key. Sets *has_admin. */
 static int
-require_admin(const struct key_file *file, bool only_protected)
+require_admin(bool required, bool *has_admin)
 {
 	json_t *keys;
-	int code = read_tree_keys(file, "admin", false, &keys);
+	int code = read_tree_keys(&(struct key_file){ 0 }, "admin", false, &keys);
 
+	*has_admin = any_key_is(keys, "presented");
 	if (!code && json_array_size(keys) == 0)
 		code = cli_fail(EXIT_NO, "NoKey", NULL, true,
 		    "the tree at %s is not protected by a key; run 'zkq admin secure'", settings.root);
-	else if (!code && !only_protected && !any_key_is(keys, "presented"))
+	else if (!code && required && !*has_admin)
 		code = cli_fail(EXIT_NOT_ALLOWED, "NotAllowed", NULL, true,
 		    "not allowed: this needs the access key 'admin'");
 	json_decref(keys);
@@ -574,10 +586,13 @@ manage_keys(struct key_file *file, const char *name)
 {
 	const bool changes = new_key || revoke_old || remove_key;
 	json_t *keys = NULL;
-	int code = require_admin(&(struct key_file){ 0 }, !changes);
+	bool has_admin;
+	int code = require_admin(changes, &has_admin);
 
-	if (!code)
-		code = changes && is_admin(file) ? read_existing_key(file) : key_file_read(file);
+	if (!code && changes)
+		code = is_admin(file) ? read_existing_key(file) : key_file_read(file);
+	else if (!code && has_admin)
+		code = key_file_read(file);
 	if (!code)
 		code = read_tree_keys(file, changes ? file->name : name, !changes, &keys);
 	if (!code && !new_key && !remove_key && json_array_size(keys) == 0)
@@ -597,12 +612,13 @@ int
 key_check_new(const char *name, const char *group)
 {
 	struct key_file file = { .name = name };
+	bool has_admin;
 
 	if (has_word("admin read worker", name))
 		return cli_usage(
 		    "%s: a queue with this name cannot have a key, because the name is that of another key", name);
 	int code = key_file_check_group(group);
-	if (!code && !(code = require_admin(&file, false)) && !(code = key_file_read(&file)))
+	if (!code && !(code = require_admin(true, &has_admin)) && !(code = key_file_read(&file)))
 		code = require_path(&file);
 	key_file_free(&file);
 	return code;

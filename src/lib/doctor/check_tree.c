@@ -164,7 +164,7 @@ check_worker(const struct checker *checker, const json_t *worker)
 	if (get_string(worker, "unserved"))
 		REPORT(checker, LEVEL_WARNING, "WorkerCannotServe", "worker {name}", "does not serve {unserved}",
 		    "create the user there, or configure another user in zkq.conf; see zkq-worker(8)", worker);
-	if (missing)
+	if (missing && !checker->facts->limited) /* a limited key does not see all queues */
 		REPORT(checker, LEVEL_WARNING, "WorkerQueueMissing", "worker {name}",
 		    "serves queue {queue}, which does not exist", "zkq queue create {queue}, or correct its --queues",
 		    worker, { TEXT("queue", missing) });

@@ -52,16 +52,16 @@ find_queues(const struct task_list *list, const struct queue **queues)
 	size_t count = 0;
 
 	for (const struct queue *queue = tree_snapshot_tree(&list->snapshot)->queues; queue; queue = queue->hh.next) {
-		if (queue->gone || (only && strcmp(queue->name, only) != 0) ||
-		    !call_sees_queue(list->call, queue->name))
+		if (queue->gone || (only && strcmp(queue->name, only) != 0))
 			continue;
-		if (queue->broken == RC_NOAUTH)
-			denied = true; /* the overview of the reply names it */
+		/* Omit the queues that cannot be read, unless that is all of them. */
+		if (queue->broken == RC_NOAUTH || !call_sees_queue(list->call, queue->name))
+			denied = true;
 		else
 			queues[count++] = queue;
 	}
 	qsort(queues, count, sizeof *queues, compare_names);
-	if (denied && count == 0)
+	if (denied && count == 0 && !(only && !call_sees_queue(list->call, only))) /* see explain_missing_queue() */
 		return ZKQ_ENOAUTH;
 	return only && count == 0 ? ZKQ_ENOQUEUE : ZKQ_OK;
 }
