@@ -583,6 +583,16 @@ cli_prepend_options(const struct option_list *words)
 	return parse_words(&parsed, words, &command_line);
 }
 
+bool
+cli_has_separator(char *const *operands)
+{
+	int first = command_line.count;
+
+	while (*operands++)
+		first--;
+	return first > 0 && strcmp(command_line.items[first - 1], "--") == 0;
+}
+
 int
 cli_run(const struct command *command, int argc, char **argv)
 {

@@ -66,6 +66,8 @@ int cli_check_task_options(const char *where, const char **words, int count);
  * an error.
  */
 int cli_prepend_options(const struct option_list *words);
+/* Returns whether "--" precedes operands, the NULL-terminated last words of the command line. */
+bool cli_has_separator(char *const *operands);
 void cli_help(const struct command *command);
 /* Writes the directory of the zkq program to directory. Returns false and sets errno on failure. */
 bool cli_directory(char directory[PATH_MAX]);

@@ -835,6 +835,33 @@ add_command(json_t *task, char **operands)
 	return 0;
 }
 
+/*
+ * Warns if an argument of the command seems to be meant for zkq. Options that many other programs also have, such as
+ * --name, --gpus and --timeout, are not reported.
+ */
+static void
+warn_about_late_option(char **operands)
+{
+	static const char distinctive[] = "--notify --retries --retry-on --time-limit --where --not-on --queue "
+					  "--on-fail --on-done --on-end --on-lost --start-at --start-by --start-within "
+					  "--catch-up --kill-grace --warn-signal --mutex --idempotency-key "
+					  "--at-most-once --non-exclusive --all-workers";
+
+	if (settings.quiet || !operands[0] || cli_has_separator(operands))
+		return;
+	bool found = false;
+	for (char **word = operands + 1; *word && !found; word++) {
+		char *name = xasprintf("%.*s", (int)strcspn(*word, "= "), *word);
+
+		found = name[0] == '-' && (*word)[strlen(name)] != ' ' && has_word(distinctive, name);
+		if (found)
+			cli_message("warning: %s is passed to the command, because zkq's options go before the "
+				    "command; if that is intended, write -- before the command to silence this warning",
+			    name);
+		free(name);
+	}
+}
+
 static int
 add_files(json_t *task, char **operands)
 {
@@ -874,6 +901,8 @@ task_options_make(char **operands, json_t *task)
 				code = add_option(task, &table->options[i], &table->fields[i]);
 	if (code == 0)
 		code = add_files(task, operands);
+	if (code == 0)
+		warn_about_late_option(operands);
 	if (code == 0 && bare_limit && !settings.quiet && isatty(STDERR_FILENO))
 		cli_message("the time limit is %s, because a number without a unit means seconds",
 		    duration_exact(get_ms(task, "time_limit", 0), limit));
