@@ -6,9 +6,13 @@
 
 #include "cli/task/logs.h"
 
+#include <stdlib.h>
+#include <string.h>
+
 #include "base/exit_codes.h"
 #include "cli/common/selector.h"
 #include "cli/cron/cron.h"
+#include "core/util/alloc.h"
 
 #define RECENT_TASKS 200 /* the number of results searched for a task created by zkq cron run */
 
@@ -80,6 +84,20 @@ find_latest_run(json_t *selector, json_t *ids, struct latest_run *latest)
 	    consider_task, latest);
 }
 
+/* Adds the selector options. The state "failed" stands for every kind of failure, such as a dead letter. */
+static int
+make_selector(json_t *selector)
+{
+	const char *given = choice.states;
+	char *widened = given && strcasestr(given, "failed") ? xasprintf("%s," FAILED_STATES, given) : NULL;
+
+	choice.states = widened ? widened : given;
+	const int code = selector_request(NULL, selector);
+	choice.states = given;
+	free(widened);
+	return code;
+}
+
 static int
 search_schedule(const json_t *schedule, struct latest_run *latest)
 {
@@ -91,7 +109,7 @@ search_schedule(const json_t *schedule, struct latest_run *latest)
 	const json_t *record = json_object_get(schedule, "schedule");
 	latest->task_name =
 	    get_string(json_object_get(record, json_object_get(record, "job") ? "job" : "task"), "name");
-	int code = selector_request(NULL, selector);
+	int code = make_selector(selector);
 	put_string(selector, "queue", get_string(schedule, "queue"));
 	if (code == EXIT_OK)
 		code = find_latest_run(selector, ids, latest);
@@ -136,7 +154,8 @@ const struct command command_cron_logs = {
 	.everyday = "Options: follow lines state timestamps",
 	.examples = "zkq cron logs nightly\n"
 		    "zkq cron logs --state=failed nightly",
-	.notes = "The options are those of 'zkq logs'. With --state=failed, the latest failed run is shown.",
+	.notes = "The options are those of 'zkq logs'. With --state=failed, the latest failed run is shown, "
+		 "including timeouts and dead letters.",
 	.options = logs_options,
 	.reads = true,
 	.operand = "schedule",
