@@ -1243,9 +1243,11 @@ def schedules():
            "Schedule  nightly\nQueue     default\nTimes     0 0 1 1 *  in Europe/Berlin, like all times shown\n"
            "Policy    overlap skip, catch up last, start within 10m\nState     active\n"
            "Next      " + days[0] + datetime.date(year - 1, 12, 31).strftime("  (here: %a %F 23:00)") + "\nCommand   ./backup.sh --all\nRetries   2\n"
-           "Set       " + created_in("Europe/Berlin") + " by anna@desk\nTasks     31 created, 1 skipped, 0 missed\n"
+           "Set       " + created_in("Europe/Berlin") + " by anna@desk\nTasks     31 created, 1 skipped, 0 missed"
+           " (scheduled runs only)\n"
            "Last      Fri 2026-11-20 08:11:07  default.1.aaaaaaaaaaaa  DONE\n"
-           "          Fri 2026-11-20 08:11  no task: the task before has not ended\n")
+           "          Fri 2026-11-20 08:11  no task: the task before has not ended\n"
+           "See also  'zkq status -Q default --schedule nightly', which includes manual runs\n")
     # The cursor does not know yet that the last task is done.
     expect("cron show: overdue", cron(["cron", "show", "nightly"], "overdue=1"), 0,
            out_has="State     overdue: last succeeded ")

@@ -43,6 +43,8 @@ class Cron(unittest.TestCase):
             self.assertEqual(zkq("logs", "--state=failed", "broken").stdout, "no disk\n")
             self.assertIn(dead, zkq("logs", "--state=dead", "broken").stderr)
             zkq("logs", "--state=failed", "nightly", code=1)
+            advice = zkq("show", "broken").stdout.splitlines()[-1]
+            self.assertIn(dead, cluster.zkq(*advice.split("'")[1].split()[1:]).stdout)
             zkq("remove", "broken")
             self.assertEqual(cluster.zkq("queue", "create", "other").returncode, 0)
             zkq("set", "o", "-Q", "other", "--at=@yearly", "true")

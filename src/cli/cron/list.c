@@ -224,9 +224,12 @@ print_schedule(const json_t *schedule)
 	print_job(json_object_get(json_object_get(schedule, "schedule"), "job"), get_int(schedule, "size", 0));
 	printf("Set       %s", cron_clock(get_string(schedule, "set"), time) ? time : "-");
 	print_if(" by ", get_string(schedule, "by"));
-	printf("\nTasks     %lld created, %lld skipped, %lld missed\n", (long long)get_int(schedule, "made", 0),
-	    (long long)get_int(schedule, "skipped", 0), (long long)get_int(schedule, "missed", 0));
+	printf("\nTasks     %lld created, %lld skipped, %lld missed (scheduled runs only)\n",
+	    (long long)get_int(schedule, "made", 0), (long long)get_int(schedule, "skipped", 0),
+	    (long long)get_int(schedule, "missed", 0));
 	print_history(json_object_get(schedule, "last"));
+	printf("See also  'zkq status -Q %s --schedule %s', which includes manual runs\n",
+	    get_string(schedule, "queue"), get_string(schedule, "name"));
 }
 
 static int
@@ -254,7 +257,9 @@ const struct command command_cron_list = {
 	.usage = "zkq cron list [OPTIONS]",
 	.everyday = "Options: queue output json",
 	.examples = "zkq cron list",
-	.notes = "NEXT is local time in ZONE, the time zone of the schedule.",
+	.notes =
+	    "NEXT is local time in ZONE, the time zone of the schedule. LAST and RESULT describe the last scheduled "
+	    "run; 'zkq status --schedule NAME' also lists manual runs.",
 	.options = options,
 	.reads = true,
 	.lists = true,

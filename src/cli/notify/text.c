@@ -130,15 +130,16 @@ print_output(FILE *out, const char *heading, const json_t *event, int lines)
 static void
 print_next_steps(FILE *out, const json_t *event)
 {
-	const char *id = get_string(event, "id");
+	const char *id = get_string(event, "id"), *queue = member_or(event, "queue", "default");
 
 	if (id)
 		print_line(out, "Full output:  zkq logs %s", id);
 	if (id && task_has_failed(event))
 		print_line(out, "Run it again: zkq retry %s", id);
-	if (get_string(event, "schedule"))
-		print_line(out, "Recent runs:  zkq cron show -Q %s %s", member_or(event, "queue", "default"),
-		    name_of(event));
+	if (!get_string(event, "schedule"))
+		return;
+	print_line(out, "Recent runs:  zkq status -Q %s --schedule %s", queue, name_of(event));
+	print_line(out, "Schedule:     zkq cron show -Q %s %s", queue, name_of(event));
 }
 
 static void
