@@ -109,6 +109,15 @@ class Delivery(unittest.TestCase):
             to.status = 503
             self.assertEqual(to.notify("--test", "mailto:ops@example.org").returncode, 75)
 
+    def test_expired_run(self):
+        with Receivers() as to:
+            event = {"event": "ended", "queue": "q", "id": "q.0.t0", "schedule": "backup", "state": "expired"}
+            self.assertEqual(to.notify("mailto:ops@example.org", events=[event]).returncode, 0)
+            body = to.mails[0].get_content()
+            for text in ("never started", "zkq show q.0.t0", "zkq worker list", "zkq status -Q q --schedule backup"):
+                self.assertIn(text, body)
+            self.assertNotIn("zkq logs", body)
+
     def test_hostile_text(self):
         with Receivers() as to:
             output = b".\n\x1b[2J\xff\0```<!channel>\n" + b"\x01" * 4000 + b"\nlast"

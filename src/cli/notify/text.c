@@ -132,8 +132,15 @@ print_next_steps(FILE *out, const json_t *event)
 {
 	const char *id = get_string(event, "id"), *queue = member_or(event, "queue", "default");
 
-	if (id)
+	if (id && has_string(event, "state", "expired") && !get_string(event, "worker")) {
+		fputs("The task never started. Probably the suitable workers were down or busy,\n"
+		      "no worker meets its requirements (such as --where), or its queue was paused.\n\n",
+		    out);
+		print_line(out, "Requirements: zkq show %s", id);
+		print_line(out, "Workers:      zkq worker list --all -o name,state,queues,labels");
+	} else if (id) {
 		print_line(out, "Full output:  zkq logs %s", id);
+	}
 	if (id && task_has_failed(event))
 		print_line(out, "Run it again: zkq retry %s", id);
 	if (!get_string(event, "schedule"))
