@@ -64,6 +64,7 @@ libclient_a_SOURCES = \
 	%D%/schedule/edit.c \
 	%D%/schedule/list.c %D%/schedule/list.h \
 	%D%/schedule/record.c %D%/schedule/record.h \
+	%D%/schedule/workers.c %D%/schedule/workers.h \
 	%D%/schedule/zones.c %D%/schedule/zones.h \
 	%D%/task/dependencies.c %D%/task/dependencies.h \
 	%D%/task/describe.c %D%/task/describe.h \

@@ -1199,6 +1199,14 @@ def schedules():
            err="zkq-cron: nightly: changed: task; " + first + "\n")
     expect("cron set: what has changed", cron(["cron", "set", "nightly", "--start-within=10m", *yearly], leaders=1), 0,
            err="zkq-cron: nightly: changed: times, task; " + first + "\n")
+    for options, remedy in ((["--where=role==replica"], "a worker must have the label role"),
+                            (["--where=role==replica", "--array=1-3"], "a worker must have the label role"),
+                            (["--secret=PGPASSWORD"], "a worker must have the secret PGPASSWORD"),
+                            (["--cpus=1000"], "start a larger worker")):
+        expect("cron set: no worker", cron(["cron", "set", "new", *options, *yearly], leaders=1), 0,
+               err_has=["new: set; ", "warning: no worker can run the tasks of new now: " + remedy])
+    expect("cron import: no worker", run(["cron", "import", "--tz=UTC", "--where=role==replica"], stdin="@daily a\n"), 0,
+           err_has="warning: no worker can run the imported jobs now: a worker must have the label role")
     expect("cron set: paused", cron(["cron", "set", "hourly", "--at=@daily", "true"], leaders=1), 0,
            err_has="the schedule is paused; to resume it: zkq cron resume hourly")
     table(cron, [

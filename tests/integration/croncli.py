@@ -47,7 +47,7 @@ class Cron(unittest.TestCase):
             self.assertIn(dead, cluster.zkq(*advice.split("'")[1].split()[1:]).stdout)
             zkq("remove", "broken")
             self.assertEqual(cluster.zkq("queue", "create", "other").returncode, 0)
-            zkq("set", "o", "-Q", "other", "--at=@yearly", "true")
+            self.assertIn("a worker must serve the queue", zkq("set", "o", "-Q", "other", "--at=@yearly", "true").stderr)
             done = cluster.zkq("queue", "delete", "other")
             self.assertEqual(done.returncode, 1)
             self.assertIn("0 dead letters, 1 schedule;", done.stderr)

@@ -29,6 +29,7 @@ static json_t *common_task; /* from the task options */
 static json_t *schedules;   /* the existing ones, as schedule.list returns them */
 static json_t *results;     /* the items of the output */
 static bool has_leader = true;
+static bool workers_checked; /* one check is enough, because the same task options apply to all lines */
 static struct crontab crontab;
 
 static const struct option_row options[] = {
@@ -421,12 +422,16 @@ store_schedule(struct cron_line *line)
 	}
 	put_string(line->request, "queue", queue);
 	put_bool(line->request, "dry_run", dry);
+	put_bool(line->request, "check_workers", !workers_checked && !settings.quiet);
+	workers_checked = true;
 	if (call_for_line("schedule.set", line, line->name, &reply) != ZKQ_OK) {
 		json_t *error = json_object_get(reply, "error");
 
 		put_format(error, "message", "line %d: %s", line->number, get_string(error, "message"));
 		return cli_report(reply);
 	}
+	if (get_string(reply, "no_worker"))
+		cli_message("warning: no worker can run the imported jobs now: %s", get_string(reply, "no_worker"));
 	has_leader = get_bool(reply, "leader");
 	line->written = get_bool(reply, "changed");
 	if (line->written && line->existing)

@@ -115,6 +115,8 @@ print_warnings(const char *name, const json_t *reply)
 		    name, task_options_sent_script());
 	if (get_bool(reply, "paused"))
 		cli_message("%s: the schedule is paused; to resume it: zkq cron resume %s", name, name);
+	if (get_string(reply, "no_worker"))
+		cli_message("warning: no worker can run the tasks of %s now: %s", name, get_string(reply, "no_worker"));
 	if (!get_bool(reply, "leader"))
 		cli_message("%s: no dispatcher is the leader; tasks will be created once there is one", name);
 }
@@ -194,6 +196,7 @@ store(const char *name, json_t *request)
 	if (start_within_ms)
 		put_ms(request, "start_within_seconds", start_within_ms);
 	put_bool(request, "dry_run", dry);
+	put_bool(request, "check_workers", settings.json || !settings.quiet);
 	if (cli_try("schedule.set", json_incref(request), NULL, NULL, &reply) != ZKQ_OK)
 		return report_error(reply);
 	if (settings.json) {

@@ -10,6 +10,7 @@
 #include "lib/job/submit.h"
 #include "lib/schedule/list.h"
 #include "lib/schedule/record.h"
+#include "lib/schedule/workers.h"
 #include "lib/task/submit.h"
 
 #define REMOVAL_POLL_MS 100
@@ -301,6 +302,8 @@ set_schedule(struct edit *edit)
 		error = schedule_encode(call, call->request, &text);
 	if (error == ZKQ_OK)
 		error = store_record(edit, text, &changed);
+	if (error == ZKQ_OK && get_bool(call->request, "check_workers"))
+		put_string(call->reply, "no_worker", schedule_check_workers(call, edit->queue, text));
 	put_bool(call->reply, "changed", changed);
 	put_bool(call->reply, "existed", existed);
 	if (existed)
@@ -519,6 +522,7 @@ const struct method method_schedule_set = {
 	.params =
 	    (const struct param[]){
 		SCHEDULE_PARAMS,
+		{ "check_workers", .type = PARAM_BOOLEAN },
 		{ "dry_run", .type = PARAM_BOOLEAN },
 		{ "queue", PARAM_STRING, .check = check_queue_name },
 		{ 0 },
