@@ -1169,6 +1169,8 @@ def schedules():
     first = "next in Europe/Berlin: " + ", ".join(days)
     nightly = ["cron", "set", "nightly", "--at", "0 0 1 1 *", "--tz=Europe/Berlin"]
     yearly = ["--at=@yearly", "--tz=Europe/Berlin", "true"]
+    replaced = ("zkq-cron: warning: with a command, the whole schedule nightly is replaced; to keep the removed settings, "
+                "repeat the command with their options\n")
     stored("cron set", [*nightly, "--", "./backup.sh", "--all"], "nightly", {"times": "0 0 1 1 *", "overlap": "skip",
         "catch_up": "last", "name": "nightly", "start_within": None}, err_has=["zkq-cron: nightly: changed",
             "; " + first + "\n"])
@@ -1196,9 +1198,16 @@ def schedules():
            err_has="nightly: the runs of the old schedule from Wed 2025-01-01 00:00 (Europe/Berlin) until now are not "
            "caught up: there was no leader at that time\n")
     expect("cron set: overdue, same times", cron([*nightly, "--start-within=10m", "true"], late=True, leaders=1), 0,
-           err="zkq-cron: nightly: changed: task; " + first + "\n")
+           err="zkq-cron: nightly: changed: command; removed: kill_grace, retries; " + first +
+           "\n" + replaced)
     expect("cron set: what has changed", cron(["cron", "set", "nightly", "--start-within=10m", *yearly], leaders=1), 0,
-           err="zkq-cron: nightly: changed: times, task; " + first + "\n")
+           err="zkq-cron: nightly: changed: times, command; removed: kill_grace, retries; " + first +
+           "\n" + replaced)
+    for job in ([], ["--array=1-3"]):
+        tree = Tree(CLUSTER, leaders=1)
+        run(["cron", "set", "b", *job, "--notify=mailto:a@b.c", "--where=a==b", "-r1", *yearly], tree=tree)
+        expect("cron set: removed settings", run(["cron", "set", "b", *job, "-r2", *yearly], tree=tree), 0,
+               err_has="b: changed: retries; removed: notify, where; next")
     for options, remedy in ((["--where=role==replica"], "a worker must have the label role"),
                             (["--where=role==replica", "--array=1-3"], "a worker must have the label role"),
                             (["--secret=PGPASSWORD"], "a worker must have the secret PGPASSWORD"),

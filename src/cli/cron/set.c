@@ -73,11 +73,22 @@ report_error(json_t *reply)
 	return job_options_report(reply);
 }
 
-/* Prints a line such as "nightly: changed: times, task; next in Europe/Berlin: Thu 2026-12-24 02:30, ...". */
+/* Prints the prefix and the names of fields, unless there are none. */
+static void
+print_fields(FILE *out, const char *prefix, const json_t *fields)
+{
+	for (size_t i = 0; i < json_array_size(fields); i++) {
+		const char *field = json_string_value(json_array_get(fields, i));
+
+		fprintf(out, "%s%s", i ? ", " : prefix, strcmp(field, "argv") == 0 ? "command" : field);
+	}
+}
+
+/* Prints a line such as "nightly: changed: times; removed: notify; next in UTC: Thu 2026-12-24 02:30, ...". */
 static void
 print_outcome(const char *name, const json_t *reply)
 {
-	const json_t *changes = json_object_get(reply, "changes"), *runs = json_object_get(reply, "upcoming");
+	const json_t *runs = json_object_get(reply, "upcoming");
 	char time[CRON_TEXT], *text;
 	size_t size;
 	FILE *out = xcheck(open_memstream(&text, &size));
@@ -86,8 +97,8 @@ print_outcome(const char *name, const json_t *reply)
 		fprintf(out, "%s%s", dry ? "would be " : "", get_bool(reply, "existed") ? "changed" : "set");
 	else
 		fputs("unchanged", out);
-	for (size_t i = 0; i < json_array_size(changes); i++)
-		fprintf(out, "%s%s", i ? ", " : ": ", json_string_value(json_array_get(changes, i)));
+	print_fields(out, ": ", json_object_get(reply, "changes"));
+	print_fields(out, "; removed: ", json_object_get(reply, "removed_fields"));
 	fprintf(out, "; next in %s", get_string(reply, "zone"));
 	for (size_t i = 0; i < json_array_size(runs); i++)
 		fprintf(out, "%s%s", i ? ", " : ": ", cron_clock(get_string(json_array_get(runs, i), "at"), time));
@@ -102,6 +113,10 @@ print_warnings(const char *name, const json_t *reply)
 	const char *used = get_string(reply, "zone");
 	char time[CRON_TEXT];
 
+	if (json_array_size(json_object_get(reply, "removed_fields")))
+		cli_message("warning: with a command, the whole schedule %s is replaced; to keep the removed settings, "
+			    "repeat the command with their options",
+		    name);
 	if (strncmp(used, "Etc/GMT", 7) == 0 && (used[7] == '+' || used[7] == '-') && used[8] != '0')
 		cli_message("%s: %s is %s hours %s UTC: the sign in these zone names is inverted", name, used, used + 8,
 		    used[7] == '+' ? "behind" : "ahead of");

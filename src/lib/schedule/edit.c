@@ -4,8 +4,11 @@
  */
 #include "config.h"
 
+#include <stdlib.h>
 #include <string.h>
 
+#include "base/conf.h"
+#include "core/util/alloc.h"
 #include "lib/cluster/worker.h"
 #include "lib/job/submit.h"
 #include "lib/schedule/list.h"
@@ -263,18 +266,86 @@ differs(const json_t *old, const json_t *new, const char *key)
 	return (one || other) && !json_equal(one, other);
 }
 
+/* Appends a value to the array of its field. The fields of a job's tasks have one value for each stage. */
+static void
+add_field(json_t *fields, const char *key, json_t *value)
+{
+	if (!value)
+		return;
+	if (!json_object_get(fields, key))
+		put_value(fields, key, json_array());
+	json_array_append(json_object_get(fields, key), value);
+}
+
+/* Adds the members of a task or job that a user can set. */
+static void
+add_fields(json_t *fields, json_t *object)
+{
+	const char *key;
+	json_t *value;
+
+	json_object_foreach (object, key, value) {
+		if (has_word("v stages shared schedule job_files script", key))
+			continue;
+		char *name = xstrdup(key), *encoding = strstr(name, "_base64");
+		if (encoding)
+			*encoding = '\0';
+		add_field(fields, name, value);
+		free(name);
+	}
+}
+
+/* Returns a new object with the fields of a schedule's record and those of its task or job. */
+static json_t *
+list_fields(const json_t *record)
+{
+	static const char *const members[][2] = { { "times", "times" }, { "zone", "zone" }, { "zone", "rule" },
+		{ "zone", "exceptions" }, { "overlap", "overlap" }, { "catch_up", "catch_up" },
+		{ "start_within", "start_within" } };
+	json_t *fields = json_object(), *job = json_object_get(record, "job"), *stage;
+	size_t i;
+
+	for (i = 0; i < sizeof members / sizeof *members; i++)
+		add_field(fields, members[i][0], json_object_get(record, members[i][1]));
+	add_fields(fields, json_object_get(record, "task"));
+	add_fields(fields, job);
+	add_fields(fields, json_object_get(job, "shared"));
+	json_array_foreach (json_object_get(job, "stages"), i, stage) {
+		json_t *layout = json_copy(stage);
+
+		json_object_del(layout, "task");
+		add_field(fields, "members", layout);
+		json_decref(layout);
+		add_fields(fields, json_object_get(stage, "task"));
+	}
+	return fields;
+}
+
+static void
+put_changed_fields(json_t *reply, const json_t *old_record, const json_t *new_record)
+{
+	json_t *old = list_fields(old_record), *new = list_fields(new_record), *value;
+	json_t *changes = put_value(reply, "changes", json_array());
+	json_t *removed = put_value(reply, "removed_fields", json_array());
+	const char *key;
+
+	json_object_foreach (new, key, value)
+		if (differs(old, new, key))
+			add_string(changes, key);
+	json_object_foreach (old, key, value)
+		if (!json_object_get(new, key))
+			add_string(removed, key);
+	json_decref(old);
+	json_decref(new);
+}
+
 static void
 describe_changes(json_t *reply, const json_t *before)
 {
-	static const char *const members[] = { "times", "zone", "overlap", "catch_up", "start_within", "task", "job" };
 	const json_t *old = json_object_get(before, "schedule"), *new = json_object_get(reply, "schedule");
-	const bool new_rules = differs(old, new, "rule") || differs(old, new, "exceptions");
 	const int64_t next_ms = get_time(before, "next");
-	json_t *changes = put_value(reply, "changes", json_array());
 
-	for (size_t i = 0; i < sizeof members / sizeof *members; i++)
-		if (differs(old, new, members[i]) || (new_rules && strcmp(members[i], "zone") == 0))
-			add_string(changes, members[i]);
+	put_changed_fields(reply, old, new);
 	put_bool(reply, "paused", get_bool(before, "paused"));
 	/* Changing the times restarts the schedule, so runs that were due but have no task yet are dropped. */
 	if (next_ms && next_ms <= link_wall_ms() && (differs(old, new, "times") || differs(old, new, "zone"))) {
