@@ -6,6 +6,7 @@
 
 #include "lib/task/retry_set.h"
 
+#include <assert.h>
 #include <string.h>
 
 #include "codec/hash.h"
@@ -159,6 +160,7 @@ on_key(void *context, const struct zk_reply *reply)
 	if (reply->node.kind == NODE_SIGNING_KEY) {
 		struct signing_key *key = find_signing_key(slice->set, reply->node.queue);
 
+		assert(key); /* added by fetch_signing_key() */
 		reply_signing_key(reply, key->key);
 		key->denied = reply->rc == RC_NOAUTH;
 	} else if (reply->kind != REQ_SYNC) {
