@@ -39,6 +39,9 @@ int record_tree_format(struct arena *arena, const char *data, size_t len);
 #define TASK_TYPE_TEXT const char *
 #define TASK_MEMBER(key, type, member, ...) TASK_TYPE_##type member;
 
+/* The longest item that the task and the result of a member record. It bounds the size of results. */
+#define ITEM_BYTES 1024
+
 /* The complete specification of a task: every field that a submitter may set and that the runner needs. */
 struct task_spec {
 	const char *const *argv; /* NULL-terminated, argv[0] not empty; any bytes but NUL. NULL only with noop */
@@ -67,7 +70,8 @@ struct task_spec {
 	const char *by;         /* the submitter; NULL = unset */
 	const char *retry_of;   /* the id of the retried task; NULL = none */
 	/* The following fields apply to members of a job, which are the tasks that it consists of. */
-	bool has_index; /* the task is an element of an array, and index is valid */
+	const char *item; /* the input item of a member, at most ITEM_BYTES; any bytes but NUL; NULL = none */
+	bool has_index;   /* the task is an element of an array, and index is valid */
 	int index;
 	const char *label; /* name of the task's stage (its entry in the job); NULL = none */
 	/*

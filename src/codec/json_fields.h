@@ -259,6 +259,10 @@ extern const struct field capacity_fields[];
 
 /* ---- fields shared by several records ---- */
 
+/* Write and read the input item of a member: "item", or "item_base64" if it is not UTF-8. NULL means no item. */
+void encode_item(struct text *text, const char *item);
+const char *decode_item(struct reader *reader);
+
 /* Encode and decode the placement constraints of a class or task. Unset fields are omitted. */
 void encode_placing(struct text *text, const struct placing *placing);
 void decode_placing(struct reader *reader, struct placing *placing);

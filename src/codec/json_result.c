@@ -216,6 +216,18 @@ read_task(struct reader *reader, void *record)
 	}
 }
 
+static void
+write_item(struct text *text, const void *record)
+{
+	encode_item(text, ((const struct rec_result *)record)->item);
+}
+
+static void
+read_item(struct reader *reader, void *record)
+{
+	((struct rec_result *)record)->item = decode_item(reader);
+}
+
 const struct field result_fields[] = { { ROW(rec_result, "id", FIELD_ID, id) }, FIELD(rec_result, "name", name),
 	WORD(rec_result, "state", outcome.state, task_state_word, STATES - 1, .least = STATE_DONE, .required = true),
 	OWN(write_exit, read_exit),
@@ -223,7 +235,7 @@ const struct field result_fields[] = { { ROW(rec_result, "id", FIELD_ID, id) }, 
 	FIELD(rec_result, "reason", outcome.reason), OWN(write_run, read_run),
 	LIST(rec_result, "attempts", attempts, attempt_count, attempt_fields), FIELD(rec_result, "message", message),
 	FIELD(rec_result, "error_line", error_line), FIELD(rec_result, "submitter", submitter),
-	FIELD(rec_result, "command", command), FIELD(rec_result, "hook_of", hook_of),
+	FIELD(rec_result, "command", command), OWN(write_item, read_item), FIELD(rec_result, "hook_of", hook_of),
 	FIELD(rec_result, "schedule", schedule), FIELD(rec_result, "held", held),
 	FIELD(rec_result, "cancelled_by", cancelled_by), FIELD(rec_result, "by", by),
 	TIME(rec_result, "at", at_wall_ms), OWN(write_task, read_task), OWN(encode_job_result, decode_job_result),

@@ -19,6 +19,7 @@
 #include "core/model/job.h"
 #include "core/model/numbers.h"
 #include "core/util/alloc.h"
+#include "core/util/utf8.h"
 
 #define STAGE_BYTES 96         /* overhead of a stage in a block, excluding its task, numbers and items */
 #define NUMBER_BYTES 8         /* maximum encoded size of one member number in a block */
@@ -112,6 +113,33 @@ read_item(struct arena *arena, const json_t *item, struct template_values *value
 	return count > 0;
 }
 
+/* Returns the columns of a valid item, separated by spaces. */
+static const char *
+join_columns(struct arena *arena, const json_t *item)
+{
+	struct template_values values = { 0 };
+	struct text joined = { .arena = arena };
+
+	read_item(arena, item, &values);
+	for (int i = 0; i < values.column_count; i++) {
+		text_append(&joined, i ? " " : "");
+		text_append(&joined, values.columns[i]);
+	}
+	return joined.data;
+}
+
+/* Returns the item, or its beginning and "..." if it is too long to be recorded. */
+static const char *
+shorten_item(struct arena *arena, const char *item)
+{
+	char head[ITEM_BYTES + 1 - 3];
+
+	if (strlen(item) <= ITEM_BYTES)
+		return item;
+	utf8_copy(item, strlen(item), head, sizeof head);
+	return arena_printf(arena, "%s...", head);
+}
+
 /* Resets the fields that decoding filled with defaults, so that a member's JSON does not repeat them. */
 static void
 omit_defaults(struct task_spec *spec)
@@ -149,23 +177,10 @@ member_text(struct arena *arena, const struct stage *stage, uint32_t position, u
 	omit_defaults(&spec);
 	spec.has_index = true;
 	spec.index = values.index;
+	spec.item =
+	    stage->items ? shorten_item(arena, join_columns(arena, json_array_get(stage->items, position))) : NULL;
 	*why = template_expand(arena, &spec, &values);
 	return *why ? NULL : task_encode(arena, &spec, &len);
-}
-
-/* Returns the columns of a valid item, separated by spaces. */
-static const char *
-join_columns(struct arena *arena, const json_t *item)
-{
-	struct template_values values = { 0 };
-	struct text joined = { .arena = arena };
-
-	read_item(arena, item, &values);
-	for (int i = 0; i < values.column_count; i++) {
-		text_append(&joined, i ? " " : "");
-		text_append(&joined, values.columns[i]);
-	}
-	return joined.data;
 }
 
 void

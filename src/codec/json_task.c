@@ -299,6 +299,23 @@ write_index(struct text *text, const void *record)
 		text_int(text, "index", spec->index);
 }
 
+void
+encode_item(struct text *text, const char *item)
+{
+	if (!item || utf8_ok(item, strlen(item))) {
+		text_string(text, "item", item);
+		return;
+	}
+	text_key(text, "item_base64");
+	text_base64(text, item, strlen(item));
+}
+
+static void
+write_task_item(struct text *text, const void *record)
+{
+	encode_item(text, ((const struct task_spec *)record)->item);
+}
+
 static void
 write_retry_rules(struct text *text, const void *record)
 {
@@ -576,6 +593,24 @@ read_index(struct reader *reader, void *record)
 	spec->index = (int)read_int(reader, "index", 0, INT32_MAX, 0);
 }
 
+const char *
+decode_item(struct reader *reader)
+{
+	size_t len;
+	const char *plain = read_string(reader, "item"), *binary = read_base64(reader, "item_base64", &len);
+	const char *item = plain ? plain : binary;
+
+	if (item && strlen(item) > ITEM_BYTES)
+		reader_fail(reader, "item", "longer than 1024 bytes");
+	return item;
+}
+
+static void
+read_task_item(struct reader *reader, void *record)
+{
+	((struct task_spec *)record)->item = decode_item(reader);
+}
+
 static void
 read_retry_rules(struct reader *reader, void *record)
 {
@@ -835,6 +870,7 @@ decode_task(struct arena *arena, const char *data, size_t len, struct rec_task *
 	task->name = task_label(&spec);
 	task->submitter = spec.by && strlen(spec.by) <= REMARK_MAX ? spec.by : NULL;
 	task->command = task_command(arena, spec.argv);
+	task->item = !spec.item && spec.has_index ? arena_printf(arena, "%d", spec.index) : spec.item;
 	task->time_limit_ms = spec.time_limit_ms;
 	task->kill_grace_ms = spec.kill_grace_ms;
 	task->noop = spec.noop;

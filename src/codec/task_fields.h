@@ -150,6 +150,7 @@
 	    .name = "idempotency-key", .argument = "TEXT", .help = "submit nothing if a task with this key exists") \
 	INTERNAL("hold", (.read = read_hold)) \
 	INTERNAL("index", (.write = write_index, .read = read_index)) \
+	INTERNAL("item", (.write = write_task_item, .read = read_task_item)) \
 	INTERNAL("label", (MEMBER(FIELD_STRING, label), .ok = task_name_ok, \
 	    .phrase = "must be at most 128 bytes without control characters")) \
 	INTERNAL("needs", (MEMBER(FIELD_STRING, needs), .ok = needs_ok, .phrase = NEEDS_PHRASE)) \

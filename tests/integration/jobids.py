@@ -108,6 +108,32 @@ class JobIds(unittest.TestCase):
         zkq("update", "--start-at=now", later)
         zkq("wait", blocked)
 
+    def test_items(self):
+        """The list is too long for the job's result, so the retry takes the items from the results of the members."""
+        zkq, bad = self.client.zkq, ["bad/box 0/it's %d" % number for number in range(9)]
+        self.client.write("list", "\n".join(["good one", "x" * 40000, "y" * 40000] + bad) + "\n")
+        job = self.client.submit("--hold", "--each", "list", "--shell", "case {} in bad*) echo broken; exit 3; esac")
+        self.assertEqual(self.items("status", job + "[1]")[0]["item"], "good one")
+        zkq("release", job)
+        summary = zkq("wait", job, code=3).stderr
+        self.assertIn("[5] on w1: %s\n" % bad[1], summary)
+        self.assertIn("output of [4]: broken\n", summary)
+        self.assertIn("to list all failed items: zkq results " + job, summary)
+        self.assertNotIn("zkq_1", summary)
+        self.assertEqual(zkq("results", job + "[1-2]", "-o", "item", "--no-header").stdout, "good one\n%s...\n" % ("x" * 1021))
+        again = zkq("retry", job).stdout.strip()
+        zkq("wait", again, code=3)
+        for each in job, again:
+            self.assertEqual(zkq("results", each, "-s", "failed", "-o", "item", "--no-header").stdout.splitlines(), bad)
+        array = self.client.submit("--array=7-8", "test", "{}", "=", "7")
+        zkq("wait", array, code=1)
+        self.assertEqual(zkq("results", array, "-o", "item", "--no-header").stdout, "7\n8\n")
+        with open(self.client.path("list"), "wb") as binary:
+            binary.write(b"caf\xe9\n")
+        job = self.client.submit("--each", "list", "true")
+        zkq("wait", job)
+        self.assertEqual(self.items("status", job + "[1]")[0]["item_base64"], "Y2Fm6Q==")
+
     def test_after_a_list_of_members(self):
         job = self.client.submit("--array=1-4", "--shell", "test {} != 2")
         self.client.zkq("wait", self.client.submit("--after", "%s[1,3],%s[4]" % (job, job), "true"))

@@ -45,6 +45,7 @@ const struct table_column task_columns[TASK_COLUMNS] = {
 	{ .title = "SCHEDULE", .field = "schedule", .extra = true },
 	{ .title = "HASH", .field = "error_hash", .extra = true },
 	{ .title = "ERROR", .field = "error", .extra = true },
+	{ .title = "ITEM", .field = "item", .extra = true, .whole = true },
 };
 
 static bool
@@ -313,6 +314,7 @@ task_add_row(struct table *table, const json_t *task)
 	char outcome[TASK_TEXT_SIZE], text[TASK_COLUMNS][32];
 	size_t len;
 	char *line = task_last_line(task), *message = get_bytes(task, "message", &len);
+	char *item = get_bytes(task, "item", &len);
 
 	task_outcome(task, outcome);
 	if (task_has_ended(task) && get_bool(task, "orphans_killed"))
@@ -344,10 +346,12 @@ task_add_row(struct table *table, const json_t *task)
 		get_string(task, "schedule"),
 		get_string(task, "error_hash"),
 		get_string(task, "error_line"),
+		item,
 	    });
 	table_color(table, STATE_COLUMN, task_color(task));
 	cli_table_limit(table);
 	free(line);
 	free(message);
+	free(item);
 	free(summary);
 }

@@ -156,7 +156,7 @@ job_progress_show(void)
 /* ---- failures ---- */
 
 struct failures {
-	json_t *groups; /* by signature: {"count", "first", "numbers"} */
+	json_t *groups; /* by signature: {"count", "members"}, with at most NUMBERS_SHOWN members */
 	int code;       /* the exit code that the failed members share, or else EXIT_NO; 0 = none was read */
 };
 
@@ -215,12 +215,12 @@ on_failure(void *context, json_t *member)
 
 	failures->code = !failures->code || failures->code == code ? code : EXIT_NO;
 	if (!group) {
-		group = json_pack("{sO s[]}", "first", member, "numbers");
+		group = json_pack("{s[]}", "members");
 		json_object_set_new_nocheck(failures->groups, signature, group);
 	}
 	put_int(group, "count", get_int(group, "count", 0) + 1);
 	if (get_int(group, "count", 0) <= NUMBERS_SHOWN)
-		add_value(json_object_get(group, "numbers"), json_integer(get_int(member, "member", 0)));
+		json_array_append(json_object_get(group, "members"), member);
 	free(signature);
 }
 
@@ -238,27 +238,64 @@ read_failures(const char *id, struct failures *failures)
 	failures->code = EXIT_NO;
 }
 
+static const json_t *
+first_member(const json_t *group)
+{
+	return json_array_get(json_object_get(group, "members"), 0);
+}
+
+/* Returns a copy of the input item of a failed member, or NULL. Unlike the member "item", it is never an index. */
+static char *
+get_input_item(const json_t *member)
+{
+	size_t len;
+
+	return get_bytes(json_object_get(member, "task"), "item", &len);
+}
+
+/* Prints a line such as "[98] on node07 $ TEXT". */
 static void
+print_member(const json_t *member, const char *separator, const char *text)
+{
+	const char *worker = get_string(member, "worker");
+
+	if (text)
+		cli_message("    [%lld]%s%s%s%s", (long long)get_int(member, "member", 0), worker ? " on " : "",
+		    worker ? worker : "", separator, text);
+}
+
+/* Prints the items of the members, or else the command of the first. Returns whether items were left out. */
+static bool
 print_group(const json_t *group)
 {
-	const json_t *first = json_object_get(group, "first"), *numbers = json_object_get(group, "numbers");
+	const json_t *first = first_member(group), *members = json_object_get(group, "members"), *member;
 	const int64_t count = get_int(group, "count", 0);
 	char title[32], outcome[TASK_TEXT_SIZE], grouped[NUMBER_SIZE], list[LINE_SIZE] = "";
 	char *line = task_last_line(first);
+	bool has_items = false;
+	size_t i;
 
-	for (size_t i = 0; i < json_array_size(numbers); i++)
+	json_array_foreach (members, i, member)
 		snprintf(list + strlen(list), sizeof list - strlen(list), "%s%lld", i ? "," : "",
-		    (long long)json_integer_value(json_array_get(numbers, i)));
+		    (long long)get_int(member, "member", 0));
 	task_outcome(first, outcome);
 	cli_message("  %s %s%s%s%s: [%s%s]", number_grouped(count, grouped), task_state_title(first, title),
 	    *outcome ? " (" : "", outcome, *outcome ? ")" : "", list, count > NUMBERS_SHOWN ? ",..." : "");
-	if (get_string(first, "command"))
-		cli_message("    [%lld]%s%s $ %s", (long long)get_int(first, "member", 0),
-		    get_string(first, "worker") ? " on " : "",
-		    get_string(first, "worker") ? get_string(first, "worker") : "", get_string(first, "command"));
-	if (*line)
+	json_array_foreach (members, i, member) {
+		char *item = get_input_item(member);
+
+		print_member(member, ": ", item);
+		has_items |= item != NULL;
+		free(item);
+	}
+	if (!has_items)
+		print_member(first, " $ ", get_string(first, "command"));
+	if (*line && has_items)
+		cli_message("    output of [%lld]: %.200s", (long long)get_int(first, "member", 0), line);
+	else if (*line)
 		cli_message("    %.200s", line);
 	free(line);
+	return has_items && count > NUMBERS_SHOWN;
 }
 
 static int
@@ -268,8 +305,7 @@ compare_groups(const void *a, const void *b)
 	const int64_t larger = get_int(right, "count", 0) - get_int(left, "count", 0);
 
 	return (int)(larger ? larger
-			    : get_int(json_object_get(left, "first"), "member", 0) -
-		    get_int(json_object_get(right, "first"), "member", 0));
+			    : get_int(first_member(left), "member", 0) - get_int(first_member(right), "member", 0));
 }
 
 /* Prints the largest groups first. */
@@ -279,17 +315,20 @@ print_failures(const char *id, json_t *groups)
 	json_t **sorted = xcalloc(json_object_size(groups), sizeof *sorted), *group;
 	const char *signature;
 	size_t count = 0, shown = 0;
+	bool more_items = false;
 
 	json_object_foreach (groups, signature, group)
 		sorted[count++] = group;
 	qsort(sorted, count, sizeof *sorted, compare_groups);
 	while (shown < count && (shown < GROUPS_SHOWN || settings.verbose))
-		print_group(sorted[shown++]);
+		more_items |= print_group(sorted[shown++]);
 	if (shown < count)
 		cli_message("  and %zu other errors; 'zkq wait --verbose %s' lists all", count - shown, id);
+	if (more_items)
+		cli_message("to list all failed items: zkq results %s -s failed,timeout,lost,dead,expired -o item", id);
 	if (count)
 		cli_message("to see the output of a member: zkq logs '%s[%lld]'", id,
-		    (long long)get_int(json_object_get(sorted[0], "first"), "member", 0));
+		    (long long)get_int(first_member(sorted[0]), "member", 0));
 	free(sorted);
 }
 

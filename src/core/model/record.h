@@ -87,6 +87,7 @@ struct rec_task {
 	const char *name;      /* display name; may be NULL */
 	const char *submitter; /* the field "by"; NULL if absent or longer than REMARK_MAX */
 	const char *command;   /* command line for the result, from task_command(); may be NULL */
+	const char *item;      /* the input item of a member, or else its index in an array; may be NULL */
 	int64_t time_limit_ms; /* 0 = none */
 	bool set_time_limit;   /* encoding only: replace the time limit in the text with time_limit_ms */
 	/*
@@ -256,6 +257,7 @@ struct rec_result {
 	const char *schedule;   /* the schedule that created the task or its job, or NULL */
 	const char *error_line; /* of a failure other than that of a job (core/model/error_line.h), else NULL */
 	const char *submitter, *command; /* as in struct rec_task */
+	const char *item;                /* as in struct rec_task; NULL if "task" is set, which contains it */
 	const char *by;                  /* author of this record: "worker w1", "dispatcher d1" */
 	const char *cancelled_by; /* user who cancelled the task: "anna@desk3"; NULL = unknown, or not cancelled */
 	int64_t at_wall_ms;

@@ -73,6 +73,8 @@ estimate_size(const struct claim *claim, size_t *data)
 		*data += 2 * 6 * RESULT_REMARK_MAX; /* JSON escapes a byte in up to six bytes */
 	if (carries_task(claim))
 		*data += encoded_size(payload_of(claim)->text, payload_of(claim)->len) + 2 * ERROR_LINE_MAX;
+	else if (payload_of(claim)->item)
+		*data += encoded_size(payload_of(claim)->item, strlen(payload_of(claim)->item));
 	if (payload_of(claim)->command)
 		*data += encoded_size(payload_of(claim)->command, strlen(payload_of(claim)->command));
 	if (payload_of(claim)->submitter)
@@ -120,6 +122,8 @@ build_result(struct worker *worker, const struct claim *claim)
 		result.task = payload_of(claim)->text;
 		result.class_hash = node->task.class_hash;
 		result.priority = node->task.priority;
+	} else {
+		result.item = payload_of(claim)->item;
 	}
 	return result;
 }

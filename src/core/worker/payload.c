@@ -41,6 +41,7 @@ payload_keep(struct claim *claim, const struct rec_task *task)
 	own->name = xstrdup(task->name);
 	own->submitter = xstrdup(task->submitter);
 	own->command = xstrdup(task->command);
+	own->item = xstrdup(task->item);
 	own->invalid = xstrdup(task->invalid);
 }
 
@@ -159,6 +160,7 @@ payload_keep_batch(struct batch *batch, const struct rec_batch *record)
 			.name = arena_string(arena, task->name),
 			.submitter = arena_string(arena, task->submitter),
 			.command = arena_string(arena, task->command),
+			.item = arena_string(arena, task->item),
 			.invalid = arena_string(arena, task->invalid),
 			.noop = task->noop,
 			.job_files = task->job_files,
@@ -177,6 +179,7 @@ payload_drop(struct worker *worker, struct claim *claim)
 	free((char *)claim->own.name);
 	free((char *)claim->own.submitter);
 	free((char *)claim->own.command);
+	free((char *)claim->own.item);
 	free((char *)claim->own.invalid);
 	free((void *)claim->own.policy);
 	arena_free(&claim->own_arena);

@@ -20,12 +20,12 @@ enum reading {
 struct payload {
 	const char *text; /* the task as JSON; NULL = not read yet */
 	size_t len;
-	const char *name, *invalid;        /* the task's label, and why it is invalid; both may be NULL */
-	const char *submitter, *command;   /* may be NULL */
-	bool noop;                         /* the task starts no process */
-	bool job_files;                    /* the task needs the shared fields of its job (claim.shared) */
-	const struct retry_policy *policy; /* NULL = the task is not retried */
-	const struct hooks *hooks;         /* NULL = none */
+	const char *name, *invalid;             /* the task's label, and why it is invalid; both may be NULL */
+	const char *submitter, *command, *item; /* may be NULL */
+	bool noop;                              /* the task starts no process */
+	bool job_files;                         /* the task needs the shared fields of its job (claim.shared) */
+	const struct retry_policy *policy;      /* NULL = the task is not retried */
+	const struct hooks *hooks;              /* NULL = none */
 	int64_t start_by_ms; /* deadline for starting the first attempt, on the servers' clock; 0 = none */
 };
 

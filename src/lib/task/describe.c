@@ -172,6 +172,21 @@ describe_outcome(json_t *task, const struct outcome *outcome)
 		put_bytes(task, "tail", outcome->tail, outcome->tail_len);
 }
 
+/* Adds "item" from the definition of a member: its input item, or else its index in an array. */
+static void
+describe_item(json_t *task)
+{
+	const json_t *definition = json_object_get(task, "task");
+	size_t len;
+	char *item = get_bytes(definition, "item", &len);
+
+	if (item)
+		put_bytes(task, "item", item, len);
+	else if (json_is_integer(json_object_get(definition, "index")))
+		put_format(task, "item", "%lld", (long long)get_int(definition, "index", 0));
+	free(item);
+}
+
 json_t *
 describe_result(const struct task_id *id, const struct rec_result *result, bool dead)
 {
@@ -206,6 +221,8 @@ describe_result(const struct task_id *id, const struct rec_result *result, bool 
 	if (result->task)
 		put_json(task, "task", result->task, strlen(result->task));
 	json_object_del(json_object_get(task, "task"), "sig");
+	put_string(task, "item", result->item);
+	describe_item(task);
 	put_string(task, "hook_of", result->hook_of);
 	put_string(task, "schedule",
 	    result->schedule ? result->schedule : get_string(json_object_get(task, "task"), "schedule"));
@@ -312,6 +329,7 @@ describe_definition(json_t *task, const char *json, size_t len, int64_t created_
 		name = slash && slash[1] ? slash + 1 : program;
 	put_string(task, "name", name);
 	put_string(task, "command", task_command(&arena, argv));
+	describe_item(task);
 	put_string(task, "submitter", get_string(definition, "by"));
 	put_string(task, "schedule", get_string(definition, "schedule"));
 	/* An updated task is in a newer znode, but its definition still has the time of submission. */
