@@ -419,17 +419,17 @@ def as_task():
         error = json.loads(done.stdout.splitlines()[-1])["error"]
         if error["retry_safe"] != safe:
             failures.append("%s, %s: %s" % (command, inject, error))
-    reason = "default.1.%s is waiting: NoMatch; see 'zkq explain default.1.%s'"
+    reason = "default.1.%s: waiting (NoMatch): "
     for arguments, token in ((["run", "--where=none", "x"], "tok000000001"), (["submit", "-w", "--where=none", "x"],
         "tok000000001"), (["wait", "default.1.iiiiiiiiiiii"], "i" * 12)):
         arguments.insert(1, "--timeout=60s")
         content = {"leaders": 1, "needs": {"where": "none"}}
-        with start(arguments, Tree(CLUSTER, **content)) as piped:
-            text = on_terminal(arguments, until=reason % (token, token), **content)
+        with start([arguments[0], "--quiet", *arguments[1:]], Tree(CLUSTER, **content)) as piped:
+            text = on_terminal(arguments, until=reason % token, **content)
             piped.kill()
-            if b"is waiting" in piped.communicate()[1]:
-                failures.append("%s: the reason for waiting is written to a pipe" % arguments)
-        if text.count(reason % (token, token)) != 1:
+            if b"waiting (" in piped.communicate()[1]:
+                failures.append("%s: the reason for waiting is written with --quiet" % arguments)
+        if text.count(reason % token) != 1:
             failures.append("%s: the reason for waiting is not shown once: %r" % (arguments, text))
     expect("submit -w: the task is gone", run(["submit", "-w", "x"], "task.wait=ENOENT"), 125, err_has="not found")
     expect("run: unknown", run(["run", "x"], "task.submit.each=EUNKNOWN"), 125, err_has="outcome unknown")

@@ -2,6 +2,7 @@
 """The id of a job, and the numbers of its members, in the commands that take ids."""
 import json
 import os
+import subprocess
 import unittest
 from concurrent.futures import ThreadPoolExecutor
 
@@ -133,6 +134,31 @@ class JobIds(unittest.TestCase):
         job = self.client.submit("--each", "list", "true")
         zkq("wait", job)
         self.assertEqual(self.items("status", job + "[1]")[0]["item_base64"], "Y2Fm6Q==")
+
+    def test_reason_for_waiting_without_a_terminal(self):
+        def run_with_log(name, command):
+            with open(self.client.path(name), "a", encoding="utf-8") as log:
+                return subprocess.call(self.cluster.program("zkq") + command, stdin=subprocess.DEVNULL, stderr=log,
+                                       cwd=self.client.directory, env=self.cluster.environment, timeout=120)
+
+        def has_printed(reason):
+            return all("waiting (%s): " % reason in self.client.read(name) for name in commands)
+
+        blocker = self.client.submit("--array=1-4", "sleep", "1000")
+        self.wait_for_counts(blocker, running=4)
+        self.client.write("list", "a\nb\n")
+        commands = {"task": ["run", "true"], "job": ["run", "--each=list", "true"],
+                    "wait": ["wait", self.client.submit("true")]}
+        with ThreadPoolExecutor(len(commands)) as pool:
+            for name in commands:
+                self.client.write(name, "")
+            runs = [pool.submit(run_with_log, name, command) for name, command in commands.items()]
+            try:
+                self.cluster.wait(lambda: has_printed("NoSlot"), 30, "each command has printed the reason")
+            finally:
+                self.client.zkq("cancel", blocker)
+        self.assertEqual([run.result() for run in runs], [0, 0, 0])
+        self.assertEqual([self.client.read(name).count("NoSlot") for name in commands], [1, 1, 1])
 
     def test_after_a_list_of_members(self):
         job = self.client.submit("--array=1-4", "--shell", "test {} != 2")

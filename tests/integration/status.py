@@ -109,7 +109,7 @@ class Status(unittest.TestCase):
             for command in "show", "explain":
                 self.assertIn("Moves     to w3, when that worker has enough free capacity", cluster.zkq(command, free).stdout)
             self.assertTrue(select.select([terminal], [], [], 60)[0], "zkq wait says nothing")
-            self.assertIn("%s is waiting: NoMatch; see 'zkq explain %s'" % (task, task), os.read(terminal, 4096).decode())
+            self.assertIn("%s: waiting (NoMatch): " % task, os.read(terminal, 4096).decode())
             cluster.zkq("cancel", free, task)
             self.assertEqual(waiter.wait(120), 125)
             os.close(slave)

@@ -12,9 +12,11 @@
 #include <signal.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
+#include "base/conf.h"
 #include "base/exit_codes.h"
 #include "base/output.h"
 #include "cli/common/output_stream.h"
@@ -22,10 +24,13 @@
 #include "cli/submit/job_progress.h"
 #include "core/util/alloc.h"
 
-#define NAMES_SHOWN 5        /* the number of received files that are listed by name */
-#define REASON_DELAY_MS 3000 /* after this time, print why the task has not started */
-#define KILL_GRACE_MS 30000  /* the default kill grace of a task */
-#define SUBMIT_GRACE_S 2     /* how long a signal waits for the id of a task that is being submitted */
+#define NAMES_SHOWN 5              /* the number of received files that are listed by name */
+#define REASON_DELAY_MS 3000       /* after this time, print why the task has not started */
+#define REASON_DELAY_MAX_MS 300000 /* the delay doubles up to this, because each query reads the cluster state */
+#define KILL_GRACE_MS 30000        /* the default kill grace of a task */
+#define SUBMIT_GRACE_S 2           /* how long a signal waits for the id of a task that is being submitted */
+/* The reasons for waiting that pass within moments, and are not worth a line. */
+#define TRANSIENT_REASONS "Cancelling Inbox NotStarted Ready Submitting TakingOver"
 
 static struct {
 	char id[ZKQ_ID_SIZE];
@@ -37,6 +42,8 @@ static struct {
 	unsigned cancel_s;                 /* how long a cancel may take */
 	bool mixed;                        /* standard output also holds the output of an earlier attempt */
 	json_t *awaited;                   /* the ids for follow_waiting() */
+	json_t *reasons;                   /* the reason codes that were seen: true if printed */
+	int64_t reason_delay_ms;           /* until the next query */
 } state;
 
 /* ---- signals ---- */
@@ -195,22 +202,55 @@ follow_report_end(const json_t *task)
 
 /* ---- waiting ---- */
 
+static bool
+is_waiting(const json_t *task)
+{
+	return get_string(task, "state") && !task_has_ended(task) && !get_string(task, "worker") &&
+	    !has_string(task, "state", "running") && !bytes_shown() && !state.interrupted;
+}
+
+static void
+on_explained(void *context, int error, json_t *reply)
+{
+	const json_t *task = json_array_get(json_object_get(reply, "items"), 0);
+	const json_t *next = json_object_get(task, "next_member") ? json_object_get(task, "next_member") : task;
+	const char *reason = get_string(next, "reason_code"), *remedy = get_string(next, "remedy");
+
+	if (!is_waiting(task) || !reason || !remedy || has_word(TRANSIENT_REASONS, reason) ||
+	    get_bool(state.reasons, reason))
+		return;
+	json_object_set_new(state.reasons, reason, json_true());
+	job_progress_erase();
+	cli_message("%s: waiting (%s): %s", get_string(task, "id"), reason, remedy);
+}
+
+static void read_reasons(void);
+
+/* Only a new reason is explained, because task.explain reads all queues completely. */
 static void
 on_tasks_read(void *context, int error, json_t *reply)
 {
+	bool again = error != ZKQ_OK;
 	const json_t *task;
 	size_t index;
 
 	json_array_foreach (json_object_get(reply, "items"), index, task) {
-		const char *id = get_string(task, "id"), *reason = get_string(task, "reason");
+		const char *reason = get_string(task, "reason_code");
 
-		if (!reason || task_has_ended(task) || get_string(task, "worker") ||
-		    has_string(task, "state", "running") || state.interrupted)
+		again |= is_waiting(task);
+		if (!is_waiting(task) || !reason || has_word(TRANSIENT_REASONS, reason))
 			continue;
-		job_progress_erase();
-		cli_message("%s is waiting: %s; see 'zkq explain %s'", id, reason, id);
-		return;
+		if (json_object_get(state.reasons, reason))
+			break;
+		json_object_set_new(state.reasons, reason, json_false());
+		cli_start("task.explain",
+		    json_pack("{s[s] sb sb}", "ids", get_string(task, "id"), "literal_ids", true, "brief", true), NULL,
+		    on_explained, NULL);
+		break;
 	}
+	state.reason_delay_ms = MIN(2 * state.reason_delay_ms, REASON_DELAY_MAX_MS);
+	if (again)
+		cli_set_timer(state.reason_delay_ms, read_reasons);
 }
 
 static void
@@ -225,8 +265,11 @@ void
 follow_waiting(json_t *ids)
 {
 	json_decref(state.awaited);
+	json_decref(state.reasons);
 	state.awaited = json_incref(ids);
-	if (!settings.quiet && isatty(STDERR_FILENO))
+	state.reasons = json_object();
+	state.reason_delay_ms = REASON_DELAY_MS;
+	if (!settings.quiet && json_array_size(ids))
 		cli_set_timer(REASON_DELAY_MS, read_reasons);
 }
 

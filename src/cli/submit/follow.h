@@ -17,8 +17,8 @@
  */
 int follow_task(const char *id, bool output, bool owner, const json_t *task);
 /*
- * On a terminal, prints why the first of these tasks has not started, if the command still waits after a few seconds.
- * ids is an array of a few complete ids; the function keeps a reference.
+ * Prints why the first of these tasks or jobs has not started, if the command still waits after a few seconds, and
+ * again for each new reason. Respects --quiet. ids is an array of a few complete ids; the function keeps a reference.
  */
 void follow_waiting(json_t *ids);
 
