@@ -255,6 +255,20 @@ write_contents(struct tarball_writer *writer, const char *path, off_t size)
 		close(fd);
 }
 
+static bool
+is_script(const char *path)
+{
+	const int fd = open(path, O_RDONLY | O_NONBLOCK | O_CLOEXEC);
+	char start[2];
+
+	if (fd < 0)
+		return false;
+	const bool found = read(fd, start, sizeof start) == sizeof start && memcmp(start, "#!", sizeof start) == 0;
+
+	close(fd);
+	return found;
+}
+
 static void
 add_found(struct tarball_writer *writer, const FTSENT *found, const char *name)
 {
@@ -262,6 +276,9 @@ add_found(struct tarball_writer *writer, const FTSENT *found, const char *name)
 
 	switch (found->fts_info) {
 	case FTS_F:
+		/* A sent script needs no execute permission, just as one that is named as the command. */
+		if (writer->to_send && is_script(path))
+			found->fts_statp->st_mode |= S_IXUSR;
 		if (write_header(writer, name, found->fts_statp))
 			write_contents(writer, path, found->fts_statp->st_size);
 		break;

@@ -463,7 +463,7 @@ static const char *
 spawn_error_hint(const struct attempt *attempt, const struct spawn_error *error)
 {
 	if (error->stage == SPAWN_CHDIR)
-		return "; create it, or choose another with -C";
+		return "; create it, or choose another working directory";
 	if (error->stage == SPAWN_NICE)
 		return "; a negative value requires root, or LimitNICE= in the worker's service";
 	if (error->stage == SPAWN_EXEC && error->error == ENOENT && !error->there)
@@ -1052,7 +1052,7 @@ not_found_hint(const char *program)
 		return "; use --shell to run a command line";
 	if (!strchr(program, '/'))
 		return "; check PATH, or use the full path";
-	return program[0] != '/' ? "; use -C to set the working directory" : "";
+	return program[0] != '/' ? "; use --send, or set the working directory" : "";
 }
 
 /* Finds the user that the task runs as. Returns false after ending the attempt if there is none. */

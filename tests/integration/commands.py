@@ -124,7 +124,7 @@ class Commands(unittest.TestCase):
         its work even if its output is closed."""
         with Dev() as dev:
             self.assertRegex(dev.run("submit", "-w", "--", "./frame.sh", "17", code=127).stderr,
-                             r"FAILED: exit 127, \./frame\.sh: No such file in /\S+ on w\d; use -C to set the working directory\n$")
+                             r"FAILED: exit 127, \./frame\.sh: No such file in /\S+ on w\d; use --send, or set the working directory\n$")
             self.assertRegex(dev.run("submit", "-w", "w1", "./frame.sh", code=125).stderr, "to run the task there, use --where=worker==w1")
             for words in (["--retry-on=137", "sh", "-c", "kill -9 $$"], ["--retry-on=SIGKILL", "sh", "-c", "sh -c 'kill -9 $$'; exit $?"]):
                 done = dev.run("submit", "-w", "-r1", "--retry-delay=0", *words, code=137)

@@ -160,6 +160,15 @@ class JobIds(unittest.TestCase):
         self.assertEqual([run.result() for run in runs], [0, 0, 0])
         self.assertEqual([self.client.read(name).count("NoSlot") for name in commands], [1, 1, 1])
 
+    def test_sent_script_needs_no_execute_permission(self):
+        self.client.write("etl.sh", "#!/bin/sh\nexit 3\n")
+        os.chmod(self.client.path("etl.sh"), 0o644)
+        self.client.write("graph", '{"argv":["./etl.sh"]}\n')
+        for options in ["--file=graph"], ["--shell=./etl.sh"]:
+            task = self.client.submit("--send=etl.sh", *options)
+            self.client.zkq("wait", task, code=3)
+            self.assertIn("uses the script and files as they were submitted", self.client.zkq("retry", task).stderr)
+
     def test_after_a_list_of_members(self):
         job = self.client.submit("--array=1-4", "--shell", "test {} != 2")
         self.client.zkq("wait", self.client.submit("--after", "%s[1,3],%s[4]" % (job, job), "true"))

@@ -455,7 +455,7 @@ START_TEST(start_failure_is_explained)
 		{ "no-such-command-anywhere", .exit_code = 127,
 		    .reason = "no-such-command-anywhere: No such file on w1 in PATH=" },
 		{ "./frame.sh", .exit_code = 127,
-		    .reason = "./frame.sh: No such file in @ on w1; use -C to set the working directory" },
+		    .reason = "./frame.sh: No such file in @ on w1; use --send, or set the working directory" },
 		{ "sleep 5", .exit_code = 127, .reason = "sleep 5: No such file on w1 in PATH=" },
 		{ "/no/such/file", .exit_code = 127, .reason = "/no/such/file: No such file on w1" },
 		{ "/etc/passwd", .exit_code = 126,

@@ -33,6 +33,7 @@ static const struct option_row options[] = {
 
 static struct {
 	bool by_options; /* the tasks are selected by options instead of ids */
+	bool sent_files; /* a new task has the files of the old one */
 	int items, dependents, before, refused;
 	json_t *created; /* pairs of an old and a new id */
 } state;
@@ -66,6 +67,7 @@ report_retry(const json_t *item)
 		cli_accepted();
 		add_value(state.created, json_pack("[ss]", get_string(item, "id"), new_id));
 		state.dependents += dependent;
+		state.sent_files |= get_bool(item, "sent_files");
 		if (!settings.json)
 			puts(new_id);
 		fflush(stdout);
@@ -141,6 +143,8 @@ cmd_retry(int argc, char **argv)
 	keep_new_ids();
 	if (!settings.json && !settings.quiet && state.items > (state.by_options ? 0 : 1))
 		print_summary();
+	if (!settings.json && !settings.quiet && state.sent_files)
+		cli_message("the retry uses the script and files as they were submitted");
 	json_decref(state.created);
 	return code;
 }

@@ -65,6 +65,14 @@ struct retry {
 
 /* ---- items ---- */
 
+static bool
+has_sent_files(const struct rec_result *result)
+{
+	const char *json = result->job ? result->job->data.shared : result->task;
+
+	return json && (strstr(json, "\"files_base64\":") || strstr(json, "\"job_files\":"));
+}
+
 static void
 emit_item(struct zkq_call *call, struct retry_task *task, const struct selected *named)
 {
@@ -75,6 +83,8 @@ emit_item(struct zkq_call *call, struct retry_task *task, const struct selected 
 	if (task->new_id[0])
 		put_string(item, task->error == ZKQ_EUNKNOWN ? "perhaps" : "retried_as", task->new_id);
 	put_bool(item, "existed", task->existed);
+	if (task->error == ZKQ_OK && has_sent_files(&task->result))
+		put_bool(item, "sent_files", true);
 	if (named)
 		describe_selected(item, named);
 	else
