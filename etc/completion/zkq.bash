@@ -21,7 +21,7 @@ _zkq_own()
 	cancel) echo "$choice --reason= --signal= --no-wait --dry-run --yes" ;;
 	hold) echo "$choice --reason=" ;;
 	release | results) echo "$choice" ;;
-	retry) echo "$choice --failed --reason-contains= --again --no-deps --unsigned" ;;
+	retry) echo "$choice --failed --reason-contains= --again --wait --no-deps --unsigned" ;;
 	discard) echo "$choice --all --reason-contains= --yes" ;;
 	update) echo "$choice --priority= --time-limit= --start-at= --no-deps --max-running=" ;;
 	'cron set') echo "$task $job --at= --every= --tz= --overlap= --catch-up= --start-within= --dry-run" ;;

@@ -65,7 +65,7 @@ libcli_a_SOURCES = \
 	%D%/task/show.c \
 	%D%/task/status.c \
 	%D%/task/update.c \
-	%D%/task/wait.c
+	%D%/task/wait.c %D%/task/wait.h
 # Most functions here are callbacks that use only some of their parameters.
 libcli_a_CFLAGS = $(AM_CFLAGS) -Wno-unused-parameter
 

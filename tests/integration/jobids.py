@@ -169,6 +169,16 @@ class JobIds(unittest.TestCase):
             self.client.zkq("wait", task, code=3)
             self.assertIn("uses the script and files as they were submitted", self.client.zkq("retry", task).stderr)
 
+    def test_retry_and_wait(self):
+        zkq = self.client.zkq
+        job = self.client.submit("--array=1-2", "sh", "-c", '[ -e "$0" ] || exit 3', self.client.path("fixed"))
+        self.assertIn("zkq retry " + job, zkq("wait", job, code=3).stderr)
+        second = zkq("retry", "--wait", job, code=3).stdout.strip()
+        self.assertIn("already retried", zkq("retry", "--wait", job, code=125).stderr)
+        self.client.write("fixed", "")
+        third = zkq("retry", "-w", "-s", "failed", second).stdout.strip()
+        self.assertEqual(self.items("show", third)[0]["state"], "done")
+
     def test_after_a_list_of_members(self):
         job = self.client.submit("--array=1-4", "--shell", "test {} != 2")
         self.client.zkq("wait", self.client.submit("--after", "%s[1,3],%s[4]" % (job, job), "true"))

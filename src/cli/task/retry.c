@@ -9,8 +9,9 @@
 #include "base/output.h"
 #include "cli/common/request.h"
 #include "cli/common/task_view.h"
+#include "cli/task/wait.h"
 
-static bool again, no_deps, allow_unsigned;
+static bool again, no_deps, allow_unsigned, wait_for;
 
 static const struct option_row options[] = {
 	{ .name = "failed",
@@ -20,6 +21,11 @@ static const struct option_row options[] = {
 	SELECTOR_ROWS,
 	REASON_CONTAINS_ROW,
 	{ .name = "again", .kind = OPTION_FLAG, .into = &again, .help = "include tasks that were already retried" },
+	{ .letter = 'w',
+	    .name = "wait",
+	    .kind = OPTION_FLAG,
+	    .into = &wait_for,
+	    .help = "wait for the new tasks, and exit with their exit code" },
 	{ .name = "no-deps",
 	    .kind = OPTION_FLAG,
 	    .into = &no_deps,
@@ -119,6 +125,23 @@ print_summary(void)
 		cli_message("%d not retried", state.refused);
 }
 
+/* Waits for the new tasks. code is the exit code of the retry itself, whose failure takes precedence. */
+static int
+wait_for_new_tasks(int code)
+{
+	json_t *ids = json_array(), *pair;
+	size_t i;
+
+	json_array_foreach (state.created, i, pair)
+		json_array_append(ids, json_array_get(pair, 1));
+	/* As in zkq wait, a signal ends the command, and the tasks continue. */
+	cli_catch_signals(SIG_DFL);
+	fflush(stdout);
+	const int result = wait_for_ids(ids);
+
+	return code == EXIT_OK ? result : EXIT_ZKQ_ERROR;
+}
+
 static int
 cmd_retry(int argc, char **argv)
 {
@@ -127,6 +150,8 @@ cmd_retry(int argc, char **argv)
 		.may_be_empty = argc == 0 && (choice.failed || choice.since),
 		.report = report_retry };
 
+	if (wait_for)
+		cli_set_as_task();
 	if (choice.failed && argc > 0)
 		return cli_usage("--failed selects all failed tasks; unexpected argument '%s'", argv[0]);
 	if (allow_unsigned && argc == 0)
@@ -139,12 +164,15 @@ cmd_retry(int argc, char **argv)
 	put_bool(request, "unsigned", allow_unsigned);
 	state.by_options = argc == 0;
 	state.created = json_array();
-	const int code = request_run(&command, argv, request);
+	int code = request_run(&command, argv, request);
 	keep_new_ids();
 	if (!settings.json && !settings.quiet && state.items > (state.by_options ? 0 : 1))
 		print_summary();
 	if (!settings.json && !settings.quiet && state.sent_files)
 		cli_message("the retry uses the script and files as they were submitted");
+	if (!cli_signal)
+		code =
+		    wait_for && json_array_size(state.created) ? wait_for_new_tasks(code) : cli_error_exit_code(code);
 	json_decref(state.created);
 	return code;
 }
@@ -154,13 +182,13 @@ const struct command command_retry = {
 	.about = "submit failed tasks again",
 	.usage = "zkq retry [OPTIONS] ID...\n"
 		 "zkq retry --failed [--since=TIME] [-Q QUEUE] [--name=PATTERN] [-s STATE]",
-	.everyday = "Options: failed again\n"
+	.everyday = "Options: failed again wait\n"
 		    "Selection: queue name since",
 	.examples = "zkq retry last\n"
 		    "zkq retry --failed --since=1h",
 	.notes = "An ID of '-' reads ids from standard input. Prints the ids of the new tasks. Exit status: 0 if all "
 		 "were retried, 1 if some have not ended, do not exist or were already retried, 75 if the outcome "
-		 "is unknown.",
+		 "is unknown; with --wait, that of zkq wait.",
 	.options = options,
 	.run = cmd_retry,
 };

@@ -4,6 +4,8 @@
  */
 #include "config.h"
 
+#include "cli/task/wait.h"
+
 #include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
@@ -243,21 +245,16 @@ report_end(bool ids_given)
 	return json_object_get(state.counts, "unknown") ? EXIT_ZKQ_ERROR : state.code;
 }
 
+/* Takes ownership of request, which has the selector. */
 static int
-cmd_wait(int argc, char **argv)
+wait_for_selected(json_t *request, bool ids_given)
 {
-	if (argc == 0 && !selector_has_filter())
-		return selector_missing();
 	state.terminal = isatty(STDERR_FILENO);
 	state.shows_jobs = progress || (state.terminal && !settings.quiet);
-	json_t *request = json_pack("{sb sb}", "any", any, "announce", true);
+	put_bool(request, "any", any);
+	put_bool(request, "announce", true);
 	if (state.shows_jobs)
 		put_bool(request, "progress", true);
-	int code = selector_request(argv, request);
-	if (code) {
-		json_decref(request);
-		return code;
-	}
 	state.counts = json_object();
 	state.ended_jobs = json_array();
 	cli_start("task.wait", request, on_item, on_reply, NULL);
@@ -269,10 +266,30 @@ cmd_wait(int argc, char **argv)
 		else if (progress && state.selected > 0 && !state.reply)
 			show_progress(false);
 	}
-	code = report_end(argc > 0);
+	const int code = report_end(ids_given);
 	json_decref(state.reply);
 	json_decref(state.counts);
 	json_decref(state.ended_jobs);
+	return code;
+}
+
+int
+wait_for_ids(json_t *ids)
+{
+	return wait_for_selected(json_pack("{so sb}", "ids", ids, "literal_ids", true), true);
+}
+
+static int
+cmd_wait(int argc, char **argv)
+{
+	if (argc == 0 && !selector_has_filter())
+		return selector_missing();
+	json_t *request = json_object();
+	const int code = selector_request(argv, request);
+
+	if (code == EXIT_OK)
+		return wait_for_selected(request, argc > 0);
+	json_decref(request);
 	return code;
 }
 
