@@ -174,10 +174,12 @@ class JobIds(unittest.TestCase):
         job = self.client.submit("--array=1-2", "sh", "-c", '[ -e "$0" ] || exit 3', self.client.path("fixed"))
         self.assertIn("zkq retry " + job, zkq("wait", job, code=3).stderr)
         second = zkq("retry", "--wait", job, code=3).stdout.strip()
+        self.assertIn("zkq retry " + second, zkq("wait", job, code=3).stderr)
         self.assertIn("already retried", zkq("retry", "--wait", job, code=125).stderr)
         self.client.write("fixed", "")
         third = zkq("retry", "-w", "-s", "failed", second).stdout.strip()
         self.assertEqual(self.items("show", third)[0]["state"], "done")
+        self.assertRegex(zkq("wait", job, code=3).stderr, "it was retried as %s, which is DONE\n$" % third)
 
     def test_after_a_list_of_members(self):
         job = self.client.submit("--array=1-4", "--shell", "test {} != 2")

@@ -19,9 +19,10 @@
 #define BAR_COLUMNS_MAX 30
 #define BAR_COLUMNS_MIN 5
 #define LINE_SIZE 256
-#define GROUPS_SHOWN 10     /* the number of error groups listed without --verbose */
-#define NUMBERS_SHOWN 8     /* the member numbers listed for each group */
-#define DRAINED_TIMEOUT_S 5 /* the list of drained workers is only a hint */
+#define GROUPS_SHOWN 10      /* the number of error groups listed without --verbose */
+#define NUMBERS_SHOWN 8      /* the member numbers listed for each group */
+#define HINT_TIMEOUT_S 5     /* drained workers and later retries are only hints */
+#define RETRIES_FOLLOWED 100 /* idempotency keys that were written by hand can form a cycle of retries */
 #define HOURS_IN_MS (3600 * 1000)
 
 /* The states of members that have ended. */
@@ -383,8 +384,7 @@ drain_stays(const json_t *drain)
 {
 	json_t *tasks = json_array(), *reply;
 
-	cli_try("task.get",
-	    json_pack("{s[s] si}", "ids", get_string(drain, "task"), "timeout_seconds", DRAINED_TIMEOUT_S),
+	cli_try("task.get", json_pack("{s[s] si}", "ids", get_string(drain, "task"), "timeout_seconds", HINT_TIMEOUT_S),
 	    collect_item, tasks, &reply);
 	const json_t *task = json_array_get(tasks, 0);
 	const bool untouched = !get_bool(drain, "after_failure") && !get_int(task, "attempt", 0) &&
@@ -402,7 +402,7 @@ print_drained(const char *id)
 {
 	json_t *workers = json_array(), *reply;
 
-	cli_try("worker.list", json_pack("{si}", "timeout_seconds", DRAINED_TIMEOUT_S), collect_item, workers, &reply);
+	cli_try("worker.list", json_pack("{si}", "timeout_seconds", HINT_TIMEOUT_S), collect_item, workers, &reply);
 	for (size_t i = 0; i < json_array_size(workers); i++) {
 		const json_t *worker = json_array_get(workers, i), *drain = json_object_get(worker, "drain");
 		const char *name = get_string(worker, "name"), *task = get_string(drain, "task");
@@ -416,10 +416,37 @@ print_drained(const char *id)
 	json_decref(workers);
 }
 
+/* Advises a retry of the job, or reports on its latest retry. The items of task.wait do not show retries. */
+static void
+print_retry_advice(const char *id)
+{
+	json_t *chain = json_array(), *reply;
+	char title[32];
+
+	for (const char *next = id; next && json_array_size(chain) < RETRIES_FOLLOWED;) {
+		const size_t count = json_array_size(chain);
+
+		cli_try("task.get",
+		    json_pack("{s[s] sb si}", "ids", next, "literal_ids", true, "timeout_seconds", HINT_TIMEOUT_S),
+		    collect_item, chain, &reply);
+		next = get_string(json_array_get(chain, count), "retried_as");
+	}
+	const json_t *latest = json_array_get(chain, json_array_size(chain) - 1);
+	const bool retried = json_array_size(chain) > 1;
+
+	if (retried)
+		cli_message("it was retried as %s%s%s", get_string(latest, "id"),
+		    get_string(latest, "state") ? ", which is " : "", task_state_title(latest, title));
+	if (!retried || (task_has_ended(latest) && !has_string(latest, "state", "done")))
+		cli_message("to run the members that are not done: zkq retry %s",
+		    retried ? get_string(latest, "id") : id);
+	json_decref(chain);
+}
+
 int
 job_report_end(const json_t *job, bool print)
 {
-	const char *id = get_string(job, "id"), *retried_as = get_string(job, "retried_as");
+	const char *id = get_string(job, "id");
 	const bool done = has_string(job, "state", "done");
 	struct failures failures = { .groups = json_object() };
 	struct totals totals = { 0 };
@@ -432,12 +459,10 @@ job_report_end(const json_t *job, bool print)
 		print_counts(job, &totals);
 		print_failures(id, failures.groups);
 	}
-	if (print && !done)
+	if (print && !done) {
 		print_drained(id);
-	if (print && retried_as)
-		cli_message("it was retried as %s", retried_as);
-	else if (print && !done)
-		cli_message("to run the members that are not done: zkq retry %s", id);
+		print_retry_advice(id);
+	}
 	json_decref(failures.groups);
 	return failures.code && has_string(job, "state", "failed") ? failures.code : task_exit_code(job);
 }
