@@ -73,7 +73,8 @@ class JobIds(unittest.TestCase):
         job = client.submit("--array", "1-3", "--return", "out.txt", "./work.sh", "{}", client.path("fixed"))
         merge = client.submit("--after", job, "true")
         self.assertEqual(self.cluster.result(job)["state"], "failed")
-        self.assertEqual(zkq("logs", job + "[2-3]").stdout, "==> %s[2] <==\nout 2\n\n==> %s[3] <==\nout 3\n" % (job, job))
+        self.assertEqual(zkq("logs", job + "[2-3]").stdout,
+                         "==> %s[2] (work.sh 2) <==\nout 2\n\n==> %s[3] (work.sh 3) <==\nout 3\n" % (job, job))
         self.assertEqual(zkq("results", "--no-header", "-o", "id,state", job).stdout.split(),
                          [job + "[1]", "DONE", job + "[2]", "FAILED", job + "[3]", "DONE"])
         self.assertIn("failed: 2\n", zkq("show", job).stdout)
@@ -180,6 +181,13 @@ class JobIds(unittest.TestCase):
         third = zkq("retry", "-w", "-s", "failed", second).stdout.strip()
         self.assertEqual(self.items("show", third)[0]["state"], "done")
         self.assertRegex(zkq("wait", job, code=3).stderr, "it was retried as %s, which is DONE\n$" % third)
+
+    def test_logs_of_a_graph(self):
+        self.client.write("graph", '{"label":"split","array":"0-1","argv":["true"]}\n'
+                                   '{"label":"load","after":["split"],"argv":["echo","loaded"]}\n')
+        job = self.client.submit("--file=graph")
+        self.client.zkq("wait", job)
+        self.assertRegex(self.client.zkq("logs", job).stdout, r"^==> \S+ \(load\) <==\nloaded\n$")
 
     def test_after_a_list_of_members(self):
         job = self.client.submit("--array=1-4", "--shell", "test {} != 2")

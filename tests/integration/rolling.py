@@ -197,7 +197,7 @@ class ScheduledJobs(unittest.TestCase):
             cluster.worker("w1", 4)
             cluster.ready(1)
             ledger = Ledger(cluster.folder)
-            log = ["sh", "-c", 'echo $ZKQ_SCHEDULE $ZKQ_INSTANT "$1" >> "$0"', ledger.path]
+            log = ["sh", "-c", 'echo $ZKQ_SCHEDULE $ZKQ_INSTANT "$1" >> "$0"; echo ok', ledger.path]
             tasks = [{"label": "part", "array": "1-3", "argv": log + ["{}"], "cpus": 2}, {"after": ["part"], "argv": log + ["merge"]}]
             text = "".join(json.dumps(task) + "\n" for task in tasks)
             done = cluster.zkq("cron", "set", "nightly", "--at=@yearly", "--tz=UTC", "--file=-", text=text)

@@ -12,6 +12,7 @@
 #include "cli/common/selector.h"
 #include "cli/common/task_view.h"
 #include "cli/submit/follow.h"
+#include "core/util/alloc.h"
 
 #define LINES_MAX 1000000
 #define STARTED_STATES "running,stopping,done,failed,timeout,cancelled,lost,dead,discarded"
@@ -58,11 +59,42 @@ const struct option_row logs_options[] = {
 	{ 0 },
 };
 
+static struct {
+	int64_t selected, shown, headings;
+	int64_t waiting;        /* members that are left out because they have not started yet */
+	const json_t *untitled; /* the member whose heading is printed before its first output; NULL = none */
+} state;
+
+/* The heading of a member includes its name, which in a graph is that of its stage, and its item. */
+static void
+print_heading(const json_t *task)
+{
+	json_t *heading = json_pack("{ss}", "id", get_string(task, "id"));
+	const char *name = get_string(task, "job_id") ? get_string(task, "name") : NULL,
+		   *item = get_string(task, "item");
+
+	if (settings.json) {
+		output_stream_show(heading);
+	} else if (!settings.no_header) {
+		char *label = name ? xasprintf(" (%s%s%s)", name, item ? " " : "", item ? item : "") : xstrdup("");
+
+		printf("%s==> %s", state.headings++ ? "\n" : "", TASK_ID(task));
+		terminal_print(label);
+		puts(" <==");
+		free(label);
+	}
+	fflush(stdout);
+	json_decref(heading);
+}
+
 static void
 on_output(void *context, json_t *item)
 {
 	const int number = (int)get_int(item, "attempt", 0);
 
+	if (state.untitled)
+		print_heading(state.untitled);
+	state.untitled = NULL;
 	if (number)
 		output_stream_end();
 	if (number && !settings.quiet)
@@ -134,24 +166,6 @@ logs_show(const char *id)
 	    get_string(problem, "code"), id, true, "%s: %s", id, get_string(problem, "message"));
 }
 
-static struct {
-	int64_t selected, shown;
-	int64_t waiting; /* members that are left out because they have not started yet */
-} state;
-
-static void
-print_heading(const json_t *task)
-{
-	json_t *heading = json_pack("{ss}", "id", get_string(task, "id"));
-
-	if (settings.json)
-		output_stream_show(heading);
-	else if (!settings.no_header)
-		printf("%s==> %s <==\n", state.shown ? "\n" : "", TASK_ID(task));
-	fflush(stdout);
-	json_decref(heading);
-}
-
 static int
 show_selected(const json_t *task)
 {
@@ -165,10 +179,15 @@ show_selected(const json_t *task)
 		state.waiting += !task_has_ended(task);
 		return EXIT_OK;
 	}
-	if (state.selected > 1)
+	if (state.selected > 1 && get_string(task, "job_id") && !settings.json)
+		state.untitled = task;
+	else if (state.selected > 1)
 		print_heading(task);
 	state.shown++;
-	return logs_show(get_string(task, "id"));
+	const int code = logs_show(get_string(task, "id"));
+
+	state.untitled = NULL;
+	return code;
 }
 
 int
