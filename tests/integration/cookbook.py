@@ -50,17 +50,20 @@ class Tasks(unittest.TestCase):
         count = 2000 if stories.OPTIONS.all else 50
         site.replacements["1,998 done"] = "%s done" % format(count - 2, ",")
         site.workers("node07", "node08")
-        log, names = site.share("log"), ["%04d" % number for number in range(1, count + 1)]
-        names[-1] += " it's $(late)"
+        log, names = site.share("log"), ["live/%04d" % number for number in range(1, count + 1)]
+        names[-1] = "studio/take 2/it's $(late)"
+        site.replacements["-o zkq-task"] = "-o " + site.task_user
         site.install("lame", 'echo "$2" >>$SRV/log/calls\nread -r sound <"$2" && echo "mp3 of $sound" >"$3" && exit\n'
-                     'echo partial >"$3"; echo "lame: $2: unsupported audio format" >&2; exit 1')
+                     'echo partial >"$3"; echo "lame: unsupported audio format" >&2; exit 1')
         for name in names:
-            write("%s/audio/%s.wav" % (site.srv, name), "" if name in ("0017", "0042") else name + "\n")
+            write("%s/audio/%s.wav" % (site.srv, name), "" if name in ("live/0017", "live/0042") else name + "\n")
         site.save()
         site.run(failing=("zkq wait", 1))
         site.run()
-        self.assertEqual(len(glob.glob(site.srv + "/mp3/*.mp3")), count - 2)
-        for name in ("0017", "0042"):
+        self.assertEqual(len(glob.glob(site.srv + "/mp3/**/*.mp3", recursive=True)), count - 2)
+        created = os.stat(site.srv + "/mp3/studio/take 2")
+        self.assertEqual((created.st_gid, created.st_mode & 0o777), (os.getegid(), 0o775))
+        for name in ("live/0017", "live/0042"):
             write("%s/audio/%s.wav" % (site.srv, name), name + "\n")
         site.run_text(site.take().replace("2000", str(count)))
         self.assertEqual([read("%s/mp3/%s.mp3" % (site.srv, name)) for name in names], ["mp3 of %s\n" % name for name in names])
@@ -88,6 +91,7 @@ class Tasks(unittest.TestCase):
     def test_pipeline(self, site):
         site.workers("node07", "node08")
         log = site.share("log")
+        site.replacements["chown zkq-task"] = "chown " + site.task_user
         write(site.srv + "/etl/orders.csv", "".join("%d,%s\n" % (i, "abc"[i % 3]) for i in range(40)))
         site.install("cut", 'echo $3 >>$SRV/log/calls\n[ $3 != part2 ] || [ -e $SRV/log/fixed ] || exit 3\n'
                      'exec %s "$@"' % shutil.which("cut"))
