@@ -351,11 +351,11 @@ class PlacesTest(unittest.TestCase):
             one, two = (claim_path(i + 1, "%sx%d" % (A, i), i) for i in range(2))
             both = one.replace("/1:", "/1-2:")
             log.do(DISPATCHER, check(LEADER), create(both))
-            self.assertEqual(placementcheck.judge(log.records).named["db"], 2)
+            self.assertEqual(placementcheck.judge(log.records).named["default", "db"], 2)
             log.do(WORKER, check(FOLDER + "/live-1"), delete(both), create(one), create(two))
             log.do(WORKER, check(FOLDER + "/live-1"), delete(one), delete(tasks[0]))
             found = placementcheck.judge(log.records)
-            self.assertEqual((len(found.wrong), found.most["limit db"], found.named["db"]), (count, 2, 1), found.wrong)
+            self.assertEqual((len(found.wrong), found.most["limit db"], found.named["default", "db"]), (count, 2, 1), found.wrong)
 
     def test_resources(self):
         self.flagged("", {"resources": {"licence": 0.5}})
