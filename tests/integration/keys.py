@@ -252,7 +252,8 @@ class Keys(unittest.TestCase):
         self.addCleanup(process.kill)
         # The tree is processed level by level, and this znode is one level below the token.
         cluster.wait(lambda: cluster.client.exists(result).aversion, 20, "the ACLs are changed")
-        return process, cluster.client.get_acls(QUEUE + "/logkeys")[0]
+        # A token has the ACL of its parent, except that the worker key has no rights on it.
+        return process, [entry for entry in cluster.client.get_acls(QUEUE + "/logkeys")[0] if not entry.id.id.startswith("worker:")]
 
     def test_token_is_replaced_during_rotation(self):
         """A change of the old token's ACL could reach the new token instead, which then never counted as replaced."""
