@@ -244,10 +244,7 @@ class Teams(TeamCase):
 
     @stories.slow
     def test_keys_change_under_load(self):
-        ensemble = zkserver.Ensemble(1, 200, max_session_ms=SESSION_MS, properties=[zkserver.NO_FSYNC])
-        self.addCleanup(ensemble.stop)
-        ensemble.start()
-        with self.begin(ensemble=ensemble, session_s=SESSION_MS / 1000) as cluster:
+        with self.begin_with_short_sessions() as cluster:
             self.start()
             for times in "@yearly", "@monthly":
                 self.zkq("render", "cron", "set", "-Q", "render", "edited", "--at", times, "--", "true")
@@ -376,6 +373,35 @@ class Teams(TeamCase):
             for path in "/queues/sales/tasks", "/queues/sales":
                 cluster.client.set_acls(self.root + path, [ACL(31, Id("digest", "other:x"))])
             cluster.wait(lambda: listed() == [other], 60, "the cached task is dropped, and the other queue is still listed")
+
+    @contextlib.contextmanager
+    def begin_with_short_sessions(self, *keys):
+        """Like begin(), on a server on which the removal of a key takes only SESSION_MS."""
+        ensemble = zkserver.Ensemble(1, 200, max_session_ms=SESSION_MS, properties=[zkserver.NO_FSYNC])
+        self.addCleanup(ensemble.stop)
+        ensemble.start()
+        with self.begin(*keys, ensemble=ensemble, session_s=SESSION_MS / 1000) as cluster:
+            yield cluster
+
+    @stories.slow
+    def test_keys_left_by_a_deferred_deletion(self):
+        """They must not open a new queue with the same name."""
+        with self.begin_with_short_sessions("render.read") as cluster:
+            queue, old = self.root + "/queues/render", [self.connect("render"), self.connect("render.read")]
+            self.assertIn("deletion requested", self.zkq(None, "queue", "delete", "render", code=75))
+            cluster.dispatcher("d1")
+            cluster.wait(lambda: not cluster.client.exists(queue), 30, "the queue is deleted")
+            web = Web(cluster, "--config=" + cluster.environment["ZKQ_CONFIG"])
+            reply = web("POST", "/v1/queue.create", {"queue": "render"}, status=409, token="digest:" + self.secret("admin"))
+            self.assertIn("InUse", json.dumps(reply.json))
+            self.refused("render", "admin", "queue", "create", "render")
+            self.assertIn("Key render.read grants no access", self.zkq(None, "queue", "create", "render", "--group", GROUP))
+            for client in old:
+                with self.assertRaises(NoAuthError):
+                    client.get(queue)
+            self.assertEqual(sorted(os.listdir(self.keys)), ["admin", "render", "sales", "worker"])
+            self.assertIn("already exists", self.zkq(None, "queue", "create", "render", code=1))
+            self.submit("render", "render", "--", "true")
 
     @stories.slow
     def test_keys_of_deleted_and_imported_queues(self):

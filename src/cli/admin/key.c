@@ -645,6 +645,7 @@ key_remove_of_queue(const char *queue)
 			code = manage_keys(&(struct key_file){ .name = name }, name);
 		put_bool(removed, name, true);
 	}
+	remove_key = force = false;
 	json_decref(removed);
 	json_decref(keys);
 	return code;

@@ -130,16 +130,36 @@ new_request_with_hooks(const char *queue)
 	return request;
 }
 
+/* Creates the queue, after removing any access keys that an earlier queue with its name has left. */
+static int
+create_queue(const char *queue)
+{
+	json_t *request = new_request_with_hooks(queue), *reply;
+	const int error = cli_try("queue.create", json_incref(request), NULL, NULL, &reply);
+	int code = EXIT_OK;
+
+	if (error != ZKQ_OK && !has_string(json_object_get(reply, "error"), "code", "InUse"))
+		code = cli_report(reply);
+	else if (error != ZKQ_OK && (code = key_remove_of_queue(queue)) == EXIT_OK)
+		code = cli_call("queue.create", json_incref(request), &reply);
+	json_decref(request);
+	if (code == EXIT_OK && settings.json)
+		cli_print_json(reply);
+	else if (code == EXIT_OK && !settings.quiet)
+		cli_message(
+		    "%s: created; to serve it, add [queue %s] to zkq.conf on the workers, then run 'systemctl reload "
+		    "zkq-worker'",
+		    queue, queue);
+	return code;
+}
+
 static int
 cmd_queue_create(int argc, char **argv)
 {
 	int code = group ? key_check_new(argv[0], group) : EXIT_OK;
 
 	if (code == EXIT_OK)
-		code = cli_change("queue.create", new_request_with_hooks(argv[0]),
-		    "%s: created; to serve it, add [queue %s] to zkq.conf on the workers, then run 'systemctl reload "
-		    "zkq-worker'",
-		    argv[0], argv[0]);
+		code = create_queue(argv[0]);
 	const bool incomplete = group && (code == EXIT_NO || (code == EXIT_OK && (code = key_create(argv[0], group))));
 	if (incomplete && !settings.json)
 		cli_message("to create the key of an existing queue, run: zkq admin key %s --new --group=%s", argv[0],

@@ -10,6 +10,7 @@
 #include "lib/api/method.h"
 #include "lib/cluster/queue.h"
 #include "lib/cluster/worker.h"
+#include "zk/acl.h"
 
 #define PAUSE_MAX_MS (366LL * 86400000)
 #define KEEP_MIN_MS 60000
@@ -190,8 +191,47 @@ read_remains(struct zkq_call *call, const char *name, const struct config *confi
 	return error != ZKQ_OK || remains->retired_rc == RC_NONODE ? error : error_of_rc(remains->retired_rc);
 }
 
+/* A search of the root's record for an access key of one queue. */
+struct key_search {
+	struct arena *arena;
+	const char *queue;
+	const char *found; /* the name of such a key, or NULL */
+};
+
+static void
+on_root_keys(void *context, const struct zk_reply *reply)
+{
+	struct key_search *search = context;
+	struct keys keys = { 0 };
+
+	if (reply->kind != REQ_GET || reply->rc != RC_OK)
+		return;
+	acl_read_keys(&keys, reply->record.bytes.data, reply->record.bytes.len, "");
+	for (int i = 0; i < keys.count; i++) {
+		const char *id = keys.list[i].id;
+
+		if (strcmp(keys.list[i].queue, search->queue) == 0)
+			search->found = arena_copy(search->arena, id, strcspn(id, ":"));
+	}
+	acl_free_keys(&keys);
+}
+
+/* Sets *key to the name of an access key that the tree lists for the queue, or to NULL. */
 static int
-create_with_hooks(struct zkq_call *call, const char *name, const struct hooks *hooks)
+find_queue_key(struct zkq_call *call, const char *name, const char **key)
+{
+	struct key_search search = { .arena = &call->arena, .queue = name };
+
+	plan_sync(&call->plan, 0, 0, node_plain(NODE_ROOT));
+	plan_get(&call->plan, 0, 0, node_plain(NODE_ROOT), REC_BYTES, false);
+	const int error = call_read(call, on_root_keys, &search);
+	*key = search.found;
+	return error;
+}
+
+/* old_key is the result of find_queue_key(). Unless it is NULL, the queue is not created. */
+static int
+create_with_hooks(struct zkq_call *call, const char *name, const struct hooks *hooks, const char *old_key)
 {
 	struct config config;
 	struct remains remains;
@@ -200,12 +240,20 @@ create_with_hooks(struct zkq_call *call, const char *name, const struct hooks *h
 	do {
 		int error = read_config(call, name, &config);
 
-		if (config.record.deleted || config.record.deleting)
-			return ZKQ_EBUSY;
+		if (config.record.deleted || config.record.deleting) {
+			put_string(call->error, "code", "Deleting");
+			return call_fail(call, ZKQ_EBUSY, "%s: a queue with this name is still being deleted", name);
+		}
 		if (error == ZKQ_OK || error == ZKQ_ENOQUEUE)
 			error = read_remains(call, name, &config, &remains);
 		if (error != ZKQ_OK)
 			return error;
+		if (old_key) {
+			put_string(call->error, "code", "InUse");
+			put_format(call->error, "hint", "remove it with 'zkq admin key %s --remove'", old_key);
+			return call_fail(call, ZKQ_EBUSY,
+			    "%s: not created: the access key '%s' of an earlier queue would open it", name, old_key);
+		}
 		plan_creation(&call->plan, name, hooks, &config, &remains);
 		if ((error = call_result(call, &rc)) != ZKQ_OK)
 			return error;
@@ -219,7 +267,7 @@ create_with_hooks(struct zkq_call *call, const char *name, const struct hooks *h
 int
 queue_create(struct zkq_call *call, const char *name)
 {
-	return create_with_hooks(call, name, &(struct hooks){ 0 });
+	return create_with_hooks(call, name, &(struct hooks){ 0 }, NULL);
 }
 
 static const char *
@@ -231,18 +279,17 @@ null_if_empty(const char *text)
 static int
 create_queue(struct zkq_call *call, const json_t *request)
 {
-	const char *name = get_string(request, "queue");
+	const char *name = get_string(request, "queue"), *old_key;
 	struct hooks hooks = requested_hooks(request);
 
 	hooks.on_fail = null_if_empty(hooks.on_fail);
 	hooks.on_done = null_if_empty(hooks.on_done);
 	hooks.on_end = null_if_empty(hooks.on_end);
-	const int error = create_with_hooks(call, name, &hooks);
+	/* The keys are read before the queue, so that those of a queue that was just created never count as old. */
+	int error = find_queue_key(call, name, &old_key);
+	if (error == ZKQ_OK)
+		error = create_with_hooks(call, name, &hooks, old_key);
 	put_string(call->reply, "name", name);
-	if (error == ZKQ_EBUSY) {
-		put_string(call->error, "code", "Deleting");
-		return call_fail(call, error, "%s: a queue with this name is still being deleted", name);
-	}
 	return error == ZKQ_EEXIST ? call_fail(call, error, "%s: the queue already exists", name) : error;
 }
 
