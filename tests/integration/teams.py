@@ -275,6 +275,31 @@ class Teams(TeamCase):
             self.assert_acls_follow_table()
             cluster.judge(traffic.ids, ("done",))
 
+    def forge_workers(self, dispatcher, *names):
+        """Uses the key render.worker to register copies of the worker "own" that ask for the waiting task of sales."""
+        cluster = self.cluster
+        assignment = self.root + "/assign/" + cluster.children(self.root + "/assign")[0]
+        report, record = cluster.record(assignment), cluster.record(self.root + "/workers/own")
+        task = cluster.live("sales")[0]
+        attacker, readable = self.connect("render.worker"), [ACL(1, Id("world", "anyone"))]
+        attacker.add_auth("digest", "worker:made-up")
+        admin, own, fake = (ACL(31, Id("digest", make_digest_acl_credential(*secret.split(":"))))
+                            for secret in (self.secret("admin"), self.secret("render.worker"), "worker:made-up"))
+        for name in names:
+            path = "%s/assign/%s.%s" % (self.root, name, record["inc"])
+            transaction = attacker.transaction()
+            transaction.create(self.root + "/workers/" + name, json.dumps(dict(record, queues=["sales"])).encode(), readable, True)
+            transaction.create(path, json.dumps(dict(report, low=0, done=[])).encode(), [admin, fake if name == "fake" else own] + readable)
+            transaction.create(path + "/live-%d" % report["r"], b"", readable, True)
+            if name == "claims":
+                transaction.create("%s/1:sales:0:%s:1:%s" % (path, task, "0" * 31 + "1"), b"started", readable)
+            dispatcher.signal(signal.SIGSTOP)
+            transaction.commit()
+            if name == "changed":
+                attacker.set_acls(path, [admin] + readable)
+            dispatcher.signal(signal.SIGCONT)
+        cluster.wait(lambda: "worker honest: registered" in dispatcher.log(), 20, "the leader has read the forged workers")
+
     def test_worker_of_one_team(self):
         """Its key gives the team no hold on other queues, even if it is used with a modified worker."""
         with self.begin("render.worker") as cluster:
@@ -283,34 +308,53 @@ class Teams(TeamCase):
             cluster.ready(1)
             self.assertEqual(self.zkq("render", "run", "-q", "-Q", "render", "--", "echo", "mine"), "mine\n")
             self.assertIn("does not serve queue sales", worker.log())
-            assignment = self.root + "/assign/" + cluster.children(self.root + "/assign")[0]
-            report, record = cluster.record(assignment), cluster.record(self.root + "/workers/own")
             victim = self.submit("sales", "sales", "--", "true")
-            task = cluster.live("sales")[0]
-
-            attacker, readable = self.connect("render.worker"), [ACL(1, Id("world", "anyone"))]
-            attacker.add_auth("digest", "worker:made-up")
-            admin, own, fake = (ACL(31, Id("digest", make_digest_acl_credential(*secret.split(":"))))
-                                for secret in (self.secret("admin"), self.secret("render.worker"), "worker:made-up"))
-            for name, acl in ("honest", own), ("fake", fake), ("changed", own), ("claims", own):
-                path = "%s/assign/%s.%s" % (self.root, name, record["inc"])
-                transaction = attacker.transaction()
-                transaction.create(self.root + "/workers/" + name, json.dumps(dict(record, queues=["sales"])).encode(), readable, True)
-                transaction.create(path, json.dumps(dict(report, low=0, done=[])).encode(), [admin, acl] + readable)
-                transaction.create(path + "/live-%d" % report["r"], b"", readable, True)
-                if name == "claims":
-                    transaction.create("%s/1:sales:0:%s:1:%s" % (path, task, "0" * 31 + "1"), b"started", readable)
-                dispatcher.signal(signal.SIGSTOP)
-                transaction.commit()
-                if name == "changed":
-                    attacker.set_acls(path, [admin] + readable)
-                dispatcher.signal(signal.SIGCONT)
-            cluster.wait(lambda: "worker honest: registered" in dispatcher.log(), 20, "the leader has read the forged workers")
+            self.forge_workers(dispatcher, "honest", "fake", "changed", "claims")
             self.zkq("render", "run", "-Q", "render", "--", "true")
             self.assertEqual([name for name in cluster.claim_znodes() if ":sales:" in name], cluster.claim_znodes("claims"))
             cluster.worker("w1", queues="sales")
             self.assertEqual(cluster.result(victim)["worker"], "w1")
             self.assertIn("does not show which key created it", self.zkq(None, "admin", "secure", code=1))
+
+    @stories.slow
+    def test_forged_workers_after_their_key_is_removed(self):
+        """The znodes that a worker key has created stay limited to its queue, even for a new leader."""
+        with self.begin_with_short_sessions("render.worker") as cluster:
+            dispatcher = cluster.dispatcher("d1")
+            worker = cluster.worker("own", queues="render", extra=["--auth-file=" + self.keys + "render.worker"])
+            cluster.ready(1)
+            victim = self.submit("sales", "sales", "--", "true")
+            self.forge_workers(dispatcher, "fake", "claims", "honest")
+            worker.terminate()
+            removal = self.run_with(None, "admin", "key", "render.worker", "--remove", "--force")
+            dispatcher.terminate()
+            dispatcher = cluster.dispatcher("d2")
+            for name in "fake", "claims":
+                cluster.wait(lambda: "worker %s: not allowed to list" % name in dispatcher.log(), 20, name + " is refused")
+            self.assertRegex(removal.stderr, "assign/fake.*does not show which key created it")
+            self.assertEqual(removal.returncode, 1)
+            self.assertNotIn("render.worker", self.zkq(None, "admin", "key") + cluster.zkq("doctor").stdout)
+
+            def delete_workers(*names):
+                for child in cluster.children(self.root + "/assign"):
+                    if child.partition(".")[0] in names:
+                        cluster.client.delete(self.root + "/assign/" + child, recursive=True)
+                for name in names:
+                    cluster.client.delete(self.root + "/workers/" + name)
+
+            delete_workers("fake", "claims")
+            cluster.wait(lambda: "worker honest: registered" in dispatcher.log(), 30, "the leader has read the last forged worker")
+            cluster.worker("w0", queues="render")
+            self.zkq("render", "run", "-Q", "render", "--", "true")
+            self.assertEqual([name for name in cluster.claim_znodes() if ":sales:" in name], [])
+            cluster.worker("w1", queues="sales")
+            self.assertEqual(cluster.result(victim)["worker"], "w1")
+
+            self.assertIn("render.worker:removed", cluster.client.get(self.root)[0].decode())
+            delete_workers("honest")
+            self.assertIn("no such key", self.zkq(None, "admin", "key", "render.worker", "--remove", "--force", code=1))
+            self.assertNotIn("render.worker", cluster.client.get(self.root)[0].decode())
+            self.assert_acls_follow_table()
 
     def test_changed_by_a_stranger(self):
         """A team's zkCli leaves znodes open. What a stranger writes into them runs neither by itself nor by cron run."""

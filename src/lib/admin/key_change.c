@@ -10,6 +10,14 @@
 
 #include "base/credential.h"
 
+#define PLACEHOLDER_HASH ":removed"
+
+bool
+key_is_placeholder(const char *id)
+{
+	return strcmp(id + strcspn(id, ":"), PLACEHOLDER_HASH) == 0;
+}
+
 void
 key_change_split(struct key_change *change, const char *keys, struct arena *arena)
 {
@@ -72,8 +80,13 @@ key_change_apply(const struct key_change *change, struct rec_root *root, const s
 		trust_seal_key(added, len, stat, seal);
 		add_entry(change, list, &count, arena_printf(arena, "%s %s", id, seal));
 	}
-	for (int i = 0; !change->replace_limited && i < root->limited_count; i++)
-		add_entry(change, list, &count, root->limited[i]);
+	for (int i = 0; !change->replace_limited && i < root->limited_count; i++) {
+		const char *entry = root->limited[i];
+
+		if (change->placeholder && acl_same_name(change->name, entry))
+			entry = arena_printf(arena, "%s" PLACEHOLDER_HASH " -", change->name);
+		add_entry(change, list, &count, entry);
+	}
 	if (count > LIMITED_KEYS_MAX)
 		return arena_printf(arena, "a tree can have at most %d limited access keys; remove one first",
 		    LIMITED_KEYS_MAX);

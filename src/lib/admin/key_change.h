@@ -11,9 +11,15 @@ struct key_change {
 	const char *admin;    /* admin keys, one "digest:NAME:SECRET" per line; without name, they replace the tree's */
 	const char *limited;  /* limited keys in the same form; with name, at most the one to add */
 	int keep;             /* with name: how many of the newest keys with that name remain */
+	bool placeholder;     /* with name: the keys that remain are replaced by a placeholder */
 	bool replace_limited; /* without name: the tree's limited keys are not trusted, and are replaced too */
 };
 
+/*
+ * Returns whether the id is the placeholder of a removed QUEUE.worker key. No secret has this id. It takes the place of
+ * the key in the ACLs of assignment znodes, so that trust_worker_queue() still limits them to that queue.
+ */
+bool key_is_placeholder(const char *id);
 /* Sorts the lines of keys into change->admin and change->limited, which are allocated in arena. */
 void key_change_split(struct key_change *change, const char *keys, struct arena *arena);
 /*

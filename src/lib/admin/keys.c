@@ -47,12 +47,13 @@ struct sweep {
 	bool final_pass; /* old output tokens are reported as refused */
 	/* Counts of this pass: */
 	int64_t znodes;
-	int64_t strangers;  /* foreign znodes; they and their descendants are not changed */
-	int64_t refused;    /* znodes that we may not change, and output tokens that were not replaced */
-	json_t *old_tokens; /* the paths of the output tokens that workers have yet to replace */
-	int64_t changed;    /* ACLs, in all passes */
-	json_t *reported;   /* has a member for the path of each finding */
-	char **paths;       /* to be processed; each is allocated */
+	int64_t strangers;   /* foreign znodes; they and their descendants are not changed */
+	int64_t refused;     /* znodes that we may not change, and output tokens that were not replaced */
+	int64_t assignments; /* assignment znodes that are limited to one queue, that of "only" */
+	json_t *old_tokens;  /* the paths of the output tokens that workers have yet to replace */
+	int64_t changed;     /* ACLs, in all passes */
+	json_t *reported;    /* has a member for the path of each finding */
+	char **paths;        /* to be processed; each is allocated */
 	int count, room;
 	int64_t progress_ms;    /* when the next progress item is due */
 	struct raw_reply reply; /* the reply to the last single request */
@@ -447,7 +448,9 @@ find_worker_queue(const struct sweep *sweep, const struct raw_reply *reply)
 
 	if (queue || (queue = trust_worker_queue(&sweep->keys, sweep->handle->auth, reply)))
 		return queue;
-	return sweep->adopt || sweep->force || !acl_has_queue_workers(&sweep->before) ? "" : NULL;
+	/* When a limited key changes, "force" refers to the daemons that are locked out, and vouches for no znode. */
+	const bool vouched = sweep->adopt || (sweep->force && !sweep->change.name);
+	return vouched || !acl_has_queue_workers(&sweep->before) ? "" : NULL;
 }
 
 /* Recreates a schedule with the same data; see is_forgeable() in zk/trust.c. arg is the mzxid that was examined. */
@@ -502,9 +505,11 @@ take_acl(struct sweep *sweep, const char *path, const struct raw_reply *reply)
 	if (!queue) {
 		sweep->refused++;
 		report_znode(sweep, "NotClosed", path,
-		    "its ACL does not show which key created it: delete it, or use --force if it is a worker's");
+		    "its ACL does not show which key created it: delete it, or run 'zkq admin secure --force' if it is "
+		    "that of a worker for all queues");
 		return;
 	}
+	sweep->assignments += node.kind == NODE_ASSIGNMENT && *queue && strcmp(queue, sweep->only.queue) == 0;
 	make_acl(sweep, node.kind, queue, NULL, &acl);
 	const bool created_closed = reply->stat.acl_version == 0 && has_acl(&acl, reply);
 	if (node.kind == NODE_LOGKEY && !created_closed) { /* clients without a key may have read this output token */
@@ -630,7 +635,7 @@ process_paths(struct sweep *sweep)
 static int
 run_pass(struct sweep *sweep)
 {
-	sweep->znodes = sweep->strangers = sweep->refused = 0;
+	sweep->znodes = sweep->strangers = sweep->refused = sweep->assignments = 0;
 	for (const char *root = sweep->handle->root, *slash = root; slash;) {
 		slash = strchr(slash + 1, '/');
 		add_path(sweep, slash ? xstrndup(root, (size_t)(slash - root)) : xstrdup(root));
@@ -689,6 +694,17 @@ finish_sweep(struct sweep *sweep)
 	return error == ZKQ_OK ? wait_for_tokens(sweep) : error;
 }
 
+/* Removes the placeholder of a removed worker key, unless a znode that may have been created with that key remains. */
+static int
+drop_placeholder(struct sweep *sweep)
+{
+	if (!sweep->change.placeholder || sweep->assignments || sweep->refused)
+		return ZKQ_OK;
+	sweep->change.keep = 0;
+	const int error = write_root(sweep, false);
+	return error == ZKQ_OK ? secure_all(sweep) : error;
+}
+
 static int
 run_sweep(struct sweep *sweep, bool create, bool revoke)
 {
@@ -703,7 +719,7 @@ run_sweep(struct sweep *sweep, bool create, bool revoke)
 		error = secure_all(sweep);
 	if (error == ZKQ_OK && revoke && !sweep->dry_run && (error = pause_until(sweep->call, settled_ms)) == ZKQ_OK)
 		error = secure_all(sweep);
-	if (error == ZKQ_OK && !sweep->dry_run)
+	if (error == ZKQ_OK && !sweep->dry_run && (error = drop_placeholder(sweep)) == ZKQ_OK)
 		error = finish_sweep(sweep);
 	return error == ZKQ_EBUSY ? report_contested(sweep) : error;
 }
@@ -879,8 +895,12 @@ read_change(struct sweep *sweep, const json_t *request)
 		change->admin = own.admin;
 		change->limited =
 		    has_string(request, "mode", "rotate") && get_string(request, "keys") ? change->limited : "";
-		change->keep = has_string(request, "mode", "rotate") ? KEYS_MAX : has_string(request, "mode", "revoke");
 		acl_parse_name(name, &sweep->only);
+		change->placeholder =
+		    has_string(request, "mode", "remove") && sweep->only.role == ROLE_WORKER && sweep->only.queue[0];
+		change->keep = has_string(request, "mode", "revoke") || change->placeholder;
+		if (has_string(request, "mode", "rotate"))
+			change->keep = KEYS_MAX;
 		return sweep->rotate ? ZKQ_OK
 				     : call_fail(call, ZKQ_EREQUEST, "'name' needs the mode rotate, revoke or remove");
 	}
@@ -999,6 +1019,8 @@ list_keys(struct zkq_call *call, const json_t *request)
 	for (int i = 0; error == ZKQ_OK && i < sweep.keys.count; i++) {
 		struct access_key *key = &sweep.keys.list[i];
 
+		if (key_is_placeholder(key->id))
+			continue;
 		if (!name || acl_same_name(name, key->role == ROLE_ADMIN ? "admin" : key->id))
 			call_emit(call, describe_key(call, key, daemons.workers ? &daemons : NULL));
 	}

@@ -7,6 +7,7 @@
 #include <string.h>
 
 #include "core/placement/policy.h"
+#include "lib/admin/key_change.h"
 #include "lib/api/method.h"
 #include "lib/cluster/queue.h"
 #include "lib/cluster/worker.h"
@@ -210,7 +211,7 @@ on_root_keys(void *context, const struct zk_reply *reply)
 	for (int i = 0; i < keys.count; i++) {
 		const char *id = keys.list[i].id;
 
-		if (strcmp(keys.list[i].queue, search->queue) == 0)
+		if (strcmp(keys.list[i].queue, search->queue) == 0 && !key_is_placeholder(id))
 			search->found = arena_copy(search->arena, id, strcspn(id, ":"));
 	}
 	acl_free_keys(&keys);

@@ -9,6 +9,7 @@
 #include <string.h>
 
 #include "core/util/alloc.h"
+#include "lib/admin/key_change.h"
 #include "lib/admin/keys.h"
 #include "lib/doctor/doctor.h"
 #include "lib/doctor/finding.h"
@@ -77,7 +78,7 @@ describe_keys(struct doctor *doctor, const struct rec_root *root)
 
 		while (!acl_same_name(keys.list[newer].id, keys.list[i].id))
 			newer++;
-		if (newer < i)
+		if (newer < i || key_is_placeholder(keys.list[i].id))
 			continue;
 		json_t *key = add_value(facts->keys, json_object());
 		acl_key_fingerprint(keys.list[i].id, mark, sizeof mark);
