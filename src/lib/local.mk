@@ -2,6 +2,7 @@
 noinst_LIBRARIES += libclient.a
 libclient_a_CFLAGS = $(AM_CFLAGS) -Wno-unused-parameter
 libclient_a_SOURCES = \
+	%D%/admin/acl_sweep.c %D%/admin/acl_sweep.h \
 	%D%/admin/export.c \
 	%D%/admin/fsck.c %D%/admin/fsck.h \
 	%D%/admin/import.c \
@@ -9,6 +10,8 @@ libclient_a_SOURCES = \
 	%D%/admin/inspect_znode.c \
 	%D%/admin/invariants.c %D%/admin/invariants.h \
 	%D%/admin/key_change.c %D%/admin/key_change.h \
+	%D%/admin/key_daemons.c %D%/admin/key_daemons.h \
+	%D%/admin/key_root.c %D%/admin/key_root.h \
 	%D%/admin/keys.c %D%/admin/keys.h \
 	%D%/admin/refs.c %D%/admin/refs.h \
 	%D%/admin/restore.c %D%/admin/restore.h \

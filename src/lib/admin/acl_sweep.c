@@ -1,0 +1,366 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * acl_sweep.c: walks the tree, and gives every znode the ACL for a set of access keys.
+ */
+#include "config.h"
+
+#include "lib/admin/acl_sweep.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+#include "core/util/alloc.h"
+#include "core/util/array.h"
+#include "lib/api/method.h"
+
+#define TOKENS_WAIT_MS 15000 /* for workers to replace their output tokens */
+#define PROGRESS_MS 100
+#define OUTSTANDING_MAX 400
+
+int
+acl_sweep_pause_until(struct zkq_call *call, int64_t until_ms)
+{
+	const int64_t timeout_ms = call->timeout_ms;
+	int error = ZKQ_OK;
+
+	call_set_timeout(call, -1);
+	while (error == ZKQ_OK && link_now_ms() < until_ms)
+		error = call_wait(call, until_ms);
+	call_set_timeout(call, timeout_ms);
+	return error;
+}
+
+void
+acl_sweep_emit_finding(struct zkq_call *call, const char *code, const char *path, const char *message)
+{
+	json_t *item = json_object();
+
+	put_string(item, "code", code);
+	put_string(item, "path", path);
+	put_format(item, "message", "%s", message);
+	call_emit(call, item);
+}
+
+void
+acl_sweep_make_acl(const struct sweep *sweep, enum node_kind kind, const char *queue, const struct znode_stat *stat,
+    struct sealed_acl *acl)
+{
+	acl->count = acl_for(kind, queue, &sweep->keys, true, acl->entries);
+	if (stat)
+		trust_seal(acl, sweep->change.admin, stat);
+}
+
+/* ---- znodes ---- */
+
+static raw_reply_fn on_reply;
+
+/* Takes ownership of path. */
+static void
+add_path(struct sweep *sweep, char *path)
+{
+	*(char **)array_add(&sweep->paths, &sweep->count, &sweep->room, sizeof path) = path;
+}
+
+/* Reports each znode only once, although every pass finds it. */
+static void
+report_znode(struct sweep *sweep, const char *code, const char *path, const char *problem)
+{
+	if (strlen(path) > strlen(sweep->handle->chroot))
+		path += strlen(sweep->handle->chroot);
+	if (json_object_get(sweep->reported, path))
+		return;
+	put_bool(sweep->reported, path, true);
+	acl_sweep_emit_finding(sweep->call, code, path, arena_printf(&sweep->call->arena, "%s: %s", path, problem));
+}
+
+static bool
+has_acl(const struct sealed_acl *want, const struct raw_reply *reply)
+{
+	int found = 0;
+
+	for (int i = 0; i < want->count; i++) {
+		const struct raw_acl *entry = &want->entries[i];
+		int k = 0;
+
+		while (k < reply->acl_count &&
+		    (entry->perms != reply->acl[k].perms || strcmp(entry->scheme, reply->acl[k].scheme) != 0 ||
+			strcmp(entry->id, reply->acl[k].id) != 0))
+			k++;
+		found += k < reply->acl_count;
+	}
+	return found == want->count && reply->acl_count == want->count;
+}
+
+/*
+ * Returns whether to add a seal (zk/trust.h) when the znode's ACL is replaced. A record that other clients may still
+ * change only gets the restricted ACL at first. If its data is still unchanged in the next pass, it is sealed then.
+ */
+static bool
+deserves_seal(const struct sweep *sweep, const struct node *node, const struct raw_reply *reply)
+{
+	const enum node_kind kind = node->kind;
+	const char *auth = sweep->handle->auth;
+	const bool record = trust_is_user_record(kind);
+
+	if (!trust_is_guarded(kind))
+		return kind == NODE_ROOT || kind == NODE_ASSIGNMENT;
+	if (sweep->adopt || (!record && !sweep->rotate))
+		return true;
+	return !trust_admits_others(node, PERM_CHANGE, &sweep->keys, auth, reply) &&
+	    (reply->stat.acl_version == 0 || trust_is_sealed(NULL, auth, reply) ||
+		(record && reply->stat.version == 0));
+}
+
+static void
+set_acl(struct sweep *sweep, const char *path, const struct sealed_acl *acl, bool has_children)
+{
+	struct raw_request set = { .kind = REQ_SET_ACL, .path = path, .acl = acl->entries, .acl_count = acl->count };
+
+	call_send(sweep->call, &set, on_reply, sweep, has_children);
+}
+
+static void
+list_children(struct sweep *sweep, const char *path, bool has_children)
+{
+	if (has_children)
+		call_send(sweep->call, &(struct raw_request){ .kind = REQ_LIST, .path = path }, on_reply, sweep, 0);
+}
+
+/*
+ * Returns the queue to which the worker of an assignment znode is limited, "" for none, or NULL if the znode may be a
+ * forgery by the holder of such a key.
+ */
+static const char *
+find_worker_queue(const struct sweep *sweep, const struct raw_reply *reply)
+{
+	const char *queue = trust_worker_queue(&sweep->before, sweep->handle->auth, reply);
+
+	if (queue || (queue = trust_worker_queue(&sweep->keys, sweep->handle->auth, reply)))
+		return queue;
+	/* When a limited key changes, "force" refers to the daemons that are locked out, and vouches for no znode. */
+	const bool vouched = sweep->adopt || (sweep->force && !sweep->change.name);
+	return vouched || !acl_has_queue_workers(&sweep->before) ? "" : NULL;
+}
+
+/* Recreates a schedule with the same data; see is_forgeable() in zk/trust.c. arg is the mzxid that was examined. */
+static void
+on_schedule(void *context, uint64_t arg, const struct raw_request *request, const struct raw_reply *reply,
+    bool repeated)
+{
+	struct sweep *sweep = context;
+	char *parent = arena_string(&sweep->call->arena, request->path);
+	struct raw_op ops[] = { { .kind = OP_DELETE, .path = request->path, .version = reply->stat.version },
+		{ .kind = OP_CREATE,
+		    .path = request->path,
+		    .data = reply->data,
+		    .len = reply->len,
+		    .acl = NODE_SCHEDULE },
+		{ .kind = OP_SET, .path = parent, .version = ANY_VERSION } };
+
+	*strrchr(parent, '/') = '\0';
+	if (reply->rc == RC_OK && reply->stat.mzxid == (int64_t)arg)
+		call_send(sweep->call, &(struct raw_request){ .kind = REQ_MULTI, .ops = ops, .op_count = 3 }, on_reply,
+		    sweep, 0);
+}
+
+/* Returns whether a schedule must be recreated, so that the limited keys of its queue can trust it. */
+static bool
+needs_recreation(const struct sweep *sweep, const struct node *node, const struct raw_reply *reply)
+{
+	if (node->kind != NODE_SCHEDULE || reply->stat.version == 0 || reply->stat.children > 0)
+		return false;
+	for (int i = 0; i < sweep->keys.count; i++)
+		if (sweep->keys.list[i].role != ROLE_ADMIN && acl_rights(&sweep->keys.list[i], node->kind, node->queue))
+			return true;
+	return false;
+}
+
+static void
+take_acl(struct sweep *sweep, const char *path, const struct raw_reply *reply)
+{
+	bool has_children = reply->stat.children > 0;
+	struct sealed_acl acl;
+	struct node node;
+
+	sweep->znodes++;
+	if (!path_parse(sweep->handle->root, path, &node) || node.kind == NODE_FOREIGN) {
+		sweep->strangers++;
+		report_znode(sweep, "ForeignZnode", path, "does not belong to zkq; left unchanged");
+		return;
+	}
+	if (node.kind == NODE_QUEUE && sweep->only.queue[0] && strcmp(node.queue, sweep->only.queue) != 0)
+		return;
+	const char *queue = node.kind == NODE_ASSIGNMENT ? find_worker_queue(sweep, reply) : node.queue;
+	if (!queue) {
+		sweep->refused++;
+		report_znode(sweep, "NotClosed", path,
+		    "its ACL does not show which key created it: delete it, or run 'zkq admin secure --force' if it is "
+		    "that of a worker for all queues");
+		return;
+	}
+	sweep->assignments += node.kind == NODE_ASSIGNMENT && *queue && strcmp(queue, sweep->only.queue) == 0;
+	acl_sweep_make_acl(sweep, node.kind, queue, NULL, &acl);
+	const bool created_closed = reply->stat.acl_version == 0 && has_acl(&acl, reply);
+	if (node.kind == NODE_LOGKEY && !created_closed) { /* clients without a key may have read this output token */
+		add_string(sweep->old_tokens, path);
+		/*
+		 * The worker is replacing this znode. A change of its ACL might reach the new one, which would then
+		 * look like an old one permanently.
+		 */
+		if (!sweep->final_pass && !sweep->dry_run)
+			return;
+		sweep->refused += sweep->final_pass;
+		if (sweep->final_pass)
+			report_znode(sweep, "OldOutputToken", path,
+			    "this worker still accepts its old output token: restart it");
+	}
+	const bool seal = (!created_closed || node.kind == NODE_ROOT) && deserves_seal(sweep, &node, reply);
+	if (seal)
+		acl_sweep_make_acl(sweep, node.kind, queue, &reply->stat, &acl);
+	if (seal && !sweep->dry_run && needs_recreation(sweep, &node, reply)) {
+		sweep->changed++; /* the next pass verifies it */
+		call_send(sweep->call, &(struct raw_request){ .kind = REQ_GET, .path = path }, on_schedule, sweep,
+		    (uint64_t)reply->stat.mzxid);
+	} else if (has_acl(&acl, reply) || (node.kind == NODE_ROOT && sweep->change.name)) {
+		list_children(sweep, path, has_children);
+	} else if (sweep->dry_run) {
+		sweep->changed++;
+		list_children(sweep, path, has_children);
+	} else {
+		set_acl(sweep, path, &acl, has_children);
+	}
+}
+
+static bool
+is_above(const struct sweep *sweep, const char *path)
+{
+	return strlen(path) < strlen(sweep->handle->root);
+}
+
+/*
+ * Handles an ancestor of the root. Ancestors are left alone unless zkq created them, which shows in an ACL that lets
+ * only this client's keys change them.
+ */
+static void
+handle_ancestor(struct sweep *sweep, const char *path, const struct raw_reply *reply)
+{
+	bool ours = reply->rc == RC_OK;
+	struct sealed_acl acl;
+
+	acl_sweep_make_acl(sweep, NODE_FOREIGN, "", NULL, &acl);
+	for (int i = 0; ours && i < reply->acl_count; i++)
+		ours = acl_find_key(sweep->handle->auth, reply->acl[i].id);
+	if (!ours || has_acl(&acl, reply))
+		return;
+	if (sweep->dry_run)
+		sweep->changed++;
+	else
+		set_acl(sweep, path, &acl, false);
+}
+
+static void
+on_reply(void *context, uint64_t arg, const struct raw_request *request, const struct raw_reply *reply, bool repeated)
+{
+	struct sweep *sweep = context;
+
+	if (reply->rc == RC_NONODE || request->kind == REQ_MULTI)
+		return; /* the znode has been deleted or moved meanwhile */
+	if (request->kind == REQ_ACL && is_above(sweep, request->path)) {
+		handle_ancestor(sweep, request->path, reply);
+	} else if (reply->rc != RC_OK) {
+		sweep->refused++;
+		report_znode(sweep, "NotClosed", request->path,
+		    reply->rc == RC_NOAUTH
+			? "not allowed to change its ACL; its owner can still change it, and may be able to "
+			  "run commands: delete it"
+			: zkq_strerror(error_of_rc(reply->rc)));
+	} else if (request->kind == REQ_ACL) {
+		take_acl(sweep, request->path, reply);
+	} else if (request->kind == REQ_LIST) {
+		for (int i = 0; i < reply->child_count; i++)
+			add_path(sweep, xasprintf("%s/%s", request->path, reply->children[i]));
+	} else {
+		sweep->changed++;
+		list_children(sweep, request->path, arg);
+	}
+}
+
+static void
+emit_progress(struct sweep *sweep)
+{
+	if (link_now_ms() < sweep->progress_ms || !get_bool(sweep->call->request, "progress"))
+		return;
+	sweep->progress_ms = link_now_ms() + PROGRESS_MS;
+	call_emit(sweep->call,
+	    json_pack("{s{sI sI}}", "progress", "znodes", (json_int_t)sweep->znodes, "changed",
+		(json_int_t)sweep->changed));
+}
+
+/* Processes the paths that were added, and all znodes below them. */
+static int
+process_paths(struct sweep *sweep)
+{
+	struct zkq_call *call = sweep->call;
+	int error = ZKQ_OK, next = 0;
+
+	json_array_clear(sweep->old_tokens);
+	while (error == ZKQ_OK && next < sweep->count) {
+		char *path = sweep->paths[next++];
+
+		call_send(call, &(struct raw_request){ .kind = REQ_ACL, .path = path }, on_reply, sweep, 0);
+		free(path);
+		if (next == sweep->count)
+			error = call_drain(call, 0);
+		else if (call->outstanding >= OUTSTANDING_MAX)
+			error = call_drain(call, OUTSTANDING_MAX / 2);
+		emit_progress(sweep);
+	}
+	while (next < sweep->count)
+		free(sweep->paths[next++]);
+	sweep->count = 0;
+	return error;
+}
+
+static int
+run_pass(struct sweep *sweep)
+{
+	sweep->znodes = sweep->strangers = sweep->refused = sweep->assignments = 0;
+	for (const char *root = sweep->handle->root, *slash = root; slash;) {
+		slash = strchr(slash + 1, '/');
+		add_path(sweep, slash ? xstrndup(root, (size_t)(slash - root)) : xstrdup(root));
+	}
+	return process_paths(sweep);
+}
+
+int
+acl_sweep_secure_all(struct sweep *sweep)
+{
+	for (int i = 0; i < PASSES_MAX; i++) {
+		const int64_t before = sweep->changed;
+		int error = run_pass(sweep);
+
+		if (error != ZKQ_OK || sweep->dry_run || sweep->changed == before)
+			return error;
+	}
+	return ZKQ_EBUSY;
+}
+
+int
+acl_sweep_wait_for_tokens(struct sweep *sweep)
+{
+	const int64_t deadline_ms = link_now_ms() + TOKENS_WAIT_MS, znodes = sweep->znodes,
+		      strangers = sweep->strangers;
+	int error = ZKQ_OK;
+
+	while (error == ZKQ_OK && json_array_size(sweep->old_tokens) && !sweep->final_pass) {
+		if ((error = acl_sweep_pause_until(sweep->call, link_now_ms() + POLL_MS)) != ZKQ_OK)
+			return error;
+		sweep->final_pass = link_now_ms() >= deadline_ms;
+		for (size_t i = 0; i < json_array_size(sweep->old_tokens); i++)
+			add_path(sweep, xstrdup(json_string_value(json_array_get(sweep->old_tokens, i))));
+		error = process_paths(sweep);
+		sweep->znodes = znodes;
+		sweep->strangers = strangers;
+	}
+	return error;
+}
