@@ -52,10 +52,11 @@ def class_hash(record):
     return "%016x" % value
 
 
-def signed(task_id, task):
+def signed(task_id, task, key=SIGNING_KEY):
     """Returns the task with its signature, as "Signed tasks" in zkq-znodes(7) specifies it."""
+    task = {name: value for name, value in task.items() if name != "sig"}
     text = json.dumps(task, separators=(",", ":"))[:-1]
-    return {**task, "sig": hmac.new(SIGNING_KEY, ("task\0%s\0%s" % (task_id, text)).encode(), "sha256").hexdigest()[:32]}
+    return {**task, "sig": hmac.new(key, ("task\0%s\0%s" % (task_id, text)).encode(), "sha256").hexdigest()[:32]}
 
 
 def worker_znodes(name, slots=4, live=True, report=None, **record):

@@ -166,6 +166,7 @@ class Office:
             zkq(self.cluster, "cron", "set", name, "-Q" + queue, "--at=" + times, "--tz=UTC", *options,
                 text=self.report_stages())
             segment = min(self.cluster.children("%s/queues/%s/done" % (ROOT, queue)), key=int)
+            key = self.cluster.client.get("%s/queues/%s/signing-key" % (ROOT, queue))[0]
             runs, znodes = [], {}
             # The dispatcher finds the last unseen runs overdue, and starts or misses them itself.
             for age in reversed(range(unseen, 20 if period == HOUR else 14)):
@@ -176,7 +177,7 @@ class Office:
                           "schedule": name, "instant": iso(due), "started": iso(due + 1),
                           "ended": iso(due + 1 + length), "at": iso(due + 1 + length)}
                 if "task" in result:
-                    result["task"] = {**result["task"], "schedule": name, "instant": iso(due)}
+                    result["task"] = clitree.signed(task_id, {**result["task"], "schedule": name, "instant": iso(due)}, key)
                 znodes[self.cluster.result_path(task_id)] = result
                 runs.append({"at": iso(due), "id": task_id})
             znodes["%s/queues/%s/schedules/%s.cursor" % (ROOT, queue, name)] = {
