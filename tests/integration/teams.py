@@ -403,6 +403,17 @@ class Teams(TeamCase):
             self.assertIn(held, self.zkq(None, "list", code=1))     # and reports that the list is incomplete
             self.assertIn("queues/render/tasks/1", cluster.zkq("doctor").stdout)
 
+    def test_team_drains_only_its_own_workers(self):
+        with self.begin() as cluster:
+            self.start()
+            cluster.worker("own", queues="render")
+            cluster.ready(2)
+            job = self.submit("render", "render", "--all-workers", "--drained", "--", "false")
+            self.assertIn("may not drain worker w1", self.zkq("render", "wait", job, code=1))
+            self.assertEqual(cluster.children(self.root + "/drain"), ["own"])
+            self.zkq(None, "run", "--all-workers", "--drained", "--", "true")     # the queue default has no key
+            self.zkq("sales", "run", "-Q", "sales", "--", "true")
+
     def test_console_notices_a_changed_acl(self):
         with self.begin() as cluster:
             task = self.submit("sales", "sales", "--", "true")

@@ -8,6 +8,9 @@
  * withdrawn before it starts and the worker was in service before. Otherwise the drain stays until an operator removes
  * it, or until a task with the same tag, such as a retry, takes it over. All of this is stored in znodes, so a new
  * leader continues.
+ *
+ * A drain stops the tasks of all queues. So if the task's queue has an access key of its own, whose holders can write
+ * any condition, the worker must serve no other queue. Otherwise the task ends as lost, and no drain is created.
  */
 #include <string.h>
 #include <utlist.h>
@@ -156,6 +159,76 @@ follow_drain(struct dispatcher *d, struct worker *worker)
 	return true;
 }
 
+/* ---- permission to drain ---- */
+
+static bool
+has_team_key(const struct rec_root *root, const char *queue)
+{
+	const size_t len = strlen(queue);
+
+	if (strcmp(queue, "worker") == 0 || strcmp(queue, "read") == 0)
+		return false; /* the keys with these names belong to no queue */
+	for (int i = 0; i < root->limited_count; i++)
+		if (strncmp(root->limited[i], queue, len) == 0 && root->limited[i][len] == ':')
+			return true;
+	return false;
+}
+
+/* Replies arrive in order, so this one lists every key with which a known task can have been submitted. */
+static void
+on_root_read(struct tree *tree, struct read *read, const struct zk_reply *reply)
+{
+	struct conditions *conditions;
+
+	if (reply->rc != RC_OK || reply->bad) {
+		read_want_at(tree, read, tree->now_ms + REREAD_DELAY_MS);
+		return;
+	}
+	DL_FOREACH (tree->pinned, conditions) {
+		if (!conditions->task || !condition_find(conditions, CONDITION_DRAIN))
+			continue;
+		conditions->keys_read = true;
+		conditions->team_key = has_team_key(&reply->record.root, conditions->task->segment->queue->name);
+	}
+	tree->place_due = true;
+}
+
+static bool
+serves_other_queue(const struct worker *worker, const char *queue)
+{
+	for (int i = 0; i < worker->place.queue_count; i++)
+		if (strcmp(worker->queues[i], queue) != 0)
+			return true;
+	return false;
+}
+
+/* Returns whether the task is known to be allowed to drain the worker. Ends the task if it is not allowed to. */
+static bool
+authorize_drain(struct dispatcher *d, const struct worker *worker, struct task *task)
+{
+	const char *queue = task->segment->queue->name;
+	struct read **root = &d->rules.pinned.root;
+
+	if (!serves_other_queue(worker, queue))
+		return true;
+	if (!task->conditions->keys_read) {
+		if (!*root)
+			*root = read_new(d->tree, REQ_GET, node_plain(NODE_ROOT), REC_ROOT, false, on_root_read, NULL);
+		if (!(*root)->busy && !(*root)->dirty)
+			read_want(d->tree, *root);
+		return false;
+	}
+	if (!task->conditions->team_key)
+		return true;
+	task_end(d->tree, task, STATE_LOST,
+	    arena_printf(&d->plan->arena,
+		"not started: queue %s has its own access key, so it may not drain worker %s, which serves other "
+		"queues; omit --drained, or use a queue without a key",
+		queue, worker->name));
+	plan_wake(d->plan, d->now_ms);
+	return false;
+}
+
 /* ---- tasks that are ready to start ---- */
 
 static void
@@ -178,10 +251,10 @@ create_drain(struct dispatcher *d, struct worker *worker, const struct task *tas
 
 /*
  * Returns whether the worker is drained for the task. If it is not and may_begin is set, starts the drain as soon as
- * possible.
+ * possible. Ends a task that is not allowed to drain the worker.
  */
 static bool
-drain_for_task(struct dispatcher *d, struct worker *worker, const struct task *task, const char *tag, bool may_begin)
+drain_for_task(struct dispatcher *d, struct worker *worker, struct task *task, const char *tag, bool may_begin)
 {
 	const struct pinned_worker *drain = &worker->rules->pinned;
 
@@ -190,8 +263,8 @@ drain_for_task(struct dispatcher *d, struct worker *worker, const struct task *t
 		return false;
 	if (task_id_is(&drain->task, task->segment->queue->name, task->segment->seg, task->token))
 		return true;
-	if (may_begin && task->segment->queue->ready && !task->segment->queue->paused &&
-	    (!drain->drained || (drain->failed && strcmp(drain->tag, tag) == 0)))
+	if (authorize_drain(d, worker, task) && may_begin && task->segment->queue->ready &&
+	    !task->segment->queue->paused && (!drain->drained || (drain->failed && strcmp(drain->tag, tag) == 0)))
 		create_drain(d, worker, task, tag);
 	return false;
 }

@@ -7,7 +7,8 @@
 #include "core/leader/rule.h"
 
 struct pinned_rule {
-	int64_t check_ms; /* the tasks are checked again at this time at the latest */
+	int64_t check_ms;  /* the tasks are checked again at this time at the latest */
+	struct read *root; /* reads the list of access keys; NULL until a task needs a shared worker drained */
 };
 
 /* The contents of R/drain/<worker>. The znode is read only if the worker is draining, or if a task needs it drained. */

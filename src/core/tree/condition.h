@@ -45,6 +45,7 @@ struct conditions {
 	struct conditions *prev, *next; /* tree.moves or tree.pinned */
 	bool moves, pinned;             /* which of the two lists this struct is in */
 	bool drained;                   /* the worker has been ordered to drain for this task */
+	bool keys_read, team_key;       /* the root was read for this drain; it lists a key for the task's queue */
 	bool out;                       /* CONDITION_TO is being deleted */
 	int64_t not_before_ms;          /* earliest time to retry that deletion */
 	int64_t gone_ms;                /* time since which the named worker has been absent; 0 = present */
