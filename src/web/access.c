@@ -198,8 +198,6 @@ parse_keys(const char *token, struct key_check *check)
 
 	if (strncmp(token, scheme, scheme_len) != 0 || strlen(token) >= sizeof check->keys)
 		return false;
-	snprintf(check->by, sizeof check->by, "%.*s@%.64s (HTTP API)",
-	    (int)MIN(strcspn(token + scheme_len, ":"), KEY_NAME_MAX), token + scheme_len, settings.host);
 	for (const char *at = token; *at;) {
 		const size_t gap = strspn(at, " ,");
 
@@ -213,6 +211,14 @@ parse_keys(const char *token, struct key_check *check)
 		*end++ = *at++;
 	}
 	return count <= CREDENTIAL_KEYS_MAX;
+}
+
+/* Names the submitter after an access key. name ends at a colon. */
+static void
+set_submitter(struct key_check *check, const char *name)
+{
+	snprintf(check->by, sizeof check->by, "%.*s@%.64s (HTTP API)", (int)MIN(strcspn(name, ":"), KEY_NAME_MAX), name,
+	    settings.host);
 }
 
 static void
@@ -229,14 +235,18 @@ grant_key(struct exchange *exchange)
 static void
 on_tree_keys(struct exchange *exchange, json_t *reply)
 {
-	const struct key_check *check = exchange->state;
+	struct key_check *check = exchange->state;
 	const json_t *keys = json_object_get(reply, "items");
 	bool known = false;
 
 	if (exchange_pass_error(exchange, reply))
 		return;
-	for (size_t i = 0; i < json_array_size(keys); i++)
-		known |= get_bool(json_array_get(keys, i), "known");
+	/* A token may also contain wrong keys, whose names prove nothing. */
+	for (size_t i = 0; !known && i < json_array_size(keys); i++) {
+		known = get_bool(json_array_get(keys, i), "known");
+		if (known)
+			set_submitter(check, get_string(json_array_get(keys, i), "key"));
+	}
 	if (json_array_size(keys) == 0)
 		exchange_fail(exchange, "Unauthorized",
 		    "the tree has no access keys; use the key in the link of zkq web as the bearer token");
@@ -292,13 +302,19 @@ authenticate_key(struct exchange *exchange, const char *token, access_granted_fn
 		return;
 	}
 	const struct identity identity = { .keys = check->keys, .by = check->by };
-	exchange->session = session_find(&identity);
-	if (exchange->session) {
-		grant_key(exchange);
-		return;
+	bool was_valid = false;
+	/* Sessions are opened only in the name of a verified key, which may be any key of the token. */
+	for (const char *key = check->keys; key; key = strchr(key + 1, '\n')) {
+		set_submitter(check, strchr(key, ':') + 1);
+		exchange->session = session_find(&identity);
+		if (exchange->session) {
+			grant_key(exchange);
+			return;
+		}
+		was_valid |= session_was_opened(&identity);
 	}
 	/* A key that was valid before may have been revoked, but it does not wait behind a flood of wrong ones. */
-	if (session_was_opened(&identity))
+	if (was_valid)
 		DL_PREPEND(waiting_checks, check);
 	else
 		DL_APPEND(waiting_checks, check);

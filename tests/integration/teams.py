@@ -414,6 +414,14 @@ class Teams(TeamCase):
             self.zkq(None, "run", "--all-workers", "--drained", "--", "true")     # the queue default has no key
             self.zkq("sales", "run", "-Q", "sales", "--", "true")
 
+    def test_submitter_is_a_verified_key(self):
+        with self.begin() as cluster:
+            web = Web(cluster, "--config=" + cluster.environment["ZKQ_CONFIG"])
+            token = "digest:admin:wrong digest:" + self.secret("render")
+            for _ in "new session", "cached session":
+                reply = web("POST", "/v1/queues/render/tasks", {"argv": ["true"]}, status=None, token=token)
+                self.assertRegex(self.zkq("render", "show", reply["id"]), r"render@\S+ \(HTTP API\)")
+
     def test_console_notices_a_changed_acl(self):
         with self.begin() as cluster:
             task = self.submit("sales", "sales", "--", "true")
