@@ -331,8 +331,8 @@ class Teams(TeamCase):
             dispatcher = cluster.dispatcher("d2")
             for name in "fake", "claims":
                 cluster.wait(lambda: "worker %s: not allowed to list" % name in dispatcher.log(), 20, name + " is refused")
-            self.assertRegex(removal.stderr, "assign/fake.*does not show which key created it")
-            self.assertEqual(removal.returncode, 1)
+            self.assertRegex(removal.stderr, "assign/fake.*warning: .*does not show which key created it")
+            self.assertEqual(removal.returncode, 0)
             self.assertNotIn("render.worker", self.zkq(None, "admin", "key") + cluster.zkq("doctor").stdout)
 
             def delete_workers(*names):
@@ -421,6 +421,25 @@ class Teams(TeamCase):
             for _ in "new session", "cached session":
                 reply = web("POST", "/v1/queues/render/tasks", {"argv": ["true"]}, status=None, token=token)
                 self.assertRegex(self.zkq("render", "show", reply["id"]), r"render@\S+ \(HTTP API\)")
+
+    @stories.slow
+    def test_planted_znodes_do_not_block_revocation(self):
+        with self.begin_with_short_sessions("render.worker"):
+            planted = {"/assign/x.abcd1234": "render.worker", "/workers/x": "render.worker", "/queues/render/keys/87": "render"}
+            for path, key in planted.items():
+                client = self.connect(key)
+                for name in path, path + "/child":
+                    client.create(self.root + name, acl=[ACL(31, Id("auth", ""))])
+            for name in "sales", "worker", "admin", "render.worker", "render":
+                thief = self.connect(name)
+                if name != "render.worker":
+                    self.zkq(None, "admin", "key", name, "--new")
+                done = self.run_with(None, "admin", "key", name, "--remove" if name == "render.worker" else "--revoke-old")
+                # The old key of render keeps a znode in its own queue, so that revocation is incomplete.
+                self.assertEqual(done.returncode, int(name == "render"), name + done.stdout + done.stderr)
+                self.assertRegex(done.stdout + done.stderr, "assign/x.abcd1234: warning: .*deleteall")
+                with self.assertRaises(NoAuthError):
+                    thief.get(self.root + "/queues")
 
     def test_console_notices_a_changed_acl(self):
         with self.begin() as cluster:

@@ -6,6 +6,7 @@
 
 #include "lib/admin/acl_sweep.h"
 
+#include <fnmatch.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -71,6 +72,37 @@ report_znode(struct sweep *sweep, const char *code, const char *path, const char
 		return;
 	put_bool(sweep->reported, path, true);
 	acl_sweep_emit_finding(sweep->call, code, path, arena_printf(&sweep->call->arena, "%s: %s", path, problem));
+}
+
+/*
+ * Returns whether a znode whose ACL cannot be set leaves the sweep incomplete. If one key is replaced or removed, that
+ * is not so where limited keys create znodes, or their holders could make every such change fail. The exception is the
+ * queue of a team key that is being revoked, because the old key may still submit tasks through the znode.
+ */
+static bool
+leaves_incomplete(const struct sweep *sweep, const char *path)
+{
+	const char *relative = path + strlen(sweep->handle->root);
+
+	if (!sweep->rotate)
+		return true;
+	if (fnmatch("/assign/*", relative, 0) == 0 || fnmatch("/workers/*", relative, 0) == 0)
+		return false;
+	return fnmatch("/queues/*/*/*", relative, 0) != 0 ||
+	    (sweep->revoke && sweep->only.queue[0] && sweep->only.role == ROLE_TEAM);
+}
+
+/* Counts and reports a znode that keeps an ACL chosen by another client. */
+static void
+report_unchanged(struct sweep *sweep, const char *path, const char *problem)
+{
+	if (leaves_incomplete(sweep, path)) {
+		sweep->refused++;
+		report_znode(sweep, "NotClosed", path, problem);
+	} else {
+		sweep->skipped++;
+		report_znode(sweep, "SkippedZnode", path, arena_printf(&sweep->call->arena, "warning: %s", problem));
+	}
 }
 
 static bool
@@ -192,8 +224,7 @@ take_acl(struct sweep *sweep, const char *path, const struct raw_reply *reply)
 		return;
 	const char *queue = node.kind == NODE_ASSIGNMENT ? find_worker_queue(sweep, reply) : node.queue;
 	if (!queue) {
-		sweep->refused++;
-		report_znode(sweep, "NotClosed", path,
+		report_unchanged(sweep, path,
 		    "its ACL does not show which key created it: delete it, or run 'zkq admin secure --force' if it is "
 		    "that of a worker for all queues");
 		return;
@@ -267,13 +298,13 @@ on_reply(void *context, uint64_t arg, const struct raw_request *request, const s
 		return; /* the znode has been deleted or moved meanwhile */
 	if (request->kind == REQ_ACL && is_above(sweep, request->path)) {
 		handle_ancestor(sweep, request->path, reply);
+	} else if (reply->rc == RC_NOAUTH && !is_above(sweep, request->path)) {
+		report_unchanged(sweep, request->path,
+		    "not allowed to change its ACL; its owner can still change it, and may be able to run commands: "
+		    "delete it with 'deleteall' in zkCli.sh, as its owner or as ZooKeeper's superuser");
 	} else if (reply->rc != RC_OK) {
 		sweep->refused++;
-		report_znode(sweep, "NotClosed", request->path,
-		    reply->rc == RC_NOAUTH
-			? "not allowed to change its ACL; its owner can still change it, and may be able to "
-			  "run commands: delete it"
-			: zkq_strerror(error_of_rc(reply->rc)));
+		report_znode(sweep, "NotClosed", request->path, zkq_strerror(error_of_rc(reply->rc)));
 	} else if (request->kind == REQ_ACL) {
 		take_acl(sweep, request->path, reply);
 	} else if (request->kind == REQ_LIST) {
@@ -324,7 +355,7 @@ process_paths(struct sweep *sweep)
 static int
 run_pass(struct sweep *sweep)
 {
-	sweep->znodes = sweep->strangers = sweep->refused = sweep->assignments = 0;
+	sweep->znodes = sweep->strangers = sweep->refused = sweep->skipped = sweep->assignments = 0;
 	for (const char *root = sweep->handle->root, *slash = root; slash;) {
 		slash = strchr(slash + 1, '/');
 		add_path(sweep, slash ? xstrndup(root, (size_t)(slash - root)) : xstrdup(root));

@@ -18,13 +18,14 @@ struct sweep {
 	struct key_change change;
 	struct keys before, keys; /* the access keys that opened the tree, and those that are to open it */
 	struct access_key only;   /* the queue of the limited key that changes; no other queue is affected */
-	bool dry_run, rotate, force;
+	bool dry_run, rotate, revoke, force;
 	bool adopt;      /* the tree was not closed, so the caller vouches for all that it contains */
 	bool final_pass; /* old output tokens are reported as refused */
 	/* Counts of this pass: */
 	int64_t znodes;
 	int64_t strangers;   /* foreign znodes; they and their descendants are not changed */
 	int64_t refused;     /* znodes that we may not change, and output tokens that were not replaced */
+	int64_t skipped;     /* znodes that we may not change, but that only cause a warning */
 	int64_t assignments; /* assignment znodes that are limited to one queue, that of "only" */
 	json_t *old_tokens;  /* the paths of the output tokens that workers have yet to replace */
 	int64_t changed;     /* ACLs, in all passes */

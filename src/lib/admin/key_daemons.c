@@ -13,13 +13,31 @@
 #include "lib/cluster/queue.h"
 #include "lib/cluster/worker.h"
 
+/*
+ * Like worker_read_all(), but omits the assignment znodes that cannot be read. Every worker key can create such a
+ * znode, which must not block a revocation. The sweep reports it.
+ */
+static int
+read_workers(struct zkq_call *call, json_t **array)
+{
+	struct tree_snapshot snapshot = { .conf.no_queues = true };
+	int error = tree_snapshot_load(call, &snapshot);
+
+	if (error == ZKQ_ENOAUTH && snapshot.observer && observer_done(snapshot.observer) &&
+	    !tree_snapshot_tree(&snapshot)->over)
+		error = ZKQ_OK;
+	*array = error == ZKQ_OK ? describe_workers(&snapshot) : json_array();
+	tree_snapshot_free(&snapshot);
+	return error;
+}
+
 int
 key_daemons_read(struct zkq_call *call, struct daemons *daemons)
 {
 	const int error = describe_dispatchers(call, &daemons->dispatchers);
 
 	daemons->workers = NULL;
-	return error == ZKQ_OK ? worker_read_all(call, &daemons->workers) : error;
+	return error == ZKQ_OK ? read_workers(call, &daemons->workers) : error;
 }
 
 void
@@ -119,7 +137,7 @@ int
 key_daemons_report_lost_workers(struct zkq_call *call)
 {
 	json_t *workers;
-	const int error = worker_read_all(call, &workers);
+	const int error = read_workers(call, &workers);
 	int lost = 0;
 
 	for (size_t i = 0; i < json_array_size(workers); i++) {

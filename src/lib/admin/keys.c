@@ -73,7 +73,7 @@ finish_sweep(struct sweep *sweep)
 static int
 drop_placeholder(struct sweep *sweep)
 {
-	if (!sweep->change.placeholder || sweep->assignments || sweep->refused)
+	if (!sweep->change.placeholder || sweep->assignments || sweep->refused || sweep->skipped)
 		return ZKQ_OK;
 	sweep->change.keep = 0;
 	const int error = key_root_write(sweep, false);
@@ -81,7 +81,7 @@ drop_placeholder(struct sweep *sweep)
 }
 
 static int
-run_sweep(struct sweep *sweep, bool create, bool revoke)
+run_sweep(struct sweep *sweep, bool create)
 {
 	int error = create ? key_root_make_tree(sweep) : key_root_close(sweep);
 	/*
@@ -92,7 +92,7 @@ run_sweep(struct sweep *sweep, bool create, bool revoke)
 
 	if (error == ZKQ_OK)
 		error = acl_sweep_secure_all(sweep);
-	if (error == ZKQ_OK && revoke && !sweep->dry_run &&
+	if (error == ZKQ_OK && sweep->revoke && !sweep->dry_run &&
 	    (error = acl_sweep_pause_until(sweep->call, settled_ms)) == ZKQ_OK)
 		error = acl_sweep_secure_all(sweep);
 	if (error == ZKQ_OK && !sweep->dry_run && (error = drop_placeholder(sweep)) == ZKQ_OK)
@@ -163,6 +163,7 @@ secure_tree(struct zkq_call *call, const json_t *request)
 		.handle = call->handle,
 		.dry_run = get_bool(request, "dry_run"),
 		.force = get_bool(request, "force"),
+		.revoke = revoke,
 		.rotate = revoke || has_string(request, "mode", "rotate") };
 
 	if (create && sweep.dry_run)
@@ -183,7 +184,7 @@ secure_tree(struct zkq_call *call, const json_t *request)
 	if (error == ZKQ_OK && careful && !(keeps_all && has_string(request, "mode", "rotate")))
 		error = key_daemons_check(&sweep, wait);
 	if (error == ZKQ_OK)
-		error = run_sweep(&sweep, create, revoke);
+		error = run_sweep(&sweep, create);
 	call_restore_tree_check(call);
 	put_bool(call->reply, "dry_run", sweep.dry_run);
 	put_int(call->reply, "znodes", sweep.znodes);
