@@ -38,8 +38,17 @@ def test_examples_of_the_manual(cluster, tmp_path, monkeypatch):
 
 def test_fixtures_in_the_build_tree(tmp_path):
     [example] = [block for block in read_examples() if not block.startswith(">>>")]
-    (tmp_path / "test_example.py").write_text(example)
-    assert "1 passed" in run(sys.executable, "-m", "pytest", cwd=tmp_path)
+    # The program must also end although these calls outlast the cluster.
+    pending = """
+def test_pending_calls(zkq_cluster):
+    import time, zkq
+    for client in None, zkq.Client(zkq_cluster.link):
+        future = zkq.Executor(client=client).submit(time.sleep, 600)
+        while not future.task:
+            time.sleep(0.01)
+"""
+    (tmp_path / "test_example.py").write_text(example + pending)
+    assert "2 passed" in run(sys.executable, "-m", "pytest", cwd=tmp_path, timeout=180)
 
 
 @pytest.mark.slow

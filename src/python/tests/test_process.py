@@ -30,12 +30,25 @@ def test_ctrl_c_interrupts_a_wait_and_keeps_the_client(script, url):
     assert process.communicate() == ("interrupted\ninterrupted\nsurvived\n", "")
 
 
-@pytest.mark.parametrize("use", ["with executor: future.result()", "with executor: pass", "future.result()"])
+@pytest.mark.parametrize(
+    "use",
+    [
+        "with executor: future.result()",
+        "with executor: pass",
+        "future.result()",
+        "with client: future.result()",
+        "asyncio.run(main())",
+    ],
+)
 def test_ctrl_c_cancels_the_calls_of_an_executor(script, cluster, name, until, use):
     process = script(
         f"""
-        import sys, time, zkq
-        executor = zkq.Executor(1, name=sys.argv[1])
+        import asyncio, sys, time, zkq
+        async def main():
+            with executor:
+                await asyncio.sleep(600)
+        client = zkq.Client()
+        executor = zkq.Executor(1, client=client, name=sys.argv[1])
         future = executor.submit(time.sleep, 600)
         executor.map(time.sleep, [600])
         {use}
@@ -46,7 +59,7 @@ def test_ctrl_c_cancels_the_calls_of_an_executor(script, cluster, name, until, u
         until(lambda: len(client.tasks(name=name)) == 2 and client.tasks(name=name, states="running"))
         tasks = client.tasks(name=name)
         process.send_signal(signal.SIGINT)
-        assert process.communicate()[1].endswith("KeyboardInterrupt\n")
+        assert process.communicate(timeout=60)[1].endswith("KeyboardInterrupt\n")
         assert not any(task.ok for task in client.as_completed(tasks, 60))
 
 

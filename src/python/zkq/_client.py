@@ -6,7 +6,9 @@ import asyncio
 import functools
 import logging
 import os
+import sys
 import time
+import urllib.parse
 import uuid
 import weakref
 from typing import Any, AsyncGenerator, Callable, Iterable, Mapping
@@ -22,6 +24,9 @@ from ._transport import Transport
 
 # The pause before an interrupted wait is continued.
 RECONNECT_DELAY_S = 1.0
+
+# The exceptions with which Ctrl-C ends a block. asyncio.run() turns it into the cancellation of its coroutine.
+INTERRUPTIONS = KeyboardInterrupt, asyncio.CancelledError
 
 log = logging.getLogger("zkq")
 
@@ -59,6 +64,7 @@ class Client:
         if timeout is not None and timeout <= 0:
             raise ValueError("timeout must be greater than 0")
         self._over_http = url is not None
+        self._address = urllib.parse.urlsplit(url).netloc if url else hosts or os.environ.get("ZKQ_ZK")
         self._open: Callable[[], Transport]
         if url is None:
             self._open = lambda: LibraryTransport(settings, timeout)
@@ -68,8 +74,20 @@ class Client:
         self._finalizer = weakref.finalize(self, _close_own, self._transports)
 
     def close(self) -> None:
-        """Disconnect. Calls that are still running raise Error; tasks continue."""
-        self._finalizer()
+        """Disconnect. Calls that are still running raise Error; tasks continue.
+
+        While Ctrl-C is being handled, the calls of the executors that use this client are cancelled first.
+        """
+        self._close(sys.exc_info()[1])
+
+    def _close(self, cause: object) -> None:
+        from ._executor import cancel_calls  # that module imports this one
+
+        try:
+            if isinstance(cause, INTERRUPTIONS):
+                cancel_calls(lambda client: client is self)
+        finally:
+            self._finalizer()
 
     def __enter__(self) -> Client:
         return self
@@ -81,7 +99,7 @@ class Client:
         return self
 
     async def __aexit__(self, *exception: object) -> None:
-        await asyncio.to_thread(self.close)
+        await asyncio.to_thread(self._close, exception[1])
 
     # ---- submitting ----
 
@@ -112,7 +130,7 @@ class Client:
         task = await self.submit.aio(command, **options)
         try:
             return await task.wait.aio(check=check)
-        except (KeyboardInterrupt, asyncio.CancelledError):
+        except INTERRUPTIONS:
             await task.cancel.aio("interrupted", wait=False)
             raise
 

@@ -10,9 +10,11 @@ import shutil
 import subprocess
 import sys
 import tempfile
+import urllib.parse
 from typing import Iterator, Mapping
 
 from ._errors import ConfigError, Error
+from ._executor import cancel_calls
 
 VARIABLES = ("ZKQ_AUTH", "ZKQ_CONFIG", "ZKQ_LAST", "ZKQ_ROOT", "ZKQ_WEB_LINK", "ZKQ_WEB_URL", "ZKQ_ZK")
 # The command of "zkq dev". It exits when its input is closed, so the cluster also stops if this process is killed.
@@ -42,6 +44,8 @@ def dev(*, workers: int = 1, slots: int | None = None, dispatchers: int = 1) -> 
 
     Within the block, os.environ points to it, so Client(), Executor() and zkq commands use it. slots is the number of
     slots of each worker; the default is the number of CPUs. The zkq programs and ZooKeeper must be installed.
+
+    Calls of executors that are unfinished at the end of the block are cancelled.
     """
     program = shutil.which("zkq")
     if not program:
@@ -50,6 +54,7 @@ def dev(*, workers: int = 1, slots: int | None = None, dispatchers: int = 1) -> 
     command += [] if slots is None else [f"--slots={slots}"]
     command += ["--", sys.executable, "-I", "-S", "-c", REPORT_AND_WAIT]
     owner = os.getpid()
+    addresses: list[str] = []
     saved = {name: os.environ[name] for name in VARIABLES if name in os.environ}
     with tempfile.TemporaryFile("w+") as log:
         # In a session of its own, the cluster survives a Ctrl-C that the program handles.
@@ -65,12 +70,16 @@ def dev(*, workers: int = 1, slots: int | None = None, dispatchers: int = 1) -> 
                 raise Error(f"cannot start a private cluster: {log.read().strip()}")
             found = json.loads(line)
             _set_variables(found)
+            addresses += found["ZKQ_ZK"], urllib.parse.urlsplit(found.get("ZKQ_WEB_URL", "")).netloc
             yield Cluster(found["ZKQ_ZK"], found["ZKQ_AUTH"], found.get("ZKQ_WEB_URL"), found.get("ZKQ_WEB_LINK"))
         finally:
             _set_variables(saved)
             if os.getpid() == owner:  # a forked child leaves the cluster to its parent
-                process.terminate()
-                process.communicate()
+                try:  # the futures would otherwise wait forever for the cluster to return
+                    cancel_calls(lambda client: client._address in addresses)
+                finally:
+                    process.terminate()
+                    process.communicate()
 
 
 def _set_variables(values: Mapping[str, str]) -> None:

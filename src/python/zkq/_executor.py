@@ -15,7 +15,7 @@ import weakref
 from typing import Any, Callable, Iterable, Iterator, TypeVar
 
 from . import _archive, _payload, _runner
-from ._client import Client
+from ._client import INTERRUPTIONS, Client
 from ._definition import encode, make_job, make_task, to_request
 from ._errors import Json, TooLarge
 from ._tracker import Future, Tracker, Work
@@ -141,7 +141,7 @@ class Executor(concurrent.futures.Executor):
 
     def __exit__(self, kind: type[BaseException] | None, *details: object) -> None:
         # In a process pool, Ctrl-C also reaches the workers.
-        if kind and issubclass(kind, KeyboardInterrupt) and self._tracker and self._tracker in _trackers:
+        if kind and issubclass(kind, INTERRUPTIONS) and self._tracker and self._tracker in _trackers:
             self._tracker.close(cancel_all=True)
         self.shutdown()
 
@@ -154,7 +154,7 @@ class Executor(concurrent.futures.Executor):
     def _add(self, work: Work) -> None:
         with _lock:
             self._check_open()
-            if self._tracker is None or self._tracker not in _trackers:  # at first, and in a forked child
+            if self._tracker is None or self._tracker not in _trackers:  # at first, after fork() or cancel_calls()
                 self._tracker = Tracker(self._client, self._queue)
                 _trackers.add(self._tracker)
                 weakref.finalize(self, _close_abandoned, self._tracker)
@@ -216,6 +216,17 @@ def _iterate_results(futures: list[Future[Any]], deadline: float | None) -> Iter
 _trackers: weakref.WeakSet[Tracker] = weakref.WeakSet()  # those of this process
 _lock = threading.RLock()  # orders submissions and shutdowns
 _exiting = False
+
+
+def cancel_calls(uses: Callable[[Client], bool]) -> None:
+    """Cancel the calls of the executors whose client meets the condition, and wait until that is done."""
+    with _lock:
+        trackers = [tracker for tracker in _trackers if uses(tracker.client)]
+        _trackers.difference_update(trackers)  # a later call gets a new tracker
+    for tracker in trackers:
+        tracker.close(cancel_all=True)
+    for tracker in trackers:
+        tracker.join()
 
 
 def _join(tracker: Tracker) -> None:

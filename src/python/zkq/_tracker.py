@@ -61,7 +61,7 @@ class Tracker:
     """Runs an event loop in a thread. Its public methods may be called by any thread, the others only by that one."""
 
     def __init__(self, client: Client, queue: str) -> None:
-        self._client, self._queue = client, queue
+        self.client, self._queue = client, queue
         self._unsent: list[Work] = []
         self._open: dict[Future[Any], tuple[bool, list[str]]] = {}  # is_job and unsent_modules of unfinished futures
         self._by_id: dict[str, Future[Any]] = {}
@@ -162,7 +162,7 @@ class Tracker:
         ids = set()
         for future, item in zip(futures, items):
             try:
-                future.task = Task(self._client, {"id": check_item(item)["id"], "state": "waiting"})
+                future.task = Task(self.client, {"id": check_item(item)["id"], "state": "waiting"})
             except Error as error:
                 self._finish(future, error=error)
                 continue
@@ -176,10 +176,10 @@ class Tracker:
     async def _send(self, batch: list[Work]) -> list[Json]:
         """Return an item with an id or an error for each future."""
         if batch[0].is_job:
-            job = await self._client._submit_job(self._queue, batch[0].definition)
+            job = await self.client._submit_job(self._queue, batch[0].definition)
             return [{"id": f"{job.id}[{number + 1}]"} for number in range(job.size)]
         request = {"queue": self._queue, "tasks": [work.definition for work in batch]}
-        return list((await self._client._call("task.submit", request))["items"])
+        return list((await self.client._call("task.submit", request))["items"])
 
     # ---- waiting ----
 
@@ -195,7 +195,7 @@ class Tracker:
 
     async def _wait(self, ids: set[str]) -> None:
         try:
-            async for item in self._client._await_ends(ids):
+            async for item in self.client._await_ends(ids):
                 if item["id"] in self._by_id:
                     self._spawn(self._complete(self._by_id.pop(item["id"]), item))
         except Exception as error:
@@ -256,7 +256,7 @@ class Tracker:
         ids = list(self._by_id)
         futures = [future for work in self._unsent for future in work.futures]
         try:
-            items = (await self._client._call("task.get", {"ids": ids, "literal_ids": True}))["items"] if ids else []
+            items = (await self.client._call("task.get", {"ids": ids, "literal_ids": True}))["items"] if ids else []
         except Error as error:
             log.warning("cannot find the calls that have not started, so they are not cancelled: %s", error)
             items = []
@@ -270,7 +270,7 @@ class Tracker:
         ids, self._to_cancel = self._to_cancel, []
         request = {"ids": ids, "literal_ids": True, "brief": True, "reason": "its future was cancelled"}
         try:
-            for item in (await self._client._call("task.cancel", request))["items"]:
+            for item in (await self.client._call("task.cancel", request))["items"]:
                 if item.get("error", {}).get("code") != "Ended":
                     check_item(item)
         except Error as error:
