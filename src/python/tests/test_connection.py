@@ -4,6 +4,7 @@ import contextlib
 import socket
 import subprocess
 import threading
+import time
 import urllib.parse
 
 import pytest
@@ -117,6 +118,39 @@ def test_lost_response_of_the_http_server_gives_a_key(cluster, name):
             client.submit(["echo", name])
         proxy.heal()
         assert client.submit(["echo", name], key=caught.value.key).existed
+
+
+@pytest.mark.parametrize("case", ["accepted", "lost", "cancelled", "job"])
+def test_executor_resolves_an_unknown_outcome(client, url, name, monkeypatch, until, case):
+    """The first submission is not confirmed, and the next call finds the cluster unreachable."""
+    executor = zkq.Executor(client=client, name=name)
+    call, methods, futures = client._call, [], []
+
+    async def disturb(method, request):
+        methods.append(method)
+        if len(methods) == 2:
+            raise zkq.Unreachable("outage")
+        if len(methods) > 2:
+            return await call(method, request)
+        items = [{"id": "default.0.aaaaaaaaaaaa"}] if case == "lost" else (await call(method, request))["items"]
+        if case == "cancelled":
+            until(lambda: futures)[0].cancel()
+        error = zkq.OutcomeUnknown("no answer")
+        if not url:
+            error.items = [{**item, "error": {"code": "OutcomeUnknown", "message": "no answer"}} for item in items]
+        raise error
+
+    monkeypatch.setattr(zkq._tracker, "RECONNECT_DELAY_S", 0)
+    monkeypatch.setattr(client, "_call", disturb)
+    with executor:
+        if case == "cancelled":
+            futures.append(executor.submit(time.sleep, 600))
+        elif case == "job":
+            assert list(executor.map(abs, [-1])) == [1]
+        else:
+            assert executor.submit(abs, -1).result() == 1
+    [task] = client.tasks(name=name, scope="all")
+    assert task.wait(60).state == ("cancelled" if case == "cancelled" else "done")
 
 
 def test_wait_continues_after_a_broken_connection(cluster, caplog, until):

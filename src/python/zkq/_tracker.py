@@ -8,11 +8,12 @@ import dataclasses
 import json
 import pickle
 import threading
+import uuid
 import zlib
 from typing import Any, Coroutine, TypeVar
 
-from ._client import Client, log
-from ._errors import Error, Json, RemoteError, check_item
+from ._client import RECONNECT_DELAY_S, Client, log
+from ._errors import Error, Json, OutcomeUnknown, RemoteError, Timeout, Unreachable, check_item
 from ._runner import VALUES_FILE
 from ._task import Task, make_failure
 
@@ -51,6 +52,7 @@ class Work:
     definition: Json
     futures: list[Future[Any]]
     unsent_modules: list[str]
+    unconfirmed: bool = False  # a submission ended with OutcomeUnknown, so the task may exist
 
     @property
     def is_job(self) -> bool:
@@ -68,7 +70,7 @@ class Tracker:
         self._to_cancel: list[str] = []
         self._waits: list[tuple[set[str], asyncio.Task[None]]] = []
         self._activities: set[asyncio.Task[None]] = set()
-        self._closing = self._cancel_waiting = False
+        self._closing = self._cancel_waiting = self._cancel_all = False
         self._loop = asyncio.new_event_loop()
         self._ready, self._ended = threading.Event(), threading.Event()
         self._thread = threading.Thread(target=self._run, name="zkq-executor", daemon=True)
@@ -135,6 +137,9 @@ class Tracker:
     # ---- submitting ----
 
     def _accept(self, work: Work) -> None:
+        # The key makes it safe to repeat an unconfirmed submission. A lookup by id would not do: HTTP may lose the id,
+        # and the transaction of an earlier session may still be in flight.
+        work.definition["idempotency_key"] = uuid.uuid4().hex
         self._unsent.append(work)
         for future in work.futures:
             self._open[future] = work.is_job, work.unsent_modules
@@ -149,37 +154,54 @@ class Tracker:
                 break
             count += 1
         batch, self._unsent = self._unsent[:count], self._unsent[count:]
-        return [work for work in batch if not all(future.cancelled() for future in work.futures)]
+        return [work for work in batch if work.unconfirmed or not all(future.cancelled() for future in work.futures)]
 
     async def _submit(self, batch: list[Work]) -> None:
-        futures = [future for work in batch for future in work.futures]
+        failure: Exception = Error("the reply is incomplete")
         try:
             items = await self._send(batch) if batch else []
         except Exception as error:
-            items = error.items if isinstance(error, Error) else []
-            for future in futures[len(items) :]:
-                self._finish(future, error=error)
-        ids = set()
-        for future, item in zip(futures, items):
+            failure, items = error, error.items if isinstance(error, Error) else []
+        ids: set[str] = set()
+        again = []
+        for number, work in enumerate(batch):
             try:
-                future.task = Task(self.client, {"id": check_item(item)["id"], "state": "waiting"})
-            except Error as error:
-                self._finish(future, error=error)
-                continue
-            if future in self._open:
-                self._by_id[item["id"]] = future
-                ids.add(item["id"])
-            else:  # cancelled during the submission
-                self._to_cancel.append(item["id"])
+                if number >= len(items):
+                    raise failure
+                ids |= self._adopt(work, check_item(items[number])["id"])
+            except Exception as error:
+                work.unconfirmed |= isinstance(error, OutcomeUnknown)
+                is_outage = isinstance(error, (OutcomeUnknown, Timeout, Unreachable))
+                if work.unconfirmed and is_outage and not self._cancel_all:  # Ctrl-C must work during an outage
+                    again.append(work)
+                    continue
+                if work.unconfirmed:
+                    log.warning("the task of a call may have been accepted, but cannot be followed: %s", error)
+                for future in work.futures:
+                    self._finish(future, error=error)
         self._start_wait(ids)
+        self._unsent[:0] = again
+        if again:
+            await asyncio.sleep(RECONNECT_DELAY_S)
 
     async def _send(self, batch: list[Work]) -> list[Json]:
-        """Return an item with an id or an error for each future."""
+        """Return an item with an id or an error for each element of the batch."""
         if batch[0].is_job:
-            job = await self.client._submit_job(self._queue, batch[0].definition)
-            return [{"id": f"{job.id}[{number + 1}]"} for number in range(job.size)]
+            return [{"id": (await self.client._submit_job(self._queue, batch[0].definition)).id}]
         request = {"queue": self._queue, "tasks": [work.definition for work in batch]}
         return list((await self.client._call("task.submit", request))["items"])
+
+    def _adopt(self, work: Work, id: str) -> set[str]:
+        """Give the futures their tasks, and return the ids to wait for."""
+        ids = set()
+        for number, future in enumerate(work.futures, 1):
+            future.task = Task(self.client, {"id": f"{id}[{number}]" if work.is_job else id, "state": "waiting"})
+            if future in self._open:
+                self._by_id[future.task.id] = future
+                ids.add(future.task.id)
+            else:  # cancelled during the submission
+                self._to_cancel.append(future.task.id)
+        return ids
 
     # ---- waiting ----
 
@@ -248,6 +270,7 @@ class Tracker:
     def _begin_closing(self, cancel_waiting: bool, cancel_all: bool) -> None:
         self._closing = True
         self._cancel_waiting |= cancel_waiting
+        self._cancel_all |= cancel_all
         for future in list(self._open) if cancel_all else []:
             future.cancel()
 
