@@ -2,6 +2,7 @@
 """Executor. The functions are local, so that they are pickled by value."""
 import asyncio
 import concurrent.futures
+import importlib
 import os
 import sys
 import threading
@@ -163,6 +164,21 @@ def test_options_apply_to_the_tasks(cluster):
 
     with zkq.Executor(files={"a": "1"}, env={"X": "2"}, retries=1, retry_delay=0.01) as executor:
         assert executor.submit(read).result() == "12"
+
+
+def test_changed_modules_and_files_are_sent(cluster, tmp_path, monkeypatch, name):
+    monkeypatch.chdir(tmp_path)
+    monkeypatch.syspath_prepend(tmp_path)
+    (tmp_path / "data").touch()
+    with zkq.Executor(send="data") as executor:
+        monkeypatch.chdir("/")
+        futures = []
+        for text in "12":
+            (tmp_path / "data").write_text(text)
+            (tmp_path / f"{name}.py").write_text(f"def read(): return '{text}' + open('data').read()")
+            importlib.invalidate_caches()
+            futures.append(executor.submit(importlib.reload(importlib.import_module(name)).read))
+    assert [future.result() for future in futures] == ["11", "22"]
 
 
 def test_invalid_options(cluster):

@@ -20,22 +20,25 @@ UNPACKED_MAX = 64 << 20
 TOO_LARGE = "the files to send exceed 64 KiB after compression; use a shared file system, or let the task download them"
 
 
-def name_of(path: str | os.PathLike[str]) -> str:
-    """Return the name of a sent file on the worker: its path below the current directory, or else its base name."""
-    relative = Path(os.path.relpath(path))
+def name_of(path: str | os.PathLike[str], directory: str = ".") -> str:
+    """Return the name of a sent file on the worker: its path below the directory, or else its base name."""
+    relative = Path(os.path.relpath(path, directory))
     return os.path.basename(os.path.abspath(path)) if ".." in relative.parts else str(relative)
 
 
-def collect(paths: list[str], contents: Mapping[str, str | bytes]) -> dict[str, bytes]:
-    """Return the files that the options "send" and "files" describe, by their names on the worker."""
+def collect(paths: list[str], contents: Mapping[str, str | bytes], directory: str = ".") -> dict[str, bytes]:
+    """Return the files that the options "send" and "files" describe, by their names on the worker.
+
+    Relative paths start at the directory.
+    """
     files = {name: data.encode() if isinstance(data, str) else data for name, data in contents.items()}
     size = 0
-    for top in map(Path, paths):
+    for top in (Path(directory, path) for path in paths):
         for path in filter(Path.is_file, top.rglob("*")) if top.is_dir() else [top]:
             size += path.stat().st_size
             if size > UNPACKED_MAX:
                 raise TooLarge(TOO_LARGE)
-            name, data = str(name_of(top) / path.relative_to(top)), path.read_bytes()
+            name, data = str(name_of(top, directory) / path.relative_to(top)), path.read_bytes()
             if files.setdefault(name, data) != data:
                 raise Invalid(f"send: two different files would both be named {name} on the worker; rename one")
     return files

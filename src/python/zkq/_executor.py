@@ -69,7 +69,9 @@ class Executor(concurrent.futures.Executor):
         options = to_request(options)
         if RESERVED & options.keys():
             raise TypeError(f"an Executor does not accept {', '.join(sorted(RESERVED & options.keys()))}")
-        self._files = _archive.collect(options.pop("send", []), options.pop("files", {}))
+        send, files = options.pop("send", []), options.pop("files", {})
+        self._read_files = functools.partial(_archive.collect, send, files, os.getcwd() if send else ".")
+        self._read_files()  # reports a missing file early
         if max_workers:
             options["limits"] = {**options.get("limits", {}), f"python-{uuid.uuid4().hex[:12]}": max_workers}
         pythons = [python] if python else [sys.executable, "python%d.%d" % sys.version_info[:2], "python3"]
@@ -79,7 +81,6 @@ class Executor(concurrent.futures.Executor):
         self._client = client or _get_default_client()
         self._client.call("task.submit", tasks=[self._template], queue=queue, dry_run=True)  # validates the options
         self._setup = initializer and functools.partial(initializer, *initargs)
-        self._archives: dict[frozenset[str], tuple[str, list[str]]] = {}
         self._tracker: Tracker | None = None
         self._shut_down = False
 
@@ -162,10 +163,7 @@ class Executor(concurrent.futures.Executor):
 
     def _make_task(self, fn: Callable[..., Any], modules: set[str]) -> tuple[Json, list[str]]:
         """Return a task without its input, and the local modules that it lacks."""
-        key = frozenset(modules)
-        if key not in self._archives:
-            self._archives[key] = _payload.pack_files(key, self._files)
-        archive, unsent_modules = self._archives[key]
+        archive, unsent_modules = _payload.pack_files(modules, self._read_files())
         name = str(getattr(getattr(fn, "func", fn), "__name__", type(fn).__name__))[:NAME_MAX]
         return {"name": name, **self._template, "files_base64": archive}, unsent_modules
 

@@ -22,6 +22,8 @@ from typing import Any, Iterator
 from . import _archive, _runner
 from ._errors import TooLarge
 
+Files = frozenset[tuple[str, bytes]]  # names and contents
+
 RUNNER = "zkq_runner.py"
 INPUT_MAX = 64 << 10  # the limit of a task's standard input
 # A package above this size is not read, because it would not fit into the sent files even after compression.
@@ -82,21 +84,30 @@ def _find_imports(code: types.CodeType) -> set[str]:
     return names.union(*(_find_imports(inner) for inner in code.co_consts if isinstance(inner, types.CodeType)))
 
 
-def pack_files(modules: frozenset[str], extra: dict[str, bytes]) -> tuple[str, list[str]]:
-    """Return the field files_base64, and the names of the local modules that are left out because of their size."""
-    packages = _read_local_packages(modules)
+def pack_files(modules: set[str], extra: dict[str, bytes]) -> tuple[str, list[str]]:
+    """Return the field files_base64, and the names of the local modules that are left out because of their size.
+
+    The files are read each time, because they may have changed. Only the compression is cached.
+    """
+    packages = frozenset((name, frozenset(files.items())) for name, files in _read_local_packages(modules).items())
+    return _pack_contents(packages, frozenset(extra.items()))
+
+
+@functools.lru_cache(maxsize=16)
+def _pack_contents(contents: frozenset[tuple[str, Files]], extra: Files) -> tuple[str, list[str]]:
+    packages = {name: dict(files) for name, files in contents}
     sent = sorted(filter(packages.get, packages), key=lambda name: sum(map(len, packages[name].values())))
     while True:
         files = {path: data for name in sent for path, data in packages[name].items()}
         try:
-            return _archive.pack({**files, **extra, **_read_support_files()}), sorted(packages.keys() - set(sent))
+            return _archive.pack({**files, **dict(extra), **_read_support_files()}), sorted(packages.keys() - sent)
         except TooLarge:
             if not sent:
                 raise
             sent.pop()
 
 
-def _read_local_packages(modules: frozenset[str]) -> dict[str, dict[str, bytes]]:
+def _read_local_packages(modules: set[str]) -> dict[str, dict[str, bytes]]:
     """Return the files of the local top-level modules among these and their imports; none if a package is too large."""
     packages: dict[str, dict[str, bytes]] = {}
     pending, seen = set(modules), {"", "__main__", "cloudpickle"}
@@ -111,6 +122,7 @@ def _read_local_packages(modules: frozenset[str]) -> dict[str, dict[str, bytes]]
     return packages
 
 
+@functools.lru_cache(maxsize=1024)
 def _parse_imports(source: bytes) -> set[str]:
     try:
         nodes = list(ast.walk(ast.parse(source)))
@@ -127,10 +139,14 @@ def _find_local(name: str) -> Path | None:
     if not places:
         return None
     path = Path(os.path.abspath(places[0]))
-    installed = [sysconfig.get_path("stdlib"), sysconfig.get_path("platstdlib"), *site.getsitepackages()]
-    if {"site-packages", "dist-packages"} & set(path.parts) or any(map(path.is_relative_to, installed)):
+    if {"site-packages", "dist-packages"} & set(path.parts) or any(map(path.is_relative_to, _get_installed())):
         return None
     return path if path.exists() else None
+
+
+@functools.lru_cache(maxsize=None)
+def _get_installed() -> list[str]:
+    return [sysconfig.get_path("stdlib"), sysconfig.get_path("platstdlib"), *site.getsitepackages()]
 
 
 def _read_package(top: Path) -> dict[str, bytes]:
