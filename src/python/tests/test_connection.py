@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 """Wrong settings, unreachable servers and lost replies."""
+import asyncio
 import contextlib
 import socket
 import subprocess
@@ -178,6 +179,42 @@ def start_server(directory, *options):
             yield urllib.parse.urlsplit(next(line for line in server.stdout if "/#key=" in line).strip()).port
         finally:
             server.terminate()
+
+
+def test_timeout_applies_to_a_silent_server(cluster):
+    # Like a stopped process, this socket accepts connections and never responds.
+    with socket.create_server(("127.0.0.1", 0)) as silent:
+        client = zkq.Client("http://127.0.0.1:%d" % silent.getsockname()[1], timeout=0.1)
+        start = time.monotonic()
+        with pytest.raises(zkq.OutcomeUnknown):
+            client.submit(["true"])
+        assert time.monotonic() - start < zkq._http.SILENCE_MAX_S
+
+
+def test_more_calls_than_the_server_admits(cluster, caplog):
+    async def main(client):
+        tasks = await asyncio.gather(*(client.submit.aio(["true"], hold=True) for _ in range(3)))
+        waits = [asyncio.ensure_future(task.wait.aio()) for task in [tasks[0]] * 150 + tasks[1:]]
+        await asyncio.gather(*(tasks[0].refresh.aio() for _ in range(150)))
+        await tasks[2].release.aio()
+        assert (await asyncio.wait_for(waits[-1], 60)).ok and not any(wait.done() for wait in waits[:-1])
+        await tasks[0].release.aio()
+        assert all(task.ok for task in await asyncio.gather(*waits[:150]))
+        client.close()
+        with pytest.raises(zkq.Error, match="closed"):
+            await waits[-2]
+
+    asyncio.run(main(zkq.Client(cluster.url)))
+    assert not [record for record in caplog.records if record.name == "zkq"]
+
+
+def test_one_warning_for_many_waits(cluster, closed_port, caplog):
+    async def main(client):
+        tasks = [zkq.Task(client, {"id": f"default.0.{number:012}", "state": "waiting"}) for number in range(20)]
+        return await asyncio.gather(*(task.wait.aio(0.3) for task in tasks), return_exceptions=True)
+
+    assert all(isinstance(error, zkq.Timeout) for error in asyncio.run(main(zkq.Client("http://" + closed_port))))
+    assert caplog.text.count("trying to reconnect") <= 1
 
 
 def test_stopping_server_counts_as_unreachable(cluster, tmp_path):

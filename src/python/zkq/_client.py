@@ -20,10 +20,12 @@ from ._http import HttpTransport
 from ._library import LibraryTransport
 from ._schedule import Schedule
 from ._task import Job, Task, make_handle
-from ._transport import Transport
+from ._transport import Call, Transport, get_ids
 
 # The pause before an interrupted wait is continued.
 RECONNECT_DELAY_S = 1.0
+# An outage interrupts all waits of a client, which warns about it only once in this time.
+WARNING_INTERVAL_S = 60
 
 # The exceptions with which Ctrl-C ends a block. asyncio.run() turns it into the cancellation of its coroutine.
 INTERRUPTIONS = KeyboardInterrupt, asyncio.CancelledError
@@ -65,6 +67,7 @@ class Client:
             raise ValueError("timeout must be greater than 0")
         self._over_http = url is not None
         self._address = urllib.parse.urlsplit(url).netloc if url else hosts or os.environ.get("ZKQ_ZK")
+        self._next_warning = 0.0
         self._open: Callable[[], Transport]
         if url is None:
             self._open = lambda: LibraryTransport(settings, timeout)
@@ -219,8 +222,8 @@ class Client:
         warned = False
         while ids:
             try:
-                async for item in self._messages("task.wait", {"ids": sorted(ids), "literal_ids": True}, deadline):
-                    for id in ids & {item.get("id", ""), f"{item.get('job_id')}[{item.get('member')}]"}:
+                async for item in _read(self._get_transport().start_wait(sorted(ids)), deadline):
+                    for id in ids & get_ids(item):
                         ids.remove(id)
                         yield {**item, "id": id}
                 if ids:
@@ -231,7 +234,8 @@ class Client:
                 remaining = RECONNECT_DELAY_S if deadline is None else deadline - time.monotonic()
                 if remaining <= 0:
                     raise Timeout(f"task {min(ids)} has not ended within {timeout:g} s; it continues") from None
-                if not warned:
+                if not warned and time.monotonic() >= self._next_warning:
+                    self._next_warning = time.monotonic() + WARNING_INTERVAL_S
                     log.warning("still waiting for task %s, and trying to reconnect: %s", min(ids), error)
                 warned = True
                 await sleep(min(remaining, RECONNECT_DELAY_S))
@@ -279,7 +283,13 @@ class Client:
 
     def stream(self, method: str, /, **request: Any) -> Stream[Json]:
         """Like call(), but yield the items as they arrive."""
-        return Stream(message async for message in self._messages(method, to_json(request)) if "schema" not in message)
+
+        async def generate() -> AsyncGenerator[Json, None]:
+            async for message in self._messages(method, to_json(request)):
+                if "schema" not in message:
+                    yield message
+
+        return Stream(generate())
 
     async def _call(self, method: str, request: Json) -> Json:
         messages: list[Json] = []
@@ -291,17 +301,9 @@ class Client:
             raise
         return {**messages.pop(), "items": messages}
 
-    async def _messages(self, method: str, request: Json, deadline: float | None = None) -> AsyncGenerator[Json, None]:
-        """Yield the items of a call and then its reply, or raise its error. Ending early cancels the call."""
-        call = self._get_transport().start(method, request)
-        try:
-            while "schema" not in (message := await call.get(deadline)):
-                yield message
-        finally:
-            call.close()
-        if "error" in message:
-            raise make_error(message["error"])
-        yield message
+    def _messages(self, method: str, request: Json) -> AsyncGenerator[Json, None]:
+        """Start a call, and return its messages as _read() does. The caller must begin to iterate immediately."""
+        return _read(self._get_transport().start(method, request))
 
     def _get_transport(self) -> Transport:
         if not self._finalizer.alive:
@@ -314,6 +316,18 @@ class Client:
             if self._transports.setdefault(pid, transport) is not transport:
                 transport.close()
         return self._transports[pid]
+
+
+async def _read(call: Call, deadline: float | None = None) -> AsyncGenerator[Json, None]:
+    """Yield the items of a call and then its reply, or raise its error. Ending early cancels the call."""
+    try:
+        while "schema" not in (message := await call.get(deadline)):
+            yield message
+    finally:
+        call.close()
+    if "error" in message:
+        raise make_error(message["error"])
+    yield message
 
 
 def _close_own(transports: dict[int, Transport]) -> None:

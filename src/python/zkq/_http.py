@@ -1,23 +1,39 @@
 # SPDX-License-Identifier: Apache-2.0
-"""The transport over HTTP: POST /v1/METHOD of zkq-http(7). Each call has a connection and a thread of its own."""
+"""The transport over HTTP: POST /v1/METHOD of zkq-http(7).
+
+A running call has a connection and a thread of its own. The server admits a limited number of requests, so calls are
+queued beyond a limit, and waits share a connection.
+"""
 from __future__ import annotations
 
+import collections
 import contextlib
 import http.client
+import io
 import json
 import os
 import socket
 import ssl
 import threading
+import time
 import urllib.parse
+from typing import Any, cast
 
-from ._errors import ConfigError, Json
-from ._transport import Call
+from ._async import run_blocking
+from ._errors import ConfigError, Json, Timeout
+from ._transport import Call, get_ids
 
 # The server sends an empty line every 15 seconds, so a longer silence than this means that the connection is dead.
 SILENCE_MAX_S = 45
 # The default timeout of libzkq.
-CONNECT_TIMEOUT_S = 10
+DEFAULT_TIMEOUT_S = 10
+# The most calls that run at once. Together they stay below the 128 requests that zkq-web admits by default. Calls that
+# wait for tasks have a limit of their own, so that they cannot delay the others.
+SHORT_CALLS_MAX, LONG_CALLS_MAX = 32, 64
+# While this many long calls are running, further waits for a single task share one connection.
+SHARING_FROM = 16
+# The shared wait is restarted for new tasks after this time, plus a time for each task that the server must read again.
+REGROUP_S, REGROUP_PER_TASK_S = 0.2, 0.002
 # The methods with these last names change nothing, so a broken connection leaves no doubt about their outcome.
 READING = {"check", "explain", "get", "history", "list", "output", "overview", "ping", "select", "wait"}
 # These methods have no timeout by default, and the client's timeout does not apply to them.
@@ -42,34 +58,176 @@ class HttpTransport:
             "Content-Type": "application/json",
         }
         self.path = parts.path.rstrip("/") + "/v1/"
-        self.calls: set[_HttpCall] = set()
+        self.calls: set[Call] = set()
+        self._short, self._long = _CallQueue(SHORT_CALLS_MAX), _CallQueue(LONG_CALLS_MAX)
+        self._shared_wait = _SharedWait(self)
         self._address = parts.hostname, parts.port or (443 if parts.scheme == "https" else 80)
         self._tls = ssl.create_default_context() if parts.scheme == "https" else None
         self._timeout = timeout
 
-    def make_connection(self) -> http.client.HTTPConnection:
-        timeout = self._timeout or CONNECT_TIMEOUT_S
+    def make_connection(self, timeout: float) -> http.client.HTTPConnection:
         if self._tls:
             return http.client.HTTPSConnection(*self._address, timeout=timeout, context=self._tls)
         return http.client.HTTPConnection(*self._address, timeout=timeout)
 
     def start(self, method: str, request: Json) -> Call:
+        is_long = method in ("task.wait", "cluster.watch") or request.get("follow") or request.get("wait")
+        call = self.make_call(method, request)
+        (self._long if is_long else self._short).add(call)
+        return call
+
+    def start_wait(self, ids: list[str]) -> Call:
+        if len(ids) == 1 and self._long.running >= SHARING_FROM:
+            return self._shared_wait.add(ids[0])
+        return self.start("task.wait", {"ids": ids, "literal_ids": True})
+
+    def make_call(self, method: str, request: Json) -> _HttpCall:
         if self._timeout and method not in WAITING:
             request = {"timeout_seconds": self._timeout, **request}
-        call = _HttpCall(self, method, request)
+        timeout = request.get("timeout_seconds")
+        if not isinstance(timeout, (int, float)) or timeout <= 0:
+            timeout = self._timeout or DEFAULT_TIMEOUT_S
+        call = _HttpCall(self, method, request, min(timeout, SILENCE_MAX_S))
         self.calls.add(call)
-        threading.Thread(target=call.run, name="zkq-http", daemon=True).start()
         return call
+
+    def probe(self, timeout: float) -> None:
+        """Raise OSError or HTTPException unless the server responds to a new request, with whatever status."""
+        with contextlib.closing(self.make_connection(timeout)) as connection:
+            connection.request("HEAD", self.path.removesuffix("v1/"))
+            connection.getresponse().close()
 
     def close(self) -> None:
         for call in self.calls.copy():
             call.abort()
 
 
-class _HttpCall(Call):
-    def __init__(self, transport: HttpTransport, method: str, request: Json) -> None:
-        super().__init__(method, request)
+class _CallQueue:
+    """Runs calls in their order, on a limited number of threads."""
+
+    def __init__(self, limit: int) -> None:
+        self.running, self._limit = 0, limit
+        self._calls: collections.deque[_HttpCall] = collections.deque()
+        self._lock = threading.Lock()
+
+    def add(self, call: _HttpCall) -> None:
+        with self._lock:
+            self._calls.append(call)
+            if self.running < self._limit:
+                threading.Thread(target=self._run, name="zkq-http", daemon=True).start()
+                self.running += 1
+
+    def _run(self) -> None:
+        while True:
+            with self._lock:
+                if not self._calls:
+                    self.running -= 1
+                    return
+                call = self._calls.popleft()
+            call.run()
+
+
+class _Waiter(Call):
+    """The wait for one task within a _SharedWait."""
+
+    def __init__(self, transport: HttpTransport, id: str) -> None:
+        super().__init__("task.wait", {})
+        self.id, self.ended, self._transport = id, False, transport
+        transport.calls.add(self)
+
+    def finish(self, *messages: Json) -> None:
+        self.ended = True
+        self._transport.calls.discard(self)
+        for message in messages:
+            self.put(message)
+
+    def abort(self) -> None:
+        if not self.ended:
+            self.finish()
+            self.fail("Cancelled", "the client is closed")
+
+
+class _SharedWait:
+    """Serves any number of waiters with one call of task.wait, which is restarted when others have joined."""
+
+    def __init__(self, transport: HttpTransport) -> None:
         self._transport = transport
+        self._joining: list[_Waiter] = []
+        self._running = False
+        self._lock = threading.Lock()
+
+    def add(self, id: str) -> Call:
+        waiter = _Waiter(self._transport, id)
+        with self._lock:
+            self._joining.append(waiter)
+            if not self._running:
+                threading.Thread(target=self._run, name="zkq-http-waits", daemon=True).start()
+                self._running = True
+        return waiter
+
+    def _run(self) -> None:
+        waiters: list[_Waiter] = []
+        while True:
+            with self._lock:
+                waiters, self._joining = [waiter for waiter in waiters + self._joining if not waiter.ended], []
+                if not waiters:
+                    self._running = False
+                    return
+            self._serve(waiters)
+
+    def _serve(self, waiters: list[_Waiter]) -> None:
+        by_id: dict[str, list[_Waiter]] = {}
+        for waiter in waiters:
+            by_id.setdefault(waiter.id, []).append(waiter)
+        call = self._transport.make_call("task.wait", {"ids": list(by_id), "literal_ids": True})
+        threading.Thread(target=call.run, name="zkq-http", daemon=True).start()
+        regroup_at = time.monotonic() + REGROUP_S + REGROUP_PER_TASK_S * len(by_id)
+        while not (self._joining and time.monotonic() > regroup_at) and not all(waiter.ended for waiter in waiters):
+            try:
+                message = run_blocking(call.get(time.monotonic() + REGROUP_S))
+            except Timeout:
+                continue
+            is_reply = "schema" in message
+            for id in list(by_id) if is_reply else get_ids(message):
+                for waiter in by_id.pop(id, []):
+                    waiter.finish(*([message] if is_reply else [dict(message), {"schema": None}]))
+        call.abort()
+
+
+class _ResponseReader(io.RawIOBase):
+    """Reads from a socket, and fails if it stays silent and the server does not respond to a probe either.
+
+    Silence alone proves nothing before SILENCE_MAX_S, because a call can make progress without sending items.
+    """
+
+    def __init__(self, connection: socket.socket, transport: HttpTransport, timeout: float | None) -> None:
+        self._socket, self._transport, self._timeout = connection, transport, timeout
+        connection.settimeout(timeout / 2 if timeout else SILENCE_MAX_S)
+
+    def makefile(self, mode: str) -> io.BufferedReader:
+        """The only method of a socket that HTTPResponse uses."""
+        return io.BufferedReader(self)
+
+    def readable(self) -> bool:
+        return True
+
+    def readinto(self, buffer: Any) -> int:
+        deadline = time.monotonic() + SILENCE_MAX_S
+        while True:
+            try:
+                return self._socket.recv_into(buffer)
+            except socket.timeout:
+                if not self._timeout or time.monotonic() >= deadline:
+                    raise
+            # A server that is shutting down refuses the probe, but still ends this call properly.
+            with contextlib.suppress(ConnectionError):
+                self._transport.probe(self._timeout)
+
+
+class _HttpCall(Call):
+    def __init__(self, transport: HttpTransport, method: str, request: Json, timeout: float) -> None:
+        super().__init__(method, request)
+        self._transport, self._timeout = transport, timeout
         self._socket: socket.socket | None = None
         self._aborted = self._sent = False
         self._may_read = threading.Event()
@@ -91,16 +249,19 @@ class _HttpCall(Call):
 
     def run(self) -> None:
         try:
-            with contextlib.closing(self._transport.make_connection()) as connection:
-                connection.connect()
-                self._socket = connection.sock
-                connection.sock.settimeout(SILENCE_MAX_S)
+            with contextlib.closing(self._transport.make_connection(self._timeout)) as connection:
+                if not self._aborted:  # while it was queued
+                    connection.connect()
+                    self._socket = connection.sock
                 if self._aborted:
                     raise ConnectionAbortedError
                 self._send(connection)
-                with connection.getresponse() as response:
+                timeout = None if self.method in WAITING else self._timeout
+                reader = _ResponseReader(connection.sock, self._transport, timeout)
+                with http.client.HTTPResponse(cast(socket.socket, reader)) as response:
+                    response.begin()
                     self._receive(response)
-        except (OSError, ValueError, http.client.HTTPException) as error:
+        except Exception as error:  # the thread must survive for the queued calls
             self._report(error)
         finally:
             self._transport.calls.discard(self)
@@ -109,7 +270,9 @@ class _HttpCall(Call):
         path = self._transport.path + urllib.parse.quote(self.method, safe="")
         # A server that refuses the request may close the connection early. Its response has the reason.
         with contextlib.suppress(ConnectionError):
-            connection.request("POST", path, self.body, self._transport.headers)
+            # A file is sent in blocks, so the timeout applies to each block and not to the whole body.
+            headers = {**self._transport.headers, "Content-Length": str(len(self.body))}
+            connection.request("POST", path, io.BytesIO(self.body), headers)
             self._sent = True
 
     def _receive(self, response: http.client.HTTPResponse) -> None:

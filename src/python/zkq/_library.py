@@ -124,6 +124,9 @@ class LibraryTransport:
             call.fail("Cancelled", "the client is closed")
         return call
 
+    def start_wait(self, ids: list[str]) -> Call:
+        return self.start("task.wait", {"ids": ids, "literal_ids": True})
+
     def close(self) -> None:
         self._closed = True
         self.post(lambda: None)

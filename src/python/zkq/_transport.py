@@ -17,6 +17,11 @@ from ._errors import Json, Timeout
 BACKLOG_MAX = 64
 
 
+def get_ids(item: Json) -> set[str]:
+    """Return the ids under which the task of an item may have been requested: its own, and JOB[17]."""
+    return {item.get("id", ""), f"{item.get('job_id')}[{item.get('member')}]"}
+
+
 class Call:
     """Passes the messages of a running call from the transport's thread to the caller."""
 
@@ -97,6 +102,9 @@ class Transport(Protocol):
 
     def start(self, method: str, request: Json) -> Call:
         """Start a call without blocking."""
+
+    def start_wait(self, ids: list[str]) -> Call:
+        """Start task.wait for complete ids. Only the items and the error of the reply are meaningful."""
 
     def close(self) -> None:
         """End all calls with the error Cancelled, and disconnect."""
