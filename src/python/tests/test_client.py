@@ -24,8 +24,7 @@ def test_submit_wait_and_output(client):
 
 def test_output_and_files_wait_for_the_end(client):
     held = client.submit(["echo", "late"], hold=True)
-    with pytest.raises(zkq.OutputIncomplete, match="not started"):
-        held.output(wait=False)
+    assert held.output(wait=False) == b""
     threading.Timer(0.1, held.release).start()
     assert held.output() == b"late\n"
     assert client.submit("sleep 0.1; echo >a", shell=True, returns="a").files() == {"a": b"\n"}
@@ -223,3 +222,24 @@ def test_await_forms(url):
             assert [task.ok async for task in client.as_completed(await job.members.aio())] == [True, True]
 
     asyncio.run(main())
+
+
+def test_empty_dependencies_and_forms_of_timeouts(client):
+    task = client.submit(["true"], after=[], hold=True)
+    for timeout in "10ms", datetime.timedelta(milliseconds=10):
+        with pytest.raises(zkq.Timeout):
+            task.wait(timeout)
+    task.release()
+    assert task.wait(float("inf")).ok
+
+
+def test_errors_name_the_problem(client):
+    job = client.array(["true"], [1], hold=True)
+    for kind, text, action in (
+        (zkq.Invalid, "only its members", job.files),
+        (zkq.Invalid, "stdout, stderr, both", lambda: job.output("junk")),
+        (zkq.TooLarge, "input: 80000 bytes", lambda: client.submit(["cat"], input="é" * 40_000)),
+    ):
+        with pytest.raises(kind, match=text):
+            action()
+    job.cancel()

@@ -70,9 +70,15 @@ def test_outcomes_that_cannot_come_back(plain):
         (lock, zkq.RemoteError, "value that cannot be pickled"),
         (picky, zkq.RemoteError, "Picky: ab"),
         (crash, zkq.TaskFailed, "exit code 9"),
+        (plain.submit(os._exit, 0), zkq.RemoteError, "before the function returned"),
     ):
         with pytest.raises(kind, match=text):
             future.result()
+
+
+def test_remaining_thread_does_not_delay_the_value(plain):
+    future = plain.submit(lambda: threading.Thread(target=time.sleep, args=[90]).start() or print("text") or 1)
+    assert future.result(60) == 1 and future.task.output() == b"text\n"
 
 
 def test_arguments_that_cannot_be_sent(plain):
@@ -215,7 +221,7 @@ def test_main_and_local_modules_on_a_worker_with_only_python(script, tmp_path):
         (tmp_path / path).write_text(text)
     (tmp_path / "python").chmod(0o755)
     source = """
-        import dataclasses, os, sys, zkq
+        import dataclasses, functools, os, sys, zkq
         sys.path.append("site-packages")
         import helper, installed, large
 
@@ -224,21 +230,27 @@ def test_main_and_local_modules_on_a_worker_with_only_python(script, tmp_path):
             box: helper.Box
             one: int
 
+        @functools.lru_cache
+        def cached():
+            pass
+
         def make(x):
             import lazy
             return Pair(helper.Box(x), lazy.ONE)
 
         with zkq.Executor(python=os.path.abspath("python")) as executor:
             pair, *failures = executor.submit(make, 3), executor.submit(installed.f), executor.submit(large.f)
+            failures.append(executor.submit(cached))
         print(type(pair.result()) is Pair, pair.result().box.area, pair.result().one)
         print(*(future.exception() for future in failures), sep="\\n")
         """
     output, errors = script(source).communicate()
     assert errors == ""
-    value, missing, large = output.splitlines()
+    value, missing, large, cached = output.splitlines()
     assert value == "True 9 1"
     assert "has no module 'installed'; install it there" in missing
     assert "too large to be sent: large" in large
+    assert "from the main script into a module" in cached
 
 
 @pytest.mark.slow

@@ -14,7 +14,7 @@ import weakref
 from typing import Any, AsyncGenerator, Callable, Iterable, Mapping
 
 from ._async import Stream, operation, sleep
-from ._definition import Command, make_job, make_single_stage_job, make_task, to_json, to_request, to_seconds
+from ._definition import Command, Duration, make_job, make_single_stage_job, make_task, to_json, to_request, to_seconds
 from ._errors import Error, Invalid, Json, NotFound, OutcomeUnknown, Timeout, Unreachable, check_item, make_error
 from ._http import HttpTransport
 from ._library import LibraryTransport
@@ -26,6 +26,8 @@ from ._transport import Call, Transport, get_ids
 RECONNECT_DELAY_S = 1.0
 # An outage interrupts all waits of a client, which warns about it only once in this time.
 WARNING_INTERVAL_S = 60
+# Longer timeouts, such as infinity, would overflow the timers of Python. This is about 30 years.
+WAIT_MAX_S = 1e9
 
 # The exceptions with which Ctrl-C ends a block. asyncio.run() turns it into the cancellation of its coroutine.
 INTERRUPTIONS = KeyboardInterrupt, asyncio.CancelledError
@@ -199,14 +201,14 @@ class Client:
         request = {**dict.fromkeys(selector), **to_request(selector)}
         return [make_handle(self, check_item(item)) for item in (await self._call("task.list", request))["items"]]
 
-    def as_completed(self, tasks: Iterable[Task], timeout: float | None = None) -> Stream[Task]:
+    def as_completed(self, tasks: Iterable[Task], timeout: Duration | None = None) -> Stream[Task]:
         """Yield the tasks as they end. Raise Timeout if some are left after timeout seconds."""
 
         async def generate() -> AsyncGenerator[Task, None]:
             pending: dict[str, list[Task]] = {}
             for task in tasks:
                 pending.setdefault(task.id, []).append(task)
-            async for item in self._await_ends(set(pending), timeout):
+            async for item in self._await_ends(set(pending), to_seconds("timeout", to_json(timeout))):
                 for task in pending.pop(item["id"]):
                     task.info = check_item(item)
                     yield task
@@ -218,7 +220,7 @@ class Client:
 
         The "id" of an item is the element of ids, which may have the form JOB[17].
         """
-        deadline = None if timeout is None else time.monotonic() + timeout
+        deadline = None if timeout is None else time.monotonic() + min(timeout, WAIT_MAX_S)
         warned = False
         while ids:
             try:

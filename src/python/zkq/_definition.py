@@ -12,10 +12,11 @@ from datetime import datetime, timedelta, timezone
 from typing import Any, Mapping, Sequence, Union
 
 from . import _archive
-from ._errors import Invalid, Json
+from ._errors import Invalid, Json, TooLarge
 
 Argument = Union[str, bytes, int, float, "os.PathLike[str]"]
 Command = Union[str, Sequence[Argument]]
+Duration = Union[float, str, timedelta]
 
 # "return" is a keyword of Python, and "input" is the name that subprocess uses.
 RENAMED = {"key": "idempotency_key", "input": "stdin", "returns": "return"}
@@ -31,6 +32,7 @@ LISTS |= {"send", "states"}
 # These fields apply to a job as a whole, and all others to each of its members.
 JOB_FIELDS = {"after", "after_any", "after_fail", "hold", "idempotency_key", "max_fails", "max_running", "name"}
 JOB_FIELDS |= {"all_workers", "drained", "notify", "on_done", "on_end", "on_fail", "start_at", "start_in"}
+INPUT_MAX = 64 << 10  # the limit of a task's standard input
 SECONDS = {"ms": 0.001, "s": 1, "m": 60, "h": 3600, "d": 86400}
 NUMBER = r"(\d+(?:\.\d+)?)"
 
@@ -139,7 +141,14 @@ def make_task(options: Mapping[str, Any]) -> Json:
         task["cwd"] = os.path.join(os.getcwd(), task["cwd"])
     if isinstance(task.get("mem"), str):
         task["mem"] = _to_size(task["mem"])
-    if isinstance(task.get("stdin"), bytes):
+    for name in "after", "after_any":
+        if task.get(name) == []:
+            del task[name]
+    data = task.get("stdin")
+    size = len(data.encode(errors="replace") if isinstance(data, str) else data if isinstance(data, bytes) else b"")
+    if size > INPUT_MAX:
+        raise TooLarge(f"input: {size} bytes exceed the limit of {INPUT_MAX}; pass the path or URL of the data instead")
+    if isinstance(data, bytes):
         task["stdin_base64"] = encode(task.pop("stdin"))
     if "items" in task:
         if not isinstance(task["items"], list):

@@ -20,12 +20,12 @@ from pathlib import Path
 from typing import Any, Iterator
 
 from . import _archive, _runner
+from ._definition import INPUT_MAX
 from ._errors import TooLarge
 
 Files = frozenset[tuple[str, bytes]]  # names and contents
 
 RUNNER = "zkq_runner.py"
-INPUT_MAX = 64 << 10  # the limit of a task's standard input
 # A package above this size is not read, because it would not fit into the sent files even after compression.
 PACKAGE_MAX = 8 * _archive.SENT_MAX
 

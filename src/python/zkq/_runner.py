@@ -58,7 +58,10 @@ def run(version: str) -> tuple[list[object], tuple[bytes | None, str, str] | Non
         remedy = "install it there, or select another interpreter with Executor(python=...)"
         return [], (None, f"{sys.executable} has no module {error.name!r}; {remedy}", describe(error)[2])
     except Exception as error:
-        return [], describe(error, "cannot load the function and its arguments")
+        problem = "cannot load the function and its arguments"
+        if isinstance(error, AttributeError) and "__main__" in str(error):
+            problem += " (move functions with decorators such as lru_cache from the main script into a module)"
+        return [], describe(error, problem)
     values: list[object] = []
     try:
         if initializer:
@@ -90,4 +93,13 @@ def main() -> int:
 
 
 if __name__ == "__main__":
-    sys.exit(main())
+    status = main()
+    # A normal exit would wait for the threads that the function has left, and so delay its value.
+    threading = sys.modules.get("threading")
+    if threading and sum(not thread.daemon for thread in threading.enumerate()) > 1:
+        try:
+            sys.stdout.flush()
+            sys.stderr.flush()
+        finally:
+            os._exit(status)
+    sys.exit(status)

@@ -6,12 +6,12 @@ import contextlib
 import os
 import tempfile
 from pathlib import Path
-from typing import IO, TYPE_CHECKING, Any, AsyncGenerator, AsyncIterator, Generator, Literal
+from typing import IO, TYPE_CHECKING, Any, AsyncGenerator, AsyncIterator, Generator, Literal, NoReturn, get_args
 
 from . import _archive
 from ._async import Stream, operation
-from ._definition import decode, to_request, to_seconds
-from ._errors import Error, Json, OutputIncomplete, TaskFailed, Timeout, Unreachable, check_item, make_error
+from ._definition import Duration, decode, to_request, to_seconds
+from ._errors import Error, Invalid, Json, OutputIncomplete, TaskFailed, Timeout, Unreachable, check_item, make_error
 
 if TYPE_CHECKING:
     from ._client import Client
@@ -93,7 +93,7 @@ class Task:
         return self
 
     @operation
-    async def wait(self, timeout: float | None = None, *, check: bool = False) -> Task:
+    async def wait(self, timeout: Duration | None = None, *, check: bool = False) -> Task:
         """Wait until the task has ended, and return self. The wait continues through outages.
 
         Raise Timeout after timeout seconds. With check, raise TaskFailed unless the task is done.
@@ -123,6 +123,7 @@ class Task:
 
         Raise OutputIncomplete if the worker cannot deliver all of it.
         """
+        _check_stream(stream)
         if wait and not self.ended:
             await self.wait.aio()
         pieces = []
@@ -130,12 +131,15 @@ class Task:
             async for piece in self._download(stream):
                 pieces.append(piece)
         except OutputIncomplete as error:
+            if not (self.ended or "job" in self.info or self.info.get("attempt")):  # it has not started
+                return b""
             error.output = b"".join(pieces)
             raise
         return b"".join(pieces)
 
     def follow(self, stream: OutputStream = "both") -> Stream[bytes]:
         """Yield the output from its beginning, in pieces as it is written, until the task has ended."""
+        _check_stream(stream)
         return Stream(self._download(stream, follow=True))
 
     @operation
@@ -242,6 +246,14 @@ class Job(Task):
     async def member(self, number: int) -> Task:
         """Return one member. Items and the tasks of a graph are numbered from 1, and an array by its indexes."""
         return await self._client.task.aio(f"{self.id}[{number}]")
+
+    def _fetch_archive(self) -> NoReturn:
+        raise Invalid(f"{self.id} is a job, and only its members return files; use members() or member(number)")
+
+
+def _check_stream(stream: str) -> None:
+    if stream not in get_args(OutputStream):
+        raise Invalid(f"invalid stream {stream!r}: expected one of: {', '.join(get_args(OutputStream))}")
 
 
 def make_handle(client: Client, info: Json) -> Task:

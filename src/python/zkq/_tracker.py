@@ -234,12 +234,16 @@ class Tracker:
             if not data and "files_bytes" in item:
                 async with self._downloads:
                     data = (await task.files.aio()).get(VALUES_FILE)
+            if not data and task.ok:
+                problem = RemoteError(f"task {task.id}: the process exited with code 0 before the function returned")
+                problem.id = task.id
+                raise problem
             if not data:
                 raise make_failure(task)
             is_job, unsent_modules = self._open.get(future, (False, []))
             values, error = _load_outcome(task, data, unsent_modules)
-        except Exception as problem:
-            self._finish(future, error=problem)
+        except Exception as failure:
+            self._finish(future, error=failure)
             return
         if is_job:
             self._finish(future, (values, error))
