@@ -432,9 +432,12 @@ read_env(struct reader *reader, void *record)
 	const char **env = arena_alloc(reader->arena, (json_object_size(object) + 1) * sizeof *env);
 	json_object_foreach (object, name, value) {
 		if (!env_name_ok(name))
-			reader_fail(reader, "env", "names are letters, digits and _, and do not begin with ZKQ_");
+			reader_fail(reader, "env",
+			    arena_printf(reader->arena,
+				"names are letters, digits and _, and do not begin with ZKQ_; '%s' is invalid", name));
 		else if (!json_is_string(value))
-			reader_fail(reader, "env", "must be an object of strings");
+			reader_fail(reader, "env",
+			    arena_printf(reader->arena, "must be an object of strings; %s is not a string", name));
 		else
 			env[count++] = arena_printf(reader->arena, "%s=%s", name, json_string_value(value));
 	}
