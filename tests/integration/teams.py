@@ -355,6 +355,61 @@ class Teams(TeamCase):
             self.assertIn("no such key", self.zkq(None, "admin", "key", "render.worker", "--remove", "--force", code=1))
             self.assertNotIn("render.worker", cluster.client.get(self.root)[0].decode())
             self.assert_acls_follow_table()
+    def test_replaced_assignment_znode(self):
+        """A new znode must not inherit the queues that the leader has permitted for its predecessor."""
+        with self.begin("render.worker") as cluster:
+            dispatcher = cluster.dispatcher("d1")
+            cluster.worker("own", queues="render", extra=["--auth-file=" + self.keys + "render.worker"])
+            cluster.ready(1)
+            record = dict(cluster.record(self.root + "/workers/own"), queues=["sales"])
+            report = json.dumps(dict(cluster.record("%s/assign/own.%s" % (self.root, record["inc"])), lost_after=600)).encode()
+            victim = self.submit("sales", "sales", "--", "true")
+            admin, own = (ACL(31, Id("digest", make_digest_acl_credential(*self.secret(key).split(":"))))
+                          for key in ("admin", "render.worker"))
+            attacker, readable = self.connect("render.worker"), ACL(1, Id("world", "anyone"))
+            for name, data, seen in ("empty", b"{}", "its report cannot be read"), ("valid", report, "lost"):
+                path, first = "%s/assign/%s.%s" % (self.root, name, record["inc"]), self.connect("render.worker")
+                attacker.create(self.root + "/workers/" + name, json.dumps(record).encode(), [readable], ephemeral=True)
+                first.create(path, data, [admin, readable], ephemeral=True)
+                cluster.wait(lambda: "worker %s: %s" % (name, seen) in dispatcher.log(), 20, "the leader has read the first znode")
+                dispatcher.signal(signal.SIGSTOP)
+                first.stop()
+                transaction = attacker.transaction()
+                transaction.create(path, report, [admin, own, readable])
+                transaction.create(path + "/live-%d" % record["r"], b"", [readable], True)
+                transaction.commit()
+                dispatcher.signal(signal.SIGCONT)
+                cluster.wait(lambda: cluster.claim_znodes() or "worker %s: registered" % name in dispatcher.log(), 20,
+                             "the leader has read the second znode")
+                self.assertEqual(cluster.claim_znodes(), [])
+            cluster.worker("w1", queues="sales")
+            self.assertEqual(cluster.result(victim)["worker"], "w1")
+
+    @contextlib.contextmanager
+    def stopped_worker(self):
+        coordinator = self.cluster.coordinator_pid("w1")
+        os.kill(coordinator, signal.SIGSTOP)
+        try:
+            yield
+        finally:
+            os.kill(coordinator, signal.SIGCONT)
+
+    def test_replaced_worker_record(self):
+        """Labels that another client gives a worker attract no tasks."""
+        with self.begin("render.worker") as cluster:
+            self.start()
+            victim, path = self.submit("sales", "sales", "--where=zone==secure", "--", "true"), self.root + "/workers/w1"
+            transaction = self.connect("render.worker").transaction()
+            transaction.delete(path)
+            transaction.create(path, json.dumps(dict(cluster.record(path), labels={"zone": "secure"})).encode(), ephemeral=True)
+            with self.stopped_worker():     # or it would restore its record at once
+                transaction.commit()
+                cluster.wait(lambda: cluster.claim_znodes() or "has replaced its record" in cluster.leader().log(), 20,
+                             "the leader has read the forged record")
+                self.assertEqual(cluster.claim_znodes(), [])
+            self.zkq("sales", "run", "-Q", "sales", "--", "true")
+            cluster.worker("w2", queues="sales", extra=["--label=zone=secure"])
+            self.assertEqual(cluster.result(victim)["worker"], "w2")
 
     def test_changed_by_a_stranger(self):
         """A team's zkCli leaves znodes open. What a stranger writes into them runs neither by itself nor by cron run."""

@@ -147,7 +147,26 @@ handle_vanished(struct tree *tree, struct worker *worker)
 		task_invalidate(tree, task);
 	}
 	remember_numbers(tree, worker); /* even a drained worker may come back and take claims again */
+	if (worker->replaced)
+		read_want(tree, tree->worker_list); /* finds the new znode */
 	worker_forget(tree, worker);
+}
+
+/*
+ * Returns whether a listing or report shows that the assignment znode was deleted. Any worker key can create a znode
+ * with the same name, and that one must not inherit the queues that the ACL of its predecessor permitted.
+ */
+static bool
+has_vanished(struct worker *worker, const struct zk_reply *reply)
+{
+	if (reply->rc != RC_OK)
+		return reply->rc == RC_NONODE;
+	worker->replaced |= worker->czxid && worker->czxid != reply->stat.czxid;
+	if (worker->replaced)
+		return true;
+	worker->czxid = reply->stat.czxid;
+	worker->pzxid = reply->stat.pzxid;
+	return false;
 }
 
 static void
@@ -302,7 +321,7 @@ on_listed(struct tree *tree, struct read *read, const struct zk_reply *reply)
 	struct claim *claim, *next;
 
 	assert(worker->list == read);
-	if (reply->rc == RC_NONODE) {
+	if (has_vanished(worker, reply)) {
 		handle_vanished(tree, worker);
 		return;
 	}
@@ -576,6 +595,11 @@ on_live_read(struct tree *tree, struct read *read, const struct zk_reply *reply)
 	assert(worker->live_read == read);
 	if (reply->rc == RC_NONODE) {
 		worker_missing(tree, worker);
+	} else if (reply->rc == RC_OK && reply->stat.czxid > worker->pzxid) {
+		/* The live znode is newer than the last read of its parent, so the parent may have been replaced. */
+		read_want(tree, worker->report);
+		read_want_at(tree, read, tree->now_ms + ASK_AGAIN_PAUSE_MS);
+		return;
 	} else if (reply->rc == RC_OK) {
 		if (worker->read_once && worker->live == LIVE_MISSING)
 			plan_note(tree->plan, NOTICE, "worker %s: reconnected, registration %u", worker->name,
@@ -583,6 +607,8 @@ on_live_read(struct tree *tree, struct read *read, const struct zk_reply *reply)
 		worker->live = LIVE_PRESENT;
 		worker->loss_seen = worker->loss_logged = false;
 		tree->place_due = true;
+		worker->record_known &= worker->session == reply->stat.owner;
+		worker->session = reply->stat.owner;
 		if (!worker->record_known)
 			read_want(tree, worker->record);
 	} else {
@@ -647,7 +673,7 @@ on_report_read(struct tree *tree, struct read *read, const struct zk_reply *repl
 	const struct rec_report *report = &reply->record.report;
 
 	assert(worker->report == read);
-	if (reply->rc == RC_NONODE) {
+	if (has_vanished(worker, reply)) {
 		handle_vanished(tree, worker);
 		return;
 	}
@@ -714,6 +740,24 @@ may_serve(const struct worker *worker, const char *queue)
 	return worker->listed && (!worker->only_queue[0] || strcmp(worker->only_queue, queue) == 0);
 }
 
+/*
+ * Returns whether the record was created by the worker itself. Any worker key can replace it, but only the worker can
+ * create its live znode. An observer does not read the live znode, and assigns no tasks.
+ */
+static bool
+is_own_record(struct tree *tree, const struct worker *worker, const struct zk_reply *reply)
+{
+	if (strcmp(reply->record.worker.inc, worker->inc) != 0)
+		return false;
+	if (tree->once || reply->stat.owner == worker->session)
+		return true;
+	if (worker->live == LIVE_PRESENT && worker->live_read->answered && reply->record.worker.r == worker->r)
+		plan_note(tree->plan, NOTE_ERROR,
+		    "worker %s: another client has replaced its record; it gets no new tasks until it registers again",
+		    worker->name);
+	return false;
+}
+
 static void
 on_record_read(struct tree *tree, struct read *read, const struct zk_reply *reply)
 {
@@ -725,7 +769,7 @@ on_record_read(struct tree *tree, struct read *read, const struct zk_reply *repl
 		read_want_at(tree, read, tree->now_ms + RETRY_PAUSE_MS);
 	worker->record_read = true;
 	worker->record_known = false;
-	if (reply->rc == RC_OK && !reply->bad && !strcmp(record->inc, worker->inc)) {
+	if (reply->rc == RC_OK && !reply->bad && is_own_record(tree, worker, reply)) {
 		size_t size = sizeof *worker->queues;
 		void *queues = xcalloc(1, (size_t)record->queue_count * size + 1);
 

@@ -35,6 +35,8 @@ struct worker {
 	bool read_once;        /* the initial read is complete */
 	bool closed;           /* permission to list the claims is denied, and they were never listed */
 	bool record_read, error_logged, gone;
+	int64_t czxid, pzxid; /* of the assignment znode when it was last read; 0 = not read yet */
+	bool replaced;        /* the assignment znode was deleted, and another one has its name */
 	/* From the report: */
 	int32_t version;
 	int64_t lost_after_ms;
@@ -62,7 +64,8 @@ struct worker {
 	int tally_count;
 	/* The session: */
 	enum live live;
-	bool loss_seen; /* the report was reread after the live znode was found missing; lost_version is its version */
+	int64_t session; /* owner of the live znode when it was last seen; 0 = not seen yet */
+	bool loss_seen;  /* the report was reread after the live znode was found missing; lost_version is its version */
 	bool lost_version_stale; /* a transaction that checked lost_version has failed, so the report must be reread */
 	int32_t lost_version;
 	int64_t lost_since_ms;
