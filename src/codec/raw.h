@@ -19,6 +19,8 @@ struct raw_op {
 	int32_t version;
 	int flags;          /* CREATE_EPHEMERAL, CREATE_SEQUENCE */
 	enum node_kind acl; /* CREATE: the kind of znode, from which acl_for() chooses the ACL */
+	/* CREATE of an order: the queue of its claim, which the path does not show */
+	char queue[QUEUE_NAME_MAX + 1];
 };
 
 /* An ACL entry: the permissions granted to the identity scheme:id. */

@@ -47,6 +47,7 @@ raw_op(struct arena *arena, const char *root, const struct op *op, struct raw_op
 	if (op->kind == OP_CREATE) {
 		raw->flags = op->flags;
 		raw->acl = op->node.kind;
+		memcpy(raw->queue, op->node.queue, sizeof raw->queue);
 	}
 	raw->data = signature_encode(arena, op, &raw->len);
 	return raw->data ? RC_OK : RC_INVALID;

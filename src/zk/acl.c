@@ -48,7 +48,7 @@ static const struct {
 	[NODE_ASSIGNMENT]     = { CLUSTER, { R,           R,             R } }, /* and OWNER_RIGHTS */
 	[NODE_LIVE]           = { CLUSTER, { R,           R,             R } },
 	[NODE_CLAIM]          = { QUEUE,   { R | W,       R,             R } },
-	[NODE_ORDER]          = { CLUSTER, { R,           0,             0 } },
+	[NODE_ORDER]          = { QUEUE,   { R,           0,             0 } },
 	[NODE_QUEUES]         = { CLUSTER, { R,           R,             R } },
 	[NODE_QUEUE]          = { QUEUE,   { R,           R,             R } },
 	[NODE_SIGNING_KEY]    = { QUEUE,   { 0,           R,             0 } },

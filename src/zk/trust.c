@@ -160,7 +160,8 @@ is_entitled(const struct node *node, int perms, const char *entry_id)
 	if (key.role == ROLE_TEAM && trust_is_user_record(node->kind) && acl_rights(&key, node->kind, node->queue) &&
 	    !acl_rights(&key, node->kind, ""))
 		return true;
-	return acl_rights(&key, node->kind, node->kind == NODE_ASSIGNMENT ? key.queue : node->queue) & perms;
+	const bool path_has_no_queue = node->kind == NODE_ASSIGNMENT || node->kind == NODE_ORDER;
+	return acl_rights(&key, node->kind, path_has_no_queue ? key.queue : node->queue) & perms;
 }
 
 bool

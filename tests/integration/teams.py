@@ -165,6 +165,8 @@ class Teams(TeamCase):
                         expected = ""
                     if key and key.endswith(".worker") and path.endswith(SAMPLES["inc"]):
                         expected = "r"      # the assignment znode of a worker with another key
+                    if key and key.endswith(".worker") and "/o:" in path:
+                        expected = ""       # an order for no queue; see test_orders_of_other_queues
                     for operation, reply in replies[path]:
                         self.assertEqual(self.is_allowed(reply), operation in expected, (key, operation, path))
 
@@ -410,6 +412,23 @@ class Teams(TeamCase):
             self.zkq("sales", "run", "-Q", "sales", "--", "true")
             cluster.worker("w2", queues="sales", extra=["--label=zone=secure"])
             self.assertEqual(cluster.result(victim)["worker"], "w2")
+
+    def test_orders_of_other_queues(self):
+        """An order contains the user and the reason of a cancellation."""
+        with self.begin("render.worker", "sales.worker") as cluster:
+            self.start()
+            task = self.submit("sales", "sales", "--", "sleep", "600")
+            cluster.wait(cluster.claim_znodes, 20, "the task is assigned")
+            order = "%s/assign/%s/o:%s:kill" % (self.root, cluster.children(self.root + "/assign")[0],
+                                                cluster.claim_znodes()[0].partition(":")[0])
+            with self.stopped_worker():     # so that the order stays
+                self.zkq("sales", "cancel", "--no-wait", "--reason=secret", task)
+                cluster.wait(lambda: cluster.client.exists(order), 20, "the order is created")
+                for key in "worker", "sales.worker":
+                    self.assertIn(b"secret", self.connect(key).get(order)[0])
+                with self.assertRaises(NoAuthError):
+                    self.connect("render.worker").get(order)
+                self.assert_acls_follow_table()
 
     def test_changed_by_a_stranger(self):
         """A team's zkCli leaves znodes open. What a stranger writes into them runs neither by itself nor by cron run."""

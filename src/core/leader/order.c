@@ -78,7 +78,7 @@ order_claim_for(struct dispatcher *d, struct claim *claim, enum verb verb, const
 	txn_item(txn, (void *)(uintptr_t)verb);
 	txn_item(txn, (void *)(uintptr_t)claim->n);
 	txn_check(txn, claim_node(claim), ANY_VERSION);
-	txn_create(txn, node_order(worker->name, worker->inc, claim->n, verb), &record);
+	txn_create(txn, claim_order_node(claim, verb), &record);
 	claim_set_order(claim, verb, true);
 	worker->refs++;
 }
@@ -104,7 +104,7 @@ add_order(struct dispatcher *d, struct txn *txn, const struct request_item *aske
 	record.request.by = arena_string(&d->plan->arena, asked->request->wanted.by);
 	record.request.at_wall_ms = d->wall_ms;
 	txn_check(txn, claim_node(claim), ANY_VERSION);
-	txn_create(txn, node_order(claim->worker->name, claim->worker->inc, claim->n, verb), &record);
+	txn_create(txn, claim_order_node(claim, verb), &record);
 	claim_set_order(claim, verb, true);
 }
 

@@ -86,7 +86,7 @@ recall_claims(struct dispatcher *d, struct worker *worker, struct claim **claims
 		assert(!(claims[i]->orders & (1 << VERB_RELEASE | 1 << VERB_KILL)));
 		claim_set_order(claims[i], VERB_RELEASE, true);
 		txn_check(txn, claim_node(claims[i]), ANY_VERSION);
-		txn_create(txn, node_order(worker->name, worker->inc, n, VERB_RELEASE), &record);
+		txn_create(txn, claim_order_node(claims[i], VERB_RELEASE), &record);
 	}
 	worker->rules->recall.pending = true;
 	worker->refs++;

@@ -6,6 +6,7 @@
 
 #include <assert.h>
 #include <stdlib.h>
+#include <string.h>
 
 #include "core/tree/class.h"
 #include "core/tree/queue.h"
@@ -27,6 +28,15 @@ claim_node(const struct claim *claim)
 
 	node.together = claim->together;
 	node.place = claim->place;
+	return node;
+}
+
+struct node
+claim_order_node(const struct claim *claim, enum verb verb)
+{
+	struct node node = node_order(claim->worker->name, claim->worker->inc, claim->n, verb);
+
+	strcpy(node.queue, claim->task->segment->queue->name);
 	return node;
 }
 

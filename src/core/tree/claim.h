@@ -59,6 +59,8 @@ struct claim *claim_new(struct tree *tree, struct worker *worker, uint64_t n, st
 void claim_free(struct tree *tree, struct claim *claim);
 struct claim *claim_numbered(const struct worker *worker, uint64_t n); /* returns NULL if unknown */
 struct node claim_node(const struct claim *claim);
+/* Returns the znode of an order for the claim. It has the claim's queue, which determines who may read it. */
+struct node claim_order_node(const struct claim *claim, enum verb verb);
 /* For qsort() of pointers to claims: the lowest priority first, and within a priority the latest claim. */
 int claim_compare_urgency(const void *a, const void *b);
 /* Changes the phase of a claim and updates tree.frozen. */

@@ -174,6 +174,17 @@ find_worker_queue(const struct sweep *sweep, const struct raw_reply *reply)
 	return vouched || !acl_has_queue_workers(&sweep->before) ? "" : NULL;
 }
 
+/* The path of an order does not name the queue of its claim, so the order keeps the queue that its ACL names. */
+static void
+find_order_queue(const struct raw_reply *reply, char queue[QUEUE_NAME_MAX + 1])
+{
+	struct access_key key;
+
+	for (int i = 0; i < reply->acl_count; i++)
+		if (acl_parse_name(reply->acl[i].id, &key) && key.role == ROLE_WORKER && key.queue[0])
+			strcpy(queue, key.queue);
+}
+
 /* Recreates a schedule with the same data; see is_forgeable() in zk/trust.c. arg is the mzxid that was examined. */
 static void
 on_schedule(void *context, uint64_t arg, const struct raw_request *request, const struct raw_reply *reply,
@@ -222,6 +233,8 @@ take_acl(struct sweep *sweep, const char *path, const struct raw_reply *reply)
 	}
 	if (node.kind == NODE_QUEUE && sweep->only.queue[0] && strcmp(node.queue, sweep->only.queue) != 0)
 		return;
+	if (node.kind == NODE_ORDER)
+		find_order_queue(reply, node.queue);
 	const char *queue = node.kind == NODE_ASSIGNMENT ? find_worker_queue(sweep, reply) : node.queue;
 	if (!queue) {
 		report_unchanged(sweep, path,
