@@ -225,7 +225,8 @@ load_directory(struct credential *credential, const char *directory, char *why, 
 }
 
 int
-credential_read(struct credential *credential, const char *file, const char *const *folders, char *why, size_t why_size)
+credential_read(struct credential *credential, const char *file, const char *const *directories, char *why,
+    size_t why_size)
 {
 	const char *given = getenv("ZKQ_AUTH");
 	int code = EXIT_OK;
@@ -239,9 +240,9 @@ credential_read(struct credential *credential, const char *file, const char *con
 		code = parse_keys(credential, text, "ZKQ_AUTH", why, why_size);
 		free(text);
 	} else {
-		credential->folders = folders;
-		for (; code == EXIT_OK && folders && *folders; folders++)
-			code = load_directory(credential, *folders, why, why_size);
+		credential->directories = directories;
+		for (; code == EXIT_OK && directories && *directories; directories++)
+			code = load_directory(credential, *directories, why, why_size);
 		return code;
 	}
 	if (code == EXIT_OK && credential->left_out) {
@@ -253,20 +254,21 @@ credential_read(struct credential *credential, const char *file, const char *con
 }
 
 int
-credential_read_worker(struct credential *credential, const char *file, const char *const *folders, char *why,
+credential_read_worker(struct credential *credential, const char *file, const char *const *directories, char *why,
     size_t why_size)
 {
 	const char *given = getenv("ZKQ_AUTH");
 	int code = EXIT_OK;
 
-	*credential = (struct credential){ .folders = folders };
-	for (int i = 0; !file && !(given && *given) && folders && folders[i] && !code && !credential->count; i++) {
-		char *path = xasprintf("%s/" KEY_DIRECTORY "/worker", folders[i]);
+	*credential = (struct credential){ .directories = directories };
+	for (int i = 0; !file && !(given && *given) && directories && directories[i] && !code && !credential->count;
+	     i++) {
+		char *path = xasprintf("%s/" KEY_DIRECTORY "/worker", directories[i]);
 
 		code = load_found_file(credential, path, why, why_size);
 		free(path);
 	}
-	return code || credential->count ? code : credential_read(credential, file, folders, why, why_size);
+	return code || credential->count ? code : credential_read(credential, file, directories, why, why_size);
 }
 
 /* ---- messages ---- */
@@ -332,9 +334,10 @@ credential_advice(const struct credential *credential, char *text, size_t size)
 		return text;
 	}
 	used = (size_t)snprintf(text, size, "no key");
-	for (const char *const *directory = credential->folders; directory && *directory && used < size; directory++)
+	for (const char *const *directory = credential->directories; directory && *directory && used < size;
+	     directory++)
 		used += (size_t)snprintf(text + used, size - used, "%s%s/" KEY_DIRECTORY,
-		    directory == credential->folders ? " in " : " or ", *directory);
+		    directory == credential->directories ? " in " : " or ", *directory);
 	if (used < size)
 		snprintf(text + used, size - used,
 		    ": copy the file from a machine that has it, or specify it with --auth-file");

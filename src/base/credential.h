@@ -26,22 +26,22 @@ struct credential {
 	char closed[CREDENTIAL_SOURCE_SIZE]; /* the first key file that exists but is unreadable; "" = none */
 	int left_out;                        /* number of access keys ignored because of the limits above */
 	bool skip_limited;                   /* while loading: this directory has provided an admin key */
-	const char *const *folders;          /* the directories that were searched (borrowed); NULL = none */
+	const char *const *directories;      /* the directories that were searched (borrowed); NULL = none */
 };
 
 /*
  * Loads access keys from the first of these sources that is set: file; a non-empty $ZKQ_AUTH; all readable files in
- * keys/ below the NULL-terminated folders (see options_directories()). Duplicate keys are ignored. So are file names
- * with characters other than a-z, A-Z, 0-9, - and _ before an optional ".read" or ".worker", which excludes backup
- * copies, and the limited keys in a directory whose admin key is readable. Finding no key is not an error, but a
+ * keys/ below the NULL-terminated directories (see options_directories()). Duplicate keys are ignored. So are file
+ * names with characters other than a-z, A-Z, 0-9, - and _ before an optional ".read" or ".worker", which excludes
+ * backup copies, and the limited keys in a directory whose admin key is readable. Finding no key is not an error, but a
  * world-readable key file is.
  *
  * Returns 0, or an exit code with a message in why. May block if file is a FIFO.
  */
-int credential_read(struct credential *credential, const char *file, const char *const *folders, char *why,
+int credential_read(struct credential *credential, const char *file, const char *const *directories, char *why,
     size_t why_size);
-/* Like credential_read(), but if the folders have a readable file "worker", loads only that. */
-int credential_read_worker(struct credential *credential, const char *file, const char *const *folders, char *why,
+/* Like credential_read(), but if the directories have a readable file "worker", loads only that. */
+int credential_read_worker(struct credential *credential, const char *file, const char *const *directories, char *why,
     size_t why_size);
 /* Returns whether name is that of a key file, as opposed to a backup copy or a temporary file. */
 bool credential_is_key_file(const char *name);

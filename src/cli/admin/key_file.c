@@ -44,15 +44,15 @@ sibling_path(const char *path, const char *name)
 static char *
 key_file_find(const char *name)
 {
-	const char *const *folders = options_directories(), *given = getenv("ZKQ_AUTH");
+	const char *const *directories = options_directories(), *given = getenv("ZKQ_AUTH");
 
 	if (settings.auth_file)
 		return is_admin(name) ? xstrdup(settings.auth_file) : sibling_path(settings.auth_file, name);
-	if ((given && *given) || !folders[0])
+	if ((given && *given) || !directories[0])
 		return NULL;
-	while (geteuid() == 0 && folders[1])
-		folders++;
-	return xasprintf("%s/keys/%s", *folders, name);
+	while (geteuid() == 0 && directories[1])
+		directories++;
+	return xasprintf("%s/keys/%s", *directories, name);
 }
 
 static int
