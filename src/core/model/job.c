@@ -68,8 +68,11 @@ data_record(struct arena *arena, const struct job_plan *job, uint32_t seg, const
 			places[count++] = place;
 	}
 	return (struct record){ .kind = REC_JOB_DATA,
-		.job_data = { places, count, arena_string(arena, job->shared), arena_string(arena, job->stages),
-		    arena_string(arena, job->outline) } };
+		.job_data = { .parts = places,
+		    .part_count = count,
+		    .shared = arena_string(arena, job->shared),
+		    .stages = arena_string(arena, job->stages),
+		    .outline = arena_string(arena, job->outline) } };
 }
 
 void
