@@ -121,6 +121,23 @@ def test_lost_response_of_the_http_server_gives_a_key(cluster, name):
         assert client.submit(["echo", name], key=caught.value.key).existed
 
 
+def test_executor_repeats_a_cancel_after_an_outage(client, monkeypatch, until):
+    call, outages = client._call, [zkq.Unreachable("outage"), zkq.OutcomeUnknown("no answer")]
+
+    async def disturb(method, request):
+        if method == "task.cancel" and outages:
+            raise outages.pop()
+        return await call(method, request)
+
+    monkeypatch.setattr(zkq._tracker, "RECONNECT_DELAY_S", 0)
+    monkeypatch.setattr(client, "_call", disturb)
+    with zkq.Executor(client=client) as executor:
+        future = executor.submit(time.sleep, 20)
+        until(lambda: future.task)
+        assert future.cancel()
+    assert client.task(future.task.id).wait().state == "cancelled"
+
+
 @pytest.mark.parametrize("case", ["accepted", "lost", "cancelled", "job"])
 def test_executor_resolves_an_unknown_outcome(client, url, name, monkeypatch, until, case):
     """The first submission is not confirmed, and the next call finds the cluster unreachable."""

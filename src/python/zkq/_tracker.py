@@ -134,6 +134,10 @@ class Tracker:
         activity.add_done_callback(self._activities.discard)
         return activity
 
+    def _should_repeat(self, error: Exception) -> bool:
+        """Whether a request has failed because of an outage. Ctrl-C ends the repetitions, so that it always works."""
+        return isinstance(error, (OutcomeUnknown, Timeout, Unreachable)) and not self._cancel_all
+
     # ---- submitting ----
 
     def _accept(self, work: Work) -> None:
@@ -171,8 +175,7 @@ class Tracker:
                 ids |= self._adopt(work, check_item(items[number])["id"])
             except Exception as error:
                 work.unconfirmed |= isinstance(error, OutcomeUnknown)
-                is_outage = isinstance(error, (OutcomeUnknown, Timeout, Unreachable))
-                if work.unconfirmed and is_outage and not self._cancel_all:  # Ctrl-C must work during an outage
+                if work.unconfirmed and self._should_repeat(error):
                     again.append(work)
                     continue
                 if work.unconfirmed:
@@ -301,6 +304,10 @@ class Tracker:
                 if item.get("error", {}).get("code") != "Ended":
                     check_item(item)
         except Error as error:
+            if self._should_repeat(error):
+                self._to_cancel += ids
+                await asyncio.sleep(RECONNECT_DELAY_S)
+                return
             log.warning("cannot cancel %d tasks, such as %s; use 'zkq cancel': %s", len(ids), ids[0], error)
 
 
