@@ -67,11 +67,12 @@ properties(const struct record *record)
 	}
 }
 
-/* Where a field is wrong, it is named. */
+/* Returns true if the message names the invalid field, or is one of those about the whole text. */
 static bool
 names_what(const char *why)
 {
-	return strstr(why, ": ") || strcmp(why, "empty") == 0 || strcmp(why, "not a JSON object") == 0;
+	return strstr(why, ": ") || strcmp(why, "empty") == 0 || strcmp(why, "not a JSON object") == 0 ||
+	    strstr(why, "a string contains \\u0000 (line ") == why;
 }
 
 int
