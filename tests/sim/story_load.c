@@ -310,20 +310,33 @@ START_TEST(worker_that_fails_slowly_is_avoided)
 }
 END_TEST
 
-/* A quarter of the tasks need nothing, and succeed on w1, too. That must not hide that all others fail there. */
-START_TEST(trivial_tasks_do_not_hide_failures)
+/* Returns the number of tasks that start on the broken worker w1 if a quarter of all tasks succeed even there. */
+static int
+starts_with_trivial_tasks(uint64_t seed)
 {
 	struct story *story = begin_streak(3, 2, "w1");
 
 	story_cluster(story)->conf.broken_us = 1200000;
 	story_cluster(story)->conf.trivial_ppm = 250000;
-	rng_seed(&story_cluster(story)->agenda.rng, (uint64_t)_i);
+	rng_seed(&story_cluster(story)->agenda.rng, seed);
 	story_cluster(story)->conf.task_min_us = story_cluster(story)->conf.task_max_us = 20 * SECOND_US;
 	user_submit(story_actor(story, "s1"), 250, true, PRIORITY_DEFAULT, CLASS_EXCLUSIVE);
 	story_run_ms(story, 120000);
-	ck_assert_int_le(starts_at(story, "w1"), 20);
+	int starts = (int)starts_at(story, "w1");
 	story_cluster(story)->conf.task_min_us = story_cluster(story)->conf.task_max_us = 50000;
 	story_end(story);
+	return starts;
+}
+
+/* The number of starts depends on where the trivial tasks fall, so the test limits its mean, which is 10 to 12. */
+START_TEST(trivial_tasks_do_not_hide_failures)
+{
+	const int seeds = 16;
+	int starts = 0;
+
+	for (int seed = 0; seed < seeds; seed++)
+		starts += starts_with_trivial_tasks((uint64_t)seed);
+	ck_assert_int_le(starts, seeds * 14);
 }
 END_TEST
 
@@ -515,7 +528,7 @@ story_load(void)
 	tcase_add_test(tcase, finished_batches_delay_no_task);
 	tcase_add_loop_test(tcase, worker_that_fails_all_tasks_is_avoided, 0, 2);
 	tcase_add_loop_test(tcase, worker_that_fails_slowly_is_avoided, 0, 3);
-	tcase_add_loop_test(tcase, trivial_tasks_do_not_hide_failures, 16, 32);
+	tcase_add_test(tcase, trivial_tasks_do_not_hide_failures);
 	tcase_add_test(tcase, all_fail_slowly_everywhere);
 	tcase_add_loop_test(tcase, urgent_task_leaves_a_stalled_worker, 0, 4);
 	tcase_add_test(tcase, healthy_worker_is_busy);
