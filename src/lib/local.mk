@@ -109,7 +109,8 @@ pkgconfig_DATA = %D%/zkq.pc
 lib_LTLIBRARIES = libzkq.la
 libzkq_la_SOURCES =
 libzkq_la_DEPENDENCIES = $(CLIENT_LIBS) $(srcdir)/%D%/libzkq.sym
-# The interface version stays 0 until 1.0.0; see "Updating library version information" in the libtool manual.
+# The soname is libzkq.so.0 in all 1.x versions, so a release that adds to the interface raises both the first and the
+# last number; see "Updating library version information" in the libtool manual.
 # The library must never be unloaded, because a detached thread that resolves names can outlive its handle.
 # The archives are passed inside -Wl because libtool warns about static archives in a shared library.
 libzkq_la_LDFLAGS = $(AM_LDFLAGS) -version-info 0:0:0 -Wl,-z,nodelete -export-symbols $(srcdir)/%D%/libzkq.sym \

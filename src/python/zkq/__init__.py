@@ -31,7 +31,7 @@ from ._schedule import Schedule
 from ._task import Job, Task
 from ._tracker import Future
 
-__version__ = "0.9.0"
+__version__ = "1.0.0"
 
 __all__ = [
     "Client",
