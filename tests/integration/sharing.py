@@ -50,6 +50,20 @@ class Sharing(unittest.TestCase):
             self.assertEqual(cluster.zkq("submit", "true").returncode, 75)
             self.zkq(cluster, "submit", "--wait", "-Q", "other", "true")
 
+    @stories.slow
+    def test_keys_and_schedules_leave_room_for_others(self):
+        """One queue has all the schedules that it may have, and idempotency keys that exceed the memory budget."""
+        with Cluster() as cluster:
+            self.start(cluster, "--tree-memory=1M")
+            crontab = "".join("@yearly echo %d\n" % number for number in range(1000))
+            self.assertEqual(cluster.zkq("cron", "import", "--tz=UTC", "-", text=crontab, seconds=120).returncode, 0)
+            self.assertIn("maximum of 1000 schedules", cluster.zkq("cron", "set", "extra", "--at=@yearly", "true").stderr)
+            for batch in range(10):
+                tasks = [{"noop": True, "idempotency_key": "%0100d" % (batch * 300 + number)} for number in range(300)]
+                self.zkq(cluster, "wait", *cluster.submit_many(tasks))
+            self.zkq(cluster, "cron", "set", "-Q", "other", "extra", "--at=@yearly", "true")
+            self.zkq(cluster, "submit", "--wait", "-Q", "other", "--idempotency-key=%0100d" % 0, "true")
+
     def test_nailed_down_znode(self):
         """A team creates znodes that zkq can neither read nor delete."""
         with Cluster() as cluster:
