@@ -40,7 +40,7 @@ write_keys(struct text *text, const void *record)
 {
 	const struct rec_root *root = record;
 
-	if (!root->key_count)
+	if (!root->key_count && !root->limited_count)
 		return;
 	text_key(text, "keys");
 	text_append(text, "{");

@@ -6,6 +6,7 @@ import http.client
 import json
 import os
 import re
+import shutil
 import signal
 import stat
 import unittest
@@ -558,6 +559,46 @@ class Teams(TeamCase):
             self.assertEqual(sorted(os.listdir(self.keys)), ["admin", "render", "sales", "worker"])
             self.assertIn("already exists", self.zkq(None, "queue", "create", "render", code=1))
             self.submit("render", "render", "--", "true")
+
+    @stories.slow
+    def test_stale_key_files_revive_no_key(self):
+        """Keys were revoked on another machine, so the files on this one still contain them."""
+        def listed(root):
+            items = json.loads(self.zkq(None, "admin", "key", "--json", "--root=" + root))["items"]
+            return sorted(item["name"] for item in items)
+
+        with self.begin() as cluster:
+            old = self.connect("admin"), self.connect("sales")
+            self.zkq(None, "admin", "key", "--new")
+            shutil.copytree(self.keys, cluster.folder + "/stale")
+            self.zkq(None, "admin", "key", "--revoke-old")
+            self.zkq(None, "admin", "key", "sales", "--remove")
+            shutil.copytree(cluster.folder + "/stale", self.keys, dirs_exist_ok=True)
+
+            secured = self.run_with(None, "admin", "secure")
+            imported = self.run_with(None, "admin", "import", "--root=/copy", text=self.zkq(None, "admin", "export"))
+            for root in "/copy", self.root:
+                self.assertEqual(listed(root), ["admin", "render", "worker"], root)
+                for client in old:
+                    with self.assertRaises(NoAuthError):
+                        client.get(root + "/queues/sales/signing-key")
+            self.assertEqual((secured.returncode, imported.returncode), (0, 0))
+            self.assertRegex(secured.stderr, "key admin:.* was not added")
+            self.assertIn("zkq admin key sales --new", imported.stderr)
+            self.submit("render", "render", "--root=/copy", "--", "true")
+            self.zkq(None, "admin", "key", "sales", "--new", "--root=/copy")
+            self.submit("sales", "sales", "--root=/copy", "--", "true")
+
+    @stories.slow
+    def test_import_with_new_key_directory(self):
+        with self.begin():
+            export = self.zkq(None, "admin", "export")
+            shutil.rmtree(self.keys)
+            self.zkq(None, "admin", "init", "--keep-tree")
+            self.zkq(None, "admin", "import", "--root=/copy", text=export)
+            items = json.loads(self.zkq(None, "admin", "key", "--json", "--root=/copy"))["items"]
+            self.assertEqual([(item["name"], item["presented"]) for item in items[:1]], [("admin", True)])
+            self.assertEqual([item["name"] for item in items[1:]], ["worker"])
 
     @stories.slow
     def test_keys_of_deleted_and_imported_queues(self):

@@ -370,15 +370,17 @@ secure_and_report(const char *mode, const char *name, const char *keys)
 	    "use --force");
 }
 
-/* Closes the tree to all but the keys in the key directory. With if_limited, does so only if some are limited keys. */
+/* Closes the tree to all but the keys in the key directory. With if_several, does so only if it has several keys. */
 static int
-secure_with_files(bool if_limited)
+secure_with_files(bool if_several)
 {
 	struct key_file file = { .name = "admin" };
-	int code = if_limited ? key_file_read(&file) : read_existing_key(&file);
+	int code = if_several ? key_file_read(&file) : read_existing_key(&file);
 	char *keys = read_all_keys(&file);
+	const bool several =
+	    file.credential.count > 1 || (file.credential.count && strlen(keys) > strlen(file.credential.keys));
 
-	if (!code && (!if_limited || (file.credential.count && strlen(keys) > strlen(file.credential.keys))))
+	if (!code && (!if_several || several))
 		code = secure_and_report("close", NULL, keys);
 	free(keys);
 	key_file_free(&file);

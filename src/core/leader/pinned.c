@@ -168,7 +168,7 @@ has_team_key(const struct rec_root *root, const char *queue)
 
 	if (strcmp(queue, "worker") == 0 || strcmp(queue, "read") == 0)
 		return false; /* the keys with these names belong to no queue */
-	for (int i = 0; i < root->limited_count; i++)
+	for (int i = 0; root->key_count && i < root->limited_count; i++)
 		if (strncmp(root->limited[i], queue, len) == 0 && root->limited[i][len] == ':')
 			return true;
 	return false;

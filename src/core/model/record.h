@@ -675,7 +675,11 @@ struct rec_root {
 	 */
 	const char *keys[KEYS_MAX];
 	int key_count;
-	const char *const *limited; /* "NAME:HASH SEAL" for each of the other access keys (zk/acl.h), newest first */
+	/*
+	 * "NAME:HASH SEAL" for each of the other access keys (zk/acl.h), newest first. If key_count is 0, these are
+	 * instead all keys of an imported export, which grant nothing.
+	 */
+	const char *const *limited;
 	int limited_count;
 	bool closing; /* "zkq admin secure" is in progress; the tree counts as unprotected until it finishes */
 };

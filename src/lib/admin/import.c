@@ -395,14 +395,33 @@ write_units(struct import *import)
 	return error;
 }
 
-/* The root gets the record of the export, but not its access keys. */
+/*
+ * Makes the access keys of the export's root grant nothing. They stay in the record, so that admin.secure can recognize
+ * the files of revoked keys.
+ */
+static void
+disable_keys(struct rec_root *root, struct arena *arena)
+{
+	const char **list = arena_alloc(arena, LIMITED_KEYS_MAX * sizeof *list);
+	int count = 0;
+
+	for (int i = 0; i < root->limited_count; i++)
+		list[count++] = root->limited[i];
+	for (int i = 0; i < root->key_count && count < LIMITED_KEYS_MAX; i++)
+		list[count++] = root->keys[i];
+	root->limited = list;
+	root->limited_count = count;
+	root->key_count = 0;
+}
+
+/* The root gets the record of the export. */
 static int
 finish_root(struct import *import)
 {
 	struct raw_op ops[] = { own_check(import), { .kind = OP_SET, .path = import->root, .version = ANY_VERSION } };
 	struct record record = import->restore.root;
 
-	record.root.key_count = 0;
+	disable_keys(&record.root, import->arena);
 	record.root.closing = false;
 	ops[1].data = record_encode(import->arena, &record, &ops[1].len);
 	const int error = commit(import, ops, 2);

@@ -30,6 +30,60 @@ key_change_split(struct key_change *change, const char *keys, struct arena *aren
 	}
 }
 
+/* Returns whether the record lists the key in the first line of text. */
+static bool
+is_listed(const struct rec_root *root, const char *text)
+{
+	char id[KEY_ID_MAX + 1];
+
+	if (!acl_key_id(text, strcspn(text, "\n"), id))
+		return false;
+	for (int i = 0; i < root->key_count; i++)
+		if (strcmp(root->keys[i], id) == 0)
+			return true;
+	for (int i = 0; i < root->limited_count; i++)
+		if (strcspn(root->limited[i], " ") == strlen(id) && strncmp(root->limited[i], id, strlen(id)) == 0)
+			return true;
+	return false;
+}
+
+/* Returns the first line whose key the record lists, or the end of the text. */
+static const char *
+find_listed(const struct rec_root *root, const char *lines)
+{
+	while (*lines && !is_listed(root, lines))
+		lines = strchr(lines, '\n') + 1;
+	return lines;
+}
+
+/* Returns lines without the unlisted keys at and after "from", which are appended to *dropped. */
+static const char *
+drop_unlisted(const struct rec_root *root, const char *lines, const char *from, const char **dropped,
+    struct arena *arena)
+{
+	const char *kept = arena_copy(arena, lines, (size_t)(from - lines));
+
+	for (; *from; from = strchr(from, '\n') + 1) {
+		const char **list = is_listed(root, from) ? &kept : dropped;
+
+		*list = arena_printf(arena, "%s%.*s\n", *list, (int)strcspn(from, "\n"), from);
+	}
+	return kept;
+}
+
+const char *
+key_change_drop_revoked(struct key_change *change, const struct rec_root *root, struct arena *arena)
+{
+	const char *dropped = "", *admin = find_listed(root, change->admin);
+	const bool related = *admin || *find_listed(root, change->limited);
+
+	/* An admin key that precedes a listed one is newer, so it cannot have been revoked. */
+	change->admin = drop_unlisted(root, change->admin, admin, &dropped, arena);
+	if (!root->key_count && related)
+		change->limited = drop_unlisted(root, change->limited, change->limited, &dropped, arena);
+	return dropped;
+}
+
 static const char *
 set_admin_keys(const char *lines, struct rec_root *root, struct arena *arena)
 {
@@ -80,7 +134,7 @@ key_change_apply(const struct key_change *change, struct rec_root *root, const s
 		trust_seal_key(added, len, stat, seal);
 		add_entry(change, list, &count, arena_printf(arena, "%s %s", id, seal));
 	}
-	for (int i = 0; !change->replace_limited && i < root->limited_count; i++) {
+	for (int i = 0; !change->replace_limited && root->key_count && i < root->limited_count; i++) {
 		const char *entry = root->limited[i];
 
 		if (change->placeholder && acl_same_name(change->name, entry))

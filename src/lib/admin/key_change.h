@@ -23,6 +23,13 @@ bool key_is_placeholder(const char *id);
 /* Sorts the lines of keys into change->admin and change->limited, which are allocated in arena. */
 void key_change_split(struct key_change *change, const char *keys, struct arena *arena);
 /*
+ * Removes from the change the keys that may have been revoked, because a key file on another machine keeps them. These
+ * are the admin keys that root does not list although it lists a newer one. After an import, they also include the
+ * limited keys that the export did not list, unless it listed no key of the change at all. Returns the removed keys,
+ * one per line. New strings are allocated in arena.
+ */
+const char *key_change_drop_revoked(struct key_change *change, const struct rec_root *root, struct arena *arena);
+/*
  * Applies the change to the record of the root that has this stat. Applying it again changes nothing. Returns NULL, or
  * the reason why the keys are invalid. New strings are allocated in arena.
  */

@@ -9,6 +9,7 @@
 #include <string.h>
 #include <sys/random.h>
 
+#include "base/credential.h"
 #include "core/util/rng.h"
 #include "lib/api/method.h"
 #include "lib/cluster/queue.h"
@@ -137,6 +138,28 @@ key_root_load_admin_keys(struct sweep *sweep)
 	return apply_change(sweep, &(struct rec_root){ 0 }, &(struct znode_stat){ 0 });
 }
 
+static void
+drop_revoked_keys(struct sweep *sweep, const struct rec_root *root)
+{
+	struct arena *arena = &sweep->call->arena;
+	const char *key = key_change_drop_revoked(&sweep->change, root, arena);
+	char id[KEY_ID_MAX + 1], mark[KEY_ID_MAX + 1];
+
+	for (; *key; key = strchr(key, '\n') + 1) {
+		if (!acl_key_id(key, strcspn(key, "\n"), id))
+			continue;
+		acl_key_fingerprint(id, mark, sizeof mark);
+		const char *advice = credential_is_limited(key)
+		    ? arena_printf(arena, "if it is needed, replace it with 'zkq admin key %.*s --new'",
+			  (int)strcspn(id, ":"), id)
+		    : "remove its line from the key file";
+		acl_sweep_emit_finding(sweep->call, "UnlistedKey", NULL,
+		    arena_printf(arena,
+			"key %s was not added: the %s does not list it, so it may have been revoked; %s", mark,
+			root->key_count ? "tree" : "export", advice));
+	}
+}
+
 int
 key_root_examine(struct sweep *sweep)
 {
@@ -160,6 +183,8 @@ key_root_examine(struct sweep *sweep)
 		    sweep->handle->relative_root);
 	}
 	sweep->adopt = record.root.closing || (!closed && !sweep->rotate);
+	if (!record.root.key_count || (!sweep->adopt && !sweep->rotate))
+		drop_revoked_keys(sweep, &record.root);
 	/* Limited keys are trusted only if they were added by an admin key that remains. */
 	sweep->change.replace_limited =
 	    sweep->adopt || (!sweep->rotate && !key_root_count_common(&sweep->keys, &sweep->before));
