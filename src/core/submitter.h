@@ -178,8 +178,9 @@ enum refused_code {
 	REFUSED_QUOTA,
 	REFUSED_OTHER,
 	REFUSED_NOTSENT,
-	REFUSED_PINNED, /* the task cannot move to another worker */
-	REFUSED_KEY,    /* the idempotency key belongs to a different task */
+	REFUSED_PINNED,   /* the task cannot move to another worker */
+	REFUSED_KEY,      /* the idempotency key belongs to a different task, whose id is task_id */
+	REFUSED_KEY_HASH, /* another idempotency key has the same hash */
 	REFUSED_NOLETTER
 }; /* REFUSED_NOLETTER: the dead letter no longer exists */
 

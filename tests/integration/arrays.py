@@ -169,6 +169,8 @@ class Arrays(unittest.TestCase):
             out, err = user.zkq(*submit)
             self.assertEqual(out.strip(), job)
             self.assertIn("the job with this idempotency key has already ended as FAILED", err)
+            reused = cluster.zkq("submit", "--json", "--idempotency-key=k", "--array=1-2", "true")
+            self.assertIn('"existing_id":"%s"' % job, reused.stdout + reused.stderr)
             self.assertRegex(user.zkq("run", "--array=1-5%1", "--max-fails=20%", "--shell=exit $((6 + {}))", code=1)[1],
                              r"0 done, 2 failed, 3 skipped in \w+; it was stopped after too many failures\n")
 

@@ -154,6 +154,7 @@ START_TEST(idempotency_keys)
 	ck_assert_str_eq(items_as("existed state error.code"), "true:waiting:- true:waiting:- -:-:KeyReused false:-:-");
 	ck_assert_str_eq(get_string(item_at(1), "id"), id);
 	ck_assert_ptr_null(get_string(item_at(2), "id"));
+	ck_assert_str_eq(get_string(json_object_get(item_at(2), "error"), "existing_id"), id);
 	ck_assert_int_eq(submit("{'argv':['false'],'idempotency_key':'once'}"), ZKQ_EKEYREUSED);
 	finish(id, STATE_FAILED, 3, "", 1, false);
 	submit_json("'idempotency_key':'once'");

@@ -908,7 +908,7 @@ START_TEST(key_exists)
 		.key = { .seg = 2, .token = "abcdefghijkl", .key = _i ? "other" : "nightly" } };
 	step(&event);
 	if (_i) {
-		ck_assert_int_eq(want_answer(ANSWER_REFUSED, 10, 0)->code, REFUSED_KEY);
+		ck_assert_int_eq(want_answer(ANSWER_REFUSED, 10, 0)->code, REFUSED_KEY_HASH);
 	} else {
 		const struct answer *answer = want_answer(ANSWER_EXISTS, 10, 0);
 		ck_assert_uint_eq(answer->task_id.seg, 2);

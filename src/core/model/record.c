@@ -161,11 +161,17 @@ task_state_is_failure(enum task_state state)
 	    state == STATE_DEAD || state == STATE_DISCARDED;
 }
 
+bool
+key_is_stored(const struct rec_key *stored, const char *key)
+{
+	return stored && stored->key && strcmp(stored->key, key) == 0;
+}
+
 const char *
 key_conflict(struct arena *arena, const char *queue, const struct rec_key *stored, const char *key,
     uint64_t fingerprint)
 {
-	if (!stored || !stored->key || strcmp(stored->key, key) != 0)
+	if (!key_is_stored(stored, key))
 		return "another idempotency key has the same hash; use a different key";
 	if (!stored->fingerprint || !fingerprint || stored->fingerprint == fingerprint)
 		return NULL;

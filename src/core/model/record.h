@@ -639,6 +639,8 @@ struct rec_key {
 	uint64_t fingerprint; /* task_fingerprint() of the task submitted with the key; 0 = do not compare */
 };
 
+/* Returns whether stored, which may be NULL, is the record of this idempotency key, and not a hash collision. */
+bool key_is_stored(const struct rec_key *stored, const char *key);
 /*
  * Compares a submission with the record that its idempotency key already has in queue. Returns NULL if the submission
  * repeats the recorded one, or else an error message in arena. stored is NULL if the record cannot be decoded.

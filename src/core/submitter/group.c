@@ -576,19 +576,21 @@ void
 group_answer_key(struct submitter *s, struct group *group, const struct zk_reply *reply, struct plan *plan)
 {
 	struct item *item = group->items[0];
-	const struct rec_key *key = &reply->record.key;
-	const char *conflict =
-	    key_conflict(&plan->arena, group->queue->name, reply->bad ? NULL : key, item->key, item->fingerprint);
+	const struct rec_key *key = reply->bad ? NULL : &reply->record.key;
+	const char *conflict = key_conflict(&plan->arena, group->queue->name, key, item->key, item->fingerprint);
 
 	assert(group->item_count == 1 && reply->rc == RC_OK);
-	if (conflict) {
-		group_refuse(s, group, REFUSED_KEY, conflict, plan);
+	if (!key_is_stored(key, item->key)) {
+		group_refuse(s, group, REFUSED_KEY_HASH, conflict, plan);
 		return;
 	}
 	bool mine = !strcmp(key->token, item->token);
 	memcpy(item->token, key->token, sizeof item->token);
 	group->seg = key->seg;
-	group_answer(s, group, mine ? ANSWER_SUBMITTED : ANSWER_EXISTS, REFUSED_NONE, NULL, plan);
+	if (conflict)
+		group_refuse(s, group, REFUSED_KEY, conflict, plan);
+	else
+		group_answer(s, group, mine ? ANSWER_SUBMITTED : ANSWER_EXISTS, REFUSED_NONE, NULL, plan);
 }
 
 static void

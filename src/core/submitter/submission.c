@@ -105,7 +105,7 @@ submission_answer(struct submitter *s, struct item *item, enum answer_kind kind,
 			.kind = kind, .call_id = owner->call_id, .index = item->index, .code = code, .text = text
 		};
 
-		if (kind != ANSWER_REFUSED)
+		if (kind != ANSWER_REFUSED || code == REFUSED_KEY)
 			answer.task_id = task_id_of(owner->queue, seg, item->token);
 		answer_emit(plan, &answer);
 	}

@@ -199,6 +199,7 @@ error_of_refusal(const struct answer *answer)
 	case REFUSED_PINNED:
 		return ZKQ_EINVAL;
 	case REFUSED_KEY:
+	case REFUSED_KEY_HASH:
 		return ZKQ_EKEYREUSED;
 	case REFUSED_NOTSENT:
 		return ZKQ_EUNREACHABLE;

@@ -14,6 +14,7 @@
 #include "lib/job/graph.h"
 #include "lib/job/workers.h"
 #include "lib/task/dependencies.h"
+#include "lib/task/describe.h"
 
 /*
  * A job is written in parts, of which this many are passed to the submitter at once. If one is refused, the rest of
@@ -182,8 +183,13 @@ on_key_read(void *context, const struct zk_reply *reply)
 		return;
 	job->conflict = key_conflict(&job->call->arena, job->queue, key, job->plan->entry.key, job->plan->fingerprint);
 	job->existed = !job->conflict;
+	if (!key_is_stored(key, job->plan->entry.key))
+		return;
+	const struct task_id owner = task_id_of(job->queue, key->seg, key->token);
 	if (job->existed)
-		job->id = task_id_of(job->queue, key->seg, key->token);
+		job->id = owner;
+	else
+		put_id(job->call->error, "existing_id", &owner);
 }
 
 /*

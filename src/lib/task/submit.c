@@ -61,6 +61,8 @@ on_answer(void *context, const struct answer *answer)
 		return;
 	}
 	json_t *object = put_value(item, "error", error_object(outcomes->call->handle, error));
+	if (answer->code == REFUSED_KEY)
+		put_id(object, "existing_id", &answer->task_id);
 	if (error == ZKQ_EUNKNOWN)
 		describe_unknown(outcomes, answer, object);
 	else if (answer->text)

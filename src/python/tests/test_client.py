@@ -70,7 +70,7 @@ def test_idempotency_key(client, name):
     assert (second.id, second.existed) == (first.id, True)
     with pytest.raises(zkq.Conflict) as caught:
         client.submit(["false"], key=name)
-    assert caught.value.code == "KeyReused"
+    assert (caught.value.code, caught.value.existing_id) == ("KeyReused", first.id)
 
 
 def test_hold_update_release_and_dependencies(client, name):

@@ -69,7 +69,12 @@ class QueueFull(Error):
 
 
 class Conflict(Error):
-    """The state of an object does not allow the operation, or an idempotency key belongs to another task."""
+    """The state of an object does not allow the operation, or an idempotency key belongs to another task.
+
+    In the second case, the attribute existing_id is the id of that task.
+    """
+
+    existing_id: str | None = None
 
 
 class ConfigError(Error):
@@ -125,6 +130,8 @@ def make_error(fields: Json, kind: type[Error] | None = None) -> Error:
     error.hint = fields.get("hint")
     error.id = fields.get("id")
     error.retry_safe = fields.get("retry_safe", False)
+    if isinstance(error, Conflict):
+        error.existing_id = fields.get("existing_id")
     return error
 
 

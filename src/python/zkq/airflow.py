@@ -11,7 +11,6 @@ from __future__ import annotations
 
 import codecs
 import itertools
-import re
 from datetime import datetime
 from typing import Any, Mapping
 
@@ -110,10 +109,9 @@ class ZkqOperator(BaseOperator):
                 task_id = task.id
             except Conflict as error:
                 # The key belongs to an earlier try, whose task has another name.
-                owner = re.search(r"task (\S+) has this key", str(error))
-                if not owner:
+                if not error.existing_id:
                     raise
-                task_id = owner[1]
+                task_id = error.existing_id
             try:
                 task = client.task(task_id)
             except NotFound:
