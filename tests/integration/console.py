@@ -503,6 +503,21 @@ class Hostile(unittest.TestCase):
             for request in page.network_events("Network.requestWillBeSent"):
                 self.assertTrue(request["request"]["url"].startswith(page.origin + "/"), request["request"]["url"])
             self.check_quoting(cluster, page)
+            self.check_objects(cluster, page)
+
+    def check_objects(self, cluster, page):
+        """The result of an invalid task keeps its JSON, which can imitate the page's description of an element."""
+        def dead_letters():
+            return {item["id"] for item in json.loads(cluster.zkq("status", "-s", "dead", "--json").stdout)["items"]}
+
+        element = {"tag": "meta", "selector": "meta", "attributes": {"name": "forged"}, "children": []}
+        for value in element, [element], {"autofocus": "forged"}:
+            task = dict.fromkeys(("cwd", "where", "cpus", "mem", "time_limit"), value)
+            known = dead_letters()
+            cluster.client.create(stories.ROOT + "/queues/default/inbox/t-", json.dumps(task).encode(), sequence=True)
+            cluster.wait(lambda: dead_letters() - known, 30, "the task is a dead letter")
+            page.visit("/task/" + (dead_letters() - known).pop(), "forged")
+            self.check_page(page)
 
     def check_quoting(self, cluster, page):
         """Each text survives as one argument when the page quotes it and a shell reads it."""

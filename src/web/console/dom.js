@@ -18,15 +18,23 @@ export const visible = text =>
 
 const present = value => value != null && value !== false;
 
+/** What h() returns. Data from the cluster can have the same members, but it cannot have this class. */
+class Description {}
+
+/** Turns any other object into text, because parts of a reply are JSON exactly as a user has written it. */
+export const inert = value =>
+	value instanceof Object && !(value instanceof Description) ? JSON.stringify(value) : value;
+
 /**
  * Describes an element: h('td.number', { title }, 'text', child). Attributes are optional; "key" identifies the
  * element among its siblings, and "on..." are handlers. Lists of children are flattened; null and false are omitted.
  */
 export function h(selector, ...children) {
 	const [tag, ...classes] = selector.split('.');
-	const { key, ...attributes } = children[0]?.constructor === Object && !children[0].tag ? children.shift() : {};
+	const { key, ...attributes } = children[0]?.constructor === Object ? children.shift() : {};
 	attributes.class = [...classes, attributes.class].filter(Boolean).join(' ') || null;
-	return { tag, selector, key, attributes, children: children.flat(Infinity).filter(present) };
+	children = children.flat(Infinity).filter(present).map(inert);
+	return Object.assign(new Description(), { tag, selector, key, attributes, children });
 }
 
 function setAttributes(element, attributes) {
