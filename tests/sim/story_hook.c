@@ -190,14 +190,16 @@ START_TEST(queue_hooks_cover_all_tasks)
 	story_run_ms(story, 100);
 	cluster->conf.fail_ppm = 1000000;
 	user_submit_fields(user, 3, true, FAILS "\"on_fail\":\"F\"");
+	/* For these, the worker creates a hook record only if it knows the queue's hook. */
+	user_submit_fields(user, 2, false, FAILS "\"name\":\"during\"");
 	story_run_ms(story, 60000);
 	person_configure(cluster, "default", "{}");
 	story_run_ms(story, 100);
 	user_submit_fields(user, 4, false, FAILS "\"name\":\"after\"");
 	story_drain(story);
-	ck_assert_int_eq(count_tasks("Q", ""), 3);
+	ck_assert_int_eq(count_tasks("Q", ""), 5);
 	ck_assert_int_eq(count_tasks("F", ""), 3);
-	ck_assert_int_eq(seen_count, 6);
+	ck_assert_int_eq(seen_count, 8);
 	end();
 }
 END_TEST

@@ -284,7 +284,11 @@ START_TEST(new_classes_after_the_servers_clock_was_set_back)
 	ensemble_conf(story_cluster(story)->ensemble)->slow_by = 300;
 	for (int i = 0; i < 3; i++)
 		user_submit(s1, 1, false, PRIORITY_DEFAULT, kinds[i]);
-	story_run_ms(story, 60000);
+	story_run_ms(story, 20000);
+	/* Each cleanup raises this version. Without the check, the submitter could win the race by chance. */
+	ck_assert_int_eq(tree_find(ensemble_tree(story_cluster(story)->ensemble), SIM_ROOT "/queues/default/classes")
+			     ->stat.version,
+	    0);
 	for (uint64_t serial = 1; serial <= 3; serial++)
 		ck_assert_str_ne(user_knows(s1, serial), "pending");
 	ensemble_conf(story_cluster(story)->ensemble)->slow_by = 0;
