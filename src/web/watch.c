@@ -51,7 +51,10 @@ on_item(void *context, json_t *item)
 	json_t *reply = json_object_get(item, "reply");
 	const bool was_disconnected = watch->disconnected;
 
-	watch->disconnected = json_is_false(json_object_get(item, "connected"));
+	/* Other items can follow the report of an outage, so only the first one of a call implies a connection. */
+	if (json_object_get(item, "connected") || !watch->has_answered)
+		watch->disconnected = json_is_false(json_object_get(item, "connected"));
+	watch->has_answered = true;
 	if (get_time(item, "as_of")) {
 		watch->clock_offset_ms = get_time(item, "time") - clock_wall_ms();
 		watch->as_of_ms = get_time(item, "as_of") - watch->clock_offset_ms;
@@ -86,6 +89,7 @@ start_call(void *context)
 {
 	struct watch *watch = context;
 
+	watch->has_answered = false;
 	watch->call =
 	    session_call(watch->session, "cluster.watch", json_deep_copy(watch->request), on_item, on_reply, watch);
 	if (!watch->call)

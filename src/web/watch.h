@@ -18,6 +18,7 @@ struct watch {
 	struct session *session;
 	json_t *request;
 	struct zkq_call *call;
+	bool has_answered; /* the current call has delivered an item */
 	int references;
 	struct timer *retry, *linger;
 	void (*on_change)(void);

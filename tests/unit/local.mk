@@ -58,6 +58,7 @@ UNIT_TESTS = \
 	%D%/test_trust \
 	%D%/test_trusted_path \
 	%D%/test_txnlog \
+	%D%/test_web_watch \
 	%D%/test_where \
 	%D%/test_wire \
 	%D%/test_worker \
@@ -80,6 +81,7 @@ EXTRA_DIST += %D%/support.h
 %C%_test_patch_SOURCES = %D%/test_patch.c src/web/patch.c
 %C%_test_round_SOURCES = %D%/test_round.c tests/bench/workload.c tests/bench/workload.h
 %C%_test_runner_SOURCES = %D%/test_runner.c %D%/test_runner_files.c
+%C%_test_web_watch_SOURCES = %D%/test_web_watch.c src/web/watch.c
 
 # The zkq.conf of an installation on this machine must not affect the test.
 %C%_test_conf_CPPFLAGS = $(AM_CPPFLAGS) -USYSCONFDIR -DSYSCONFDIR='"/nonexistent"'
