@@ -294,6 +294,24 @@ START_TEST(worker_that_fails_all_tasks_is_avoided)
 }
 END_TEST
 
+/* Tasks wait for w2, because they keep failing on w1. That wait ends with the session of w2. */
+START_TEST(tasks_do_not_wait_for_a_lost_worker)
+{
+	struct story *story = begin_streak(2, 2, "w1");
+
+	story_cluster(story)->conf.task_min_us = story_cluster(story)->conf.task_max_us = 3600 * SECOND_US;
+	user_submit(story_actor(story, "s1"), 20, true, PRIORITY_DEFAULT, CLASS_EXCLUSIVE);
+	story_run_ms(story, 5000);
+	const int starts = starts_at(story, "w1");
+	ck_assert_int_lt(starts, 18);
+	actor_kill_both(story_actor(story, "w2"));
+	story_until(story, "end of session: -worker w2 -live w2#1-1");
+	story_run_ms(story, 200);
+	ck_assert_int_gt(starts_at(story, "w1"), starts);
+	story_end(story);
+}
+END_TEST
+
 /* Tasks take 20 s, but fail on w1 after 1.2 s or 8 s. With the larger worker, only its first slots' worth is lost. */
 START_TEST(worker_that_fails_slowly_is_avoided)
 {
@@ -527,6 +545,7 @@ story_load(void)
 	tcase_add_test(tcase, short_tasks_share_claims);
 	tcase_add_test(tcase, finished_batches_delay_no_task);
 	tcase_add_loop_test(tcase, worker_that_fails_all_tasks_is_avoided, 0, 2);
+	tcase_add_test(tcase, tasks_do_not_wait_for_a_lost_worker);
 	tcase_add_loop_test(tcase, worker_that_fails_slowly_is_avoided, 0, 3);
 	tcase_add_test(tcase, trivial_tasks_do_not_hide_failures);
 	tcase_add_test(tcase, all_fail_slowly_everywhere);

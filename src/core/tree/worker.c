@@ -624,6 +624,7 @@ worker_missing(struct tree *tree, struct worker *worker)
 	worker->live = LIVE_MISSING;
 	worker->loss_seen = false;
 	worker->loss_mark = worker->report->sent;
+	tree->place_due = true; /* tasks that were waiting for this worker may now go to others */
 	for (struct claim *claim = worker->claims; claim; claim = claim->hh.next)
 		/* the worker may have recorded a start in the claim since it was last read */
 		claim->started = STARTED_UNKNOWN;
