@@ -94,6 +94,18 @@ START_TEST(forged_result_is_not_retried)
 }
 END_TEST
 
+/* A task that cannot be verified is not reported as forged, and --unsigned is not recommended. */
+START_TEST(signing_key_is_missing)
+{
+	kept_task = SIMPLE_TASK;
+	submit_one();
+	finish(id, STATE_FAILED, 3, "", 1, false);
+	ck_assert_int_eq(do_op(OP_DELETE, "/zkq/queues/default/signing-key", NULL, 0), RC_OK);
+	ck_assert_str_eq(retry(id, ""), "false:Invalid");
+	ck_assert_ptr_nonnull(strstr(items_as("error.message"), "signing-key znode cannot be read"));
+}
+END_TEST
+
 /* The same text is signed for another token, another segment and another queue. */
 START_TEST(old_text_under_new_id)
 {
@@ -409,7 +421,8 @@ int
 main(void)
 {
 	return RUN_TESTS("retry", ended_task, tasks_that_cannot_be_retried, forged_result_is_not_retried,
-	    old_text_under_new_id, task_named_twice, dead_letter, tasks_that_were_retried, concurrent_retry,
-	    connection_lost, order_is_kept, task_with_two_failed_dependencies, result_of_a_dependency_is_gone,
-	    start_deadline_has_passed, without_dependencies, before_the_dependent_is_skipped);
+	    signing_key_is_missing, old_text_under_new_id, task_named_twice, dead_letter, tasks_that_were_retried,
+	    concurrent_retry, connection_lost, order_is_kept, task_with_two_failed_dependencies,
+	    result_of_a_dependency_is_gone, start_deadline_has_passed, without_dependencies,
+	    before_the_dependent_is_skipped);
 }

@@ -45,6 +45,10 @@ retry_set_add(struct retry_set *set, const struct task_id *id)
 
 /* ---- signing keys ---- */
 
+#define NO_SIGNING_KEY_MESSAGE \
+	"its stored definition cannot be verified, because the queue's signing-key znode cannot be read; try again, " \
+	"then see the log of the leading dispatcher"
+
 struct signing_key {
 	struct signing_key *next;
 	const char *queue;
@@ -119,7 +123,10 @@ decode_result(const struct retry_set *set, struct retry_task *task, const char *
 	const bool verified = signature_verify_task(key->key, &task->id, task->result.task);
 
 	if (!verified && !task->allow_unsigned) {
-		refuse(task, key->denied ? ZKQ_ENOAUTH : ZKQ_EINVAL, key->denied ? NULL : UNSIGNED_MESSAGE);
+		if (key->denied)
+			refuse(task, ZKQ_ENOAUTH, NULL);
+		else
+			refuse(task, ZKQ_EINVAL, key->key[0] ? UNSIGNED_MESSAGE : NO_SIGNING_KEY_MESSAGE);
 		return;
 	}
 	task->result.task = task_text_of_result(arena, &task->result);
