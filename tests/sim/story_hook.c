@@ -328,6 +328,45 @@ START_TEST(damaged_hooks_do_not_block)
 }
 END_TEST
 
+static void
+refuse_signing_key(void *context, struct actor *actor, const struct zk_request *request, struct mishap *mishap)
+{
+	if (actor_kind(actor) == ACTOR_DISPATCHER && request->kind == REQ_GET && request->node.kind == NODE_SIGNING_KEY)
+		*mishap = (struct mishap){ .kind = MISHAP_REFUSED, .rc = *(enum rc *)context, .failed_op = -1 };
+}
+
+/*
+ * A leader that cannot read the signing key still assigns tasks, but it neither creates unsigned ones (signatures.h
+ * checks that) nor rejects genuine hook records. It catches up when the key is readable again.
+ */
+START_TEST(leader_waits_for_the_signing_key)
+{
+	enum rc errors[] = { RC_NOAUTH, RC_INVALID, RC_NONODE };
+
+	begin();
+	cluster->on_request = refuse_signing_key;
+	cluster->request_context = &errors[_i];
+	actor_kill(cluster_leader(cluster));
+	story_run_ms(story, 40000);
+	user_submit_fields(user, 1, false, FAILS "\"on_fail\":\"F\"");
+	const uint64_t held = user_submit_held(user, 1, false);
+	person_inbox(cluster, true);
+	person_schedule(cluster, "s", SCHEDULE("\"on_done\":\"D\""));
+	story_run_ms(story, 1000);
+	ck_assert(user_update(user, held, -1, 60000));
+	story_run_ms(story, 25000);
+	ck_assert_str_ne(user_update_knows(user, held), "updated");
+	ck_assert(has_records());
+	ck_assert_int_eq(seen_count, 0);
+	cluster->on_request = NULL;
+	ck_assert(user_release(user, held));
+	story_run_ms(story, 15000);
+	ck_assert_int_eq(count_tasks("F", ""), 1);
+	ck_assert_int_gt(count_tasks("D", ""), 0);
+	end_schedule();
+}
+END_TEST
+
 /* Creates a hook record, as a stolen worker key could. actions are JSON members; id is that of the event. */
 static void
 forge_record(const char *name, const char *actions, const char *id)
@@ -433,6 +472,7 @@ story_hook(void)
 	tcase_add_test(tcase, worker_forges_event);
 	tcase_add_test(tcase, queue_hook_is_replaced_before_it_fires);
 	tcase_add_test(tcase, damaged_hooks_do_not_block);
+	tcase_add_loop_test(tcase, leader_waits_for_the_signing_key, 0, 3);
 	tcase_add_loop_test(tcase, queue_with_hooks_is_deleted, 0, 2);
 	suite_add_tcase(suite, tcase);
 	return suite;

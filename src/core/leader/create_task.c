@@ -49,6 +49,8 @@ create_class(struct dispatcher *d, struct class *class, const char *text)
 enum create_class
 create_prepare(struct dispatcher *d, struct queue *queue, uint64_t hash, const char *text, const char **why)
 {
+	if (!queue->can_sign)
+		return CREATE_LATER;
 	struct class *class = class_of(d->tree, queue, hash);
 
 	if (class->phase == CLASS_KNOWN)

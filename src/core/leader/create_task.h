@@ -13,7 +13,7 @@ struct create_task_queue {
 
 enum create_class {
 	CREATE_NOW,       /* the class exists */
-	CREATE_LATER,     /* the class is being read or created; call again after the next event */
+	CREATE_LATER,     /* the class or the signing key is not available yet; call again after the next event */
 	CREATE_BAD_CLASS, /* the class znode is invalid, so its tasks could never start */
 	CREATE_NO_ROOM,   /* the queue has too many classes */
 };

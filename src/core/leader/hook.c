@@ -629,7 +629,7 @@ hook_run(struct dispatcher *d, struct queue *queue)
 {
 	struct pending_hooks *hooks = queue->rules->hook;
 
-	if (hooks->sending)
+	if (hooks->sending || !queue->can_sign)
 		return;
 	if (d->now_ms >= hooks->quarantine_end_ms) {
 		hooks->quarantine_end_ms = NEVER;

@@ -457,6 +457,10 @@ decide_runs(struct dispatcher *d, struct schedule *schedule, const struct zk_rep
 
 	assert(schedule->check == CHECK_RECORD);
 	assert(reply->rc == RC_OK && !reply->bad);
+	if (!schedule->queue->can_sign) { /* both tasks and reports of missed runs are signed */
+		set_next_check(schedule, d->now_ms + RETRY_PAUSE_MS);
+		return;
+	}
 	if (schedule->paused && !schedule->paused_ms) {
 		set_next_check(schedule, d->now_ms + ASK_AGAIN_PAUSE_MS);
 		return;

@@ -41,6 +41,9 @@ update_obstacle(struct dispatcher *d, const struct request_item *asked)
 	if (text->rc != RC_OK)
 		/* for NONODE, the transaction fails and reveals the cause */
 		return text->rc == RC_NONODE ? NULL : rc_word(text->rc);
+	/* Waiting for the key would keep the task from starting, and from being cancelled. */
+	if (!asked->request->queue->can_sign)
+		return "the signing key of its queue cannot be read";
 	if (asked->request->wanted.time_limit_ms >= 0 && (!text->text || text->invalid))
 		return text->invalid ? arena_string(&d->plan->arena, text->invalid) : "its data cannot be read";
 	return NULL;

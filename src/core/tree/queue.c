@@ -227,17 +227,34 @@ on_config_read(struct tree *tree, struct read *read, const struct zk_reply *repl
 	tree->place_due = true;
 }
 
+/*
+ * Without the key, the leader would create tasks that cannot be retried, and reject genuine hook records. That work
+ * therefore waits for the key. Tasks that already exist are still assigned.
+ */
 static void
 on_signing_key_read(struct tree *tree, struct read *read, const struct zk_reply *reply)
 {
 	struct queue *queue = read->owner;
+	char key[SIGNING_KEY_LEN + 1];
 
-	reply_signing_key(reply, queue->signing_key);
-	if (reply->rc == RC_OK || queue->gone)
+	reply_signing_key(reply, key);
+	queue->can_sign = key[0] != '\0';
+	if (queue->can_sign) {
+		memcpy(queue->signing_key, key, sizeof key);
+		queue->signing_key_warned = false;
 		return;
+	}
+	if (queue->gone)
+		return;
+	if (!queue->signing_key_warned)
+		plan_note(tree->plan, NOTE_WARNING,
+		    "queue %s: its signing-key znode cannot be read: %s; its inbox, schedules and hooks wait",
+		    queue->name, reply->rc == RC_OK ? "invalid key (delete it to get a new one)" : rc_word(reply->rc));
+	queue->signing_key_warned = true;
 	if (reply->rc == RC_NONODE)
 		queue_incomplete(queue, false);
-	read_want_at(tree, read, tree->now_ms + (reply->rc == RC_NONODE ? RETRY_PAUSE_MS : REREAD_DELAY_MS));
+	if (reply->rc != RC_OK)
+		read_want_at(tree, read, tree->now_ms + RETRY_PAUSE_MS);
 }
 
 void

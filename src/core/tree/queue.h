@@ -33,7 +33,9 @@ struct queue {
 	const struct hooks *hooks; /* in hooks_arena; NULL = none */
 	struct arena hooks_arena;
 	struct read *signing_key_read;         /* NULL for an observer, which may not be allowed to read the key */
-	char signing_key[SIGNING_KEY_LEN + 1]; /* "" = missing or invalid */
+	char signing_key[SIGNING_KEY_LEN + 1]; /* the last valid key, with which work in progress is completed */
+	bool can_sign;                         /* the last read returned a valid key; required to start such work */
+	bool signing_key_warned;               /* the failure to read the key has been logged */
 	bool deleting, delete_force;
 	bool needs_cleanup; /* the record is marked as deleted, but the contents are still in memory */
 	bool deleted;       /* queue_forget() has discarded the contents */
