@@ -866,8 +866,9 @@ def listing():
         expect("%s of a blocked task" % words, run([*words, "default.1.iiiiiiiiiiii"], more=blocked,
                env={"MALLOC_PERTURB_": "85"}), int(words[0] == "results"), out_has=text)
     expect("status: no answer", run(["status"], "task.list=ETIMEOUT"), 69, out="")
-    expect("results: one may not be read", run(["results", "-Q", "default"], locked=[QUEUE + "/done/1/aaaaaaaaaaaa"]), 77,
-           err_has="not allowed")
+    expect("results: one may not be read", run(["results", "-Q", "default"], locked=[QUEUE + "/done/1/aaaaaaaaaaaa"]), 1,
+           err_has="queue default: not allowed to read done/1/aaaaaaaaaaaa")
+    expect("results: none may be read", run(["results", "-Q", "default"], locked=[QUEUE + "/done"]), 77, err_has="not allowed")
     done = run(["status", "--json"], locked=[QUEUE])
     expect("status --json: not allowed", done, 77)
     if json.loads(done.stdout)["error"]["code"] != "NotAllowed":
@@ -1833,7 +1834,7 @@ def keys():
         expect("secure: no daemon shows the key", run(["admin", "secure", *conf]), 75, out="",
                err_has=["nothing was changed: ", "worker w1"])
         tree = Tree(CLUSTER, more={"/zkq/theirs": b""})
-        expect("secure", run(["admin", "secure", "--force", *conf], tree=tree), 0, out_has=[" znodes, ", " closed in "],
+        expect("secure", run(["admin", "secure", "--force", *conf], tree=tree), 0, out_has=["updated the permissions of ", " znodes in "],
                err="zkq admin secure: /zkq/theirs: does not belong to zkq; left unchanged\n")
         expect("secure: refused", run(["admin", "secure", "--force", "--json", *conf], locked=[QUEUE + "/keys"]), 1,
                out_has='"refused":1')

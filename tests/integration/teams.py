@@ -10,6 +10,7 @@ import shutil
 import signal
 import stat
 import unittest
+import urllib.request
 
 import stories
 import zkserver
@@ -477,6 +478,59 @@ class Teams(TeamCase):
             self.zkq("sales", "run", "-Q", "sales", "--", "true")
             self.assertIn(held, self.zkq(None, "list", code=1))     # and reports that the list is incomplete
             self.assertIn("queues/render/tasks/1", cluster.zkq("doctor").stdout)
+
+    def test_planted_znodes_do_not_break_listings(self):
+        """Wherever a team can create a znode, one that is unreadable or invalid is skipped, and fsck names it."""
+        task = TASK.replace(TOKEN, "{token}")
+        planted = ["done/0/{token}", "done/{n}", "dead/{n}", "retry/{n}", "tasks/0/" + task, "tasks/{n}", "inbox/{token}",
+                   "classes/{n:016x}", "requests/{token}", "jobs/{token}", "keys/{n:02x}", "schedules/{token}"]
+        methods = [("failure.list", {}), ("task.list", {"scope": "all"}), ("task.list", {"scope": "recent", "summary": True}),
+                   ("cluster.overview", {}), ("cluster.history", {}), ("queue.list", {}), ("schedule.list", {}),
+                   ("worker.list", {}), ("limit.list", {})]
+        with self.begin("read") as cluster:
+            self.start()
+            failed = self.submit("sales", "sales", "--", "false")
+            self.zkq("sales", "wait", failed, code=1)
+            self.zkq("render", "run", "-Q", "render", "--", "true")
+            cluster.leader().terminate()    # it would remove some of the znodes
+            team, queue = self.connect("render"), self.root + "/queues/render/"
+            unreadable = [queue + path.format(token="u" * 12, n=7) for path in planted]
+            for path in unreadable:
+                team.create(path, b"{}", acl=[ACL(31, Id("digest", "other:x"))])
+            for path in planted:
+                team.create(queue + path.format(token="i" * 12, n=8), b"\xff[", acl=[ACL(1, Id("world", "anyone"))])
+
+            web = Web(cluster, "--config=" + cluster.environment["ZKQ_CONFIG"])
+            callers = {key: {"token": "digest:" + self.secret(key)} for key in ("admin", "read", "render")}
+            for name, caller in {**callers, "console": web.sign_in()}.items():
+                for method, request in methods:
+                    with self.subTest(caller=name, method=method, request=request):
+                        reply = web("POST", "/v1/" + method, request, **caller)
+                        if method in ("failure.list", "task.list"):
+                            self.assertEqual(failed in json.dumps(reply.json), name != "render")
+            for key in "admin", "read":
+                output = self.zkq(key, "results", "--since=1h", code=1)
+                self.assertIn(failed, output)
+                self.assertIn("queue render: not allowed to read d", output)
+                self.assertIn(failed, self.zkq(key, "status"))
+                self.assertIn("u" * 12, self.run_with(key, "cron", "list").stdout)
+                self.assertIn("queue render", self.zkq(key, "doctor", code=1))
+            self.refused("sales", "render", "results", "-Q", "render")
+
+            findings = self.run_with(None, "admin", "fsck").stdout
+            for path in unreadable:
+                self.assertIn("--delete=%s: delete it" % path, findings)
+
+            dispatcher = cluster.dispatcher("d2")
+            self.zkq("sales", "run", "-Q", "sales", "--", "true")
+            with urllib.request.urlopen("http://%s/metrics" % re.search(r"HTTP at (\S+)", dispatcher.log())[1], timeout=60) as reply:
+                self.assertEqual(reply.status, 200)
+            dispatcher.terminate()
+
+            self.run_with(None, "admin", "fsck", "--delete=" + queue[:-1])
+            for path in unreadable:
+                parent, _, name = path.rpartition("/")
+                self.assertNotIn(name, cluster.children(parent))
 
     def test_team_drains_only_its_own_workers(self):
         with self.begin() as cluster:

@@ -335,8 +335,8 @@ print_sweep(const json_t *reply, double seconds)
 
 	if (settings.json)
 		cli_print_json(reply);
-	admin_key_print("%lld znodes, %lld %s in %.1f s", znodes, changed, dry_run ? "to be closed" : "closed",
-	    seconds);
+	admin_key_print("%s the permissions of %lld of %lld znodes in %.1f s", dry_run ? "would update" : "updated",
+	    changed, znodes, seconds);
 	if (znodes > 1000)
 		admin_key_print(", %.0f/s", (double)(changed ? changed : znodes) / seconds);
 	if (get_int(reply, "strangers", 0))

@@ -237,6 +237,19 @@ selector_each(const char *method, json_t *request, int (*each)(const json_t *ite
 	return code;
 }
 
+bool
+selector_report_unreadable(const json_t *reply)
+{
+	json_t *parts = json_object_get(reply, "unreadable");
+	const char *queue;
+	const json_t *part;
+
+	json_object_foreach (parts, queue, part)
+		cli_message("queue %s: not allowed to read %s, so the output may be incomplete; see 'zkq admin fsck'",
+		    queue, json_string_value(part));
+	return json_object_size(parts) > 0;
+}
+
 int
 selector_report_item(const json_t *item)
 {

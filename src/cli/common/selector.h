@@ -57,5 +57,7 @@ int selector_missing(void);
  * *count receives the number of items, before the first is passed on.
  */
 int selector_each(const char *method, json_t *request, int (*each)(const json_t *item), int64_t *count);
+/* Prints a message for each queue that a reply of task.list names as unreadable. Returns whether there is one. */
+bool selector_report_unreadable(const json_t *reply);
 /* Prints the message for an item that has the member "error", and returns its exit code. */
 int selector_report_item(const json_t *item);

@@ -126,6 +126,8 @@ print_results(struct printer *printer, json_t *request)
 		cli_poll(-1, -1);
 	if (printer->error != ZKQ_OK && !output_broken())
 		return cli_report(printer->reply);
+	if (selector_report_unreadable(printer->reply))
+		printer->code = printer->code ? printer->code : EXIT_NO;
 	if (printer->count == 0)
 		return cli_fail(EXIT_NO, "NotFound", NULL, true, "no task matches");
 	return printer->code;

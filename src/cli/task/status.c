@@ -234,14 +234,8 @@ print_summary(const struct view *view, const json_t *summary)
 static int
 finish_view(struct view *view, json_t *summary)
 {
-	const char *queue;
-	const json_t *part;
-
-	json_object_foreach (json_object_get(summary, "unreadable"), queue, part) {
-		cli_message("queue %s: not allowed to read %s, so the list and the counts may be incomplete", queue,
-		    json_string_value(part));
+	if (selector_report_unreadable(summary))
 		view->code = EXIT_NO;
-	}
 	cli_table_print(view->table);
 	if (settings.json)
 		json_stream_print(&view->stream, summary);

@@ -314,7 +314,8 @@ on_reply(void *context, uint64_t arg, const struct raw_request *request, const s
 	} else if (reply->rc == RC_NOAUTH && !is_above(sweep, request->path)) {
 		report_unchanged(sweep, request->path,
 		    "not allowed to change its ACL; its owner can still change it, and may be able to run commands: "
-		    "delete it with 'deleteall' in zkCli.sh, as its owner or as ZooKeeper's superuser");
+		    "delete it with 'zkq admin fsck --delete=PATH' or, if it has children, with 'deleteall' in "
+		    "zkCli.sh, as its owner or as ZooKeeper's superuser");
 	} else if (reply->rc != RC_OK) {
 		sweep->refused++;
 		report_znode(sweep, "NotClosed", request->path, zkq_strerror(error_of_rc(reply->rc)));

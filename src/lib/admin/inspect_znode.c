@@ -57,6 +57,20 @@ check_trust(const struct inspection *state, const struct tree_node *node)
 		    "check its contents, then run zkq admin secure");
 }
 
+/* In a secured tree, fsck has the admin key, and zkq creates no znode that excludes it. */
+static void
+report_denied(const struct inspection *state, const struct tree_node *node)
+{
+	if (!trust_checks_znodes(zk_trust(link_zk(state->tree->handle->link)))) {
+		violation_add(state, VIOLATION_PERMISSION_DENIED, node->path, "permission denied",
+		    "to check it, run fsck again with --auth-file and the key of its creator");
+		return;
+	}
+	violation_add_drastic(state, VIOLATION_PERMISSION_DENIED, node,
+	    "permission denied: another client has given it an ACL that excludes the admin key",
+	    "delete it; if it has children, only its owner or ZooKeeper's superuser can");
+}
+
 static enum record_kind
 record_kind_of(enum node_kind kind)
 {
@@ -420,8 +434,7 @@ inspect_znode(const struct inspection *state, const struct tree_node *node)
 		return;
 	}
 	if (node->denied)
-		violation_add(state, VIOLATION_PERMISSION_DENIED, node->path, "permission denied",
-		    "to check it, run fsck again with --auth-file and the key of its creator");
+		report_denied(state, node);
 	check_trust(state, node);
 	check_owner(state, node);
 	check_record(state, node);

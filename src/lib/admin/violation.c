@@ -81,8 +81,10 @@ violation_add(const struct inspection *state, enum violation_code code, const ch
 void
 violation_delete(struct violation *broken, const struct tree_node *node)
 {
-	broken->ops[broken->op_count++] =
-	    (struct raw_op){ .kind = OP_DELETE, .path = node->path, .version = node->stat.version };
+	/* ZooKeeper does not reveal the version of a znode that may not be read. */
+	broken->ops[broken->op_count++] = (struct raw_op){
+		.kind = OP_DELETE, .path = node->path, .version = node->denied ? ANY_VERSION : node->stat.version
+	};
 }
 
 void

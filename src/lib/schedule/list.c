@@ -135,8 +135,10 @@ on_znode(void *context, const struct zk_reply *reply)
 	struct record record;
 	const char *why;
 
-	reading->denied |= reply->rc == RC_NOAUTH;
-	if (reply->rc == RC_UNTRUSTED && kind == NODE_SCHEDULE) {
+	if (reply->rc == RC_NOAUTH && kind == NODE_SCHEDULE) {
+		schedule->text = "";
+		schedule->problem = "not allowed to read its znode; see zkq admin fsck";
+	} else if (reply->rc == RC_UNTRUSTED && kind == NODE_SCHEDULE) {
 		schedule->text = "";
 		schedule->problem = "ignored, because a client without the access key may have changed it";
 	}

@@ -215,9 +215,7 @@ on_record(void *context, const struct zk_reply *reply)
 	struct segment_index *segment = segment_of(scan, reply->node.queue, reply->node.seg);
 	const bool dead = reply->node.kind == NODE_DEAD;
 
-	if (reply->rc == RC_NOAUTH)
-		scan->error = ZKQ_ENOAUTH;
-	if (reply->rc == RC_NOAUTH || was_read(segment, reply->node.task.token, dead))
+	if (was_read(segment, reply->node.task.token, dead))
 		return;
 	put_bool(dead ? segment->letters : segment->read, reply->node.task.token, true);
 	if (reply->rc == RC_OK && !reply->bad)
@@ -305,16 +303,19 @@ static void
 on_listing(void *context, const struct zk_reply *reply)
 {
 	struct failure_scan *scan = context;
+	const enum node_kind kind = reply->node.kind;
 
-	if (reply->rc == RC_NOAUTH)
+	/* Teams and workers choose the ACLs of deeper znodes, so a denied one is skipped like an invalid one. */
+	if (reply->rc == RC_NOAUTH &&
+	    (kind == NODE_QUEUES || kind == NODE_DONE_ALL || kind == NODE_DEAD_ALL || kind == NODE_RETRY_ALL))
 		scan->error = ZKQ_ENOAUTH;
-	else if (reply->rc == RC_NONODE && reply->node.kind == NODE_QUEUES)
+	else if (reply->rc == RC_NONODE && kind == NODE_QUEUES)
 		scan->error = ZKQ_ENOTREE;
 	if (reply->rc != RC_OK || reply->bad)
 		return;
-	if (reply->node.kind == NODE_RETRY)
+	if (kind == NODE_RETRY)
 		take_retry_record(scan, reply);
-	else if (reply->node.kind == NODE_DONE_SEG || reply->node.kind == NODE_DEAD_SEG)
+	else if (kind == NODE_DONE_SEG || kind == NODE_DEAD_SEG)
 		take_results(scan, reply);
 	else
 		for (int i = 0; i < reply->child_count; i++)

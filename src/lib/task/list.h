@@ -23,6 +23,7 @@ struct task_list {
 	bool all_counts;      /* read all segments of the selected queues, even if no live task can match */
 	int64_t max_examined; /* if not 0, read only about this many definitions, and as many results */
 	int sample;           /* if not 0, examine only about this many of the newest results */
+	json_t *unreadable;   /* if not NULL, receives for each queue the first znode with results that was denied */
 
 	/* Results: */
 	struct tree_snapshot snapshot;

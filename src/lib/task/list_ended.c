@@ -42,7 +42,7 @@ struct scan {
 	struct row *rows;
 	int row_count, row_room;
 	int queue_rows; /* rows of the current queue */
-	bool denied;    /* a part of the results may not be read */
+	bool denied;    /* this client may not list done or dead of a queue */
 };
 
 static bool
@@ -117,12 +117,30 @@ read_segments(struct scan *scan, const char *queue)
 
 /* ---- results ---- */
 
+/*
+ * Records a segment or result that this client may not read. It is not an error, because a team or a worker can create
+ * such a znode with any ACL, which must not break the lists of other users.
+ */
+static void
+skip_denied(struct task_list *list, const struct node *node)
+{
+	const bool dead = node->kind == NODE_DEAD_SEG || node->kind == NODE_DEAD;
+	const bool result = node->kind == NODE_RESULT || node->kind == NODE_DEAD;
+
+	if (list->sample)
+		list->partial = true;
+	else if (list->unreadable && !json_object_get(list->unreadable, node->queue))
+		put_format(list->unreadable, node->queue, "%s/%u%s%s", dead ? "dead" : "done", (unsigned)node->seg,
+		    result ? "/" : "", result ? node->task.token : "");
+}
+
 static void
 on_result_names(void *context, const struct zk_reply *reply)
 {
 	struct scan *scan = context;
 
-	scan->denied |= reply->rc == RC_NOAUTH;
+	if (reply->rc == RC_NOAUTH)
+		skip_denied(scan->list, &reply->node);
 	for (int i = 0; reply->rc == RC_OK && i < reply->child_count; i++) {
 		const struct node *child = &reply->children[i];
 
@@ -194,7 +212,7 @@ on_result(void *context, const struct zk_reply *reply)
 		row->created_ms = reply->stat.ctime_ms;
 		examine(scan, row, describe_row(row, reply));
 	} else if (reply->rc == RC_NOAUTH) {
-		scan->denied = true;
+		skip_denied(scan->list, &reply->node);
 	}
 }
 

@@ -183,6 +183,7 @@ run_list(struct zkq_call *call, const json_t *request)
 		list.max_ended = list.max ? RECENT_SHOWN : 0;
 		list.sample = RECENT_SAMPLE;
 	}
+	list.unreadable = json_object();
 	int error = list_tasks(&list);
 	put_int(call->reply, "matching", list.matching);
 	if (list.max_examined) {
@@ -196,6 +197,11 @@ run_list(struct zkq_call *call, const json_t *request)
 	}
 	if (error == ZKQ_OK && list.all_counts)
 		error = summarize(&list);
+	if (list.all_counts)
+		json_object_update_missing(json_object_get(call->reply, "unreadable"), list.unreadable);
+	else if (json_object_size(list.unreadable))
+		put_value(call->reply, "unreadable", json_incref(list.unreadable));
+	json_decref(list.unreadable);
 	tree_snapshot_free(&list.snapshot);
 	return error;
 }
