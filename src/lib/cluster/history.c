@@ -6,6 +6,8 @@
 
 #include <string.h>
 
+#include "lib/handle/snapshot.h"
+
 #define MINUTE_MS 60000
 
 struct history_reader {
@@ -238,8 +240,15 @@ history_describe(struct zkq_call *call, const char *queue, int64_t period_ms, js
 static int
 run_history(struct zkq_call *call, const json_t *request)
 {
-	return history_describe(call, get_string(request, "queue"), get_ms(request, "period_seconds", 24 * HOUR_MS),
-	    call->reply);
+	struct tree_snapshot turn = { 0 };
+	/* While the cache is being filled, wait for a snapshot that reads the same reports, instead of delaying it. */
+	int error = call->paced ? ZKQ_OK : tree_snapshot_reserve(call, &turn);
+
+	if (error == ZKQ_OK)
+		error = history_describe(call, get_string(request, "queue"),
+		    get_ms(request, "period_seconds", 24 * HOUR_MS), call->reply);
+	tree_snapshot_free(&turn);
+	return error;
 }
 
 const struct method method_cluster_history = {

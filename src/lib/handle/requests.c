@@ -132,7 +132,8 @@ requests_on_reply(struct zkq *handle, const struct zk_reply *reply)
 		return;
 	own.tag = request->typed->tag;
 	own.arg = request->typed->arg;
-	if (request->cacheable)
+	/* The cache may have changed the kind of the request or of its record, but never those of a listing. */
+	if (request->cacheable && request->typed->kind != REQ_LIST)
 		deliver_raw(handle, request->typed, &(struct cached_reply){ *reply->raw, reply->unprotected },
 		    request->on_reply, request->context);
 	else
@@ -252,15 +253,17 @@ issue(struct zkq_call *call, const struct zk_request *request, reply_fn *on_repl
 	const bool skipped = call->watched && request->kind == REQ_SYNC;
 	struct cached_reply cached = { 0 };
 	struct arena arena = { 0 };
+	const bool may_be_cached =
+	    call->cached && (!call->outstanding || skipped || cache_lookup(call->handle, request, NULL, &cached));
 	int error = ZKQ_OK;
 
 	/* Methods rely on the order of replies, so wait for the outstanding ones before answering from the cache. */
-	if (call->outstanding && call->cached && (skipped || cache_lookup(call->handle, request, NULL, &cached)))
+	if (may_be_cached && call->outstanding)
 		error = call_drain(call, 0);
 	if (error != ZKQ_OK)
 		return error;
 	call->unsent--;
-	if (!call->cached || !(skipped || cache_lookup(call->handle, request, &arena, &cached))) {
+	if (!may_be_cached || !(skipped || cache_lookup(call->handle, request, &arena, &cached))) {
 		enqueue(call, (struct outstanding){ .typed = request, .on_reply = on_reply, .context = context });
 		return call->outstanding >= most ? call_drain(call, most / 2) : ZKQ_OK;
 	}
