@@ -223,6 +223,11 @@ function onClick(event) {
 	go(anchor.href);
 }
 
+/** Changing the history delays the next page by several milliseconds, so it is done only if necessary. */
+function saveScrollPosition() {
+	if (scrollY !== (history.state?.scrollY ?? 0)) history.replaceState({ scrollY }, '');
+}
+
 /** Trades the key in the link for a cookie, and removes it from the address. */
 async function signIn() {
 	const key = new URLSearchParams(location.hash.slice(1)).get('key');
@@ -239,7 +244,7 @@ addEventListener('keydown', onKey);
 addEventListener('click', onClick);
 addEventListener('resize', redraw);
 addEventListener('hashchange', signIn);
-addEventListener('pagehide', () => history.replaceState({ scrollY }, ''));
+addEventListener('pagehide', saveScrollPosition);
 addEventListener('popstate', () => {
 	scrollTarget = history.state?.scrollY ?? 0;
 	redraw();

@@ -76,7 +76,9 @@ function createNode(parent, tag) {
 
 /** Makes the children of parent match the descriptions. */
 export function update(parent, children) {
-	if (parent.localName === 'tbody' && isInUse(parent)) children = keepOrder(parent, children);
+	// A new list is not examined, because that would force a layout of the half-built page.
+	if (parent.localName === 'tbody' && parent.firstChild && isInUse(parent))
+		children = keepOrder(parent, children);
 	const identify = (child, counts) => {
 		const kind = `${child?.selector} ${child?.key}`;
 		return kind + (counts[kind] = (counts[kind] ?? 0) + 1);
