@@ -165,21 +165,42 @@ open_session(struct exchange *exchange, const struct identity *identity)
 	return exchange->session || exchange_fail(exchange, "Overloaded", "%s", why);
 }
 
-/* Only browsers share the budget of reads; a program with the link key reads like any other client. */
-static bool
-open_own_session(struct exchange *exchange, bool browser)
+/*
+ * Returns the identity of a request with the cookie or the link key. It points to by. Only browsers share the budget of
+ * reads; a program with the link key reads like any other client.
+ */
+static struct identity
+own_identity(const struct exchange *exchange, bool browser, char by[BY_SIZE])
 {
 	const char *user = http_request_header(exchange->http, "X-Forwarded-User");
 	const int flags = (browser ? ZKQ_PACE_READS : 0) | (settings.allow_actions ? 0 : ZKQ_READ_ONLY);
-	char by[BY_SIZE];
 
 	/* All viewers share one session. Only a request that may be an action needs one in the name of its user. */
 	if (!settings.behind_proxy || !settings.allow_actions || strcmp(http_method(exchange->http), "GET") == 0)
 		user = NULL;
-	snprintf(by, sizeof by, "%.64s@%.64s (HTTP %s%s%.64s)", settings.user, settings.host,
-	    browser ? "console" : "API", user ? ", for " : "", user ? user : "");
+	snprintf(by, BY_SIZE, "%.64s@%.64s (HTTP %s%s%.64s)", settings.user, settings.host, browser ? "console" : "API",
+	    user ? ", for " : "", user ? user : "");
+	return (struct identity){ .by = by, .flags = flags, .reserved = !user };
+}
+
+static bool
+open_own_session(struct exchange *exchange, bool browser)
+{
+	char by[BY_SIZE];
+	const struct identity identity = own_identity(exchange, browser, by);
+
 	exchange->by_link = true;
-	return open_session(exchange, &(struct identity){ .by = by, .flags = flags, .reserved = !user });
+	return open_session(exchange, &identity);
+}
+
+struct session *
+access_viewer_session(struct exchange *exchange)
+{
+	char by[BY_SIZE];
+	const struct identity identity = own_identity(exchange, true, by);
+	const char *why;
+
+	return has_valid_cookie(exchange) ? session_open(&identity, &why) : NULL;
 }
 
 /* ---- access keys ---- */

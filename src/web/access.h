@@ -16,5 +16,7 @@ typedef void access_granted_fn(struct exchange *exchange);
 bool access_check_site(struct exchange *exchange);
 /* Sets the session of the exchange and calls on_granted, now or later, or else ends the exchange with an error. */
 void access_authenticate(struct exchange *exchange, access_granted_fn *on_granted);
+/* Returns a reference to the console's session if the request has a valid cookie, or NULL. Never ends the exchange. */
+struct session *access_viewer_session(struct exchange *exchange);
 /* Serves /v1/session, which sets, checks and removes the cookie. */
 void serve_session(struct exchange *exchange);

@@ -250,6 +250,15 @@ subscribe(struct viewer *viewer, json_t *wanted)
 		subscription->watch = watch_acquire(session, wanted, on_watch_change);
 }
 
+void
+prepare_watch(struct session *session, const char *method)
+{
+	json_t *wanted = json_pack("{ss s{}}", "method", method, "request");
+
+	watch_release(watch_acquire(session, wanted, on_watch_change)); /* it lingers */
+	json_decref(wanted);
+}
+
 static bool
 is_valid_list(const json_t *list)
 {

@@ -43,9 +43,12 @@ bool require_chunks(struct exchange *exchange);
 /* events.c */
 
 void serve_events(struct exchange *exchange);
+/* Starts the watch of a method without parameters, for an event stream that is expected within seconds. */
+void prepare_watch(struct session *session, const char *method);
 
 /* pages.c */
 
+void serve_overview(struct exchange *exchange);
 void serve_index(struct exchange *exchange);
 void serve_console_file(struct exchange *exchange);
 void serve_openapi(struct exchange *exchange);

@@ -15,6 +15,7 @@
 
 #include "base/terminal.h"
 #include "core/util/alloc.h"
+#include "web/access.h"
 #include "web/handlers.h"
 #include "web/routes.h"
 #include "web/settings.h"
@@ -123,6 +124,29 @@ serve_index(struct exchange *exchange)
 	exchange_reply_as(exchange, 200, find_type(".html"), text, len);
 	free(text);
 	free(html);
+}
+
+/*
+ * The overview is the page that is opened most, so the server does not wait until its scripts have run. The reading of
+ * the cluster begins at once, and the browser is told about the modules that app.js would import one after the other.
+ */
+void
+serve_overview(struct exchange *exchange)
+{
+	static const char *const modules[] = { "overview.js", "problems.js" };
+	const uint64_t version = find_version();
+	struct session *session = access_viewer_session(exchange);
+
+	if (session)
+		prepare_watch(session, "cluster.overview");
+	session_release(session, 0);
+	for (size_t i = 0; i < sizeof modules / sizeof *modules; i++) {
+		char *link = xasprintf("<" CONSOLE "%" PRIx64 "/%s>; rel=modulepreload", version, modules[i]);
+
+		http_header(exchange->http, "Link", link);
+		free(link);
+	}
+	serve_index(exchange);
 }
 
 /* A tab that was opened before an upgrade asks for an old version. It gets the current file, but must not cache it. */

@@ -20,7 +20,7 @@
 
 /* Of the paths that match, only the first counts. Each route below /v1 needs an operation in openapi.json. */
 static const struct route routes[] = {
-	{ "GET", "/", serve_index, .public = true },
+	{ "GET", "/", serve_overview, .public = true },
 	{ "GET", "/failures", serve_index, .public = true },
 	{ "GET", "/job/{id}", serve_index, .public = true },
 	{ "GET", "/jobs", serve_index, .public = true },
