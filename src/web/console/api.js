@@ -12,6 +12,13 @@ const MAX_SILENCE = 6 * SECOND; // the server sends its status every 2 s
 /** Each member is a time since when something is wrong, except unauthorized and asOf (when the data was current). */
 export const connection = { serverLost: null, zookeeperLost: null, unauthorized: false, asOf: null };
 
+/** The calls of the overview. Every view follows the first one, for the header. */
+export const OVERVIEW_WATCHES = {
+	overview: ['cluster.overview'],
+	history: ['cluster.history'],
+	schedules: ['schedule.list', { brief: true }],
+};
+
 let watches = []; // { name, key, method, request, onItem }
 let replies = new Map(); // by key, so that a reply survives a change of the view
 let source;

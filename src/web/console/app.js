@@ -4,7 +4,7 @@
 // A view is a module with watches(data), which names the calls that it follows (see api.js), and render(data), which
 // describes its elements from their replies (see dom.js), or returns nothing until they have arrived.
 
-import { call, connect, connection, follow, latest } from './api.js';
+import { OVERVIEW_WATCHES, call, connect, connection, follow, latest } from './api.js';
 import { h, update } from './dom.js';
 import { SECOND, age, clock, duration, now, number, stopwatch, zoneName } from './format.js';
 import { address, amend, go, page, param, setQuery, toggled } from './page.js';
@@ -137,7 +137,7 @@ function redraw() {
 	page.width = document.body.clientWidth - (page.narrow ? 32 : 80);
 
 	// Which calls a view follows can depend on the replies of its first calls.
-	const watches = known => ({ overview: ['cluster.overview'], ...view?.watches(known) });
+	const watches = known => ({ overview: OVERVIEW_WATCHES.overview, ...view?.watches(known) });
 	const wanted = watches(latest(watches({})));
 	const data = latest(wanted);
 	if (view) follow(wanted);
@@ -251,4 +251,5 @@ addEventListener('popstate', () => {
 });
 document.addEventListener('visibilitychange', connect);
 setInterval(() => document.hidden || redraw(), SECOND);
+if (currentView() === 'overview') follow(OVERVIEW_WATCHES); // without waiting for its module
 loadView(currentView());

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // The overview: what needs attention, how the last day went, what is running, and what is waiting and why.
 
+import { OVERVIEW_WATCHES } from './api.js';
 import { box, drawing, fit, horizontal, pointable, textWidth, timeAxis, vertical } from './charts.js';
 import { h } from './dom.js';
 import { DAY, HOUR, MINUTE, SECOND, UNKNOWN, age, duration, ms, now, number, when } from './format.js';
@@ -15,7 +16,7 @@ const STEP = 10 * MINUTE; // of cluster.history
 const S = T.overview;
 const C = T.column;
 
-export const watches = () => ({ history: ['cluster.history'], schedules: ['schedule.list', { brief: true }] });
+export const watches = () => OVERVIEW_WATCHES;
 
 /** The headline and the problems. A state that affects the whole cluster comes first, and replaces its problems. */
 function attention({ summary, problems }, history) {
