@@ -51,6 +51,18 @@ def reset(sock):
 
 @stories.sanitized
 class Access(unittest.TestCase):
+    def test_early_reading(self):
+        """A request for the overview's page begins to read the cluster, but only if it has the cookie."""
+        with serve(workers=0) as (cluster, web):
+            console = web.sign_in()
+            modules = re.findall(r"<(\S+)>; rel=modulepreload", str(web("GET", "/", token=None).headers))
+            self.assertEqual(len(modules), 2)
+            for path in modules:
+                self.assertIn("immutable", web("GET", path, token=None).headers["Cache-Control"])
+            self.assertEqual(count_sessions(cluster, web), 0)
+            web("GET", "/", **console)
+            cluster.wait(lambda: count_sessions(cluster, web) == 1, 60, "zkq-web connects to ZooKeeper")
+
     def test_cookie(self):
         with serve(workers=0) as (cluster, web):
             task = web.submit(HELD)["id"]
