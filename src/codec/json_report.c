@@ -186,7 +186,9 @@ const struct field worker_fields[] = { OWN(write_inc, read_inc), PROCESS(rec_wor
 	FIELD(rec_worker, "r", r, .always = true), OWN(write_capacity, read_capacity),
 	FIELD(rec_worker, "users", users), FIELD(rec_worker, "unserved", unserved),
 	FIELD(rec_worker, "features", features), FIELD(rec_worker, "unenforced", unenforced),
-	FIELD(rec_worker, "log", log), FIELD(rec_worker, "version", version), TIME(rec_worker, "at", at_wall_ms), END };
+	FIELD(rec_worker, "log", log), FIELD(rec_worker, "version", version),
+	FIELD(rec_worker, "key_queue", key_queue, .ok = queue_name_ok, .phrase = "must be the name of a queue"),
+	SECONDS(rec_worker, "lost_after", lost_after_ms), TIME(rec_worker, "at", at_wall_ms), END };
 
 /* ---- reports ---- */
 
@@ -424,7 +426,7 @@ const struct field report_fields[] = { SECONDS(rec_report, "lost_after", lost_af
 	FIELD(rec_report, "ahead", ahead, .most = SLOTS_MAX, .always = true),
 	RANGES(rec_report, "unstarted", unstarted, unstarted_count),
 	FIELD(rec_report, "draining", draining, .always = true), FIELD(rec_report, "disk_full", disk_full),
-	FIELD(rec_report, "unfit", unfit), FIELD(rec_report, "keys", keys),
+	FIELD(rec_report, "unfit", unfit), FIELD(rec_report, "keys", keys), FIELD(rec_report, "initial", initial),
 	LIST(rec_report, "streaks", streaks, streak_count, streak_fields, .most = STREAKS_MAX,
 	    .phrase = "must be an array of at most 32 objects"),
 	OWN(write_taken, read_taken), OBJECT("load", load_fields),

@@ -2,6 +2,7 @@
 noinst_LIBRARIES += libcore.a
 libcore_a_SOURCES = \
 	%D%/dispatcher.h \
+	%D%/leader/admit.c %D%/leader/admit.h \
 	%D%/leader/assign.c %D%/leader/assign.h \
 	%D%/leader/bootstrap.c \
 	%D%/leader/candidate_record.c %D%/leader/candidate_record.h \

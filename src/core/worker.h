@@ -79,6 +79,11 @@ void worker_step(struct worker *worker, const struct core_event *event, struct p
 void worker_set_drain_deadline(struct worker *worker, int64_t drain_deadline_ms);
 /* Records the fingerprints of new access keys, which the worker then publishes in its report. */
 void worker_set_keys(struct worker *worker, const char *keys);
+/*
+ * Declares that the worker's access key is valid for only this queue, so that the leader must create its assignment
+ * znode. "" = the key is valid for all queues, which is the default. queue is copied.
+ */
+void worker_set_key_queue(struct worker *worker, const char *queue);
 /* Sets the secret for worker_conf.derive_token; the next step publishes the new tokens. secret is copied. */
 void worker_set_log_secret(struct worker *worker, const char *secret);
 void worker_view(const struct worker *worker, struct worker_view *view);

@@ -171,7 +171,7 @@ driver_open(struct driver *driver, struct event_base *base, const struct driver_
 		.kerberos_service = daemon_options.kerberos_service,
 		.kerberos_keytab = daemon_options.kerberos_keytab,
 		.accept = accepted_trees(),
-		.checks_workers = conf->checks_workers,
+		.is_worker = conf->is_worker,
 		.seed = random_number(),
 	};
 

@@ -27,7 +27,7 @@ struct driver_conf {
 	void (*carry_out)(void *context, const struct effect *effect);
 	/* receives each ZooKeeper event, and must pass it to driver_step() */
 	void (*on_link)(void *context, const struct core_event *event);
-	bool checks_workers; /* as in struct zk_conf */
+	bool is_worker; /* as in struct zk_conf */
 	/* called whenever the access keys of the tree may have changed; may be NULL */
 	void (*on_keys)(void *context, const struct keys *keys);
 };

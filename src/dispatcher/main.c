@@ -333,7 +333,6 @@ open_all(struct daemon *daemon, const struct dispatcher_conf *conf, int listener
 		.context = daemon,
 		.step = step_dispatcher,
 		.carry_out = execute_effect,
-		.checks_workers = true,
 		.on_link = on_link,
 	};
 	struct event_base *base = loop_new();

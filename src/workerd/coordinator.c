@@ -803,7 +803,11 @@ restrict_to_key(const struct coordinator *c, struct ev_queues *queues)
 	static const char *only[2];
 	struct access_key key;
 
-	if (!credential_is_limited(credential->keys) || !find_worker_key(credential, &key) || !key.queue[0])
+	if (!credential_is_limited(credential->keys) || !find_worker_key(credential, &key))
+		key.queue[0] = '\0';
+	if (c->worker)
+		worker_set_key_queue(c->worker, key.queue);
+	if (!key.queue[0])
 		return;
 	only[0] = NULL;
 	for (const char *const *name = queues->names; *name; name++)
@@ -1079,6 +1083,7 @@ open_all(struct coordinator *c, int fd)
 		.carry_out = execute_effect,
 		.on_link = on_link,
 		.on_keys = on_keys,
+		.is_worker = true,
 	};
 
 	c->base = loop_new();

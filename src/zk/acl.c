@@ -44,7 +44,7 @@ static const struct {
 	[NODE_CANDIDATE]      = { CLUSTER, { R,           R,             R } },
 	[NODE_WORKERS]        = { CLUSTER, { C | D | R,   R,             R } },
 	[NODE_WORKER]         = { CLUSTER, { R,           R,             R } },
-	[NODE_ASSIGN]         = { CLUSTER, { C | R,       R,             R } },
+	[NODE_ASSIGN]         = { CLUSTER, { R,           R,             R } }, /* see acl_rights() */
 	[NODE_ASSIGNMENT]     = { CLUSTER, { R,           R,             R } }, /* and OWNER_RIGHTS */
 	[NODE_LIVE]           = { CLUSTER, { R,           R,             R } },
 	[NODE_CLAIM]          = { QUEUE,   { R | W,       R,             R } },
@@ -116,6 +116,9 @@ acl_rights(const struct access_key *key, enum node_kind kind, const char *queue)
 {
 	if (key->role == ROLE_ADMIN)
 		return PERM_ALL;
+	/* The creator of an assignment znode chooses its ACL, which determines the queues of its worker. */
+	if (kind == NODE_ASSIGN && key->role == ROLE_WORKER && !key->queue[0])
+		return C | R;
 	if (kind == NODE_ASSIGNMENT && key->role == ROLE_WORKER && is_valid_for(key, queue))
 		return OWNER_RIGHTS;
 	return rights[kind].scope == CLUSTER || is_valid_for(key, queue) ? rights[kind].perms[key->role] : 0;
@@ -249,15 +252,13 @@ acl_is_limited(const struct keys *keys)
 	return false;
 }
 
-const char *
-acl_worker_queue(const struct keys *keys)
+bool
+acl_has_worker_key(const struct keys *keys, const char *queue)
 {
-	if (!acl_is_limited(keys) || has_role(keys, ROLE_WORKER, ""))
-		return "";
 	for (int i = 0; i < keys->count; i++)
-		if (keys->list[i].ours && keys->list[i].role == ROLE_WORKER)
-			return keys->list[i].queue;
-	return "";
+		if (keys->list[i].ours && keys->list[i].role == ROLE_WORKER && strcmp(keys->list[i].queue, queue) == 0)
+			return true;
+	return false;
 }
 
 bool

@@ -75,8 +75,8 @@ const char *acl_find_key(const char *keys, const char *id);
 
 /* Returns whether this process has limited keys of the tree, but no admin key. */
 bool acl_is_limited(const struct keys *keys);
-/* Returns the queue of this process's worker key if that is valid for only one queue, and otherwise "". */
-const char *acl_worker_queue(const struct keys *keys);
+/* Returns whether this process has the key QUEUE.worker of this queue. */
+bool acl_has_worker_key(const struct keys *keys, const char *queue);
 /* Returns false if this process has only limited keys, and none of them is valid for the queue. */
 bool acl_sees_queue(const struct keys *keys, const char *queue);
 /* Returns the name of the access key that this process lacks if it was denied access to a znode. */
@@ -86,7 +86,7 @@ const char *acl_missing_key(const struct keys *keys, enum node_kind kind, const 
 bool acl_is_open(const struct raw_acl *acl, int count);
 /*
  * Returns the permissions (PERM_*) of an access key on a znode. queue is the queue that the znode belongs to, and is
- * ignored for kinds that belong to none. For NODE_ASSIGNMENT, it is the acl_worker_queue() of its worker.
+ * ignored for kinds that belong to none. For NODE_ASSIGNMENT, it is the queue of its worker's key, or "".
  */
 int acl_rights(const struct access_key *key, enum node_kind kind, const char *queue);
 /*

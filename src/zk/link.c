@@ -35,8 +35,7 @@ struct checked_acl {
 	uint64_t number; /* 0 = none yet */
 	struct znode_stat stat;
 	enum znode_trust trust;
-	bool owner_known; /* of an assignment znode: only_queue is valid */
-	char only_queue[QUEUE_NAME_MAX + 1];
+	char only_queue[QUEUE_NAME_MAX + 1]; /* of an assignment znode: see trust_worker_queue() */
 };
 
 struct link {
@@ -53,7 +52,7 @@ struct link {
 	uint64_t acl_requests;
 	struct checked_acl checked;
 	char missing_key[QUEUE_NAME_MAX + 1];
-	bool checks_workers, freeing;
+	bool is_worker, freeing;
 };
 
 static int64_t
@@ -141,12 +140,13 @@ is_guarded_read(enum zk_request_kind kind, const struct node *node)
 
 /*
  * Returns whether a read must be accompanied by the check of trust_worker_queue(). The leader lists an assignment znode
- * only when a worker appears and after an error, so this costs no request per task.
+ * only when a worker appears and after an error, and a worker reads a report only when it registers or recovers, so
+ * this costs no request per task.
  */
 static bool
 needs_owner(const struct link *link, enum zk_request_kind kind, const struct node *node)
 {
-	return link->checks_workers && kind == REQ_LIST && node->kind == NODE_ASSIGNMENT &&
+	return kind == (link->is_worker ? REQ_GET : REQ_LIST) && node->kind == NODE_ASSIGNMENT &&
 	    acl_has_queue_workers(zk_keys(link->zk));
 }
 
@@ -171,12 +171,30 @@ check_read(const struct link *link, const struct pending *pending, const struct 
 		return RC_NOTSENT;
 	if (owner) {
 		*only_queue = checked->only_queue[0] ? checked->only_queue : NULL;
-		return checked->owner_known ? RC_OK : RC_NOAUTH;
+		/* A worker must not run or return claims that the holder of another key may have forged. */
+		if (link->is_worker && *only_queue && !acl_has_worker_key(zk_keys(link->zk), *only_queue))
+			return RC_NOAUTH;
+		return RC_OK;
 	}
 	*unprotected = checked->trust != ZNODE_PROTECTED;
 	if (checked->trust == ZNODE_UNTRUSTED || (*unprotected && stat->version > 0))
 		return RC_UNTRUSTED;
 	return RC_OK;
+}
+
+/* Turns the forged claims in the listing of an assignment znode into foreign znodes, which all callers ignore. */
+static void
+mark_forged_claims(struct link *link, const struct raw_reply *raw, struct zk_reply *reply)
+{
+	struct node *children = arena_alloc(&link->arena, ((size_t)reply->child_count + 1) * sizeof *children);
+
+	for (int i = 0; i < reply->child_count; i++) {
+		children[i] = reply->children[i];
+		if (trust_is_forged_claim(&children[i], reply->only_queue))
+			children[i] =
+			    (struct node){ .kind = NODE_FOREIGN, .text = arena_string(&link->arena, raw->children[i]) };
+	}
+	reply->children = children;
 }
 
 static void
@@ -201,6 +219,8 @@ on_reply(void *context, uint64_t cookie, const struct raw_reply *raw)
 	    &event.reply);
 	event.reply.unprotected = unprotected;
 	event.reply.only_queue = only_queue;
+	if (only_queue)
+		mark_forged_claims(link, raw, &event.reply);
 	if (event.reply.rc == RC_NOAUTH) {
 		const bool write = event.reply.kind == REQ_MULTI;
 		const enum node_kind kind = write ? event.reply.refused.node : event.reply.node.kind;
@@ -309,10 +329,9 @@ on_acl(void *context, const struct raw_reply *raw)
 
 	if (raw->rc != RC_OK)
 		return;
-	const char *queue = pending->wire.node.kind == NODE_ASSIGNMENT ? zk_worker_queue(link->zk, raw) : NULL;
 	link->checked = (struct checked_acl){ pending->acl_number, raw->stat,
-		zk_trust_znode(link->zk, &pending->wire.node, raw), queue != NULL, "" };
-	strcpy(link->checked.only_queue, queue ? queue : "");
+		zk_trust_znode(link->zk, &pending->wire.node, raw), "" };
+	trust_worker_queue(raw->acl, raw->acl_count, link->checked.only_queue);
 }
 
 /* Requests the ACL of the znode that is read next. Returns the number of the request. */
@@ -372,7 +391,7 @@ link_new(const struct zk_conf *conf, const char *root, link_event_fn *on_event, 
 
 	link->on_event = on_event;
 	link->context = context;
-	link->checks_workers = conf->checks_workers;
+	link->is_worker = conf->is_worker;
 	link->root = xstrdup(root);
 	own.root = link->root;
 	link->zk = zk_new(&own, &callbacks, link);

@@ -558,10 +558,9 @@ prepare_acl(const struct session *session, const struct raw_op *op, struct arena
 	const struct keys *keys = session->keys ? session->keys : &none;
 	struct raw_acl raw[ACL_MAX];
 	char own[QUEUE_NAME_MAX + 1];
-	const char *queue = op->acl == NODE_ORDER ? op->queue : path_queue(session->root, op->path, own);
+	const bool path_has_no_queue = op->acl == NODE_ASSIGNMENT || op->acl == NODE_ORDER;
+	const char *queue = path_has_no_queue ? op->queue : path_queue(session->root, op->path, own);
 
-	if (op->acl == NODE_ASSIGNMENT)
-		queue = acl_worker_queue(keys);
 	return convert_acl(raw, acl_for(op->acl, queue, keys, *session->auth != '\0', raw), arena);
 }
 

@@ -184,28 +184,25 @@ trust_admits_others(const struct node *node, int perms, const struct keys *keys,
 }
 
 /*
- * Every worker key may create assignment znodes, so the creator is not trusted here: the ids must be exactly those of
- * the root, unless an admin has sealed the ACL.
+ * The names of the keys are enough, and they are all that a limited key can see: a key for one queue can neither create
+ * an assignment znode nor change its ACL.
  */
-const char *
-trust_worker_queue(const struct keys *keys, const char *auth, const struct raw_reply *reply)
+void
+trust_worker_queue(const struct raw_acl *acl, int count, char queue[QUEUE_NAME_MAX + 1])
 {
-	const char *queue = "";
+	struct access_key key;
 
-	if (reply->stat.acl_version > 0 && !trust_is_sealed(NULL, auth, reply))
-		return NULL;
-	for (int i = 0; i < reply->acl_count; i++) {
-		const struct access_key *key = find_id(keys, reply->acl[i].id);
+	queue[0] = '\0';
+	for (int i = 0; i < count; i++)
+		if ((acl[i].perms & PERM_CHANGE) && acl_parse_name(acl[i].id, &key) && key.role == ROLE_WORKER &&
+		    key.queue[0])
+			strcpy(queue, key.queue);
+}
 
-		if (!(reply->acl[i].perms & PERM_CHANGE))
-			continue;
-		if (!key || (key->role != ROLE_ADMIN && key->role != ROLE_WORKER))
-			return NULL;
-		if (*queue && key->queue[0] && strcmp(queue, key->queue) != 0)
-			return NULL;
-		queue = *queue ? queue : key->queue;
-	}
-	return queue;
+bool
+trust_is_forged_claim(const struct node *node, const char *worker_queue)
+{
+	return node->kind == NODE_CLAIM && *worker_queue && strcmp(node->queue, worker_queue) != 0;
 }
 
 /* ---- trees and znodes ---- */

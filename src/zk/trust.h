@@ -52,11 +52,13 @@ bool trust_checks_znodes(enum tree_trust trust);
  */
 enum znode_trust trust_znode(const struct node *node, const struct keys *keys, const char *auth,
     const struct raw_reply *reply);
+/* Determines from the ACL of an assignment znode the only queue that its worker may serve; "" = all queues. */
+void trust_worker_queue(const struct raw_acl *acl, int count, char queue[QUEUE_NAME_MAX + 1]);
 /*
- * Determines from the ACL of an assignment znode which tasks its worker may be given. Returns the only queue that it
- * may serve, "" for all queues, or NULL if the ACL does not prove that. Requires an admin key.
+ * Returns whether a child of an assignment znode is a claim that no leader has created. worker_queue is the result of
+ * trust_worker_queue() for the parent.
  */
-const char *trust_worker_queue(const struct keys *keys, const char *auth, const struct raw_reply *reply);
+bool trust_is_forged_claim(const struct node *node, const char *worker_queue);
 
 /*
  * Returns whether znodes of this kind are "guarded": their ACL is checked each time they are read, and gets a seal when

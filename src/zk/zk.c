@@ -1030,12 +1030,6 @@ zk_trust_znode(const struct zk *zk, const struct node *node, const struct raw_re
 	return trust_checks_znodes(zk->trust) ? trust_znode(node, &zk->keys, zk->auth, reply) : ZNODE_PROTECTED;
 }
 
-const char *
-zk_worker_queue(const struct zk *zk, const struct raw_reply *reply)
-{
-	return trust_worker_queue(&zk->keys, zk->auth, reply);
-}
-
 bool
 zk_may_check_znodes(const struct zk *zk)
 {

@@ -61,7 +61,7 @@ struct zk_conf {
 	 */
 	const char *root;
 	enum zk_accept accept;
-	bool checks_workers; /* for link_new(): determine zk_reply.only_queue, as a dispatcher must */
+	bool is_worker; /* for link_new(): the client is a worker, which checks assignment znodes differently */
 };
 
 enum zk_state {
@@ -152,8 +152,6 @@ void zk_set_accept(struct zk *zk, enum zk_accept accept);
  * ZNODE_PROTECTED in a tree whose znodes are not checked, such as an open one (trust_checks_znodes()).
  */
 enum znode_trust zk_trust_znode(const struct zk *zk, const struct node *node, const struct raw_reply *reply);
-/* Calls trust_worker_queue() with the keys of this handle. The result is valid until the next zk_dispatch(). */
-const char *zk_worker_queue(const struct zk *zk, const struct raw_reply *reply);
 /*
  * Returns whether the caller must also request the ACL of a znode that it reads now, because zk_trust_znode() may need
  * it when the reply arrives.

@@ -25,6 +25,7 @@ SOURCE = os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..")
 GROUP = grp.getgrgid(os.getegid()).gr_name
 SESSION_MS = 4000       # the longest session timeout of the server; a revocation waits this long
 NOT_ALLOWED = 77
+READABLE = [ACL(1, Id("world", "anyone"))]
 TOKEN = "k3v9q7xa2m4t"
 TASK = "5.878c2267bd76dfe7.-.%s-0000000017" % TOKEN
 SAMPLES = {"candidate": "0" * 32 + "-n_0000000001", "w": "w1", "inc": "abcd1234", "r": "1", "n": "1", "verb": "kill",
@@ -167,6 +168,8 @@ class Teams(TeamCase):
                         expected = ""
                     if key and key.endswith(".worker") and path.endswith(SAMPLES["inc"]):
                         expected = "r"      # the assignment znode of a worker with another key
+                    if key and key.endswith(".worker") and path == self.root + "/assign":
+                        expected = "r"      # the leader creates their assignment znodes
                     if key and key.endswith(".worker") and "/o:" in path:
                         expected = ""       # an order for no queue; see test_orders_of_other_queues
                     for operation, reply in replies[path]:
@@ -279,110 +282,154 @@ class Teams(TeamCase):
             self.assert_acls_follow_table()
             cluster.judge(traffic.ids, ("done",))
 
-    def forge_workers(self, dispatcher, *names):
-        """Uses the key render.worker to register copies of the worker "own" that ask for the waiting task of sales."""
-        cluster = self.cluster
-        assignment = self.root + "/assign/" + cluster.children(self.root + "/assign")[0]
-        report, record = cluster.record(assignment), cluster.record(self.root + "/workers/own")
-        task = cluster.live("sales")[0]
-        attacker, readable = self.connect("render.worker"), [ACL(1, Id("world", "anyone"))]
-        attacker.add_auth("digest", "worker:made-up")
-        admin, own, fake = (ACL(31, Id("digest", make_digest_acl_credential(*secret.split(":"))))
-                            for secret in (self.secret("admin"), self.secret("render.worker"), "worker:made-up"))
-        for name in names:
-            path = "%s/assign/%s.%s" % (self.root, name, record["inc"])
+    def request_assignment(self, attacker, name, inc, queue):
+        """Asks the leader for an assignment znode, as a worker with a key for one queue does. Returns its path."""
+        path, record = "%s/assign/%s.%s" % (self.root, name, inc), self.root + "/workers/" + name
+        request = json.dumps({"v": 1, "inc": inc, "r": 1, "slots": 4, "key_queue": queue, "lost_after": 600}).encode()
+
+        def is_created():
             transaction = attacker.transaction()
-            transaction.create(self.root + "/workers/" + name, json.dumps(dict(record, queues=["sales"])).encode(), readable, True)
-            transaction.create(path, json.dumps(dict(report, low=0, done=[])).encode(), [admin, fake if name == "fake" else own] + readable)
-            transaction.create(path + "/live-%d" % report["r"], b"", readable, True)
-            if name == "claims":
-                transaction.create("%s/1:sales:0:%s:1:%s" % (path, task, "0" * 31 + "1"), b"started", readable)
-            dispatcher.signal(signal.SIGSTOP)
+            transaction.delete(record)
+            transaction.create(record, request, READABLE, True)
             transaction.commit()
-            if name == "changed":
-                attacker.set_acls(path, [admin] + readable)
-            dispatcher.signal(signal.SIGCONT)
-        cluster.wait(lambda: "worker honest: registered" in dispatcher.log(), 20, "the leader has read the forged workers")
+            return self.cluster.client.exists(path)
+
+        attacker.create(record, request, READABLE, ephemeral=True)
+        self.cluster.wait(is_created, 20, "the leader creates " + path)
+        attacker.delete(record)
+        return path
+
+    def forge_worker(self, name, inc="abcd1234", claim=True):
+        """Uses the key render.worker to register a worker for sales, with a started claim for the first task of sales."""
+        attacker = self.connect("render.worker")
+        path = self.request_assignment(attacker, name, inc, "render")
+        transaction = attacker.transaction()
+        record = {"v": 1, "inc": inc, "r": 2, "slots": 4, "queues": ["sales"]}
+        transaction.create(self.root + "/workers/" + name, json.dumps(record).encode(), READABLE, True)
+        transaction.set_data(path, b'{"v":1,"r":2,"slots":4,"lost_after":600}')
+        transaction.create(path + "/live-2", b"", READABLE, True)
+        if claim:
+            transaction.create("%s/1:sales:0:%s:1:%s" % (path, self.cluster.live("sales")[0], "0" * 31 + "1"),
+                               b'{"v":1,"message":"forged"}', READABLE)
+        self.assertFalse([result for result in transaction.commit() if isinstance(result, Exception)])
+        return attacker, path
 
     def test_worker_of_one_team(self):
         """Its key gives the team no hold on other queues, even if it is used with a modified worker."""
         with self.begin("render.worker") as cluster:
-            dispatcher = cluster.dispatcher("d1")
             worker = cluster.worker("own", queues="render,sales", extra=["--auth-file=" + self.keys + "render.worker"])
-            cluster.ready(1)
-            self.assertEqual(self.zkq("render", "run", "-q", "-Q", "render", "--", "echo", "mine"), "mine\n")
+            cluster.wait(lambda: "waiting for the leader" in worker.log(), 20, "the worker asks for its assignment znode")
+            dispatcher = cluster.dispatcher("d1")
+            task = self.submit("render", "render", "--", "echo", "mine")
+            self.zkq("render", "wait", task)
+            self.assertEqual(self.zkq("render", "logs", task), "mine\n")
             self.assertIn("does not serve queue sales", worker.log())
+            self.assert_acls_follow_table()
+
             victim = self.submit("sales", "sales", "--", "true")
-            self.forge_workers(dispatcher, "honest", "fake", "changed", "claims")
+            attacker, _ = self.forge_worker("fake", claim=False)
+            cluster.wait(lambda: "worker fake: registered" in dispatcher.log(), 20, "the leader has read the forged worker")
             self.zkq("render", "run", "-Q", "render", "--", "true")
-            self.assertEqual([name for name in cluster.claim_znodes() if ":sales:" in name], cluster.claim_znodes("claims"))
+            self.assertEqual([name for name in cluster.claim_znodes() if ":sales:" in name], [])
+            self.assertRaises(NoAuthError, attacker.create, self.root + "/assign/hidden.abcd1234", acl=[ACL(31, Id("auth", ""))])
+            self.assertRaises(NoAuthError, attacker.create, self.request_assignment(attacker, "x", "abcd1234", "sales") + "/live-1")
             cluster.worker("w1", queues="sales")
             self.assertEqual(cluster.result(victim)["worker"], "w1")
-            self.assertIn("does not show which key created it", self.zkq(None, "admin", "secure", code=1))
+
+    @stories.slow
+    def test_restarted_worker_of_one_team(self):
+        """The next incarnation is admitted too, and returns the claims of its predecessor."""
+        with self.begin("render.worker") as cluster:
+            cluster.dispatcher("d1")
+            options = {"queues": "render", "extra": ["--auth-file=" + self.keys + "render.worker"]}
+            worker, started = cluster.worker("own", **options), cluster.folder + "/started"
+            task = self.submit("render", "render", "--", "sh", "-c", "[ -e $0 ] || { touch $0; sleep 600; }", started)
+            cluster.wait(lambda: os.path.exists(started), 20, "the task starts")
+            worker.kill()
+            cluster.worker("own", **options)
+            self.zkq("render", "wait", task)
+            cluster.judge([task], ("done",))
+
+    def test_forged_claim(self):
+        """A claim for another queue's task is not shown, is not exported, and does not stop a new leader."""
+        with self.begin("render.worker", "read") as cluster:
+            dispatcher = cluster.dispatcher("d1")
+            victim = self.submit("sales", "sales", "--at-most-once", "--", "true")
+            attacker, path = self.forge_worker("fake")
+            self.assertRaises(NoAuthError, attacker.set_acls, path, READABLE)
+            attacker.create("%s/2:render:0:%s:1:%s" % (path, TASK, "0" * 31 + "1"), acl=[ACL(31, Id("auth", ""))])
+            for key in "admin", "sales", "read":
+                for command in ("show", victim), ("status",), ("status", "-Q", "sales", "-s", "running"):
+                    self.assertNotRegex(self.zkq(key, *command, "--json"), '"forged"|"worker": ?"fake"')
+                self.assertEqual(json.loads(self.zkq(key, "status", "--json", victim))["items"][0]["state"], "waiting")
+                self.zkq(key, "worker", "list")
+            exported = self.run_with("admin", "admin", "export").stdout
+            self.assertIn("assign/fake.abcd1234/live-2", exported)
+            self.assertNotIn("assign/fake.abcd1234/1:sales:", exported)
+
+            dispatcher.terminate()
+            cluster.dispatcher("d2")
+            cluster.worker("w1", queues="sales")
+            self.assertEqual(cluster.result(victim)["worker"], "w1")
+
+    def test_assignment_znode_of_another_key(self):
+        """A worker for all queues does not return to an assignment znode in which a team can create claims."""
+        with self.begin("render.worker") as cluster:
+            cluster.dispatcher("d1")
+            worker = cluster.worker("w1", queues="sales")
+            cluster.ready(1)
+            inc, attacker = cluster.record(self.root + "/workers/w1")["inc"], self.connect("render.worker")
+            with self.stopped_worker():
+                cluster.client.delete(self.root + "/workers/w1")
+                cluster.client.delete("%s/assign/w1.%s" % (self.root, inc), recursive=True)     # as after a long outage
+                path = self.request_assignment(attacker, "w1", inc, "render")
+            cluster.wait(lambda: cluster.children(path) or "not allowed to register" in worker.log(), 20, "the worker returns")
+            self.assertEqual(cluster.children(path), [])
 
     @stories.slow
     def test_forged_workers_after_their_key_is_removed(self):
-        """The znodes that a worker key has created stay limited to its queue, even for a new leader."""
+        """The znodes of a worker key stay limited to its queue, even for a new leader."""
         with self.begin_with_short_sessions("render.worker") as cluster:
             dispatcher = cluster.dispatcher("d1")
-            worker = cluster.worker("own", queues="render", extra=["--auth-file=" + self.keys + "render.worker"])
-            cluster.ready(1)
             victim = self.submit("sales", "sales", "--", "true")
-            self.forge_workers(dispatcher, "fake", "claims", "honest")
-            worker.terminate()
-            removal = self.run_with(None, "admin", "key", "render.worker", "--remove", "--force")
+            _, path = self.forge_worker("fake")
+            self.zkq(None, "admin", "key", "render.worker", "--remove", "--force")
             dispatcher.terminate()
             dispatcher = cluster.dispatcher("d2")
-            for name in "fake", "claims":
-                cluster.wait(lambda: "worker %s: not allowed to list" % name in dispatcher.log(), 20, name + " is refused")
-            self.assertRegex(removal.stderr, "assign/fake.*warning: .*does not show which key created it")
-            self.assertEqual(removal.returncode, 0)
             self.assertNotIn("render.worker", self.zkq(None, "admin", "key") + cluster.zkq("doctor").stdout)
-
-            def delete_workers(*names):
-                for child in cluster.children(self.root + "/assign"):
-                    if child.partition(".")[0] in names:
-                        cluster.client.delete(self.root + "/assign/" + child, recursive=True)
-                for name in names:
-                    cluster.client.delete(self.root + "/workers/" + name)
-
-            delete_workers("fake", "claims")
-            cluster.wait(lambda: "worker honest: registered" in dispatcher.log(), 30, "the leader has read the last forged worker")
             cluster.worker("w0", queues="render")
             self.zkq("render", "run", "-Q", "render", "--", "true")
-            self.assertEqual([name for name in cluster.claim_znodes() if ":sales:" in name], [])
+            self.assertEqual(len(cluster.claim_znodes("fake")), 1)
             cluster.worker("w1", queues="sales")
             self.assertEqual(cluster.result(victim)["worker"], "w1")
 
             self.assertIn("render.worker:removed", cluster.client.get(self.root)[0].decode())
-            delete_workers("honest")
+            cluster.client.delete(path, recursive=True)
+            cluster.client.delete(self.root + "/workers/fake")
             self.assertIn("no such key", self.zkq(None, "admin", "key", "render.worker", "--remove", "--force", code=1))
             self.assertNotIn("render.worker", cluster.client.get(self.root)[0].decode())
             self.assert_acls_follow_table()
+
     def test_replaced_assignment_znode(self):
         """A new znode must not inherit the queues that the leader has permitted for its predecessor."""
         with self.begin("render.worker") as cluster:
             dispatcher = cluster.dispatcher("d1")
-            cluster.worker("own", queues="render", extra=["--auth-file=" + self.keys + "render.worker"])
-            cluster.ready(1)
-            record = dict(cluster.record(self.root + "/workers/own"), queues=["sales"])
-            report = json.dumps(dict(cluster.record("%s/assign/own.%s" % (self.root, record["inc"])), lost_after=600)).encode()
             victim = self.submit("sales", "sales", "--", "true")
+            record = b'{"v":1,"inc":"abcd1234","r":1,"slots":4,"queues":["sales"]}'
+            report = b'{"v":1,"r":1,"slots":4,"lost_after":600}'
             admin, own = (ACL(31, Id("digest", make_digest_acl_credential(*self.secret(key).split(":"))))
                           for key in ("admin", "render.worker"))
-            attacker, readable = self.connect("render.worker"), ACL(1, Id("world", "anyone"))
+            client = cluster.client
             for name, data, seen in ("empty", b"{}", "its report cannot be read"), ("valid", report, "lost"):
-                path, first = "%s/assign/%s.%s" % (self.root, name, record["inc"]), self.connect("render.worker")
-                attacker.create(self.root + "/workers/" + name, json.dumps(record).encode(), [readable], ephemeral=True)
-                first.create(path, data, [admin, readable], ephemeral=True)
+                path = "%s/assign/%s.abcd1234" % (self.root, name)
+                client.create(self.root + "/workers/" + name, record, READABLE, ephemeral=True)
+                client.create(path, data, [admin])
                 cluster.wait(lambda: "worker %s: %s" % (name, seen) in dispatcher.log(), 20, "the leader has read the first znode")
-                dispatcher.signal(signal.SIGSTOP)
-                first.stop()
-                transaction = attacker.transaction()
-                transaction.create(path, report, [admin, own, readable])
-                transaction.create(path + "/live-%d" % record["r"], b"", [readable], True)
+                transaction = client.transaction()
+                transaction.delete(path)
+                transaction.create(path, report, [admin, own])
+                transaction.create(path + "/live-1", b"", READABLE, True)
                 transaction.commit()
-                dispatcher.signal(signal.SIGCONT)
                 cluster.wait(lambda: cluster.claim_znodes() or "worker %s: registered" % name in dispatcher.log(), 20,
                              "the leader has read the second znode")
                 self.assertEqual(cluster.claim_znodes(), [])
@@ -554,7 +601,7 @@ class Teams(TeamCase):
     @stories.slow
     def test_planted_znodes_do_not_block_revocation(self):
         with self.begin_with_short_sessions("render.worker"):
-            planted = {"/assign/x.abcd1234": "render.worker", "/workers/x": "render.worker", "/queues/render/keys/87": "render"}
+            planted = {"/assign/x.abcd1234": "worker", "/workers/x": "render.worker", "/queues/render/keys/87": "render"}
             for path, key in planted.items():
                 client = self.connect(key)
                 for name in path, path + "/child":

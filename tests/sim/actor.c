@@ -401,6 +401,8 @@ begin(struct actor *actor)
 		needs_worker(&conf, actor->name);
 		actor->state = need(worker_new(&conf));
 		worker_set_log_secret(actor->state, "secret");
+		if (cluster->conf.with_queue_key && strstr(cluster->conf.with_queue_key, actor->name))
+			worker_set_key_queue(actor->state, queues[0]);
 		actor->step = step_worker;
 	} else if (actor->kind == ACTOR_SUBMITTER) {
 		actor->state = need(submitter_new(seed));

@@ -43,6 +43,7 @@ struct cluster_conf {
 	int64_t broken_us;                /* ... or after this long; 0 = at once */
 	uint32_t trivial_ppm;             /* tasks that succeed within a millisecond, even on a broken worker */
 	const char *without_cgroups;      /* names of workers that cannot pause tasks: "w1 w3"; NULL = none */
+	const char *with_queue_key;       /* names of workers that need the leader to admit them; NULL = none */
 	int64_t freeze_max_us;            /* longest time that a task takes to freeze */
 	int64_t pause_limit_ms;           /* of every task; 0 = it is killed when the lease ends */
 	bool load_changes;                /* of the workers' machines, whenever they look */

@@ -171,6 +171,29 @@ START_TEST(idle_exit_loses_no_task)
 }
 END_TEST
 
+/* A worker with a key for one queue registers once a leader has created its assignment znode. */
+START_TEST(queue_worker_waits_for_a_leader)
+{
+	struct story *story = begin();
+	struct cluster *cluster = story_cluster(story);
+	const struct znode *assign = tree_find(ensemble_tree(cluster->ensemble), SIM_ROOT "/assign");
+
+	cluster->conf.with_queue_key = "w1";
+	cluster->conf.task_min_us = cluster->conf.task_max_us = 1000;
+	for (int i = 0; i < conf.dispatchers; i++)
+		actor_stop(cluster->actors[i]);
+	story_run_ms(story, 1000);
+	actor_start(story_actor(story, "w1"));
+	submit(story, 1, "\"nice\":1");
+	story_run_ms(story, 5000);
+	ck_assert_ptr_null(assign->children);
+	actor_start(cluster->actors[0]);
+	story_run_ms(story, 2000);
+	ck_assert_str_eq(user_knows(story_actor(story, "s1"), 1), "done");
+	story_end(story);
+}
+END_TEST
+
 Suite *story_scale(void);
 
 Suite *
@@ -182,6 +205,7 @@ story_scale(void)
 	tcase_set_timeout(tests, 60);
 	tcase_add_loop_test(tests, slots_wanted_by_ten_tasks, 0, sizeof demands / sizeof *demands);
 	tcase_add_test(tests, classes_share_limits);
+	tcase_add_test(tests, queue_worker_waits_for_a_leader);
 	tcase_add_test(tests, held_and_pinned_tasks_want_no_slots);
 	tcase_add_test(tests, a_task_stuck_behind_another_wants_a_slot);
 	tcase_add_test(tests, idle_time_counts_from_the_last_task);

@@ -187,6 +187,7 @@ draw_cluster(struct cluster_conf *conf, enum swarm_mode mode)
 	conf->session_timeout_ms = session[0];
 	conf->lost_after_ms = session[1];
 	conf->segment_size = (int)(one_in(2) ? 500 : draw(2, 20));
+	conf->with_queue_key = conf->seed % 4 == 3 ? "w1 w3" : NULL; /* no draw, so that recorded seeds stay valid */
 	conf->dead_count = one_in(2) ? 10000 : draw(0, 3);
 	conf->task_min_us = time[0];
 	conf->task_max_us = time[1];

@@ -161,18 +161,24 @@ END_TEST
 
 START_TEST(queue_of_a_worker)
 {
+	struct node claim = { .kind = NODE_CLAIM, .queue = "q" };
+	char queue[QUEUE_NAME_MAX + 1];
+
 	create(NODE_ASSIGNMENT);
-	ck_assert_str_eq(trust_worker_queue(&keys, KEY, &reply), "q");
-	add_entry((struct raw_acl){ PERM_CREATE, "digest", keys.list[4].id }); /* the ids of all keys are public */
-	ck_assert_ptr_null(trust_worker_queue(&keys, KEY, &reply));
+	trust_worker_queue(reply.acl, reply.acl_count, queue);
+	ck_assert_str_eq(queue, "q");
+	ck_assert(!trust_is_forged_claim(&claim, queue));
+	strcpy(claim.queue, "other");
+	ck_assert(trust_is_forged_claim(&claim, queue));
+
 	reply.acl_count = acl.count = acl_for(NODE_ASSIGNMENT, "", &keys, true, acl.entries);
-	ck_assert_str_eq(trust_worker_queue(&keys, KEY, &reply), "");
-	reply.stat.acl_version = 1;
-	ck_assert_ptr_null(trust_worker_queue(&keys, KEY, &reply));
-	seal(KEY);
-	ck_assert_str_eq(trust_worker_queue(&keys, KEY, &reply), "");
-	add_entry((struct raw_acl){ PERM_CREATE, "digest", "worker:another hash" });
-	ck_assert_ptr_null(trust_worker_queue(&keys, KEY, &reply));
+	trust_worker_queue(reply.acl, reply.acl_count, queue);
+	ck_assert_str_eq(queue, "");
+	ck_assert(!trust_is_forged_claim(&claim, queue));
+
+	add_entry((struct raw_acl){ PERM_CREATE, "digest", "q.worker:x" }); /* as shown to a limited key */
+	trust_worker_queue(reply.acl, reply.acl_count, queue);
+	ck_assert_str_eq(queue, "q");
 }
 END_TEST
 

@@ -62,6 +62,7 @@ leader_notify(struct dispatcher *d, const struct node *node)
 	assert(d->standing == STAND_LEADING);
 	tree_notify(d->tree, node);
 	repair_tree_notify(d, node);
+	admit_notify(d, node);
 	if (queue && node->kind == NODE_INBOX)
 		inbox_notify(d, queue);
 	else if (queue && node->kind == NODE_HOOKS)
@@ -153,6 +154,7 @@ leader_run(struct dispatcher *d)
 		recall_run(d);
 		segment_close_run(d);
 		roster_run(d);
+		admit_run(d);
 		history_run(d);
 	}
 	read_run(d->tree);

@@ -9,6 +9,7 @@
  */
 #pragma once
 
+#include "core/leader/admit.h"
 #include "core/leader/assign.h"
 #include "core/leader/candidate_record.h"
 #include "core/leader/checkpoint.h"
@@ -36,6 +37,7 @@
 
 /* The state of the rules, each member named after the only file that writes it: see rule.h. */
 struct rules {
+	struct admit_rule admit;
 	struct assign_rule assign;
 	struct candidate_record_rule candidate_record;
 	struct checkpoint_rule checkpoint;

@@ -144,7 +144,8 @@ struct zk_reply {
 	 */
 	bool unprotected;
 	/*
-	 * LIST of an assignment znode, by the leader: its worker's access key is valid for only this queue; else NULL
+	 * LIST of an assignment znode, except by a worker: its worker's access key is valid for only this queue, and
+	 * claims for other queues are listed as NODE_FOREIGN; else NULL
 	 */
 	const char *only_queue;
 	const struct node *children; /* LIST: unordered; unrecognized names are NODE_FOREIGN */

@@ -355,6 +355,12 @@ struct rec_worker {
 	const char *features;
 	const char *unenforced; /* restrictions that the worker cannot enforce, and why; NULL = none */
 	const char *location;   /* "/eu/fr/par1/r7" or "48.85,2.35"; NULL = none */
+	/*
+	 * Set only while the worker waits for the leader to create its assignment znode (core/leader/admit.c): the
+	 * queue of its access key, and the lost_after_ms of its reports.
+	 */
+	const char *key_queue;
+	int64_t lost_after_ms;
 	int64_t at_wall_ms;
 };
 
@@ -390,6 +396,7 @@ int streak_limit(int worst);
  * state, so the leader may miss one without harm.
  */
 struct rec_report {
+	bool initial; /* written by the leader for a worker that has not registered yet (core/leader/admit.c) */
 	/* time from the end of the session until tasks may be reassigned; constant per incarnation */
 	int64_t lost_after_ms;
 	uint32_t r;                /* number of the registration (live-<r>) that wrote the report */

@@ -153,7 +153,7 @@ handle_vanished(struct tree *tree, struct worker *worker)
 }
 
 /*
- * Returns whether a listing or report shows that the assignment znode was deleted. Any worker key can create a znode
+ * Returns whether a listing or report shows that the assignment znode was deleted. Any worker key can obtain a znode
  * with the same name, and that one must not inherit the queues that the ACL of its predecessor permitted.
  */
 static bool
@@ -177,8 +177,10 @@ check_read_complete(struct tree *tree, struct worker *worker)
 		return;
 	worker->read_once = true;
 	tree->place_due = true;
-	plan_note(tree->plan, NOTICE, "worker %s: %s, incarnation %s, %d slots, %u claims", worker->name,
-	    worker->live == LIVE_MISSING ? "lost" : "registered", worker->inc, worker->slots, worker->unresolved);
+	if (!worker->admitted)
+		plan_note(tree->plan, NOTICE, "worker %s: %s, incarnation %s, %d slots, %u claims", worker->name,
+		    worker->live == LIVE_MISSING ? "lost" : "registered", worker->inc, worker->slots,
+		    worker->unresolved);
 }
 
 void
@@ -304,16 +306,6 @@ handle_denied(struct tree *tree, struct worker *worker)
 	read_want_at(tree, worker->list, tree->now_ms + REREAD_DELAY_MS);
 }
 
-/* Returns whether a worker whose access key is valid for only one queue has forged a claim for another. */
-static bool
-has_foreign_claim(const struct zk_reply *reply)
-{
-	for (int i = 0; reply->only_queue && i < reply->child_count; i++)
-		if (reply->children[i].kind == NODE_CLAIM && strcmp(reply->children[i].queue, reply->only_queue) != 0)
-			return true;
-	return false;
-}
-
 static void
 on_listed(struct tree *tree, struct read *read, const struct zk_reply *reply)
 {
@@ -325,7 +317,7 @@ on_listed(struct tree *tree, struct read *read, const struct zk_reply *reply)
 		handle_vanished(tree, worker);
 		return;
 	}
-	if (reply->rc == RC_NOAUTH || has_foreign_claim(reply)) {
+	if (reply->rc == RC_NOAUTH) {
 		handle_denied(tree, worker);
 		return;
 	}
@@ -433,6 +425,7 @@ apply_report(struct tree *tree, struct worker *worker, const struct rec_report *
 	worker->unstarted_count = report->unstarted_count < UNSTARTED_MAX ? report->unstarted_count : UNSTARTED_MAX;
 	for (int i = 0; i < worker->unstarted_count; i++)
 		worker->unstarted[i] = report->unstarted[i];
+	worker->admitted |= report->initial;
 	worker->low = report->low;
 	worker->returned_total = report->returned_total;
 	worker->lost_after_ms = report->lost_after_ms > 0 ? report->lost_after_ms : LOST_AFTER_MS;
@@ -602,8 +595,9 @@ on_live_read(struct tree *tree, struct read *read, const struct zk_reply *reply)
 		return;
 	} else if (reply->rc == RC_OK) {
 		if (worker->read_once && worker->live == LIVE_MISSING)
-			plan_note(tree->plan, NOTICE, "worker %s: reconnected, registration %u", worker->name,
-			    worker->r);
+			plan_note(tree->plan, NOTICE, "worker %s: %s, registration %u", worker->name,
+			    worker->admitted ? "registered" : "reconnected", worker->r);
+		worker->admitted = false;
 		worker->live = LIVE_PRESENT;
 		worker->loss_seen = worker->loss_logged = false;
 		tree->place_due = true;

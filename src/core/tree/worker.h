@@ -71,6 +71,7 @@ struct worker {
 	int64_t lost_since_ms;
 	uint32_t loss_mark; /* report->sent when the live znode was found missing; only a later read sets loss_seen */
 	bool loss_logged;
+	bool admitted; /* the leader has created the assignment znode, and the worker has not registered yet */
 	/* From the record: */
 	bool record_known; /* the record has been read and belongs to this incarnation */
 	char (*queues)[QUEUE_NAME_MAX + 1];

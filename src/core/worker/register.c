@@ -2,6 +2,9 @@
 /*
  * register.c: registers the worker. A registration first reads the assignment znode and workers/<w>, and then writes
  * everything in one transaction. After any failure or lost reply, it starts over with the reads.
+ *
+ * A worker whose access key is valid for one queue cannot create its assignment znode. Until the leader has done that
+ * (core/leader/admit.c), its transaction writes only workers/<w>.
  */
 #include <assert.h>
 #include <stdlib.h>
@@ -13,6 +16,7 @@
 #define BLOCKED_HERE_MS 1000  /* interval for probing a process on this host that holds the name */
 #define BLOCKED_AWAY_MS 10000 /* interval for a holder on another host; a fallback, because a watch reports its exit */
 #define NO_TREE_MS 500
+#define ADMIT_MS 250     /* interval for repeating the request for an assignment znode; well below any lost_after */
 #define REFUSED_MS 10000 /* retry interval after permission was denied */
 
 void
@@ -72,6 +76,13 @@ register_queues(struct worker *worker, const char *const *names, int count, cons
 	worker->reg.queues_sent = false;
 }
 
+void
+worker_set_key_queue(struct worker *worker, const char *queue)
+{
+	assert(strlen(queue) <= QUEUE_NAME_MAX);
+	strcpy(worker->reg.key_queue, queue);
+}
+
 /*
  * Handles a permission error. The worker ends its session, so that the leader does not assign tasks that it could never
  * read. Running tasks continue for as long as their lease allows.
@@ -126,6 +137,19 @@ handle_contested(struct worker *worker, uint32_t r)
 	step_exit(worker, EXIT_CONTESTED);
 }
 
+static void
+on_report_missing(struct worker *worker)
+{
+	worker->assignment.exists = false;
+	worker->assignment.r = 0;
+	finish_resolve_unknown(worker, NULL);
+	/*
+	 * Record all claim numbers seen so far as resolved. The leader continues numbering from the report, so they are
+	 * never reused.
+	 */
+	resolved_add(&worker->resolved, 1, worker->claims.highest_n);
+}
+
 /*
  * Processes the report stored in the assignment znode, which also shows whether a finish transaction with a lost reply
  * was committed. Returns false if another coordinator has taken over, so that this one must exit.
@@ -148,6 +172,11 @@ on_report_read(struct worker *worker, const struct zk_reply *reply)
 		handle_contested(worker, report->r);
 		return false;
 	}
+	if (report->initial) {
+		on_report_missing(worker);
+		worker->assignment.exists = true;
+		return true;
+	}
 	worker->assignment.r = report->r;
 	report_note_mtime(worker, report->at_wall_ms + report->clock_ahead_ms, reply->stat.mtime_ms, 0);
 	if (!worker->reg.ever) {
@@ -161,19 +190,6 @@ on_report_read(struct worker *worker, const struct zk_reply *reply)
 	}
 	finish_resolve_unknown(worker, report);
 	return true;
-}
-
-static void
-on_report_missing(struct worker *worker)
-{
-	worker->assignment.exists = false;
-	worker->assignment.r = 0;
-	finish_resolve_unknown(worker, NULL);
-	/*
-	 * Record all claim numbers seen so far as resolved. The leader continues numbering from the report, so they are
-	 * never reused.
-	 */
-	resolved_add(&worker->resolved, 1, worker->claims.highest_n);
 }
 
 /* ---- register transaction ---- */
@@ -197,8 +213,14 @@ send_registration(struct worker *worker)
 	record.worker.r = worker->r;
 	record.worker.at_wall_ms = worker->wall_ms;
 	worker->reg.queues_sent = true;
-	report_write(worker, &report.report, &worker->resolved);
-	worker->report.pending.first = true;
+	worker->reg.requesting = worker->reg.key_queue[0] && !worker->assignment.exists;
+	if (worker->reg.requesting) {
+		record.worker.key_queue = worker->reg.key_queue;
+		record.worker.lost_after_ms = worker->lost_after_ms;
+	} else {
+		report_write(worker, &report.report, &worker->resolved);
+		worker->report.pending.first = true;
+	}
 
 	struct zk_request *multi = plan_multi(plan, "register", TAG_REGISTER, 0);
 	struct node name = node_of_worker(NODE_WORKER, worker->name);
@@ -207,14 +229,16 @@ send_registration(struct worker *worker)
 	if (worker->reg.del_live)
 		add_delete(plan, multi, node_live(worker->name, worker->holder.inc, worker->holder.r), ANY_VERSION);
 	add_create(plan, multi, name, CREATE_EPHEMERAL, &record);
+	worker->reg.state = REG_SENT;
+	worker->reg.unknown = !worker->reg.requesting;
+	if (worker->reg.requesting)
+		return;
 	struct node assignment = node_assignment(worker->name, worker->inc);
 	if (worker->assignment.exists)
 		add_set(plan, multi, assignment, worker->assignment.version, &report);
 	else
 		add_create(plan, multi, assignment, 0, &report);
 	add_create(plan, multi, node_live(worker->name, worker->inc, worker->r), CREATE_EPHEMERAL, NULL);
-	worker->reg.state = REG_SENT;
-	worker->reg.unknown = true;
 }
 
 /*
@@ -274,6 +298,7 @@ handle_registered(struct worker *worker)
 	worker->reg.unknown = false;
 	worker->pause_ms = RETRY_MIN_MS;
 	worker->reg.blocked_logged = worker->reg.no_tree_logged = worker->reg.refused_logged = false;
+	worker->reg.request_logged = false;
 	worker->reg.session = worker->session;
 	worker->drain.time_known = false;
 	worker->finish.contested = 0;
@@ -350,7 +375,7 @@ on_holder_report_read(struct worker *worker, const struct zk_reply *reply)
 		retry_later(worker, 0);
 		return;
 	}
-	if (reply->rc == RC_OK && !reply->bad && reply->record.kind == REC_REPORT) {
+	if (reply->rc == RC_OK && !reply->bad && reply->record.kind == REC_REPORT && !reply->record.report.initial) {
 		process = &reply->record.report.process;
 		if (!is_of_this_boot(worker, process)) {
 			handle_blocked(worker);
@@ -374,7 +399,7 @@ store_holder(struct worker *worker, const struct zk_reply *reply)
 	if (!holder->exists || holder->bad)
 		return;
 	memcpy(holder->inc, record->inc, sizeof holder->inc);
-	holder->r = record->r;
+	holder->r = record->key_queue ? 0 : record->r; /* a request has no live znode */
 	holder->process = record->process;
 	holder->process.host = arena_string(&holder->arena, record->process.host);
 	holder->process.boot = arena_string(&holder->arena, record->process.boot);
@@ -414,6 +439,14 @@ handle_read(struct worker *worker, const struct zk_reply *reply)
 static void
 registration_reply(struct worker *worker, const struct zk_reply *reply)
 {
+	if (reply->rc == RC_OK && worker->reg.requesting) {
+		if (!worker->reg.request_logged)
+			plan_note(worker->plan, NOTE_INFO, "worker %s: waiting for the leader to admit it to queue %s",
+			    worker->name, worker->reg.key_queue);
+		worker->reg.request_logged = true;
+		retry_later(worker, ADMIT_MS);
+		return;
+	}
 	if (reply->rc == RC_OK) {
 		worker->assignment.version = worker->assignment.exists ? worker->assignment.version + 1 : 0;
 		worker->assignment.exists = true;

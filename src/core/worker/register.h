@@ -42,8 +42,11 @@ struct registration {
 	 * number).
 	 */
 	bool del_holder, del_live;
-	bool queues_sent;            /* the last registration lists the current queues */
-	bool name_wanted, name_busy; /* workers/<w> must be checked and watched; that request is in flight */
+	bool request_logged;
+	bool requesting;                    /* the transaction in flight only asks the leader for an assignment znode */
+	char key_queue[QUEUE_NAME_MAX + 1]; /* see worker_set_key_queue() */
+	bool queues_sent;                   /* the last registration lists the current queues */
+	bool name_wanted, name_busy;        /* workers/<w> must be checked and watched; that request is in flight */
 };
 
 /* The record in workers/<w>, which identifies the process that holds this worker's name. That may be this one. */

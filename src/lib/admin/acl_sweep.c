@@ -135,7 +135,7 @@ deserves_seal(const struct sweep *sweep, const struct node *node, const struct r
 	const bool record = trust_is_user_record(kind);
 
 	if (!trust_is_guarded(kind))
-		return kind == NODE_ROOT || kind == NODE_ASSIGNMENT;
+		return kind == NODE_ROOT;
 	if (sweep->adopt || (!record && !sweep->rotate))
 		return true;
 	return !trust_admits_others(node, PERM_CHANGE, &sweep->keys, auth, reply) &&
@@ -156,22 +156,6 @@ list_children(struct sweep *sweep, const char *path, bool has_children)
 {
 	if (has_children)
 		call_send(sweep->call, &(struct raw_request){ .kind = REQ_LIST, .path = path }, on_reply, sweep, 0);
-}
-
-/*
- * Returns the queue to which the worker of an assignment znode is limited, "" for none, or NULL if the znode may be a
- * forgery by the holder of such a key.
- */
-static const char *
-find_worker_queue(const struct sweep *sweep, const struct raw_reply *reply)
-{
-	const char *queue = trust_worker_queue(&sweep->before, sweep->handle->auth, reply);
-
-	if (queue || (queue = trust_worker_queue(&sweep->keys, sweep->handle->auth, reply)))
-		return queue;
-	/* When a limited key changes, "force" refers to the daemons that are locked out, and vouches for no znode. */
-	const bool vouched = sweep->adopt || (sweep->force && !sweep->change.name);
-	return vouched || !acl_has_queue_workers(&sweep->before) ? "" : NULL;
 }
 
 /* The path of an order does not name the queue of its claim, so the order keeps the queue that its ACL names. */
@@ -235,13 +219,9 @@ take_acl(struct sweep *sweep, const char *path, const struct raw_reply *reply)
 		return;
 	if (node.kind == NODE_ORDER)
 		find_order_queue(reply, node.queue);
-	const char *queue = node.kind == NODE_ASSIGNMENT ? find_worker_queue(sweep, reply) : node.queue;
-	if (!queue) {
-		report_unchanged(sweep, path,
-		    "its ACL does not show which key created it: delete it, or run 'zkq admin secure --force' if it is "
-		    "that of a worker for all queues");
-		return;
-	}
+	else if (node.kind == NODE_ASSIGNMENT)
+		trust_worker_queue(reply->acl, reply->acl_count, node.queue);
+	const char *queue = node.queue;
 	sweep->assignments += node.kind == NODE_ASSIGNMENT && *queue && strcmp(queue, sweep->only.queue) == 0;
 	acl_sweep_make_acl(sweep, node.kind, queue, NULL, &acl);
 	const bool created_closed = reply->stat.acl_version == 0 && has_acl(&acl, reply);

@@ -25,12 +25,13 @@ emit_line(struct zkq_call *call, const struct dump *dump)
 
 /*
  * Returns whether to leave the znode out of the export. An untrusted record must be left out, because an import creates
- * each znode anew, which would make the record trusted.
+ * each znode anew, which would make the record trusted. An import would likewise believe a forged claim.
  */
 static bool
 is_omitted(const struct tree_node *node)
 {
-	return node->denied || (node->trust == ZNODE_UNTRUSTED && trust_is_user_record(node->node.kind));
+	return node->denied || node->forged ||
+	    (node->trust == ZNODE_UNTRUSTED && trust_is_user_record(node->node.kind));
 }
 
 static int

@@ -90,8 +90,10 @@ visit_last_segment(struct tree *tree, const struct tree_node *tasks, const struc
 static void
 take_children(struct tree *tree, const struct tree_node *parent_znode, const struct raw_reply *reply)
 {
+	char worker_queue[QUEUE_NAME_MAX + 1];
 	struct node child;
 
+	trust_worker_queue(parent_znode->acl, parent_znode->acl_count, worker_queue);
 	if (tree->frame && parent_znode->node.kind == NODE_TASKS) {
 		visit_last_segment(tree, parent_znode, reply);
 		return;
@@ -100,8 +102,14 @@ take_children(struct tree *tree, const struct tree_node *parent_znode, const str
 		child = (struct node){ .kind = NODE_FOREIGN };
 		if (parent_znode->known)
 			name_parse(&parent_znode->node, reply->children[i], &child);
-		if (tree_wanted(tree, &child))
-			visit(tree, arena_printf(&tree->arena, "%s/%s", parent_znode->path, reply->children[i]));
+		if (!tree_wanted(tree, &child))
+			continue;
+		visit(tree, arena_printf(&tree->arena, "%s/%s", parent_znode->path, reply->children[i]));
+		if (trust_is_forged_claim(&child, worker_queue)) {
+			struct tree_node *forged = &tree->asked[tree->asked_count - 1];
+
+			*forged = (struct tree_node){ .path = forged->path, .node.kind = NODE_FOREIGN, .forged = true };
+		}
 	}
 }
 

@@ -20,6 +20,7 @@ struct tree_node {
 	struct znode_stat stat;
 	const struct raw_acl *acl;
 	int acl_count;
+	bool forged;            /* a claim for a queue that its worker may not serve; it counts as a foreign znode */
 	bool denied;            /* permission was denied, so there is no data */
 	enum znode_trust trust; /* whether a client without a key could have written it; not set by tree_read_frame() */
 };

@@ -233,6 +233,17 @@ report_changed(struct step *step, const struct change *change, const struct node
 		check_counts(step, worker, report);
 }
 
+/* Returns true if the transaction takes over the worker's name, even if only to ask for an assignment znode. */
+static bool
+creates_record(const struct step *step, const struct worker *worker)
+{
+	for (int i = 0; i < step->txn->count; i++)
+		if (step->txn->changes[i].kind == CHANGE_CREATE && step->nodes[i].kind == NODE_WORKER &&
+		    strcmp(step->nodes[i].worker, worker->name) == 0)
+			return true;
+	return false;
+}
+
 static void
 live_changed(struct step *step, const struct change *change, const struct node *node)
 {
@@ -252,8 +263,8 @@ live_changed(struct step *step, const struct change *change, const struct node *
 		if (!change->ephemeral)
 			session_by_hand(step, NULL, "I7", change->path, "created as a persistent znode");
 	} else if (change->kind == CHANGE_DELETE) {
-		bool next_incarnation =
-		    step->session->role == ROLE_WORKER && strcmp(step->session->name, worker->name) == 0;
+		bool next_incarnation = creates_record(step, worker) ||
+		    (step->session->role == ROLE_WORKER && strcmp(step->session->name, worker->name) == 0);
 
 		if (live && live->owner != step->txn->session && !next_incarnation && !may_report(step, worker) &&
 		    live->owner)
