@@ -316,8 +316,6 @@ write_condition(struct out *out, const struct node *node)
 static const char *
 schedule_suffix(enum node_kind kind)
 {
-	if (kind == NODE_CURSOR)
-		return ".cursor";
 	if (kind == NODE_SCHEDULE_PAUSE)
 		return ".paused";
 	return kind == NODE_FAILED ? ".failed" : "";
@@ -697,7 +695,7 @@ read_condition(struct in in, struct node *node)
 	return znode_name_ok(in.text, in.len, INBOX_NAME_MAX);
 }
 
-/* Parses a schedule name followed by the suffix that node->kind requires, such as ".cursor". */
+/* Parses a schedule name followed by the suffix that node->kind requires, such as ".paused". */
 static bool
 read_schedule(struct in in, struct node *node)
 {
@@ -837,8 +835,9 @@ static const struct {
 	[NODE_KEY] = { NODE_KEY_DIR, NULL, write_hash, read_key },
 	[NODE_SCHEDULES] = { NODE_QUEUE, "schedules", NULL, NULL },
 	[NODE_SCHEDULE] = { NODE_SCHEDULES, NULL, write_schedule, read_schedule },
-	[NODE_CURSOR] = { NODE_SCHEDULES, NULL, write_schedule, read_schedule },
 	[NODE_SCHEDULE_PAUSE] = { NODE_SCHEDULES, NULL, write_schedule, read_schedule },
+	[NODE_CURSORS] = { NODE_QUEUE, "cursors", NULL, NULL },
+	[NODE_CURSOR] = { NODE_CURSORS, NULL, write_schedule, read_schedule },
 	[NODE_SIGNING_KEY] = { NODE_QUEUE, "signing-key", NULL, NULL },
 	[NODE_HOOKS] = { NODE_QUEUE, "hooks", NULL, NULL },
 	[NODE_HOOK] = { NODE_HOOKS, NULL, write_request, read_request },

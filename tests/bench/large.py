@@ -136,7 +136,7 @@ def schedules(table, quick):
         return json.loads(arena.zkq("cron", "list", "--json", "--timeout=60s").stdout)["items"]
 
     def cursors():
-        return [arena.record("%s/queues/%s/schedules/%s.cursor" % (arena.root, queue, name)) or {}
+        return [arena.record("%s/queues/%s/cursors/%s" % (arena.root, queue, name)) or {}
                 for queue in queues for name in ("s0", "s%d" % (count // len(queues) - 1))]
 
     with Arena(servers=3, dispatchers=2, workers=0) as arena:

@@ -77,8 +77,8 @@ def schedule_znodes(name, times, argv, cursor=None, task=None, **record):
     record = {"times": times, **BERLIN, "overlap": "skip", "catch_up": "last", **record, "by": "anna@desk", "at": PAST,
               "task": {"v": 1, "argv": argv, "name": name, "kill_grace": 30.0, "priority": 5, **(task or {})}}
     path = "%s/schedules/%s" % (QUEUE, name)
-    return {path: record, path + ".cursor": {"at": now(), "times": times, "zone": record["zone"], "made": 0,
-                                             "skipped": 0, "missed": 0, **(cursor or {})}}
+    return {path: record, QUEUE + "/cursors/" + name: {"at": now(), "times": times, "zone": record["zone"], "made": 0,
+                                                       "skipped": 0, "missed": 0, **(cursor or {})}}
 
 
 def tree_znodes(tasks=TASKS, leaders=0, workers=True, lost=False, queue=None, task=None, needs=None, result=None,
@@ -94,7 +94,8 @@ def tree_znodes(tasks=TASKS, leaders=0, workers=True, lost=False, queue=None, ta
     needs = {**PLAIN_CLASS, **(needs or {})}
     znodes = {"/zkq": {"format": 2, "cluster": "aaaaaaaaaaaa", "fence": 1}}
     znodes.update(("/zkq/" + name, b"") for name in "assign candidates drain history limits retired roster workers".split())
-    znodes.update(("%s/%s" % (QUEUE, name), b"") for name in "hooks inbox keys logkeys moved requests schedules".split())
+    znodes.update(("%s/%s" % (QUEUE, name), b"")
+                  for name in "cursors hooks inbox keys logkeys moved requests schedules".split())
     znodes.update(("%s/%s/%d" % (QUEUE, name, segment), b"") for name in ("tasks", "done", "dead", "retry")
                   for segment in segments)
     znodes[QUEUE + "/signing-key"] = SIGNING_KEY

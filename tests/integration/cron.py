@@ -44,7 +44,7 @@ class Cron(unittest.TestCase):
         """Runs that were due between export and import are caught up, unless the schedule is paused."""
         with Cluster() as cluster:
             def cursor(name):
-                return cluster.record("%s/queues/default/schedules/%s.cursor" % (cluster.root, name)) or {}
+                return cluster.record("%s/queues/default/cursors/%s" % (cluster.root, name)) or {}
 
             def zkq(*words):
                 done = cluster.zkq(*words)

@@ -180,7 +180,7 @@ class Office:
                     result["task"] = clitree.signed(task_id, {**result["task"], "schedule": name, "instant": iso(due)}, key)
                 znodes[self.cluster.result_path(task_id)] = result
                 runs.append({"at": iso(due), "id": task_id})
-            znodes["%s/queues/%s/schedules/%s.cursor" % (ROOT, queue, name)] = {
+            znodes["%s/queues/%s/cursors/%s" % (ROOT, queue, name)] = {
                 **runs[-1], "times": times, "zone": "UTC", "made": len(runs), "skipped": 0, "missed": 0, "last": runs}
             create_znodes(self.cluster, znodes)
             self.ids[name] = runs[-1]["id"]
@@ -235,7 +235,7 @@ class Office:
         cluster = self.cluster
 
         def cursor(queue, name):
-            return cluster.record("%s/queues/%s/schedules/%s.cursor" % (ROOT, queue, name))
+            return cluster.record("%s/queues/%s/cursors/%s" % (ROOT, queue, name))
         cluster.wait(lambda: cursor("default", "cert-renew")["missed"], 120, "cert-renew is missed")
         previous = self.ids["nightly-report"]
         cluster.wait(lambda: cursor("reports", "nightly-report")["id"] != previous, 120, "nightly-report starts")
@@ -302,7 +302,7 @@ class Large:
         path = "%s/queues/%s" % (ROOT, queue)
         self.znodes[path] = {}
         self.znodes.update(("%s/%s" % (path, name), b"")
-                           for name in "classes dead done hooks inbox jobs keys logkeys moved requests retry schedules".split())
+                           for name in "classes cursors dead done hooks inbox jobs keys logkeys moved requests retry schedules".split())
         self.znodes[path + "/tasks"] = {"v": 2, "tail": segments + 1}
         self.znodes[path + "/signing-key"] = clitree.SIGNING_KEY
         self.znodes["%s/classes/%s" % (path, clitree.class_hash(clitree.PLAIN_CLASS))] = clitree.PLAIN_CLASS

@@ -166,7 +166,7 @@ class Commands(unittest.TestCase):
         """A paused schedule skips its runs, and creates tasks again when it is resumed."""
         with Cluster() as cluster:
             def cursor():
-                return cluster.record(QUEUE + "/schedules/often.cursor") or {}
+                return cluster.record(QUEUE + "/cursors/often") or {}
 
             cluster.dispatcher("d1")
             cluster.ready(0)

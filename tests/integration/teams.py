@@ -249,6 +249,29 @@ class Teams(TeamCase):
             for method in "task.list", "queue.list", "cluster.overview", "failure.list", "schedule.list":
                 self.assertNotRegex(json.dumps(web("POST", "/v1/" + method, {}, token=token).json), r'sales\.|"(name|queue)": "sales')
 
+    def test_team_cannot_rewind_schedule(self):
+        with self.begin() as cluster:
+            cluster.dispatcher("d1")
+            self.zkq("render", "cron", "set", "-Q", "render", "often", "--at", "@every 1s", "--", "true")
+            schedule, cursor = (self.root + "/queues/render/%s/often" % parent for parent in ("schedules", "cursors"))
+            cluster.wait(lambda: (cluster.record(cursor) or {}).get("made"), 30, "the first run is created")
+            team, created = self.connect("render"), cluster.client.exists(cursor).czxid
+            self.assertRaises(NoAuthError, team.delete, cursor)
+            self.assertRaises(NoAuthError, team.set, cursor, b"")
+            self.assertRaises(NoAuthError, team.create, cursor + "2")
+            self.assertRaises(NoAuthError, team.delete, os.path.dirname(cursor))
+
+            # The team can delete everything below schedules, but the cursor outlives that.
+            text, acl = team.get(schedule)[0], cluster.client.get_acls(schedule)[0]
+            for name in team.get_children(os.path.dirname(schedule)):
+                team.delete(os.path.dirname(schedule) + "/" + name)
+            before = cluster.record(cursor)
+            team.create(schedule, text, acl)
+            cluster.wait(lambda: cluster.record(cursor)["at"] > before["at"], 30, "the schedule continues")
+            self.assertEqual(cluster.client.exists(cursor).czxid, created)
+            self.zkq("render", "cron", "remove", "often")
+            self.assertIsNone(cluster.client.exists(cursor))
+
     @stories.slow
     def test_keys_change_under_load(self):
         with self.begin_with_short_sessions() as cluster:

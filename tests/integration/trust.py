@@ -158,7 +158,7 @@ class Trust(unittest.TestCase):
                          "queue loose: its record cannot be read: ignored"):
                 cluster.wait(lambda text=text: text in leader.log(), 30, text)
             for name in ("unchanged", "closed"):
-                cluster.wait(lambda name=name: cluster.record(path + name + ".cursor"), 30, name + " is used")
+                cluster.wait(lambda name=name: cluster.record(QUEUE + "/cursors/" + name), 30, name + " is used")
             self.assertEqual(cluster.state(victim), "waiting")
             self.assertIn("may have done so", self.zkq(cluster, "doctor", "--no-write", code=1))
             report = self.zkq(cluster, "admin", "fsck", code=1)

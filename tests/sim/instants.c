@@ -86,8 +86,11 @@ look_at_cursor(struct invariant *invariant, const struct tree *tree, const char 
 	const struct rec_cursor *new = cursor_in(change->blob), *old = cursor_in(change->old), none = { 0 };
 	char path[PATH_BUFFER];
 	int tasks;
+	struct node node;
 
-	snprintf(path, sizeof path, "%.*s", (int)(strlen(change->path) - strlen(".cursor")), change->path);
+	path_parse(root, change->path, &node);
+	node.kind = NODE_SCHEDULE;
+	path_write(root, &node, false, path, sizeof path);
 	const struct znode *schedule = tree_find(tree, path);
 	const struct change *task = created_task(txn, root, &tasks);
 	if (!new || !schedule) {
@@ -130,7 +133,7 @@ instants_txn(struct invariant *invariant, const struct tree *tree, const char *r
 	for (int i = 0; i < txn->change_count; i++) {
 		const struct change *change = &txn->changes[i];
 
-		if (strstr(change->path, ".cursor") && change->kind != CHANGE_DELETE &&
+		if (strstr(change->path, "/cursors/") && change->kind != CHANGE_DELETE &&
 		    path_parse(root, change->path, &node) && node.kind == NODE_CURSOR) {
 			look_at_cursor(invariant, tree, root, txn, change, jumped);
 			settles = true;
@@ -150,7 +153,7 @@ instants_cursor(const struct tree *tree, const char *root, const char *name)
 	char path[PATH_BUFFER];
 
 	arena_reset(&arena);
-	snprintf(path, sizeof path, "%s/queues/default/schedules/%s.cursor", root, name);
+	snprintf(path, sizeof path, "%s/queues/default/cursors/%s", root, name);
 	const struct znode *znode = tree_find(tree, path);
 	const struct rec_cursor *cursor = znode ? cursor_in(znode->blob) : NULL;
 	return cursor ? *cursor : (struct rec_cursor){ 0 };

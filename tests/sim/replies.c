@@ -174,6 +174,7 @@ node_word(enum node_kind kind)
 		[NODE_LIMIT] = "limit",
 		[NODE_SCHEDULES] = "schedules",
 		[NODE_SCHEDULE] = "schedule",
+		[NODE_CURSORS] = "cursors",
 		[NODE_CURSOR] = "cursor",
 		[NODE_SCHEDULE_PAUSE] = "schedule-pause",
 	};

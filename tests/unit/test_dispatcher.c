@@ -497,7 +497,7 @@ START_TEST(test_creates_the_tree)
 	ck_assert_int_eq(view.role, ROLE_LEADER);
 	ck_assert_str_eq(children(ROOT), "assign candidates drain history limits queues retired roster workers ");
 	ck_assert_str_eq(children(QUEUE),
-	    "classes dead done hooks inbox jobs keys logkeys moved requests retry schedules signing-key tasks ");
+	    "classes cursors dead done hooks inbox jobs keys logkeys moved requests retry schedules signing-key tasks ");
 	ck_assert_str_eq(children(QUEUE "/tasks"), "0 ");
 }
 END_TEST
@@ -1550,7 +1550,7 @@ END_TEST
 START_TEST(test_after_deleted_queue)
 {
 	static const char *const parts[] = { "", "/tasks", "/classes", "/inbox", "/moved", "/retry", "/done", "/dead",
-		"/requests", "/keys", "/schedules", "/tasks/0", "/retry/0", "/done/0", "/dead/0" };
+		"/requests", "/keys", "/schedules", "/cursors", "/tasks/0", "/retry/0", "/done/0", "/dead/0" };
 
 	for (size_t i = 0; i < sizeof parts / sizeof *parts; i++)
 		op(OP_CREATE, 0,
@@ -1997,7 +1997,7 @@ static struct rec_cursor
 cursor_of(const char *name)
 {
 	static struct arena arena;
-	const char *text = data_of(QUEUE "/schedules/%s.cursor", name), *why;
+	const char *text = data_of(QUEUE "/cursors/%s", name), *why;
 	struct record record = { .kind = REC_CURSOR };
 
 	arena_free(&arena);
@@ -2053,6 +2053,7 @@ START_TEST(test_schedule)
 	set_schedule("a", true, EVERY_2_S(",\"removed\":true"));
 	run_ms(2000);
 	ck_assert_str_eq(children(QUEUE "/schedules"), "");
+	ck_assert_str_eq(children(QUEUE "/cursors"), "");
 	ck_assert_int_eq(tasks_there(), 12);
 }
 END_TEST
@@ -2107,7 +2108,7 @@ START_TEST(test_invalid_schedules)
 	}
 	/* One is mended without the folder, and the cursor of the other is broken. */
 	op(OP_SET, 0, EVERY_2_S(""), QUEUE "/schedules/w0");
-	op(OP_SET, 0, "?", QUEUE "/schedules/a.cursor");
+	op(OP_SET, 0, "?", QUEUE "/cursors/a");
 	ck_assert_int_eq(do_ops(hand), RC_OK);
 	run_ms(64000);
 	ck_assert_int_eq(cursor_of("w0").made, 1);

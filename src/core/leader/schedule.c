@@ -158,6 +158,8 @@ handle_refused(struct dispatcher *d, struct schedule *schedule, uint64_t class_h
 		read_want(d->tree, queue->tail); /* the segment has been closed */
 	if (reply->refused.node == NODE_CLASS && class)
 		read_want(d->tree, class->read); /* the class was deleted or changed */
+	if (reply_refused(reply, OP_CREATE, NODE_CURSOR, RC_NONODE))
+		queue_incomplete(queue, false);
 	schedule->asked |= reply->refused.node == NODE_REQUEST;
 	set_next_check(schedule, d->now_ms + (reply->refused.node == NODE_CLASS ? RETRY_PAUSE_MS : ASK_AGAIN_PAUSE_MS));
 }

@@ -62,8 +62,9 @@ enum node_kind {
 	NODE_KEY,        /* .../keys/<2 hex>/<hash>: an idempotency key */
 	NODE_SCHEDULES,  /* R/queues/<queue>/schedules */
 	NODE_SCHEDULE,   /* .../schedules/<schedule> */
-	NODE_CURSOR,     /* .../schedules/<schedule>.cursor: the leader's progress through the schedule */
 	NODE_SCHEDULE_PAUSE, /* .../schedules/<schedule>.paused: exists while the schedule is paused */
+	NODE_CURSORS,        /* R/queues/<queue>/cursors: apart from schedules/, where a team may delete znodes */
+	NODE_CURSOR,         /* .../cursors/<schedule>: the leader's progress through the schedule */
 	NODE_HOOKS,          /* R/queues/<queue>/hooks */
 	NODE_HOOK,           /* .../hooks/<seg>.<token>: events for which hook tasks are to be created */
 	NODE_FAILED,         /* .../hooks/<schedule>.failed: the last task of the schedule has failed */
@@ -195,7 +196,7 @@ struct node {
 #define TREE_PARTS 10
 struct node tree_part(int part);
 /* queue_part() returns the children of a queue other than tasks/. They are all created together with the queue. */
-#define QUEUE_PARTS 13
+#define QUEUE_PARTS 14
 struct node queue_part(const char *queue, int part);
 
 struct task_id task_id_of(const char *queue, uint32_t seg, const char *token);

@@ -291,6 +291,7 @@ on_children(void *context, uint64_t arg, const struct raw_request *request, cons
 		case NODE_MOVED:
 		case NODE_RETRY_ALL:
 		case NODE_SCHEDULES:
+		case NODE_CURSORS:
 		case NODE_REQUESTS:
 		case NODE_ASSIGN:
 			fetch(doctor, REQ_LIST, path, on_children, 0);
