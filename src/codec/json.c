@@ -246,6 +246,7 @@ static const struct field *const fields_of[REC_KINDS] = {
 	[REC_RETRY] = retry_fields,
 	[REC_TAIL] = tail_fields,
 	[REC_QUEUE] = queue_fields,
+	[REC_PAUSE] = pause_fields,
 	[REC_CLASS] = class_fields,
 	[REC_STAMP] = stamp_fields,
 	[REC_MOVED] = moved_fields,
@@ -348,8 +349,8 @@ record_encode(struct arena *arena, const struct record *record, size_t *len)
 static bool
 may_be_empty(enum record_kind kind)
 {
-	return kind == REC_NONE || kind == REC_QUEUE || kind == REC_REMARK || kind == REC_REQUEST ||
-	    kind == REC_STAMP || kind == REC_STARTED || kind == REC_DRAIN;
+	return kind == REC_NONE || kind == REC_QUEUE || kind == REC_PAUSE || kind == REC_REMARK ||
+	    kind == REC_REQUEST || kind == REC_STAMP || kind == REC_STARTED || kind == REC_DRAIN;
 }
 
 static bool

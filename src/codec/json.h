@@ -192,18 +192,13 @@ extern const char class_default_text[];
 uint64_t class_default_hash(void);
 
 /*
- * Pauses or resumes a queue in its JSON configuration, preserving all other fields. for_ms is the length of the pause,
- * or 0 for no limit. text may be NULL or empty. Returns the new text in arena, or NULL if text is not a JSON object.
- */
-const char *queue_text_paused(struct arena *arena, const char *text, bool paused, int64_t for_ms, const char *by,
-    const char *reason, int64_t wall_ms);
-/*
- * Like queue_text_paused(), but marks the queue as being deleted. With force, the deletion does not wait for the
- * remaining tasks.
+ * Marks a queue as being deleted in its JSON configuration, preserving all other fields. With force, the deletion does
+ * not wait for the remaining tasks. text may be NULL or empty. Returns the new text in arena, or NULL if text is not a
+ * JSON object.
  */
 const char *queue_text_deleting(struct arena *arena, const char *text, bool force, const char *by, int64_t wall_ms);
 /*
- * Like queue_text_paused(), but applies the weight, limit, policy, retention and hooks in settings.
+ * Like queue_text_deleting(), but applies the weight, limit, policy, retention and hooks in settings.
  *
  * These values keep the old setting: weight 0, limit -1, POLICY_UNSET, retain_age_ms 0, a NULL hook command and
  * notify_count -1. These remove it: limit 0, an empty hook command and notify_count 0. Setting retain_age_ms also lifts

@@ -250,7 +250,8 @@ void fields_write(struct text *text, const struct field *fields, const void *rec
 void fields_read(struct reader *reader, const struct field *fields, void *record);
 
 extern const struct field result_fields[], retry_fields[], candidate_fields[], worker_fields[], report_fields[],
-    queue_fields[], class_fields[], drain_fields[], schedule_fields[], cursor_fields[], hook_record_fields[];
+    queue_fields[], pause_fields[], class_fields[], drain_fields[], schedule_fields[], cursor_fields[],
+    hook_record_fields[];
 /* The table of struct hooks, which is part of tasks and queues. */
 extern const struct field hooks_fields[];
 extern const struct field job_fields[], job_data_fields[];

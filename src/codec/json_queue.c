@@ -66,10 +66,10 @@ read_hooks(struct reader *reader, void *record)
 	fields_read(reader, hooks_fields, &((struct rec_queue *)record)->hooks);
 }
 
-const struct field queue_fields[] = { FIELD(rec_queue, "paused", paused),
-	SECONDS(rec_queue, "paused_for", paused_for_ms), FIELD(rec_queue, "paused_by", paused_by),
-	FIELD(rec_queue, "paused_reason", paused_reason),
-	SECONDS(rec_queue, "retain_age", retain_age_ms, .absent = RETAIN_AGE_MS),
+const struct field pause_fields[] = { SECONDS(rec_pause, "for", for_ms), FIELD(rec_pause, "by", by),
+	FIELD(rec_pause, "reason", reason), END };
+
+const struct field queue_fields[] = { SECONDS(rec_queue, "retain_age", retain_age_ms, .absent = RETAIN_AGE_MS),
 	FIELD(rec_queue, "retain_count", retain_count, .absent = RETAIN_COUNT),
 	FIELD(rec_queue, "retain_bytes", retain_bytes, .absent = RETAIN_BYTES),
 	FIELD(rec_queue, "waiting_max", waiting_max, .absent = WAITING_DEFAULT_MAX), FIELD(rec_queue, "limit", limit),
@@ -248,21 +248,6 @@ end_change(struct arena *arena, json_t *object, const char *by, int64_t wall_ms)
 	const char *text = jansson_format(arena, object, &len);
 	json_decref(object);
 	return text;
-}
-
-const char *
-queue_text_paused(struct arena *arena, const char *text, bool paused, int64_t for_ms, const char *by,
-    const char *reason, int64_t wall_ms)
-{
-	json_t *object = begin_change(arena, text);
-
-	if (!object)
-		return NULL;
-	jansson_set(object, "paused", json_boolean(paused));
-	put_seconds(object, "paused_for", paused ? for_ms : 0);
-	put_string(object, "paused_by", paused ? by : NULL);
-	put_string(object, "paused_reason", paused ? reason : NULL);
-	return end_change(arena, object, by, wall_ms);
 }
 
 const char *

@@ -839,6 +839,7 @@ static const struct {
 	[NODE_CURSORS] = { NODE_QUEUE, "cursors", NULL, NULL },
 	[NODE_CURSOR] = { NODE_CURSORS, NULL, write_schedule, read_schedule },
 	[NODE_SIGNING_KEY] = { NODE_QUEUE, "signing-key", NULL, NULL },
+	[NODE_QUEUE_PAUSE] = { NODE_QUEUE, "pause", NULL, NULL },
 	[NODE_HOOKS] = { NODE_QUEUE, "hooks", NULL, NULL },
 	[NODE_HOOK] = { NODE_HOOKS, NULL, write_request, read_request },
 	[NODE_FAILED] = { NODE_HOOKS, NULL, write_schedule, read_schedule },

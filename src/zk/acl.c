@@ -52,6 +52,7 @@ static const struct {
 	[NODE_QUEUES]         = { CLUSTER, { R,           R,             R } },
 	[NODE_QUEUE]          = { QUEUE,   { R,           R,             R } },
 	[NODE_SIGNING_KEY]    = { QUEUE,   { 0,           R,             0 } },
+	[NODE_QUEUE_PAUSE]    = { QUEUE,   { 0,           R | W,         R } },
 	[NODE_CLASSES]        = { QUEUE,   { 0,           C | R,         R } },
 	[NODE_CLASS]          = { QUEUE,   { R,           R,             R } },
 	[NODE_INBOX]          = { QUEUE,   { 0,           C | D | R,     R } },

@@ -141,19 +141,19 @@ class Depth:
     def claim(self):
         """Milliseconds until an idle worker has a task, from the moment when the queue may go on: the median of some."""
         arena, times = self.arena, []
-        may_run = arena.record(stories.QUEUE)
+        pause = stories.QUEUE + "/pause"
         (folder,) = (arena.root + "/assign/" + name for name in arena.children(arena.root + "/assign"))
         for _ in range(7):
             self.fill(self.waiting)
             arena.wait(lambda: not arena.claims(), 60, "the worker is idle")
             given = threading.Event()
             arena.client.get_children(folder, lambda _, given=given: given.set())
-            paused, start = arena.client.get(stories.QUEUE)[0], time.monotonic()
-            arena.client.set(stories.QUEUE, json.dumps(may_run).encode())
+            paused, start = arena.client.get(pause)[0], time.monotonic()
+            arena.client.set(pause, b"")
             if not given.wait(60):
                 raise TimeoutError("no claim")
             times.append(1e3 * (time.monotonic() - start))
-            arena.client.set(stories.QUEUE, paused)
+            arena.client.set(pause, paused)
         self.arena.zkq("queue", "resume", "default")
         return statistics.median(times)
 

@@ -64,11 +64,26 @@ class Acls(unittest.TestCase):
             cluster.submit("-Q", "other", "--wait", "true")
             self.assertIn("must be able to read queue default: its record", self.explained(cluster, task, key))
             self.assertEqual(cluster.state(task), "waiting")
-            self.assertRegex(cluster.zkq("queue", "list").stdout, "default +unknown .* not allowed to read its record")
+            self.assertRegex(cluster.zkq("queue", "list").stdout, "default +paused .* not allowed to read its record")
             done = cluster.zkq("status")
             self.assertIn("not allowed to read its record", done.stderr)
             self.assertEqual((done.returncode, cluster.zkq("status", "-Q", "other").returncode), (1, 0))
             self.assertEqual(len(self.errors(cluster)), 2, self.errors(cluster))    # neither the leader may, nor we
+
+    def test_unreadable_pause_znode(self):
+        with Cluster() as cluster:
+            first = cluster.dispatcher("d1")
+            cluster.worker("w1", queues="default,other")
+            cluster.ready(1)
+            self.assertEqual([cluster.zkq("queue", *words).returncode for words in (("create", "other"), ("pause", "default"))], [0, 0])
+            task, = cluster.submit("true")
+            first.terminate()
+            key = self.close(cluster, QUEUE + "/pause")
+            cluster.dispatcher("d1")
+            cluster.submit("-Q", "other", "--wait", "true")
+            self.assertIn("must be able to read queue default: its pause znode", self.explained(cluster, task, key))
+            self.assertEqual(cluster.state(task), "waiting")
+            self.assertRegex(cluster.zkq("queue", "list").stdout, "default +unknown .* not allowed to read its pause znode")
 
     def test_unreadable_task_znode(self):
         with Cluster() as cluster:

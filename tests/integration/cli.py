@@ -266,7 +266,7 @@ def submitting():
                err=err)
     for words, content, text in ((["--cpus=64"], {}, "cpus: has 4, needs 64"), (["--hold", "--cpus=64"], {}, "needs 64"),
                                  (["--where=worker==typo"], {}, "worker=typo"), ([], {"workers": False}, "no worker can"),
-                                 ([], {"queue": {"paused": True}}, "QueuePaused"), (["--timeout=1h"], {}, "--time-limit")):
+                                 ([], {"pause": {}}, "QueuePaused"), (["--timeout=1h"], {}, "--time-limit")):
         shown = run(["submit", *words, "true"], columns=80, leaders=1, tasks="", **content)
         expect("submit %s on a terminal" % words, shown, 0, out_has=["warning: ", text])
     expect("submit on a terminal", run(["submit", "true"], columns=80, leaders=1), 0, out="default.1.tok000000001\r\n")
@@ -575,7 +575,7 @@ def cancelling():
 
 
 def changing():
-    led = with_dispatcher(queue={"paused": True})
+    led = with_dispatcher(pause={})
     expect("update", run(["update", "-p9", "default.1.iiiiiiiiiiii"], tree=led), 0,
            out="default.1.iiiiiiiiiiii  changed\n", err="")
     expect("update: limit", run(["update", "--time-limit=0", "default.1.iiiiiiiiiiii"], tree=led), 0,
@@ -850,7 +850,7 @@ def listing():
     fields(["worker", "list"], "claims,name,state", "CLAIMS  WORKER  STATE\n     0  w1      up\n     1  w2      lost\n",
            "name, state", lost=True)
     fields(["queue", "list"], "name,slots,reason", "QUEUE    SLOTS  REASON\ndefault    1/4  QueuePaused\n",
-           "name, state, waiting", queue={"paused": True}, leaders=1)
+           "name, state, waiting", pause={}, leaders=1)
     expect("status -W", run(["status", "-W", "w9"]), 0,
            err="zkq-status: no worker w9 is registered now, and no task refers to it\n")
     expect("status -w: no ids come", run(["status", "-w", "100ms", "-q", "--no-header", "-"]), 1, out="")
@@ -1022,8 +1022,8 @@ def workers_and_queues():
             failures.append("%s: %r" % (title, found))
 
     away = {"/zkq/drain/w9": {"mode": "kill", "leave": True, "by": "anna", "reason": "fan", "at": PAST}}
-    paused = {"paused": True, "paused_by": "anna", "paused_reason": "disk swap", "weight": 3, "limit": 50,
-              "policy": "pack"}
+    pause = {"by": "anna", "reason": "disk swap"}
+    paused = {"pause": pause, "queue": {"weight": 3, "limit": 50, "policy": "pack"}}
     for worker in ("w1", "w7"):
         drained("worker drain", ["drain", "--mode=requeue", "--deadline=1m", "--then=exit", "--reason=fan", "--absent",
                                  "w1", "w7"], worker, {"mode": "requeue", "deadline": 60, "leave": True,
@@ -1065,14 +1065,14 @@ def workers_and_queues():
            out_has="gpu 1.5/2, mem 9.0 GiB/12 GiB  ssd,zone=eu")
     expect("worker list --json: resources", run(["worker", "list", "--json"], needs=needs), 0,
            out_has=['"labels":{"ssd":"","zone":"eu"}', '"queues":["default"]', '"gpu":{"all":2,"free":0.5}'])
-    expect("queue list", run(["queue", "list"], queue=paused), 0, out_has=["default", "paused", '"disk swap" anna'])
+    expect("queue list", run(["queue", "list"], **paused), 0, out_has=["default", "paused", '"disk swap" anna'])
     expect("queue pause", run(["queue", "pause", "--reason=x", "default"]), 0, out="", err_has="default: paused")
     expect("queue pause --for", run(["queue", "pause", "--for", "90m", "default"]), 0,
            err_has="default: paused for 1h30m, running")
     expect("queue pause --for: json", run(["queue", "pause", "--for=90m", "--json", "default"]), 0,
            out_has='"for_seconds":5400')
-    tree = Tree(CLUSTER, queue=dict(paused, paused_for=86400 * 9.5))
-    until = datetime.datetime.fromtimestamp(CLUSTER.client.exists(tree.chroot + QUEUE).mtime // 1000 + 86400 * 9.5,
+    tree = Tree(CLUSTER, pause={**pause, "for": 86400 * 9.5})
+    until = datetime.datetime.fromtimestamp(CLUSTER.client.exists(tree.chroot + QUEUE + "/pause").mtime // 1000 + 86400 * 9.5,
                                             datetime.timezone.utc)
     expect("queue list: left", run(["queue", "list"], tree=tree), 0, out_has=["9d", ' left, "disk swap" anna'])
     expect("queue show: left", run(["queue", "show", "--utc", "default"], tree=tree), 0,
@@ -1082,11 +1082,11 @@ def workers_and_queues():
     expect("queue resume", run(["queue", "resume", "default"]), 0, out="", err_has="default: resumed")
     expect("queue pause: none", run(["queue", "pause", "none"]), 1, err_has="no such queue")
     expect("queue pause: nearest", run(["queue", "pause", "defaults"]), 1, err_has="did you mean 'default'?")
-    expect("queue show", run(["queue", "show", "default"], queue=paused), 0, err="", out_has=[
+    expect("queue show", run(["queue", "show", "default"], **paused), 0, err="", out_has=[
         'Queue     default\nState     paused  "disk swap"  by anna\nTasks     1 waiting, 1 running, 0 in the inbox\n'
         'Oldest    ',
         "\nWorkers   1 with 4 slots, 3 free\nEnded     10 results, 1 dead letter\n"
-        "Shares    weight 3, at most 50 at once, pack\nSettings  paused=true"])
+        "Shares    weight 3, at most 50 at once, pack\nSettings  weight=3"])
     expect("queue show: none", run(["queue", "show", "efault"]), 1, out="",
            err_has="no such queue; did you mean 'default'?")
     expect("queue show: unreachable", run(["queue", "show", "default"], "queue.list=ETIMEOUT"), 69)
@@ -1118,7 +1118,7 @@ def workers_and_queues():
            err_has="'best': expected one of: random round-robin weighted")
     expect("queue set: none", run(["queue", "set", "--weight=1", "none"]), 1, err_has="no such queue")
     fields(["queue", "list"], "name,weight,max_running,policy",
-           "QUEUE    WEIGHT  MAX RUN  POLICY\ndefault       3       50  pack\n", "name, state, waiting", queue=paused)
+           "QUEUE    WEIGHT  MAX RUN  POLICY\ndefault       3       50  pack\n", "name, state, waiting", **paused)
     limits = {"needs": {"limits": {"api": 2, "db": 9}}, "more": {"/zkq/limits/db": {"max": 5, "by": "anna",
         "at": PAST}}}
     fields(["limit", "list"], "name,max,running,by",
@@ -1135,8 +1135,7 @@ def workers_and_queues():
     expect("queue create --json", run(["queue", "create", "--json", "render"]), 0, out_has='"name":"render"')
     if json.loads(run(["worker", "list", "--json"]).stdout)["items"][0]["reported_seconds"] < 0:
         failures.append("worker list --json")
-    if json.loads(run(["queue", "list", "--json"], queue={"paused": True}).stdout)["items"][0]["config"] != {"v": 1,
-        "paused": True}:
+    if json.loads(run(["queue", "list", "--json"], queue={"weight": 3}).stdout)["items"][0]["config"] != {"v": 1, "weight": 3}:
         failures.append("queue list --json")
 
 
@@ -1633,7 +1632,7 @@ def health():
         if item["schema"] != "zkq.cluster.ping/1" or item["ready"] != bool(leaders) or item["round_trip_ms"] <= 0 or \
                 "leader_since" in item or bool(item.get("candidate_since")) != bool(leaders):
             failures.append("ping --json: %r" % item)
-    done = run(["doctor"], tree=checked_tree(leaders=1, queue={"paused": True, "paused_reason": "\x1b[2J"}))
+    done = run(["doctor"], tree=checked_tree(leaders=1, pause={"reason": "\x1b[2J"}))
     expect("doctor", done, 0, err="", out_has=["ok       session timeout: ", "  queue default: ", "\\x1b[2J",
         "\n         -> zkq queue resume ", "\n0 errors, "])
     counts = [len(re.findall(b"^" + level, done.stdout, re.M)) for level in (b"warning ", b"note ")]

@@ -82,12 +82,13 @@ def schedule_znodes(name, times, argv, cursor=None, task=None, **record):
 
 
 def tree_znodes(tasks=TASKS, leaders=0, workers=True, lost=False, queue=None, task=None, needs=None, result=None,
-                recent=False, more=None):
+                recent=False, pause=b"", more=None):
     """Returns a dictionary of paths and records.
 
     leaders: number of candidates. workers: include w1, which has the running tasks. lost: a lost worker w2 has them.
     queue, task, needs, result: additional fields of the queue, of each task, of their class, and of each result.
-    recent: the results are new. more: additional znodes; None removes a znode and its descendants.
+    recent: the results are new. pause: the data of the queue's pause znode.
+    more: additional znodes; None removes a znode and its descendants.
     """
     rows = [line.split("|") for line in tasks.split("\n") if line]
     segments = sorted({int(row[0].split(".")[1]) for row in rows} | {1})
@@ -98,6 +99,7 @@ def tree_znodes(tasks=TASKS, leaders=0, workers=True, lost=False, queue=None, ta
                   for name in "cursors hooks inbox keys logkeys moved requests schedules".split())
     znodes.update(("%s/%s/%d" % (QUEUE, name, segment), b"") for name in ("tasks", "done", "dead", "retry")
                   for segment in segments)
+    znodes[QUEUE + "/pause"] = pause
     znodes[QUEUE + "/signing-key"] = SIGNING_KEY
     znodes.update({QUEUE: queue or {}, QUEUE + "/tasks": {"v": 2, "tail": segments[-1]},
                    QUEUE + "/classes/" + class_hash(needs): needs})

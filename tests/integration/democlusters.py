@@ -304,6 +304,7 @@ class Large:
         self.znodes.update(("%s/%s" % (path, name), b"")
                            for name in "classes cursors dead done hooks inbox jobs keys logkeys moved requests retry schedules".split())
         self.znodes[path + "/tasks"] = {"v": 2, "tail": segments + 1}
+        self.znodes[path + "/pause"] = b""
         self.znodes[path + "/signing-key"] = clitree.SIGNING_KEY
         self.znodes["%s/classes/%s" % (path, clitree.class_hash(clitree.PLAIN_CLASS))] = clitree.PLAIN_CLASS
         for segment in range(1, segments + 2):

@@ -208,7 +208,8 @@ class Teams(TeamCase):
             self.assertIn("secret", self.zkq("read", "list"))
             for command in (["hold", stuck], ["release", stuck], ["update", "--priority=7", stuck], ["cancel", stuck, running],
                             ["retry", failed], ["retry", job], ["cron", "pause", "nightly"], ["cron", "resume", "nightly"],
-                            ["cron", "run", "nightly"], ["cron", "remove", "nightly"]):
+                            ["cron", "run", "nightly"], ["cron", "remove", "nightly"], ["queue", "pause", "render"],
+                            ["queue", "resume", "render"]):
                 self.refused("render.read", "render", *command)
                 self.zkq("render", *command)
             self.zkq("render", "submit", "-Q", "render", "--stream=-", text='{"noop":true}\n' * 600)   # opens a new segment
@@ -228,6 +229,7 @@ class Teams(TeamCase):
                             ["logs", done], ["logs", "-f", held], ["get", done], ["results", "-Q", "sales"],
                             ["cron", "list", "-Q", "sales"], ["cron", "run", "-Q", "sales", "report"],
                             ["cron", "set", "-Q", "sales", "x", "--at", "@daily", "--", "true"],
+                            ["queue", "pause", "sales"], ["queue", "resume", "sales"],
                             ["submit", "-Q", "render", "--after", held, "--", "true"]):
                 self.refused("render", "sales", *command)
             self.refused("render", "sales", "wait", done, code=125)     # its other exit codes are those of the task
@@ -248,6 +250,34 @@ class Teams(TeamCase):
                 web("GET", path, status=403, token=token)
             for method in "task.list", "queue.list", "cluster.overview", "failure.list", "schedule.list":
                 self.assertNotRegex(json.dumps(web("POST", "/v1/" + method, {}, token=token).json), r'sales\.|"(name|queue)": "sales')
+
+    def test_team_pauses_its_queue(self):
+        with self.begin() as cluster:
+            self.start()
+            path, team = self.root + "/queues/render/pause", self.connect("render")
+
+            def assert_only_render_is_paused():
+                task = self.submit("render", "render", "--", "true")
+                self.zkq("sales", "run", "-Q", "sales", "--", "true")
+                self.assertIn("QueuePaused", self.zkq("render", "explain", task))
+                queues = json.loads(self.zkq(None, "queue", "list", "--json"))["items"]
+                self.assertEqual([queue["name"] for queue in queues if queue["paused"]], ["render"])
+                return task
+
+            self.zkq("render", "queue", "pause", "--reason=new scenes", "render")
+            tasks = [assert_only_render_is_paused()]
+            self.assertIn("new scenes", self.zkq("render", "queue", "show", "render"))
+            for data in b"\xff" * 1000000, b'{"for":1e15}':
+                team.set(path, data)
+                tasks.append(assert_only_render_is_paused())
+            web = Web(cluster, "--config=" + cluster.environment["ZKQ_CONFIG"])
+            web("POST", "/v1/queue.resume", {"queue": "render"}, status=403, token="digest:" + self.secret("sales"))
+            web("POST", "/v1/queue.resume", {"queue": "render"}, token="digest:" + self.secret("render"))
+            self.zkq("render", "wait", *tasks)
+
+            cluster.client.delete(path)
+            cluster.wait(lambda: cluster.client.exists(path), 30, "the leader recreates the pause znode")
+            self.assert_acls_follow_table()
 
     def test_team_cannot_rewind_schedule(self):
         with self.begin() as cluster:

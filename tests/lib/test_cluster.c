@@ -208,7 +208,6 @@ START_TEST(queue_list_pause_and_create)
 	make("/zkq/queues/render/inbox/t-0000000000", "{}");
 	OK("queue.pause", "{'queue':'render','reason':'disk swap'}");
 	ck_assert_str_eq(list("queue.list", members), "default:false:-:1:0 render:true:disk swap:0:1");
-	ck_assert_ptr_nonnull(strstr(data_of("/zkq/queues/render"), "\"own\""));
 	OK("queue.resume", "{'queue':'render'}");
 	OK("queue.list", "{'queue':'render'}");
 	ck_assert_str_eq(items_as(members), "render:false:-:0:1");
@@ -261,7 +260,9 @@ END_TEST
 START_TEST(manually_created_queue_is_completed)
 {
 	make("/zkq/queues/bare", "");
+	OK("queue.pause", "{'queue':'bare'}");
 	OK("queue.create", "{'queue':'bare'}");
+	ck_assert_str_eq(list("queue.list", "name paused"), "bare:true default:false");
 	ck_assert_str_ne(data_of("/zkq/queues/bare"), "");
 	ck_assert_ptr_nonnull(tree_find(ensemble_tree(ensemble), "/zkq/queues/bare/keys"));
 	ck_assert_ptr_nonnull(tree_find(ensemble_tree(ensemble), "/zkq/queues/bare/tasks/0"));

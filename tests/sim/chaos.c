@@ -265,8 +265,10 @@ drain(struct chaos *chaos)
 			person_move_none(cluster); /* some are for workers that are not what they ask for */
 		if (chaos->swarm.weights[WORK_SCHEDULE])
 			person_end_schedules(cluster);
-		if (chaos->swarm.weights[WORK_PAUSE])
-			person_configure(cluster, "default", "{\"v\":1}"); /* until it arrives */
+		if (chaos->swarm.weights[WORK_PAUSE]) {
+			person_pause(cluster, ""); /* until it arrives */
+			person_configure(cluster, "default", "{\"v\":1}");
+		}
 		if (!cluster_run(cluster, cluster->agenda.now_us + 5 * SECOND_US))
 			return true;
 		if (cluster_drained(cluster, NULL))

@@ -278,6 +278,8 @@ void person_delete_ephemeral(struct cluster *cluster, struct rng *rng);
 void person_make(struct cluster *cluster, const char *path, const char *data);
 void person_write(struct cluster *cluster, const char *path, const char *json);
 void person_configure(struct cluster *cluster, const char *queue, const char *json);
+/* Writes the pause znode of the queue "default". "" ends the pause. */
+void person_pause(struct cluster *cluster, const char *json);
 /* Makes or changes a schedule of the queue "default", as zkq cron does. */
 void person_schedule(struct cluster *cluster, const char *name, const char *json);
 /* Removes all of them, once each instant that is over has been settled. */

@@ -1585,6 +1585,8 @@ is_structure(enum node_kind kind)
 	case NODE_KEYS:
 	case NODE_HOOKS:
 	case NODE_SIGNING_KEY:
+	case NODE_QUEUE_PAUSE:
+	case NODE_CURSORS:
 	case NODE_JOBS:
 		return true;
 	default:

@@ -175,7 +175,7 @@ void
 person_create_queue(struct cluster *cluster, const char *queue)
 {
 	static const char *const parts[] = { "", "/tasks", "/classes", "/inbox", "/moved", "/retry", "/done", "/dead",
-		"/requests", "/keys", "/signing-key" };
+		"/requests", "/keys", "/pause", "/signing-key" };
 	static const char *const firsts[] = { "tasks", "retry", "done", "dead" };
 	struct raw_op ops[20];
 	char paths[20][PATH_BUFFER], tail[64], key[SIGNING_KEY_LEN + 1];
@@ -236,6 +236,12 @@ person_configure(struct cluster *cluster, const char *queue, const char *json)
 
 	path_write(SIM_ROOT, &node, false, path, sizeof path);
 	person_write(cluster, path, json);
+}
+
+void
+person_pause(struct cluster *cluster, const char *json)
+{
+	person_write(cluster, SIM_ROOT "/queues/default/pause", json);
 }
 
 void

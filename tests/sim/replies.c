@@ -135,6 +135,7 @@ node_word(enum node_kind kind)
 		[NODE_QUEUES] = "queues",
 		[NODE_QUEUE] = "queue",
 		[NODE_SIGNING_KEY] = "signing-key",
+		[NODE_QUEUE_PAUSE] = "pause",
 		[NODE_CLASSES] = "classes",
 		[NODE_CLASS] = "class",
 		[NODE_INBOX] = "inbox",

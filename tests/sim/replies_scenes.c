@@ -194,12 +194,20 @@ configure(struct cluster *cluster, int which)
 	static const char *const texts[] = {
 		"{\"v\":1}",
 		"{\"v\":1,\"retain_age\":5,\"retain_count\":10}",
-		"{\"v\":1,\"paused\":true}",
-		"{\"v\":1,\"paused\":true,\"paused_for\":2}",
 		"{\"v\":1,\"waiting_max\":3}",
 	};
 
 	person_configure(cluster, "default", texts[which]);
+}
+
+/* seconds is the length of the pause, or 0 for no limit. */
+static void
+pause_queue(struct cluster *cluster, int seconds)
+{
+	char text[32];
+
+	snprintf(text, sizeof text, "{\"for\":%d}", seconds);
+	person_pause(cluster, text);
 }
 
 static void
@@ -408,14 +416,14 @@ work(struct cluster *cluster)
 		{ 18000, inbox, 1 },
 		{ 19000, child, 0 },
 		{ 24000, tidy, 0 },
-		{ 25000, configure, 2 },
+		{ 25000, pause_queue, 0 },
 		{ 25500, singles, 2 },
 		{ 25600, limit_newest, 0 },
 		{ 26000, scene_run_ms, 100 },
-		{ 27000, configure, 3 },
+		{ 27000, pause_queue, 2 },
 		{ 30000, configure, 1 },
 		{ 31000, batch, 3 },
-		{ 32000, configure, 4 },
+		{ 32000, configure, 2 },
 		{ 32500, singles, 8 },
 		{ 33000, drain, 2 },
 		{ 34000, give_up, 1 },
@@ -658,7 +666,7 @@ schedules(struct cluster *cluster)
 		{ 24000, schedule, 11 },
 		{ 26000, schedule, 0 },
 		/* The queue may be full: who submits counts what waits. */
-		{ 27000, configure, 4 },
+		{ 27000, configure, 2 },
 		{ 28000, singles, 1 },
 		{ 29000, configure, 0 },
 	};

@@ -134,10 +134,10 @@ START_TEST(queue_pause_stops_prefetched_tasks)
 {
 	struct story *story = begin_bridge(1);
 
-	person_configure(story_cluster(story), "default", "{\"v\":1,\"paused\":true}");
+	person_pause(story_cluster(story), "{}");
 	story_run_ms(story, 1500);
 	ck_assert_int_eq(starts_in(story, 5000), 0);
-	person_configure(story_cluster(story), "default", "{\"v\":1}");
+	person_pause(story_cluster(story), "");
 	story_end(story);
 }
 END_TEST

@@ -211,12 +211,14 @@ START_TEST(hook_runs_in_a_paused_and_full_queue)
 	user_submit_fields(user, 1, false, FAILS "\"on_fail\":\"F\"");
 	user_submit_fields(user, 1, false, "\"start_in\":3");
 	story_run_ms(story, 1000);
-	person_configure(cluster, "default", "{\"paused\":true,\"waiting_max\":1}");
+	person_pause(cluster, "{}");
+	person_configure(cluster, "default", "{\"waiting_max\":1}");
 	story_run_ms(story, 20000);
 	ck_assert_int_eq(seen_count, 1);
 	ck_assert_ptr_null(tree_find(ensemble_tree(cluster->ensemble), seen[0].path));
 	ck_assert_str_eq(user_knows(user, 2), "accepted");
 	person_configure(cluster, "default", "{}");
+	person_pause(cluster, "");
 	story_drain(story);
 	end();
 }

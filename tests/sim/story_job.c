@@ -114,13 +114,13 @@ END_TEST
 START_TEST(job_limit_is_lowered_before_members_start)
 {
 	begin(1, 8, 10);
-	person_configure(cluster, "default", "{\"v\":1,\"paused\":true}");
+	person_pause(cluster, "{}");
 	story_run_ms(story, 500);
 	user_submit_job(s1, "{'stages':[{'numbers':'1-5','task':{}}]}");
 	story_run_ms(story, 1000);
 	person_ask(cluster, id_of(1), _i ? "{\"hold\":true}" : "{\"max_running\":2}");
 	story_run_ms(story, 1000);
-	person_configure(cluster, "default", "{\"v\":1}");
+	person_pause(cluster, "");
 	story_run_ms(story, 1000);
 	ck_assert_uint_eq(counts().starts, _i ? 0 : 2);
 	person_release_all(cluster);

@@ -151,7 +151,7 @@ START_TEST(queue_is_full_by_bytes)
 	conf.tree_bytes = 100000; /* 200 tasks */
 	struct story *story = story_begin(&conf);
 	story_run_ms(story, 5000);
-	person_configure(story_cluster(story), "default", "{\"v\":1,\"paused\":true}");
+	person_pause(story_cluster(story), "{}");
 	ck_assert_str_eq(submitted(story, "s1", 100), "accepted");
 	ck_assert_str_eq(submitted(story, "s2", 100), "accepted");
 	ck_assert_str_eq(submitted(story, "s1", 100), "accepted"); /* has not looked again: it had sent little */
@@ -159,7 +159,7 @@ START_TEST(queue_is_full_by_bytes)
 	actor_kill(story_actor(story, "d1"));
 	story_run_ms(story, 30000);
 	ck_assert_str_eq(submitted(story, "s3", 1), "refused");
-	person_configure(story_cluster(story), "default", "{\"v\":1}");
+	person_pause(story_cluster(story), "");
 	story_drain(story);
 	ck_assert_str_eq(submitted(story, "s3", 1), "done");
 	story_drain(story);

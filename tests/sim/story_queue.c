@@ -19,7 +19,7 @@ now_ms(struct story *story)
 static int64_t
 pause_queue(struct story *story, const char *json)
 {
-	person_configure(story_cluster(story), "default", json);
+	person_pause(story_cluster(story), json);
 	story_run_ms(story, 20);
 	int64_t written_ms = now_ms(story);
 	story_run_ms(story, 480);
@@ -31,7 +31,7 @@ START_TEST(pause_ends_by_itself)
 {
 	story_conf(&conf);
 	struct story *story = story_begin(&conf);
-	int64_t paused_ms = pause_queue(story, "{\"v\":1,\"paused\":true,\"paused_for\":30}");
+	int64_t paused_ms = pause_queue(story, "{\"for\":30}");
 
 	user_submit(story_actor(story, "s1"), 1, false, PRIORITY_DEFAULT, CLASS_EXCLUSIVE);
 	story_run_ms(story, 25000);
@@ -54,7 +54,7 @@ START_TEST(pause_ends_under_the_next_leader)
 {
 	story_conf(&conf);
 	struct story *story = story_begin(&conf);
-	int64_t paused_ms = pause_queue(story, "{\"v\":1,\"paused\":true,\"paused_for\":60}");
+	int64_t paused_ms = pause_queue(story, "{\"for\":60}");
 
 	user_submit(story_actor(story, "s1"), 1, false, PRIORITY_DEFAULT, CLASS_EXCLUSIVE);
 	story_run_ms(story, 10000);
@@ -74,7 +74,7 @@ START_TEST(pause_ends_without_a_leader)
 	story_conf(&conf);
 	struct story *story = story_begin(&conf);
 
-	pause_queue(story, "{\"v\":1,\"paused\":true,\"paused_for\":60}");
+	pause_queue(story, "{\"for\":60}");
 	user_submit(story_actor(story, "s1"), 1, false, PRIORITY_DEFAULT, CLASS_EXCLUSIVE);
 	story_run_ms(story, 1000);
 	actor_kill(story_actor(story, "d1"));
@@ -95,14 +95,14 @@ START_TEST(pause_is_changed_before_its_end)
 	story_conf(&conf);
 	struct story *story = story_begin(&conf);
 
-	pause_queue(story, "{\"v\":1,\"paused\":true,\"paused_for\":3600}");
+	pause_queue(story, "{\"for\":3600}");
 	user_submit(story_actor(story, "s1"), 1, false, PRIORITY_DEFAULT, CLASS_EXCLUSIVE);
 	story_run_ms(story, 5000);
 	ck_assert_int_eq(story_count(story, "w1: starts t1"), 0);
-	pause_queue(story, "{\"v\":1}");
+	pause_queue(story, "");
 	ck_assert_int_eq(story_count(story, "w1: starts t1"), 1);
-	pause_queue(story, "{\"v\":1,\"paused\":true,\"paused_for\":20}");
-	int64_t again_ms = pause_queue(story, "{\"v\":1,\"paused\":true,\"paused_for\":40}");
+	pause_queue(story, "{\"for\":20}");
+	int64_t again_ms = pause_queue(story, "{\"for\":40}");
 	user_submit(story_actor(story, "s1"), 1, false, PRIORITY_DEFAULT, CLASS_EXCLUSIVE);
 	story_until(story, "w1: starts t2");
 	ck_assert_int_ge(now_ms(story) - again_ms, 39900);
@@ -125,8 +125,7 @@ START_TEST(pause_after_the_servers_clock_was_set_back)
 	ensemble_jump(story_cluster(story)->ensemble, -3600000);
 	user_submit(s1, 1, false, PRIORITY_DEFAULT, CLASS_EXCLUSIVE);
 	story_drain(story);
-	person_configure(story_cluster(story), "default",
-	    "{\"v\":1,\"retain_age\":600,\"paused\":true,\"paused_for\":30}");
+	person_pause(story_cluster(story), "{\"for\":30}");
 	story_run_ms(story, 1000);
 	user_submit(s1, 1, false, PRIORITY_DEFAULT, CLASS_EXCLUSIVE);
 	story_run_ms(story, 25000);
@@ -180,7 +179,7 @@ START_TEST(servers_clock_leaps_forward)
 		user_submit(s1, 1, false, PRIORITY_DEFAULT, CLASS_EXCLUSIVE);
 		story_run_ms(story, 500);
 	}
-	pause_queue(story, "{\"v\":1,\"paused\":true,\"paused_for\":300}");
+	pause_queue(story, "{\"for\":300}");
 	ensemble_jump(ensemble, RETAIN_AGE_MS + 3600000);
 	user_submit(s1, 1, false, PRIORITY_DEFAULT, CLASS_EXCLUSIVE);
 	story_run_ms(story, 290000);

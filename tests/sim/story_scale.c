@@ -87,7 +87,7 @@ START_TEST(classes_share_limits)
 	ck_assert_int_eq(slots_wanted(story), 2 * 3);
 	actor_start(story_actor(story, "w1"));
 	ck_assert_int_eq(slots_wanted(story), 2 * 1);
-	person_configure(story_cluster(story), "default", "{\"v\":1,\"paused\":true}");
+	person_pause(story_cluster(story), "{}");
 	ck_assert_int_eq(slots_wanted(story), 0);
 	story_leave(story);
 }

@@ -111,7 +111,7 @@ limit_and_where(struct story *story)
 static void
 paused(struct story *story)
 {
-	person_configure(story_cluster(story), "default", "{\"v\":1,\"paused\":true}");
+	person_pause(story_cluster(story), "{}");
 	runs(story);
 }
 
@@ -444,7 +444,7 @@ not_valid(struct story *story)
 	paused(story);
 	ask(story, 1, "{\"v\":1,\"hold\":7}");
 	story_run_ms(story, 500);
-	person_configure(story_cluster(story), "default", "{\"v\":1}");
+	person_pause(story_cluster(story), "");
 }
 
 /* The same of a task in the second segment: who reads the first one only must not look for it for ever. */
@@ -468,7 +468,7 @@ unknown_condition(struct story *story)
 	snprintf(path, sizeof path, "/zkq/queues/default/tasks/0/c.%s.later", token);
 	person_make(story_cluster(story), path, "");
 	story_run_ms(story, 500);
-	person_configure(story_cluster(story), "default", "{\"v\":1}");
+	person_pause(story_cluster(story), "");
 }
 
 /* w2 is full of t2, and t1 is to run there. */
@@ -505,7 +505,7 @@ bound_to_nobody(struct story *story)
 	paused(story);
 	user_migrate(user(story), 1, "w9");
 	story_run_ms(story, 500);
-	person_configure(story_cluster(story), "default", "{\"v\":1}");
+	person_pause(story_cluster(story), "");
 }
 
 /* The only free slot is kept for t1, which is to come there; but its worker does not hear that. */

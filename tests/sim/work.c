@@ -205,11 +205,10 @@ update(struct rng *rng, struct actor *actor)
 static void
 pause_queue(struct chaos *chaos, struct rng *rng)
 {
-	static const char *const paused[] = { "{\"v\":1,\"paused\":true}",
-		"{\"v\":1,\"paused\":true,\"paused_for\":7}" };
+	static const char *const paused[] = { "{}", "{\"for\":7}" };
 
 	chaos->paused = !chaos->paused;
-	person_configure(chaos->cluster, "default", chaos->paused ? paused[odds(rng, 50)] : "{\"v\":1}");
+	person_pause(chaos->cluster, chaos->paused ? paused[odds(rng, 50)] : "");
 }
 
 static void

@@ -497,7 +497,8 @@ START_TEST(test_creates_the_tree)
 	ck_assert_int_eq(view.role, ROLE_LEADER);
 	ck_assert_str_eq(children(ROOT), "assign candidates drain history limits queues retired roster workers ");
 	ck_assert_str_eq(children(QUEUE),
-	    "classes cursors dead done hooks inbox jobs keys logkeys moved requests retry schedules signing-key tasks ");
+	    "classes cursors dead done hooks inbox jobs keys logkeys moved pause requests "
+	    "retry schedules signing-key tasks ");
 	ck_assert_str_eq(children(QUEUE "/tasks"), "0 ");
 }
 END_TEST
@@ -1016,7 +1017,7 @@ START_TEST(test_watch_lost)
 	ck_assert_int_eq(do_ops(worker), RC_OK);
 	run_ms(100);
 	ensemble_conf(ensemble)->drop_watch_ppm = 0;
-	op(OP_SET, ANY_VERSION, "{\"v\":1,\"paused\":true}", QUEUE);
+	op(OP_SET, ANY_VERSION, "{}", QUEUE "/pause");
 	ck_assert_int_eq(do_ops(hand), RC_OK);
 	run_ms(500);
 	look(d1);
@@ -1550,7 +1551,8 @@ END_TEST
 START_TEST(test_after_deleted_queue)
 {
 	static const char *const parts[] = { "", "/tasks", "/classes", "/inbox", "/moved", "/retry", "/done", "/dead",
-		"/requests", "/keys", "/schedules", "/cursors", "/tasks/0", "/retry/0", "/done/0", "/dead/0" };
+		"/requests", "/keys", "/schedules", "/cursors", "/pause", "/tasks/0", "/retry/0", "/done/0",
+		"/dead/0" };
 
 	for (size_t i = 0; i < sizeof parts / sizeof *parts; i++)
 		op(OP_CREATE, 0,
@@ -1894,7 +1896,7 @@ START_TEST(test_start_deadline)
 	op(OP_CREATE, 0, "", QUEUE "/tasks/0/c.aaaaaaaaaaa3.at.%s", in_ms(20000));
 	submit_with("aaaaaaaaaaa4", "start-by", in_ms(60000));
 	ask("{\"hold\":true}", "0.aaaaaaaaaaa2");
-	op(OP_SET, 0, "{\"v\":1,\"paused\":true}", QUEUE);
+	op(OP_SET, 0, "{}", QUEUE "/pause");
 	ops[0].version = -1;
 	ck_assert_int_eq(do_ops(hand), RC_OK);
 	run_ms(8000);
@@ -1907,7 +1909,7 @@ START_TEST(test_start_deadline)
 	    "%s", result);
 	ck_assert_int_eq(strncmp(conditions(), "c.aaaaaaaaaaa4.start-by.", 24), 0);
 	/* a new leader, after the time */
-	op(OP_SET, 0, "{\"v\":1}", QUEUE);
+	op(OP_SET, 0, "", QUEUE "/pause");
 	ops[0].version = -1;
 	ck_assert_int_eq(do_ops(hand), RC_OK);
 	register_worker(4, 0);

@@ -46,6 +46,7 @@ queue(const char *record, int parts, bool inbox, int closed)
 	add("/zkq/queues/q", record, 1);
 	add("/zkq/queues/q/schedules", "", 0);
 	add("/zkq/queues/q/cursors", "", 0);
+	add("/zkq/queues/q/pause", "", 0);
 	add("/zkq/queues/q/hooks", "", 0);
 	add("/zkq/queues/q/signing-key", "", 0);
 	add("/zkq/queues/q/jobs", "", 0);

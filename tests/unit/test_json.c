@@ -557,11 +557,9 @@ START_TEST(other_records)
 		{ .kind = REC_STARTED },
 		{ .kind = REC_STARTED, .started = { .message = "17 \"of\" \xc3\xa4\x1b" } },
 		{ .kind = REC_CLASS, .class = { .mode = MODE_AT_MOST_ONCE, .crash_limit = 3 } },
+		{ .kind = REC_PAUSE, .pause = { 90000, "a", "b" } },
 		{ .kind = REC_QUEUE,
-		    .queue = { .paused = true,
-			.paused_by = "a",
-			.paused_reason = "b",
-			.retain_age_ms = 1500,
+		    .queue = { .retain_age_ms = 1500,
 			.retain_count = 2,
 			.retain_bytes = 3,
 			.waiting_max = 4,
@@ -591,8 +589,8 @@ START_TEST(other_records)
 		"started",
 		"{\"v\":1,\"started\":true,\"message\":\"17 \\\"of\\\" \xc3\xa4\\u001b\"}",
 		"{\"v\":1,\"mode\":\"at-most-once\",\"on_lost\":\"requeue\",\"crash_limit\":3}",
-		"{\"v\":1,\"paused\":true,\"paused_by\":\"a\",\"paused_reason\":\"b\",\"retain_age\":1.5,\"retain_"
-		"count\":2,"
+		"{\"v\":1,\"for\":90.0,\"by\":\"a\",\"reason\":\"b\"}",
+		"{\"v\":1,\"retain_age\":1.5,\"retain_count\":2,"
 		"\"retain_bytes\":3,\"waiting_max\":4,\"limit\":50,\"weight\":3,\"policy\":\"pack\"}",
 		class_default_text,
 		"{\"v\":1}",
@@ -825,26 +823,15 @@ START_TEST(queue_configuration_keeps_unknown_members)
 {
 	struct record record;
 	const char *why, *text = "{\"future\":{\"a\":[1,2.5]},\"retain_age\":3600}";
-	const char *paused = queue_text_paused(&arena, text, true, 90000, "anna", "disk is full", NOW);
+	const char *deleting = queue_text_deleting(&arena, text, false, "anna", NOW);
 
-	ck_assert_ptr_nonnull(strstr(paused, "\"future\":{\"a\":[1,2.5]}"));
-	ck_assert(record_decode(&arena, REC_QUEUE, paused, strlen(paused), &record, &why));
-	ck_assert(record.queue.paused && record.queue.retain_age_ms == 3600000);
-	EQ(record.queue.paused_by, "anna");
-	EQ(record.queue.paused_reason, "disk is full");
-	ck_assert_int_eq(queue_pause_end(&record.queue, 1000), 91000);
-	ck_assert_int_eq(queue_pause_end(&record.queue, INT64_MAX - 1), INT64_MAX);
-	EQ(encode(&record), paused);
-	const char *resumed = queue_text_paused(&arena, paused, false, 0, "bert", NULL, NOW);
-	ck_assert(record_decode(&arena, REC_QUEUE, resumed, strlen(resumed), &record, &why));
-	ck_assert(!record.queue.paused && !record.queue.paused_by && !record.queue.paused_reason &&
-	    !record.queue.paused_for_ms);
-	ck_assert_int_eq(queue_pause_end(&record.queue, 1000), 0);
-	const char *set = queue_text_set(&arena, paused,
+	ck_assert(record_decode(&arena, REC_QUEUE, deleting, strlen(deleting), &record, &why));
+	EQ(encode(&record), deleting);
+	const char *set = queue_text_set(&arena, deleting,
 	    &(struct rec_queue){ .weight = 3, .limit = 50, .policy = POLICY_PACK }, "carl", NOW);
 	ck_assert(record_decode(&arena, REC_QUEUE, set, strlen(set), &record, &why));
 	ck_assert(record.queue.weight == 3 && record.queue.limit == 50 && record.queue.policy == POLICY_PACK &&
-	    record.queue.paused);
+	    record.queue.deleting);
 	ck_assert_ptr_nonnull(strstr(set, "\"future\":{\"a\":[1,2.5]}"));
 	ck_assert_int_eq(record.queue.retain_age_ms, 3600000);
 	set = queue_text_set(&arena, set, &(struct rec_queue){ .limit = -1, .retain_age_ms = 30 * 86400000LL }, NULL,
@@ -856,10 +843,10 @@ START_TEST(queue_configuration_keeps_unknown_members)
 	    record.queue.retain_bytes == RETAIN_ANY);
 	set = queue_text_set(&arena, set, &(struct rec_queue){ 0 }, NULL, NOW);
 	ck_assert_ptr_null(strstr(set, "limit"));
-	ck_assert_ptr_nonnull(queue_text_paused(&arena, NULL, true, 0, "a", NULL, NOW));
-	ck_assert_ptr_nonnull(queue_text_paused(&arena, "", true, 0, NULL, NULL, NOW));
-	ck_assert_ptr_null(queue_text_paused(&arena, "[1]", true, 0, "a", NULL, NOW));
-	ck_assert_ptr_null(queue_text_paused(&arena, "{", true, 0, "a", NULL, NOW));
+	ck_assert_ptr_nonnull(queue_text_deleting(&arena, NULL, true, "a", NOW));
+	ck_assert_ptr_nonnull(queue_text_deleting(&arena, "", true, NULL, NOW));
+	ck_assert_ptr_null(queue_text_deleting(&arena, "[1]", true, "a", NOW));
+	ck_assert_ptr_null(queue_text_deleting(&arena, "{", true, "a", NOW));
 }
 END_TEST
 

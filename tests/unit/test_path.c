@@ -94,6 +94,7 @@ static const struct {
 	{ "/zkq/queues/render/cursors/nightly" },
 	{ "/zkq/queues/render/schedules/nightly.paused" },
 	{ "/zkq/queues/render/signing-key" },
+	{ "/zkq/queues/render/pause" },
 	{ "/zkq/queues/render/hooks" },
 	{ "/zkq/queues/render/hooks/4.k3v9q7xa2m4t" },
 	{ "/zkq/queues/render/hooks/nightly.failed" },

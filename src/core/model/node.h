@@ -29,6 +29,7 @@ enum node_kind {
 	NODE_QUEUES,      /* R/queues */
 	NODE_QUEUE,       /* R/queues/<queue>: data = configuration */
 	NODE_SIGNING_KEY, /* R/queues/<queue>/signing-key: the secret for signatures, which workers cannot read */
+	NODE_QUEUE_PAUSE, /* R/queues/<queue>/pause: has data while the queue is paused; its team may write it */
 	NODE_CLASSES,     /* R/queues/<queue>/classes */
 	NODE_CLASS,       /* .../classes/<hash>: requirements that many tasks share */
 	NODE_INBOX,       /* R/queues/<queue>/inbox */
@@ -196,7 +197,7 @@ struct node {
 #define TREE_PARTS 10
 struct node tree_part(int part);
 /* queue_part() returns the children of a queue other than tasks/. They are all created together with the queue. */
-#define QUEUE_PARTS 14
+#define QUEUE_PARTS 15
 struct node queue_part(const char *queue, int part);
 
 struct task_id task_id_of(const char *queue, uint32_t seg, const char *token);

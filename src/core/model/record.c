@@ -126,16 +126,6 @@ report_from_future(const struct rec_report *report, int64_t mtime_ms)
 	return report->at_wall_ms - REPORT_AHEAD_MS > mtime_ms;
 }
 
-int64_t
-queue_pause_end(const struct rec_queue *queue, int64_t mtime_ms)
-{
-	if (!queue->paused)
-		return 0;
-	if (queue->paused_for_ms <= 0 || queue->paused_for_ms > INT64_MAX - mtime_ms)
-		return INT64_MAX;
-	return mtime_ms + queue->paused_for_ms;
-}
-
 bool
 lost_is_suspect(uint32_t losses)
 {

@@ -47,6 +47,7 @@ enum record_kind {
 	REC_CLOCK,     /* NODE_CANDIDATES */
 	REC_HOOK,      /* NODE_HOOK */
 	REC_HISTORY,   /* NODE_HOUR, NODE_HISTORY */
+	REC_PAUSE,     /* NODE_QUEUE_PAUSE */
 	REC_KINDS
 };
 
@@ -476,9 +477,6 @@ enum policy {
 };
 
 struct rec_queue {
-	bool paused;
-	int64_t paused_for_ms; /* length of the pause, from the record's mtime; 0 = until resumed */
-	const char *paused_by, *paused_reason;
 	int64_t retain_age_ms, retain_count, retain_bytes; /* the defaults of limits.h if absent */
 	int64_t waiting_max;
 	int64_t limit;      /* maximum number of tasks assigned to workers at once; 0 = no limit */
@@ -490,6 +488,12 @@ struct rec_queue {
 	bool deleted;       /* the queue no longer exists; its remaining znodes are being removed */
 	uint32_t next;      /* with deleted: the first segment number for a later queue of this name */
 	const char *text;   /* the JSON as read, so that a rewrite keeps unknown fields; may be NULL */
+};
+
+/* The details of a queue's pause. Any data in the znode pauses the queue, even if it is not a valid record. */
+struct rec_pause {
+	int64_t for_ms;          /* length of the pause, from the znode's mtime; 0 = until resumed */
+	const char *by, *reason; /* may be NULL */
 };
 
 /*
@@ -860,6 +864,7 @@ struct record {
 		struct rec_class class;
 		struct rec_stamp stamp;
 		struct rec_moved moved;
+		struct rec_pause pause;
 		struct rec_remark remark;
 		struct rec_request request;
 		struct rec_drain drain;
@@ -876,11 +881,6 @@ struct record {
 	};
 };
 
-/*
- * Returns the server time at which the pause of a queue ends: 0 if it is not paused, and INT64_MAX if it is paused
- * until resumed. mtime_ms is the modification time of the queue's znode.
- */
-int64_t queue_pause_end(const struct rec_queue *queue, int64_t mtime_ms);
 /*
  * Returns whether a task is suspected of crashing workers after it was on this many lost workers, including the latest.
  */

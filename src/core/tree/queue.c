@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * queue.c: reads and watches the configuration and the segments of each queue.
+ * queue.c: reads and watches the configuration, the pause and the segments of each queue.
  */
 #include "core/tree/queue.h"
 
@@ -27,7 +27,6 @@ queue_find(const struct tree *tree, const char *name)
 static void
 set_defaults(struct queue *queue)
 {
-	queue->paused = false;
 	queue->waiting_max = WAITING_DEFAULT_MAX;
 	queue->retain_age_ms = RETAIN_AGE_MS;
 	queue->retain_count = RETAIN_COUNT;
@@ -74,6 +73,7 @@ forget_contents(struct tree *tree, struct queue *queue)
 	read_free(tree, queue->tail);
 	read_free(tree, queue->tail_data);
 	read_free(tree, queue->signing_key_read);
+	read_free(tree, queue->pause);
 	free(queue->strays);
 	free(queue->unproven);
 }
@@ -83,10 +83,10 @@ queue_forget(struct tree *tree, struct queue *queue)
 {
 	assert(queue->needs_cleanup);
 	forget_contents(tree, queue);
-	queue->tail = queue->tail_data = queue->signing_key_read = NULL;
+	queue->tail = queue->tail_data = queue->signing_key_read = queue->pause = NULL;
 	queue->strays = queue->unproven = NULL;
 	queue->stray_count = queue->unproven_count = queue->unread = 0;
-	queue->ready = queue->tail_read = queue->deleting = false;
+	queue->ready = queue->tail_read = queue->pause_read = queue->paused = queue->deleting = false;
 	queue->deleted = true;
 	queue->broken = RC_OK;
 	tree->place_due = true;
@@ -124,20 +124,6 @@ handle_vanished(struct tree *tree, struct queue *queue)
 }
 
 /*
- * Computes the end of a pause on the local clock. The pause counts from the mtime of the record. The computed end is
- * late by at most the latency of a request, and even with a wrong clock, the remaining time is at most the full length
- * of the pause. The record is not rewritten when the pause ends; every reader computes the end itself.
- */
-static void
-set_pause_end(struct tree *tree, struct queue *queue, const struct rec_queue *record, int64_t mtime_ms)
-{
-	int64_t end_ms = queue_pause_end(record, mtime_ms);
-
-	queue->pause_end_ms =
-	    end_ms == 0 || end_ms == NEVER ? end_ms : tree->now_ms + end_ms - mtime_ms - clock_age(tree, mtime_ms);
-}
-
-/*
  * Applies the deletion flags of the record. Returns true if the queue is deleted, in which case the rest of the record
  * is irrelevant.
  */
@@ -153,30 +139,31 @@ apply_deletion(struct queue *queue, const struct rec_queue *record)
 }
 
 /*
- * Handles an unreadable configuration. The record might pause the queue, so instead of applying defaults, no task is
- * assigned.
+ * Handles an unreadable configuration or pause znode, which part names. The znode might limit or pause the queue, so
+ * instead of applying defaults, no task is assigned. *known is the flag that the queue needs to become ready.
  */
 static void
-handle_config_denied(struct tree *tree, struct queue *queue, enum rc rc)
+handle_denied(struct tree *tree, struct read *read, const char *part, bool *known, enum rc rc)
 {
-	assert(rc == RC_NOAUTH || rc == RC_UNTRUSTED);
+	const struct queue *queue = read->owner;
+
 	if (queue->ready) { /* step down, because another dispatcher may still have the permission */
 		read_denied(tree,
-		    arena_printf(&tree->plan->arena, "read the record of queue %s any more", queue->name));
+		    arena_printf(&tree->plan->arena, "read the %s of queue %s any more", part, queue->name));
 		return;
 	}
-	if (queue->config_read || queue->config->answered == 1)
+	if (*known || read->answered == 1)
 		plan_note(tree->plan, NOTE_WARNING,
-		    "queue %s: its record cannot be read: %s; none of its tasks is assigned", queue->name, rc_word(rc));
-	queue->config_read = false;
-	read_want_at(tree, queue->config, tree->now_ms + REREAD_DELAY_MS);
+		    "queue %s: its %s cannot be read: %s; none of its tasks is assigned", queue->name, part,
+		    rc_word(rc));
+	*known = false;
+	read_want_at(tree, read, tree->now_ms + REREAD_DELAY_MS);
 }
 
 static void
 on_config_read(struct tree *tree, struct read *read, const struct zk_reply *reply)
 {
 	struct queue *queue = read->owner;
-	bool paused = queue->paused;
 
 	assert(queue->config == read);
 	if (reply->rc == RC_NONODE) {
@@ -184,7 +171,7 @@ on_config_read(struct tree *tree, struct read *read, const struct zk_reply *repl
 		return;
 	}
 	if ((reply->rc == RC_NOAUTH || reply->rc == RC_UNTRUSTED) && !queue->deleted) {
-		handle_config_denied(tree, queue, reply->rc);
+		handle_denied(tree, read, "record", &queue->config_read, reply->rc);
 		return;
 	}
 	set_defaults(queue);
@@ -197,10 +184,6 @@ on_config_read(struct tree *tree, struct read *read, const struct zk_reply *repl
 		queue->needs_reload = queue->deleted && !record->deleted;
 		if (queue->needs_reload || !read_same(tree, read, reply) || apply_deletion(queue, record))
 			return;
-		if (reply->stat.mzxid != queue->config_mzxid)
-			set_pause_end(tree, queue, record, reply->stat.mtime_ms);
-		queue->config_mzxid = reply->stat.mzxid;
-		queue->paused = queue->pause_end_ms > tree->now_ms;
 		queue->waiting_max = record->waiting_max;
 		queue->round.limit = record->limit;
 		queue->round.policy = record->policy;
@@ -218,8 +201,6 @@ on_config_read(struct tree *tree, struct read *read, const struct zk_reply *repl
 		if (reply->rc != RC_OK)
 			read_want_at(tree, read, tree->now_ms + REREAD_DELAY_MS);
 	}
-	if (queue->config_read && paused != queue->paused)
-		plan_note(tree->plan, NOTICE, "queue %s: %s", queue->name, queue->paused ? "paused" : "resumed");
 	/* a complete queue has QUEUE_PARTS children, plus tasks/ */
 	if (reply->rc == RC_OK && reply->stat.children <= QUEUE_PARTS)
 		queue_incomplete(queue, false);
@@ -257,6 +238,47 @@ on_signing_key_read(struct tree *tree, struct read *read, const struct zk_reply 
 		read_want_at(tree, read, tree->now_ms + RETRY_PAUSE_MS);
 }
 
+/*
+ * Returns the end of a pause on the local clock. The pause counts from the mtime of its znode. The computed end is late
+ * by at most the latency of a request, and even with a wrong clock, the remaining time is at most the full length of
+ * the pause. The znode is not rewritten when the pause ends; every reader computes the end itself.
+ */
+static int64_t
+compute_pause_end(const struct tree *tree, const struct zk_reply *reply)
+{
+	if (reply->bad || !reply->record.pause.for_ms)
+		return NEVER;
+	return tree->now_ms + reply->record.pause.for_ms - clock_age(tree, reply->stat.mtime_ms);
+}
+
+static void
+on_pause_read(struct tree *tree, struct read *read, const struct zk_reply *reply)
+{
+	struct queue *queue = read->owner;
+	const bool was_paused = queue->paused, has_data = reply->rc == RC_OK && reply->stat.length > 0;
+
+	assert(queue->pause == read);
+	if (queue->gone)
+		return;
+	if (reply->rc != RC_OK && reply->rc != RC_NONODE) {
+		handle_denied(tree, read, "pause znode", &queue->pause_read, reply->rc);
+		return;
+	}
+	if (reply->rc == RC_NONODE && !tree->once) {
+		queue_incomplete(queue, false);
+		read_want_at(tree, read, tree->now_ms + RETRY_PAUSE_MS); /* a missing znode has no watch */
+	}
+	if (has_data && reply->stat.mzxid != queue->pause_mzxid) {
+		queue->pause_end_ms = compute_pause_end(tree, reply);
+		queue->pause_mzxid = reply->stat.mzxid;
+	}
+	queue->paused = has_data && queue->pause_end_ms > tree->now_ms;
+	if (queue->pause_read && was_paused != queue->paused)
+		plan_note(tree->plan, NOTICE, "queue %s: %s", queue->name, queue->paused ? "paused" : "resumed");
+	queue->pause_read = true;
+	tree->place_due |= was_paused != queue->paused;
+}
+
 void
 queue_pause_run(struct tree *tree, struct queue *queue)
 {
@@ -277,7 +299,8 @@ queue_becomes_ready(struct tree *tree, struct queue *queue)
 {
 	struct segment *segment, *next;
 
-	if (queue->ready || queue->gone || !queue->config_read || !queue->tail_read || queue->unread)
+	if (queue->ready || queue->gone || !queue->config_read || !queue->pause_read || !queue->tail_read ||
+	    queue->unread)
 		return false;
 	if (queue->signing_key_read && !queue->signing_key_read->answered)
 		return false;
@@ -493,6 +516,9 @@ queue_start(struct tree *tree, struct queue *queue)
 		    REC_BYTES, true, on_signing_key_read, queue);
 	if (!queue->config_read)
 		read_want(tree, queue->config);
+	if (!queue->pause)
+		queue->pause = read_start(tree, REQ_GET, node_of_queue(NODE_QUEUE_PAUSE, queue->name), REC_PAUSE, true,
+		    on_pause_read, queue);
 	if (!queue->tail_read)
 		read_want(tree, queue->tail);
 }
@@ -570,6 +596,9 @@ queue_notify(struct tree *tree, struct queue *queue, const struct node *node)
 		break;
 	case NODE_QUEUE:
 		read_want(tree, queue->config);
+		break;
+	case NODE_QUEUE_PAUSE:
+		read_want(tree, queue->pause);
 		break;
 	case NODE_SIGNING_KEY:
 		read_want(tree, queue->signing_key_read);

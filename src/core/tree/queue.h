@@ -26,9 +26,6 @@ struct queue {
 	bool ours;             /* the znode holds a valid queue record; otherwise zkq did not create it */
 	uint32_t records_read; /* number of successful reads of the record; a change shows that it was read again */
 	int32_t config_version;
-	int64_t config_mzxid; /* mzxid of the record from which pause_end_ms was computed */
-	bool paused;
-	int64_t pause_end_ms; /* NEVER = paused until resumed */
 	int64_t waiting_max, retain_age_ms, retain_count, retain_bytes;
 	const struct hooks *hooks; /* in hooks_arena; NULL = none */
 	struct arena hooks_arena;
@@ -41,6 +38,11 @@ struct queue {
 	bool deleted;       /* queue_forget() has discarded the contents */
 	bool needs_reload;  /* a deleted queue has been created again */
 	uint32_t next;      /* if deleted: the first segment number of a later queue with this name */
+	/* Pause: */
+	struct read *pause;
+	bool pause_read, paused;
+	int64_t pause_mzxid;  /* mzxid of the data from which pause_end_ms was computed */
+	int64_t pause_end_ms; /* NEVER = paused until resumed */
 	/* Segments: */
 	struct read *tail;      /* listing of tasks/ */
 	struct read *tail_data; /* data of tasks/, which names the tail segment */

@@ -27,6 +27,8 @@ unreadable_part(const struct tree *tree, const struct queue *queue)
 		return "its record";
 	if (was_denied(queue->tail) || was_denied(queue->tail_data))
 		return "its tasks znode";
+	if (was_denied(queue->pause))
+		return "its pause znode";
 	for (const struct segment *segment = queue->segments; segment; segment = segment->hh.next)
 		if (was_denied(segment->list) || was_denied(segment->retries))
 			return was_denied(segment->list) ? "a znode below tasks" : "a znode below retry";

@@ -159,10 +159,11 @@ add_workers(json_t *item, const struct tree *tree, const struct queue *queue)
 static void
 add_pause(json_t *item, const struct tree *tree, const struct queue *queue, const struct snapshot_queue *record)
 {
-	put_string_or_null(item, "paused_by", record->conf.paused_by);
-	put_string_or_null(item, "paused_reason", record->conf.paused_reason);
+	put_string_or_null(item, "paused_by", record->pause.by);
+	put_string_or_null(item, "paused_reason", record->pause.reason);
+	put_time(item, "paused_at", record->paused_ms);
 	if (queue->pause_end_ms != NEVER) {
-		put_time(item, "paused_until", queue_pause_end(&record->conf, record->mtime_ms));
+		put_time(item, "paused_until", record->paused_ms + record->pause.for_ms);
 		put_ms(item, "paused_left_seconds", queue->pause_end_ms - tree->now_ms);
 	}
 }

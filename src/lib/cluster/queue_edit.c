@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * queue_edit.c: creates, configures and deletes queues.
+ * queue_edit.c: creates, configures, pauses and deletes queues.
  */
 #include "config.h"
 
@@ -327,38 +327,6 @@ edit_config(struct zkq_call *call, edit_fn *edit)
 }
 
 static const char *
-edit_pause(struct zkq_call *call, const struct config *config)
-{
-	return queue_text_paused(&call->arena, config->text, true, get_ms(call->request, "for_seconds", 0),
-	    call->handle->by, get_string(call->request, "reason"), link_wall_ms());
-}
-
-static const char *
-edit_resume(struct zkq_call *call, const struct config *config)
-{
-	return queue_text_paused(&call->arena, config->text, false, 0, call->handle->by, NULL, link_wall_ms());
-}
-
-static int
-pause_queue(struct zkq_call *call, const json_t *request)
-{
-	const int error = edit_config(call, edit_pause);
-
-	put_bool(call->reply, "paused", true);
-	json_object_set(call->reply, "for_seconds", json_object_get(request, "for_seconds"));
-	return error;
-}
-
-static int
-resume_queue(struct zkq_call *call, const json_t *request)
-{
-	const int error = edit_config(call, edit_resume);
-
-	put_bool(call->reply, "paused", false);
-	return error;
-}
-
-static const char *
 edit_settings(struct zkq_call *call, const struct config *config)
 {
 	struct rec_queue settings = { .weight = (int)get_int(call->request, "weight", 0),
@@ -384,6 +352,51 @@ set_queue(struct zkq_call *call, const json_t *request)
 		return call_fail(call, ZKQ_EREQUEST,
 		    "nothing to change: set the weight, policy, retention, hooks or maximum of running tasks");
 	return edit_config(call, edit_settings);
+}
+
+/* ---- pausing ---- */
+
+/* Writes the pause znode of the requested queue, and creates it if it is missing. A NULL record ends the pause. */
+static int
+write_pause(struct zkq_call *call, const struct record *record)
+{
+	const char *name = get_string(call->request, "queue");
+	const struct node node = node_of_queue(NODE_QUEUE_PAUSE, name);
+	struct config config;
+	enum rc rc = RC_OK;
+
+	put_string(call->reply, "name", name);
+	put_bool(call->reply, "paused", record != NULL);
+	do {
+		int error = read_config(call, name, &config);
+		if (error != ZKQ_OK || config.record.deleted)
+			return error != ZKQ_OK ? error : ZKQ_ENOQUEUE;
+		struct zk_request *multi = plan_multi(&call->plan, "pause", 0, 0);
+		if (rc == RC_NONODE)
+			add_create(&call->plan, multi, node, 0, record);
+		else
+			add_set(&call->plan, multi, node, ANY_VERSION, record);
+		if ((error = call_result(call, &rc)) != ZKQ_OK)
+			return error;
+	} while (rc == RC_NONODE || rc == RC_NODEEXISTS || rc == RC_UNKNOWN);
+	return error_of_rc(rc);
+}
+
+static int
+pause_queue(struct zkq_call *call, const json_t *request)
+{
+	const struct record record = { .kind = REC_PAUSE,
+		.pause = { get_ms(request, "for_seconds", 0), call->handle->by, get_string(request, "reason") } };
+	const int error = write_pause(call, &record);
+
+	json_object_set(call->reply, "for_seconds", json_object_get(request, "for_seconds"));
+	return error;
+}
+
+static int
+resume_queue(struct zkq_call *call, const json_t *request)
+{
+	return write_pause(call, NULL);
 }
 
 /* ---- deleting ---- */

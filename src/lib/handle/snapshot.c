@@ -41,20 +41,39 @@ kept_kind(enum node_kind kind)
 	return kind == NODE_QUEUE ? REC_QUEUE : REC_REPORT;
 }
 
-static void
-keep_queue(struct tree_snapshot *snapshot, const struct zk_reply *reply, const char *json)
+static struct snapshot_queue *
+find_or_add_queue(struct tree_snapshot *snapshot, const char *name)
 {
 	struct snapshot_queue *queue;
 
-	HASH_FIND_STR(snapshot->queues, reply->node.queue, queue);
+	HASH_FIND_STR(snapshot->queues, name, queue);
 	if (!queue) {
 		queue = arena_alloc(&snapshot->arena, sizeof *queue);
-		memcpy(queue->name, reply->node.queue, sizeof queue->name);
+		strcpy(queue->name, name);
 		HASH_ADD_STR(snapshot->queues, name, queue);
 	}
+	return queue;
+}
+
+static void
+keep_queue(struct tree_snapshot *snapshot, const struct zk_reply *reply, const char *json)
+{
+	struct snapshot_queue *queue = find_or_add_queue(snapshot, reply->node.queue);
+
 	queue->json = json;
 	queue->mtime_ms = reply->stat.mtime_ms;
 	queue->conf = reply->bad ? (struct rec_queue){ 0 } : reply->record.queue;
+}
+
+static void
+keep_pause(struct tree_snapshot *snapshot, const struct zk_reply *reply)
+{
+	struct snapshot_queue *queue = find_or_add_queue(snapshot, reply->node.queue);
+
+	queue->paused_ms = reply->stat.mtime_ms;
+	queue->pause = reply->bad ? (struct rec_pause){ 0 } : reply->record.pause;
+	queue->pause.by = arena_string(&snapshot->arena, queue->pause.by);
+	queue->pause.reason = arena_string(&snapshot->arena, queue->pause.reason);
 }
 
 static void
@@ -173,6 +192,8 @@ on_observed(void *context, const struct zk_reply *reply)
 		decode_raw(snapshot, &event.reply);
 	else if (reply->rc == RC_OK && !reply->bad && reply->node.kind == NODE_LIMIT)
 		keep_limit(snapshot, reply);
+	else if (reply->rc == RC_OK && reply->node.kind == NODE_QUEUE_PAUSE)
+		keep_pause(snapshot, reply);
 	observe(snapshot, &event);
 }
 

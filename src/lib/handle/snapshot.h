@@ -38,13 +38,15 @@ struct snapshot_limit {
 	int64_t mtime_ms;
 };
 
-/* The record of a queue. */
+/* The record of a queue, and its pause. */
 struct snapshot_queue {
 	char name[QUEUE_NAME_MAX + 1];
 	UT_hash_handle hh;
 	struct rec_queue conf; /* zero if the record is invalid */
 	const char *json;
 	int64_t mtime_ms;
+	struct rec_pause pause; /* zero if the pause znode holds no valid record */
+	int64_t paused_ms;      /* the mtime of that znode */
 };
 
 struct tree_snapshot {

@@ -248,11 +248,11 @@ put_waiting(struct overview *overview, int64_t inbox)
 }
 
 static void
-put_pause(json_t *row, const json_t *paused, const char *since_key)
+put_pause(json_t *row, const json_t *paused)
 {
 	put_string(row, "by", get_string(paused, "paused_by"));
 	put_string(row, "reason", get_string(paused, "paused_reason"));
-	put_time(row, "since", get_time(paused, since_key));
+	put_time(row, "since", get_time(paused, "paused_at"));
 	put_time(row, "until", get_time(paused, "paused_until"));
 }
 
@@ -267,7 +267,7 @@ put_queues(struct overview *overview)
 		add_value(rows,
 		    copy_members(json_object(), queue, "name waiting held running dead paused oldest unreadable"));
 		if (get_bool(queue, "paused")) {
-			put_pause(row = add_manual(overview, "QueuePaused", name), queue, "changed");
+			put_pause(row = add_manual(overview, "QueuePaused", name), queue);
 			PUT_COMMAND(row, "zkq", "queue", "resume", name);
 			put_action(row, "queue.resume", json_pack("{ss}", "queue", name), 0);
 		}
@@ -292,8 +292,7 @@ put_manual(struct overview *overview)
 
 	EACH_ITEM (schedule, parts->schedules)
 		if (get_bool(schedule, "paused")) {
-			put_pause(row = add_manual(overview, "SchedulePaused", get_string(schedule, "name")), schedule,
-			    "paused_at");
+			put_pause(row = add_manual(overview, "SchedulePaused", get_string(schedule, "name")), schedule);
 			put_schedule_step(row, parts->schedules, schedule, "resume", true);
 		}
 	for (const struct snapshot_limit *limit = overview->list.snapshot.limits; limit; limit = limit->hh.next) {

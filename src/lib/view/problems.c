@@ -218,7 +218,7 @@ add_queue(const struct cluster_facts *facts, json_t *problems, const json_t *que
 	const char *name = get_string(queue, "name");
 	const long long waiting = get_int(queue, "waiting", 0) + get_int(queue, "inbox", 0);
 	const long long dead = get_int(queue, "dead", 0);
-	const int64_t paused_ms = get_time(queue, "changed");
+	const int64_t paused_ms = get_time(queue, "paused_at");
 	json_t *row;
 
 	if (get_bool(queue, "paused") && !get_time(queue, "paused_until") &&
