@@ -67,6 +67,7 @@ EXCEPTIONS = {  # page, begin of the sample: why it is not run
     ("zkq-doctor.1", "QUEUE "): "workers with several users; doctor.py has them",
     ("zkq-install.7", "./autogen.sh"): BUILD,
     ("zkq-install.7", "sh etc/package\n"): BUILD,
+    ("zkq-install.7", "sh etc/package --kerberos"): BUILD,
     ("zkq-install.7", "sh etc/packaging/install-packages"): BUILD,
     ("zkq-install.7", "kadmin "): "needs a KDC; secured.py has one",
     ("zkq-install.7", "[zookeeper]\nzk = zk1.example.org"): "needs a build with Kerberos; secured.py uses these settings",
