@@ -14,6 +14,9 @@
 #include "core/util/array.h"
 
 #define ROOT "/r" /* an arbitrary root for parsing the relative paths */
+/* The most data that one request of an import can carry. The rest is for the paths and the ACL. */
+#define DATA_MAX (REQUEST_BYTES_MAX - 16384)
+#define OVERSIZED "the data was too large to import" /* not JSON, so every reader treats the znode as invalid */
 
 /* ---- parsing the export ---- */
 
@@ -50,6 +53,12 @@ emit(struct restore *restore, const char *path, enum node_kind kind, const char 
 	 * or its pause would make the schedule restart from now.
 	 */
 	turn += kind == NODE_CURSOR;
+	/* Only another client writes so much. One such znode must not make the whole backup unusable. */
+	if (len * (size_t)(1 + sets) > DATA_MAX) {
+		data = OVERSIZED;
+		len = strlen(OVERSIZED);
+		restore->counts.oversized++;
+	}
 	*restored = (struct restored){ path, data, len, sets, turn, kind };
 }
 
