@@ -25,13 +25,12 @@ emit_line(struct zkq_call *call, const struct dump *dump)
 
 /*
  * Returns whether to leave the znode out of the export. An untrusted record must be left out, because an import creates
- * each znode anew, which would make the record trusted. An import would likewise believe a forged claim.
+ * each znode anew, which would make the record trusted.
  */
 static bool
 is_omitted(const struct tree_node *node)
 {
-	return node->denied || node->forged ||
-	    (node->trust == ZNODE_UNTRUSTED && trust_is_user_record(node->node.kind));
+	return node->denied || (node->trust == ZNODE_UNTRUSTED && trust_is_user_record(node->node.kind));
 }
 
 static int
@@ -41,6 +40,7 @@ emit_tree(struct zkq_call *call, const struct tree *tree)
 		.kind = DUMP_HEAD, .root = call->handle->root, .by = call->handle->by, .at_wall_ms = link_wall_ms()
 	};
 	struct dump end = { .kind = DUMP_END };
+	int omitted = 0;
 
 	emit_line(call, &head);
 	for (int i = 0; i < tree->count; i++) {
@@ -55,8 +55,12 @@ emit_tree(struct zkq_call *call, const struct tree *tree)
 
 		if (call->cancelled)
 			return ZKQ_ECANCELLED;
-		if (is_omitted(node))
+		if (node->forged) /* an import would believe it, and the export is complete without it */
 			continue;
+		if (is_omitted(node)) {
+			omitted++;
+			continue;
+		}
 		if (node->known && node->node.kind == NODE_LOGKEY)
 			dump.len = 0; /* an output token is a secret, and is useless after an import */
 		emit_line(call, &dump);
@@ -64,7 +68,7 @@ emit_tree(struct zkq_call *call, const struct tree *tree)
 	}
 	emit_line(call, &end);
 	put_int(call->reply, "znodes", end.count);
-	put_int(call->reply, "omitted", tree->count - end.count);
+	put_int(call->reply, "omitted", omitted);
 	return ZKQ_OK;
 }
 
