@@ -66,8 +66,16 @@ read_hooks(struct reader *reader, void *record)
 	fields_read(reader, hooks_fields, &((struct rec_queue *)record)->hooks);
 }
 
-const struct field pause_fields[] = { SECONDS(rec_pause, "for", for_ms), FIELD(rec_pause, "by", by),
-	FIELD(rec_pause, "reason", reason), END };
+/* A team writes these texts, and they appear in everyone's list of queues. */
+static bool
+is_short(const char *text)
+{
+	return strlen(text) <= REMARK_MAX;
+}
+
+const struct field pause_fields[] = { SECONDS(rec_pause, "for", for_ms),
+	FIELD(rec_pause, "by", by, .ok = is_short, .phrase = "is too long"),
+	FIELD(rec_pause, "reason", reason, .ok = is_short, .phrase = "is too long"), END };
 
 const struct field queue_fields[] = { SECONDS(rec_queue, "retain_age", retain_age_ms, .absent = RETAIN_AGE_MS),
 	FIELD(rec_queue, "retain_count", retain_count, .absent = RETAIN_COUNT),

@@ -267,9 +267,10 @@ class Teams(TeamCase):
             self.zkq("render", "queue", "pause", "--reason=new scenes", "render")
             tasks = [assert_only_render_is_paused()]
             self.assertIn("new scenes", self.zkq("render", "queue", "show", "render"))
-            for data in b"\xff" * 1000000, b'{"for":1e15}':
+            for data in b"\xff" * 1000000, b'{"for":1e15}', b'{"reason":"%s"}' % (b"x" * 500000):
                 team.set(path, data)
                 tasks.append(assert_only_render_is_paused())
+                self.assertLess(len(self.zkq(None, "queue", "list", "--json")), 100000)
             web = Web(cluster, "--config=" + cluster.environment["ZKQ_CONFIG"])
             web("POST", "/v1/queue.resume", {"queue": "render"}, status=403, token="digest:" + self.secret("sales"))
             web("POST", "/v1/queue.resume", {"queue": "render"}, token="digest:" + self.secret("render"))
@@ -278,6 +279,18 @@ class Teams(TeamCase):
             cluster.client.delete(path)
             cluster.wait(lambda: cluster.client.exists(path), 30, "the leader recreates the pause znode")
             self.assert_acls_follow_table()
+
+    def test_oversized_znodes_do_not_spoil_a_backup(self):
+        with self.begin() as cluster:
+            task, team = self.submit("sales", "sales", "--", "true"), self.connect("render")
+            team.set(self.root + "/queues/render/pause", b"x" * 1000000)
+            team.create(self.root + "/queues/render/inbox/t-", b"x" * 1000000, sequence=True)
+            export = self.zkq(None, "admin", "export")
+            imported = json.loads(self.zkq(None, "admin", "import", "--json", "--root=/copy", text=export))
+            self.assertEqual((imported["oversized"], imported["tasks"]), (2, 1))
+            self.assertIn(task, self.zkq(None, "status", "--root=/copy", "-Q", "sales"))
+            queues = json.loads(self.zkq(None, "queue", "list", "--json", "--root=/copy"))["items"]
+            self.assertEqual([queue["name"] for queue in queues if queue["paused"]], ["render"])
 
     def test_team_cannot_rewind_schedule(self):
         with self.begin() as cluster:
@@ -416,9 +429,10 @@ class Teams(TeamCase):
                     self.assertNotRegex(self.zkq(key, *command, "--json"), '"forged"|"worker": ?"fake"')
                 self.assertEqual(json.loads(self.zkq(key, "status", "--json", victim))["items"][0]["state"], "waiting")
                 self.zkq(key, "worker", "list")
-            exported = self.run_with("admin", "admin", "export").stdout
-            self.assertIn("assign/fake.abcd1234/live-2", exported)
-            self.assertNotIn("assign/fake.abcd1234/1:sales:", exported)
+            exported = self.run_with("admin", "admin", "export")
+            self.assertIn("assign/fake.abcd1234/live-2", exported.stdout)
+            self.assertNotIn("assign/fake.abcd1234/1:sales:", exported.stdout)
+            self.assertIn(": 1 could not be read", exported.stderr)     # the claim for render, not the forged one
 
             dispatcher.terminate()
             cluster.dispatcher("d2")
