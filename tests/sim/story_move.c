@@ -73,8 +73,9 @@ START_TEST(prefetched_task_does_not_move_to_a_reserved_slot)
 	story_forget(story);
 	actor_start(story_actor(story, "w2"));
 	story_until(story, "leader: +order w3#2 requeue");
-	actor_freeze(story_actor(story, "w3"), cluster->agenda.now_us + 8 * SECOND_US);
-	story_run_ms(story, 7000);
+	/* Shorter than the session timeout, because the loss of w3 would end the reservation. */
+	actor_freeze(story_actor(story, "w3"), cluster->agenda.now_us + 5 * SECOND_US);
+	story_run_ms(story, 4500);
 	ck_assert_int_eq(story_count(story, "leader: +order w1#1 release"), 0);
 	story_run_ms(story, 7000);
 	ck_assert_int_eq(story_count(story, "w2: starts t42"), 1);
