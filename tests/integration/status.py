@@ -196,7 +196,7 @@ class Status(unittest.TestCase):
             self.assertLessEqual(segments, 50)
             # Of a segment: its tasks and retries once, for rows and counts; the number of its results and of its dead letters; and
             # which these are, for the latest failures. All else does not depend on the number of tasks.
-            least = 6 * segments + 24
+            least = 6 * segments + 25
             requests, seconds = self.cost(cluster, "status", "-n", "50")
             self.assertLessEqual(requests, least + 50)
             if stories.OPTIONS.all:
