@@ -113,8 +113,12 @@ def test_unreferenced_objects_release_their_threads(cluster, until):
     before = set(threading.enumerate())
     zkq.Client().call("cluster.ping")
     assert zkq.Executor().submit(abs, -1).result() == 1
-    gc.collect()
-    until(lambda: set(threading.enumerate()) <= before)
+
+    def are_released():
+        gc.collect()  # repeatedly, because the thread that delivers the result still refers to it for a moment
+        return set(threading.enumerate()) <= before
+
+    until(are_released)
 
 
 def test_no_calls_after_the_end_of_the_program(script):
