@@ -388,7 +388,7 @@ class Commands(unittest.TestCase):
     def test_unreachable_server(self):
         with Dev() as dev:
             dev.run("submit", "true")
-            os.kill(dev.pids["zookeeper"], signal.SIGSTOP)
+            stories.suspend(dev.pids["zookeeper"])
             try:
                 self.assertIn("nothing was sent", dev.run("submit", "--timeout=1s", "true", code=69).stderr)
                 dev.run("run", "--timeout=1s", "true", code=125)

@@ -55,7 +55,7 @@ class Doctor(unittest.TestCase):
             cluster.ready()
             cluster.result(*cluster.submit("true"))
             self.assertEqual(found(examine(cluster)[1], "error", "leader"), [])
-            leader.signal(signal.SIGSTOP)
+            leader.suspend()
             try:
                 task_id, = cluster.submit("true")
                 self.one(examine(cluster)[1], "error", "leader", task_id)
@@ -210,7 +210,7 @@ class Doctor(unittest.TestCase):
                 cluster.wait(lambda: cluster.client.exists("/zkq-bench/lock"), 20, "it has begun")
                 return process
             with begin() as process:
-                process.send_signal(signal.SIGSTOP)     # so that it cannot finish first
+                stories.suspend(process.pid)     # so that it cannot finish first
                 second = cluster.zkq("bench")
                 process.send_signal(signal.SIGINT)
                 process.send_signal(signal.SIGCONT)

@@ -84,7 +84,7 @@ class ClosedTree(unittest.TestCase):
     def inbox(self, cluster, stranger):
         # The first change is made while the leader is stopped, so it always wins the race with the move.
         leader = cluster.leader()
-        leader.signal(signal.SIGSTOP)
+        leader.suspend()
         try:
             names = [put(cluster, {"argv": ["true"], "name": "as asked"})]
             stranger.set("%s/inbox/%s" % (QUEUE, names[0]), b'{"argv":["true"],"name":"stranger"}')

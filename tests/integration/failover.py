@@ -76,7 +76,7 @@ class Failover(unittest.TestCase):
             killed, leader = wall_ms(), cluster.leader()
             processes = (leader.process.pid, leader.pid)
             for pid in processes:       # dead ones would be noticed by the other dispatcher, which runs on the same machine
-                os.kill(pid, signal.SIGSTOP)
+                stories.suspend(pid)
             cluster.wait_ended(count, 180)
             for pid in processes:
                 os.kill(pid, signal.SIGCONT)

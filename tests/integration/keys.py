@@ -186,7 +186,7 @@ class Keys(unittest.TestCase):
             cluster.client.add_auth("digest", self.keys()[0])
             worker = cluster.worker("w1")
             token = self.token(cluster)
-            worker.signal(signal.SIGSTOP)
+            worker.suspend()
             try:
                 self.assertIn("still accepts its old output token", self.admin(cluster, "key", "--new", code=1))
             finally:
@@ -299,7 +299,7 @@ class Keys(unittest.TestCase):
                                         stdin=subprocess.PIPE, stdout=subprocess.PIPE, bufsize=1)
                 hung.stdin.write('{"argv":["true"]}\n')
                 self.assertTrue(hung.stdout.readline())
-                hung.send_signal(signal.SIGSTOP)
+                stories.suspend(hung.pid)
                 token = self.token(cluster)
                 self.keep_writing_back(thief, make_digest_acl_credential(*old.split(":")))
                 revoke = subprocess.Popen(cluster.program("zkq") + ["admin", "key", "--revoke-old"], env=cluster.environment)

@@ -98,7 +98,7 @@ class Lease(unittest.TestCase):
         with Cluster(short_timeouts=True) as cluster, self.proxied(cluster) as proxy:
             ledger, cut, one = self.two_workers(cluster, proxy)
             pid = cluster.coordinator_pid("cut")
-            os.kill(pid, signal.SIGSTOP)
+            stories.suspend(pid)
             try:
                 self.wait_for_successor(cluster, ledger)
             finally:
@@ -113,7 +113,7 @@ class Lease(unittest.TestCase):
         """The watchdog enforces the lease without the runner."""
         with Cluster(short_timeouts=True) as cluster, self.proxied(cluster) as proxy:
             ledger, cut, one = self.two_workers(cluster, proxy)
-            cut.signal(signal.SIGSTOP)
+            cut.suspend()
             cut.expected = True     # it is killed if a busy machine delays the watchdog as well
             proxy.cut()
             self.wait_for_successor(cluster, ledger)
@@ -127,7 +127,7 @@ class Lease(unittest.TestCase):
         """The runner kills what the watchdog has not paused."""
         with Cluster(short_timeouts=True) as cluster, self.proxied(cluster) as proxy:
             ledger, cut, one = self.two_workers(cluster, proxy)
-            os.kill(cut.watchdog_pid(), signal.SIGSTOP)
+            stories.suspend(cut.watchdog_pid())
             proxy.cut()
             self.wait_for_successor(cluster, ledger)
             self.check_first_copy_dies(cluster, ledger, cut, one)
@@ -140,8 +140,8 @@ class Lease(unittest.TestCase):
         with Cluster(short_timeouts=True) as cluster, self.proxied(cluster) as proxy:
             ledger, cut, one = self.two_workers(cluster, proxy)
             cut.expected = True
-            cut.signal(signal.SIGSTOP)
-            os.kill(cut.watchdog_pid(), signal.SIGSTOP)
+            cut.suspend()
+            stories.suspend(cut.watchdog_pid())
             proxy.cut()
             self.wait_for_successor(cluster, ledger)
             cluster.wait(lambda: not cut.alive(), 20, "the runner is dead")

@@ -125,7 +125,7 @@ class Orphans(unittest.TestCase):
                 self.assertEqual(cluster.zkq("run", "true").returncode, 0)
             helpers = cluster.coordinator_pid("w1"), cluster.wait(worker.watchdog_pid, 20, "the watchdog runs")
             worker.expected = True
-            worker.signal(signal.SIGSTOP)
+            worker.suspend()
             for pid in helpers:
                 os.kill(pid, signal.SIGKILL)
             self.gone(cluster, self.pids(ledger))

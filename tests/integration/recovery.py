@@ -79,7 +79,7 @@ class Recovery(unittest.TestCase):
             cluster.ready(1)
             cluster.dispatcher("d2")
             cluster.wait(lambda: len(cluster.candidates()) == 2, 20, "two candidates")
-            first.signal(signal.SIGSTOP)
+            first.suspend()
             try:
                 ids = cluster.submit_many([{"argv": ["true"]}] * 20)
                 cluster.wait(lambda: cluster.ended() >= 20, 30, "the other leads")
@@ -99,7 +99,7 @@ class Recovery(unittest.TestCase):
         pids = [child_with(first.pid, "coordinator"), first.pid]
         self.assertTrue(all(pids))
         for pid in pids:
-            os.kill(pid, signal.SIGSTOP)
+            stories.suspend(pid)
         try:
             cluster.wait(lambda: "w2" in {line[1] for line in ledger.lines() if len(line) == 3}, self.stopped_s(cluster) + 20,
                          "the other has it")
@@ -136,7 +136,7 @@ class Recovery(unittest.TestCase):
             ledger, one = self.beating(cluster)
             cluster.worker("w2", 1)
             cluster.ready(2)
-            worker.signal(signal.SIGSTOP)
+            worker.suspend()
             # One that hangs would be killed then.
             cluster.wait(lambda: "its runner is not responding" in cluster.zkq("worker", "list", "--json").stdout, 60,
                          "the worker is unhealthy")
@@ -160,7 +160,7 @@ class Recovery(unittest.TestCase):
             pids = [child_with(daemon.pid, "http"), child_with(worker.pid, "http")]
             self.assertTrue(all(pids))
             for pid in pids:
-                os.kill(pid, signal.SIGSTOP)
+                stories.suspend(pid)
             ids = cluster.submit_many([{"argv": ["sh", "-c", "echo x; sleep 0.02"]}] * 100)
             cluster.wait(lambda: cluster.ended() >= 100, 60, "tasks end")
             pause(self.stopped_s(cluster))
@@ -226,7 +226,7 @@ class Recovery(unittest.TestCase):
                     env=cluster.environment, cwd=cluster.folder, text=True))
             cluster.wait(lambda: len(cluster.claims()) == 3, 20, "all three run")
             for one in running:
-                one.send_signal(signal.SIGSTOP)
+                stories.suspend(one.pid)
             pause(12)       # a session of theirs lasts 10 s
             touch(go)
             cluster.wait(lambda: cluster.ended() == 3, 20, "the tasks end")
@@ -284,9 +284,9 @@ class Recovery(unittest.TestCase):
                 cluster.wait(lambda one=daemon: "cannot be reached" in one.log(), 30, "%s notices" % daemon.name)
                 self.assertNotIn("maxClientCnxns", daemon.log())
             for daemon in daemons:
-                daemon.signal(signal.SIGSTOP)
+                daemon.suspend()
             for pid in [child_with(daemons[1].pid, "coordinator")]:
-                os.kill(pid, signal.SIGSTOP)
+                stories.suspend(pid)
             cluster.ensemble.start()
             others = [cluster.connect() for _ in range(5)]
             stories.wait_until(lambda: cluster.client.connected, 20, "our own client is back")

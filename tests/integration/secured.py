@@ -270,7 +270,7 @@ class Kerberos(unittest.TestCase):
             self.assertIn("cannot get a ticket with the keytab", cluster.expect(78, "status", "--kerberos-keytab=keys/admin"))
             with zkserver.Ensemble() as plain:
                 self.assertIn("does not offer Kerberos", cluster.expect(78, "status", "--zk=zk1.zkq.test:%d" % plain.address[1]))
-            cluster.kdc.process.send_signal(signal.SIGSTOP)
+            stories.suspend(cluster.kdc.process.pid)
             self.assertIn("the KDC does not answer", cluster.expect(69, "status"))
             cluster.kdc.process.send_signal(signal.SIGCONT)
             os.chmod(cluster.keytab, 0o644)

@@ -22,7 +22,7 @@ import placementcheck
 import txnlog
 import verdict
 import zkserver
-from zkserver import TICK_MS, wait_until
+from zkserver import TICK_MS, suspend, wait_until
 
 sys.path.append(os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "cli"))
 import schema
@@ -86,6 +86,9 @@ class Daemon:
     def signal(self, number):
         self.process.send_signal(number)
 
+    def suspend(self):
+        suspend(self.pid)
+
     def log(self):
         with open(self.log_path, "rb") as file:
             return file.read().decode("utf-8", "replace")
@@ -106,8 +109,8 @@ class Dispatcher(Daemon):
             return main
 
     def signal(self, number):
-        """Only the one that works stands still; the parent passes on all others."""
-        if number in (signal.SIGSTOP, signal.SIGCONT):
+        """The parent forwards all signals except SIGCONT, which must reach the process that suspend() has stopped."""
+        if number == signal.SIGCONT:
             os.kill(self.pid, number)
         else:
             super().signal(number)
@@ -115,7 +118,7 @@ class Dispatcher(Daemon):
     def kill(self):
         pid = self.pid
         if self.alive() and pid != self.process.pid:
-            os.kill(pid, signal.SIGSTOP)    # else it would leave in good order
+            suspend(pid)    # else it would leave in good order
             self.process.kill()
             os.kill(pid, signal.SIGKILL)
             wait_until(lambda: not running(pid), 10, "%s is dead" % self.name)
@@ -128,11 +131,7 @@ class Worker(Daemon):
 
     def crash(self, *helpers):
         """Kills the runner and the helpers with these process ids, so that none of them can react to another's end."""
-        def stopped():
-            with open("/proc/%d/stat" % self.pid, "rb") as file:
-                return file.read().rpartition(b")")[2].split()[0] == b"T"
-        self.signal(signal.SIGSTOP)
-        wait_until(stopped, 10, "the runner has stopped")
+        self.suspend()
         for pid in helpers:
             os.kill(pid, signal.SIGKILL)
         self.kill()

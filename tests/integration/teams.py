@@ -506,7 +506,7 @@ class Teams(TeamCase):
     @contextlib.contextmanager
     def stopped_worker(self):
         coordinator = self.cluster.coordinator_pid("w1")
-        os.kill(coordinator, signal.SIGSTOP)
+        stories.suspend(coordinator)
         try:
             yield
         finally:

@@ -159,7 +159,7 @@ class Metrics(Web):
                 self.becomes(address, "/readyz", 503)
                 self.assertIn("[-]zookeeper not connected for", ask(address, "/readyz")[1])
                 self.assertEqual(ask(address, "/livez")[0], 200)
-            dispatcher.signal(signal.SIGSTOP)
+            dispatcher.suspend()
             self.becomes(d1, "/livez", 503)
             self.assertEqual(ask(d1, "/metrics")[0], 503)
             dispatcher.signal(signal.SIGCONT)
@@ -203,7 +203,7 @@ class Killed(Web):
             cluster.worker("w1", 2)
             cluster.ready(1)
             address, = self.addresses(cluster, "d1")
-            os.kill(http_of(dispatcher), signal.SIGSTOP)
+            stories.suspend(http_of(dispatcher))
             deadline = time.monotonic() + 2 * STUCK_S + 30
             while metrics_of(address).get("zkq_http_restarts_total") != 1:
                 self.assertLess(time.monotonic(), deadline, "it was not replaced")

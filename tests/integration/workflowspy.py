@@ -257,7 +257,7 @@ define("timeout", WAIT, execution_timeout=timedelta(seconds=20))
 
     def check_success_while_down(self):
         task_id, pid = self.run_until_output("unnoticed")
-        os.kill(pid, signal.SIGSTOP)
+        stories.suspend(pid)
         self.write("unnoticed.go", "")
         self.cluster.result(task_id)
         os.kill(pid, signal.SIGKILL)

@@ -97,6 +97,19 @@ def wait_until(condition, seconds, what):
         pause = min(pause * 1.5, 0.2)
 
 
+def suspend(pid):
+    """Sends SIGSTOP, and waits until all threads have stopped. On a busy machine, they can serve more requests first."""
+    def is_stopped(path):
+        try:
+            with open(path, "rb") as file:
+                return file.read().rpartition(b")")[2].split()[0] in (b"T", b"Z", b"X")
+        except (FileNotFoundError, ProcessLookupError):
+            return True
+
+    os.kill(pid, signal.SIGSTOP)
+    wait_until(lambda: all(map(is_stopped, glob.glob("/proc/%d/task/*/stat" % pid))), 30, "process %d has stopped" % pid)
+
+
 def free_port(address):
     """A port that nobody has now. It is below those that the system gives to connections: a server that is started again after a while
     must still get it."""
@@ -316,7 +329,7 @@ class Ensemble:
             server.process.wait()
 
     def pause_server(self, server):
-        os.kill(server.pid, signal.SIGSTOP)
+        suspend(server.pid)
         server.paused = True
 
     def resume_server(self, server):
