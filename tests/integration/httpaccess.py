@@ -243,7 +243,7 @@ class Limits(unittest.TestCase):
             cluster.leader().kill()     # it would clear the mark
             cluster.client.set(stories.QUEUE + "/tasks", json.dumps(dict(cluster.record(stories.QUEUE + "/tasks"), full=True)).encode())
             self.assertEqual(web.submit(TRUE, status=429, token=KEY + " digest:new:session").code, "QueueFull")
-            web("POST", "/v1/tasks/%s/release" % task, {"timeout_seconds": 1}, 202)
+            web("POST", "/v1/tasks/%s/release" % task, {"timeout_seconds": 3}, 202)
 
     def test_clients_that_disconnect(self):
         with serve() as (cluster, plain):

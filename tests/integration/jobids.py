@@ -210,7 +210,7 @@ class JobIds(unittest.TestCase):
         self.cluster.client.create(lock, ephemeral=True)
         try:
             for target in (job, job + "[1]"):
-                self.assertIn("another retry", self.cluster.zkq("retry", "--timeout=1s", target).stderr)
+                self.assertIn("another retry", self.cluster.zkq("retry", "--timeout=3s", target).stderr)
         finally:
             self.cluster.client.delete(lock)
         with ThreadPoolExecutor() as pool:

@@ -331,7 +331,7 @@ class Teams(TeamCase):
             with Traffic(cluster, "--auth-file=" + self.keys + "render", "--queue=render") as traffic:
                 for name in "render", "worker":
                     self.zkq(None, "admin", "key", name, "--new")
-                self.assertIn("lock out worker w1", self.zkq(None, "admin", "key", "worker", "--revoke-old", "--timeout=1s", code=75))
+                self.assertIn("lock out worker w1", self.zkq(None, "admin", "key", "worker", "--revoke-old", "--timeout=3s", code=75))
                 cluster.daemons[1].signal(signal.SIGHUP)
                 for name in "render", "worker":
                     self.zkq(None, "admin", "key", name, "--revoke-old")

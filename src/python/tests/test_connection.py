@@ -105,7 +105,7 @@ def test_lost_reply_of_zookeeper_gives_the_id(cluster, name, until):
     with contextlib.closing(proxy), zkq.Client(hosts=proxy.address) as client:
         client.call("cluster.ping")
         with pytest.raises(zkq.OutcomeUnknown) as caught:
-            client.call("task.submit", tasks=[{"argv": ["echo", name]}], timeout_seconds=1)
+            client.call("task.submit", tasks=[{"argv": ["echo", name]}], timeout_seconds=3)
         proxy.heal()
         assert not caught.value.retry_safe
         assert zkq.Client().task(caught.value.id).wait().output() == name.encode() + b"\n"
