@@ -51,19 +51,23 @@ class Acls(unittest.TestCase):
             second = cluster.dispatcher("d2", extra=[key])
             cluster.wait(lambda: "has taken over" in second.log(), 30, "the one with the key leads")
 
+    def hide_part_of_paused_queue(self, cluster, path, description):
+        """Checks that a new leader that cannot read the znode starts no task of that queue, but serves another."""
+        first = cluster.dispatcher("d1")
+        cluster.worker("w1", queues="default,other")
+        cluster.ready(1)
+        self.assertEqual([cluster.zkq("queue", *words).returncode for words in (("create", "other"), ("pause", "default"))], [0, 0])
+        task, = cluster.submit("true")
+        first.terminate()
+        key = self.close(cluster, path)
+        cluster.dispatcher("d1")
+        cluster.submit("-Q", "other", "--wait", "true")
+        self.assertIn("must be able to read queue default: " + description, self.explained(cluster, task, key))
+        self.assertEqual(cluster.state(task), "waiting")
+
     def test_unreadable_record_of_paused_queue(self):
         with Cluster() as cluster:
-            first = cluster.dispatcher("d1")
-            cluster.worker("w1", queues="default,other")
-            cluster.ready(1)
-            self.assertEqual([cluster.zkq("queue", *words).returncode for words in (("create", "other"), ("pause", "default"))], [0, 0])
-            task, = cluster.submit("true")
-            first.terminate()
-            key = self.close(cluster, QUEUE)
-            cluster.dispatcher("d1")
-            cluster.submit("-Q", "other", "--wait", "true")
-            self.assertIn("must be able to read queue default: its record", self.explained(cluster, task, key))
-            self.assertEqual(cluster.state(task), "waiting")
+            self.hide_part_of_paused_queue(cluster, QUEUE, "its record")
             self.assertRegex(cluster.zkq("queue", "list").stdout, "default +paused .* not allowed to read its record")
             done = cluster.zkq("status")
             self.assertIn("not allowed to read its record", done.stderr)
@@ -72,17 +76,7 @@ class Acls(unittest.TestCase):
 
     def test_unreadable_pause_znode(self):
         with Cluster() as cluster:
-            first = cluster.dispatcher("d1")
-            cluster.worker("w1", queues="default,other")
-            cluster.ready(1)
-            self.assertEqual([cluster.zkq("queue", *words).returncode for words in (("create", "other"), ("pause", "default"))], [0, 0])
-            task, = cluster.submit("true")
-            first.terminate()
-            key = self.close(cluster, QUEUE + "/pause")
-            cluster.dispatcher("d1")
-            cluster.submit("-Q", "other", "--wait", "true")
-            self.assertIn("must be able to read queue default: its pause znode", self.explained(cluster, task, key))
-            self.assertEqual(cluster.state(task), "waiting")
+            self.hide_part_of_paused_queue(cluster, QUEUE + "/pause", "its pause znode")
             self.assertRegex(cluster.zkq("queue", "list").stdout, "default +unknown .* not allowed to read its pause znode")
 
     def test_unreadable_task_znode(self):
