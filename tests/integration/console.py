@@ -516,8 +516,14 @@ class Hostile(unittest.TestCase):
             known = dead_letters()
             cluster.client.create(stories.ROOT + "/queues/default/inbox/t-", json.dumps(task).encode(), sequence=True)
             cluster.wait(lambda: dead_letters() - known, 30, "the task is a dead letter")
-            page.visit("/task/" + (dead_letters() - known).pop(), "forged")
+            dead, = dead_letters() - known
+            page.visit("/task/" + dead, "forged")
             self.check_page(page)
+        # That view got the task from the event stream. The reply of a single call is just as harmless.
+        self.assertEqual(page.run("""
+            return Promise.all(['api.js', 'dom.js'].map(importModule)).then(async ([{ call }, { h }]) =>
+                h('p', (await call('task.get', { ids: [arguments[0]] })).items[0].task.cwd).children);""", dead),
+                         ['{"autofocus":"forged"}'])
 
     def check_quoting(self, cluster, page):
         """Each text survives as one argument when the page quotes it and a shell reads it."""

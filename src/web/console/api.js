@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // The connection to zkq web: single calls, and the one event stream that keeps the replies of the view current.
 
+import { asData } from './dom.js';
 import { SECOND, ms, now } from './format.js';
 import { page } from './page.js';
 
@@ -38,7 +39,7 @@ export async function call(method, request, signal) {
 			body: JSON.stringify(request),
 			signal,
 		});
-		return await response.json();
+		return asData(await response.json());
 	} catch (error) {
 		return { error: { message: error.message } };
 	}
@@ -127,7 +128,7 @@ export function connect() {
 	source.onerror = onBroken;
 	for (const [type, handle] of Object.entries(handlers)) {
 		source.addEventListener(type, event => {
-			const data = JSON.parse(event.data);
+			const data = asData(JSON.parse(event.data));
 			handle(data, watches[data.watch]);
 			expectEvent();
 			if (type === 'status' && statusCount++ > 0) shareConnection(source);

@@ -21,9 +21,20 @@ const present = value => value != null && value !== false;
 /** What h() returns. Data from the cluster can have the same members, but it cannot have this class. */
 class Description {}
 
-/** Turns any other object into text, because parts of a reply are JSON exactly as a user has written it. */
-export const inert = value =>
-	value instanceof Object && !(value instanceof Description) ? JSON.stringify(value) : value;
+/** The class of every object in a reply, parts of which are JSON exactly as a user has written it. */
+class Data {}
+
+/** Returns parsed JSON after changing the class of its objects, so that h() never takes one for attributes. */
+export function asData(value) {
+	if (value instanceof Object) {
+		Object.values(value).forEach(asData);
+		if (!Array.isArray(value)) Object.setPrototypeOf(value, Data.prototype);
+	}
+	return value;
+}
+
+/** Turns any object but a description into text. */
+const inert = value => (value instanceof Object && !(value instanceof Description) ? JSON.stringify(value) : value);
 
 /**
  * Describes an element: h('td.number', { title }, 'text', child). Attributes are optional; "key" identifies the

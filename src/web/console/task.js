@@ -2,7 +2,7 @@
 // One task: its state and the reason for it, its attempts and its definition, beside its output.
 
 import { box, drawing, vertical } from './charts.js';
-import { h, inert } from './dom.js';
+import { h } from './dom.js';
 import { SECOND, bytes, duration, ms, stopwatch, when } from './format.js';
 import { outputPane, outputWatch } from './output.js';
 import { address, go, jobAddress, page, param, pathId, taskAddress } from './page.js';
@@ -107,7 +107,7 @@ const attemptRows = attempts =>
 
 function details(task, job, stage) {
 	const { cwd, cpus = 1, mem, resources = {}, where } = task.task ?? {};
-	const code = text => text && h('code', inert(text));
+	const code = text => text && h('code', text);
 	const later = job?.stages.filter(other => predecessors(other).includes(job.stages.indexOf(stage))) ?? [];
 	const after = [task.after, task.after_any, task.after_fail]
 		.join(' ')
