@@ -306,6 +306,31 @@ START_TEST(queue_pause_with_an_end)
 }
 END_TEST
 
+#define PAUSE_ZNODE "/zkq/queues/default/pause"
+
+static void
+resume_after_lost_reply(void)
+{
+	if (!writes_sent || client_connected(library_client()))
+		return;
+	world = NULL;
+	ensemble_conf(ensemble)->lose_reply_ppm = 0;
+	ck_assert_str_ne(data_of(PAUSE_ZNODE), "");
+	ck_assert_int_eq(do_op(OP_SET, PAUSE_ZNODE, "", 0), RC_OK);
+}
+
+START_TEST(repeated_pause_does_not_undo_a_resume)
+{
+	OK("queue.list", "{}");
+	writes_sent = 0;
+	ensemble_conf(ensemble)->lose_reply_ppm = 1000000;
+	world = resume_after_lost_reply;
+	OK("queue.pause", "{'queue':'default','timeout_seconds':60}");
+	ck_assert(!world);
+	ck_assert_str_eq(list("queue.list", "paused"), "false");
+}
+END_TEST
+
 START_TEST(queue_deletion)
 {
 	make_queue("render", "{\"v\":1}");
@@ -347,6 +372,6 @@ main(void)
 	return RUN_TESTS("cluster", worker_members, implausible_reports, invalid_worker_record,
 	    worker_marked_unhealthy_by_the_leader, drain_and_resume, drain_with_unknown_outcome, drain_waits,
 	    dispatchers_and_ping, queue_counts_held_tasks, queue_list_pause_and_create, queue_reason, queue_settings,
-	    manually_created_queue_is_completed, queue_pause_with_an_end, queue_deletion,
-	    failed_deletion_is_not_reported_as_requested);
+	    manually_created_queue_is_completed, queue_pause_with_an_end, repeated_pause_does_not_undo_a_resume,
+	    queue_deletion, failed_deletion_is_not_reported_as_requested);
 }

@@ -356,29 +356,64 @@ set_queue(struct zkq_call *call, const json_t *request)
 
 /* ---- pausing ---- */
 
-/* Writes the pause znode of the requested queue, and creates it if it is missing. A NULL record ends the pause. */
+struct pause_znode {
+	enum rc rc;
+	int32_t version;
+};
+
+static void
+on_pause_znode(void *context, const struct zk_reply *reply)
+{
+	if (reply->kind == REQ_EXISTS)
+		*(struct pause_znode *)context = (struct pause_znode){ reply->rc, reply->stat.version };
+}
+
+/* Reads the current version of a queue's pause znode, which may be missing. */
+static int
+read_pause_znode(struct zkq_call *call, struct node node, struct pause_znode *znode)
+{
+	struct config config;
+	int error = read_config(call, node.queue, &config);
+
+	if (error != ZKQ_OK || config.record.deleted)
+		return error != ZKQ_OK ? error : ZKQ_ENOQUEUE;
+	plan_sync(&call->plan, 0, 0, node);
+	plan_exists(&call->plan, 0, 0, node, false);
+	error = call_read(call, on_pause_znode, znode);
+	return error != ZKQ_OK || znode->rc == RC_NONODE ? error : error_of_rc(znode->rc);
+}
+
+/*
+ * Writes the pause znode of the requested queue, and creates it if it is missing. A NULL record ends the pause.
+ *
+ * After an unknown outcome, the write is repeated with the same version. If that conflicts, then either the first write
+ * was applied, or another client has written since this call began. Both count as success, and the newer data stays.
+ */
 static int
 write_pause(struct zkq_call *call, const struct record *record)
 {
 	const char *name = get_string(call->request, "queue");
 	const struct node node = node_of_queue(NODE_QUEUE_PAUSE, name);
-	struct config config;
+	struct pause_znode znode = { 0 };
 	enum rc rc = RC_OK;
 
 	put_string(call->reply, "name", name);
 	put_bool(call->reply, "paused", record != NULL);
 	do {
-		int error = read_config(call, name, &config);
-		if (error != ZKQ_OK || config.record.deleted)
-			return error != ZKQ_OK ? error : ZKQ_ENOQUEUE;
+		const bool repeated = rc == RC_UNKNOWN;
+		int error = repeated ? ZKQ_OK : read_pause_znode(call, node, &znode);
+		if (error != ZKQ_OK)
+			return error;
 		struct zk_request *multi = plan_multi(&call->plan, "pause", 0, 0);
-		if (rc == RC_NONODE)
+		if (znode.rc == RC_NONODE)
 			add_create(&call->plan, multi, node, 0, record);
 		else
-			add_set(&call->plan, multi, node, ANY_VERSION, record);
+			add_set(&call->plan, multi, node, znode.version, record);
 		if ((error = call_result(call, &rc)) != ZKQ_OK)
 			return error;
-	} while (rc == RC_NONODE || rc == RC_NODEEXISTS || rc == RC_UNKNOWN);
+		if (repeated && (rc == RC_BADVERSION || rc == RC_NODEEXISTS))
+			return ZKQ_OK;
+	} while (rc == RC_BADVERSION || rc == RC_NONODE || rc == RC_NODEEXISTS || rc == RC_UNKNOWN);
 	return error_of_rc(rc);
 }
 
