@@ -42,7 +42,8 @@ class Acls(unittest.TestCase):
             folder = "assign/" + cluster.children(ROOT + "/assign")[0]
             key = self.close(cluster, ROOT + "/" + folder)
             task, = cluster.submit("true")
-            for words in ("status",), ("queue", "list"), ("explain", task):
+            job, = cluster.submit("--array=1-2", "true")
+            for words in ("status",), ("queue", "list"), ("explain", task), ("cancel", "--state=running", job):
                 self.assertEqual(cluster.zkq(*words).returncode, 77, words)
             self.assertIn(folder + ": permission denied", self.errors(cluster)[0])
             cluster.dispatcher("d1")

@@ -181,6 +181,7 @@ on_claims(void *context, const struct zk_reply *reply)
 	struct scan *scan = context;
 	uint32_t number;
 
+	/* Any member may run on a worker whose claims are unreadable, so fail as tree_snapshot_load() does. */
 	scan->denied |= reply->rc == RC_NOAUTH;
 	for (int i = 0; reply->rc == RC_OK && i < reply->child_count; i++) {
 		const struct node *child = &reply->children[i];
