@@ -96,6 +96,8 @@ struct task_spec {
 
 /* Returns true if name is a valid name for a secret, which is also the name of its environment variable. */
 bool secret_name_ok(const char *name);
+/* Returns whether a user name or reason has at most REMARK_MAX bytes. */
+bool remark_ok(const char *text);
 #define SECRET_NAME_PHRASE \
 	"names of secrets are at most 64 letters, digits and _, and do not begin with a digit or ZKQ_"
 

@@ -66,16 +66,16 @@ read_hooks(struct reader *reader, void *record)
 	fields_read(reader, hooks_fields, &((struct rec_queue *)record)->hooks);
 }
 
-/* A team writes these texts, and they appear in everyone's list of queues. */
-static bool
-is_short(const char *text)
+bool
+remark_ok(const char *text)
 {
 	return strlen(text) <= REMARK_MAX;
 }
 
+/* A team writes these texts, and they appear in everyone's list of queues. */
 const struct field pause_fields[] = { SECONDS(rec_pause, "for", for_ms),
-	FIELD(rec_pause, "by", by, .ok = is_short, .phrase = "is too long"),
-	FIELD(rec_pause, "reason", reason, .ok = is_short, .phrase = "is too long"), END };
+	FIELD(rec_pause, "by", by, .ok = remark_ok, .phrase = "is too long"),
+	FIELD(rec_pause, "reason", reason, .ok = remark_ok, .phrase = "is too long"), END };
 
 const struct field queue_fields[] = { SECONDS(rec_queue, "retain_age", retain_age_ms, .absent = RETAIN_AGE_MS),
 	FIELD(rec_queue, "retain_count", retain_count, .absent = RETAIN_COUNT),

@@ -871,7 +871,7 @@ decode_task(struct arena *arena, const char *data, size_t len, struct rec_task *
 		return;
 	task->priority = spec.priority;
 	task->name = task_label(&spec);
-	task->submitter = spec.by && strlen(spec.by) <= REMARK_MAX ? spec.by : NULL;
+	task->submitter = spec.by && remark_ok(spec.by) ? spec.by : NULL;
 	task->command = task_command(arena, spec.argv);
 	task->item = !spec.item && spec.has_index ? arena_printf(arena, "%d", spec.index) : spec.item;
 	task->time_limit_ms = spec.time_limit_ms;

@@ -30,7 +30,7 @@ const char *
 check_remark(const char *text)
 {
 	_Static_assert(REMARK_MAX == 256, "the message names the limit");
-	return strlen(text) <= REMARK_MAX ? NULL : "at most 256 bytes";
+	return remark_ok(text) ? NULL : "at most 256 bytes";
 }
 
 static int

@@ -18,6 +18,7 @@
 #include "base/duration.h"
 #include "base/exit_codes.h"
 #include "codec/connect.h"
+#include "codec/json.h"
 #include "core/util/alloc.h"
 #include "lib/handle/cache.h"
 #include "lib/handle/error.h"
@@ -231,7 +232,7 @@ zkq_open(const struct zkq_options *given, struct zkq **opened)
 		return error_remember(ZKQ_ECONFIG, "invalid session_timeout_ms or flags");
 	if (memcmp(options.reserved, (struct zkq_options){ 0 }.reserved, sizeof options.reserved) != 0)
 		return error_remember(ZKQ_ECONFIG, "reserved: must be zero");
-	if (options.by && strlen(options.by) > REMARK_MAX)
+	if (options.by && !remark_ok(options.by))
 		return error_remember(ZKQ_ECONFIG, "by: expected at most %d bytes", REMARK_MAX);
 	struct zkq *handle = xcalloc(1, sizeof *handle);
 	handle->wake_ms = handle->resend_ms = handle->unpaced_until_ms = NEVER;
