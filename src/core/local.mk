@@ -49,6 +49,7 @@ libcore_a_SOURCES = \
 	%D%/model/error_line.c %D%/model/error_line.h \
 	%D%/model/hook.c %D%/model/hook.h \
 	%D%/model/job.c %D%/model/job.h \
+	%D%/model/key_role.c %D%/model/key_role.h \
 	%D%/model/lease.c %D%/model/lease.h \
 	%D%/model/node.c %D%/model/node.h \
 	%D%/model/numbers.c %D%/model/numbers.h \

@@ -170,13 +170,13 @@ bool
 acl_parse_name(const char *name, struct access_key *key)
 {
 	const size_t len = strcspn(name, ".:");
-	const char *last = name[len] == '.' ? name + len + 1 : name;
+	const bool has_suffix = name[len] == '.';
 
 	key->queue[0] = '\0';
-	key->role = acl_same_name(last, "worker") ? ROLE_WORKER : acl_same_name(last, "read") ? ROLE_READER : ROLE_TEAM;
-	if (last == name && key->role != ROLE_TEAM)
+	key->role = key_role_parse(name);
+	if (!has_suffix && key->role != ROLE_TEAM)
 		return true;
-	if (len > QUEUE_NAME_MAX || (last != name && key->role == ROLE_TEAM) || acl_same_name(name, "admin"))
+	if (len > QUEUE_NAME_MAX || (has_suffix && key->role == ROLE_TEAM) || acl_same_name(name, "admin"))
 		return false;
 	snprintf(key->queue, sizeof key->queue, "%.*s", (int)len, name);
 	return queue_name_ok(key->queue);

@@ -13,14 +13,8 @@
 
 #include "codec/raw.h"
 #include "core/limits.h"
+#include "core/model/key_role.h"
 #include "core/util/arena.h"
-
-enum key_role {
-	ROLE_WORKER, /* takes tasks and writes their results */
-	ROLE_TEAM,   /* submits, controls and reads the tasks of one queue */
-	ROLE_READER,
-	ROLE_ADMIN
-};
 
 struct access_key {
 	const char *id;   /* "NAME:HASH", in the format of ZooKeeper's digest scheme */

@@ -16,6 +16,7 @@
 #include <utlist.h>
 
 #include "core/leader/txn.h"
+#include "core/model/key_role.h"
 #include "core/tree/class.h"
 #include "core/tree/condition.h"
 #include "core/tree/match.h"
@@ -166,11 +167,9 @@ has_team_key(const struct rec_root *root, const char *queue)
 {
 	const size_t len = strlen(queue);
 
-	if (strcmp(queue, "worker") == 0 || strcmp(queue, "read") == 0)
-		return false; /* the keys with these names belong to no queue */
 	for (int i = 0; root->key_count && i < root->limited_count; i++)
 		if (strncmp(root->limited[i], queue, len) == 0 && root->limited[i][len] == ':')
-			return true;
+			return key_role_parse(root->limited[i]) == ROLE_TEAM;
 	return false;
 }
 

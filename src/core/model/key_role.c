@@ -1,0 +1,23 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * key_role.c: determines the role of an access key from its name.
+ */
+#include "core/model/key_role.h"
+
+#include <stdbool.h>
+#include <string.h>
+
+static bool
+is_word(const char *text, const char *word)
+{
+	return strcspn(text, ":") == strlen(word) && strncmp(text, word, strlen(word)) == 0;
+}
+
+enum key_role
+key_role_parse(const char *name)
+{
+	const size_t len = strcspn(name, ".:");
+	const char *last = name[len] == '.' ? name + len + 1 : name;
+
+	return is_word(last, "worker") ? ROLE_WORKER : is_word(last, "read") ? ROLE_READER : ROLE_TEAM;
+}
