@@ -251,6 +251,18 @@ class Teams(TeamCase):
             for method in "task.list", "queue.list", "cluster.overview", "failure.list", "schedule.list":
                 self.assertNotRegex(json.dumps(web("POST", "/v1/" + method, {}, token=token).json), r'sales\.|"(name|queue)": "sales')
 
+    def test_queue_key_never_replaces_another_key(self):
+        with self.begin("read"):
+            os.rename(self.keys + "admin", self.keys + "prod")
+            secrets = {name: self.secret(name) for name in ("prod", "read", "worker", "sales")}
+            for queue in "admin", "read", "worker", "sales.read", "sales.worker":
+                self.assertNotEqual(self.run_with("prod", "queue", "create", queue, "--group", GROUP).returncode, 0)
+            for command in (("queue", "create", "prod", "--group", GROUP),
+                            ("admin", "key", "render", "--new", "--file=" + self.keys + "sales")):
+                self.assertIn("contains another access key", self.zkq("prod", *command, code=78))
+            self.assertEqual({name: self.secret(name) for name in secrets}, secrets)
+            self.assertEqual(sorted(self.cluster.children(self.root + "/queues")), ["default", "render", "sales"])
+
     def test_team_pauses_its_queue(self):
         with self.begin() as cluster:
             self.start()

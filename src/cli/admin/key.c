@@ -622,6 +622,8 @@ key_check_new(const char *name, const char *group)
 	int code = key_file_check_group(group);
 	if (!code && !(code = require_admin(true, &has_admin)) && !(code = key_file_read(&file)))
 		code = require_path(&file);
+	if (!code)
+		code = key_file_check_contents(&file);
 	key_file_free(&file);
 	return code;
 }

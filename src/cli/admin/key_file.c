@@ -114,6 +114,22 @@ key_file_check_group(const char *group)
 	    group, group);
 }
 
+int
+key_file_check_contents(const struct key_file *file)
+{
+	char *prefix = xasprintf("digest:%s:" CREDENTIAL_LIMITED, file->name);
+	bool foreign = false;
+
+	for (const char *key = file->credential.keys; *key; key += strcspn(key, "\n"), key += *key == '\n')
+		foreign |= strncmp(key, prefix, strlen(prefix)) != 0;
+	free(prefix);
+	if (!foreign || is_admin(file->name))
+		return 0;
+	return cli_fail(EXIT_CONFIG, "Config", NULL, true,
+	    "cannot store the key '%s' in %s: the file contains another access key; rename that file first", file->name,
+	    file->path);
+}
+
 /* Creates the parent directories of path. Root's are accessible to all users, because each key file has its group. */
 static int
 make_directory(const char *path)
@@ -195,7 +211,7 @@ key_file_write(struct key_file *file, bool new_key, int keep)
 {
 	const struct group *group = file->group || geteuid() == 0 ? getgrnam(file->group ? file->group : GROUP) : NULL;
 	bool there = file->credential.count > 0;
-	int code = there ? 0 : make_directory(file->path);
+	int code = there ? key_file_check_contents(file) : make_directory(file->path);
 
 	if (code)
 		return code;

@@ -30,6 +30,11 @@ char *key_file_read_limited(const struct key_file *admin);
 /* Returns 0 if group is NULL or exists, and otherwise the exit code after printing an error. */
 int key_file_check_group(const char *group);
 /*
+ * Checks that writing a limited key to a file that has been read would destroy no key with another name. Returns 0, or
+ * the exit code after printing an error.
+ */
+int key_file_check_contents(const struct key_file *file);
+/*
  * Rewrites the file with a newly generated key if new_key is set, followed by the first 'keep' existing keys, and reads
  * it again. An existing file is replaced atomically. A missing file is created with its directory, and never overwrites
  * one that another process has created meanwhile. Returns 0, or the exit code after printing an error.
