@@ -346,8 +346,8 @@ process_paths(struct sweep *sweep)
 	return error;
 }
 
-static int
-run_pass(struct sweep *sweep)
+int
+acl_sweep_run_pass(struct sweep *sweep)
 {
 	sweep->znodes = sweep->strangers = sweep->refused = sweep->skipped = sweep->assignments = 0;
 	for (const char *root = sweep->handle->root, *slash = root; slash;) {
@@ -355,19 +355,6 @@ run_pass(struct sweep *sweep)
 		add_path(sweep, slash ? xstrndup(root, (size_t)(slash - root)) : xstrdup(root));
 	}
 	return process_paths(sweep);
-}
-
-int
-acl_sweep_secure_all(struct sweep *sweep)
-{
-	for (int i = 0; i < PASSES_MAX; i++) {
-		const int64_t before = sweep->changed;
-		int error = run_pass(sweep);
-
-		if (error != ZKQ_OK || sweep->dry_run || sweep->changed == before)
-			return error;
-	}
-	return ZKQ_EBUSY;
 }
 
 int

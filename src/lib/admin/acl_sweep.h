@@ -43,7 +43,7 @@ void acl_sweep_emit_finding(struct zkq_call *call, const char *code, const char 
 /* Builds the ACL for a znode. stat is that of the znode if it is to be sealed, and otherwise NULL. */
 void acl_sweep_make_acl(const struct sweep *sweep, enum node_kind kind, const char *queue,
     const struct znode_stat *stat, struct sealed_acl *acl);
-/* Repeats passes until nothing is left to change. */
-int acl_sweep_secure_all(struct sweep *sweep);
+/* Visits every znode once, and gives it the ACL for sweep->keys. */
+int acl_sweep_run_pass(struct sweep *sweep);
 /* Waits until each connected worker has published a new output token. The others are counted as refused. */
 int acl_sweep_wait_for_tokens(struct sweep *sweep);

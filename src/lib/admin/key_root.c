@@ -91,6 +91,31 @@ key_root_write(struct sweep *sweep, bool closing)
 	return ZKQ_EBUSY;
 }
 
+static bool
+are_same_keys(const struct keys *a, const struct keys *b)
+{
+	return a->count == b->count && key_root_count_common(a, b) == a->count;
+}
+
+int
+key_root_refresh(struct sweep *sweep, bool *changed)
+{
+	struct keys listed = { 0 };
+	struct record record;
+	int error = key_root_read(sweep, &record);
+
+	if (error != ZKQ_OK)
+		return error;
+	acl_load_keys(&listed, &record.root, "");
+	*changed = !are_same_keys(&listed, &sweep->keys);
+	/* The record still contains our change if applying it again has no effect. */
+	if (*changed && (error = apply_change(sweep, &record.root, &sweep->reply.stat)) == ZKQ_OK &&
+	    !are_same_keys(&listed, &sweep->keys))
+		error = ZKQ_EBUSY;
+	acl_free_keys(&listed);
+	return error;
+}
+
 int
 key_root_compare_keys(struct sweep *sweep)
 {

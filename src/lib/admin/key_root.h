@@ -17,6 +17,11 @@ int key_root_count_common(const struct keys *keys, const struct keys *others);
  * root again. The leader writes there, too, so this may take several tries.
  */
 int key_root_write(struct sweep *sweep, bool closing);
+/*
+ * Reads the root after the change has been written, and makes its keys the goal of the sweep. Sets *changed if another
+ * administrator has changed them. Returns ZKQ_EBUSY if that conflicts with the change of this sweep.
+ */
+int key_root_refresh(struct sweep *sweep, bool *changed);
 /* Fails if the caller lacks the newest admin key of the tree, and would revoke it by mistake. */
 int key_root_compare_keys(struct sweep *sweep);
 /* Restricts the ACL of the root to sweep->keys, and seals it. */

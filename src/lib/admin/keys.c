@@ -47,25 +47,40 @@ report_contested(struct sweep *sweep)
 {
 	put_string(sweep->call->error, "code", "Contested");
 	return call_fail(sweep->call, ZKQ_EBUSY,
-	    "the tree at %s is not closed: another client keeps changing its ACLs or its root; stop that client, and "
-	    "try again",
+	    "the tree at %s is not closed: another client has changed the same access key, or keeps changing ACLs or "
+	    "the root; stop that client, and try again",
 	    sweep->handle->relative_root);
+}
+
+/*
+ * Repeats passes until nothing is left to change. Other administrators may change other keys meanwhile, so each pass
+ * uses the keys that the root lists at its start, and is repeated if they differ at its end. Concurrent sweeps thus
+ * converge on the same ACLs, and each one repairs what it has written for outdated keys.
+ */
+static int
+secure_all(struct sweep *sweep)
+{
+	bool clean = false, keys_changed;
+
+	if (sweep->dry_run)
+		return acl_sweep_run_pass(sweep);
+	for (int passes = 0; passes <= PASSES_MAX; passes += !keys_changed) {
+		const int64_t before = sweep->changed;
+		int error = key_root_refresh(sweep, &keys_changed);
+
+		if (error != ZKQ_OK || (clean && !keys_changed) || (error = acl_sweep_run_pass(sweep)) != ZKQ_OK)
+			return error;
+		clean = sweep->changed == before;
+	}
+	return ZKQ_EBUSY;
 }
 
 static int
 finish_sweep(struct sweep *sweep)
 {
-	struct record record;
-	int error = key_root_read(sweep, &record);
-
-	if (error != ZKQ_OK)
-		return error;
-	acl_load_keys(&sweep->before, &record.root, "");
-	if (sweep->before.count != sweep->keys.count ||
-	    key_root_count_common(&sweep->before, &sweep->keys) != sweep->keys.count)
-		return ZKQ_EBUSY;
 	/* This write also makes clients drop what they have cached under the old ACLs. */
-	error = key_root_write(sweep, false);
+	const int error = key_root_write(sweep, false);
+
 	return error == ZKQ_OK ? acl_sweep_wait_for_tokens(sweep) : error;
 }
 
@@ -77,7 +92,7 @@ drop_placeholder(struct sweep *sweep)
 		return ZKQ_OK;
 	sweep->change.keep = 0;
 	const int error = key_root_write(sweep, false);
-	return error == ZKQ_OK ? acl_sweep_secure_all(sweep) : error;
+	return error == ZKQ_OK ? secure_all(sweep) : error;
 }
 
 static int
@@ -91,10 +106,10 @@ run_sweep(struct sweep *sweep, bool create)
 	const int64_t settled_ms = link_now_ms() + sweep->handle->session_timeout_ms;
 
 	if (error == ZKQ_OK)
-		error = acl_sweep_secure_all(sweep);
+		error = secure_all(sweep);
 	if (error == ZKQ_OK && sweep->revoke && !sweep->dry_run &&
 	    (error = acl_sweep_pause_until(sweep->call, settled_ms)) == ZKQ_OK)
-		error = acl_sweep_secure_all(sweep);
+		error = secure_all(sweep);
 	if (error == ZKQ_OK && !sweep->dry_run && (error = drop_placeholder(sweep)) == ZKQ_OK)
 		error = finish_sweep(sweep);
 	return error == ZKQ_EBUSY ? report_contested(sweep) : error;
