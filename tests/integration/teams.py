@@ -9,6 +9,7 @@ import re
 import shutil
 import signal
 import stat
+import subprocess
 import unittest
 import urllib.request
 
@@ -719,6 +720,58 @@ class Teams(TeamCase):
         ensemble.start()
         with self.begin(*keys, ensemble=ensemble, session_s=SESSION_MS / 1000) as cluster:
             yield cluster
+
+    @contextlib.contextmanager
+    def removing(self, key, *arguments):
+        """Starts a command that removes a key, and yields its process once the root no longer lists that key."""
+        with subprocess.Popen(self.cluster.program("zkq") + list(arguments), env=self.cluster.environment, text=True,
+                              stdout=subprocess.PIPE, stderr=subprocess.STDOUT) as process:
+            self.cluster.wait(lambda: '"%s:' % key not in self.cluster.client.get(self.root)[0].decode(), 30, key + " is unlisted")
+            yield process
+
+    @stories.slow
+    def test_concurrent_key_changes(self):
+        with self.begin_with_short_sessions("render.read") as cluster:
+            cluster.dispatcher("d1")
+            old = [self.connect(key) for key in ("render", "render.read", "sales")]
+            with self.removing("sales", "admin", "key", "sales", "--remove") as first, \
+                    self.removing("render", "queue", "delete", "render") as second:
+                self.zkq(None, "queue", "create", "more", "--group", GROUP)
+                for process in first, second:
+                    output = process.communicate(timeout=60)[0]
+                    self.assertEqual(process.returncode, 0, output)
+                    self.assertEqual(len(re.findall(r"waiting \d+s for", output)), 1, output)
+            self.assertEqual(sorted(os.listdir(self.keys)), ["admin", "more", "worker"])
+            self.assert_acls_follow_table()
+            self.connect("more").get(self.root + "/queues")
+            for client in old:
+                with self.assertRaises(NoAuthError):
+                    client.get(self.root + "/queues")
+
+    @stories.slow
+    def test_interrupted_removal_is_completed(self):
+        with self.begin_with_short_sessions("render.read", "render.worker") as cluster:
+            cluster.dispatcher("d1")
+            queues = self.root + "/queues"
+            old_acl = cluster.client.get_acls(queues)[0]
+            for key, command in ("sales", ("admin", "key", "sales", "--remove")), ("render", ("queue", "delete", "render")):
+                with self.removing(key, *command) as process:
+                    process.kill()
+                cluster.client.set_acls(queues, old_acl)    # as if the sweep had not reached this znode
+                self.zkq(None, *command)
+                self.assertEqual([name for name in os.listdir(self.keys) if name.startswith(key)], [])
+                self.assert_acls_follow_table()
+            self.assertNotIn("render", cluster.client.get(self.root)[0].decode())
+
+            cluster.client.set_acls(queues, old_acl)        # on a machine without the key files
+            self.zkq(None, "queue", "delete", "render", code=1)
+            self.assert_acls_follow_table()
+            # The names of these queues are those of unrelated keys.
+            for queue in "admin", "worker":
+                self.assertNotIn("waiting", self.zkq(None, "queue", "delete", queue, code=1))
+            shutil.copy(self.keys + "worker", self.keys + "sales")
+            self.zkq(None, "admin", "key", "sales", "--remove", code=1)
+            self.assertEqual(sorted(os.listdir(self.keys)), ["admin", "sales", "worker"])
 
     @stories.slow
     def test_keys_left_by_a_deferred_deletion(self):

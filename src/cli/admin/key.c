@@ -17,12 +17,14 @@
  *     --revoke-old  1. update the root; the old key still opens existing znodes
  *                   2. set all ACLs (before: the old key opens some znodes)
  *                   3. rewrite the key file (before: it contains a revoked key)
+ *     --remove      like --revoke-old, but step 3 deletes the key file
  *
  * The file contains every key for as long as that key grants any access, so no user is locked out and no secret is
  * lost.
  */
 #include "config.h"
 
+#include <errno.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -108,25 +110,34 @@ print_finding(void *context, json_t *item)
 {
 	int *named = context;
 
-	if (progress_show(item) || (settings.quiet && has_string(item, "code", "WaitingForDaemons")))
+	if (progress_show(item) ||
+	    (settings.quiet && has_word("WaitingForDaemons WaitingForSessions", get_string(item, "code"))))
 		return;
 	if (!get_string(item, "path") || ++*named <= NAMED_MAX)
 		cli_message("%s", get_string(item, "message"));
 }
 
-/* Runs admin.secure, and returns its error. */
-static int
-secure_tree(const char *mode, const char *name, const char *keys, json_t **reply)
+/* Returns a new request for admin.secure. */
+static json_t *
+secure_request(const char *mode, const char *name, const char *keys)
 {
 	json_t *request = progress_request();
-	int named = 0;
 
 	put_string(request, "mode", mode);
 	put_string(request, "name", name);
 	put_string(request, "keys", keys);
 	put_bool(request, "dry_run", dry_run);
 	put_bool(request, "force", force);
+	return request;
+}
+
+/* Runs admin.secure, and returns its error. */
+static int
+secure_tree(json_t *request, json_t **reply)
+{
+	int named = 0;
 	const int error = cli_try("admin.secure", request, print_finding, &named, reply);
+
 	progress_show(NULL);
 	return error;
 }
@@ -247,7 +258,7 @@ init_tree(const struct key_file *file, const struct key_file *worker)
 {
 	char *keys = read_all_keys(file);
 	json_t *reply;
-	const int error = secure_tree("create", NULL, keys, &reply);
+	const int error = secure_tree(secure_request("create", NULL, keys), &reply);
 
 	free(keys);
 	if (error == ZKQ_EEXIST)
@@ -348,12 +359,12 @@ print_sweep(const json_t *reply, double seconds)
 
 /* Runs admin.secure and prints the result. Returns 0 only if every znode is now restricted to the access keys. */
 static int
-secure_and_report(const char *mode, const char *name, const char *keys)
+secure_and_report(json_t *request)
 {
 	const int64_t began_ms = cli_now();
 	json_t *reply;
 
-	if (secure_tree(mode, name, keys, &reply) != ZKQ_OK)
+	if (secure_tree(request, &reply) != ZKQ_OK)
 		return cli_report(reply);
 	if (!silent)
 		print_sweep(reply, (double)(cli_now() - began_ms) / 1000);
@@ -381,7 +392,7 @@ secure_with_files(bool if_several)
 	    file.credential.count > 1 || (file.credential.count && strlen(keys) > strlen(file.credential.keys));
 
 	if (!code && (!if_several || several))
-		code = secure_and_report("close", NULL, keys);
+		code = secure_and_report(secure_request("close", NULL, keys));
 	free(keys);
 	key_file_free(&file);
 	return code;
@@ -460,7 +471,7 @@ make_admin_key(const json_t *keys, struct key_file *file)
 	if (json_array_size(keys) == 1 && any_key_is(keys, "first"))
 		code = key_file_write(file, true, 1);
 	cli_close(); /* the next session presents the new key */
-	return code ? code : secure_and_report("rotate", NULL, file->credential.keys);
+	return code ? code : secure_and_report(secure_request("rotate", NULL, file->credential.keys));
 }
 
 /*
@@ -476,7 +487,7 @@ make_limited_key(const json_t *keys, struct key_file *file)
 	char *newest = xstrndup(file->credential.keys, strcspn(file->credential.keys, "\n"));
 
 	if (!code)
-		code = secure_and_report("rotate", file->name, newest);
+		code = secure_and_report(secure_request("rotate", file->name, newest));
 	free(newest);
 	return code;
 }
@@ -520,7 +531,7 @@ revoke_other_keys(const json_t *keys, struct key_file *file)
 	char *newest = xstrndup(file->credential.keys, strcspn(file->credential.keys, "\n"));
 	/* The file of a limited key is optional here, and may lack the newest key. */
 	const bool rewrite = file->path && (is_admin(file) || get_bool(json_array_get(keys, 0), "first"));
-	int code = secure_and_report("revoke", file->name, newest);
+	int code = secure_and_report(secure_request("revoke", file->name, newest));
 
 	if (!code && rewrite && file->credential.count > 1)
 		code = key_file_write(file, false, 1);
@@ -532,21 +543,37 @@ revoke_other_keys(const json_t *keys, struct key_file *file)
 	return code;
 }
 
+static bool
+is_deletable(const struct key_file *file)
+{
+	return file->credential.count && !key_file_has_other_key(file);
+}
+
+/* The last step of a removal. The tree no longer lists the key if an earlier run was interrupted. */
+static int
+delete_key_file(const struct key_file *file)
+{
+	const bool deletable = is_deletable(file);
+
+	if (deletable && unlink(file->path) != 0 && errno != ENOENT)
+		return cli_fail(EXIT_IO, "IO", NULL, true, "key %s grants no access any more, but cannot delete %s: %s",
+		    file->name, file->path, strerror(errno));
+	admin_key_print("Key %s grants no access any more%s%s.\n", file->name, deletable ? "; deleted " : "",
+	    deletable ? file->path : "");
+	return EXIT_OK;
+}
+
 /* If the tree does not list the key, an earlier run may have been interrupted, so the ACLs are checked anyway. */
 static int
 remove_keys(const json_t *keys, const struct key_file *file)
 {
-	const bool listed = json_array_size(keys) > 0, known = any_key_is(keys, "known");
-	const int code = secure_and_report("remove", file->name, NULL);
+	const int code = secure_and_report(secure_request("remove", file->name, NULL));
 
 	if (code)
 		return code;
-	if (!listed)
+	if (json_array_size(keys) == 0 && !is_deletable(file))
 		return cli_fail(EXIT_NO, "NoKey", NULL, true, "%s: no such key; see 'zkq admin key'", file->name);
-	const bool deleted = known && unlink(file->path) == 0;
-	admin_key_print("Key %s grants no access any more%s%s.\n", file->name, deleted ? "; deleted " : "",
-	    deleted ? file->path : "");
-	return EXIT_OK;
+	return delete_key_file(file);
 }
 
 /* Sets *keys to a new reference to the tree's keys with this name, or to all of them. */
@@ -635,22 +662,79 @@ key_create(const char *name, const char *group)
 	return manage_keys(&(struct key_file){ .name = name, .group = group }, name);
 }
 
+static bool
+lists_key(const json_t *keys, const char *member, const char *value)
+{
+	for (size_t i = 0; i < json_array_size(keys); i++)
+		if (has_string(json_array_get(keys, i), member, value))
+			return true;
+	return false;
+}
+
+static bool
+has_outdated_acls(const char *queue)
+{
+	json_t *request = json_pack("{ss ss sb}", "mode", "remove", "queue", queue, "dry_run", true), *reply;
+
+	return cli_try("admin.secure", request, NULL, NULL, &reply) == ZKQ_OK && get_int(reply, "changed", 0) > 0;
+}
+
+/* keys are all keys of the tree. Sets *found if one of them belongs to the queue, or if a key file of it exists. */
+static int
+remove_queue_keys(const char *queue, const json_t *keys, bool *found)
+{
+	char *names[] = { xasprintf("%s.read", queue), xasprintf("%s.worker", queue), xstrdup(queue) };
+	struct key_file files[] = { { .name = names[0] }, { .name = names[1] }, { .name = names[2] } };
+	const int count = has_word("admin read worker", queue) ? 2 : 3; /* these keys do not belong to a queue */
+	int code = EXIT_OK;
+
+	*found = lists_key(keys, "queue", queue);
+	for (int i = 0; !code && i < count; i++) {
+		code = key_file_read(&files[i]);
+		*found |= is_deletable(&files[i]);
+	}
+	if (!code && (*found || has_outdated_acls(queue))) {
+		silent = force = true;
+		json_t *request = secure_request("remove", NULL, NULL);
+		put_string(request, "queue", queue);
+		code = secure_and_report(request);
+		force = false;
+	}
+	for (int i = 0; i < 3; i++) {
+		if (!code && i < count && (is_deletable(&files[i]) || lists_key(keys, "name", names[i])))
+			code = delete_key_file(&files[i]);
+		key_file_free(&files[i]);
+		free(names[i]);
+	}
+	return code;
+}
+
 int
 key_remove_of_queue(const char *queue)
 {
-	json_t *keys, *removed = json_object();
+	json_t *keys;
+	bool has_admin, found;
 	int code = read_tree_keys(&(struct key_file){ 0 }, NULL, false, &keys);
 
-	silent = remove_key = force = true;
-	for (size_t i = 0; !code && i < json_array_size(keys); i++) {
-		const char *name = get_string(json_array_get(keys, i), "name");
+	if (!code && lists_key(keys, "queue", queue) && !(code = require_admin(true, &has_admin)))
+		code = remove_queue_keys(queue, keys, &found);
+	json_decref(keys);
+	return code;
+}
 
-		if (has_string(json_array_get(keys, i), "queue", queue) && !json_object_get(removed, name))
-			code = manage_keys(&(struct key_file){ .name = name }, name);
-		put_bool(removed, name, true);
-	}
-	remove_key = force = false;
-	json_decref(removed);
+int
+key_resume_removal(const char *queue, bool *found)
+{
+	json_t *reply;
+	const int error = fetch_keys(&(struct key_file){ 0 }, "admin", false, &reply);
+
+	*found = false;
+	if (error != ZKQ_OK || !any_key_is(json_object_get(reply, "items"), "presented"))
+		return EXIT_OK;
+	json_t *keys;
+	int code = read_tree_keys(&(struct key_file){ 0 }, NULL, false, &keys);
+	if (!code)
+		code = remove_queue_keys(queue, keys, found);
 	json_decref(keys);
 	return code;
 }

@@ -114,8 +114,8 @@ key_file_check_group(const char *group)
 	    group, group);
 }
 
-int
-key_file_check_contents(const struct key_file *file)
+bool
+key_file_has_other_key(const struct key_file *file)
 {
 	char *prefix = xasprintf("digest:%s:" CREDENTIAL_LIMITED, file->name);
 	bool foreign = false;
@@ -123,7 +123,13 @@ key_file_check_contents(const struct key_file *file)
 	for (const char *key = file->credential.keys; *key; key += strcspn(key, "\n"), key += *key == '\n')
 		foreign |= strncmp(key, prefix, strlen(prefix)) != 0;
 	free(prefix);
-	if (!foreign || is_admin(file->name))
+	return foreign;
+}
+
+int
+key_file_check_contents(const struct key_file *file)
+{
+	if (is_admin(file->name) || !key_file_has_other_key(file))
 		return 0;
 	return cli_fail(EXIT_CONFIG, "Config", NULL, true,
 	    "cannot store the key '%s' in %s: the file contains another access key; rename that file first", file->name,

@@ -29,6 +29,8 @@ int key_file_read(struct key_file *file);
 char *key_file_read_limited(const struct key_file *admin);
 /* Returns 0 if group is NULL or exists, and otherwise the exit code after printing an error. */
 int key_file_check_group(const char *group);
+/* Returns whether a file that has been read contains anything but limited keys with the name file->name. */
+bool key_file_has_other_key(const struct key_file *file);
 /*
  * Checks that writing a limited key to a file that has been read would destroy no key with another name. Returns 0, or
  * the exit code after printing an error.

@@ -215,37 +215,60 @@ cmd_queue_set(int argc, char **argv)
 	return EXIT_OK;
 }
 
+/* Runs queue.delete, and returns its error. */
 static int
-call_delete(const char *queue, bool dry_run, json_t **reply)
+try_delete(const char *queue, bool dry_run, json_t **reply)
 {
 	json_t *request = new_request(queue);
 
 	put_bool(request, "force", force);
 	put_bool(request, "dry_run", dry_run);
-	return cli_call("queue.delete", request, reply);
+	return cli_try("queue.delete", request, NULL, NULL, reply);
 }
 
-static int
-confirm_deletion(const char *queue)
+static void
+print_already_deleted(const char *queue)
 {
-	json_t *reply;
-	const int code = call_delete(queue, true, &reply);
+	json_t *reply = json_pack("{ss ss sb s{si si si si si si ss} sb sb}", "schema", "zkq.queue.delete/1", "name",
+	    queue, "empty", true, "contents", "waiting", 0, "running", 0, "inbox", 0, "results", 0, "dead", 0,
+	    "schedules", 0, "summary", "already deleted", "deleted", true, "requested", true);
 
-	if (code != EXIT_OK || get_bool(reply, "empty") ||
-	    cli_confirm("Queue %s: %s. Running tasks are killed, and all of this is lost. Delete it?", queue,
-		get_string(json_object_get(reply, "contents"), "summary")))
-		return code;
-	return cli_fail(EXIT_NO, "NotConfirmed", NULL, true, "%s: not deleted", queue);
+	put_time(reply, "time", cli_wall());
+	cli_print_json(reply);
+	json_decref(reply);
+}
+
+/* If the queue does not exist, an earlier run may have deleted it, but not its access keys. */
+static int
+handle_delete_error(const char *queue, int error, json_t *reply)
+{
+	bool found = false;
+
+	json_incref(reply);
+	int code = error == ZKQ_ENOQUEUE ? key_resume_removal(queue, &found) : EXIT_OK;
+	if (code == EXIT_OK && !found)
+		code = cli_report(reply);
+	else if (code == EXIT_OK && settings.json)
+		print_already_deleted(queue);
+	else if (code == EXIT_OK && !settings.quiet)
+		cli_message("%s: already deleted; its access keys are now removed", queue);
+	json_decref(reply);
+	return code;
 }
 
 static int
 cmd_queue_delete(int argc, char **argv)
 {
+	const bool ask = force && !yes && isatty(STDIN_FILENO);
 	json_t *reply;
-	int code = force && !yes && isatty(STDIN_FILENO) ? confirm_deletion(argv[0]) : EXIT_OK;
+	int error = ask ? try_delete(argv[0], true, &reply) : ZKQ_OK;
 
-	if (code != EXIT_OK || (code = call_delete(argv[0], false, &reply)) != EXIT_OK)
-		return code;
+	if (ask && error == ZKQ_OK && !get_bool(reply, "empty") &&
+	    !cli_confirm("Queue %s: %s. Running tasks are killed, and all of this is lost. Delete it?", argv[0],
+		get_string(json_object_get(reply, "contents"), "summary")))
+		return cli_fail(EXIT_NO, "NotConfirmed", NULL, true, "%s: not deleted", argv[0]);
+	if (error != ZKQ_OK || (error = try_delete(argv[0], false, &reply)) != ZKQ_OK)
+		return handle_delete_error(argv[0], error, reply);
 	if (settings.json)
 		cli_print_json(reply);
 	else if (!settings.quiet && get_bool(reply, "deleted"))

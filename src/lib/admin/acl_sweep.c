@@ -89,7 +89,7 @@ leaves_incomplete(const struct sweep *sweep, const char *path)
 	if (fnmatch("/assign/*", relative, 0) == 0 || fnmatch("/workers/*", relative, 0) == 0)
 		return false;
 	return fnmatch("/queues/*/*/*", relative, 0) != 0 ||
-	    (sweep->revoke && sweep->only.queue[0] && sweep->only.role == ROLE_TEAM);
+	    (sweep->revoke && sweep->only.queue[0] && (sweep->only.role == ROLE_TEAM || sweep->change.queue));
 }
 
 /* Counts and reports a znode that keeps an ACL chosen by another client. */

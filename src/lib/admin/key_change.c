@@ -139,6 +139,8 @@ key_change_apply(const struct key_change *change, struct rec_root *root, const s
 
 		if (change->placeholder && acl_same_name(change->name, entry))
 			entry = arena_printf(arena, "%s" PLACEHOLDER_HASH " -", change->name);
+		else if (change->queue && acl_parse_name(entry, &key) && strcmp(key.queue, change->queue) == 0)
+			continue;
 		add_entry(change, list, &count, entry);
 	}
 	if (count > LIMITED_KEYS_MAX)

@@ -10,6 +10,7 @@ struct key_change {
 	const char *name;     /* the limited key to change; NULL = the admin keys */
 	const char *admin;    /* admin keys, one "digest:NAME:SECRET" per line; without name, they replace the tree's */
 	const char *limited;  /* limited keys in the same form; with name, at most the one to add */
+	const char *queue;    /* with name: all keys of this queue that have another name are removed; or NULL */
 	int keep;             /* with name: how many of the newest keys with that name remain */
 	bool placeholder;     /* with name: the keys that remain are replaced by a placeholder */
 	bool replace_limited; /* without name: the tree's limited keys are not trusted, and are replaced too */

@@ -19,6 +19,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/duration.h"
 #include "lib/admin/key_daemons.h"
 #include "lib/admin/key_root.h"
 #include "lib/api/method.h"
@@ -96,6 +97,20 @@ drop_placeholder(struct sweep *sweep)
 }
 
 static int
+wait_for_sessions(struct zkq_call *call, int64_t until_ms)
+{
+	const int64_t left_ms = until_ms - link_now_ms();
+	char time[DURATION_SIZE];
+
+	if (left_ms > 0)
+		acl_sweep_emit_finding(call, "WaitingForSessions", NULL,
+		    arena_printf(&call->arena,
+			"waiting %s for all clients to notice the revocation, then checking the permissions again",
+			duration_short((left_ms + 999) / 1000 * 1000, time)));
+	return acl_sweep_pause_until(call, until_ms);
+}
+
+static int
 run_sweep(struct sweep *sweep, bool create)
 {
 	int error = create ? key_root_make_tree(sweep) : key_root_close(sweep);
@@ -108,7 +123,7 @@ run_sweep(struct sweep *sweep, bool create)
 	if (error == ZKQ_OK)
 		error = secure_all(sweep);
 	if (error == ZKQ_OK && sweep->revoke && !sweep->dry_run &&
-	    (error = acl_sweep_pause_until(sweep->call, settled_ms)) == ZKQ_OK)
+	    (error = wait_for_sessions(sweep->call, settled_ms)) == ZKQ_OK)
 		error = secure_all(sweep);
 	if (error == ZKQ_OK && !sweep->dry_run && (error = drop_placeholder(sweep)) == ZKQ_OK)
 		error = finish_sweep(sweep);
@@ -139,6 +154,12 @@ read_change(struct sweep *sweep, const json_t *request)
 	struct key_change *change = &sweep->change, own;
 	const char *name = has_string(request, "name", "admin") ? NULL : get_string(request, "name");
 
+	change->queue = get_string(request, "queue");
+	if (change->queue && (get_string(request, "name") || !has_string(request, "mode", "remove")))
+		return call_fail(call, ZKQ_EREQUEST,
+		    "'queue' needs the mode remove, and cannot be combined with 'name'");
+	if (change->queue) /* of a queue's keys, only this one is used by daemons and needs a placeholder */
+		name = arena_printf(&call->arena, "%s.worker", change->queue);
 	key_change_split(change, requested_keys(call), &call->arena);
 	if (name) {
 		key_change_split(&own, call->handle->auth, &call->arena);
@@ -315,6 +336,7 @@ const struct method method_admin_secure = {
 	    (const struct param[]){
 		{ "mode", PARAM_STRING, .words = "close create rotate revoke remove" },
 		{ "name", PARAM_STRING, .check = check_key_name },
+		{ "queue", PARAM_STRING, .check = check_queue_name },
 		{ .name = "keys", .type = PARAM_STRING },
 		{ .name = "keys_base64", .type = PARAM_STRING },
 		{ .name = "dry_run", .type = PARAM_BOOLEAN },
