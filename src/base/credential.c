@@ -344,6 +344,34 @@ credential_advice(const struct credential *credential, char *text, size_t size)
 	return text;
 }
 
+static bool
+is_loaded(const struct credential *credential, const char *file)
+{
+	for (int i = 0; i < credential->count; i++)
+		if (strncmp(credential->from[i], file, CREDENTIAL_SOURCE_SIZE - 1) == 0)
+			return true;
+	return false;
+}
+
+bool
+credential_explain_skipped(const struct credential *credential, const char *name, char *text, size_t size)
+{
+	text[0] = '\0';
+	for (const char *const *directory = credential->directories; !text[0] && directory && *directory; directory++) {
+		char *file = xasprintf("%s/" KEY_DIRECTORY "/%s", *directory, name);
+		const bool skipped = eaccess(file, F_OK) == 0 && !is_loaded(credential, file);
+
+		if (skipped && eaccess(file, R_OK) != 0)
+			snprintf(text, size, "you cannot read %s: use sudo, or ask the administrator", file);
+		else if (skipped && credential->left_out)
+			snprintf(text, size,
+			    "%s was not loaded, because the limit is %d access keys: specify it with --auth-file", file,
+			    CREDENTIAL_KEYS_MAX);
+		free(file);
+	}
+	return text[0] != '\0';
+}
+
 void
 credential_print(const struct credential *credential, FILE *out)
 {

@@ -54,5 +54,10 @@ const char *credential_name(const struct credential *credential, int i, int *len
  * is meant to follow "not allowed: ". Returns text.
  */
 const char *credential_advice(const struct credential *credential, char *text, size_t size);
+/*
+ * Looks for the key file with this name in the directories that were searched. If it was not loaded because it is
+ * unreadable or because of the limits above, writes that reason and what to do, and returns true.
+ */
+bool credential_explain_skipped(const struct credential *credential, const char *name, char *text, size_t size);
 /* Prints the name and source of each access key as configuration file comments, followed by an empty line. */
 void credential_print(const struct credential *credential, FILE *out);

@@ -252,6 +252,33 @@ class Teams(TeamCase):
             for method in "task.list", "queue.list", "cluster.overview", "failure.list", "schedule.list":
                 self.assertNotRegex(json.dumps(web("POST", "/v1/" + method, {}, token=token).json), r'sales\.|"(name|queue)": "sales')
 
+    def test_unusable_key_files(self):
+        """A permission error names the key file that should have granted access, and why it does not."""
+        def explain(*arguments):
+            return self.zkq(None, *arguments, code=NOT_ALLOWED)
+
+        with self.begin() as cluster:
+            task = self.submit("sales", "sales", "--", "true")
+            for name in "admin", "worker":
+                os.unlink(self.keys + name)
+            # To a client, a revoked key is one whose name the tree lists with another secret.
+            for name in "sales", *("s%d" % i for i in range(7)):
+                with open(os.open(self.keys + name, os.O_WRONLY | os.O_CREAT | os.O_TRUNC, 0o600), "w", encoding="ascii") as file:
+                    file.write("digest:%s:limited-old\n" % name)
+            self.assertIn(self.keys + "sales was not loaded, because the limit is 8", explain("list", "-Q", "sales"))
+            self.assertIn("1 of your access keys is not loaded", cluster.zkq("doctor").stdout)
+
+            for i in range(7):
+                os.unlink(self.keys + "s%d" % i)
+            outdated = re.escape(self.keys) + r"sales\b.* is outdated(?s:.*)copy the current key file"
+            for command in ["list", "-Q", "sales"], ["submit", "-Q", "sales", "--", "true"], ["retry", task]:
+                self.assertRegex(explain(*command), outdated)
+            self.assertRegex(cluster.zkq("doctor").stdout, outdated)
+            os.unlink(self.keys + "render")
+            self.assertRegex(explain("list"), outdated)
+            os.unlink(self.keys + "sales")
+            self.assertIn("not allowed: no key in " + self.keys[:-1], explain("retry", task))
+
     def test_queue_key_never_replaces_another_key(self):
         with self.begin("read"):
             os.rename(self.keys + "admin", self.keys + "prod")

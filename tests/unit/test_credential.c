@@ -174,6 +174,10 @@ START_TEST(a_hundred_files)
 	    "digest:admin:b\ndigest:a00:b\ndigest:a01:b\ndigest:a02:b\ndigest:a03:b\ndigest:a04:b\ndigest:a05:"
 	    "b\ndigest:a06:b");
 	ck_assert_int_eq(credential.left_out, 93);
+	ck_assert(credential_explain_skipped(&credential, "a07", why, sizeof why));
+	ck_assert_ptr_nonnull(strstr(why, "/etc/keys/a07 was not loaded, because the limit is 8"));
+	ck_assert(!credential_explain_skipped(&credential, "a06", why, sizeof why));
+	ck_assert(!credential_explain_skipped(&credential, "absent", why, sizeof why));
 }
 END_TEST
 
@@ -193,6 +197,8 @@ START_TEST(unreadable_key_beside_a_readable_one)
 		ck_assert_int_eq(chmod(in(etc, "admin"), 0), 0);
 	}
 	expect(NULL, EXIT_OK, "digest:render:b");
+	ck_assert(credential_explain_skipped(&credential, "admin", text, sizeof text));
+	ck_assert(strstr(text, "you cannot read ") && strstr(text, "/etc/keys/admin: "));
 	credential_advice(&credential, text, sizeof text);
 	ck_assert(strstr(text, "/etc/keys/admin: ") && strstr(text, "can") && strstr(text, "read it"));
 	if (privileged) {

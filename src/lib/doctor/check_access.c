@@ -7,6 +7,7 @@
 #include <string.h>
 
 #include "lib/doctor/finding.h"
+#include "lib/handle/error.h"
 
 #define ZNODES(znodes) TEXT("path", (znodes).path), NUMBER("count", (znodes).count), TEXT("more", (znodes).more)
 /* A template fragment for a row of describe_access(). */
@@ -194,6 +195,22 @@ check_worker_keys(const struct checker *checker)
 		    .values = { TEXT("worker", first), NUMBER("others", count - 1) });
 }
 
+static void
+check_key_files(const struct checker *checker)
+{
+	const struct facts *facts = checker->facts;
+
+	EACH_ITEM (file, facts->outdated_key_files)
+		REPORT(checker, LEVEL_WARNING, "AccessKeyOutdated", "{path}",
+		    "its access key is outdated or from another tree, and grants no access", OUTDATED_KEY_REMEDY,
+		    .values = { TEXT("path", json_string_value(file)) });
+	if (facts->ignored_keys && facts->limited)
+		REPORT(checker, LEVEL_WARNING, "TooManyAccessKeys", "access keys",
+		    "{count} of your access keys {count|is|are} not loaded, because the limit is {limit}",
+		    "remove the key files that you do not need, or specify one with --auth-file",
+		    .values = { NUMBER("count", facts->ignored_keys), NUMBER("limit", CREDENTIAL_KEYS_MAX) });
+}
+
 void
 check_open(const struct checker *checker)
 {
@@ -201,6 +218,7 @@ check_open(const struct checker *checker)
 	int keyless = 0;
 
 	check_trust(checker);
+	check_key_files(checker);
 	count_keyless(checker, checker->facts->dispatchers, "dispatcher", &keyless, &first);
 	count_keyless(checker, checker->facts->workers, "worker", &keyless, &first);
 	if (keyless)

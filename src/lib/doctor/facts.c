@@ -103,6 +103,7 @@ void
 facts_free(struct facts *facts)
 {
 	json_decref(facts->keys);
+	json_decref(facts->outdated_key_files);
 	json_t *const arrays[] = { facts->dispatchers, facts->workers, facts->queues, facts->schedules,
 		facts->violations, facts->permissions, facts->clocks, facts->parents, facts->quotas };
 

@@ -82,9 +82,11 @@ struct facts {
 	const char *denied;
 	int format;
 	const char *cluster;
-	const char *key; /* the fingerprint of the newest access key; NULL = the root names none */
-	json_t *keys;    /* the newest access key of each name: name, key (its fingerprint) and rights */
-	bool limited;    /* this client has no admin key */
+	const char *key;            /* the fingerprint of the newest access key; NULL = the root names none */
+	json_t *keys;               /* the newest access key of each name: name, key (its fingerprint) and rights */
+	json_t *outdated_key_files; /* the sources of this client's access keys that have been replaced in the tree */
+	int ignored_keys;           /* access keys that this client has not loaded, because it has too many */
+	bool limited;               /* this client has no admin key */
 	enum tree_trust trust;
 	const char *open_path; /* the highest part of the tree that every client may change, or NULL */
 	/* in a tree with access keys: znodes that a client without a key may have changed, or that we cannot read */

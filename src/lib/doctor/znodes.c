@@ -14,6 +14,7 @@
 #include "lib/doctor/doctor.h"
 #include "lib/doctor/finding.h"
 #include "lib/handle/ensemble_clock.h"
+#include "lib/handle/error.h"
 
 #define INBOX_SAMPLES 8 /* the lowest names, which probably are the oldest tasks */
 #define PATHS_MAX 20    /* listed in one finding */
@@ -66,11 +67,12 @@ count_znode(struct doctor *doctor, struct fact_znodes *znodes, const char *path)
 static void
 describe_keys(struct doctor *doctor, const struct rec_root *root)
 {
+	const struct zkq *handle = doctor->call->handle;
 	struct facts *facts = &doctor->facts;
 	struct keys keys = { 0 };
 	char mark[KEY_ID_MAX + 1];
 
-	acl_load_keys(&keys, root, doctor->call->handle->auth);
+	acl_load_keys(&keys, root, handle->auth);
 	facts->limited = acl_is_limited(&keys);
 	facts->keys = json_array();
 	for (int i = 0; i < keys.count; i++) {
@@ -87,6 +89,14 @@ describe_keys(struct doctor *doctor, const struct rec_root *root)
 		put_string(key, "rights", keys_describe_rights(&keys.list[i], &doctor->call->arena));
 		put_bool(key, "yours", keys.list[i].ours);
 	}
+	facts->outdated_key_files = json_array();
+	for (int i = 0; i < handle->credential.count; i++) {
+		const char *source = error_outdated_key_source(handle, &keys, i);
+
+		if (source && !contains_string(facts->outdated_key_files, source))
+			add_string(facts->outdated_key_files, source);
+	}
+	facts->ignored_keys = handle->credential.left_out;
 	facts->key = get_string(json_array_get(facts->keys, 0), "key");
 	acl_free_keys(&keys);
 }

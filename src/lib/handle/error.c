@@ -10,6 +10,7 @@
 
 #include "codec/path.h"
 #include "core/model/record.h"
+#include "lib/admin/key_change.h"
 #include "lib/handle/error.h"
 #include "zk/zk.h"
 #include "zkq.h"
@@ -107,14 +108,71 @@ error_is_retry_safe(int error)
 	return find_error(error)->retry_safe;
 }
 
+const char *
+error_outdated_key_source(const struct zkq *handle, const struct keys *keys, int i)
+{
+	int len;
+	const char *name = credential_name(&handle->credential, i, &len), *source = NULL;
+
+	for (int k = 0; k < keys->count; k++) {
+		if (!acl_same_name(keys->list[k].id, name) || key_is_placeholder(keys->list[k].id))
+			continue;
+		if (keys->list[k].ours)
+			return NULL;
+		source = handle->credential.from[i];
+	}
+	return source;
+}
+
+/* Writes which file has an outdated access key with this name (NULL = any limited key). Returns false if none has. */
+static bool
+explain_outdated_key(const struct zkq *handle, const char *name, char *text, size_t size)
+{
+	for (int i = 0, len; i < handle->credential.count; i++) {
+		const char *own = credential_name(&handle->credential, i, &len);
+		const char *source = error_outdated_key_source(handle, zk_keys(link_zk(handle->link)), i);
+
+		if (source && (name ? acl_same_name(own, name) : !acl_same_name(own, "admin"))) {
+			snprintf(text, size, "the key in %s is outdated or from another tree: " OUTDATED_KEY_REMEDY,
+			    source);
+			return true;
+		}
+	}
+	return false;
+}
+
+/* Writes why a key file on this machine does not provide the access key. Returns false if there is no such file. */
+static bool
+explain_unusable_key(const struct zkq *handle, const char *name, char *text, size_t size)
+{
+	char reader[QUEUE_NAME_MAX + sizeof ".read"];
+
+	snprintf(reader, sizeof reader, "%s.read", name);
+	/* The operation may need only the reader's key. An admin key file hides the key files next to it. */
+	return explain_outdated_key(handle, name, text, size) || explain_outdated_key(handle, reader, text, size) ||
+	    explain_outdated_key(handle, "admin", text, size) ||
+	    credential_explain_skipped(&handle->credential, name, text, size) ||
+	    credential_explain_skipped(&handle->credential, reader, text, size);
+}
+
 void
 error_put_missing_key(const struct zkq *handle, json_t *error, const char *name)
 {
 	const struct keys *keys = zk_keys(link_zk(handle->link));
-	char own[200] = "";
+	char own[200] = "", why[2 * CREDENTIAL_SOURCE_SIZE];
 
 	if (!acl_is_limited(keys)) {
-		put_format(error, "hint", "%s", handle->key_advice);
+		/* For a key directory, key_advice may name the unreadable file of another key. */
+		const bool outdated = handle->credential.directories &&
+		    zk_trust(link_zk(handle->link)) == TREE_LOCKED &&
+		    explain_outdated_key(handle, NULL, why, sizeof why);
+
+		put_format(error, "hint", "%s", outdated ? why : handle->key_advice);
+		return;
+	}
+	put_string(error, "missing_key", name);
+	if (explain_unusable_key(handle, name, why, sizeof why)) {
+		put_format(error, "hint", "this needs the access key '%s'; %s", name, why);
 		return;
 	}
 	for (int i = 0; i < keys->count; i++)
@@ -122,7 +180,6 @@ error_put_missing_key(const struct zkq *handle, json_t *error, const char *name)
 		    !(i && keys->list[i - 1].ours && acl_same_name(keys->list[i - 1].id, keys->list[i].id)))
 			snprintf(own + strlen(own), sizeof own - strlen(own), "%s%.*s", *own ? ", " : "",
 			    (int)strcspn(keys->list[i].id, ":"), keys->list[i].id);
-	put_string(error, "missing_key", name);
 	put_format(error, "hint", "this needs the access key '%s', and you have only: %s", name, own);
 }
 
@@ -157,7 +214,7 @@ error_item(const struct zkq *handle, const char *id, int error, const char *mess
 	if (message)
 		put_format(object, "message", "%s", message);
 	/* Commands print only the message of an item. */
-	if (get_string(object, "missing_key") && id && id_parse(id, &parsed)) {
+	if (error == ZKQ_ENOAUTH && id && id_parse(id, &parsed)) {
 		error_put_missing_key(handle, object,
 		    acl_missing_key(zk_keys(link_zk(handle->link)), NODE_TASK, parsed.queue, false));
 		put_format(object, "message", "%s: %s", get_string(object, "message"), get_string(object, "hint"));

@@ -8,6 +8,8 @@
 #include "core/submitter.h"
 #include "lib/handle/handle.h"
 
+#define OUTDATED_KEY_REMEDY "copy the current key file from a machine that has it"
+
 /* Returns a new object with the "code", "message", "retry_safe" and, if one is known, "hint" of the error. */
 json_t *error_object(const struct zkq *handle, int error);
 /* Returns a new item {"id", "error"} for one task of many. id and message may be NULL. */
@@ -22,5 +24,10 @@ int error_remember(int error, const char *format, ...) __attribute__((format(pri
 int error_of_refusal(const struct answer *answer);
 /* Returns the error for a ZooKeeper result code. RC_NONODE gives ZKQ_ENOENT. */
 int error_of_rc(enum rc rc);
+/*
+ * Returns the source of the handle's access key i, usually a file, if the tree has keys with that name and the handle
+ * has none of them. Returns NULL otherwise. keys are those of the tree.
+ */
+const char *error_outdated_key_source(const struct zkq *handle, const struct keys *keys, int i);
 /* Adds the hint for ZKQ_ENOAUTH to an error object. name is the access key that the operation needs. */
 void error_put_missing_key(const struct zkq *handle, json_t *error, const char *name);

@@ -7,6 +7,8 @@
 
 #include <stdatomic.h>
 
+#include "base/conf.h"
+#include "base/credential.h"
 #include "codec/json.h"
 #include "codec/path.h"
 #include "core/model/plan.h"
@@ -20,6 +22,8 @@ struct zkq {
 	char *root;                           /* chroot and relative_root */
 	char *auth;                           /* the access keys, one per line */
 	char *key_advice;                     /* the remedy to print if permission is denied */
+	struct credential credential;         /* the sources of auth; empty if the caller has passed the keys */
+	struct conf_location location;        /* owns credential.directories */
 	/* the author that this handle writes into records, such as "anna@desk3" */
 	char *by;
 	int flags;            /* as in struct zkq_options */

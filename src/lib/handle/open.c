@@ -82,6 +82,7 @@ handle_free(struct zkq *handle)
 	free(handle->kerberos_keytab);
 	free(handle->by);
 	free(handle->key_advice);
+	conf_location_free(&handle->location);
 	free(handle->connect_string);
 	free(handle->relative_root);
 	close(handle->epoll_fd);
@@ -117,11 +118,11 @@ choose_setting(const char *option, const char *variable, const struct conf *conf
 }
 
 static int
-read_keys(struct zkq *handle, const struct zkq_options *options, const struct conf *conf, char *const *directories)
+read_keys(struct zkq *handle, const struct zkq_options *options, const struct conf *conf)
 {
 	const struct conf_value *configured = conf_find(conf, "zookeeper", "auth-file");
 	const char *file = options->auth_file, *variable = getenv("ZKQ_AUTH");
-	struct credential credential = { .count = 0 };
+	const char *const *directories = (const char *const *)handle->location.directories;
 	char text[MESSAGE_SIZE];
 	int status = EXIT_OK;
 
@@ -130,14 +131,14 @@ read_keys(struct zkq *handle, const struct zkq_options *options, const struct co
 	if (!file && configured && !(variable && *variable))
 		file = configured->text;
 	if (!options->auth)
-		status = credential_read(&credential, file, (const char *const *)directories, text, sizeof text);
+		status = credential_read(&handle->credential, file, directories, text, sizeof text);
 	if (status == EXIT_CONFIG)
 		return error_remember(ZKQ_ECONFIG, "%s", text);
 	if (status != EXIT_OK)
 		return error_remember(status == EXIT_IO ? ZKQ_EIO : ZKQ_ENOFILE, "%s", text);
-	handle->auth = xstrdup(options->auth ? options->auth : credential.keys);
+	handle->auth = xstrdup(options->auth ? options->auth : handle->credential.keys);
 	handle->key_advice = xstrdup(options->auth ? "present the access key of this tree"
-						   : credential_advice(&credential, text, sizeof text));
+						   : credential_advice(&handle->credential, text, sizeof text));
 	return ZKQ_OK;
 }
 
@@ -157,13 +158,12 @@ static int
 configure(struct zkq *handle, const struct zkq_options *options)
 {
 	const char *file = options->config ? options->config : getenv("ZKQ_CONFIG");
-	struct conf_location location;
 	struct conf conf = { 0 };
 	char why[MESSAGE_SIZE];
 	int error = ZKQ_OK;
 
-	conf_locate(&location, file, false);
-	if (!conf_read_all(&conf, &location, why, sizeof why))
+	conf_locate(&handle->location, file, false);
+	if (!conf_read_all(&conf, &handle->location, why, sizeof why))
 		error = error_remember(ZKQ_ECONFIG, "%s", why);
 	handle->connect_string = choose_setting(options->hosts, "ZKQ_ZK", &conf, "zk", "127.0.0.1:2181");
 	handle->relative_root = choose_setting(options->root, "ZKQ_ROOT", &conf, "root", "/zkq");
@@ -172,11 +172,10 @@ configure(struct zkq *handle, const struct zkq_options *options)
 	if (!options->timeout_ms && timeout && duration_parse(timeout->text, &handle->timeout_ms) != NULL)
 		error = error_remember(ZKQ_ECONFIG, "%s:%d: invalid timeout", timeout->file, timeout->line);
 	if (error == ZKQ_OK)
-		error = read_keys(handle, options, &conf, location.directories);
+		error = read_keys(handle, options, &conf);
 	if (error == ZKQ_OK)
 		error = read_kerberos_settings(handle, options, &conf);
 	conf_free(&conf);
-	conf_location_free(&location);
 	return error;
 }
 
