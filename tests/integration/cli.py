@@ -1242,7 +1242,7 @@ def schedules():
     if days[0] + "  Europe/Berlin" not in seen:
         failures.append("cron list on 80 columns: %r" % seen)
     expect("cron list: late", cron(["cron"], late=True), 0, out_has="late: no dispatcher has processed the due run\n")
-    expect("cron list: none", run(["cron"]), 0, out="", err="zkq-cron: no schedules yet; create one with 'zkq cron set'\n")
+    expect("cron list: none", run(["cron"]), 0, out="", err="zkq-cron: no schedules in the queues that you can read; create one with 'zkq cron set'\n")
     expect("cron list: unreachable", cron(["cron"], "schedule.list=ETIMEOUT"), 69, out="")
     listed = json.loads(cron(["cron", "list", "--json"]).stdout)["items"]
     if [one["name"] for one in listed] != ["hand", "hourly", "nightly"] or listed[1]["paused_by"] != "anna" or \

@@ -241,6 +241,8 @@ class Teams(TeamCase):
             for key in "worker", "read":
                 self.refused(key, "sales", "submit", "-Q", "sales", "--", "true")
             self.zkq("worker", "list", code=NOT_ALLOWED)
+            for command in ["queue", "list"], ["cron", "list"], ["cron", "show", "report"]:
+                self.refused("worker", "read", *command)
             self.assertIn("no such queue", self.zkq("render", "list", "-Q", "rendr", code=65))
             self.assertIn("no such queue", self.zkq(None, "admin", "key", "rendr.read", "--new", code=1))
             self.assertEqual((self.fetch_output("sales", done), self.fetch_output("render", done)), (200, 401))
@@ -251,6 +253,7 @@ class Teams(TeamCase):
                 web("GET", path, status=403, token=token)
             for method in "task.list", "queue.list", "cluster.overview", "failure.list", "schedule.list":
                 self.assertNotRegex(json.dumps(web("POST", "/v1/" + method, {}, token=token).json), r'sales\.|"(name|queue)": "sales')
+            web("POST", "/v1/failure.list", {}, status=403, token="digest:" + self.secret("worker"))
 
     def test_unusable_key_files(self):
         """A permission error names the key file that should have granted access, and why it does not."""

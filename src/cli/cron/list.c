@@ -113,7 +113,7 @@ static int
 cmd_cron_list(int argc, char **argv)
 {
 	static const struct item_table layout = { columns, sizeof columns / sizeof *columns, format_schedule,
-		"no schedules yet; create one with 'zkq cron set'" };
+		"no schedules in the queues that you can read; create one with 'zkq cron set'" };
 
 	return cli_list("schedule.list", cron_request(NULL), &layout);
 }

@@ -256,7 +256,11 @@ queue_read_all(struct zkq_call *call, json_t **array)
 	else
 		*array = json_array();
 	tree_snapshot_free(&snapshot);
-	return error == ZKQ_OK && get_string(call->request, "queue") && !json_array_size(*array) ? ZKQ_ENOQUEUE : error;
+	if (error != ZKQ_OK || json_array_size(*array))
+		return error;
+	if (get_string(call->request, "queue"))
+		return ZKQ_ENOQUEUE;
+	return call_is_limited(call) ? call_fail_no_visible_queue(call) : ZKQ_OK;
 }
 
 static int

@@ -183,8 +183,11 @@ read_schedules(struct doctor *doctor)
 
 	EACH_ITEM (schedule, doctor->facts.schedules)
 		put_bool(schedule, "other_rules", has_other_rules(schedule));
+	if (error != ZKQ_ENOAUTH)
+		return error;
 	/* A queue that may not be read has a finding of its own. */
-	return error == ZKQ_ENOAUTH ? ZKQ_OK : error;
+	json_object_clear(doctor->call->error);
+	return ZKQ_OK;
 }
 
 static int

@@ -9,6 +9,7 @@
 #include <stdio.h>
 
 #include "base/duration.h"
+#include "lib/handle/error.h"
 #include "lib/handle/loop.h"
 #include "zk/four_letter.h"
 
@@ -123,6 +124,13 @@ bool
 call_is_limited(const struct zkq_call *call)
 {
 	return acl_is_limited(zk_keys(link_zk(call->handle->link)));
+}
+
+int
+call_fail_no_visible_queue(struct zkq_call *call)
+{
+	error_put_missing_key(call->handle, call->error, "read");
+	return call_fail(call, ZKQ_ENOAUTH, "not allowed to read any queue");
 }
 
 int

@@ -34,3 +34,5 @@ void call_restore_tree_check(struct zkq_call *call);
 bool call_sees_queue(const struct zkq_call *call, const char *queue);
 /* Returns whether the handle has access keys of the tree, but no admin key. */
 bool call_is_limited(const struct zkq_call *call);
+/* Returns ZKQ_ENOAUTH with a hint, for a list that would be empty only because call_sees_queue() hides every queue. */
+int call_fail_no_visible_queue(struct zkq_call *call);

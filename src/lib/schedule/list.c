@@ -341,7 +341,11 @@ read_names(struct reading *reading)
 		return error;
 	if (!tree && reading->queues_rc != RC_OK)
 		return reading->denied ? ZKQ_ENOAUTH : ZKQ_ENOTREE;
-	return reading->query.queue && !reading->queue_found ? ZKQ_ENOQUEUE : ZKQ_OK;
+	if (reading->queue_found)
+		return ZKQ_OK;
+	if (reading->query.queue)
+		return ZKQ_ENOQUEUE;
+	return !tree && call_is_limited(reading->call) ? call_fail_no_visible_queue(reading->call) : ZKQ_OK;
 }
 
 int

@@ -411,6 +411,9 @@ failure_scan_run(struct failure_scan *scan)
 	plan_list(&scan->call->plan, 0, 0, node_plain(NODE_QUEUES), false);
 	int error = call_read(scan->call, on_listing, scan);
 
+	if (error == ZKQ_OK && !scan->error && !scan->queue && !json_object_size(scan->backlogs) &&
+	    call_is_limited(scan->call))
+		scan->error = call_fail_no_visible_queue(scan->call);
 	if (error == ZKQ_OK && !scan->error && scan->queue && !json_object_get(scan->backlogs, scan->queue))
 		error = ZKQ_ENOQUEUE;
 	HASH_ITER (hh, handle->failures, segment, next) {
