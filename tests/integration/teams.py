@@ -243,6 +243,9 @@ class Teams(TeamCase):
             self.zkq("worker", "list", code=NOT_ALLOWED)
             for command in ["queue", "list"], ["cron", "list"], ["cron", "show", "report"]:
                 self.refused("worker", "read", *command)
+            for queue in "sales", "render":     # neither --force nor the key of the queue would help
+                self.refused("sales", "admin", "queue", "delete", queue)
+            self.assertIn("lock out worker w1; stop these workers", self.zkq(None, "admin", "key", "worker", "--remove", code=75))
             self.assertIn("no such queue", self.zkq("render", "list", "-Q", "rendr", code=65))
             self.assertIn("no such queue", self.zkq(None, "admin", "key", "rendr.read", "--new", code=1))
             self.assertEqual((self.fetch_output("sales", done), self.fetch_output("render", done)), (200, 401))

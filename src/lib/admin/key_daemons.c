@@ -109,6 +109,9 @@ key_daemons_check(struct sweep *sweep, bool wait)
 {
 	struct zkq_call *call = sweep->call;
 	const int64_t began_ms = link_now_ms();
+	const char *remedy = has_string(call->request, "mode", "remove")
+	    ? "stop these workers or restart them with another access key"
+	    : "copy the key file there and reload these daemons (systemctl reload)";
 
 	for (bool first = true;; first = false) {
 		struct daemons daemons;
@@ -120,14 +123,12 @@ key_daemons_check(struct sweep *sweep, bool wait)
 			return error;
 		if (!wait || link_now_ms() - began_ms >= call->timeout_ms) {
 			put_string(call->error, "code", "NotShown");
-			put_string(call->error, "hint",
-			    "copy the key file there and reload these daemons (systemctl reload), or use --force");
+			put_format(call->error, "hint", "%s, or use --force", remedy);
 			return call_fail(call, ZKQ_EBUSY, "nothing was changed: this would lock out %s", census.names);
 		}
 		if (first)
 			acl_sweep_emit_finding(call, "WaitingForDaemons", NULL,
-			    arena_printf(&call->arena, "waiting for %s: copy the key file there, and reload",
-				census.names));
+			    arena_printf(&call->arena, "waiting for %s: %s", census.names, remedy));
 		if ((error = acl_sweep_pause_until(call, link_now_ms() + POLL_MS)) != ZKQ_OK)
 			return error;
 	}

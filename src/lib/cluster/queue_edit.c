@@ -11,6 +11,7 @@
 #include "lib/api/method.h"
 #include "lib/cluster/queue.h"
 #include "lib/cluster/worker.h"
+#include "lib/handle/connect.h"
 #include "zk/acl.h"
 
 #define PAUSE_MAX_MS (366LL * 86400000)
@@ -520,6 +521,11 @@ delete_queue(struct zkq_call *call, const json_t *request)
 	json_t *queues;
 	int error = queue_read_all(call, &queues);
 
+	/* The hints of the other errors would suggest steps that fail without the admin key. */
+	if ((error == ZKQ_OK || error == ZKQ_ENOQUEUE) && call_is_limited(call)) {
+		error_put_missing_key(call->handle, call->error, "admin");
+		error = ZKQ_ENOAUTH;
+	}
 	if (error == ZKQ_OK)
 		error = check_contents(call, json_array_get(queues, 0));
 	json_decref(queues);
