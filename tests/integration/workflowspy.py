@@ -180,7 +180,8 @@ define("timeout", WAIT, execution_timeout=timedelta(seconds=20))
         self.write("example.py", example("from airflow.sdk"))
         self.finish(self.start("airflow", "db", "migrate"), 0)
         self.finish(self.start("airflow", "dags", "reserialize"), 0)
-        for server in self.start("airflow", "api-server"), self.start("airflow", "scheduler", "--skip-serve-logs"):
+        self.scheduler = self.start("airflow", "scheduler", "--skip-serve-logs")
+        for server in self.start("airflow", "api-server"), self.scheduler:
             self.addCleanup(os.killpg, server.pid, signal.SIGKILL)
         self.wait(lambda: web.ask(self.address, "/api/v2/version")[0] == 200, "the API server is up")
         self.token = json.loads(web.ask(self.address, "/auth/token", seconds=60)[1])["access_token"]
@@ -241,6 +242,10 @@ define("timeout", WAIT, execution_timeout=timedelta(seconds=20))
         self.api("flaky/clearTaskInstances", {"dry_run": False, "only_failed": False, "dag_run_id": "r1"})
         self.wait_state("flaky", "success", 3)
         self.assertIn('"try 3"', self.log("flaky", 3))
+        # The executor reports the end of a try seconds after its state has changed. The scheduler would attribute a
+        # late report to the try with the same number in the new run, and fail it with "state mismatch".
+        report = "executor event with state success for task instance TaskInstanceKey(dag_id='flaky'"
+        self.wait(lambda: self.scheduler.log().count(report) == 3, "the executor has reported all three tries")
         self.api("flaky/dagRuns/r1", method="DELETE")
         self.trigger("flaky")
         self.wait_state("flaky", "success", 2)
