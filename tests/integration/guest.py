@@ -150,8 +150,12 @@ class Guest(unittest.TestCase):
             self.assertEqual((before["inc"], before["pid"]), (now["inc"], now["pid"]))
             cluster.judge([small, large, child, together, after])
 
+    @stories.alone
     def test_fork_bomb(self):
-        """A task that forks too often reaches its limit; the worker ends all of it, and goes on with the next task."""
+        """A task that forks too often reaches its limit; the worker kills its processes, and runs the next task.
+
+        Emulating 4,096 processes takes a whole CPU for a minute. With less, the runner misses its deadlines.
+        """
         with Cluster(session_s=8, lost_after_s=12, own_server=True) as cluster:
             cluster.dispatcher("d1")
             boot(cluster)
