@@ -93,7 +93,7 @@ static const struct {
 	[NODE_FAILED]         = { QUEUE,   { 0,           R,             R } },
 	[NODE_LOGKEYS]        = { QUEUE,   { C | D | R,   R,             R } },
 	[NODE_LOGKEY]         = { QUEUE,   { 0,           R,             R } },
-	[NODE_DRAIN]          = { CLUSTER, { D | R,       R,             R } },
+	[NODE_DRAIN]          = { CLUSTER, { R,           R,             R } }, /* see acl_rights() */
 	[NODE_DRAIN_WORKER]   = { CLUSTER, { R,           R,             R } },
 	[NODE_LIMITS]         = { CLUSTER, { R,           R,             R } },
 	[NODE_LIMIT]          = { CLUSTER, { R,           R,             R } },
@@ -121,6 +121,9 @@ acl_rights(const struct access_key *key, enum node_kind kind, const char *queue)
 	/* The creator of an assignment znode chooses its ACL, which determines the queues of its worker. */
 	if (kind == NODE_ASSIGN && key->role == ROLE_WORKER && !key->queue[0])
 		return C | R;
+	/* The right to delete applies to all children, so the key of one queue would have it for every worker. */
+	if (kind == NODE_DRAIN && key->role == ROLE_WORKER && !key->queue[0])
+		return D | R;
 	if (kind == NODE_ASSIGNMENT && key->role == ROLE_WORKER && is_valid_for(key, queue))
 		return OWNER_RIGHTS;
 	return rights[kind].scope == CLUSTER || is_valid_for(key, queue) ? rights[kind].perms[key->role] : 0;

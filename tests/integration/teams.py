@@ -171,6 +171,8 @@ class Teams(TeamCase):
                         expected = "r"      # the assignment znode of a worker with another key
                     if key and key.endswith(".worker") and path == self.root + "/assign":
                         expected = "r"      # the leader creates their assignment znodes
+                    if key and key.endswith(".worker") and path == self.root + "/drain":
+                        expected = "r"      # a right to delete would apply to the znodes of all workers
                     if key and key.endswith(".worker") and "/o:" in path:
                         expected = ""       # an order for no queue; see test_orders_of_other_queues
                     for operation, reply in replies[path]:
@@ -691,6 +693,25 @@ class Teams(TeamCase):
             for path in unreadable:
                 parent, _, name = path.rpartition("/")
                 self.assertNotIn(name, cluster.children(parent))
+
+    def test_worker_key_of_one_queue_cannot_end_drains(self):
+        """Its worker still deregisters in order after --then=exit, but only the key worker ends the drain."""
+        with self.begin("render.worker") as cluster:
+            cluster.dispatcher("d1")
+            workers = [cluster.worker(name, queues="render", extra=["--auth-file=" + self.keys + key])
+                       for name, key in (("w1", "worker"), ("own", "render.worker"))]
+            self.zkq(None, "worker", "drain", "--absent", "w1")
+            self.assertRaises(NoAuthError, self.connect("render.worker").delete, self.root + "/drain/w1")
+            for worker in workers:
+                cluster.wait(lambda w=worker: "registered as" in w.log(), 20, worker.name + " registers")
+                worker.expected = True
+            self.zkq(None, "worker", "drain", "--then=exit", "--wait", "w1", "own")
+            self.assertEqual([worker.process.wait(60) for worker in workers], [0, 0])
+            self.assertIn("zkq worker resume own", workers[1].log())
+            self.assertEqual(cluster.children(self.root + "/drain"), ["own"])
+            self.zkq(None, "worker", "resume", "own")
+            cluster.worker("own", queues="render", extra=["--auth-file=" + self.keys + "render.worker"])
+            self.zkq("render", "run", "-Q", "render", "--", "true")
 
     def test_team_drains_only_its_own_workers(self):
         with self.begin() as cluster:

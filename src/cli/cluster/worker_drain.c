@@ -130,10 +130,11 @@ const struct command command_worker_drain = {
 	.everyday = "Options: reason wait mode deadline then",
 	.examples = "zkq worker drain --reason='kernel update' --wait node07\n"
 		    "zkq worker drain --mode=requeue --then=exit node07",
-	.notes = "Services (--restart=always) move to other workers in every mode. A drain lasts until 'zkq worker "
-		 "resume', even across restarts, or with --then=exit until the worker has exited. Exit status: 0 if "
-		 "the drain was requested (with --wait: completed), 75 if --wait timed out while the drain "
-		 "continues.",
+	.notes =
+	    "Services (--restart=always) move to other workers in every mode. A drain lasts until 'zkq worker "
+	    "resume', even across restarts, or with --then=exit until the worker has exited (unless its access key "
+	    "is QUEUE.worker). Exit status: 0 if the drain was requested (with --wait: completed), 75 if --wait "
+	    "timed out while the drain continues.",
 	.options = options,
 	.run = cmd_worker_drain,
 };

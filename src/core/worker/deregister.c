@@ -10,12 +10,18 @@ deregister_begin(struct worker *worker)
 {
 	struct plan *plan = worker->plan;
 	struct zk_request *multi = plan_multi(plan, "leave", TAG_LEAVE, 0);
+	const bool fulfilled = worker->drain.exists && worker->drain.leave;
 
 	add_delete(plan, multi, node_of_worker(NODE_WORKER, worker->name), ANY_VERSION);
 	add_delete(plan, multi, node_live(worker->name, worker->inc, worker->r), ANY_VERSION);
 	/* Delete the fulfilled drain request, or it would also stop the next worker with this name. */
-	if (worker->drain.exists && worker->drain.leave)
+	if (fulfilled && !worker->reg.key_queue[0])
 		add_delete(plan, multi, node_of_worker(NODE_DRAIN_WORKER, worker->name), ANY_VERSION);
+	else if (fulfilled)
+		plan_note(plan, NOTICE,
+		    "worker %s: the access key of one queue cannot end a drain; run 'zkq worker resume %s' before "
+		    "starting this worker again",
+		    worker->name, worker->name);
 	worker->reg.state = REG_LEAVING;
 }
 

@@ -4,7 +4,7 @@
  *
  * A drain has one of two causes. A local stop (EV_STOP) always ends with the worker exiting. An operator's request is
  * the znode R/drain/<w>, which persists across restarts until it is deleted. If that request asks the worker to exit,
- * the worker deletes the znode when it does.
+ * the worker deletes the znode when it does, unless its access key is valid for only one queue.
  */
 #include "core/worker/state.h"
 
