@@ -81,8 +81,8 @@ void worker_set_drain_deadline(struct worker *worker, int64_t drain_deadline_ms)
 void worker_set_keys(struct worker *worker, const char *keys);
 /*
  * Declares that the worker's access key is valid for only this queue, so that the leader must create its assignment
- * znode, and the worker cannot delete its drain request. "" = the key is valid for all queues, which is the default.
- * queue is copied.
+ * znode, and the worker cannot delete its drain request or roster entry. "" = the key is valid for all queues, which is
+ * the default. queue is copied.
  */
 void worker_set_key_queue(struct worker *worker, const char *queue);
 /* Sets the secret for worker_conf.derive_token; the next step publishes the new tokens. secret is copied. */

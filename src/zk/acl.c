@@ -97,7 +97,7 @@ static const struct {
 	[NODE_DRAIN_WORKER]   = { CLUSTER, { R,           R,             R } },
 	[NODE_LIMITS]         = { CLUSTER, { R,           R,             R } },
 	[NODE_LIMIT]          = { CLUSTER, { R,           R,             R } },
-	[NODE_ROSTER]         = { CLUSTER, { D | R,       R,             R } },
+	[NODE_ROSTER]         = { CLUSTER, { R,           R,             R } }, /* see acl_rights() */
 	[NODE_ROSTER_WORKER]  = { CLUSTER, { R,           R,             R } },
 	[NODE_HISTORY]        = { CLUSTER, { R,           R,             R } },
 	[NODE_HOUR]           = { CLUSTER, { R,           R,             R } },
@@ -122,7 +122,7 @@ acl_rights(const struct access_key *key, enum node_kind kind, const char *queue)
 	if (kind == NODE_ASSIGN && key->role == ROLE_WORKER && !key->queue[0])
 		return C | R;
 	/* The right to delete applies to all children, so the key of one queue would have it for every worker. */
-	if (kind == NODE_DRAIN && key->role == ROLE_WORKER && !key->queue[0])
+	if ((kind == NODE_DRAIN || kind == NODE_ROSTER) && key->role == ROLE_WORKER && !key->queue[0])
 		return D | R;
 	if (kind == NODE_ASSIGNMENT && key->role == ROLE_WORKER && is_valid_for(key, queue))
 		return OWNER_RIGHTS;

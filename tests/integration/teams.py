@@ -171,7 +171,7 @@ class Teams(TeamCase):
                         expected = "r"      # the assignment znode of a worker with another key
                     if key and key.endswith(".worker") and path == self.root + "/assign":
                         expected = "r"      # the leader creates their assignment znodes
-                    if key and key.endswith(".worker") and path == self.root + "/drain":
+                    if key and key.endswith(".worker") and path in (self.root + "/drain", self.root + "/roster"):
                         expected = "r"      # a right to delete would apply to the znodes of all workers
                     if key and key.endswith(".worker") and "/o:" in path:
                         expected = ""       # an order for no queue; see test_orders_of_other_queues
@@ -712,6 +712,22 @@ class Teams(TeamCase):
             self.zkq(None, "worker", "resume", "own")
             cluster.worker("own", queues="render", extra=["--auth-file=" + self.keys + "render.worker"])
             self.zkq("render", "run", "-Q", "render", "--", "true")
+
+    @stories.slow
+    def test_worker_key_of_one_queue_cannot_remove_workers(self):
+        """After --idle-exit, only a worker with the key worker removes itself from the roster."""
+        with self.begin("render.worker") as cluster:
+            self.start()
+            cluster.wait(lambda: cluster.children(self.root + "/roster") == ["w1"], 20, "the leader records w1")
+            self.assertRaises(NoAuthError, self.connect("render.worker").delete, self.root + "/roster/w1")
+            workers = [cluster.worker(name, queues="render", extra=["--auth-file=" + self.keys + key, "--idle-exit=3s"])
+                       for name, key in (("shared", "worker"), ("own", "render.worker"))]
+            for worker in workers:
+                worker.expected = True
+            self.assertEqual([worker.process.wait(60) for worker in workers], [0, 0])
+            self.assertEqual(sorted(cluster.children(self.root + "/roster")), ["own", "w1"])
+            self.zkq(None, "worker", "remove", "own")
+            self.assertEqual(cluster.children(self.root + "/roster"), ["w1"])
 
     def test_team_drains_only_its_own_workers(self):
         with self.begin() as cluster:

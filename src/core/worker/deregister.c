@@ -100,9 +100,9 @@ deregister_reply(struct worker *worker, const struct zk_reply *reply)
 		/*
 		 * Remove a worker that exits because it is idle from the roster of known workers. This is separate from
 		 * the "leave" transaction because the entry may not exist, and after "leave" the leader can no longer
-		 * create it.
+		 * create it. The access key of one queue may not delete entries.
 		 */
-		if (worker->stop.idle)
+		if (worker->stop.idle && !worker->reg.key_queue[0])
 			add_delete(worker->plan, plan_multi(worker->plan, "forget", TAG_FORGET, 0),
 			    node_of_worker(NODE_ROSTER_WORKER, worker->name), ANY_VERSION);
 		plan_list(worker->plan, TAG_LEFT_LIST, 0, node_assignment(worker->name, worker->inc), false);
