@@ -464,6 +464,39 @@ class Teams(TeamCase):
             self.zkq("render", "wait", task)
             cluster.judge([task], ("done",))
 
+    @stories.slow
+    def test_worker_of_one_team_registers_again(self):
+        """It replaces its record after a reload, a coordinator crash and a session loss, and its task keeps running."""
+        with self.begin_with_short_sessions("render.worker") as cluster:
+            cluster.dispatcher("d1")
+            worker = cluster.worker("w1", queues="render", extra=["--auth-file=" + self.keys + "render.worker"])
+            path, started = self.root + "/workers/w1", cluster.folder + "/started"
+            task = self.submit("render", "render", "--", "sh", "-c", "touch $0; while [ -e $0 ]; do sleep 0.1; done", started)
+            cluster.wait(lambda: os.path.exists(started), 20, "the task starts")
+
+            def reload():
+                with open(cluster.environment["ZKQ_CONFIG"], "w", encoding="ascii") as file:
+                    file.write("[worker]\nimage-command = /bin/true\n")
+                worker.signal(signal.SIGHUP)
+
+            def crash():
+                os.kill(cluster.coordinator_pid("w1"), signal.SIGKILL)
+
+            def expire():
+                with self.stopped_worker():
+                    cluster.wait(lambda: not cluster.client.exists(path), 30, "the session expires")
+
+            for event in reload, crash, expire:
+                before = cluster.record(path)["r"]
+                event()
+                cluster.wait(lambda r=before: (cluster.record(path) or {}).get("r", 0) > r, 30, "it registers: " + event.__name__)
+            self.assertIn("image", str(cluster.record(path)["features"]))
+            os.unlink(started)
+            self.assertEqual(cluster.result(task)["attempt"], 1)
+            self.assertEqual(worker.terminate(), 0)
+            self.assertFalse(cluster.client.exists(path))
+            cluster.judge([task], ("done",))
+
     def test_forged_claim(self):
         """A claim for another queue's task is not shown, is not exported, and does not stop a new leader."""
         with self.begin("render.worker", "read") as cluster:
