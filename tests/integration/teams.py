@@ -413,12 +413,12 @@ class Teams(TeamCase):
         attacker.delete(record)
         return path
 
-    def forge_worker(self, name, inc="abcd1234", claim=True):
+    def forge_worker(self, name, inc="abcd1234", claim=True, queue="sales"):
         """Uses the key render.worker to register a worker for sales, with a started claim for the first task of sales."""
         attacker = self.connect("render.worker")
         path = self.request_assignment(attacker, name, inc, "render")
         transaction = attacker.transaction()
-        record = {"v": 1, "inc": inc, "r": 2, "slots": 4, "queues": ["sales"]}
+        record = {"v": 1, "inc": inc, "r": 2, "slots": 4, "queues": [queue]}
         transaction.create(self.root + "/workers/" + name, json.dumps(record).encode(), READABLE, True)
         transaction.set_data(path, b'{"v":1,"r":2,"slots":4,"lost_after":600}')
         transaction.create(path + "/live-2", b"", READABLE, True)
@@ -772,6 +772,20 @@ class Teams(TeamCase):
             self.assertEqual(cluster.children(self.root + "/drain"), ["own"])
             self.zkq(None, "run", "--all-workers", "--drained", "--", "true")     # the queue default has no key
             self.zkq("sales", "run", "-Q", "sales", "--", "true")
+
+    @stories.slow
+    def test_team_cannot_drain_through_a_forged_worker(self):
+        """A drain applies to a name, so a team's worker with the name of a shared worker must not be drained."""
+        with self.begin("render.worker") as cluster:
+            self.start()
+            with self.stopped_worker():     # or it would restore its record at once
+                cluster.client.delete(self.root + "/workers/w1")
+                self.forge_worker("w1", claim=False, queue="render")
+                job = self.submit("render", "render", "--all-workers", "--drained", "--", "true")
+                cluster.wait(lambda: cluster.children(self.root + "/drain") or not cluster.live("render"), 20,
+                             "the leader has decided")
+            self.assertEqual(cluster.children(self.root + "/drain"), [])
+            self.assertIn("may not drain worker w1", self.zkq("render", "wait", job, code=125))
 
     def test_submitter_is_a_verified_key(self):
         with self.begin() as cluster:

@@ -201,6 +201,21 @@ serves_other_queue(const struct worker *worker, const char *queue)
 	return false;
 }
 
+/*
+ * Returns whether a worker with the access key of one queue has taken the name of a worker with another key. A drain
+ * applies to a name, so it would stop both.
+ */
+static bool
+has_foreign_namesake(const struct tree *tree, const struct worker *worker)
+{
+	if (!worker->only_queue[0])
+		return false;
+	for (const struct worker *other = worker_find_by_name(tree, worker->name); other; other = other->namesake)
+		if (other->listed && !other->gone && strcmp(other->only_queue, worker->only_queue) != 0)
+			return true;
+	return false;
+}
+
 /* Returns whether the task is known to be allowed to drain the worker. Ends the task if it is not allowed to. */
 static bool
 authorize_drain(struct dispatcher *d, const struct worker *worker, struct task *task)
@@ -208,7 +223,7 @@ authorize_drain(struct dispatcher *d, const struct worker *worker, struct task *
 	const char *queue = task->segment->queue->name;
 	struct read **root = &d->rules.pinned.root;
 
-	if (!serves_other_queue(worker, queue))
+	if (!serves_other_queue(worker, queue) && !has_foreign_namesake(d->tree, worker))
 		return true;
 	if (!task->conditions->keys_read) {
 		if (!*root)
