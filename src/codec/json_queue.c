@@ -10,6 +10,7 @@
 #include "codec/hash.h"
 #include "codec/json.h"
 #include "codec/json_fields.h"
+#include "codec/path.h"
 #include "codec/placing.h"
 #include "codec/time.h"
 #include "core/placement/policy.h"
@@ -205,7 +206,8 @@ const struct field drain_fields[] = { WORD(rec_drain, "mode", mode, drain_mode_w
 					  .phrase = "must be finish, requeue or kill"),
 	SECONDS(rec_drain, "deadline", deadline_ms), FIELD(rec_drain, "leave", leave), FIELD(rec_drain, "by", by),
 	FIELD(rec_drain, "reason", reason), TIME(rec_drain, "at", at_wall_ms), OWN(write_drain_task, read_drain_task),
-	FIELD(rec_drain, "tag", tag), FIELD(rec_drain, "after_failure", after_failure), END };
+	FIELD(rec_drain, "tag", tag), FIELD(rec_drain, "after_failure", after_failure),
+	FIELD(rec_drain, "key_queue", key_queue, .ok = queue_name_ok, .phrase = "must be the name of a queue"), END };
 
 /* ---- updates of a queue's configuration (unknown fields are preserved) ---- */
 

@@ -787,6 +787,38 @@ class Teams(TeamCase):
             self.assertEqual(cluster.children(self.root + "/drain"), [])
             self.assertIn("may not drain worker w1", self.zkq("render", "wait", job, code=125))
 
+    @stories.slow
+    def test_namesake_neither_leaves_nor_ends_a_drain(self):
+        """A team's worker takes the name of a shared worker that is down, and runs a task that drains it."""
+        with self.begin("render.worker") as cluster:
+            cluster.dispatcher("d1")
+            drain = self.root + "/drain/w1"
+
+            @contextlib.contextmanager
+            def running(key, queues):
+                worker = cluster.worker("w1", queues=queues, extra=["--auth-file=" + self.keys + key])
+                cluster.wait(lambda: "registered as" in worker.log(), 20, "the worker registers")
+                yield
+                worker.expected = True
+                worker.signal(signal.SIGTERM)
+                self.assertEqual(worker.process.wait(20), 0)
+
+            def submit(key, queue, command):
+                task = {"argv": [command], "on": "w1", "drain": "tag"}
+                return self.zkq(key, "submit", "-Q", queue, "--file=-", text=json.dumps(task)).strip()
+
+            with running("render.worker", "render"):
+                self.zkq("render", "wait", submit("render", "render", "false"), code=1)
+                self.assertEqual(cluster.record(drain)["key_queue"], "render")
+            with running("worker", "default,sales"):
+                self.zkq("sales", "run", "-Q", "sales", "--", "true")
+                self.assertIsNone(cluster.client.exists(drain))
+                failed = submit(None, "default", "false")
+                self.zkq(None, "wait", failed, code=1)
+            with running("render.worker", "render"):
+                self.zkq("render", "wait", "--timeout=3s", submit("render", "render", "true"), code=124)
+            self.assertEqual(cluster.record(drain)["task"], failed + "_1")
+
     def test_submitter_is_a_verified_key(self):
         with self.begin() as cluster:
             web = Web(cluster, "--config=" + cluster.environment["ZKQ_CONFIG"])

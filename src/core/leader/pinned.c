@@ -11,6 +11,9 @@
  *
  * A drain stops the tasks of all queues. So if the task's queue has an access key of its own, whose holders can write
  * any condition, the worker must serve no other queue. Otherwise the task ends as lost, and no drain is created.
+ *
+ * A drain applies to a name, and a team's worker can take the name of any worker that is down. So the drain records the
+ * queue of its worker's access key, and the leader deletes it when a worker with another key registers under that name.
  */
 #include <string.h>
 #include <utlist.h>
@@ -42,6 +45,8 @@ on_drain_read(struct tree *tree, struct read *read, const struct zk_reply *reply
 		drain->task = reply->record.drain.task;
 		drain->after_failure = reply->record.drain.after_failure;
 		strncpy(drain->tag, reply->record.drain.tag ? reply->record.drain.tag : "", WORKER_NAME_MAX);
+		if (reply->record.drain.key_queue)
+			strncpy(drain->key_queue, reply->record.drain.key_queue, QUEUE_NAME_MAX);
 	} else if (reply->rc != RC_OK && reply->rc != RC_NONODE) {
 		read_want_at(tree, read, tree->now_ms + REREAD_DELAY_MS);
 	}
@@ -90,6 +95,13 @@ begin_drain_txn(struct dispatcher *d, struct worker *worker)
 }
 
 /* ---- returning a worker to service ---- */
+
+/* Returns whether the drain was created for a worker with the same kind of access key as this one. */
+static bool
+has_same_key(const struct worker *worker)
+{
+	return strcmp(worker->rules->pinned.key_queue, worker->only_queue) == 0;
+}
 
 /* Returns whether the task was withdrawn before it started, from a worker that was in service before the drain. */
 static bool
@@ -140,8 +152,8 @@ has_ended(const struct tree *tree, const struct task_id *id)
 }
 
 /*
- * Reads the result of the task for which the worker is drained, once that task has ended. Returns whether the worker
- * may be about to return to service.
+ * Reads the result of the task for which the worker is drained, once that task has ended. Deletes a drain that was
+ * meant for another worker with this name. Returns whether the worker may be about to return to service.
  */
 static bool
 follow_drain(struct dispatcher *d, struct worker *worker)
@@ -151,6 +163,15 @@ follow_drain(struct dispatcher *d, struct worker *worker)
 
 	if (worker->draining)
 		watch_drain(d, worker);
+	if (drain->key_queue[0] && !has_same_key(worker)) {
+		if (worker->listed && is_settled(worker)) {
+			plan_note(d->plan, NOTE_WARNING,
+			    "worker %s: ending a drain that was meant for a worker with the access key %s.worker",
+			    worker->name, drain->key_queue);
+			begin_drain_txn(d, worker);
+		}
+		return true;
+	}
 	if (!id->token[0] || drain->failed || !has_ended(d->tree, id))
 		return worker->drain && !drain->known;
 	if (!worker->drain_result)
@@ -255,6 +276,7 @@ create_drain(struct dispatcher *d, struct worker *worker, const struct task *tas
 		    .at_wall_ms = d->wall_ms,
 		    .task = task_id_of(task->segment->queue->name, task->segment->seg, task->token),
 		    .tag = arena_string(&d->plan->arena, tag),
+		    .key_queue = worker->only_queue[0] ? arena_string(&d->plan->arena, worker->only_queue) : NULL,
 		    .after_failure = worker->rules->pinned.drained } };
 
 	plan_note(d->plan, NOTICE, "worker %s: draining it for task %s", worker->name, id);
@@ -277,8 +299,9 @@ drain_for_task(struct dispatcher *d, struct worker *worker, struct task *task, c
 		return false;
 	if (task_id_is(&drain->task, task->segment->queue->name, task->segment->seg, task->token))
 		return true;
+	const bool takes_over = drain->failed && strcmp(drain->tag, tag) == 0 && has_same_key(worker);
 	if (authorize_drain(d, worker, task) && may_begin && task->segment->queue->ready &&
-	    !task->segment->queue->paused && (!drain->drained || (drain->failed && strcmp(drain->tag, tag) == 0)))
+	    !task->segment->queue->paused && (!drain->drained || takes_over))
 		create_drain(d, worker, task, tag);
 	return false;
 }

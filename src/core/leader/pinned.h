@@ -16,8 +16,9 @@ struct pinned_worker {
 	bool known, drained;
 	struct task_id task; /* the task for which the leader has drained the worker; token "" = none */
 	char tag[WORKER_NAME_MAX + 1];
-	bool after_failure; /* as in struct rec_drain */
-	bool failed;        /* that task has ended without success, so the worker stays drained */
+	char key_queue[QUEUE_NAME_MAX + 1]; /* as in struct rec_drain, with "" for NULL */
+	bool after_failure;                 /* as in struct rec_drain */
+	bool failed;                        /* that task has ended without success, so the worker stays drained */
 	bool writing;
 };
 

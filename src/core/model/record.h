@@ -635,6 +635,8 @@ struct rec_drain {
 	struct task_id task; /* the one task that the worker still starts (core/leader/pinned.c); token "" = none */
 	const char *tag;     /* a task with the same tag may take over the drain if "task" fails; may be NULL */
 	bool after_failure;  /* "task" has taken over the drain from an earlier task that failed */
+	/* "task" was bound to a worker whose access key is valid for only this queue; may be NULL */
+	const char *key_queue;
 };
 
 struct rec_limit {
