@@ -995,6 +995,30 @@ START_TEST(test_implausible_report)
 }
 END_TEST
 
+/* The last report of a lost worker resolves claims that the leader never created. Its real claim is still revoked. */
+START_TEST(test_revoke_after_implausible_report)
+{
+	register_class();
+	register_worker(2, 0);
+	submit(5, "aaaaaaaaaaa1");
+	run_ms(500);
+	op(OP_SET, ANY_VERSION, "{\"v\":1,\"r\":1,\"lost_after\":3,\"slots\":2,\"done\":[\"2-2000\"]}",
+	    ROOT "/assign/w1.aaaaaaaa");
+	ck_assert_int_eq(do_ops(worker), RC_OK);
+	run_ms(1000);
+	ck_assert(own_says("doubted"));
+	client_expire(worker);
+	run_ms(2000);
+	look(d1);
+	ck_assert_int_eq(view.claimed, 1); /* lost_after has not passed */
+	run_ms(3000);
+	look(d1);
+	ck_assert_int_eq(view.revoked_total, 1);
+	ck_assert_int_eq(view.waiting, 1);
+	ck_assert_str_eq(children(ROOT "/assign"), "");
+}
+END_TEST
+
 /*
  * The leader misses the watch event of the report that ends a task, and then sees a newer zxid. So no watch repeats the
  * event after the reconnect.
@@ -2446,6 +2470,7 @@ main(void)
 	tcase_add_test(tcase, test_worker_znode_without_registration);
 	tcase_add_test(tcase, test_unreadable_worker_znode);
 	tcase_add_loop_test(tcase, test_implausible_report, 0, 6);
+	tcase_add_test(tcase, test_revoke_after_implausible_report);
 	tcase_add_test(tcase, test_assign_and_finish);
 	tcase_add_test(tcase, test_watch_lost);
 	tcase_add_test(tcase, test_counters_restart_with_each_leader);

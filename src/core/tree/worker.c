@@ -674,11 +674,13 @@ on_report_read(struct tree *tree, struct read *read, const struct zk_reply *repl
 	}
 	/*
 	 * Registration numbers start at 1, so a report without one is not from a worker, and names no live znode. A
-	 * report is also distrusted if it resolves claim numbers that were never assigned; only the first report may
-	 * introduce new numbers.
+	 * report is also distrusted if it resolves claim numbers that were never assigned. Only the first report may
+	 * introduce new numbers, and that of a worker whose session has ended: no correction may follow, and its claims
+	 * could never be revoked. A new leader would accept that report, too.
 	 */
 	bool good = reply->rc == RC_OK && !reply->bad && report->r > 0;
-	set_doubted(tree, worker, good && worker->reported && report_highest(report) >= worker->next_n);
+	set_doubted(tree, worker,
+	    good && worker->reported && worker->live != LIVE_MISSING && report_highest(report) >= worker->next_n);
 	if (!good || worker->doubted) {
 		handle_bad_report(tree, worker, reply);
 		return;
