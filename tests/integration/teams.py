@@ -283,8 +283,12 @@ class Teams(TeamCase):
                 self.assertRegex(explain(*command), outdated)
             self.assertRegex(cluster.zkq("doctor").stdout, outdated)
             os.unlink(self.keys + "render")
-            self.assertRegex(explain("list"), outdated)
+            for command in ["list"], ["admin", "fsck"], ["admin", "export"]:
+                self.assertRegex(explain(*command), outdated)
             os.unlink(self.keys + "sales")
+            for command in ["fsck"], ["export", "--file=backup"]:
+                explain("admin", *command)
+            self.assertFalse(os.path.exists(cluster.folder + "/backup"))
             self.assertIn("not allowed: no key in " + self.keys[:-1], explain("retry", task))
 
     def test_queue_key_never_replaces_another_key(self):
@@ -712,7 +716,8 @@ class Teams(TeamCase):
                 self.assertIn("queue render", self.zkq(key, "doctor", code=1))
             self.refused("sales", "render", "results", "-Q", "render")
 
-            findings = self.run_with(None, "admin", "fsck").stdout
+            findings = self.zkq(None, "admin", "fsck", code=1)
+            self.assertRegex(findings, "error +%sdone/7: permission denied" % re.escape(queue))
             for path in unreadable:
                 self.assertIn("--delete=%s: delete it" % path, findings)
 

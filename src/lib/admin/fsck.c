@@ -231,6 +231,8 @@ check_tree(struct zkq_call *call, const json_t *request)
 	if (fsck.frame && (fsck.repair || fsck.delete_path))
 		return call_fail(call, ZKQ_EREQUEST, "'quick' cannot be combined with 'repair' or 'delete'");
 	int error = examine(&fsck);
+	if (error == ZKQ_OK && fsck.frame)
+		error = tree_require_admin_key(call);
 	for (int pass = 0; error == ZKQ_OK && pass < PASSES_MAX; pass++) {
 		const int64_t before = fsck.repaired;
 

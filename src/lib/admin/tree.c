@@ -261,6 +261,20 @@ end_reading(const struct tree *tree, int error)
 }
 
 int
+tree_require_admin_key(struct zkq_call *call)
+{
+	const struct keys *keys = zk_keys(link_zk(call->handle->link));
+	bool allowed = keys->count == 0;
+
+	for (int i = 0; i < keys->count; i++)
+		allowed |= keys->list[i].ours && keys->list[i].role == ROLE_ADMIN;
+	if (allowed)
+		return ZKQ_OK;
+	error_put_missing_key(call->handle, call->error, "admin");
+	return ZKQ_ENOAUTH;
+}
+
+int
 tree_read(struct tree *tree, struct zkq_call *call, bool want_acl)
 {
 	static const char *const parts[] = { [WAVE_INBOX] = "inbox", [WAVE_JOBS] = "jobs", [WAVE_TASKS] = "tasks" };
@@ -276,10 +290,8 @@ tree_read(struct tree *tree, struct zkq_call *call, bool want_acl)
 			error = visit_queues(tree, parts[tree->wave]);
 		if (error == ZKQ_OK)
 			error = run_wave(tree);
-		if (error == ZKQ_OK && call_is_limited(call)) {
-			error_put_missing_key(call->handle, call->error, "admin");
-			return ZKQ_ENOAUTH;
-		}
+		if (error == ZKQ_OK)
+			error = tree_require_admin_key(call);
 	}
 	return end_reading(tree, error);
 }

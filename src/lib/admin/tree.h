@@ -41,9 +41,14 @@ struct tree {
 };
 
 /*
+ * Returns ZKQ_ENOAUTH, and adds a hint to the call's error, if the tree has access keys and this client has no valid
+ * admin key; otherwise ZKQ_OK. The keys of the tree are known only after the call has received a reply.
+ */
+int tree_require_admin_key(struct zkq_call *call);
+/*
  * Reads everything below the root of the handle. If the request of the call has "progress", emits progress items.
- * Returns ZKQ_OK, ZKQ_ENOTREE, ZKQ_ENOAUTH if the root is unreadable, or an error of call_drain(). Call tree_free() in
- * any case.
+ * Returns ZKQ_OK, ZKQ_ENOTREE, ZKQ_ENOAUTH if the root is unreadable or the admin key is missing, or an error of
+ * call_drain(). Call tree_free() in any case.
  */
 int tree_read(struct tree *tree, struct zkq_call *call, bool want_acl);
 /*
