@@ -656,6 +656,33 @@ class Teams(TeamCase):
             self.assertEqual(states, ["dead", "done"])
             self.assertFalse(os.path.exists(cluster.folder + "/ran"))
 
+    @stories.slow
+    def test_doctor_finds_unprotected_znodes(self):
+        """Doctor reads every ACL of a small tree, and reports that it does not in a large one."""
+        with self.begin("read", "render.worker") as cluster:
+            self.start()
+            cluster.worker("own", queues="render", extra=["--auth-file=" + self.keys + "render.worker"])
+            cluster.ready(2)
+            self.zkq("render", "run", "-Q", "render", "--", "true")
+            running = self.submit("render", "render", "--where=worker==own", "--", "sleep", "500")
+            cluster.wait(lambda: cluster.state(running) == "claimed", 30, "the task is assigned")
+            self.assertNotRegex(cluster.zkq("doctor").stdout, "a client without|ACLs: not checked")
+            self.assertIn("ACLs: not checked", self.run_with("render", "doctor").stdout)
+
+            client, done = cluster.client, self.root + "/queues/render/done/0"
+            result = done + "/" + cluster.children(done)[0]
+            for perms, problem in (1, "a key for it can read it"), (31, "the access key can change it"):
+                client.set_acls(result, client.get_acls(result)[0] + [ACL(perms, Id("world", "anyone"))])
+                self.assertIn("%s: a client without %s" % (result, problem), cluster.zkq("doctor").stdout)
+
+            results = client.transaction()
+            for i in range(5000):
+                results.create("%s/queues/sales/done/0/%012d" % (self.root, i))
+            results.commit()
+            findings = cluster.zkq("doctor").stdout
+            self.assertRegex(findings, r"ACLs: not checked for at least 5,?000 znodes.*\s+-> zkq admin fsck")
+            self.assertIn(result, findings)
+
     def test_planted_znodes_stay_in_their_queue(self):
         """With another ZooKeeper client, a team can write anything below its own queue."""
         with self.begin() as cluster:

@@ -146,6 +146,14 @@ check_trust(const struct checker *checker)
 		    "{count|schedule|schedules})<; also {more}>",
 		    "if it is yours, replace it with zkq cron set; otherwise zkq cron remove",
 		    .values = { ZNODES(facts->open_schedules) });
+	if (facts->unchecked_acls)
+		REPORT(checker, LEVEL_NOTE, "AclsNotChecked", "ACLs",
+		    "not checked for at least {count} {count|znode|znodes}, because the tree is large",
+		    "zkq admin fsck finds all znodes that a client without the access key can change",
+		    .values = { NUMBER("count", facts->unchecked_acls) });
+	else if (facts->limited)
+		REPORT(checker, LEVEL_NOTE, "AclsNotChecked", "ACLs", "not checked, because that needs the admin key",
+		    "run zkq doctor or zkq admin fsck with the admin key", .values = { TEXT("path", facts->root) });
 	if (facts->open_path)
 		REPORT(checker, LEVEL_WARNING, "TreeOpen", "{path}",
 		    "any client that can reach ZooKeeper can change it, and so run commands on the workers",

@@ -11,6 +11,7 @@ struct doctor {
 	struct zkq_call *call;
 	struct facts facts;
 	const char *quorum_ports; /* see facts_read_quorum_ports() */
+	int acl_requests;         /* counts toward ACL_REQUESTS_MAX */
 };
 
 /* znodes.c: reads the root and the configuration of the ensemble. */

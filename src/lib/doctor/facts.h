@@ -94,6 +94,7 @@ struct facts {
 	struct fact_znodes exposed; /* in such a tree: other znodes that a client without the right key can read */
 	/* in a tree with access keys: schedules that a client without a key can change, but has not */
 	struct fact_znodes open_schedules;
+	int64_t unchecked_acls;     /* znodes whose ACLs were not read because of the size of the tree; a lower bound */
 	struct fact_znodes foreign; /* znodes whose names do not belong in the tree */
 
 	int stalled;            /* tasks that could start, but that the leader does not assign */

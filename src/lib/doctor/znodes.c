@@ -18,6 +18,8 @@
 
 #define INBOX_SAMPLES 8 /* the lowest names, which probably are the oldest tasks */
 #define PATHS_MAX 20    /* listed in one finding */
+/* The most requests for the ACLs of tasks, results, claims and other znodes whose number grows with the workload. */
+#define ACL_REQUESTS_MAX 5000
 #define PROBE_NAME "doctor-probe-"
 #define NO_QUEUE UINT64_MAX
 
@@ -216,6 +218,37 @@ on_acl(void *context, uint64_t arg, const struct raw_request *request, const str
 	}
 }
 
+/* Returns whether the walk lists the children of this kind of znode however large the tree is. */
+static bool
+is_always_listed(enum node_kind kind)
+{
+	return kind == NODE_QUEUES || kind == NODE_QUEUE || kind == NODE_TASKS || kind == NODE_DONE_ALL ||
+	    kind == NODE_DEAD_ALL || kind == NODE_MOVED || kind == NODE_RETRY_ALL || kind == NODE_SCHEDULES ||
+	    kind == NODE_CURSORS || kind == NODE_REQUESTS || kind == NODE_ASSIGN;
+}
+
+static raw_reply_fn on_trust;
+
+static void
+on_acl_children(void *context, uint64_t arg, const struct raw_request *request, const struct raw_reply *reply,
+    bool repeated)
+{
+	for (int i = 0; reply->rc == RC_OK && i < reply->child_count; i++)
+		fetch(context, REQ_ACL, child_path(context, request->path, reply->children[i]), on_trust, 0);
+}
+
+/* Reads the ACLs of the children of a znode, unless that would exceed ACL_REQUESTS_MAX. */
+static void
+fetch_child_acls(struct doctor *doctor, const char *path, int children)
+{
+	if (children >= ACL_REQUESTS_MAX - doctor->acl_requests) {
+		doctor->facts.unchecked_acls += children;
+		return;
+	}
+	doctor->acl_requests += 1 + children;
+	fetch(doctor, REQ_LIST, path, on_acl_children, 0);
+}
+
 static void
 on_trust(void *context, uint64_t arg, const struct raw_request *request, const struct raw_reply *reply, bool repeated)
 {
@@ -234,6 +267,10 @@ on_trust(void *context, uint64_t arg, const struct raw_request *request, const s
 		count_znode(doctor, &doctor->facts.open_schedules, path);
 	else if (trust_admits_others(&node, PERM_READ, zk_keys(zk), handle->auth, reply))
 		count_znode(doctor, &doctor->facts.exposed, path);
+	else if (trust == ZNODE_AS_CREATED)
+		count_znode(doctor, &doctor->facts.untrusted, path);
+	if (reply->rc == RC_OK && reply->stat.children > 0 && !is_always_listed(node.kind))
+		fetch_child_acls(doctor, request->path, reply->stat.children);
 }
 
 /* ---- the walk through the tree ---- */
@@ -288,23 +325,12 @@ on_children(void *context, uint64_t arg, const struct raw_request *request, cons
 		name_parse(&parent, reply->children[i], &child);
 		if (child.kind != NODE_FOREIGN && trust_checks_znodes(doctor->facts.trust) && !doctor->facts.limited)
 			fetch(doctor, REQ_ACL, path, on_trust, 0);
+		if (is_always_listed(child.kind))
+			fetch(doctor, REQ_LIST, path, on_children, 0);
 		switch (child.kind) {
 		case NODE_FOREIGN:
 			if (!is_reserved(&parent, reply->children[i]))
 				count_znode(doctor, &doctor->facts.foreign, path);
-			break;
-		case NODE_QUEUES:
-		case NODE_QUEUE:
-		case NODE_TASKS:
-		case NODE_DONE_ALL:
-		case NODE_DEAD_ALL:
-		case NODE_MOVED:
-		case NODE_RETRY_ALL:
-		case NODE_SCHEDULES:
-		case NODE_CURSORS:
-		case NODE_REQUESTS:
-		case NODE_ASSIGN:
-			fetch(doctor, REQ_LIST, path, on_children, 0);
 			break;
 		case NODE_ASSIGNMENT:
 			fetch(doctor, REQ_GET, path, on_report, 0);
