@@ -252,6 +252,27 @@ START_TEST(a_change_during_an_outage_does_not_set_the_clock_back)
 }
 END_TEST
 
+/* A round trip takes at least one virtual millisecond. */
+START_TEST(first_overview_needs_no_round_trip_per_segment)
+{
+	const int segments = 200;
+
+	for (int i = 1; i <= segments; i++) {
+		make("/zkq/queues/default/tasks/%d", "", i);
+		make("/zkq/queues/default/retry/%d", "", i);
+	}
+	ck_assert_int_eq(do_op(OP_SET, "/zkq/queues/default/tasks", "{\"v\":1,\"tail\":200}", 0), RC_OK);
+	const int64_t began_ms = link_now_ms();
+	open_watch("cluster.overview", json_object());
+	while (json_array_size(updates) == 0)
+		zkq_dispatch(handle);
+	ck_assert_ptr_nonnull(last_reply());
+	ck_assert_int_ge(reads_sent, 2 * segments);
+	ck_assert_int_lt(link_now_ms() - began_ms, segments);
+	stop_watch();
+}
+END_TEST
+
 START_TEST(reports_an_outage)
 {
 	start_watch("task.list", json_object());
@@ -288,5 +309,5 @@ main(void)
 	return RUN_TESTS("watch", delivers_only_changes, notices_a_znode_that_was_absent, refuses_other_methods,
 	    all_readers_share_the_budget, reads_a_result_once, moves_sliding_bounds,
 	    counts_ages_by_the_clock_of_the_servers, a_change_during_an_outage_does_not_set_the_clock_back,
-	    reports_an_outage, catches_up_after_an_outage);
+	    first_overview_needs_no_round_trip_per_segment, reports_an_outage, catches_up_after_an_outage);
 }

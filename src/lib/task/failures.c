@@ -374,15 +374,22 @@ failures_describe(struct zkq_call *call, const char *queue, int64_t period_ms, j
 int
 failures_load_with_snapshot(struct zkq_call *call, json_t *failures, struct tree_snapshot *snapshot)
 {
-	/* The calls that fill the cache take turns for both parts. A rate-limited scan is too slow for that. */
-	int error = call->paced ? ZKQ_OK : tree_snapshot_reserve(call, snapshot);
+	/*
+	 * The scan usually takes longest, so the snapshot is newer if it comes afterwards. A call that fills the cache
+	 * starts with the snapshot, though. After a scan, every second listing of the snapshot would be cached, and
+	 * would have to wait for the reply to the one before it, which costs one round trip for each segment.
+	 */
+	const bool snapshot_first = call->cached && !call->paced;
+	int error = snapshot_first ? tree_snapshot_load(call, snapshot) : ZKQ_OK;
 
-	/* The failures take longest, so the snapshot is newer if it comes after them. */
-	if (error == ZKQ_OK)
-		error = failures_describe(call, NULL, FAILURES_PERIOD_MS, failures);
+	if (error != ZKQ_OK)
+		return error;
+	error = failures_describe(call, NULL, FAILURES_PERIOD_MS, failures);
 	if (error == ZKQ_ENOAUTH)
 		json_object_clear(failures);
-	return error == ZKQ_OK || error == ZKQ_ENOAUTH ? tree_snapshot_load(call, snapshot) : error;
+	else if (error != ZKQ_OK)
+		return error;
+	return snapshot_first ? ZKQ_OK : tree_snapshot_load(call, snapshot);
 }
 
 static int

@@ -11,7 +11,7 @@
  */
 int failures_describe(struct zkq_call *call, const char *queue, int64_t period_ms, json_t *reply);
 /*
- * Adds the reply of failure.list for FAILURES_PERIOD_MS to failures, unless the results may not be read, and then calls
+ * Adds the reply of failure.list for FAILURES_PERIOD_MS to failures, unless the results may not be read, and calls
  * tree_snapshot_load(). In any case, call tree_snapshot_free() afterwards.
  */
 int failures_load_with_snapshot(struct zkq_call *call, json_t *failures, struct tree_snapshot *snapshot);
