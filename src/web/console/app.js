@@ -130,11 +130,17 @@ const keysDialog = () =>
 		h('p', link(toggled('keys', 'off'), param('keys') ? T.keys.enable : T.keys.disable)),
 	);
 
+/** Returns whether the width has changed. Measuring forces a layout, so it is not done for every update. */
+function measure() {
+	const oldWidth = page.width;
+	page.narrow = narrowScreen.matches;
+	page.width = document.body.clientWidth - (page.narrow ? 32 : 80);
+	return page.width !== oldWidth;
+}
+
 function redraw() {
 	const viewName = currentView();
 	const view = loadView(viewName);
-	page.narrow = narrowScreen.matches;
-	page.width = document.body.clientWidth - (page.narrow ? 32 : 80);
 
 	// Which calls a view follows can depend on the replies of its first calls.
 	const watches = known => ({ overview: OVERVIEW_WATCHES.overview, ...view?.watches(known) });
@@ -242,7 +248,12 @@ page.redraw = redraw;
 history.scrollRestoration = 'manual';
 addEventListener('keydown', onKey);
 addEventListener('click', onClick);
-addEventListener('resize', redraw);
+addEventListener('resize', () => {
+	measure();
+	redraw();
+});
+// A scroll bar changes the width without a resize event.
+new ResizeObserver(() => measure() && requestAnimationFrame(redraw)).observe(document.body);
 addEventListener('hashchange', signIn);
 addEventListener('pagehide', saveScrollPosition);
 addEventListener('popstate', () => {
@@ -252,4 +263,5 @@ addEventListener('popstate', () => {
 document.addEventListener('visibilitychange', connect);
 setInterval(() => document.hidden || redraw(), SECOND);
 if (currentView() === 'overview') follow(OVERVIEW_WATCHES); // without waiting for its module
+measure();
 loadView(currentView());
