@@ -118,7 +118,7 @@ class Budgets(unittest.TestCase):
         # zkq(7) asks for a heap of four times the tree. With less, the server mostly collects garbage.
         with open_console(Large, own_server=True, heap="1g") as (cluster, large, page):
             page.inject(RECORD_FIRST_TEXT)
-            cold, warm = [first_text_ms(True) for _ in range(3)], [first_text_ms(False) for _ in range(9)]
+            cold, warm = [first_text_ms(True) for _ in range(9)], [first_text_ms(False) for _ in range(9)]
             print("first text in ms: %s after a start, then %s" % (cold, warm))
             figures = {"first text after a start": (statistics.median(cold), FIRST_TEXT_AFTER_START_MS),
                        "first text": (statistics.median(warm), FIRST_TEXT_MS)}
