@@ -51,7 +51,17 @@ export function drawing(...order) {
 	};
 }
 
-const letterWidth = letter => (/[MW@%\u2e80-\uffff]/.test(letter) ? 14 : /[A-Z]/.test(letter) ? 9 : 7);
+const letterWidths = new Map();
+let ruler;
+
+/** Measures a letter in the largest style of a label. The font, and so the width, differs between machines. */
+function letterWidth(letter) {
+	ruler ??= Object.assign(new OffscreenCanvas(1, 1).getContext('2d'), {
+		font: '600 13px ' + getComputedStyle(document.body).fontFamily,
+	});
+	if (!letterWidths.has(letter)) letterWidths.set(letter, ruler.measureText(letter).width);
+	return letterWidths.get(letter);
+}
 
 /** The approximate width of a label in pixels. */
 export const textWidth = text => [...text].reduce((width, letter) => width + letterWidth(letter), 0);

@@ -122,7 +122,7 @@ function graph(job, details) {
 					before.map(node => node.stage.name),
 					isList ? 'list' : width < 160 && 'short',
 				),
-				1.25 * width + 20,
+				1.2 * width + 20,
 			),
 			x,
 			y + 31,
