@@ -4,6 +4,7 @@
 
 usage: tour.py BUILD_DIRECTORY, from the top of the source tree
 """
+import contextlib
 import csv
 import json
 import os
@@ -134,10 +135,9 @@ def kill_worker(name):
         return len(tasks)
 
     count = wait_for(stop_if_busy, 30, name + " runs a task")
-    for child in child_pids(pid):
-        if program_name(child).startswith("zkq"):
-            os.kill(child, signal.SIGKILL)
-    os.kill(pid, signal.SIGKILL)
+    for process in [child for child in child_pids(pid) if program_name(child).startswith("zkq")] + [pid]:
+        with contextlib.suppress(ProcessLookupError):   # the death of one process can end the others
+            os.kill(process, signal.SIGKILL)
     print("  > kill -9 %s, a worker that is running %d task%s" % (name, count, "s" if count > 1 else ""))
     return time.monotonic()
 
