@@ -939,11 +939,12 @@ class Teams(TeamCase):
                 with self.removing(key, *command) as process:
                     process.kill()
                 cluster.client.set_acls(queues, old_acl)    # as if the sweep had not reached this znode
-                self.zkq(None, *command)
-                self.assertEqual([name for name in os.listdir(self.keys) if name.startswith(key)], [])
+                self.assertIn(self.keys + key + " grants no access", self.zkq(None, *command, code=1))
                 self.assert_acls_follow_table()
             self.assertNotIn("render", cluster.client.get(self.root)[0].decode())
 
+            for key in "render", "render.read", "render.worker":
+                os.remove(self.keys + key)
             cluster.client.set_acls(queues, old_acl)        # on a machine without the key files
             self.zkq(None, "queue", "delete", "render", code=1)
             self.assert_acls_follow_table()
@@ -953,6 +954,22 @@ class Teams(TeamCase):
             shutil.copy(self.keys + "worker", self.keys + "sales")
             self.zkq(None, "admin", "key", "sales", "--remove", code=1)
             self.assertEqual(sorted(os.listdir(self.keys)), ["admin", "sales", "worker"])
+
+    @stories.slow
+    def test_key_files_of_another_tree_are_kept(self):
+        with self.begin_with_short_sessions() as cluster:
+            other = "--root=/other"
+            self.zkq(None, "admin", "init", other)      # this tree gets the keys that exist now
+            self.zkq(None, "queue", "create", "more", "--group", GROUP)
+            files = sorted(os.listdir(self.keys))
+            self.assertIn("another tree", self.zkq(None, "queue", "delete", "more", other, code=1))
+            self.assertIn("another tree", self.zkq(None, "admin", "key", "more", "--remove", other, code=1))
+            # The other tree has a key with the same name, in a file elsewhere.
+            self.zkq(None, "queue", "create", "more", other)
+            self.zkq(None, "admin", "key", "more", "--new", "--file=%s/more-key" % cluster.folder, other)
+            done = self.run_with(None, "admin", "key", "more", "--remove", other)
+            self.assertEqual((done.returncode, "another tree" in done.stderr), (0, True), done.stderr)
+            self.assertEqual(sorted(os.listdir(self.keys)), files)
 
     @stories.slow
     def test_keys_left_by_a_deferred_deletion(self):

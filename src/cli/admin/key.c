@@ -17,7 +17,7 @@
  *     --revoke-old  1. update the root; the old key still opens existing znodes
  *                   2. set all ACLs (before: the old key opens some znodes)
  *                   3. rewrite the key file (before: it contains a revoked key)
- *     --remove      like --revoke-old, but step 3 deletes the key file
+ *     --remove      like --revoke-old, but step 3 deletes the key file (before: only the user can delete it)
  *
  * The file contains every key for as long as that key grants any access, so no user is locked out and no secret is
  * lost.
@@ -544,22 +544,30 @@ revoke_other_keys(const json_t *keys, struct key_file *file)
 }
 
 static bool
-is_deletable(const struct key_file *file)
+has_only_own_keys(const struct key_file *file)
 {
 	return file->credential.count && !key_file_has_other_key(file);
 }
 
-/* The last step of a removal. The tree no longer lists the key if an earlier run was interrupted. */
+/*
+ * The last step of a removal. keys are those that the tree has listed under the name of the file. If the file has none
+ * of them, it was left by an interrupted run, or it belongs to another tree. These cases look the same, so it is kept.
+ */
 static int
-delete_key_file(const struct key_file *file)
+delete_key_file(const json_t *keys, const struct key_file *file)
 {
-	const bool deletable = is_deletable(file);
+	const bool deletable = has_only_own_keys(file) && any_key_is(keys, "known");
 
 	if (deletable && unlink(file->path) != 0 && errno != ENOENT)
 		return cli_fail(EXIT_IO, "IO", NULL, true, "key %s grants no access any more, but cannot delete %s: %s",
 		    file->name, file->path, strerror(errno));
-	admin_key_print("Key %s grants no access any more%s%s.\n", file->name, deletable ? "; deleted " : "",
-	    deletable ? file->path : "");
+	if (json_array_size(keys))
+		admin_key_print("Key %s grants no access any more%s%s.\n", file->name, deletable ? "; deleted " : "",
+		    deletable ? file->path : "");
+	if (!deletable && has_only_own_keys(file))
+		cli_message("the key in %s grants no access to the tree at %s; delete the file unless it belongs to "
+			    "another tree",
+		    file->path, settings.root);
 	return EXIT_OK;
 }
 
@@ -567,13 +575,13 @@ delete_key_file(const struct key_file *file)
 static int
 remove_keys(const json_t *keys, const struct key_file *file)
 {
-	const int code = secure_and_report(secure_request("remove", file->name, NULL));
+	int code = secure_and_report(secure_request("remove", file->name, NULL));
 
-	if (code)
-		return code;
-	if (json_array_size(keys) == 0 && !is_deletable(file))
+	if (!code)
+		code = delete_key_file(keys, file);
+	if (!code && json_array_size(keys) == 0)
 		return cli_fail(EXIT_NO, "NoKey", NULL, true, "%s: no such key; see 'zkq admin key'", file->name);
-	return delete_key_file(file);
+	return code;
 }
 
 /* Sets *keys to a new reference to the tree's keys with this name, or to all of them. */
@@ -663,46 +671,58 @@ key_create(const char *name, const char *group)
 }
 
 static bool
-lists_key(const json_t *keys, const char *member, const char *value)
+lists_queue(const json_t *keys, const char *queue)
 {
 	for (size_t i = 0; i < json_array_size(keys); i++)
-		if (has_string(json_array_get(keys, i), member, value))
+		if (has_string(json_array_get(keys, i), "queue", queue))
 			return true;
 	return false;
 }
 
-static bool
-has_outdated_acls(const char *queue)
+/* Removes the keys of the queue from the root and from all ACLs. Unless needed, does so only if an ACL is outdated. */
+static int
+revoke_queue_keys(const char *queue, bool needed)
 {
-	json_t *request = json_pack("{ss ss sb}", "mode", "remove", "queue", queue, "dry_run", true), *reply;
+	json_t *request = secure_request("remove", NULL, NULL), *reply = NULL;
 
-	return cli_try("admin.secure", request, NULL, NULL, &reply) == ZKQ_OK && get_int(reply, "changed", 0) > 0;
+	put_string(request, "queue", queue);
+	put_bool(request, "force", true);
+	put_bool(request, "dry_run", true);
+	int code = needed ? EXIT_OK : cli_call("admin.secure", json_copy(request), &reply);
+	if (code || (!needed && !get_int(reply, "changed", 0))) {
+		json_decref(request);
+		return code;
+	}
+	put_bool(request, "dry_run", false);
+	silent = force = true;
+	code = secure_and_report(request);
+	force = false;
+	return code;
 }
 
-/* keys are all keys of the tree. Sets *found if one of them belongs to the queue, or if a key file of it exists. */
+/* Without listed keys, a key file indicates that an earlier run may have been interrupted. */
 static int
-remove_queue_keys(const char *queue, const json_t *keys, bool *found)
+remove_queue_keys(const char *queue, bool listed)
 {
 	char *names[] = { xasprintf("%s.read", queue), xasprintf("%s.worker", queue), xstrdup(queue) };
 	struct key_file files[] = { { .name = names[0] }, { .name = names[1] }, { .name = names[2] } };
 	const int count = has_word("admin read worker", queue) ? 2 : 3; /* these keys do not belong to a queue */
+	json_t *keys[3] = { NULL };
+	bool has_file = false;
 	int code = EXIT_OK;
 
-	*found = lists_key(keys, "queue", queue);
 	for (int i = 0; !code && i < count; i++) {
 		code = key_file_read(&files[i]);
-		*found |= is_deletable(&files[i]);
+		if (!code && listed)
+			code = read_tree_keys(&files[i], names[i], false, &keys[i]);
+		has_file |= has_only_own_keys(&files[i]);
 	}
-	if (!code && (*found || has_outdated_acls(queue))) {
-		silent = force = true;
-		json_t *request = secure_request("remove", NULL, NULL);
-		put_string(request, "queue", queue);
-		code = secure_and_report(request);
-		force = false;
-	}
+	if (!code)
+		code = revoke_queue_keys(queue, listed || has_file);
 	for (int i = 0; i < 3; i++) {
-		if (!code && i < count && (is_deletable(&files[i]) || lists_key(keys, "name", names[i])))
-			code = delete_key_file(&files[i]);
+		if (!code)
+			code = delete_key_file(keys[i], &files[i]);
+		json_decref(keys[i]);
 		key_file_free(&files[i]);
 		free(names[i]);
 	}
@@ -713,11 +733,11 @@ int
 key_remove_of_queue(const char *queue)
 {
 	json_t *keys;
-	bool has_admin, found;
+	bool has_admin;
 	int code = read_tree_keys(&(struct key_file){ 0 }, NULL, false, &keys);
 
-	if (!code && lists_key(keys, "queue", queue) && !(code = require_admin(true, &has_admin)))
-		code = remove_queue_keys(queue, keys, &found);
+	if (!code && lists_queue(keys, queue) && !(code = require_admin(true, &has_admin)))
+		code = remove_queue_keys(queue, true);
 	json_decref(keys);
 	return code;
 }
@@ -729,12 +749,15 @@ key_resume_removal(const char *queue, bool *found)
 	const int error = fetch_keys(&(struct key_file){ 0 }, "admin", false, &reply);
 
 	*found = false;
-	if (error != ZKQ_OK || !any_key_is(json_object_get(reply, "items"), "presented"))
+	if (error != ZKQ_OK && error != ZKQ_ENOAUTH)
+		return cli_report(reply);
+	if (!any_key_is(json_object_get(reply, "items"), "presented"))
 		return EXIT_OK;
 	json_t *keys;
 	int code = read_tree_keys(&(struct key_file){ 0 }, NULL, false, &keys);
+	*found = lists_queue(keys, queue);
 	if (!code)
-		code = remove_queue_keys(queue, keys, found);
+		code = remove_queue_keys(queue, *found);
 	json_decref(keys);
 	return code;
 }

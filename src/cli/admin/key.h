@@ -13,8 +13,8 @@ int key_create(const char *name, const char *group);
 /* Removes the keys of a deleted queue, and their files, so that they do not open a later queue with its name. */
 int key_remove_of_queue(const char *queue);
 /*
- * Completes an interrupted key_remove_of_queue() for a queue that does not exist. Sets *found to whether any key or key
- * file was left. Does nothing without the admin key.
+ * Completes an interrupted key_remove_of_queue() for a queue that does not exist. Sets *found to whether the tree has
+ * still listed one of its keys. Does nothing without the admin key.
  */
 int key_resume_removal(const char *queue, bool *found);
 /* Adds the limited keys in the key directory to a tree that was imported. Does nothing if there are none. */
