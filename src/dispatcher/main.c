@@ -436,8 +436,10 @@ dispatcher_start(int argc, char **argv)
 		argc--;
 		command.without_files = true; /* settings from files arrive as options; see daemon/helper.c */
 		self_set_name("zkq-http");
-	} else if ((code = parent_run()) >= 0) {
-		return code;
+	} else {
+		loop_defer_signal(SIGHUP); /* a reload must not kill a dispatcher that is starting */
+		if ((code = parent_run()) >= 0)
+			return code;
 	}
 	if ((code = daemon_options_parse(&command, argc, argv)) >= 0)
 		return code;

@@ -5,6 +5,7 @@
 #include "io/loop.h"
 
 #include <event2/event.h>
+#include <signal.h>
 #include <stdlib.h>
 
 #include "core/util/alloc.h"
@@ -117,12 +118,31 @@ add_watcher(struct event_base *base, int number, short what, const struct watche
 	return 0;
 }
 
+static void
+mask_signal(int how, int number)
+{
+	sigset_t set;
+
+	sigemptyset(&set);
+	sigaddset(&set, number);
+	sigprocmask(how, &set, NULL);
+}
+
+void
+loop_defer_signal(int number)
+{
+	mask_signal(SIG_BLOCK, number);
+}
+
 int
 loop_signal(struct event_base *base, int number, void (*on_signal)(void *context), void *context)
 {
 	struct watcher wanted = { .on_signal = on_signal, .context = context };
 
-	return add_watcher(base, number, EV_SIGNAL, &wanted);
+	if (add_watcher(base, number, EV_SIGNAL, &wanted) != 0)
+		return -1;
+	mask_signal(SIG_UNBLOCK, number);
+	return 0;
 }
 
 int

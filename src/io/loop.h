@@ -28,6 +28,8 @@ void loop_stop_after(struct event_base *base, int delay_ms);
  * merged into one call. Returns 0, or -1 on failure.
  */
 int loop_signal(struct event_base *base, int number, void (*on_signal)(void *context), void *context);
+/* Blocks the signal until loop_signal() handles it. Call this before any thread starts. */
+void loop_defer_signal(int number);
 /* Calls on_readable from the loop whenever fd is readable, until loop_free(). Returns 0, or -1 on failure. */
 int loop_readable(struct event_base *base, int fd, void (*on_readable)(void *context, int fd), void *context);
 /* Stops the callbacks that loop_readable() registered for fd. */

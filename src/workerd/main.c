@@ -4,6 +4,7 @@
  */
 #include "config.h"
 
+#include <signal.h>
 #include <string.h>
 
 #include "base/exit_codes.h"
@@ -11,6 +12,7 @@
 #include "base/output.h"
 #include "daemon/helper.h"
 #include "daemon/http_process.h"
+#include "io/loop.h"
 #include "io/self.h"
 #include "workerd/attach.h"
 #include "workerd/coordinator.h"
@@ -50,6 +52,8 @@ start_worker(int argc, char **argv)
 		argc--;
 		self_set_name(http ? "zkq-http" : "zkq-coordinator");
 	}
+	if (!coordinator && !http)
+		loop_defer_signal(SIGHUP); /* a reload must not kill a worker that is starting */
 	if (attached)
 		/* Derive the default slots and memory from the runner's limits, which tasks inherit, not from ours. */
 		self_use_limits_of(attach_peer(HELPER_SOCKET));

@@ -68,6 +68,18 @@ class Reload(unittest.TestCase):
             # The coordinator said so, too, in the new form.
             self.assertIn('"message":"worker w1: draining', worker.log())
 
+    def test_sighup_during_start(self):
+        """A FIFO as the key file holds each daemon in its start. The signal must not kill it there."""
+        with Cluster() as cluster:
+            fifo = cluster.folder + "/fifo"
+            os.mkfifo(fifo, 0o600)
+            for start in cluster.dispatcher, cluster.worker:
+                daemon = start(start.__name__, extra=["--auth-file=" + fifo])
+                with open(fifo, "w", encoding="ascii") as file:
+                    daemon.signal(signal.SIGHUP)
+                    file.write("not a key\n")
+                self.assertEqual(daemon.process.wait(20), 78, daemon.log())
+
     def test_check_config(self):
         with Cluster() as cluster:
             path = configure(cluster, "[zookeeper]\nzk = a:1,\n  b:2\n[worker]\nslots = 3\n[client]\ntimeout = 5s\n")
