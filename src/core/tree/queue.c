@@ -56,12 +56,19 @@ queue_of(struct tree *tree, const char *name)
 }
 
 /* Frees all state of the queue except its configuration. */
+static int
+compare_segments(const struct segment *one, const struct segment *other)
+{
+	return (one->seg > other->seg) - (one->seg < other->seg);
+}
+
 static void
 forget_contents(struct tree *tree, struct queue *queue)
 {
 	struct class *class, *next_class;
 
 	assert(!queue->claimed && !queue->requests.all);
+	HASH_SORT(queue->segments, compare_segments);
 	while (queue->segments) /* last segment first: the newest tasks are the cheapest to remove from a heap */
 		listing_forget(tree, ELMT_FROM_HH(queue->segments->hh.tbl, queue->segments->hh.tbl->tail));
 	while (queue->jobs)

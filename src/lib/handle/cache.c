@@ -6,7 +6,6 @@
 
 #include "lib/handle/cache.h"
 
-#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/param.h>
@@ -228,16 +227,21 @@ static void
 copy_data(struct cache_entry *entry, const struct zk_reply *reply)
 {
 	const struct raw_reply *raw = reply->raw;
-	FILE *out = xcheck(open_memstream(&entry->data, &entry->len));
 
-	if (reply->kind == REQ_LIST)
-		fputc('\0', out);
-	else if (raw->data)
-		fwrite(raw->data, 1, raw->len, out);
-	for (; entry->child_count < raw->child_count; entry->child_count++)
-		fwrite(raw->children[entry->child_count], 1, strlen(raw->children[entry->child_count]) + 1, out);
-	if (fclose(out) != 0)
-		out_of_memory();
+	if (reply->kind != REQ_LIST) {
+		entry->len = raw->data ? raw->len : 0;
+		entry->data = xcalloc(entry->len + 1, 1);
+		if (entry->len)
+			memcpy(entry->data, raw->data, entry->len);
+		return;
+	}
+	entry->child_count = raw->child_count;
+	entry->len = 1;
+	for (int i = 0; i < raw->child_count; i++)
+		entry->len += strlen(raw->children[i]) + 1;
+	char *end = entry->data = xcalloc(entry->len, 1);
+	for (int i = 0; i < raw->child_count; i++)
+		end = stpcpy(end + 1, raw->children[i]);
 }
 
 void

@@ -16,7 +16,7 @@
 #include "core/tree/task.h"
 #include "lib/handle/ensemble_clock.h"
 
-#define READS_MAX 1000 /* the maximum number of outstanding reads */
+#define READS_MAX 4000 /* in one round; the server is idle between rounds, and 1,000 workers need 3,000 */
 #define TRIES 3        /* a queue may be recreated while it is being read */
 /* Cached calls that hold a snapshot at the same time. 100,000 tasks and 1,000 workers take 45 MB. */
 #define SNAPSHOT_CALLS_MAX 2

@@ -46,6 +46,15 @@ run_at(const json_t *schedule, size_t index)
 }
 
 static bool
+has_runs(json_t *schedules)
+{
+	EACH_ITEM (schedule, schedules)
+		if (run_at(schedule, 0))
+			return true;
+	return false;
+}
+
+static bool
 is_missed(const json_t *run)
 {
 	return has_string(run, "state", "missed") || has_string(run, "state", "expired");
@@ -302,7 +311,8 @@ schedules_evaluate(struct zkq_call *call, const struct tree_snapshot *snapshot, 
 
 	if (error == ZKQ_OK)
 		error = scan_older_results(call, schedules);
-	observer_evaluate(snapshot->observer, find_reasons, &evaluation);
+	if (has_runs(schedules))
+		observer_evaluate(snapshot->observer, find_reasons, &evaluation);
 	EACH_ITEM (schedule, schedules) {
 		json_t *row =
 		    error || get_bool(schedule, "removed") ? NULL : find_problem(&evaluation, schedule, failures);
@@ -388,7 +398,8 @@ emit_brief(struct zkq_call *call, json_t *schedules)
 {
 	struct tree_snapshot snapshot = { 0 };
 	json_t *failures = json_object();
-	int error = failures_load_with_snapshot(call, failures, &snapshot);
+	/* On a large cluster this reading is nearly all of the work, and only runs need it. */
+	int error = has_runs(schedules) ? failures_load_with_snapshot(call, failures, &snapshot) : ZKQ_OK;
 
 	if (error == ZKQ_OK)
 		error = schedules_evaluate(call, &snapshot, schedules, failures);

@@ -9,7 +9,7 @@
 /*
  * Adds "problem" to each schedule that needs attention. schedules come from describe_schedules() with a history and
  * without states. failures is the reply of failures_describe(), which also finds the tasks that were run by hand.
- * Returns an error of call_read().
+ * snapshot and failures are not used if no schedule has a run. Returns an error of call_read().
  */
 int schedules_evaluate(struct zkq_call *call, const struct tree_snapshot *snapshot, json_t *schedules,
     const json_t *failures);
