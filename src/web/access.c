@@ -200,7 +200,8 @@ access_viewer_session(struct exchange *exchange)
 	const struct identity identity = own_identity(exchange, true, by);
 	const char *why;
 
-	return has_valid_cookie(exchange) ? session_open(&identity, &why) : NULL;
+	exchange->by_link = has_valid_cookie(exchange);
+	return exchange->by_link ? session_open(&identity, &why) : NULL;
 }
 
 /* ---- access keys ---- */

@@ -102,17 +102,25 @@ update_subscription(struct subscription *subscription, bool may_patch)
 	return len;
 }
 
+/* Returns a new reference to the data of a status event. as_of_ms and offset_ms are as in struct watch. */
+static json_t *
+describe_status(const struct exchange *exchange, bool connected, int64_t as_of_ms, int64_t offset_ms)
+{
+	json_t *status = json_pack("{sb sn sb ss}", "connected", connected, "as_of", "allow_actions",
+	    settings.allow_actions || !exchange->by_link, "version", zkq_version());
+
+	put_time(status, "time", clock_wall_ms() + offset_ms);
+	put_time(status, "as_of", as_of_ms ? as_of_ms + offset_ms : 0);
+	put_format(status, "host", "%s", settings.host);
+	put_format(status, "cluster", "%s%s", settings.zk, settings.root);
+	return status;
+}
+
 static void
 send_status(struct viewer *viewer, int64_t as_of_ms)
 {
-	json_t *status = json_pack("{sb sn sb ss}", "connected", viewer->connected, "as_of", "allow_actions",
-	    settings.allow_actions || !viewer->exchange->by_link, "version", zkq_version());
-
-	put_time(status, "time", clock_wall_ms() + viewer->clock_offset_ms);
-	put_time(status, "as_of", as_of_ms ? as_of_ms + viewer->clock_offset_ms : 0);
-	put_format(status, "host", "%s", settings.host);
-	put_format(status, "cluster", "%s%s", settings.zk, settings.root);
-	send_event(viewer, "status", status);
+	send_event(viewer, "status",
+	    describe_status(viewer->exchange, viewer->connected, as_of_ms, viewer->clock_offset_ms));
 	viewer->next_status_ms = clock_boot_ms() + STATUS_INTERVAL_MS;
 }
 
@@ -250,13 +258,18 @@ subscribe(struct viewer *viewer, json_t *wanted)
 		subscription->watch = watch_acquire(session, wanted, on_watch_change);
 }
 
-void
-prepare_watch(struct session *session, const char *method)
+json_t *
+prepare_watch(const struct exchange *exchange, struct session *session, const char *method)
 {
-	json_t *wanted = json_pack("{ss s{}}", "method", method, "request");
+	json_t *wanted = json_pack("{ss s{}}", "method", method, "request"), *events = NULL;
+	struct watch *watch = watch_acquire(session, wanted, on_watch_change);
 
-	watch_release(watch_acquire(session, wanted, on_watch_change)); /* it lingers */
+	if (watch->reply && !watch->disconnected)
+		events = json_pack("{so sO}", "status",
+		    describe_status(exchange, true, watch->as_of_ms, watch->clock_offset_ms), "reply", watch->reply);
+	watch_release(watch); /* it lingers */
 	json_decref(wanted);
+	return events;
 }
 
 static bool

@@ -13,6 +13,7 @@ import subprocess
 import time
 import unittest
 import urllib.parse
+import urllib.request
 import zoneinfo
 
 import browser
@@ -196,6 +197,9 @@ class Console(unittest.TestCase):
             zkq(cluster, "cron", "pause", "search-reindex")
             zkq(cluster, "limit", "set", "database", "3")
             held = office.submit("migrate-schema", "--hold", "true")
+            page.wait_for_text("import-orders")
+            page.open("/")
+            self.assertIn('"allow_actions":false', page.texts("#first-events")[0])
             lines, problems = set(), []
             for path, texts in {**office_views(office), "/task/" + held: ["Held"]}.items():
                 page.visit(path, *texts)
@@ -504,6 +508,16 @@ class Hostile(unittest.TestCase):
                 self.assertTrue(request["request"]["url"].startswith(page.origin + "/"), request["request"]["url"])
             self.check_quoting(cluster, page)
             self.check_objects(cluster, page)
+            self.check_first_events(page)
+
+    def check_first_events(self, page):
+        """While the overview is being watched, its reply is part of the page, but only for a viewer with the cookie."""
+        with urllib.request.urlopen(page.origin) as response:
+            self.assertNotIn("pwned", response.read().decode())
+        page.devtools("Network.setBlockedURLs", urls=["*/v1/events*"])
+        page.open("/?all=1", *ATTACKS[:3])
+        page.run("window.pwned = () => window.wasPwned = true")
+        self.check_page(page)
 
     def check_objects(self, cluster, page):
         """The result of an invalid task keeps its JSON, which can imitate the page's description of an element."""

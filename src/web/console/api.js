@@ -159,6 +159,16 @@ export function follow(wanted) {
 	connect();
 }
 
+/** Takes the first events of the overview from the page. The server includes them if it already has the reply. */
+export function takeFirstEvents() {
+	const block = document.getElementById('first-events');
+	if (!block) return;
+	const events = asData(JSON.parse(block.textContent));
+	const watch = watches.find(({ name }) => name === 'overview');
+	handlers.status(events.status);
+	handlers.reply(events, watch);
+}
+
 /** The latest replies of those calls by name, and in "errors" the errors by name. */
 export function latest(wanted) {
 	const data = { errors: {} };

@@ -4,7 +4,7 @@
 // A view is a module with watches(data), which names the calls that it follows (see api.js), and render(data), which
 // describes its elements from their replies (see dom.js), or returns nothing until they have arrived.
 
-import { OVERVIEW_WATCHES, call, connect, connection, follow, latest } from './api.js';
+import { OVERVIEW_WATCHES, call, connect, connection, follow, latest, takeFirstEvents } from './api.js';
 import { h, update } from './dom.js';
 import { SECOND, age, clock, duration, now, number, stopwatch, zoneName } from './format.js';
 import { address, amend, go, page, param, setQuery, toggled } from './page.js';
@@ -262,6 +262,9 @@ addEventListener('popstate', () => {
 });
 document.addEventListener('visibilitychange', connect);
 setInterval(() => document.hidden || redraw(), SECOND);
-if (currentView() === 'overview') follow(OVERVIEW_WATCHES); // without waiting for its module
+if (currentView() === 'overview') {
+	follow(OVERVIEW_WATCHES); // without waiting for its module
+	takeFirstEvents();
+}
 measure();
 loadView(currentView());

@@ -10,8 +10,9 @@ export const HOUR = 60 * MINUTE;
 export const DAY = 24 * HOUR;
 export const UNKNOWN = '–';
 
-const numbers = new Intl.NumberFormat('en-US', { maximumFractionDigits: 1 });
-export const number = value => (value == null ? UNKNOWN : numbers.format(value));
+/** 1,234.5. Intl.NumberFormat is not used, because creating it takes 70 ms in a new browser process. */
+export const number = value =>
+	value == null ? UNKNOWN : String(Math.round(value * 10) / 10).replace(/\B(?=(\d{3})+\b)/g, ',');
 export const sum = values => values.reduce((total, value) => total + (value ?? 0), 0);
 
 export function bytes(value) {
