@@ -23,8 +23,10 @@ RECORD_FIRST_TEXT = """window.firstText = new Promise(done => new MutationObserv
     if (document.querySelector('h1')) done(Math.round(performance.now()));
 }).observe(document, { childList: true, subtree: true }));"""
 
+# A reply that is included in the page counts as data, like its copy in the event stream.
 MEASURE_FILES = """return performance.getEntries().filter(entry => entry.decodedBodySize && !entry.name.includes('/v1/'))
-    .reduce((total, entry) => total + entry.decodedBodySize, 0);"""
+    .reduce((total, entry) => total + entry.decodedBodySize, 0)
+    - new Blob([document.getElementById('first-events')?.textContent ?? '']).size;"""
 
 MEASURE_UPDATES = """return importModule('page.js').then(({ page }) => Array.from({ length: 9 }, () => {
     const start = performance.now();
@@ -116,7 +118,10 @@ class Budgets(unittest.TestCase):
             page.settle()
             return elapsed
         # zkq(7) asks for a heap of four times the tree. With less, the server mostly collects garbage.
-        with open_console(Large, own_server=True, heap="1g") as (cluster, large, page):
+        # The server shares the CPUs with the browser and zkq web here. On two cores, handing each request to a worker
+        # thread adds 300 ms to the first reading.
+        options = ["-Xms1g", "-Xmx1g", "-Dzookeeper.nio.numWorkerThreads=0"]
+        with open_console(Large, own_server=True, java_options=options) as (cluster, large, page):
             page.inject(RECORD_FIRST_TEXT)
             cold, warm = [first_text_ms(True) for _ in range(9)], [first_text_ms(False) for _ in range(9)]
             print("first text in ms: %s after a start, then %s" % (cold, warm))

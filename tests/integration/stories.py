@@ -185,15 +185,14 @@ class Cluster:
     log_level = "debug"     # of the daemons
 
     def __init__(self, servers=1, session_s=None, lost_after_s=None, tick_ms=TICK_MS, ensemble=None, root=ROOT,
-                 folder=None, own_server=False, short_timeouts=False, heap=None):
+                 folder=None, own_server=False, short_timeouts=False, java_options=()):
         """By default the cluster lives under a new chroot on the runner's shared server.
 
         own_server: start a private server, which the test may kill, pause, reconfigure or inspect. Several servers or
         another tick_ms imply it. ensemble: use this running ensemble, which outlives the cluster. root: the root of the
         tree. folder: create this directory and keep it afterwards. short_timeouts: use SESSION_S and LOST_AFTER_S. A
         test that only waits for a dispatcher's session to expire passes session_s=SESSION_S instead; session_s applies
-        to workers only together with lost_after_s or short_timeouts. heap: the fixed heap size of a private server, such
-        as "1g"."""
+        to workers only together with lost_after_s or short_timeouts. java_options: for a private server."""
         self.keep = folder is not None
         self.folder = folder or tempfile.mkdtemp(prefix="zkq-test-")
         os.makedirs(self.folder + "/sanitizer")
@@ -206,7 +205,7 @@ class Cluster:
         self.owns_ensemble = ensemble is None
         # A slow fsync on a busy disk could expire a short session. Killing a server does not lose unsynced data.
         properties = [] if OPTIONS.all else [zkserver.NO_FSYNC]
-        properties += ["-Xms" + heap, "-Xmx" + heap] if heap else []
+        properties += java_options
         self.ensemble = ensemble or zkserver.Ensemble(servers, tick_ms, folder=self.folder + "/zk", properties=properties)
         self.daemons = []
         self.client = None
