@@ -970,6 +970,9 @@ class Teams(TeamCase):
             done = self.run_with(None, "admin", "key", "more", "--remove", other)
             self.assertEqual((done.returncode, "another tree" in done.stderr), (0, True), done.stderr)
             self.assertEqual(sorted(os.listdir(self.keys)), files)
+            self.zkq(None, "admin", "key", "more", "--new", other)
+            backup, = set(os.listdir(self.keys)) - set(files)
+            self.zkq(backup, "status", "-Q", "more")
 
     @stories.slow
     def test_keys_left_by_a_deferred_deletion(self):

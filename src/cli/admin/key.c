@@ -431,6 +431,12 @@ is_admin(const struct key_file *file)
 	return strcmp(file->name, "admin") == 0;
 }
 
+static bool
+has_only_own_keys(const struct key_file *file)
+{
+	return file->credential.count && !key_file_has_other_key(file);
+}
+
 static void
 list_keys(const json_t *keys, const struct key_file *file)
 {
@@ -483,11 +489,14 @@ make_limited_key(const json_t *keys, struct key_file *file)
 {
 	const bool resume = json_array_size(keys) > 1 && get_bool(json_array_get(keys, 0), "first");
 	const int valid = any_key_is(keys, "known") ? file->credential.count : 0;
-	int code = key_file_write(file, !resume, valid > 1 && !resume && any_key_is(keys, "first") ? 1 : valid);
-	char *newest = xstrndup(file->credential.keys, strcspn(file->credential.keys, "\n"));
+	int code = !valid && has_only_own_keys(file) ? key_file_back_up(file) : EXIT_OK;
 
 	if (!code)
-		code = secure_and_report(secure_request("rotate", file->name, newest));
+		code = key_file_write(file, !resume, valid > 1 && !resume && any_key_is(keys, "first") ? 1 : valid);
+	if (code)
+		return code;
+	char *newest = xstrndup(file->credential.keys, strcspn(file->credential.keys, "\n"));
+	code = secure_and_report(secure_request("rotate", file->name, newest));
 	free(newest);
 	return code;
 }
@@ -541,12 +550,6 @@ revoke_other_keys(const json_t *keys, struct key_file *file)
 		    rewrite ? " to the other machines: it now contains only that key" : "");
 	free(newest);
 	return code;
-}
-
-static bool
-has_only_own_keys(const struct key_file *file)
-{
-	return file->credential.count && !key_file_has_other_key(file);
 }
 
 /*

@@ -138,6 +138,21 @@ key_file_check_contents(const struct key_file *file)
 	    file->path);
 }
 
+int
+key_file_back_up(const struct key_file *file)
+{
+	/* The name contains a dot, so it is never mistaken for a key file. A link keeps the permissions. */
+	char *backup = xasprintf("%s.old-%lld", file->path, (long long)cli_wall());
+	const int code = link(file->path, backup) == 0 ? 0 : key_file_fail("write", backup);
+
+	if (!code)
+		cli_message("the tree at %s does not list the key in %s, which may belong to another tree; saved it "
+			    "as %s",
+		    settings.root, file->path, backup);
+	free(backup);
+	return code;
+}
+
 /* Creates the parent directories of path. Root's are accessible to all users, because each key file has its group. */
 static int
 make_directory(const char *path)

@@ -43,3 +43,5 @@ int key_file_check_contents(const struct key_file *file);
  */
 int key_file_write(struct key_file *file, bool new_key, int keep);
 void key_file_free(struct key_file *file);
+/* Saves the file under another name before its keys are replaced, and tells the user. Returns 0 or an exit status. */
+int key_file_back_up(const struct key_file *file);
