@@ -448,6 +448,26 @@ START_TEST(delete_without_force_waits_for_tasks)
 }
 END_TEST
 
+/* The result of a task may need a missing znode, and the deletion waits for that result. The inbox stays deleted. */
+START_TEST(delete_an_incomplete_queue)
+{
+	story_conf(&conf);
+	struct story *story = story_begin(&conf);
+	struct cluster *cluster = story_cluster(story);
+
+	cluster->conf.task_min_us = cluster->conf.task_max_us = 20 * SECOND_US;
+	user_submit(story_actor(story, "s1"), 1, false, PRIORITY_DEFAULT, CLASS_EXCLUSIVE);
+	story_until(story, "w1: starts t1");
+	person_delete(cluster, SIM_ROOT "/queues/default/hooks");
+	person_delete_queue(cluster, "default", false);
+	story_run_ms(story, 10000);
+	ck_assert(tree_find(ensemble_tree(cluster->ensemble), SIM_ROOT "/queues/default/hooks"));
+	ck_assert(!tree_find(ensemble_tree(cluster->ensemble), SIM_ROOT "/queues/default/inbox"));
+	story_until(story, "leader: -queue default");
+	story_end(story);
+}
+END_TEST
+
 /*
  * A forced deletion kills the running tasks first, then removes the waiting ones. Waiting clients get "no such task".
  */
@@ -569,6 +589,7 @@ story_queue(void)
 	tcase_add_test(tcase, tasks_deleted_by_hand);
 	tcase_add_test(tcase, delete_an_empty_queue);
 	tcase_add_test(tcase, delete_without_force_waits_for_tasks);
+	tcase_add_test(tcase, delete_an_incomplete_queue);
 	tcase_add_test(tcase, delete_with_force);
 	tcase_add_test(tcase, leader_lost_while_a_queue_is_deleted);
 	tcase_add_test(tcase, submit_reply_lost_until_the_queue_is_recreated);

@@ -738,9 +738,9 @@ on_listed(struct tree *tree, struct read *read, const struct zk_reply *reply)
 	if (queue->gone)
 		return;
 	if (reply->rc != RC_OK) {
-		if (reply->rc == RC_NONODE)
+		if (reply->rc == RC_NONODE && !queue->deleting) /* a deletion removes the inbox first */
 			queue_incomplete(queue, false);
-		else
+		else if (reply->rc != RC_NONODE)
 			plan_note(d->plan, NOTE_WARNING, "queue %s: its inbox cannot be listed: %s", queue->name,
 			    rc_word(reply->rc));
 		read_want_at(d->tree, read, d->now_ms + REREAD_DELAY_MS);

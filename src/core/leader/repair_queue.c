@@ -4,6 +4,9 @@
  * nor finished. The repair is delayed, because otherwise an operator who deletes a whole queue znode by znode could
  * never finish.
  *
+ * A queue that is being deleted is still repaired, because the deletion waits for the results of its running tasks. But
+ * it gets neither an inbox nor an open segment, whose absence is what keeps new tasks out.
+ *
  * A new open segment gets a number above all earlier ones that are known from the leader's memory, the data of tasks/
  * or the results.
  */
@@ -125,14 +128,16 @@ on_done_listed(struct tree *tree, struct read *read, const struct zk_reply *repl
 static bool
 is_due(struct dispatcher *d, struct queue *queue)
 {
-	if (queue->incomplete && queue->ours && !queue->deleting && !queue->deleted) {
+	if (queue->incomplete && queue->ours && !queue->deleted) {
 		if (!queue->rules->repair_queue)
 			queue->rules->repair_queue = xcalloc(1, sizeof *queue->rules->repair_queue);
 		if (!queue->rules->repair_queue->at_ms)
 			queue->rules->repair_queue->at_ms = d->now_ms + REPAIR_DELAY_MS;
 	}
 	queue->incomplete = false;
-	if (!queue->rules->repair_queue || !queue->rules->repair_queue->at_ms || queue->deleting || queue->deleted)
+	if (!queue->rules->repair_queue || !queue->rules->repair_queue->at_ms || queue->deleted)
+		return false;
+	if (queue->deleting && !queue->claimed)
 		return false;
 	if (d->now_ms < queue->rules->repair_queue->at_ms)
 		plan_wake(d->plan, queue->rules->repair_queue->at_ms);
@@ -147,11 +152,12 @@ repair_queue_run(struct dispatcher *d, struct queue *queue)
 	queue->rules->repair_queue->at_ms = 0;
 	queue->rules->repair_queue->logged = false;
 	for (int i = 0; i < QUEUE_PARTS; i++) {
-		struct txn *txn = txn_new(d, "repair", on_created, queue);
+		const struct node part = queue_part(queue->name, i);
 
-		txn_create(txn, queue_part(queue->name, i), NULL);
+		if (part.kind != NODE_INBOX || !queue->deleting)
+			txn_create(txn_new(d, "repair", on_created, queue), part, NULL);
 	}
-	if (!queue->tail_lost)
+	if (!queue->tail_lost || queue->deleting)
 		return;
 	queue->tail_lost = false;
 	if (!queue->rules->repair_queue->done)
