@@ -455,13 +455,13 @@ START_TEST(delete_an_incomplete_queue)
 	struct story *story = story_begin(&conf);
 	struct cluster *cluster = story_cluster(story);
 
+	/* The result of a task with a hook cannot be recorded while the znode "hooks" is missing. */
 	cluster->conf.task_min_us = cluster->conf.task_max_us = 20 * SECOND_US;
-	user_submit(story_actor(story, "s1"), 1, false, PRIORITY_DEFAULT, CLASS_EXCLUSIVE);
+	user_submit_fields(story_actor(story, "s1"), 1, false, "\"on_end\":\"E\"");
 	story_until(story, "w1: starts t1");
 	person_delete(cluster, SIM_ROOT "/queues/default/hooks");
 	person_delete_queue(cluster, "default", false);
 	story_run_ms(story, 10000);
-	ck_assert(tree_find(ensemble_tree(cluster->ensemble), SIM_ROOT "/queues/default/hooks"));
 	ck_assert(!tree_find(ensemble_tree(cluster->ensemble), SIM_ROOT "/queues/default/inbox"));
 	story_until(story, "leader: -queue default");
 	story_end(story);
