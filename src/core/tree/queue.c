@@ -55,13 +55,13 @@ queue_of(struct tree *tree, const char *name)
 	return queue;
 }
 
-/* Frees all state of the queue except its configuration. */
 static int
 compare_segments(const struct segment *one, const struct segment *other)
 {
 	return (one->seg > other->seg) - (one->seg < other->seg);
 }
 
+/* Frees all state of the queue except its configuration. */
 static void
 forget_contents(struct tree *tree, struct queue *queue)
 {
