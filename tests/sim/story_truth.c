@@ -712,6 +712,17 @@ cancelling(struct story *story)
 	user_cancel(user(story), 1);
 }
 
+/* The entry of the job is in a later segment than its first members, so a partial reading does not find it. */
+static void
+paused_job(struct story *story)
+{
+	person_pause(story_cluster(story), "{}");
+	user_submit_job(user(story),
+	    "{'stages':[{'numbers':'1','task':{}},{'numbers':'2','task':{'needs':'1'}},"
+	    "{'numbers':'301-302','task':{}},{'numbers':'601-602','task':{}}]}");
+	story_run_ms(story, 1000);
+}
+
 /* ---- all of them ---- */
 
 static const struct situation {
@@ -730,6 +741,7 @@ static const struct situation {
 	{ "limit, and no worker would do", limit_and_where, "t2", REASON_NO_MATCH, 1, 4, 0 },
 	{ "limit, and no slot", named_limit, "t2", REASON_LIMIT, 1, 1, 0 },
 	{ "pause", paused, "t1", REASON_QUEUE_PAUSED, 1, 1, 0 },
+	{ "member of a job in a paused queue", paused_job, "t3", REASON_DEPENDENCY, 1, 1, 0 },
 	{ "hold", held, "t1", REASON_HELD, 1, 1, 0 },
 	{ "delay", delayed, "t1", REASON_DELAYED, 1, 1, 0 },
 	{ "has waited for long", reserved, "t2", REASON_NO_SLOT, 1, 2, 0 },

@@ -10,6 +10,7 @@
 #include "core/tree/awaited.h"
 #include "core/tree/claim.h"
 #include "core/tree/class.h"
+#include "core/tree/job.h"
 #include "core/tree/limit.h"
 #include "core/tree/match.h"
 #include "core/tree/queue.h"
@@ -332,11 +333,17 @@ observer_tree(struct observer *observer)
 	return &observer->tree;
 }
 
-/* Returns whether a task that seems ready may be preceded by tasks that were not read. */
+/* Returns whether the part of the tree that was not read could change the reason for which the task waits. */
 static bool
-is_uncertain(const struct observer *observer, enum reason reason)
+is_uncertain(const struct observer *observer, const struct task *task, enum reason reason)
 {
-	return (reason == REASON_READY || reason == REASON_RATE) && (observer->partial || !observer->tree.ready);
+	/* Unread tasks may precede a task that seems ready. */
+	if (reason == REASON_READY || reason == REASON_RATE)
+		return observer->partial || !observer->tree.ready;
+	/* Without the entry of its job, it is unknown whether a member waits for the job or for other members. */
+	if (observer->partial && task->phase == TASK_GATED && !task->job->known)
+		return reason != REASON_SUBMITTING && reason != REASON_CANCELLING;
+	return false;
 }
 
 enum reason
@@ -349,5 +356,5 @@ observer_reason(struct observer *observer, const struct task *task)
 	if (reason == REASON_UNREADABLE && only_leader_reads(&observer->tree, task->segment->queue) &&
 	    !unreadable_of_task(&observer->tree, task))
 		return REASON_UNKNOWN;
-	return is_uncertain(observer, reason) ? REASON_UNKNOWN : reason;
+	return is_uncertain(observer, task, reason) ? REASON_UNKNOWN : reason;
 }
