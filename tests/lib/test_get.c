@@ -169,6 +169,44 @@ START_TEST(many_tasks)
 }
 END_TEST
 
+/* Returns the number of reads that task.get needs for the first tasks of submit_many(). */
+static int
+reads_to_get(int count)
+{
+	static char list[IDS_MAX * (ZKQ_ID_SIZE + 3)];
+	char *end = list;
+
+	for (int i = 0; i < count; i++)
+		end += sprintf(end, "%s'%s'", i ? "," : "", ids[i]);
+	reads_sent = 0;
+	ck_assert_int_eq(invoke("task.get", "{'ids':[%s],'literal_ids':true}", list), ZKQ_OK);
+	ck_assert_uint_eq(item_count(), (size_t)count);
+	return reads_sent;
+}
+
+/* Another queue adds reads only to the snapshot, so it adds as many for three chunks as for one. */
+START_TEST(chunks_share_a_snapshot)
+{
+	submit_many(1200);
+	const int one = reads_to_get(1), all = reads_to_get(1200);
+	make_queue("other", "{}");
+	const int added = reads_to_get(1) - one;
+	ck_assert_int_gt(added, 0);
+	ck_assert_int_eq(reads_to_get(1200) - all, added);
+}
+END_TEST
+
+/* The submitted tasks fill more segments than a snapshot reads unasked, so a later chunk needs a new one. */
+START_TEST(later_chunk_is_outside_the_snapshot)
+{
+	submit_many(IDS_MAX);
+	submit_many(IDS_MAX);
+	reads_to_get(IDS_MAX);
+	for (size_t i = 0; i < IDS_MAX; i++)
+		ck_assert_pstr_eq(get_string(item_at(i), "state"), "waiting");
+}
+END_TEST
+
 static int finish_in_ms;
 
 static void
@@ -591,8 +629,9 @@ int
 main(void)
 {
 	return RUN_TESTS("get", task_lifecycle, unknown_tasks, unusual_records, complete_id_is_not_searched_for,
-	    many_tasks, task_ends_while_it_is_read, range_claim, lookup_by_inbox_name, implausible_reports,
-	    explains_outcome_of_worker_loss, position_and_workers, explains_why_a_worker_does_not_match,
-	    competing_tasks, order_in_a_queue, shares_of_queues, free_mutex, conditions_and_requests, invalid_holds,
-	    move_of_a_running_task, explains_preemption, limits_and_spread, draining_worker);
+	    many_tasks, chunks_share_a_snapshot, later_chunk_is_outside_the_snapshot, task_ends_while_it_is_read,
+	    range_claim, lookup_by_inbox_name, implausible_reports, explains_outcome_of_worker_loss,
+	    position_and_workers, explains_why_a_worker_does_not_match, competing_tasks, order_in_a_queue,
+	    shares_of_queues, free_mutex, conditions_and_requests, invalid_holds, move_of_a_running_task,
+	    explains_preemption, limits_and_spread, draining_worker);
 }

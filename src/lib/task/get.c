@@ -407,7 +407,7 @@ find_next_member(const struct job *job)
 	return first;
 }
 
-/* The snapshot is newer than the listing of the segment, so a task can be missing from it. */
+/* The snapshot can be newer than the listing of the segment, so a task can be missing from it. */
 static void
 find_in_snapshot(void *context)
 {
@@ -456,6 +456,20 @@ on_claim_or_hold(void *context, const struct zk_reply *reply)
 	}
 }
 
+/* Returns whether the snapshot has every live task of the chunk, and the entries of their jobs. */
+static bool
+snapshot_has_tasks(const struct chunk *chunk)
+{
+	EACH_LOOKUP (lookup, chunk) {
+		if (lookup->place != PLACE_SEGMENT)
+			continue;
+		if (!tree_snapshot_task(chunk->snapshot, &lookup->id) ||
+		    (lookup->job && !tree_snapshot_task(chunk->snapshot, &lookup->job->id)))
+			return false;
+	}
+	return true;
+}
+
 static int
 read_cluster(struct chunk *chunk)
 {
@@ -463,6 +477,9 @@ read_cluster(struct chunk *chunk)
 
 	if (!live && !any_in_place(chunk, PLACE_INBOX))
 		return ZKQ_OK;
+	/* A snapshot is expensive, so that of an earlier chunk or round is used again if possible. */
+	if (chunk->snapshot->observer && !snapshot_has_tasks(chunk))
+		tree_snapshot_free(chunk->snapshot);
 	/*
 	 * Why a task in an inbox waits depends only on the leader, so the queues are read only for tasks in segments.
 	 */
@@ -584,9 +601,6 @@ run_round(struct chunk *chunk)
 	EACH_LOOKUP (lookup, chunk)
 		if (error == ZKQ_OK)
 			complete(chunk, lookup);
-	/* A snapshot of all queues is expensive, so it serves the next chunk too, unless it lacks a task. */
-	if (!chunk->inspect || chunk->snapshot->conf.no_queues || any_in_place(chunk, PLACE_UNKNOWN))
-		tree_snapshot_free(chunk->snapshot);
 	/* A task that was not found may be in a part of the tree that we cannot read. */
 	return error == ZKQ_OK && chunk->denied && any_in_place(chunk, PLACE_UNKNOWN) ? ZKQ_ENOAUTH : error;
 }
