@@ -239,6 +239,39 @@ START_TEST(cursor_of_the_leader)
 }
 END_TEST
 
+/* Writes a cursor whose runs are the last count of the total tasks of submit_many(), and lists the schedule. */
+static int
+reads_with_runs(int count, int total)
+{
+	char cursor[2000], at[25];
+
+	time_write(link_wall_ms() - HOUR_MS, at);
+	char *end = cursor + sprintf(cursor, "{\"at\":\"%s\",\"times\":\"@every 1m\",\"zone\":\"UTC\",\"last\":[", at);
+	for (int i = total - count; i < total; i++)
+		end += sprintf(end, "{\"at\":\"%s\",\"id\":\"%s\"}%s", at, ids[i], i < total - 1 ? "," : "]}");
+	do_op(OP_DELETE, "/zkq/queues/default/cursors/nightly", NULL, 0);
+	make("/zkq/queues/default/cursors/nightly", cursor);
+	reads_sent = 0;
+	ck_assert_int_eq(invoke("schedule.list", "{'history':0}"), ZKQ_OK);
+	return reads_sent;
+}
+
+/* Of ten runs, the newest is waiting, the one before it has failed, and the others have succeeded. */
+START_TEST(success_that_the_leader_has_not_recorded)
+{
+	ck_assert_int_eq(set_schedule("nightly", "@every 1m"), ZKQ_OK);
+	submit_many(10);
+	for (int i = 0; i < 8; i++)
+		finish(ids[i], STATE_DONE, 0, "", 1, false);
+	finish(ids[8], STATE_FAILED, 1, "", 1, false);
+	reads_with_runs(2, 10);
+	ck_assert_int_eq(get_time(item_at(0), "last_done"), 0);
+	const int reads = reads_with_runs(3, 10);
+	ck_assert_int_gt(get_time(item_at(0), "last_done"), 0);
+	ck_assert_int_eq(reads_with_runs(10, 10), reads);
+}
+END_TEST
+
 static int64_t
 summary_count(const char *key)
 {
@@ -293,5 +326,6 @@ int
 main(void)
 {
 	return RUN_TESTS("schedule", invalid_schedules, daylight_saving_time, set_and_pause, concurrent_change,
-	    name_in_two_queues, removal, manual_run, cursor_of_the_leader, overdue_schedule, full_queue, lost_replies);
+	    name_in_two_queues, removal, manual_run, cursor_of_the_leader, success_that_the_leader_has_not_recorded,
+	    overdue_schedule, full_queue, lost_replies);
 }

@@ -32,6 +32,7 @@ struct schedule_znodes {
 	struct rec_remark pause;
 	bool has_cursor;
 	struct rec_cursor cursor;
+	int unchecked_runs; /* this many of the oldest runs in the cursor have not been checked for a success */
 };
 
 struct reading {
@@ -109,21 +110,34 @@ on_listing(void *context, const struct zk_reply *reply)
 }
 
 /*
- * Plans reads of the results of runs after the last recorded success. The leader records a success in the schedule's
- * cursor znode only minutes later, and that delay could make the schedule look overdue, as after an outage.
+ * Plans a read of the result of the newest unchecked run after the last known success. The leader records a success in
+ * the schedule's cursor znode only minutes later, and that delay could make the schedule look overdue, as after an
+ * outage. The runs are read one at a time, because the search usually ends with the first or second.
  */
 static void
-plan_recent_results(struct plan *plan, uint64_t arg, const struct rec_cursor *cursor, int64_t now_ms)
+plan_recent_result(struct plan *plan, uint64_t arg, struct schedule_znodes *schedule)
 {
 	struct task_id id;
 
-	for (int i = 0; cursor->done_ms + SCHEDULE_GRACE_MS <= now_ms && i < cursor->last_count; i++) {
-		const struct rec_run *run = &cursor->last[i];
+	while (schedule->unchecked_runs > 0) {
+		const struct rec_run *run = &schedule->cursor.last[--schedule->unchecked_runs];
 
-		if (run->id && run->at_ms > cursor->done_ms && id_parse(run->id, &id))
+		if (run->id && run->at_ms > schedule->cursor.done_ms && id_parse(run->id, &id)) {
 			plan_get(plan, 0, arg, node_of_token(NODE_RESULT, id.queue, id.seg, id.token), REC_RESULT,
 			    false);
+			return;
+		}
 	}
+}
+
+static void
+on_recent_result(struct reading *reading, struct schedule_znodes *schedule, const struct zk_reply *reply)
+{
+	if (reply->rc == RC_OK && !reply->bad && reply->record.result.outcome.state == STATE_DONE &&
+	    reply->stat.ctime_ms > schedule->cursor.done_ms)
+		schedule->cursor.done_ms = reply->stat.ctime_ms;
+	else
+		plan_recent_result(&reading->call->plan, reply->arg, schedule);
 }
 
 static void
@@ -142,14 +156,10 @@ on_znode(void *context, const struct zk_reply *reply)
 		schedule->text = "";
 		schedule->problem = "ignored, because a client without the access key may have changed it";
 	}
-	if (reply->rc != RC_OK)
+	if (kind == NODE_RESULT)
+		on_recent_result(reading, schedule, reply);
+	if (kind == NODE_RESULT || reply->rc != RC_OK)
 		return;
-	if (kind == NODE_RESULT) {
-		if (!reply->bad && reply->record.result.outcome.state == STATE_DONE &&
-		    reply->stat.ctime_ms > schedule->cursor.done_ms)
-			schedule->cursor.done_ms = reply->stat.ctime_ms;
-		return;
-	}
 	const size_t len = reply->record.bytes.len;
 	const char *text = arena_copy(&reading->arena, reply->record.bytes.data, len);
 	if (kind == NODE_SCHEDULE) {
@@ -163,8 +173,9 @@ on_znode(void *context, const struct zk_reply *reply)
 	} else if (record_decode(&reading->arena, REC_CURSOR, text, len, &record, &why)) {
 		schedule->has_cursor = true;
 		schedule->cursor = record.cursor;
-		plan_recent_results(&reading->call->plan, reply->arg, &schedule->cursor,
-		    ensemble_clock_now(reading->call->handle));
+		if (record.cursor.done_ms + SCHEDULE_GRACE_MS <= ensemble_clock_now(reading->call->handle))
+			schedule->unchecked_runs = record.cursor.last_count;
+		plan_recent_result(&reading->call->plan, reply->arg, schedule);
 	}
 }
 
