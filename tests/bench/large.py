@@ -127,8 +127,11 @@ def failover(table, quick):
 
 
 def schedules(table, quick):
-    """All are due at the same second, every half minute. The servers are stopped right after the first of them got its task."""
-    every_s, queues = 30, ["q%d" % number for number in range(10)]
+    """All are due at the same second, every minute. The servers are stopped right after the first of them got its task.
+
+    The runs must not come faster than the machine can execute them, or the timings measure only the growing backlog.
+    """
+    every_s, queues = 60, ["q%d" % number for number in range(10)]
     lines = "".join("# s%d\n@every %ds true %d\n" % (number, every_s, number) for number in range(100 if quick else 1000))
     count = len(queues) * lines.count("@")
 
