@@ -112,7 +112,7 @@ static void __attribute__((noreturn)) run_server(const struct server *server, pi
 	dup2(log, 1);
 	dup2(log, 2);
 	execlp("java", "java", "-Xms32m", "-Xmx256m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1",
-	    "-Dzookeeper.preAllocSize=64", "-Dzookeeper.forceSync=no", "-Dlog4j.rootLogger=OFF", "-cp",
+	    "-Dzookeeper.preAllocSize=4096", "-Dzookeeper.forceSync=no", "-Dlog4j.rootLogger=OFF", "-cp",
 	    ZOOKEEPER_JAR ":" LOG_JARS, "org.apache.zookeeper.server.quorum.QuorumPeerMain", server->config,
 	    (char *)NULL);
 	_exit(127);

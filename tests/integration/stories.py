@@ -516,7 +516,8 @@ class Cluster:
         wrong += ["by hand by %s %s: %s" % (one["role"], one["name"], one["by_hand_sample"]) for server in told["servers"]
                   for one in server["sessions"] if one["by_hand"] and one["id"] not in people]
         if wrong or (told["verdict"] != "valid" and not strangers):
-            raise AssertionError("zkq audit: %s: %d findings: %s" % (told["verdict"], len(wrong), "\n".join(wrong[:10])))
+            why = [server[key] for server in told["servers"] for key in ("why_unknown", "damage") if server[key]]
+            raise AssertionError("zkq audit: %s: %d findings: %s" % (told["verdict"], len(wrong), "\n".join(wrong[:10] + why)))
         return told
 
 

@@ -34,6 +34,9 @@ PATIENCE = 4    # a busy machine is so much slower
 JAVA = "/usr/share/java"
 DEBIAN_13 = "deb [signed-by=/usr/share/keyrings/debian-archive-keyring.gpg] http://deb.debian.org/debian trixie main\n"
 NO_FSYNC = "-Dzookeeper.forceSync=no"
+# Must exceed the largest transaction. Otherwise ZooKeeper 3.9 can overwrite a byte of that transaction with padding when
+# it logs several at once, and the log then fails its checksum.
+PRE_ALLOC_KB = 4096
 MAIN = "org.apache.zookeeper.server.quorum.QuorumPeerMain"
 
 
@@ -206,8 +209,8 @@ class Ensemble:
     init_limit, sync_limit = 20, 4      # in ticks
     chroot = ""
 
-    def __init__(self, servers=1, tick_ms=500, folder=None, max_session_ms=40000, heap="256m", pre_alloc_kb=64,
-                 properties=()):
+    def __init__(self, servers=1, tick_ms=500, folder=None, max_session_ms=40000, heap="256m",
+                 pre_alloc_kb=PRE_ALLOC_KB, properties=()):
         self.keep = folder is not None
         self.folder = folder or tempfile.mkdtemp(prefix="zkq-zk-")
         self.tick_ms = tick_ms
