@@ -7,11 +7,13 @@
 #include <fcntl.h>
 #include <poll.h>
 #include <signal.h>
+#include <stdbool.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/prctl.h>
 #include <sys/socket.h>
+#include <sys/un.h>
 #include <sys/wait.h>
 #include <time.h>
 #include <unistd.h>
@@ -53,6 +55,23 @@ loopback(int port)
 }
 
 /*
+ * Reserves the port until this process exits, by binding an abstract socket of its name. Returns false if another test
+ * has reserved it. free_port() in tests/integration/zkserver.py uses the same names.
+ */
+static bool
+reserve_port(int port)
+{
+	struct sockaddr_un address = { .sun_family = AF_UNIX };
+	const size_t length = (size_t)sprintf(address.sun_path + 1, "zkq-test-port-%d", port);
+	int fd = socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0);
+
+	if (bind(fd, (struct sockaddr *)&address, (socklen_t)(sizeof address.sun_family + 1 + length)) == 0)
+		return true;
+	close(fd);
+	return false;
+}
+
+/*
  * Returns an unused port below the range from which the kernel assigns ports. Within that range, any connection of
  * another test could take the port while the server is down.
  */
@@ -72,7 +91,7 @@ free_port(void)
 		int bound = bind(fd, (struct sockaddr *)&address, sizeof address);
 
 		close(fd);
-		if (bound == 0)
+		if (bound == 0 && reserve_port(port))
 			return port;
 	}
 	die("no free port");

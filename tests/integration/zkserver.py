@@ -113,19 +113,29 @@ def suspend(pid):
     wait_until(lambda: all(map(is_stopped, glob.glob("/proc/%d/task/*/stat" % pid))), 30, "process %d has stopped" % pid)
 
 
+_port_reservations = []     # sockets that stay open until this process exits
+
+
 def free_port(address):
-    """A port that nobody has now. It is below those that the system gives to connections: a server that is started again after a while
-    must still get it."""
+    """Returns an unused port, and reserves it until this process exits.
+
+    A server does not hold its ports before it starts or while it is down. The port is therefore below the range that
+    the kernel assigns to outgoing connections, and other tests skip it because an abstract socket of its name exists.
+    """
     with open("/proc/sys/net/ipv4/ip_local_port_range", encoding="ascii") as file:
         first = int(file.read().split()[0])
     while True:
         port = random.randrange(min(10000, first // 2), first)
-        with socket.socket() as probe:
-            try:
+        reservation = socket.socket(socket.AF_UNIX)
+        try:
+            reservation.bind("\0zkq-test-port-%d" % port)
+            with socket.socket() as probe:
                 probe.bind((address, port))
-                return port
-            except OSError:
-                pass
+        except OSError:
+            reservation.close()
+            continue
+        _port_reservations.append(reservation)
+        return port
 
 
 class Server:
