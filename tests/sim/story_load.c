@@ -455,6 +455,54 @@ START_TEST(short_tasks_share_transactions)
 }
 END_TEST
 
+static void
+count_segment_listings(void *context, struct actor *actor, const struct zk_request *request, struct mishap *mishap)
+{
+	(void)context;
+	(void)mishap;
+	requests +=
+	    actor_kind(actor) == ACTOR_DISPATCHER && request->kind == REQ_LIST && request->node.kind == NODE_SEGMENT;
+}
+
+/* Submits tasks_each tasks at once, 20 times, and returns how often the leader has listed their segment meanwhile. */
+static int
+listings_during_submissions(int tasks_each, bool batch)
+{
+	struct cluster_conf conf;
+
+	story_conf(&conf);
+	conf.task_min_us = conf.task_max_us = 100;
+	struct story *story = story_begin(&conf);
+	user_submit(story_actor(story, "s1"), 1, false, PRIORITY_DEFAULT, CLASS_EXCLUSIVE); /* creates the class */
+	story_drain(story);
+	person_pause(story_cluster(story), "{}"); /* so that only new tasks change the segment */
+	story_run_ms(story, 1000);
+	requests = 0;
+	story_cluster(story)->on_request = count_segment_listings;
+	for (int i = 0; i < 20; i++) {
+		user_submit(story_actor(story, "s1"), tasks_each, batch, PRIORITY_DEFAULT, CLASS_EXCLUSIVE);
+		story_run_ms(story, 10);
+	}
+	const int listings = requests;
+	person_pause(story_cluster(story), "");
+	story_drain(story);
+	story_end(story);
+	return listings;
+}
+
+START_TEST(stream_of_single_tasks_is_listed_every_20_ms)
+{
+	ck_assert_int_le(listings_during_submissions(12, false), 10);
+}
+END_TEST
+
+START_TEST(batches_and_occasional_tasks_are_listed_at_once)
+{
+	ck_assert_int_ge(listings_during_submissions(12, true), 19);
+	ck_assert_int_ge(listings_during_submissions(1, false), 19);
+}
+END_TEST
+
 /* Both slots of w2 have long tasks, and w1 nothing to do. */
 static struct story *
 begin_busy(int64_t task_us)
@@ -553,6 +601,8 @@ story_load(void)
 	tcase_add_test(tcase, healthy_worker_is_busy);
 	tcase_add_loop_test(tcase, healthy_worker_has_two_classes, 0, 2);
 	tcase_add_test(tcase, short_tasks_share_transactions);
+	tcase_add_test(tcase, stream_of_single_tasks_is_listed_every_20_ms);
+	tcase_add_test(tcase, batches_and_occasional_tasks_are_listed_at_once);
 	tcase_add_test(tcase, untried_healthy_worker_is_busy);
 	tcase_add_test(tcase, all_fail_and_others_are_busy);
 	tcase_add_test(tcase, all_fail_everywhere);

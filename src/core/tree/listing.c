@@ -17,6 +17,14 @@
 #include "core/tree/size.h"
 #include "core/tree/task.h"
 
+/*
+ * When a listing shows STREAM_TASKS or more new tasks that are not part of a batch, the next listing waits for
+ * STREAM_PAUSE_MS. Otherwise clients that submit tasks one by one would cause a listing and an assignment for every few
+ * tasks. An occasional task or a batch does not cause this delay.
+ */
+#define STREAM_TASKS 10
+#define STREAM_PAUSE_MS 20
+
 static void
 note_batches(struct tree *tree, struct segment *segment, const struct segment_names *names)
 {
@@ -129,6 +137,7 @@ apply_listing(struct tree *tree, struct read *read, const struct zk_reply *reply
 	struct segment *segment = read->owner;
 	struct queue *queue = segment->queue;
 	struct node node = segment_dir(segment, NODE_TASK);
+	int unbatched = 0;
 
 	assert(reply->rc == RC_OK);
 	if (!read_same(tree, read, reply))
@@ -154,11 +163,14 @@ apply_listing(struct tree *tree, struct read *read, const struct zk_reply *reply
 		if (name->whole || !token_is_batch(name->token, NULL, NULL)) {
 			node.task = *name;
 			size_sample(tree, queue, &node, segment->task_count == 1);
+			unbatched++;
 		}
 		task->retry_known = !segment->retries;
 		if (!segment->retries)
 			task_proceed(tree, task);
 	}
+	if (unbatched >= STREAM_TASKS && !tree->once)
+		read_postpone(read, tree->now_ms + STREAM_PAUSE_MS);
 	note_batches(tree, segment, names);
 	if (segment->doubts || queue->held || queue->blocked || queue->bound || segment->conditions)
 		resolve_uncertain_tasks(tree, segment, read->sent, names);

@@ -126,10 +126,16 @@ read_start(struct tree *tree, enum zk_request_kind kind, struct node node, enum 
 }
 
 void
-read_want_at(struct tree *tree, struct read *read, int64_t at_ms)
+read_postpone(struct read *read, int64_t at_ms)
 {
 	if (read && read->not_before_ms < at_ms)
 		read->not_before_ms = at_ms;
+}
+
+void
+read_want_at(struct tree *tree, struct read *read, int64_t at_ms)
+{
+	read_postpone(read, at_ms);
 	read_want(tree, read);
 }
 

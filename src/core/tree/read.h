@@ -56,6 +56,8 @@ void read_free_all(struct tree *tree);
 void read_want(struct tree *tree, struct read *read);
 /* Like read_want(), but the request is not sent before at_ms. */
 void read_want_at(struct tree *tree, struct read *read, int64_t at_ms);
+/* Does not send the read before at_ms, but does not request it either. read may be NULL. */
+void read_postpone(struct read *read, int64_t at_ms);
 /* Sets whether the read has low priority. This also reorders a read that is already waiting. */
 void read_set_late(struct tree *tree, struct read *read, bool late);
 /* Returns whether no read is in flight or due now. Failed reads that are scheduled for a later retry do not count. */
