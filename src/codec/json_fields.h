@@ -77,6 +77,9 @@ struct reader {
  * object or its version is above newest.
  */
 bool reader_open(struct reader *reader, struct arena *arena, const char *data, size_t len, int newest);
+/* Like reader_open(), for data that has already been parsed. Takes over the reference to parsed. */
+bool reader_open_parsed(struct reader *reader, struct arena *arena, const char *data, size_t len, struct json_t *parsed,
+    int newest);
 /* Releases the parsed object. Returns true if all fields were valid. */
 bool reader_close(struct reader *reader);
 /* Records the error "key: phrase" in reader->why, unless an earlier error is there. */
@@ -125,8 +128,8 @@ const char *base64_read(struct arena *arena, const char *text, size_t *len);
 
 /* ---- JSON text ---- */
 
-/* Returns the length of the JSON value that text begins with, or 0 if there is none. */
-size_t value_length(const char *text, size_t len);
+/* Returns a new reference to the JSON value that text begins with, and sets *length. Returns NULL if there is none. */
+struct json_t *value_parse(const char *text, size_t len, size_t *length);
 const char *skip_space(const char *text);
 /*
  * Finds a field in the valid, NUL-terminated JSON object and returns the original text of its value, setting *len.

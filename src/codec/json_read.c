@@ -104,9 +104,14 @@ reader_open(struct reader *reader, struct arena *arena, const char *data, size_t
 		reader->why = "empty";
 		return false;
 	}
-	reader->object = json_read_parse(arena, data, len, &reader->why);
-	if (!reader->object)
-		return false;
+	json_t *parsed = json_read_parse(arena, data, len, &reader->why);
+	return parsed && reader_open_parsed(reader, arena, data, len, parsed, newest);
+}
+
+bool
+reader_open_parsed(struct reader *reader, struct arena *arena, const char *data, size_t len, json_t *parsed, int newest)
+{
+	*reader = (struct reader){ .arena = arena, .data = data, .len = len, .object = parsed };
 	if (!json_is_object(reader->object))
 		reader->why = "not a JSON object";
 	else
@@ -362,14 +367,22 @@ read_class_hash(struct reader *reader)
 
 /* ---- JSON text ---- */
 
-size_t
-value_length(const char *text, size_t len)
+json_t *
+value_parse(const char *text, size_t len, size_t *length)
 {
 	json_error_t error;
 	json_t *json = load(text, len, JSON_DISABLE_EOF_CHECK | JSON_DECODE_ANY, &error);
-	const size_t length = json ? (size_t)error.position : 0;
 
-	json_decref(json);
+	*length = json ? (size_t)error.position : 0;
+	return json;
+}
+
+static size_t
+value_length(const char *text, size_t len)
+{
+	size_t length;
+
+	json_decref(value_parse(text, len, &length));
 	return length;
 }
 

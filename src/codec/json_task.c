@@ -756,9 +756,10 @@ mark_task_fields_known(const struct reader *reader)
 	read_task(&asking, &unused);
 }
 
+/* parsed is the parsed form of data, whose reference is taken over, or NULL. */
 static bool
-decode(struct arena *arena, const char *data, size_t len, struct task_spec *spec, struct fields_read *asked,
-    const char **why)
+decode(struct arena *arena, const char *data, size_t len, json_t *parsed, struct task_spec *spec,
+    struct fields_read *asked, const char **why)
 {
 	struct reader reader;
 	bool ok = false;
@@ -767,9 +768,11 @@ decode(struct arena *arena, const char *data, size_t len, struct task_spec *spec
 	*why = NULL;
 	if (len > PAYLOAD_HARD_MAX && len - signature_size(data, len) > PAYLOAD_HARD_MAX) {
 		*why = "larger than 524288 bytes";
+		json_decref(parsed);
 		return false;
 	}
-	if (reader_open(&reader, arena, data, len, 1)) {
+	if (parsed ? reader_open_parsed(&reader, arena, data, len, parsed, 1)
+		   : reader_open(&reader, arena, data, len, 1)) {
 		json_object_update_missing(reader.object, json_object_get(reader.object, "job_shared"));
 		reader.asked = asked;
 		read_task(&reader, spec);
@@ -784,7 +787,7 @@ decode(struct arena *arena, const char *data, size_t len, struct task_spec *spec
 bool
 task_decode(struct arena *arena, const char *data, size_t len, struct task_spec *spec, const char **why)
 {
-	return decode(arena, data, len, spec, NULL, why);
+	return decode(arena, data, len, NULL, spec, NULL, why);
 }
 
 bool
@@ -792,7 +795,7 @@ task_decode_strict(struct arena *arena, const char *data, size_t len, struct tas
 {
 	struct fields_read asked = { .count = 0 };
 
-	return decode(arena, data, len, spec, &asked, why);
+	return decode(arena, data, len, NULL, spec, &asked, why);
 }
 
 const char *
@@ -848,11 +851,12 @@ task_fingerprint(struct arena *arena, const struct task_spec *spec)
 	return text ? text_hash(text, len) >> 1 | 1 : 0;
 }
 
-void
-decode_task(struct arena *arena, const char *data, size_t len, struct rec_task *task)
+/* Like decode_task(); see decode() for parsed. */
+static void
+decode_parsed_task(struct arena *arena, const char *data, size_t len, json_t *parsed, struct rec_task *task)
 {
 	struct task_spec spec;
-	bool ok = task_decode(arena, data, len, &spec, &task->invalid);
+	bool ok = decode(arena, data, len, parsed, &spec, NULL, &task->invalid);
 
 	/* An invalid task keeps its exact text, which is shown in its dead letter. */
 	task->text = ok ? one_line(arena, data, len) : arena_copy(arena, data, len);
@@ -894,6 +898,12 @@ decode_task(struct arena *arena, const char *data, size_t len, struct rec_task *
 	}
 	if (task->class_text != class_default_text)
 		task->class_hash = text_hash(task->class_text, strlen(task->class_text));
+}
+
+void
+decode_task(struct arena *arena, const char *data, size_t len, struct rec_task *task)
+{
+	decode_parsed_task(arena, data, len, NULL, task);
 }
 
 static void
@@ -1007,15 +1017,16 @@ decode_batch(struct arena *arena, const char *data, size_t len, struct rec_batch
 		at = skip_space(at + 1);
 	for (; more; more = *at == ',') {
 		at = skip_space(at + 1);
-		const size_t length = value_length(at, (size_t)(end - at));
-
-		if (length == 0)
-			return false;
 		if (batch->count == MULTI_TASKS_MAX) {
 			*why = "more than 250 tasks";
 			return false;
 		}
-		decode_task(arena, at, length, &batch->tasks[batch->count++]);
+		size_t length;
+		json_t *parsed = value_parse(at, (size_t)(end - at), &length);
+
+		if (!parsed)
+			return false;
+		decode_parsed_task(arena, at, length, parsed, &batch->tasks[batch->count++]);
 		at = skip_space(at + length);
 	}
 	if (*at != ']' || *skip_space(at + 1))
