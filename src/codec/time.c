@@ -4,13 +4,24 @@
  */
 #include "codec/time.h"
 
-#include <stdio.h>
-
 #include "core/time/date.h"
 
 #define DAY_MS 86400000LL
 #define YEAR_0_DAY (-719528LL) /* days from 1970-01-01 to 0000-01-01, proleptic Gregorian */
 #define YEAR_10000_DAY 2932897LL
+
+/*
+ * Writes value as width decimal digits, followed by separator, and returns the end. Every result contains several
+ * times, and snprintf() is too slow for them.
+ */
+static char *
+put_digits(char *to, int value, int width, char separator)
+{
+	for (int i = width - 1; i >= 0; i--, value /= 10)
+		to[i] = (char)('0' + value % 10);
+	to[width] = separator;
+	return to + width + 1;
+}
 
 void
 time_write(int64_t wall_ms, char buffer[25])
@@ -28,9 +39,14 @@ time_write(int64_t wall_ms, char buffer[25])
 	if (days < YEAR_0_DAY || days >= YEAR_10000_DAY)
 		days = ms = 0;
 	date_split(days, &year, &month, &day);
-	snprintf(buffer, 25, "%04u-%02u-%02uT%02u:%02u:%02u.%03uZ", (unsigned)year % 10000u, (unsigned)month % 100u,
-	    (unsigned)day % 100u, (unsigned)ms / 3600000u % 100u, (unsigned)ms / 60000u % 60u,
-	    (unsigned)ms / 1000u % 60u, (unsigned)ms % 1000u);
+	char *end = put_digits(buffer, (int)year, 4, '-');
+	end = put_digits(end, month, 2, '-');
+	end = put_digits(end, day, 2, 'T');
+	end = put_digits(end, ms / 3600000, 2, ':');
+	end = put_digits(end, ms / 60000 % 60, 2, ':');
+	end = put_digits(end, ms / 1000 % 60, 2, '.');
+	end = put_digits(end, ms % 1000, 3, 'Z');
+	*end = '\0';
 }
 
 /* Parses exactly count digits followed by the character stop, and advances *text. Returns false on a mismatch. */
