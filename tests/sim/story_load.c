@@ -455,6 +455,41 @@ START_TEST(short_tasks_share_transactions)
 }
 END_TEST
 
+static struct story *urgent_story;
+static int lines_before_urgent_read;
+
+static void
+note_urgent_read(void *context, struct actor *actor, const struct zk_request *request, struct mishap *mishap)
+{
+	(void)context;
+	(void)mishap;
+	if (actor_kind(actor) == ACTOR_WORKER && request->kind == REQ_GET && request->node.kind == NODE_TASK)
+		lines_before_urgent_read = story_lines(urgent_story);
+}
+
+/* The prefetched tasks take less time than a read, but none of them starts while an urgent task is being read. */
+START_TEST(free_slot_waits_for_an_urgent_task)
+{
+	struct cluster_conf conf;
+
+	story_conf(&conf);
+	conf.slots = 1;
+	conf.task_min_us = conf.task_max_us = 200;
+	struct story *story = urgent_story = story_begin(&conf);
+	story_cluster(story)->on_request = note_urgent_read;
+	user_submit(story_actor(story, "s1"), 3000, true, 2, CLASS_EXCLUSIVE);
+	story_until(story, "w1: starts t1000");
+	user_submit(story_actor(story, "s1"), 1, false, 9, CLASS_EXCLUSIVE);
+	story_until(story, "w1: starts t3001");
+	int i = lines_before_urgent_read;
+	ck_assert_int_gt(i, 0);
+	while (strncmp(story_line(story, i), "w1: starts ", 11) != 0)
+		i++;
+	ck_assert_str_eq(story_line(story, i), "w1: starts t3001");
+	story_end_large(story);
+}
+END_TEST
+
 static void
 count_segment_listings(void *context, struct actor *actor, const struct zk_request *request, struct mishap *mishap)
 {
@@ -601,6 +636,7 @@ story_load(void)
 	tcase_add_test(tcase, healthy_worker_is_busy);
 	tcase_add_loop_test(tcase, healthy_worker_has_two_classes, 0, 2);
 	tcase_add_test(tcase, short_tasks_share_transactions);
+	tcase_add_test(tcase, free_slot_waits_for_an_urgent_task);
 	tcase_add_test(tcase, stream_of_single_tasks_is_listed_every_20_ms);
 	tcase_add_test(tcase, batches_and_occasional_tasks_are_listed_at_once);
 	tcase_add_test(tcase, untried_healthy_worker_is_busy);

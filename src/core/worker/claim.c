@@ -65,6 +65,9 @@ claim_add(struct worker *worker, const struct node *node, enum claim_state state
 	assert(place == claims->count - 1 || claims->list[place + 1]->node.n > node->n);
 	if (node->n > claims->highest_n)
 		claims->highest_n = node->n;
+	claims->mixed_priorities =
+	    claims->count > 1 && (claims->mixed_priorities || node->task.priority != claims->last_priority);
+	claims->last_priority = node->task.priority;
 	claims->in_state[state]++;
 	worker->reading.wanted = true;
 	return claim;

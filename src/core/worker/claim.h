@@ -115,8 +115,10 @@ struct claims {
 	struct claim **list;
 	int count, room;
 	int in_state[CLAIM_STATES];
-	uint64_t highest_n; /* the highest claim number that has ever been seen */
-	bool any_paused;    /* false = no claim is paused, which saves a scan after each event */
+	uint64_t highest_n;    /* the highest claim number that has ever been seen */
+	uint8_t last_priority; /* of the claim that was added last */
+	bool mixed_priorities; /* claims of different priorities have been added since the list was last empty */
+	bool any_paused;       /* false = no claim is paused, which saves a scan after each event */
 };
 
 /* ---- claim.c ---- */

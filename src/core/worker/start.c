@@ -61,7 +61,8 @@ must_yield(struct worker *worker, const struct claim *claim)
 	assert(claim->state == CLAIM_READY);
 	if (!worker->claims.in_state[CLAIM_SEEN])
 		return false;
-	for (int i = 0; i < worker->claims.count; i++) {
+	/* Skip the scan if possible, because it runs for every start and there can be thousands of claims. */
+	for (int i = 0; worker->claims.mixed_priorities && i < worker->claims.count; i++) {
 		int priority = worker->claims.list[i]->node.task.priority;
 
 		if (worker->claims.list[i]->state == CLAIM_SEEN && priority > reading)
