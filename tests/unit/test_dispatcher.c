@@ -1568,11 +1568,9 @@ START_TEST(test_retention_keeps_unread_dependencies)
 }
 END_TEST
 
-/*
- * When a queue is deleted with its tasks, their dependents in other queues are resolved. Completed tasks still count as
- * done.
- */
-START_TEST(test_after_deleted_queue)
+/* Adds the operations that create the queue "other". */
+static void
+add_other_queue(void)
 {
 	static const char *const parts[] = { "", "/tasks", "/classes", "/inbox", "/moved", "/retry", "/done", "/dead",
 		"/requests", "/keys", "/schedules", "/cursors", "/pause", "/tasks/0", "/retry/0", "/done/0",
@@ -1584,6 +1582,15 @@ START_TEST(test_after_deleted_queue)
 			: i == 1 ? "{\"v\":1,\"tail\":0}"
 				 : "",
 		    ROOT "/queues/other%s", parts[i]);
+}
+
+/*
+ * When a queue is deleted with its tasks, their dependents in other queues are resolved. Completed tasks still count as
+ * done.
+ */
+START_TEST(test_after_deleted_queue)
+{
+	add_other_queue();
 	op(OP_CREATE, 0, class_default_text, ROOT "/queues/other/classes/%016llx",
 	    (unsigned long long)class_default_hash());
 	op(OP_CREATE, CREATE_SEQUENCE, "{\"v\":1,\"argv\":[\"true\"]}",
@@ -1604,6 +1611,59 @@ START_TEST(test_after_deleted_queue)
 	ck_assert_str_eq(children(ROOT "/queues"), "default ");
 	ck_assert_str_eq(children(QUEUE "/done/0"), "aaaaaaaaaaa2 ");
 	ck_assert_str_eq(conditions(), "c.aaaaaaaaaaa4.hold ");
+}
+END_TEST
+
+/* Submits a task that depends on other.0.zzzzzzzzzzz<number>, with a condition that the leader cannot delete. */
+static void
+submit_stuck_dependent(int number)
+{
+	op(OP_CREATE, CREATE_SEQUENCE, "{\"v\":1,\"argv\":[\"true\"]}", QUEUE "/tasks/0/5.%016llx.-.aaaaaaaaaaa%d-",
+	    (unsigned long long)class_default_hash(), number);
+	op(OP_CREATE, 0, "", QUEUE "/tasks/0/c.aaaaaaaaaaa%d.after-any.other.0.zzzzzzzzzzz%d", number, number);
+	op(OP_CREATE, 0, "", QUEUE "/tasks/0/c.aaaaaaaaaaa%d.after-any.other.0.zzzzzzzzzzz%d/stray", number, number);
+	ck_assert_int_eq(do_ops(hand), RC_OK);
+}
+
+/* The team of another queue delays a deletion by at most a minute, even if it keeps adding dependent tasks. */
+START_TEST(test_foreign_dependents_cannot_block_a_deletion)
+{
+	register_class();
+	add_other_queue();
+	submit_stuck_dependent(0);
+	run_ms(1000);
+	op(OP_SET, 0, "{\"v\":1,\"deleting\":true}", ROOT "/queues/other");
+	ck_assert_int_eq(do_ops(hand), RC_OK);
+	run_ms(40000);
+	ck_assert_ptr_nonnull(strstr(children(ROOT "/queues"), "other"));
+	submit_stuck_dependent(1);
+	run_ms(40000);
+	ck_assert_str_eq(children(ROOT "/queues"), "default ");
+}
+END_TEST
+
+START_TEST(test_foreign_dependent_cannot_keep_results)
+{
+	register_class();
+	driver_kill(d1);
+	add_other_queue();
+	ck_assert_int_eq(do_ops(hand), RC_OK);
+	op(OP_SET, 0, "{\"v\":1,\"retain_count\":1}", ROOT "/queues/other");
+	op(OP_SET, 0, "{\"v\":1,\"tail\":1}", ROOT "/queues/other/tasks");
+	for (int i = 0; i < 4; i++) {
+		const char *directory = (const char *[]){ "tasks", "retry", "dead", "done" }[i];
+
+		op(OP_CREATE, 0, "", ROOT "/queues/other/%s/1", directory);
+		op(i < 3 ? OP_DELETE : OP_SET, 0, "{\"v\":1,\"count\":2}", ROOT "/queues/other/%s/0", directory);
+	}
+	op(OP_CREATE, 0, "{\"v\":1,\"id\":\"other.0.zzzzzzzzzzz0\",\"state\":\"done\",\"exit\":0}",
+	    ROOT "/queues/other/done/0/zzzzzzzzzzz0");
+	submit_stuck_dependent(0);
+	d1 = driver_new("d2");
+	run_ms(50000);
+	ck_assert_str_eq(children(ROOT "/queues/other/done/0"), "zzzzzzzzzzz0 ");
+	run_ms(50000);
+	ck_assert_str_eq(children(ROOT "/queues/other/done/0"), "-");
 }
 END_TEST
 
@@ -2488,6 +2548,8 @@ main(void)
 	tcase_add_test(tcase, test_after_with_other_conditions);
 	tcase_add_test(tcase, test_retention_keeps_unread_dependencies);
 	tcase_add_test(tcase, test_after_deleted_queue);
+	tcase_add_test(tcase, test_foreign_dependents_cannot_block_a_deletion);
+	tcase_add_test(tcase, test_foreign_dependent_cannot_keep_results);
 	tcase_add_test(tcase, test_bulk_cancel_needs_no_result_reads);
 	tcase_add_test(tcase, test_outcome_of_setting_a_request);
 	tcase_add_test(tcase, test_unknown_requests_block_the_task);

@@ -42,6 +42,7 @@ struct deletion {
 	uint32_t records_read; /* queue->records_read when the reread was requested */
 	uint32_t tried_tail;
 	int64_t at_ms;
+	int64_t dependents_deadline_ms; /* the end of the wait for dependent tasks; 0 = the wait has not begun */
 	/* For removing the znodes of a deleted queue: */
 	struct read *top, *list;
 	struct sweep *sweep;
@@ -294,6 +295,20 @@ send_mark_deleted(struct dispatcher *d, struct deletion *deletion)
 	deletion->acting = queue->burying = true;
 }
 
+/*
+ * Returns whether tasks of other queues may still need the queue's results. The wait has a deadline of its own, because
+ * another team could otherwise extend it forever by adding new dependencies.
+ */
+static bool
+waits_for_dependents(const struct dispatcher *d, struct deletion *deletion)
+{
+	if (!d->tree->ready)
+		return true; /* not all conditions have been read */
+	if (!deletion->dependents_deadline_ms)
+		deletion->dependents_deadline_ms = d->now_ms + FOREIGN_DEPENDENCY_WAIT_MS;
+	return d->now_ms < deletion->dependents_deadline_ms && awaited_needs(d->tree, deletion->queue, -1);
+}
+
 static void
 prepare_deletion(struct dispatcher *d, struct deletion *deletion)
 {
@@ -309,7 +324,7 @@ prepare_deletion(struct dispatcher *d, struct deletion *deletion)
 		retry_later(d, deletion, KILL_ROUND_MS);
 	} else if (!queue->delete_force && has_tasks(queue)) {
 		retry_later(d, deletion, KILL_ROUND_MS);
-	} else if (!is_idle(queue) || awaited_needs(d->tree, queue, -1)) {
+	} else if (!is_idle(queue) || waits_for_dependents(d, deletion)) {
 		retry_later(d, deletion, RECHECK_MS);
 	} else {
 		send_mark_deleted(d, deletion);

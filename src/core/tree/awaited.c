@@ -129,6 +129,7 @@ awaited_ended(struct tree *tree, struct awaited *awaited, enum task_state end)
 	read_free(tree, awaited->result);
 	awaited->result = NULL;
 	awaited->end = end;
+	awaited->ended_ms = tree->now_ms;
 	awaited_move(tree, awaited, AWAITED_ENDED);
 	inspect_all(tree, awaited);
 }
@@ -184,13 +185,22 @@ awaited_mark_unstartable(struct tree *tree, const struct task *task, const char 
 
 /* ---- retention of results ---- */
 
-/* Returns whether a live task depends on this one. Tasks in a queue that is being force-deleted do not count. */
+/*
+ * Returns whether a live task depends on this task of the given queue. Tasks in a queue that is being force-deleted do
+ * not count, nor do those of other queues once their time is up.
+ */
 static bool
-needs_result(const struct awaited *awaited)
+needs_result(const struct tree *tree, const struct queue *queue, const struct awaited *awaited)
 {
-	for (const struct condition_znode *znode = awaited->waiting; znode; znode = znode->waiting_next)
-		if (znode->conditions->task && !znode->conditions->segment->queue->delete_force)
+	const bool timed_out =
+	    awaited->phase == AWAITED_ENDED && tree->now_ms - awaited->ended_ms >= FOREIGN_DEPENDENCY_WAIT_MS;
+
+	for (const struct condition_znode *znode = awaited->waiting; znode; znode = znode->waiting_next) {
+		const struct queue *dependent = znode->conditions->segment->queue;
+
+		if (znode->conditions->task && !dependent->delete_force && (dependent == queue || !timed_out))
 			return true;
+	}
 	return false;
 }
 
@@ -205,7 +215,8 @@ awaited_needs(const struct tree *tree, const struct queue *queue, int64_t seg)
 		for (const struct awaited *awaited = lists[i]; awaited; awaited = awaited->next) {
 			const struct task_id id = task_id_from_text(awaited->id);
 
-			if (!strcmp(id.queue, queue->name) && (seg < 0 || id.seg == seg) && needs_result(awaited))
+			if (!strcmp(id.queue, queue->name) && (seg < 0 || id.seg == seg) &&
+			    needs_result(tree, queue, awaited))
 				return true;
 		}
 	return false;

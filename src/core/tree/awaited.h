@@ -17,6 +17,12 @@ struct conditions;
 struct queue;
 struct task;
 
+/*
+ * How long a queue keeps a result for the tasks of other queues. The leader normally resolves a dependency at once, but
+ * the owner of the other queue can prevent that, for example by creating a child below the condition.
+ */
+#define FOREIGN_DEPENDENCY_WAIT_MS 60000
+
 enum awaited_phase {
 	AWAITED_NEW,
 	AWAITED_LIVE,
@@ -34,6 +40,7 @@ struct awaited {
 	int looks;           /* SOUGHT: number of reads below done/ and dead/ that have not found the result */
 	enum awaited_phase phase;
 	enum task_state end; /* ENDED: the final state; STATES = no result was found */
+	int64_t ended_ms;    /* ENDED: when this phase began */
 	char *why;           /* why the task can never start and is being ended; NULL otherwise */
 	char id[];
 };
@@ -60,6 +67,7 @@ void awaited_inspect(struct tree *tree, struct conditions *conditions);
 void awaited_inspected(struct tree *tree, struct conditions *conditions);
 /*
  * Returns whether a dependency may still need a result of this segment, which must then be kept. A seg of -1 means any
- * segment of the queue.
+ * segment of the queue. A task of another queue counts for at most FOREIGN_DEPENDENCY_WAIT_MS after the result was
+ * read.
  */
 bool awaited_needs(const struct tree *tree, const struct queue *queue, int64_t seg);
