@@ -250,6 +250,9 @@ class Teams(TeamCase):
             self.assertIn("lock out worker w1; stop these workers", self.zkq(None, "admin", "key", "worker", "--remove", code=75))
             self.assertIn("no such queue", self.zkq("render", "list", "-Q", "rendr", code=65))
             self.assertIn("no such queue", self.zkq(None, "admin", "key", "rendr.read", "--new", code=1))
+            for name in "", "..":
+                self.assertIn("invalid name", self.zkq(None, "admin", "key", name, "--new", code=64))
+                self.assertIn("invalid name", self.zkq(None, "queue", "create", name, "--group=root", code=64))
             self.assertEqual((self.fetch_output("sales", done), self.fetch_output("render", done)), (200, 401))
 
             web = Web(cluster, "--config=" + cluster.environment["ZKQ_CONFIG"])

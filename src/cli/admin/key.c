@@ -620,6 +620,15 @@ require_admin(bool required, bool *has_admin)
 	return code;
 }
 
+/* Fails if the library rejects the name of a key. Call it before the name becomes part of a path. */
+static int
+check_key_name(const char *name)
+{
+	json_t *reply;
+
+	return fetch_keys(&(struct key_file){ 0 }, name, false, &reply) == ZKQ_OK ? EXIT_OK : cli_report(reply);
+}
+
 /* Runs the action that the options select. name is NULL to list all keys. */
 static int
 manage_keys(struct key_file *file, const char *name)
@@ -629,6 +638,8 @@ manage_keys(struct key_file *file, const char *name)
 	bool has_admin;
 	int code = require_admin(changes, &has_admin);
 
+	if (!code && name)
+		code = check_key_name(name);
 	if (!code && changes)
 		code = is_admin(file) ? read_existing_key(file) : key_file_read(file);
 	else if (!code && has_admin)
@@ -658,6 +669,8 @@ key_check_new(const char *name, const char *group)
 		return cli_usage(
 		    "%s: a queue with this name cannot have a key, because the name is that of another key", name);
 	int code = key_file_check_group(group);
+	if (!code)
+		code = check_key_name(name);
 	if (!code && !(code = require_admin(true, &has_admin)) && !(code = key_file_read(&file)))
 		code = require_path(&file);
 	if (!code)
