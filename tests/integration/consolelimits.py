@@ -1,9 +1,11 @@
 # SPDX-License-Identifier: Apache-2.0
 """The budgets of the web console, on a cluster with 100,000 tasks and 1,000 workers."""
 import itertools
+import json
 import statistics
 import time
 import unittest
+import urllib.parse
 
 import stories
 from console import open_console, window_widths
@@ -48,10 +50,31 @@ def peak_memory(daemon):
         return next(int(line.split()[1]) * 1024 for line in file if line.startswith("VmHWM:"))
 
 
+def latest_stream(page):
+    """Returns the request of the page's latest event stream."""
+    return [event for event in page.network_events("Network.requestWillBeSent") if event["type"] == "EventSource"][-1]
+
+
 def stream_events(page, *names):
     """Returns the events of these names that the page's latest event stream has received."""
+    stream = latest_stream(page)["requestId"]
     events = page.network_events("Network.eventSourceMessageReceived")
-    return [event for event in events if event["requestId"] == events[-1]["requestId"] and event["eventName"] in names]
+    return [event for event in events if event["requestId"] == stream and event["eventName"] in names]
+
+
+def wait_for_replies(page):
+    """Waits until every call of the view has a reply, and returns the first reply event of each.
+
+    The text of a view does not show this. A view can add calls when its first replies arrive. It then opens another
+    stream, and displays the old replies until that stream repeats them."""
+    def complete_replies():
+        stream = latest_stream(page)
+        query = urllib.parse.parse_qs(urllib.parse.urlsplit(stream["request"]["url"]).query)
+        calls = [call for call in json.loads(query["watch"][0]) if call["method"] != "task.output"]     # sends only items
+        replies = {json.loads(event["data"])["watch"]: event for event in reversed(stream_events(page, "reply"))}
+        page.settle()
+        return latest_stream(page) == stream and len(replies) == len(calls) and list(replies.values())
+    return page.wait(complete_replies, "every call of the view has a reply")
 
 
 def size(events):
@@ -68,8 +91,7 @@ class Budgets(unittest.TestCase):
             for path, texts in large_views(large).items():
                 large.report(())
                 page.open(path, *texts)
-                first_replies = {event["data"][:12]: event for event in reversed(stream_events(page, "reply"))}
-                data, elements = size(first_replies.values()), page.run("return document.querySelectorAll('*').length")
+                data, elements = size(wait_for_replies(page)), page.run("return document.querySelectorAll('*').length")
                 files = page.run(MEASURE_FILES)
                 print("%s: %d bytes of files, %d bytes of data, %d elements" % (path, files, data, elements))
                 self.assertTrue(10000 < files <= PAGE_BYTES, "%s: %d bytes of files" % (path, files))
@@ -77,7 +99,8 @@ class Budgets(unittest.TestCase):
                 self.assertLessEqual(elements, ELEMENTS, path)
                 problems += page.layout_problems(window_widths())
             self.assertEqual(problems, [])
-            page.visit("/workers", "1,000 workers accept")
+            page.open("/workers", "1,000 workers accept")
+            wait_for_replies(page)
             self.check_rates(cluster, large, page, 60 if OPTIONS.all else 4)
             print("zkq-web: %d MB" % (peak_memory(cluster.web) / 10 ** 6))
             if not OPTIONS.wrap:
