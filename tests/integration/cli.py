@@ -1102,7 +1102,7 @@ def workers_and_queues():
            err_has="default: deletion requested: the queue accepts no more tasks, and will be deleted when a dispatcher is running again")
     expect("queue delete: tasks run",
            run(["queue", "delete", "--force", "--timeout=3s", "default"], "connect=1", leaders=1), 75,
-           err_has="when its last task has ended")
+           err_has="when its last task has ended and no task of another queue needs its results")
     expect("queue delete: none", run(["queue", "delete", "--force", "efault"]), 1,
            err_has="no such queue; did you mean 'default'?")
     expect("queue delete --json", run(["queue", "delete", "--force", "--json", "default"],

@@ -276,7 +276,9 @@ cmd_queue_delete(int argc, char **argv)
 	else if (!settings.quiet)
 		cli_message("%s: deletion requested: the queue accepts no more tasks, and will be deleted when %s",
 		    argv[0],
-		    get_int(reply, "dispatchers", 0) ? "its last task has ended" : "a dispatcher is running again");
+		    get_int(reply, "dispatchers", 0)
+			? "its last task has ended and no task of another queue needs its results"
+			: "a dispatcher is running again");
 	return get_bool(reply, "deleted") ? key_remove_of_queue(argv[0]) : EXIT_TEMPORARY;
 }
 
