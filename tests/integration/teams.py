@@ -250,6 +250,7 @@ class Teams(TeamCase):
             self.assertIn("lock out worker w1; stop these workers", self.zkq(None, "admin", "key", "worker", "--remove", code=75))
             self.assertIn("no such queue", self.zkq("render", "list", "-Q", "rendr", code=65))
             self.assertIn("no such queue", self.zkq(None, "admin", "key", "rendr.read", "--new", code=1))
+            self.assertIn("--file needs", self.zkq(None, "admin", "key", "render", "--new", "--file=", code=64))
             for name in "", "..":
                 self.assertIn("invalid name", self.zkq(None, "admin", "key", name, "--new", code=64))
                 self.assertIn("invalid name", self.zkq(None, "queue", "create", name, "--group=root", code=64))

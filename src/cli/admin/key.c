@@ -792,6 +792,8 @@ cmd_admin_key(int argc, char **argv)
 		return cli_usage("--group needs --new; to change the readers of an existing key file, use chgrp");
 	if (file_option && (!argc || strcmp(argv[0], "admin") == 0))
 		return cli_usage("--file is for other keys; name the file of the admin key with --auth-file");
+	if (file_option && !*file_option)
+		return cli_usage("--file needs the path of a key file");
 	const int code = key_file_check_group(group_option);
 	return code ? code
 		    : manage_keys(&(struct key_file){ .name = argc ? argv[0] : "admin",
