@@ -1,14 +1,16 @@
 # SPDX-License-Identifier: Apache-2.0
 """One queue cannot starve another. See SHARING A CLUSTER in zkq-queue(1)."""
 import json
+import os
 import unittest
 
 import stories
 from stories import QUEUE, ROOT, Cluster
 
-from kazoo.security import make_acl, make_digest_acl
+from kazoo.security import OPEN_ACL_UNSAFE, make_acl, make_digest_acl
 
 SUBMITTED = "tasks", "inbox", "keys", "classes", "jobs", "requests", "schedules"
+READ_ONLY = [make_acl("world", "anyone", read=True, admin=True)]
 
 
 class Sharing(unittest.TestCase):
@@ -19,9 +21,10 @@ class Sharing(unittest.TestCase):
 
     def start(self, cluster, *options):
         cluster.dispatcher("d1", extra=options)
-        cluster.worker("w1", 3, queues="default,other")
+        worker = cluster.worker("w1", 3, queues="default,other")
         cluster.ready(1)
         self.zkq(cluster, "queue", "create", "other")
+        return worker
 
     def test_foreign_limit_name(self):
         with Cluster() as cluster:
@@ -83,6 +86,49 @@ class Sharing(unittest.TestCase):
             self.zkq(cluster, "submit", "--wait", "-Q", "other", "true")
             cluster.wait(lambda: "default.0." + "n" * 12 in cluster.zkq("doctor").stdout, 20, "doctor names the task")
             self.assertIn("'nailed' in the inbox is quarantined", cluster.daemons[0].log())
+
+    def start_in_each_queue(self, cluster):
+        """Starts a long task in each queue, whose second attempt ends at once. Returns their ids."""
+        tasks = []
+        for queue in "default", "other":
+            marker = "%s/started-%s" % (cluster.folder, queue)
+            tasks += cluster.submit("-Q", queue, "sh", "-c", "test -e %s || { touch %s; sleep 600; }" % (marker, marker))
+            cluster.wait(lambda: os.path.exists(marker), 20, "the task starts")
+        return tasks
+
+    @stories.slow
+    def test_unwritable_retry_records_on_a_lost_worker(self):
+        with Cluster(session_s=4, lost_after_s=4) as cluster:
+            worker = self.start(cluster)
+            blocked, other = self.start_in_each_queue(cluster)
+            cluster.client.set_acls(QUEUE + "/retry/0", READ_ONLY)
+            worker.crash()
+            cluster.worker("w2", queues="default,other")
+            self.zkq(cluster, "wait", other)
+            cluster.client.set_acls(QUEUE + "/retry/0", OPEN_ACL_UNSAFE)
+            self.zkq(cluster, "wait", blocked)
+            self.assertEqual(cluster.daemons[0].log().count(blocked + ": cannot revoke its claim"), 1)
+
+    def test_unwritable_retry_records_on_a_restarted_worker(self):
+        with Cluster(lost_after_s=600) as cluster:
+            worker = self.start(cluster)
+            _, other = self.start_in_each_queue(cluster)
+            cluster.client.set_acls(QUEUE + "/retry/0", READ_ONLY)
+            worker.kill()
+            cluster.worker("w1", queues="default,other")
+            self.zkq(cluster, "wait", other)
+
+    @stories.slow
+    def test_unwritable_job_record(self):
+        with Cluster() as cluster:
+            self.start(cluster)
+            blocked, = cluster.submit("--hold", "--array=1-2", "sleep", "600")
+            cluster.client.set_acls(QUEUE + "/jobs/" + blocked.split(".")[2], READ_ONLY)
+            self.zkq(cluster, "release", blocked)
+            cluster.wait(cluster.claims, 20, "the first job starts")
+            job, = cluster.submit("-Q", "other", "--array=1-2", "sleep", "600")
+            path = ROOT + "/queues/other/jobs/" + job.split(".")[2]
+            cluster.wait(lambda: cluster.record(path).get("counts", {}).get("running"), 20, "its progress is written")
 
     @stories.slow
     def test_quotas(self):

@@ -84,18 +84,20 @@ write_progress(struct dispatcher *d, struct job *job, struct txn **txn)
 	job->record = record.job;
 }
 
+/* Queues never share a transaction, because a team can make the records of its jobs unwritable. */
 static void
 publish_progress(struct dispatcher *d)
 {
-	struct txn *txn = NULL;
+	for (struct queue *queue = d->tree->queues; queue; queue = queue->hh.next) {
+		struct txn *txn = NULL;
 
-	for (struct queue *queue = d->tree->queues; queue; queue = queue->hh.next)
 		for (struct job *job = queue->jobs; job && !queue->burying; job = job->hh.next) {
 			if (d->rules.job.unwritten)
 				read_want(d->tree, job->read);
 			else if (job->known && job->standing == JOB_ACCEPTED && job->entry && !job_is_drained(job))
 				write_progress(d, job, &txn);
 		}
+	}
 	d->rules.job.unwritten = false;
 }
 

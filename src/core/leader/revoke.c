@@ -10,6 +10,9 @@
  * A revoked task is normally requeued, possibly held or as a suspect, which must run alone. It becomes a dead letter if
  * it was marked as started in too many worker losses. It ends as lost if it must not run twice, or if its on_lost
  * setting asks for that.
+ *
+ * A transaction may contain claims of several queues, and a team can make those of its queue fail. Such a claim is
+ * postponed until all other claims of the worker have been tried.
  */
 #include "core/leader/txn.h"
 #include "core/model/task_end.h"
@@ -282,11 +285,25 @@ handle_revoked(struct dispatcher *d, struct claim *claim)
 }
 
 static void
-revoke_later(struct dispatcher *d, struct worker *worker, const struct zk_reply *reply, const char *what)
+postpone_claim(struct dispatcher *d, struct claim *claim, enum rc rc)
 {
-	worker->rules->revoke.retry_ms = d->now_ms + RETRY_PAUSE_MS;
-	plan_note(d->plan, NOTE_WARNING, "worker %s: its claims cannot be revoked: %s: %s", worker->name, what,
-	    rc_word(reply->rc));
+	if (!claim->failure_logged)
+		plan_note(d->plan, NOTE_WARNING, "task %s: cannot revoke its claim on lost worker %s: %s; retrying",
+		    task_id_text(d->tree, claim->task), claim->worker->name, rc_word(rc));
+	claim->postponed = claim->failure_logged = true;
+}
+
+/* Makes the worker's postponed claims eligible again after a pause. */
+static void
+retry_postponed(struct dispatcher *d, struct worker *worker)
+{
+	for (struct claim *claim = worker->claims; claim; claim = claim->hh.next) {
+		if (!claim->postponed)
+			continue;
+		claim->postponed = false;
+		worker->rules->revoke.retry_ms = d->now_ms + RETRY_PAUSE_MS;
+		plan_wake(d->plan, worker->rules->revoke.retry_ms);
+	}
 }
 
 /*
@@ -314,15 +331,16 @@ handle_refused_claim(struct dispatcher *d, struct claim *claim, const struct zk_
 		claim->retry_set = false;
 	} else if (reply_refused(reply, OP_CREATE, NODE_RETRY_SEG, RC_NODEEXISTS))
 		claim->retry_create_parent = false;
-	else if (reply_refused(reply, OP_CREATE, NODE_CONDITION, RC_NODEEXISTS))
-		/* the hold was created by hand; the listing will show it */
+	else if (reply_refused(reply, OP_CREATE, NODE_CONDITION, RC_NODEEXISTS)) {
+		/* The hold was created by hand. A listing will show it, unless the segment has become unreadable. */
 		read_want(d->tree, claim->task->segment->list);
-	else if (reply_refused(reply, OP_DELETE, NODE_TASK, RC_NONODE))
+		claim->postponed = true;
+	} else if (reply_refused(reply, OP_DELETE, NODE_TASK, RC_NONODE))
 		claim->task_missing = true;
 	else if (reply_refused(reply, OP_DELETE, NODE_ORDER, RC_NONODE))
 		claim_set_order(claim, reply->refused.verb, false);
 	else
-		revoke_later(d, claim->worker, reply, task_id_text(d->tree, claim->task));
+		postpone_claim(d, claim, reply->rc);
 }
 
 static void
@@ -355,7 +373,8 @@ on_revoked(struct dispatcher *d, struct txn *txn, const struct zk_reply *reply)
 		read_want(d->tree, d->tree->worker_list);
 		worker_reread(d->tree, worker);
 	} else if (multi_outcome(reply) == MULTI_NOT_APPLIED && reply->rc != RC_NOTSENT) {
-		revoke_later(d, worker, reply, "the whole request");
+		for (int i = 0; i < txn->item_count; i++)
+			postpone_claim(d, txn->items[i], reply->rc);
 	}
 	worker_release(d->tree, worker);
 }
@@ -374,7 +393,7 @@ pick_claims(struct dispatcher *d, struct claim *claim, struct claim **picked)
 	for (uint64_t n = first; n == first || n < first + claim->together; n++) {
 		struct claim *one = claim_numbered(claim->worker, n);
 
-		if (one && (one->phase != CLAIM_HELD || !decide_outcome(d, one)))
+		if (one && (one->phase != CLAIM_HELD || one->postponed || !decide_outcome(d, one)))
 			return 0;
 		if (one)
 			picked[count++] = one;
@@ -401,8 +420,10 @@ revoke_claims(struct dispatcher *d, struct worker *worker, bool due)
 		if (claim->phase == CLAIM_HELD && (due || overlap))
 			count += pick_claims(d, claim, picked + count);
 	}
-	if (!count)
+	if (!count) {
+		retry_postponed(d, worker);
 		return;
+	}
 	struct txn *txn = txn_new(d, "revoke", on_revoked, worker);
 	worker->rules->revoke.revoking = true;
 	worker->refs++;

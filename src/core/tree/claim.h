@@ -50,6 +50,8 @@ struct claim {
 	/* a revocation with a lost reply may have put the task on hold; list the segment to find out */
 	bool hold_unknown;
 	bool task_missing; /* the task's znode was deleted by hand, so delete only the claim */
+	bool postponed;    /* the revocation has failed, so the worker's other claims are tried first */
+	bool failure_logged;
 };
 
 /* Creates claim number n of the worker in phase CLAIM_SENDING, and moves the task to TASK_CLAIMED. */

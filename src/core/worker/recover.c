@@ -290,9 +290,12 @@ send_returns(struct worker *worker)
 	for (int i = 0; i < recovery->live_count; i++)
 		add_delete(plan, multi, node_live(worker->name, recovery->inc, recovery->live[i]), ANY_VERSION);
 	order_delete(worker, multi, recovery->inc, &recovery->orders);
-	for (int i = from; i < end; i++)
+	for (int i = from; i < end; i++) {
+		multi->item = i;
 		if (!recovery->claims[i].gone && !recovery->claims[i].for_leader)
 			add_return(worker, multi, &recovery->claims[i], shares_znode(recovery, i));
+	}
+	multi->item = -1;
 	add_set(plan, multi, node_assignment(worker->name, recovery->inc), recovery->version, &record);
 	if (count)
 		plan_note(plan, NOTICE, "worker %s: returning %d tasks of earlier incarnation %s", worker->name, count,
@@ -331,12 +334,38 @@ on_vouched(struct worker *worker, const struct zk_reply *reply)
 		list_dir(worker);
 }
 
+/*
+ * Repeats the last transaction without the claims of a segment whose retry records cannot be written, so that they do
+ * not delay the tasks of other queues. This never splits a range, because its claims belong to one segment.
+ */
+static void
+leave_segment_to_leader(struct worker *worker, const struct node *failed)
+{
+	struct recovery *recovery = &worker->earlier;
+
+	for (int i = recovery->sent_from; i < recovery->claim_count; i++) {
+		struct recover_claim *claim = &recovery->claims[i];
+
+		if (claim->node.seg == failed->seg && strcmp(claim->node.queue, failed->queue) == 0)
+			claim->for_leader = true;
+	}
+	plan_note(worker->plan, NOTE_WARNING,
+	    "queue %s: cannot write the retry records of segment %u; leaving its tasks to the leader", failed->queue,
+	    failed->seg);
+	recovery->sent_count = 0;
+	send_returns(worker);
+}
+
 static void
 on_returned(struct worker *worker, const struct zk_reply *reply)
 {
 	struct recovery *recovery = &worker->earlier;
 
 	assert(recovery->state == RECOVER_RETURNING);
+	if (reply->refused.node == NODE_RETRY) {
+		leave_segment_to_leader(worker, &recovery->claims[reply->refused.item].node);
+		return;
+	}
 	if (!change_applied(worker, reply))
 		return;
 	recovery->live_count = recovery->orders.count = 0;
