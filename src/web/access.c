@@ -98,6 +98,7 @@ has_valid_cookie(const struct exchange *exchange)
 	char *prefix = make_cookie_prefix(exchange);
 	bool valid = false;
 
+	link_key_refresh();
 	for (const char *at = http_request_header(exchange->http, "Cookie"); at && (at = strstr(at, prefix)); at++)
 		valid |= link_key_cookie_matches(at + strlen(prefix));
 	free(prefix);
@@ -125,6 +126,7 @@ sign_in(struct exchange *exchange)
 
 	if (!body)
 		return false;
+	link_key_refresh();
 	const bool given = get_string(body, "key"), valid = given && link_key_matches(get_string(body, "key"));
 	json_decref(body);
 	if (!valid)
@@ -180,7 +182,7 @@ own_identity(const struct exchange *exchange, bool browser, char by[BY_SIZE])
 		user = NULL;
 	snprintf(by, BY_SIZE, "%.64s@%.64s (HTTP %s%s%.64s)", settings.user, settings.host, browser ? "console" : "API",
 	    user ? ", for " : "", user ? user : "");
-	return (struct identity){ .by = by, .flags = flags, .reserved = !user };
+	return (struct identity){ .keys = link_key_access_keys(), .by = by, .flags = flags, .reserved = !user };
 }
 
 static bool
@@ -197,10 +199,10 @@ struct session *
 access_viewer_session(struct exchange *exchange)
 {
 	char by[BY_SIZE];
-	const struct identity identity = own_identity(exchange, true, by);
 	const char *why;
 
 	exchange->by_link = has_valid_cookie(exchange);
+	const struct identity identity = own_identity(exchange, true, by);
 	return exchange->by_link ? session_open(&identity, &why) : NULL;
 }
 
@@ -368,6 +370,8 @@ access_authenticate(struct exchange *exchange, access_granted_fn *on_granted)
 
 	if (token)
 		token += strspn(token, " ");
+	if (token && !strchr(token, ':')) /* not an access key */
+		link_key_refresh();
 	if (!token && !has_valid_cookie(exchange))
 		exchange_fail(exchange, "Unauthorized",
 		    "no credentials; send the header 'Authorization: Bearer KEY', or open the link that zkq web "

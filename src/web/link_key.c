@@ -30,6 +30,7 @@
 #define MESSAGE_SIZE 1024
 
 static char key[KEY_LEN_MAX + 2], cookie[KEY_LEN + 1];
+static char access_keys[CREDENTIAL_SIZE];
 
 static void
 derive_secret(const char *secret, size_t len, const char *purpose, char out[KEY_LEN + 1])
@@ -41,6 +42,7 @@ derive_secret(const char *secret, size_t len, const char *purpose, char out[KEY_
 	hmac_sha256_update(&context, strlen(purpose), (const uint8_t *)purpose);
 	hmac_sha256_digest(&context, sizeof digest, digest);
 	base16_encode_update(out, sizeof digest, digest);
+	out[KEY_LEN] = '\0';
 }
 
 /* The file is linked into place, so that a concurrent start never reads a partial key. */
@@ -113,6 +115,57 @@ load_key_file(void)
 	return ok;
 }
 
+/* Returns whether access key i follows a newer one with the same name in its file, as it does during a rotation. */
+static bool
+is_superseded(const struct credential *credential, int i)
+{
+	int len, newer_len;
+	const char *name = credential_name(credential, i, &len);
+
+	for (int newer = 0; newer < i; newer++) {
+		const char *newer_name = credential_name(credential, newer, &newer_len);
+
+		if (len == newer_len && memcmp(name, newer_name, (size_t)len) == 0 &&
+		    strcmp(credential->from[i], credential->from[newer]) == 0)
+			return true;
+	}
+	return false;
+}
+
+/*
+ * A derived link acts with exactly the access keys that it is derived from. It thus grants nothing that these keys do
+ * not, and loses its rights when they are revoked.
+ */
+static void
+use_access_keys(const struct credential *credential)
+{
+	const char *line = credential->keys;
+	char *end = access_keys;
+
+	for (int i = 0; i < credential->count; i++) {
+		const int len = (int)strcspn(line, "\n");
+
+		if (settings.link_key_file || !is_superseded(credential, i))
+			end += sprintf(end, "%s%.*s", i ? "\n" : "", len, line);
+		line += len + 1;
+	}
+	/* The link of a read-only server must not open one that has the same access key and allows actions. */
+	if (credential->count && !settings.link_key_file)
+		derive_secret(access_keys, strlen(access_keys),
+		    settings.allow_actions ? "web link with actions" : "web link", key);
+	derive_secret(key, strlen(key), "web cookie", cookie);
+}
+
+void
+link_key_refresh(void)
+{
+	struct credential credential;
+	char message[MESSAGE_SIZE];
+
+	if (credential_read(&credential, settings.auth_file, options_directories(), message, sizeof message) == 0)
+		use_access_keys(&credential);
+}
+
 const char *
 link_key_load(void)
 {
@@ -127,14 +180,16 @@ link_key_load(void)
 		log_error("cannot read the access key: %s", credential_advice(&credential, message, sizeof message));
 		return NULL;
 	}
-	/* The link of a read-only server must not open one that has the same access key and allows actions. */
-	if (credential.count && !settings.link_key_file)
-		derive_secret(credential.keys, strcspn(credential.keys, "\n"),
-		    settings.allow_actions ? "web link with actions" : "web link", key);
-	else if (!load_key_file())
+	if ((!credential.count || settings.link_key_file) && !load_key_file())
 		return NULL;
-	derive_secret(key, strlen(key), "web cookie", cookie);
+	use_access_keys(&credential);
 	return key;
+}
+
+const char *
+link_key_access_keys(void)
+{
+	return access_keys[0] ? access_keys : NULL;
 }
 
 const char *

@@ -9,6 +9,10 @@
 
 /* Reads, derives or creates the link key. Returns it, or NULL after logging an error. */
 const char *link_key_load(void);
+/* Reads the access keys again, which may change the link key. If no key can be read, the previous ones remain. */
+void link_key_refresh(void);
+/* Returns the access keys with which the link acts, one per line, or NULL if the server has none. */
+const char *link_key_access_keys(void);
 /* Returns the value of the cookie, from which the link key cannot be recovered. */
 const char *link_key_cookie(void);
 /* Compare text with the link key or the cookie, in a time that depends only on the lengths. */

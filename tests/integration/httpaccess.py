@@ -166,7 +166,7 @@ class Access(unittest.TestCase):
                     return " ".join(file.read().split())
 
             old = admin("init")
-            web = Web(cluster, config)
+            web = Web(cluster, config, "--link-key-file=link-key")
             console = web.sign_in()
             web("GET", "/v1/queues", token=old)
             web("GET", "/v1/queues", **console)

@@ -855,6 +855,36 @@ class Teams(TeamCase):
                 self.zkq("render", "wait", "--timeout=3s", submit("render", "render", "true"), code=124)
             self.assertEqual(cluster.record(drain)["task"], failed + "_1")
 
+    def print_link_key(self, key):
+        return self.zkq(key, "web", "--print-link", "--allow-actions").strip().partition("#key=")[2]
+
+    @stories.slow
+    def test_link_of_a_revoked_key(self):
+        path, task = "/v1/queues/render/tasks", {"argv": ["true"]}
+        with self.begin_with_short_sessions() as cluster:
+            for name in "render", "admin":
+                shutil.copy(self.keys + name, self.keys + "copy.old")
+                web, stale = (Web(cluster, "--allow-actions", "--auth-file=" + self.keys + file) for file in (name, "copy.old"))
+                console = web.sign_in()
+                for server in web, stale:
+                    server("POST", path, task, 201)
+                self.zkq(None, "admin", "key", name, "--new")
+                new_link = self.print_link_key(name)
+                self.zkq(None, "admin", "key", name, "--revoke-old")
+                for _ in "cached session", "new session":
+                    for request in ("POST", path, task), ("GET", "/plain", None):
+                        web(*request, 401)
+                        web(*request, 401, **console)
+                        stale(*request, 403)
+                web("POST", path, task, 201, token=new_link)
+
+    def test_link_needs_all_keys_of_the_server(self):
+        with self.begin() as cluster:
+            cluster.environment["ZKQ_AUTH"] = "digest:%s\ndigest:%s" % (self.secret("render"), self.secret("sales"))
+            web = Web(cluster, "--allow-actions")
+            web("GET", "/v1/queues/sales", token=web.link_key)
+            web("GET", "/v1/queues/sales", status=401, token=self.print_link_key("render"))
+
     def test_submitter_is_a_verified_key(self):
         with self.begin() as cluster:
             web = Web(cluster, "--config=" + cluster.environment["ZKQ_CONFIG"])
