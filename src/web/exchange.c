@@ -198,6 +198,16 @@ exchange_cancel_all(void)
 	return found;
 }
 
+void
+exchange_break_streams(struct session *session)
+{
+	struct exchange *exchange;
+
+	DL_FOREACH (exchanges, exchange)
+		if (exchange->session == session && exchange->http && exchange->streaming)
+			http_stream_break(exchange->http);
+}
+
 /* ---- responses ---- */
 
 void

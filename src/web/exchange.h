@@ -43,6 +43,8 @@ void exchange_call(struct exchange *exchange, const char *method, json_t *reques
 void exchange_cancel(struct exchange *exchange);
 /* Cancels the running calls of all exchanges, because the server is stopping. Returns true if there was one. */
 bool exchange_cancel_all(void);
+/* Resets the connections of all streams that use the session. Their exchanges end later, in the event loop. */
+void exchange_break_streams(struct session *session);
 
 /* Replies with data of a media type, and ends the exchange. */
 void exchange_reply_as(struct exchange *exchange, int status, const char *type, const char *data, size_t len);

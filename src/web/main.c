@@ -371,6 +371,7 @@ serve(int fd, const char *key)
 	settings.base = xcheck(loop_new());
 	struct http_server *server = xcheck(http_server_new(settings.base, fd, &conf, routes_on_request, NULL));
 	http_server_on_answer(server, on_answer);
+	sessions_on_revoked(exchange_break_streams);
 	loop_signal(settings.base, SIGINT, on_stop, NULL);
 	loop_signal(settings.base, SIGTERM, on_stop, NULL);
 	loop_signal(settings.base, SIGHUP, settings.tls_cert ? on_reload : on_stop, NULL);

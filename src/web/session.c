@@ -25,6 +25,8 @@
 #define IDLE_MS 60000
 /* A cluster has few keys. The limit only stops a client that varies its token from using up memory. */
 #define KNOWN_MAX 1000
+/* A stream may have no call that a revocation would end, so the keys of a session in use are checked this often. */
+#define KEY_CHECK_MS 5000
 #define CLOSE_STACK_BYTES (256 * 1024)
 
 struct session {
@@ -36,12 +38,13 @@ struct session {
 	int64_t used_ms;
 	struct zkq *handle;
 	struct event *readable;
-	struct timer *dispatch, *idle;
+	struct timer *dispatch, *idle, *key_check;
 };
 
 static struct session *sessions;
 /* The digests of the identities that have had a session, as the keys of an object. */
 static json_t *known_identities;
+static void (*on_revoked)(struct session *session);
 
 static void
 on_dispatch(void *context)
@@ -79,6 +82,7 @@ close_session(struct session *session, bool in_background)
 	DL_DELETE(sessions, session);
 	timer_free(session->dispatch);
 	timer_free(session->idle);
+	timer_free(session->key_check);
 	free(session);
 }
 
@@ -86,6 +90,43 @@ static void
 on_idle(void *session)
 {
 	close_session(session, true);
+}
+
+static void
+on_keys_checked(void *context, int error, json_t *reply)
+{
+	struct session *session = context;
+	const json_t *keys = json_object_get(reply, "items");
+	bool revoked = error == ZKQ_ENOAUTH || error == ZKQ_EFOREIGN || json_array_size(keys) > 0;
+
+	for (size_t i = 0; i < json_array_size(keys); i++)
+		if (get_bool(json_array_get(keys, i), "presented"))
+			revoked = false;
+	if (revoked) {
+		session->retired = true;
+		on_revoked(session);
+	}
+	timer_set(session->key_check, KEY_CHECK_MS);
+	session_release(session, IDLE_MS);
+}
+
+static void
+on_key_check_due(void *context)
+{
+	struct session *session = context;
+
+	if (session->references &&
+	    session_call(session, "admin.keys", json_pack("{si}", "timeout_seconds", KEY_CHECK_MS / 1000), NULL,
+		on_keys_checked, session))
+		session_retain(session);
+	else
+		timer_set(session->key_check, KEY_CHECK_MS);
+}
+
+void
+sessions_on_revoked(void (*callback)(struct session *session))
+{
+	on_revoked = callback;
 }
 
 static void
@@ -179,9 +220,12 @@ session_open(const struct identity *identity, const char **why)
 		.readable =
 		    xcheck(event_new(settings.base, zkq_fd(handle), EV_READ | EV_PERSIST, on_readable, session)),
 		.dispatch = timer_new(settings.base, on_dispatch, session),
-		.idle = timer_new(settings.base, on_idle, session) };
+		.idle = timer_new(settings.base, on_idle, session),
+		.key_check = timer_new(settings.base, on_key_check_due, session) };
 	if (event_add(session->readable, NULL) != 0)
 		out_of_memory();
+	if (identity->keys && *identity->keys)
+		timer_set(session->key_check, KEY_CHECK_MS);
 	digest_identity(identity, session->digest);
 	remember_identity(session->digest);
 	DL_APPEND(sessions, session);

@@ -40,5 +40,7 @@ struct zkq_call *session_call(struct session *session, const char *method, json_
 void session_cancel(struct session *session, struct zkq_call *call);
 void session_pause(struct session *session, struct zkq_call *call, bool paused);
 
+/* Sets the function to call when a session in use has no valid access key left. Required before session_open(). */
+void sessions_on_revoked(void (*callback)(struct session *session));
 /* Closes all sessions, which runs the callbacks of their calls. For the end of the program. */
 void sessions_close(void);

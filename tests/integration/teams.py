@@ -885,6 +885,26 @@ class Teams(TeamCase):
             web("GET", "/v1/queues/sales", token=web.link_key)
             web("GET", "/v1/queues/sales", status=401, token=self.print_link_key("render"))
 
+    @stories.slow
+    def test_streams_of_a_revoked_key_end(self):
+        with self.begin_with_short_sessions("render.read") as cluster:
+            web = Web(cluster, "--auth-file=" + self.keys + "render.read")
+            token, task = "digest:" + self.secret("render.read"), self.submit("render", "render", "--", "true")
+            other = Events(web, ("task.list", {}), token="digest:" + self.secret("sales"))
+            poll = web.send("GET", "/v1/tasks/%s?wait=1h" % task, token=token)
+            # The second watch ends at once, which leaves its stream without a call.
+            streams = [Events(web, watch, **credential) for watch in (("task.list", {}), ("task.output", {"id": task}))
+                       for credential in ({"token": token}, web.sign_in())]
+            self.zkq(None, "admin", "key", "render.read", "--remove")
+            for events in streams:
+                with contextlib.closing(events), self.assertRaises(ConnectionResetError):
+                    events.until(lambda: False, 25)
+            with contextlib.closing(poll):
+                self.assertEqual(poll.getresponse().status, 403)
+            web("GET", "/v1/events", status=401, token=token)
+            self.submit("sales", "sales", "--", "true")
+            other.until(lambda: other.replies and other.replies[0]["items"]).close()
+
     def test_submitter_is_a_verified_key(self):
         with self.begin() as cluster:
             web = Web(cluster, "--config=" + cluster.environment["ZKQ_CONFIG"])
