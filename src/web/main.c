@@ -41,6 +41,7 @@
 struct web_settings settings;
 
 static bool check_config;
+static bool started_on_terminal;
 static enum log_level log_level;
 static enum log_format log_format;
 
@@ -328,11 +329,22 @@ on_stop(void *context)
 	loop_stop_after(settings.base, exchange_cancel_all() ? STOP_GRACE_MS : 0);
 }
 
-static void
-on_reload(void *context)
+/* Returns false after the terminal has hung up. */
+static bool
+has_terminal(void)
 {
-	(void)context;
-	if (tls_load(settings.tls_cert, settings.tls_key))
+	return isatty(STDOUT_FILENO) || isatty(STDERR_FILENO);
+}
+
+/* SIGHUP requests a reload, but a server that was started with "ssh -t" must still end with its connection. */
+static void
+on_hangup(void *context)
+{
+	if (started_on_terminal && !has_terminal())
+		on_stop(context);
+	else if (!settings.tls_cert)
+		log_info("nothing to reload: changed access keys are used automatically, and options need a restart");
+	else if (tls_load(settings.tls_cert, settings.tls_key))
 		log_info("%s: certificate reloaded", settings.tls_cert);
 }
 
@@ -374,7 +386,8 @@ serve(int fd, const char *key)
 	sessions_on_revoked(exchange_break_streams);
 	loop_signal(settings.base, SIGINT, on_stop, NULL);
 	loop_signal(settings.base, SIGTERM, on_stop, NULL);
-	loop_signal(settings.base, SIGHUP, settings.tls_cert ? on_reload : on_stop, NULL);
+	started_on_terminal = has_terminal();
+	loop_signal(settings.base, SIGHUP, on_hangup, NULL);
 	listener_address(fd, settings.host, address);
 	log_info("listening on %s; the console %s", address,
 	    settings.allow_actions ? "allows actions" : "is read-only");

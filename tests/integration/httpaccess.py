@@ -186,6 +186,22 @@ class Access(unittest.TestCase):
             self.assertEqual(os.stat(cluster.folder + "/zkq/web-key").st_mode & 0o777, 0o600)
             self.assertEqual(Web(cluster).link_key, web.link_key)
 
+    def test_sighup(self):
+        """The signal stops the server only if its terminal has been closed."""
+        with serve(workers=0) as (cluster, web):
+            web.signal(signal.SIGHUP)
+            cluster.wait(lambda: "nothing to reload" in web.log(), 60, "the signal is handled")
+            web("GET", "/v1/queues")
+            master, terminal = os.openpty()
+            process = subprocess.Popen(cluster.program("zkq-web") + ["--http-address=127.0.0.1:0"], env=cluster.environment,
+                                       stdout=terminal, stderr=subprocess.DEVNULL)
+            self.addCleanup(process.kill)
+            os.close(terminal)
+            with open(master, "rb") as screen:
+                self.assertIn(b"#key=", screen.readline())
+            process.send_signal(signal.SIGHUP)
+            self.assertEqual(process.wait(60), 0)
+
     def test_tls(self):
         with serve() as (cluster, _):
             options, context = make_certificate(cluster.folder)
