@@ -9,13 +9,16 @@
 #include <event2/bufferevent.h>
 #include <event2/event.h>
 #include <event2/listener.h>
+#include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 #include <sys/socket.h>
 #include <sys/stat.h>
 #include <utlist.h>
 
 #include "core/util/alloc.h"
 #include "io/clock.h"
+#include "io/share.h"
 
 #define SWEEP_S 1
 #define ACCEPT_PAUSE_US 100000
@@ -37,6 +40,7 @@ struct connection {
 	enum connection_state state;
 	int64_t since_ms;
 	int requests;
+	char owner[SHARE_OWNER_SIZE];   /* valid in the state HELD */
 	struct connection *prev, *next; /* links in the list of all connections in this state, oldest first */
 };
 
@@ -276,12 +280,20 @@ connections_request_seen(struct connections *c, int fd)
 }
 
 bool
-connections_hold(struct connections *c, int fd)
+connections_hold(struct connections *c, int fd, const char *owner)
 {
-	struct connection *connection = find_connection(c, fd);
+	struct connection *connection = find_connection(c, fd), *held;
+	int owned = 0;
 
-	if (!connection || (connection->state != HELD && c->in_list[HELD] >= c->max / 2))
+	if (!connection)
 		return false;
+	if (connection->state == HELD)
+		return true;
+	DL_FOREACH (c->lists[HELD], held)
+		owned += strcmp(held->owner, owner) == 0;
+	if (!share_has_room(owner, owned, c->max / 2 - c->in_list[HELD]))
+		return false;
+	snprintf(connection->owner, sizeof connection->owner, "%s", owner);
 	unlink_connection(c, connection);
 	enter_state(c, connection, HELD);
 	return true;

@@ -31,9 +31,10 @@ void connections_accepted(struct connections *connections, struct bufferevent *b
 int connections_request_seen(struct connections *connections, int fd);
 /*
  * Holds the connection fd: it has no time limit and is not dropped until its response has been sent. Returns false if
- * half of the allowed connections are held already; the other half is reserved for short requests.
+ * half of the allowed connections are held already; the other half is reserved for short requests. Also returns
+ * false if owner has used up its share of the held connections; see share.h.
  */
-bool connections_hold(struct connections *connections, int fd);
+bool connections_hold(struct connections *connections, int fd, const char *owner);
 /* Reports that the response on fd has been sent. */
 void connections_answered(struct connections *connections, int fd);
 /* Returns the number of connections, including those that were closed within the last second. */

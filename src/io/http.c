@@ -513,9 +513,9 @@ http_defer(struct http_request *request, const struct http_stream_callbacks *cal
 }
 
 bool
-http_hold(struct http_request *request)
+http_hold(struct http_request *request, const char *owner)
 {
-	return connections_hold(request->server->connections, request->fd);
+	return connections_hold(request->server->connections, request->fd, owner);
 }
 
 bool
@@ -529,7 +529,7 @@ http_stream(struct http_request *request, const char *type, const struct http_st
 		}
 		return false;
 	}
-	if (!http_hold(request)) {
+	if (!http_hold(request, "")) {
 		http_reply(request, HTTP_SERVUNAVAIL, "too many streams are open\n");
 		return false;
 	}

@@ -88,9 +88,9 @@ struct http_stream_callbacks {
 void http_defer(struct http_request *request, const struct http_stream_callbacks *callbacks, void *context);
 /*
  * Lets the response take longer than ANSWER_S, and keeps the connection from being dropped to make room for others.
- * Returns false if too many connections are already held in this way.
+ * Returns false if too many connections are already held in this way, in total or by this owner; see share.h.
  */
-bool http_hold(struct http_request *request);
+bool http_hold(struct http_request *request, const char *owner);
 /*
  * Begins a response of unknown length with the given media type, and exempts the connection from limits as http_hold()
  * does. Returns false if the request has ended instead: it was HEAD, or http_hold() failed and the client got status

@@ -20,6 +20,7 @@ libio_a_SOURCES = \
 	%D%/random.c %D%/random.h \
 	%D%/sandbox.c %D%/sandbox.h \
 	%D%/self.c %D%/self.h \
+	%D%/share.h \
 	%D%/spawn.c %D%/spawn.h \
 	%D%/thread_call.c %D%/thread_call.h \
 	%D%/timer.c %D%/timer.h \

@@ -256,27 +256,41 @@ grant_key(struct exchange *exchange)
 	on_granted(exchange);
 }
 
+/* Returns identity.owner for an item of admin.keys. All keys of a queue use one share of the server's limits. */
+static const char *
+find_owner(const json_t *key)
+{
+	if (has_string(key, "role", "admin"))
+		return NULL;
+	return get_string(key, "queue") ? get_string(key, "queue") : get_string(key, "name");
+}
+
 static void
 on_tree_keys(struct exchange *exchange, json_t *reply)
 {
 	struct key_check *check = exchange->state;
 	const json_t *keys = json_object_get(reply, "items");
+	struct identity identity = { .keys = check->keys, .by = check->by };
 	bool known = false;
 
 	if (exchange_pass_error(exchange, reply))
 		return;
 	/* A token may also contain wrong keys, whose names prove nothing. */
 	for (size_t i = 0; !known && i < json_array_size(keys); i++) {
-		known = get_bool(json_array_get(keys, i), "known");
-		if (known)
-			set_submitter(check, get_string(json_array_get(keys, i), "key"));
+		const json_t *key = json_array_get(keys, i);
+
+		known = get_bool(key, "known");
+		if (known) {
+			set_submitter(check, get_string(key, "key"));
+			identity.owner = find_owner(key);
+		}
 	}
 	if (json_array_size(keys) == 0)
 		exchange_fail(exchange, "Unauthorized",
 		    "the tree has no access keys; use the key in the link of zkq web as the bearer token");
 	else if (!known)
 		exchange_fail(exchange, "Unauthorized", "the bearer token is not an access key of this tree");
-	else if (open_session(exchange, &(struct identity){ .keys = check->keys, .by = check->by }))
+	else if (open_session(exchange, &identity))
 		grant_key(exchange);
 }
 

@@ -14,6 +14,7 @@
 
 #include "core/util/alloc.h"
 #include "io/clock.h"
+#include "io/share.h"
 #include "io/timer.h"
 #include "web/handlers.h"
 #include "web/patch.h"
@@ -285,22 +286,33 @@ is_valid_list(const json_t *list)
 	return json_array_size(list) >= 1 && json_array_size(list) <= WATCHES_MAX;
 }
 
+static bool
+has_room_for_viewer(const char *owner)
+{
+	int owned = 0, unused = settings.max_viewers;
+
+	for (const struct viewer *viewer = viewers; viewer; viewer = viewer->next) {
+		owned += strcmp(session_owner(viewer->exchange->session), owner) == 0;
+		unused--;
+	}
+	return share_has_room(owner, owned, unused);
+}
+
 void
 serve_events(struct exchange *exchange)
 {
 	const char *text = get_string(exchange->parameters, "watch");
 	json_t *list = json_loads(text ? text : "[{\"method\":\"cluster.overview\"}]", JSON_REJECT_DUPLICATES, NULL);
 	struct viewer *viewer;
-	int count;
 
-	DL_COUNT(viewers, viewer, count);
 	if (!is_valid_list(list)) {
 		exchange_fail(exchange, "Usage",
 		    "watch: expected a JSON array of 1 to %d objects with a method of the HTTP API and optionally "
 		    "its request",
 		    WATCHES_MAX);
-	} else if (count >= settings.max_viewers) {
-		exchange_fail(exchange, "Overloaded", "%d event streams are open already (--max-viewers)", count);
+	} else if (!has_room_for_viewer(session_owner(exchange->session))) {
+		exchange_fail(exchange, "Overloaded",
+		    "too many event streams are open, in total or for this access key (--max-viewers)");
 	} else if (exchange_stream(exchange, "text/event-stream")) {
 		viewer = exchange->state = xcalloc(1, sizeof *viewer);
 		*viewer = (struct viewer){ .exchange = exchange,

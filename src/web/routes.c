@@ -10,7 +10,6 @@
 
 #include "web/access.h"
 #include "web/handlers.h"
-#include "web/settings.h"
 #include "web/spec.h"
 
 #define API "/v1"
@@ -118,9 +117,9 @@ on_granted(struct exchange *exchange)
 	const bool in_api = strncmp(exchange->route->path, API "/", strlen(API "/")) == 0;
 
 	/* Only authenticated clients may hold connections, so that others cannot use them up. */
-	if (!http_hold(exchange->http))
-		exchange_fail(exchange, "Overloaded", "%d requests are in progress, which is half of --max-connections",
-		    settings.max_connections / 2);
+	if (!http_hold(exchange->http, session_owner(exchange->session)))
+		exchange_fail(exchange, "Overloaded",
+		    "too many requests are in progress, in total or for this access key (--max-connections)");
 	else if (!in_api || spec_read_query(exchange, exchange->route->path + strlen(API)))
 		exchange->route->serve(exchange);
 }

@@ -17,6 +17,7 @@
 #include "base/log.h"
 #include "core/util/alloc.h"
 #include "io/clock.h"
+#include "io/share.h"
 #include "io/thread_call.h"
 #include "io/timer.h"
 #include "web/settings.h"
@@ -32,6 +33,7 @@
 struct session {
 	struct session *prev, *next;
 	uint8_t digest[SHA256_DIGEST_SIZE]; /* of the identity */
+	char owner[SHARE_OWNER_SIZE];
 	bool reserved;
 	bool retired; /* not given to new requests */
 	int references;
@@ -172,6 +174,33 @@ remember_identity(const uint8_t digest[SHA256_DIGEST_SIZE])
 		json_object_setn_new_nocheck(known_identities, (const char *)digest, SHA256_DIGEST_SIZE, json_true());
 }
 
+/*
+ * If the owner has used up its share, closes one of its idle sessions, or returns false if it has none. Its idle
+ * sessions count because it can resume them at any time.
+ */
+static bool
+make_room_in_share(const char *owner)
+{
+	struct session *session, *idle = NULL;
+	int owned = 0, unused = settings.max_sessions;
+
+	DL_FOREACH (sessions, session) {
+		const bool own = strcmp(session->owner, owner) == 0;
+
+		owned += own;
+		if (own || (session->references && !session->reserved))
+			unused--;
+		if (own && !session->references && !idle)
+			idle = session;
+	}
+	if (share_has_room(owner, owned, unused))
+		return true;
+	if (!idle)
+		return false;
+	close_session(idle, true);
+	return true;
+}
+
 /* If the limit is reached, closes the session that has been idle longest. Returns false if all are in use. */
 static bool
 make_room(void)
@@ -206,7 +235,9 @@ session_open(const struct identity *identity, const char **why)
 
 	if (session)
 		return session;
-	*why = "all ZooKeeper sessions of the server are in use (--max-sessions)";
+	*why = "too many ZooKeeper sessions are in use, in total or for this access key (--max-sessions)";
+	if (identity->owner && !make_room_in_share(identity->owner))
+		return NULL;
 	if (!identity->reserved && !make_room())
 		return NULL;
 	if (zkq_open(&options, &handle) != ZKQ_OK) {
@@ -226,10 +257,17 @@ session_open(const struct identity *identity, const char **why)
 		out_of_memory();
 	if (identity->keys && *identity->keys)
 		timer_set(session->key_check, KEY_CHECK_MS);
+	snprintf(session->owner, sizeof session->owner, "%s", identity->owner ? identity->owner : "");
 	digest_identity(identity, session->digest);
 	remember_identity(session->digest);
 	DL_APPEND(sessions, session);
 	return session_retain(session);
+}
+
+const char *
+session_owner(const struct session *session)
+{
+	return session->owner;
 }
 
 struct session *

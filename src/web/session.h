@@ -9,10 +9,11 @@
 #include "zkq.h"
 
 struct identity {
-	const char *keys; /* as zkq_options.auth: NULL = the server's own access keys, "" = none */
-	const char *by;   /* recorded as the submitter */
-	int flags;        /* added to zkq_options.flags */
-	bool reserved;    /* there is a fixed number of such identities, so --max-sessions does not count them */
+	const char *keys;  /* as zkq_options.auth: NULL = the server's own access keys, "" = none */
+	const char *by;    /* recorded as the submitter */
+	const char *owner; /* whose share of the limits is used (io/share.h); NULL = unrestricted */
+	int flags;         /* added to zkq_options.flags */
+	bool reserved;     /* there is a fixed number of such identities, so --max-sessions does not count them */
 };
 
 struct session;
@@ -23,6 +24,8 @@ struct session *session_find(const struct identity *identity);
 bool session_was_opened(const struct identity *identity);
 /* Like session_find(), but opens a session if necessary. On failure, returns NULL and sets *why to a static message. */
 struct session *session_open(const struct identity *identity, const char **why);
+/* Returns the owner with which the session was opened, or "". */
+const char *session_owner(const struct session *session);
 /* Returns another reference. */
 struct session *session_retain(struct session *session);
 /* Drops a reference, whose holder was last needed unused_ms ago. session may be NULL. Safe in callbacks of libzkq. */

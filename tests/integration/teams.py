@@ -905,6 +905,20 @@ class Teams(TeamCase):
             self.submit("sales", "sales", "--", "true")
             other.until(lambda: other.replies and other.replies[0]["items"]).close()
 
+    def test_team_cannot_exhaust_the_web_server(self):
+        with self.begin("render.read") as cluster:
+            tokens = ["digest:%s digest:x:%d" % (self.secret(name), n) for name in ("render", "render.read") for n in range(2)]
+            for limit in "--max-sessions=4", "--max-viewers=4", "--max-connections=8":
+                web = Web(cluster, limit)
+                for token in tokens:    # idle sessions must not extend the share
+                    web("GET", "/v1/queues/render", token=token)
+                streams = [Events(web, ("task.list", {}), token=token) for token in tokens[:3]]
+                with contextlib.closing(web.send("GET", "/v1/events", token=tokens[3])) as connection:
+                    self.assertEqual(connection.getresponse().status, 503, limit)
+                streams.append(Events(web, ("task.list", {}), token="digest:" + self.secret("sales")))
+                for events in streams:
+                    events.close()
+
     def test_submitter_is_a_verified_key(self):
         with self.begin() as cluster:
             web = Web(cluster, "--config=" + cluster.environment["ZKQ_CONFIG"])
