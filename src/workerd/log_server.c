@@ -619,13 +619,12 @@ serve_log(struct log_server *server, struct http_request *request)
 
 /* Returns whether the request has the token of the queue that its task belongs to. */
 static bool
-is_authorized(const struct log_server *server, struct http_request *request)
+is_authorized(const struct log_server *server, struct http_request *request, const char *queue)
 {
-	char queue[QUEUE_NAME_MAX + 1] = "", token[TRUST_MAC_SIZE];
+	char token[TRUST_MAC_SIZE];
 
 	if (!server->token)
 		return false;
-	sscanf(http_path(request), "/log/%32[^.]", queue);
 	trust_output_token(server->token, queue, token);
 	return http_bearer_is(request, token);
 }
@@ -634,9 +633,13 @@ static void
 on_request(void *context, struct http_request *request)
 {
 	struct log_server *server = context;
+	char queue[QUEUE_NAME_MAX + 1] = "";
 
-	if (!is_authorized(server, request))
+	sscanf(http_path(request), "/log/%32[^.]", queue);
+	if (!is_authorized(server, request, queue))
 		http_reply(request, 401, "the bearer token of the task's queue is needed\n");
+	else if (!http_hold(request, queue))
+		http_reply(request, 503, "too many downloads are running, in total or for this queue\n");
 	else
 		serve_log(server, request);
 }

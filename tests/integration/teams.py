@@ -919,6 +919,23 @@ class Teams(TeamCase):
                 for events in streams:
                     events.close()
 
+    def test_team_cannot_take_all_downloads(self):
+        with self.begin() as cluster, contextlib.ExitStack() as connections:
+            self.start()
+            ended = {queue: self.submit(queue, queue, "--return=out", "--shell", "seq 10000 | tee out") for queue in ("render", "sales")}
+            self.zkq(None, "wait", *ended.values())
+            running = self.submit("render", "render", "--", "sleep", "600")
+            cluster.wait(lambda: self.fetch_output("render", running) == 200, 60, "the task runs")
+            record = cluster.record(self.root + "/queues/render/logkeys/w1")
+            for _ in range(128):
+                connection = connections.enter_context(contextlib.closing(http.client.HTTPConnection(record["log"], timeout=60)))
+                connection.request("GET", "/log/%s/1/stdout?follow=1" % running, headers={"Authorization": "Bearer " + record["token"]})
+                connection.getresponse()
+            self.assertEqual(len(self.zkq("sales", "logs", ended["sales"]).split()), 10000)
+            for arguments in ("get", ended["render"]), ("logs", ended["render"]), ("logs", running):
+                self.assertIn("too many downloads", self.run_with("render", *arguments).stderr)
+            self.zkq("render", "cancel", running)
+
     def test_submitter_is_a_verified_key(self):
         with self.begin() as cluster:
             web = Web(cluster, "--config=" + cluster.environment["ZKQ_CONFIG"])

@@ -535,6 +535,19 @@ static void __attribute__((format(printf, 3, 4))) put_problem(json_t *reply, con
 	free(message);
 }
 
+static bool
+is_worker_busy(const struct output *output)
+{
+	return output->fetch.http.status == 503;
+}
+
+static const char *
+describe_busy_worker(const struct output *output)
+{
+	return arena_printf(&output->call->arena,
+	    "worker %s is serving too many downloads or cannot open the file; try again later", output->fetch.worker);
+}
+
 /* Returns why the worker did not deliver everything. */
 static const char *
 describe_loss(const struct output *output, enum source source)
@@ -546,6 +559,8 @@ describe_loss(const struct output *output, enum source source)
 	if (source == SOURCE_DROPPED || (uint64_t)dropped >= stream_size(output, 0) + stream_size(output, 1))
 		return arena_printf(arena, "worker %s dropped %" PRId64 " bytes of the output because %s", worker,
 		    dropped, get_string(output->task, "dropped_reason"));
+	if (is_worker_busy(output))
+		return describe_busy_worker(output);
 	return arena_printf(arena, "worker %s cannot be reached, or does not have its output any more%s", worker,
 	    dropped ? arena_printf(arena, "; %" PRId64 " bytes had already been dropped by the worker", dropped) : "");
 }
@@ -566,6 +581,8 @@ explain_no_output(const struct output *output, json_t *reply)
 	else if (last == 0)
 		put_problem(reply, "NotStarted", "it has not started yet; zkq logs -f %s waits for it",
 		    output->options.id);
+	else if (is_worker_busy(output))
+		put_problem(reply, "WorkerUnreachable", "%s", describe_busy_worker(output));
 	else if ((wanted && wanted < last) || !get_string(output->task, "worker"))
 		put_problem(reply, "NotFound", "no reachable worker has the output of attempt %d",
 		    wanted ? wanted : last);
@@ -635,6 +652,8 @@ read_files(struct output *output, json_t *reply)
 		return SOURCE_WORKER;
 	if (fetch_is_complete(fetch))
 		put_problem(reply, "OutputIncomplete", "its files are missing or damaged on worker %s", worker);
+	else if (is_worker_busy(output))
+		put_problem(reply, "WorkerUnreachable", "%s", describe_busy_worker(output));
 	else if (fetch->http.status == 404)
 		put_problem(reply, "NotFound", "worker %s does not have its files any more", worker);
 	else
