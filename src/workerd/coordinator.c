@@ -792,6 +792,16 @@ find_worker_key(const struct credential *credential, struct access_key *key)
 	return false;
 }
 
+/* Returns a copy of the item with this index in a comma-separated list, or NULL if there is none. */
+static char *
+copy_list_item(const char *list, int index)
+{
+	for (; list && index > 0; index--)
+		if ((list = strchr(list, ',')))
+			list++;
+	return list ? xstrndup(list, strcspn(list, ",")) : NULL;
+}
+
 /*
  * Offers only the queue of the worker's access key, if that is valid for one queue. The leader enforces the same, but
  * other clients go by the worker's record.
@@ -801,6 +811,7 @@ restrict_to_key(const struct coordinator *c, struct ev_queues *queues)
 {
 	const struct credential *credential = &daemon_options.credential;
 	static const char *only[2];
+	static char *user;
 	struct access_key key;
 
 	if (!credential_is_limited(credential->keys) || !find_worker_key(credential, &key))
@@ -811,12 +822,16 @@ restrict_to_key(const struct coordinator *c, struct ev_queues *queues)
 		return;
 	only[0] = NULL;
 	for (const char *const *name = queues->names; *name; name++)
-		if (strcmp(*name, key.queue) == 0)
+		if (strcmp(*name, key.queue) == 0) {
 			only[0] = *name;
-		else
+			free(user);
+			user = copy_list_item(queues->users, (int)(name - queues->names));
+		} else {
 			log_warning("worker %s: does not serve queue %s, because its access key is %s.worker", c->name,
 			    *name, key.queue);
+		}
 	queues->names = only;
+	queues->users = only[0] ? user : NULL;
 }
 
 static void

@@ -963,6 +963,18 @@ class Teams(TeamCase):
                 with self.assertRaises(NoAuthError):
                     thief.get(self.root + "/queues")
 
+    @unittest.skipUnless(os.geteuid() == 0, "needs root")
+    def test_worker_of_one_team_reports_its_user(self):
+        with self.begin("render.worker") as cluster:
+            with open(cluster.environment["ZKQ_CONFIG"], "a", encoding="ascii") as file:
+                file.write("[queue default]\nuser = nobody\n[queue render]\nuser = root\n")
+            os.chmod(cluster.folder, 0o755)
+            cluster.dispatcher("d1")
+            cluster.worker("own", queues="default,render", extra=["--auth-file=" + self.keys + "render.worker"])
+            cluster.ready(1)
+            self.assertEqual(self.zkq("render", "run", "-Q", "render", "--", "id", "-un"), "root\n")
+            self.assertIn("can run commands as root on worker own", cluster.zkq("doctor").stdout)
+
     def test_console_notices_a_changed_acl(self):
         with self.begin() as cluster:
             task = self.submit("sales", "sales", "--", "true")
