@@ -10,6 +10,7 @@ import shutil
 import signal
 import stat
 import subprocess
+import threading
 import unittest
 import urllib.request
 
@@ -974,6 +975,57 @@ class Teams(TeamCase):
             cluster.ready(1)
             self.assertEqual(self.zkq("render", "run", "-Q", "render", "--", "id", "-un"), "root\n")
             self.assertIn("can run commands as root on worker own", cluster.zkq("doctor").stdout)
+
+    @stories.slow
+    def test_forged_tokens_do_not_block_key_changes(self):
+        with self.begin_with_short_sessions("render.worker"):
+            attacker, tokens = self.connect("render.worker"), self.root + "/queues/render/logkeys/"
+            attacker.create(tokens + "persistent")
+            self.zkq(None, "admin", "key", "read", "--new")
+            self.zkq(None, "admin", "key", "read", "--remove")
+            self.assert_acls_follow_table()
+
+            attacker.create(tokens + "fake", ephemeral=True)    # looks like the token of a worker that hangs
+            self.zkq(None, "admin", "key", "worker", "--new")
+            revoke = "admin", "key", "worker", "--revoke-old"
+            self.assertRegex(self.zkq(None, *revoke, code=1), "logkeys/fake: .* queue render.*--force")
+            self.zkq(None, *revoke, "--force")
+
+    @contextlib.contextmanager
+    def recreating(self, key, path):
+        """Keeps replacing a znode by one with an open ACL. Requests are pipelined, so that every pass finds it open."""
+        client, stop = self.connect(key), threading.Event()
+
+        def recreate():
+            pending = []
+            while not stop.is_set():
+                transaction = client.transaction()
+                transaction.delete(path)
+                transaction.create(path)
+                pending.append(transaction.commit_async())
+                if len(pending) > 50:
+                    pending.pop(0).wait()
+
+        client.create(path)
+        thread = threading.Thread(target=recreate)
+        thread.start()
+        try:
+            yield
+        finally:
+            stop.set()
+            thread.join()
+
+    @stories.slow
+    def test_recreated_znode_does_not_block_key_changes(self):
+        with self.begin_with_short_sessions("read"), self.recreating("render", self.root + "/queues/render/jobs/" + TOKEN):
+            reader = self.connect("read")
+            self.zkq(None, "admin", "key", "read", "--remove")
+            self.assertRaises(NoAuthError, reader.get, self.root + "/queues/sales")
+            self.zkq(None, "admin", "key", "--new")
+            warning = "jobs/%s: warning: .* queue render" % TOKEN
+            self.cluster.wait(lambda: re.search(warning, self.run_with(None, "admin", "key", "--new").stderr), 120, "a warning")
+            self.zkq(None, "admin", "key", "render", "--remove")    # as the warning advises
+            self.assert_acls_follow_table()
 
     def test_console_notices_a_changed_acl(self):
         with self.begin() as cluster:

@@ -62,6 +62,12 @@ add_path(struct sweep *sweep, char *path)
 	*(char **)array_add(&sweep->paths, &sweep->count, &sweep->room, sizeof path) = path;
 }
 
+static bool
+is_above(const struct sweep *sweep, const char *path)
+{
+	return strlen(path) < strlen(sweep->handle->root);
+}
+
 /* Reports each znode only once, although every pass finds it. */
 static void
 report_znode(struct sweep *sweep, const char *code, const char *path, const char *problem)
@@ -82,14 +88,20 @@ report_znode(struct sweep *sweep, const char *code, const char *path, const char
 static bool
 leaves_incomplete(const struct sweep *sweep, const char *path)
 {
-	const char *relative = path + strlen(sweep->handle->root);
-
-	if (!sweep->rotate)
+	if (!sweep->rotate || is_above(sweep, path))
 		return true;
+	const char *relative = path + strlen(sweep->handle->root);
 	if (fnmatch("/assign/*", relative, 0) == 0 || fnmatch("/workers/*", relative, 0) == 0)
 		return false;
 	return fnmatch("/queues/*/*/*", relative, 0) != 0 ||
 	    (sweep->revoke && sweep->only.queue[0] && (sweep->only.role == ROLE_TEAM || sweep->change.queue));
+}
+
+static void
+report_skipped(struct sweep *sweep, const char *path, const char *problem)
+{
+	sweep->skipped++;
+	report_znode(sweep, "SkippedZnode", path, arena_printf(&sweep->call->arena, "warning: %s", problem));
 }
 
 /* Counts and reports a znode that keeps an ACL chosen by another client. */
@@ -100,8 +112,45 @@ report_unchanged(struct sweep *sweep, const char *path, const char *problem)
 		sweep->refused++;
 		report_znode(sweep, "NotClosed", path, problem);
 	} else {
-		sweep->skipped++;
-		report_znode(sweep, "SkippedZnode", path, arena_printf(&sweep->call->arena, "warning: %s", problem));
+		report_skipped(sweep, path, problem);
+	}
+}
+
+/* Counts a change of an ACL, and reports the znode if another client keeps undoing such changes. */
+static void
+count_change(struct sweep *sweep, const char *path)
+{
+	const char *problem = "another client keeps creating or changing it with a different ACL; stop that client";
+	struct node node;
+
+	sweep->changed++;
+	if (!sweep->contested)
+		return;
+	if (path_parse(sweep->handle->root, path, &node) && node.queue[0])
+		problem = arena_printf(&sweep->call->arena,
+		    "%s, or remove the keys that can write to queue %s with 'zkq admin key NAME --remove'", problem,
+		    node.queue);
+	report_unchanged(sweep, path, problem);
+}
+
+/*
+ * Any worker key can imitate a worker that keeps its token, so the caller can override this failure. Adding a limited
+ * key revokes nothing, and does not fail.
+ */
+static void
+report_old_token(struct sweep *sweep, const char *path, const struct node *node)
+{
+	struct arena *arena = &sweep->call->arena;
+	const char *problem = arena_printf(arena,
+	    "worker %s still accepts its old output token for queue %s: restart it; if there is no such worker, a "
+	    "holder of a worker key has forged this znode",
+	    node->worker, node->queue);
+
+	if (sweep->force || (sweep->change.name && !sweep->revoke)) {
+		report_skipped(sweep, path, problem);
+	} else {
+		sweep->refused++;
+		report_znode(sweep, "OldOutputToken", path, arena_printf(arena, "%s: ignore it with --force", problem));
 	}
 }
 
@@ -225,7 +274,8 @@ take_acl(struct sweep *sweep, const char *path, const struct raw_reply *reply)
 	sweep->assignments += node.kind == NODE_ASSIGNMENT && *queue && strcmp(queue, sweep->only.queue) == 0;
 	acl_sweep_make_acl(sweep, node.kind, queue, NULL, &acl);
 	const bool created_closed = reply->stat.acl_version == 0 && has_acl(&acl, reply);
-	if (node.kind == NODE_LOGKEY && !created_closed) { /* clients without a key may have read this output token */
+	/* Clients without a key may have read this output token. A persistent znode is not the token of any worker. */
+	if (node.kind == NODE_LOGKEY && reply->stat.owner && !created_closed) {
 		add_string(sweep->old_tokens, path);
 		/*
 		 * The worker is replacing this znode. A change of its ACL might reach the new one, which would then
@@ -233,16 +283,14 @@ take_acl(struct sweep *sweep, const char *path, const struct raw_reply *reply)
 		 */
 		if (!sweep->final_pass && !sweep->dry_run)
 			return;
-		sweep->refused += sweep->final_pass;
 		if (sweep->final_pass)
-			report_znode(sweep, "OldOutputToken", path,
-			    "this worker still accepts its old output token: restart it");
+			report_old_token(sweep, path, &node);
 	}
 	const bool seal = (!created_closed || node.kind == NODE_ROOT) && deserves_seal(sweep, &node, reply);
 	if (seal)
 		acl_sweep_make_acl(sweep, node.kind, queue, &reply->stat, &acl);
 	if (seal && !sweep->dry_run && needs_recreation(sweep, &node, reply)) {
-		sweep->changed++; /* the next pass verifies it */
+		count_change(sweep, path); /* the next pass verifies it */
 		call_send(sweep->call, &(struct raw_request){ .kind = REQ_GET, .path = path }, on_schedule, sweep,
 		    (uint64_t)reply->stat.mzxid);
 	} else if (has_acl(&acl, reply) || (node.kind == NODE_ROOT && sweep->change.name)) {
@@ -253,12 +301,6 @@ take_acl(struct sweep *sweep, const char *path, const struct raw_reply *reply)
 	} else {
 		set_acl(sweep, path, &acl, has_children);
 	}
-}
-
-static bool
-is_above(const struct sweep *sweep, const char *path)
-{
-	return strlen(path) < strlen(sweep->handle->root);
 }
 
 /*
@@ -305,7 +347,7 @@ on_reply(void *context, uint64_t arg, const struct raw_request *request, const s
 		for (int i = 0; i < reply->child_count; i++)
 			add_path(sweep, xasprintf("%s/%s", request->path, reply->children[i]));
 	} else {
-		sweep->changed++;
+		count_change(sweep, request->path);
 		list_children(sweep, request->path, arg);
 	}
 }

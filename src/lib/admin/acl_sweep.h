@@ -9,7 +9,7 @@
 #include "lib/admin/key_change.h"
 #include "lib/admin/single.h"
 
-#define PASSES_MAX 20 /* another client might keep changing ACLs or the root; then the sweep fails */
+#define PASSES_MAX 20 /* another client might keep changing ACLs or the root; then the sweep gives up */
 #define POLL_MS 200
 
 struct sweep {
@@ -21,6 +21,7 @@ struct sweep {
 	bool dry_run, rotate, revoke, force;
 	bool adopt;      /* the tree was not closed, so the caller vouches for all that it contains */
 	bool final_pass; /* old output tokens are reported as refused */
+	bool contested;  /* PASSES_MAX passes were not enough, so each znode that still needs a change is reported */
 	/* Counts of this pass: */
 	int64_t znodes;
 	int64_t strangers;   /* foreign znodes; they and their descendants are not changed */

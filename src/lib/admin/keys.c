@@ -57,6 +57,9 @@ report_contested(struct sweep *sweep)
  * Repeats passes until nothing is left to change. Other administrators may change other keys meanwhile, so each pass
  * uses the keys that the root lists at its start, and is repeated if they differ at its end. Concurrent sweeps thus
  * converge on the same ACLs, and each one repairs what it has written for outdated keys.
+ *
+ * A team can recreate its own znodes with any ACL forever. The last pass therefore reports what it still had to change,
+ * and the sweep continues, unless that would declare an open tree closed.
  */
 static int
 secure_all(struct sweep *sweep)
@@ -65,15 +68,20 @@ secure_all(struct sweep *sweep)
 
 	if (sweep->dry_run)
 		return acl_sweep_run_pass(sweep);
-	for (int passes = 0; passes <= PASSES_MAX; passes += !keys_changed) {
+	sweep->contested = false;
+	for (int passes = 0;; passes += !keys_changed) {
 		const int64_t before = sweep->changed;
 		int error = key_root_refresh(sweep, &keys_changed);
 
-		if (error != ZKQ_OK || (clean && !keys_changed) || (error = acl_sweep_run_pass(sweep)) != ZKQ_OK)
+		if (error != ZKQ_OK || (clean && !keys_changed))
+			return error;
+		if (sweep->contested && !keys_changed)
+			return sweep->adopt ? ZKQ_EBUSY : ZKQ_OK;
+		sweep->contested = passes >= PASSES_MAX && !keys_changed;
+		if ((error = acl_sweep_run_pass(sweep)) != ZKQ_OK)
 			return error;
 		clean = sweep->changed == before;
 	}
-	return ZKQ_EBUSY;
 }
 
 static int
@@ -82,6 +90,7 @@ finish_sweep(struct sweep *sweep)
 	/* This write also makes clients drop what they have cached under the old ACLs. */
 	const int error = key_root_write(sweep, false);
 
+	sweep->contested = false;
 	return error == ZKQ_OK ? acl_sweep_wait_for_tokens(sweep) : error;
 }
 
