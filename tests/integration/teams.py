@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """Several teams on one cluster: the table of rights, and what each kind of limited access key can and cannot do."""
 import contextlib
+import fcntl
 import grp
 import http.client
 import json
@@ -1026,6 +1027,24 @@ class Teams(TeamCase):
             self.cluster.wait(lambda: re.search(warning, self.run_with(None, "admin", "key", "--new").stderr), 120, "a warning")
             self.zkq(None, "admin", "key", "render", "--remove")    # as the warning advises
             self.assert_acls_follow_table()
+
+    def test_one_change_of_a_key_file_at_a_time(self):
+        with self.begin() as cluster:
+            for path in self.keys, self.keys + "sales":     # their readers must not be able to block a change
+                descriptor = os.open(path, os.O_RDONLY)
+                self.addCleanup(os.close, descriptor)
+                fcntl.flock(descriptor, fcntl.LOCK_EX)
+            # The first command waits for this output token to be replaced.
+            token = cluster.client.create(self.root + "/queues/sales/logkeys/w1", ephemeral=True)
+            command = ["admin", "key", "sales", "--new"]
+            with subprocess.Popen(cluster.program("zkq") + command, env=cluster.environment) as first:
+                cluster.wait(lambda: cluster.client.get(self.root)[0].count(b'"sales:') == 2, 30, "the new key is listed")
+                self.assertIn("another command is changing this key", self.zkq(None, *command, code=75))
+                self.assertEqual(stat.S_IMODE(os.stat(self.keys + "sales.lock").st_mode), 0o600)
+                first.kill()
+            cluster.client.delete(token)
+            self.zkq(None, *command)
+            self.assertEqual(sorted(os.listdir(self.keys)), ["admin", "render", "sales", "worker"])
 
     def test_console_notices_a_changed_acl(self):
         with self.begin() as cluster:

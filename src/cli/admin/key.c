@@ -644,6 +644,8 @@ manage_keys(struct key_file *file, const char *name)
 		code = is_admin(file) ? read_existing_key(file) : key_file_read(file);
 	else if (!code && has_admin)
 		code = key_file_read(file);
+	if (!code && changes)
+		code = key_file_lock(file, new_key);
 	if (!code)
 		code = read_tree_keys(file, changes ? file->name : name, !changes, &keys);
 	if (!code && !new_key && !remove_key && json_array_size(keys) == 0)

@@ -13,6 +13,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/file.h>
 #include <sys/random.h>
 #include <sys/stat.h>
 #include <unistd.h>
@@ -175,6 +176,38 @@ make_directory(const char *path)
 	return code;
 }
 
+/*
+ * Any reader of the key file or its directory could hold a lock on those, so the lock is a separate, private file. If
+ * that cannot be created, as in a read-only directory, or belongs to another user, the key is changed without a lock.
+ */
+int
+key_file_lock(struct key_file *file, bool create)
+{
+	int code = create && file->path && !file->credential.count ? make_directory(file->path) : 0;
+	struct stat status;
+
+	if (code || !file->path)
+		return code;
+	char *path = xasprintf("%s.lock", file->path);
+	const int fd = open(path, O_RDWR | O_CREAT | O_NOFOLLOW | O_NONBLOCK | O_CLOEXEC, 0600);
+	if (fd >= 0 && fstat(fd, &status) == 0 && status.st_uid == geteuid() && !(status.st_mode & 077)) {
+		const bool busy = flock(fd, LOCK_EX | LOCK_NB) != 0 && errno == EWOULDBLOCK;
+
+		/* The previous holder may have deleted the file since it was opened. */
+		if (!busy && fstat(fd, &status) == 0 && status.st_nlink > 0) {
+			file->lock_path = path;
+			file->lock_fd = fd;
+			return key_file_read(file);
+		}
+		code = cli_fail(EXIT_TEMPORARY, "Contested", NULL, true,
+		    "%s: another command is changing this key; try again when it has finished", file->path);
+	}
+	if (fd >= 0)
+		close(fd);
+	free(path);
+	return code;
+}
+
 static void
 write_secret(FILE *out, const char *name)
 {
@@ -266,6 +299,11 @@ key_file_write(struct key_file *file, bool new_key, int keep)
 void
 key_file_free(struct key_file *file)
 {
+	if (file->lock_path) {
+		unlink(file->lock_path);
+		close(file->lock_fd);
+	}
+	free(file->lock_path);
 	free(file->path);
-	file->path = NULL;
+	file->path = file->lock_path = NULL;
 }

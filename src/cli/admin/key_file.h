@@ -18,6 +18,8 @@ struct key_file {
 	char *path;                   /* NULL if ZKQ_AUTH is used instead */
 	struct credential credential; /* the keys in the file; count is 0 if it does not exist */
 	char readers[96];             /* describes the readers of a newly written file, e.g. "root and group zkq" */
+	char *lock_path;              /* set while lock_fd holds the lock of key_file_lock() */
+	int lock_fd;
 };
 
 /*
@@ -25,6 +27,11 @@ struct key_file {
  * printing an error. Call key_file_free() in either case.
  */
 int key_file_read(struct key_file *file);
+/*
+ * Prevents other commands from changing a file that has been read, until key_file_free(), and reads it again. With
+ * create, a missing directory is created. Returns 0, or the exit code after printing an error. Does not wait.
+ */
+int key_file_lock(struct key_file *file, bool create);
 /* Returns the limited keys in the files next to the admin key's, one per line. The caller frees the text. */
 char *key_file_read_limited(const struct key_file *admin);
 /* Returns 0 if group is NULL or exists, and otherwise the exit code after printing an error. */
