@@ -1046,6 +1046,17 @@ class Teams(TeamCase):
             self.zkq(None, *command)
             self.assertEqual(sorted(os.listdir(self.keys)), ["admin", "render", "sales", "worker"])
 
+    def test_key_directory_is_synced(self):
+        if not shutil.which("strace") or subprocess.run(["strace", "true"], capture_output=True, check=False).returncode:
+            self.skipTest("needs strace")
+        with self.begin() as cluster:
+            folder = os.path.realpath(cluster.folder)
+            command = cluster.program("zkq") + ["admin", "key", "read", "--new", "--file=%s/new/read" % folder]
+            trace = subprocess.run(["strace", "-y", "-e", "trace=fsync", *command], env=cluster.environment,
+                                   capture_output=True, text=True, check=False).stderr
+            for directory in folder, folder + "/new":
+                self.assertIn("<%s>)" % directory, trace)
+
     def test_console_notices_a_changed_acl(self):
         with self.begin() as cluster:
             task = self.submit("sales", "sales", "--", "true")
