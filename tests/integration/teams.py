@@ -1057,6 +1057,14 @@ class Teams(TeamCase):
             for directory in folder, folder + "/new":
                 self.assertIn("<%s>)" % directory, trace)
 
+    def test_unfinished_replacement_is_reported(self):
+        with self.begin() as cluster:
+            for name in "sales", "admin":
+                for unfinished in False, True:
+                    self.assertEqual("zkq admin key %s --revoke-old" % name in cluster.zkq("doctor").stdout, unfinished)
+                    done = self.run_with(None, "admin", "key", name, "--new")
+                    self.assertEqual((done.returncode, "no new key was created" in done.stderr), (0, unfinished))
+
     def test_console_notices_a_changed_acl(self):
         with self.begin() as cluster:
             task = self.submit("sales", "sales", "--", "true")

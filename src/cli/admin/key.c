@@ -514,12 +514,17 @@ static int
 make_new_key(const json_t *keys, struct key_file *file)
 {
 	const bool replaces = json_array_size(keys) > 0, for_daemons = is_admin(file) || strstr(file->name, "worker");
+	const struct credential before = file->credential;
 	int code = require_path(file);
 
 	if (!code && !replaces)
 		code = require_queue(file->name);
 	if (!code)
 		code = is_admin(file) ? make_admin_key(keys, file) : make_limited_key(keys, file);
+	if (!code && strcmp(before.keys, file->credential.keys) == 0)
+		cli_message("no new key was created, because an earlier replacement of key %s is unfinished; to get "
+			    "another key, finish it with --revoke-old first",
+		    file->name);
 	if (!code && replaces)
 		admin_key_print(
 		    "Both keys of %s grant access to the tree.\nNext: copy the file to the other machines,\n"

@@ -208,6 +208,11 @@ check_key_files(const struct checker *checker)
 {
 	const struct facts *facts = checker->facts;
 
+	EACH_ITEM (key, facts->keys)
+		if (get_bool(key, "has_older"))
+			REPORT(checker, LEVEL_WARNING, "AccessKeyNotRevoked", "key {name}",
+			    "its replacement is unfinished, so the old key still grants access",
+			    "distribute the new key file, then run zkq admin key {name} --revoke-old", key);
 	EACH_ITEM (file, facts->outdated_key_files)
 		REPORT(checker, LEVEL_WARNING, "AccessKeyOutdated", "{path}",
 		    "its access key is outdated or from another tree, and grants no access", OUTDATED_KEY_REMEDY,

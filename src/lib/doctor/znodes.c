@@ -90,6 +90,10 @@ describe_keys(struct doctor *doctor, const struct rec_root *root)
 		put_format(key, "key", "%s", mark);
 		put_string(key, "rights", keys_describe_rights(&keys.list[i], &doctor->call->arena));
 		put_bool(key, "yours", keys.list[i].ours);
+		for (int older = i + 1; older < keys.count; older++)
+			if (acl_same_name(keys.list[older].id, keys.list[i].id) &&
+			    !key_is_placeholder(keys.list[older].id))
+				put_bool(key, "has_older", true);
 	}
 	facts->outdated_key_files = json_array();
 	for (int i = 0; i < handle->credential.count; i++) {
