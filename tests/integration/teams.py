@@ -1065,6 +1065,14 @@ class Teams(TeamCase):
                     done = self.run_with(None, "admin", "key", name, "--new")
                     self.assertEqual((done.returncode, "no new key was created" in done.stderr), (0, unfinished))
 
+    def test_doctor_tells_readable_from_open_schedules(self):
+        with self.begin() as cluster:
+            self.zkq("sales", "cron", "set", "-Q", "sales", "report", "--at=@yearly", "--", "true")
+            client, path = cluster.client, self.root + "/queues/sales/schedules/report"
+            for perms, problem in (1, "a key for it can read it"), (31, "the access key can change this schedule"):
+                client.set_acls(path, client.get_acls(path)[0] + [ACL(perms, Id("world", "anyone"))])
+                self.assertIn("%s: a client without %s" % (path, problem), cluster.zkq("doctor").stdout)
+
     def test_console_notices_a_changed_acl(self):
         with self.begin() as cluster:
             task = self.submit("sales", "sales", "--", "true")

@@ -265,11 +265,15 @@ on_trust(void *context, uint64_t arg, const struct raw_request *request, const s
 	if (!path_parse(doctor->facts.root, request->path, &node) || (reply->rc != RC_OK && reply->rc != RC_NOAUTH))
 		return;
 	const enum znode_trust trust = reply->rc == RC_OK ? zk_trust_znode(zk, &node, reply) : ZNODE_UNTRUSTED;
+	const bool readable =
+	    reply->rc == RC_OK && trust_admits_others(&node, PERM_READ, zk_keys(zk), handle->auth, reply);
+	const bool only_readable =
+	    readable && !trust_admits_others(&node, PERM_CHANGE, zk_keys(zk), handle->auth, reply);
 	if (trust == ZNODE_UNTRUSTED)
 		count_znode(doctor, &doctor->facts.untrusted, path);
-	else if (trust == ZNODE_AS_CREATED && node.kind == NODE_SCHEDULE)
+	else if (trust == ZNODE_AS_CREATED && node.kind == NODE_SCHEDULE && !only_readable)
 		count_znode(doctor, &doctor->facts.open_schedules, path);
-	else if (trust_admits_others(&node, PERM_READ, zk_keys(zk), handle->auth, reply))
+	else if (readable)
 		count_znode(doctor, &doctor->facts.exposed, path);
 	else if (trust == ZNODE_AS_CREATED)
 		count_znode(doctor, &doctor->facts.untrusted, path);
