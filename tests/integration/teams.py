@@ -1073,6 +1073,17 @@ class Teams(TeamCase):
                 client.set_acls(path, client.get_acls(path)[0] + [ACL(perms, Id("world", "anyone"))])
                 self.assertIn("%s: a client without %s" % (path, problem), cluster.zkq("doctor").stdout)
 
+    @stories.slow
+    def test_key_is_replaced_under_a_running_command(self):
+        with self.begin_with_short_sessions() as cluster:
+            command = cluster.program("zkq") + ["submit", "--wait", "-Q", "sales", "--auth-file=" + self.keys + "sales", "true"]
+            with subprocess.Popen(command, env=cluster.environment, stderr=subprocess.PIPE, text=True) as waiting:
+                cluster.wait(lambda: cluster.children(self.root + "/queues/sales/tasks/0"), 30, "the task is submitted")
+                for step in "--new", "--revoke-old":
+                    self.zkq(None, "admin", "key", "sales", step)
+                self.start()
+                self.assertIn("sales was replaced while this program was running", waiting.communicate(timeout=60)[1])
+
     def test_console_notices_a_changed_acl(self):
         with self.begin() as cluster:
             task = self.submit("sales", "sales", "--", "true")

@@ -7,6 +7,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/stat.h>
 
 #include "codec/path.h"
 #include "core/model/record.h"
@@ -124,6 +125,43 @@ error_outdated_key_source(const struct zkq *handle, const struct keys *keys, int
 	return source;
 }
 
+/* Returns whether the key file now contains a valid access key with this name. */
+static bool
+has_current_key(const char *path, const struct keys *keys, const char *name)
+{
+	struct credential current;
+	struct stat status;
+	char why[CREDENTIAL_SOURCE_SIZE];
+
+	if (stat(path, &status) != 0 || !S_ISREG(status.st_mode) ||
+	    credential_read(&current, path, NULL, why, sizeof why) != 0)
+		return false;
+	for (int i = 0; i < keys->count; i++)
+		if (acl_same_name(keys->list[i].id, name) && acl_find_key(current.keys, keys->list[i].id))
+			return true;
+	return false;
+}
+
+/* Writes which file has received a new access key since the handle loaded a revoked one. Returns false if none has. */
+static bool
+explain_replaced_key(const struct zkq *handle, char *text, size_t size)
+{
+	const struct keys *keys = zk_keys(link_zk(handle->link));
+
+	for (int i = 0, len; i < handle->credential.count; i++) {
+		const char *source = error_outdated_key_source(handle, keys, i);
+
+		if (source && has_current_key(source, keys, credential_name(&handle->credential, i, &len))) {
+			snprintf(text, size,
+			    "the key in %s was replaced while this program was running; the file is "
+			    "current, and new commands will use it",
+			    source);
+			return true;
+		}
+	}
+	return false;
+}
+
 /* Writes which file has an outdated access key with this name (NULL = any limited key). Returns false if none has. */
 static bool
 explain_outdated_key(const struct zkq *handle, const char *name, char *text, size_t size)
@@ -148,6 +186,8 @@ explain_unusable_key(const struct zkq *handle, const char *name, char *text, siz
 	char reader[QUEUE_NAME_MAX + sizeof ".read"];
 
 	snprintf(reader, sizeof reader, "%s.read", name);
+	if (explain_replaced_key(handle, text, size))
+		return true;
 	/* The operation may need only the reader's key. An admin key file hides the key files next to it. */
 	return explain_outdated_key(handle, name, text, size) || explain_outdated_key(handle, reader, text, size) ||
 	    explain_outdated_key(handle, "admin", text, size) ||
@@ -166,8 +206,9 @@ error_put_missing_key(const struct zkq *handle, json_t *error, const char *name)
 		const bool outdated = handle->credential.directories &&
 		    zk_trust(link_zk(handle->link)) == TREE_LOCKED &&
 		    explain_outdated_key(handle, NULL, why, sizeof why);
+		const bool replaced = explain_replaced_key(handle, why, sizeof why);
 
-		put_format(error, "hint", "%s", outdated ? why : handle->key_advice);
+		put_format(error, "hint", "%s", outdated || replaced ? why : handle->key_advice);
 		return;
 	}
 	put_string(error, "missing_key", name);
