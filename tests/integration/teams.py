@@ -1084,6 +1084,11 @@ class Teams(TeamCase):
                 self.start()
                 self.assertIn("sales was replaced while this program was running", waiting.communicate(timeout=60)[1])
 
+    def test_forgotten_queue_option(self):
+        with self.begin():
+            self.assertIn("use -Q QUEUE", self.run_with("render", "run", "--", "id").stderr)
+            self.assertNotIn("-Q", self.zkq("render", "submit", "-Q", "default", "--", "id", code=NOT_ALLOWED))
+
     def test_console_notices_a_changed_acl(self):
         with self.begin() as cluster:
             task = self.submit("sales", "sales", "--", "true")
