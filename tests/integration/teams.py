@@ -1046,6 +1046,7 @@ class Teams(TeamCase):
             self.zkq(None, *command)
             self.assertEqual(sorted(os.listdir(self.keys)), ["admin", "render", "sales", "worker"])
 
+    @stories.slow
     def test_key_directory_is_synced(self):
         if not shutil.which("strace") or subprocess.run(["strace", "true"], capture_output=True, check=False).returncode:
             self.skipTest("needs strace")
