@@ -711,6 +711,20 @@ class Teams(TeamCase):
             self.assertIn(held, self.zkq(None, "list", code=1))     # and reports that the list is incomplete
             self.assertIn("queues/render/tasks/1", cluster.zkq("doctor").stdout)
 
+    def test_inbox_task_keeps_its_worker(self):
+        """The leader reads further tasks, also of other queues, before it creates the conditions of the first one."""
+        with self.begin() as cluster:
+            for queue in "render", "sales":
+                task = {"argv": ["true"], "on": queue + "-host", "drain": queue + "-tag", "start_in": 3600}
+                cluster.client.create("%s/queues/%s/inbox/t" % (self.root, queue), json.dumps(task).encode())
+            dispatcher = cluster.dispatcher("d1")
+            cluster.wait(lambda: cluster.live("render") and cluster.live("sales"), 30, "both tasks are moved")
+            self.assertNotIn("quarantined", dispatcher.log())
+            for queue in "render", "sales":
+                names = cluster.children("%s/queues/%s/tasks/0" % (self.root, queue))
+                self.assertCountEqual(re.findall(r"\.(on|drain)\.(\S+)", " ".join(names)),
+                                      [("on", queue + "-host"), ("drain", queue + "-tag")])
+
     def test_planted_znodes_do_not_break_listings(self):
         """Wherever a team can create a znode, one that is unreadable or invalid is skipped, and fsck names it."""
         task = TASK.replace(TOKEN, "{token}")

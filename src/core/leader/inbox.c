@@ -75,7 +75,7 @@ struct inbox_task {
 	char *invalid;
 	int priority;
 	struct start_rule when;
-	char *ids; /* storage for the task ids that 'when' points to */
+	char *when_strings; /* storage for the strings of 'when' */
 	int64_t ctime_ms;
 	uint64_t class_hash, key_hash;
 	char *class_text;
@@ -150,9 +150,9 @@ free_contents(struct inbox_task *task)
 	free(task->text);
 	free(task->invalid);
 	free(task->class_text);
-	free(task->ids);
+	free(task->when_strings);
 	free(task->key);
-	task->text = task->invalid = task->class_text = task->ids = task->key = NULL;
+	task->text = task->invalid = task->class_text = task->when_strings = task->key = NULL;
 	task->original.token[0] = '\0';
 }
 
@@ -203,27 +203,6 @@ inbox_retry_quarantined(struct dispatcher *d, struct queue *queue)
 	}
 }
 
-/*
- * Copies the start rule into the task, with its lists of task ids, because the original strings live only as long as
- * the current event.
- */
-static void
-copy_start_rule(struct inbox_task *task, const struct start_rule *when)
-{
-	const char **ids[] = { &task->when.after, &task->when.after_any, &task->when.after_fail };
-	size_t size = 1;
-
-	task->when = *when;
-	for (int i = 0; i < 3; i++)
-		size += *ids[i] ? strlen(*ids[i]) + 1 : 0;
-	char *to = task->ids = size > 1 ? xmalloc(size) : NULL;
-	for (int i = 0; i < 3; i++)
-		if (*ids[i]) {
-			*ids[i] = strcpy(to, *ids[i]);
-			to += strlen(to) + 1;
-		}
-}
-
 static void on_read_done(struct tree *tree, struct read *read, const struct zk_reply *reply);
 
 static void
@@ -265,7 +244,7 @@ on_read_done(struct tree *tree, struct read *read, const struct zk_reply *reply)
 	task->invalid = xstrdup(invalid);
 	memcpy(task->text, record->text, task->len);
 	task->priority = record->priority;
-	copy_start_rule(task, &record->when);
+	task->when_strings = start_rule_copy(&record->when, &task->when);
 	task->ctime_ms = reply->stat.ctime_ms;
 	task->class_hash = record->class_hash;
 	task->key_hash = record->key_hash;

@@ -8,8 +8,27 @@
 #include <string.h>
 
 #include "core/time/date.h"
+#include "core/util/alloc.h"
 
 #define DAY_MS 86400000LL
+
+char *
+start_rule_copy(const struct start_rule *when, struct start_rule *copy)
+{
+	const char **strings[] = { &copy->after, &copy->after_any, &copy->after_fail, &copy->on, &copy->drain, NULL };
+	size_t size = 1;
+
+	*copy = *when;
+	for (int i = 0; strings[i]; i++)
+		size += *strings[i] ? strlen(*strings[i]) + 1 : 0;
+	char *memory = xmalloc(size), *to = memory;
+	for (int i = 0; strings[i]; i++)
+		if (*strings[i]) {
+			*strings[i] = strcpy(to, *strings[i]);
+			to += strlen(to) + 1;
+		}
+	return memory;
+}
 
 static int
 count_ids(const char *ids)

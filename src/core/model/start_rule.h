@@ -23,6 +23,8 @@ struct start_rule {
 	const char *drain;
 };
 
+/* Copies a rule with all its strings. Returns the memory that holds the strings, which the caller frees. */
+char *start_rule_copy(const struct start_rule *when, struct start_rule *copy);
 /* Sets *conditions to the conditions of a task submitted at submitted_ms, allocated in arena. Returns their number. */
 int start_rule_conditions(struct arena *arena, const struct start_rule *when, int64_t submitted_ms,
     const struct condition **conditions);
