@@ -117,12 +117,8 @@ wire_pending_free(struct wire_pending *pending)
 
 /* ---- replies ---- */
 
-/*
- * Returns false if a result, or a hook record with commands, is about a different task than the path of its znode
- * names. A worker may have written it, and a hook command receives the id in its environment.
- */
-static bool
-matches_path(const struct node *node, const struct record *record)
+bool
+wire_matches_path(const struct node *node, const struct record *record)
 {
 	if (record->kind == REC_HOOK && (record->hook.command_count || record->hook.queue_commands)) {
 		const struct task_id id = task_id_of(node->queue, node->seg, node->task.token);
@@ -134,6 +130,9 @@ matches_path(const struct node *node, const struct record *record)
 	if (record->kind == REC_RESULT && (node->kind == NODE_RESULT || node->kind == NODE_DEAD))
 		return strcmp(record->result.queue, node->queue) == 0 && record->result.seg == node->seg &&
 		    strcmp(record->result.token, node->task.token) == 0;
+	if (record->kind == REC_JOB)
+		return strcmp(record->job.id.queue, node->queue) == 0 &&
+		    strcmp(record->job.id.token, node->task.token) == 0;
 	return true;
 }
 
@@ -174,7 +173,7 @@ decode_data(struct arena *arena, const struct wire_pending *pending, const struc
 	size_t len = raw->data ? raw->len : 0;
 
 	reply->bad = !record_decode(arena, pending->record_kind, data, len, &reply->record, &why) ||
-	    !matches_path(&pending->node, &reply->record) ||
+	    !wire_matches_path(&pending->node, &reply->record) ||
 	    (must_be_unmodified(pending->record_kind) && raw->stat.version > 0);
 	if (reply->bad)
 		record_decode(arena, REC_BYTES, data, len, &reply->record, &why);

@@ -34,6 +34,12 @@ void wire_pending_init(struct wire_pending *pending, const struct zk_request *re
 void wire_pending_free(struct wire_pending *pending);
 
 /*
+ * Returns false if a result, a job record, or a hook record with commands names a different task than the path of its
+ * znode. Such a record is invalid: a limited key may have written it, and a privileged reader would follow the id.
+ */
+bool wire_matches_path(const struct node *node, const struct record *record);
+
+/*
  * Decodes a raw reply into the core's reply, allocating in arena. Also sets the record fields that derive from the
  * znode itself, such as hash_matches of a class and ctime_ms of a result.
  */

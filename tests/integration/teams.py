@@ -725,6 +725,17 @@ class Teams(TeamCase):
                 self.assertCountEqual(re.findall(r"\.(on|drain)\.(\S+)", " ".join(names)),
                                       [("on", queue + "-host"), ("drain", queue + "-tag")])
 
+    def test_job_record_names_another_job(self):
+        with self.begin() as cluster:
+            own, other = (self.submit(queue, queue, "--array=0-1", "--", "true") for queue in ("render", "sales"))
+            path = "%s/queues/render/jobs/%s" % (self.root, own.split(".")[2])
+            self.connect("render").set(path, json.dumps({**cluster.record(path), "id": other}).encode())
+            for command in "show", "retry", "cancel":
+                done = self.run_with(None, command, own + "[1]")
+                self.assertIn("no such job", done.stdout + done.stderr)
+            self.assertFalse(cluster.children(self.root + "/queues/sales/requests"))
+            self.assertIn(path + ": has the id of another", self.zkq(None, "admin", "fsck", code=1))
+
     def test_planted_znodes_do_not_break_listings(self):
         """Wherever a team can create a znode, one that is unreadable or invalid is skipped, and fsck names it."""
         task = TASK.replace(TOKEN, "{token}")

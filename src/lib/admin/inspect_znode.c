@@ -4,6 +4,7 @@
  */
 #include <string.h>
 
+#include "codec/wire.h"
 #include "lib/admin/violation.h"
 
 static bool
@@ -232,11 +233,13 @@ check_record(const struct inspection *state, const struct tree_node *node)
 		violation_add(state, VIOLATION_UNFINISHED_IMPORT, node->path,
 		    "an import has not finished, so the dispatchers are waiting",
 		    "run the same import again to continue it");
-	else if (kind == REC_RESULT &&
-	    (strcmp(record.result.queue, node->node.queue) || record.result.seg != node->node.seg ||
-		strcmp(record.result.token, node->node.task.token)))
+	else if (kind == REC_RESULT && !wire_matches_path(&node->node, &record))
 		repair_record(state,
 		    violation_add(state, VIOLATION_WRONG_RESULT, node->path, "is the result of another task", ""),
+		    node);
+	else if (!wire_matches_path(&node->node, &record))
+		repair_record(state,
+		    violation_add(state, VIOLATION_INVALID_RECORD, node->path, "has the id of another task or job", ""),
 		    node);
 	else if (kind == REC_REQUEST && record.request.wrong)
 		add_unknown(state, node, record.request.wrong);
