@@ -736,6 +736,25 @@ class Teams(TeamCase):
             self.assertFalse(cluster.children(self.root + "/queues/sales/requests"))
             self.assertIn(path + ": has the id of another", self.zkq(None, "admin", "fsck", code=1))
 
+    def test_job_with_the_token_of_another_queue(self):
+        """A client chooses its tokens, so a team can submit a job with the same token as a job of another queue."""
+        with self.begin() as cluster:
+            self.start()
+            job = self.submit("sales", "sales", "--array=0-1", "--", "false")
+            dependent = self.submit("sales", "sales", "--after=%s[0]" % job, "--", "true")
+            self.run_with("sales", "wait", job, dependent)
+            team, token, twin = self.connect("render"), job.split(".")[2], job.replace("sales", "render")
+            for name in token, token + "_0", token + "_1":
+                result = cluster.record("%s/queues/sales/done/0/%s" % (self.root, name))
+                team.create("%s/queues/render/done/0/%s" % (self.root, name),
+                            json.dumps({**result, "id": "render.0." + name}).encode(), acl=READABLE)
+            for arguments in ("status", "--all", "--members"), ("wait", job + "[0]", twin + "[0]"):
+                with self.subTest(arguments[0]):
+                    output = self.run_with(None, *arguments, "--json").stdout
+                    self.assertEqual(set(re.findall(r'"job_id": ?"(.*?)"', output)), {job, twin})
+            self.zkq(None, "retry", "--unsigned", twin)
+            self.assertNotIn("retried_as", self.zkq(None, "show", "--json", dependent))
+
     def test_planted_znodes_do_not_break_listings(self):
         """Wherever a team can create a znode, one that is unreadable or invalid is skipped, and fsck names it."""
         task = TASK.replace(TOKEN, "{token}")

@@ -6,6 +6,7 @@
 
 #include "lib/job/members.h"
 
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -15,6 +16,19 @@
 #include "core/util/array.h"
 
 /* ---- the job ---- */
+
+const char *
+job_lookup_key(const struct task_id *id, char key[ID_MAX + 1])
+{
+	snprintf(key, ID_MAX + 1, "%s.%.*s", id->queue, TOKEN_LEN, id->token);
+	return key;
+}
+
+bool
+job_is_same(const struct task_id *one, const struct task_id *other)
+{
+	return strncmp(one->token, other->token, TOKEN_LEN) == 0 && strcmp(one->queue, other->queue) == 0;
+}
 
 struct job_lookup {
 	struct zkq_call *call;

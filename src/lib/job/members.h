@@ -8,6 +8,14 @@
 
 #define NO_JOB_MESSAGE "no such job, or its result was removed by retention"
 
+/*
+ * Writes "<queue>.<token of the job>" for the id of a job or of a member, and returns key. The token alone does not
+ * identify a job, because a client chooses its tokens and can copy one from another queue.
+ */
+const char *job_lookup_key(const struct task_id *id, char key[ID_MAX + 1]);
+/* Returns whether two ids, each of a job or of a member, belong to the same job. */
+bool job_is_same(const struct task_id *one, const struct task_id *other);
+
 /* A zeroed struct holds no job. */
 struct job_info {
 	struct task_id id;

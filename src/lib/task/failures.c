@@ -11,6 +11,7 @@
 
 #include "core/model/error_line.h"
 #include "core/util/utf8.h"
+#include "lib/job/members.h"
 #include "lib/task/failure_index.h"
 #include "lib/task/retry_key.h"
 #include "lib/view/row.h"
@@ -38,7 +39,7 @@ struct grouping {
 	const char *queue;                    /* NULL = all */
 	int64_t period_ms, start_ms, step_ms; /* start_ms and step_ms are those of the histograms */
 	struct group *groups[2];              /* by FAILURE_FINAL and FAILURE_ATTEMPT: a hash by error hash */
-	json_t *job_ids;                      /* by token */
+	json_t *job_ids;                      /* by job_lookup_key() */
 	json_t *jobs_with_skipped;            /* a set of ids */
 	/* the set of existing idempotency keys; wanted is the set of the parent znodes to list. See key_name(). */
 	json_t *keys;
@@ -74,10 +75,11 @@ want_key(void *context, const struct failure *failure)
 
 	if (failure->kind == FAILURE_ATTEMPT)
 		return;
+	job_lookup_key(&failure->id, name);
 	if (failure->kind == FAILURE_JOB)
-		put_id(grouping->job_ids, failure->id.token, &failure->id);
+		put_id(grouping->job_ids, name, &failure->id);
 	if (failure->has_skipped)
-		put_bool(grouping->jobs_with_skipped, get_string(grouping->job_ids, failure->id.token), true);
+		put_bool(grouping->jobs_with_skipped, get_string(grouping->job_ids, name), true);
 	if (!get_bool(grouping->wanted, failure->id.queue))
 		plan_list(&grouping->call->plan, 0, 0, node_of_queue(NODE_KEYS, failure->id.queue), false);
 	put_bool(grouping->wanted, failure->id.queue, true);
@@ -106,9 +108,9 @@ on_keys(void *context, const struct zk_reply *reply)
 static const char *
 job_id_of(const struct grouping *grouping, const struct task_id *id)
 {
-	char job[TOKEN_LEN + 1];
+	char key[ID_MAX + 1];
 
-	return token_is_member(id->token, job, NULL) ? get_string(grouping->job_ids, job) : NULL;
+	return token_is_member(id->token, NULL, NULL) ? get_string(grouping->job_ids, job_lookup_key(id, key)) : NULL;
 }
 
 static bool
@@ -154,7 +156,7 @@ add_to_group(void *context, const struct failure *failure)
 		HASH_ADD_STR(grouping->groups[failure->kind], last.hash, group);
 	}
 	group->lines_differ |= strcmp(group->last.line, failure->line) != 0;
-	group->jobs_differ |= strncmp(group->last.id.token, failure->id.token, TOKEN_LEN) != 0;
+	group->jobs_differ |= !job_is_same(&group->last.id, &failure->id);
 	if (ended_ms >= group->last.attempt.ended_wall_ms)
 		group->last = *failure;
 	if (ended_ms < group->first_ms)

@@ -22,6 +22,7 @@
 #include "core/tree/waiting.h"
 #include "lib/handle/connect.h"
 #include "lib/handle/error.h"
+#include "lib/job/members.h"
 #include "lib/task/describe.h"
 #include "lib/task/retry_key.h"
 
@@ -331,7 +332,7 @@ is_first_of_job(const struct chunk *chunk, const struct lookup *lookup, char job
 	if (!token_is_member(lookup->id.token, job, NULL))
 		return false;
 	for (const struct lookup *other = chunk->lookups; other < lookup; other++)
-		if (other->place == PLACE_SEGMENT && strncmp(other->id.token, job, TOKEN_LEN) == 0)
+		if (other->place == PLACE_SEGMENT && job_is_same(&other->id, &lookup->id))
 			return false;
 	return true;
 }

@@ -71,26 +71,26 @@ struct job_namer {
 	struct zkq_call *call;
 	listed_fn *each;
 	void *context;
-	json_t *job_ids; /* by token; null if the job was not found */
+	json_t *job_ids; /* by job_lookup_key(); null if the job was not found */
 };
 
 static void
 add_job_id(void *context, json_t *task)
 {
 	const struct job_namer *namer = context;
-	char token[TOKEN_LEN + 1] = "";
+	char key[ID_MAX + 1] = "";
 	struct job_info job = { 0 };
 	struct task_id id;
 
 	if (json_object_get(task, "member") && id_parse(get_string(task, "id"), &id) &&
-	    token_is_member(id.token, token, NULL) && !json_object_get(namer->job_ids, token) &&
+	    !json_object_get(namer->job_ids, job_lookup_key(&id, key)) &&
 	    json_object_size(namer->job_ids) < JOBS_NAMED_MAX) {
 		const bool found = job_read_of_member(namer->call, &id, &job) == ZKQ_OK;
 
-		put_value(namer->job_ids, token, found ? json_string(job.name) : json_null());
+		put_value(namer->job_ids, key, found ? json_string(job.name) : json_null());
 		job_info_free(&job);
 	}
-	put_string(task, "job_id", get_string(namer->job_ids, token));
+	put_string(task, "job_id", get_string(namer->job_ids, key));
 	namer->each(namer->context, task);
 }
 

@@ -5,6 +5,7 @@
  */
 #include "config.h"
 
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -171,7 +172,7 @@ read_details(struct candidates *candidates, int first)
 	struct zkq_call *call = candidates->list->call;
 	const bool brief = candidates->list->brief && !filter_needs_definition(&candidates->list->filter);
 	json_t *batches = json_object(); /* a set: each batch is read once */
-	char batch[TOKEN_MAX + 1];
+	char batch[TOKEN_MAX + 1], key[ID_MAX + 1];
 
 	for (int i = first; i < candidates->page_end; i++) {
 		const struct task *task = candidates->items[i].task;
@@ -185,8 +186,11 @@ read_details(struct candidates *candidates, int first)
 			plan_get(&call->plan, 0, (uint64_t)i, claim_node(task->aux.claim), REC_STARTED, false);
 		if (!is_in_batch(task, batch, NULL)) {
 			plan_get(&call->plan, 0, (uint64_t)i, task_node(task), REC_BYTES, false);
-		} else if (!json_object_get(batches, batch)) {
-			put_bool(batches, batch, true);
+			continue;
+		}
+		snprintf(key, sizeof key, "%s.%u.%s", task->segment->queue->name, task->segment->seg, batch);
+		if (!json_object_get(batches, key)) {
+			put_bool(batches, key, true);
 			plan_get(&call->plan, 0, (uint64_t)i,
 			    node_batch(task->segment->queue->name, task->segment->seg, batch),
 			    token_is_member(task->token, NULL, NULL) ? REC_BATCH : REC_BYTES, false);

@@ -55,8 +55,8 @@ struct retry {
 	/* the tasks with an outcome that the request did not name, in the order of their outcomes */
 	struct retry_task **dependents;
 	int dependent_count, dependent_room;
-	/* The job of the member that was checked last: */
-	char job_token[TOKEN_LEN + 1];
+	/* The member whose job was read last, and that job: */
+	struct task_id member;
 	struct job_info job;
 	struct task_id job_retried_as;
 	/* more of its members that are pinned to a worker are selected than its max_running allows */
@@ -152,7 +152,7 @@ exceeds_rolling_limit(const struct retry *retry)
 	int count = 0;
 
 	for (const struct retry_task *task = retry->set.tasks; task && limit; task = task->hh.next)
-		count += task->when.on && strncmp(retry->job_token, task->id.token, TOKEN_LEN) == 0;
+		count += task->when.on && job_is_same(&retry->member, &task->id);
 	return count > limit;
 }
 
@@ -161,9 +161,9 @@ read_job(struct retry *retry, const struct retry_task *member)
 {
 	struct zkq_call *call = retry->set.call;
 
-	if (strncmp(retry->job_token, member->id.token, TOKEN_LEN) == 0)
+	if (job_is_same(&retry->member, &member->id))
 		return ZKQ_OK;
-	memcpy(retry->job_token, member->id.token, TOKEN_LEN);
+	retry->member = member->id;
 	retry->job_retried_as = (struct task_id){ 0 };
 	const int error = job_read_of_member(call, &member->id, &retry->job);
 
@@ -226,7 +226,7 @@ lock_jobs(struct retry *retry, const char *queue)
 			error = link_now_ms() < deadline_ms ? call_sleep(call, POLL_INTERVAL_MS) : ZKQ_ETIMEOUT;
 	}
 	call->polling = false;
-	retry->job_token[0] = '\0'; /* the job's retry key must be read again */
+	retry->member.token[0] = '\0'; /* the job's retry key must be read again */
 	if (error != ZKQ_OK || rc == RC_UNKNOWN)
 		retry->why =
 		    "another retry of a job in this queue is in progress, or ZooKeeper did not answer; try again";
@@ -414,7 +414,7 @@ mark_replaced(const struct retry_set *set, struct retry_task *selected)
 {
 	find_latest(set, &selected->id)->retried_by = selected;
 	for (struct retry_task *task = selected->result.job ? set->tasks : NULL; task; task = task->hh.next)
-		if (is_unsuccessful_member(task) && strncmp(task->id.token, selected->id.token, TOKEN_LEN) == 0)
+		if (is_unsuccessful_member(task) && job_is_same(&task->id, &selected->id))
 			find_latest(set, &task->id)->retried_by = selected;
 }
 

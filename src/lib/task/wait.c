@@ -10,6 +10,7 @@
 #include "core/util/alloc.h"
 #include "core/util/array.h"
 #include "lib/handle/submission.h"
+#include "lib/job/members.h"
 #include "lib/task/describe.h"
 #include "lib/task/select.h"
 
@@ -38,7 +39,7 @@ struct waiter {
 	struct awaited_page *pages;
 	int64_t selected, emitted;
 	json_t *missing; /* items for ids without a task, which are not emitted yet */
-	json_t *job_ids; /* by the token of a job whose members are awaited */
+	json_t *job_ids; /* the jobs whose members are awaited, by job_lookup_key() */
 	struct followed_job *jobs;
 	int job_count, job_room;
 	int64_t progress_ms; /* when the records of jobs may be read again */
@@ -86,7 +87,7 @@ on_answer(void *context, const struct answer *answer)
 		    token_is_member(id->token, NULL, NULL) ? NO_MEMBER_MESSAGE : NO_TASK_MESSAGE);
 
 	if (describe_member(item, id))
-		put_string(item, "job_id", json_string_value(json_object_getn(waiter->job_ids, id->token, TOKEN_LEN)));
+		put_string(item, "job_id", get_string(waiter->job_ids, job_lookup_key(id, text)));
 	if (answer->kind == ANSWER_RESULT)
 		emit_end(waiter, item);
 	else
@@ -213,8 +214,10 @@ announce(struct waiter *waiter, const struct selection *page)
 static void
 note_job(struct waiter *waiter, const struct selected *task)
 {
+	char key[ID_MAX + 1];
+
 	if (task->job_id)
-		json_object_setn_new(waiter->job_ids, task->id.token, TOKEN_LEN, json_string(task->job_id));
+		put_string(waiter->job_ids, job_lookup_key(&task->id, key), task->job_id);
 	if (strlen(task->id.token) != TOKEN_LEN || !get_bool(waiter->call->request, "progress"))
 		return;
 	struct followed_job *job = array_add(&waiter->jobs, &waiter->job_count, &waiter->job_room, sizeof *job);
