@@ -116,6 +116,26 @@ START_TEST(attempts_that_succeed_elsewhere_point_to_their_worker)
 }
 END_TEST
 
+START_TEST(an_invalid_worker_name_is_not_proposed_for_a_drain)
+{
+	const struct rec_attempt attempt = {
+		.number = 1, .worker = "--all", .error_line = "full", .ended_wall_ms = link_wall_ms()
+	};
+	struct node node = node_of_token(NODE_RESULT, "default", 0, "aaaaaaaaaaa1");
+
+	for (; node.task.token[11] < '5'; node.task.token[11]++)
+		make_record(&node,
+		    &(struct record){ .kind = REC_RESULT,
+			.result = { .id = task_id_of("default", 0, node.task.token),
+			    .attempt = 2,
+			    .worker = "w1",
+			    .outcome.state = STATE_DONE,
+			    .attempts = &attempt,
+			    .attempt_count = 1 } });
+	ck_assert_str_eq(list_groups("retried", "count action.method"), "4:-");
+}
+END_TEST
+
 static void
 keep_reply(void *replies, json_t *item)
 {
@@ -252,7 +272,7 @@ main(void)
 {
 	return RUN_TESTS("failures", groups_the_failures_of_the_period,
 	    a_closed_segment_is_read_once_but_retries_are_noticed,
-	    attempts_that_succeed_elsewhere_point_to_their_worker,
+	    attempts_that_succeed_elsewhere_point_to_their_worker, an_invalid_worker_name_is_not_proposed_for_a_drain,
 	    a_watch_reads_marked_members_first_and_reports_what_is_left, concurrent_watches_request_each_result_once,
 	    a_busy_queue_does_not_hide_the_failures_of_a_small_one, history_omits_unknown_steps_and_adds_the_open_one);
 }

@@ -234,7 +234,8 @@ static void
 propose_drain(const struct group *group, json_t *object)
 {
 	const char *worker = group->last.attempt.worker, *reason = "tasks fail here";
-	const bool one_worker = worker && json_object_size(group->workers) == 1;
+	/* A limited key can write any text as the name, including an option of the command. */
+	const bool one_worker = worker && worker_name_ok(worker) && json_object_size(group->workers) == 1;
 
 	if (!one_worker || group->count < DRAIN_FAILURES_MIN || !group->done_elsewhere ||
 	    group->last.attempt.end == ATTEMPT_LOST)
