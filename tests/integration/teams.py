@@ -708,7 +708,9 @@ class Teams(TeamCase):
             cluster.leader().kill()
             cluster.dispatcher("d2")
             self.zkq("sales", "run", "-Q", "sales", "--", "true")
-            self.assertIn(held, self.zkq(None, "list", code=1))     # and reports that the list is incomplete
+            listed = self.zkq(None, "list", code=1)
+            self.assertIn(held, listed)
+            self.assertIn("queue render: not allowed to read a znode below tasks", listed)
             self.assertIn("queues/render/tasks/1", cluster.zkq("doctor").stdout)
 
     def test_inbox_task_keeps_its_worker(self):
