@@ -530,6 +530,8 @@ START_TEST(concurrent_roll)
 	accept_multi(&multi, SEGMENT_SIZE);
 	want_answer(ANSWER_SUBMITTED, 10, 0);
 	struct zk_request roll = want(REQ_MULTI, 0);
+	struct op first = roll.ops[0];
+	roll.ops = &first; /* the next step resets the plan */
 	call_submit(11, 1, false);
 	fail_op(&roll, 0, RC_BADVERSION);
 	multi = want(REQ_MULTI, 0);

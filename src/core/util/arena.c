@@ -13,6 +13,10 @@
 
 #include "core/util/alloc.h"
 
+/* AddressSanitizer detects neither an overrun within a block nor a stale pointer into a block that is reused. */
+#if defined(__SANITIZE_ADDRESS__) && !defined(ARENA_BLOCK_SIZE)
+#define ARENA_BLOCK_SIZE 0
+#endif
 #ifndef ARENA_BLOCK_SIZE
 #define ARENA_BLOCK_SIZE 16384 /* fits the plan of a typical step; 0 = one block per allocation */
 #endif
