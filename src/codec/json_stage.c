@@ -28,6 +28,11 @@
 #define STAGES_BYTES_MAX 65536 /* up to this size, all stages are copied into the result */
 #define NEEDS_NAME_MAX 100     /* maximum length of the number list in one condition's znode name */
 #define NEEDS_CONDITIONS_MAX 200
+/*
+ * A daemon decodes a template once for each member of a block, without returning to its event loop. Many small JSON
+ * values make that so slow that its session would expire.
+ */
+#define TEMPLATE_VALUES_MAX 10000
 
 /* ---- one stage ---- */
 
@@ -58,6 +63,20 @@ read_numbers(struct reader *reader, struct stage *stage)
 		stage->last = range.last;
 }
 
+static size_t
+count_values(json_t *value)
+{
+	size_t count = 1;
+	const char *key;
+	json_t *member;
+
+	for (size_t i = 0; i < json_array_size(value); i++)
+		count += count_values(json_array_get(value, i));
+	json_object_foreach (value, key, member)
+		count += count_values(member);
+	return count;
+}
+
 /* Decodes and validates one stage. Returns NULL on success, otherwise an error message. */
 static const char *
 read_stage(struct arena *arena, json_t *object, struct stage *stage)
@@ -76,6 +95,10 @@ read_stage(struct arena *arena, json_t *object, struct stage *stage)
 		reader_fail(&reader, "task", "must be an object");
 	if (reader.why)
 		return reader.why;
+	if (stage->count > 1 && count_values(read_field(&reader, "task")) > TEMPLATE_VALUES_MAX)
+		return arena_printf(arena,
+		    "an array can have at most %d arguments and other values; pass them in a file",
+		    TEMPLATE_VALUES_MAX);
 	json_t *task = xcheck(json_copy(read_field(&reader, "task")));
 	stage->text = jansson_format(arena, task, &len);
 	const bool valid = task_decode(arena, stage->text, len, &stage->spec, &why);

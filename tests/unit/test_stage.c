@@ -246,6 +246,22 @@ START_TEST(jobs_that_could_never_end_are_refused)
 }
 END_TEST
 
+/* Daemons must enforce the limit too, because a client can write a block directly. */
+START_TEST(templates_with_too_many_values_are_refused)
+{
+	const char *text = arena_printf(&arena, "{\"stages\":[{\"numbers\":\"1-2\",\"task\":{\"argv\":[\"true\"%s]}}]}",
+	    repeat(",\"a\"", 10000));
+	struct record block;
+	const char *why = compile(text);
+
+	ck_assert(why && strstr(why, "at most 10000"));
+	ck_assert(!record_decode(&arena, REC_BATCH, text, strlen(text), &block, &why));
+	ck_assert_ptr_nonnull(strstr(why, "at most 10000"));
+	ck_assert_ptr_null(compile(arena_printf(&arena, "{'stages':[{'numbers':'1-2','task':{'argv':['true'%s]}}]}",
+	    repeat(",'a'", 9990))));
+}
+END_TEST
+
 int
 main(void)
 {
@@ -262,6 +278,7 @@ main(void)
 	tcase_add_test(tests, large_items_get_their_own_texts);
 	tcase_add_test(tests, long_lists_of_needs_are_split);
 	tcase_add_test(tests, jobs_that_could_never_end_are_refused);
+	tcase_add_test(tests, templates_with_too_many_values_are_refused);
 	suite_add_tcase(suite, tests);
 	srunner_run_all(runner, CK_ENV);
 	int failed = srunner_ntests_failed(runner);
