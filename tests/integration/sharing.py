@@ -87,6 +87,16 @@ class Sharing(unittest.TestCase):
             cluster.wait(lambda: "default.0." + "n" * 12 in cluster.zkq("doctor").stdout, 20, "doctor names the task")
             self.assertIn("'nailed' in the inbox is quarantined", cluster.daemons[0].log())
 
+    def test_same_inbox_name_in_two_queues(self):
+        with Cluster() as cluster:
+            self.start(cluster)
+            for queue in QUEUE, ROOT + "/queues/other":
+                cluster.client.create(queue + "/inbox/same", b'{"argv":["true"],"start_in":600}')
+                cluster.wait(lambda: cluster.record(queue + "/moved/x/same"), 20, "the task leaves the inbox")
+            for command in "show", "status", "explain", "logs":
+                done = cluster.zkq(command, "same")
+                self.assertEqual((done.returncode, "both have an inbox task" in done.stderr), (1, True), command)
+
     def start_in_each_queue(self, cluster):
         """Starts a long task in each queue, whose second attempt ends at once. Returns their ids."""
         tasks = []

@@ -33,7 +33,8 @@
 
 struct lookup {
 	const char *text;
-	struct task_id id; /* the token is empty while only a name in an inbox is known */
+	struct task_id id;                    /* the token is empty while only a name in an inbox is known */
+	char inbox_queue[QUEUE_NAME_MAX + 1]; /* the queue in which that name was found */
 	enum {
 		PLACE_UNKNOWN,
 		PLACE_INBOX,
@@ -117,6 +118,18 @@ search_inbox(struct chunk *chunk, const char *queue)
 	}
 }
 
+/* Each inbox has its own sequence numbers, so the same name is likely to occur in several queues. */
+static void
+reject_ambiguous_name(struct chunk *chunk, struct lookup *lookup, const char *queue)
+{
+	const char *message = arena_printf(&chunk->arena,
+	    "the queues %s and %s both have an inbox task with this name; use its id from 'zkq status -Q QUEUE'",
+	    lookup->inbox_queue, queue);
+
+	lookup->found.object = error_item(chunk->call->handle, lookup->text, ZKQ_ENOENT, message);
+	lookup->place = PLACE_FINAL;
+}
+
 static void
 on_inbox(void *context, const struct zk_reply *reply)
 {
@@ -130,7 +143,11 @@ on_inbox(void *context, const struct zk_reply *reply)
 	for (int i = 0; i < reply->child_count; i++)
 		if (reply->children[i].kind == NODE_QUEUE && call_sees_queue(chunk->call, reply->children[i].queue))
 			search_inbox(chunk, reply->children[i].queue);
-	if (reply->node.kind == NODE_MOVED_TASK) {
+	if (reply->node.kind == NODE_QUEUES || lookup->place == PLACE_FINAL)
+		return;
+	if (lookup->inbox_queue[0] && strcmp(lookup->inbox_queue, reply->node.queue) != 0) {
+		reject_ambiguous_name(chunk, lookup, reply->node.queue);
+	} else if (reply->node.kind == NODE_MOVED_TASK) {
 		*lookup = (struct lookup){ .text = lookup->text,
 			.id = task_id_of(record->moved.queue, record->moved.seg, record->moved.token) };
 	} else if (reply->node.kind == NODE_INBOX_TASK && !lookup->id.token[0]) {
@@ -139,6 +156,7 @@ on_inbox(void *context, const struct zk_reply *reply)
 		lookup->created_ms = reply->stat.ctime_ms;
 		keep_definition(chunk, lookup, record->bytes.data, record->bytes.len);
 	}
+	strcpy(lookup->inbox_queue, reply->node.queue);
 }
 
 static int
