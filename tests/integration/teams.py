@@ -1131,6 +1131,16 @@ class Teams(TeamCase):
                 self.start()
                 self.assertIn("sales was replaced while this program was running", waiting.communicate(timeout=60)[1])
 
+    def test_fsck_deletes_a_read_only_znode(self):
+        """A team chooses the ACLs of the segments that it opens, and can so keep workers from writing results."""
+        with self.begin() as cluster:
+            path = self.root + "/queues/render/done/0"
+            cluster.client.set_acls(path, READABLE)
+            self.assertIn("--delete=" + path, self.zkq(None, "admin", "fsck", code=1))
+            self.zkq(None, "admin", "fsck", "--repair", "--delete=" + path)
+            self.start()
+            self.submit("render", "render", "--wait", "true")
+
     def test_forgotten_queue_option(self):
         with self.begin():
             self.assertIn("use -Q QUEUE", self.run_with("render", "run", "--", "id").stderr)

@@ -58,6 +58,24 @@ check_trust(const struct inspection *state, const struct tree_node *node)
 		    "check its contents, then run zkq admin secure");
 }
 
+/* Returns whether a readable znode of a queue has an ACL that "zkq admin secure" is not allowed to replace. */
+static bool
+has_locked_acl(const struct inspection *state, const struct tree_node *node)
+{
+	const struct zkq *handle = state->tree->handle;
+
+	if (!node->acl_count || !node->node.queue[0] || zk_trust(link_zk(handle->link)) != TREE_CLOSED)
+		return false;
+	for (int i = 0; i < node->acl_count; i++) {
+		const struct raw_acl *entry = &node->acl[i];
+		const bool is_ours = strcmp(entry->scheme, "digest") == 0 && acl_find_key(handle->auth, entry->id);
+
+		if ((entry->perms & PERM_ADMIN) && (is_ours || strcmp(entry->scheme, "world") == 0))
+			return false;
+	}
+	return true;
+}
+
 /* In a secured tree, fsck has the admin key, and zkq creates no znode that excludes it. */
 static void
 report_denied(const struct inspection *state, const struct tree_node *node)
@@ -436,9 +454,10 @@ inspect_znode(const struct inspection *state, const struct tree_node *node)
 			    "delete it, unless another application needs it");
 		return;
 	}
-	if (node->denied)
+	if (node->denied || has_locked_acl(state, node))
 		report_denied(state, node);
-	check_trust(state, node);
+	else
+		check_trust(state, node);
 	check_owner(state, node);
 	check_record(state, node);
 	if (node->node.kind == NODE_JOB || node->node.kind == NODE_JOB_DATA || node->node.task.job)
