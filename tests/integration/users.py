@@ -312,7 +312,8 @@ class Users(unittest.TestCase):
         self.assertEqual(self.run_task('touch file && echo x >"$ZKQ_MESSAGE_FILE" && pwd', "scratch"), work + "\n")
 
         def mount(options):
-            subprocess.run(["nsenter", "-t", str(worker.pid), "-m", "mount", "-t", "tmpfs", "-o", options, "none", work], check=True)
+            subprocess.run(["nsenter", "-t", str(worker.pid), "-m", "-r", "mount", "-t", "tmpfs", "-o", options, "none", work],
+                           check=True)
 
         # Only a write reveals this fault: the file system is mounted read-write.
         mount("nr_inodes=1")
