@@ -86,15 +86,16 @@ class Workflow(unittest.TestCase):
 @unittest.skipUnless(shutil.which("make"), "make is missing")
 class Make(Workflow):
     SLOW = "%.out:\n\techo partial > $@; echo $$ZKQ_ID >> started; sleep 600\n"
+    WRITES_LATE = "%.out:\n\ttrap 'echo partial > $@; exit 1' TERM; echo $$ZKQ_ID >> started; while :; do sleep 0.1; done\n"
 
     def make(self, *arguments):
-        return self.start("make", "SHELL=zkq-sh", *arguments)
+        return self.start("zkq-make", *arguments)
 
     def test_build(self):
         self.write("Makefile", example("all: "))
         self.write("a.txt", "b\na\n")
         self.write("b.txt", "c\n")
-        self.finish(self.start("sh", "-c", example("make SHELL")), 0)
+        self.finish(self.start("sh", "-c", example("zkq-make")), 0)
         self.assertEqual(self.read("merged.txt"), "a\nb\nc\n")
         self.assertEqual(self.states(), ["done"] * 3)
 
@@ -110,18 +111,39 @@ class Make(Workflow):
         self.assertEqual(self.states(), ["done"] * 5)
         self.assertRegex(self.finish(self.make("fail"), 2), r"(?m)^broken\n.*fail\] Error 3$")
 
+    def interrupt(self, send, number, *command):
+        """Interrupts a build of six targets: four run, one waits for a slot, and one has not been submitted."""
+        self.write("started", "")
+        make = self.start(*command, "-j5", *("%d-%d.out" % (number, n) for n in range(6)))
+        self.wait_started(4)
+        self.wait(lambda: len(self.cluster.live()) == 5, "one task waits")
+        send(make.pid, number)
+        self.finish(make, -number)
+        self.assertEqual(self.cluster.live(), [])
+
     def test_interrupt(self):
-        """When make exits, no task is left, not even a waiting one, and no incomplete target."""
+        """When make exits, no task is left, and no incomplete target, although the tasks write until they end."""
+        self.write("Makefile", self.WRITES_LATE)
+        for send, number, option in ((os.killpg, signal.SIGINT, "-S"), (os.kill, signal.SIGTERM, "-k"),
+                                     (os.killpg, signal.SIGHUP, "-i")):
+            self.interrupt(send, number, "zkq-make", option)
+            self.assertEqual([name for name in os.listdir(self.directory) if name.endswith(".out")], [])
+        self.assertEqual(self.states(), ["cancelled"] * 15)
+
+    def test_interrupt_of_plain_make(self):
         self.write("Makefile", self.SLOW)
         for send, number in (os.killpg, signal.SIGINT), (os.kill, signal.SIGTERM):
-            self.write("started", "")
-            make = self.make("-j5", *("%d.out" % n for n in range(5)))
-            self.wait_started(4)
-            self.wait(lambda: len(self.cluster.live()) == 5, "one task waits")
-            send(make.pid, number)
-            self.finish(make, -number)
-            self.assertEqual(self.cluster.live(), [])
+            self.interrupt(send, number, "make", "SHELL=zkq-sh")
         self.assertEqual(self.states(), ["cancelled"] * 10)
+
+    def test_interrupt_of_recursive_make(self):
+        self.write("Makefile", "all:\n\t+zkq-make a.out b.out\n.PRECIOUS: b.out\n" + self.WRITES_LATE)
+        make = self.make("-j2")
+        self.wait_started(2)
+        os.killpg(make.pid, signal.SIGINT)
+        self.finish(make, -signal.SIGINT)
+        self.assertEqual((self.exists("a.out"), self.exists("b.out")), (False, True))
+        self.assertEqual(self.states(), ["cancelled"] * 2)
 
     def test_interrupt_during_submission(self):
         """The task is cancelled even if the signal arrives before the client has learned its id."""
