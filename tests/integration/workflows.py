@@ -137,13 +137,48 @@ class Make(Workflow):
         self.assertEqual(self.states(), ["cancelled"] * 10)
 
     def test_interrupt_of_recursive_make(self):
-        self.write("Makefile", "all:\n\t+zkq-make a.out b.out\n.PRECIOUS: b.out\n" + self.WRITES_LATE)
+        self.write("Makefile", "all:\n\t+if env A=1 zkq-make a.out b.out; then :; fi\n.PRECIOUS: b.out\n"
+                   + self.WRITES_LATE)
         make = self.make("-j2")
         self.wait_started(2)
         os.killpg(make.pid, signal.SIGINT)
         self.finish(make, -signal.SIGINT)
         self.assertEqual((self.exists("a.out"), self.exists("b.out")), (False, True))
         self.assertEqual(self.states(), ["cancelled"] * 2)
+
+    def test_interrupt_with_closed_pipe(self):
+        """In "zkq-make 2>&1 | tee log", Ctrl-C kills tee before make reports that it deletes the target."""
+        self.write("Makefile", self.WRITES_LATE)
+        make = subprocess.Popen(["zkq-make", "a.out"], env=self.environment, cwd=self.directory,
+                                stdout=subprocess.PIPE, stderr=subprocess.STDOUT)
+        self.wait_started(1)
+        make.stdout.close()
+        make.terminate()
+        self.assertEqual(make.wait(SECONDS), -signal.SIGTERM)
+        self.assertFalse(self.exists("a.out"))
+
+    def test_interrupt_while_suspended(self):
+        """Ctrl-Z, followed by "kill %1"."""
+        self.write("Makefile", self.WRITES_LATE)
+        make = self.make("a.out")
+        self.wait_started(1)
+        make.signal(signal.SIGTSTP)
+        os.waitid(os.P_PID, make.pid, os.WSTOPPED)
+        make.signal(signal.SIGTERM)
+        make.signal(signal.SIGCONT)
+        self.finish(make, -signal.SIGTERM)
+        self.assertFalse(self.exists("a.out"))
+
+    def test_second_interrupt(self):
+        """zkq-make exits without waiting, but the target is deleted only after the task has ended."""
+        self.write("Makefile", "a.out: export ZKQ_SH_OPTIONS = --kill-grace=10m\n"
+                   "a.out:\n\ttrap '' TERM; touch $@; echo $$ZKQ_ID >> started; until [ -e go ]; do sleep 0.1; done\n")
+        make = self.make()
+        self.wait_started(1)
+        self.wait(lambda: make.signal(signal.SIGINT) or not make.alive(), "zkq-make exits")
+        self.assertTrue(self.exists("a.out"))
+        self.write("go", "")
+        self.wait(lambda: not self.exists("a.out"), "the target is deleted")
 
     def test_interrupt_during_submission(self):
         """The task is cancelled even if the signal arrives before the client has learned its id."""
