@@ -84,6 +84,7 @@ def size(events):
 class Budgets(unittest.TestCase):
     maxDiff = None
 
+    @stories.slow
     def test_large_cluster(self):
         """Every view keeps its budgets of files, data and elements, and long names do not break the layout."""
         with open_console(Large, own_server=True, record_network=True) as (cluster, large, page):
