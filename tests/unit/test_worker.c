@@ -1469,6 +1469,34 @@ START_TEST(too_late_to_start)
 }
 END_TEST
 
+/* The deadline passes while the start is being recorded. The task expires, whether or not that request succeeds. */
+START_TEST(start_deadline_passes_during_mark)
+{
+	register_first();
+	struct node children[] = { live(1), claim(1, "aaaaaaaaaaaa", 5, 1) };
+	struct record task = { .kind = REC_TASK, .task = { .text = "{}", .len = 2, .when.by_ms = 600000 + now + 500 } };
+
+	folder_changed();
+	answer_list(NODE_ASSIGNMENT, children, 2);
+	answer_class(MODE_AT_MOST_ONCE);
+	answer_record(NODE_TASK, &task, 0, 0);
+	struct pending report = take(REQ_MULTI, NODE_ASSIGNMENT);
+	struct core_event reply = reply_to(&report, RC_OK);
+	reply.reply.stat.mtime_ms = 600000 + now;
+	step(&reply);
+	struct pending mark = take(REQ_MULTI, NODE_CLAIM);
+	tick(600);
+	reply = reply_to(&mark, _i ? RC_UNKNOWN : RC_OK);
+	step(&reply);
+	ck_assert_ptr_null(effect(FX_START));
+	tick(1000);
+	if (open_request(REQ_MULTI, NODE_RESULT) < 0)
+		answer(REQ_MULTI, NODE_LIVE, RC_OK); /* the result waits for an outstanding report */
+	struct pending out = take(REQ_MULTI, NODE_RESULT);
+	ck_assert_int_eq(op_of(&out.request, OP_CREATE, NODE_RESULT)->record->result.outcome.state, STATE_EXPIRED);
+}
+END_TEST
+
 /*
  * An order without a claim is deleted in the next multi. If that fails for another reason, the worker looks for the
  * order again, because nothing else might ever trigger a listing.
@@ -2789,6 +2817,7 @@ main(void)
 	tcase_add_test(tests, lease_is_renewed_before_a_start);
 	tcase_add_test(tests, orders);
 	tcase_add_test(tests, too_late_to_start);
+	tcase_add_loop_test(tests, start_deadline_passes_during_mark, 0, 2);
 	tcase_add_test(tests, stale_order_survives_a_failed_multi);
 	tcase_add_test(tests, signal_order);
 	tcase_add_test(tests, requeue_order);

@@ -100,6 +100,9 @@ claim_move(struct worker *worker, struct claim *claim, enum claim_state state)
 	worker->claims.in_state[state]++;
 	if (state != CLAIM_MARKING && state != CLAIM_RUNNING && state != CLAIM_DOOMED)
 		capacity_release(worker, claim);
+	/* Only the start-by deadlines of READY claims are checked, so this claim needs a new check. */
+	if (state == CLAIM_READY && payload_of(claim)->start_by_ms)
+		worker->starting.late_ms = worker->now_ms;
 }
 
 void

@@ -199,8 +199,6 @@ void listing_reset(struct worker *worker);
 
 /* ---- start.c ---- */
 void start_drive(struct worker *worker);
-/* Call this when a claim becomes READY. Schedules a check of its start-by deadline, if it has one. */
-void start_watch_deadline(struct worker *worker, const struct claim *claim);
 void start_marked(struct worker *worker, const struct zk_reply *reply);
 
 /* ---- pause.c ---- */

@@ -73,7 +73,6 @@ check_complete(struct worker *worker, struct claim *claim)
 		return;
 	}
 	claim_move(worker, claim, CLAIM_READY);
-	start_watch_deadline(worker, claim);
 	order_execute(worker, claim);
 	if (claim->state == CLAIM_READY && !capacity_suffices(worker, &claim->class->need)) {
 		plan_note(worker->plan, NOTE_WARNING,

@@ -123,14 +123,6 @@ start_deadline(const struct claim *claim)
 	return claim->node.run > 1 ? 0 : payload_of(claim)->start_by_ms;
 }
 
-void
-start_watch_deadline(struct worker *worker, const struct claim *claim)
-{
-	assert(claim->state == CLAIM_READY);
-	if (start_deadline(claim))
-		worker->starting.late_ms = worker->now_ms;
-}
-
 static bool
 needs_mark(const struct claim *claim)
 {
@@ -169,7 +161,6 @@ start_marked(struct worker *worker, const struct zk_reply *reply)
 		 */
 		claim->marked = true;
 		claim_move(worker, claim, CLAIM_READY);
-		start_watch_deadline(worker, claim);
 		if (reply->rc == RC_OK)
 			renew_confirmed(worker, reply->sent_ms);
 		order_execute(worker, claim);
