@@ -192,6 +192,12 @@ is_candidate(const struct cluster *cluster, const struct actor *actor)
 }
 
 static bool
+waits_for_slot(enum reason reason)
+{
+	return reason == REASON_NO_SLOT || reason == REASON_PRIORITY;
+}
+
+static bool
 is_by_time(enum reason reason)
 {
 	return reason == REASON_DELAYED || reason == REASON_QUEUE_PAUSED;
@@ -214,6 +220,10 @@ may_differ(const struct truth *truth)
 		    (observer == REASON_SPREAD || (observer == REASON_NO_SLOT && leader == REASON_PRIORITY)))
 			return true;
 		if (observer == REASON_FAILING || leader == REASON_FAILING)
+			return true;
+		/* Whether a task is outranked depends on the workers that it and the other tasks may use. */
+		if (truth->exclusions_differ && observer != leader && waits_for_slot(observer) &&
+		    waits_for_slot(leader))
 			return true;
 	}
 	return false;
