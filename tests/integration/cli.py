@@ -1,4 +1,3 @@
-#!/usr/bin/python3 -B
 # SPDX-License-Identifier: Apache-2.0
 """Tests the output and exit codes of zkq on a real ZooKeeper server.
 
@@ -2012,7 +2011,3 @@ class Cli(unittest.TestCase):
     @stories.sanitized
     def test_cron(self):
         self.check(schedules, crontabs)
-
-
-if __name__ == "__main__":
-    sys.exit(stories.main(__name__))
