@@ -39,6 +39,8 @@ class Kills(unittest.TestCase):
                 leader.kill()
                 if restart:
                     cluster.dispatcher("d%d" % (len(kills) + 3))
+                # The workers may have prefetched all other tasks, and the new leader needs one to assign.
+                ids.extend(cluster.submit_many(tasks(1)))
                 return True
 
             def kill_coordinator(name):
