@@ -7,6 +7,7 @@
 #include <assert.h>
 #include <stdlib.h>
 #include <string.h>
+#include <utlist.h>
 
 #include "core/model/retry.h"
 #include "core/submitter/answer.h"
@@ -81,8 +82,8 @@ submission_new(struct submitter *s, const struct call *call)
 	owner->items = arena_alloc(&owner->arena, (size_t)owner->open * sizeof *owner->items);
 	for (int i = 0; i < owner->open; i++)
 		copy_item(owner, &owner->items[i], &call->submit.tasks[i], call->submit.batch);
-	owner->next = s->submissions;
-	return s->submissions = owner;
+	DL_APPEND(s->submissions, owner);
+	return owner;
 }
 
 void
@@ -111,11 +112,6 @@ submission_answer(struct submitter *s, struct item *item, enum answer_kind kind,
 	}
 	if (--owner->open > 0)
 		return;
-	for (struct submission **at = &s->submissions; *at; at = &(*at)->next) {
-		if (*at == owner) {
-			*at = owner->next;
-			break;
-		}
-	}
+	DL_DELETE(s->submissions, owner);
 	submission_free(owner);
 }

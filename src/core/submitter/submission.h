@@ -29,7 +29,7 @@ struct item {
 
 /* A submit call. The submission owns its items and their strings. */
 struct submission {
-	struct submission *next;
+	struct submission *prev, *next;
 	uint64_t call_id;
 	const char *queue, *by, *reason;
 	int64_t at_wall_ms;
