@@ -538,6 +538,48 @@ START_TEST(batches_and_occasional_tasks_are_listed_at_once)
 }
 END_TEST
 
+struct deletions {
+	int count;
+	uint32_t last_seg;
+};
+
+static void
+check_deleted_is_not_listed(void *context, struct actor *actor, const struct zk_request *request, struct mishap *mishap)
+{
+	struct deletions *deletions = context;
+
+	(void)mishap;
+	if (actor_kind(actor) != ACTOR_DISPATCHER)
+		return;
+	if (request->kind == REQ_MULTI && strcmp(request->name, "delete-segment") == 0) {
+		deletions->count++;
+		deletions->last_seg = request->ops[request->op_count - 1].node.seg;
+	}
+	if (request->kind == REQ_LIST && request->node.kind == NODE_SEGMENT && deletions->count)
+		ck_assert_uint_ne(request->node.seg, deletions->last_seg);
+}
+
+/* The leader's own deletion fires its watch on the segment, and that event arrives before the reply. */
+START_TEST(deleted_segment_is_not_listed)
+{
+	struct deletions deletions = { 0 };
+	struct cluster_conf conf;
+
+	story_conf(&conf);
+	conf.task_min_us = conf.task_max_us = 100;
+	struct story *story = story_begin(&conf);
+	story_cluster(story)->on_request = check_deleted_is_not_listed;
+	story_cluster(story)->request_context = &deletions;
+	for (int i = 0; i < 3; i++) {
+		user_submit(story_actor(story, "s1"), SEGMENT_SIZE, true, PRIORITY_DEFAULT, CLASS_EXCLUSIVE);
+		story_drain(story);
+	}
+	ck_assert_int_gt(deletions.count, 0);
+	story_cluster(story)->on_request = NULL;
+	story_end(story);
+}
+END_TEST
+
 /* Both slots of w2 have long tasks, and w1 nothing to do. */
 static struct story *
 begin_busy(int64_t task_us)
@@ -639,6 +681,7 @@ story_load(void)
 	tcase_add_test(tcase, free_slot_waits_for_an_urgent_task);
 	tcase_add_test(tcase, stream_of_single_tasks_is_listed_every_20_ms);
 	tcase_add_test(tcase, batches_and_occasional_tasks_are_listed_at_once);
+	tcase_add_test(tcase, deleted_segment_is_not_listed);
 	tcase_add_test(tcase, untried_healthy_worker_is_busy);
 	tcase_add_test(tcase, all_fail_and_others_are_busy);
 	tcase_add_test(tcase, all_fail_everywhere);

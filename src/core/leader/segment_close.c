@@ -166,7 +166,7 @@ retry_after(struct dispatcher *d, struct segment *segment, int64_t pause_ms)
 {
 	segment->closing.under_way = false;
 	segment->closing.at_ms = d->now_ms + pause_ms;
-	/* the reply causes the segment to be processed again */
+	/* The listing renews the watch, which was ignored meanwhile, and causes the segment to be processed again. */
 	read_want_at(d->tree, segment->list, segment->closing.at_ms);
 }
 
