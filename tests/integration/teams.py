@@ -1093,16 +1093,19 @@ class Teams(TeamCase):
             self.assertEqual(sorted(os.listdir(self.keys)), ["admin", "render", "sales", "worker"])
 
     @stories.slow
-    def test_key_directory_is_synced(self):
+    def test_directories_of_keys_and_exports_are_synced(self):
         if not shutil.which("strace") or subprocess.run(["strace", "true"], capture_output=True, check=False).returncode:
             self.skipTest("needs strace")
         with self.begin() as cluster:
             folder = os.path.realpath(cluster.folder)
-            command = cluster.program("zkq") + ["admin", "key", "read", "--new", "--file=%s/new/read" % folder]
-            trace = subprocess.run(["strace", "-y", "-e", "trace=fsync", *command], env=cluster.environment,
-                                   capture_output=True, text=True, check=False).stderr
-            for directory in folder, folder + "/new":
-                self.assertIn("<%s>)" % directory, trace)
+            for words, directories in ((["key", "read", "--new", "--file=%s/new/read" % folder], [folder, folder + "/new"]),
+                                       (["export", "--file=%s/new/backup" % folder], [folder + "/new"]),
+                                       (["export", "--file=backup"], [folder])):
+                command = ["strace", "-y", "-e", "trace=fsync", *cluster.program("zkq"), "admin", *words]
+                trace = subprocess.run(command, env=cluster.environment, cwd=folder, capture_output=True, text=True,
+                                       check=False).stderr
+                for directory in directories:
+                    self.assertIn("<%s>)" % directory, trace)
 
     def test_unfinished_replacement_is_reported(self):
         with self.begin() as cluster:

@@ -102,7 +102,7 @@ replace_file(const char *path, const char *text)
 	if (out)
 		fclose(out);
 	free(part);
-	return code;
+	return code ? code : cli_sync_parent(path);
 }
 
 int

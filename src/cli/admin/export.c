@@ -115,6 +115,8 @@ export_to_file(void)
 		code = cli_fail_file(EXIT_IO, "write", file);
 	if (code && code != EXIT_NO)
 		unlink(part);
+	else if (cli_sync_parent(file) != 0)
+		code = EXIT_IO;
 	else if (settings.json && !json_object_get(reply, "error"))
 		cli_print_json(reply);
 	free(part);

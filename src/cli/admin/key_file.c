@@ -154,24 +154,6 @@ key_file_back_up(const struct key_file *file)
 	return code;
 }
 
-/*
- * Makes the directory entry of path durable, so that a power failure cannot lose a key that the tree lists. Succeeds if
- * the directory is unreadable or its file system does not support this.
- */
-static int
-sync_parent(const char *path)
-{
-	char *parent = sibling_path(path, ".");
-	const int fd = open(parent, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-	const bool failed = fd < 0 ? errno != EACCES : fsync(fd) != 0 && errno != EINVAL;
-	const int code = failed ? key_file_fail("sync the directory of", path) : 0;
-
-	if (fd >= 0)
-		close(fd);
-	free(parent);
-	return code;
-}
-
 /* Creates the parent directories of path. Root's are accessible to all users, because each key file has its group. */
 static int
 make_directory(const char *path)
@@ -187,7 +169,7 @@ make_directory(const char *path)
 		if (created ? chmod(directory, mode) != 0 : errno != EEXIST)
 			code = key_file_fail("make", directory);
 		else if (created)
-			code = sync_parent(directory);
+			code = cli_sync_parent(directory);
 		*slash = '/';
 		/* Another user may have created the directory since key_file_read() found it missing. */
 		if (!code && trusted_path_check(path, why, sizeof why) == TRUST_REFUSED)
@@ -309,7 +291,7 @@ key_file_write(struct key_file *file, bool new_key, int keep)
 	}
 	free(part);
 	if (!code)
-		code = sync_parent(file->path);
+		code = cli_sync_parent(file->path);
 	if (code)
 		return code;
 	snprintf(file->readers, sizeof file->readers, "%s%s%s", geteuid() == 0 ? "root" : "you",

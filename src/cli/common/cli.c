@@ -8,6 +8,7 @@
 
 #include <errno.h>
 #include <fcntl.h>
+#include <libgen.h>
 #include <limits.h>
 #include <signal.h>
 #include <stdarg.h>
@@ -260,6 +261,20 @@ cli_fail_file(int code, const char *what, const char *name)
 {
 	return cli_fail(code, code == EXIT_IO ? "IO" : "NoInput", NULL, true, "cannot %s %s: %s", what, name,
 	    strerror(errno));
+}
+
+int
+cli_sync_parent(const char *path)
+{
+	char *copy = xstrdup(path);
+	const int fd = open(dirname(copy), O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+	const bool failed = fd < 0 ? errno != EACCES : fsync(fd) != 0 && errno != EINVAL;
+	const int code = failed ? cli_fail_file(EXIT_IO, "sync the directory of", path) : 0;
+
+	if (fd >= 0)
+		close(fd);
+	free(copy);
+	return code;
 }
 
 void

@@ -124,6 +124,12 @@ void cli_set_as_task(void);
 
 /* Returns 0 if name is NULL or a valid queue name. Otherwise prints an error and returns the exit code. */
 int cli_check_queue(const char *name);
+/*
+ * Makes the directory entry of path durable, so that a power failure cannot lose a file that was reported as written.
+ * Returns 0, also if the directory is unreadable or its file system does not support this. Otherwise prints an error
+ * and returns the exit code.
+ */
+int cli_sync_parent(const char *path);
 
 /* ---- handle ---- */
 
