@@ -38,6 +38,7 @@ EXTRA_DIST = \
 	README.md \
 	SECURITY.md \
 	autogen.sh \
+	src/PROTOCOL.md \
 	src/README
 
 include src/base/local.mk

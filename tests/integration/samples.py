@@ -88,11 +88,6 @@ EXCEPTIONS = {  # page, begin of the sample: why it is not run
     ("zkq-znodes.7", " " * 33 + "worker"): "the table of rights; teams.py compares it with a server",
     ("zkq-znodes.7", "R      "): DRAWING,
     ("zkq-znodes.7", "          submit"): DRAWING,
-    ("zkq-znodes.7", "submit    "): NOTATION,
-    ("zkq-znodes.7", "lead      "): NOTATION,
-    ("zkq-znodes.7", "create-tree  "): NOTATION,
-    ("zkq-znodes.7", "register  "): NOTATION,
-    ("zkq-znodes.7", "kill_by ="): NOTATION,
     ("zkq.conf.5", "setting = value"): NOTATION,
 }
 

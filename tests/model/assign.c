@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Models how the leader assigns waiting tasks to workers; see "Assign" and "Unknown outcomes" in zkq-znodes(7). */
+/* Models how the leader assigns waiting tasks to workers; see "Assign" and "Unknown outcomes" in PROTOCOL.md. */
 #include "dispatchers.h"
 
 #include <string.h>

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Models two dispatchers, of which the one with the lowest candidate leads; see "Leader" in zkq-znodes(7). A new leader
+ * Models two dispatchers, of which the one with the lowest candidate leads; see "Leader" in PROTOCOL.md. A new leader
  * reads the tree in separate steps. Its regular work is in segments.c, folders.c, assign.c and requests.c.
  */
 #include "dispatchers.h"

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * Models the leader's view of worker incarnations: their claims, their reports, and their loss. See "Two copies never
- * run at once" in zkq-znodes(7).
+ * run at once" in PROTOCOL.md.
  */
 #include "dispatchers.h"
 

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * jobs.c: explicit-state model of "Jobs" in zkq-znodes(7), with the invariants J1 to J6. It has one job of three
+ * jobs.c: explicit-state model of "Jobs" in PROTOCOL.md, with the invariants J1 to J6. It has one job of three
  * members, which is submitted in two parts into two segments.
  *
  *   jobs.h          the state, the protections that can be removed, the shapes of the job and the faults

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * An explicit-state model of the protocol in zkq-znodes(7), which visits every state of a small cluster. The model
+ * An explicit-state model of the protocol in PROTOCOL.md, which visits every state of a small cluster. The model
  * shares no code with the core; it restates briefly what each process may do. The script "exhaust" runs it, and
  * RESULTS.md records the results. Any change to the protocol must be made here too, using the manual's terms for each
  * rule.

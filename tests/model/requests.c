@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Models how the leader handles requests for tasks and the resulting conditions; see "Requests" and "Conditions" in
- * zkq-znodes(7). One transaction applies a request and a later one deletes it, so if the leader dies in between, the
- * request is applied again.
+ * Models how the leader handles requests for tasks and the resulting conditions; see "Requests about tasks" and
+ * "Conditions" in PROTOCOL.md. One transaction applies a request and a later one deletes it, so if the leader dies in
+ * between, the request is applied again.
  */
 #include "dispatchers.h"
 

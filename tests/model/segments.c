@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * segments.c: the leader's view of a queue: zkq-znodes(7), "Segments" and "Who deletes what".
+ * segments.c: the leader's view of a queue: PROTOCOL.md, "Segments" and "Who deletes what".
  */
 #include "dispatchers.h"
 

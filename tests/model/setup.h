@@ -7,7 +7,7 @@
 
 #include "state.h"
 
-/* Rules of zkq-znodes(7) that the model can leave out. Removed, each must be found missing; the table in "exhaust" says
+/* Rules of PROTOCOL.md that the model can leave out. Removed, each must be found missing; the table in "exhaust" says
  * with which fault. */
 #define PROTECTIONS(X) \
 	X(leadercheck, "Leader: every write of a leader begins with a check of its own candidate") \

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * Models two clients that submit their tasks one by one directly to a segment; see "Segments" and "Unknown outcomes" in
- * zkq-znodes(7). Anything can happen between two steps of a submitter, so it may be arbitrarily slow.
+ * PROTOCOL.md. Anything can happen between two steps of a submitter, so it may be arbitrarily slow.
  */
 #include "dispatchers.h"
 

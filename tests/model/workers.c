@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Models two workers; see "Workers", "Two copies never run at once" and "Paused attempts" in zkq-znodes(7). A worker
+ * Models two workers; see "Workers", "Two copies never run at once" and "Paused attempts" in PROTOCOL.md. A worker
  * process may have no session, in which case its tasks continue until their lease expires. A coordinator restart is
  * modelled as the end of a session followed by a registration, and may lose a thaw.
  */

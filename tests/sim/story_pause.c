@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Scenarios in which a worker pauses an attempt at the end of its lease (zkq-znodes(7), "Paused attempts"). */
+/* Scenarios in which a worker pauses an attempt at the end of its lease (PROTOCOL.md, "Paused attempts"). */
 #include <check.h>
 
 #include "story.h"

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Tests the start, renewal and expiry of a lease; see "Two copies never run at once" in zkq-znodes(7). */
+/* Tests the start, renewal and expiry of a lease; see "Two copies never run at once" in PROTOCOL.md. */
 #include <check.h>
 #include <stdlib.h>
 

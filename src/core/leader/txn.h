@@ -27,7 +27,7 @@ struct txn {
 
 struct node txn_own_node(const struct dispatcher *d); /* returns this dispatcher's candidate znode */
 /*
- * Adds a transaction to the current plan. name is its name under TRANSACTIONS in zkq-znodes(7). done may be NULL if the
+ * Adds a transaction to the current plan. name is its name under "Transactions" in PROTOCOL.md. done may be NULL if the
  * outcome does not matter.
  */
 struct txn *txn_new(struct dispatcher *d, const char *name, txn_done *done, void *owner);

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * job.h: a job that is ready to be created, and the operations that create it. A job is a set of tasks, its members,
- * plus an entry task that represents the whole job in the queue and never runs. See "Jobs" in zkq-znodes(7).
+ * plus an entry task that represents the whole job in the queue and never runs. See "Jobs" in PROTOCOL.md.
  *
  * The codec makes a job_plan (job_compile()). It contains neither the token of the job nor segment numbers.
  */

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * lease.h: how long a worker may keep running a task without proof that the task is still assigned to it (see
- * zkq-znodes(7)). The lease applies to exclusive attempts, which must never run on two workers at once.
+ * PROTOCOL.md). The lease applies to exclusive attempts, which must never run on two workers at once.
  *
  * A committed transaction that checks the worker's ephemeral live- znode proves that the worker's session was alive at
  * some time after the transaction was sent (t_send). The leader takes tasks away no earlier than lost_after after it

@@ -67,7 +67,7 @@ struct op {
 	const char *signing_key; /* likewise, that of zk_request.signing_key */
 };
 
-/* Identifies an operation in the reply to a transaction by its action and its kind of znode, as zkq-znodes(7) does. */
+/* Identifies an operation in the reply to a transaction by its action and its kind of znode, as PROTOCOL.md does. */
 struct op_name {
 	enum op_kind op;
 	enum node_kind node; /* NODE_FOREIGN = no operation */
@@ -97,7 +97,7 @@ struct zk_request {
 	bool watch;                   /* GET LIST EXISTS: set a one-shot watch; GET and LIST set it only on RC_OK */
 	struct op *ops;               /* MULTI */
 	int op_count;
-	const char *name; /* MULTI: transaction name as in zkq-znodes(7); a string constant */
+	const char *name; /* MULTI: transaction name as in PROTOCOL.md; a string constant */
 	/*
 	 * MULTI: copied into each operation that is added. The caller sets it to an index of its own, such as that of a
 	 * task, to find out from the reply which of its items has failed. Initially -1.
@@ -438,7 +438,7 @@ void plan_list(struct plan *plan, uint32_t tag, uint64_t arg, struct node node, 
 void plan_exists(struct plan *plan, uint32_t tag, uint64_t arg, struct node node, bool watch);
 void plan_sync(struct plan *plan, uint32_t tag, uint64_t arg, struct node node);
 /*
- * Appends an empty transaction, to which the add_*() functions append operations. name is its name in zkq-znodes(7).
+ * Appends an empty transaction, to which the add_*() functions append operations. name is its name in PROTOCOL.md.
  * The pointer is valid until the next effect is appended.
  */
 struct zk_request *plan_multi(struct plan *plan, const char *name, uint32_t tag, uint64_t arg);

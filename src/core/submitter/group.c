@@ -225,7 +225,7 @@ group_drop_forgotten(struct submitter *s, struct group *group, struct plan *plan
 	free(group);
 }
 
-/* ---- the transactions "submit" and "retry" of zkq-znodes(7) ---- */
+/* ---- the transactions "submit" and "retry" of PROTOCOL.md ---- */
 
 static void
 add_key(struct plan *plan, struct zk_request *multi, const struct group *group, const struct item *item)

@@ -142,7 +142,7 @@ void task_request_pump(struct submitter *s, const struct core_event *event, stru
 void task_request_forget(struct submitter *s, uint64_t call_id, struct plan *plan);
 void task_request_free(struct submitter *s);
 /*
- * Adds the operations of the "discard" transaction of zkq-znodes(7) to multi. If keep is true, the dead letter is
+ * Adds the operations of the "discard" transaction of PROTOCOL.md to multi. If keep is true, the dead letter is
  * replaced by a result with the same contents plus code, reason (may be NULL), by and at_wall_ms. Otherwise it is only
  * deleted.
  */

@@ -103,7 +103,7 @@ void submit_queue_closed(struct submit_queue *queue, uint32_t seg, const struct 
 void submit_queue_invalidate(struct submit_queue *queue);
 
 /*
- * Adds the "roll" transaction of zkq-znodes(7), which closes segment seg and opens the next one. version is the
+ * Adds the "roll" transaction of PROTOCOL.md, which closes segment seg and opens the next one. version is the
  * expected version of the tail record, or ANY_VERSION.
  */
 void submit_queue_add_roll(struct plan *plan, struct zk_request *multi, const char *queue, uint32_t seg,

@@ -389,7 +389,7 @@ request_list(struct task_request *request, struct plan *plan)
 	plan_list(plan, TAG_REQUEST_LIST, request->series, node, request->kind == CALL_MOVED);
 }
 
-/* Sends the "request" transaction of zkq-znodes(7). */
+/* Sends the "request" transaction of PROTOCOL.md. */
 static void
 request_write(struct submitter *s, struct task_request *request, const struct core_event *event, struct plan *plan)
 {

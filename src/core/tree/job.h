@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * job.h: the state of a job: its entry task, which represents the job in the queue, its live (unfinished) member tasks,
- * and how the other members have ended. See "Jobs" in zkq-znodes(7).
+ * and how the other members have ended. See "Jobs" in PROTOCOL.md.
  *
  * A member that does not succeed leaves an end mark, a znode below retry/<seg>. A member that has ended is therefore
  * "unsettled" (its outcome is unknown) until the marks of its segment have been listed again; if it has no mark then,

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * pause.c: decides when an attempt that the watchdog has paused may resume (zkq-znodes(7), "Paused attempts").
+ * pause.c: decides when an attempt that the watchdog has paused may resume (PROTOCOL.md, "Paused attempts").
  *
  * A renewed lease is not enough, because a registration also commits after the leader has revoked the claims. Only a
  * listing of the worker's assignment znode shows that a claim still exists. listing.c has already killed the attempts

@@ -5,7 +5,7 @@
  *
  * Its orphaned processes are killed first. While any survive, this worker keeps the old incarnation registered, so that
  * the leader does not reassign its tasks. A crash is counted against a task only if its claim has the "started" mark
- * (zkq-znodes(7), "Lost workers and suspects").
+ * (PROTOCOL.md, "Lost workers and suspects").
  */
 #include <assert.h>
 #include <stdlib.h>

@@ -36,7 +36,7 @@
 #define WAVE_MAX 250
 /* The interval at which the leader is checked for having skipped the dependent tasks, and a lock is tried. */
 #define POLL_INTERVAL_MS 100
-#define LOCK_TOKEN "retry0000000" /* see "lock-retry" in zkq-znodes(7) */
+#define LOCK_TOKEN "retry0000000" /* see "lock-retry" in PROTOCOL.md */
 
 enum dependency_kind {
 	AFTER,

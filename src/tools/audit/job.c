@@ -13,7 +13,7 @@
 #include "tools/audit/record.h"
 #include "tools/audit/session.h"
 
-#define RETRY_LOCK "retry0000000" /* see "lock-retry" in zkq-znodes(7) */
+#define RETRY_LOCK "retry0000000" /* see "lock-retry" in PROTOCOL.md */
 
 enum job_phase {
 	JOB_UNKNOWN, /* the log has not shown jobs/<job> */
