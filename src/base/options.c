@@ -625,44 +625,33 @@ options_free_arguments(char **list)
 /* ---- command lines ---- */
 
 /*
- * Prints an error and returns true if name is a known option of another tool. Such a name must not be taken as an
- * abbreviation: a user who types "--on x" does not mean --on-lost.
- */
-static bool
-reject_foreign_option(const struct options *options, const char *dashes, const char *name, size_t len)
-{
-	char wanted[64];
-
-	snprintf(wanted, sizeof wanted, "%.*s", (int)len, name);
-	/* Single letters match only after one dash. */
-	const char *hint = (len == 1) == !dashes[1] ? find_hint(options, wanted) : NULL;
-	return hint && options_error(options, "there is no option '%s%s': %s", dashes, wanted, hint);
-}
-
-/*
- * Prints the error for an unknown option, with a hint for users of other tools, the options that it could abbreviate,
- * or the most similar option.
+ * Prints the error for an unknown option, with a hint for users of other tools, the options that begin with the same
+ * words, or the most similar option.
  */
 static int
 reject_unknown_option(const struct options *options, const struct option_row *const *rows, int count,
     const char *dashes, const char *name, size_t len)
 {
-	char wanted[64], several[256] = "";
+	char wanted[64], longer[256] = "";
 	struct nearest nearest = { .wanted = wanted };
-	int begun = 0;
 
-	if (reject_foreign_option(options, dashes, name, len))
-		return OPTIONS_WRONG;
 	snprintf(wanted, sizeof wanted, "%.*s", (int)len, name);
+	/* Single letters match only after one dash. */
+	const char *hint = (len == 1) == !dashes[1] ? find_hint(options, wanted) : NULL;
+	if (hint)
+		return options_error(options, "there is no option '%s%s': %s", dashes, wanted, hint);
 	for (int i = 0; i < count; i++) {
-		nearest_consider(&nearest, rows[i]->name);
-		if (strncmp(rows[i]->name, name, len) != 0)
-			continue;
-		size_t used = strlen(several);
-		snprintf(several + used, sizeof several - used, "%s--%s", begun++ ? " or " : "", rows[i]->name);
+		const char *rest = strncmp(rows[i]->name, name, len) == 0 ? rows[i]->name + len : NULL;
+		const size_t used = strlen(longer);
+
+		/* A short part of a word is often another word: --mem does not mean --members. */
+		if (rest && *rest == '-')
+			snprintf(longer + used, sizeof longer - used, "%s'--%s'", used ? " or " : "", rows[i]->name);
+		else if (!rest || 2 * strlen(rest) < len)
+			nearest_consider(&nearest, rows[i]->name);
 	}
-	if (begun > 1)
-		return options_error(options, "option '%s%s' is ambiguous: %s", dashes, wanted, several);
+	if (longer[0])
+		return options_error(options, "unknown option '%s%s' (did you mean %s?)", dashes, wanted, longer);
 	if (nearest.name[0])
 		return options_error(options, "unknown option '%s%s' (did you mean '--%s'?)", dashes, wanted,
 		    nearest.name);
@@ -692,7 +681,14 @@ row_of(const struct option_row *const *rows, int count, int letter)
 	return NULL;
 }
 
-/* Prints the error after getopt_long() has failed on words[0], or on the letter optopt in it. */
+/* Returns whether word, which getopt_long() has taken for the long option of row, has only a part of its name. */
+static bool
+is_abbreviated(const char *word, const struct option_row *row)
+{
+	return strcspn(word + 2, "=") < strlen(row->name);
+}
+
+/* Prints the error after next_option() has failed on words[0], or on the letter optopt in it. */
 static int
 report_getopt_error(const struct options *options, const struct option_row *const *rows, int count, int result,
     char *const *words)
@@ -701,16 +697,14 @@ report_getopt_error(const struct options *options, const struct option_row *cons
 	bool is_long = optopt == 0 || optopt >= LONG_BASE;
 	char letter[2] = { (char)optopt, '\0' };
 
-	if (optopt >= LONG_BASE && reject_foreign_option(options, "--", words[0] + 2, strcspn(words[0] + 2, "=")))
-		return OPTIONS_WRONG;
+	if (optopt == 0 || (is_long && is_abbreviated(words[0], row)))
+		return reject_unknown_option(options, rows, count, "--", words[0] + 2, strcspn(words[0] + 2, "="));
 	if (result == ':')
 		return options_error(options,
 		    is_long ? "option '--%s' needs an argument: --%s=%s" : "option '-%s' needs an argument: -%s %s",
 		    is_long ? row->name : letter, is_long ? row->name : letter, row->argument);
-	if (optopt >= LONG_BASE)
-		return options_error(options, "option '--%s' takes no argument", row->name);
 	if (is_long)
-		return reject_unknown_option(options, rows, count, "--", words[0] + 2, strcspn(words[0] + 2, "="));
+		return options_error(options, "option '--%s' takes no argument", row->name);
 	/* After an error in the middle of a word, optind has not advanced, so check both words. */
 	for (int i = 0; i < 2 && words[i]; i++)
 		if (reject_single_dash(options, rows, count, words[i]))
@@ -757,6 +751,13 @@ next_option(const struct options *options, const struct option_row *const *rows,
 	for (chosen = 0; chosen < count; chosen++)
 		if (*result == LONG_BASE + chosen || (*result < LONG_BASE && rows[chosen]->letter == *result))
 			break;
+	/* getopt_long() always accepts abbreviations. Leave its state as it would be after an unknown option. */
+	const int word = optarg == argv[optind - 1] ? optind - 2 : optind - 1;
+	if (*result >= LONG_BASE && is_abbreviated(argv[word], rows[chosen])) {
+		optind = word + 1;
+		optopt = 0;
+		return -2;
+	}
 	if (rows[chosen]->bare && !optarg)
 		optarg = missing_argument(rows[chosen], argc, argv);
 	return chosen;
@@ -829,6 +830,21 @@ report_bad_argument(const struct options *options, const struct option_row *row,
 	return options_error(options, "option '--%s': '%s': %s", row->name, optarg, text);
 }
 
+/*
+ * Prints an error and returns true if the short form of a text option got a number, and other tools use that letter for
+ * a number. A user who types "-n 20" as for tail(1) does not mean --name=20.
+ */
+static bool
+reject_misplaced_number(const struct options *options, const struct option_row *row)
+{
+	const char *hint = find_hint(options, (char[]){ row->letter, '\0' });
+
+	if (!hint || row->kind != OPTION_TEXT || !*optarg || optarg[strspn(optarg, "+-0123456789")])
+		return false;
+	return options_error(options, "'-%c %s' would mean '--%s=%s'; %s", row->letter, optarg, row->name, optarg,
+		   hint) != 0;
+}
+
 /* Prints an error and returns true if an operand such as "limit=10" looks like an option without dashes. */
 static bool
 check_operands(const struct options *options, const struct option_row *const *rows, int count, char *const *operands)
@@ -894,12 +910,10 @@ options_parse(const struct options *options, int argc, char **argv)
 		if (chosen == -2)
 			return report_getopt_error(options, rows, count, result, argv + optind - 1);
 		const struct option_row *row = rows[chosen];
-		const char *word = argv[optarg && optarg == argv[optind - 1] ? optind - 2 : optind - 1];
-		const size_t len = result >= LONG_BASE ? strcspn(word + 2, "=") : 0;
-		if (len && len < strlen(row->name) && reject_foreign_option(options, "--", word + 2, len))
-			return OPTIONS_WRONG;
 		if (result < LONG_BASE && optarg && optarg == argv[optind - 1] + 2 &&
 		    reject_single_dash(options, rows, count, argv[optind - 1]))
+			return OPTIONS_WRONG;
+		if (result < LONG_BASE && reject_misplaced_number(options, row))
 			return OPTIONS_WRONG;
 		switch (row->kind) {
 		case OPTION_HELP:

@@ -4,8 +4,8 @@
  * environment variable, range, help text and configuration key.
  *
  * Options end at the first operand or after "--", as in POSIX. Programs that do not run a user's command may also
- * accept options after operands. Long options may be abbreviated. The sources of a value, in order of precedence, are
- * the command line, the environment, the user's file, the system's file and the default. Files are read only by
+ * accept options after operands. Long options cannot be abbreviated. The sources of a value, in order of precedence,
+ * are the command line, the environment, the user's file, the system's file and the default. Files are read only by
  * programs that have an OPTION_CONFIG row.
  *
  * The module keeps the result of the last options_parse() in static storage, so it is not thread-safe.
@@ -75,7 +75,7 @@ struct option_hint {
 	/*
 	 * The other tool's options, separated by spaces: long names, letters, and groups of letters with their dash, as
 	 * in "partition p -it". NULL ends a list of hints. If this program also has an option with that letter, the
-	 * hint is shown when its argument is invalid.
+	 * hint is shown when its argument is invalid. For a text option, a number is then invalid after the letter.
 	 */
 	const char *names;
 	const char *text; /* the equivalent in zkq, such as "use --queue" */

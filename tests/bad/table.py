@@ -310,8 +310,11 @@ NotApplicable("reserved names of queues (pending, dead, zookeeper)", "none is re
 
 section("command line: options")
 Command("an unknown option", ["$ZKQ", "status", "--bogus"], 64, "unknown option '--bogus'; try 'zkq status --help'")
-Command("an ambiguous abbreviation", ["$ZKQ", "submit", "--max", "x", "true"], 64, "option '--max' is ambiguous: --max-running or --max-fails")
-Command("an abbreviation", ["$ZKQ", "submit", "--dry-r", "--time-l", "5s", "true"], 0, None, out='"time_limit":5.0')
+Command("the first word of two options", ["$ZKQ", "submit", "--max", "x", "true"], 64,
+        r"unknown option '--max' \(did you mean '--max-running' or '--max-fails'\?\)")
+Command("an abbreviation", ["$ZKQ", "submit", "--dry-run", "--time-l", "5s", "true"], 64, "unknown option '--time-l'")
+Command("an abbreviation after an operand", ["$ZKQ", "status", "last", "--mem"], 64, "unknown option '--mem'; try")
+Command("an option of submit for retry", ["$ZKQ", "retry", "--mem", "2G", "last"], 64, "there is no option '--mem': a retry repeats")
 Command("an option twice: the later one", ["$ZKQ", "submit", "--dry-run", "-t", "5s", "-t", "6s", "true"], 0, None, out='"time_limit":6.0')
 Command("options behind the command are the command's", ["$ZKQ", "submit", "--dry-run", "ls", "--bogus", "-l"], 0, None, out='"ls","--bogus","-l"')
 Command("-- before the command", ["$ZKQ", "submit", "--dry-run", "--", "-x", "--y"], 0, None, out='"argv":\\["-x","--y"\\]')

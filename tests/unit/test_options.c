@@ -71,7 +71,8 @@ remember(const char *text_of_error)
 	snprintf(message, sizeof message, "%s", text_of_error);
 }
 
-static const struct option_hint hints[] = { { "later l", "say it now" }, { "fl siz", "it has another name" }, { 0 } };
+static const struct option_hint hints[] = { { "later l", "say it now" }, { "fl siz", "it has another name" },
+	{ "t", "use --limit" }, { 0 } };
 
 static const struct options options = { .program = "test",
 	.call = "test",
@@ -119,10 +120,12 @@ START_TEST(takes_values)
 	ck_assert_str_eq(list.items[1], "B=1");
 	ck_assert_int_eq(color, COLOR_NEVER);
 
-	ck_assert_int_eq(PARSE("--num=3", "--", "-f"), 3); /* an abbreviation, and the end of options */
+	ck_assert_int_eq(PARSE("--number=3", "--", "-f"), 3);
 	ck_assert_int_eq(number, 3);
 	ck_assert(!flag);
 	ck_assert_int_eq(PARSE("-"), 1);
+	ck_assert_int_eq(PARSE("--text=20", "--text", "--fla"), 4);
+	ck_assert_str_eq(text, "--fla");
 }
 END_TEST
 
@@ -209,11 +212,22 @@ START_TEST(rejects_invalid_options)
 		{ { "--choose=a", "-cb" }, "option '--choose' may be given only once: --choose=PATTERN" },
 		{ { "--later=5" }, "there is no option '--later': say it now" },
 		{ { "-l", "5" }, "there is no option '-l': say it now" },
-		{ { "--fl" }, "there is no option '--fl': it has another name" }, /* no abbreviation either */
+		{ { "--fl" }, "there is no option '--fl': it has another name" },
 		{ { "--fl=1" }, "there is no option '--fl': it has another name" },
 		{ { "--siz", "5" }, "there is no option '--siz': it has another name" },
 		{ { "--siz" }, "there is no option '--siz': it has another name" },
-		{ { "--e" }, "option '--env' needs an argument: --env=NAME" },
+		{ { "--e" }, "unknown option '--e'" },
+		{ { "--num=3" }, "unknown option '--num'" },
+		{ { "--num", "3" }, "unknown option '--num'" },
+		{ { "--numbe", "3" }, "unknown option '--numbe' (did you mean '--number'?)" },
+		{ { "--fla" }, "unknown option '--fla' (did you mean '--flag'?)" },
+		{ { "--fla=1" }, "unknown option '--fla' (did you mean '--flag'?)" },
+		{ { "--watc", "5" }, "unknown option '--watc' (did you mean '--watch'?)" },
+		{ { "--hel" }, "unknown option '--hel' (did you mean '--help'?)" },
+		{ { "--c" }, "unknown option '--c'" },
+		{ { "--=1" }, "unknown option '--'" },
+		{ { "-t", "20" }, "'-t 20' would mean '--text=20'; use --limit" },
+		{ { "-ft+20" }, "'-t +20' would mean '--text=+20'; use --limit" },
 		{ { "-x" }, "unknown option '-x'" },
 		{ { "-fx" }, "unknown option '-x'" },
 		{ { "-t" }, "option '-t' needs an argument: -t TEXT" },

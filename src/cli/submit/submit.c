@@ -403,15 +403,6 @@ submit_command(char **operands, enum submit_then then, bool pass_stdin)
 
 /* ---- the command ---- */
 
-/* Returns whether word is the long option 'name', or an abbreviation of it with at least 'least' characters. */
-static bool
-abbreviates(const char *word, const char *name, size_t least)
-{
-	size_t len = strlen(word);
-
-	return len >= least && strncmp(word, name, len) == 0;
-}
-
 /*
  * Returns whether the command line asks to wait for the task. The option parser stops at the first invalid option, so
  * the words are scanned here, up to the first that is neither an option nor possibly an option's argument.
@@ -433,7 +424,7 @@ has_wait_option(char **argv)
 		option = true;
 		if (strspn(word + 1, "wfqv") == strlen(word + 1) && strpbrk(word, "wf"))
 			return true;
-		if (word[1] == '-' && (abbreviates(word + 2, "wait", 1) || abbreviates(word + 2, "follow", 2)))
+		if (strcmp(word, "--wait") == 0 || strcmp(word, "--follow") == 0)
 			return true;
 	}
 	return false;

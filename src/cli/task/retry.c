@@ -37,6 +37,12 @@ static const struct option_row options[] = {
 	{ 0 },
 };
 
+static const struct option_hint hints[] = {
+	{ "mem cpus gpus res time-limit t priority p retries r env e where not-on",
+	    "a retry repeats the task unchanged; to change it, submit a new task with 'zkq submit'" },
+	{ 0 },
+};
+
 static struct {
 	bool by_options; /* the tasks are selected by options instead of ids */
 	bool sent_files; /* a new task has the files of the old one */
@@ -190,5 +196,6 @@ const struct command command_retry = {
 		 "were retried, 1 if some have not ended, do not exist or were already retried, 75 if the outcome "
 		 "is unknown; with --wait, that of zkq wait.",
 	.options = options,
+	.hints = hints,
 	.run = cmd_retry,
 };
