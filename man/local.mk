@@ -6,19 +6,12 @@ dist_man_MANS = \
 	%D%/zkq-cancel.1 \
 	%D%/zkq-cron.1 \
 	%D%/zkq-dev.1 \
-	%D%/zkq-discard.1 \
 	%D%/zkq-dispatcher.8 \
 	%D%/zkq-doctor.1 \
-	%D%/zkq-explain.1 \
-	%D%/zkq-get.1 \
-	%D%/zkq-hold.1 \
 	%D%/zkq-limit.1 \
 	%D%/zkq-logs.1 \
-	%D%/zkq-migrate.1 \
 	%D%/zkq-notify.1 \
-	%D%/zkq-ping.1 \
 	%D%/zkq-queue.1 \
-	%D%/zkq-release.1 \
 	%D%/zkq-results.1 \
 	%D%/zkq-retry.1 \
 	%D%/zkq-run.1 \
@@ -46,3 +39,16 @@ dist_man_MANS = \
 	%D%/zkq.3 \
 	%D%/zkq.7 \
 	%D%/zkq.conf.5
+
+# A page that describes several commands lists them in its section NAME, and is installed under each of these names.
+MAN_OTHER_NAMES = sed -n '/^\.Sh NAME/,/^\.Nd/s/^\.Nm \([^ ]*\).*/\1/p' '$(srcdir)'/$$page | sed 1d
+.PHONY: install-man-links uninstall-man-links
+install-man-links:
+	for page in $(dist_man_MANS); do for name in $$($(MAN_OTHER_NAMES)); do \
+	    link='$(DESTDIR)$(mandir)'/man$${page##*.}/$$name.$${page##*.}; \
+	    rm -f "$$link" && $(LN_S) $${page##*/} "$$link" || exit 1; \
+	done; done
+uninstall-man-links:
+	for page in $(dist_man_MANS); do for name in $$($(MAN_OTHER_NAMES)); do \
+	    rm -f '$(DESTDIR)$(mandir)'/man$${page##*.}/$$name.$${page##*.}; \
+	done; done

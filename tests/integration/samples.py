@@ -43,7 +43,7 @@ CLI_LOG = "^(Connecting to|Welcome to|JLine support|.zk: |WATCHER::|WatchedEvent
 UP = r": (on standby|elected leader|registered)\b"     # a daemon says so
 
 DRAWING, NOTATION, BUILD = "a drawing", "notation, no language", "installs or builds; tests/run does so in its own stages"
-SECOND = {"zkq-migrate.1": "node09", "zkq-worker.1": "node08"}  # page: a worker beside node07
+SECOND = {"zkq-update.1": "node09", "zkq-worker.1": "node08"}  # page: a worker beside node07
 WEB = {"README.md", "zkq-http.7", "zkq-web.1"}     # pages whose examples use zkq-web at $URL, with $KEY
 CLOSED = WEB | {"zkq-znodes.7"}     # pages whose examples are for a tree with an access key
 ADDAUTH = "addauth digest admin:SECRET"
