@@ -127,16 +127,8 @@ class Doctor(unittest.TestCase):
         with Cluster(own_server=True) as cluster:
             cluster.ensemble.halt()
             server = cluster.ensemble.servers[0]
-            write = cluster.ensemble._write_config
-
-            def config(one):
-                path = write(one)
-                with open(path, encoding="ascii") as file:
-                    text = file.read().replace("whitelist=srvr,mntr,ruok,cons,wchs,dump", "whitelist=srvr")
-                with open(path, "w", encoding="ascii") as file:
-                    file.write(text.replace("maxSessionTimeout=40000", "maxSessionTimeout=5000"))
-                return path
-            cluster.ensemble._write_config = config
+            cluster.ensemble.four_letter_words = "srvr"
+            cluster.ensemble.max_session_ms = 5000
             cluster.ensemble.properties.append("-Djute.maxbuffer=500000")
             cluster.ensemble.start()
             _, items = examine(cluster)

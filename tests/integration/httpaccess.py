@@ -94,7 +94,7 @@ class Access(unittest.TestCase):
                 self.assertEqual(web("GET", path, **console).headers["Cache-Control"], "no-store", path)
 
             # No operation changes the tree, and none that could is even validated.
-            before = len(cluster.history())
+            before = cluster.history()
             reading = {method for method in schema.OPERATIONS
                        if web("POST", "/v1/" + method, {"ids": [task], "timeout_seconds": 1}, None, **console).status not in (403, 404)}
             self.assertEqual({method.partition(".")[2] for method in reading} - {"history", "overview"},
@@ -103,8 +103,8 @@ class Access(unittest.TestCase):
             self.assertEqual(web.submit(TRUE, status=403, **console).code, "ReadOnly")
             web("POST", "/v1/tasks/%s/release" % task, status=403, **console)
             web("DELETE", "/v1/queues/default/schedules/a", status=403, **console)
-            writers = {record.session for record in cluster.history()[before:] if record.ops}
-            leader = {record.session for record in cluster.history()[:before] if any("/candidates/" in op.path for op in record.ops)}
+            writers = {record.session for record in cluster.history() if record.ops and record.zxid > before[-1].zxid}
+            leader = {record.session for record in before if any("/candidates/" in op.path for op in record.ops)}
             self.assertLessEqual(writers, leader)
 
             # The link and the cookie survive a restart, but not a change of rights.

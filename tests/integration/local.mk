@@ -90,6 +90,7 @@ EXTRA_DIST += \
 	%D%/secured.py \
 	%D%/securedservers.py \
 	%D%/services.py \
+	%D%/sharedserver.py \
 	%D%/sharing.py \
 	%D%/shutdown.py \
 	%D%/status.py \

@@ -657,6 +657,15 @@ class ReaderTest(unittest.TestCase):
         with self.assertRaises(txnlog.Damaged):
             txnlog.read_folder(self.folder)
 
+    def test_extract_ignores_a_record_that_is_being_written(self):
+        """A reader can see the end of a record before its middle, so that its checksum is wrong."""
+        self.write(raw(7, 1, CREATE, jute_create("/own")), raw(8, 2, CREATE, jute_create("/other")),
+                   raw(7, 3, txnlog.ERROR, struct.pack(">i", -110)), raw(8, 4, DELETE, jute_string("/other")), spoil=3)
+        path = os.path.join(self.folder, "log.1")
+        self.assertEqual([txnlog.read_record(body).zxid for body in txnlog.extract_chroot(path, "/own", 3)], [1, 3])
+        with self.assertRaises(txnlog.Damaged):
+            txnlog.extract_chroot(path, "/own", 4)
+
     def test_truncated_last_record(self):
         body = raw(7, 2, DELETE, jute_string("/a"))
         self.write(raw(7, 1, DELETE, jute_string("/a")), end=struct.pack(">qi", zlib.adler32(body), len(body)) + body[:9])

@@ -70,8 +70,9 @@ class Secrets(unittest.TestCase):
             self.assertIn("Wm9v", cluster.zkq("logs", cut).stdout)
             cluster.judge([traced, cut, named], {"failed"})
             stored = worker.log().encode()
-            for path in glob.glob(cluster.ensemble.log_directories[0] + "/**/log.*", recursive=True):
-                with open(path, "rb") as file:
-                    stored += file.read()
+            with cluster.ensemble.stable_logs() as (directory,):
+                for path in glob.glob(directory + "/log.*"):
+                    with open(path, "rb") as file:
+                        stored += file.read()
             self.assertTrue(b"+ false '****" in stored)
             self.assertEqual([part for part in (b"Zq7x'", b"Kp2$", b"$Wm9v") if part in stored], [])

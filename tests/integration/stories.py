@@ -19,7 +19,6 @@ import unittest
 import claims
 import leakcheck
 import placementcheck
-import txnlog
 import verdict
 import zkserver
 from zkserver import TICK_MS, suspend, wait_until
@@ -41,7 +40,7 @@ SESSION_S, LOST_AFTER_S = 2, 3
 # The defaults: long enough that nothing expires merely because the machine is busy.
 DEFAULT_SESSION_S, DEFAULT_LOST_AFTER_S = 15, 60
 OPTIONS = argparse.Namespace(build=".", all=os.environ.get("ZKQ_TEST_ALL") == "1", wrap="", daemons="",
-                             shared_server=None)
+                             create_chroot=None)
 LSAN_OPTIONS = "suppressions=%s/lsan.supp:print_suppressions=0" % os.path.dirname(os.path.dirname(
     os.path.abspath(__file__)))
 ROOT = "/zkq"
@@ -200,8 +199,8 @@ class Cluster:
         self.worker_session_s = self.session_s if short_timeouts or lost_after_s else DEFAULT_SESSION_S
         self.lost_after_s = lost_after_s or (LOST_AFTER_S if short_timeouts else DEFAULT_LOST_AFTER_S)
         self.root = root
-        if ensemble is None and OPTIONS.shared_server and not own_server and (servers, tick_ms) == (1, TICK_MS):
-            ensemble = zkserver.Chroot(OPTIONS.shared_server)
+        if ensemble is None and OPTIONS.create_chroot and not own_server and (servers, tick_ms) == (1, TICK_MS):
+            ensemble = OPTIONS.create_chroot()
         self.owns_ensemble = ensemble is None
         # A slow fsync on a busy disk could expire a short session. Killing a server does not lose unsynced data.
         properties = [] if OPTIONS.all else [zkserver.NO_FSYNC]
@@ -224,8 +223,6 @@ class Cluster:
             self.ensemble.start()
         self.environment["ZKQ_ZK"] = self.ensemble.connect_string
         self.client = self.connect()
-        if self.ensemble.chroot:
-            self.client.ensure_path("/")
         return self
 
     def connect(self, session_s=10):
@@ -476,9 +473,7 @@ class Cluster:
 
     def history(self):
         """The committed transactions of this cluster, with paths as its clients see them."""
-        if self.ensemble.chroot:
-            return txnlog.chroot_history(self.ensemble.log_directories[0], self.ensemble.chroot)
-        return txnlog.whole_history(self.ensemble.log_directories)
+        return self.ensemble.history()
 
     def judge(self, ids=None, states=None, strangers=()):
         """Ends everything and judges the run from the log. ids: every one must have ended, in one of states. strangers: sessions
@@ -508,7 +503,8 @@ class Cluster:
 
     def audit(self, strangers=()):
         """zkq audit on the servers' logs: valid, and what only daemons may do was done by hand by other clients only."""
-        done = self.zkq("audit", "--json", "--root=" + self.ensemble.chroot + self.root, *self.ensemble.log_directories)
+        with self.ensemble.stable_logs() as directories:
+            done = self.zkq("audit", "--json", "--root=" + self.ensemble.chroot + self.root, *directories)
         told = json.loads(done.stdout) if done.returncode in (0, 1, 75) else {"verdict": done.stderr, "servers": []}
         people = {"0x%x" % (one & 2 ** 64 - 1) for one in {*self.people, *strangers}}
         wrong = [one["text"] for server in told["servers"] for one in server["findings"]

@@ -10,7 +10,6 @@ The log of a single server may differ from the true history: a snapshot sync lea
 proposals that were never committed. whole_history() selects a log without gaps in which every transaction produces the
 tree digest that the servers recorded, so a missing or extra transaction is detected.
 """
-import glob
 import mmap
 import os
 import struct
@@ -24,6 +23,9 @@ CREATES = (CREATE, CREATE2, CREATE_CONTAINER, CREATE_TTL)
 DELETES = (DELETE, DELETE_CONTAINER)
 WORDS = {CREATE: "create", CREATE2: "create", CREATE_CONTAINER: "create", CREATE_TTL: "create", DELETE: "delete",
          DELETE_CONTAINER: "delete", SET: "set", RECONFIG: "set", SET_ACL: "acl", CHECK: "check", ERROR: "error"}
+FILE_HEADER = b"ZKLG" + struct.pack(">iq", 2, 0)    # magic number, version, database id
+HEADER = struct.Struct(">qiqqi")                    # of a record: session, cxid, zxid, wall_ms, kind
+DIGEST_SIZE = 12
 
 
 class Damaged(Exception):
@@ -151,7 +153,7 @@ def read_record(data):
     if kind == CREATE_SESSION:
         record.timeout_ms = body.int()
     elif kind == CLOSE_SESSION:
-        if body.left() > 12:    # else it lists nothing and only the digest follows
+        if body.left() > DIGEST_SIZE:    # else it lists nothing and only the digest follows
             record.closed = [body.string() for _ in range(max(0, body.int()))]
         else:
             record.closed = None
@@ -164,8 +166,8 @@ def read_record(data):
     else:
         record.ops.append(read_op(kind, body))
     record.applied = not any(op.kind == ERROR for op in record.ops)
-    if record.applied and body.left() >= 12:
-        body.at = len(data) - 12
+    if record.applied and body.left() >= DIGEST_SIZE:
+        body.at = len(data) - DIGEST_SIZE
         body.int()
         record.digest = body.long() & (2 ** 64 - 1)
     return record
@@ -175,11 +177,11 @@ def read_file(path):
     """The records of one log file, in order. A torn last record ends it, as it does for the server."""
     with open(path, "rb") as file:
         data = file.read()
-    if data[:8] != b"ZKLG\0\0\0\2":
+    if data[:8] != FILE_HEADER[:8]:
         if not data.strip(b"\0"):
             return
         raise Damaged("%s is no transaction log of version 2" % path)
-    yield from map(read_record, record_bodies(path, data, 16))
+    yield from map(read_record, record_bodies(path, data, len(FILE_HEADER)))
 
 
 def record_bodies(path, data, at):
@@ -344,31 +346,50 @@ def whole_history(folders):
     raise Damaged("no log is the whole history: " + "; ".join(why))
 
 
-def chroot_history(directory, chroot):
-    """The transactions under a chroot since it was created, and the starts and ends of all sessions since then.
+def extract_chroot(path, chroot, last_zxid):
+    """Returns the undecoded records, up to last_zxid, of the sessions that wrote in a chroot.
 
-    The chroot is removed from the paths. This is for a standalone server that has never been restarted and has one log
-    file. Other transactions are skipped undecoded, so the cost does not grow with the log, and digests are not checked.
+    path is the only log file of a standalone server, which may be running. It must have written last_zxid completely.
+    Later bytes are not examined, because they may be half written.
     """
-    path, = glob.glob(glob.escape(directory) + "/log.*")
-    name, records = chroot.encode(), []
+    name = chroot.encode()
+    own, others, sessions = [], [], set()
     with open(path, "rb") as file, mmap.mmap(file.fileno(), 0, access=mmap.ACCESS_READ) as data:
-        # The first occurrence is the path in the record that creates the chroot. Before it are the checksum and size
-        # (12 bytes), the header (32) and the length of the path (4).
-        found = data.find(name)
-        if found < 0:
-            raise Damaged("%s: %s was never created" % (path, chroot))
-        for body in record_bodies(path, data, found - 48):
-            if name in body or struct.unpack_from(">i", body, 28)[0] in (CREATE_SESSION, CLOSE_SESSION):
-                records.append(read_record(body))
-    if not records:
-        raise Damaged("%s: the creation of %s cannot be read" % (path, chroot))
-    for record in records:
-        for op in record.ops:
-            op.path = op.path.removeprefix(chroot)
-        if record.closed:
-            record.closed = [one.removeprefix(chroot) for one in record.closed if one.startswith(chroot + "/")]
-    return records[1:]
+        for expected_zxid, body in enumerate(record_bodies(path, data, len(FILE_HEADER)), 1):
+            session, _, zxid, _, kind = HEADER.unpack_from(body)
+            if zxid != expected_zxid:
+                raise Damaged("%s: a hole after 0x%x" % (path, expected_zxid - 1))
+            if name in body:
+                own.append((zxid, body))
+                sessions.add(session)
+            elif kind in (CREATE_SESSION, CLOSE_SESSION, ERROR, MULTI):     # these need not contain a path
+                others.append((session, zxid, body))
+            if zxid == last_zxid:
+                break
+        else:
+            raise Damaged("%s ends before 0x%x" % (path, last_zxid))
+    own += [(zxid, body) for session, zxid, body in others if session in sessions]
+    return [body for _, body in sorted(own)]
+
+
+def write_extract(path, bodies):
+    """Writes the result of extract_chroot() as a complete log that begins with an empty tree.
+
+    The zxids must stay, because fencing tokens contain them, so refused requests take the place of the omitted
+    transactions. The tree digests are removed, because they cover the omitted znodes.
+    """
+    def write(body):
+        file.write(struct.pack(">qi", zlib.adler32(body), len(body)) + body + b"B")
+
+    no_node, next_zxid = struct.pack(">i", -101), 1
+    with open(path, "wb") as file:
+        file.write(FILE_HEADER)
+        for body in bodies:
+            record = read_record(body)
+            for zxid in range(next_zxid, record.zxid):
+                write(HEADER.pack(0, 0, zxid, record.wall_ms, ERROR) + no_node)
+            write(body if record.digest is None else body[:-DIGEST_SIZE])
+            next_zxid = record.zxid + 1
 
 
 def main():

@@ -15,6 +15,7 @@ downloads Debian 13's ZooKeeper into DIRECTORY unless it is already there, and e
 ZKQ_TEST_ZOOKEEPER names such a directory, all users of this module run that version instead of the system's.
 """
 import argparse
+import contextlib
 import glob
 import os
 import random
@@ -26,7 +27,8 @@ import subprocess
 import sys
 import tempfile
 import time
-import uuid
+
+import txnlog
 
 SKIP = 77
 TICK_MS = 200   # of the shared server and of most private ones
@@ -218,6 +220,7 @@ class Ensemble:
     """A private ensemble. Use as a context manager, or call start() and stop()."""
     init_limit, sync_limit = 20, 4      # in ticks
     chroot = ""
+    four_letter_words = "srvr,mntr,ruok,cons,wchs,dump"
 
     def __init__(self, servers=1, tick_ms=500, folder=None, max_session_ms=40000, heap="256m",
                  pre_alloc_kb=PRE_ALLOC_KB, properties=()):
@@ -255,7 +258,32 @@ class Ensemble:
 
     @property
     def log_directories(self):
+        """The servers' version-2 directories. A running server's log can have a half-written record."""
+        if any(server.alive() for server in self.servers):
+            raise AssertionError("a server is still writing its log; call halt() first, or use stable_logs()")
         return [server.data for server in self.servers]
+
+    @contextlib.contextmanager
+    def stable_logs(self):
+        """Yields a directory for each server, with a log that no longer changes. Pauses the servers to copy them."""
+        if not any(server.alive() for server in self.servers):
+            yield self.log_directories
+            return
+        running = [server for server in self.servers if server.alive() and not server.paused]
+        with tempfile.TemporaryDirectory() as directory:
+            try:
+                for server in running:
+                    self.pause_server(server)
+                copies = [shutil.copytree(server.data, "%s/%d" % (directory, server.number)) for server in self.servers]
+            finally:
+                for server in running:
+                    self.resume_server(server)
+            yield copies
+
+    def history(self):
+        """Returns the committed transactions."""
+        with self.stable_logs() as directories:
+            return txnlog.whole_history(directories)
 
     def peer_ports(self, server, peer):
         """The quorum and election port at which server finds peer. For ensembles whose servers are joined otherwise."""
@@ -267,7 +295,7 @@ class Ensemble:
                  "dataDir=%s" % server.folder,
                  "%sPort=%d" % (kind, server.port), "%sPortAddress=%s" % (kind, server.address), "maxClientCnxns=%d" % self.max_connections,
                  "maxSessionTimeout=%d" % self.max_session_ms, "admin.enableServer=false",
-                 "4lw.commands.whitelist=srvr,mntr,ruok,cons,wchs,dump", "autopurge.purgeInterval=0", *server.settings]
+                 "4lw.commands.whitelist=" + self.four_letter_words, "autopurge.purgeInterval=0", *server.settings]
         if len(self.servers) > 1:
             lines += ["server.%d=%s:%d:%d" % (peer.number, peer.address, *self.peer_ports(server, peer))
                       for peer in self.servers]
@@ -368,26 +396,6 @@ class Ensemble:
                 if isinstance(value, (int, float)):
                     total[name] = total.get(name, 0) + value
         return total
-
-
-def shared_server(directory):
-    """An ensemble of one server for tests that run side by side. It keeps its whole log in one file, and it does not
-    wait for the disk, so that one test's writes do not delay the others."""
-    return Ensemble(1, TICK_MS, folder=directory, heap="512m",
-                    properties=[NO_FSYNC, "-Dzookeeper.snapCount=1000000000"])
-
-
-class Chroot:
-    """One test's part of the shared server. It has those attributes of Ensemble that cannot disturb other tests."""
-
-    def __init__(self, server):
-        self.chroot = "/test-" + uuid.uuid4().hex[:12]
-        self.connect_string = server.endpoint + self.chroot
-        self.address = server.address, server.port
-        self.log_directories = [server.data]
-
-    def __getattr__(self, name):
-        raise AttributeError("the shared server does not offer '%s'; use Cluster(own_server=True)" % name)
 
 
 def main():

@@ -1,16 +1,18 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Tests the fixtures zkserver.py and proxy.py.
+"""Tests the fixtures zkserver.py, sharedserver.py and proxy.py.
 
-Servers must start, respond, keep their data across a kill, pause, and clean up. The forwarder must reset connections,
-and drop requests and replies.
+Servers must start, respond, keep their data across a kill, pause, and clean up. The shared server must keep tests
+apart. The forwarder must reset connections, and drop requests and replies.
 """
 import os
+import socket
 import unittest
 
 import stories
+import txnlog
 import zkserver
 from proxy import Forwarder
-from stories import KazooClient
+from stories import Cluster, KazooClient
 
 
 class ServersTest(unittest.TestCase):
@@ -19,6 +21,8 @@ class ServersTest(unittest.TestCase):
             server = ensemble.servers[0]
             self.assertEqual(server.mode(), "standalone")
             self.assertGreater(ensemble.counters()["zk_znode_count"], 0)
+            with self.assertRaisesRegex(AssertionError, "still writing its log"):
+                txnlog.whole_history(ensemble.log_directories)
             first = server.pid
             ensemble.kill_server(server)
             self.assertIsNone(server.mode())
@@ -38,6 +42,38 @@ class ServersTest(unittest.TestCase):
             ensemble.resume_server(leader)
             ensemble.wait_serving(30)
         self.assertFalse(any(s.alive() for s in ensemble.servers))
+
+
+class SharedServerTest(unittest.TestCase):
+    def test_log_has_only_own_transactions(self):
+        with Cluster() as own, Cluster() as other:
+            for number in range(3):
+                own.client.create("/own-%d" % number, ephemeral=True)
+                other.client.create("/other-%d" % number)
+            session = own.client.client_id[0]
+            own.stop()
+            history = own.history()
+            self.assertEqual([op.path for record in history for op in record.ops], ["", "/own-0", "/own-1", "/own-2"])
+            self.assertEqual((history[-1].session, sorted(history[-1].closed)), (session, ["/own-0", "/own-1", "/own-2"]))
+            with own.ensemble.stable_logs() as directories:
+                logged = [record.zxid for record in txnlog.whole_history(directories) if record.applied]
+            self.assertEqual(logged, [record.zxid for record in history])
+
+    def test_nothing_else_is_accessible(self):
+        with Cluster() as cluster:
+            for name in "log_directories", "servers", "counters", "halt":
+                self.assertFalse(hasattr(cluster.ensemble, name), name)
+            for word in b"mntr", b"cons", b"wchs", b"dump":
+                with socket.create_connection(cluster.ensemble.address) as link, link.makefile() as reply:
+                    link.sendall(word)
+                    self.assertIn("not in the whitelist", reply.read())
+            client = KazooClient(hosts="%s:%d" % cluster.ensemble.address, timeout=40)
+            client.start(120)
+            self.addCleanup(client.stop)
+            for request, path in (client.get_children, "/"), (client.create, "/zkq"), (client.create, "/zookeeper/quota/zkq"):
+                with self.assertRaises(stories.KazooException) as refused:
+                    request(path)
+                self.assertEqual(type(refused.exception).__name__, "NoAuthError")
 
 
 class ForwarderTest(unittest.TestCase):
