@@ -51,8 +51,6 @@ include src/io/local.mk
 include src/lib/local.mk
 include src/python/local.mk
 include src/tools/audit/local.mk
-include src/tools/bench/local.mk
-include src/tools/simulate/local.mk
 include src/web/local.mk
 include src/workerd/local.mk
 include src/zk/local.mk

@@ -2,7 +2,6 @@
 dist_man_MANS = \
 	%D%/zkq-admin.1 \
 	%D%/zkq-audit.1 \
-	%D%/zkq-bench.1 \
 	%D%/zkq-cancel.1 \
 	%D%/zkq-cron.1 \
 	%D%/zkq-dev.1 \
@@ -16,7 +15,6 @@ dist_man_MANS = \
 	%D%/zkq-retry.1 \
 	%D%/zkq-run.1 \
 	%D%/zkq-show.1 \
-	%D%/zkq-simulate.1 \
 	%D%/zkq-status.1 \
 	%D%/zkq-submit.1 \
 	%D%/zkq-task.5 \

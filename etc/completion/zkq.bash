@@ -49,9 +49,7 @@ _zkq_own()
 	audit) echo '--root= --since= --until= --task= --ledger= --history= --strict --drained' ;;
 	web) echo "--http-address= --allow-actions --allow-host= --tls-cert= --tls-key= --behind-proxy --link-key-file= --print-link" \
 	    "--max-body= --max-connections= --max-sessions= --max-viewers= --zk= --root= --auth-file= --kerberos-service= --kerberos-keytab= $log" ;;
-	bench) echo '--force' ;;
 	doctor) echo '--no-write' ;;
-	simulate) echo '--workers= --tasks= --policy= --seed=' ;;
 	dev) echo '--dispatchers= --workers= --slots= --open --pids=' ;;
 	zkq-dispatcher) echo "--zk= --root= --auth-file= --kerberos-service= --kerberos-keytab= --name= --session-timeout= --max-rate= --tree-memory= --open --http-address= $log" ;;
 	zkq-worker) echo "--zk= --root= --auth-file= --kerberos-service= --kerberos-keytab= --name= --slots= --resource= --label= --weight= --location= --queues= --user=" \
@@ -67,11 +65,11 @@ _zkq_common()
 	web) echo '--help --help-all --version'; return ;;
 	zkq-*) ;;
 	audit) echo '--json --utc' ;;
-	dev | notify | simulate) echo '--json --no-header --color= --utc' ;;
+	dev | notify) echo '--json --no-header --color= --utc' ;;
 	*) echo '--zk= --root= --auth-file= --kerberos-service= --kerberos-keytab= --timeout= --config= --json --no-header --color= --utc' ;;
 	esac
 	case $1 in
-	status | results | simulate | 'cron list' | 'cron import' | 'limit list' | 'queue list' | 'worker list') echo '--output=' ;;
+	status | results | 'cron list' | 'cron import' | 'limit list' | 'queue list' | 'worker list') echo '--output=' ;;
 	esac
 	echo '--quiet --verbose --help --help-all --version'
 }
@@ -140,7 +138,7 @@ _zkq_value()
 
 _zkq()
 {
-	local commands='submit run status show explain wait logs get cancel update hold release migrate cron retry discard results notify worker queue limit web ping bench doctor simulate audit admin dev help'
+	local commands='submit run status show explain wait logs get cancel update hold release migrate cron retry discard results notify worker queue limit web ping doctor audit admin dev help'
 	local cur=${COMP_WORDS[COMP_CWORD]} prev=${COMP_WORDS[COMP_CWORD - 1]} program=${COMP_WORDS[0]##*/} at=1 command= own i
 
 	# Bash treats "=" as a separate word: --color=al becomes "--color" "=" "al".
@@ -213,5 +211,5 @@ _zkq()
 	return 0
 }
 
-complete -F _zkq zkq zkq-admin zkq-audit zkq-bench zkq-cancel zkq-cron zkq-dev zkq-discard zkq-dispatcher zkq-doctor zkq-explain zkq-get zkq-hold zkq-limit zkq-logs zkq-migrate zkq-notify zkq-ping zkq-queue zkq-release zkq-results zkq-retry zkq-run zkq-show zkq-simulate zkq-status zkq-submit zkq-update zkq-wait \
+complete -F _zkq zkq zkq-admin zkq-audit zkq-cancel zkq-cron zkq-dev zkq-discard zkq-dispatcher zkq-doctor zkq-explain zkq-get zkq-hold zkq-limit zkq-logs zkq-migrate zkq-notify zkq-ping zkq-queue zkq-release zkq-results zkq-retry zkq-run zkq-show zkq-status zkq-submit zkq-update zkq-wait \
     zkq-web zkq-worker

@@ -75,8 +75,8 @@ zkq_LDADD = libcli.a libzkq.la libbase.a
 zkq_LINK = $(LIBTOOL_LINK)
 
 # Commands that are also installed as symbolic links named zkq-COMMAND. (zkq-worker is the daemon, not a link.)
-ZKQ_LINKS = admin bench cancel cron dev discard doctor explain get hold limit logs migrate notify ping queue release \
-	results retry run show simulate status submit update wait
+ZKQ_LINKS = admin cancel cron dev discard doctor explain get hold limit logs migrate notify ping queue release \
+	results retry run show status submit update wait
 
 # In the build tree, libtool's wrapper hides the name that a program was started with, so scripts replace the links.
 all-local: links.stamp

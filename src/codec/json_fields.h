@@ -89,11 +89,6 @@ void reader_fail(struct reader *reader, const char *key, const char *phrase);
  * of a manual page.
  */
 void reader_reject_unknown(struct reader *reader, const char *page);
-/*
- * Returns a reader of the same object whose reads only add their keys to reader->asked, so that reader_reject_unknown()
- * accepts those fields. It starts in the failed state, so it reports no errors.
- */
-struct reader reader_for_marking(const struct reader *reader);
 /* Returns the value of a field as a borrowed reference, or NULL if it is absent or null. */
 struct json_t *read_field(struct reader *reader, const char *key);
 /* Returns a copy of a string field in the reader's arena, or NULL if it is absent or invalid. */
@@ -258,8 +253,6 @@ extern const struct field result_fields[], retry_fields[], candidate_fields[], w
 /* The table of struct hooks, which is part of tasks and queues. */
 extern const struct field hooks_fields[];
 extern const struct field job_fields[], job_data_fields[];
-/* The part of rec_worker that describes its capacity and the queues that it serves. */
-extern const struct field capacity_fields[];
 
 /* ---- fields shared by several records ---- */
 
@@ -291,8 +284,6 @@ void decode_policy(struct reader *reader, struct retry_policy *policy);
 void validate_placement_policy(struct reader *reader, struct placing *placing, const char *affinity);
 /* Returns whether text is valid as the name of a task. */
 bool task_name_ok(const char *text);
-/* Marks every field that a task may have as known, so that reader_reject_unknown() accepts it. */
-void mark_task_fields_known(const struct reader *reader);
 /* Decodes a task into *task, allocating in arena. An invalid task sets task->invalid instead of failing. */
 void decode_task(struct arena *arena, const char *data, size_t len, struct rec_task *task);
 /*

@@ -131,14 +131,6 @@ reader_close(struct reader *reader)
 	return !reader->why;
 }
 
-struct reader
-reader_for_marking(const struct reader *reader)
-{
-	return (struct reader){
-		.arena = reader->arena, .object = reader->object, .asked = reader->asked, .why = "not read"
-	};
-}
-
 /* Returns the first field that was not read, or NULL. */
 static const char *
 find_unknown_field(const struct reader *reader)

@@ -165,26 +165,11 @@ read_queues(struct reader *reader, void *record)
 	worker->queues = queues;
 }
 
-const struct field capacity_fields[] = { FIELD(rec_worker, "slots", slots, .most = SLOTS_MAX, .always = true),
+const struct field worker_fields[] = { OWN(write_inc, read_inc), PROCESS(rec_worker, process.),
+	FIELD(rec_worker, "r", r, .always = true), FIELD(rec_worker, "slots", slots, .most = SLOTS_MAX, .always = true),
 	OWN(write_resources, read_resources), FIELD(rec_worker, "weight", weight, .least = 1, .most = WEIGHT_MAX),
 	FIELD(rec_worker, "location", location, .ok = location_ok, .phrase = LOCATION_PHRASE),
-	OWN(write_queues, read_queues), END };
-
-static void
-write_capacity(struct text *text, const void *record)
-{
-	fields_write(text, capacity_fields, record);
-}
-
-static void
-read_capacity(struct reader *reader, void *record)
-{
-	fields_read(reader, capacity_fields, record);
-}
-
-const struct field worker_fields[] = { OWN(write_inc, read_inc), PROCESS(rec_worker, process.),
-	FIELD(rec_worker, "r", r, .always = true), OWN(write_capacity, read_capacity),
-	FIELD(rec_worker, "users", users), FIELD(rec_worker, "unserved", unserved),
+	OWN(write_queues, read_queues), FIELD(rec_worker, "users", users), FIELD(rec_worker, "unserved", unserved),
 	FIELD(rec_worker, "features", features), FIELD(rec_worker, "unenforced", unenforced),
 	FIELD(rec_worker, "log", log), FIELD(rec_worker, "version", version),
 	FIELD(rec_worker, "key_queue", key_queue, .ok = queue_name_ok, .phrase = "must be the name of a queue"),

@@ -747,15 +747,6 @@ read_task(struct reader *reader, struct task_spec *spec)
 	validate_placement_policy(reader, &spec->placing, spec->affinity);
 }
 
-void
-mark_task_fields_known(const struct reader *reader)
-{
-	struct reader asking = reader_for_marking(reader);
-	struct task_spec unused = { .noop = false };
-
-	read_task(&asking, &unused);
-}
-
 /* parsed is the parsed form of data, whose reference is taken over, or NULL. */
 static bool
 decode(struct arena *arena, const char *data, size_t len, json_t *parsed, struct task_spec *spec,

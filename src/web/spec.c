@@ -72,9 +72,8 @@ spec_method(const char *name)
 {
 	char *path = xasprintf("/%s", name);
 	const json_t *operation = find_operation(path, "POST");
-	/* These handle access keys, replace the tree, or occupy the server. cluster.watch is served as events. */
-	const bool local =
-	    strncmp(name, "admin.", 6) == 0 || has_word("cluster.bench cluster.simulate cluster.watch", name);
+	/* The admin methods handle access keys or replace the tree. cluster.watch is served as events. */
+	const bool local = strncmp(name, "admin.", 6) == 0 || strcmp(name, "cluster.watch") == 0;
 
 	free(path);
 	return !local && has_string(operation, "operationId", name) ? operation : NULL;

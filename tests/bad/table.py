@@ -240,13 +240,13 @@ Task("a queue in the text", '{"argv":["true"],"queue":"other"}', "queue: all lin
 
 # ======== the command line ========
 
-# A call of each command that prints or does something. tests/integration/cli.py covers the output of run and bench.
+# A call of each command that prints or does something. tests/integration/cli.py covers the output of run.
 CALLS = {
     "submit": "submit true", "run": "run --help", "status": "status", "show": "show " + ID, "logs": "logs " + ID, "wait": "wait --json " + ID,
     "cancel": "cancel " + ID, "results": "results " + ID, "worker list": "worker list", "queue list": "queue list",
     "queue show": "queue show default", "queue create": "queue create --json new", "queue pause": "queue pause --json default",
     "queue resume": "queue resume --json default", "dev": "dev --help",
-    "ping": "ping", "bench": "bench --help", "doctor": "doctor", "audit": "audit --help", "explain": "explain --help", "update": "update --help",
+    "ping": "ping", "doctor": "doctor", "audit": "audit --help", "explain": "explain --help", "update": "update --help",
     "retry": "retry --json " + ID, "discard": "discard --json " + ID,
     "hold": "hold --json " + ID, "release": "release --json " + ID, "migrate": "migrate --json --to=w1 " + ID,
     "admin export": "admin export --help", "admin import": "admin import --help", "admin fsck": "admin fsck --help",
@@ -437,14 +437,6 @@ for words, why in (("--near=/eu --policy=pack", "'--near': requires the policy n
                    ("--affinity=k --policy=nearest", "'--affinity': requires the policy hash"),
                    ("--affinity=k --near=/eu", "'--affinity': cannot be combined with near; omit one of the two")):
     Command("aim " + words, ["$ZKQ", "submit", "--dry-run"] + words.split() + ["true"], 64, why)
-for role, other, line, why in (("workers", '{"run":1}', '{"slots":4,"cpu":2}', "cpu: unknown field; see zkq-simulate\\(1\\)"),
-                               ("tasks", '{"slots":4}', '{"run":1,"mutx":"a"}', "mutx: unknown field; see zkq-simulate\\(1\\)"),
-                               ("tasks", '{"slots":4}', '{"run":1,"where":"mem>=16g"}', "where: cores and mem require a number")):
-    Command("simulate: " + line, ["$ZKQ", "simulate", "--policy=pack", "--workers=" + ("bad" if role == "workers" else "good"),
-            "--tasks=" + ("bad" if role == "tasks" else "good")], 65, "^zkq-simulate: bad:1: " + why, files={"bad": line, "good": other})
-Command("simulate: a task as submitted, and a worker's record", ["$ZKQ", "simulate", "--policy=pack", "--workers=w", "--tasks=t"], 0, None, out="^POLICY",
-        files={"t": '{"run":1,"v":1,"argv":["true"],"name":"x","stdin":"x","time_limit":5,"mutex":"a","mem":1024}',
-               "w": '{"v":1,"inc":"abcdefgh","host":"h","pid":1,"slots":4,"resources":{"mem":4096},"version":"1","at":"2026-11-20T08:31:02.114Z"}'})
 Command("at most once, and preemptible", ["$ZKQ", "submit", "--dry-run", "--at-most-once", "--preemptible", "true"], 64,
         "'--preemptible': a task that runs at most once cannot be preempted")
 for text in ("", "x", "1.5", "0x1", "99999999999999999999", "1000000001"):
@@ -570,7 +562,7 @@ Command("audit: a name that is no zxid", "exec $ZKQ audit $DIR", 66, "no files l
 Command("audit: since when", "exec $ZKQ audit --since=31.12. $DIR", 64, "option '--since': '31.12.': must be a zxid .*, a time .*")
 Command("audit: a control character in an operand", ["$ZKQ", "audit", "/\x1b[2Jx"], 66, r"/\\x1b\[2Jx: No such file")
 Command("audit: a ledger of NULs", "exec $ZKQ audit --ledger=$DIR/ledger $DIR", 66, "no files log.<zxid>", files={"ledger": b"\0" * 4096})
-for word in ("ping", "bench", "doctor"):
+for word in ("ping", "doctor"):
     Command("%s: an operand" % word, ["$ZKQ", word, "x"], 64, "'x': this command takes no arguments")
 Command("ping: a time that is none", ["$ZKQ", "ping", "--wait=x"], 64, "option '--wait': 'x'")
 for text in ("x", "0", "400d"):

@@ -3,7 +3,7 @@ check_PROGRAMS += %D%/load %D%/round %D%/stamp
 %C%_load_SOURCES = %D%/load.c %D%/load.h %D%/raw.c %D%/tasks.c
 %C%_load_LDADD = libzkq.la
 %C%_load_LINK = $(LIBTOOL_LINK)
-%C%_round_SOURCES = %D%/round.c %D%/workload.c %D%/workload.h
+%C%_round_SOURCES = %D%/engine.c %D%/engine.h %D%/round.c %D%/workload.c %D%/workload.h
 EXTRA_DIST += \
 	%D%/CuratorQueue.java \
 	%D%/RESULTS.md \

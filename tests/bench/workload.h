@@ -3,7 +3,7 @@
 #ifndef ZKQ_TESTS_WORKLOAD_H
 #define ZKQ_TESTS_WORKLOAD_H
 
-#include "tools/simulate/engine.h"
+#include "tests/bench/engine.h"
 
 enum workload_kind {
 	WORKLOAD_UNIFORM, /* short tasks of one slot on equal workers */

@@ -81,7 +81,6 @@ injected(const char *name)
 /*
  * "METHOD=ERROR", as in "task.get=ETIMEOUT": the method fails without running.
  * "METHOD.after=ERROR": the method runs, and then fails.
- * "figures=1": cluster.bench does not run, and returns fixed figures.
  * "METHOD.signal=N": the process receives the signal when the method starts.
  * "METHOD.each=ERROR from=N": the method runs, and its items from the Nth on get the member "error".
  * "lose=N": the output of stream N is lost. "missed=N": task.output reports N attempts as missed.
@@ -157,13 +156,6 @@ intercept_reply(void *context, int error, json_t *reply)
 	}
 	if (has_string(reply, "schema", "zkq.task.output/1") && injected("missed"))
 		put_int(reply, "missed_attempts", injected("missed"));
-	if (injected("figures")) {
-		json_object_clear(reply);
-		json_object_update_new(reply,
-		    json_pack("{sf sf si si si si}", "write_ms", 0.75, "write_p99_ms", 2.5, "creates_per_second", 12000,
-			"operations_per_second", 150000, "tasks_per_second", 24390, "single_tasks_per_second", 4444));
-		error = ZKQ_OK;
-	}
 	if (call->error) {
 		json_object_clear(reply);
 		put_string(reply, "schema", "zkq.error/1");
@@ -188,6 +180,6 @@ __wrap_zkq_call_json(struct zkq *handle, const char *method, json_t *request, zk
 		get_bool(request, "dry_run") ? 0 : injected_for(method, ".each"), on_item, on_reply, context };
 	if (injected_for(method, ".signal"))
 		raise(injected_for(method, ".signal"));
-	return __real_zkq_call_json(handle, injected(method) || injected("figures") ? "" : method, request,
-	    on_item ? intercept_item : NULL, intercept_reply, call, started);
+	return __real_zkq_call_json(handle, injected(method) ? "" : method, request, on_item ? intercept_item : NULL,
+	    intercept_reply, call, started);
 }

@@ -109,8 +109,7 @@ class Api(unittest.TestCase):
                 call("admin.secure", mode="create")
                 self.assertEqual(len(call("admin.keys")["items"]), 1)
         self.assertEqual(self.problems, [])
-        # The benchmark would disturb the other users of the server. The test of zkq bench validates its reply.
-        self.assertEqual(self.called, set(schema.OPERATIONS) - {"cluster.bench"})
+        self.assertEqual(self.called, set(schema.OPERATIONS))
 
     def use_tasks(self, call):
         tasks = [{"argv": ["echo", "hello"]}, {"argv": ["false"], "retries": 1, "retry_delay": 0},
@@ -175,5 +174,3 @@ class Api(unittest.TestCase):
         call("dispatcher.list")
         call("cluster.ping")
         call("cluster.doctor")
-        call("cluster.simulate", workers='{"name":"a","slots":2}', tasks='{"run":1,"count":4}')
-        call("cluster.simulate", error="Invalid", workers='{"slots":2}', tasks="{}")

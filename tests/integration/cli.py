@@ -1538,12 +1538,6 @@ def with_worker():
     expect("logs -f, cancelled", run(["logs", "-f", sleeper], tree=tree), 0,
            err_has="zkq-logs: %s: CANCELLED" % sleeper)
 
-    for name, text in (("workers", json.dumps(tree.record("/zkq/workers/w1"))), ("tasks", '{"run":1}')):
-        with open(CLUSTER.folder + "/" + name, "w", encoding="utf-8") as file:
-            file.write(text)
-    expect("simulate: the record of a real worker", run(["simulate", "--policy=pack", "--workers", CLUSTER.folder +
-           "/workers", "--tasks", CLUSTER.folder + "/tasks"], tree=tree), 0, err="")
-
     whole = "1\n2\n3\n4 \x1b[2J\n"
     one = finished(tree, 'printf %s "$0"; echo err >&2', whole)
     for words, out, err in (([], whole, "err\n"), (["--stdout"], whole, ""), (["--stderr"], "", "err\n"),
@@ -1687,29 +1681,6 @@ default  key admin   u\\x1b[2J\\xe2\\x80\\xae  w1
     rows = [(item["values"]["submitters"], item["values"]["user"]) for item in items if item["code"] == "Access"]
     if rows != [("key admin", "u\x1b[2J\u202e")]:
         failures.append("doctor --json: %r" % rows)
-
-
-def benching():
-    """The measurement itself is replaced by fixed figures; doctor.py runs a real one."""
-    words = ["sequential writes: median 0.8 ms, 99th percentile 2.5 ms\n",
-             "concurrent writes: 12000 creates/s, 150000 operations/s in large transactions\n",
-             "estimated capacity: 24390 tasks/s submitted in batches, 4444 tasks/s one by one\n"]
-    expect("bench", run(["bench"], "figures=1"), 0, out_has=words, err="")
-    for redirect in ("> /dev/full", ">&-"):
-        expect("bench " + redirect, run(["bench"], "figures=1", redirect=redirect), 74,
-               err_has="cannot write standard output")
-    expect("bench, all closed", run(["bench"], "figures=1", redirect="<&- >&- 2>&-"), 74)
-    expect("bench: another one", run(["bench"], more={"/zkq-bench": b"", "/zkq-bench/lock": b""}), 75,
-           err_has="another zkq bench is running")
-    expect("bench: nothing above", run(["bench", "--root=/a/b"]), 78,
-           err_has="cannot create /a/b-bench: its parent znode does not exist")
-    expect("bench: not allowed", run(["bench"], "cluster.bench=ENOAUTH"), 77)
-    for signal in (1, 2, 15):
-        expect("bench: signal %d" % signal, run(["bench", "--force"], "cluster.bench.signal=%d" % signal), 128 + signal,
-               out="", err="zkq-bench: interrupted; the test znodes were deleted\n")
-    done = json.loads(run(["bench", "--json"], "figures=1").stdout)
-    if done["write_ms"] != 0.75 or done["creates_per_second"] != 12000:
-        failures.append("bench --json: %r" % done)
 
 
 def administering():
@@ -1999,7 +1970,7 @@ class Cli(unittest.TestCase):
         self.check(with_worker, incomplete_logs)
 
     def test_cluster_commands(self):
-        self.check(workers_and_queues, health, access_table, benching)
+        self.check(workers_and_queues, health, access_table)
 
     @unittest.skipUnless(FAKETIME, "faketime is missing")
     def test_oldest_task(self):

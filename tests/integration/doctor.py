@@ -1,11 +1,10 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Tests zkq doctor, ping and bench on real servers: they find problems, pass a healthy cluster, and clean up."""
+"""Tests zkq doctor and ping on real servers: they find problems, pass a healthy cluster, and clean up."""
 import json
 import os
 import re
 import shutil
 import signal
-import subprocess
 import time
 import unittest
 
@@ -174,47 +173,6 @@ class Doctor(unittest.TestCase):
             self.assertEqual(code, 1)
             self.one(items, "error", "root", "permission denied")
             self.assertEqual(cluster.zkq("ping").returncode, 77)
-
-    @stories.alone
-    def test_bench(self):
-        """zkq bench runs beside an idle cluster, is stopped, is killed, and runs twice concurrently."""
-        with Cluster(own_server=True, session_s=stories.SESSION_S) as cluster:
-            cluster.dispatcher("d1")
-            cluster.worker("w1")
-            cluster.ready(1)
-            before = set(tree(cluster))
-            done = cluster.zkq("bench", "--json")
-            self.assertEqual((done.returncode, done.stderr), (0, ""))
-            speed = json.loads(done.stdout)
-            print(done.stdout.strip())
-            self.assertEqual(speed["schema"], "zkq.cluster.bench/1")
-            self.assertEqual(speed["tasks_per_second"] > 0, speed["operations_per_second"] > speed["creates_per_second"])
-            for figure in ("write_ms", "creates_per_second", "operations_per_second"):
-                self.assertGreater(speed[figure], 0, figure)
-            if stories.OPTIONS.all:
-                self.assertGreater(speed["creates_per_second"], 1000 / speed["write_ms"])
-                self.assertGreater(speed["operations_per_second"], speed["creates_per_second"])
-            self.assertEqual(set(tree(cluster)), before)
-
-            def begin():
-                process = subprocess.Popen(cluster.program("zkq") + ["bench", "--force"], env=cluster.environment, stdout=subprocess.PIPE,
-                                           stderr=subprocess.PIPE, text=True)
-                cluster.wait(lambda: cluster.client.exists("/zkq-bench/lock"), 20, "it has begun")
-                return process
-            with begin() as process:
-                stories.suspend(process.pid)     # so that it cannot finish first
-                second = cluster.zkq("bench")
-                process.send_signal(signal.SIGINT)
-                process.send_signal(signal.SIGCONT)
-                self.assertEqual(second.returncode, 75)
-                self.assertEqual(process.communicate(timeout=60), ("", "zkq-bench: interrupted; the test znodes were deleted\n"))
-                self.assertEqual(process.returncode, 130)
-            self.assertEqual(set(tree(cluster)), before)
-            with begin() as process:
-                process.kill()
-            cluster.wait(lambda: cluster.children("/zkq-bench") == [], 30, "its session is over")
-            self.assertEqual(cluster.zkq("bench", "--force").returncode, 0)
-            self.assertEqual(set(tree(cluster)), before)
 
     @unittest.skipUnless(shutil.which("faketime"), "faketime is missing")
     def test_detects_clock_skew(self):

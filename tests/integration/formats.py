@@ -31,7 +31,7 @@ class Format(unittest.TestCase):
             "worker list", "worker drain w1", "worker resume w1",
             "queue list", "queue show default", "queue create other", "queue pause default", "queue resume default",
             "queue set default --weight=2", "queue delete default", "limit list", "limit set db 1", "limit remove db",
-            "ping", "bench", "doctor", "admin init" + keys, "admin secure" + keys, "admin key" + keys,
+            "ping", "doctor", "admin init" + keys, "admin secure" + keys, "admin key" + keys,
             "admin export", "admin fsck",
             "admin fsck --repair", "admin import --file=" + folder + "/export")]
 

@@ -177,16 +177,3 @@ class Commands(unittest.TestCase):
             self.assertEqual(cursor()["made"], paused["made"])
             succeed(cluster, "cron", "resume", "often")
             cluster.wait(lambda: cursor()["made"] > paused["made"], 30, "a task is created")
-
-    def test_simulate(self):
-        """zkq simulate predicts the run time of a workload for the slots of a real worker."""
-        with Cluster() as cluster:
-            cluster.dispatcher("d1")
-            cluster.worker("w1", 2)
-            cluster.ready(1)
-            worker = {"slots": cluster.record(ROOT + "/workers/w1")["slots"]}
-            for name, record in (("workers", worker), ("tasks", {"run": 60, "count": 4})):
-                with open("%s/%s.jsonl" % (cluster.folder, name), "w", encoding="utf-8") as file:
-                    json.dump(record, file)
-            table = succeed(cluster, "simulate", "--workers=workers.jsonl", "--tasks=tasks.jsonl", "--policy=pack")
-            self.assertRegex(table, r"(?m)^pack +120\.0s ")

@@ -128,7 +128,7 @@ class Access(unittest.TestCase):
             self.assertEqual(count_sessions(cluster, web), 2)   # that of the key, and one without a key for the checks
             web("GET", "/v1/queues", token=web.link_key)
             self.assertEqual(web.submit(TRUE, status=403, token=web.link_key).code, "ReadOnly")
-            for method in "admin.export", "admin.keys", "admin.secure", "cluster.bench", "cluster.simulate":
+            for method in "admin.export", "admin.keys", "admin.secure":
                 web("POST", "/v1/" + method, status=404)
             # Each of these tokens is the content of another key file.
             streams = [Events(web, ("task.get", {"ids": [task]}), token=token) for token in (KEY, KEY + " digest:old:1")]

@@ -14,7 +14,7 @@ from httpclient import serve, validator
 from stories import schema
 
 resolve = schema.resolve
-NOT_SERVED = re.compile(r"admin\.|cluster\.(bench|simulate|watch)")
+NOT_SERVED = re.compile(r"admin\.|cluster\.watch")
 SELECTOR = {"$ref": "#/components/schemas/Selector"}
 TASK = {"argv": ["true"], "hold": True}
 # Valid values of the members that some operations need. A request is a valid one with exactly one mistake.

@@ -321,7 +321,6 @@ class Place(Transcript):
                       if found[0] != GONE else "127.0.0.1:1", text)
         text = text.replace(OTHER, self.hosts + "-other")
         text = text.replace("zkq audit", "zkq audit --root=/%s/zkq" % self.page)
-        text = text.replace("zkq bench", "zkq bench --force")       # other pages write meanwhile
         text = text.replace("/var/lib/zookeeper", self.cluster.ensemble.servers[0].data)
         text = re.sub(HTTP, lambda _: self.address(self.page[:-2]), text)
         return self.real_ids(text)

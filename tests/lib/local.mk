@@ -19,7 +19,6 @@ LIBRARY_TESTS = \
 	%D%/test_schedule \
 	%D%/test_spec \
 	%D%/test_submit \
-	%D%/test_tools \
 	%D%/test_typed \
 	%D%/test_view \
 	%D%/test_watch
@@ -40,7 +39,6 @@ TESTS += $(LIBRARY_TESTS)
 %C%_test_schedule_LDADD = %D%/libfixture.a $(LDADD)
 %C%_test_spec_LDADD = %D%/libfixture.a $(LDADD)
 %C%_test_submit_LDADD = %D%/libfixture.a $(LDADD)
-%C%_test_tools_LDADD = %D%/libfixture.a $(LDADD)
 %C%_test_typed_LDADD = %D%/libfixture.a $(LDADD)
 %C%_test_view_LDADD = %D%/libfixture.a $(LDADD)
 %C%_test_watch_LDADD = %D%/libfixture.a $(LDADD)

@@ -666,10 +666,8 @@ cli_open_handle(struct zkq **handle)
 		/* With an explicit --timeout, keep trying to connect: the user may be waiting for a server to start. */
 		.flags = settings.timeout_given ? ZKQ_PROBE_SERVERS : ZKQ_FAIL_FAST,
 		.on_open_tree = strncmp(running->name, "admin", 5) != 0 && !running->reads ? on_open_tree : NULL };
-	/* An offline command needs neither servers nor valid keys, but a handle always connects. Port 1 is unused. */
-	const struct zkq_options local = { .hosts = "127.0.0.1:1", .root = "/zkq", .auth = "", .kerberos_service = "" };
 
-	return zkq_open(running->local && running->reads ? &local : &options, handle);
+	return zkq_open(&options, handle);
 }
 
 const char *

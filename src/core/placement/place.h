@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * place.h: whether a worker can take a task of a given class now, and if not, why. The leader, zkq explain and zkq
- * simulate all use these functions, which have no side effects outside their arguments. Slots are counted in
- * thousandths (core/placement/resources.h).
+ * place.h: whether a worker can take a task of a given class now, and if not, why. The leader and zkq explain both
+ * use these functions, which have no side effects outside their arguments. Slots are counted in thousandths
+ * (core/placement/resources.h).
  *
  * A class is a set of tasks with the same requirements, and a claim is a task that is assigned to a worker. A suspect
  * is a task that may have crashed a worker, and therefore runs alone.

@@ -11,7 +11,7 @@
 #include "core/model/record.h"
 #include "core/util/rng.h"
 
-#define POLICY_DEFAULT POLICY_LEAST_LOADED /* chosen by measurement; see the table in zkq-simulate(1) */
+#define POLICY_DEFAULT POLICY_LEAST_LOADED /* chosen by measurement; see tests/bench/RESULTS.md */
 #define HASH_BOUND 1.25                    /* hash policy: a worker above this multiple of the mean load is skipped */
 #define RING_PARTS 256
 

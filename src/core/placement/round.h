@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * round.h: a placement round, which decides which waiting tasks go to which workers now. The code knows nothing of
- * znodes or clocks, so that "zkq simulate" can run it on a synthetic workload. The caller owns all structs here and
+ * znodes or clocks, so that a benchmark can run it on a synthetic workload. The caller owns all structs here and
  * embeds them in its own queues, classes and workers. The cost of a round depends on the numbers of queues, classes,
  * workers and assigned tasks, but not on the number of waiting tasks.
  *

@@ -15,12 +15,10 @@
 	X(admin_import) \
 	X(admin_keys) \
 	X(admin_secure) \
-	X(cluster_bench) \
 	X(cluster_doctor) \
 	X(cluster_history) \
 	X(cluster_overview) \
 	X(cluster_ping) \
-	X(cluster_simulate) \
 	X(cluster_watch) \
 	X(dispatcher_list) \
 	X(failure_list) \

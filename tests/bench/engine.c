@@ -2,7 +2,7 @@
 /*
  * engine.c: a discrete-event simulation of task placement; see engine.h.
  */
-#include "tools/simulate/engine.h"
+#include "tests/bench/engine.h"
 
 #include <stdlib.h>
 #include <string.h>
@@ -182,7 +182,6 @@ simulate_run(struct simulation *sim)
 			finish_next_task(sim);
 		round_place(&sim->round, &sim->arena);
 		arena_reset(&sim->arena);
-		sim->result->rounds++;
 	}
 	sim->result->never = input->task_count - sim->result->started;
 }
@@ -272,7 +271,7 @@ summarize(const struct simulation *sim)
 {
 	const struct simulate_input *input = sim->input;
 	struct simulate_result *result = sim->result;
-	double slots = 0, busy = 0, work = 0, last = 0, most = 0, sum = 0, fastest = 0;
+	double slots = 0, work = 0, last = 0, most = 0, sum = 0, fastest = 0;
 	int started = result->started;
 
 	for (int i = 0; i < input->worker_count; i++) {
@@ -282,7 +281,6 @@ summarize(const struct simulation *sim)
 		slots += own * worker->speed;
 		if (worker->speed > fastest)
 			fastest = worker->speed;
-		busy += worker->busy_ms * worker->speed;
 		if (own > 0 && worker->busy_ms / own > most)
 			most = worker->busy_ms / own;
 		sum += own > 0 ? worker->busy_ms / own : 0;
@@ -298,51 +296,10 @@ summarize(const struct simulation *sim)
 			last = end;
 	}
 	result->bound_ms = slots > 0 && work / slots > last ? work / slots : last;
-	result->utilisation = result->makespan_ms && slots > 0 ? busy / slots / (double)result->makespan_ms : 0;
 	result->imbalance = sum > 0 ? most * input->worker_count / sum : 1;
 	qsort(sim->waits, (size_t)started, sizeof *sim->waits, compare_by_time);
-	for (int i = 0; i < started; i++)
-		result->wait_mean_ms += (double)sim->waits[i] / started;
-	if (started) {
+	if (started)
 		result->wait_median_ms = sim->waits[started / 2];
-		result->wait_p95_ms = sim->waits[(int)((int64_t)started * 95 / 100)];
-		result->wait_max_ms = sim->waits[started - 1];
-	}
-}
-
-static int64_t
-capacity_of(const struct place_worker *worker, const char *what)
-{
-	return strcmp(what, "cpus") ? amount_of(worker->all, what) : worker->load.slots;
-}
-
-static void
-report_misfits(const struct simulation *sim, int index)
-{
-	const struct simulate_input *input = sim->input;
-	const struct sim_class *class = &sim->classes[index];
-	const struct place_worker *nearest = NULL;
-	enum refusal refusal = REFUSAL_NONE;
-	const char *what = NULL;
-	int tasks = 0;
-
-	for (int priority = PRIORITY_MIN; priority <= PRIORITY_MAX; priority++)
-		tasks += class->sched.waiting[priority];
-	for (int i = 0; tasks && i < input->worker_count; i++) {
-		const char *about = NULL;
-		enum refusal one = place_match(&class->sched.place, &sim->workers[i].place, &about);
-
-		/* Report the worker that comes closest. A higher refusal value means that more checks were passed. */
-		if (one > refusal ||
-		    (one == refusal && one == REFUSAL_TOO_SMALL && !strcmp(about, what) &&
-			capacity_of(&sim->workers[i].place, what) > capacity_of(nearest, what))) {
-			refusal = one;
-			nearest = &sim->workers[i].place;
-			what = about;
-		}
-	}
-	if (tasks)
-		input->never(input->context, index, tasks, &class->sched.place, nearest, refusal, what);
 }
 
 bool
@@ -357,8 +314,6 @@ simulate(const struct simulate_input *input, struct simulate_result *result)
 		simulate_run(&sim);
 		summarize(&sim);
 	}
-	for (int i = 0; ok && input->never && i < input->class_count; i++)
-		report_misfits(&sim, i);
 	for (int i = 0; i < input->worker_count; i++)
 		free(sim.workers[i].queues);
 	free(sim.queues);

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * engine.h: runs the leader's placement rounds (core/placement/round.h) on hypothetical workers and tasks, in virtual
- * time. ZooKeeper, failures and network latency are not modeled. The engine is used to compare policies, to find tasks
- * that fit no worker, and to measure placement in tests.
+ * time. ZooKeeper, failures and network latency are not modeled. tests/bench/round compares the policies with it,
+ * and tests/unit/test_round tests them.
  */
 #pragma once
 
@@ -46,12 +46,6 @@ struct simulate_input {
 	int64_t pause_ms;
 	/* Called for each task that starts, in order of time. May be NULL. */
 	void (*started)(void *context, int task, int worker, int64_t now_ms);
-	/*
-	 * Called at the end for each class with tasks that never started, with their number. refusal and what are the
-	 * result of place_match() for worker, the closest match, which is NULL if there is none. May be NULL.
-	 */
-	void (*never)(void *context, int class, int tasks, const struct place_class *place,
-	    const struct place_worker *worker, enum refusal refusal, const char *what);
 	void *context;
 };
 
@@ -62,12 +56,9 @@ struct simulate_result {
 	 * arrival on the fastest worker.
 	 */
 	double bound_ms;
-	double wait_mean_ms;
-	int64_t wait_median_ms, wait_p95_ms, wait_max_ms;
-	double utilisation; /* fraction of the total capacity that was used during the makespan */
+	int64_t wait_median_ms;
 	double imbalance;   /* utilisation of the busiest worker, divided by the mean */
 	int started, never; /* number of tasks that started, and that fit no worker */
-	uint64_t rounds;
 	int oversubscribed; /* starts without enough free resources; nonzero indicates a placement bug */
 };
 
