@@ -24,6 +24,7 @@ check_LIBRARIES =
 check_PROGRAMS =
 dist_doc_DATA =
 noinst_LIBRARIES =
+noinst_PROGRAMS =
 sbin_PROGRAMS =
 CLEANFILES =
 EXTRA_PROGRAMS =
@@ -50,7 +51,6 @@ include src/dispatcher/local.mk
 include src/io/local.mk
 include src/lib/local.mk
 include src/python/local.mk
-include src/tools/audit/local.mk
 include src/web/local.mk
 include src/workerd/local.mk
 include src/zk/local.mk

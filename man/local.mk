@@ -1,7 +1,6 @@
 # Manual pages, in mdoc(7) format.
 dist_man_MANS = \
 	%D%/zkq-admin.1 \
-	%D%/zkq-audit.1 \
 	%D%/zkq-cancel.1 \
 	%D%/zkq-cron.1 \
 	%D%/zkq-dev.1 \

@@ -46,7 +46,6 @@ _zkq_own()
 	'admin export') echo '--file=' ;;
 	'admin import') echo '--file=' ;;
 	'admin fsck') echo '--repair --delete=' ;;
-	audit) echo '--root= --since= --until= --task= --ledger= --history= --strict --drained' ;;
 	web) echo "--http-address= --allow-actions --allow-host= --tls-cert= --tls-key= --behind-proxy --link-key-file= --print-link" \
 	    "--max-body= --max-connections= --max-sessions= --max-viewers= --zk= --root= --auth-file= --kerberos-service= --kerberos-keytab= $log" ;;
 	doctor) echo '--no-write' ;;
@@ -64,7 +63,6 @@ _zkq_common()
 	case $1 in
 	web) echo '--help --help-all --version'; return ;;
 	zkq-*) ;;
-	audit) echo '--json --utc' ;;
 	dev | notify) echo '--json --no-header --color= --utc' ;;
 	*) echo '--zk= --root= --auth-file= --kerberos-service= --kerberos-keytab= --timeout= --config= --json --no-header --color= --utc' ;;
 	esac
@@ -138,7 +136,7 @@ _zkq_value()
 
 _zkq()
 {
-	local commands='submit run status show explain wait logs get cancel update hold release migrate cron retry discard results notify worker queue limit web ping doctor audit admin dev help'
+	local commands='submit run status show explain wait logs get cancel update hold release migrate cron retry discard results notify worker queue limit web ping doctor admin dev help'
 	local cur=${COMP_WORDS[COMP_CWORD]} prev=${COMP_WORDS[COMP_CWORD - 1]} program=${COMP_WORDS[0]##*/} at=1 command= own i
 
 	# Bash treats "=" as a separate word: --color=al becomes "--color" "=" "al".
@@ -211,5 +209,5 @@ _zkq()
 	return 0
 }
 
-complete -F _zkq zkq zkq-admin zkq-audit zkq-cancel zkq-cron zkq-dev zkq-discard zkq-dispatcher zkq-doctor zkq-explain zkq-get zkq-hold zkq-limit zkq-logs zkq-migrate zkq-notify zkq-ping zkq-queue zkq-release zkq-results zkq-retry zkq-run zkq-show zkq-status zkq-submit zkq-update zkq-wait \
+complete -F _zkq zkq zkq-admin zkq-cancel zkq-cron zkq-dev zkq-discard zkq-dispatcher zkq-doctor zkq-explain zkq-get zkq-hold zkq-limit zkq-logs zkq-migrate zkq-notify zkq-ping zkq-queue zkq-release zkq-results zkq-retry zkq-run zkq-show zkq-status zkq-submit zkq-update zkq-wait \
     zkq-web zkq-worker

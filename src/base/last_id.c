@@ -57,23 +57,19 @@ path_of(char path[PATH_MAX], bool make)
 	return true;
 }
 
-/* Returns true if a line of the form "<id> <servers> <root>\n" belongs to the cluster; see last_id_read(). */
+/* Returns true if a line of the form "<id> <servers> <root>\n" belongs to the cluster. */
 static bool
 is_of_cluster(const char *line, const char *servers, const char *root)
 {
 	const char *space = strchr(line, ' '), *line_servers = space ? space + 1 : "";
-	const size_t servers_len = strcspn(line_servers, " "),
-		     hosts_len = servers ? servers_len : strcspn(line_servers, " /");
-	const size_t chroot_len = servers_len - hosts_len;
+	const size_t servers_len = strcspn(line_servers, " ");
 
-	if (!line_servers[servers_len])
+	if (!line_servers[servers_len] || strlen(servers) != servers_len ||
+	    strncmp(servers, line_servers, servers_len) != 0)
 		return false;
 	const char *line_root = line_servers + servers_len + 1;
-	const size_t line_root_len = strcspn(line_root, "\n");
-	if (servers && (strlen(servers) != servers_len || strncmp(servers, line_servers, servers_len) != 0))
-		return false;
-	return strlen(root) == chroot_len + line_root_len && strncmp(root, line_servers + hosts_len, chroot_len) == 0 &&
-	    strncmp(root + chroot_len, line_root, line_root_len) == 0;
+	const size_t root_len = strcspn(line_root, "\n");
+	return strlen(root) == root_len && strncmp(root, line_root, root_len) == 0;
 }
 
 static bool

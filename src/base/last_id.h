@@ -13,8 +13,5 @@
  * Never replaces anything other than a small regular file.
  */
 void last_id_save(const char *servers, const char *root, const char *id);
-/*
- * Copies the cluster's saved id to id, a buffer of size bytes. If servers is NULL, any cluster matches whose chroot
- * followed by its root equals root. Returns false if no id is saved.
- */
+/* Copies the cluster's saved id to id, a buffer of size bytes. Returns false if no id is saved. */
 bool last_id_read(const char *servers, const char *root, char *id, size_t size);

@@ -6,7 +6,7 @@
 #include <string.h>
 
 #include "script.h"
-#include "tools/audit/txnlog.h"
+#include "tests/audit/checker/txnlog.h"
 
 int
 main(int argc, char **argv)

@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Parses test histories and writes them as transaction logs; script.h describes the language. */
 #include "script.h"
-#include "tools/audit/finding.h"
-#include "tools/audit/history.h"
-#include "tools/audit/ledger.h"
+#include "tests/audit/checker/finding.h"
+#include "tests/audit/checker/history.h"
+#include "tests/audit/checker/ledger.h"
 
 #include <inttypes.h>
 #include <stdio.h>

@@ -25,8 +25,8 @@
 #include <stdint.h>
 #include <stdio.h>
 
-#include "tools/audit/audit.h"
-#include "tools/audit/txn.h"
+#include "tests/audit/checker/audit.h"
+#include "tests/audit/checker/txn.h"
 
 struct script_change {
 	enum change_kind kind;

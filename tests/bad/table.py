@@ -246,7 +246,7 @@ CALLS = {
     "cancel": "cancel " + ID, "results": "results " + ID, "worker list": "worker list", "queue list": "queue list",
     "queue show": "queue show default", "queue create": "queue create --json new", "queue pause": "queue pause --json default",
     "queue resume": "queue resume --json default", "dev": "dev --help",
-    "ping": "ping", "doctor": "doctor", "audit": "audit --help", "explain": "explain --help", "update": "update --help",
+    "ping": "ping", "doctor": "doctor", "explain": "explain --help", "update": "update --help",
     "retry": "retry --json " + ID, "discard": "discard --json " + ID,
     "hold": "hold --json " + ID, "release": "release --json " + ID, "migrate": "migrate --json --to=w1 " + ID,
     "admin export": "admin export --help", "admin import": "admin import --help", "admin fsck": "admin fsck --help",
@@ -548,20 +548,6 @@ Command("admin: without a word", ["$ZKQ", "admin"], 64, "no command 'admin'; the
 Command("admin: an unknown word", ["$ZKQ", "admin", "bogus"], 64, "no command 'admin bogus'; the subcommands are init, ")
 for word in ("import", "export", "fsck"):
     Command("admin %s: an operand" % word, ["$ZKQ", "admin", word, "x"], 64, "'x': this command takes no arguments")
-Command("audit: no folder", ["$ZKQ", "audit"], 64, "missing LOGDIR")
-Command("audit: a folder that is none", ["$ZKQ", "audit", "/dev/null"], 66, "/dev/null: Not a directory")
-Command("audit: a folder without a log", "exec $ZKQ audit $DIR", 66, "no files log.<zxid>", files={"x": ""})
-Command("audit: a log of zeros", "exec $ZKQ audit -q $DIR", 75, None, out="^unknown: nothing was changed below the root", files={"log.1": b"\0" * 70000})
-Command("audit: a log that is a text", "exec $ZKQ audit -q $DIR", 75, None, out="^unknown: ", files={"log.1": "no log at all, but long enough\n"})
-Command("audit: a log that is a directory", "mkdir $DIR/log.1; exec $ZKQ audit -q $DIR", 75, None, out="^unknown: ")
-Command("audit: a record of 2 GB", "exec $ZKQ audit $DIR", 75, None, out="invalid record size",
-        files={"log.1": b"ZKLG\0\0\0\2" + bytes(16) + b"\x7f\xff\xff\xff" + bytes(1000)})
-Command("audit: a record of garbage", "exec $ZKQ audit $DIR", 75, None, out="checksum mismatch",
-        files={"log.1": b"ZKLG\0\0\0\2" + bytes(16) + b"\0\0\0\x20" + b"x" * 32 + b"B"})
-Command("audit: a name that is no zxid", "exec $ZKQ audit $DIR", 66, "no files log.<zxid>", files={"log.1g": "", "log.": "", "log.-1": ""})
-Command("audit: since when", "exec $ZKQ audit --since=31.12. $DIR", 64, "option '--since': '31.12.': must be a zxid .*, a time .*")
-Command("audit: a control character in an operand", ["$ZKQ", "audit", "/\x1b[2Jx"], 66, r"/\\x1b\[2Jx: No such file")
-Command("audit: a ledger of NULs", "exec $ZKQ audit --ledger=$DIR/ledger $DIR", 66, "no files log.<zxid>", files={"ledger": b"\0" * 4096})
 for word in ("ping", "doctor"):
     Command("%s: an operand" % word, ["$ZKQ", word, "x"], 64, "'x': this command takes no arguments")
 Command("ping: a time that is none", ["$ZKQ", "ping", "--wait=x"], 64, "option '--wait': 'x'")

@@ -15,7 +15,7 @@ with open(SOURCE + "/src/lib/api/openapi.json", encoding="utf-8") as file:
 OPERATIONS = {name[1:]: path["post"] for name, path in SPEC["paths"].items() if "." in name and "post" in path}
 ERROR = {"$ref": "#/components/schemas/ErrorReply"}
 # Output that commands produce without a method.
-COMMAND_SCHEMAS = ("zkq.audit/1", "zkq.config/1", "zkq.cron.import/1")
+COMMAND_SCHEMAS = ("zkq.config/1", "zkq.cron.import/1")
 
 
 def resolve(value):

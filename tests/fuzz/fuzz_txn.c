@@ -5,8 +5,8 @@
 
 #include "core/util/alloc.h"
 #include "fuzz.h"
-#include "tools/audit/audit.h"
-#include "tools/audit/finding.h"
+#include "tests/audit/checker/audit.h"
+#include "tests/audit/checker/finding.h"
 
 static void
 harmless(const struct txn *txn)

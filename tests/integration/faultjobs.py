@@ -2,7 +2,7 @@
 """faultjobs: checks the jobs of a fault run.
 
 It compares the transaction log with what the client asked for (README, HISTORY), not with the conditions, marks and records that zkq
-keeps for a job: those are the subject of zkq audit.
+keeps for a job: those are the subject of tests/audit.
 """
 import collections
 

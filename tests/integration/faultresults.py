@@ -74,7 +74,7 @@ def show_runs(outcomes):
                          ("refused_worker_multis", "rejected multis of workers"),
                          ("overlaps_excused", "overlaps explained by a stopped runner")):
         print("* %s: %d, in %d runs" % (words, total(outcomes, field), sum(outcome.get(field, 0) > (field == "leaders") for outcome in outcomes)))
-    print("* verdicts of zkq audit: %s" % ", ".join("%s %d" % item for item in collections.Counter(
+    print("* verdicts of tests/audit: %s" % ", ".join("%s %d" % item for item in collections.Counter(
         outcome.get("audit", "none") for outcome in outcomes).most_common()))
     print("* seconds per run: median %.1f, max %.1f, above 25: %d runs; from the end of the faults until no task is left: median %.1f, max %.1f\n" % (
         statistics.median(walls), walls[-1], sum(wall > 25 for wall in walls), statistics.median(drains), drains[-1]))

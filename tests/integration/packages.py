@@ -1,7 +1,8 @@
 # SPDX-License-Identifier: Apache-2.0
 """Tests installation, upgrade and removal of the Debian packages on a real systemd.
 
-The packages are built by etc/package and expected in --build. The tests need root and systemd-nspawn.
+The packages are built by etc/package and expected in --build, beside a copy of tests/audit/audit. The tests need root
+and systemd-nspawn.
 """
 import glob
 import subprocess
@@ -112,4 +113,4 @@ class Packages(unittest.TestCase):
             self.assertEqual(len(versions), 2)
             machine.run("touch /run/over /run/go; while systemctl -q is-active load; do sleep 0.1; done; xargs zkq wait < /run/ids")
             self.assertEqual(machine.end(task), ("done", 1))
-            machine.run("zkq audit /tmp/zkq-zk-*/zk1/version-2")
+            machine.run("/opt/build/audit /tmp/zkq-zk-*/zk1/version-2")

@@ -51,7 +51,7 @@ def kill_leader(cluster):
 
 class Rolling(unittest.TestCase):
     def test_restart_stops_at_the_third_worker_and_is_continued(self):
-        """The leader is killed during the run and during its retry. zkq audit checks the limit at the end."""
+        """The leader is killed during the run and during its retry. tests/audit checks the limit at the end."""
         with Cluster() as cluster:
             cluster.dispatcher("d1")
             for name in "n1", "n2", "n9", "n10", "n11":

@@ -320,8 +320,6 @@ class Place(Transcript):
         text = re.sub(r"\bzk\d:2181(,zk\d:2181)*", lambda found: "127.0.0.1:1," * (GONE in found[0]) + self.hosts
                       if found[0] != GONE else "127.0.0.1:1", text)
         text = text.replace(OTHER, self.hosts + "-other")
-        text = text.replace("zkq audit", "zkq audit --root=/%s/zkq" % self.page)
-        text = text.replace("/var/lib/zookeeper", self.cluster.ensemble.servers[0].data)
         text = re.sub(HTTP, lambda _: self.address(self.page[:-2]), text)
         return self.real_ids(text)
 

@@ -179,6 +179,11 @@ def processes_in(folder):
     return found
 
 
+def audit_program():
+    """Returns the path of the checker of transaction logs; see tests/audit/README."""
+    return os.path.join(OPTIONS.build, "tests/audit/audit")
+
+
 class Cluster:
     """ZooKeeper, daemons and an independent client, in a directory of its own."""
     log_level = "debug"     # of the daemons
@@ -502,9 +507,10 @@ class Cluster:
         return found
 
     def audit(self, strangers=()):
-        """zkq audit on the servers' logs: valid, and what only daemons may do was done by hand by other clients only."""
+        """Runs the checker on the servers' logs: valid, and what only daemons may do was done by hand by other clients only."""
         with self.ensemble.stable_logs() as directories:
-            done = self.zkq("audit", "--json", "--root=" + self.ensemble.chroot + self.root, *directories)
+            done = subprocess.run([audit_program(), "--json", "--root=" + self.ensemble.chroot + self.root, *directories],
+                                  capture_output=True, text=True, timeout=120, env=self.environment, check=False)
         told = json.loads(done.stdout) if done.returncode in (0, 1, 75) else {"verdict": done.stderr, "servers": []}
         people = {"0x%x" % (one & 2 ** 64 - 1) for one in {*self.people, *strangers}}
         wrong = [one["text"] for server in told["servers"] for one in server["findings"]
@@ -513,7 +519,7 @@ class Cluster:
                   for one in server["sessions"] if one["by_hand"] and one["id"] not in people]
         if wrong or (told["verdict"] != "valid" and not strangers):
             why = [server[key] for server in told["servers"] for key in ("why_unknown", "damage") if server[key]]
-            raise AssertionError("zkq audit: %s: %d findings: %s" % (told["verdict"], len(wrong), "\n".join(wrong[:10] + why)))
+            raise AssertionError("audit: %s: %d findings: %s" % (told["verdict"], len(wrong), "\n".join(wrong[:10] + why)))
         return told
 
 

@@ -26,7 +26,7 @@ FOLDER_MAX = 4096
 TOKEN = r"[a-z0-9]{12}(?:x[0-9]{1,3}|_[0-9]{1,7})?"
 TASK = re.compile(r"^([0-9])[wj]?\.([0-9a-f]{16})\.(-|[0-9a-f]{16})\.(%s)-([0-9]{10})$" % TOKEN)
 CONDITION = re.compile(r"^c\.(%s)\.(.+)$" % TOKEN)
-CHECKED_ELSEWHERE = ("needs", "needs-any", "final", "drain")     # conditions that zkq audit and faultjobs.py check
+CHECKED_ELSEWHERE = ("needs", "needs-any", "final", "drain")     # conditions that tests/audit and faultjobs.py check
 WANTED = "a hold that its retry record asks for"
 CLAIM = claims.ONE      # claims of many tasks are judged as one of each
 

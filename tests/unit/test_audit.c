@@ -12,12 +12,12 @@
 #include <unistd.h>
 
 #include "core/util/alloc.h"
+#include "tests/audit/checker/compare.h"
+#include "tests/audit/checker/finding.h"
+#include "tests/audit/checker/session.h"
+#include "tests/audit/checker/timeline.h"
 #include "tests/audit/mutants.h"
 #include "tests/audit/script.h"
-#include "tools/audit/compare.h"
-#include "tools/audit/finding.h"
-#include "tools/audit/session.h"
-#include "tools/audit/timeline.h"
 
 #define FILES_MAX 256
 

@@ -295,7 +295,7 @@ START_TEST(version)
 	facts_read_srvr(&servers[1], "ClickHouse Keeper version: v26.2.1.1139-stable-0123abcd\nMode: follower\n",
 	    &arena);
 	ck_assert_int_eq(servers[1].version[0], 26);
-	ck_assert_ptr_nonnull(strstr(judge()->text, "ClickHouse Keeper: zkq audit cannot read its log"));
+	ck_assert_ptr_nonnull(strstr(judge()->text, "ClickHouse Keeper: it does not report its syncLimit"));
 	setup();
 	servers[1].version[2] = 5;
 	ck_assert_ptr_nonnull(strstr(judge()->text, "note version zk2:2181: runs a different version than zk1:2181"));

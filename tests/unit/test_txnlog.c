@@ -11,9 +11,9 @@
 #include <zlib.h>
 
 #include "core/util/alloc.h"
-#include "tools/audit/finding.h"
-#include "tools/audit/server.h"
-#include "tools/audit/txnlog.h"
+#include "tests/audit/checker/finding.h"
+#include "tests/audit/checker/server.h"
+#include "tests/audit/checker/txnlog.h"
 
 static char folder[] = "/tmp/zkq-txnlog-XXXXXX";
 static unsigned char *good; /* a log that a server wrote, with its digests */

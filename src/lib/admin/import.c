@@ -286,7 +286,7 @@ register_candidate(struct import *import)
 		import->existed--;
 	if (error != ZKQ_OK || (error = inspect_candidates(import, false)) != ZKQ_OK)
 		return error;
-	/* The name begins with the session id, by which zkq audit recognizes an import. */
+	/* The name begins with the session id, by which tests/audit recognizes an import. */
 	import->candidate = op.path = arena_printf(import->arena, "%s/%016" PRIx64 "%016" PRIx64 "-n_0000000000",
 	    parent.path, (uint64_t)handle->session_id, (uint64_t)link_wall_ms());
 	op.data = record_encode(import->arena, &record, &op.len);

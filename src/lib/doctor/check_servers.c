@@ -165,9 +165,10 @@ check_versions(const struct checker *checker)
 			continue;
 		if (server->keeper && !(first && first->keeper))
 			REPORT(checker, LEVEL_NOTE, "ClickHouseKeeper", "{server}",
-			    "ClickHouse Keeper: zkq audit cannot read its log, and it does not report its syncLimit "
-			    "and tickTime",
-			    "use ZooKeeper's own servers if you need zkq audit", .values = { SERVER(server) });
+			    "ClickHouse Keeper: it does not report its syncLimit and tickTime",
+			    "check in its configuration that a partitioned server stops serving within a quarter of "
+			    "the session timeout",
+			    .values = { SERVER(server) });
 		if (first && compare_versions(first->version, server->version) != 0)
 			REPORT(checker, LEVEL_NOTE, "ServerVersionsDiffer", "{server}",
 			    "runs a different version than {other}",

@@ -1,0 +1,35 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * history.h: compares the log with a client history, a file that records the clients' requests, the replies that they
+ * received, and the faults injected meanwhile. tests/audit/README describes the format.
+ *
+ * I1: every acknowledged task exists, and no task exists that no client submitted.
+ *
+ * I2: a task whose submission had an unknown outcome exists at most once.
+ */
+#pragma once
+
+#include <stdio.h>
+
+#include "tests/audit/checker/step.h"
+
+struct cancelled {
+	char id[ID_MAX + 1];
+	bool running;
+	int64_t at_ms;
+	struct cancelled *next;
+};
+
+/* Reads the history; call this before processing the log. Returns NULL, or an error message that the caller frees. */
+char *history_read(struct audit *audit, FILE *file);
+/* Matches an accepted task with the history, by the name in its payload. Does nothing without a history. */
+void history_accepted(const struct step *step, const struct node *node, const struct change *change, struct task *task);
+/* Like history_accepted(), for an inbox task that became a dead letter immediately. */
+void history_dead_letter(const struct step *step, const struct change *change);
+/*
+ * Returns true if the history shows that the worker's runner was suspended at any time between from_ms and to_ms.
+ * worker includes the incarnation, as in "w1.aaaaaaaa".
+ */
+bool history_stopped(const struct audit *audit, const char *worker, int64_t from_ms, int64_t to_ms);
+void history_end(struct audit *audit);
+void history_free(struct audit *audit);

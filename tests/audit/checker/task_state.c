@@ -1,0 +1,468 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * task_state.c: checks the creation and deletion of tasks, results and dead letters; see task_state.h.
+ */
+#include "tests/audit/checker/task_state.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+#include "tests/audit/checker/claim.h"
+#include "tests/audit/checker/condition.h"
+#include "tests/audit/checker/finding.h"
+#include "tests/audit/checker/history.h"
+#include "tests/audit/checker/job.h"
+#include "tests/audit/checker/ledger.h"
+#include "tests/audit/checker/order.h"
+#include "tests/audit/checker/queue.h"
+#include "tests/audit/checker/record.h"
+#include "tests/audit/checker/session.h"
+#include "tests/audit/checker/task.h"
+#include "tests/audit/checker/timeline.h"
+#include "tests/audit/checker/worker.h"
+
+/* ---- tasks ---- */
+
+/* Returns true if this transaction replaces the task's znode under a new name, which is how its priority changes. */
+static bool
+is_rename(const struct step *step, const struct task *task, const struct node *node)
+{
+	return task->just_deleted && task->name.seq == node->task.seq &&
+	    task->name.class_hash == node->task.class_hash && task->name.key_hash == node->task.key_hash &&
+	    step_find_same(step, CHANGE_DELETE, NODE_TASK, node);
+}
+
+static struct batch *
+batch_of(struct audit *audit, const struct node *node)
+{
+	char name[TOKEN_MAX + 1];
+
+	if (node->task.whole || !token_is_batch(node->task.token, name, NULL))
+		return NULL;
+	return queue_batch(queue_segment(audit, node->queue, node->seg), name);
+}
+
+/* Returns true if the transaction checks that the segment is open (version 0), as every submit must. */
+static bool
+checks_segment_open(const struct step *step, const struct node *node)
+{
+	for (int i = 0; i < step->txn->count; i++)
+		if (step->txn->changes[i].kind == CHANGE_CHECK && step->nodes[i].kind == NODE_SEGMENT &&
+		    step->nodes[i].seg == node->seg && strcmp(step->nodes[i].queue, node->queue) == 0)
+			return step->txn->changes[i].version == 0;
+	return false;
+}
+
+static void
+check_renamed(struct step *step, struct task *task, const struct node *node)
+{
+	if (step->actor != ACTOR_LEADER)
+		session_by_hand(step, &task->by_hand, "I6", audit_task_id(task), "renamed");
+	if (task->claims && !task->by_hand)
+		finding_fault(step, "I4", "task %s is changed while it is claimed", audit_task_id(task));
+	task->name = node->task;
+	timeline_add(step, task, "changed: priority %u", node->task.priority);
+}
+
+/* Returns the timeline suffix for a task that was not submitted directly by a client, or "". */
+static const char *
+describe_origin(const struct step *step)
+{
+	if (step->actor != ACTOR_LEADER)
+		return step->actor == ACTOR_IMPORT ? ", from an export" : "";
+	if (step_find(step, CHANGE_DELETE, NODE_INBOX_TASK, NULL, UINT32_MAX, NULL))
+		return ", from the inbox";
+	return step_find(step, CHANGE_DELETE, NODE_HOOK, NULL, UINT32_MAX, NULL) ? ", for a hook" : ", from a schedule";
+}
+
+static void
+count_accepted(struct step *step, struct task *task, const struct node *node, const struct change *change)
+{
+	struct audit *audit = step->audit;
+	char of[ID_MAX + 1];
+
+	task->name = node->task;
+	task->created_zxid = step->txn->zxid;
+	task->created_ms = step->txn->wall_ms;
+	task->runs_known = true;
+	audit->totals.accepted++;
+	step->session->submitted += step->actor == ACTOR_OTHER || step->actor == ACTOR_IMPORT;
+	task->requested |= step->actor == ACTOR_IMPORT; /* exempt imported tasks from the order check */
+	struct segment *segment = queue_segment(audit, node->queue, node->seg);
+	if (node->task.seq < segment->last_seq)
+		session_by_hand(step, &task->by_hand, "I18", change->path,
+		    "created with a lower sequence number than an earlier task");
+	else
+		segment->last_seq = (int64_t)node->task.seq + 1;
+	if (step->actor != ACTOR_IMPORT && !token_is_member(node->task.token, NULL, NULL))
+		history_accepted(step, node, change, task);
+	if (!checks_segment_open(step, node))
+		session_by_hand(step, &task->by_hand, "I4", change->path,
+		    "created without a check that its segment is open");
+	const bool again = record_string(record_read(audit, change), "retry_of", of, sizeof of);
+	timeline_add(step, task, "accepted, priority %u%s%s%s", node->task.priority, describe_origin(step),
+	    again ? ", a retry of " : "", again ? of : "");
+}
+
+static void
+task_created(struct step *step, const struct change *change, const struct node *node, struct task *task)
+{
+	struct batch *batch = batch_of(step->audit, node);
+	struct segment *segment = queue_segment(step->audit, node->queue, node->seg);
+
+	if (batch)
+		batch->refs++;
+	segment->live++;
+	if (is_rename(step, task, node)) {
+		check_renamed(step, task, node);
+	} else if (task->born || task->results || task->letters) {
+		if (!task->by_hand)
+			finding_add(step, session_blame_duplicate(step), "I3", "task %s is created a second time",
+			    audit_task_id(task));
+		task->by_hand |= session_blame_duplicate(step) == BLAME_HAND;
+	} else {
+		count_accepted(step, task, node, change);
+	}
+	if (batch && !batch->there && segment->known && !task->by_hand)
+		session_fault(step, "I3", "task %s has its payload in a batch that does not exist",
+		    audit_task_id(task));
+	task->in_tasks++;
+	task->born = task->known = true;
+	task->just_created = true;
+}
+
+static void
+task_deleted(struct step *step, const struct change *change, const struct node *node, struct task *task)
+{
+	struct batch *batch = batch_of(step->audit, node);
+	struct segment *segment = queue_segment(step->audit, node->queue, node->seg);
+	const struct queue *queue = queue_get(step->audit, node->queue);
+
+	if (batch && batch->refs > 0)
+		batch->refs--;
+	if (segment->live > 0)
+		segment->live--;
+	if (task->in_tasks)
+		task->in_tasks--;
+	task->known = true;
+	task->just_deleted = true;
+	if (step->actor == ACTOR_LEADER && queue->deleted) {
+		task->removed = true;
+		step->audit->totals.with_queue++;
+		timeline_add(step, task, "removed with its queue");
+	} else if (step->actor == ACTOR_LEADER && queue_may_be_deleted(step->audit, node->queue)) {
+		task->removed = true;
+	} else if (step->actor == ACTOR_LEADER && job_is_abandoned(step->audit, task) &&
+	    !step_find_same(step, CHANGE_CREATE, NODE_TASK, node) &&
+	    !step_find_same(step, CHANGE_CREATE, NODE_RESULT, node) &&
+	    !step_find_same(step, CHANGE_CREATE, NODE_DEAD, node)) {
+		task->removed = true;
+		step->audit->totals.abandoned++;
+		timeline_add(step, task, "removed, because its job was never accepted");
+	} else if (step->actor != ACTOR_LEADER && step->actor != ACTOR_WORKER) {
+		session_by_hand(step, &task->by_hand, "I7", change->path, "deleted");
+		timeline_add(step, task, "deleted by hand");
+	}
+}
+
+void
+task_state_changed(struct step *step, const struct change *change, const struct node *node)
+{
+	struct task *task = task_touch(step->audit, node);
+
+	if (change->kind == CHANGE_CREATE) {
+		task_created(step, change, node, task);
+	} else if (change->kind == CHANGE_DELETE) {
+		task_deleted(step, change, node, task);
+	} else {
+		if (step->actor != ACTOR_LEADER)
+			session_by_hand(step, &task->by_hand, "I6", change->path, "changed");
+		else if (task->claims)
+			finding_fault(step, "I4", "task %s is changed while it is claimed", audit_task_id(task));
+		timeline_add(step, task, "changed");
+	}
+}
+
+/* ---- results and dead letters ---- */
+
+static int64_t *
+counter_of(struct audit_totals *totals, const char *state, bool dead)
+{
+	if (dead)
+		return &totals->dead;
+	if (strcmp(state, "failed") == 0)
+		return &totals->failed;
+	if (strcmp(state, "timeout") == 0)
+		return &totals->timeout;
+	if (strcmp(state, "cancelled") == 0)
+		return &totals->cancelled;
+	if (strcmp(state, "expired") == 0)
+		return &totals->expired;
+	if (strcmp(state, "skipped") == 0)
+		return &totals->skipped;
+	if (strcmp(state, "lost") == 0)
+		return &totals->lost_worker;
+	return strcmp(state, "discarded") == 0 ? &totals->discarded : &totals->done;
+}
+
+/* I7: a result is written by the worker of the claim. I10: it names the attempt of that claim. */
+static void
+check_result_author(struct step *step, const struct change *change, const struct node *node, struct task *task)
+{
+	const struct node *claim = step_find_same(step, CHANGE_DELETE, NODE_CLAIM, node);
+	char fence[40], text[33];
+	double attempt;
+
+	if (step->actor == ACTOR_LEADER)
+		return;
+	if (step->actor != ACTOR_WORKER) {
+		session_by_hand(step, &task->by_hand, "I7", change->path, "written");
+		return;
+	}
+	if (!claim || strcmp(claim->worker, step->worker->name) != 0) {
+		finding_fault(step, "I7", "task %s ends without its claim being deleted by its worker",
+		    audit_task_id(task));
+		return;
+	}
+	const json_t *record = record_read(step->audit, change);
+	fence_write(claim->fence, text);
+	if (record_string(record, "fence", fence, sizeof fence) && strcmp(fence, text) != 0)
+		finding_fault(step, "I10", "the result of %s has fencing token %s, but its claim has %s",
+		    audit_task_id(task), fence, text);
+	if (record_number(record, "attempt", &attempt) && attempt != (double)claim->run)
+		finding_fault(step, "I10", "the result of %s has attempt %.0f, but its claim has %u",
+		    audit_task_id(task), attempt, claim->run);
+}
+
+/* Returns true if a user discards or retries a dead letter, which replaces it with a result in one transaction. */
+static bool
+is_discard(const struct step *step, const struct node *node, const struct task *task)
+{
+	return (task->letters || !task->born) && node->kind == NODE_RESULT &&
+	    step_find_same(step, CHANGE_DELETE, NODE_DEAD, node);
+}
+
+static void
+result_created(struct step *step, const struct change *change, const struct node *node, struct task *task)
+{
+	struct audit_totals *totals = &step->audit->totals;
+	const bool dead = node->kind == NODE_DEAD, discard = is_discard(step, node, task);
+	const bool from_inbox =
+	    !task->known && step_find(step, CHANGE_CREATE, NODE_MOVED_TASK, node->queue, UINT32_MAX, NULL);
+
+	if (dead ? task->letters++ : task->results++)
+		session_fault(step, "I5", "task %s gets a second %s", audit_task_id(task),
+		    dead ? "dead letter" : "result");
+	else if (task->results && task->letters && !discard)
+		session_fault(step, "I5", "task %s gets a result and a dead letter", audit_task_id(task));
+	if (from_inbox) {
+		totals->accepted++;
+		history_dead_letter(step, change);
+	}
+	if (!task->known && !from_inbox && totals->whole && step->actor != ACTOR_IMPORT) {
+		totals->unexpected++;
+		if (session_blame(step) == BLAME_ZKQ)
+			finding_fault(step, "I3", "task %s gets a result, but was never accepted", audit_task_id(task));
+	} else if (!task->known && !from_inbox) {
+		totals->preexisting++;
+	}
+	if (!discard)
+		check_result_author(step, change, node, task);
+	if (dead)
+		task->dead = true;
+	else
+		task->done = true;
+	task->known = true;
+	task->state[0] = '\0';
+	record_string(record_read(step->audit, change), "state", task->state, sizeof task->state);
+	if (discard)
+		totals->dead--;
+	++*counter_of(totals, task->state, dead);
+	task->ended_ms = step->txn->wall_ms;
+	task->ended_zxid = step->txn->zxid;
+	if (discard)
+		step->session->requests++;
+	else
+		step->session->finished++;
+	if (step->actor == ACTOR_WORKER && step->worker)
+		worker_count(step, node->queue, !dead && strcmp(task->state, "done") == 0);
+	ledger_ended(step, task, change);
+	if (discard)
+		timeline_discarded(step, task, change);
+	else
+		timeline_end(step, task, change, dead);
+}
+
+/* A user may delete a dead letter, but must replace it with a result for as long as done/<seg> exists. */
+static void
+dead_removed(struct step *step, const struct change *change, const struct node *node, struct task *task)
+{
+	const struct segment *segment = queue_segment(step->audit, node->queue, node->seg);
+
+	task->removed = true;
+	if (step->actor == ACTOR_OTHER && step_find_same(step, CHANGE_CREATE, NODE_RESULT, node))
+		return;
+	if (step->actor != ACTOR_OTHER || segment->done_exists)
+		session_by_hand(step, &task->by_hand, "I6", change->path, "deleted");
+	else
+		step->session->requests++;
+	if (step_find(step, CHANGE_CREATE, NODE_TASK, NULL, UINT32_MAX, NULL))
+		timeline_add(step, task, "dead letter retried");
+	else
+		timeline_add(step, task,
+		    segment->done_exists ? "its dead letter was deleted by hand" : "dead letter discarded");
+}
+
+static void
+result_deleted(struct step *step, const struct change *change, const struct node *node, struct task *task)
+{
+	const struct segment *segment = queue_segment(step->audit, node->queue, node->seg);
+	const bool dead = node->kind == NODE_DEAD;
+
+	if (dead)
+		task->dead = false;
+	else
+		task->done = false;
+	task->known = true;
+	step->audit->totals.removed++;
+	if (step->actor == ACTOR_LEADER) {
+		task->removed = true;
+		if (segment->done_exists && segment->known && segment->done_version < 2)
+			finding_fault(step, "I3",
+			    "the %s of %s is removed without a retention mark on its parent znode",
+			    dead ? "dead letter" : "result", audit_task_id(task));
+		timeline_add(step, task, "its %s was removed by retention", dead ? "dead letter" : "result");
+		return;
+	}
+	if (dead) {
+		dead_removed(step, change, node, task);
+		return;
+	}
+	task->removed = false;
+	session_by_hand(step, &task->by_hand, "I6", change->path, "deleted");
+	timeline_add(step, task, "its result was deleted by hand");
+}
+
+void
+task_state_ended(struct step *step, const struct change *change, const struct node *node)
+{
+	struct task *task = task_touch(step->audit, node);
+
+	if (change->kind == CHANGE_CREATE) {
+		result_created(step, change, node, task);
+	} else if (change->kind == CHANGE_DELETE) {
+		result_deleted(step, change, node, task);
+	} else {
+		session_fault(step, "I5", "the record of %s in %s is changed", audit_task_id(task),
+		    node->kind == NODE_DEAD ? "dead" : "done");
+		if (session_blame(step) == BLAME_HAND)
+			session_by_hand(step, &task->by_hand, "I5", change->path, "changed");
+	}
+}
+
+/* ---- checks after the transaction ---- */
+
+static void
+check_place(struct step *step, struct task *task)
+{
+	const int places = task->in_tasks + task->done + task->dead;
+
+	if (places > 1 && !task->by_hand) {
+		step->audit->totals.doubled++;
+		finding_add(step, session_blame_duplicate(step), "I3", "task %s is in %d places", audit_task_id(task),
+		    places);
+	}
+	if (places || !task->known || task->loss_reported)
+		return;
+	if (task->by_hand || session_blame(step) == BLAME_HAND) {
+		step->audit->totals.by_hand += !task->removed;
+	} else if (!task->removed) {
+		step->audit->totals.lost++;
+		finding_fault(step, "I3", "task %s is lost: it is not in tasks, done or dead", audit_task_id(task));
+	}
+	task->loss_reported = true;
+}
+
+void
+task_state_check(struct step *step)
+{
+	struct audit *audit = step->audit;
+	struct task *task, *next;
+
+	for (task = audit->touched; task; task = next) {
+		next = task->touched;
+		check_place(step, task);
+		claim_check(step, task);
+		task->just_created = task->just_deleted = task->held_now = false;
+		task->is_touched = false;
+		task->touched = NULL;
+	}
+	audit->touched = NULL;
+}
+
+void
+task_state_end(struct audit *audit)
+{
+	for (const struct task *task = audit->tasks; task; task = task->hh.next) {
+		if (!task->in_tasks)
+			continue;
+		if (task->claims)
+			audit->totals.running++;
+		else
+			audit->totals.waiting++;
+		if (audit->options.drained)
+			finding_end(audit, "I15", task->created_zxid, "task %s has not ended: it %s",
+			    audit_task_id(task), task->claims ? "has a claim" : "is waiting");
+	}
+}
+
+/* ---- cleanup ---- */
+
+static void
+forget_segment(struct audit *audit, struct segment *segment)
+{
+	struct task *task;
+
+	while ((task = segment->tasks)) {
+		segment->tasks = task->next;
+		claim_forget(audit, task);
+		condition_forget_all(task);
+		order_leave(task);
+		audit->unclaimed -= task->waiting_ms != 0;
+		ledger_forget(task);
+		HASH_DEL(audit->tasks, task);
+		free(task);
+	}
+	queue_forget_batches(segment);
+}
+
+/* Frees the tasks of a segment once none has a znode left. Dead letters may be retained longer than results. */
+static void
+forget_ended(struct audit *audit, struct segment *segment)
+{
+	for (const struct task *task = segment->tasks; task; task = task->next)
+		if (task->dead || task->done || task->in_tasks || task->claims)
+			return;
+	if (!audit->totals.has_ledger && !audit->totals.has_history)
+		forget_segment(audit, segment);
+}
+
+void
+task_state_forget_ended(struct step *step)
+{
+	for (int i = 0; i < step->txn->count; i++) {
+		const struct node *node = &step->nodes[i];
+
+		if (step->txn->changes[i].kind == CHANGE_DELETE &&
+		    (node->kind == NODE_DONE_SEG || node->kind == NODE_DEAD_SEG))
+			forget_ended(step->audit, queue_segment(step->audit, node->queue, node->seg));
+	}
+}
+
+void
+task_state_forget_all(struct audit *audit)
+{
+	for (struct segment *segment = audit->segments; segment; segment = segment->hh.next)
+		forget_segment(audit, segment);
+	audit->touched = NULL;
+}
