@@ -102,6 +102,7 @@ libclient_a_SOURCES = \
 	%D%/view/workers.c %D%/view/workers.h
 
 dist_doc_DATA += %D%/api/openapi.json
+EXTRA_DIST += %D%/api/console.json
 include_HEADERS = include/zkq.h
 pkgconfigdir = $(libdir)/pkgconfig
 pkgconfig_DATA = %D%/zkq.pc

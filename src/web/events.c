@@ -280,7 +280,8 @@ is_valid_list(const json_t *list)
 		const json_t *wanted = json_array_get(list, i), *request = json_object_get(wanted, "request");
 		const char *method = get_string(wanted, "method");
 
-		if (!method || !spec_method(method) || json_object_size(wanted) != (json_is_object(request) ? 2 : 1))
+		if (!method || !spec_serves_method(method) ||
+		    json_object_size(wanted) != (json_is_object(request) ? 2 : 1))
 			return false;
 	}
 	return json_array_size(list) >= 1 && json_array_size(list) <= WATCHES_MAX;

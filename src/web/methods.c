@@ -166,7 +166,7 @@ serve_method(struct exchange *exchange)
 	}
 	struct collector *collector = exchange->state = xcalloc(1, sizeof *collector);
 	collector->out = xcheck(open_memstream(&collector->text, &collector->len));
-	collector->has_items = spec_has_items(spec_method(method));
+	collector->has_items = spec_has_items(method);
 	exchange->on_free = free_collector;
 	exchange->on_item = collect_item;
 	exchange_call(exchange, method, request, on_method_reply);

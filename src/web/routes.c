@@ -17,7 +17,10 @@
 	"default-src 'none'; script-src 'self'; style-src 'self'; connect-src 'self'; img-src 'self'; " \
 	"base-uri 'none'; form-action 'none'; frame-ancestors 'none'; require-trusted-types-for 'script'"
 
-/* Of the paths that match, only the first counts. Each route below /v1 needs an operation in openapi.json. */
+/*
+ * Of the paths that match, only the first counts. Each route below /v1 needs an operation in openapi.json, or in
+ * console.json if only the console uses it.
+ */
 static const struct route routes[] = {
 	{ "GET", "/", serve_overview, .public = true },
 	{ "GET", "/failures", serve_index, .public = true },
@@ -97,7 +100,7 @@ find_route(struct exchange *exchange)
 	while (first < ROUTES_END && !match_path(first->path, path, NULL))
 		first++;
 	if (first == ROUTES_END || !match_path(first->path, path, exchange->parameters) ||
-	    (first->serve == serve_method && !spec_method(get_string(exchange->parameters, "method"))))
+	    (first->serve == serve_method && !spec_serves_method(get_string(exchange->parameters, "method"))))
 		return exchange_fail(exchange, "NotFound",
 		    "%.200s: no such page or route; the console is at /, and zkq-http(7) lists the routes", path);
 	for (const struct route *route = first; route < ROUTES_END && strcmp(route->path, first->path) == 0; route++) {

@@ -23,6 +23,9 @@
 #include "core/util/alloc.h"
 #include "web/settings.h"
 
+/* The methods of lib/api/console.json. None of them has items. */
+#define CONSOLE_METHODS "cluster.history cluster.overview failure.list job.get"
+
 static json_t *spec;
 
 bool
@@ -67,22 +70,27 @@ find_operation(const char *path, const char *verb)
 	return json_object_get(json_object_get(json_object_get(spec, "paths"), path), name);
 }
 
-const json_t *
-spec_method(const char *name)
+static const json_t *
+find_method(const char *name)
 {
 	char *path = xasprintf("/%s", name);
 	const json_t *operation = find_operation(path, "POST");
-	/* The admin methods handle access keys or replace the tree. cluster.watch is served as events. */
-	const bool local = strncmp(name, "admin.", 6) == 0 || strcmp(name, "cluster.watch") == 0;
 
 	free(path);
-	return !local && has_string(operation, "operationId", name) ? operation : NULL;
+	return has_string(operation, "operationId", name) ? operation : NULL;
 }
 
 bool
-spec_has_items(const json_t *method)
+spec_serves_method(const char *name)
 {
-	const json_t *reply = dereference(descend(method, "|responses|200|content|application/json|schema", "|"));
+	return find_method(name) || has_word(CONSOLE_METHODS, name);
+}
+
+bool
+spec_has_items(const char *name)
+{
+	const json_t *reply =
+	    dereference(descend(find_method(name), "|responses|200|content|application/json|schema", "|"));
 
 	return descend(reply, "/properties/items", "/") != NULL;
 }

@@ -9,10 +9,10 @@
 
 /* Reads the file from the data directory. Returns false after logging an error. */
 bool spec_load(void);
-/* Returns the description of a method that may be called over HTTP, or NULL. */
-const json_t *spec_method(const char *name);
-/* Returns whether the reply of that method has the member "items". */
-bool spec_has_items(const json_t *method);
+/* Returns whether the method may be called over HTTP: it is among the paths, or it exists for the console. */
+bool spec_serves_method(const char *name);
+/* Returns whether the reply of a method that is served has the member "items". */
+bool spec_has_items(const char *name);
 /*
  * Converts the query to the types that the operation declares, and adds it to exchange->parameters. path is a key of
  * "paths"; if there is no such operation, no parameters are allowed. Returns false after ending the exchange.

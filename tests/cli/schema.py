@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Validates requests, items and replies against src/lib/api/openapi.json, with the jsonschema package."""
+"""Validates requests, items and replies against openapi.json and console.json, with the jsonschema package."""
 import functools
 import json
 import os
@@ -10,18 +10,49 @@ except ImportError:     # "make check" must work without it. tests/integration/a
     jsonschema = None
 
 SOURCE = os.path.dirname(os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
-with open(SOURCE + "/src/lib/api/openapi.json", encoding="utf-8") as file:
-    SPEC = json.load(file)
-OPERATIONS = {name[1:]: path["post"] for name, path in SPEC["paths"].items() if "." in name and "post" in path}
+
+
+def load(name):
+    with open(SOURCE + "/src/lib/api/" + name, encoding="utf-8") as file:
+        return json.load(file)
+
+
+def merged(base, additions):
+    if isinstance(base, list):
+        return base + additions
+    return base | {key: merged(base[key], value) if key in base else value for key, value in additions.items()}
+
+
+def closed(value):
+    """Returns a copy of a part of the spec that allows only the members and values that it describes."""
+    if isinstance(value, list):
+        return list(map(closed, value))
+    if not isinstance(value, dict):
+        return value
+    copy = {"enum" if key == "x-extensible-enum" else key: closed(member) for key, member in value.items()}
+    if "properties" in copy and "type" in copy:
+        copy.setdefault("additionalProperties", False)
+    return copy.get("x-schema", copy)
+
+
+def methods_of(spec):
+    served = {name[1:]: path["post"] for name, path in spec["paths"].items() if "." in name and "post" in path}
+    return served | spec["x-library-methods"]
+
+
+PUBLISHED = load("openapi.json")
+# Replies may grow in later versions, but this version must not send anything that is not described.
+SPEC = closed(merged(PUBLISHED, load("console.json")))
+OPERATIONS = methods_of(SPEC)
 ERROR = {"$ref": "#/components/schemas/ErrorReply"}
 # Output that commands produce without a method.
 COMMAND_SCHEMAS = ("zkq.config/1", "zkq.cron.import/1")
 
 
-def resolve(value):
+def resolve(value, spec=SPEC):
     """Returns what value refers to, or value itself."""
     while "$ref" in value:
-        value = functools.reduce(dict.get, value["$ref"].split("/")[1:], SPEC)
+        value = functools.reduce(dict.get, value["$ref"].split("/")[1:], spec)
     return value
 
 

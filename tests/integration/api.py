@@ -88,6 +88,13 @@ class Api(unittest.TestCase):
             schema.jsonschema.Draft202012Validator.check_schema(one)
         self.assertEqual(schema.output_problems('{"schema":"zkq.result/1"}'), ["unknown schema zkq.result/1"])
         self.assertTrue(schema.output_problems('{"schema":"zkq.task.output.item/1","stream":"stdin"}'))
+        # The spec lets replies grow, but the tests accept only the members and values that it describes.
+        item = {"index": 0, "task": {"argv": ["true"]}}
+        self.assertEqual(schema.problems("task.submit", "item", item), [])
+        self.assertTrue(schema.problems("task.submit", "item", dict(item, unknown=1)))
+        self.assertTrue(schema.problems("task.submit", "item", dict(item, task={"argv": ["true"], "unknown": 1})))
+        self.assertEqual(schema.problems("task.output", "item", {"stream": "stdout", "data": ""}), [])
+        self.assertTrue(schema.problems("task.output", "item", {"stream": "stdin", "data": ""}))
 
     def test_every_method_matches_its_schema(self):
         require_library(self)

@@ -83,7 +83,7 @@ class Access(unittest.TestCase):
             web("POST", "/v1/task.list", status=403, **dict(console, Content_Type="text/plain"))
             for path in "/v1/task.cancel", "/v1/tasks/%s/cancel" % task:
                 self.assertEqual(web("GET", path, status=405, **console).headers["Allow"], "POST")
-            self.assertEqual(web("GET", "/v1/openapi.json", token=None).json, schema.SPEC)
+            self.assertEqual(web("GET", "/v1/openapi.json", token=None).json, schema.PUBLISHED)
             for path in "/console/../openapi.json", "/console/%2e%2e/openapi.json", "/console/local.mk", "/console//etc/passwd":
                 web("GET", path, status=404)
 

@@ -14,7 +14,6 @@ from httpclient import serve, validator
 from stories import schema
 
 resolve = schema.resolve
-NOT_SERVED = re.compile(r"admin\.|cluster\.watch")
 SELECTOR = {"$ref": "#/components/schemas/Selector"}
 TASK = {"argv": ["true"], "hold": True}
 # Valid values of the members that some operations need. A request is a valid one with exactly one mistake.
@@ -49,8 +48,7 @@ console.log(submitted.response.status, task.data?.exit, JSON.stringify(output.da
 def served_operations():
     for path, operations in schema.SPEC["paths"].items():
         for verb, operation in operations.items():
-            if not NOT_SERVED.match(operation["operationId"]):
-                yield verb.upper(), path, operation
+            yield verb.upper(), path, operation
 
 
 @functools.cache
@@ -96,13 +94,26 @@ def references_in(value):
         yield from references_in(member)
 
 
+def published_objects(value, seen):
+    """Yields the JSON objects that a client reaches from a part of openapi.json. It does not read extensions."""
+    if isinstance(value, list):
+        for member in value:
+            yield from published_objects(member, seen)
+    elif isinstance(value, dict) and id(value) not in seen:
+        seen.add(id(value))
+        yield value
+        yield from published_objects([resolve(value, schema.PUBLISHED)], seen)
+        yield from published_objects([member for key, member in value.items() if not key.startswith("x-")], seen)
+
+
 class Spec(unittest.TestCase):
     maxDiff = None
 
     def test_document(self):
-        for reference in references_in(schema.SPEC):
-            self.assertTrue(resolve(reference))
-            self.assertRegex(reference["$ref"], "^#/components/")      # generators mistranslate other references
+        for spec in schema.SPEC, schema.PUBLISHED:
+            for reference in references_in(spec):
+                self.assertTrue(resolve(reference, spec))
+                self.assertRegex(reference["$ref"], "^#/components/")      # generators mistranslate other references
         names = [operation["operationId"] for _, _, operation in served_operations()]
         self.assertEqual(len(names), len(set(names)))
         with open(schema.SOURCE + "/src/web/routes.c", encoding="utf-8") as file:
@@ -116,6 +127,31 @@ class Spec(unittest.TestCase):
             if "." not in operation["operationId"]:
                 routes.remove((verb, path))
         self.assertEqual(routes, set())
+
+    def test_replies_can_grow(self):
+        operations = [one for path in schema.PUBLISHED["paths"].values() for one in path.values()]
+        operations += schema.PUBLISHED["x-library-methods"].values()
+        states = resolve(SELECTOR)["properties"]["states"]["items"]["enum"]
+        for one in published_objects([operation["responses"] for operation in operations], set()):
+            self.assertIsNot(one.get("additionalProperties"), False, one)
+            self.assertNotIn("oneOf", one)      # a new member could make two alternatives match
+            self.assertEqual(one.get("enum", states), states, "use x-extensible-enum")
+
+    def test_requests_are_strict(self):
+        for name, operation in schema.methods_of(schema.PUBLISHED).items():
+            self.assertIs(operation["requestBody"]["content"]["application/json"]["schema"]["additionalProperties"], False, name)
+            for one in published_objects(operation["requestBody"], set()):
+                self.assertNotIn("x-extensible-enum", one, name)
+
+    def test_exactly_the_paths_are_served(self):
+        """The server looks for the route before it checks the key. test_document compares the table of routes."""
+        with serve(workers=0) as (_, web):
+            for template, operations in schema.SPEC["paths"].items():
+                for verb in "GET", "POST", "PUT", "DELETE":
+                    status = web(verb, "/v1" + re.sub(r"{\w+}", "a", template), status=None, token=None).status
+                    self.assertIn(status, (200, 400, 401) if verb.lower() in operations else (405,), (verb, template))
+            for method in *schema.SPEC["x-library-methods"], "task.unknown":
+                web("POST", "/v1/" + method, status=404)
 
     def test_resources_take_the_members_of_their_methods(self):
         with open(schema.SOURCE + "/src/web/routes.c", encoding="utf-8") as file:

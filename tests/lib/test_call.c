@@ -55,6 +55,8 @@ START_TEST(invalid_requests)
 		{ "limit.list", "[]", "must be a JSON object" },
 		{ "limit.list", "{'x':'a'}", "limit.list has no parameter 'x'" },
 		{ "queue.resume", "{'x':'a'}", "queue.resume has no parameter 'x'; it accepts queue, " },
+		{ "worker.list", "{'x':'a'}",
+		    "worker.list has no parameter 'x'; it accepts all, worker, timeout_seconds" },
 		{ "limit.list", "{'timeout_seconds':'1s'}", "timeout_seconds: expected a number" },
 		{ "limit.set", "{'name':'a','name':'b','max':1}", "duplicate" },
 		{ "limit.set", "{'name':'db'}", "limit.set requires 'max'" },

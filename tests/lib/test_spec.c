@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Compares the table of methods with openapi.json. tests/cli/schema.py validates the replies. */
+/* Compares the table of methods with openapi.json and console.json. tests/cli/schema.py validates the replies. */
 #include "config.h"
 
 #include <check.h>
@@ -10,7 +10,7 @@
 #include "lib/task/filter.h"
 #include "tests/lib/fixture.h"
 
-static json_t *spec;
+static json_t *spec; /* openapi.json with the additions of console.json */
 
 /* Follows a path of members that are separated by spaces. */
 static json_t *
@@ -62,8 +62,18 @@ has_restrictions(const json_t *schema, const struct param *param)
 	return json_object_get(schema, "enum") || !(param->words || param->check == check_state);
 }
 
+static json_t *
+find_method(json_t *document, const char *name)
+{
+	char path[PATH_BUFFER];
+	json_t *library_only = json_object_get(json_object_get(document, "x-library-methods"), name);
+
+	snprintf(path, sizeof path, "paths /%s post", name);
+	return library_only ? library_only : descend(document, path, " ");
+}
+
 static void
-compare_method(const struct method *method, json_t *operation)
+compare_method(const struct method *method)
 {
 	static const char *const types[] = { [PARAM_ARRAY] = "array",
 		[PARAM_BOOLEAN] = "boolean",
@@ -73,6 +83,7 @@ compare_method(const struct method *method, json_t *operation)
 		[PARAM_STRING] = "string",
 		[PARAM_STRINGS] = "array",
 		[PARAM_TIME] = "string" };
+	json_t *operation = find_method(spec, method->name);
 	json_t *request = descend(operation, "requestBody content application/json schema", " ");
 	json_t *members = json_object_get(request, "properties");
 	size_t count = 1; /* timeout_seconds */
@@ -93,31 +104,58 @@ compare_method(const struct method *method, json_t *operation)
 	    method->name);
 }
 
-START_TEST(every_method_is_described)
+static json_t *
+load(const char *name)
 {
 	const char *source = getenv("top_srcdir");
 	char path[PATH_BUFFER];
+
+	snprintf(path, sizeof path, "%s/src/lib/api/%s", source ? source : "..", name);
+	json_t *document = json_load_file(path, JSON_REJECT_DUPLICATES, NULL);
+	ck_assert_msg(document, "cannot load %s", path);
+	return document;
+}
+
+START_TEST(every_method_is_described)
+{
+	json_t *console = load("console.json"), *item;
 	size_t count = 0;
 	const char *name;
-	json_t *item;
 
-	snprintf(path, sizeof path, "%s/src/lib/api/openapi.json", source ? source : "..");
-	spec = json_load_file(path, JSON_REJECT_DUPLICATES, NULL);
-	ck_assert_msg(spec, "cannot load %s", path);
-	for (; methods[count]; count++) {
-		snprintf(path, sizeof path, "paths /%s post", methods[count]->name);
-		compare_method(methods[count], descend(spec, path, " "));
-	}
+	spec = load("openapi.json");
+	ck_assert_int_eq(json_object_update_recursive(spec, console), 0);
+	for (; methods[count]; count++)
+		compare_method(methods[count]);
+	count -= json_object_size(json_object_get(spec, "x-library-methods"));
 	/* The other paths are the resources of the HTTP API. */
 	json_object_foreach (json_object_get(spec, "paths"), name, item)
 		count -= strchr(name, '.') && json_object_get(item, "post");
 	ck_assert_uint_eq(count, 0);
+	json_decref(console);
 	json_decref(spec);
+}
+END_TEST
+
+START_TEST(console_is_not_published)
+{
+	json_t *published = load("openapi.json");
+
+	for (const struct method *const *each = methods; *each; each++) {
+		const struct method *method = *each;
+		json_t *operation = find_method(published, method->name);
+		json_t *members = descend(operation, "requestBody content application/json schema properties", " ");
+
+		ck_assert_msg(!operation == method->console, "%s is described in the wrong file", method->name);
+		for (const struct param *param = method->params; operation && param && param->name; param++)
+			ck_assert_msg(!json_object_get(members, param->name) == param->console,
+			    "%s of %s is described in the wrong file", param->name, method->name);
+	}
+	json_decref(published);
 }
 END_TEST
 
 int
 main(void)
 {
-	return RUN_TESTS("spec", every_method_is_described);
+	return RUN_TESTS("spec", every_method_is_described, console_is_not_published);
 }

@@ -26,6 +26,7 @@ struct param {
 	bool required;
 	/* the member selects tasks, so null is invalid: a variable that was never set must not widen the selection */
 	bool selects;
+	bool console; /* only the web console uses this member; see struct method */
 	int64_t min, max;
 	const char *words;                      /* the allowed strings, "finish requeue kill"; NULL = any */
 	const char *(*check)(const char *text); /* returns NULL, or what a valid string looks like */
@@ -45,6 +46,11 @@ struct method {
 	bool items;     /* the method streams items with call_emit() */
 	bool offline;   /* starts without a ZooKeeper session; see call_connect() */
 	int timeout_ms; /* the default; 0 = that of the handle, -1 = no limit */
+	/*
+	 * Only the web console uses the method, so it can change in any version. console.json describes it instead of
+	 * openapi.json.
+	 */
+	bool console;
 };
 
 /* All methods. The array ends with NULL. */

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * methods.c: the table of all methods. openapi.json describes their requests and replies.
+ * methods.c: the table of all methods. openapi.json and console.json describe their requests and replies.
  */
 #include "config.h"
 

@@ -124,7 +124,8 @@ reject_unknown(struct zkq_call *call, const struct param *params, const char *na
 	char known[512] = "";
 
 	for (; params && params->name; params++)
-		snprintf(known + strlen(known), sizeof known - strlen(known), "%s, ", params->name);
+		if (!params->console)
+			snprintf(known + strlen(known), sizeof known - strlen(known), "%s, ", params->name);
 	return call_fail(call, ZKQ_EREQUEST, "%s has no parameter '%.80s'; it accepts %stimeout_seconds",
 	    call->method->name, name, known);
 }

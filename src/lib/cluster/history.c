@@ -261,4 +261,5 @@ const struct method method_cluster_history = {
 	    },
 	.run = run_history,
 	.reads = true,
+	.console = true,
 };

@@ -654,8 +654,8 @@ const struct method method_worker_list = {
 	.params =
 	    (const struct param[]){
 		{ .name = "all", .type = PARAM_BOOLEAN },
-		{ .name = "brief", .type = PARAM_BOOLEAN },
-		{ .name = "by", .type = PARAM_STRING },
+		{ .name = "brief", .type = PARAM_BOOLEAN, .console = true },
+		{ .name = "by", .type = PARAM_STRING, .console = true },
 		{ "worker", PARAM_STRING, .check = check_worker_name },
 		{ 0 },
 	    },

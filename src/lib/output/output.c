@@ -719,13 +719,14 @@ get_output(struct zkq_call *call, const json_t *request)
 	enum source source = SOURCE_NONE;
 	char complete_id[ID_MAX + 1];
 
+	if (numbered && (files || output.items.skip))
+		return call_fail(call, ZKQ_EINVAL, "numbered: cannot be combined with from or the stream files");
 	if (files &&
-	    (output.options.follow || output.options.timestamps || output.options.lines || output.wanted_attempt ||
-		numbered))
+	    (output.options.follow || output.options.timestamps || output.options.lines || output.wanted_attempt))
 		return call_fail(call, ZKQ_EINVAL,
-		    "stream: files cannot be combined with attempt, follow, lines, numbered or timestamps");
-	if (output.items.skip && (output.options.timestamps || output.options.lines || numbered))
-		return call_fail(call, ZKQ_EINVAL, "from: cannot be combined with lines, numbered or timestamps");
+		    "stream: files cannot be combined with attempt, follow, lines or timestamps");
+	if (output.items.skip && (output.options.timestamps || output.options.lines))
+		return call_fail(call, ZKQ_EINVAL, "from: cannot be combined with lines or timestamps");
 	if (json_object_get(request, "first_line") && !numbered)
 		return call_fail(call, ZKQ_EINVAL, "first_line: requires numbered");
 	/* The timeout applies to the whole call. */
@@ -768,11 +769,11 @@ const struct method method_task_output = {
 	    (const struct param[]){
 		{ "id", PARAM_STRING, .required = true },
 		{ "attempt", PARAM_INTEGER, .min = 1, .max = INT32_MAX },
-		{ "first_line", PARAM_INTEGER, .min = 1, .max = INT32_MAX },
+		{ "first_line", PARAM_INTEGER, .min = 1, .max = INT32_MAX, .console = true },
 		{ "follow", .type = PARAM_BOOLEAN },
 		{ "from", PARAM_INTEGER, .min = 0, .max = INT64_MAX },
 		{ "lines", PARAM_INTEGER, .min = 1, .max = NUMBER_MAX },
-		{ "numbered", .type = PARAM_BOOLEAN },
+		{ "numbered", .type = PARAM_BOOLEAN, .console = true },
 		{ "raw", .type = PARAM_BOOLEAN },
 		{ "service", .type = PARAM_BOOLEAN },
 		{ "stream", PARAM_STRING, .words = "stdout stderr files" },

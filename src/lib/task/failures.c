@@ -412,4 +412,5 @@ const struct method method_failure_list = {
 	    },
 	.run = list_failures,
 	.reads = true,
+	.console = true,
 };

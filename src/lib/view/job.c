@@ -36,7 +36,7 @@
 /* A member is slow if it takes this many times the median of its stage, and at least this long. */
 #define SLOW_FACTOR 10
 #define SLOW_MIN_MS 10000
-/* The characters for the states of members, the worst last. See zkq-api(7). */
+/* The characters for the states of members, the worst last. See api/console.json. */
 #define STATE_MARKS "dc?whrWRf"
 #define TASK_MEMBERS \
 	"id member name queue state reason reason_code submitter schedule submitted claimed started ended " \
@@ -605,4 +605,5 @@ const struct method method_job_get = {
 	    },
 	.run = run_get,
 	.reads = true,
+	.console = true,
 };

@@ -407,4 +407,9 @@ run_overview(struct zkq_call *call, const json_t *request)
 	return error;
 }
 
-const struct method method_cluster_overview = { .name = "cluster.overview", .run = run_overview, .reads = true };
+const struct method method_cluster_overview = {
+	.name = "cluster.overview",
+	.run = run_overview,
+	.reads = true,
+	.console = true,
+};

@@ -20,7 +20,7 @@ void sort_rows(json_t *rows, const char *key);
 /* Adds the first max rows as the member key, and the number of the others as KEY_more. Takes ownership of rows. */
 void put_rows(json_t *reply, const char *key, json_t *rows, size_t max);
 
-/* The problems of cluster.overview, the worst first. zkq-api(7) describes them. */
+/* The problems of cluster.overview, the worst first. api/console.json describes them. */
 enum problem {
 	PROBLEM_NO_LEADER,
 	PROBLEM_NO_WORKER,

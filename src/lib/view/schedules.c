@@ -445,11 +445,11 @@ const struct method method_schedule_list = {
 	.name = "schedule.list",
 	.params =
 	    (const struct param[]){
-		{ "brief", .type = PARAM_BOOLEAN },
-		{ "count", PARAM_INTEGER, .min = 1, .max = PAGE_SCHEDULES },
+		{ "brief", .type = PARAM_BOOLEAN, .console = true },
+		{ "count", PARAM_INTEGER, .min = 1, .max = PAGE_SCHEDULES, .console = true },
 		{ "history", PARAM_INTEGER, .max = RUNS_KEPT },
 		{ "name", PARAM_STRING, .check = check_worker_name },
-		{ "offset", PARAM_INTEGER, .max = INT32_MAX },
+		{ "offset", PARAM_INTEGER, .max = INT32_MAX, .console = true },
 		{ "queue", PARAM_STRING, .check = check_queue_name },
 		{ "upcoming", PARAM_INTEGER, .max = UPCOMING_MAX },
 		{ 0 },
