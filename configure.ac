@@ -105,8 +105,11 @@ LIBS="-Wl,--as-needed $EVENT_LIBS $ZOOKEEPER_LIBS $JANSSON_LIBS $INIH_LIBS $ZLIB
 
 AC_PATH_PROG([MANDOC], [mandoc], [no])
 
+# The build generates zkq-api(7) with Python.
+AC_PATH_PROG([PYTHON3], [python3], [no], [/usr/bin:$PATH])
+AS_IF(["$PYTHON3" -c 'import json, sys; sys.exit(sys.version_info < (3, 9))' 2> /dev/null], [],
+    [AC_MSG_ERROR([Python 3.9 or later is missing: apt-get install python3])])
 # Choose a directory below the prefix that the system's Python searches. AM_PATH_PYTHON does not do that on Debian.
-AC_PATH_PROG([PYTHON3], [python3], [/usr/bin/python3], [/usr/bin:$PATH])
 AC_ARG_WITH([pythondir],
     [AS_HELP_STRING([--with-pythondir=DIR], [install the Python package there; default: below PREFIX/lib])],
     [], [zkq_prefix=$prefix

@@ -22,7 +22,6 @@ dist_man_MANS = \
 	%D%/zkq-web.1 \
 	%D%/zkq-worker.1 \
 	%D%/zkq-worker.8 \
-	%D%/zkq-api.7 \
 	%D%/zkq-cookbook.7 \
 	%D%/zkq-guarantees.7 \
 	%D%/zkq-hooks.7 \
@@ -36,6 +35,13 @@ dist_man_MANS = \
 	%D%/zkq.3 \
 	%D%/zkq.7 \
 	%D%/zkq.conf.5
+
+nodist_man_MANS = %D%/zkq-api.7
+%D%/zkq-api.7: %D%/api-reference src/lib/api/openapi.json %D%/zkq-api.7.in
+	$(AM_V_GEN)$(MKDIR_P) $(@D) && $(PYTHON3) '$(srcdir)/%D%/api-reference' '$(srcdir)/src/lib/api/openapi.json' \
+	    '$(srcdir)/%D%/zkq-api.7.in' > $@.tmp && mv $@.tmp $@
+CLEANFILES += %D%/zkq-api.7 %D%/zkq-api.7.tmp
+EXTRA_DIST += %D%/api-reference %D%/zkq-api.7.in
 
 # A page that describes several commands lists them in its section NAME, and is installed under each of these names.
 MAN_OTHER_NAMES = sed -n '/^\.Sh NAME/,/^\.Nd/s/^\.Nm \([^ ]*\).*/\1/p' '$(srcdir)'/$$page | sed 1d

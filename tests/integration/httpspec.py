@@ -3,6 +3,7 @@
 import functools
 import json
 import os
+import pathlib
 import re
 import shutil
 import subprocess
@@ -127,6 +128,13 @@ class Spec(unittest.TestCase):
             if "." not in operation["operationId"]:
                 routes.remove((verb, path))
         self.assertEqual(routes, set())
+
+    def test_console_is_not_mentioned(self):
+        names = [re.escape(name) for name in set(schema.OPERATIONS) - set(schema.methods_of(schema.PUBLISHED))]
+        self.assertTrue(names)
+        for pattern in "README", "NEWS", "include/*.h", "man/*", "src/lib/api/openapi.json", "src/python/zkq/*.py":
+            for path in pathlib.Path(schema.SOURCE).glob(pattern):
+                self.assertEqual(re.findall("|".join(names), path.read_text("utf-8")), [], path)
 
     def test_replies_can_grow(self):
         operations = [one for path in schema.PUBLISHED["paths"].values() for one in path.values()]

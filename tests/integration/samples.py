@@ -174,7 +174,8 @@ def samples_of(path):
 
 
 def pages():
-    return [TOP + "/README.md"] + sorted(set(glob.glob(TOP + "/man/*.[1-8]")) - {TOP + "/man/" + COOKBOOK})
+    written = set(glob.glob(TOP + "/man/*.[1-8]")) - {TOP + "/man/" + COOKBOOK, TOP + "/man/zkq-api.7"}
+    return [TOP + "/README.md", stories.OPTIONS.build + "/man/zkq-api.7"] + sorted(written)
 
 
 def python_environment():
