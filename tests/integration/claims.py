@@ -50,13 +50,11 @@ def held(znodes, root, children):
 
 
 class Apart:
-    """Feed records in zxid order to see(), and judge what it returns; left and wrong are about the last one."""
+    """Feed records in zxid order to see(), which returns them with one claim per task."""
 
     def __init__(self, root):
         self.root = root
         self.held = {}      # path of a znode of many: {path of a live task: path of its claim}
-        self.left = []      # znodes of many that claim nothing, and are there
-        self.marked = []    # those that have data, which is of one claim alone
 
     def is_claim(self, path):
         return path.startswith(self.root + "/assign/") and path.count("/") == self.root.count("/") + 3
@@ -67,7 +65,6 @@ class Apart:
         return {task_path(self.root, one): "%s/%s" % (folder, one) for one in each(name)}
 
     def see(self, record):
-        self.left, self.marked = [], []
         many = {op.path for op in record.ops if self.is_claim(op.path) and MANY.match(op.path.rpartition("/")[2])}
         if not record.applied or not many:
             return record
@@ -88,8 +85,6 @@ class Apart:
                 ops += self.join(op, ended, moved, before) if each(op.path.rpartition("/")[2]) else [op]
             else:
                 ops.append(op)
-        self.marked = [op.path for op in record.ops if op.path in many and op.data]
-        self.left = [path for path in many if path in self.held and not self.held[path]]
         plain = Record(record.session, record.zxid, record.wall_ms, record.kind, ops, cxid=record.cxid)
         plain.closed = record.closed
         return plain

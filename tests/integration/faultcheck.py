@@ -3,6 +3,8 @@
 """Checks one fault run against the servers' transaction log, the ledger of its tasks and the history of its clients.
 
     faultcheck.py RUN       prints the violations in a directory written by faults --keep
+
+The rules of the protocol itself are checked by tests/audit.
 """
 import collections
 import json
@@ -11,9 +13,9 @@ import sys
 
 import faultjobs
 import placementcheck
+import tasklog
 import timingcheck
 import txnlog
-import verdict
 from txnlog import CREATE
 
 CLOCK_SLACK_MS = 50     # the servers' clock is that of the same machine; its times are whole milliseconds of before the commit
@@ -90,11 +92,10 @@ class Judge:
 
     def __init__(self, root, records, ledger, history):
         self.root, self.history = root, history
-        strangers = {line["session"] for line in history if line["op"] == "run" and "session" in line}
-        self.verdict = verdict.judge(records, root, strangers=strangers)
+        self.log = tasklog.TaskLog(records, root)
         self.places = placementcheck.judge(records, root)
-        self.wrong = self.verdict.violations + self.places.wrong
-        self.tasks = {task.id: task for task in self.verdict.tasks.values() if STRANGE not in task.id}
+        self.wrong = list(self.places.wrong)
+        self.tasks = {task.id: task for task in self.log.tasks.values() if STRANGE not in task.id}
         self.attempts = ledger
         self.names = {}         # id: the name in its payload
         self.retry_of = {}      # id: the task in whose place it is
@@ -149,7 +150,7 @@ class Judge:
                 queue, place, seg, name = where[1:]
                 if place == "tasks" and name.startswith("b."):
                     batches[queue, seg, name[2:]] = json.loads(op.data)
-                match = verdict.TASK.match(name) if place == "tasks" else None
+                match = tasklog.TASK.match(name) if place == "tasks" else None
                 if match and not job_of(match[4]):
                     self.note_name("%s.%s.%s" % (queue, seg, match[4]), op.data, batches)
                 elif place in ("done", "dead"):
@@ -210,12 +211,12 @@ class Judge:
 
     def check_ends(self):
         for task in self.tasks.values():
-            if not task.finished and not task.buried and not task.removed:
+            if task.znodes:
                 self.fault("stuck: %s has not ended" % task.id)
-        self.wrong += ["stuck: %s is in the inbox" % path for path in self.verdict.inbox if STRANGE not in path]
+        self.wrong += ["stuck: %s is in the inbox" % path for path in sorted(self.log.inbox) if STRANGE not in path]
 
     def check_attempts(self):
-        claims = {claim.fence: claim for claim in self.verdict.claimed}
+        claims = {claim.fence: claim for claim in self.log.claimed}
         for attempt in self.attempts.values():
             claim = claims.get(attempt.fence)
             if attempt.starts != 1:
@@ -326,7 +327,7 @@ class Judge:
                 held[line["id"]][1] = held[line["id"]][1] or line
         self.held = len(held)
         held_jobs = {one.rpartition(".")[2]: span for one, span in held.items()}
-        for claim in self.verdict.claimed:
+        for claim in self.log.claimed:
             one = "%s.%s.%s" % (claim.queue, claim.seg, claim.token)
             since, until = held.get(one) or held_jobs.get(job_of(one), (None, None))
             cancel = cancels.get(finals[claim.token]) if claim.token in finals and one not in held else None
@@ -349,14 +350,14 @@ class Judge:
                     self.fault("lost: not all of %s, the retries for %s, are in the log" % (line["ids"], line["id"]))
 
     def check_timing(self):
-        first = {"%s.%s.%s" % (claim.queue, claim.seg, claim.token): claim for claim in reversed(self.verdict.claimed)}
+        first = {"%s.%s.%s" % (claim.queue, claim.seg, claim.token): claim for claim in reversed(self.log.claimed)}
         self.timed = {one: timingcheck.Task(one, payload, self.tasks[one].created_ms, first.get(one), self.ends.get(one))
                       for one, payload in self.payloads.items() if one in self.tasks}
         self.wrong += timingcheck.judge(self.timed)
 
     def check_jobs(self):
         claims, members = collections.defaultdict(list), collections.defaultdict(dict)
-        for claim in self.verdict.claimed:
+        for claim in self.log.claimed:
             claims[claim.token].append((claim.zxid, claim.ended_zxid))
         for one in filter(job_of, self.tasks):
             token = one.rpartition(".")[2]
@@ -379,7 +380,7 @@ class Judge:
         found = {}
         for line in self.history:
             if line["op"] == "fault" and line["type"] == "end":
-                ms = self.verdict.next_assign_after(line["walltime"] // 1000000)
+                ms = self.log.next_assign_after(line["walltime"] // 1000000)
                 if ms is not None:
                     found[line["n"]] = ms
         return found
@@ -388,19 +389,16 @@ class Judge:
         answers, states = {}, {}
         for submit in self.submits:
             answers[submit.answer] = answers.get(submit.answer, 0) + 1
-        accepted = [one for one, task in self.tasks.items() if task.state or not task.removed]
+        accepted = [one for one, task in self.tasks.items() if task.ended_ms is not None or task.znodes]
         for one in accepted:
             state = self.results.get(one, {}).get("state")
             states[state] = states.get(state, 0) + 1
-        summary = self.verdict.summary()
         return {"tasks": len(accepted), "submits": answers, "states": states, "starts": len(self.attempts),
                 "cancels": sum(line["op"] == "cancel" and line["type"] == "ok" for line in self.history),
                 "holds": self.held, "most_taken": dict(self.places.most), "retried": len(self.retry_of), "overlaps_excused": self.overlaps_excused,
                 "resumed": sum("paused_seconds" in result and result["state"] == "done" for result in self.results.values()),
                 "jobs": sum(job.accepted is not None for job in self.jobs), "abandoned": sum(job.accepted is None for job in self.jobs),
-                **timingcheck.figures(self.timed),
-                **{name.replace(" ", "_"): summary[name] for name in ("claims", "assigned twice", "revoked", "returned", "leaders",
-                                                                      "refused leader multis", "refused worker multis")}}
+                **timingcheck.figures(self.timed)}
 
 
 def judge(folder, root, logs):

@@ -13,7 +13,7 @@ import timingcheck
 from faultarena import WORKERS
 from proxy import DOWN, UP, Forwarder
 from stories import KazooException
-from verdict import CONDITION
+from tasklog import CONDITION
 
 ANSWER_S = 4            # how long a command waits for the cluster
 LONG_S = 9              # longer than the time after which a lost worker's tasks are given to others

@@ -104,7 +104,7 @@ class Kills(unittest.TestCase):
             cluster.wait_ended(len(ids), 240)
             found = cluster.judge(ids, {"done"})
             self.check_recovery(found, kills)
-            self.assertGreater(found.summary()["revoked"], 0)
+            self.assertGreater(found.totals["revoked"], 0)
             # Not "returned": what w2 held when its runner was killed may have ended in the same moment.
 
     def check_recovery(self, found, kills):

@@ -11,6 +11,7 @@ EXTRA_DIST += \
 	%D%/alerts.yml \
 	%D%/api.py \
 	%D%/arrays.py \
+	%D%/audit.py \
 	%D%/badinput.py \
 	%D%/blocked.py \
 	%D%/browser.py \
@@ -95,13 +96,13 @@ EXTRA_DIST += \
 	%D%/shutdown.py \
 	%D%/status.py \
 	%D%/stories.py \
+	%D%/tasklog.py \
 	%D%/timingcheck.py \
 	%D%/teams.py \
 	%D%/trust.py \
 	%D%/txnlog.py \
 	%D%/units.py \
 	%D%/users.py \
-	%D%/verdict.py \
 	%D%/versions.py \
 	%D%/views.py \
 	%D%/web.py \

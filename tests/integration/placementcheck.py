@@ -16,8 +16,8 @@ import re
 import sys
 
 import claims
+import tasklog
 import txnlog
-import verdict
 from txnlog import CREATE, DELETE, SET
 
 UNIT = 1000
@@ -103,8 +103,8 @@ class Places:
 
     def take(self, record, path):
         folder, _, name = path.rpartition("/")
-        claim = verdict.CLAIM.match(name)
-        task = claim and verdict.TASK.match(claim[4])
+        claim = claims.ONE.match(name)
+        task = claim and tasklog.TASK.match(claim[4])
         one = task and (claim[2], task[2])
         if one not in self.classes:
             return

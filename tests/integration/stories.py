@@ -16,10 +16,11 @@ import tempfile
 import time
 import unittest
 
+import audit
 import claims
 import leakcheck
 import placementcheck
-import verdict
+import tasklog
 import zkserver
 from zkserver import TICK_MS, suspend, wait_until
 
@@ -177,11 +178,6 @@ def processes_in(folder):
             if (where + "/").startswith(folder + "/") and running(int(entry)):
                 found.append(int(entry))
     return found
-
-
-def audit_program():
-    """Returns the path of the checker of transaction logs; see tests/audit/README."""
-    return os.path.join(OPTIONS.build, "tests/audit/audit")
 
 
 class Cluster:
@@ -481,25 +477,27 @@ class Cluster:
         return self.ensemble.history()
 
     def judge(self, ids=None, states=None, strangers=()):
-        """Ends everything and judges the run from the log. ids: every one must have ended, in one of states. strangers: sessions
-        whose own writes are not judged."""
+        """Stops the daemons and checks the transaction log. Every task in ids must have ended, in one of states.
+
+        strangers are sessions that violate the rules on purpose. Returns a tasklog.TaskLog, with the checker's counters
+        as "totals" and the result of placementcheck as "places".
+        """
         self.stop()
         records = self.history()
         if os.environ.get("ZKQ_STORY_LOG"):     # for a person who looks for the reason of a failure
             with open(os.environ["ZKQ_STORY_LOG"], "w", encoding="utf-8", errors="replace") as file:
                 file.writelines("%r\n" % record for record in records)
-        self.audit(strangers)
-        found = verdict.judge(records, self.root, strangers=strangers)
-        print("  log: " + ", ".join("%s %s" % item for item in found.summary().items()))
+        found = tasklog.TaskLog(records, self.root)
+        found.totals = audit.totals(self.audit(strangers))
+        print("  log: " + ", ".join("%s %s" % item for item in found.totals.items() if item[1]))
         if not strangers:
             found.places = placementcheck.judge(records, self.root)
-            found.violations += found.places.wrong
-        if found.violations:
-            raise AssertionError("%d violations, first: %s" % (len(found.violations), "\n".join(found.violations[:10])))
+            if found.places.wrong:
+                raise AssertionError("%d violations, first: %s" % (len(found.places.wrong), "\n".join(found.places.wrong[:10])))
         if ids is not None:
-            tasks = {task.id: task for task in found.tasks.values()}
+            tasks = found.tasks
             lost = [one for one in ids if one not in tasks]
-            stuck = [one for one in ids if one in tasks and not (tasks[one].finished or tasks[one].buried)]
+            stuck = [one for one in ids if one in tasks and tasks[one].ended_ms is None]
             other = [(one, tasks[one].state) for one in ids if one in tasks and states and tasks[one].state
                      and tasks[one].state not in states]
             if lost or stuck or other:
@@ -507,20 +505,13 @@ class Cluster:
         return found
 
     def audit(self, strangers=()):
-        """Runs the checker on the servers' logs: valid, and what only daemons may do was done by hand by other clients only."""
+        """Runs the checker on the servers' logs, and returns its report. Raises AssertionError for a violation."""
         with self.ensemble.stable_logs() as directories:
-            done = subprocess.run([audit_program(), "--json", "--root=" + self.ensemble.chroot + self.root, *directories],
-                                  capture_output=True, text=True, timeout=120, env=self.environment, check=False)
-        told = json.loads(done.stdout) if done.returncode in (0, 1, 75) else {"verdict": done.stderr, "servers": []}
-        people = {"0x%x" % (one & 2 ** 64 - 1) for one in {*self.people, *strangers}}
-        wrong = [one["text"] for server in told["servers"] for one in server["findings"]
-                 if one["blame"] != "by hand" and one["session"] not in people]
-        wrong += ["by hand by %s %s: %s" % (one["role"], one["name"], one["by_hand_sample"]) for server in told["servers"]
-                  for one in server["sessions"] if one["by_hand"] and one["id"] not in people]
-        if wrong or (told["verdict"] != "valid" and not strangers):
-            why = [server[key] for server in told["servers"] for key in ("why_unknown", "damage") if server[key]]
-            raise AssertionError("audit: %s: %d findings: %s" % (told["verdict"], len(wrong), "\n".join(wrong[:10] + why)))
-        return told
+            report = audit.run(OPTIONS.build, self.ensemble.chroot + self.root, directories, environment=self.environment)
+        violations = audit.violations(report, {*self.people, *strangers})
+        if violations or (report["verdict"] != "valid" and not strangers):
+            raise AssertionError("audit: %s: %d violations: %s" % (report["verdict"], len(violations), "\n".join(violations[:10])))
+        return report
 
 
 class Ledger:

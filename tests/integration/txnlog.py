@@ -224,11 +224,11 @@ def holes(records):
 
 
 class Node:
-    __slots__ = ("data", "owner", "children", "czxid", "mzxid", "pzxid", "ctime", "mtime", "version", "cversion",
+    __slots__ = ("data", "owner", "czxid", "mzxid", "pzxid", "ctime", "mtime", "version", "cversion",
                  "aversion", "digest")
 
     def __init__(self, data=b"", owner=0, zxid=0, wall_ms=0):
-        self.data, self.owner, self.children = data, owner, 0
+        self.data, self.owner = data, owner
         self.czxid = self.mzxid = self.pzxid = zxid
         self.ctime = self.mtime = wall_ms
         self.version = self.cversion = self.aversion = self.digest = 0
@@ -239,10 +239,8 @@ class Tree:
 
     def __init__(self):
         self.nodes = {"": Node(), "/zookeeper": Node(), "/zookeeper/quota": Node(), "/zookeeper/config": Node()}
-        self.nodes[""].children = 1
         self.owned = {}         # session: set of its ephemerals
         self.digest = 0
-        self.longest = {}       # folder: most children it ever had
         for path in ("", "/zookeeper"):
             self._count(path)
 
@@ -256,9 +254,6 @@ class Tree:
             ">qqqqqiiiq", node.czxid, node.mzxid, node.pzxid, node.ctime, node.mtime, node.version, node.cversion,
             node.aversion, node.owner), zlib.crc32(node.data or b"", zlib.crc32(path.encode("utf-8", "surrogateescape"))))
         self.digest = (self.digest + node.digest) & (2 ** 64 - 1)
-
-    def get(self, path):
-        return self.nodes.get(path)
 
     def apply(self, record):
         """Carries out one committed transaction."""
@@ -292,9 +287,6 @@ class Tree:
             self.owned.setdefault(record.session, set()).add(op.path)
         parent = self.nodes.get(folder)
         if parent is not None:
-            parent.children += 1
-            if parent.children > self.longest.get(folder, 0):
-                self.longest[folder] = parent.children
             version = parent.cversion + 1 if op.version == -1 else op.version
             if version > parent.cversion:
                 parent.cversion, parent.pzxid = version, record.zxid
@@ -312,7 +304,6 @@ class Tree:
         folder = path.rpartition("/")[0]
         parent = self.nodes.get(folder)
         if parent is not None:
-            parent.children -= 1
             parent.pzxid = max(parent.pzxid, zxid)
             self._count(folder)
 

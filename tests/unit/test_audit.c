@@ -131,6 +131,38 @@ START_TEST(test_valid_histories)
 }
 END_TEST
 
+/* Returns true if a log with this many idempotency keys below one znode violates the limit on children. */
+static bool
+has_too_many_children(int count)
+{
+	char path[] = "/tmp/zkq-audit-XXXXXX";
+	FILE *file = fdopen(mkstemp(path), "w");
+
+	ck_assert_ptr_nonnull(file);
+	fputs("let K=/zkq/queues/default/keys\n"
+	      "by 0x100\n\topen 2000\n"
+	      "by 0x100\n\tcreate /zkq\n\tcreate /zkq/queues\n\tcreate /zkq/queues/default\n"
+	      "\tcreate $K\n\tcreate $K/00\n",
+	    file);
+	for (int i = 1; i <= count; i++)
+		fprintf(file, "by 0x100\n\tcreate $K/00/%016x\n", i);
+	ck_assert_int_eq(fclose(file), 0);
+	struct script *script = script_read(path);
+	unlink(path);
+	struct audit *audit = script_judge(script);
+	const bool found = script_found(audit, "I20", "keys/00 has more than 4096 children");
+	audit_free(audit);
+	script_free(script);
+	return found;
+}
+
+START_TEST(test_number_of_children)
+{
+	ck_assert(!has_too_many_children(4096));
+	ck_assert(has_too_many_children(4097));
+}
+END_TEST
+
 #define MIDDLE_STRIDE 5
 
 /* Whether a part of a good history, without the transactions from .. to - 1, is taken for a bad one. */
@@ -529,6 +561,7 @@ main(void)
 	tcase_set_timeout(tests, 120);
 	tcase_add_test(tests, test_scripts_give_expected_verdicts);
 	tcase_add_test(tests, test_valid_histories);
+	tcase_add_test(tests, test_number_of_children);
 	tcase_add_test(tests, test_truncated_log_causes_no_false_violation);
 	tcase_add_test(tests, test_servers_that_missed_epochs);
 	tcase_add_test(tests, test_mutants_are_detected);

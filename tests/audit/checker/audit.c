@@ -8,6 +8,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/conf.h"
 #include "core/util/alloc.h"
 #include "tests/audit/checker/candidate.h"
 #include "tests/audit/checker/claim.h"
@@ -101,6 +102,20 @@ count_refused(struct step *step)
 		step->audit->totals.refused_worker++;
 }
 
+#define PART_SIZE 16
+
+/* Returns true if path is below a child of a queue that holds the state of tasks. Stores that child's name in part. */
+static bool
+is_task_state(const struct audit *audit, const char *path, char part[PART_SIZE])
+{
+	const size_t len = strlen(audit->options.root);
+	int end = 0;
+
+	if (strncmp(path, audit->options.root, len) == 0)
+		sscanf(path + len, "/queues/%*[^/]/%15[^/]/%n", part, &end);
+	return end > 0 && has_word("tasks requests retry done dead moved", part);
+}
+
 /* Parses the path of each change. Returns false if none is in the zkq tree. */
 static bool
 parse_paths(struct step *step)
@@ -117,11 +132,11 @@ parse_paths(struct step *step)
 	step->nodes = audit->nodes;
 	for (int i = 0; i < txn->count; i++) {
 		struct node *node = &step->nodes[i];
+		char part[PART_SIZE];
 
-		if (path_parse(audit->options.root, txn->changes[i].path, node))
-			ours = true;
-		else
+		if (!path_parse(audit->options.root, txn->changes[i].path, node))
 			node->kind = NODE_KINDS;
+		ours |= node->kind != NODE_KINDS || is_task_state(audit, txn->changes[i].path, part);
 	}
 	return ours;
 }
@@ -151,11 +166,35 @@ check_author(const struct step *step, const struct change *change, const struct 
 		finding_fault(step, "I7", "%s is created by a worker", change->path);
 }
 
+/*
+ * I20: among the state of tasks, zkq writes no znode with a name that it does not recognize. The daemons delete such
+ * znodes when they are in the way, except that a worker never touches requests.
+ */
+static void
+check_unrecognized(const struct step *step, const struct change *change)
+{
+	const bool deleted = change->kind == CHANGE_DELETE;
+	char part[PART_SIZE];
+
+	if (!is_task_state(step->audit, change->path, part))
+		return;
+	if (deleted && (step->actor == ACTOR_LEADER || (step->actor == ACTOR_WORKER && strcmp(part, "requests") != 0)))
+		return;
+	if (!deleted && session_blame(step) == BLAME_ZKQ)
+		finding_fault(step, "I20", "%s is written, although zkq uses no such name", change->path);
+	else
+		session_by_hand(step, NULL, "I7", change->path, deleted ? "deleted" : "written");
+}
+
 static void
 audit_change(struct step *step, const struct change *change, const struct node *node)
 {
 	check_author(step, change, node);
 	switch (node->kind) {
+	case NODE_KINDS:
+	case NODE_TASK_CHILD:
+		check_unrecognized(step, change);
+		break;
 	case NODE_ROOT:
 		root_changed(step, change);
 		break;
@@ -217,7 +256,6 @@ audit_change(struct step *step, const struct change *change, const struct node *
 	case NODE_SEGMENT:
 	case NODE_BATCH:
 	case NODE_DONE_SEG:
-	case NODE_TASK_CHILD:
 		queue_changed(step, change, node);
 		break;
 	default:
@@ -232,8 +270,7 @@ check_child_count(struct step *step, const struct change *change, const struct n
 	const char *slash = strrchr(change->path, '/');
 	char parent[PATH_BUFFER];
 
-	if (node->kind == NODE_INBOX_TASK || node->kind == NODE_KEY || node->kind == NODE_HOOK ||
-	    node->kind == NODE_JOB || node->kind == NODE_JOB_DATA || !slash || slash - change->path >= PATH_BUFFER)
+	if (node->kind == NODE_INBOX_TASK || !slash || slash - change->path >= PATH_BUFFER)
 		return;
 	memcpy(parent, change->path, (size_t)(slash - change->path));
 	parent[slash - change->path] = '\0';
@@ -262,7 +299,7 @@ process_changes(struct step *step)
 	find_actor(step);
 	range_expand(step);
 	for (step->at = 0; step->at < step->txn->count; step->at++)
-		if (step->nodes[step->at].kind != NODE_KINDS && step->txn->changes[step->at].kind <= CHANGE_SET)
+		if (step->txn->changes[step->at].kind <= CHANGE_SET)
 			audit_change(step, &step->txn->changes[step->at], &step->nodes[step->at]);
 	step->at = 0;
 	range_check(step, txn, audit->nodes);

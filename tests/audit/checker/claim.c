@@ -94,6 +94,13 @@ check_fence(struct step *step, const struct task *task, struct worker *worker, s
 		audit->last_leader = fence.leader;
 }
 
+static bool
+is_same_name(const struct task_name *a, const struct task_name *b)
+{
+	return a->priority == b->priority && a->whole == b->whole && a->job == b->job &&
+	    a->class_hash == b->class_hash && a->key_hash == b->key_hash && a->seq == b->seq;
+}
+
 static void
 check_assigned(struct step *step, const struct change *change, const struct node *node, struct task *task,
     struct worker *worker)
@@ -105,6 +112,8 @@ check_assigned(struct step *step, const struct change *change, const struct node
 	if (!has_worker_change(step, CHANGE_CHECK, NODE_LIVE, node))
 		finding_fault(step, "I4", "task %s is assigned to %s without a check of the worker's live- znode",
 		    audit_task_id(task), worker->key);
+	if (task->born && !task->by_hand && !is_same_name(&task->name, &node->task))
+		finding_fault(step, "I4", "%s does not contain the current name of its task's znode", change->path);
 	if (node->n <= worker->highest_n)
 		finding_fault(step, "I4", "claim number %llu is used again in %s", (unsigned long long)node->n,
 		    worker->key);
@@ -383,6 +392,8 @@ claim_retry(struct step *step, const struct change *change, const struct node *n
 	double number;
 
 	if (change->kind == CHANGE_DELETE) {
+		if (step->actor != ACTOR_LEADER && step->actor != ACTOR_WORKER)
+			session_by_hand(step, &task->by_hand, "I7", change->path, "deleted");
 		task->has_retry_record = task->hold_wanted = false;
 		return;
 	}

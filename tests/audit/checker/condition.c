@@ -15,6 +15,8 @@
 #include "tests/audit/checker/timeline.h"
 #include "tests/audit/checker/worker.h"
 
+#define START_GRACE_MS 100 /* tolerance for an assignment before the start time */
+
 /* ---- conditions ---- */
 
 /* Returns the list link that points to the named condition, or the link at the end if the task lacks it. */
@@ -228,7 +230,7 @@ check_time(struct step *step, const struct task *task, const struct task_conditi
 	/* Use the latest time ever seen, because the clock may have been set back after the start time. */
 	const int64_t left_ms = condition->time_ms - step->audit->highest_ms;
 
-	if (condition->kind == CONDITION_AT && run == 1 && left_ms > CLOCK_GRACE_MS)
+	if (condition->kind == CONDITION_AT && run == 1 && left_ms > START_GRACE_MS)
 		finding_fault(step, "I21", "task %s is assigned %.1f s before its start time", audit_task_id(task),
 		    (double)left_ms / 1000);
 }

@@ -129,6 +129,24 @@ class_changed(struct step *step, const struct change *change, const struct node 
 
 /* ---- tasks/<seg> ---- */
 
+/* Returns true if the transaction checks that the segment is open (version 0), as every submit must. */
+static bool
+checks_segment_open(const struct step *step, const struct node *node)
+{
+	for (int i = 0; i < step->txn->count; i++)
+		if (step->txn->changes[i].kind == CHANGE_CHECK && step->nodes[i].kind == NODE_SEGMENT &&
+		    step->nodes[i].seg == node->seg && strcmp(step->nodes[i].queue, node->queue) == 0)
+			return step->txn->changes[i].version == 0;
+	return false;
+}
+
+void
+queue_check_open(struct step *step, const struct change *change, const struct node *node, bool *by_hand)
+{
+	if (!checks_segment_open(step, node))
+		session_by_hand(step, by_hand, "I4", change->path, "created without a check that its segment is open");
+}
+
 static void
 segment_created(struct step *step, struct segment *segment, struct queue *queue, const struct change *change)
 {
@@ -180,6 +198,8 @@ batch_changed(struct step *step, const struct change *change, const struct node 
 	struct batch *batch = queue_batch(segment, node->batch);
 
 	batch->there = change->kind != CHANGE_DELETE;
+	if (change->kind == CHANGE_CREATE)
+		queue_check_open(step, change, node, NULL);
 	if (change->kind == CHANGE_SET)
 		session_by_hand(step, NULL, "I6", change->path, "changed");
 	if (change->kind != CHANGE_DELETE)
@@ -240,10 +260,6 @@ queue_changed(struct step *step, const struct change *change, const struct node 
 		break;
 	case NODE_DONE_SEG:
 		done_changed(step, change, node);
-		break;
-	case NODE_TASK_CHILD: /* created by another client; the worker deletes it with the task */
-		if (change->kind == CHANGE_DELETE && step->actor == ACTOR_OTHER)
-			session_by_hand(step, NULL, "I7", change->path, "deleted");
 		break;
 	default:
 		break;

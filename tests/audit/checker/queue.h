@@ -76,6 +76,8 @@ struct batch *queue_batch(struct segment *segment, const char *name);
 bool queue_may_be_deleted(struct audit *audit, const char *name);
 /* Returns NULL if the class was created before the log began. */
 struct class *queue_class(const struct audit *audit, const char *queue, uint64_t hash);
+/* Checks that a task or batch is created in an open segment. by_hand is as for session_by_hand(). */
+void queue_check_open(struct step *step, const struct change *change, const struct node *node, bool *by_hand);
 void queue_changed(struct step *step, const struct change *change, const struct node *node);
 /* queue_check() runs after each transaction, and queue_end() at the end of the log. */
 void queue_check(struct step *step);

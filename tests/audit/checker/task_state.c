@@ -42,17 +42,6 @@ batch_of(struct audit *audit, const struct node *node)
 	return queue_batch(queue_segment(audit, node->queue, node->seg), name);
 }
 
-/* Returns true if the transaction checks that the segment is open (version 0), as every submit must. */
-static bool
-checks_segment_open(const struct step *step, const struct node *node)
-{
-	for (int i = 0; i < step->txn->count; i++)
-		if (step->txn->changes[i].kind == CHANGE_CHECK && step->nodes[i].kind == NODE_SEGMENT &&
-		    step->nodes[i].seg == node->seg && strcmp(step->nodes[i].queue, node->queue) == 0)
-			return step->txn->changes[i].version == 0;
-	return false;
-}
-
 static void
 check_renamed(struct step *step, struct task *task, const struct node *node)
 {
@@ -96,9 +85,7 @@ count_accepted(struct step *step, struct task *task, const struct node *node, co
 		segment->last_seq = (int64_t)node->task.seq + 1;
 	if (step->actor != ACTOR_IMPORT && !token_is_member(node->task.token, NULL, NULL))
 		history_accepted(step, node, change, task);
-	if (!checks_segment_open(step, node))
-		session_by_hand(step, &task->by_hand, "I4", change->path,
-		    "created without a check that its segment is open");
+	queue_check_open(step, change, node, &task->by_hand);
 	const bool again = record_string(record_read(audit, change), "retry_of", of, sizeof of);
 	timeline_add(step, task, "accepted, priority %u%s%s%s", node->task.priority, describe_origin(step),
 	    again ? ", a retry of " : "", again ? of : "");
@@ -205,7 +192,7 @@ counter_of(struct audit_totals *totals, const char *state, bool dead)
 	return strcmp(state, "discarded") == 0 ? &totals->discarded : &totals->done;
 }
 
-/* I7: a result is written by the worker of the claim. I10: it names the attempt of that claim. */
+/* I7: a result is written by the incarnation that holds the claim. I10: it names the attempt of that claim. */
 static void
 check_result_author(struct step *step, const struct change *change, const struct node *node, struct task *task)
 {
@@ -219,7 +206,7 @@ check_result_author(struct step *step, const struct change *change, const struct
 		session_by_hand(step, &task->by_hand, "I7", change->path, "written");
 		return;
 	}
-	if (!claim || strcmp(claim->worker, step->worker->name) != 0) {
+	if (!claim || worker_find(step->audit, claim->worker, claim->inc) != step->worker) {
 		finding_fault(step, "I7", "task %s ends without its claim being deleted by its worker",
 		    audit_task_id(task));
 		return;
@@ -248,7 +235,7 @@ result_created(struct step *step, const struct change *change, const struct node
 	struct audit_totals *totals = &step->audit->totals;
 	const bool dead = node->kind == NODE_DEAD, discard = is_discard(step, node, task);
 	const bool from_inbox =
-	    !task->known && step_find(step, CHANGE_CREATE, NODE_MOVED_TASK, node->queue, UINT32_MAX, NULL);
+	    dead && !task->known && step_find(step, CHANGE_CREATE, NODE_MOVED_TASK, node->queue, UINT32_MAX, NULL);
 
 	if (dead ? task->letters++ : task->results++)
 		session_fault(step, "I5", "task %s gets a second %s", audit_task_id(task),
@@ -275,6 +262,9 @@ result_created(struct step *step, const struct change *change, const struct node
 	task->known = true;
 	task->state[0] = '\0';
 	record_string(record_read(step->audit, change), "state", task->state, sizeof task->state);
+	if (discard && strcmp(task->state, "discarded") != 0)
+		session_fault(step, "I5", "the dead letter of %s is replaced with a result in state '%s'",
+		    audit_task_id(task), task->state);
 	if (discard)
 		totals->dead--;
 	++*counter_of(totals, task->state, dead);

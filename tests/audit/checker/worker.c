@@ -214,7 +214,10 @@ report_changed(struct step *step, const struct change *change, const struct node
 	if (change->kind == CHANGE_DELETE) {
 		if (step->actor != ACTOR_LEADER)
 			session_by_hand(step, NULL, "I6", change->path, "deleted");
+		/* The incarnation may register again, and its claim numbers must then continue. */
+		const uint64_t highest_n = worker->highest_n;
 		free_worker(step->audit, worker);
+		worker_get(step->audit, node->worker, node->inc)->highest_n = highest_n;
 		return;
 	}
 	if (change->kind == CHANGE_CREATE) {
