@@ -4,12 +4,13 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <time.h>
 
 #include "core/placement/round.h"
 #include "tests/bench/workload.h"
 
 #define TASKS_MAX 4000
+/* A task needs about 100 function calls. Examining every worker for it would need 1,000 or more in these tests. */
+#define CALLS_PER_TASK_MAX 400
 
 static const char *const names[] = { "a", "b" };
 static struct simulate_queue queues[2];
@@ -21,6 +22,18 @@ static struct simulate_result result;
 static int order[TASKS_MAX], which_place[TASKS_MAX]; /* tasks in the order of their starts; the worker of each */
 static int64_t started_ms[TASKS_MAX];
 static int starts;
+static int64_t calls; /* function calls so far: a measure of work that is the same on every machine */
+
+/* With -finstrument-functions, the compiler calls this at the start of each function, even if that is inlined. */
+void __cyg_profile_func_enter(void *function, void *caller) __attribute__((no_instrument_function));
+
+void
+__cyg_profile_func_enter(void *function, void *caller)
+{
+	(void)function;
+	(void)caller;
+	calls++;
+}
 
 /* One worker of four slots, two queues with a class each, no tasks. */
 static void
@@ -299,12 +312,12 @@ START_TEST(test_spread)
 }
 END_TEST
 
-/* A round is linear in workers and in tasks. An algorithm that multiplies workers, workers and tasks needs 8 s here. */
+/* A round is linear in workers and in tasks. */
 START_TEST(test_spread_costs_little)
 {
 	static struct simulate_worker many[1000];
 	static char worker_names[1000][8], zone[] = "zone";
-	clock_t begun = clock();
+	const int64_t calls_before = calls;
 
 	for (int i = 0; i < 1000; i++) {
 		snprintf(worker_names[i], sizeof worker_names[i], "w%d", i);
@@ -321,7 +334,7 @@ START_TEST(test_spread_costs_little)
 		add(0, 5, 0, 1000);
 	go();
 	ck_assert_int_eq(result.makespan_ms, 1000);
-	ck_assert_int_lt((clock() - begun) * 1000 / CLOCKS_PER_SEC, 1000);
+	ck_assert_int_lt((calls - calls_before) / 1000, CALLS_PER_TASK_MAX);
 }
 END_TEST
 
@@ -428,13 +441,13 @@ count_worker(void *context, int task, int worker, int64_t now_ms)
 	tasks_of[worker]++;
 }
 
-/* Tasks of two alternating classes go to many idle workers. Examining every worker for every task would take 5 s. */
+/* Tasks of two alternating classes go to many idle workers. A round must not examine every worker for every task. */
 START_TEST(test_idle_workers_cost_little)
 {
 	static struct simulate_worker many[5000];
 	static char worker_names[5000][8];
 	static struct simulate_task turns[40000];
-	clock_t begun = clock();
+	const int64_t calls_before = calls;
 
 	for (int i = 0; i < 5000; i++) {
 		snprintf(worker_names[i], sizeof worker_names[i], "w%d", i);
@@ -456,7 +469,7 @@ START_TEST(test_idle_workers_cost_little)
 		ck_assert(tasks_of[i] == 0 || tasks_of[i] == 10);
 	ck_assert_int_eq(result.oversubscribed, 0);
 	ck_assert_int_eq(result.makespan_ms, 1000);
-	ck_assert_int_lt((clock() - begun) * 1000 / CLOCKS_PER_SEC, 500);
+	ck_assert_int_lt((calls - calls_before) / 40000, CALLS_PER_TASK_MAX);
 }
 END_TEST
 
