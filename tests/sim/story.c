@@ -39,10 +39,19 @@ on_line(void *context, const char *line)
 	story->lines[story->count++] = strdup(line);
 }
 
+uint64_t
+story_seed(uint64_t number)
+{
+	const char *shift = getenv("ZKQ_SEED_SHIFT");
+
+	/* The factor keeps the ranges of seeds of different shifts apart. */
+	return number + (shift ? 1000 * strtoull(shift, NULL, 10) : 0);
+}
+
 void
 story_conf(struct cluster_conf *conf)
 {
-	cluster_conf_default(conf, 20261120);
+	cluster_conf_default(conf, story_seed(20261120));
 	conf->workers = 1;
 	conf->ensemble.reconnect_us = 20000;
 	conf->verbose = getenv("ZKQ_STORY_VERBOSE") != NULL;

@@ -13,6 +13,8 @@
 
 struct story;
 
+/* Returns the seed with this number. ZKQ_SEED_SHIFT=N changes all seeds, and a scenario must pass with any N. */
+uint64_t story_seed(uint64_t number);
 /* conf: from story_conf(), perhaps changed. Runs until everybody has registered and a leader leads. */
 void story_conf(struct cluster_conf *conf);
 struct story *story_begin(const struct cluster_conf *conf);

@@ -346,15 +346,24 @@ starts_with_trivial_tasks(uint64_t seed)
 	return starts;
 }
 
-/* The number of starts depends on where the trivial tasks fall, so the test limits its mean, which is 10 to 12. */
+/*
+ * The number of starts depends on where the trivial tasks fall, so the test limits its distribution. One seed in seven
+ * gives more than 14 starts, and hardly any more than 30. If every success ended a failure streak, three seeds in four
+ * would give more than 30, and most of them 200.
+ */
 START_TEST(trivial_tasks_do_not_hide_failures)
 {
-	const int seeds = 16;
-	int starts = 0;
+	const int seeds = 24;
+	int above_14 = 0, above_30 = 0;
 
-	for (int seed = 0; seed < seeds; seed++)
-		starts += starts_with_trivial_tasks((uint64_t)seed);
-	ck_assert_int_le(starts, seeds * 14);
+	for (int seed = 0; seed < seeds; seed++) {
+		const int starts = starts_with_trivial_tasks(story_seed((uint64_t)seed));
+
+		above_14 += starts > 14;
+		above_30 += starts > 30;
+	}
+	ck_assert_int_le(above_14, seeds / 2);
+	ck_assert_int_le(above_30, seeds / 8);
 }
 END_TEST
 

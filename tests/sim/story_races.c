@@ -75,7 +75,7 @@ START_TEST(reads_from_a_partitioned_server_give_no_lease)
 	conf.workers = 2;
 	conf.ensemble.servers = 3;
 	conf.task_min_us = conf.task_max_us = 100 * SECOND_US;
-	for (conf.seed = 1; !shown && conf.seed < 40; conf.seed++) {
+	for (conf.seed = story_seed(1); !shown && conf.seed < story_seed(40); conf.seed++) {
 		struct story *story = story_begin(&conf);
 		struct cluster *cluster = story_cluster(story);
 
@@ -101,7 +101,7 @@ START_TEST(submit_lookup_on_a_lagging_server)
 	story_conf(&conf);
 	conf.ensemble.servers = 3;
 	conf.ensemble.lag_us = 500000;
-	for (conf.seed = 1; conf.seed <= 8; conf.seed++) {
+	for (conf.seed = story_seed(1); conf.seed <= story_seed(8); conf.seed++) {
 		struct story *story = story_begin(&conf);
 		struct actor *s1 = story_actor(story, "s1");
 

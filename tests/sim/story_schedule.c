@@ -547,7 +547,7 @@ START_TEST(daylight_saving_transitions_with_faults)
 	char path[100];
 	struct rng rng;
 
-	rng_seed(&rng, 1 + (uint64_t)_i);
+	rng_seed(&rng, story_seed(1 + (uint64_t)_i));
 	begin("{\"v\":1,\"times\":\"@yearly\",\"removed\":true,\"task\":{\"argv\":[\"true\"]}}");
 	struct cluster *cluster = story_cluster(story);
 	struct ensemble *ensemble = cluster->ensemble;

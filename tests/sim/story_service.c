@@ -200,7 +200,7 @@ START_TEST(service_survives_random_faults)
 		actor_reboot };
 	struct rng rng;
 
-	rng_seed(&rng, (uint64_t)_i);
+	rng_seed(&rng, story_seed((uint64_t)_i));
 	for (int i = 0; i < 30; i++) {
 		struct actor *worker = story_actor(story, rng_below(&rng, 2) ? "w1" : "w2");
 		const uint64_t fault = rng_below(&rng, 6);

@@ -1,5 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Runs all scenarios, or only the one named by ZKQ_SCENARIO. ZKQ_STORY_VERBOSE=1 prints a trace. */
+/*
+ * Runs all scenarios, or only the one named by ZKQ_SCENARIO. ZKQ_STORY_VERBOSE=1 prints a trace, and ZKQ_SEED_SHIFT=N
+ * selects other seeds.
+ */
 #include <check.h>
 #include <stdlib.h>
 #include <string.h>
