@@ -89,8 +89,16 @@ export function timeAxis(start, end, left, right, spacing, short) {
 		const text = midnight ? date(time, 0, !short ? 3 : right > 600 ? 2 : 1) : clock(time, length);
 		ticks.push({ x: Math.round(x(time)) + 0.5, midnight, text });
 	}
-	const drawLabels = (picture, y, list = ticks) =>
-		list.forEach(tick => picture.label(tick.text, tick.x, y, tick.midnight && 'strong', 'middle'));
+	/** Omits the labels that would leave the axis or overlap another one, such as those in "taken". Dates win. */
+	function drawLabels(picture, y, taken = []) {
+		for (const tick of [...ticks].sort((a, b) => b.midnight - a.midnight)) {
+			const half = textWidth(tick.text) / 2;
+			if (tick.x - half < left || tick.x + half > right) continue;
+			if (taken.some(other => Math.abs(other.x - tick.x) < half + textWidth(other.text) / 2)) continue;
+			taken.push(tick);
+			picture.label(tick.text, tick.x, y, tick.midnight && 'strong', 'middle');
+		}
+	}
 	return { x, ticks, drawLabels, start, end };
 }
 

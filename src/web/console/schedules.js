@@ -143,13 +143,9 @@ function calendarRow(schedule, axis, width) {
 
 function calendarHeading(axis, width) {
 	const picture = drawing();
-	const middle = axis.x(now());
-	axis.drawLabels(
-		picture,
-		12,
-		axis.ticks.filter(tick => Math.abs(tick.x - middle) > 32),
-	);
-	picture.label(clock(now()), middle, 12, 'blue', 'middle');
+	const present = { x: axis.x(now()), text: clock(now()) };
+	axis.drawLabels(picture, 12, [present]);
+	picture.label(present.text, present.x, 12, 'blue', 'middle');
 	return [h('span.unseen', C.runs), picture.svg(width, 16)];
 }
 
