@@ -84,7 +84,7 @@ def container(place):
 
     result = place.client.handler.async_result()
     place.client._call(CreateContainer("/zkq%s/inbox/a-container" % QUEUE, TRUE, OPEN_ACL_UNSAFE, 4), result)
-    result.get(10)
+    result.get(120)
     return done(place, "a-container")
 
 

@@ -13,4 +13,5 @@ EXTRA_DIST += \
 	%D%/large.py \
 	%D%/parts.py \
 	%D%/peers.py \
-	%D%/run
+	%D%/run \
+	%D%/timings.py

@@ -16,6 +16,7 @@ import time
 
 import arrays
 import large
+import timings
 from arena import NOOP, STEP, Arena, order, processor_share, read_line, resident, stories, wait_until
 
 DEPTHS = 1000, 10000, 100000, 1000000     # so many tasks wait
@@ -330,5 +331,6 @@ def profile(table, quick):
 
 PARTS = {"throughput": throughput, "ensemble": ensemble, "processes": processes, "latency": latency, "neighbour": neighbour, "depth": depth,
          "restart": restart, "failover": large.failover, "schedules": large.schedules, "width": width,
-         "array": arrays.array, "million": arrays.million, "peers": peers, "profile": profile}
+         "array": arrays.array, "million": arrays.million, "console": timings.console, "timings": timings.timings,
+         "peers": peers, "profile": profile}
 ASKED_FOR = {"profile"}     # not in --all

@@ -131,7 +131,6 @@ class Cancel(unittest.TestCase):
             self.assertFalse(running(int(ledger.lines()[0][0])))
             cluster.judge([one])
 
-    @stories.alone
     def test_cancel_several_tasks(self):
         """A task that is slow to exit does not delay the other cancellations. Each outcome is reported correctly, even
         if no dispatcher responds."""
@@ -145,12 +144,19 @@ class Cancel(unittest.TestCase):
                                    "sh", ledger.path, go_on)
             cluster.wait(ledger.lines, 20, "the task runs")
             task = {"argv": ["sh", "-c", 'echo ran >> "$1"', "sh", ledger.path]}
-            many = cluster.submit_many([task] * 300)
-            unknown = "default.0.zzzzzzzzzzzz"
-            timeout = "--timeout=2s" if stories.OPTIONS.all else "--timeout=10s"    # always runs out: `slow` stays
-            done = cluster.zkq("cancel", timeout, "-", text="\r\n".join([slow, *many[:150], unknown, *many[150:], many[0]]))
-            told = dict(line.split("  ", 1) for line in done.stdout.splitlines())
-            self.assertEqual([one for one in many if told.get(one) != "cancelled"], [], done.stderr[:500])
+            unknown, submitted = "default.0.zzzzzzzzzzzz", [slow]
+            # The timeout always expires, because `slow` stays. A busy machine needs a longer one for the other tasks.
+            for timeout in "2s", "10s", "100s":
+                many = cluster.submit_many([task] * 300)
+                submitted += many
+                done = cluster.zkq("cancel", "--timeout=" + timeout, "-",
+                                   text="\r\n".join([slow, *many[:150], unknown, *many[150:], many[0]]))
+                told = dict(line.split("  ", 1) for line in done.stdout.splitlines())
+                pending = [one for one in many if told.get(one) != "cancelled"]
+                if not pending:
+                    break
+                cluster.zkq("cancel", "--timeout=100s", *many)
+            self.assertEqual(pending, [], done.stderr[:500])
             self.assertIn("requested; has not ended yet", told[slow])
             self.assertIn(unknown + ": no such task", done.stderr)
             self.assertEqual(done.returncode, 75)
@@ -169,7 +175,7 @@ class Cancel(unittest.TestCase):
             with open(go_on, "w", encoding="ascii"):
                 pass
             cluster.dispatcher("d2")
-            cluster.wait_ended(601, 60)
+            cluster.wait_ended(len(submitted + more), 60)
             self.assertEqual(ledger.lines(), [["slow"]])
 
     def test_bulk_requests_survive_failover(self):

@@ -118,7 +118,7 @@ class Commands(unittest.TestCase):
             self.assertEqual(big.stdout, wanted)
             self.assertEqual(big.stderr.partition("\n")[2], wanted)
 
-    @stories.alone
+    @stories.timed
     def test_messages_for_new_users(self):
         """Errors typical for users of other tools name the problem, its place and the next step. A command completes
         its work even if its output is closed."""
@@ -156,12 +156,10 @@ class Commands(unittest.TestCase):
             updated = time.time()
             dev.run("update", "-p", "7", one)
             self.assertLess(stamp(submitted()), updated)
-            if stories.OPTIONS.all:
-                self.assertLess(stamp(submitted()) - stamp(before), 0.2)
-            began = time.monotonic()
-            self.assertIn("connection refused: no server is listening on this port", dev.run("status", "-z", "127.0.0.1:1", code=69).stderr)
-            if stories.OPTIONS.all:
-                self.assertLess(time.monotonic() - began, 5)
+            stories.report_figure("change of the submission time by an update", stamp(submitted()) - stamp(before), "s", 0.2)
+            with stories.report_duration("report a refused connection", 5):
+                refused = dev.run("status", "-z", "127.0.0.1:1", code=69).stderr
+            self.assertIn("127.0.0.1:1: connection refused: no server is listening on this port", refused)    # not "in 10s"
             # What the root lies in need not be there.
             servers = dev.environment["ZKQ_ZK"] + "/apps/prod"
             dev.run("admin", "init", "--zk", servers)
@@ -274,7 +272,7 @@ class Commands(unittest.TestCase):
             run.communicate(timeout=120)
             self.assertEqual(run.returncode, 130)
             done = subprocess.run("zkq run -- yes | head -1", shell=True, env=dev.environment, capture_output=True,
-                                  timeout=30, check=False)
+                                  timeout=120, check=False)
             self.assertEqual(done.stdout, b"y\n")
             wait_until(lambda: not json.loads(dev.run("status", "--json", "-s", "running,stopping").stdout)["items"], 20, "nothing runs")
 
@@ -485,7 +483,7 @@ class Development(unittest.TestCase):
                 os.symlink(shutil.which(name), programs + "/" + name)
         build = os.path.abspath(stories.OPTIONS.build)
         done = subprocess.run([build + "/zkq", *dev.arguments[1:]], env=dict(dev.environment, PATH=programs),
-                              capture_output=True, text=True, timeout=30, check=False)
+                              capture_output=True, text=True, timeout=120, check=False)
         self.assertEqual(done.returncode, 69, done.stderr)
         self.assertIn("apt-get install zookeeper", done.stderr)
         shutil.rmtree(dev.folder)

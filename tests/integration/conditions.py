@@ -4,22 +4,11 @@ import ctypes
 import os
 import subprocess
 import tempfile
-import time
 import unittest
 
-# The longest session timeout that the test servers grant.
-LONG_SESSION_S = 40
-
-
-def assert_before_expiry(began):
-    """Fails unless a session of LONG_SESSION_S that was abandoned at the monotonic time `began` must still be alive.
-
-    This shows that an event did not wait for the expiry, without a tight time bound. An idle client sends a ping after
-    a third of its session timeout, so the session lasts for at least two more thirds.
-    """
-    elapsed = time.monotonic() - began
-    if elapsed >= LONG_SESSION_S * 2 / 3:
-        raise AssertionError("took %.1f s: the old session may have expired first" % elapsed)
+# The longest session timeout that the test servers grant. It exceeds every deadline of a test, so an event that comes
+# in time cannot have waited for such a session to expire.
+LONG_SESSION_S = 600
 
 
 def succeeds(*command, env=None):

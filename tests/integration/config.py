@@ -78,7 +78,7 @@ class Reload(unittest.TestCase):
                 with open(fifo, "w", encoding="ascii") as file:
                     daemon.signal(signal.SIGHUP)
                     file.write("not a key\n")
-                self.assertEqual(daemon.process.wait(20), 78, daemon.log())
+                self.assertEqual(daemon.process.wait(120), 78, daemon.log())
 
     def test_check_config(self):
         with Cluster() as cluster:

@@ -79,14 +79,6 @@ def figure(text):
 class Console(unittest.TestCase):
     maxDiff = None
 
-    @contextlib.contextmanager
-    def within(self, seconds):
-        """Limits the duration of a block, if time limits are checked in this run."""
-        started = time.monotonic()
-        yield
-        if OPTIONS.all:
-            self.assertLess(time.monotonic() - started, seconds)
-
     def wait_until_equal(self, page, read_pair):
         """Waits until read_pair() returns two equal values, and shows their difference if it never does."""
         try:
@@ -94,7 +86,7 @@ class Console(unittest.TestCase):
         except TimeoutError:
             self.assertEqual(*read_pair())
 
-    @stories.alone
+    @stories.timed
     def test_live_task(self):
         """A new task appears, its output follows with both streams in order, and it ends, all without a reload."""
         with open_console(democlusters.start_empty) as (cluster, _, page):
@@ -108,7 +100,7 @@ class Console(unittest.TestCase):
             cluster.submit("--name=first-light", "--shell", """
                 step() { until [ -e "%s/$1" ]; do sleep 0.05; done; }
                 printf '\\033[32mone\\033[0m\\n'; step 1; echo two >&2; step 2; echo three; exit 3""" % cluster.folder)
-            with self.within(1):
+            with stories.report_duration("show a new task", 1):
                 page.wait_for_text("first-light", selector=".running:not(svg *)")
             page.click(".running tbody a")
             for step, word in ("1", "one"), ("2", "two"):
@@ -213,6 +205,21 @@ class Console(unittest.TestCase):
             self.assertGreater(len(lines), 25)
             self.check_commands(cluster, lines)
 
+    @stories.slow
+    def test_time_axes_at_every_time_of_day(self):
+        """The labels of a time axis move with the clock, so a layout that is right now can be wrong in an hour."""
+        with open_console(Office) as (_, office, page):
+            views, problems = office_views(office), set()
+            for path, width in itertools.product(("/", "/schedules", "/workers"), window_widths()):
+                page.resize(width)
+                page.visit(path, *views[path])
+                page.settle()
+                for minutes in range(0, 24 * 60, 15):
+                    page.run("Date.prototype.getTimezoneOffset = () => %d;" % minutes +
+                             "return importModule('page.js').then(({ page }) => page.redraw())")
+                    problems.update("%s at %d px: %s" % (path, width, one) for one in page.run(browser.FIND_LAYOUT_PROBLEMS))
+            self.assertEqual(problems, set())
+
     def check_commands(self, cluster, lines):
         """Runs the commands, those that end or replace tasks last."""
         order = {"retry": 1, "cancel": 2}
@@ -258,7 +265,7 @@ class Console(unittest.TestCase):
             self.assertEqual(page.driver.current_url, page.origin + "/?keys=off")
             self.assertEqual(run_shown(cluster, page.clipboard()).returncode, 0)
 
-    @stories.alone
+    @stories.timed
     def test_recovery(self):
         """The page reports the loss of the leader, of ZooKeeper and of zkq web, and recovers without a reload."""
         def check_live(name):
@@ -269,7 +276,7 @@ class Console(unittest.TestCase):
         with open_console(democlusters.start_empty, own_server=True, session_s=stories.SESSION_S) as (cluster, _, page):
             page.open("/", "leader d1")
             page.run("window.notReloaded = true")
-            with self.within(10):
+            with stories.report_duration("show the loss of the leader", 10):
                 cluster.daemons[0].kill()
                 page.wait_for_text("No dispatcher is the leader.", "no leader")
             cluster.dispatcher("d2", extra=["--session-timeout=15s"])
@@ -277,13 +284,13 @@ class Console(unittest.TestCase):
             page.press("gj")
             check_live("after-leader")
 
-            with self.within(10):
+            with stories.report_duration("show the loss of ZooKeeper", 10):
                 cluster.ensemble.kill_server(cluster.ensemble.servers[0])
                 page.wait_for_text("ZooKeeper is not responding.", "as of", "after-leader")
             cluster.ensemble.start()
             check_live("after-zookeeper")
 
-            with self.within(10):
+            with stories.report_duration("show the loss of zkq web", 10):
                 cluster.web.kill()
                 page.wait_for_text("The connection to zkq web is lost.", "after-zookeeper")
             self.check_link_command(cluster, page.texts(COMMANDS)[0] + " --print-link")
@@ -316,6 +323,7 @@ class Console(unittest.TestCase):
             page.wait(lambda: running_color() == color and "as of" not in page.text("header"), "the page is live again")
 
     @stories.slow
+    @stories.timed
     def test_many_windows(self):
         """Browsers open six connections to a host at most. More tabs, and more visible windows, must still load."""
         with open_console(democlusters.start_empty) as (_, _, page):
@@ -323,7 +331,8 @@ class Console(unittest.TestCase):
             for kind, count in ("tab", 8), ("window", 6):
                 for number in range(count):
                     page.driver.switch_to.new_window(kind)
-                    with self.subTest(kind=kind, number=number), self.within(5 if kind == "tab" else 30):
+                    with self.subTest(kind=kind, number=number), \
+                            stories.report_duration("load %s %d" % (kind, number + 1), 5 if kind == "tab" else 30):
                         page.open("/", "leader d1")
 
     @stories.slow

@@ -1,15 +1,17 @@
 # SPDX-License-Identifier: Apache-2.0
-"""The budgets of the web console, on a cluster with 100,000 tasks and 1,000 workers."""
+"""The budgets of the web console, on a cluster with 100,000 tasks and 1,000 workers.
+
+These are sizes and counts. tests/bench/timings.py measures its speed.
+"""
 import itertools
 import json
-import statistics
 import time
 import unittest
 import urllib.parse
 
 import stories
 from console import open_console, window_widths
-from democlusters import Large, start_web
+from democlusters import Large
 from stories import OPTIONS
 
 PAGE_BYTES = 100000     # the files that one view loads, uncompressed
@@ -18,24 +20,12 @@ STREAM_BYTES_PER_S = 5000
 ELEMENTS = 3000
 READS_PER_S = 500
 SERVER_BYTES = 150 * 10 ** 6
-FIRST_TEXT_MS, FIRST_TEXT_AFTER_START_MS, UPDATE_MS = 100, 1000, 50
 IDLE_S = 60     # zkq web closes its ZooKeeper session this long after the last viewer has left
-
-RECORD_FIRST_TEXT = """window.firstText = new Promise(done => new MutationObserver(() => {
-    if (document.querySelector('h1')) done(Math.round(performance.now()));
-}).observe(document, { childList: true, subtree: true }));"""
 
 # A reply that is included in the page counts as data, like its copy in the event stream.
 MEASURE_FILES = """return performance.getEntries().filter(entry => entry.decodedBodySize && !entry.name.includes('/v1/'))
     .reduce((total, entry) => total + entry.decodedBodySize, 0)
     - new Blob([document.getElementById('first-events')?.textContent ?? '']).size;"""
-
-MEASURE_UPDATES = """return importModule('page.js').then(({ page }) => Array.from({ length: 9 }, () => {
-    const start = performance.now();
-    page.redraw();
-    document.body.getBoundingClientRect();
-    return performance.now() - start;
-}));"""
 
 
 def large_views(large):
@@ -126,37 +116,6 @@ class Budgets(unittest.TestCase):
         # A rate limit permits a burst: one second of reads, or one update and another that was still in transit.
         self.assertLessEqual(reads, READS_PER_S * (elapsed + 1))
         self.assertLessEqual(sum(sizes[:-2]), STREAM_BYTES_PER_S * elapsed)
-
-    @stories.slow
-    @stories.alone
-    def test_speed(self):
-        def first_text_ms(restart):
-            if restart:
-                page.driver.get("about:blank")
-                cluster.web.terminate()
-                cluster.web = start_web(cluster, port=cluster.web.port, name="web%d" % len(cluster.daemons))
-            page.open("/")
-            elapsed = page.run("return firstText")      # polling would compete with the page for the CPU
-            self.assertIn("92,800 waiting", page.text())
-            page.wait_for_text("schedule-")
-            page.settle()
-            return elapsed
-        # zkq(7) asks for a heap of four times the tree. With less, the server mostly collects garbage.
-        # The server shares the CPUs with the browser and zkq web here. On two cores, handing each request to a worker
-        # thread adds 300 ms to the first reading.
-        options = ["-Xms1g", "-Xmx1g", "-Dzookeeper.nio.numWorkerThreads=0"]
-        with open_console(Large, own_server=True, java_options=options) as (cluster, large, page):
-            page.inject(RECORD_FIRST_TEXT)
-            cold, warm = [first_text_ms(True) for _ in range(9)], [first_text_ms(False) for _ in range(9)]
-            print("first text in ms: %s after a start, then %s" % (cold, warm))
-            figures = {"first text after a start": (statistics.median(cold), FIRST_TEXT_AFTER_START_MS),
-                       "first text": (statistics.median(warm), FIRST_TEXT_MS)}
-            for path, texts in large_views(large).items():
-                large.report(())
-                page.open(path, *texts)
-                figures["update of " + path] = statistics.median(page.run(MEASURE_UPDATES)), UPDATE_MS
-            print("\n".join("%s: %.0f ms (budget %d)" % (name, *pair) for name, pair in figures.items()))
-            self.assertEqual({name: pair for name, pair in figures.items() if pair[0] > pair[1]}, {})
 
     @stories.slow
     def test_no_viewers(self):

@@ -9,7 +9,6 @@ from stories import QUEUE, Cluster, Ledger
 
 
 class Deferred(unittest.TestCase):
-    @stories.alone
     def test_at_and_start_by(self):
         """The leader is killed just before the start time; the next leader starts the task, and not early. A task that
         misses its start deadline never starts."""
@@ -24,8 +23,8 @@ class Deferred(unittest.TestCase):
             cluster.client.create(QUEUE + "/inbox/t-", b'{"argv":["true"],"start_in":3600}', sequence=True)
             self.assertRegex(cluster.zkq("status").stdout, r"DELAYED .*\(Delayed\) for ")
             self.assertRegex(cluster.zkq("explain", soon).stdout, r"Starts +at .*, in [0-9]")
-            if stories.OPTIONS.all:
-                self.assertRegex(cluster.zkq("explain", later).stdout, r"Starts +at .*, in [0-4]s")
+            # On a busy machine, it may already have started.
+            self.assertNotRegex(cluster.zkq("explain", later).stdout, r"Starts +at .*, in (?![0-4]s)")
             first.kill()
             cluster.dispatcher("d2")
             self.assertEqual(cluster.result(later)["state"], "done")

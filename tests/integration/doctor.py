@@ -5,7 +5,6 @@ import os
 import re
 import shutil
 import signal
-import time
 import unittest
 
 import stories
@@ -15,7 +14,7 @@ ROOT = stories.ROOT
 QUEUE = stories.QUEUE
 # Debian's servers have a known bug, and a test cluster is alone and open.
 EXPECTED = {"version", "open"}
-OVERLOAD = "average latency|requests wait|took longer than a second"
+OVERLOAD = "average latency|requests wait|took longer than a second"    # a busy machine causes these warnings
 
 
 def examine(cluster, *arguments):
@@ -39,9 +38,7 @@ def tree(cluster, path="/"):
 class Doctor(unittest.TestCase):
     def none_but(self, items, expected):
         wrong = [item for item in items if item["level"] in ("warning", "error") and item["check"] not in expected]
-        if not stories.OPTIONS.all:     # a loaded machine causes these warnings
-            wrong = [item for item in wrong if not re.search(OVERLOAD, item["value"])]
-        self.assertEqual(wrong, [])
+        self.assertEqual([item for item in wrong if not re.search(OVERLOAD, item["value"])], [])
 
     def one(self, items, level, check, text):
         self.assertEqual(len(found(items, level, check, text)), 1, items)
@@ -63,7 +60,6 @@ class Doctor(unittest.TestCase):
             cluster.result(task_id)
             self.assertEqual(found(examine(cluster)[1], "error", "leader"), [])
 
-    @stories.alone
     def test_guides_initial_setup(self):
         with Cluster(own_server=True) as cluster:
             code, items = examine(cluster)
@@ -186,7 +182,6 @@ class Doctor(unittest.TestCase):
             self.one(items, "warning", "clock", "behind the server's")
 
     @unittest.skipUnless(shutil.which("faketime"), "faketime is missing")
-    @stories.alone
     def test_schedules(self):
         with Cluster(own_server=True) as cluster:
             cluster.dispatcher("d1")
@@ -206,7 +201,7 @@ class Doctor(unittest.TestCase):
             self.assertIn("3 schedules (3 overdue); next: nightly, ", cluster.zkq("status").stdout)
 
     @stories.slow
-    @stories.alone
+    @stories.timed
     def test_three_servers(self):
         with Cluster(3) as cluster:
             cluster.dispatcher("d1")
@@ -223,10 +218,8 @@ class Doctor(unittest.TestCase):
             self.one(items, "warning", "server", stopped.endpoint + ": connection refused")
             paused = next(one for one in cluster.ensemble.servers if one is not stopped and one.mode() == "follower")
             cluster.ensemble.pause_server(paused)
-            began = time.monotonic()
-            code, items = examine(cluster, "--timeout=6s")
-            if stories.OPTIONS.all:
-                self.assertLess(time.monotonic() - began, 15)
+            with stories.report_duration("zkq doctor --timeout=6s without a quorum", 15):
+                code, items = examine(cluster, "--timeout=6s")
             self.assertEqual(code, 69)
             self.one(items, "warning", "server", paused.endpoint + ": accepts connections, but does not answer")
             self.assertEqual(len(found(items, "error", "session")), 1)

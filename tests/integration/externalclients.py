@@ -132,15 +132,15 @@ class ClosedTree(unittest.TestCase):
 class QueueSize(unittest.TestCase):
     """Few tasks, but large ones: they may not take all of the servers' memory."""
 
-    @stories.alone
+    @stories.timed
     def test_byte_limit(self):
         large = {"argv": ["sh", "-c", ": " + 60000 * "x"]}
-        with Cluster() as cluster:
+        with Cluster(own_server=stories.OPTIONS.all) as cluster:
             cluster.dispatcher("d1", extra=["--tree-memory=2M"])
             cluster.ready(0)
             # One large submission races with the leader, which must notice that the queue is full.
             portion, ids = 300 if stories.OPTIONS.all else 10, []
-            for _ in range(300 // portion):
+            for _ in range(30):
                 done = cluster.zkq("submit", "--stream=-", text=(json.dumps(large) + "\n") * portion)
                 ids += done.stdout.split()
                 if done.returncode != 0:
@@ -149,7 +149,8 @@ class QueueSize(unittest.TestCase):
             self.assertIn("not accepted: queue default is full", done.stderr)
             self.assertNotIn("cannot reach", done.stderr)
             # Some more than have room, until the leader has seen them: how many, depends on the machine.
-            self.assertIn(len(ids), range(20, 200))
+            self.assertGreaterEqual(len(ids), 20)
+            stories.report_figure("accepted by a queue that is full with about 30", len(ids), "tasks", 200)
             self.assertIn("is full", cluster.zkq("submit", "--", "true").stderr)
             names = [put(cluster, large) for _ in range(20)]
             told = cluster.wait(lambda: self.refused(cluster, names), 20, "the last ones of the inbox are told")

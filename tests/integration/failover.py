@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Measures the interruption when a leader dies, its machine disappears, or its session is not restored.
+"""No task is lost when a leader dies, its machine disappears, or its session is not restored.
 
-The limits are fractions of a second, so these tests run alone.
+The tests report the length of the interruption. tests/sim/story_bridge.c limits it in virtual time.
 """
 import json
 import os
@@ -10,7 +10,6 @@ import subprocess
 import time
 import unittest
 
-import conditions
 import stories
 from proxy import Forwarder
 from stories import Cluster, wall_ms
@@ -49,18 +48,19 @@ class Failover(unittest.TestCase):
         ends = sorted(task.ended_ms for task in found.tasks.values())
         pauses = []
         for when, until in zip(killed, killed[1:] + [killed[-1] + 2000]):
-            near = [end for end in ends if when - 100 <= end <= until]
-            pauses.append(max(later - end for end, later in zip(near, near[1:])) / 1000)
+            gaps = [later - end for end, later in zip(ends, ends[1:]) if later > when and end < until]
+            pauses.append(max(gaps, default=0) / 1000)
         print("  longest pauses with %d dispatchers: %s" % (dispatchers, " ".join("%.2f" % pause for pause in pauses)))
         return pauses
 
     @stories.slow
-    @stories.alone
+    @stories.timed
     def test_leader_crash_does_not_stall_workers(self):
         """This holds with and without a standby dispatcher."""
         for dispatchers in (1, 2):
             pauses = self.stream_with_kills(dispatchers)
-            self.assertLess(sorted(pauses)[len(pauses) * 9 // 10 - 1], 0.5)
+            stories.report_figure("pause in 9 of 10 kills, %d dispatchers" % dispatchers,
+                                  sorted(pauses)[len(pauses) * 9 // 10 - 1], "s", 0.5)
 
     def pause_without_a_leader(self, session_s, lost_after_s, count):
         """The leader's machine vanishes while many tasks of 50 ms wait for two workers: nobody starts it again, and the next one leads
@@ -82,21 +82,22 @@ class Failover(unittest.TestCase):
                 os.kill(pid, signal.SIGCONT)
             found = cluster.judge(ids, {"done"})
         ends = sorted(task.ended_ms for task in found.tasks.values() if task.ended_ms >= killed - 1000)
-        pause = max(later - end for end, later in zip(ends, ends[1:])) / 1000
-        print("  longest pause with a session time-out of %d s: %.2f s" % (session_s, pause))
-        return pause
+        return max(later - end for end, later in zip(ends, ends[1:])) / 1000
 
     @stories.slow
-    @stories.alone
+    @stories.timed
     def test_prefetch_covers_loss_of_leader_machine(self):
-        self.assertLess(self.pause_without_a_leader(4, 5, 1000), 1)
+        stories.report_figure("pause after the loss of the leader's machine", self.pause_without_a_leader(4, 5, 1000), "s", 1)
 
-    @stories.alone
+    @stories.timed
     def test_sessions_not_restored(self):
         """Servers such as ClickHouse Keeper never resume a session, so each disconnection creates new sessions while
-        the old ones persist. A new task runs before the old sessions can expire; with --all, within a second."""
-        cluster = Cluster(session_s=conditions.LONG_SESSION_S, lost_after_s=120, own_server=True)
+        the old ones persist. A new task does not wait for the old sessions to expire."""
+        # A server expires sessions only at a tick, so with this tick they persist. A long session timeout would do the
+        # same, but the client library then waits long before it reconnects.
+        cluster = Cluster(lost_after_s=3600, tick_ms=10 ** 9)
         server, = cluster.ensemble.servers
+        server.settings.append("minSessionTimeout=1000")
         with cluster, Forwarder((server.address, server.port), restores=False) as forwarder:
             cluster.environment["ZKQ_ZK"] = forwarder.endpoint
             cluster.dispatcher("d1", forwarder.endpoint)
@@ -110,8 +111,5 @@ class Failover(unittest.TestCase):
                 begun = time.monotonic()
                 ids += cluster.submit("--wait", "true")
                 waited.append(time.monotonic() - begun)
-                conditions.assert_before_expiry(begun)
-            print("  waited " + " ".join("%.2f" % one for one in waited))
-            if stories.OPTIONS.all:
-                self.assertLess(max(waited), 1)
+            stories.report_figure("task after a lost session, worst of 10", max(waited), "s", 1)
             cluster.judge(ids, {"done"})

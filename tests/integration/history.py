@@ -55,7 +55,7 @@ class TimeLimit(unittest.TestCase):
             start(cluster)
             script = ('trap "echo warned >> $0" USR1; trap "echo signalled >> $0" USR2; echo started >> $0; '
                       'while :; do sleep 0.1; done')
-            task = submit(cluster, "-t1h", "--warn-signal=USR1@1s", "-r1", "--retry-delay=1ms", "--", "sh", "-c", script,
+            task = submit(cluster, "-t1h", "--warn-signal=USR1@3s", "-r1", "--retry-delay=1ms", "--", "sh", "-c", script,
                                ledger.path)
             cluster.wait(ledger.lines, 20, "the task runs")
             self.update(cluster, task, "0")
@@ -68,9 +68,9 @@ class TimeLimit(unittest.TestCase):
             os.kill(cluster.coordinator_pid("w1"), signal.SIGKILL)
             self.update(cluster, task, "4h")
             self.assertEqual(json.loads(cluster.zkq("show", "--json", task).stdout)["items"][0]["time_limit_seconds"], 14400)
-            cluster.zkq("update", "-t1500ms", task)
+            cluster.zkq("update", "-t5500ms", task)
             result = cluster.result(task)
-            self.assertEqual((result["attempts"][0]["state"], result["task"]["time_limit"]), ("timeout", 1.5))
+            self.assertEqual((result["attempts"][0]["state"], result["task"]["time_limit"]), ("timeout", 5.5))
             self.assertEqual(ledger.lines()[-2:], [["started"], ["warned"]])
             cluster.judge([task], {"dead"})
 

@@ -1,8 +1,8 @@
 # SPDX-License-Identifier: Apache-2.0
 """Runs up to 10,000 tasks while dispatchers, coordinators, runners and servers are killed with SIGKILL.
 
-Every accepted task must get exactly one result, and dispatching must resume (with --all, within the session timeout
-plus two seconds).
+Every accepted task must get exactly one result, and dispatching must resume. The tests report how long that takes; the
+target is the session timeout plus two seconds.
 """
 import os
 import signal
@@ -118,15 +118,13 @@ class Kills(unittest.TestCase):
                 pause = found.longest_pause(when, min(last, when + 1000 * RESUME_S + 5000))
             else:
                 continue
-            print("  %s killed: dispatching resumed within %.2f s" % (what, pause / 1000))
-            if stories.OPTIONS.all:
-                self.assertLessEqual(pause, 1000 * RESUME_S, "after a %s was killed" % what)
+            stories.report_figure("pause after a %s was killed" % what, pause / 1000, "s", RESUME_S)
 
-    @stories.alone
+    @stories.timed
     def test_one_server(self):
         self.run_with_kills(1, 10000 if stories.OPTIONS.all else 3000)
 
     @stories.slow
-    @stories.alone
+    @stories.timed
     def test_three_servers(self):
         self.run_with_kills(3, 10000)

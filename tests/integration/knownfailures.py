@@ -7,7 +7,6 @@ import os
 import subprocess
 import unittest
 
-import stories
 from stories import Cluster, Ledger
 
 BEAT = ('echo "$ZKQ_ID" "$ZKQ_FENCE" "$ZKQ_WORKER" >> "$1"; while [ ! -e "$1.go" ]; do sleep 0.05; done')
@@ -25,13 +24,13 @@ class KnownFailures(unittest.TestCase):
             short = cluster.zkq("submit", "--timeout=1s", "--", "true")
             self.assertIn(short.returncode, (69, 75), short.stderr)
             self.assertEqual(short.stdout, "")
-            waits = subprocess.Popen(cluster.program("zkq") + ["submit", "--timeout=60s", "--", "true"], text=True,
+            waits = subprocess.Popen(cluster.program("zkq") + ["submit", "--timeout=1h", "--", "true"], text=True,
                                      stdout=subprocess.PIPE, stderr=subprocess.PIPE, env=cluster.environment, cwd=cluster.folder)
             try:
                 with self.assertRaises(subprocess.TimeoutExpired):
                     waits.wait(2)
                 cluster.ensemble.start()
-                out, err = waits.communicate(timeout=40)
+                out, err = waits.communicate(timeout=120)
             finally:
                 if waits.poll() is None:
                     waits.kill()
@@ -42,10 +41,9 @@ class KnownFailures(unittest.TestCase):
             self.assertEqual(cluster.ended(), 1)  # the other one left nothing
             cluster.judge(out.split(), {"done"})
 
-    @stories.alone
     def test_elasticjob_zookeeper_election_causes_no_failover(self):
         """In ElasticJob, a ZooKeeper election caused running jobs to be considered lost and started elsewhere."""
-        session_s = 4 if stories.OPTIONS.all else 30     # the election must end within the session timeout
+        session_s = 30     # the election must end within the session timeout
         with Cluster(3, session_s=session_s, lost_after_s=2 * session_s) as cluster:
             ledger = Ledger(cluster.folder)
             daemons = [cluster.dispatcher("d1"), cluster.dispatcher("d2"), cluster.worker("w1"), cluster.worker("w2")]

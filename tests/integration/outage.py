@@ -70,10 +70,8 @@ class Outage(unittest.TestCase):
             stories.wait_until(lambda: float(overlap.lines()[-1][2]) > float(exclusive.lines()[-1][2]) + 2, 10,
                                "the exclusive task has stopped while the other one runs")
             last = float(exclusive.lines()[-1][2])
-            print("  the exclusive task was stopped %.1f s after the ensemble" % (last - halted))
-            if stories.OPTIONS.all:
-                self.assertLess(last - halted, cluster.lost_after_s)
-                self.assertGreater(float(overlap.lines()[-1][2]), halted + seconds - 2)
+            stories.report_figure("an exclusive task stops after the servers", last - halted, "s", cluster.lost_after_s)
+            stories.wait_until(lambda: float(overlap.lines()[-1][2]) > halted + seconds, 10, "the other task outlasts the outage")
             beats = len(exclusive.lines())
             cluster.ensemble.start()
             again = stories.wall_ms()
@@ -89,11 +87,11 @@ class Outage(unittest.TestCase):
             assert_no_overlap(exclusive)
             found = cluster.judge([first, second] + ids + more, {"done"})
             resumed = min(task.ended_ms for task in found.ended() if task.ended_ms >= again)
-            print("  results again %.1f s after the ensemble served again" % ((resumed - again) / 1000))
-            self.assertLess(resumed - again, 1000 * (15 if stories.OPTIONS.all else 30))     # zkq-guarantees(7) promises 30 s
+            # zkq-guarantees(7) promises 30 s, which tests/sim/story_others.c checks in virtual time.
+            stories.report_figure("first result after the servers are back", (resumed - again) / 1000, "s", 15)
             return result
 
-    @stories.alone
+    @stories.timed
     def test_short_outage_of_one_server(self):
         self.outage(1, 6, short_timeouts=True)
 

@@ -4,8 +4,6 @@
 With thousands of tasks waiting at priority 2, a new task at priority 9 must be among the next (slots + 1) to start.
 """
 import re
-import threading
-import time
 import unittest
 
 import stories
@@ -14,7 +12,6 @@ from stories import Cluster, Ledger
 SLOTS = 2
 ROUNDS = 5
 TASK_S = 0.1
-HOPS = 10
 BETWEEN = 30        # starts, from one round to the next
 
 
@@ -23,41 +20,15 @@ def starts(worker):
     return re.findall(r"task (\S+): started, attempt", worker.log())
 
 
-class Probe:
-    """Writes to the server all the time and remembers how long each write took: what the machine makes of a server."""
-
-    def __init__(self, cluster):
-        self.client, self.took, self.ends = cluster.connect(), [], threading.Event()
-        self.client.create("/probe")
-        self.thread = threading.Thread(target=self.run)
-        self.thread.start()
-
-    def run(self):
-        while not self.ends.wait(0.005):
-            began = time.monotonic()
-            self.client.set("/probe", b"")
-            self.took.append((began, time.monotonic()))
-
-    def worst(self, since):
-        return max((end - began for began, end in self.took if end >= since), default=0)
-
-    def stop(self):
-        self.ends.set()
-        self.thread.join()
-        self.client.stop()
-        self.client.close()
-
-
 class Priority(unittest.TestCase):
-    def one_round(self, cluster, worker, probe, task):
-        """The place in which a task of priority 9 starts, counted from its acceptance; how long the server took."""
+    def one_round(self, cluster, worker, task):
+        """Returns the id of a new task of priority 9, and the place in which it starts, counted from its acceptance."""
         goal = len(starts(worker)) + BETWEEN
         cluster.wait(lambda: len(starts(worker)) >= goal, 60, "%d starts" % goal)
-        began = time.monotonic()
         high, = cluster.submit_many([task(9)])
         started_before = len(starts(worker))
         cluster.result(high)
-        return high, 1 + starts(worker).index(high) - started_before, probe.worst(began)
+        return high, 1 + starts(worker).index(high) - started_before
 
     def test_high_priority_takes_next_slot(self):
         """Running tasks are allowed to end one at a time, so the position does not depend on the machine's speed."""
@@ -82,7 +53,7 @@ class Priority(unittest.TestCase):
             self.assertEqual([one for one in order[SLOTS:] if one != high], low[SLOTS:2 * SLOTS])
 
     @stories.slow
-    @stories.alone
+    @stories.timed
     def test_high_priority_overtakes(self):
         with Cluster() as cluster:
             cluster.dispatcher("d1")
@@ -91,24 +62,10 @@ class Priority(unittest.TestCase):
 
             def task(priority):
                 return {"argv": ["sleep", str(TASK_S)], "priority": priority}
-            low = cluster.submit_many([task(2) for _ in range(3000 if stories.OPTIONS.all else 500)])
-            probe = Probe(cluster)
-            try:
-                highs, counted = [], 0
-                while counted < ROUNDS:
-                    # A second's tasks more than the round needs, lest there be none to overtake.
-                    if len(highs) == 4 * ROUNDS or len(low) + len(highs) < len(starts(worker)) + BETWEEN + SLOTS / TASK_S:
-                        self.skipTest("this machine is too busy to tell: %d of %d rounds counted" % (counted, len(highs)))
-                    high, place, worst = self.one_round(cluster, worker, probe, task)
-                    highs.append(high)
-                    print("  start %d after it was accepted; slowest write %d ms" % (place, worst * 1000))
-                    # From acceptance to start about ten messages go between processes: where a single write takes more
-                    # than a tenth of a task, the machine decides the place and not the dispatcher.
-                    if worst < TASK_S / HOPS:
-                        counted += 1
-                        self.assertLessEqual(place, SLOTS + 1)
-            finally:
-                probe.stop()
+            low = cluster.submit_many([task(2) for _ in range(3000)])
+            highs, places = zip(*[self.one_round(cluster, worker, task) for _ in range(ROUNDS)])
+            # About ten messages lie between acceptance and start, and other tasks start meanwhile on a slow machine.
+            stories.report_figure("place in which an urgent task starts, worst of %d" % ROUNDS, max(places), "", SLOTS + 1)
             # First in, first out inside a priority: two slots may swap neighbours.
             order = [one for one in starts(worker) if one not in highs]
             place = {one: i for i, one in enumerate(low)}

@@ -371,7 +371,7 @@ class Recovery(unittest.TestCase):
     # ---- clocks ----
 
     @stories.slow
-    @stories.alone
+    @stories.timed
     def test_wall_clock_jumps(self):
         """The wall clocks of leader, worker and CLI are an hour off in either direction, and jump. No decision depends
         on them: a time limit is enforced, no lease expires, and no worker is considered lost."""
@@ -402,7 +402,8 @@ class Recovery(unittest.TestCase):
             result = cluster.result(limited)
             self.assertEqual(result["state"], "timeout")
             self.assertGreaterEqual(result["run_seconds"], 4)
-            self.assertLess(result["run_seconds"], 5.5 if stories.OPTIONS.all else HOUR_S / 2)
+            self.assertLess(result["run_seconds"], HOUR_S / 2)
+            stories.report_figure("run time with a limit of 4 s", result["run_seconds"], "s", 5.5)
             pause(cluster.lost_after_s)
             touch(ledger.path + ".go")
             self.assertEqual(cluster.result(one)["attempt"], 1)
@@ -483,7 +484,8 @@ class Recovery(unittest.TestCase):
 
             work()
             yesterday, export = cluster.folder + "/yesterday", cluster.folder + "/export"
-            shutil.copytree(server.data, yesterday)
+            with cluster.ensemble.stable_logs() as (data,):
+                shutil.copytree(data, yesterday)
             work()
             self.assertEqual(cluster.zkq("admin", "export", "--file=" + export).returncode, 0)
             restart(yesterday)

@@ -82,6 +82,7 @@ class Retries(unittest.TestCase):
             self.assertEqual(cluster.zkq("wait", used).returncode, 4)
             cluster.judge([third, used, later, excluded, slow, killed, unknown, *many], {"done", "dead", "failed"})
 
+    @stories.timed
     def test_delay_survives_failover(self):
         """The retry delay is displayed, survives a failover, and can be ended by a request."""
         with Cluster(session_s=stories.SESSION_S) as cluster:
@@ -105,8 +106,7 @@ class Retries(unittest.TestCase):
             self.assertEqual((result["state"], result["attempt"]), ("done", 2))
             times = self.times(ledger, "one")
             self.assertGreaterEqual(times[1] - times[0], 3)
-            if stories.OPTIONS.all:
-                self.assertLess(times[1] - times[0], 25)
+            stories.report_figure("retry with a delay of 4 s, across a failover", times[1] - times[0], "s", 25)
             self.assertEqual(self.shown(cluster, other)["state"], "delayed")
             done = cluster.zkq("cancel", other)
             self.assertEqual((done.returncode, cluster.state(other)), (0, "cancelled"), done.stderr)

@@ -40,7 +40,7 @@ class Services(unittest.TestCase):
             self.assertEqual(cluster.zkq("worker", "drain", "--wait", "w1").returncode, 0)
             expect("stopped w1", "locked w2")
             self.assertEqual(cluster.zkq("worker", "resume", "w1").returncode, 0)
-            self.assertEqual(second.terminate(30), 0)
+            self.assertEqual(second.terminate(), 0)
             expect("stopped w2", "locked w1")
             cluster.worker("w3")
             cluster.ready(2)

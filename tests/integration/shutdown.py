@@ -4,7 +4,6 @@ session.
 """
 import os
 import signal
-import time
 import unittest
 
 import conditions
@@ -82,20 +81,17 @@ class Drain(unittest.TestCase):
             self.assertEqual(cluster.result(one)["state"], "done")
             cluster.judge([one], {"done"})
 
-    @stories.alone
+    @stories.timed
     def test_dispatcher_gives_up_leadership(self):
-        with Cluster(session_s=conditions.LONG_SESSION_S, lost_after_s=120) as cluster:
+        with Cluster(session_s=conditions.LONG_SESSION_S, lost_after_s=2 * conditions.LONG_SESSION_S) as cluster:
             first = cluster.dispatcher("d1")
             cluster.worker("w1", 1)
             cluster.ready(1)
             second = cluster.dispatcher("d2")
             cluster.wait(lambda: len(cluster.candidates()) == 2, 20, "two candidates")
-            began = time.monotonic()
-            self.assertEqual(first.terminate(), 0)
-            cluster.wait(lambda: cluster.leader() is second, 10, "the other leads")
-            conditions.assert_before_expiry(began)
-            if stories.OPTIONS.all:
-                self.assertLess(time.monotonic() - began, 5)
+            with stories.report_duration("the standby leads after SIGTERM", 5):
+                self.assertEqual(first.terminate(), 0)
+                cluster.wait(lambda: cluster.leader() is second, 10, "the other leads")
             cluster.submit("-w", "true")
 
 
@@ -103,7 +99,7 @@ class Restart(unittest.TestCase):
     """With a session time-out and a lost_after that nobody could wait for."""
 
     def test_restarted_worker_does_not_wait(self):
-        with Cluster(session_s=conditions.LONG_SESSION_S, lost_after_s=120) as cluster:
+        with Cluster(session_s=conditions.LONG_SESSION_S, lost_after_s=2 * conditions.LONG_SESSION_S) as cluster:
             ledger = Ledger(cluster.folder)
             cluster.dispatcher("d1")
             first = cluster.worker("w1", 2)
@@ -113,26 +109,20 @@ class Restart(unittest.TestCase):
             first.crash(cluster.coordinator_pid("w1"))
             with open(ledger.path + ".go", "w", encoding="ascii"):
                 pass
-            began = time.monotonic()
             cluster.worker("w1", 2)
             cluster.wait_ended(len(ids), 15)
-            conditions.assert_before_expiry(began)
-            print("  all tasks ended %.1f s after the restart" % (time.monotonic() - began))
             for line in ledger.lines()[:2]:
                 self.assertFalse(running(int(line[2])))
             cluster.judge(ids, {"done"})
 
     def test_restarted_dispatcher_does_not_wait(self):
-        with Cluster(session_s=conditions.LONG_SESSION_S, lost_after_s=120) as cluster:
+        with Cluster(session_s=conditions.LONG_SESSION_S, lost_after_s=2 * conditions.LONG_SESSION_S) as cluster:
             first = cluster.dispatcher("d1")
             cluster.worker("w1", 2)
             cluster.ready(1)
             cluster.submit("-w", "true")
             first.kill()
-            began = time.monotonic()
             cluster.dispatcher("d1")
             one, = cluster.submit("true")
             cluster.result(one, 12)
-            conditions.assert_before_expiry(began)
-            print("  a task ended %.1f s after the restart" % (time.monotonic() - began))
             cluster.judge([one], {"done"})

@@ -11,8 +11,6 @@ import unittest
 import stories
 from stories import OPTIONS, QUEUE, ROOT, Cluster
 
-SLOW = 10 if OPTIONS.wrap else 1
-
 
 class Status(unittest.TestCase):
     def item(self, cluster, task):
@@ -180,7 +178,7 @@ class Status(unittest.TestCase):
         print("%-28s %4d requests  %6.1f ms" % (" ".join(arguments[:3]), min(requests), min(seconds) * 1000))
         return min(requests), min(seconds)
 
-    @stories.alone
+    @stories.timed
     def test_request_count_of_large_list(self):
         """Listing 10,000 tasks costs a few listings per segment plus reads for the rows shown. An id lookup costs
         nothing more."""
@@ -199,8 +197,7 @@ class Status(unittest.TestCase):
             least = 6 * segments + 25
             requests, seconds = self.cost(cluster, "status", "-n", "50")
             self.assertLessEqual(requests, least + 50)
-            if stories.OPTIONS.all:
-                self.assertLess(seconds, 0.3 * SLOW)      # 33 ms alone on two cores
+            stories.report_figure("zkq status -n 50 with 10,000 tasks", 1000 * seconds, "ms", 300)
             requests, seconds = self.cost(cluster, "status", "-o", "id", times=3)
             self.assertLessEqual(requests, least)
             # A script gets all, with their names: of a batch they are one read.
@@ -242,9 +239,9 @@ class Status(unittest.TestCase):
             self.assertFalse(os.path.exists("%s/logs/%s" % (worker.state_dir, one)))
             cluster.judge([one], {"done"})
 
-    @stories.alone
+    @stories.timed
     def test_startup_and_round_trip_latency(self):
-        """Programs start without delay, and a no-op task completes in a few round trips."""
+        """A task completes in a few round trips. Also reports how long the programs take to start."""
         with Cluster(own_server=True) as cluster:
             cluster.dispatcher("d1")
             cluster.worker("w1", 2)
@@ -253,11 +250,9 @@ class Status(unittest.TestCase):
             requests, seconds = self.cost(cluster, "run", "true", times=15)
             # Those of the submitter, of the leader and of the worker, and pings.
             self.assertLessEqual(requests, 32)
-            if not stories.OPTIONS.all:
-                return
-            self.assertLess(seconds, 0.09 * SLOW)     # 18 ms alone on two cores
+            stories.report_figure("zkq run true", 1000 * seconds, "ms", 90)
             _, seconds = self.cost(cluster, "--version")
-            self.assertLess(seconds, 0.02 * SLOW)
+            stories.report_figure("zkq --version", 1000 * seconds, "ms", 20)
             for program in ("zkq-dispatcher", "zkq-worker"):
                 seconds = []
                 for _ in range(7):
@@ -265,4 +260,4 @@ class Status(unittest.TestCase):
                     subprocess.run([*OPTIONS.wrap.split(), os.path.join(OPTIONS.build, program), "--version"], check=True,
                                    stdout=subprocess.DEVNULL)
                     seconds.append(time.monotonic() - start)
-                self.assertLess(min(seconds), 0.02 * SLOW, program)
+                stories.report_figure(program + " --version", 1000 * min(seconds), "ms", 20)

@@ -5,6 +5,7 @@ A test is a unittest.TestCase method. It creates a Cluster: real daemons in a te
 ZooKeeper server. Processes are never killed by name; leftovers are found by their working directory.
 """
 import argparse
+import contextlib
 import glob
 import json
 import os
@@ -230,7 +231,7 @@ class Cluster:
         client = KazooClient(hosts=self.ensemble.connect_string, timeout=session_s, connection_retry=KazooRetry(
             max_tries=-1, delay=0.05, max_delay=0.3))
         client.add_listener(lambda _: client.client_id and self.people.add(client.client_id[0]))
-        client.start(20)
+        client.start(120)
         return client
 
     def __exit__(self, kind, value, trace):
@@ -528,6 +529,27 @@ class Ledger:
             return []
 
 
+def report_figure(what, value, unit, most):
+    """Reports a figure that depends on the speed of the machine, and its target. This never fails a test.
+
+    "tests/bench/run --only=timings" runs the tests that are marked @timed, and replaces this function to list them."""
+    print("  %s: %.3g %s (target: at most %g)" % (what, value, unit, most))
+
+
+@contextlib.contextmanager
+def report_duration(what, most_s):
+    """Reports the duration of a block with report_figure()."""
+    began = time.monotonic()
+    yield
+    report_figure(what, time.monotonic() - began, "s", most_s)
+
+
+def timed(test):
+    """Decorator for a test that calls report_figure(): the benchmarks run it too."""
+    test.is_timed = True
+    return test
+
+
 def slow(test):
     """Decorator for a test or a class: it runs only in the sets "slow" and "all", or when it is named."""
     test.is_slow = True
@@ -541,6 +563,6 @@ def sanitized(test):
 
 
 def alone(test):
-    """Decorator for a test or a class that measures time if OPTIONS.all is true: then it runs by itself."""
+    """Decorator for a test or a class that overloads the machine if OPTIONS.all is true: then it runs by itself."""
     test.runs_alone = True
     return test

@@ -885,7 +885,7 @@ class Teams(TeamCase):
                 yield
                 worker.expected = True
                 worker.signal(signal.SIGTERM)
-                self.assertEqual(worker.process.wait(20), 0)
+                self.assertEqual(worker.process.wait(120), 0)
 
             def submit(key, queue, command):
                 task = {"argv": [command], "on": "w1", "drain": "tag"}

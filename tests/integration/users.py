@@ -9,7 +9,6 @@ import re
 import signal
 import subprocess
 import sys
-import time
 import unittest
 
 import claims
@@ -100,7 +99,7 @@ class Users(unittest.TestCase):
 
     def run_task(self, script, queue="studio", *arguments):
         """What a shell line prints as a task."""
-        done = self.cluster.zkq("run", "-Q", queue, *arguments, "--", "sh", "-c", script, seconds=30)
+        done = self.cluster.zkq("run", "-Q", queue, *arguments, "--", "sh", "-c", script)
         return done.stdout + re.sub("(?m)^zkq-run: .*\n", "", done.stderr)
 
     def begin(self, script, queue="studio"):
@@ -129,7 +128,7 @@ class Users(unittest.TestCase):
         # The worker inherits the niceness of the test, and every user may raise it.
         allowed, refused = max(7, os.nice(0)), min(0, os.nice(0)) - 1
         self.assertEqual(self.run_task("nice", "studio", "--nice=%d" % allowed), "%d\n" % allowed)
-        done = self.cluster.zkq("run", "-Q", "studio", "--nice=%d" % refused, "echo", "started", seconds=30)
+        done = self.cluster.zkq("run", "-Q", "studio", "--nice=%d" % refused, "echo", "started")
         self.assertEqual((done.returncode, done.stdout), (126, ""))
         self.assertIn("cannot set niceness %d on w1: Permission denied; a negative value requires root" % refused,
                       done.stderr)
@@ -235,7 +234,7 @@ class Users(unittest.TestCase):
         cluster = self.cluster
         worker = cluster.worker("w3", 1, "second")      # nobody gives it anything after such a claim
         cluster.wait(lambda: cluster.client.exists("/zkq/workers/w3"), 20, "w3 is registered")
-        one, = cluster.submit("-Q", "alien", "--", "touch", "/tmp/zkq-alien")
+        one, = cluster.submit("-Q", "alien", "--", "touch", cluster.folder + "/anna/alien")
         segment = one.split(".")[1]
         task, = [name for name in cluster.children("/zkq/queues/alien/tasks/" + segment) if one.split(".")[2] in name]
         folder, = [name for name in cluster.children("/zkq/assign") if name.startswith("w3.")]
@@ -246,7 +245,7 @@ class Users(unittest.TestCase):
         cluster.zkq("cancel", one)
         worker.kill()
 
-    @stories.alone
+    @stories.timed
     def test_task_dies_with_killed_runner(self):
         """This includes processes that became root (through sudo, for example) and no longer carry any zkq marker."""
         sudo = self.cluster.folder + "/sudo"
@@ -254,22 +253,21 @@ class Users(unittest.TestCase):
         with open(self.cluster.folder + "/zkq.conf", "a", encoding="ascii") as file:
             file.write("\n[queue second]\nuser = anna\n")     # w1 has not read it
         worker = self.cluster.worker("w2", 1, "second")
-        self.begin("%s --reuid=0 --regid=0 --clear-groups env -i prlimit --locks=unlimited setsid -f sleep 12321; exec sleep 12322" % sudo, "second")
+        sleep = "sleep 12321.%d" % os.getpid()      # no other test has this command line
+        self.begin("%s --reuid=0 --regid=0 --clear-groups env -i prlimit --locks=unlimited setsid -f %s; exec %s" % (sudo, sleep, sleep), "second")
 
         def found():
-            return subprocess.run(["pgrep", "-xaf", "sleep 1232[12]"], capture_output=True, text=True, check=False).stdout.split("\n")[:-1]
+            return subprocess.run(["pgrep", "-xaf", sleep], capture_output=True, text=True, check=False).stdout.split("\n")[:-1]
 
         self.cluster.wait(lambda: len(found()) == 2, 10, "both run")
         worker.kill()
-        began = time.monotonic()
-        self.cluster.wait(lambda: not found(), 10, "both are gone: %s" % found())
-        if stories.OPTIONS.all:
-            self.assertLess(time.monotonic() - began, 3)
+        with stories.report_duration("a task's processes die with the runner", 3):
+            self.cluster.wait(lambda: not found(), 10, "both are gone: %s" % found())
 
     def refusal(self, *arguments, **environment):
         """How a worker ends that root starts so."""
         done = subprocess.run(Cluster.program(self.cluster, "zkq-worker") + ["--zk=127.0.0.1:1", "--state-dir=%s/none" % self.cluster.folder, *arguments],
-                              env=dict(self.cluster.environment, **environment), capture_output=True, text=True, timeout=20, check=False)
+                              env=dict(self.cluster.environment, **environment), capture_output=True, text=True, timeout=120, check=False)
         self.assertEqual(done.returncode, 78, done.stderr)
         return done.stderr
 
@@ -333,6 +331,6 @@ class Users(unittest.TestCase):
         # This reads the zkq.conf of an installation, if the machine has one.
         done = subprocess.run(Cluster.program(self.cluster, "zkq-worker") + ["--check-config", "--user=nobody"], text=True,
                               env=dict(self.cluster.environment, HOME=self.cluster.folder + "/home", ZKQ_CONFIG=""),
-                              capture_output=True, timeout=20, check=False)
+                              capture_output=True, timeout=120, check=False)
         self.assertIn("[worker]", done.stdout, done.stderr)
         self.assertNotIn("from-home", done.stdout)

@@ -202,7 +202,7 @@ class Server:
     def counters(self):
         """What mntr says: a dictionary, numbers as numbers."""
         values = {}
-        for line in (self.ask("mntr", 5.0) or "").splitlines():
+        for line in (self.ask("mntr", 60.0) or "").splitlines():
             name, tab, text = line.partition("\t")
             if not tab:
                 continue
@@ -222,7 +222,7 @@ class Ensemble:
     chroot = ""
     four_letter_words = "srvr,mntr,ruok,cons,wchs,dump"
 
-    def __init__(self, servers=1, tick_ms=500, folder=None, max_session_ms=40000, heap="256m",
+    def __init__(self, servers=1, tick_ms=500, folder=None, max_session_ms=600000, heap="256m",
                  pre_alloc_kb=PRE_ALLOC_KB, properties=()):
         self.keep = folder is not None
         self.folder = folder or tempfile.mkdtemp(prefix="zkq-zk-")

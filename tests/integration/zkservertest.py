@@ -81,8 +81,8 @@ class ForwarderTest(unittest.TestCase):
         with zkserver.Ensemble(1) as ensemble:
             server = ensemble.servers[0]
             with Forwarder((server.address, server.port)) as forwarder:
-                client = KazooClient(hosts=forwarder.endpoint, timeout=10)
-                client.start(10)
+                client = KazooClient(hosts=forwarder.endpoint, timeout=40)
+                client.start(120)
                 client.create("/a", b"")
                 session = client.client_id[0]
                 forwarder.cut()

@@ -11,7 +11,7 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
-/* True in the --all tier, which adds exhaustive variants and upper bounds on elapsed time. */
+/* True in the --all tier, which adds exhaustive variants. */
 static inline bool
 test_all(void)
 {

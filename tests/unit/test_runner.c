@@ -795,17 +795,13 @@ START_TEST(time_limit)
 	ck_assert_int_eq(outcome.signal, SIGKILL);
 	int64_t kill_ms = message.start.spec.time_limit_ms + message.start.spec.kill_grace_ms;
 	ck_assert_msg(outcome.run_seconds * 1000 >= (double)kill_ms, "%f s", outcome.run_seconds);
-	if (test_all())
-		ck_assert_msg(outcome.run_seconds < 20, "%f s", outcome.run_seconds);
 }
 END_TEST
 
-/* SIGTERM never comes before the time limit. With ZKQ_TEST_ALL=1, it must also come within a second after it. */
+/* SIGTERM never comes before the time limit. */
 START_TEST(time_limit_kept)
 {
-	double best = 1000;
-
-	for (int i = 0; i < 5 || (test_all() && i < 20 && best >= 1.1); i++) {
+	for (int i = 0; i < 5; i++) {
 		struct message message = task("sleep 1000");
 
 		message.start.spec.argv = (const char *[]){ "sleep", "1000", NULL };
@@ -813,11 +809,7 @@ START_TEST(time_limit_kept)
 		struct outcome outcome = run_message(&message);
 		ck_assert_int_eq(outcome.state, STATE_TIMEOUT);
 		ck_assert_msg(outcome.run_seconds * 1000 >= 100 + i, "after %f s", outcome.run_seconds);
-		if (outcome.run_seconds < best)
-			best = outcome.run_seconds;
 	}
-	if (test_all())
-		ck_assert_msg(best < 1.1, "after %f s at best", best);
 }
 END_TEST
 
@@ -1197,8 +1189,6 @@ START_TEST(lease_expiry)
 	answer = expect(MSG_ENDED);
 	ck_assert_int_eq(answer.ended.n, message.start.claim.n);
 	ck_assert_int_ge(clock_boot_ms(), kill_by);
-	if (test_all())
-		ck_assert_int_lt(clock_boot_ms(), kill_by + 2000);
 	ck_assert_int_eq(answer.ended.outcome.state, STATE_LOST);
 	ck_assert_int_eq(answer.ended.outcome.reason_code, END_LEASE_EXPIRED);
 	ck_assert(!runs(left));

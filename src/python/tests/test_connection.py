@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """Wrong settings, unreachable servers and lost replies."""
 import asyncio
+import concurrent.futures
 import contextlib
 import socket
 import subprocess
@@ -198,14 +199,16 @@ def start_server(directory, *options):
             server.terminate()
 
 
-def test_timeout_applies_to_a_silent_server(cluster):
+def test_timeout_applies_to_a_silent_server(cluster, monkeypatch, until):
+    monkeypatch.setattr(zkq._http, "SILENCE_MAX_S", 86400)      # so that only the timeout can end the call
     # Like a stopped process, this socket accepts connections and never responds.
     with socket.create_server(("127.0.0.1", 0)) as silent:
         client = zkq.Client("http://127.0.0.1:%d" % silent.getsockname()[1], timeout=0.1)
-        start = time.monotonic()
-        with pytest.raises(zkq.OutcomeUnknown):
-            client.submit(["true"])
-        assert time.monotonic() - start < zkq._http.SILENCE_MAX_S
+        executor = concurrent.futures.ThreadPoolExecutor()
+        call = executor.submit(client.submit, ["true"])
+        executor.shutdown(wait=False)
+        until(call.done)
+        assert isinstance(call.exception(), zkq.OutcomeUnknown)
 
 
 def test_more_calls_than_the_server_admits(cluster, caplog):

@@ -1,0 +1,89 @@
+# SPDX-License-Identifier: Apache-2.0
+"""The parts of tests/bench/run that use the fixtures of tests/integration: the console's speed, and timed tests."""
+import contextlib
+import glob
+import importlib
+import os
+import statistics
+import sys
+import unittest
+
+from arena import stories
+from console import open_console
+from consolelimits import large_views
+from democlusters import Large, start_web
+
+RECORD_FIRST_TEXT = """window.firstText = new Promise(done => new MutationObserver(() => {
+    if (document.querySelector('h1')) done(Math.round(performance.now()));
+}).observe(document, { childList: true, subtree: true }));"""
+
+MEASURE_UPDATES = """return importModule('page.js').then(({ page }) => Array.from({ length: 9 }, () => {
+    const start = performance.now();
+    page.redraw();
+    document.body.getBoundingClientRect();
+    return performance.now() - start;
+}));"""
+
+
+def measure_first_text_ms(cluster, page, restart):
+    if restart:
+        page.driver.get("about:blank")
+        cluster.web.terminate()
+        cluster.web = start_web(cluster, port=cluster.web.port, name="web%d" % len(cluster.daemons))
+    page.open("/")
+    elapsed = page.run("return firstText")      # polling would compete with the page for the CPU
+    assert "92,800 waiting" in page.text()
+    page.wait_for_text("schedule-")
+    page.settle()
+    return elapsed
+
+
+def console(table, quick):
+    table.part("web console with 100,000 tasks and 1,000 workers")
+    # zkq(7) asks for a heap of four times the tree. With less, the server mostly collects garbage.
+    # The server shares the CPUs with the browser and zkq web here. On two cores, handing each request to a worker
+    # thread adds 300 ms to the first reading.
+    options = ["-Xms1g", "-Xmx1g", "-Dzookeeper.nio.numWorkerThreads=0"]
+    try:
+        with open_console(Large, own_server=True, java_options=options) as (cluster, large, page):
+            page.inject(RECORD_FIRST_TEXT)
+            for what, restart, most in ("first text after a start", True, 1000), ("first text", False, 100):
+                samples = [measure_first_text_ms(cluster, page, restart) for _ in range(1 if quick else 9)]
+                table.add(what, statistics.median(samples), "ms", most=most)
+            for path, texts in large_views(large).items():
+                large.report(())
+                page.open(path, *texts)
+                table.add("update of " + path, statistics.median(page.run(MEASURE_UPDATES)), "ms", most=50)
+    except unittest.SkipTest as reason:
+        table.text("skipped", [str(reason)])
+
+
+def find_timed_tests():
+    """Yields the integration tests that are marked @stories.timed."""
+    for path in sorted(glob.glob(glob.escape(os.path.dirname(stories.__file__)) + "/*.py")):
+        with open(path, encoding="utf-8") as file:
+            if "@stories.timed" not in file.read():
+                continue
+        module = importlib.import_module(os.path.basename(path)[:-3])
+        for suite in unittest.defaultTestLoader.loadTestsFromModule(module):
+            for case in suite:
+                method = getattr(case, case.id().rpartition(".")[2])
+                if type(case).__module__ == module.__name__ and hasattr(method, "is_timed"):
+                    yield case
+
+
+def timings(table, quick):
+    """Runs the timed integration tests one at a time, each on a private server, and lists the figures that they report."""
+    figures = []
+    stories.report_figure = lambda *figure: figures.append(figure)
+    stories.OPTIONS.all = not quick
+    for case in find_timed_tests():
+        figures.clear()
+        with contextlib.redirect_stdout(sys.stderr):
+            result = case.run()
+        table.part(case.id())
+        for what, value, unit, most in figures:
+            table.add(what, value, unit, most=most)
+        for _, text in result.errors + result.failures + result.skipped:
+            table.text("not completed", text.splitlines())
+        table.failed |= not result.wasSuccessful()
