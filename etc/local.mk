@@ -14,7 +14,6 @@ EXTRA_DIST += \
 
 dist_doc_DATA += %D%/monitoring/zkq-alerts.yml %D%/monitoring/zkq-dashboard.json %D%/monitoring/zkq-prometheus.yml
 dist_pkgdata_SCRIPTS = %D%/containers/run-apptainer %D%/containers/run-podman %D%/zkq-tunnel
-dist_bin_SCRIPTS = %D%/workflows/zkq-make %D%/workflows/zkq-sh
 snakemakedir = $(pkgdatadir)/snakemake
 dist_snakemake_DATA = %D%/workflows/snakemake/config.yaml %D%/workflows/snakemake/zkq-snakemake-job
 dist_snakemake_SCRIPTS = \

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""zkq-workflows(7) with the real make and Snakemake. workflowspy.py covers Dask and Airflow."""
+"""zkq-workflows(7) with the real Snakemake. workflowspy.py covers Dask and Airflow."""
 import json
 import os
 import shutil
@@ -34,9 +34,7 @@ class Workflow(unittest.TestCase):
         self.cluster.ready(1)
         self.directory = self.cluster.folder + "/my project"
         os.mkdir(self.directory)
-        self.environment = {name: value for name, value in self.cluster.environment.items()
-                            if not name.startswith(("MAKE", "MFLAGS"))}
-        self.environment["PATH"] = TOOLS + ":" + self.environment["PATH"]
+        self.environment = dict(self.cluster.environment)
 
     def write(self, name, text):
         with open(os.path.join(self.directory, name), "w", encoding="utf-8") as file:
@@ -81,125 +79,6 @@ class Workflow(unittest.TestCase):
 
     def cancel(self, task_id):
         self.assertEqual(self.cluster.zkq("cancel", task_id).returncode, 0)
-
-
-@unittest.skipUnless(shutil.which("make"), "make is missing")
-class Make(Workflow):
-    SLOW = "%.out:\n\techo partial > $@; echo $$ZKQ_ID >> started; sleep 600\n"
-    WRITES_LATE = "%.out:\n\ttrap 'echo partial > $@; exit 1' TERM; echo $$ZKQ_ID >> started; while :; do sleep 0.1; done\n"
-
-    def make(self, *arguments):
-        return self.start("zkq-make", *arguments)
-
-    def test_build(self):
-        self.write("Makefile", example("all: "))
-        self.write("a.txt", "b\na\n")
-        self.write("b.txt", "c\n")
-        self.finish(self.start("sh", "-c", example("zkq-make")), 0)
-        self.assertEqual(self.read("merged.txt"), "a\nb\nc\n")
-        self.assertEqual(self.states(), ["done"] * 3)
-
-        # The two recipes of the recursive make finish only if they run at the same time.
-        os.mkdir(self.directory + "/sub")
-        self.write("Makefile", "export A = from make\nall:\n\tcd sub && $(MAKE) x y\n"
-                   "fail:\n\techo partial > $@; echo broken >&2; exit 3\n")
-        self.write("sub/Makefile", "x y:\n\t@$(SHELL) -c 'echo $$ZKQ_WORKER, $$A, $$B, $$C' > $@; "
-                   "until [[ -e x && -e y ]]; do sleep 0.1; done\n")
-        self.environment.update(B="from the environment", ZKQ_SH_SHELL="bash")
-        self.assertNotIn("jobserver", self.finish(self.make("-j2", "C=from the command line"), 0))
-        self.assertEqual(self.read("sub/x"), "w1, from make, from the environment, from the command line\n")
-        self.assertEqual(self.states(), ["done"] * 5)
-        self.assertRegex(self.finish(self.make("fail"), 2), r"(?m)^broken\n.*fail\] Error 3$")
-
-    def interrupt(self, send, number, *command):
-        """Interrupts a build of six targets: four run, one waits for a slot, and one has not been submitted."""
-        self.write("started", "")
-        make = self.start(*command, "-j5", *("%d-%d.out" % (number, n) for n in range(6)))
-        self.wait_started(4)
-        self.wait(lambda: len(self.cluster.live()) == 5, "one task waits")
-        send(make.pid, number)
-        self.finish(make, -number)
-        self.assertEqual(self.cluster.live(), [])
-
-    def test_interrupt(self):
-        """When make exits, no task is left, and no incomplete target, although the tasks write until they end."""
-        self.write("Makefile", self.WRITES_LATE)
-        for send, number, option in ((os.killpg, signal.SIGINT, "-S"), (os.kill, signal.SIGTERM, "-k"),
-                                     (os.killpg, signal.SIGHUP, "-i")):
-            self.interrupt(send, number, "zkq-make", option)
-            self.assertEqual([name for name in os.listdir(self.directory) if name.endswith(".out")], [])
-        self.assertEqual(self.states(), ["cancelled"] * 15)
-
-    def test_interrupt_of_plain_make(self):
-        self.write("Makefile", self.SLOW)
-        for send, number in (os.killpg, signal.SIGINT), (os.kill, signal.SIGTERM):
-            self.interrupt(send, number, "make", "SHELL=zkq-sh")
-        self.assertEqual(self.states(), ["cancelled"] * 10)
-
-    def test_interrupt_of_recursive_make(self):
-        self.write("Makefile", "all:\n\t+if env A=1 zkq-make a.out b.out; then :; fi\n.PRECIOUS: b.out\n"
-                   + self.WRITES_LATE)
-        make = self.make("-j2")
-        self.wait_started(2)
-        os.killpg(make.pid, signal.SIGINT)
-        self.finish(make, -signal.SIGINT)
-        self.assertEqual((self.exists("a.out"), self.exists("b.out")), (False, True))
-        self.assertEqual(self.states(), ["cancelled"] * 2)
-
-    def test_interrupt_with_closed_pipe(self):
-        """In "zkq-make 2>&1 | tee log", Ctrl-C kills tee before make reports that it deletes the target."""
-        self.write("Makefile", self.WRITES_LATE)
-        make = subprocess.Popen(["zkq-make", "a.out"], env=self.environment, cwd=self.directory,
-                                stdout=subprocess.PIPE, stderr=subprocess.STDOUT)
-        self.wait_started(1)
-        make.stdout.close()
-        make.terminate()
-        self.assertEqual(make.wait(SECONDS), -signal.SIGTERM)
-        self.assertFalse(self.exists("a.out"))
-
-    def test_interrupt_while_suspended(self):
-        """Ctrl-Z, followed by "kill %1"."""
-        self.write("Makefile", self.WRITES_LATE)
-        make = self.make("a.out")
-        self.wait_started(1)
-        make.signal(signal.SIGTSTP)
-        os.waitid(os.P_PID, make.pid, os.WSTOPPED)
-        make.signal(signal.SIGTERM)
-        make.signal(signal.SIGCONT)
-        self.finish(make, -signal.SIGTERM)
-        self.assertFalse(self.exists("a.out"))
-
-    def test_second_interrupt(self):
-        """zkq-make exits without waiting, but the target is deleted only after the task has ended."""
-        self.write("Makefile", "a.out: export ZKQ_SH_OPTIONS = --kill-grace=10m\n"
-                   "a.out:\n\ttrap '' TERM; touch $@; echo $$ZKQ_ID >> started; until [ -e go ]; do sleep 0.1; done\n")
-        make = self.make()
-        self.wait_started(1)
-        self.wait(lambda: make.signal(signal.SIGINT) or not make.alive(), "zkq-make exits")
-        self.assertTrue(self.exists("a.out"))
-        self.write("go", "")
-        self.wait(lambda: not self.exists("a.out"), "the target is deleted")
-
-    def test_interrupt_during_submission(self):
-        """The task is cancelled even if the signal arrives before the client has learned its id."""
-        with Forwarder(self.cluster.ensemble.address) as proxy:
-            proxy.delay(0.2)
-            self.write("Makefile", self.SLOW)
-            self.environment["ZKQ_ZK"] = proxy.endpoint + self.cluster.ensemble.chroot
-            make = self.make("a.out")
-            self.wait(self.cluster.live, "the task is stored")
-            os.killpg(make.pid, signal.SIGINT)
-            self.finish(make, -signal.SIGINT)
-        self.assertEqual(self.states(), ["cancelled"])
-
-    def test_cancel_from_outside(self):
-        self.write("Makefile", self.SLOW + "a.out: export ZKQ_SH_OPTIONS = --cpus=2 --name=big\n")
-        make = self.make("a.out")
-        task_id, = self.wait_started(1)
-        self.assertEqual(self.definition(task_id)["cpus"], 2)
-        self.cancel(task_id)
-        self.assertIn(task_id + ": CANCELLED", self.finish(make, 2))
-        self.assertFalse(self.exists("a.out"))
 
 
 @stories.slow
