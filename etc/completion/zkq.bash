@@ -1,4 +1,4 @@
-# bash completion for zkq(1), its links (zkq-submit ...), zkq-dispatcher(8) and zkq-worker(8).
+# bash completion for zkq(1), zkq-submit, zkq-dispatcher(8) and zkq-worker(8).
 # The options are listed by hand; tests/lint/completion checks that they match --help-all.
 
 # The options of one command, without the common options.
@@ -209,5 +209,4 @@ _zkq()
 	return 0
 }
 
-complete -F _zkq zkq zkq-admin zkq-cancel zkq-cron zkq-dev zkq-discard zkq-dispatcher zkq-doctor zkq-explain zkq-get zkq-hold zkq-limit zkq-logs zkq-migrate zkq-notify zkq-ping zkq-queue zkq-release zkq-results zkq-retry zkq-run zkq-show zkq-status zkq-submit zkq-update zkq-wait \
-    zkq-web zkq-worker
+complete -F _zkq zkq zkq-dispatcher zkq-submit zkq-web zkq-worker

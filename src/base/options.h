@@ -84,8 +84,8 @@ struct option_hint {
 #define OPTION_TABLES_MAX 6
 
 struct options {
-	const char *program;  /* the prefix of every message: "zkq-submit" */
-	const char *call;     /* the command as the user types it: "zkq submit" */
+	const char *program;  /* the prefix of every message: "zkq queue" */
+	const char *call;     /* the command as the user types it: "zkq queue pause" */
 	const char *usage;    /* the forms of the command line, separated by newlines */
 	const char *about;    /* what the program does, as a phrase without a capital or a period */
 	const char *notes;    /* a paragraph after the options in --help-all; may be NULL */

@@ -74,19 +74,16 @@ zkq_SOURCES =
 zkq_LDADD = libcli.a libzkq.la libbase.a
 zkq_LINK = $(LIBTOOL_LINK)
 
-# Commands that are also installed as symbolic links named zkq-COMMAND. (zkq-worker is the daemon, not a link.)
-ZKQ_LINKS = admin cancel cron dev discard doctor explain get hold limit logs migrate notify ping queue release \
-	results retry run show status submit update wait
-
-# In the build tree, libtool's wrapper hides the name that a program was started with, so scripts replace the links.
-all-local: links.stamp
-links.stamp: Makefile
-	@for c in $(ZKQ_LINKS); do \
-	    printf '#!/bin/sh\nexec "$${0%%/*}/zkq" %s "$$@"\n' $$c > zkq-$$c && chmod +x zkq-$$c || exit 1; \
-	done; touch $@
-clean-local:
-	rm -f links.stamp; for c in $(ZKQ_LINKS); do rm -f zkq-$$c; done
+# zkq-submit is a symbolic link to zkq. In the build tree, libtool's wrapper would hide the name of the link, so a
+# script starts the real program.
+all-local: zkq-submit
+zkq-submit: zkq$(EXEEXT)
+	$(AM_V_GEN)rm -f $@ .libs/$@ && if test -x .libs/zkq; then \
+	    $(LN_S) zkq .libs/$@ && printf '#!/bin/sh\nLD_LIBRARY_PATH="%s" exec "%s/$@" "$$@"\n' \
+	    '$(abs_builddir)/.libs$${LD_LIBRARY_PATH:+:$$LD_LIBRARY_PATH}' '$(abs_builddir)/.libs' > $@ && chmod +x $@; \
+	else $(LN_S) zkq $@; fi
+CLEANFILES += zkq-submit
 install-exec-hook:
-	cd '$(DESTDIR)$(bindir)' && for c in $(ZKQ_LINKS); do rm -f zkq-$$c && $(LN_S) zkq zkq-$$c || exit 1; done
+	cd '$(DESTDIR)$(bindir)' && rm -f zkq-submit && $(LN_S) zkq zkq-submit
 uninstall-hook:
-	cd '$(DESTDIR)$(bindir)' && for c in $(ZKQ_LINKS); do rm -f zkq-$$c; done
+	rm -f '$(DESTDIR)$(bindir)/zkq-submit'

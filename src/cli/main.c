@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * main.c: finds the command of the zkq program and runs it. A link named zkq-submit behaves like "zkq submit".
+ * main.c: finds the command of the zkq program and runs it. The link zkq-submit behaves like "zkq submit".
  */
 #include "config.h"
 
@@ -446,6 +446,16 @@ dispatch_command(int argc, char **argv)
 	return code;
 }
 
+static int
+run_submit_link(int argc, char **argv)
+{
+	static struct command command;
+
+	command = command_submit;
+	command.program = "zkq-submit";
+	return cli_run(&command, argc, argv);
+}
+
 int
 main(int argc, char **argv)
 {
@@ -456,13 +466,7 @@ main(int argc, char **argv)
 	const char *program = argc > 0 ? argv[0] : "zkq";
 	const char *slash = strrchr(program, '/');
 	const char *name = slash ? slash + 1 : program;
-	int code;
-	if (strncmp(name, "zkq-", 4) == 0 && name[4]) {
-		argv[0] = (char *)name + 4;
-		code = dispatch_command(argc, argv);
-	} else {
-		code = dispatch_command(argc - 1, argv + 1);
-	}
+	int code = strcmp(name, "zkq-submit") == 0 ? run_submit_link(argc, argv) : dispatch_command(argc - 1, argv + 1);
 	if (output_stream_lost_stderr())
 		code = cli_error_exit_code(EXIT_IO);
 	return output_close("zkq", code, cli_error_exit_code(EXIT_IO));

@@ -162,7 +162,7 @@ class Arrays(unittest.TestCase):
                                       b"1 done  1 running  4 failed  ends ", b"").stdout.decode()
             self.assertRegex(shown, r"\r\[#+-+\]  83% of 6  1 done  1 running  4 failed  ends \d\d:\d\d \(")
             user.write("go")
-            self.assertRegex(user.zkq("wait", job, code=3)[1], r"(?s)^zkq-wait: \S+ \(demo\): FAILED: 2 done, 4 failed in .*"
+            self.assertRegex(user.zkq("wait", job, code=3)[1], r"(?s)^zkq wait: \S+ \(demo\): FAILED: 2 done, 4 failed in .*"
                              r"3 FAILED \(exit 3\): \[1,2,3\].*file 1.txt: damaged\n.*1 FAILED \(exit 3\): \[4\].*"
                              r"x: denied\n.*zkq logs '%s\[1\]'\n.*zkq retry %s\n$" % (job, job))
             self.assertEqual(user.zkq("wait", "-q", job, code=3), ("", ""))

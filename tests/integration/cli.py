@@ -139,11 +139,11 @@ def abbreviated_ids():
                    err={"update": None, "hold": None, "release": None}.get(command, ""))
         for text in ("default.1.k3v", "k3v9"):
             expect("%s %s" % (command, text), run([command, *more, text], tree=tree), ours, out="",
-                   err="zkq-%s: %s: 2 ids have this prefix: "
+                   err="zkq %s: %s: 2 ids have this prefix: "
                    "default.1.k3v9q7xa2m4t, default.1.k3v9zzzzzzzz; use a longer prefix\n" % (command, text))
         expect(command + ": no such beginning", run([command, *more, "zzzz"], tree=tree), 125
                if command == "wait" else 1, out_has="",
-               err_has=["zkq-%s: zzzz: no such task, or its result was removed by retention; " % command, "--name=zzzz"])
+               err_has=["zkq %s: zzzz: no such task, or its result was removed by retention; " % command, "--name=zzzz"])
         method = {"show": "get", "status": "list", "results": "list", "logs": "select"}.get(command, command)
         expect(command + ": not allowed to look",
                run([command, *more, "k3v9q"], "task.%s=ENOAUTH" % method, tree=tree),
@@ -155,7 +155,7 @@ def abbreviated_ids():
             None), ("retry", words, None)):
             expect("%s the others: %s" % (command, wrong), run([command, *more], tree=tree, **({"stdin": stdin}
                 if stdin else {})), 1,
-                   err_has="zkq-%s: %s: no such task, or its result was removed by retention" % (command, wrong),
+                   err_has="zkq %s: %s: no such task, or its result was removed by retention" % (command, wrong),
                    **({"out_has": ["default.1.k3v9q7xa2m4t  already DONE", "default.12.k3w000000000  already DONE"]}
                       if command == "cancel" else {}))
     expect("a whole id", run(["show", "--short", "default.1.k3v9q7xa2m4t"], tree=tree), 0, err="")
@@ -245,7 +245,7 @@ def watched():
         if not seen.startswith("default.1.%s\n" % (("a" if len(words) == 3 else "h") * 12)):
             failures.append("status %s: prints %r" % (words, seen))
     table(run, [
-        (["status", "-w", "nosuch00"], 1, "zkq-status: nosuch00: no such task"),
+        (["status", "-w", "nosuch00"], 1, "zkq status: nosuch00: no such task"),
         (["status", "-w", "100ms", "default.1.zzzzzzzzzzzz", "default.1.zzzzzzzzzzzy"], 1, "zzy: no such task"),
     ])
 
@@ -260,7 +260,7 @@ def submitting():
     expect("the options arrive", run(["show", "last"], tree=tree), 0, out_has=["  x  queue default  priority 9\n",
         "Command   ls -l\n"])
     tree = Tree(CLUSTER)
-    for err in ("", "zkq-submit: a task with this idempotency key already exists; nothing was added\n"):
+    for err in ("", "zkq submit: a task with this idempotency key already exists; nothing was added\n"):
         expect("submit --idempotency-key", run(["submit", "--idempotency-key", "k", "true"], tree=tree), 0, out="default.1.tok000000001\n",
                err=err)
     for words, content, text in ((["--cpus=64"], {}, "cpus: has 4, needs 64"), (["--hold", "--cpus=64"], {}, "needs 64"),
@@ -281,14 +281,14 @@ def submitting():
     there, nowhere = "default.1.k3v9q7xa2m4t", "default.1.k3v9q7xa2m4u"
     for words, code, err in ((["--after=" + there], 0, ""),
                              (["--after", there + "," + nowhere], 1,
-                              "zkq-submit: after: %s: no such task, or its result was removed by retention\n" % nowhere),
+                              "zkq submit: after: %s: no such task, or its result was removed by retention\n" % nowhere),
                              (["--after-fail", nowhere], 1,
-                              "zkq-submit: after_fail: %s: no such task, or its result was removed by retention\n" % nowhere),
+                              "zkq submit: after_fail: %s: no such task, or its result was removed by retention\n" % nowhere),
                              (["--after-any", "k3v9q7xa2m4u"], 1,
-                              "zkq-submit: k3v9q7xa2m4u: no such task, or its result was removed by retention; if this "
+                              "zkq submit: k3v9q7xa2m4u: no such task, or its result was removed by retention; if this "
                               "is the name of a task, find its id with 'zkq status --all --name=k3v9q7xa2m4u'\n"),
                              (["--after-any", nowhere], 0,
-                              "zkq-submit: %s: no such task, or its result was removed by retention; the dependency "
+                              "zkq submit: %s: no such task, or its result was removed by retention; the dependency "
                               "is treated as ended\n" % nowhere)):
         expect("submit " + " ".join(words), run(["submit", *words, "true"], tasks=there + "|x|running||||"), code,
                out="" if code else "default.1.tok000000001\n", err=err)
@@ -302,7 +302,7 @@ def submitting():
     expect("quota", run(["submit", "--json", "true"], "task.submit.each=EQUOTA"), 75,
            out_has=['"code":"Quota"', '"exit":75'])
     expect("no queue", run(["submit", "-Q", "none", "true"]), 65,
-           err="zkq-submit: none: no such queue; see 'zkq queue list'\n")
+           err="zkq submit: none: no such queue; see 'zkq queue list'\n")
     expect("no queue, nearest", run(["submit", "-Q", "defualt", "true"]), 65,
            err_has="defualt: no such queue; did you mean 'default'?")
     expect("run: no queue", run(["run", "-Q", "defualt", "true"]), 125, err_has="did you mean 'default'?")
@@ -336,7 +336,7 @@ def files():
                 file.write(text.encode() if isinstance(text, str) else text)
 
         write(line * 1300)
-        expect("file", run(["submit", "--stream", path]), 0, out=ids, err_has="zkq-submit: 1,300 tasks accepted in ")
+        expect("file", run(["submit", "--stream", path]), 0, out=ids, err_has="zkq submit: 1,300 tasks accepted in ")
         with open(path, "rb") as file:
             done = run(["submit", "--stream=-"], stdin=file)
         expect("file as stdin", done, 0, out=ids)
@@ -463,8 +463,8 @@ def interrupted():
 def waiting():
     ids = "default.1.aaaaaaaaaaaa\ndefault.1.bbbbbbbbbbbb\n\n"
     expect("wait: one of two failed", run(["wait", "-"], stdin=ids), 2, out="",
-           err="zkq-wait: default.1.bbbbbbbbbbbb (frame.sh): FAILED: exit 2: no such table: users\n"
-           "zkq-wait: 1 of 2 tasks did not succeed\n")
+           err="zkq wait: default.1.bbbbbbbbbbbb (frame.sh): FAILED: exit 2: no such table: users\n"
+           "zkq wait: 1 of 2 tasks did not succeed\n")
     expect("wait -q", run(["wait", "-q", "-"], stdin=ids), 2, out="", err="")
     expect("wait --name: failed before", run(["wait", "--name=frame.sh"]), 2, err_has="1 of 2 tasks did not succeed")
     tree = Tree(CLUSTER)
@@ -479,7 +479,7 @@ def waiting():
     if done.stderr.count(b"FAILED") != 20:
         failures.append("wait -Q: does not list 20 failures: %r" % done.stderr)
     expect("wait --since", run(["wait", "-Q", "default", "--since=2026-11-21"], tasks=many), 0,
-           err="zkq-wait: no task matches\n")
+           err="zkq wait: no task matches\n")
     for option in ("--user=typo", "--worker=typo"):
         expect("wait " + option, run(["wait", option]), 125, err_has="no task matches")
     expect("wait: they fail alike", run(["wait", "default.1.bbbbbbbbbbbb", "default.1.bbbbbbbbbbbb",
@@ -492,11 +492,11 @@ def waiting():
     for command, code in (("wait", 125), ("show", 77), ("results", 77), ("status", 77)):
         expect(command + ": not allowed", run([command, "default.1.zzzzzzzzzzzz"], locked=["/zkq"],
             env={"ZKQ_CONFIG": conf}), code,
-               err_has=["zkq-%s: not allowed: no key in " % command,
+               err_has=["zkq %s: not allowed: no key in " % command,
                         ": copy the file from a machine that has it, or specify it with --auth-file\n"])
         expect(command + ": no tree", run([command, "default.1.zzzzzzzzzzzz"], more={"/zkq": None}), 125
                if code == 125 else 78,
-               err="zkq-%s: no zkq tree here: create it with zkq admin init --zk HOSTS\n" % command)
+               err="zkq %s: no zkq tree here: create it with zkq admin init --zk HOSTS\n" % command)
     expect("wait --json: signal", run(["wait", "--json", "default.1.cccccccccccc"]), 137, out_has='"signal":9')
     expect("show --json: signal", run(["show", "--json", "default.1.cccccccccccc"]), 0,
            out_has='"exit":null,"signal":9')
@@ -533,13 +533,13 @@ def cancelling():
                                                "default.1.hhhhhhhhhhhh"], "task.cancel.each=%s from=3" % error), 75,
                out_has=["default.1.bbbbbbbbbbbb  already FAILED (exit 2)\n", message,
                         "default.1.iiiiiiiiiiii  requested; takes effect when a dispatcher is back\n"],
-               err="zkq-cancel: 1 of 3 not requested: no answer from ZooKeeper; run the command again\n")
+               err="zkq cancel: 1 of 3 not requested: no answer from ZooKeeper; run the command again\n")
     expect("cancel: nothing was sent", run(["cancel", "default.1.bbbbbbbbbbbb"], "task.cancel.each=EUNREACHABLE"), 69)
     for words in (["--name=run"], ["-Q", "default", "-s", "RUNNING"]):
         expect("cancel %s" % words, run(["cancel", *words]), 75,
                out="default.1.hhhhhhhhhhhh  requested; takes effect when a dispatcher is back\n")
     expect("cancel: none is chosen", run(["cancel", "--state=held", "--queue=default"]), 1, out="",
-           err="zkq-cancel: no task matches\n")
+           err="zkq cancel: no task matches\n")
     for words in (["hold"], ["release"], ["update", "-p9"], ["migrate", "--anywhere"], ["logs"], ["retry", "--failed"],
                   ["wait"]):
         expect("%s: no such name" % words, run([*words, "--name=typo"]), 125 if words == ["wait"] else 1,
@@ -563,7 +563,7 @@ def cancelling():
     expect("cancel: no such queue", run(["cancel", "--queue=other"]), 65, out="", err_has="other: no such queue")
     expect("cancel: named and chosen", run(["cancel", "--name=iii", "--state=waiting", "default.1.iiiiiiiiiiii",
                                             "default.1.hhhhhhhhhhhh", "default.1.zzzzzzzzzzzz"]), 1,
-           out="", err="zkq-cancel: default.1.zzzzzzzzzzzz: no such task, or its result was removed by retention\n")
+           out="", err="zkq cancel: default.1.zzzzzzzzzzzz: no such task, or its result was removed by retention\n")
     batch = "\ndefault.1.nnnnnnnnnnnnx0|x|failed|2|||\ndefault.1.nnnnnnnnnnnnx1|x|cancelled||||"
     expect("cancel: several", run(["cancel", "default.1.aaaaaaaaaaaa", "default.1.nnnnnnnnnnnnx0", "default.1.nnnnnnnnnnnnx1",
                                    "default.1.cccccccccccc"], tasks=TASKS + batch), 1,
@@ -606,7 +606,7 @@ def changing():
            out="default.1.iiiiiiiiiiii  will move to w1\n")
     expect("migrate: in vain", run(["migrate", "--to=w1", "default.1.iiiiiiiiiiii"], needs={"resources": {"gpu": 3}},
                                    leaders=1), 1, out="",
-           err="zkq-migrate: default.1.iiiiiiiiiiii: worker w1 can never run this task: gpu: has 2, needs 3\n")
+           err="zkq migrate: default.1.iiiiiiiiiiii: worker w1 can never run this task: gpu: has 2, needs 3\n")
     answer = run(["migrate", "--json", "--to=w1", "default.1.iiiiiiiiiiii"], needs={"resources": {"gpu": 3}}, leaders=1)
     if answer.returncode != 1 or json.loads(answer.stdout)["items"][0]["requested"] or \
             "gpu" not in json.loads(answer.stdout)["items"][0]["error"]["message"]:
@@ -649,7 +649,7 @@ def retrying():
     tree = Tree(CLUSTER)
     expect("retry: first", run(["retry", "default.1.bbbbbbbbbbbb"], tree=tree), 0)
     expect("retry: before", run(["retry", "default.1.bbbbbbbbbbbb"], tree=tree), 1, out="",
-           err="zkq-retry: default.1.bbbbbbbbbbbb: already retried as default.1.tok000000001; use --again "
+           err="zkq retry: default.1.bbbbbbbbbbbb: already retried as default.1.tok000000001; use --again "
            "to retry it once more\n")
     expect("retry: again", run(["retry", "--again", "default.1.bbbbbbbbbbbb"], tree=tree), 0,
            out="default.1.tok000000002\n", err="")
@@ -685,7 +685,7 @@ def retrying():
     expect("show a dead letter", run(["show", dead]), 0, out_has=["DEAD", "Command   ./frame.sh"], err="")
     expect("retry a dead letter", run(["retry", dead]), 0, out="default.1.tok000000001\n", err="")
     for words in (["-s", "dead"], ["--reason-contains=CRASH"]):
-        expect("retry %s" % words, run(["retry", *words]), 0, out="default.1.tok000000001\n", err="zkq-retry: 1 retried\n")
+        expect("retry %s" % words, run(["retry", *words]), 0, out="default.1.tok000000001\n", err="zkq retry: 1 retried\n")
     for words in ([dead], ["--all", "--yes"], ["-Qdefault", "--yes"], ["--all", "--yes", "--reason=CRASH"]):
         expect("discard %s" % words, run(["discard", *words]), 0, out=dead + "  discarded\n", err="")
     tree = Tree(CLUSTER)
@@ -851,7 +851,7 @@ def listing():
     fields(["queue", "list"], "name,slots,reason", "QUEUE    SLOTS  REASON\ndefault    1/4  QueuePaused\n",
            "name, state, waiting", pause={}, leaders=1)
     expect("status -W", run(["status", "-W", "w9"]), 0,
-           err="zkq-status: no worker w9 is registered now, and no task refers to it\n")
+           err="zkq status: no worker w9 is registered now, and no task refers to it\n")
     expect("status -w: no ids come", run(["status", "-w", "100ms", "-q", "--no-header", "-"]), 1, out="")
     expect("status -n", run(["status", "-n", "1"]), 0, out_has="... and 1 more (--count=0 shows all)")
     for command in ("status", "show", "explain", "results", "logs"):
@@ -1168,15 +1168,15 @@ def schedules():
     first = "next in Europe/Berlin: " + ", ".join(days)
     nightly = ["cron", "set", "nightly", "--at", "0 0 1 1 *", "--tz=Europe/Berlin"]
     yearly = ["--at=@yearly", "--tz=Europe/Berlin", "true"]
-    replaced = ("zkq-cron: warning: with a command, the whole schedule nightly is replaced; to keep the removed settings, "
+    replaced = ("zkq cron: warning: with a command, the whole schedule nightly is replaced; to keep the removed settings, "
                 "repeat the command with their options\n")
     stored("cron set", [*nightly, "--", "./backup.sh", "--all"], "nightly", {"times": "0 0 1 1 *", "overlap": "skip",
-        "catch_up": "last", "name": "nightly", "start_within": None}, err_has=["zkq-cron: nightly: changed",
+        "catch_up": "last", "name": "nightly", "start_within": None}, err_has=["zkq cron: nightly: changed",
             "; " + first + "\n"])
     stored("cron set: all options", ["cron", "set", "--tz=Europe/Berlin", "--at=@daily", "--overlap=allow",
                                      "--catch-up=none", "-nname", "--start-within=10m", "new", "true", "--tz"], "new",
            {"times": "@daily", "zone": "Europe/Berlin", "overlap": "allow", "catch_up": "none", "name": "name",
-            "start_within": 600}, err_has="zkq-cron: new: set; ")
+            "start_within": 600}, err_has="zkq cron: new: set; ")
     kept = {"zone": "Europe/Berlin", "start_within": 600,
             "task": schedules_fixture()[QUEUE + "/schedules/nightly"]["task"]}
     stored("cron set: only the times", ["cron", "set", "nightly", "--at=02:30"], "nightly",
@@ -1184,7 +1184,7 @@ def schedules():
     stored("cron set --every", ["cron", "set", "--every=90m", "--tz=Etc/GMT+8", "sh", "--", "true"], "sh",
            {"times": "@every 1h30m"}, err_has="Etc/GMT+8 is 8 hours behind UTC")
     tree = stored("cron set: new", ["cron", "set", "same", *yearly], "same", {})
-    expect("cron set: same", run(["cron", "set", "same", *yearly], tree=tree), 0, err="zkq-cron: same: unchanged; " +
+    expect("cron set: same", run(["cron", "set", "same", *yearly], tree=tree), 0, err="zkq cron: same: unchanged; " +
            first + "\n")
     expect("cron set --dry-run", cron(["cron", "set", "new", "--at=@daily", "--dry-run", "true"], leaders=1), 0,
            err_has="new: would be set; ")
@@ -1197,10 +1197,10 @@ def schedules():
            err_has="nightly: the runs of the old schedule from Wed 2025-01-01 00:00 (Europe/Berlin) until now are not "
            "caught up: there was no leader at that time\n")
     expect("cron set: overdue, same times", cron([*nightly, "--start-within=10m", "true"], late=True, leaders=1), 0,
-           err="zkq-cron: nightly: changed: command; removed: kill_grace, retries; " + first +
+           err="zkq cron: nightly: changed: command; removed: kill_grace, retries; " + first +
            "\n" + replaced)
     expect("cron set: what has changed", cron(["cron", "set", "nightly", "--start-within=10m", *yearly], leaders=1), 0,
-           err="zkq-cron: nightly: changed: times, command; removed: kill_grace, retries; " + first +
+           err="zkq cron: nightly: changed: times, command; removed: kill_grace, retries; " + first +
            "\n" + replaced)
     for job in ([], ["--array=1-3"]):
         tree = Tree(CLUSTER, leaders=1)
@@ -1241,7 +1241,7 @@ def schedules():
     if days[0] + "  Europe/Berlin" not in seen:
         failures.append("cron list on 80 columns: %r" % seen)
     expect("cron list: late", cron(["cron"], late=True), 0, out_has="late: no dispatcher has processed the due run\n")
-    expect("cron list: none", run(["cron"]), 0, out="", err="zkq-cron: no schedules in the queues that you can read; create one with 'zkq cron set'\n")
+    expect("cron list: none", run(["cron"]), 0, out="", err="zkq cron: no schedules in the queues that you can read; create one with 'zkq cron set'\n")
     expect("cron list: unreachable", cron(["cron"], "schedule.list=ETIMEOUT"), 69, out="")
     listed = json.loads(cron(["cron", "list", "--json"]).stdout)["items"]
     if [one["name"] for one in listed] != ["hand", "hourly", "nightly"] or listed[1]["paused_by"] != "anna" or \
@@ -1284,7 +1284,7 @@ def schedules():
     expect("cron show --json: clock changes", run(["cron", "show", "-n2", "--json", "nightly"], more=changing), 0,
            out_has='+02:00","code":"TimeRepeated","note":"02:30 occurs twice on 1 October')
     expect("cron pause", cron(["cron", "pause", "nightly", "--reason=holidays"], leaders=1), 0,
-           err="zkq-cron: nightly: paused; existing tasks continue\n")
+           err="zkq cron: nightly: paused; existing tasks continue\n")
     expect("cron pause --json", cron(["cron", "pause", "nightly", "--json"]), 0, err="",
            out_has='"name":"nightly","queue":"default"')
     expect("cron resume", cron(["cron", "resume", "hourly"]), 0,
@@ -1293,7 +1293,7 @@ def schedules():
     expect("cron resume: led", cron(["cron", "resume", "hourly"], leaders=1), 0,
            err_has="resumed; runs that were due during the pause are skipped\n")
     expect("cron resume: not paused", cron(["cron", "resume", "nightly"], leaders=1), 0,
-           err="zkq-cron: nightly: was not paused\n")
+           err="zkq cron: nightly: was not paused\n")
     expect("cron run", cron(["cron", "run", "nightly"]), 0, out="default.1.tok000000001\n", err="")
     expect("cron run --json", cron(["cron", "run", "--json", "nightly"]), 0,
            out_has='"id":"default.1.tok000000001"}')
@@ -1305,7 +1305,7 @@ def schedules():
            err_has="hand: invalid schedule: times: missing")
     expect("cron run --wait: none", cron(["cron", "run", "-w", "x"]), 125, out="", err_has="x: no such schedule")
     expect("cron remove", run(["cron", "remove", "nightly"], tree=with_dispatcher(more=schedules_fixture())), 0,
-           err="zkq-cron: nightly: removed; existing tasks continue\n")
+           err="zkq cron: nightly: removed; existing tasks continue\n")
     expect("cron remove: nobody leads", cron(["cron", "remove", "nightly"]), 0,
            err_has="there is no leader, so this takes effect once one is elected")
     expect("cron remove: not in time", cron(["cron", "remove", "nightly"], "schedule.remove=ETIMEOUT", leaders=1), 75,
@@ -1318,7 +1318,7 @@ def crontabs():
         """stored: the expected fields of schedules and of their tasks, by name."""
         tree = Tree(CLUSTER, leaders=1, more=schedules_fixture())
         done = run(["cron", "import", *(arguments or ["--tz=Europe/Berlin"])], inject, tree, stdin=text)
-        done.stderr = done.stderr.partition(b"zkq-cron: these jobs may run on any worker")[0]
+        done.stderr = done.stderr.partition(b"zkq cron: these jobs may run on any worker")[0]
         expect("cron import: " + title, done, code, err=said, **output)
         for name, record in stored.items():
             found = tree.record(QUEUE + "/schedules/" + name)
@@ -1329,10 +1329,10 @@ def crontabs():
     def shell(times, command):
         return {"times": times, "argv": ["/bin/sh", "-c", command], "cwd": None, "stdin": None}
 
-    taken("no jobs", "# nothing yet\nA=1\n", "zkq-cron: standard input contains no job to import\n")
+    taken("no jobs", "# nothing yet\nA=1\n", "zkq cron: standard input contains no job to import\n")
     taken("times and names", "# m h  dom mon dow   command\n1 2 * * * /usr/bin/a.sh -x\n\n# nightly\n@daily  b\n"
           "#@daily c\n1\t2  * * * cd / && X=1 nice -n 5 a >/dev/null\n",
-          "zkq-cron: line 5: schedule nightly runs another command; it is kept, and this line becomes nightly-2\n",
+          "zkq cron: line 5: schedule nightly runs another command; it is kept, and this line becomes nightly-2\n",
           stored={"a": shell("1 2 * * *", "/usr/bin/a.sh -x"), "nightly-2": shell("@daily", "b"),
                   "a-2": shell("1 2 * * *", "cd / && X=1 nice -n 5 a >/dev/null")},
           out="LINE  SCHEDULE   CHANGE  TIMES      ZONE           COMMAND\n"
@@ -1380,11 +1380,11 @@ def crontabs():
                                "env": {"SHELL": "/bin/bash", "A": "d", "HOME": "/usr"}}})
     homeless = "HOME=/nonexistent\n@daily a\n@daily b\n"
     taken("missing HOME", homeless, stored={"a": {"cwd": "/nonexistent"}},
-          said="zkq-cron: line 1: HOME '/nonexistent' is not a directory on this machine; cron runs the following jobs "
+          said="zkq cron: line 1: HOME '/nonexistent' is not a directory on this machine; cron runs the following jobs "
           "anyway, but they fail on a worker without it; create it there, or import with --chdir\n")
     taken("missing HOME with --chdir", homeless, "", arguments=["--tz=UTC", "--chdir=/"], stored={"a": {"cwd": "/"}})
     mail = 'MAILTO=a@x.org,b@x.org\n@daily both\nMAILTO=c@x.org\n@daily other\nMAILTO=""\n@daily none\n'
-    mailed = ("zkq-cron: line 1: MAILTO becomes --notify: mail is sent when a run fails or is missed, and on recovery; "
+    mailed = ("zkq cron: line 1: MAILTO becomes --notify: mail is sent when a run fails or is missed, and on recovery; "
               "unlike cron, the output of a successful run is not mailed\n")
     taken("mail", mail, said=mailed, stored={
         "both": {"notify": ["mailto:a@x.org", "mailto:b@x.org"]}, "none": {"notify": None},
@@ -1392,29 +1392,29 @@ def crontabs():
     taken("mail and --notify", mail, said=mailed, arguments=["--tz=UTC", "--notify=http://x.org/"],
           stored={name: {"notify": ["http://x.org/"]} for name in ("both", "other", "none")})
     taken("a time zone", "@daily a\nCRON_TZ=Asia/Tokyo\n@daily b\nCRON_TZ=\n@daily c\n", arguments=["--tz=Europe/Rome"],
-          said="zkq-cron: line 2: the following lines are scheduled in Asia/Tokyo; Debian's cron ignores CRON_TZ and "
+          said="zkq cron: line 2: the following lines are scheduled in Asia/Tokyo; Debian's cron ignores CRON_TZ and "
           "uses local time, so remove this line if the crontab comes from Debian or Ubuntu\n",
           stored={"a": {"zone": "Europe/Rome"}, "b": {"zone": "Asia/Tokyo"}, "c": {"zone": "Europe/Rome"}})
     taken("what cannot be", "@reboot a\n1 2 * *\n1 2 * * *\n0 0 30 2 * a\n@daily good\n", code=1,
           out_has="   5  good      new", said=
-          "zkq-cron: line 1: not imported: @reboot is not a time; leave this job to cron or systemd on that machine\n"
-          "zkq-cron: line 2: not imported: expected the time fields and a command\n"
-          "zkq-cron: line 3: not imported: expected the time fields and a command\n"
-          "zkq-cron: line 4: '0 0 30 2 *' never matches a date, so the line needs no schedule\n")
+          "zkq cron: line 1: not imported: @reboot is not a time; leave this job to cron or systemd on that machine\n"
+          "zkq cron: line 2: not imported: expected the time fields and a command\n"
+          "zkq cron: line 3: not imported: expected the time fields and a command\n"
+          "zkq cron: line 4: '0 0 30 2 *' never matches a date, so the line needs no schedule\n")
     taken("the system's", "@daily root a\n@daily root b\n@daily www c\n", arguments=["--system", "--dry-run"],
           out_has="  a  ", said="".join(
-        "zkq-cron: line %d: runs as the user of the queue default, not as %s: see USERS in zkq-worker(8)\n" % line
+        "zkq cron: line %d: runs as the user of the queue default, not as %s: see USERS in zkq-worker(8)\n" % line
         for line in ((1, "root"), (3, "www"))))
     taken("the system's without --system", "@daily root apt update\n@daily root -x\n@daily root\n@daily /root x\n"
           "@daily no-such-user x\n", code=1,
           out_has=["   2  root ", "   3  root-2 ", "   4  root-3 "],
-          said="zkq-cron: line 1: not imported: 'root' is a user; use --system for a crontab with users, or give the "
+          said="zkq cron: line 1: not imported: 'root' is a user; use --system for a crontab with users, or give the "
           "command's full path\n"
-          "zkq-cron: line 5: 'no-such-user' is not a command on this machine; if it is a user, import with --system\n")
+          "zkq cron: line 5: 'no-such-user' is not a command on this machine; if it is a user, import with --system\n")
     taken("@every", "@every 90m a b\n@every\t1h  c\n", out_has=["a         new     @every 90m  Europe/Berlin  a b",
         "c         new     @every 1h "], said="")
     taken("an error ends the import", "@daily a\n@daily b\n", code=77, inject="schedule.set=ENOAUTH",
-          said="zkq-cron: line 1: not allowed\n")
+          said="zkq cron: line 1: not allowed\n")
     table(run, [
         (["cron", "import", "/nonexistent"], 66, "cannot open /nonexistent"),
         (["cron", "import", "-Qnone", "-"], 65, "none: no such queue"),
@@ -1434,7 +1434,7 @@ def with_worker():
 
     expect("submit -w", live(["submit", "-w", *script]), 2, out="default.1.tok000000001\n", err="")
     expect("submit -f", live(["submit", "-f", *script]), 2, out="default.1.tok000000001\nout \u00e4\n", err="err\n")
-    expect("run", live(["run", *script]), 2, out="out \u00e4\n", err="zkq-run: default.1.tok000000001\nerr\n")
+    expect("run", live(["run", *script]), 2, out="out \u00e4\n", err="zkq run: default.1.tok000000001\nerr\n")
     expect("run -q", live(["run", "-q", *script]), 2, out="out \u00e4\n", err="err\n")
     expect("run: a pipe as input", live(["run", "-q", "cat"], stdin="hello\n"), 0, out="hello\n", err="")
     for option in ("-w", "-f", "-qw"):
@@ -1536,7 +1536,7 @@ def with_worker():
                "  is on w1\n")
         expect("cancel", run(["cancel", sleeper], tree=tree), 0, out=sleeper + "  cancelled (was on w1)\n", err="")
     expect("logs -f, cancelled", run(["logs", "-f", sleeper], tree=tree), 0,
-           err_has="zkq-logs: %s: CANCELLED" % sleeper)
+           err_has="zkq logs: %s: CANCELLED" % sleeper)
 
     whole = "1\n2\n3\n4 \x1b[2J\n"
     one = finished(tree, 'printf %s "$0"; echo err >&2', whole)
@@ -1591,7 +1591,7 @@ def incomplete_logs():
     expect("logs, no attempt", run(["logs", "--attempt=2", "default.1.hhhhhhhhhhhh"]), 1,
            err_has="there is no attempt 2 yet")
     expect("logs, no attempt any more", run(["logs", "--attempt=2", "default.1.aaaaaaaaaaaa"]), 1,
-           err="zkq-logs: default.1.aaaaaaaaaaaa: there was no attempt 2: it ended with attempt 1\n")
+           err="zkq logs: default.1.aaaaaaaaaaaa: there was no attempt 2: it ended with attempt 1\n")
     expect("logs, unknown", run(["logs", "default.1.zzzzzzzzzzzz"]), 1, err_has="default.1.zzzzzzzzzzzz: no such task")
     expect("logs, time", run(["logs", "-f", "--timeout=60s", "default.1.hhhhhhhhhhhh"], "task.output=ETIMEOUT"), 75,
            err_has="the task continues")
@@ -1607,7 +1607,7 @@ def health():
     if not re.match(rb"ZooKeeper \S+:\d+: \d+\.\d ms, session timeout \d+s\n", done.stdout):
         failures.append("ping: %r" % done.stdout)
     expect("ping: nobody leads", run(["ping"]), 69,
-           err="zkq-ping: not ready: no dispatcher is the leader; start zkq-dispatcher\n")
+           err="zkq ping: not ready: no dispatcher is the leader; start zkq-dispatcher\n")
     expect("ping: no tree", run(["ping"], more={"/zkq": None}), 69, err_has="there is no zkq tree")
     expect("ping: no queue", run(["ping"], leaders=1, more={QUEUE: None}), 69, err_has="there is no queue yet")
     expect("ping: not allowed", run(["ping"], "cluster.ping=ENOAUTH"), 77)
@@ -1616,8 +1616,8 @@ def health():
     expect("ping --wait", run(["ping", "--wait"], leaders=1), 0, out_has="leader d1")
     expect("ping --wait: never", run(["ping", "--wait", "300ms"]), 124, out="", err_has="not ready within 300ms")
     expect("ping --wait: what for, once", run(["ping", "--wait=4500ms"], "connect=1"), 124, out="",
-           err="zkq-ping: waiting: no dispatcher is the leader; start zkq-dispatcher\n"
-           "zkq-ping: not ready within 4s500ms: no dispatcher is the leader; start zkq-dispatcher\n")
+           err="zkq ping: waiting: no dispatcher is the leader; start zkq-dispatcher\n"
+           "zkq ping: not ready within 4s500ms: no dispatcher is the leader; start zkq-dispatcher\n")
     expect("ping --wait: not allowed", run(["ping", "--wait"], "cluster.ping=ENOAUTH"), 77)
     for leaders in (0, 1):
         done = run(["ping", "--json"], leaders=leaders)
@@ -1689,7 +1689,7 @@ def administering():
     done = run(["admin", "export"])
     export = done.stdout
     count = sum("path" in json.loads(line) for line in export.splitlines())
-    expect("export", done, 0, err="zkq admin export: %d znodes\n" % count)
+    expect("export", done, 0, err="zkq admin: %d znodes\n" % count)
     expect("export: parts may not be read", run(["admin", "export"], locked=[QUEUE + "/done/1/" + letter * 12
         for letter in "ab"]), 1, err_has="2 could not be read and are missing")
     expect("export: not allowed", run(["admin", "export"], "admin.export=ENOAUTH"), 77)
@@ -1722,7 +1722,7 @@ def administering():
     expect("import: a started at-most-once task", run(["admin", "import"], stdin=done.stdout, **empty), 0,
            out_has="1 at-most-once tasks had already started; they end as lost\n")
     expect("import below nothing", run(["admin", "import", "--root=/a/b"], stdin=export), 1,
-           err_has="zkq admin import: cannot create /a/b: ")
+           err_has="zkq admin: cannot create /a/b: ")
     expect("import from stdin", run(["admin", "import", "--json"], stdin=export.rstrip(), **empty), 0,
            out_has='"created":')
     expect("fsck: no tree", run(["admin", "fsck"], more={"/zkq": None}), 78, err_has="no zkq tree here")
@@ -1799,12 +1799,12 @@ def keys():
             failures.append("init: a key that opens nothing stands where the right one belongs")
         expect("init --keep-tree needs no server",
                run(["admin", "init", "--keep-tree", *conf], tree=closed, env={"ZKQ_ZK": "127.0.0.1:1"}), 0,
-               err="zkq admin init: %s:4 lists different servers, which the daemons on this machine will use: HOSTS\n" % conf[-1])
+               err="zkq admin: %s:4 lists different servers, which the daemons on this machine will use: HOSTS\n" % conf[-1])
         expect("secure: no daemon shows the key", run(["admin", "secure", *conf]), 75, out="",
                err_has=["nothing was changed: ", "worker w1"])
         tree = Tree(CLUSTER, more={"/zkq/theirs": b""})
         expect("secure", run(["admin", "secure", "--force", *conf], tree=tree), 0, out_has=["updated the permissions of ", " znodes in "],
-               err="zkq admin secure: /zkq/theirs: does not belong to zkq; left unchanged\n")
+               err="zkq admin: /zkq/theirs: does not belong to zkq; left unchanged\n")
         expect("secure: refused", run(["admin", "secure", "--force", "--json", *conf], locked=[QUEUE + "/keys"]), 1,
                out_has='"refused":1')
         mark = "admin:" + base64.b64encode(hashlib.sha1(text.strip()[7:].encode()).digest()).decode()[:8]

@@ -88,7 +88,7 @@ class Commands(unittest.TestCase):
         with Dev() as dev:
             done = dev.run("run", "--", "sh", "-c", "echo out; echo err >&2; exit 3", code=3)
             self.assertEqual(done.stdout, "out\n")
-            self.assertRegex(done.stderr, r"^zkq-run: default\.\d+\.[a-z0-9]{12}\nerr\n$")
+            self.assertRegex(done.stderr, r"^zkq run: default\.\d+\.[a-z0-9]{12}\nerr\n$")
             done = dev.run("status", "-a", "-n", "1", "-q", "--utc", "--no-header", "-o", "state,submitted")
             self.assertRegex(done.stdout, r"^FAILED +20\d\d-\d\d-\d\d \d\d:\d\d:\d\dZ\n$")
             self.assertRegex(dev.run("show", "last").stdout, r"\nSubmitted +20\d\d-")

@@ -100,7 +100,7 @@ class Users(unittest.TestCase):
     def run_task(self, script, queue="studio", *arguments):
         """What a shell line prints as a task."""
         done = self.cluster.zkq("run", "-Q", queue, *arguments, "--", "sh", "-c", script)
-        return done.stdout + re.sub("(?m)^zkq-run: .*\n", "", done.stderr)
+        return done.stdout + re.sub("(?m)^zkq run: .*\n", "", done.stderr)
 
     def begin(self, script, queue="studio"):
         one, = self.cluster.submit("-Q", queue, "--", "sh", "-c", script)

@@ -131,7 +131,6 @@ cmd_admin_export(int argc, char **argv)
 
 const struct command command_admin_export = {
 	.name = "admin export",
-	.program = "zkq admin export",
 	.about = "write a backup of all tasks and settings as JSON lines",
 	.usage = "zkq admin export [--file=FILE] [OPTIONS]",
 	.examples = "zkq admin export --file=backup.jsonl",

@@ -104,7 +104,6 @@ cmd_admin_fsck(int argc, char **argv)
 
 const struct command command_admin_fsck = {
 	.name = "admin fsck",
-	.program = "zkq admin fsck",
 	.about = "check the data in ZooKeeper, and optionally repair it",
 	.usage = "zkq admin fsck [--repair] [--delete=PATH] [OPTIONS]",
 	.examples = "zkq admin fsck\n"

@@ -111,7 +111,6 @@ cmd_admin_import(int argc, char **argv)
 
 const struct command command_admin_import = {
 	.name = "admin import",
-	.program = "zkq admin import",
 	.about = "restore a backup into an empty root",
 	.usage = "zkq admin import [--file=FILE] [OPTIONS]",
 	.examples = "zkq admin import --root=/zkq-copy --file=backup.jsonl",

@@ -327,7 +327,6 @@ cmd_admin_init(int argc, char **argv)
 
 const struct command command_admin_init = {
 	.name = "admin init",
-	.program = "zkq admin init",
 	.about = "create access keys and set up zkq in ZooKeeper",
 	.usage = "zkq admin init [--zk=HOSTS] [--keep-tree] [OPTIONS]",
 	.everyday = "Options: zk root keep-tree",
@@ -413,7 +412,6 @@ cmd_admin_secure(int argc, char **argv)
 
 const struct command command_admin_secure = {
 	.name = "admin secure",
-	.program = "zkq admin secure",
 	.about = "protect a running cluster that has no access key yet",
 	.usage = "zkq admin secure [--dry-run] [--force] [OPTIONS]",
 	.examples = "sudo zkq admin secure --dry-run\n"
@@ -811,7 +809,6 @@ cmd_admin_key(int argc, char **argv)
 
 const struct command command_admin_key = {
 	.name = "admin key",
-	.program = "zkq admin key",
 	.about = "list, create, rotate or revoke access keys",
 	.usage = "zkq admin key [NAME] [--new | --revoke-old | --remove] [OPTIONS]",
 	.examples = "zkq admin key\n"

@@ -124,7 +124,6 @@ cmd_worker_remove(int argc, char **argv)
 
 const struct command command_worker_drain = {
 	.name = "worker drain",
-	.program = "zkq worker",
 	.about = "stop assigning tasks to workers",
 	.usage = "zkq worker drain [OPTIONS] WORKER...",
 	.everyday = "Options: reason wait mode deadline then",
@@ -141,7 +140,6 @@ const struct command command_worker_drain = {
 
 const struct command command_worker_resume = {
 	.name = "worker resume",
-	.program = "zkq worker",
 	.about = "let drained workers accept tasks again",
 	.usage = "zkq worker resume [OPTIONS] WORKER...",
 	.examples = "zkq worker resume node07",
@@ -151,7 +149,6 @@ const struct command command_worker_resume = {
 
 const struct command command_worker_remove = {
 	.name = "worker remove",
-	.program = "zkq worker",
 	.about = "remove decommissioned workers from the list",
 	.usage = "zkq worker remove [OPTIONS] WORKER...",
 	.examples = "zkq worker remove node07",

@@ -231,7 +231,6 @@ cmd_worker_show(int argc, char **argv)
 
 const struct command command_worker_show = {
 	.name = "worker show",
-	.program = "zkq worker",
 	.about = "show the details of a worker",
 	.usage = "zkq worker show [OPTIONS] WORKER",
 	.everyday = "Options: json",
@@ -243,7 +242,6 @@ const struct command command_worker_show = {
 
 const struct command command_worker_list = {
 	.name = "worker list",
-	.program = "zkq worker",
 	.about = "list workers with their state, slots and load",
 	.usage = "zkq worker list [OPTIONS]",
 	.everyday = "Options: all output json",

@@ -184,6 +184,12 @@ cli_set_as_task(void)
 	as_task = true;
 }
 
+const char *
+cli_program(void)
+{
+	return parsed.program;
+}
+
 /* Prints one line on standard error. Returns the text without the prefix; the caller frees it. */
 static char *__attribute__((format(printf, 1, 0))) print_message(const char *format, va_list list)
 {
@@ -376,7 +382,7 @@ describe_options(const struct command *command)
 	running = command;
 	as_task = command->as_task;
 	snprintf(call, sizeof call, "zkq %s", command->name);
-	snprintf(program, sizeof program, "zkq-%.*s", first, command->name);
+	snprintf(program, sizeof program, "zkq %.*s", first, command->name);
 	snprintf(manual, sizeof manual, "zkq-%.*s(1)", first, command->name);
 	parsed = (struct options){
 		.program = command->program ? command->program : program,

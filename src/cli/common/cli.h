@@ -14,7 +14,7 @@
 
 struct command {
 	const char *name;                      /* "submit", "queue pause" */
-	const char *program;                   /* the prefix of messages; NULL = "zkq-" and the first word of name */
+	const char *program;                   /* the prefix of messages; NULL = "zkq " and the first word of name */
 	const char *about;                     /* a phrase for the list of commands */
 	const char *usage;                     /* see struct options */
 	const char *notes;                     /* see struct options */
@@ -87,6 +87,8 @@ const char *cli_daemon_options(char *text);
 
 /* ---- messages and errors ---- */
 
+/* Returns the prefix of the running command's messages, such as "zkq run". This is async-signal-safe. */
+const char *cli_program(void);
 /* Prints a line on standard error, with the program name as a prefix and control characters escaped. */
 void cli_message(const char *format, ...) __attribute__((format(printf, 1, 2)));
 /* Asks a question on standard error and reads the answer from standard input. Returns true for "y" or "yes". */

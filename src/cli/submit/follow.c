@@ -59,9 +59,9 @@ request_cancel(const char *reason)
 	const char *const optional[][2] = { { "--auth-file", settings.auth_file }, { "--config", settings.config },
 		{ "--kerberos-service", settings.kerberos_service },
 		{ "--kerberos-keytab", settings.kerberos_keytab } };
-	char *argv[20] = { "zkq-cancel", "--quiet", "--reason", (char *)reason, "-z", (char *)settings.zk, "--root",
+	char *argv[20] = { "zkq", "cancel", "--quiet", "--reason", (char *)reason, "-z", (char *)settings.zk, "--root",
 		(char *)settings.root };
-	int count = 8;
+	int count = 9;
 
 	for (size_t i = 0; i < sizeof optional / sizeof *optional; i++) {
 		if (!optional[i][1])
@@ -85,8 +85,9 @@ static void
 write_message(const char *before, const char *after)
 {
 	char text[256];
-	const char *end = stpcpy(stpcpy(stpcpy(text, before), state.noun), after);
+	char *end = stpcpy(stpcpy(text, cli_program()), ": ");
 
+	end = stpcpy(stpcpy(stpcpy(end, before), state.noun), after);
 	if (write(STDERR_FILENO, text, (size_t)(end - text)) < 0)
 		return; /* there is no other place to report it */
 }
@@ -95,8 +96,7 @@ write_message(const char *before, const char *after)
 static void
 on_alarm(int signal_number)
 {
-	write_message("zkq: the ",
-	    " has not ended: it will be cancelled when a dispatcher and its worker are available\n");
+	write_message("the ", " has not ended: it will be cancelled when a dispatcher and its worker are available\n");
 	_exit(EXIT_ZKQ_ERROR);
 }
 
@@ -106,12 +106,12 @@ on_signal(int signal_number)
 	const int saved = errno;
 
 	if (!state.owner || state.interrupted) {
-		write_message("zkq: the ",
+		write_message("the ",
 		    state.interrupted ? " is being cancelled; it ends within its kill grace\n" : " continues\n");
 		_exit(EXIT_SIGNAL + signal_number);
 	}
 	state.interrupted = signal_number;
-	write_message("zkq: cancelling the ", "; press Ctrl-C again to exit without waiting for its end\n");
+	write_message("cancelling the ", "; press Ctrl-C again to exit without waiting for its end\n");
 	request_cancel("interrupted");
 	errno = saved;
 }

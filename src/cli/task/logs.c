@@ -102,7 +102,7 @@ on_output(void *context, json_t *item)
 	output_stream_show(item);
 	/* The reader has gone away. The task continues, but this command need not. */
 	if (output_broken())
-		exit(output_close("zkq-logs", EXIT_OK, EXIT_IO));
+		exit(output_close(cli_program(), EXIT_OK, EXIT_IO));
 }
 
 static json_t *
