@@ -4,7 +4,7 @@
 # The options of one command, without the common options.
 _zkq_own()
 {
-	local task='--name= --queue= --priority= --time-limit= --kill-grace= --warn-signal= --restart= --retries= --retry-delay= --retry-max-delay= --retry-on= --no-retry-on= --snooze-on= --on-fail= --on-done= --on-end= --notify= --on-lost= --pause-limit= --non-exclusive --at-most-once --cpus= --mem= --res= --gpus= --secret= --image= --where= --not-on= --spread= --group= --limit= --mutex= --policy= --near= --affinity= --preemptible --nice= --umask= --chdir= --env= --env-file= --stdin= --idempotency-key= --script= --send= --return= --here --stdout= --stderr= --shell='
+	local task='--name= --queue= --priority= --time-limit= --kill-grace= --warn-signal= --restart= --retries= --retry-delay= --retry-max-delay= --retry-on= --no-retry-on= --on-fail= --on-done= --on-end= --notify= --on-lost= --pause-limit= --non-exclusive --at-most-once --cpus= --mem= --res= --gpus= --secret= --image= --where= --not-on= --spread= --group= --limit= --mutex= --policy= --near= --affinity= --preemptible --nice= --umask= --chdir= --env= --env-file= --stdin= --idempotency-key= --script= --send= --return= --here --stdout= --stderr= --shell='
 	local start='--in= --start-at= --start-by= --after= --after-any= --after-fail='
 	local job='--array= --each= --null --colsep= --commands= --file= --all-workers --rolling= --drained --max-running= --max-fails='
 	local choice='--queue= --name= --state= --worker= --user= --schedule= --error= --since= --until= --members'

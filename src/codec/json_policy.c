@@ -15,7 +15,8 @@
 #include "core/model/retry.h"
 
 #define EXIT_CODE_MAX 255
-#define ITEM_MAX 32 /* buffer for one list item, such as "SIGVTALRM" or "100-200" */
+#define SIGNAL_CODE 128 /* like a shell, zkq reports death by signal N as exit code 128 + N */
+#define ITEM_MAX 32     /* buffer for one list item, such as "SIGVTALRM" or "100-200" */
 #define TIMEOUT_WORD "timeout"
 
 static void
@@ -123,23 +124,12 @@ write_ends(struct text *text, const char *key, const struct end_set *set)
 void
 encode_policy(struct text *text, const struct retry_policy *policy)
 {
-	char code[ITEM_MAX];
-
 	write_ends(text, "retry_on", &policy->on);
 	write_ends(text, "no_retry_on", &policy->not_on);
 	if ((policy->retries || policy->restart) && policy->delay_ms >= 0)
 		text_seconds(text, "retry_delay", policy->delay_ms);
 	if ((policy->retries || policy->restart) && policy->max_delay_ms >= 0)
 		text_seconds(text, "retry_max_delay", policy->max_delay_ms);
-	if (!policy->snooze_count)
-		return;
-	text_key(text, "snooze_on");
-	text_append(text, "{");
-	for (int i = 0; i < policy->snooze_count; i++) {
-		snprintf(code, sizeof code, "%d", policy->snoozes[i].exit_code);
-		text_seconds(text, code, policy->snoozes[i].ms);
-	}
-	text_append(text, "}");
 }
 
 /* ---- reading ---- */
@@ -167,38 +157,10 @@ read_ends(struct reader *reader, const char *key, struct end_set *set)
 	}
 }
 
-#define SNOOZE_PHRASE \
-	"must be an object of at most 8 exit codes (1 to 255) with seconds (0.001 to 86400), as in {\"75\":30}"
-
-static void
-read_snoozes(struct reader *reader, struct retry_policy *policy)
-{
-	json_t *object = read_field(reader, "snooze_on"), *value;
-	const char *name, *end;
-
-	if (!object)
-		return;
-	if (!json_is_object(object) || json_object_size(object) == 0 || json_object_size(object) > SNOOZE_RULES_MAX) {
-		reader_fail(reader, "snooze_on", SNOOZE_PHRASE);
-		return;
-	}
-	json_object_foreach (object, name, value) {
-		int code = parse_exit_code(name, &end);
-		double seconds = json_number_value(value);
-		struct snooze_rule *rule = &policy->snoozes[policy->snooze_count++];
-
-		if (!code || *end || !json_is_number(value) || seconds < 0.001 || seconds * 1000 > SNOOZED_MAX_MS) {
-			reader_fail(reader, "snooze_on", SNOOZE_PHRASE);
-			return;
-		}
-		*rule = (struct snooze_rule){ .exit_code = code, .ms = (int64_t)(seconds * 1000 + 0.5) };
-	}
-}
-
 static void
 reject_retry_rules(struct reader *reader)
 {
-	static const char *const keys[] = { "retries", "retry_on", "no_retry_on", "snooze_on" };
+	static const char *const keys[] = { "retries", "retry_on", "no_retry_on" };
 
 	for (size_t i = 0; i < sizeof keys / sizeof *keys; i++)
 		if (read_field(reader, keys[i]))
@@ -216,7 +178,6 @@ decode_policy(struct reader *reader, struct retry_policy *policy)
 	read_ends(reader, "no_retry_on", &policy->not_on);
 	policy->delay_ms = read_duration(reader, "retry_delay", true, -1);
 	policy->max_delay_ms = read_duration(reader, "retry_max_delay", true, -1);
-	read_snoozes(reader, policy);
 	if (policy->restart) {
 		reject_retry_rules(reader);
 	} else if (policy->retries == 0) {

@@ -697,9 +697,6 @@ check_at_most_once(struct reader *reader, const struct task_spec *spec)
 		    "a task that runs at most once cannot be preempted; omit one of the two");
 	if (spec->policy.retries)
 		reader_fail(reader, "retries", "a task that runs at most once cannot be retried; omit one of the two");
-	if (spec->policy.snooze_count)
-		reader_fail(reader, "snooze_on",
-		    "a task that runs at most once cannot be retried; omit one of the two");
 	if (read_field(reader, "on_lost") && spec->on_lost != ON_LOST_FAIL)
 		reader_fail(reader, "on_lost",
 		    "a task that runs at most once always fails when its worker is lost; omit on_lost");
@@ -881,7 +878,7 @@ decode_parsed_task(struct arena *arena, const char *data, size_t len, json_t *pa
 		task->idempotency_hash = text_hash(spec.key, strlen(spec.key));
 		task->fingerprint = task_fingerprint(arena, &spec);
 	}
-	if (spec.policy.retries || spec.policy.snooze_count || spec.policy.restart) {
+	if (spec.policy.retries || spec.policy.restart) {
 		struct retry_policy *policy = arena_alloc(arena, sizeof *policy);
 
 		*policy = spec.policy;

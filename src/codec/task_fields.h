@@ -91,9 +91,6 @@
 	    .help = "delay before the first retry, doubled for each further one (default: 10s)") \
 	CUSTOM("retry_max_delay", DURATION, NULL, (), .max = TASK_DURATION_MAX, \
 	    .name = "retry-max-delay", .argument = "TIME", .help = "longest delay between retries (default: 1h)") \
-	CUSTOM("snooze_on", LIST, add_snoozes, (), \
-	    .name = "snooze-on", .argument = "CODE:TIME", \
-	    .help = "if the command exits with CODE, run it again after TIME without using up a retry") \
 	CUSTOM("on_fail", TEXT, NULL, (.write = write_hooks, .read = read_hooks), \
 	    .name = "on-fail", .argument = "CMD", .once = true, \
 	    .help = "if the task fails, run this shell command as a new task, with the result on standard input") \

@@ -82,7 +82,7 @@ struct queue_counts {
 	uint64_t done, failed;                            /* as reported by workers; failed = any end other than done */
 	uint64_t cancelled, expired, skipped, lost, dead; /* ended by the leader */
 	uint64_t worker_lost;                             /* revoked from lost workers */
-	uint64_t retried, timed_out, snoozed;             /* returned after a failure, a timeout or a snooze request */
+	uint64_t retried, timed_out;                      /* returned after a failure or a timeout */
 };
 
 struct queue_view {

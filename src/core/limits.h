@@ -208,10 +208,7 @@
 #define RESTART_RESET_MS 60000  /* a run of this length is not part of a crash loop, and resets the backoff */
 #define RESTART_LOGS_KEPT 10    /* attempts of a service whose output is kept; it may restart indefinitely */
 #define RETRY_JITTER_PERCENT 25 /* plus or minus, so that tasks that failed together do not retry together */
-#define SNOOZE_RULES_MAX 8      /* exit codes per task that request a later run */
-#define SNOOZES_MAX 100 /* times that a task may ask to run again later; a further request counts as a failure */
-#define SNOOZED_MAX_MS (24LL * 3600 * 1000) /* total snooze time per task, so that it cannot wait forever */
-#define ATTEMPTS_KEPT 8                     /* a record keeps this many first and last attempts; 16 take about 3 KB */
+#define ATTEMPTS_KEPT 8         /* a record keeps this many first and last attempts; 16 take about 3 KB */
 /* end of the output in a successful result; a million results must fit in the server heap */
 #define TAIL_DONE_BYTES 512
 #define TAIL_OTHER_BYTES 4096

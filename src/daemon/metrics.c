@@ -80,8 +80,7 @@ const struct metric_row metric_rows[METRICS] = {
 	    "Ended tasks: done, dead (a dead letter), failed (any other end on a worker, including a cancel), "
 	    "cancelled, expired, skipped or lost." },
 	[METRIC_RETRIES] = { "zkq_task_retries_total", METRIC_COUNTER, OF_LEADER, { "queue", "cause" },
-	    "Attempts after which the task waits again: failed, timeout, snoozed (it asked to be run later), "
-	    "worker_lost." },
+	    "Attempts after which the task waits again: failed, timeout, worker_lost." },
 	[METRIC_SCHEDULES_OVERDUE] = { "zkq_schedules_overdue", METRIC_GAUGE, OF_LEADER, { "queue" },
 	    "Active schedules whose last successful task is older than expected." },
 	[METRIC_SCHEDULE_DONE] = { "zkq_schedule_last_done_timestamp_seconds", METRIC_GAUGE, OF_LEADER,

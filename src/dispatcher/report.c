@@ -44,7 +44,6 @@ static const struct count {
 	{ COUNT(counts.dead), METRIC_FINISHED, "dead" },
 	{ COUNT(counts.retried), METRIC_RETRIES, "failed" },
 	{ COUNT(counts.timed_out), METRIC_RETRIES, "timeout" },
-	{ COUNT(counts.snoozed), METRIC_RETRIES, "snoozed" },
 	{ COUNT(counts.worker_lost), METRIC_RETRIES, "worker_lost" },
 	{ COUNT(overdue), METRIC_SCHEDULES_OVERDUE, NULL },
 #undef COUNT

@@ -132,8 +132,7 @@ for field, value in (("retry_on", '["1"]'), ("no_retry_on", '["1"]'), ("retry_de
     Task(field + " without retries", '{"argv":["true"],"%s":%s}' % (field, value), field + ": has no effect without retries")
 for field, value in (("retry_on", "[]"), ("retry_on", '["0"]'), ("no_retry_on", '["SIGFOO"]'), ("no_retry_on", '[256]')):
     Task("%s %s" % (field, value), '{"argv":["true"],"retries":1,"%s":%s}' % (field, value), field + ": must be a list of exit codes")
-for value in ("{}", '{"0":1}', '{"75":0}', '{"75":86401}', '{"75":"1"}', "[75]"):
-    Task("snooze_on " + value, '{"argv":["true"],"snooze_on":%s}' % value, "snooze_on: must be an object of at most 8 exit codes")
+Task("a field of another job queue", '{"argv":["true"],"snooze_on":{"75":30}}', "snooze_on: unknown field")
 Task("an unknown mode", '{"argv":["true"],"mode":"fast"}', "mode: must be exclusive, non-exclusive or at-most-once")
 Task("an unknown on_lost", '{"argv":["true"],"on_lost":"retry"}', "on_lost: must be requeue, fail or hold")
 Task("at most once, with retries", '{"argv":["true"],"mode":"at-most-once","retries":1}', "retries: a task that runs at most once cannot be retried")
@@ -357,26 +356,20 @@ Command("failures of which none is left", ["$ZKQ", "submit", "--dry-run", "-r1",
         64, "option '--no-retry-on': excludes everything in retry_on")
 Command("failures of which one is left", ["$ZKQ", "submit", "--dry-run", "-r1", "--retry-on=1,timeout", "--no-retry-on=1-3", "true"], 0, None,
         out='"retry_on":\\["1","timeout"\\],"no_retry_on":\\["1-3"\\]')
-for text in ("", "75", "75:", ":30s", "0:1s", "256:1s", "75:0", "75:25h", "75:1s:2s", "x:1s", "075:1s", "75:-1s"):
-    Command("a snooze %r" % text, ["$ZKQ", "submit", "--dry-run", "--snooze-on=" + text, "true"], 64, "option '--snooze-on': '.*': .*; try")
-Command("a snooze twice", ["$ZKQ", "submit", "--dry-run", "--snooze-on=75:1s", "--snooze-on=75:2s", "true"], 64, "75: given twice")
-Command("snoozes in one list", ["$ZKQ", "submit", "--dry-run", "--snooze-on=75:30s,76:3s", "--snooze-on=77:1m", "true"], 0, None,
-        out='"snooze_on":{"75":30.0,"76":3.0,"77":60.0}')
-Command("nine snoozes", ["$ZKQ", "submit", "--dry-run"] + ["--snooze-on=%d:1s" % code for code in range(1, 10)] + ["true"], 64, "'--snooze-on': .*at most 8")
 for text in ("", "Fail", "wait", "requeue,fail"):
     Command("on-lost %r" % text, ["$ZKQ", "submit", "--dry-run", "--on-lost=" + text, "true"], 64, "must be requeue, fail or hold")
 for option in ("--retry-on=1", "--no-retry-on=1", "--retry-delay=1s", "--retry-max-delay=1s"):
     Command("without retries: " + option, ["$ZKQ", "submit", "--dry-run", option, "true"], 64, "has no effect without retries")
 for options, why in ((["--non-exclusive"], "--non-exclusive and --at-most-once exclude each other"), (["-r2"], "'--retries': a task that runs at most once"),
-                     (["--snooze-on=75:1s"], "'--snooze-on': a task that runs at most once"), (["--on-lost=hold"], "'--on-lost': a task that runs at most once"),
+                     (["--on-lost=hold"], "'--on-lost': a task that runs at most once"),
                      (["--on-lost=requeue"], "'--on-lost': a task that runs at most once")):
     Command("at most once with " + options[0], ["$ZKQ", "submit", "--dry-run", "--at-most-once"] + options + ["true"], 64, why)
 Command("a longest delay that is shorter", ["$ZKQ", "submit", "--dry-run", "-r1", "--retry-delay=2s", "--retry-max-delay=1s", "true"], 64,
         "'--retry-max-delay': must not be shorter than retry_delay")
 Command("all that can be said of failures", ["$ZKQ", "submit", "--dry-run", "-r2", "--retry-on=1-3,segv,timeout", "--no-retry-on=2",
-        "--retry-delay=500ms", "--retry-max-delay=4s", "--snooze-on=75:30s", "--on-lost=hold", "true"], 0, None,
+        "--retry-delay=500ms", "--retry-max-delay=4s", "--on-lost=hold", "true"], 0, None,
         out='"retries":2,"retry_on":\\["1-3","SIGSEGV","timeout"\\],"no_retry_on":\\["2"\\],"retry_delay":0.5,"retry_max_delay":4.0,'
-        '"snooze_on":{"75":30.0},"on_lost":"hold"')
+        '"on_lost":"hold"')
 Command("failures in more lists than one", ["$ZKQ", "submit", "--dry-run", "-r2", "--retry-on=KILL", "--retry-on", "3,5-6",
         "--no-retry-on=7", "--no-retry-on=8", "true"], 0, None, out='"retry_on":\\["3","5-6","SIGKILL"\\],"no_retry_on":\\["7-8"\\]')
 for text in ("", "-1", "x", "2x", "1e3", "0x2", "nan", "inf", " 2", "1.", ".5", "1.2.3", "0", "0.0"):

@@ -35,12 +35,8 @@ limits(const struct task_spec *spec)
 	const struct retry_policy *policy = &spec->policy;
 	MUST(policy->retries >= 0 && policy->retries <= RETRIES_MAX && policy->delay_ms >= 0);
 	MUST(policy->max_delay_ms >= policy->delay_ms && policy->max_delay_ms <= 1000000000000);
-	MUST(policy->snooze_count >= 0 && policy->snooze_count <= SNOOZE_RULES_MAX);
-	for (int i = 0; i < policy->snooze_count; i++)
-		MUST(policy->snoozes[i].exit_code >= 1 && policy->snoozes[i].exit_code <= 255 &&
-		    policy->snoozes[i].ms > 0 && policy->snoozes[i].ms <= SNOOZED_MAX_MS);
 	MUST(!(policy->on.exits[0] & 1) && !(policy->not_on.exits[0] & 1));
-	MUST(spec->mode != MODE_AT_MOST_ONCE || (!policy->retries && !policy->snooze_count));
+	MUST(spec->mode != MODE_AT_MOST_ONCE || !policy->retries);
 	MUST(spec->time_limit_ms >= 0 && spec->time_limit_ms <= 1000000000000);
 	MUST(spec->kill_grace_ms >= 0 && spec->kill_grace_ms <= 1000000000000);
 	MUST(spec->warn_signal >= 0 && spec->warn_signal <= 64 && spec->warn_before_ms >= 0);

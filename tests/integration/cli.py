@@ -899,10 +899,10 @@ def showing():
         expect("show: limit " + limit, done, 0, out_has='Command   x\nLimit     %s\nMode      non-exclusive\nState ' % text)
     payload = '{"argv":["x"],"warn_signal":"USR1","warn_before":60.0,"retries":2,' \
         '"retry_on":["1-3"],"no_retry_on":["2"],' \
-        '"retry_delay":5.0,"retry_max_delay":300.0,"snooze_on":{"75":30.0},"on_lost":"hold"}'
+        '"retry_delay":5.0,"retry_max_delay":300.0,"on_lost":"hold"}'
     expect("show: treatment", run(["show", "default.1.bbbbbbbbbbbb"], task=json.loads(payload)), 0, out_has=
            'Warning   USR1\nWarned    60 s\nRetries   2\nRetry on  1-3\nNot on    2\nDelay     5 s\nMax delay 300 s\n'
-           'Snooze on 75=30\nOn loss   hold\n')
+           'On loss   hold\n')
     payload = '{"argv":["x"],"cpus":2,"resources":{"gpu":1},"where":"ssd","not_on":["w1"],"spread":{"zone":2},' \
         '"group":"g","limits":{"db":3},' \
         '"policy":"pack","near":"/eu","affinity":"k","preemptible":true,"nice":5,"umask":"027"}'

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Tests attempts that fail, snooze, are stopped or are lost, and retry delays across a failover."""
+"""Tests attempts that fail, are stopped or are lost, and retry delays across a failover."""
 import json
 import time
 import unittest
@@ -28,8 +28,7 @@ class Retries(unittest.TestCase):
 
     @stories.sanitized
     def test_retry_outcomes(self):
-        """Covers retries with increasing delays, exhausted retries, snoozing, and exits that are excluded from
-        retries."""
+        """Covers retries with increasing delays, exhausted retries, and exits that are excluded from retries."""
         with Cluster() as cluster:
             ledger = Ledger(cluster.folder)
             cluster.dispatcher("d1")
@@ -37,7 +36,6 @@ class Retries(unittest.TestCase):
             cluster.ready(1)
             third = self.fails(cluster, ledger, "third", (2, 3, 0), "-r2", "--retry-delay=500ms")
             used = self.fails(cluster, ledger, "used", (2, 3, 4), "-r2", "--retry-delay=0", "--name=used")
-            later = self.fails(cluster, ledger, "later", (75, 75, 5), "--snooze-on=75:300ms")
             excluded = self.fails(cluster, ledger, "excluded", (1, 2, 0), "-r5", "--retry-on=1,SIGKILL", "--retry-delay=0")
             slow, = cluster.submit("-r1", "--retry-delay=0", "--retry-on=timeout", "-t", "200ms", "sleep", "1000")
             killed, = cluster.submit("-r1", "--retry-delay=0", "--no-retry-on=1-255", "sh", "-c", "kill -9 $$")
@@ -62,12 +60,6 @@ class Retries(unittest.TestCase):
             self.assertIn("Attempts  1  failed  exit 2  on w1", shown)
             self.assertEqual([one["state"] for one in self.shown(cluster, used)["attempts"]], ["failed", "failed"])
 
-            result = cluster.result(later)
-            self.assertEqual((result["state"], result["exit"], result["attempt"]), ("failed", 5, 3))
-            self.assertEqual(attempts_of(result), [(1, "snoozed", 75), (2, "snoozed", 75)])
-            first, second, last = self.times(ledger, "later")
-            self.assertGreaterEqual(min(second - first, last - second), 0.3)
-
             result = cluster.result(excluded)
             self.assertEqual((result["state"], result["exit"], attempts_of(result)), ("failed", 2, [(1, "failed", 1)]))
             for one, state in ((slow, "timeout"), (killed, "failed"), (unknown, "failed")):
@@ -80,7 +72,7 @@ class Retries(unittest.TestCase):
             for one in [*many, from_inbox]:
                 self.assertEqual((cluster.result(one)["state"], cluster.result(one)["attempt"]), ("done", 2))
             self.assertEqual(cluster.zkq("wait", used).returncode, 4)
-            cluster.judge([third, used, later, excluded, slow, killed, unknown, *many], {"done", "dead", "failed"})
+            cluster.judge([third, used, excluded, slow, killed, unknown, *many], {"done", "dead", "failed"})
 
     @stories.timed
     def test_delay_survives_failover(self):

@@ -21,7 +21,7 @@
 
 /* What the retry record of a task says. */
 struct tries {
-	int runs, failures, losses, snoozes;
+	int runs, failures, losses;
 	int64_t delay_ms, at_ms; /* at_ms: the record's mtime */
 };
 
@@ -483,16 +483,12 @@ retry_written(struct invariant *invariant, struct itask *task, const struct chan
 	const char *text = change->blob ? change->blob->data : "", *delay = strstr(text, "\"delay\":");
 	const struct tries *was = &task->tries;
 	struct tries now = { number_of(text, "runs"), number_of(text, "failures"), number_of(text, "losses"),
-		number_of(text, "snoozes"), delay ? (int64_t)(strtod(delay + strlen("\"delay\":"), NULL) * 1000) : 0,
-		time_ms };
+		delay ? (int64_t)(strtod(delay + strlen("\"delay\":"), NULL) * 1000) : 0, time_ms };
 
-	int failures = now.failures - was->failures, losses = now.losses - was->losses,
-	    snoozes = now.snoozes - was->snoozes;
-	if (now.runs != was->runs + !held || failures < 0 || losses < 0 || snoozes < 0 ||
-	    failures + losses + snoozes > !held)
-		invariant_break(invariant,
-		    "the retry record of %s goes from %d runs (%d failures, %d losses, %d snoozes) to %s", task->key,
-		    was->runs, was->failures, was->losses, was->snoozes, text);
+	int failures = now.failures - was->failures, losses = now.losses - was->losses;
+	if (now.runs != was->runs + !held || failures < 0 || losses < 0 || failures + losses > !held)
+		invariant_break(invariant, "the retry record of %s goes from %d runs (%d failures, %d losses) to %s",
+		    task->key, was->runs, was->failures, was->losses, text);
 	if (now.failures > task->retries)
 		invariant_break(invariant, "task %s asks for %d retries and gets more: %s", task->key, task->retries,
 		    text);

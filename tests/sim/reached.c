@@ -52,7 +52,6 @@ reached_phrase(enum reached_kind kind)
 		[REACHED_SUSPECT_STARTED] = "attempt marked before its start",
 		[REACHED_LOG_QUOTA] = "output over its quota",
 		[REACHED_RETRY] = "failed attempt, tried again",
-		[REACHED_SNOOZE] = "attempt that asked to be run later",
 		[REACHED_TIMEOUT] = "result: timeout",
 		[REACHED_LOST] = "result: lost",
 		[REACHED_LOST_FAIL] = "result: lost, as its class asks for",
@@ -219,8 +218,6 @@ retry_written(struct cluster *cluster, const struct change *change, const struct
 {
 	if (!actor || actor->kind != ACTOR_WORKER)
 		return;
-	if (has(change, "\"end\":\"snoozed\"}]") || has(change, "\"state\":\"snoozed\""))
-		reached(cluster, REACHED_SNOOZE);
 	if (has(change, "\"failures\":") && !has(change, "\"failures\":0"))
 		reached(cluster, REACHED_RETRY);
 }

@@ -15,7 +15,7 @@ fails(struct cluster *cluster, int which)
 	static const char *const fields[] = {
 		"\"retries\":2,\"retry_delay\":1,\"ends\":\"2,t,0\"",
 		"\"retries\":1,\"retry_delay\":2,\"ends\":\"k,1\"",
-		"\"snooze_on\":{\"75\":3},\"ends\":\"75,75,0\"",
+		"\"retries\":2,\"retry_delay\":3,\"ends\":\"75,75,0\"",
 		"\"retries\":3,\"no_retry_on\":[\"2\"],\"ends\":\"1,2\"",
 	};
 

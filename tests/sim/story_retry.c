@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Scenarios of attempts that fail, snooze, are stopped, or are lost with their workers. */
+/* Scenarios of attempts that fail, are stopped, or are lost with their workers. */
 #include "story.h"
 
 #include <stdio.h>
@@ -98,14 +98,13 @@ START_TEST(retries_are_counted)
 	struct queue_view view = { 0 };
 
 	submit(story, "\"retries\":2,\"retry_delay\":60,\"ends\":\"2,t,0\"");
-	submit(story, "\"snooze_on\":{\"75\":300},\"ends\":\"75,0\"");
+	submit(story, "\"retries\":1,\"retry_delay\":300,\"ends\":\"75,0\"");
 	story_run_ms(story, 10000);
 	dispatcher_each_queue(actor_dispatcher(story_leader(story)), now_ms(story), keep_view, &view);
-	ck_assert(view.delayed == 2 && view.waiting == 0 && view.counts.retried == 1 && view.counts.snoozed == 1);
+	ck_assert(view.delayed == 2 && view.waiting == 0 && view.counts.retried == 2);
 	story_drain(story);
 	dispatcher_each_queue(actor_dispatcher(story_leader(story)), now_ms(story), keep_view, &view);
-	ck_assert(view.delayed == 0 && view.counts.retried == 1 && view.counts.timed_out == 1 &&
-	    view.counts.snoozed == 1);
+	ck_assert(view.delayed == 0 && view.counts.retried == 2 && view.counts.timed_out == 1);
 	ck_assert_uint_eq(view.counts.done, 2);
 	story_end(story);
 }
@@ -139,7 +138,7 @@ START_TEST(retries_used_up)
 {
 	struct story *story = begin(1, 4);
 
-	submit(story, "\"retries\":2,\"retry_delay\":0,\"snooze_on\":{\"75\":1},\"ends\":\"2,75,k,3\"");
+	submit(story, "\"retries\":3,\"retry_delay\":0,\"ends\":\"2,75,k,3\"");
 	story_drain(story);
 	story_expect(story,
 	    "s1: +task t1\n"
@@ -158,7 +157,7 @@ START_TEST(retries_used_up)
 	says(story, "dead", 1,
 	    "\"state\":\"dead\",\"exit\":3,\"signal\":null,"
 	    "\"reason_code\":\"RetriesExhausted\",\"reason\":\"retries used up\",\"attempt\":4");
-	says(story, "dead", 1, "{\"attempt\":2,\"worker\":\"w1\",\"state\":\"snoozed\",\"exit\":75");
+	says(story, "dead", 1, "{\"attempt\":2,\"worker\":\"w1\",\"state\":\"failed\",\"exit\":75");
 	says(story, "dead", 1, "{\"attempt\":3,\"worker\":\"w1\",\"state\":\"failed\",\"signal\":9");
 	says(story, "dead", 1, "\"task\":{\"argv\":[\"S1\"]");
 	says(story, "dead", 1, "\"class\":\"");
@@ -177,7 +176,7 @@ START_TEST(non_retryable_ends_are_final)
 	submit(story, "\"retries\":5,\"retry_on\":[\"75\"],\"ends\":\"2\"");
 	submit(story, "\"retries\":5,\"no_retry_on\":[\"timeout\"],\"ends\":\"t\"");
 	submit(story, "\"retries\":5,\"no_retry_on\":[\"137\"],\"ends\":\"k\"");
-	submit(story, "\"snooze_on\":{\"137\":1},\"ends\":\"k,0\"");
+	submit(story, "\"retries\":1,\"retry_on\":[\"137\"],\"ends\":\"k,0\"");
 	story_drain(story);
 	says(story, "done", 1, "\"state\":\"failed\",\"exit\":2");
 	says(story, "done", 2, "\"state\":\"failed\",\"exit\":2");
@@ -193,25 +192,23 @@ START_TEST(non_retryable_ends_are_final)
 }
 END_TEST
 
-START_TEST(snoozed_a_hundred_times)
+START_TEST(retried_a_hundred_times)
 {
 	struct story *story = begin(1, 4);
-	int snoozes = 0;
+	int retries = 0;
 
-	submit(story, "\"snooze_on\":{\"75\":2},\"ends\":\"75\"");
+	submit(story, "\"retries\":100,\"retry_delay\":2,\"retry_max_delay\":2,\"ends\":\"75\"");
 	story_until(story, "w1: -claim w1#1 t1 =retry t1");
-	says(story, "retry", 1, "\"runs\":2,\"failures\":0,\"losses\":0,");
-	says(story, "retry", 1, "\"snoozes\":2,\"snoozed\":4");
-	says(story, "retry", 1, "\"delay\":2");
+	says(story, "retry", 1, "\"runs\":2,\"failures\":2,\"losses\":0,");
 	story_drain(story);
 	for (int i = 0; i < story_lines(story); i++)
-		snoozes += strstr(story_line(story, i), "retry t1") && !strstr(story_line(story, i), "-retry");
-	ck_assert_int_eq(snoozes, SNOOZES_MAX);
-	says(story, "done", 1, "\"state\":\"failed\",\"exit\":75");
-	says(story, "done", 1, "\"attempt\":101");
-	says(story, "done", 1, "{\"attempt\":8,");
-	says(story, "done", 1, "{\"attempt\":93,");
-	ck_assert_ptr_null(strstr(record_of(story, "done", 1)->blob->data, "{\"attempt\":9,"));
+		retries += strstr(story_line(story, i), "retry t1") && !strstr(story_line(story, i), "-retry");
+	ck_assert_int_eq(retries, 100);
+	says(story, "dead", 1, "\"state\":\"dead\",\"exit\":75");
+	says(story, "dead", 1, "\"attempt\":101");
+	says(story, "dead", 1, "{\"attempt\":8,");
+	says(story, "dead", 1, "{\"attempt\":93,");
+	ck_assert_ptr_null(strstr(record_of(story, "dead", 1)->blob->data, "{\"attempt\":9,"));
 	story_end(story);
 }
 END_TEST
@@ -547,7 +544,7 @@ story_retry(void)
 	tcase_add_test(tests, a_delay_outlives_its_leader);
 	tcase_add_test(tests, retries_used_up);
 	tcase_add_test(tests, non_retryable_ends_are_final);
-	tcase_add_test(tests, snoozed_a_hundred_times);
+	tcase_add_test(tests, retried_a_hundred_times);
 	tcase_add_test(tests, drain_uses_no_retry);
 	tcase_add_test(tests, lost_and_retried);
 	tcase_add_test(tests, lost_and_failed);

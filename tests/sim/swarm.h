@@ -113,7 +113,7 @@ struct swarm {
 	bool children; /* strangers put children below tasks */
 	bool classes;  /* tasks of other modes, other ways to treat a lost worker */
 	bool crashes;  /* most tasks are long and not worth many lost workers, of which there are many */
-	bool asks;     /* retries, snoozes, time limits */
+	bool asks;     /* retries, time limits */
 	bool needs;    /* slots, resources, places, limits */
 	bool jobs;     /* some submits are jobs */
 };

@@ -25,8 +25,6 @@ draw_asks(struct rng *rng, char *text, size_t size)
 		len +=
 		    (size_t)snprintf(text, size, ",\"retries\":%d,\"retry_delay\":%d.%03d,\"retry_max_delay\":%d.0%s",
 			retries, delay_ms / 1000, delay_ms % 1000, (int)pick(rng, 5, 15), set);
-	if (odds(rng, 50))
-		len += (size_t)snprintf(text + len, size - len, ",\"snooze_on\":{\"75\":%d.0}", (int)pick(rng, 1, 10));
 	if (limit_s)
 		snprintf(text + len, size - len, ",\"time_limit\":%d.0", limit_s);
 }

@@ -410,7 +410,7 @@ START_TEST(test_attempts_are_reported)
 {
 	static const char *const lines[] = {
 		"attempt 1 failed, exit 3, waits 1s\n",
-		"attempt 2 asked to be run later, exit 75, waits 500ms\n",
+		"attempt 2 failed, exit 75, waits 500ms\n",
 		"attempt 3 reached its time limit, signal TERM\n",
 		"attempt 4 was stopped and returned: draining, signal TERM\n",
 		"its claim by worker w1 was deleted by hand\n",
@@ -424,8 +424,7 @@ START_TEST(test_attempts_are_reported)
 		at = strstr(at, lines[i]);
 		ck_assert_msg(at != NULL, "no '%s' in its place in\n%s", lines[i], story_text);
 	}
-	ck_assert_int_eq(totals->twice_retried, 2);
-	ck_assert_int_eq(totals->twice_snoozed, 1);
+	ck_assert_int_eq(totals->twice_retried, 3);
 	ck_assert_int_eq(totals->twice_returned, 1);
 	ck_assert_int_eq(totals->twice_by_hand, 1);
 	ck_assert_int_eq(totals->twice_lost_worker + totals->twice_beside, 0);

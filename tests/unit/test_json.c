@@ -280,17 +280,15 @@ START_TEST(records_list_earlier_attempts)
 		.retry = { .runs = 2,
 		    .failures = 1,
 		    .losses = 1,
-		    .snoozes = 3,
-		    .snoozed_ms = 90000,
 		    .delay_ms = 5125,
 		    .error = "exit 2",
 		    .attempts = two_attempts,
 		    .attempt_count = 2 } };
 	round_trip(&retry, &again,
 	    "{\"v\":1,\"runs\":2,\"failures\":1,\"losses\":1,\"crashes\":0,\"suspect\":false,"
-	    "\"snoozes\":3,\"snoozed\":90.0,\"delay\":5.125,\"error\":\"exit 2\"," TWO_ATTEMPTS "}");
+	    "\"delay\":5.125,\"error\":\"exit 2\"," TWO_ATTEMPTS "}");
 	ck_assert(again.retry.failures == 1 && again.retry.losses == 1 && again.retry.delay_ms == 5125 &&
-	    again.retry.snoozed_ms == 90000 && again.retry.attempt_count == 2);
+	    again.retry.attempt_count == 2);
 
 	static const char *const bad[] = { "{\"attempts\":{}}", "{\"attempts\":[1]}", "{\"attempts\":[{}]}",
 		"{\"attempts\":[{\"state\":\"running\"}]}", "{\"attempts\":[{\"state\":\"lost\",\"exit\":\"x\"}]}",
@@ -955,11 +953,9 @@ START_TEST(task_retry_options)
 	const struct retry_policy *policy = read_task(
 	    "{\"argv\":[\"a\"],\"retries\":2,"
 	    "\"retry_on\":[\"1-3\",\"75\",\"SIGSEGV\",\"timeout\",255,\"64-65\"],\"no_retry_on\":[\"2\",\"kill\"],"
-	    "\"retry_delay\":0.5,\"retry_max_delay\":4,\"snooze_on\":{\"75\":30,\"76\":0.25}}")
+	    "\"retry_delay\":0.5,\"retry_max_delay\":4}")
 						.policy;
-	ck_assert(policy->retries == 2 && policy->delay_ms == 500 && policy->max_delay_ms == 4000 &&
-	    policy->snooze_count == 2);
-	ck_assert(policy->snoozes[0].exit_code == 75 && policy->snoozes[0].ms == 30000 && policy->snoozes[1].ms == 250);
+	ck_assert(policy->retries == 2 && policy->delay_ms == 500 && policy->max_delay_ms == 4000);
 	for (exits.exit_code = 0; exits.exit_code < 256; exits.exit_code++) {
 		int code = exits.exit_code;
 
@@ -1003,11 +999,7 @@ START_TEST(retry_policy_round_trips)
 		.kill_grace_ms = -1,
 		.pause_limit_ms = -1,
 		.priority = -1,
-		.policy = { .retries = 3,
-		    .delay_ms = -1,
-		    .max_delay_ms = -1,
-		    .snoozes = { { 75, 30000 } },
-		    .snooze_count = 1 },
+		.policy = { .retries = 3, .delay_ms = -1, .max_delay_ms = -1 },
 		.mode = MODE_OVERLAP,
 		.on_lost = ON_LOST_HOLD };
 	size_t len;
@@ -1015,7 +1007,7 @@ START_TEST(retry_policy_round_trips)
 	ck_assert(decode_ends("3,1,2,75,TERM,KILL,timeout,9-10", &spec.policy.on));
 	EQ(task_encode(&arena, &spec, &len),
 	    "{\"v\":1,\"argv\":[\"a\"],\"retries\":3,"
-	    "\"retry_on\":[\"1-3\",\"9-10\",\"75\",\"SIGKILL\",\"SIGTERM\",\"timeout\"],\"snooze_on\":{\"75\":30.0},"
+	    "\"retry_on\":[\"1-3\",\"9-10\",\"75\",\"SIGKILL\",\"SIGTERM\",\"timeout\"],"
 	    "\"mode\":\"non-exclusive\",\"on_lost\":\"hold\"}");
 	spec = (struct task_spec){ .argv = spec.argv,
 		.kill_grace_ms = -1,
@@ -1294,18 +1286,10 @@ START_TEST(bad_tasks)
 		    "retry_max_delay: must not be shorter than retry_delay" },
 		{ "{\"argv\":[\"a\"],\"retries\":1,\"retry_delay\":-1}",
 		    "retry_delay: must be a number of seconds from 0 to 1000000000" },
-		{ "{\"argv\":[\"a\"],\"snooze_on\":{}}", NULL },
-		{ "{\"argv\":[\"a\"],\"snooze_on\":{\"0\":1}}", NULL },
-		{ "{\"argv\":[\"a\"],\"snooze_on\":{\"75\":0}}", NULL },
-		{ "{\"argv\":[\"a\"],\"snooze_on\":{\"75\":86401}}", NULL },
-		{ "{\"argv\":[\"a\"],\"snooze_on\":{\"75\":\"1\"}}", NULL },
-		{ "{\"argv\":[\"a\"],\"snooze_on\":{\"075\":1}}", NULL },
 		{ "{\"argv\":[\"a\"],\"mode\":\"fast\"}", "mode: must be exclusive, non-exclusive or at-most-once" },
 		{ "{\"argv\":[\"a\"],\"on_lost\":1}", "on_lost: must be a string" },
 		{ "{\"argv\":[\"a\"],\"mode\":\"at-most-once\",\"retries\":1}",
 		    "retries: a task that runs at most once cannot be retried; omit one of the two" },
-		{ "{\"argv\":[\"a\"],\"mode\":\"at-most-once\",\"snooze_on\":{\"75\":1}}",
-		    "snooze_on: a task that runs at most once cannot be retried; omit one of the two" },
 		{ "{\"argv\":[\"a\"],\"mode\":\"at-most-once\",\"on_lost\":\"hold\"}",
 		    "on_lost: a task that runs at most once always fails when its worker is lost; omit on_lost" },
 		{ "{\"argv\":[\"a\"],\"priority\":10}", "priority: must be a whole number from 0 to 9" },

@@ -100,35 +100,6 @@ START_TEST(delays_double_with_jitter)
 }
 END_TEST
 
-START_TEST(snoozes_use_no_retry_until_there_are_too_many)
-{
-	struct retry_policy one = policy(1);
-	struct rec_retry past = { .snoozes = SNOOZES_MAX - 1 };
-	struct outcome later = { .state = STATE_FAILED, .has_exit = true, .exit_code = 75 };
-
-	one.snoozes[one.snooze_count++] = (struct snooze_rule){ 75, 30000 };
-	struct decision decision = retry_decide(&one, &past, &later, &rng);
-	ck_assert(decision.verdict == VERDICT_SNOOZE && decision.delay_ms == 30000);
-	past.failures = 1;
-	ck_assert_int_eq(retry_decide(&one, &past, &later, &rng).verdict, VERDICT_SNOOZE);
-	ck_assert_int_eq(retry_decide(&one, &past, &failed, &rng).verdict, VERDICT_DEAD);
-	past = (struct rec_retry){ .snoozes = SNOOZES_MAX };
-	decision = retry_decide(&one, &past, &later, &rng);
-	ck_assert(decision.verdict == VERDICT_RETRY && decision.delay_ms <= 1250);
-	past = (struct rec_retry){ .snoozes = 1, .snoozed_ms = SNOOZED_MAX_MS - 29999 };
-	ck_assert_int_eq(retry_decide(&one, &past, &later, &rng).verdict, VERDICT_RETRY);
-	past.snoozed_ms--;
-	ck_assert_int_eq(retry_decide(&one, &past, &later, &rng).verdict, VERDICT_SNOOZE);
-	one.retries = 0;
-	ck_assert_int_eq(retry_decide(&one, &past, &later, &rng).verdict, VERDICT_SNOOZE);
-	past.snoozes = SNOOZES_MAX;
-	ck_assert_int_eq(retry_decide(&one, &past, &later, &rng).verdict, VERDICT_END);
-	later.state = STATE_TIMEOUT; /* it was stopped: what it exited with then says nothing */
-	past.snoozes = 0;
-	ck_assert_int_eq(retry_decide(&one, &past, &later, &rng).verdict, VERDICT_END);
-}
-END_TEST
-
 START_TEST(the_first_and_the_last_attempts_are_kept)
 {
 	struct arena arena = { 0 };
@@ -219,7 +190,6 @@ main(void)
 	tcase_add_test(tests, retries_are_used_up);
 	tcase_add_test(tests, some_ends_are_excluded);
 	tcase_add_test(tests, delays_double_with_jitter);
-	tcase_add_test(tests, snoozes_use_no_retry_until_there_are_too_many);
 	tcase_add_test(tests, the_first_and_the_last_attempts_are_kept);
 	tcase_add_test(tests, outcomes_of_a_lost_worker);
 	tcase_add_test(tests, a_service_stays_bounded);

@@ -672,9 +672,7 @@ END_TEST
 
 /* ---- attempts that fail ---- */
 
-static const struct retry_policy one_retry = {
-	.retries = 1, .delay_ms = 1000, .max_delay_ms = 60000, .snoozes = { { 75, 5000 } }, .snooze_count = 1
-};
+static const struct retry_policy one_retry = { .retries = 1, .delay_ms = 1000, .max_delay_ms = 60000 };
 
 /* Runs a task that says what failures mean. past: its retry record, NULL for its first attempt. */
 static void

@@ -124,7 +124,6 @@ static const struct definition_row {
 	{ "Not on", "no_retry_on", "" },
 	{ "Delay", "retry_delay", " s" },
 	{ "Max delay", "retry_max_delay", " s" },
-	{ "Snooze on", "snooze_on", "" },
 	{ "Mode", "mode", "" },
 	{ "On loss", "on_lost", "" },
 	{ "On fail", "on_fail", "" },

@@ -31,9 +31,8 @@
 #define INPUT_MAX (64 * 1024) /* the maximum size of the standard input stored with a task */
 #define SILENT_MS 1000        /* a pipe that is silent for this long was probably inherited, and not meant as input */
 #define VARIABLE_MAX (128 * 1024) /* no program can be started with a longer variable */
-#define SNOOZE_MAX_MS (24LL * 3600 * 1000)
-#define NUMBER_MAX 1e18 /* beyond every limit of a task, but finite as JSON requires */
-#define TOKEN_LENGTH 12 /* the length of the last part of a complete id */
+#define NUMBER_MAX 1e18           /* beyond every limit of a task, but finite as JSON requires */
+#define TOKEN_LENGTH 12           /* the length of the last part of a complete id */
 
 /* Adds one argument of an option to the member "key" of the task. Returns 0, or the exit code after an error. */
 typedef int convert_fn(json_t *task, const char *key, const char *text);
@@ -416,28 +415,6 @@ add_words(json_t *task, const char *key, const char *text)
 	return add_each(task, key, text, add_word);
 }
 
-/* Converts an exit code with a delay, such as "75:30s". */
-static int
-add_snooze(json_t *task, const char *key, const char *text)
-{
-	char *end;
-	const long exit_code = strtol(text, &end, 10);
-	int64_t ms;
-
-	if (text[0] < '1' || text[0] > '9' || exit_code > 255 || *end != ':')
-		return reject(text, "must be an exit code from 1 to 255 and a time, such as 75:30s");
-	const char *why = duration_parse(end + 1, &ms);
-	if (why || ms < 1 || ms > SNOOZE_MAX_MS)
-		return reject(text, why ? why : "must be at least 1ms and at most 24h");
-	return add_named_number(task, key, text, (size_t)(end - text), (double)ms / 1000);
-}
-
-static int
-add_snoozes(json_t *task, const char *key, const char *text)
-{
-	return add_each(task, key, text, add_snooze);
-}
-
 /* ---- placement ---- */
 
 static int
@@ -679,6 +656,7 @@ const struct option_hint task_hints[] = {
 	{ "signal", "--warn-signal=USR1@60 sends a signal 60 seconds before the time limit" },
 	{ "wrap", "--shell runs a shell command line" },
 	{ "retry restart", "--retries=N retries a failed task up to N times" },
+	{ "snooze snooze-on", "--retries with --retry-on=CODE and --retry-delay runs a task again later" },
 	{ "requeue no-requeue",
 	    "--on-lost sets what happens when its worker is lost, and --retries what happens when it fails" },
 	{ "license licenses L", "--limit=NAME:N lets at most N tasks with this limit run at once" },

@@ -37,7 +37,6 @@ attempt_end_word(enum attempt_end end)
 	static const char *const words[ATTEMPT_ENDS] = {
 		[ATTEMPT_FAILED] = "failed",
 		[ATTEMPT_TIMEOUT] = "timeout",
-		[ATTEMPT_SNOOZED] = "snoozed",
 		[ATTEMPT_RETURNED] = "returned",
 		[ATTEMPT_LOST] = "lost",
 		[ATTEMPT_DONE] = "done",

@@ -61,18 +61,11 @@ struct end_set {
 	bool timeout;      /* stopped at its time limit, regardless of the resulting exit status */
 };
 
-struct snooze_rule {
-	int exit_code;
-	int64_t ms;
-};
-
 /* How a task wants its failed attempts to be handled. */
 struct retry_policy {
 	int retries;                    /* additional attempts after the first failure */
 	struct end_set on, not_on;      /* retry only the ends in "on" (default: all), and none in "not_on" */
 	int64_t delay_ms, max_delay_ms; /* first retry delay, which doubles up to max_delay_ms */
-	struct snooze_rule snoozes[SNOOZE_RULES_MAX]; /* exit codes that request a later run and are not failures */
-	int snooze_count;
 	bool restart; /* a service: restart after every end, with the delays above, until it is cancelled */
 };
 
@@ -183,7 +176,6 @@ struct outcome {
 enum attempt_end {
 	ATTEMPT_FAILED,
 	ATTEMPT_TIMEOUT,
-	ATTEMPT_SNOOZED,  /* the task asked to run again later */
 	ATTEMPT_RETURNED, /* stopped by its worker and queued again, because of a drain, an expired lease or an order */
 	ATTEMPT_LOST,     /* the worker was lost */
 	ATTEMPT_DONE,     /* a service exited with 0 */
@@ -445,12 +437,10 @@ struct rec_retry {
 	uint32_t crashes;  /* lost workers on which the task had started while it was a suspect */
 	bool suspect; /* the task may have crashed a worker, so it runs alone, and its start is recorded in the claim */
 	bool hold;    /* the leader must put the task on hold instead of assigning it again */
-	uint32_t snoozes;   /* runs that ended with a request to run later */
-	int64_t snoozed_ms; /* total delay of those snoozes */
-	uint32_t backoff;   /* services: restarts since the last long run; each doubles the delay */
-	int64_t delay_ms;   /* do not assign before this record's mtime plus this delay (server clock) */
-	const char *error;  /* human-readable text of the last error; may be NULL */
-	const char *name;   /* name of the task, once a worker has returned it; may be NULL */
+	uint32_t backoff;  /* services: restarts since the last long run; each doubles the delay */
+	int64_t delay_ms;  /* do not assign before this record's mtime plus this delay (server clock) */
+	const char *error; /* human-readable text of the last error; may be NULL */
+	const char *name;  /* name of the task, once a worker has returned it; may be NULL */
 	const struct rec_attempt *attempts; /* oldest first; only the first and the last ATTEMPTS_KEPT */
 	int attempt_count;
 	const char *by;

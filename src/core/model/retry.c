@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * retry.c: retry, snooze and restart decisions, and the history of attempts.
+ * retry.c: retry and restart decisions, and the history of attempts.
  */
 #include "core/model/retry.h"
 
@@ -12,14 +12,6 @@
 #include "core/util/alloc.h"
 
 #define DOUBLINGS_MAX 40 /* prevents overflow; the maximum delay is reached much earlier */
-
-int
-outcome_code(const struct outcome *outcome)
-{
-	if (outcome->has_exit)
-		return outcome->exit_code;
-	return outcome->signal > 0 ? SIGNAL_CODE + outcome->signal : 0;
-}
 
 bool
 end_set_has(const struct end_set *set, const struct outcome *outcome)
@@ -50,21 +42,6 @@ add_jitter(int64_t ms, struct rng *rng)
 	return ms - (int64_t)span + (int64_t)rng_below(rng, 2 * span + 1);
 }
 
-static bool
-is_snooze(const struct retry_policy *policy, const struct rec_retry *past, const struct outcome *outcome,
-    int64_t *delay_ms)
-{
-	for (int i = 0; i < policy->snooze_count; i++) {
-		const struct snooze_rule *rule = &policy->snoozes[i];
-
-		if (outcome_code(outcome) != rule->exit_code)
-			continue;
-		*delay_ms = rule->ms;
-		return past->snoozes < SNOOZES_MAX && past->snoozed_ms + rule->ms <= SNOOZED_MAX_MS;
-	}
-	return false;
-}
-
 static struct decision
 decide_restart(const struct retry_policy *policy, const struct rec_retry *past, const struct outcome *outcome,
     struct rng *rng)
@@ -87,11 +64,6 @@ retry_decide(const struct retry_policy *policy, const struct rec_retry *past, co
 		return decide_restart(policy, past, outcome, rng);
 	if (!policy || (outcome->state != STATE_FAILED && outcome->state != STATE_TIMEOUT))
 		return decision;
-	if (outcome->state == STATE_FAILED && is_snooze(policy, past, outcome, &decision.delay_ms)) {
-		decision.verdict = VERDICT_SNOOZE;
-		return decision;
-	}
-	decision.delay_ms = 0;
 	const bool included = !policy->on.given || end_set_has(&policy->on, outcome);
 	const bool excluded = policy->not_on.given && end_set_has(&policy->not_on, outcome);
 

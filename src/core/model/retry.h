@@ -12,24 +12,16 @@
 enum verdict {
 	VERDICT_END,     /* the attempt's outcome becomes the task's result */
 	VERDICT_RETRY,   /* requeue after delay_ms, and count a failure */
-	VERDICT_SNOOZE,  /* the task asked to run later: requeue after delay_ms, without counting a failure */
 	VERDICT_DEAD,    /* the retries are used up, so the task becomes a dead letter */
 	VERDICT_RESTART, /* a service: requeue after delay_ms, without counting a failure */
 };
 
 struct decision {
 	enum verdict verdict;
-	int64_t delay_ms; /* RETRY, SNOOZE, RESTART */
+	int64_t delay_ms; /* RETRY, RESTART */
 	uint32_t backoff; /* RESTART: the new value of rec_retry.backoff */
 };
 
-#define SIGNAL_CODE 128 /* like a shell, zkq reports death by signal N as exit code 128 + N */
-
-/*
- * Returns the exit code, or SIGNAL_CODE plus the signal, or 0 if there is neither. The result is thus the same whether
- * the task itself or a child of its shell was killed.
- */
-int outcome_code(const struct outcome *outcome);
 /* Returns whether the set contains the outcome. A timeout matches only set->timeout, whatever its exit status. */
 bool end_set_has(const struct end_set *set, const struct outcome *outcome);
 /*

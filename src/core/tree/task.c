@@ -253,7 +253,7 @@ static void
 remember_worker(struct task *task, const struct rec_retry *retry)
 {
 	const struct rec_attempt *last = retry->attempt_count ? &retry->attempts[retry->attempt_count - 1] : NULL;
-	bool bad = last && last->end != ATTEMPT_SNOOZED && last->end != ATTEMPT_RETURNED && last->end != ATTEMPT_DONE;
+	bool bad = last && last->end != ATTEMPT_RETURNED && last->end != ATTEMPT_DONE;
 
 	free(task->avoid);
 	task->avoid = bad ? xstrdup(last->worker) : NULL;
@@ -286,7 +286,6 @@ count_returned(struct queue *queue, const struct rec_retry *retry, uint32_t run)
 		return;
 	queue->counts.retried += last->end == ATTEMPT_FAILED;
 	queue->counts.timed_out += last->end == ATTEMPT_TIMEOUT;
-	queue->counts.snoozed += last->end == ATTEMPT_SNOOZED;
 }
 
 static void

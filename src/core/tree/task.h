@@ -100,7 +100,7 @@ void task_check_requests(struct tree *tree, struct task *task);
 void task_end(struct tree *tree, struct task *task, enum task_state state, const char *reason);
 /* Returns whether the task is waiting for one of its conditions or for its job. */
 bool task_is_parked(const struct task *task);
-/* Returns whether the task's start time, or the end of its retry or snooze delay, is still in the future. */
+/* Returns whether the task's start time, or the end of its retry delay, is still in the future. */
 bool task_is_early(const struct tree *tree, const struct task *task);
 /* Re-evaluates tasks whose delay, start time or start deadline has been reached, and requests the next wake-up. */
 void task_run_delayed(struct tree *tree);

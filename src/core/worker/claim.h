@@ -47,7 +47,6 @@ enum return_reason {
 	RETURN_UNUSED,  /* the task did not run, so nothing is recorded */
 	RETURN_STOPPED, /* the worker stopped it or could not start it; no retry is used up */
 	RETURN_FAILED,  /* the attempt failed, and is retried */
-	RETURN_SNOOZED, /* the task asked to run again later */
 	RETURN_RESTART, /* the task is a service, which is always restarted */
 };
 

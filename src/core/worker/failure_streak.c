@@ -96,14 +96,8 @@ record_failure(struct worker *worker, struct cached_class *class)
 }
 
 static bool
-is_failure(const struct claim *claim)
+is_failure(const struct outcome *outcome)
 {
-	const struct outcome *outcome = &claim->outcome;
-	const struct retry_policy *policy = payload_of(claim)->policy;
-
-	for (int i = 0; policy && outcome->state == STATE_FAILED && i < policy->snooze_count; i++)
-		if (outcome_code(outcome) == policy->snoozes[i].exit_code)
-			return false;
 	return outcome->state == STATE_FAILED || outcome->state == STATE_TIMEOUT ||
 	    outcome->reason_code == END_UNAVAILABLE;
 }
@@ -118,7 +112,7 @@ failure_streak_ended(struct worker *worker, const struct claim *claim)
 		return true;
 	if (outcome->state == STATE_DONE)
 		record_success(worker, claim->class, run_ms);
-	if (outcome->state == STATE_DONE || !is_failure(claim))
+	if (outcome->state == STATE_DONE || !is_failure(outcome))
 		return true;
 	bool known = is_failing(claim->class);
 	claim->class->streak.run_ms = run_ms;

@@ -124,12 +124,10 @@ decide_finish_action(struct worker *worker, struct claim *claim)
 		    (double)claim->delay_ms / 1000);
 		break;
 	case VERDICT_RETRY:
-	case VERDICT_SNOOZE:
 		claim->leave = LEAVE_RETURN;
-		claim->back = decision.verdict == VERDICT_RETRY ? RETURN_FAILED : RETURN_SNOOZED;
-		PLAN_DEBUG(worker->plan, "task %s: attempt %u %s, next attempt in %lld ms at the earliest",
-		    claim_id(worker, claim), claim->node.run,
-		    claim->back == RETURN_FAILED ? "failed" : "asked to be run later", (long long)claim->delay_ms);
+		claim->back = RETURN_FAILED;
+		PLAN_DEBUG(worker->plan, "task %s: attempt %u failed, next attempt in %lld ms at the earliest",
+		    claim_id(worker, claim), claim->node.run, (long long)claim->delay_ms);
 		break;
 	}
 }
@@ -180,13 +178,6 @@ outcome_record(struct worker *worker, const struct claim *claim, struct rec_retr
 			end = ATTEMPT_DONE;
 		retry->backoff = claim->backoff;
 		retry->suspect = false;
-		break;
-	case RETURN_SNOOZED:
-		end = ATTEMPT_SNOOZED;
-		retry->snoozes++;
-		retry->snoozed_ms += claim->delay_ms;
-		retry->suspect = false;
-		error = arena_printf(arena, "asked to be run later: %s", error);
 		break;
 	}
 	retry->hold |= claim->hold;

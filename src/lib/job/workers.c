@@ -37,8 +37,6 @@ check_single_attempt(struct zkq_call *call, const struct task_spec *spec)
 
 	if (spec->policy.retries)
 		field = "retries";
-	else if (spec->policy.snooze_count)
-		field = "snooze_on";
 	else if (spec->placing.preemptible)
 		field = "preemptible";
 	else if (spec->mode == MODE_OVERLAP)

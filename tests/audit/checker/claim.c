@@ -141,7 +141,6 @@ count_assigned(struct step *step, struct task *task)
 	totals->again += task->claims_ever == 2;
 	totals->twice_lost_worker += task->before == BEFORE_LOST;
 	totals->twice_retried += task->before == BEFORE_RETRIED;
-	totals->twice_snoozed += task->before == BEFORE_SNOOZED;
 	totals->twice_returned += task->before == BEFORE_RETURNED;
 	totals->twice_by_hand += task->before == BEFORE_HAND;
 	totals->twice_beside += task->before == BEFORE_NOTHING;
@@ -419,11 +418,6 @@ claim_retry(struct step *step, const struct change *change, const struct node *n
 		if (task->before == BEFORE_RETURNED)
 			task->before = BEFORE_RETRIED;
 		task->failures = (uint32_t)number;
-	}
-	if (record_number(record, "snoozes", &number) && number > task->snoozes) {
-		if (task->before == BEFORE_RETURNED)
-			task->before = BEFORE_SNOOZED;
-		task->snoozes = (uint32_t)number;
 	}
 }
 

@@ -140,7 +140,6 @@ print_tasks(const struct audit_totals *t)
 		fputs(": ", stdout);
 		print_part(&any, t->twice_lost_worker, "after a lost worker");
 		print_part(&any, t->twice_retried, "as retries");
-		print_part(&any, t->twice_snoozed, "after a snooze");
 		print_part(&any, t->twice_returned, "after being returned");
 		print_part(&any, t->twice_by_hand, "after a claim was deleted by hand");
 		print_part(&any, t->twice_beside, "during another claim");

@@ -60,7 +60,6 @@ json_totals(json_t *json, const struct audit_totals *t)
 		{ "given_out_again", t->again },
 		{ "again_after_lost_worker", t->twice_lost_worker },
 		{ "again_as_retry", t->twice_retried },
-		{ "again_after_snooze", t->twice_snoozed },
 		{ "again_after_return", t->twice_returned },
 		{ "again_after_hand", t->twice_by_hand },
 		{ "again_beside_another", t->twice_beside },

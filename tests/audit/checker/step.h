@@ -52,7 +52,7 @@ struct audit_totals {
 	int64_t unexpected;                       /* tasks or results without a matching submission */
 	int64_t claims, returned, revoked, again; /* again: tasks that were assigned more than once */
 	/* Repeated assignments, by how the previous claim ended. twice_beside: the previous claim still existed. */
-	int64_t twice_lost_worker, twice_retried, twice_snoozed, twice_returned, twice_by_hand, twice_beside;
+	int64_t twice_lost_worker, twice_retried, twice_returned, twice_by_hand, twice_beside;
 	int64_t refused_leader, refused_worker; /* transactions that ZooKeeper refused */
 	int64_t leaders;                        /* number of leader changes */
 	int64_t hand_changes;

@@ -12,7 +12,6 @@ enum before {
 	BEFORE_NOTHING,
 	BEFORE_LOST,
 	BEFORE_RETRIED,
-	BEFORE_SNOOZED,
 	BEFORE_RETURNED,
 	BEFORE_HAND
 };
@@ -47,7 +46,7 @@ struct task {
 	bool has_retry_record, runs_known;
 	uint32_t runs;                          /* number of attempts in the retry record */
 	int64_t retry_ms, retry_zxid, delay_ms; /* when the retry record was written, and its delay; 0 = none */
-	uint32_t claims_ever, revoked, returned, failures, snoozes;
+	uint32_t claims_ever, revoked, returned, failures;
 	struct fence last_fence;
 	struct claim *claims;
 	char state[12]; /* state in its result */

@@ -81,8 +81,8 @@ static const char *
 describe_attempt(const char *state)
 {
 	static const char *const words[][2] = { { "failed", "failed" }, { "timeout", "reached its time limit" },
-		{ "snoozed", "asked to be run later" }, { "returned", "was stopped and returned" },
-		{ "lost", "counts as lost" }, { "done", "ended and is restarted" } };
+		{ "returned", "was stopped and returned" }, { "lost", "counts as lost" },
+		{ "done", "ended and is restarted" } };
 
 	for (size_t i = 0; i < sizeof words / sizeof words[0]; i++)
 		if (strcmp(words[i][0], state) == 0)
