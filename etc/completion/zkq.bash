@@ -32,23 +32,23 @@ _zkq_own()
 	'cron list' | 'cron resume' | 'cron remove') echo '--queue=' ;;
 	'worker list') echo '--all' ;;
 	'worker drain') echo '--mode= --deadline= --then= --reason= --absent --wait' ;;
-	'queue delete') echo '--force --yes' ;;
-	'queue create') echo '--group= --on-fail= --on-done= --on-end= --notify=' ;;
+	'queue remove') echo '--force --yes' ;;
+	'queue create') echo '--unix-group= --on-fail= --on-done= --on-end= --notify=' ;;
 	'queue set') echo '--weight= --max-running= --policy= --keep= --on-fail= --on-done= --on-end= --notify=' ;;
 	'queue pause') echo '--for= --reason=' ;;
 	get) echo '--directory= --force --result' ;;
-	logs | 'cron logs') echo "$choice --follow --lines= --tail= --attempt= --stdout --stderr --timestamps --raw" ;;
+	logs | 'cron logs') echo "$choice --follow --lines= --attempt= --only-stdout --only-stderr --timestamps --raw" ;;
 	notify) echo '--test --dry-run' ;;
 	ping) echo '--wait' ;;
 	'admin init') echo '--keep-tree' ;;
 	'admin secure') echo '--dry-run --force' ;;
-	'admin key') echo '--new --group= --file= --revoke-old --remove --force' ;;
+	'admin key') echo '--new --unix-group= --file= --revoke-old --remove --force' ;;
 	'admin export') echo '--file=' ;;
 	'admin import') echo '--file=' ;;
 	'admin fsck') echo '--repair --delete=' ;;
 	web) echo "--http-address= --allow-actions --allow-host= --tls-cert= --tls-key= --behind-proxy --link-key-file= --print-link" \
 	    "--max-body= --max-connections= --max-sessions= --max-viewers= --zk= --root= --auth-file= --kerberos-service= --kerberos-keytab= $log" ;;
-	doctor) echo '--no-write' ;;
+	doctor) echo '--dry-run' ;;
 	dev) echo '--dispatchers= --workers= --slots= --open --pids=' ;;
 	zkq-dispatcher) echo "--zk= --root= --auth-file= --kerberos-service= --kerberos-keytab= --name= --session-timeout= --max-rate= --tree-memory= --open --http-address= $log" ;;
 	zkq-worker) echo "--zk= --root= --auth-file= --kerberos-service= --kerberos-keytab= --name= --slots= --resource= --label= --weight= --location= --queues= --user=" \
@@ -95,7 +95,7 @@ _zkq_ask()
 _zkq_operand()
 {
 	case $1 in
-	'queue show' | 'queue pause' | 'queue resume' | 'queue set' | 'queue delete') _zkq_ask "$2" queue list -o name ;;
+	'queue show' | 'queue pause' | 'queue resume' | 'queue set' | 'queue remove') _zkq_ask "$2" queue list -o name ;;
 	'worker show' | 'worker drain' | 'worker resume' | 'worker remove') _zkq_ask "$2" worker list --all -o name ;;
 	'cron set' | 'cron import') return 1 ;;
 	'cron '*) _zkq_ask "$2" cron list -o name ;;
@@ -165,7 +165,7 @@ _zkq()
 		[[ $command == cron ]] && words='set list show logs run pause resume remove import'
 		[[ $command == limit ]] && words='list set remove'
 		[[ $command == worker ]] && words='list show drain resume remove'
-		[[ $command == queue ]] && words='list show create pause resume set delete'
+		[[ $command == queue ]] && words='list show create pause resume set remove'
 		if [[ $COMP_CWORD -eq $at && $cur != -* ]]; then
 			COMPREPLY=($(compgen -W "$words" -- "$cur"))
 			return

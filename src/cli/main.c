@@ -30,7 +30,7 @@
 	X(results) X(notify) \
 	X(worker_list) X(worker_show) X(worker_drain) X(worker_resume) X(worker_remove) \
 	X(queue_list) X(queue_show) X(queue_create) X(queue_pause) X(queue_resume) X(queue_set) \
-	X(queue_delete) \
+	X(queue_remove) \
 	X(limit_list) X(limit_set) X(limit_remove) \
 	X(web) X(ping) X(doctor) \
 	X(admin_init) X(admin_secure) X(admin_key) X(admin_export) X(admin_import) X(admin_fsck) \
@@ -195,7 +195,6 @@ static const struct {
 	{ " get describe info", " show" },
 	{ " log output tail", " logs" },
 	{ " add new make", " create" },
-	{ " rm remove del", " delete" },
 	{ " stop suspend hold", " pause" },
 	{ " start unpause undrain continue", " resume" },
 	{ " config configure update edit add new make create", " set" },

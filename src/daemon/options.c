@@ -133,9 +133,9 @@ const struct option_row daemon_common_rows[] = {
 	    .kind = OPTION_FLAG,
 	    .into = &settings.verbose,
 	    .help = "also log debug messages" },
-	{ .name = "help", .kind = OPTION_HELP, .help = "print the everyday options and exit" },
+	{ .letter = 'h', .name = "help", .kind = OPTION_HELP, .help = "print the everyday options and exit" },
 	{ .name = "help-all", .kind = OPTION_HELP_ALL, .help = "print all options and exit" },
-	{ .name = "version", .kind = OPTION_VERSION, .help = "print the version and exit" },
+	{ .letter = 'V', .name = "version", .kind = OPTION_VERSION, .help = "print the version and exit" },
 	{ 0 },
 };
 

@@ -69,7 +69,8 @@ check_http(const char *text)
 }
 
 static const struct option_row rows[] = {
-	{ .name = "name",
+	{ .letter = 'n',
+	    .name = "name",
 	    .argument = "NAME",
 	    .kind = OPTION_TEXT,
 	    .into = &settings.name,

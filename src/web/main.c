@@ -203,9 +203,9 @@ static const struct option_row common_rows[] = {
 	    .preset = "text",
 	    .section = "log",
 	    .help = "text, or json for one object per line" },
-	{ .name = "help", .kind = OPTION_HELP, .help = "print the everyday options and exit" },
+	{ .letter = 'h', .name = "help", .kind = OPTION_HELP, .help = "print the everyday options and exit" },
 	{ .name = "help-all", .kind = OPTION_HELP_ALL, .help = "print all options and exit" },
-	{ .name = "version", .kind = OPTION_VERSION, .help = "print the version and exit" },
+	{ .letter = 'V', .name = "version", .kind = OPTION_VERSION, .help = "print the version and exit" },
 	{ 0 },
 };
 

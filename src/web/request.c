@@ -152,7 +152,7 @@ request_prepare(struct exchange *exchange, const char *method, json_t *request)
 	const json_t *job = json_object_get(request, "job");
 
 	if (exchange->by_link && strcmp(method, "cluster.doctor") == 0)
-		put_bool(request, "no_write", true);
+		put_bool(request, "dry_run", true);
 	if (pack_task(exchange, json_object_get(request, "task")) &&
 	    pack_tasks(exchange, json_object_get(request, "tasks")) &&
 	    pack_task(exchange, json_object_get(job, "defaults")) &&

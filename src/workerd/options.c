@@ -113,7 +113,8 @@ check_location(const char *text)
 }
 
 static const struct option_row rows[] = {
-	{ .name = "name",
+	{ .letter = 'n',
+	    .name = "name",
 	    .argument = "NAME",
 	    .kind = OPTION_TEXT,
 	    .into = &raw.name,
@@ -168,7 +169,8 @@ static const struct option_row rows[] = {
 	    .check = check_queues,
 	    .live = true,
 	    .help = "queues to serve" },
-	{ .name = "user",
+	{ .letter = 'u',
+	    .name = "user",
 	    .argument = "NAME",
 	    .kind = OPTION_TEXT,
 	    .into = &raw.user,

@@ -98,7 +98,7 @@ def waits_after_cuts(arena):
 def look_and_strike(arena, one):
     """Seconds, by what they are of. One dispatcher runs before and afterwards."""
     found = {}
-    for words in ("status", "-n", "50"), ("queue", "list"), ("worker", "list"), ("explain", one), ("doctor",):
+    for words in ("status", "--count=50"), ("queue", "list"), ("worker", "list"), ("explain", one), ("doctor",):
         found["zkq " + " ".join(word for word in words if word != one)] = timed(arena, *words)
     found["pause in 9 of 10 kills"] = pauses_after_kills(arena)[KILLS * 9 // 10 - 1]
     stop_dispatchers(arena)
@@ -160,7 +160,7 @@ def schedules(table, quick):
         at = time.strftime("%Y-%m-%dT%H:%M:%S", time.gmtime(due))
         arena.wait(lambda: all(cursor.get("at", "") >= at for cursor in cursors()), 300, "some cursors have reached the instant")
         arena.wait(lambda: all(one["last"] and one["last"][0]["at"] >= at for one in listed()), 300, "all cursors have")
-        settled, looks = time.monotonic() - begun, {words: timed(arena, *words.split()) for words in ("status -n 50", "cron list", "doctor")}
+        settled, looks = time.monotonic() - begun, {words: timed(arena, *words.split()) for words in ("status --count=50", "cron list", "doctor")}
         stop_dispatchers(arena)
         left = listed()
         arena.stop()

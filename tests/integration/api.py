@@ -165,7 +165,7 @@ class Api(unittest.TestCase):
         call("queue.pause", queue="other", for_seconds=600, reason="test")
         call("queue.list")
         call("queue.resume", queue="other")
-        call("queue.delete", queue="other")
+        call("queue.remove", queue="other")
         call("cluster.history", queue="default")
         call("failure.list", period_seconds=3600)
         call("limit.set", name="db", max=3)

@@ -225,28 +225,28 @@ def last_task():
 
 
 def watched():
-    """status -w prints one block after the other, until it is ended."""
+    """status --watch prints one block after the other, until it is ended."""
     for arguments, between in ((["-q", "--no-header", "-o", "id"], "\n\ndefault.1.hhhhhhhhhhhh\n"),
                                (["--json"], "}\n{\"schema\":\"zkq.task.list/1\"")):
-        with start(["status", "-w", "100ms", *arguments], Tree(CLUSTER, leaders=1)) as process:
+        with start(["status", "--watch", "100ms", *arguments], Tree(CLUSTER, leaders=1)) as process:
             seen = ""
             while seen.count(between) < 2:
                 part = os.read(process.stdout.fileno(), 65536).decode()
                 if not part:
-                    failures.append("status -w %s: ends after %r" % (arguments, seen))
+                    failures.append("status --watch %s: ends after %r" % (arguments, seen))
                     break
                 seen += part
             process.terminate()
-    for words in (["-w", "1h30m"], ["-w", "5"], ["--watch", "00:00:05"], ["-w", "2", "default.1.aaaaaaaaaaaa"],
-                  ["default.1.aaaaaaaaaaaa", "-w", "2"]):
+    for words in (["--watch", "1h30m"], ["--watch", "5"], ["--watch", "00:00:05"], ["--watch", "2", "default.1.aaaaaaaaaaaa"],
+                  ["default.1.aaaaaaaaaaaa", "--watch", "2"]):
         with start(["status", "-q", "--no-header", "-o", "id", *words], Tree(CLUSTER, leaders=1)) as process:
             seen = os.read(process.stdout.fileno(), 65536).decode()
             process.terminate()
         if not seen.startswith("default.1.%s\n" % (("a" if len(words) == 3 else "h") * 12)):
             failures.append("status %s: prints %r" % (words, seen))
     table(run, [
-        (["status", "-w", "nosuch00"], 1, "zkq status: nosuch00: no such task"),
-        (["status", "-w", "100ms", "default.1.zzzzzzzzzzzz", "default.1.zzzzzzzzzzzy"], 1, "zzy: no such task"),
+        (["status", "--watch", "nosuch00"], 1, "zkq status: nosuch00: no such task"),
+        (["status", "--watch", "100ms", "default.1.zzzzzzzzzzzz", "default.1.zzzzzzzzzzzy"], 1, "zzy: no such task"),
     ])
 
 
@@ -775,10 +775,10 @@ def listing():
     expect("status -o json", run(["status", "-o", "json"]), 0, out_has='"schema":"zkq.task.list/1"')
     expect("results --name", run(["results", "--no-header", "-oid", "--name=frame.sh"]), 0,
            out="default.1.aaaaaaaaaaaa\ndefault.1.bbbbbbbbbbbb\n")
-    shown("the latest under a limit", ["--failed", "-n", "2"], ["lll", "jjj"])
-    shown("the latest of a state", ["-s", "failed", "-n", "1", "-a"], ["lll"])
-    shown("live first under a limit", ["-s", "running,failed", "-n", "2"], ["hhh", "lll"])
-    shown("all", ["-s", "failed", "-n", "0"], ["lll", "ccc", "bbb"])
+    shown("the latest under a limit", ["--failed", "--count=2"], ["lll", "jjj"])
+    shown("the latest of a state", ["-s", "failed", "--count=1", "-a"], ["lll"])
+    shown("live first under a limit", ["-s", "running,failed", "--count=2"], ["hhh", "lll"])
+    shown("all", ["-s", "failed", "--count=0"], ["lll", "ccc", "bbb"])
     shown("a name", ["-a", "--name=frame.?h"], ["bbb", "aaa"])
     shown("ids and a name", ["--name=frame*", "default.1.aaaaaaaaaaaa", "default.1.cccccccccccc"], ["aaa"])
     shown("ids and a state", ["-s", "failed", "default.1.aaaaaaaaaaaa", "default.1.bbbbbbbbbbbb",
@@ -788,7 +788,7 @@ def listing():
           ["hhh", "aaa", "ccc"])
     shown("ids and a worker", ["-W", "w9", "default.1.aaaaaaaaaaaa", "default.1.hhhhhhhhhhhh"], [])
     shown("ids and a queue", ["-Q", "other", "default.1.hhhhhhhhhhhh"], [])
-    shown("ids and a limit", ["-n", "1", "default.1.aaaaaaaaaaaa", "default.1.hhhhhhhhhhhh"], ["aaa"])
+    shown("ids and a limit", ["--count=1", "default.1.aaaaaaaaaaaa", "default.1.hhhhhhhhhhhh"], ["aaa"])
     done = run(["status"], leaders=1, recent=True)
     expect("status: what failed of late", done, 0, out_has=["default.1.hhhhhhhhhhhh", "default.1.bbbbbbbbbbbb",
         ", 7 failed in the last hour, "])
@@ -836,7 +836,7 @@ def listing():
     expect("status: nothing active", run(["status"], leaders=1, tasks="default.1.aaaaaaaaaaaa|x|done|0|||"), 0,
            out_has="To list ended tasks: zkq status --all\n")
     expect("status: no match", run(["status", "--failed"], leaders=1, tasks=""), 0, out_has="No tasks match.\n")
-    fields(["status", "-n", "1"], "exit,ID", "EXIT  ID\n   -  default.1.hhhhhhhhhhhh\n",
+    fields(["status", "--count=1"], "exit,ID", "EXIT  ID\n   -  default.1.hhhhhhhhhhhh\n",
            "id, name, queue, state, try, age, time, where, worker")
     fields(["status", "default.1.bbbbbbbbbbbb"], "exit,output", "EXIT  OUTPUT\n   2  no such table: users\n",
            "id, name")
@@ -852,8 +852,8 @@ def listing():
            "name, state, waiting", pause={}, leaders=1)
     expect("status -W", run(["status", "-W", "w9"]), 0,
            err="zkq status: no worker w9 is registered now, and no task refers to it\n")
-    expect("status -w: no ids come", run(["status", "-w", "100ms", "-q", "--no-header", "-"]), 1, out="")
-    expect("status -n", run(["status", "-n", "1"]), 0, out_has="... and 1 more (--count=0 shows all)")
+    expect("status --watch: no ids come", run(["status", "--watch", "100ms", "-q", "--no-header", "-"]), 1, out="")
+    expect("status --count", run(["status", "--count=1"]), 0, out_has="... and 1 more (--count=0 shows all)")
     for command in ("status", "show", "explain", "results", "logs"):
         expect(command + " -Q", run([command, "-Q", "none"]), 65, err_has="no such queue")
     expect("status ID", run(["status", "default.1.bbbbbbbbbbbb", "default.1.zzzzzzzzzzzz"]), 1,
@@ -1091,22 +1091,22 @@ def workers_and_queues():
     expect("queue show: unreachable", run(["queue", "show", "default"], "queue.list=ETIMEOUT"), 69)
     expect("queue show --json", run(["queue", "show", "--json", "default"]), 0, out_has='"schema":"zkq.queue.list/1"')
     expect("queue show --json: none", run(["queue", "show", "--json", "x"]), 1, out_has='"code":"NoQueue"')
-    expect("queue delete: default", run(["queue", "delete", "default"]), 1,
-           err_has="default: not deleted without --force")
-    expect("queue delete: schedules", run(["queue", "delete", "default"], more=schedules_fixture()), 1,
-           err_has="not deleted without --force")
-    expect("queue delete --force", run(["queue", "delete", "--force", "default"], tree=with_dispatcher(tasks="")), 0,
-           out="", err_has="default: deleted")
-    expect("queue delete: no dispatcher", run(["queue", "delete", "--force", "--yes", "default"]), 75,
-           err_has="default: deletion requested: the queue accepts no more tasks, and will be deleted when a dispatcher is running again")
-    expect("queue delete: tasks run",
-           run(["queue", "delete", "--force", "--timeout=3s", "default"], "connect=1", leaders=1), 75,
+    expect("queue remove: default", run(["queue", "remove", "default"]), 1,
+           err_has="default: not removed without --force")
+    expect("queue remove: schedules", run(["queue", "remove", "default"], more=schedules_fixture()), 1,
+           err_has="not removed without --force")
+    expect("queue remove --force", run(["queue", "remove", "--force", "default"], tree=with_dispatcher(tasks="")), 0,
+           out="", err_has="default: removed")
+    expect("queue remove: no dispatcher", run(["queue", "remove", "--force", "--yes", "default"]), 75,
+           err_has="default: removal requested: the queue accepts no more tasks, and will be removed when a dispatcher is running again")
+    expect("queue remove: tasks run",
+           run(["queue", "remove", "--force", "--timeout=3s", "default"], "connect=1", leaders=1), 75,
            err_has="when its last task has ended and no task of another queue needs its results")
-    expect("queue delete: none", run(["queue", "delete", "--force", "efault"]), 1,
+    expect("queue remove: none", run(["queue", "remove", "--force", "efault"]), 1,
            err_has="no such queue; did you mean 'default'?")
-    expect("queue delete --json", run(["queue", "delete", "--force", "--json", "default"],
-                                      tree=with_dispatcher(tasks="")), 0, out_has='"deleted":true')
-    expect("queue delete: not allowed", run(["queue", "delete", "--force", "default"], "queue.delete=ENOAUTH"), 77)
+    expect("queue remove --json", run(["queue", "remove", "--force", "--json", "default"],
+                                      tree=with_dispatcher(tasks="")), 0, out_has='"removed":true')
+    expect("queue remove: not allowed", run(["queue", "remove", "--force", "default"], "queue.remove=ENOAUTH"), 77)
     expect("queue set", run(["queue", "set", "--weight=3", "--max-running=0", "--policy=pack", "default"]), 0, out="",
            err_has="default: changed")
     expect("queue set --json", run(["queue", "set", "--max-running=0", "default", "--json"]), 0,
@@ -1255,7 +1255,7 @@ def schedules():
         text = datetime.datetime.fromtimestamp(created, zoneinfo.ZoneInfo(zone)).strftime("%a %F %T")
         return text.removesuffix(":00")
 
-    expect("cron show", run(["cron", "show", "-n1", "nightly"], tree=tree), 0, err="", out=
+    expect("cron show", run(["cron", "show", "--count=1", "nightly"], tree=tree), 0, err="", out=
            "Schedule  nightly\nQueue     default\nTimes     0 0 1 1 *  in Europe/Berlin, like all times shown\n"
            "Policy    overlap skip, catch up last, start within 10m\nState     active\n"
            "Next      " + days[0] + datetime.date(year - 1, 12, 31).strftime("  (here: %a %F 23:00)") + "\nCommand   ./backup.sh --all\nRetries   2\n"
@@ -1278,10 +1278,10 @@ def schedules():
         '"why":"the task before has not ended"'])
     # The clocks of this zone always change on 1 March and on 1 October, so the notes do not depend on the year.
     changing = schedule_znodes("nightly", "30 2 1 3,10 *", ["true"], rule="CET-1CEST,J60,J274/3")
-    expect("cron show: clock changes", run(["cron", "show", "-n2", "nightly"], more=changing), 0, err="", out_has=[
+    expect("cron show: clock changes", run(["cron", "show", "--count=2", "nightly"], more=changing), 0, err="", out_has=[
         "-10-01 02:30  (here: ", "-10-01 00:30)  02:30 occurs twice on 1 October: runs the first time\n",
         "-03-01 03:00  (here: ", "-03-01 01:00)  02:30 does not exist on 1 March: runs at 03:00\n"])
-    expect("cron show --json: clock changes", run(["cron", "show", "-n2", "--json", "nightly"], more=changing), 0,
+    expect("cron show --json: clock changes", run(["cron", "show", "--count=2", "--json", "nightly"], more=changing), 0,
            out_has='+02:00","code":"TimeRepeated","note":"02:30 occurs twice on 1 October')
     expect("cron pause", cron(["cron", "pause", "nightly", "--reason=holidays"], leaders=1), 0,
            err="zkq cron: nightly: paused; existing tasks continue\n")
@@ -1540,15 +1540,15 @@ def with_worker():
 
     whole = "1\n2\n3\n4 \x1b[2J\n"
     one = finished(tree, 'printf %s "$0"; echo err >&2', whole)
-    for words, out, err in (([], whole, "err\n"), (["--stdout"], whole, ""), (["--stderr"], "", "err\n"),
-                            (["--stderr", "--stdout"], whole, "err\n"), (["-n3"], whole[2:], "err\n"), (["-f"], whole,
+    for words, out, err in (([], whole, "err\n"), (["--only-stdout"], whole, ""), (["--only-stderr"], "", "err\n"),
+                            (["--only-stderr", "--only-stdout"], whole, "err\n"), (["--lines=3"], whole[2:], "err\n"), (["-f"], whole,
                                 "err\n")):
         expect("logs %s" % words, run(["logs", one, *words], tree=tree), 0, out=out, err=err)
-    expect("logs --tail", run(["logs", "--stdout", "--tail", "3", one], tree=tree), 0, out=whole[2:])
+    expect("logs --lines", run(["logs", "--only-stdout", "--lines", "3", one], tree=tree), 0, out=whole[2:])
     expect("logs of many", run(["logs", "-", one], tree=tree, stdin=retried), 0,
            out="==> %s <==\nout 2\n\n==> %s <==\n%s" % (retried, one, whole))
     expect("logs --no-header", run(["logs", "--no-header", retried, one], tree=tree), 0, out="out 2\n" + whole)
-    expect("logs on a terminal", run(["logs", "--stdout", one], tree=tree, columns=60), 0,
+    expect("logs on a terminal", run(["logs", "--only-stdout", one], tree=tree, columns=60), 0,
            out="1\r\n2\r\n3\r\n4 \\x1b[2J\r\n")
     expect("logs to a full disk", run(["logs", one], tree=tree, redirect="> /dev/full"), 74,
            err_has="cannot write standard output")
@@ -1571,7 +1571,7 @@ def incomplete_logs():
     one, whole = "default.1.bbbbbbbbbbbb", "no such table: users"
     expect("logs, end of both", run(["logs", one], result={"stdout_bytes": 30, "stderr_bytes": 40}), 1, out=whole,
            err_has="showing only the stored end of the output, with both streams mixed\n")
-    for option in ["--stdout", "--stderr"]:
+    for option in ["--only-stdout", "--only-stderr"]:
         expect("logs %s, end of both" % option, run(["logs", option, one], result={"stdout_bytes": 30,
             "stderr_bytes": 40}), 1,
                err_has="any more; only the end of the output is stored, with both streams mixed; zkq logs default.1.bbbbbbbbbbbb "
@@ -1639,9 +1639,9 @@ def health():
            out_has="2 errors, 0 warnings, 1 note\n")
     tree = checked_tree(leaders=1, tasks="")
     before = CLUSTER.client.exists(tree.chroot + "/zkq")
-    expect("doctor: --no-write", run(["doctor", "--no-write"], tree=tree), 0)
+    expect("doctor: --dry-run", run(["doctor", "--dry-run"], tree=tree), 0)
     if CLUSTER.client.exists(tree.chroot + "/zkq") != before:
-        failures.append("doctor --no-write: has created its probe")
+        failures.append("doctor --dry-run: has created its probe")
     expect("doctor: system error", run(["doctor"], "cluster.doctor=ESYSTEM"), 71)
     more = {path.replace("/default", "/" + name): record for name in ("mine", "render") for path,
             record in tree_znodes("").items() if path.startswith(QUEUE)}

@@ -89,7 +89,7 @@ class Commands(unittest.TestCase):
             done = dev.run("run", "--", "sh", "-c", "echo out; echo err >&2; exit 3", code=3)
             self.assertEqual(done.stdout, "out\n")
             self.assertRegex(done.stderr, r"^zkq run: default\.\d+\.[a-z0-9]{12}\nerr\n$")
-            done = dev.run("status", "-a", "-n", "1", "-q", "--utc", "--no-header", "-o", "state,submitted")
+            done = dev.run("status", "-a", "--count=1", "-q", "--utc", "--no-header", "-o", "state,submitted")
             self.assertRegex(done.stdout, r"^FAILED +20\d\d-\d\d-\d\d \d\d:\d\d:\d\dZ\n$")
             self.assertRegex(dev.run("show", "last").stdout, r"\nSubmitted +20\d\d-")
             done = dev.run("submit", "-w", "--", "sh", "-c", "kill -9 $$", code=137)
@@ -195,9 +195,9 @@ class Commands(unittest.TestCase):
             for arguments in ([], ["-f"]):
                 done = dev.run("logs", one, *arguments)
                 self.assertEqual((done.stdout, done.stderr), ("".join(wanted[:1000]), "err\n" + "".join(wanted)))
-            done = dev.run("logs", "-n", "3", one)
+            done = dev.run("logs", "--lines=3", one)
             self.assertEqual((done.stdout, done.stderr), ("998\n999\n1000\n", "1998\n1999\n2000\n"))
-            done = dev.run("logs", "--stderr", "-n1", "--attempt", "1", one)
+            done = dev.run("logs", "--only-stderr", "--lines=1", "--attempt", "1", one)
             self.assertEqual((done.stdout, done.stderr), ("", "2000\n"))
             self.assertIn("there was no attempt 2: it ended with attempt 1", dev.run("logs", "--attempt", "2", one, code=1).stderr)
             dev.run("logs", "default.0.aaaaaaaaaaaa", code=1)
@@ -213,9 +213,9 @@ class Commands(unittest.TestCase):
             worker = json.loads(dev.run("show", "--json", one).stdout)["items"][0]["worker"]
             if running(dev.pids[worker]):
                 dev.kill(worker)
-            wait_until(lambda: not conditions.succeeds("zkq", "logs", "--stdout", one, env=dev.environment), 20,
+            wait_until(lambda: not conditions.succeeds("zkq", "logs", "--only-stdout", one, env=dev.environment), 20,
                        "its HTTP process has exited")
-            done = dev.run("logs", "--stdout", one, code=1)
+            done = dev.run("logs", "--only-stdout", one, code=1)
             self.assertIn("only the end of the output is stored, with both streams mixed", done.stderr)
             self.assertEqual(done.stdout, "")
             done = dev.run("logs", one, code=1)
@@ -231,7 +231,7 @@ class Commands(unittest.TestCase):
         two = dev.run("submit", "--", "sh", "-c", script).stdout.strip()
         wait_until(lambda: "attempt 1" in subprocess.run(["zkq", "logs", two], capture_output=True, text=True,
                                                          env=dev.environment, check=False).stdout, 20, "output")
-        with subprocess.Popen(["zkq", "logs", "-f", "-n", "1", two], stdout=subprocess.PIPE, text=True,
+        with subprocess.Popen(["zkq", "logs", "-f", "--lines=1", two], stdout=subprocess.PIPE, text=True,
                               env=dev.environment) as follower:
             self.assertEqual(follower.stdout.readline(), "attempt 1\n")
             with open(go_on, "w", encoding="ascii"):
@@ -324,19 +324,19 @@ class Commands(unittest.TestCase):
                 dispatcher.terminate()
                 dispatcher.wait(120)
 
-    def test_queue_delete(self):
+    def test_queue_remove(self):
         """A queue that contains tasks is deleted only on explicit request. A new queue of the same name uses different
         ids."""
         with Dev() as dev:
             dev.run("queue", "create", "render")
-            dev.run("queue", "delete", "render")
+            dev.run("queue", "remove", "render")
             dev.run("queue", "create", "render")
             lines = "".join(json.dumps({"argv": ["true"]}) + "\n" for _ in range(TASKS))
             ids = dev.run("submit", "-Q", "render", "--stream=-", input=lines).stdout.split()
             self.assertEqual(ids[0].split(".")[1], "1")
-            done = dev.run("queue", "delete", "render", code=1)
+            done = dev.run("queue", "remove", "render", code=1)
             self.assertIn("%d waiting, 0 running" % TASKS, done.stderr)
-            dev.run("queue", "delete", "--force", "render")
+            dev.run("queue", "remove", "--force", "render")
             self.assertNotIn("render", dev.run("queue", "list").stdout)
             dev.run("submit", "-Q", "render", "true", code=65)
             dev.run("show", ids[-1], code=1)
@@ -346,15 +346,15 @@ class Commands(unittest.TestCase):
             # Running tasks are killed first; then the default queue is gone until it is made again.
             busy = dev.run("submit", "sleep", "1000").stdout.strip()
             wait_until(lambda: "RUNNING" in dev.run("show", busy).stdout, 20, "it runs")
-            dev.run("queue", "delete", "default", code=1)
-            dev.run("queue", "delete", "--force", "default")
+            dev.run("queue", "remove", "default", code=1)
+            dev.run("queue", "remove", "--force", "default")
             dev.run("submit", "true", code=65)
             dev.run("queue", "create", "default")
             dev.run("submit", "-w", "true")
             # Without a dispatcher it takes no more tasks, and goes when one is back.
             dev.kill("d1")
             wait_until(lambda: json.loads(dev.run("status", "--json").stdout)["leader"] is None, 30, "nobody leads")
-            self.assertIn("when a dispatcher is running again", dev.run("queue", "delete", "--force", "render", code=75).stderr)
+            self.assertIn("when a dispatcher is running again", dev.run("queue", "remove", "--force", "render", code=75).stderr)
             self.assertIn("deleting", dev.run("submit", "-Q", "render", "true", code=65).stderr
                           + dev.run("queue", "list").stdout)
 

@@ -72,7 +72,7 @@ class Deferred(unittest.TestCase):
             gone, = cluster.submit("-Q", "other", "true")
             any_end, failed = submit("any", "--after-any=" + gone), submit("failed", "--after-fail=" + gone)
             self.assertIn("must end; it is waiting", cluster.zkq("explain", any_end).stdout)
-            self.assertEqual(cluster.zkq("queue", "delete", "--force", "other").returncode, 0)
+            self.assertEqual(cluster.zkq("queue", "remove", "--force", "other").returncode, 0)
             self.assertEqual((cluster.result(any_end)["state"], cluster.result(failed)["state"]), ("done", "skipped"))
             cluster.stop()
             cluster.audit()

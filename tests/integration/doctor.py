@@ -90,7 +90,7 @@ class Doctor(unittest.TestCase):
             self.assertEqual([path for path in tree(cluster) if "probe" in path], [])
             self.assertEqual(before, tree(cluster))
             log = cluster.client.get_children(ROOT, include_data=True)[1].cversion
-            code, items = examine(cluster, "--no-write")
+            code, items = examine(cluster, "--dry-run")
             self.assertEqual((code, cluster.client.exists(ROOT).cversion), (0, log))
             self.one(items, "note", "permissions", "not checked")
 

@@ -82,7 +82,7 @@ class Health(unittest.TestCase):
             cluster.ready(1)
             why = "health command: the fan stands still"
             cluster.wait(lambda: why in cluster.zkq("worker", "list").stdout, 20, "the list says why")
-            self.assertIn(why, cluster.zkq("doctor", "--no-write").stdout)
+            self.assertIn(why, cluster.zkq("doctor", "--dry-run").stdout)
             one, = cluster.submit("true")
             cluster.worker("w2", 1)
             self.assertEqual(cluster.result(one)["worker"], "w2")
@@ -110,7 +110,7 @@ class Health(unittest.TestCase):
             cluster.wait_ended(80, 40)
             why = "cannot use the work directory %s: Not a directory" % one.work_dir
             cluster.wait(lambda: why in cluster.zkq("worker", "list").stdout, 20, "the list says why")
-            self.assertIn(why, cluster.zkq("doctor", "--no-write").stdout)
+            self.assertIn(why, cluster.zkq("doctor", "--dry-run").stdout)
             os.unlink(one.work_dir)
             cluster.wait(lambda: "degraded" not in cluster.zkq("worker", "list").stdout, 30, "it is well by itself")
             many = cluster.submit_many([{"argv": ["sh", "-c", '[ "$ZKQ_WORKER" = w2 ] && sleep 0.02']}] * 150)

@@ -183,13 +183,13 @@ class Files(unittest.TestCase):
         self.assertEqual(json.loads(client.zkq("get", "--json", task).stdout.splitlines()[0])["file"], "a.txt")
         os.makedirs(client.path("linked"))
         os.symlink("../b.txt", client.path("linked/a.txt"))
-        self.assertIn("symbolic link", client.zkq("get", "-f", "-C", "linked", task, code=74).stderr)
+        self.assertIn("symbolic link", client.zkq("get", "--force", "--directory", "linked", task, code=74).stderr)
         self.assertEqual(client.read("b.txt"), "b\n")
         # The files arrive whole or not at all.
         with open("%s/logs/%s/1.files" % (self.worker.state_dir, task), "r+b") as stored:
             for damage in (lambda: os.pwrite(stored.fileno(), b"X", 512), lambda: stored.truncate(1024), lambda: os.unlink(stored.name)):
                 damage()
-                self.assertIn("damaged on worker w1", client.zkq("get", "-C", "new", task, code=1).stderr)
+                self.assertIn("damaged on worker w1", client.zkq("get", "--directory", "new", task, code=1).stderr)
                 self.assertEqual(os.listdir(client.path("new")), [])
 
     def test_missing_return_files_fail_the_task(self):

@@ -30,7 +30,7 @@ class Format(unittest.TestCase):
             "discard " + task,
             "worker list", "worker drain w1", "worker resume w1",
             "queue list", "queue show default", "queue create other", "queue pause default", "queue resume default",
-            "queue set default --weight=2", "queue delete default", "limit list", "limit set db 1", "limit remove db",
+            "queue set default --weight=2", "queue remove default", "limit list", "limit set db 1", "limit remove db",
             "ping", "doctor", "admin init" + keys, "admin secure" + keys, "admin key" + keys,
             "admin export", "admin fsck",
             "admin fsck --repair", "admin import --file=" + folder + "/export")]

@@ -73,4 +73,4 @@ class Hooks(unittest.TestCase):
             for text, count in (("zkq notify mailto:ops", 1), ("zkq notify https://host/x", 1), ("Hook of   " + task, 2), ("CPUs", 0)):
                 self.assertEqual(shown.count(text), count, shown)
             self.assertEqual(cluster.zkq("admin", "fsck").returncode, 0)
-            self.assertEqual(cluster.zkq("queue", "delete", "--force", "other").returncode, 0)
+            self.assertEqual(cluster.zkq("queue", "remove", "--force", "other").returncode, 0)

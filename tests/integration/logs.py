@@ -75,7 +75,7 @@ class Logs(unittest.TestCase):
             task = cluster.submit("--", "sh", "-c", script)[0]
             self.assertEqual(both("logs", "-f", task), "1\n2\n34\n" + text)
             self.assertEqual(both("logs", task), "1\n2\n34\n" + text)
-            self.assertEqual(both("logs", "--stderr", task), "2\n4")
+            self.assertEqual(both("logs", "--only-stderr", task), "2\n4")
             rows = [json.loads(line) for line in both("logs", "--json", task).splitlines()]
             self.assertEqual([(row["stream"], row["data"]) for row in rows[:4]],
                              [("stdout", "1\n"), ("stderr", "2\n"), ("stdout", "3"), ("stderr", "4")])
@@ -141,13 +141,13 @@ class Logs(unittest.TestCase):
             self.assertLess(times[2], time.time() + 0.02)
             self.assertGreaterEqual(times[1] - times[0], 0.28)
             self.assertGreaterEqual(times[2] - times[1], 0.28)
-            self.assertEqual(cluster.zkq("logs", "--stdout", task).stdout, "one\ntwo\n")
+            self.assertEqual(cluster.zkq("logs", "--only-stdout", task).stdout, "one\ntwo\n")
             # An attempt that is followed, which ends as any; one that has not been.
             gate = cluster.folder + "/gate"
             script = 'echo one; echo two; until [ -e "$0" ]; do sleep 0.05; done; echo three'
             gated, = cluster.submit("--", "sh", "-c", script, gate)
             wait_output(cluster, gated, "one\ntwo\n")
-            running = Follower(cluster, "logs", "-f", "--attempt=1", "-n", "1", "--timestamps", gated)
+            running = Follower(cluster, "logs", "-f", "--attempt=1", "--lines=1", "--timestamps", gated)
             running.wait_text("two\n")
             with open(gate, "wb"):
                 pass

@@ -15,7 +15,7 @@ from stories import OPTIONS, QUEUE, ROOT, Cluster
 class Status(unittest.TestCase):
     def item(self, cluster, task):
         """What a list says of a task; what zkq show and explain say must be the same."""
-        done = cluster.zkq("status", "--json", "-n", "0")
+        done = cluster.zkq("status", "--json", "--count=0")
         self.assertEqual(done.returncode, 0, done.stderr)
         listed = next(item for item in json.loads(done.stdout)["items"] if item["id"] == task)
         for command in ("show", "explain"):
@@ -90,7 +90,7 @@ class Status(unittest.TestCase):
             self.assertIn("the label zoen; the existing labels are", self.until(cluster, task, "NoMatch")["remedy"])
             terminal, slave = pty.openpty()
             waiter = subprocess.Popen(cluster.program("zkq") + ["wait", task], stderr=slave, env=cluster.environment)
-            found = cluster.zkq("doctor", "--no-write").stdout
+            found = cluster.zkq("doctor", "--dry-run").stdout
             self.assertIn("serves queue rendr, which does not exist", found)
             self.assertIn("1 of 1 waiting tasks that were checked needs something that no worker has", found)
             for worker, why in ("w1", "can never run this task: where: wants zoen==eu"), ("w2", "is not registered"):
@@ -195,7 +195,7 @@ class Status(unittest.TestCase):
             # Of a segment: its tasks and retries once, for rows and counts; the number of its results and of its dead letters; and
             # which these are, for the latest failures. All else does not depend on the number of tasks.
             least = 6 * segments + 25
-            requests, seconds = self.cost(cluster, "status", "-n", "50")
+            requests, seconds = self.cost(cluster, "status", "--count=50")
             self.assertLessEqual(requests, least + 50)
             stories.report_figure("zkq status -n 50 with 10,000 tasks", 1000 * seconds, "ms", 300)
             requests, seconds = self.cost(cluster, "status", "-o", "id", times=3)

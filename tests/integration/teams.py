@@ -67,7 +67,7 @@ class TeamCase(unittest.TestCase):
             self.zkq(None, "admin", "init")
             cluster.client.add_auth("digest", self.secret("admin"))
             for queue in "render", "sales":
-                self.zkq(None, "queue", "create", queue, "--group", GROUP)
+                self.zkq(None, "queue", "create", queue, "--unix-group", GROUP)
             for name in keys:
                 self.zkq(None, "admin", "key", name, "--new")
             self.wrong = []
@@ -238,7 +238,7 @@ class Teams(TeamCase):
                             ["submit", "-Q", "render", "--after", held, "--", "true"]):
                 self.refused("render", "sales", *command)
             self.refused("render", "sales", "wait", done, code=125)     # its other exit codes are those of the task
-            for command in (["queue", "set", "--weight=1000", "render"], ["queue", "create", "more"], ["queue", "delete", "render"],
+            for command in (["queue", "set", "--weight=1000", "render"], ["queue", "create", "more"], ["queue", "remove", "render"],
                             ["worker", "drain", "w1"], ["limit", "set", "db", "1"], ["admin", "key", "sales", "--new"],
                             ["admin", "key", "--new"], ["admin", "secure"], ["admin", "export"], ["admin", "fsck"]):
                 self.refused("render", "admin", *command)
@@ -248,14 +248,14 @@ class Teams(TeamCase):
             for command in ["queue", "list"], ["cron", "list"], ["cron", "show", "report"]:
                 self.refused("worker", "read", *command)
             for queue in "sales", "render":     # neither --force nor the key of the queue would help
-                self.refused("sales", "admin", "queue", "delete", queue)
+                self.refused("sales", "admin", "queue", "remove", queue)
             self.assertIn("lock out worker w1; stop these workers", self.zkq(None, "admin", "key", "worker", "--remove", code=75))
             self.assertIn("no such queue", self.zkq("render", "list", "-Q", "rendr", code=65))
             self.assertIn("no such queue", self.zkq(None, "admin", "key", "rendr.read", "--new", code=1))
             self.assertIn("--file needs", self.zkq(None, "admin", "key", "render", "--new", "--file=", code=64))
             for name in "", "..":
                 self.assertIn("invalid name", self.zkq(None, "admin", "key", name, "--new", code=64))
-                self.assertIn("invalid name", self.zkq(None, "queue", "create", name, "--group=root", code=64))
+                self.assertIn("invalid name", self.zkq(None, "queue", "create", name, "--unix-group=root", code=64))
             self.assertEqual((self.fetch_output("sales", done), self.fetch_output("render", done)), (200, 401))
 
             web = Web(cluster, "--config=" + cluster.environment["ZKQ_CONFIG"])
@@ -302,8 +302,8 @@ class Teams(TeamCase):
             os.rename(self.keys + "admin", self.keys + "prod")
             secrets = {name: self.secret(name) for name in ("prod", "read", "worker", "sales")}
             for queue in "admin", "read", "worker", "sales.read", "sales.worker":
-                self.assertNotEqual(self.run_with("prod", "queue", "create", queue, "--group", GROUP).returncode, 0)
-            for command in (("queue", "create", "prod", "--group", GROUP),
+                self.assertNotEqual(self.run_with("prod", "queue", "create", queue, "--unix-group", GROUP).returncode, 0)
+            for command in (("queue", "create", "prod", "--unix-group", GROUP),
                             ("admin", "key", "render", "--new", "--file=" + self.keys + "sales")):
                 self.assertIn("contains another access key", self.zkq("prod", *command, code=78))
             self.assertEqual({name: self.secret(name) for name in secrets}, secrets)
@@ -1187,8 +1187,8 @@ class Teams(TeamCase):
             cluster.dispatcher("d1")
             old = [self.connect(key) for key in ("render", "render.read", "sales")]
             with self.removing("sales", "admin", "key", "sales", "--remove") as first, \
-                    self.removing("render", "queue", "delete", "render") as second:
-                self.zkq(None, "queue", "create", "more", "--group", GROUP)
+                    self.removing("render", "queue", "remove", "render") as second:
+                self.zkq(None, "queue", "create", "more", "--unix-group", GROUP)
                 for process in first, second:
                     output = process.communicate(timeout=60)[0]
                     self.assertEqual(process.returncode, 0, output)
@@ -1206,7 +1206,7 @@ class Teams(TeamCase):
             cluster.dispatcher("d1")
             queues = self.root + "/queues"
             old_acl = cluster.client.get_acls(queues)[0]
-            for key, command in ("sales", ("admin", "key", "sales", "--remove")), ("render", ("queue", "delete", "render")):
+            for key, command in ("sales", ("admin", "key", "sales", "--remove")), ("render", ("queue", "remove", "render")):
                 with self.removing(key, *command) as process:
                     process.kill()
                 cluster.client.set_acls(queues, old_acl)    # as if the sweep had not reached this znode
@@ -1217,11 +1217,11 @@ class Teams(TeamCase):
             for key in "render", "render.read", "render.worker":
                 os.remove(self.keys + key)
             cluster.client.set_acls(queues, old_acl)        # on a machine without the key files
-            self.zkq(None, "queue", "delete", "render", code=1)
+            self.zkq(None, "queue", "remove", "render", code=1)
             self.assert_acls_follow_table()
             # The names of these queues are those of unrelated keys.
             for queue in "admin", "worker":
-                self.assertNotIn("waiting", self.zkq(None, "queue", "delete", queue, code=1))
+                self.assertNotIn("waiting", self.zkq(None, "queue", "remove", queue, code=1))
             shutil.copy(self.keys + "worker", self.keys + "sales")
             self.zkq(None, "admin", "key", "sales", "--remove", code=1)
             self.assertEqual(sorted(os.listdir(self.keys)), ["admin", "sales", "worker"])
@@ -1231,9 +1231,9 @@ class Teams(TeamCase):
         with self.begin_with_short_sessions() as cluster:
             other = "--root=/other"
             self.zkq(None, "admin", "init", other)      # this tree gets the keys that exist now
-            self.zkq(None, "queue", "create", "more", "--group", GROUP)
+            self.zkq(None, "queue", "create", "more", "--unix-group", GROUP)
             files = sorted(os.listdir(self.keys))
-            self.assertIn("another tree", self.zkq(None, "queue", "delete", "more", other, code=1))
+            self.assertIn("another tree", self.zkq(None, "queue", "remove", "more", other, code=1))
             self.assertIn("another tree", self.zkq(None, "admin", "key", "more", "--remove", other, code=1))
             # The other tree has a key with the same name, in a file elsewhere.
             self.zkq(None, "queue", "create", "more", other)
@@ -1250,14 +1250,14 @@ class Teams(TeamCase):
         """They must not open a new queue with the same name."""
         with self.begin_with_short_sessions("render.read") as cluster:
             queue, old = self.root + "/queues/render", [self.connect("render"), self.connect("render.read")]
-            self.assertIn("deletion requested", self.zkq(None, "queue", "delete", "render", code=75))
+            self.assertIn("removal requested", self.zkq(None, "queue", "remove", "render", code=75))
             cluster.dispatcher("d1")
             cluster.wait(lambda: not cluster.client.exists(queue), 30, "the queue is deleted")
             web = Web(cluster, "--config=" + cluster.environment["ZKQ_CONFIG"])
             reply = web("POST", "/v1/queue.create", {"queue": "render"}, status=409, token="digest:" + self.secret("admin"))
             self.assertIn("InUse", json.dumps(reply.json))
             self.refused("render", "admin", "queue", "create", "render")
-            self.assertIn("Key render.read grants no access", self.zkq(None, "queue", "create", "render", "--group", GROUP))
+            self.assertIn("Key render.read grants no access", self.zkq(None, "queue", "create", "render", "--unix-group", GROUP))
             for client in old:
                 with self.assertRaises(NoAuthError):
                     client.get(queue)
@@ -1310,9 +1310,9 @@ class Teams(TeamCase):
         with self.begin("render.read") as cluster:
             self.start()
             old = self.connect("render")
-            self.zkq(None, "queue", "delete", "render")
+            self.zkq(None, "queue", "remove", "render")
             self.assertEqual(sorted(os.listdir(self.keys)), ["admin", "sales", "worker"])
-            self.zkq(None, "queue", "create", "render", "--group", GROUP)
+            self.zkq(None, "queue", "create", "render", "--unix-group", GROUP)
             with self.assertRaises(NoAuthError):
                 old.get(self.root + "/queues/render")
             self.assertEqual(self.zkq("render", "run", "-q", "-Q", "render", "--", "echo", "again"), "again\n")

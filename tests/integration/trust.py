@@ -123,7 +123,7 @@ class Trust(unittest.TestCase):
             cluster.wait(lambda: not cluster.candidates(), 30, "the server has closed the dispatcher's session")
             cluster.environment["ZKQ_AUTH"] = "digest:" + KEY
             self.assertIn("may be able to run commands: delete it", self.zkq(cluster, "admin", "secure", code=1))
-            self.assertIn("can change this schedule", cluster.zkq("doctor", "--no-write").stdout)
+            self.assertIn("can change this schedule", cluster.zkq("doctor", "--dry-run").stdout)
             cluster.client.set(path, schedule("injected"))
             leader = cluster.dispatcher("d2")
             cluster.wait(lambda: "schedule left cannot create tasks: ignored" in leader.log(), 30, "the leader ignores it")
@@ -160,7 +160,7 @@ class Trust(unittest.TestCase):
             for name in ("unchanged", "closed"):
                 cluster.wait(lambda name=name: cluster.record(QUEUE + "/cursors/" + name), 30, name + " is used")
             self.assertEqual(cluster.state(victim), "waiting")
-            self.assertIn("may have done so", self.zkq(cluster, "doctor", "--no-write", code=1))
+            self.assertIn("may have done so", self.zkq(cluster, "doctor", "--dry-run", code=1))
             report = self.zkq(cluster, "admin", "fsck", code=1)
             for ignored in (request, path + "changed", path + "disguised"):
                 self.assertIn(ignored + ": is ignored", report)

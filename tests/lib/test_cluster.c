@@ -335,18 +335,18 @@ START_TEST(queue_deletion)
 {
 	make_queue("render", "{\"v\":1}");
 	make("/zkq/queues/render/schedules/nightly", "{}");
-	ck_assert_int_eq(invoke("queue.delete", "{'queue':'nosuch'}"), ZKQ_ENOQUEUE);
-	ck_assert_int_eq(invoke("queue.delete", "{'queue':'default'}"), ZKQ_EBUSY);
-	ck_assert_int_eq(invoke("queue.delete", "{'queue':'render'}"), ZKQ_EBUSY);
+	ck_assert_int_eq(invoke("queue.remove", "{'queue':'nosuch'}"), ZKQ_ENOQUEUE);
+	ck_assert_int_eq(invoke("queue.remove", "{'queue':'default'}"), ZKQ_EBUSY);
+	ck_assert_int_eq(invoke("queue.remove", "{'queue':'render'}"), ZKQ_EBUSY);
 	ck_assert_str_eq(error_member("code"), "InUse");
-	OK("queue.delete", "{'queue':'render','force':true,'dry_run':true}");
+	OK("queue.remove", "{'queue':'render','force':true,'dry_run':true}");
 	ck_assert(!get_bool(reply, "empty") && !get_bool(reply, "requested"));
 	ck_assert_int_eq(get_int(json_object_get(reply, "contents"), "schedules", 0), 1);
 	ck_assert_str_eq(list("queue.list", "deleting"), "- -");
 	/* No dispatcher carries out the request. Repeating it without force does not weaken it. */
-	OK("queue.delete", "{'queue':'render','force':true}");
-	ck_assert(get_bool(reply, "requested") && !get_bool(reply, "deleted"));
-	OK("queue.delete", "{'queue':'render'}");
+	OK("queue.remove", "{'queue':'render','force':true}");
+	ck_assert(get_bool(reply, "requested") && !get_bool(reply, "removed"));
+	OK("queue.remove", "{'queue':'render'}");
 	ck_assert_str_eq(list("queue.list", "deleting config.delete_force"), "-:- true:true");
 }
 END_TEST
@@ -362,7 +362,7 @@ START_TEST(failed_deletion_is_not_reported_as_requested)
 {
 	reads_sent = 0;
 	world = cut_off_before_writing;
-	ck_assert_int_ne(invoke("queue.delete", "{'queue':'default','force':true,'timeout_seconds':1}"), ZKQ_OK);
+	ck_assert_int_ne(invoke("queue.remove", "{'queue':'default','force':true,'timeout_seconds':1}"), ZKQ_OK);
 }
 END_TEST
 

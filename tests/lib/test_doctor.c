@@ -13,7 +13,7 @@ examine(const char *check, const char *paths)
 {
 	json_t *chosen = json_array();
 
-	ck_assert_int_eq(invoke("cluster.doctor", "{'no_write':true}"), ZKQ_OK);
+	ck_assert_int_eq(invoke("cluster.doctor", "{'dry_run':true}"), ZKQ_OK);
 	EACH_ITEM (finding, json_object_get(reply, "items"))
 		if (has_string(finding, "check", check))
 			json_array_append(chosen, finding);

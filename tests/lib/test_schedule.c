@@ -183,7 +183,7 @@ START_TEST(removal)
 	ck_assert_int_eq(set_schedule("nightly", "@daily"), ZKQ_OK);
 	ck_assert_int_eq(change("schedule.remove"), ZKQ_OK); /* without a leader, it does not wait */
 	ck_assert_str_eq(list_schedules("name removed next"), "nightly:true:-");
-	ck_assert_int_eq(invoke("queue.delete", "{'queue':'default'}"), ZKQ_EBUSY);
+	ck_assert_int_eq(invoke("queue.remove", "{'queue':'default'}"), ZKQ_EBUSY);
 	/* Setting it again before the leader has acted keeps it. */
 	ck_assert_int_eq(set_schedule("nightly", "@daily"), ZKQ_OK);
 	ck_assert_str_eq(list_schedules("removed"), "-");

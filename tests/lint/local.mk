@@ -22,6 +22,7 @@ EXTRA_DIST += \
 	%D%/findings \
 	%D%/format \
 	%D%/includes \
+	%D%/letters \
 	%D%/library \
 	%D%/manual \
 	%D%/options \

@@ -399,7 +399,7 @@ START_TEST(permissions)
 	ck_assert_str_eq(judge()->text, "");
 	setup();
 	facts.no_write = true;
-	expect("note permissions permissions:", "--no-write");
+	expect("note permissions permissions:", "--dry-run");
 }
 END_TEST
 

@@ -67,7 +67,7 @@ static const struct option_row key_rows[] = {
 	    .kind = OPTION_FLAG,
 	    .into = &new_key,
 	    .help = "create a new key; an old one stays valid until it is revoked" },
-	{ .name = "group",
+	{ .name = "unix-group",
 	    .argument = "GROUP",
 	    .kind = OPTION_TEXT,
 	    .into = &group_option,
@@ -794,7 +794,7 @@ cmd_admin_key(int argc, char **argv)
 	if (remove_key && (new_key || revoke_old || !argc || strcmp(argv[0], "admin") == 0))
 		return cli_usage("--remove needs the name of a key other than admin, and no other action");
 	if (group_option && !new_key)
-		return cli_usage("--group needs --new; to change the readers of an existing key file, use chgrp");
+		return cli_usage("--unix-group needs --new; to change the readers of an existing key file, use chgrp");
 	if (file_option && (!argc || strcmp(argv[0], "admin") == 0))
 		return cli_usage("--file is for other keys; name the file of the admin key with --auth-file");
 	if (file_option && !*file_option)
@@ -807,15 +807,18 @@ cmd_admin_key(int argc, char **argv)
 			  argv[0]);
 }
 
+const struct option_hint key_hints[] = { { "group", "--unix-group sets who may read the key file" }, { 0 } };
+
 const struct command command_admin_key = {
 	.name = "admin key",
 	.about = "list, create, rotate or revoke access keys",
 	.usage = "zkq admin key [NAME] [--new | --revoke-old | --remove] [OPTIONS]",
 	.examples = "zkq admin key\n"
-		    "sudo zkq admin key render.read --new --group=dashboard\n"
+		    "sudo zkq admin key render.read --new --unix-group=dashboard\n"
 		    "sudo zkq admin key render --new\n"
 		    "sudo zkq admin key render --revoke-old",
 	.notes = "NAME is admin (the default), worker, read, QUEUE, QUEUE.read or QUEUE.worker.",
 	.options = key_rows,
+	.hints = key_hints,
 	.run = cmd_admin_key,
 };

@@ -6,9 +6,14 @@
 
 #include <stdbool.h>
 
+#include "base/options.h"
+
+/* The option hints of the commands that create a key file. */
+extern const struct option_hint key_hints[];
+
 /* Checks that a new key with this name could be written to a file that the Unix group can read. Changes nothing. */
 int key_check_new(const char *name, const char *group);
-/* Creates a limited key and its file, like "zkq admin key NAME --new --group=GROUP". */
+/* Creates a limited key and its file, like "zkq admin key NAME --new --unix-group=GROUP". */
 int key_create(const char *name, const char *group);
 /* Removes the keys of a deleted queue, and their files, so that they do not open a later queue with its name. */
 int key_remove_of_queue(const char *queue);

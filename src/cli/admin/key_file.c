@@ -112,7 +112,7 @@ key_file_check_group(const char *group)
 	if (!group || getgrnam(group))
 		return 0;
 	if (!*group)
-		return cli_usage("--group needs the name of a Unix group");
+		return cli_usage("--unix-group needs the name of a Unix group");
 	return cli_fail(EXIT_CONFIG, "Config", NULL, true, "group %s: no such Unix group; create it with 'groupadd %s'",
 	    group, group);
 }

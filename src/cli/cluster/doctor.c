@@ -7,15 +7,17 @@
 #include "base/exit_codes.h"
 #include "cli/common/call.h"
 
-static bool no_write;
+static bool dry_run;
 
 static const struct option_row rows[] = {
-	{ .name = "no-write",
+	{ .name = "dry-run",
 	    .kind = OPTION_FLAG,
-	    .into = &no_write,
+	    .into = &dry_run,
 	    .help = "only read; do not check permissions and clocks" },
 	{ 0 },
 };
+
+static const struct option_hint hints[] = { { "no-write", "--dry-run only reads" }, { 0 } };
 
 #define COLUMNS 4
 static const struct table_column columns[COLUMNS] = {
@@ -90,7 +92,7 @@ static int
 cmd_doctor(int argc, char **argv)
 {
 	json_t *reply;
-	const int error = cli_try("cluster.doctor", json_pack("{sb}", "no_write", no_write), NULL, NULL, &reply);
+	const int error = cli_try("cluster.doctor", json_pack("{sb}", "dry_run", dry_run), NULL, NULL, &reply);
 	const json_t *findings = json_object_get(reply, "items");
 	const long long errors = get_int(reply, "errors", 0), warnings = get_int(reply, "warnings", 0);
 	const long long notes = get_int(reply, "notes", 0);
@@ -124,10 +126,11 @@ cmd_doctor(int argc, char **argv)
 const struct command command_doctor = {
 	.name = "doctor",
 	.about = "diagnose problems of the cluster and suggest fixes",
-	.usage = "zkq doctor [--no-write] [OPTIONS]",
-	.everyday = "Options: no-write json verbose",
+	.usage = "zkq doctor [--dry-run] [OPTIONS]",
+	.everyday = "Options: dry-run json verbose",
 	.examples = "zkq doctor",
 	.options = rows,
+	.hints = hints,
 	.reads = true,
 	.operand = "",
 	.run = cmd_doctor,

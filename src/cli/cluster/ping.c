@@ -11,7 +11,8 @@
 static int64_t wait_ms; /* 0 = do not wait */
 
 static const struct option_row rows[] = {
-	{ .name = "wait",
+	{ .letter = 'w',
+	    .name = "wait",
 	    .argument = "TIME",
 	    .bare = "5m",
 	    .kind = OPTION_TIME,

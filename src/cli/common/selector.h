@@ -28,7 +28,7 @@ extern struct choice {
 	    .once = true, .help = HELP }
 #define SELECTOR_ROWS \
 	SELECTOR_ROW('Q', "queue", "NAME", queue, "tasks of this queue"), \
-	SELECTOR_ROW(0, "name", "PATTERN", name, "tasks with this name: 'sim-*'"), \
+	SELECTOR_ROW('n', "name", "PATTERN", name, "tasks with this name: 'sim-*'"), \
 	SELECTOR_ROW('s', "state", "STATE[,...]", states, "tasks in these states: waiting, running, done, ..."), \
 	SELECTOR_ROW('W', "worker", "NAME", worker, "tasks that are running or ran on this worker"), \
 	SELECTOR_ROW('u', "user", "NAME", user, "tasks that this user submitted"), \

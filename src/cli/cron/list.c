@@ -19,8 +19,7 @@
 static int upcoming;
 
 static const struct option_row show_options[] = {
-	{ .letter = 'n',
-	    .name = "count",
+	{ .name = "count",
 	    .argument = "N",
 	    .kind = OPTION_NUMBER,
 	    .into = &upcoming,
@@ -32,7 +31,7 @@ static const struct option_row show_options[] = {
 	{ 0 },
 };
 
-static const struct option_hint show_hints[] = { { "limit", "--count sets the number of runs" }, { 0 } };
+static const struct option_hint show_hints[] = { { "limit n", "--count sets the number of runs" }, { 0 } };
 
 static const struct option_row options[] = { CRON_QUEUE_ROW, { 0 } };
 

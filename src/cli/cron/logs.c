@@ -157,6 +157,7 @@ const struct command command_cron_logs = {
 	.notes = "The options are those of 'zkq logs'. With --state=failed, the latest failed run is shown, "
 		 "including timeouts and dead letters.",
 	.options = logs_options,
+	.hints = logs_hints,
 	.reads = true,
 	.operand = "schedule",
 	.run = cmd_cron_logs,

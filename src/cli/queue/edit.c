@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * zkq queue create, pause, resume, set and delete: the commands that change queues.
+ * zkq queue create, pause, resume, set and remove: the commands that change queues.
  */
 #include "config.h"
 
@@ -35,7 +35,7 @@ static struct option_list targets;
 /* clang-format on */
 
 static const struct option_row create_options[] = {
-	{ .name = "group",
+	{ .name = "unix-group",
 	    .argument = "GROUP",
 	    .kind = OPTION_TEXT,
 	    .into = &group,
@@ -68,7 +68,8 @@ static const struct option_row set_options[] = {
 	    .min = 1,
 	    .max = 1000,
 	    .help = "share of the workers, compared to other queues" },
-	{ .name = "max-running",
+	{ .letter = 'j',
+	    .name = "max-running",
 	    .argument = "N",
 	    .kind = OPTION_NUMBER,
 	    .into = &max_running,
@@ -95,11 +96,11 @@ static const struct option_hint set_hints[] = {
 	{ 0 },
 };
 
-static const struct option_row delete_options[] = {
+static const struct option_row remove_options[] = {
 	{ .name = "force",
 	    .kind = OPTION_FLAG,
 	    .into = &force,
-	    .help = "also delete its tasks, results and schedules" },
+	    .help = "also remove its tasks, results and schedules" },
 	{ .letter = 'y', .name = "yes", .kind = OPTION_FLAG, .into = &yes, .help = "do not ask for confirmation" },
 	{ 0 },
 };
@@ -162,8 +163,8 @@ cmd_queue_create(int argc, char **argv)
 		code = create_queue(argv[0]);
 	const bool incomplete = group && (code == EXIT_NO || (code == EXIT_OK && (code = key_create(argv[0], group))));
 	if (incomplete && !settings.json)
-		cli_message("to create the key of an existing queue, run: zkq admin key %s --new --group=%s", argv[0],
-		    group);
+		cli_message("to create the key of an existing queue, run: zkq admin key %s --new --unix-group=%s",
+		    argv[0], group);
 	return code;
 }
 
@@ -215,32 +216,32 @@ cmd_queue_set(int argc, char **argv)
 	return EXIT_OK;
 }
 
-/* Runs queue.delete, and returns its error. */
+/* Runs queue.remove, and returns its error. */
 static int
-try_delete(const char *queue, bool dry_run, json_t **reply)
+try_remove(const char *queue, bool dry_run, json_t **reply)
 {
 	json_t *request = new_request(queue);
 
 	put_bool(request, "force", force);
 	put_bool(request, "dry_run", dry_run);
-	return cli_try("queue.delete", request, NULL, NULL, reply);
+	return cli_try("queue.remove", request, NULL, NULL, reply);
 }
 
 static void
-print_already_deleted(const char *queue)
+print_already_removed(const char *queue)
 {
-	json_t *reply = json_pack("{ss ss sb s{si si si si si si ss} sb sb}", "schema", "zkq.queue.delete/1", "name",
+	json_t *reply = json_pack("{ss ss sb s{si si si si si si ss} sb sb}", "schema", "zkq.queue.remove/1", "name",
 	    queue, "empty", true, "contents", "waiting", 0, "running", 0, "inbox", 0, "results", 0, "dead", 0,
-	    "schedules", 0, "summary", "already deleted", "deleted", true, "requested", true);
+	    "schedules", 0, "summary", "already removed", "removed", true, "requested", true);
 
 	put_time(reply, "time", cli_wall());
 	cli_print_json(reply);
 	json_decref(reply);
 }
 
-/* If the queue does not exist, an earlier run may have deleted it, but not its access keys. */
+/* If the queue does not exist, an earlier run may have removed it, but not its access keys. */
 static int
-handle_delete_error(const char *queue, int error, json_t *reply)
+handle_remove_error(const char *queue, int error, json_t *reply)
 {
 	bool found = false;
 
@@ -249,37 +250,37 @@ handle_delete_error(const char *queue, int error, json_t *reply)
 	if (code == EXIT_OK && !found)
 		code = cli_report(reply);
 	else if (code == EXIT_OK && settings.json)
-		print_already_deleted(queue);
+		print_already_removed(queue);
 	else if (code == EXIT_OK && !settings.quiet)
-		cli_message("%s: already deleted; its access keys are now removed", queue);
+		cli_message("%s: already removed; its access keys are now revoked", queue);
 	json_decref(reply);
 	return code;
 }
 
 static int
-cmd_queue_delete(int argc, char **argv)
+cmd_queue_remove(int argc, char **argv)
 {
 	const bool ask = force && !yes && isatty(STDIN_FILENO);
 	json_t *reply;
-	int error = ask ? try_delete(argv[0], true, &reply) : ZKQ_OK;
+	int error = ask ? try_remove(argv[0], true, &reply) : ZKQ_OK;
 
 	if (ask && error == ZKQ_OK && !get_bool(reply, "empty") &&
-	    !cli_confirm("Queue %s: %s. Running tasks are killed, and all of this is lost. Delete it?", argv[0],
+	    !cli_confirm("Queue %s: %s. Running tasks are killed, and all of this is lost. Remove it?", argv[0],
 		get_string(json_object_get(reply, "contents"), "summary")))
-		return cli_fail(EXIT_NO, "NotConfirmed", NULL, true, "%s: not deleted", argv[0]);
-	if (error != ZKQ_OK || (error = try_delete(argv[0], false, &reply)) != ZKQ_OK)
-		return handle_delete_error(argv[0], error, reply);
+		return cli_fail(EXIT_NO, "NotConfirmed", NULL, true, "%s: not removed", argv[0]);
+	if (error != ZKQ_OK || (error = try_remove(argv[0], false, &reply)) != ZKQ_OK)
+		return handle_remove_error(argv[0], error, reply);
 	if (settings.json)
 		cli_print_json(reply);
-	else if (!settings.quiet && get_bool(reply, "deleted"))
-		cli_message("%s: deleted", argv[0]);
+	else if (!settings.quiet && get_bool(reply, "removed"))
+		cli_message("%s: removed", argv[0]);
 	else if (!settings.quiet)
-		cli_message("%s: deletion requested: the queue accepts no more tasks, and will be deleted when %s",
+		cli_message("%s: removal requested: the queue accepts no more tasks, and will be removed when %s",
 		    argv[0],
 		    get_int(reply, "dispatchers", 0)
 			? "its last task has ended and no task of another queue needs its results"
 			: "a dispatcher is running again");
-	return get_bool(reply, "deleted") ? key_remove_of_queue(argv[0]) : EXIT_TEMPORARY;
+	return get_bool(reply, "removed") ? key_remove_of_queue(argv[0]) : EXIT_TEMPORARY;
 }
 
 const struct command command_queue_create = {
@@ -287,9 +288,10 @@ const struct command command_queue_create = {
 	.about = "create a queue",
 	.usage = "zkq queue create [OPTIONS] QUEUE",
 	.examples = "zkq queue create batch\n"
-		    "sudo zkq queue create render --group=render",
+		    "sudo zkq queue create render --unix-group=render",
 	.notes = "A worker takes tasks only from the queues in its configuration.",
 	.options = create_options,
+	.hints = key_hints,
 	.operand = "queue",
 	.run = cmd_queue_create,
 };
@@ -328,15 +330,15 @@ const struct command command_queue_set = {
 	.run = cmd_queue_set,
 };
 
-const struct command command_queue_delete = {
-	.name = "queue delete",
-	.about = "delete a queue",
-	.usage = "zkq queue delete [--force] [OPTIONS] QUEUE",
-	.examples = "zkq queue delete render",
+const struct command command_queue_remove = {
+	.name = "queue remove",
+	.about = "remove a queue",
+	.usage = "zkq queue remove [--force] [OPTIONS] QUEUE",
+	.examples = "zkq queue remove render",
 	.notes = "Without --force, the queue must have no tasks, results, dead letters or schedules. Exit status: 0 "
-		 "if it was deleted, 1 if it is not empty or does not exist, 75 if the request is stored but not yet "
+		 "if it was removed, 1 if it is not empty or does not exist, 75 if the request is stored but not yet "
 		 "applied.",
-	.options = delete_options,
+	.options = remove_options,
 	.operand = "queue",
-	.run = cmd_queue_delete,
+	.run = cmd_queue_remove,
 };

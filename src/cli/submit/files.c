@@ -264,11 +264,11 @@ unpack(const char *id, FILE *archive, const struct receive_options *options, str
 	free(patterns);
 	if (report.status == TARBALL_EXISTS)
 		return cli_fail(EXIT_NO, "Exists", id, true,
-		    "%s: %s, so nothing was written; use --force to replace it, or -C to choose another directory", id,
+		    "%s: %s, so nothing was written; use --force to replace it, or choose another --directory", id,
 		    report.message);
 	if (report.status != TARBALL_OK)
 		return cli_fail(EXIT_IO, "OutputIncomplete", id, !cli_has_accepted(),
-		    "%s: %s; 'zkq get -C DIR %s' fetches the files again", id, report.message, id);
+		    "%s: %s; 'zkq get --directory=DIR %s' fetches the files again", id, report.message, id);
 	return 0;
 }
 

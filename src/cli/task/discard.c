@@ -11,7 +11,7 @@
 static bool all, yes;
 
 static const struct option_row options[] = {
-	{ .name = "all", .kind = OPTION_FLAG, .into = &all, .help = "all dead letters" },
+	{ .letter = 'a', .name = "all", .kind = OPTION_FLAG, .into = &all, .help = "all dead letters" },
 	SELECTOR_ROWS,
 	REASON_CONTAINS_ROW,
 	{ .letter = 'y', .name = "yes", .kind = OPTION_FLAG, .into = &yes, .help = "do not ask for confirmation" },

@@ -24,19 +24,23 @@ static struct {
 } state;
 
 static const struct option_row options[] = {
-	{ .letter = 'C',
-	    .name = "directory",
+	{ .name = "directory",
 	    .argument = "DIR",
 	    .kind = OPTION_TEXT,
 	    .into = &receive.directory,
 	    .preset = ".",
 	    .help = "write the files to DIR" },
-	{ .letter = 'f',
-	    .name = "force",
+	{ .name = "force",
 	    .kind = OPTION_FLAG,
 	    .into = &receive.overwrite,
 	    .help = "replace files that have other contents" },
 	{ .name = "result", .kind = OPTION_FLAG, .into = &result, .help = "print the task's $ZKQ_RESULT_FILE instead" },
+	{ 0 },
+};
+
+static const struct option_hint hints[] = {
+	{ "C", "--directory selects where the files are written" },
+	{ "f", "--force replaces existing files" },
 	{ 0 },
 };
 
@@ -156,7 +160,8 @@ cmd_get(int argc, char **argv)
 {
 	if (argc != 1)
 		return cli_usage("%s",
-		    argc ? "name one task or job at a time, and its directory with -C" : "a task id is missing");
+		    argc ? "name one task or job at a time, and its directory with --directory"
+			 : "a task id is missing");
 	json_t *request = json_pack("{sb}", "members", true);
 	int code = selector_request(argv, request);
 	const json_t *ids = json_object_get(request, "ids");
@@ -183,10 +188,11 @@ const struct command command_get = {
 	.usage = "zkq get [OPTIONS] ID\n"
 		 "zkq get [OPTIONS] JOB",
 	.examples = "zkq get last\n"
-		    "zkq get -C results last",
+		    "zkq get --directory=results last",
 	.notes = "Prints the names of the files. The task must have been submitted with --return, and its worker "
 		 "must be reachable. The files of each member of a job go to a directory named after its number.",
 	.options = options,
+	.hints = hints,
 	.reads = true,
 	.run = cmd_get,
 };

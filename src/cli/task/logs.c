@@ -27,21 +27,13 @@ const struct option_row logs_options[] = {
 	    .kind = OPTION_FLAG,
 	    .into = &follow,
 	    .help = "show new output until the task has ended" },
-	{ .letter = 'n',
-	    .name = "lines",
+	{ .name = "lines",
 	    .argument = "LINES",
 	    .kind = OPTION_NUMBER,
 	    .into = &lines,
 	    .min = 1,
 	    .max = LINES_MAX,
 	    .help = "show only the last LINES of each stream" },
-	{ .name = "tail",
-	    .argument = "LINES",
-	    .kind = OPTION_NUMBER,
-	    .into = &lines,
-	    .min = 1,
-	    .max = LINES_MAX,
-	    .help = "the same as --lines" },
 	{ .name = "attempt",
 	    .argument = "N",
 	    .kind = OPTION_NUMBER,
@@ -49,13 +41,19 @@ const struct option_row logs_options[] = {
 	    .min = 1,
 	    .max = INT32_MAX,
 	    .help = "show attempt N instead of the latest" },
-	{ .name = "stdout", .kind = OPTION_FLAG, .into = &only_stdout, .help = "standard output only" },
-	{ .name = "stderr", .kind = OPTION_FLAG, .into = &only_stderr, .help = "standard error only" },
+	{ .name = "only-stdout", .kind = OPTION_FLAG, .into = &only_stdout, .help = "standard output only" },
+	{ .name = "only-stderr", .kind = OPTION_FLAG, .into = &only_stderr, .help = "standard error only" },
 	{ .name = "raw", .kind = OPTION_FLAG, .into = &raw, .help = "do not escape control characters on a terminal" },
 	{ .name = "timestamps",
 	    .kind = OPTION_FLAG,
 	    .into = &times,
 	    .help = "prefix each line with the time it was written" },
+	{ 0 },
+};
+
+const struct option_hint logs_hints[] = {
+	{ "n tail", "--lines=N shows only the last N lines" },
+	{ "stdout stderr", "--only-stdout and --only-stderr select one stream" },
 	{ 0 },
 };
 
@@ -222,12 +220,13 @@ const struct command command_logs = {
 	.about = "show the output of a task",
 	.usage = "zkq logs [OPTIONS] ID...\n"
 		 "zkq logs [OPTIONS] [-Q QUEUE] [--name=PATTERN] [-s STATE]",
-	.everyday = "Options: follow lines attempt stdout stderr timestamps",
+	.everyday = "Options: follow lines attempt only-stdout only-stderr timestamps",
 	.examples = "zkq logs last\n"
-		    "zkq logs -f -n 20 last",
+		    "zkq logs -f --lines=20 last",
 	.notes = "The output is stored on the worker that ran the task, so this machine must be able to reach that "
 		 "worker.",
 	.options = logs_options,
+	.hints = logs_hints,
 	.reads = true,
 	.run = logs_run,
 };

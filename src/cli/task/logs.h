@@ -7,6 +7,7 @@
 #include "base/options.h"
 
 extern const struct option_row logs_options[];
+extern const struct option_hint logs_hints[];
 
 /* Prints the output of the task with this complete id, as logs_options specify. Returns the exit code. */
 int logs_show(const char *id);

@@ -33,16 +33,14 @@ static const struct option_row options[] = {
 	    .kind = OPTION_FLAG,
 	    .into = &choice.failed,
 	    .help = "failed tasks: not DONE, CANCELLED, SKIPPED or DISCARDED" },
-	{ .letter = 'n',
-	    .name = "count",
+	{ .name = "count",
 	    .argument = "N",
 	    .kind = OPTION_NUMBER,
 	    .into = &count,
 	    .preset = "50",
 	    .max = 100000000,
 	    .help = "list at most N tasks, or 0 for all" },
-	{ .letter = 'w',
-	    .name = "watch",
+	{ .name = "watch",
 	    .argument = "TIME",
 	    .bare = "2s",
 	    .kind = OPTION_TIME,
@@ -57,7 +55,11 @@ static const struct option_row options[] = {
 	{ 0 },
 };
 
-static const struct option_hint hints[] = { { "limit", "--count limits the number of rows" }, { 0 } };
+static const struct option_hint hints[] = {
+	{ "limit n", "--count limits the number of rows" },
+	{ "w", "--watch refreshes the list, and 'zkq wait' waits for tasks" },
+	{ 0 },
+};
 
 /* The state of a list that is being printed. */
 struct view {

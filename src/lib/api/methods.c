@@ -28,9 +28,9 @@
 	X(limit_remove) \
 	X(limit_set) \
 	X(queue_create) \
-	X(queue_delete) \
 	X(queue_list) \
 	X(queue_pause) \
+	X(queue_remove) \
 	X(queue_resume) \
 	X(queue_set) \
 	X(schedule_check) \

@@ -471,7 +471,7 @@ check_contents(struct zkq_call *call, const json_t *queue)
 	if (error != ZKQ_OK || get_bool(call->request, "force"))
 		return error;
 	if (get_string(queue, "unreadable"))
-		return call_fail(call, ZKQ_ENOAUTH, "%s: not deleted: not allowed to read %s", name,
+		return call_fail(call, ZKQ_ENOAUTH, "%s: not removed: not allowed to read %s", name,
 		    get_string(queue, "unreadable"));
 	const bool is_default = strcmp(name, "default") == 0;
 	if (!is_default && (empty || get_bool(queue, "deleting")))
@@ -479,9 +479,9 @@ check_contents(struct zkq_call *call, const json_t *queue)
 	put_string(call->error, "code", "InUse");
 	if (is_default)
 		return call_fail(call, ZKQ_EBUSY,
-		    "default: not deleted without --force, because it receives the tasks that name no queue");
-	put_format(call->error, "hint", "'zkq queue delete --force %s' also deletes its contents", name);
-	return call_fail(call, ZKQ_EBUSY, "%s: not deleted: %s", name, get_string(contents, "summary"));
+		    "default: not removed without --force, because it receives the tasks that name no queue");
+	put_format(call->error, "hint", "'zkq queue remove --force %s' also removes its contents", name);
+	return call_fail(call, ZKQ_EBUSY, "%s: not removed: %s", name, get_string(contents, "summary"));
 }
 
 static const char *
@@ -516,7 +516,7 @@ wait_for_deletion(struct zkq_call *call)
 }
 
 static int
-delete_queue(struct zkq_call *call, const json_t *request)
+remove_queue(struct zkq_call *call, const json_t *request)
 {
 	json_t *queues;
 	int error = queue_read_all(call, &queues);
@@ -529,7 +529,7 @@ delete_queue(struct zkq_call *call, const json_t *request)
 	if (error == ZKQ_OK)
 		error = check_contents(call, json_array_get(queues, 0));
 	json_decref(queues);
-	put_bool(call->reply, "deleted", false);
+	put_bool(call->reply, "removed", false);
 	put_bool(call->reply, "requested", !get_bool(request, "dry_run"));
 	if (error != ZKQ_OK || get_bool(request, "dry_run"))
 		return error;
@@ -539,7 +539,7 @@ delete_queue(struct zkq_call *call, const json_t *request)
 		if (error == ZKQ_ETIMEOUT || error == ZKQ_EUNREACHABLE)
 			return ZKQ_OK;
 	}
-	put_bool(call->reply, "deleted", true);
+	put_bool(call->reply, "removed", true);
 	return error == ZKQ_ENOQUEUE ? ZKQ_OK : error;
 }
 
@@ -549,8 +549,8 @@ const struct method method_queue_create = {
 	.run = create_queue,
 };
 
-const struct method method_queue_delete = {
-	.name = "queue.delete",
+const struct method method_queue_remove = {
+	.name = "queue.remove",
 	.params =
 	    (const struct param[]){
 		QUEUE_PARAM,
@@ -558,7 +558,7 @@ const struct method method_queue_delete = {
 		{ .name = "dry_run", .type = PARAM_BOOLEAN },
 		{ 0 },
 	    },
-	.run = delete_queue,
+	.run = remove_queue,
 };
 
 const struct method method_queue_pause = {

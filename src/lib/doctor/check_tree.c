@@ -69,7 +69,7 @@ check_permissions(const struct checker *checker)
 		    "run zkq doctor with the admin key");
 	else if (facts->no_write)
 		REPORT(checker, LEVEL_NOTE, "PermissionsNotChecked", "permissions",
-		    "permissions and clock were not checked", "run zkq doctor without --no-write");
+		    "permissions and clock were not checked", "run zkq doctor without --dry-run");
 	else if (allowed && allowed == json_array_size(facts->permissions))
 		REPORT(checker, LEVEL_OK, "PermissionsOk", "permissions", "all tested operations are allowed");
 }

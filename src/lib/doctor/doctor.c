@@ -293,7 +293,7 @@ run_doctor(struct zkq_call *call, const json_t *request)
 		    .own_host = host,
 		    .key_advice = handle->key_advice,
 		    .version = zkq_version(),
-		    .no_write = get_bool(request, "no_write") || handle->flags & ZKQ_READ_ONLY } };
+		    .no_write = get_bool(request, "dry_run") || handle->flags & ZKQ_READ_ONLY } };
 
 	gethostname(host, sizeof host - 1);
 	query_servers(call, &doctor.facts);
@@ -319,7 +319,7 @@ const struct method method_cluster_doctor = {
 	.name = "cluster.doctor",
 	.params =
 	    (const struct param[]){
-		{ .name = "no_write", .type = PARAM_BOOLEAN },
+		{ .name = "dry_run", .type = PARAM_BOOLEAN },
 		{ 0 },
 	    },
 	.run = run_doctor,

@@ -319,7 +319,7 @@ start_doctor(const struct zkq_call *call)
 	struct zkq_call *doctor;
 
 	if (link_now_ms() < handle->doctor_due_ms ||
-	    call->start_call(handle, "cluster.doctor", json_pack("{sb}", "no_write", true), NULL, on_doctor_ended,
+	    call->start_call(handle, "cluster.doctor", json_pack("{sb}", "dry_run", true), NULL, on_doctor_ended,
 		handle, &doctor) != ZKQ_OK)
 		return;
 	doctor->watched = true;
