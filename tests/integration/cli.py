@@ -686,7 +686,7 @@ def retrying():
     expect("retry a dead letter", run(["retry", dead]), 0, out="default.1.tok000000001\n", err="")
     for words in (["-s", "dead"], ["--reason-contains=CRASH"]):
         expect("retry %s" % words, run(["retry", *words]), 0, out="default.1.tok000000001\n", err="zkq retry: 1 retried\n")
-    for words in ([dead], ["--all", "--yes"], ["-Qdefault", "--yes"], ["--all", "--yes", "--reason=CRASH"]):
+    for words in ([dead], ["--all", "--yes"], ["-Qdefault", "--yes"], ["--all", "--yes", "--reason-contains=CRASH"]):
         expect("discard %s" % words, run(["discard", *words]), 0, out=dead + "  discarded\n", err="")
     tree = Tree(CLUSTER)
     for typed, code, out in (("\n", 1, "nothing was discarded"), ("y\n", 0, dead + "  discarded"), ("", 0, "no task matches")):
