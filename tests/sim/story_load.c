@@ -488,13 +488,21 @@ START_TEST(free_slot_waits_for_an_urgent_task)
 	story_cluster(story)->on_request = note_urgent_read;
 	user_submit(story_actor(story, "s1"), 3000, true, 2, CLASS_EXCLUSIVE);
 	story_until(story, "w1: starts t1000");
-	user_submit(story_actor(story, "s1"), 1, false, 9, CLASS_EXCLUSIVE);
-	story_until(story, "w1: starts t3001");
-	int i = lines_before_urgent_read;
-	ck_assert_int_gt(i, 0);
-	while (strncmp(story_line(story, i), "w1: starts ", 11) != 0)
-		i++;
-	ck_assert_str_eq(story_line(story, i), "w1: starts t3001");
+	for (int round = 0; round < 12; round++) {
+		char line[32];
+		int others = 0;
+
+		lines_before_urgent_read = 0;
+		snprintf(line, sizeof line, "w1: starts t%d",
+		    (int)user_submit(story_actor(story, "s1"), 1, false, 9, CLASS_EXCLUSIVE));
+		story_until(story, line);
+		ck_assert_int_gt(lines_before_urgent_read, 0);
+		for (int i = lines_before_urgent_read; strcmp(story_line(story, i), line) != 0; i++)
+			others += strncmp(story_line(story, i), "w1: starts ", 11) == 0;
+		/* The order to start one other task may already be on its way to the runner. */
+		ck_assert_int_le(others, 1);
+		story_run_ms(story, 10);
+	}
 	story_end_large(story);
 }
 END_TEST
