@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """Shared fixtures. All tests use one private cluster, and those that take "client" run on both transports."""
 import os
+import signal
 import subprocess
 import sys
 import textwrap
@@ -14,6 +15,11 @@ import zkq
 SLOTS = 6
 # Only a hang takes this long.
 PATIENCE_S = 60
+
+
+def pytest_configure():
+    # A background command of a shell ignores SIGINT, and the programs that the tests interrupt would inherit that.
+    signal.signal(signal.SIGINT, signal.default_int_handler)
 
 
 def pytest_collection_modifyitems(config, items):
@@ -38,6 +44,16 @@ def pytest_terminal_summary(terminalreporter):
 def cluster():
     with zkq.dev(slots=SLOTS) as cluster:
         yield cluster
+
+
+@pytest.fixture(autouse=True)
+def clean_cluster(request):
+    """Cancel the tasks that a test leaves behind, so that they take no slots from the next test."""
+    yield
+    if "cluster" in request.fixturenames:
+        with zkq.Client(timeout=PATIENCE_S) as client:
+            for task in client.tasks():
+                task.cancel()
 
 
 @pytest.fixture(scope="session", params=["libzkq", "http"])
