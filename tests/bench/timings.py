@@ -45,7 +45,7 @@ def console(table, quick):
     # thread adds 300 ms to the first reading.
     options = ["-Xms1g", "-Xmx1g", "-Dzookeeper.nio.numWorkerThreads=0"]
     try:
-        with open_console(Large, own_server=True, java_options=options) as (cluster, large, page):
+        with open_console(Large, java_options=options) as (cluster, large, page):
             page.inject(RECORD_FIRST_TEXT)
             for what, restart, most in ("first text after a start", True, 1000), ("first text", False, 100):
                 samples = [measure_first_text_ms(cluster, page, restart) for _ in range(1 if quick else 9)]

@@ -3,6 +3,7 @@
 import threading
 import unittest
 
+import conditions
 import stories
 from stories import Cluster, Ledger, running
 
@@ -145,17 +146,18 @@ class Cancel(unittest.TestCase):
             cluster.wait(ledger.lines, 20, "the task runs")
             task = {"argv": ["sh", "-c", 'echo ran >> "$1"', "sh", ledger.path]}
             unknown, submitted = "default.0.zzzzzzzzzzzz", [slow]
-            # The timeout always expires, because `slow` stays. A busy machine needs a longer one for the other tasks.
-            for timeout in "2s", "10s", "100s":
+
+            def cancel(timeout):
+                """Returns the result, the outcome of each task, and the new tasks that are not reported as cancelled."""
                 many = cluster.submit_many([task] * 300)
-                submitted += many
+                submitted.extend(many)
                 done = cluster.zkq("cancel", "--timeout=" + timeout, "-",
                                    text="\r\n".join([slow, *many[:150], unknown, *many[150:], many[0]]))
                 told = dict(line.split("  ", 1) for line in done.stdout.splitlines())
-                pending = [one for one in many if told.get(one) != "cancelled"]
-                if not pending:
-                    break
                 cluster.zkq("cancel", "--timeout=100s", *many)
+                return done, told, [one for one in many if told.get(one) != "cancelled"]
+            # The timeout always expires, because `slow` stays.
+            done, told, pending = conditions.with_short_timeout(cancel, lambda result: not result[2])
             self.assertEqual(pending, [], done.stderr[:500])
             self.assertIn("requested; has not ended yet", told[slow])
             self.assertIn(unknown + ": no such task", done.stderr)

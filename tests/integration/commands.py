@@ -18,8 +18,6 @@ from stories import running
 from zkserver import wait_until
 
 TASKS = 600
-# A timeout that is meant to run out. The command must still connect and send its request within it.
-EXPIRING_TIMEOUT = "--timeout=4s"
 
 
 class Dev:
@@ -69,6 +67,16 @@ class Dev:
                 " ".join(arguments), done.returncode, code, done.stdout, done.stderr))
         return done
 
+    def run_until_timeout(self, command, *arguments):
+        """Runs a command that must stop waiting for a task at its timeout."""
+        done = conditions.with_short_timeout(
+            lambda timeout: subprocess.run(["zkq", command, "--timeout=" + timeout, *arguments], capture_output=True, text=True,
+                                           env=self.environment, timeout=120, check=False),
+            lambda done: done.returncode != 125)
+        if done.returncode != 124:
+            raise AssertionError("zkq %s: exit %d instead of 124\n%s" % (command, done.returncode, done.stderr))
+        return done
+
     def rest(self):
         """Folders that are left."""
         return [name for name in os.listdir(self.folder) if name.startswith("zkq-dev-")]
@@ -98,10 +106,10 @@ class Commands(unittest.TestCase):
             dev.run("run", "/etc/passwd", code=126)
             done = dev.run("run", "-t", "300ms", "sleep", "1000", code=143)
             self.assertIn("time limit", done.stderr)
-            done = dev.run("run", EXPIRING_TIMEOUT, "sleep", "1000", code=124)
+            done = dev.run_until_timeout("run", "sleep", "1000")
             self.assertIn("the task continues", done.stderr)
             one = done.stderr.split()[1]
-            dev.run("wait", EXPIRING_TIMEOUT, one, code=124)
+            dev.run_until_timeout("wait", one)
             self.assertIn("cancelled", dev.run("cancel", one).stdout)
             self.assertIn("already CANCELLED", dev.run("cancel", one, code=1).stdout)
             dev.run("wait", one, code=143)
@@ -309,7 +317,7 @@ class Commands(unittest.TestCase):
             wait_until(lambda: not json.loads(dev.run("queue", "list", "--json").stdout)["items"][0]["paused"], 20, "the end of the pause")
             done = dev.run("cancel", one, code=75)
             self.assertEqual(done.stdout, one + "  requested; takes effect when a dispatcher is back\n")
-            dev.run("wait", EXPIRING_TIMEOUT, one, code=124)
+            dev.run_until_timeout("wait", one)
             # A dispatcher that comes back does what was asked for.
             dispatcher = subprocess.Popen(["zkq-dispatcher", "--name", "d3", "--session-timeout", "2s"], env=dev.environment,
                                           stdin=subprocess.DEVNULL, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)

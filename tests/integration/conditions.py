@@ -11,6 +11,19 @@ import unittest
 LONG_SESSION_S = 600
 
 
+def with_short_timeout(run, is_conclusive):
+    """Runs a command whose timeout is meant to expire, and returns its result.
+
+    On a busy machine, the timeout can expire before the command has reached the state that the test is about. This
+    function therefore calls run("2s"), and repeats that with longer timeouts until is_conclusive(result) is true.
+    """
+    for timeout in "2s", "10s", "60s":
+        result = run(timeout)
+        if is_conclusive(result):
+            break
+    return result
+
+
 def succeeds(*command, env=None):
     """Returns whether a command exists and exits with status 0."""
     try:

@@ -17,6 +17,7 @@ import urllib.request
 import zoneinfo
 
 import browser
+import conditions
 import democlusters
 import stories
 from browser import Browser, Keys
@@ -31,7 +32,8 @@ COMMANDS = ".command code"
 def open_console(fill, *options, record_network=False, **cluster_options):
     """Yields a new cluster, the result of fill(cluster), and a browser that is signed in to its console."""
     browser.skip_unless_installed()
-    with Cluster(**cluster_options) as cluster:
+    # The overview reports an overloaded server, so other tests' requests could change the page.
+    with Cluster(own_server=True, **cluster_options) as cluster:
         content = fill(cluster)
         cluster.web = start_web(cluster, *options)
         with Browser(record_network=record_network) as page:
@@ -225,7 +227,9 @@ class Console(unittest.TestCase):
         order = {"retry": 1, "cancel": 2}
         for line in sorted(lines, key=lambda line: (order.get(line.split()[1], 0), line)):
             # Following the output of a running task would not end.
-            done = run_shown(cluster, line.replace("logs -f", "logs -f --timeout=1s"))
+            done = conditions.with_short_timeout(
+                lambda timeout: run_shown(cluster, line.replace("logs -f", "logs -f --timeout=" + timeout)),
+                lambda done: "logs -f" not in line or done.returncode != 69)
             # Several commands may concern the same task, and only the first finds something to do.
             repeated = line.split()[1] in order and done.returncode == 1
             if not repeated and not (line.startswith("zkq logs -f") and done.returncode in (75, 124)):
@@ -273,7 +277,7 @@ class Console(unittest.TestCase):
             page.wait(lambda: name in page.text(".jobs") and not page.text(".notice") and "leader d" in page.text("header"),
                       "the page is live again")
 
-        with open_console(democlusters.start_empty, own_server=True, session_s=stories.SESSION_S) as (cluster, _, page):
+        with open_console(democlusters.start_empty, session_s=stories.SESSION_S) as (cluster, _, page):
             page.open("/", "leader d1")
             page.run("window.notReloaded = true")
             with stories.report_duration("show the loss of the leader", 10):
@@ -310,7 +314,7 @@ class Console(unittest.TestCase):
     @stories.slow
     def test_stale_data(self):
         """While ZooKeeper hangs, the header shows the age of the data, and after 30 s the state colors turn grey."""
-        with open_console(Office, own_server=True) as (cluster, _, page):
+        with open_console(Office) as (cluster, _, page):
             def running_color():
                 return page.run("return getComputedStyle(document.querySelector('rect.running')).fill")
             page.wait_for_text("media-transcode", "leader d1")

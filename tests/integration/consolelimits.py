@@ -77,7 +77,7 @@ class Budgets(unittest.TestCase):
     @stories.slow
     def test_large_cluster(self):
         """Every view keeps its budgets of files, data and elements, and long names do not break the layout."""
-        with open_console(Large, own_server=True, record_network=True) as (cluster, large, page):
+        with open_console(Large, record_network=True) as (cluster, large, page):
             problems = []
             for path, texts in large_views(large).items():
                 large.report(())
@@ -122,7 +122,7 @@ class Budgets(unittest.TestCase):
         """Without viewers, zkq web closes its ZooKeeper session, and opens a new one for the next viewer."""
         def connections():
             return int(cluster.ensemble.servers[0].counters()["zk_num_alive_connections"])
-        with open_console(lambda cluster: Large(cluster, 4000, 10, 100), own_server=True) as (cluster, large, page):
+        with open_console(lambda cluster: Large(cluster, 4000, 10, 100)) as (cluster, large, page):
             page.open("/workers", "10 workers accept")
             before = connections()
             page.driver.get("about:blank")

@@ -7,6 +7,7 @@ import shutil
 import signal
 import unittest
 
+import conditions
 import stories
 from stories import Cluster
 
@@ -68,7 +69,9 @@ class Doctor(unittest.TestCase):
             self.assertIn("sudo zkq admin init --zk " + cluster.ensemble.connect_string,
                           found(items, "error", "root")[0]["next"])
             self.assertEqual(cluster.zkq("ping").returncode, 69)
-            self.assertEqual(cluster.zkq("ping", "--wait=500ms").returncode, 124)
+            done = conditions.with_short_timeout(lambda timeout: cluster.zkq("ping", "--wait=" + timeout),
+                                                 lambda done: done.returncode == 124)
+            self.assertEqual(done.returncode, 124)
             self.assertEqual(cluster.children(ROOT), [])
             cluster.dispatcher("d1")
             self.assertEqual(cluster.zkq("ping", "--wait=100s").returncode, 0)

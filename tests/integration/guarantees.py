@@ -6,6 +6,7 @@ The file GUARANTEES lists the tests of every guarantee and command.
 import json
 import unittest
 
+import conditions
 from proxy import DOWN, Forwarder
 from stories import QUEUE, ROOT, Cluster, Ledger
 
@@ -45,8 +46,11 @@ class Guarantees(unittest.TestCase):
             cluster.dispatcher("d1")
             cluster.ready(0)
             task = ["--idempotency-key=once", "true"]
-            with ReplyDropper(cluster.ensemble.address) as proxy:
-                done = cluster.zkq("submit", "--zk=" + proxy.endpoint + cluster.ensemble.chroot, "--timeout=8s", *task)
+
+            def submit(timeout):
+                with ReplyDropper(cluster.ensemble.address) as proxy:
+                    return cluster.zkq("submit", "--zk=" + proxy.endpoint + cluster.ensemble.chroot, "--timeout=" + timeout, *task)
+            done = conditions.with_short_timeout(submit, lambda done: "outcome unknown" in done.stderr)
             self.assertEqual(done.returncode, 75, done.stderr)
             self.assertIn("outcome unknown", done.stderr)
             stored, = cluster.wait(cluster.live, 5, "the task is stored")

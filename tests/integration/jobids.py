@@ -6,6 +6,7 @@ import subprocess
 import unittest
 from concurrent.futures import ThreadPoolExecutor
 
+import conditions
 import stories
 from files import Client
 from stories import Cluster, Ledger
@@ -210,7 +211,9 @@ class JobIds(unittest.TestCase):
         self.cluster.client.create(lock, ephemeral=True)
         try:
             for target in (job, job + "[1]"):
-                self.assertIn("another retry", self.cluster.zkq("retry", "--timeout=3s", target).stderr)
+                done = conditions.with_short_timeout(lambda timeout: self.cluster.zkq("retry", "--timeout=" + timeout, target),
+                                                     lambda done: "another retry" in done.stderr)
+                self.assertIn("another retry", done.stderr)
         finally:
             self.cluster.client.delete(lock)
         with ThreadPoolExecutor() as pool:

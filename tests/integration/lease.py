@@ -197,7 +197,8 @@ class Lease(unittest.TestCase):
             ledger, worker, _, (one,) = self.pause_tasks(cluster, proxy)
             beats = len(ledger.lines())
             cluster.dispatcher("d2")
-            cluster.zkq("cancel", "--timeout=1s", one)
+            conditions.with_short_timeout(lambda timeout: cluster.zkq("cancel", "--timeout=" + timeout, one),
+                                          lambda done: "requested" in done.stdout)
             cluster.wait(lambda: "STOPPING" in cluster.zkq("show", one).stdout, 15, "the worker has an order to stop it")
             proxy.forward()
             self.assertEqual(cluster.result(one, 60)["state"], "cancelled")

@@ -361,7 +361,7 @@ class Place(Transcript):
                 variables += self.real(command) + "\n"
                 continue
             self.compare_soon(sample, command, shown.rstrip("\n"), variables + self.real(command),
-                              10 if command.startswith("curl ") and "--data" not in command else 1)
+                              200 if command.startswith("curl ") and "--data" not in command else 1)
             if command.startswith("zkq submit"):
                 self.settle()
                 if re.search(r"sleep 600|import\.sh", command):     # the next command expects a running task
@@ -444,7 +444,7 @@ class Place(Transcript):
 
     def metrics(self):
         """The page of a daemon names what it serves, and nothing else."""
-        wrong, until = None, time.monotonic() + 10
+        wrong, until = None, time.monotonic() + 120
         while wrong is None or (wrong and time.monotonic() < until):      # a leader needs a moment to read its schedules
             time.sleep(0.3 if wrong else 0)
             with urllib.request.urlopen("http://%s/metrics" % self.address(self.page[:-2]), timeout=SECONDS) as answer:

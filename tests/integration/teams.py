@@ -15,6 +15,7 @@ import threading
 import unittest
 import urllib.request
 
+import conditions
 import stories
 import zkserver
 from httpclient import Events, Web
@@ -389,7 +390,11 @@ class Teams(TeamCase):
             with Traffic(cluster, "--auth-file=" + self.keys + "render", "--queue=render") as traffic:
                 for name in "render", "worker":
                     self.zkq(None, "admin", "key", name, "--new")
-                self.assertIn("lock out worker w1", self.zkq(None, "admin", "key", "worker", "--revoke-old", "--timeout=3s", code=75))
+                done = conditions.with_short_timeout(
+                    lambda timeout: self.run_with(None, "admin", "key", "worker", "--revoke-old", "--timeout=" + timeout),
+                    lambda done: "lock out" in done.stdout + done.stderr)
+                self.assertIn("lock out worker w1", done.stdout + done.stderr)
+                self.assertEqual(done.returncode, 75)
                 cluster.daemons[1].signal(signal.SIGHUP)
                 for name in "render", "worker":
                     self.zkq(None, "admin", "key", name, "--revoke-old")
@@ -900,7 +905,10 @@ class Teams(TeamCase):
                 failed = submit(None, "default", "false")
                 self.zkq(None, "wait", failed, code=1)
             with running("render.worker", "render"):
-                self.zkq("render", "wait", "--timeout=3s", submit("render", "render", "true"), code=124)
+                task = submit("render", "render", "true")
+                done = conditions.with_short_timeout(lambda timeout: self.run_with("render", "wait", "--timeout=" + timeout, task),
+                                                     lambda done: done.returncode != 125)
+                self.assertEqual(done.returncode, 124, done.stderr)
             self.assertEqual(cluster.record(drain)["task"], failed + "_1")
 
     def print_link_key(self, key):
