@@ -80,7 +80,7 @@ def timings(table, quick):
     for case in find_timed_tests():
         figures.clear()
         with contextlib.redirect_stdout(sys.stderr):
-            result = case.run()
+            result = unittest.TestSuite([case]).run(unittest.TestResult())     # a suite also runs setUpClass()
         table.part(case.id())
         for what, value, unit, most in figures:
             table.add(what, value, unit, most=most)
