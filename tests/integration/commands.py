@@ -108,7 +108,7 @@ class Commands(unittest.TestCase):
             self.assertIn("time limit", done.stderr)
             done = dev.run_until_timeout("run", "sleep", "1000")
             self.assertIn("the task continues", done.stderr)
-            one = done.stderr.split()[1]
+            one = done.stderr.split()[2]
             dev.run_until_timeout("wait", one)
             self.assertIn("cancelled", dev.run("cancel", one).stdout)
             self.assertIn("already CANCELLED", dev.run("cancel", one, code=1).stdout)
