@@ -17,7 +17,8 @@ START_TEST(repeated_listing_changes_nothing)
 	struct tree tree = { .plan = &plan };
 	struct segment segment = { 0 };
 	struct task task = { .segment = &segment, .token = TOKEN };
-	const struct node nodes[] = { node_hold("default", 0, TOKEN), node_to("default", 0, TOKEN, "w1"),
+	const struct node nodes[] = { node_hold("default", 0, TOKEN),
+		node_condition("default", 0, TOKEN, (struct condition){ CONDITION_TO, 0, "w1" }),
 		{ .kind = NODE_CONDITION, .task.token = TOKEN, .condition.text = "before.x" },
 		{ .kind = NODE_CONDITION, .task.token = TOKEN, .condition.text = "before.y" } };
 	struct zk_reply reply = { .children = nodes, .child_count = 4 };

@@ -364,7 +364,7 @@ START_TEST(bad_nodes_are_not_written)
 		with_text(NODE_FOREIGN, 0, "x"),
 		node_batch("q", 0, "short"),
 		node_hold("q", 0, "short"),
-		node_to("q", 0, "k3v9q7xa2m4t", "a.b"),
+		node_condition("q", 0, "k3v9q7xa2m4t", (struct condition){ CONDITION_TO, 0, "a.b" }),
 		node_of_token(NODE_CONDITION, "q", 0, "k3v9q7xa2m4t"),
 		node_of_token(NODE_REQUEST, "q", 0, ""),
 	};

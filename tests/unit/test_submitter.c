@@ -1331,7 +1331,9 @@ START_TEST(release_of_a_task_that_is_not_held)
 		{ REQUESTED, CALL_ANYWHERE, false },
 	};
 	struct node children[] = { live(id.token),
-		rows[_i].what == HELD ? node_hold("default", 4, id.token) : node_to("default", 4, id.token, "w9") };
+		rows[_i].what == HELD
+		    ? node_hold("default", 4, id.token)
+		    : node_condition("default", 4, id.token, (struct condition){ CONDITION_TO, 0, "w9" }) };
 	struct node asked = node_of_token(NODE_REQUEST, "default", rows[_i].what == REQUESTED ? 4 : 5, "abcdefghijkl");
 	struct node retry = node_of_token(NODE_RETRY, "default", 4, id.token);
 
@@ -1517,7 +1519,8 @@ END_TEST
  */
 START_TEST(move_is_confirmed)
 {
-	struct node children[] = { live(id.token), node_to("default", 4, id.token, "w1") };
+	struct node children[] = { live(id.token),
+		node_condition("default", 4, id.token, (struct condition){ CONDITION_TO, 0, "w1" }) };
 
 	connect_session(1, true);
 	call_request(CALL_MOVED, &id, 1, id.token);
@@ -1536,7 +1539,8 @@ START_TEST(move_is_confirmed)
 	simple(EV_TICK);
 	list = want(REQ_LIST, NODE_SEGMENT);
 	ck_assert(list.watch);
-	children[1] = node_to("default", 4, id.token, "w9"); /* somebody wants it elsewhere by now */
+	children[1] = node_condition("default", 4, id.token,
+	    (struct condition){ CONDITION_TO, 0, "w9" }); /* somebody wants it elsewhere by now */
 	answer_children(&list, children, 2);
 	want_answer(ANSWER_MOVED, 30, 0);
 	want_end();

@@ -252,12 +252,6 @@ node_hold(const char *queue, uint32_t seg, const char *token)
 }
 
 struct node
-node_to(const char *queue, uint32_t seg, const char *token, const char *worker)
-{
-	return node_condition(queue, seg, token, (struct condition){ CONDITION_TO, 0, worker });
-}
-
-struct node
 node_schedule(enum node_kind kind, const char *queue, const char *schedule)
 {
 	struct node node = node_of_queue(kind, queue);

@@ -241,8 +241,7 @@ struct node node_task(const char *queue, uint32_t seg, const struct task_name *t
 /* Returns a node that is identified by a task id: RETRY RESULT DEAD REQUEST HOOK. */
 struct node node_of_token(enum node_kind kind, const char *queue, uint32_t seg, const char *token);
 struct node node_condition(const char *queue, uint32_t seg, const char *token, struct condition condition);
-struct node node_hold(const char *queue, uint32_t seg, const char *token);                   /* CONDITION_HOLD */
-struct node node_to(const char *queue, uint32_t seg, const char *token, const char *worker); /* CONDITION_TO */
+struct node node_hold(const char *queue, uint32_t seg, const char *token); /* CONDITION_HOLD */
 /* Returns a node that belongs to a schedule: SCHEDULE CURSOR SCHEDULE_PAUSE FAILED. */
 struct node node_schedule(enum node_kind kind, const char *queue, const char *schedule);
 struct node node_batch(const char *queue, uint32_t seg, const char *batch);
