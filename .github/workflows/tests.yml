@@ -29,9 +29,9 @@ jobs:
         with:
           # The package test upgrades from the previous commit.
           fetch-depth: 2
-      - name: Default tests
+      - name: Short and full tiers
         if: github.event_name == 'push' || github.event_name == 'pull_request'
-        run: sh tests/run
+        run: bash .ci/run
       - name: All tests (nightly)
         if: github.event_name == 'schedule' || github.event_name == 'workflow_dispatch'
         run: sh tests/run --all

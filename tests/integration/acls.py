@@ -66,6 +66,7 @@ class Acls(unittest.TestCase):
         self.assertIn("must be able to read queue default: " + description, self.explained(cluster, task, key))
         self.assertEqual(cluster.state(task), "waiting")
 
+    @stories.short
     def test_unreadable_record_of_paused_queue(self):
         with Cluster() as cluster:
             self.hide_part_of_paused_queue(cluster, QUEUE, "its record")

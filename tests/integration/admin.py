@@ -183,6 +183,7 @@ class Transfer(unittest.TestCase):
                 self.assertEqual(fsck(old), (0, []))
             print("| %d checks at work" % rounds)
 
+    @stories.short
     def test_import_does_not_rerun_at_most_once_tasks(self):
         """After an import, a started at-most-once task is lost, and one that had not started is waiting."""
         with Cluster(session_s=stories.SESSION_S) as cluster:
@@ -253,6 +254,7 @@ class Damage(unittest.TestCase):
             self.assertEqual([item for item in items if item["level"] == "repaired"], [])
             self.assertEqual(code, 1 if error else 0, items)
 
+    @stories.short
     def test_fsck_finds_and_repairs_damage(self):
         with Cluster() as cluster:
             first = cluster.dispatcher("d1")

@@ -9,6 +9,7 @@ import sys
 import unittest
 
 import schema
+import stories
 from stories import Cluster
 
 sys.path.append(os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "cli"))
@@ -151,6 +152,7 @@ class Arrays(unittest.TestCase):
             user.zkq("run", "-C.", "--each=-", "--stdout={}-{attempt}", "echo", stdin=b"{id}%j{\n")
             self.assertEqual(user.read("{id}%j{-1"), b"{id}%j{\n")
 
+    @stories.short
     def test_progress_and_failures(self):
         with Cluster() as cluster:
             user = User(cluster)

@@ -10,6 +10,7 @@ from stories import Cluster, Ledger, running
 
 class Cancel(unittest.TestCase):
     @stories.sanitized
+    @stories.short
     def test_cancel_in_each_state(self):
         with Cluster() as cluster:
             ledger = Ledger(cluster.folder)
@@ -73,6 +74,7 @@ class Cancel(unittest.TestCase):
             cluster.judge([task, held])
 
     @stories.sanitized
+    @stories.short
     def test_update_changes_order_and_time_limit(self):
         """Tasks start in the updated order, and a new time limit stops a task. Ids, batches and results are
         unaffected."""

@@ -1969,6 +1969,7 @@ class Cli(unittest.TestCase):
     def test_task_output(self):
         self.check(with_worker, incomplete_logs)
 
+    @stories.short
     def test_cluster_commands(self):
         self.check(workers_and_queues, health, access_table)
 

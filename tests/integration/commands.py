@@ -92,6 +92,7 @@ def stamp(text):
 
 class Commands(unittest.TestCase):
     @stories.sanitized
+    @stories.short
     def test_exit_codes_and_output(self):
         with Dev() as dev:
             done = dev.run("run", "--", "sh", "-c", "echo out; echo err >&2; exit 3", code=3)
@@ -249,6 +250,7 @@ class Commands(unittest.TestCase):
             self.assertEqual(follower.stdout.read(), "old\nattempt 2\n")
             self.assertEqual(follower.wait(120), 0)
 
+    @stories.short
     def test_queues(self):
         with Dev() as dev:
             dev.run("queue", "create", "render")

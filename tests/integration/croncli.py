@@ -9,6 +9,7 @@ from stories import Cluster
 
 class Cron(unittest.TestCase):
     @stories.sanitized
+    @stories.short
     def test_schedule_lifecycle(self):
         """A schedule is created without a dispatcher, changed, paused, run manually and imported. It is removed once
         there is a leader."""

@@ -23,6 +23,7 @@ class DeadLetters(unittest.TestCase):
         self.assertEqual(done.returncode, 0, done.stderr)
         return done.stdout.split()
 
+    @stories.short
     def test_retry_resubmits_unsuccessful_tasks(self):
         """Failed, cancelled and lost tasks are resubmitted unchanged; successful and unfinished tasks are not."""
         with Cluster() as cluster:
@@ -65,6 +66,7 @@ class DeadLetters(unittest.TestCase):
             cluster.judge([again, *bad, *first, *more, *every])
 
     @stories.sanitized
+    @stories.short
     def test_dead_letter_is_retried_once(self):
         """A dead letter keeps the task, every attempt and the output. Concurrent retries replace it with exactly one
         new task."""

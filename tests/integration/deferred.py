@@ -45,6 +45,7 @@ class Deferred(unittest.TestCase):
                 self.assertEqual(cluster.result(item["id"])["state"], "done")
             cluster.judge([later, never, soon, again, *[item["id"] for item in waiting]], {"done", "expired", "failed"})
 
+    @stories.short
     def test_dependencies(self):
         """The first task of a diamond ends while the leader is killed. Other tasks depend on a task whose queue is
         deleted."""
@@ -77,6 +78,7 @@ class Deferred(unittest.TestCase):
             cluster.stop()
             cluster.audit()
 
+    @stories.short
     def test_pipeline_commands(self):
         """Dependencies in a file, the retry of a pipeline, update --no-deps, and repeated idempotency keys."""
         with Cluster() as cluster:

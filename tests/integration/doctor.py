@@ -61,6 +61,7 @@ class Doctor(unittest.TestCase):
             cluster.result(task_id)
             self.assertEqual(found(examine(cluster)[1], "error", "leader"), [])
 
+    @stories.short
     def test_guides_initial_setup(self):
         with Cluster(own_server=True) as cluster:
             code, items = examine(cluster)
@@ -136,6 +137,7 @@ class Doctor(unittest.TestCase):
             server_alive = server.mode()
             self.assertEqual(server_alive, "standalone")
 
+    @stories.short
     def test_access_checks(self):
         """On a closed tree, doctor checks the users that tasks run as, and reports an access key that the daemons
         lack."""

@@ -21,6 +21,7 @@ class Drain(unittest.TestCase):
         return done
 
     @stories.sanitized
+    @stories.short
     def test_requeue_and_resume(self):
         """The task saves its work and continues on another worker. The drain survives a restart; a resumed worker
         accepts tasks."""
@@ -50,6 +51,7 @@ class Drain(unittest.TestCase):
             self.assertEqual(cluster.result(two)["worker"], "w1")
             cluster.judge([one, two], {"done"})
 
+    @stories.short
     def test_kill_and_exit(self):
         """The task is killed and runs elsewhere. The worker exits with 0, and the next worker of that name accepts
         tasks."""

@@ -29,6 +29,7 @@ def moved_id(cluster, name):
 
 class Inbox(unittest.TestCase):
     @stories.sanitized
+    @stories.short
     def test_submit_through_inbox(self):
         with Cluster() as cluster:
             cluster.dispatcher("d1")

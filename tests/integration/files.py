@@ -170,6 +170,7 @@ class Files(unittest.TestCase):
         self.assertNotIn("received edited", done.stderr)
         self.assertEqual(sorted(os.listdir(client.directory)), sorted(names + ["job.sh"]))
 
+    @stories.short
     def test_get(self):
         client = self.client
         task = client.submit("--hold", "--return", "*.txt", "--shell", 'echo a >a.txt; echo b >b.txt; printf "\\377" >$ZKQ_RESULT_FILE')

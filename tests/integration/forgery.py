@@ -4,6 +4,7 @@ import json
 import os
 import unittest
 
+import stories
 from stories import QUEUE, Cluster, Ledger
 
 from kazoo.exceptions import NoAuthError
@@ -61,6 +62,7 @@ class Forgery(unittest.TestCase):
         self.assertEqual(done.returncode, 0, done.stderr)
         return done.stdout.strip()
 
+    @stories.short
     def test_forged_result_is_not_retried(self):
         def result(argv):
             return lambda task_id: json.dumps({"id": task_id, "name": "forged", "state": "failed", "task": {"argv": argv}})

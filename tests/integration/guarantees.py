@@ -7,6 +7,7 @@ import json
 import unittest
 
 import conditions
+import stories
 from proxy import DOWN, Forwarder
 from stories import QUEUE, ROOT, Cluster, Ledger
 
@@ -75,6 +76,7 @@ class Guarantees(unittest.TestCase):
             self.assertEqual((result["state"], result["attempt"]), ("dead", 5), result)
             cluster.judge([task], {"dead"})
 
+    @stories.short
     def test_nothing_is_left_behind(self):
         """All results are counted. Empty segments, retry records and the znodes of a stopped worker are removed."""
         with Cluster() as cluster:
@@ -93,6 +95,7 @@ class Guarantees(unittest.TestCase):
             self.assertEqual(json.loads(succeed(cluster, "admin", "fsck", "--json"))["items"], [])
             cluster.judge(ids, {"done", "failed"})
 
+    @stories.short
     def test_bad_tasks_do_not_block_others(self):
         """Invalid tasks become dead letters and foreign znodes are ignored, while valid tasks run."""
         with Cluster() as cluster:
@@ -125,6 +128,7 @@ class Commands(unittest.TestCase):
         cluster.submit("--queue=other", "--wait", "true")
         return Ledger(cluster.folder)
 
+    @stories.short
     def test_limit(self):
         """zkq limit set overrides the limit that the tasks name, until it is removed."""
         with Cluster() as cluster:
@@ -139,6 +143,7 @@ class Commands(unittest.TestCase):
             succeed(cluster, "wait", *ids)
             cluster.judge(ids, {"done"})
 
+    @stories.short
     def test_queue_set(self):
         """A queue's limit caps its running tasks, and can be raised while they run."""
         with Cluster() as cluster:
@@ -152,6 +157,7 @@ class Commands(unittest.TestCase):
             succeed(cluster, "wait", *ids)
             cluster.judge(ids, {"done"})
 
+    @stories.short
     def test_migrate(self):
         """A running task is stopped and starts again on the named worker."""
         with Cluster() as cluster:
@@ -166,6 +172,7 @@ class Commands(unittest.TestCase):
             self.assertEqual(ledger.lines(), [[task, "w1"], [task, "w2"]])
             cluster.judge([task], {"done"})
 
+    @stories.short
     def test_cron_resume(self):
         """A paused schedule skips its runs, and creates tasks again when it is resumed."""
         with Cluster() as cluster:

@@ -19,6 +19,7 @@ def is_held(cluster, one):
 
 class Holds(unittest.TestCase):
     @stories.sanitized
+    @stories.short
     def test_hold_and_release(self):
         """Held tasks do not start under any leader, and released tasks do. A task submitted as held never starts
         early."""

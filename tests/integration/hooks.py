@@ -4,6 +4,7 @@ import base64
 import json
 import unittest
 
+import stories
 from stories import QUEUE, Cluster, Ledger
 
 
@@ -24,6 +25,7 @@ class Hooks(unittest.TestCase):
             found[name] = hook_id, event
         return found
 
+    @stories.short
     def test_hook_commands_run(self):
         """One task kills the leader as it fails. The others end in a paused queue, which also limits its running tasks."""
         with Cluster() as cluster:

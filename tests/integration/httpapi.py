@@ -25,6 +25,7 @@ def open_gate(cluster):
 
 @stories.sanitized
 class Tasks(unittest.TestCase):
+    @stories.short
     def test_script_with_one_curl_command(self):
         with serve() as (cluster, web):
             def run(script, query="", *options):

@@ -105,6 +105,7 @@ class Keys(unittest.TestCase):
         except AssertionError:
             return 0
 
+    @stories.short
     def test_open_tree_closes_under_load(self):
         with self.begin(1) as cluster:
             cluster.dispatcher("d1")
@@ -283,6 +284,7 @@ class Keys(unittest.TestCase):
                     thief.set(ROOT, json.dumps(record).encode())
         thief.DataWatch(ROOT, on_change)
 
+    @stories.short
     def test_revoked_key_has_no_access(self):
         """This includes sessions that were already open and try to keep their access, and znodes created by a program
         that hung during the revocation."""

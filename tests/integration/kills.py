@@ -121,6 +121,7 @@ class Kills(unittest.TestCase):
             stories.report_figure("pause after a %s was killed" % what, pause / 1000, "s", RESUME_S)
 
     @stories.timed
+    @stories.short
     def test_one_server(self):
         self.run_with_kills(1, 10000 if stories.OPTIONS.all else 3000)
 

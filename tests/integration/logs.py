@@ -54,6 +54,7 @@ class Follower:
 
 
 class Logs(unittest.TestCase):
+    @stories.short
     def test_streams_keep_their_order(self):
         """Every reader gets stdout and stderr in the order written. Text remains valid text wherever it is split."""
         text = "é漢😀\n" * 30000

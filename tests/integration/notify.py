@@ -134,6 +134,7 @@ class Delivery(unittest.TestCase):
             for events in ([], [[]], [1]):
                 self.assertEqual(to.notify(to.url, events=events).returncode, 65, events)
 
+    @stories.short
     def test_webhook(self):
         with Receivers() as to:
             seen = []

@@ -69,6 +69,7 @@ class Orphans(unittest.TestCase):
             self.assertEqual([line[2] for line in ledger.lines() if line[0] == "task"], ["1", str(result["attempt"])])
             cluster.judge([one], {"done"})
 
+    @stories.short
     def test_killed_when_task_is_cancelled(self):
         with Cluster() as cluster:
             ledger, _, one = self.begin(cluster)

@@ -71,6 +71,7 @@ class Priority(unittest.TestCase):
             place = {one: i for i, one in enumerate(low)}
             self.assertLessEqual(max(abs(place[one] - i) for i, one in enumerate(order)), 2 * SLOTS)
 
+    @stories.short
     def test_order_of_priorities(self):
         with Cluster() as cluster:
             ledger = Ledger(cluster.folder)

@@ -27,6 +27,7 @@ class Retries(unittest.TestCase):
         return json.loads(cluster.zkq("show", "--json", one).stdout)["items"][0]
 
     @stories.sanitized
+    @stories.short
     def test_retry_outcomes(self):
         """Covers retries with increasing delays, exhausted retries, and exits that are excluded from retries."""
         with Cluster() as cluster:

@@ -7,6 +7,7 @@ import signal
 import subprocess
 import unittest
 
+import stories
 from stories import Cluster, Ledger, slow
 
 # Logs its start and its end. In between it waits while the file LEDGER.WORKER.wait exists, and fails if .fail does.
@@ -142,6 +143,7 @@ class Rolling(unittest.TestCase):
             self.assertEqual(cluster.zkq("wait", job).returncode, 0)
             cluster.judge()
 
+    @stories.short
     def test_excluded_workers(self):
         with Cluster() as cluster:
             cluster.dispatcher("d1")

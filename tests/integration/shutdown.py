@@ -98,6 +98,7 @@ class Drain(unittest.TestCase):
 class Restart(unittest.TestCase):
     """With a session time-out and a lost_after that nobody could wait for."""
 
+    @stories.short
     def test_restarted_worker_does_not_wait(self):
         with Cluster(session_s=conditions.LONG_SESSION_S, lost_after_s=2 * conditions.LONG_SESSION_S) as cluster:
             ledger = Ledger(cluster.folder)
@@ -115,6 +116,7 @@ class Restart(unittest.TestCase):
                 self.assertFalse(running(int(line[2])))
             cluster.judge(ids, {"done"})
 
+    @stories.short
     def test_restarted_dispatcher_does_not_wait(self):
         with Cluster(session_s=conditions.LONG_SESSION_S, lost_after_s=2 * conditions.LONG_SESSION_S) as cluster:
             first = cluster.dispatcher("d1")

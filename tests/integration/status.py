@@ -30,6 +30,7 @@ class Status(unittest.TestCase):
             return found if found["reason"] == reason else None
         return cluster.wait(there, seconds, "%s waits for %s" % (task, reason))
 
+    @stories.short
     def test_waiting_reasons(self):
         """Each reason appears in lists, for a single task and in explain. The last reasons are tested with no
         dispatcher running."""

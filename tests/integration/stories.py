@@ -550,6 +550,12 @@ def timed(test):
     return test
 
 
+def short(test):
+    """Decorator for a test or a class: it also belongs to the set "short", the fixed selection of "sh tests/run"."""
+    test.is_short = True
+    return test
+
+
 def slow(test):
     """Decorator for a test or a class: it runs only in the sets "slow" and "all", or when it is named."""
     test.is_slow = True

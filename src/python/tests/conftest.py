@@ -28,16 +28,15 @@ def pytest_collection_modifyitems(config, items):
         items[:] = [item for item in items if not item.get_closest_marker("slow")]
 
 
-def pytest_terminal_summary(terminalreporter):
-    """Print the lines that tests/run counts."""
-    for outcome, word in (("passed", "PASS"), ("skipped", "SKIP"), ("failed", "FAIL"), ("error", "FAIL")):
-        for report in terminalreporter.stats.get(outcome, []):
-            if word != "PASS" or not sys.stdout.isatty():
-                terminalreporter.write_line(f"{word}: python/{report.nodeid}")
-            if word == "SKIP":
-                terminalreporter.write_line(f"reason: {report.longrepr[2]}")
-            if word == "FAIL":
-                terminalreporter.write_line(f"rerun: src/python/tests/run BUILD '{report.nodeid}'")
+@pytest.hookimpl(trylast=True)
+def pytest_runtest_logreport(report):
+    """Print the lines that tests/run shows and counts, as soon as a test has ended."""
+    if report.failed:
+        print(f"\nFAIL: python/{report.nodeid}\nrerun: src/python/tests/run BUILD '{report.nodeid}'", flush=True)
+    elif report.skipped:
+        print(f"\nSKIP: python/{report.nodeid}\nreason: {report.longrepr[2]}", flush=True)
+    elif report.when == "call" and not sys.stdout.isatty():
+        print(f"\nPASS: python/{report.nodeid}", flush=True)
 
 
 @pytest.fixture(scope="session")

@@ -11,6 +11,7 @@ import pytest
 import zkq
 
 
+@pytest.mark.short
 def test_submit_wait_and_output(client):
     command = 'cat; echo "$X"; echo err >&2; printf value >"$ZKQ_RESULT_FILE"'
     task = client.submit(command, shell=True, input=b"\xff\n", env={"X": "é"}, name="hello")
@@ -30,6 +31,7 @@ def test_output_and_files_wait_for_the_end(client):
     assert client.submit("sleep 0.1; echo >a", shell=True, returns="a").files() == {"a": b"\n"}
 
 
+@pytest.mark.short
 def test_run(client, name):
     assert client.run(["echo", "a"], check=True).output() == b"a\n"
     assert client.run(["false"]).exit_code == 1
@@ -54,6 +56,7 @@ def test_habits_of_other_interfaces(client):
         client.run(["true"], timeout=5)
 
 
+@pytest.mark.short
 def test_failure_and_retry(client):
     task = client.submit(["sh", "-c", "echo no input >&2; exit 3"])
     with pytest.raises(zkq.TaskFailed, match="exit code 3: no input") as caught:
@@ -92,6 +95,7 @@ def test_units():
     assert zkq._definition.make_task(options) == dict(time_limit=5400, kill_grace=60, mem=3 << 29, array="3,1")
 
 
+@pytest.mark.short
 def test_follow_and_cancel(client):
     task = client.submit("echo started; exec sleep 600", shell=True)
     pieces = iter(task.follow())
@@ -110,6 +114,7 @@ def test_large_output_reaches_a_slow_reader(client):
     assert len(first) + sum(map(len, pieces)) == size
 
 
+@pytest.mark.short
 def test_send_and_return_files(client, tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
     (tmp_path / "data/deep").mkdir(parents=True)
@@ -149,6 +154,7 @@ def test_array(client):
     assert job.retry().wait().size == 1
 
 
+@pytest.mark.short
 def test_graph(client, tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
     tasks = [
@@ -159,6 +165,7 @@ def test_graph(client, tmp_path, monkeypatch):
     assert (job.name, job.member(3).output()) == ("graph", b"x1\nx2\n")
 
 
+@pytest.mark.short
 def test_schedules(client, name):
     schedule = client.set_schedule(name, "@yearly", ["echo", "hi"], zone="Europe/Paris", start_within="1h")
     assert (schedule.info["zone"], schedule.info["start_within_seconds"]) == ("Europe/Paris", 3600)

@@ -26,6 +26,7 @@ def plain(cluster):
         yield executor
 
 
+@pytest.mark.short
 def test_values(executor):
     offset = 5
     small = executor.submit(lambda x, fn: x + fn + offset, 1, fn=2)
@@ -35,6 +36,7 @@ def test_values(executor):
     assert small.task.ok and small.task.result_data and not large.task.result_data
 
 
+@pytest.mark.short
 def test_own_exception_with_the_remote_traceback(executor):
     class Problem(Exception):
         pass
@@ -89,6 +91,7 @@ def test_arguments_that_cannot_be_sent(plain):
     assert list(plain.map(len, [os.urandom(40_000), os.urandom(40_001)], chunksize=2)) == [40_000, 40_001]
 
 
+@pytest.mark.short
 def test_map_is_one_job_of_chunks(executor, client, name):
     assert list(executor.map(pow, range(100), [2] * 100, chunksize=40)) == [x * x for x in range(100)]
     [job] = client.tasks(name=name, scope="all")
@@ -111,6 +114,7 @@ def test_map_stops_at_the_first_exception(executor, client, name):
     assert [member.state for member in job.wait().members()] == ["failed", "cancelled"]
 
 
+@pytest.mark.short
 def test_cancel_stops_the_task(executor, until):
     early, running = executor.submit(time.sleep, 600), executor.submit(time.sleep, 600)
     assert early.cancel()
