@@ -130,9 +130,9 @@ class Logs(unittest.TestCase):
                       "echo o; stored stdout 8; echo err >&2")
             task = cluster.submit("-w", "--", "sh", "-c", stored_function(cluster) + script)[0]
             shown = {}
-            for stream in ("--stdout", "--stderr"):
+            for stream in ("--only-stdout", "--only-stderr"):
                 done = cluster.zkq("logs", "--timestamps", stream, task)
-                self.assertEqual((done.returncode, done.stderr if stream == "--stdout" else done.stdout), (0, ""))
+                self.assertEqual((done.returncode, done.stderr if stream == "--only-stdout" else done.stdout), (0, ""))
                 for line in (done.stdout + done.stderr).splitlines():
                     stamp, _, text = line.partition(" ")
                     shown[text] = datetime.datetime.strptime(stamp + "+0000", "%Y-%m-%dT%H:%M:%S.%fZ%z").timestamp()

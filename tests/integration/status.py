@@ -198,7 +198,7 @@ class Status(unittest.TestCase):
             least = 6 * segments + 25
             requests, seconds = self.cost(cluster, "status", "--count=50")
             self.assertLessEqual(requests, least + 50)
-            stories.report_figure("zkq status -n 50 with 10,000 tasks", 1000 * seconds, "ms", 300)
+            stories.report_figure("zkq status --count=50 with 10,000 tasks", 1000 * seconds, "ms", 300)
             requests, seconds = self.cost(cluster, "status", "-o", "id", times=3)
             self.assertLessEqual(requests, least)
             # A script gets all, with their names: of a batch they are one read.
