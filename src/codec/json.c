@@ -204,7 +204,7 @@ static const struct field activity_fields[] = { FIELD(rec_activity, "queue", que
 	FIELD(rec_activity, "waiting", waiting, .most = HISTORY_COUNT_MAX), END };
 
 static const struct field step_fields[] = { TIME(rec_step, "start", start_ms), FIELD(rec_step, "partial", partial),
-	FIELD(rec_step, "slots", slots), FIELD(rec_step, "slots_taken", slots_taken),
+	FIELD(rec_step, "slots", slots), FIELD(rec_step, "slots_used", slots_used),
 	LIST(rec_step, "queues", queues, queue_count, activity_fields, .most = HISTORY_TOTALS_MAX,
 	    .phrase = "must be an array of queues"),
 	END };
@@ -224,7 +224,7 @@ static const struct field tail_fields[] = { FIELD(rec_tail, "tail", tail, .most 
 
 static const struct field stamp_fields[] = { FIELD(rec_stamp, "count", count, .always = true),
 	FIELD(rec_stamp, "bytes", bytes, .always = true), FIELD(rec_stamp, "removing", removing),
-	FIELD(rec_stamp, "thinned", thinned), END };
+	FIELD(rec_stamp, "results_intact", results_intact), END };
 
 static const struct field limit_fields[] = { FIELD(rec_limit, "max", max, .most = INT32_MAX, .required = true,
 						 .always = true),

@@ -87,11 +87,11 @@ struct task_spec {
 	 */
 	const char *hook_of, *hook_name, *hook_state;
 	/* The following fields apply to tasks created by a schedule; schedule is NULL for other tasks. */
-	const char *schedule, *instant; /* instant is the scheduled time, such as "2026-12-24T01:30:00Z" */
-	int64_t missed;                 /* number of immediately preceding scheduled times that got no task */
-	const char *key;                /* idempotency key, NULL = none; decoded but never encoded */
-	int64_t at_wall_ms;             /* time of submission; 0 = unset */
-	bool hold;                      /* decoded but never encoded; applies only when libzkq submits the task */
+	const char *schedule, *scheduled_time; /* such as "2026-12-24T01:30:00Z" */
+	int64_t missed;                        /* number of immediately preceding scheduled times that got no task */
+	const char *key;                       /* idempotency key, NULL = none; decoded but never encoded */
+	int64_t at_wall_ms;                    /* time of submission; 0 = unset */
+	bool hold; /* decoded but never encoded; applies only when libzkq submits the task */
 };
 
 /* Returns true if name is a valid name for a secret, which is also the name of its environment variable. */

@@ -149,7 +149,7 @@ write_missed(struct text *text, const struct missed_runs *missed)
 	text_string(text, "queue", missed->queue);
 	text_string(text, "schedule", missed->schedule);
 	text_int(text, "missed", missed->count);
-	text_time(text, "instant", missed->last.at_ms);
+	text_time(text, "scheduled_time", missed->last.at_ms);
 	text_string(text, "reason_code", no_task_code(missed->last.reason));
 	text_string(text, "reason", missed->last.why);
 	text_append(text, "}");

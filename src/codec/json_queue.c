@@ -204,9 +204,10 @@ read_drain_task(struct reader *reader, void *record)
 
 const struct field drain_fields[] = { WORD(rec_drain, "mode", mode, drain_mode_word, DRAIN_KILL,
 					  .phrase = "must be finish, requeue or kill"),
-	SECONDS(rec_drain, "deadline", deadline_ms), FIELD(rec_drain, "leave", leave), FIELD(rec_drain, "by", by),
-	FIELD(rec_drain, "reason", reason), TIME(rec_drain, "at", at_wall_ms), OWN(write_drain_task, read_drain_task),
-	FIELD(rec_drain, "tag", tag), FIELD(rec_drain, "after_failure", after_failure),
+	SECONDS(rec_drain, "deadline", deadline_ms), FIELD(rec_drain, "then_exit", then_exit),
+	FIELD(rec_drain, "by", by), FIELD(rec_drain, "reason", reason), TIME(rec_drain, "at", at_wall_ms),
+	OWN(write_drain_task, read_drain_task), FIELD(rec_drain, "tag", tag),
+	FIELD(rec_drain, "after_failure", after_failure),
 	FIELD(rec_drain, "key_queue", key_queue, .ok = queue_name_ok, .phrase = "must be the name of a queue"), END };
 
 /* ---- updates of a queue's configuration (unknown fields are preserved) ---- */

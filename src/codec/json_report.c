@@ -25,7 +25,7 @@
 /* ---- candidates ---- */
 
 /* Field name for each enum leader_fact_kind. Each field is an object keyed by worker, as in {"w1.k3v9q7xa":"TEXT"}. */
-static const char *const known_keys[KNOWN_KINDS] = { "excluded", "doubted", "unreadable", "reserved", "cleared" };
+static const char *const known_keys[KNOWN_KINDS] = { "excluded", "distrusted", "unreadable", "reserved", "preempting" };
 
 static void
 write_known(struct text *text, const void *record)
@@ -79,7 +79,7 @@ read_known(struct reader *reader, void *record)
 const struct field candidate_fields[] = { FIELD(rec_candidate, "name", name), PROCESS(rec_candidate, ),
 	FIELD(rec_candidate, "http", http), TIME(rec_candidate, "at", at_wall_ms),
 	FIELD(rec_candidate, "importing", importing), FIELD(rec_candidate, "keys", keys),
-	FIELD(rec_candidate, "leads", leads), FIELD(rec_candidate, "max_rate", max_rate), OWN(write_known, read_known),
+	FIELD(rec_candidate, "ready", ready), FIELD(rec_candidate, "max_rate", max_rate), OWN(write_known, read_known),
 	END };
 
 /* ---- workers ---- */
@@ -408,10 +408,11 @@ const struct field report_fields[] = { SECONDS(rec_report, "lost_after", lost_af
 	FIELD(rec_report, "low", low, .always = true), RANGES(rec_report, "done", done, done_count, .always = true),
 	OBJECT("returned", returned_fields), FIELD(rec_report, "slots", slots, .most = SLOTS_MAX, .always = true),
 	FIELD(rec_report, "in_use", in_use, .most = SLOTS_MAX, .always = true),
-	FIELD(rec_report, "ahead", ahead, .most = SLOTS_MAX, .always = true),
+	FIELD(rec_report, "prefetch", prefetch, .most = SLOTS_MAX, .always = true),
 	RANGES(rec_report, "unstarted", unstarted, unstarted_count),
 	FIELD(rec_report, "draining", draining, .always = true), FIELD(rec_report, "disk_full", disk_full),
-	FIELD(rec_report, "unfit", unfit), FIELD(rec_report, "keys", keys), FIELD(rec_report, "initial", initial),
+	FIELD(rec_report, "unhealthy_reason", unhealthy_reason), FIELD(rec_report, "keys", keys),
+	FIELD(rec_report, "initial", initial),
 	LIST(rec_report, "streaks", streaks, streak_count, streak_fields, .most = STREAKS_MAX,
 	    .phrase = "must be an array of at most 32 objects"),
 	OWN(write_taken, read_taken), OBJECT("load", load_fields),

@@ -118,12 +118,12 @@ const struct field schedule_fields[] = { FIELD(rec_schedule, "times", times, .re
 	FIELD(rec_schedule, "removed", removed), FIELD(rec_schedule, "by", by), TIME(rec_schedule, "at", at_wall_ms),
 	END };
 
-static const struct field instant_fields[] = { TIME(rec_run, "at", at_ms), FIELD(rec_run, "id", id),
+static const struct field scheduled_time_fields[] = { TIME(rec_run, "at", at_ms), FIELD(rec_run, "id", id),
 	FIELD(rec_run, "why", why),
 	WORD(rec_run, "reason_code", reason, no_task_code, NO_TASK_REASONS - 1, .lenient = true), END };
 
 static void
-write_last_made(struct text *text, const void *record)
+write_last_created(struct text *text, const void *record)
 {
 	const struct rec_cursor *cursor = record;
 
@@ -134,7 +134,7 @@ write_last_made(struct text *text, const void *record)
 }
 
 static void
-read_last_made(struct reader *reader, void *record)
+read_last_created(struct reader *reader, void *record)
 {
 	if (read_field(reader, "id"))
 		read_id(reader, "id", &((struct rec_cursor *)record)->id);
@@ -143,8 +143,8 @@ read_last_made(struct reader *reader, void *record)
 }
 
 const struct field cursor_fields[] = { TIME(rec_cursor, "at", at_ms), FIELD(rec_cursor, "times", times),
-	FIELD(rec_cursor, "zone", zone), OWN(write_last_made, read_last_made), TIME(rec_cursor, "late", late_ms),
+	FIELD(rec_cursor, "zone", zone), OWN(write_last_created, read_last_created), TIME(rec_cursor, "late", late_ms),
 	TIME(rec_cursor, "done", done_ms), TIME(rec_cursor, "paused", paused_ms),
-	FIELD(rec_cursor, "made", made, .always = true), FIELD(rec_cursor, "skipped", skipped, .always = true),
+	FIELD(rec_cursor, "created", created, .always = true), FIELD(rec_cursor, "skipped", skipped, .always = true),
 	FIELD(rec_cursor, "missed", missed, .always = true), FIELD(rec_cursor, "missed_since", missed_since),
-	LIST(rec_cursor, "last", last, last_count, instant_fields), END };
+	LIST(rec_cursor, "last", last, last_count, scheduled_time_fields), END };

@@ -897,7 +897,7 @@ decode_task(struct arena *arena, const char *data, size_t len, struct rec_task *
 static void
 apply_changes(json_t *object, const struct rec_task *task)
 {
-	char instant[25];
+	char scheduled_time[25];
 
 	json_object_del(object, "sig");
 	if (task->set_time_limit && task->time_limit_ms <= 0)
@@ -906,9 +906,9 @@ apply_changes(json_t *object, const struct rec_task *task)
 		jansson_set(object, "time_limit", json_real((double)task->time_limit_ms / 1000));
 	if (!task->schedule)
 		return;
-	time_write(task->instant_ms, instant);
-	strcpy(strchr(instant, '.'), "Z"); /* truncate to whole seconds */
-	json_object_del(object, "at");     /* the template's "at" is when the schedule was set */
+	time_write(task->scheduled_ms, scheduled_time);
+	strcpy(strchr(scheduled_time, '.'), "Z"); /* truncate to whole seconds */
+	json_object_del(object, "at");            /* the template's "at" is when the schedule was set */
 	if (task->when.by_ms) {
 		char by[25];
 
@@ -916,7 +916,7 @@ apply_changes(json_t *object, const struct rec_task *task)
 		jansson_set(object, "start_by", json_string(by));
 	}
 	jansson_set(object, "schedule", json_string(task->schedule));
-	jansson_set(object, "instant", json_string(instant));
+	jansson_set(object, "scheduled_time", json_string(scheduled_time));
 	jansson_set(object, "missed", json_integer(task->missed));
 }
 

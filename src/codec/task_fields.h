@@ -160,7 +160,7 @@
 	INTERNAL("hook_name", (MEMBER(FIELD_STRING, hook_name))) \
 	INTERNAL("hook_state", (MEMBER(FIELD_STRING, hook_state))) \
 	INTERNAL("schedule", (MEMBER(FIELD_STRING, schedule))) \
-	INTERNAL("instant", (MEMBER(FIELD_STRING, instant))) \
+	INTERNAL("scheduled_time", (MEMBER(FIELD_STRING, scheduled_time))) \
 	INTERNAL("missed", (MEMBER(FIELD_INT64, missed))) \
 	INTERNAL("sig", (.read = read_signature))
 

@@ -151,7 +151,8 @@ set_znode_fields(const struct wire_pending *pending, const struct znode_stat *st
 	else if (record->kind == REC_RESULT)
 		record->result.ctime_ms = stat->ctime_ms;
 	else if (record->kind == REC_STAMP)
-		record->stamp.removing = record->stamp.removing || (stat->version >= 2 && !record->stamp.thinned);
+		record->stamp.removing =
+		    record->stamp.removing || (stat->version >= 2 && !record->stamp.results_intact);
 }
 
 /*

@@ -62,7 +62,7 @@ struct worker_conf {
 
 struct worker_view {
 	bool registered, draining, disk_full;
-	const char *unfit; /* why the worker takes no new tasks; NULL = healthy. Valid until the next step */
+	const char *unhealthy_reason; /* why the worker takes no new tasks; NULL = healthy. Valid until the next step */
 	/* numbers of tasks; ending: the process has exited, but the result is not stored yet */
 	int slots, running, unstarted, ending;
 	int services; /* running tasks that are services (always restarted) */

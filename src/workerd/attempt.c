@@ -569,7 +569,7 @@ evaluate_exit(struct attempt *attempt)
 		outcome->state = attempt->timed_out ? STATE_TIMEOUT : STATE_LOST;
 		outcome->reason_code = attempt->timed_out ? END_TIME_LIMIT : END_LEASE_EXPIRED;
 	} else {
-		outcome->orphans_killed = attempt->left_overs > 0;
+		outcome->orphans_killed = attempt->orphan_count > 0;
 		outcome->state = success ? STATE_DONE : STATE_FAILED;
 		if (attempt->out_of_memory && !success) {
 			outcome->reason_code = END_OUT_OF_MEMORY;
@@ -592,7 +592,7 @@ end_when_finished(struct attempt *attempt)
 	if (attempt->phase != ATTEMPT_FINISHING || attempt->io || attempt->awaits_reports)
 		return;
 	if (!attempt->killed)
-		attempt->left_overs = 0; /* the orphaned processes exited by themselves */
+		attempt->orphan_count = 0; /* the orphaned processes exited by themselves */
 	if (error->stage == SPAWN_SETUP && error->error == ETIME) {
 		outcome->state = STATE_LOST;
 		outcome->reason_code = END_LEASE_EXPIRED;
@@ -613,8 +613,8 @@ end_when_finished(struct attempt *attempt)
 	outcome->max_rss_bytes = (uint64_t)attempt->usage.ru_maxrss * 1024;
 	outcome->message = attempt->message;
 	enter_phase(attempt, ATTEMPT_ENDED);
-	if (attempt->left_overs)
-		log_info("task %s: killed orphaned processes: %d", attempt->id, attempt->left_overs);
+	if (attempt->orphan_count)
+		log_info("task %s: killed orphaned processes: %d", attempt->id, attempt->orphan_count);
 	notify_host(attempt, NEWS_ENDED);
 }
 
@@ -737,7 +737,7 @@ attempt_clear(struct attempt *attempt)
 	if (!empty)
 		attempt->orphans += count_members(attempt);
 	if (attempt->orphans > 0 && !attempt->killed) {
-		attempt->left_overs = attempt->orphans;
+		attempt->orphan_count = attempt->orphans;
 		if (!attempt->terminated)
 			begin_grace(attempt,
 			    attempt->kill_grace_ms < ORPHAN_GRACE_MS ? attempt->kill_grace_ms : ORPHAN_GRACE_MS);

@@ -614,13 +614,13 @@ collect_metrics(const struct coordinator *c, struct snapshot *snapshot)
 		worker_view(c->worker, &view);
 	connectivity_collect(c->driver.reach, snapshot);
 	snapshot_check(snapshot, "registered", view.registered, "not registered with ZooKeeper");
-	const char *problem = view.disk_full ? "its disk is full" : view.unfit;
+	const char *problem = view.disk_full ? "its disk is full" : view.unhealthy_reason;
 	if (view.draining)
 		problem = "draining";
 	snapshot_check(snapshot, "takes tasks", !problem, problem);
 	metrics_value(metrics, METRIC_WORKER_UP, view.registered);
 	metrics_value(metrics, METRIC_WORKER_DRAINING, view.draining);
-	metrics_value(metrics, METRIC_WORKER_UNFIT, view.unfit || view.disk_full);
+	metrics_value(metrics, METRIC_WORKER_UNHEALTHY, view.unhealthy_reason || view.disk_full);
 	metrics_value(metrics, METRIC_WORKER_SLOTS, worker_options.slots);
 	metrics_value(metrics, METRIC_WORKER_USED, view.running);
 	metrics_histogram(metrics, METRIC_WAIT, &view.wait, NULL);

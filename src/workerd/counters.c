@@ -16,7 +16,7 @@ worker_counters_end(struct worker_counters *counts, const struct attempt *attemp
 
 	counts->ended[outcome->state]++;
 	counts->self_fenced += attempt->fenced && outcome->state == STATE_LOST;
-	counts->left_overs += (uint64_t)attempt->left_overs;
+	counts->orphan_count += (uint64_t)attempt->orphan_count;
 	counts->log_bytes += outcome->stdout_bytes + outcome->stderr_bytes;
 	counts->log_dropped_bytes += outcome->dropped_bytes;
 	if (attempt->failed_at != SPAWN_STAGES)
@@ -36,7 +36,7 @@ worker_counters_collect(const struct worker_counters *counts, struct metrics *me
 	for (enum spawn_stage stage = 0; stage < SPAWN_STAGES; stage++)
 		metrics_add(metrics, METRIC_SPAWN_FAILURES, (double)counts->not_started[stage], spawn_stage_word(stage),
 		    NULL);
-	metrics_value(metrics, METRIC_LEFTOVERS, (double)counts->left_overs);
+	metrics_value(metrics, METRIC_ORPHANED_PROCESSES, (double)counts->orphan_count);
 	metrics_value(metrics, METRIC_SELF_FENCED, (double)counts->self_fenced);
 	metrics_value(metrics, METRIC_LOG_BYTES, (double)counts->log_bytes);
 	metrics_value(metrics, METRIC_LOG_DROPPED, (double)counts->log_dropped_bytes);

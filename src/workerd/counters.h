@@ -17,7 +17,7 @@ struct worker_counters {
 	uint64_t started;                      /* attempts whose process was started */
 	uint64_t ended[STATES];                /* ended attempts, by final state */
 	uint64_t not_started[SPAWN_STAGES];    /* failed starts, by the step that failed */
-	uint64_t left_overs, self_fenced;      /* orphaned processes killed; attempts lost through attempt_fence() */
+	uint64_t orphan_count, self_fenced;    /* orphaned processes killed; attempts lost through attempt_fence() */
 	uint64_t log_bytes, log_dropped_bytes; /* output of ended attempts; log_bytes includes the dropped bytes */
 	struct histogram run;                  /* run times of the attempts whose process was started */
 };

@@ -112,7 +112,7 @@ environment_build(struct arena *arena, const struct node *claim, const struct gr
 		list[count++] = arena_printf(arena, "ZKQ_INDEX=%d", spec->index);
 	if (spec->schedule) {
 		list[count++] = arena_printf(arena, "ZKQ_SCHEDULE=%s", spec->schedule);
-		list[count++] = arena_printf(arena, "ZKQ_INSTANT=%s", spec->instant ? spec->instant : "");
+		list[count++] = arena_printf(arena, "ZKQ_INSTANT=%s", spec->scheduled_time ? spec->scheduled_time : "");
 		list[count++] = arena_printf(arena, "ZKQ_MISSED=%lld", (long long)spec->missed);
 	}
 	if (spec->hook_of && spec->hook_state) {

@@ -269,7 +269,7 @@ walk_spec(struct walk *walk, struct task_spec *task)
 	FIELD(walk, task->warn_signal);
 	FIELD(walk, task->warn_before_ms);
 	walk_string(walk, &task->schedule);
-	walk_string(walk, &task->instant);
+	walk_string(walk, &task->scheduled_time);
 	FIELD(walk, task->missed);
 	walk_flag(walk, &task->has_index);
 	FIELD(walk, task->index);

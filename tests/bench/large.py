@@ -172,5 +172,5 @@ def schedules(table, quick):
     for words, seconds in looks.items():
         table.add("zkq " + words, seconds, "s")
     table.add("schedules in ZooKeeper's log", len(told), least=count, counted=True)
-    table.add("tasks that they made", sum(one["made"] for one in told), least=max(count, sum(one["made"] for one in left)), counted=True)
+    table.add("tasks that they made", sum(one["created"] for one in told), least=max(count, sum(one["created"] for one in left)), counted=True)
     table.add("instants without a task", sum(one["skipped"] + one["missed"] for one in told), most=0, counted=True)

@@ -22,7 +22,7 @@ report(const struct rec_report *report)
 		MUST(report->returned_last[i] > 0 && report->returned_last[i] <= INT64_MAX);
 	for (int i = 0; i < report->counts_count; i++)
 		MUST(queue_name_ok(report->counts[i].queue));
-	MUST(report->slots >= 0 && report->in_use >= 0 && report->ahead >= 0);
+	MUST(report->slots >= 0 && report->in_use >= 0 && report->prefetch >= 0);
 	MUST(report->run_seconds_mean >= 0 && report->load1 >= -1);
 }
 

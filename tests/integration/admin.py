@@ -302,8 +302,8 @@ class Damage(unittest.TestCase):
                 ("closed tail", lambda: client.set(QUEUE + "/tasks/0", b""), "tail", "but is closed", True, True),
                 ("segment beyond", lambda: (make(QUEUE + "/tasks/3"), make(QUEUE + "/retry/3"), make(QUEUE + "/done/3"), make(
                     QUEUE + "/dead/3")), "segment", "above the open segment", True, True),
-                ("no retry folder", lambda: client.delete(QUEUE + "/retry/0"), "folder", "is missing", True, True),
-                ("no folder for requests", lambda: client.delete(QUEUE + "/requests"), "folder", "is missing", True, True),
+                ("no retry folder", lambda: client.delete(QUEUE + "/retry/0"), "parent", "is missing", True, True),
+                ("no folder for requests", lambda: client.delete(QUEUE + "/requests"), "parent", "is missing", True, True),
                 ("orphan condition", lambda: make(QUEUE + "/tasks/0/c.%s.hold" % ("z" * 12)), "orphan", "not live", False, False),
                 ("orphan request", lambda: make(QUEUE + "/requests/0." + "z" * 12, b'{"hold":true}'), "orphan", "not live", False, False),
                 ("class text changed", lambda: client.set("%s/classes/%s" % (QUEUE, hashed), b'{"v":1,"mode":"non-exclusive","crash_limit":5}'),

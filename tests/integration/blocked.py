@@ -89,7 +89,7 @@ class Blocked(unittest.TestCase):
             limited, limited_pid = self.start_talking(cluster, "limited", "--time-limit=8s")
             with diskimage.frozen(disk):
                 unstarted, = cluster.submit("true")
-                cluster.wait(lambda: worker_state(cluster, "w1") == "degraded", 30, "the worker is unhealthy")
+                cluster.wait(lambda: worker_state(cluster, "w1") == "unhealthy", 30, "the worker is unhealthy")
                 done = cluster.zkq("cancel", "--timeout=60s", cancelled)
                 self.assertEqual(done.returncode, 0, done.stderr)
                 self.assertEqual(cluster.result(cancelled)["state"], "cancelled")

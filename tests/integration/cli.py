@@ -104,7 +104,7 @@ def attempts(count):
 
 def schedules_fixture(late=False):
     """Returns the znodes of an invalid, a paused and an active schedule. late: the active one has missed a run."""
-    cursor = {"made": 31, "skipped": 1, "last": [
+    cursor = {"created": 31, "skipped": 1, "last": [
         {"at": "2026-11-20T07:11:00.000Z", "why": "the task before has not ended"},
         {"at": "2026-11-20T07:11:07.000Z", "id": "default.1.aaaaaaaaaaaa"}]}
     if late:
@@ -1006,7 +1006,7 @@ def explaining():
     done = run(["explain", "--json", "default.1.iiiiiiiiiiii", "default.1.zzzzzzzzzzzz"], **busy)
     items = json.loads(done.stdout)["items"]
     if items[0]["before"] != 2 or items[0]["workers"][1]["reason"] != "Draining" or len(items[0]["paths"]) != 2 or \
-            items[0]["workers"][2]["lacks"] != "gpu: has 1, needs 2" or items[0]["limits"][1] != {"name": "db",
+            items[0]["workers"][2]["detail"] != "gpu: has 1, needs 2" or items[0]["limits"][1] != {"name": "db",
                 "running": 1, "max": 4} or \
             items[1]["error"]["code"] != "NotFound":
         failures.append("explain --json: %r" % done.stdout)
@@ -1020,17 +1020,17 @@ def workers_and_queues():
         if {name: found.get(name) for name in record} != record:
             failures.append("%s: %r" % (title, found))
 
-    away = {"/zkq/drain/w9": {"mode": "kill", "leave": True, "by": "anna", "reason": "fan", "at": PAST}}
+    away = {"/zkq/drain/w9": {"mode": "kill", "then_exit": True, "by": "anna", "reason": "fan", "at": PAST}}
     pause = {"by": "anna", "reason": "disk swap"}
     paused = {"pause": pause, "queue": {"weight": 3, "limit": 50, "policy": "pack"}}
     for worker in ("w1", "w7"):
         drained("worker drain", ["drain", "--mode=requeue", "--deadline=1m", "--then=exit", "--reason=fan", "--absent",
-                                 "w1", "w7"], worker, {"mode": "requeue", "deadline": 60, "leave": True,
+                                 "w1", "w7"], worker, {"mode": "requeue", "deadline": 60, "then_exit": True,
                                      "reason": "fan"},
                 err="zkq worker: w1: takes no new tasks\n"
                 "zkq worker: w7: takes no new tasks when it starts: no worker with this name is running\n")
     drained("worker drain: kill", ["drain", "--mode=kill", "--then=exit", "w1"], "w1",
-            {"mode": "kill", "deadline": None, "leave": True, "reason": None})
+            {"mode": "kill", "deadline": None, "then_exit": True, "reason": None})
     expect("worker drain --wait", run(["worker", "drain", "--wait", "--timeout=3s", "w1"], "connect=1"), 75,
            err_has="w1: has not finished in time")
     expect("worker drain: unknown", run(["worker", "drain", "w1", "node7"]), 1,
@@ -1189,7 +1189,7 @@ def schedules():
     expect("cron set --dry-run", cron(["cron", "set", "new", "--at=@daily", "--dry-run", "true"], leaders=1), 0,
            err_has="new: would be set; ")
     expect("cron set --json", cron(["cron", "set", "new", "--json", *yearly]), 0, err="", out_has=[
-        '"name":"new"', '"changed":true', '"leader":false',
+        '"name":"new"', '"changed":true', '"has_leader":false',
         '"zone":"Europe/Berlin","upcoming":[{"at":"%d-01-01T00:00:00.000+01:00"},' % year])
     expect("cron set: nobody leads", cron([*nightly, "true"]), 0,
            err_has="nightly: no dispatcher is the leader; tasks will be created once there is one\n")
@@ -1812,7 +1812,7 @@ def keys():
         expect("key", run(["admin", "key", *conf], tree=tree), 0, err="",
                out_has=[mark + " ", " may do everything; presented by 0 daemons\nworker:"])
         expect("key --json", run(["admin", "key", "--json", *conf], tree=tree), 0, err="",
-               out_has='{"key":"%s","name":"admin","role":"admin","queue":null,"rights":"may do everything","known":true,"shown":0,' % mark)
+               out_has='{"key":"%s","name":"admin","role":"admin","queue":null,"rights":"may do everything","known":true,"daemons_with_key":0,' % mark)
         expect("key: two steps", run(["admin", "key", "--new", "--revoke-old", *conf], tree=tree), 64,
                err_has="must be run separately")
         if open(key).read() != text:

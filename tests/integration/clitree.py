@@ -64,7 +64,7 @@ def worker_znodes(name, slots=4, live=True, report=None, **record):
     process = {"host": "node07", "boot": "b/1/2", "pid": 7, "start": 1, "r": 1, "slots": slots}
     load = {"load1": 1.5, "mem_total_bytes": 1000, "mem_free_bytes": 390, "disk_free_bytes": 5 << 30}
     znodes = {parent: {**process, "lost_after": 30.0, "low": 0, "done": [], "returned": {"total": 0, "last": []},
-                       "in_use": 0, "ahead": 0, "draining": False, "load": load, "at": now(), **(report or {})}}
+                       "in_use": 0, "prefetch": 0, "draining": False, "load": load, "at": now(), **(report or {})}}
     if live:
         znodes[parent + "/live-1"] = b""
         znodes["/zkq/workers/" + name] = {"v": 2, "inc": "aaaaaaaa", **process, "resources": {}, "labels": {},
@@ -77,7 +77,7 @@ def schedule_znodes(name, times, argv, cursor=None, task=None, **record):
     record = {"times": times, **BERLIN, "overlap": "skip", "catch_up": "last", **record, "by": "anna@desk", "at": PAST,
               "task": {"v": 1, "argv": argv, "name": name, "kill_grace": 30.0, "priority": 5, **(task or {})}}
     path = "%s/schedules/%s" % (QUEUE, name)
-    return {path: record, QUEUE + "/cursors/" + name: {"at": now(), "times": times, "zone": record["zone"], "made": 0,
+    return {path: record, QUEUE + "/cursors/" + name: {"at": now(), "times": times, "zone": record["zone"], "created": 0,
                                                        "skipped": 0, "missed": 0, **(cursor or {})}}
 
 
@@ -106,7 +106,7 @@ def tree_znodes(tasks=TASKS, leaders=0, workers=True, lost=False, queue=None, ta
     for number in range(leaders):
         znodes["/zkq/candidates/%032x-n_%010d" % (number, number)] = {
             "name": "d%d" % (number + 1), "host": "host\x1b1", "boot": "b/1/2", "pid": 8, "start": 1, "at": now(),
-            "leads": number == 0}
+            "ready": number == 0}
     if workers:
         znodes.update(worker_znodes("w1", resources={"gpu": 2, "mem": 12 << 30}, labels={"ssd": "", "zone": "eu"},
                                     report={"in_use": 1}))

@@ -37,7 +37,7 @@ class Cron(unittest.TestCase):
             self.assertEqual(len({instant for _, instant, _ in lines}), len(lines), lines)
             cluster.judge(states={"done"})
             told = cluster.audit()["servers"][0]["schedules"]
-            self.assertEqual([(one["name"], one["made"], one["skipped"]) for one in told], [("default/often", len(lines), 0)])
+            self.assertEqual([(one["name"], one["created"], one["skipped"]) for one in told], [("default/often", len(lines), 0)])
             self.assertEqual(told[0]["missed"], sum(int(missed) for _, _, missed in lines))
 
     def test_missed_runs_after_import(self):
@@ -54,9 +54,9 @@ class Cron(unittest.TestCase):
             for name in ("goes", "paused"):
                 zkq("cron", "set", name, "--at=@every 1s", "--overlap=allow", "--catch-up=all", "true")
             zkq("cron", "pause", "paused")
-            cluster.wait(lambda: cursor("goes").get("made") and cursor("paused").get("skipped"), 20, "both have had an instant")
+            cluster.wait(lambda: cursor("goes").get("created") and cursor("paused").get("skipped"), 20, "both have had an instant")
             first.terminate()
-            made, later = cursor("paused")["made"], time.time() + 3
+            made, later = cursor("paused")["created"], time.time() + 3
             zkq("admin", "export", "--file=export")
             cluster.wait(lambda: time.time() > later, 10, "instants have passed")
             cluster.root = cluster.environment["ZKQ_ROOT"] = "/other"
@@ -64,6 +64,6 @@ class Cron(unittest.TestCase):
             cluster.dispatcher("d2")
             now = time.strftime("%Y-%m-%dT%H:%M:%S", time.gmtime())
             cluster.wait(lambda: min(cursor(name)["at"] for name in ("goes", "paused")) > now, 20, "both have caught up")
-            self.assertEqual((cursor("paused")["made"], cursor("goes")["missed"]), (made, 0))
+            self.assertEqual((cursor("paused")["created"], cursor("goes")["missed"]), (made, 0))
             cluster.stop()
             cluster.audit()     # each instant that the cursor passes is counted

@@ -174,14 +174,14 @@ class Office:
                 task_id = "%s.%s.%s%04d" % (queue, segment, name.replace("-", "")[:8], age)
                 length = round(seconds * (1 + math.sin(age) / 5))
                 result = {**(failed if age < failures else done), "id": task_id, "name": name, "run_seconds": length,
-                          "schedule": name, "instant": iso(due), "started": iso(due + 1),
+                          "schedule": name, "scheduled_time": iso(due), "started": iso(due + 1),
                           "ended": iso(due + 1 + length), "at": iso(due + 1 + length)}
                 if "task" in result:
-                    result["task"] = clitree.signed(task_id, {**result["task"], "schedule": name, "instant": iso(due)}, key)
+                    result["task"] = clitree.signed(task_id, {**result["task"], "schedule": name, "scheduled_time": iso(due)}, key)
                 znodes[self.cluster.result_path(task_id)] = result
                 runs.append({"at": iso(due), "id": task_id})
             znodes["%s/queues/%s/cursors/%s" % (ROOT, queue, name)] = {
-                **runs[-1], "times": times, "zone": "UTC", "made": len(runs), "skipped": 0, "missed": 0, "last": runs}
+                **runs[-1], "times": times, "zone": "UTC", "created": len(runs), "skipped": 0, "missed": 0, "last": runs}
             create_znodes(self.cluster, znodes)
             self.ids[name] = runs[-1]["id"]
 
@@ -196,7 +196,7 @@ class Office:
                        "waiting": round(share * load * 4)} for queue, share in (("etl", 10), ("media", 60), ("reports", 25))]
             queues[0]["failed"] = int(age < 6 and (self.now - 10 * MINUTE - start) % HOUR < step_s)
             hours.setdefault("%s/history/%s" % (ROOT, iso(start)[:13]), []).append(
-                {"start": iso(start), "slots": 22, "slots_taken": round(20 * load, 1), "queues": queues})
+                {"start": iso(start), "slots": 22, "slots_used": round(20 * load, 1), "queues": queues})
         self.cluster.client.ensure_path(ROOT + "/history")
         for name in self.cluster.children(ROOT + "/history"):
             self.cluster.client.delete("%s/history/%s" % (ROOT, name))
@@ -269,7 +269,7 @@ class Large:
                            for name in "assign candidates drain history limits queues retired roster workers".split())
         self.znodes[self.CANDIDATE] = {
             "name": self.long_name("dispatcher-"), "host": "host1", "boot": "b/1/2", "pid": 8, "start": 1,
-            "at": clitree.now(), "leads": True}
+            "at": clitree.now(), "ready": True}
         for number, name in enumerate(self.workers):
             self.znodes.update(clitree.worker_znodes(
                 name, slots=8, queues=list(self.QUEUES),

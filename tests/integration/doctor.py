@@ -117,7 +117,7 @@ class Doctor(unittest.TestCase):
             self.one(items, "error", "leader", "no leader")
             self.one(items, "note", "queues", "paused by")
             self.one(items, "warning", "queues", "queue lonely: 1 task is waiting, and no worker serves it")
-            self.one(items, "note", "strangers", ROOT + "/junk")
+            self.one(items, "note", "foreign", ROOT + "/junk")
             self.one(items, "warning", "open", "any client")
 
     def test_restrictive_server_settings(self):

@@ -114,7 +114,7 @@ class Health(unittest.TestCase):
             cluster.wait(lambda: why in cluster.zkq("worker", "list").stdout, 20, "the list says why")
             self.assertIn(why, cluster.zkq("doctor", "--dry-run").stdout)
             os.unlink(one.work_dir)
-            cluster.wait(lambda: "degraded" not in cluster.zkq("worker", "list").stdout, 30, "it is well by itself")
+            cluster.wait(lambda: "unhealthy" not in cluster.zkq("worker", "list").stdout, 30, "it is well by itself")
             many = cluster.submit_many([{"argv": ["sh", "-c", '[ "$ZKQ_WORKER" = w2 ] && sleep 0.02']}] * 150)
             cluster.wait_ended(230, 60)
             self.assertLessEqual(sum(cluster.result(task)["state"] == "failed" for task in many), 10)

@@ -117,7 +117,7 @@ class ClosedTree(unittest.TestCase):
         cluster.client.create(limit, b'{"max":1}')
         cluster.client.create(drain, b'{"mode":"finish"}')
         cluster.wait(lambda: "draining" in cluster.zkq("worker", "list").stdout, 20, "it drains")
-        stranger.set(drain, b'{"mode":"kill","leave":true}')
+        stranger.set(drain, b'{"mode":"kill","then_exit":true}')
         stranger.set(limit, b'{"max":100}')
         cluster.wait(lambda: "limit db: ignoring a direct change of its znode; the limit stays at 1" in cluster.leader().log(), 20, "the leader says so")
         self.assertEqual(cluster.state(one), "claimed")

@@ -99,19 +99,19 @@ class TimingTest(unittest.TestCase):
     def test_each_rule(self):
         task, at = self.task, "1970-01-01T00:00:%02dZ"
         first, each = task("a", 1, 5), timingcheck.EVERY_SECOND
-        nightly = task("a", 1, 5, created=1, schedule="s", instant=at % 1)
+        nightly = task("a", 1, 5, created=1, schedule="s", scheduled_time=at % 1)
         for word, tasks in (
                 ("", [first, task("b", 6, 7, after=["a"], start_at=at % 6), task("c", None, 6, "skipped", after_fail=["a"])]),
-                ("", [nightly, task("b", 6, 7, created=3, schedule="s", instant=at % 3)]),
+                ("", [nightly, task("b", 6, 7, created=3, schedule="s", scheduled_time=at % 3)]),
                 ("early", [task("a", 1, 2, start_at=at % 2)]),
                 ("early", [task("a", None, 2, "expired", start_by=at % 3)]),
                 ("after", [first, task("b", 4, 7, after_any=["a"])]),
                 ("after", [first, task("b", 6, 7, after_fail=["a"])]),
                 ("after", [first, task("b", None, 7, "skipped", after=["a"])]),
-                ("schedule", [task("a", created=1, schedule="s", instant=at % 2)]),
-                ("schedule", [nightly, task("b", created=1, schedule="s", instant=at % 1)]),
-                ("schedule", [nightly, task("b", 4, 7, created=3, schedule="s", instant=at % 3)]),
-                ("schedule", [task(one, created=9, schedule=each, instant=at % second) for one, second in (("a", 1), ("b", 3))])):
+                ("schedule", [task("a", created=1, schedule="s", scheduled_time=at % 2)]),
+                ("schedule", [nightly, task("b", created=1, schedule="s", scheduled_time=at % 1)]),
+                ("schedule", [nightly, task("b", 4, 7, created=3, schedule="s", scheduled_time=at % 3)]),
+                ("schedule", [task(one, created=9, schedule=each, scheduled_time=at % second) for one, second in (("a", 1), ("b", 3))])):
             wrong = timingcheck.judge({one.id: one for one in tasks})
             self.assertEqual([text.partition(":")[0] for text in wrong], word.split(), (tasks, wrong))
 

@@ -185,6 +185,6 @@ class Commands(unittest.TestCase):
             succeed(cluster, "cron", "pause", "often")
             paused = cluster.wait(lambda: cursor().get("skipped") and cursor(), 30, "a run is skipped")
             cluster.wait(lambda: cursor()["skipped"] > paused["skipped"], 30, "another run is skipped")
-            self.assertEqual(cursor()["made"], paused["made"])
+            self.assertEqual(cursor()["created"], paused["created"])
             succeed(cluster, "cron", "resume", "often")
-            cluster.wait(lambda: cursor()["made"] > paused["made"], 30, "a task is created")
+            cluster.wait(lambda: cursor()["created"] > paused["created"], 30, "a task is created")

@@ -143,7 +143,7 @@ class Recovery(unittest.TestCase):
             beats = len(ledger.lines())
             cluster.wait(lambda: len(ledger.lines()) > beats, 20, "the task still runs")
             worker.signal(signal.SIGCONT)
-            cluster.wait(lambda: "degraded" not in cluster.zkq("worker", "list", "--json").stdout, 30, "the worker is healthy")
+            cluster.wait(lambda: "unhealthy" not in cluster.zkq("worker", "list", "--json").stdout, 30, "the worker is healthy")
             touch(ledger.path + ".go")
             self.assertEqual(cluster.result(one)["attempt"], 1)
             cluster.judge([one] + self.works(cluster), {"done"})
@@ -522,7 +522,7 @@ class Recovery(unittest.TestCase):
                         file.write(bytes(65536))
                 except OSError:
                     pass
-            cluster.wait(lambda: "degraded" in cluster.zkq("worker", "list").stdout, 20, "it says that it is degraded")
+            cluster.wait(lambda: "unhealthy" in cluster.zkq("worker", "list").stdout, 20, "it says that it is unhealthy")
             self.assertRegex(cluster.zkq("doctor").stdout, r"worker w1: unhealthy.*its disk is full")
             waits = cluster.submit_many([{"argv": ["true"]}] * 5)
             touch(go)
@@ -531,10 +531,10 @@ class Recovery(unittest.TestCase):
             self.assertFalse(result["log_complete"])
             pause(2)
             self.assertEqual([cluster.state(task) for task in waits], ["waiting"] * 5)
-            self.assertIn("Unfit", cluster.zkq("status").stdout)
+            self.assertIn("Unhealthy", cluster.zkq("status").stdout)
             os.unlink(inside + "/fill")
             cluster.wait(lambda: all(cluster.state(task) == "done" for task in waits), 30, "they run when there is room")
-            self.assertNotIn("degraded", cluster.zkq("worker", "list").stdout)
+            self.assertNotIn("unhealthy", cluster.zkq("worker", "list").stdout)
             self.assertIn("disk space is available again", worker.log())
             cluster.judge([one] + waits)
 

@@ -162,7 +162,7 @@ class Teams(TeamCase):
             for path in rights:
                 if not cluster.client.exists(path):
                     cluster.client.create(path, acl=acls.get(path))
-            self.assertEqual(json.loads(self.zkq(None, "admin", "secure", "--force", "--json"))["strangers"], 0)
+            self.assertEqual(json.loads(self.zkq(None, "admin", "secure", "--force", "--json"))["foreign_znodes"], 0)
             for key in ["admin", None, *columns]:
                 client = self.connect(key)
                 replies = {path: self.try_operations(client, path) for path in rights}
@@ -356,7 +356,7 @@ class Teams(TeamCase):
             cluster.dispatcher("d1")
             self.zkq("render", "cron", "set", "-Q", "render", "often", "--at", "@every 1s", "--", "true")
             schedule, cursor = (self.root + "/queues/render/%s/often" % parent for parent in ("schedules", "cursors"))
-            cluster.wait(lambda: (cluster.record(cursor) or {}).get("made"), 30, "the first run is created")
+            cluster.wait(lambda: (cluster.record(cursor) or {}).get("created"), 30, "the first run is created")
             team, created = self.connect("render"), cluster.client.exists(cursor).czxid
             self.assertRaises(NoAuthError, team.delete, cursor)
             self.assertRaises(NoAuthError, team.set, cursor, b"")

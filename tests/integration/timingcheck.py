@@ -45,16 +45,16 @@ def judge_waits(task, tasks):
 
 
 def judge_schedule(name, made):
-    made = sorted(made, key=lambda task: task.payload["instant"])
+    made = sorted(made, key=lambda task: task.payload["scheduled_time"])
     for task in made:
-        if task.created_ms < ms_of(task.payload["instant"]) - SLACK_MS:
-            yield "schedule: %s of %s was made before %s" % (task.id, name, task.payload["instant"])
+        if task.created_ms < ms_of(task.payload["scheduled_time"]) - SLACK_MS:
+            yield "schedule: %s of %s was made before %s" % (task.id, name, task.payload["scheduled_time"])
     for task, later in zip(made, made[1:]):
-        apart_ms = ms_of(later.payload["instant"]) - ms_of(task.payload["instant"])
+        apart_ms = ms_of(later.payload["scheduled_time"]) - ms_of(task.payload["scheduled_time"])
         if apart_ms == 0:
-            yield "schedule: %s has two tasks for %s" % (name, task.payload["instant"])
+            yield "schedule: %s has two tasks for %s" % (name, task.payload["scheduled_time"])
         elif name == EVERY_SECOND and apart_ms != 1000:
-            yield "schedule: %s has no task for the second after %s" % (name, task.payload["instant"])
+            yield "schedule: %s has no task for the second after %s" % (name, task.payload["scheduled_time"])
     started = [task for task in made if task.claim and name != EVERY_SECOND]
     for task, later in zip(started, started[1:]):
         if not task.end or task.end.zxid > later.claim.zxid:

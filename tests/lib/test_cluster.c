@@ -26,7 +26,7 @@ make_dispatcher(const char *name, int sequence, const char *more)
 {
 	char record[512];
 
-	snprintf(record, sizeof record, "{\"v\":1,\"name\":\"%s\",\"host\":\"h\",\"pid\":1,\"leads\":true%s}", name,
+	snprintf(record, sizeof record, "{\"v\":1,\"name\":\"%s\",\"host\":\"h\",\"pid\":1,\"ready\":true%s}", name,
 	    more);
 	/* The names sort in the opposite order of the sequence numbers. */
 	make("/zkq/candidates/%x123456789abcdef0123456789abcdef-n_%010d", record, 15 - sequence, sequence);
@@ -70,12 +70,12 @@ START_TEST(implausible_reports)
 		{ "{\"v\":1,\"r\":1,\"lost_after\":30,\"slots\":4}", "up:-" },
 		{ "{\"v\":1,\"r\":1,\"lost_after\":30,\"slots\":4,\"at\":\"2001-01-01T00:00:00.000Z\"}", "up:-" },
 		{ "{\"v\":1,\"r\":1,\"lost_after\":30,\"slots\":4,\"at\":\"2099-01-01T00:00:00.000Z\"}",
-		    "degraded:its report has a future timestamp: its clock is ahead of ZooKeeper's" },
-		{ "{\"v\":1,\"r\":1,", "degraded:its report cannot be read" },
+		    "unhealthy:its report has a future timestamp: its clock is ahead of ZooKeeper's" },
+		{ "{\"v\":1,\"r\":1,", "unhealthy:its report cannot be read" },
 		{ "{\"v\":1,\"r\":1,\"lost_after\":30,\"slots\":4,\"load\":{\"load1\":NaN}}",
-		    "degraded:its report cannot be read" },
-		{ "{\"v\":1,\"r\":1,\"lost_after\":30,\"slots\":-4}", "degraded:its report cannot be read" },
-		{ "{\"v\":1,\"lost_after\":30,\"slots\":4}", "degraded:its report cannot be read" },
+		    "unhealthy:its report cannot be read" },
+		{ "{\"v\":1,\"r\":1,\"lost_after\":30,\"slots\":-4}", "unhealthy:its report cannot be read" },
+		{ "{\"v\":1,\"lost_after\":30,\"slots\":4}", "unhealthy:its report cannot be read" },
 	};
 
 	make_dispatcher("d1", 3, "");
@@ -83,8 +83,8 @@ START_TEST(implausible_reports)
 	submit_one();
 	for (size_t i = 0; i < sizeof rows / sizeof *rows; i++) {
 		ck_assert_int_eq(do_op(OP_SET, WORKER_DIR, rows[i][0], 0), RC_OK);
-		ck_assert_str_eq(list("worker.list", "state unfit"), rows[i][1]);
-		ck_assert_str_eq(list("queue.list", "reason"), rows[i][1][0] == 'u' ? "-" : "Unfit");
+		ck_assert_str_eq(list("worker.list", "state unhealthy_reason"), rows[i][1]);
+		ck_assert_str_eq(list("queue.list", "reason"), strcmp(rows[i][1], "up:-") == 0 ? "-" : "Unhealthy");
 	}
 }
 END_TEST
@@ -93,19 +93,19 @@ START_TEST(invalid_worker_record)
 {
 	make_worker(NULL);
 	ck_assert_int_eq(do_op(OP_SET, "/zkq/workers/w1", "{\"v\":1,", 0), RC_OK);
-	ck_assert_str_eq(list("worker.list", "state unfit"), "degraded:its record cannot be read");
+	ck_assert_str_eq(list("worker.list", "state unhealthy_reason"), "unhealthy:its record cannot be read");
 }
 END_TEST
 
 START_TEST(worker_marked_unhealthy_by_the_leader)
 {
 	make_dispatcher("d1", 3,
-	    ",\"excluded\":{\"w0.abcdefgh\":\"?\"},\"doubted\":{\"w1.abcdefgh\":\"its report lists claims that were "
+	    ",\"excluded\":{\"w0.abcdefgh\":\"?\"},\"distrusted\":{\"w1.abcdefgh\":\"its report lists claims that were "
 	    "never assigned\"}");
 	make_dispatcher("d2", 4, "");
 	make_worker(NULL);
-	ck_assert_str_eq(list("worker.list", "state unfit"),
-	    "degraded:its report lists claims that were never assigned");
+	ck_assert_str_eq(list("worker.list", "state unhealthy_reason"),
+	    "unhealthy:its report lists claims that were never assigned");
 }
 END_TEST
 
@@ -171,7 +171,8 @@ START_TEST(dispatchers_and_ping)
 	ck_assert_str_eq(items_as("reason"), "NoLeader");
 	make_dispatcher("d2", 12, ",\"keys\":\"admin:a admin:b\"");
 	make_dispatcher("d1", 3, "");
-	ck_assert_str_eq(list("dispatcher.list", "name leads keys"), "d1:true:[] d2:false:[\"admin:a\",\"admin:b\"]");
+	ck_assert_str_eq(list("dispatcher.list", "name is_leader keys"),
+	    "d1:true:[] d2:false:[\"admin:a\",\"admin:b\"]");
 	OK("cluster.ping", "{'wait_seconds':30}");
 	ck_assert(get_bool(reply, "ready") && has_string(reply, "leader", "d1") && !get_string(reply, "reason"));
 	ck_assert_int_eq(get_int(reply, "candidates", 0), 2);

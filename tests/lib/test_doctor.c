@@ -78,13 +78,13 @@ END_TEST
 
 START_TEST(tasks_that_do_not_start)
 {
-	make(LEADER, "{\"v\":1,\"name\":\"d1\",\"host\":\"h\",\"pid\":1,\"leads\":true}");
+	make(LEADER, "{\"v\":1,\"name\":\"d1\",\"host\":\"h\",\"pid\":1,\"ready\":true}");
 	make_worker(NULL);
 	submit_json("'where':'gpu'");
 	ck_assert_str_eq(examine("leader", "code"), "NoStandby");
 	submit_one();
 	ck_assert_str_eq(examine("leader", "code values.tasks"), "LeaderStalled:1");
-	ck_assert_str_eq(examine("queues", "code values.misfits values.checked"),
+	ck_assert_str_eq(examine("queues", "code values.unmatched values.checked"),
 	    "TasksMatchNoWorker:1:2 QueuesOk:-:-");
 }
 END_TEST
@@ -94,7 +94,7 @@ START_TEST(schedules_and_foreign_znodes)
 	make("/zkq/queues/default/schedules/hand", "{}");
 	make("/zkq/notes", "");
 	ck_assert_str_eq(examine("schedules", "code values.name"), "ScheduleInvalid:hand SchedulesOk:-");
-	ck_assert_str_eq(examine("strangers", "code values.path"), "ForeignZnodes:/zkq/notes");
+	ck_assert_str_eq(examine("foreign", "code values.path"), "ForeignZnodes:/zkq/notes");
 }
 END_TEST
 

@@ -5,7 +5,7 @@
 #include "tests/lib/fixture.h"
 
 #define CANDIDATE "/zkq/candidates/0123456789abcdef0123456789abcdef-n_0000000003"
-#define LEADING "{\"v\":1,\"name\":\"d1\",\"host\":\"h\",\"pid\":1,\"leads\":true}"
+#define LEADING "{\"v\":1,\"name\":\"d1\",\"host\":\"h\",\"pid\":1,\"ready\":true}"
 #define COUNT(array) (sizeof(array) / sizeof *(array))
 
 static const char *
@@ -261,7 +261,7 @@ START_TEST(lookup_by_inbox_name)
 	make(CANDIDATE, "{\"v\":1,\"name\":\"d1\",\"host\":\"h\",\"pid\":1}");
 	ck_assert_str_eq(get(name, "reason"), "TakingOver");
 	ck_assert_int_eq(do_op(OP_SET, CANDIDATE, LEADING, 0), RC_OK);
-	ck_assert_str_eq(explain(name, "reason leads paths"),
+	ck_assert_str_eq(explain(name, "reason has_leader paths"),
 	    "Inbox:true:[\"/zkq/queues/default/inbox/t-0000000000\"]");
 	submit_one();
 	delete_node(node_of_text(NODE_INBOX_TASK, "default", 0, name));
@@ -284,11 +284,11 @@ START_TEST(implausible_reports)
 	} rows[] = {
 		{ "{\"v\":1,\"r\":1,\"lost_after\":30,\"slots\":4}", "Ready" },
 		{ "{\"v\":1,\"r\":1,\"lost_after\":30,\"slots\":4,\"at\":\"2001-01-01T00:00:00.000Z\"}", "Ready" },
-		{ "{\"v\":1,\"r\":1,\"lost_after\":30,\"slots\":4,\"at\":\"2099-01-01T00:00:00.000Z\"}", "Unfit" },
-		{ "{\"v\":1,\"r\":1,", "Unfit" },
-		{ "{\"v\":1,\"r\":1,\"lost_after\":30,\"slots\":4,\"load\":{\"load1\":NaN}}", "Unfit" },
-		{ "{\"v\":1,\"r\":1,\"lost_after\":30,\"slots\":-4}", "Unfit" },
-		{ "{\"v\":1,\"lost_after\":30,\"slots\":4}", "Unfit" },
+		{ "{\"v\":1,\"r\":1,\"lost_after\":30,\"slots\":4,\"at\":\"2099-01-01T00:00:00.000Z\"}", "Unhealthy" },
+		{ "{\"v\":1,\"r\":1,", "Unhealthy" },
+		{ "{\"v\":1,\"r\":1,\"lost_after\":30,\"slots\":4,\"load\":{\"load1\":NaN}}", "Unhealthy" },
+		{ "{\"v\":1,\"r\":1,\"lost_after\":30,\"slots\":-4}", "Unhealthy" },
+		{ "{\"v\":1,\"lost_after\":30,\"slots\":4}", "Unhealthy" },
 	};
 
 	start_cluster();
@@ -334,7 +334,7 @@ START_TEST(position_and_workers)
 	char first[ZKQ_ID_SIZE];
 
 	submit_kept("'priority':3", first);
-	ck_assert_str_eq(explain(first, "reason leads workers"), "NoLeader:false:[]");
+	ck_assert_str_eq(explain(first, "reason has_leader workers"), "NoLeader:false:[]");
 	start_cluster();
 	check_reason(first, "Ready");
 	ck_assert_str_eq(explained("workers", "worker reason next"), "w1:-:true");
@@ -397,9 +397,9 @@ START_TEST(explains_why_a_worker_does_not_match)
 	for (size_t i = 0; i < COUNT(rows); i++) {
 		submit_json(rows[i].fields);
 		check_reason(id, rows[i].reason);
-		ck_assert_str_eq(explained("workers", "reason mismatch lacks"), rows[i].worker);
+		ck_assert_str_eq(explained("workers", "reason mismatch detail"), rows[i].worker);
 		ck_assert_str_eq(explained("limits", "name running max"), rows[i].limits);
-		ck_assert_int_eq(get_time(item_at(0), "reserve") != 0,
+		ck_assert_int_eq(get_time(item_at(0), "reserve_at") != 0,
 		    *rows[i].fields && strcmp(rows[i].reason, "NoMatch") != 0 && strcmp(rows[i].reason, "Limit") != 0);
 		check_contains(items_as("remedy"), rows[i].remedy);
 		delete_node(find_task(id));
@@ -482,12 +482,12 @@ START_TEST(shares_of_queues)
 	start_cluster();
 	worker_renders = false;
 	submit_one();
-	ck_assert_str_eq(explain(id, "beside weights"), "0:1");
+	ck_assert_str_eq(explain(id, "in_other_queues total_weight"), "0:1");
 	ck_assert_int_eq(invoke("task.submit", "{'queue':'unserved','tasks':[{'argv':['x']}]}"), ZKQ_OK);
 	ck_assert_int_eq(invoke("task.submit",
 			     "{'queue':'render','tasks':[{'argv':['x']},{'argv':['x'],'priority':4}]}"),
 	    ZKQ_OK);
-	ck_assert_str_eq(explain(id, "beside weight weights"), "1:1:4");
+	ck_assert_str_eq(explain(id, "in_other_queues weight total_weight"), "1:1:4");
 }
 END_TEST
 
@@ -501,7 +501,7 @@ START_TEST(free_mutex)
 	submit_json("'limits':{'db':1}");
 	check_reason(first, "Ready");
 	check_reason(id, "Limit");
-	ck_assert_str_eq(items_as("reserve"), "-");
+	ck_assert_str_eq(items_as("reserve_at"), "-");
 }
 END_TEST
 
@@ -513,7 +513,7 @@ START_TEST(conditions_and_requests)
 	submit_one();
 	add_condition(id, "to.w2", "{\"v\":1}");
 	ck_assert_str_eq(explain(id, "to reason"), "w2:NoWorker");
-	ck_assert_str_eq(explained("workers", "reason lacks"), "Moved:the task is being moved to w2");
+	ck_assert_str_eq(explained("workers", "reason detail"), "Moved:the task is being moved to w2");
 	check_contains(items_as("remedy"), "worker w2 must start");
 	/* The later of two requests counts. */
 	snprintf(data, sizeof data, "{\"worker\":null,\"tasks\":[\"%s\"]}", strrchr(id, '.') + 1);
@@ -577,13 +577,13 @@ START_TEST(explains_preemption)
 	start_cluster();
 	submit_json("'cpus':3,'preemptible':true");
 	claim(1);
-	ck_assert_str_eq(explain(id, "yields"), "true");
+	ck_assert_str_eq(explain(id, "preemptible"), "true");
 	submit_one();
-	ck_assert_str_eq(explain(id, "yielding"), "0");
+	ck_assert_str_eq(explain(id, "preemptible_tasks"), "0");
 	submit_json("'cpus':2,'priority':9");
-	ck_assert_str_eq(explain(id, "yielding"), "1");
+	ck_assert_str_eq(explain(id, "preemptible_tasks"), "1");
 	submit_json("'cpus':2");
-	ck_assert_str_eq(explain(id, "yielding"), "0");
+	ck_assert_str_eq(explain(id, "preemptible_tasks"), "0");
 }
 END_TEST
 
@@ -605,7 +605,7 @@ START_TEST(limits_and_spread)
 	claim(2);
 	submit_json("'spread':{'zone':1}");
 	ck_assert_str_eq(explain(id, "reason"), "Spread");
-	ck_assert_str_eq(explained("workers", "lacks"), "zone=us: 1 similar task there, at most 1 allowed");
+	ck_assert_str_eq(explained("workers", "detail"), "zone=us: 1 similar task there, at most 1 allowed");
 }
 END_TEST
 
@@ -618,7 +618,7 @@ START_TEST(draining_worker)
 	submit_json("'priority':9,'resources':{'gpu':1}");
 	submit_one();
 	ck_assert_str_eq(explain(id, "reason higher"), "Draining:0");
-	ck_assert_str_eq(explained("workers", "lacks"), "disk swap, by anna");
+	ck_assert_str_eq(explained("workers", "detail"), "disk swap, by anna");
 	add_condition(id, "to.w1", "{\"v\":1}");
 	check_contains(explain(id, "reason remedy"),
 	    "Draining:worker w1 must be resumed (zkq worker resume); or let the task run elsewhere");

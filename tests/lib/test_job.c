@@ -113,7 +113,7 @@ remove_result(uint32_t number)
 	const char *path = arena_printf(&arena, QUEUE "/done/%u", member.seg);
 
 	for (int version = 0; version < 2; version++)
-		do_op(OP_SET, path, "{\"v\":1,\"thinned\":true}", 0);
+		do_op(OP_SET, path, "{\"v\":1,\"results_intact\":true}", 0);
 	delete_node(node_of_token(NODE_RESULT, "default", member.seg, member.token));
 }
 

@@ -24,7 +24,7 @@ change(const char *method, const char *member, const char *task, const char *mor
 static void
 make_dispatcher(void)
 {
-	make(CANDIDATE, "{\"v\":1,\"name\":\"d1\",\"host\":\"h\",\"pid\":1,\"leads\":true}");
+	make(CANDIDATE, "{\"v\":1,\"name\":\"d1\",\"host\":\"h\",\"pid\":1,\"ready\":true}");
 }
 
 static const char *

@@ -238,7 +238,7 @@ START_TEST(connection_lost)
 	world = cut_at_write;
 	ck_assert_int_eq(invoke("task.retry", "{'ids':['%s','%s']}", ids[0], ids[1]), ZKQ_OK);
 	ck_assert(has_string(json_object_get(item_at(0), "error"), "code", "OutcomeUnknown"));
-	ck_assert_ptr_nonnull(get_string(item_at(0), "perhaps"));
+	ck_assert_ptr_nonnull(get_string(item_at(0), "unconfirmed_id"));
 	ck_assert_str_eq(items_as("retried_as"), "- -");
 }
 END_TEST

@@ -188,7 +188,7 @@ START_TEST(removal)
 	ck_assert_int_eq(set_schedule("nightly", "@daily"), ZKQ_OK);
 	ck_assert_str_eq(list_schedules("removed"), "-");
 	make("/zkq/candidates/f123456789abcdef0123456789abcdef-n_0000000003",
-	    "{\"v\":1,\"name\":\"d1\",\"host\":\"h\",\"pid\":1,\"leads\":true}");
+	    "{\"v\":1,\"name\":\"d1\",\"host\":\"h\",\"pid\":1,\"ready\":true}");
 	ck_assert_int_eq(invoke("schedule.remove", "{'name':'nightly','timeout_seconds':0.5}"), ZKQ_ETIMEOUT);
 	ck_assert_ptr_nonnull(strstr(zkq_last_error(), "creates no more tasks"));
 	ck_assert_int_eq(set_schedule("nightly", "@daily"), ZKQ_OK);
@@ -206,7 +206,7 @@ START_TEST(manual_run)
 	ck_assert_int_eq(change("schedule.run"), ZKQ_OK);
 	ck_assert_int_eq(invoke("task.list", "{'ids':['%s']}", get_string(reply, "id")), ZKQ_OK);
 	ck_assert_str_eq(items_as("task.argv task.schedule"), "[\"true\"]:nightly");
-	ck_assert_ptr_nonnull(get_string(json_object_get(item_at(0), "task"), "instant"));
+	ck_assert_ptr_nonnull(get_string(json_object_get(item_at(0), "task"), "scheduled_time"));
 	ck_assert_int_eq(parent_version(), 1);
 	make(SCHEDULES "/hand", "{}");
 	ck_assert_int_eq(invoke("schedule.run", "{'name':'hand'}"), ZKQ_EINVAL);
@@ -220,11 +220,12 @@ START_TEST(cursor_of_the_leader)
 	time_write(link_wall_ms() - 25 * HOUR_MS, at);
 	ck_assert_int_eq(set_schedule("nightly", "@every 10h"), ZKQ_OK);
 	snprintf(cursor, sizeof cursor,
-	    "{\"at\":\"%s\",\"times\":\"@every 10h\",\"zone\":\"UTC\",\"made\":7,\"skipped\":2,\"missed\":1,\"last\":["
+	    "{\"at\":\"%s\",\"times\":\"@every 10h\",\"zone\":\"UTC\",\"created\":7,\"skipped\":2,\"missed\":1,"
+	    "\"last\":["
 	    "{\"at\":\"%s\",\"why\":\"full\"},{\"at\":\"%s\",\"id\":\"default.0.k3v9q7xa2m4t\"}]}",
 	    at, at, at);
 	make("/zkq/queues/default/cursors/nightly", cursor);
-	ck_assert_str_eq(list_schedules("made skipped missed"), "7:2:1");
+	ck_assert_str_eq(list_schedules("created skipped missed"), "7:2:1");
 	ck_assert_str_eq(members_of(json_object_get(item_at(0), "last"), "id why"), "default.0.k3v9q7xa2m4t:- -:full");
 	ck_assert_int_lt(get_time(item_at(0), "next"), link_wall_ms());
 	/* Other times count from the change, and the reply says what is dropped. */
@@ -233,7 +234,7 @@ START_TEST(cursor_of_the_leader)
 	list_schedules("name");
 	ck_assert_int_gt(get_time(item_at(0), "next"), link_wall_ms());
 	make(SCHEDULES "/hand", "{\"times\":\"@daily\"}");
-	ck_assert_str_eq(list_schedules("times wrong"), "-:task: missing @every 11h:-");
+	ck_assert_str_eq(list_schedules("times invalid_reason"), "-:task: missing @every 11h:-");
 	ck_assert_int_eq(invoke("schedule.remove", "{'name':'hand'}"), ZKQ_OK);
 	ck_assert_str_eq(list_schedules("times removed"), "@yearly:true @every 11h:-");
 }

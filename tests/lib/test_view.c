@@ -54,7 +54,7 @@ run_action(const char *table)
 static void
 start_daemons(void)
 {
-	make("/zkq/candidates/%032d-n_0000000001", "{\"v\":1,\"name\":\"d1\",\"host\":\"h\",\"pid\":1,\"leads\":true}",
+	make("/zkq/candidates/%032d-n_0000000001", "{\"v\":1,\"name\":\"d1\",\"host\":\"h\",\"pid\":1,\"ready\":true}",
 	    0);
 	make_worker(NULL);
 }
@@ -246,7 +246,7 @@ START_TEST(future_runs_are_series)
 		ck_assert_int_eq(invoke("schedule.set", "{'name':'s','times':'%s','task':{'noop':true}}", times[i]),
 		    ZKQ_OK);
 		ck_assert_int_eq(invoke("schedule.list", "{'brief':true,'upcoming':6}"), ZKQ_OK);
-		json_t *ahead = json_incref(json_object_get(item_at(0), "ahead")), *series;
+		json_t *ahead = json_incref(json_object_get(item_at(0), "upcoming_series")), *series;
 		int64_t total = 0;
 		size_t k;
 

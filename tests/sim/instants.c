@@ -100,7 +100,7 @@ look_at_cursor(struct invariant *invariant, const struct tree *tree, const char 
 	const bool goes_on = old && strcmp(old->times, new->times) == 0;
 	const int64_t from_ms = goes_on ? old->at_ms : schedule->stat.mtime_ms;
 	old = old ? old : &none;
-	const int64_t made = new->made - old->made, skipped = new->skipped - old->skipped,
+	const int64_t made = new->created - old->created, skipped = new->skipped - old->skipped,
 		      missed = new->missed - old->missed;
 	if (made < 0 || made > 1 || skipped < 0 || missed < 0 || tasks != made) {
 		invariant_break(invariant, "%s: %lld made, %lld skipped, %lld missed, and %d tasks created",

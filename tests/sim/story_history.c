@@ -24,7 +24,7 @@ add_step(const struct rec_step *step)
 	sums.steps++;
 	sums.partial += step->partial;
 	sums.most_queues = step->queue_count > sums.most_queues ? step->queue_count : sums.most_queues;
-	sums.most_taken = step->slots_taken > sums.most_taken ? step->slots_taken : sums.most_taken;
+	sums.most_taken = step->slots_used > sums.most_taken ? step->slots_used : sums.most_taken;
 	for (int i = 0; i < step->queue_count; i++) {
 		sums.all.submitted += step->queues[i].submitted;
 		sums.all.done += step->queues[i].done;

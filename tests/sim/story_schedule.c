@@ -26,7 +26,7 @@ until_made(int64_t count)
 {
 	struct cluster *cluster = story_cluster(story);
 
-	for (int64_t limit_us = cluster->agenda.now_us + 200 * SECOND_US; cursor().made < count;
+	for (int64_t limit_us = cluster->agenda.now_us + 200 * SECOND_US; cursor().created < count;
 	     agenda_step(&cluster->agenda))
 		ck_assert(cluster->agenda.now_us < limit_us && !cluster_broken(cluster));
 }
@@ -77,7 +77,7 @@ START_TEST(leader_fails_at_the_scheduled_time)
 			actor_start(leader);
 	}
 	story_run_ms(story, 12000);
-	ck_assert(cursor().made == 10 && !cursor().missed && !cursor().skipped);
+	ck_assert(cursor().created == 10 && !cursor().missed && !cursor().skipped);
 	end();
 }
 END_TEST
@@ -100,7 +100,7 @@ START_TEST(each_run_gets_one_whole_job)
 	}
 	story_run_ms(story, 9000);
 	invariant_counts(cluster->invariant, &counts);
-	ck_assert(cursor().made == 4 && !cursor().missed && !cursor().skipped);
+	ck_assert(cursor().created == 4 && !cursor().missed && !cursor().skipped);
 	ck_assert_uint_eq(counts.starts, 4 * 3);
 	end();
 }
@@ -118,7 +118,7 @@ START_TEST(connection_breaks_during_the_transaction)
 		until_made(i);
 		story_run_ms(story, 9995);
 		struct client *leader = actor_client(cluster_leader(cluster));
-		while (!client_writes_outstanding(leader) && cursor().made == i)
+		while (!client_writes_outstanding(leader) && cursor().created == i)
 			agenda_step(&cluster->agenda);
 		story_run_ms(story, 1); /* a server has it */
 		client_cut(leader);
@@ -145,9 +145,9 @@ START_TEST(leader_wakes_up_late)
 	struct dispatcher_view view;
 	dispatcher_view(actor_dispatcher(old == d1 ? story_actor(story, "d2") : d1), &view);
 	ck_assert_int_eq(view.role, ROLE_LEADER);
-	ck_assert_int_eq(cursor().made + cursor().missed, 4);
+	ck_assert_int_eq(cursor().created + cursor().missed, 4);
 	story_run_ms(story, 20000);
-	ck_assert_int_eq(cursor().made + cursor().missed, 6);
+	ck_assert_int_eq(cursor().created + cursor().missed, 6);
 	end();
 }
 END_TEST
@@ -160,13 +160,13 @@ START_TEST(changed_paused_and_removed)
 	until_made(1);
 	person_schedule(cluster, "s", "{\"v\":1,\"times\":\"@every 4s\",\"task\":{\"argv\":[\"true\"]}}");
 	story_run_ms(story, 8500);
-	ck_assert_int_eq(cursor().made, 3);
+	ck_assert_int_eq(cursor().created, 3);
 	person_make(cluster, SIM_ROOT "/queues/default/schedules/s.paused", "");
 	story_run_ms(story, 8000);
-	ck_assert(cursor().made == 3 && cursor().skipped == 2);
+	ck_assert(cursor().created == 3 && cursor().skipped == 2);
 	person_delete(cluster, SIM_ROOT "/queues/default/schedules/s.paused");
 	story_run_ms(story, 4000);
-	ck_assert_int_eq(cursor().made, 4);
+	ck_assert_int_eq(cursor().created, 4);
 	end();
 }
 END_TEST
@@ -184,11 +184,11 @@ START_TEST(paused_without_a_leader)
 	story_run_ms(story, 4000);
 	person_make(cluster, SIM_ROOT "/queues/default/schedules/s.paused", "");
 	story_run_ms(story, 10000);
-	ck_assert_int_eq(cursor().made, 1);
+	ck_assert_int_eq(cursor().created, 1);
 	for (int i = 0; i < cluster->conf.dispatchers; i++)
 		actor_start(cluster->actors[i]);
 	story_run_ms(story, 15000);
-	ck_assert_int_eq(cursor().made, 2);
+	ck_assert_int_eq(cursor().created, 2);
 	ck_assert_int_ge(cursor().skipped, 1);
 	ck_assert_int_eq(cursor().missed, 0);
 	end();
@@ -215,7 +215,7 @@ START_TEST(overlapping_run_waits_or_replaces)
 	cluster->conf.task_min_us = cluster->conf.task_max_us = 25 * SECOND_US;
 	until_made(1);
 	story_run_ms(story, 54000);
-	ck_assert_int_eq(cursor().made, _i ? 6 : 3);
+	ck_assert_int_eq(cursor().created, _i ? 6 : 3);
 	ck_assert_int_eq(cursor().skipped, _i ? 0 : 3);
 	end();
 }
@@ -230,7 +230,7 @@ START_TEST(waiting_run_ends_before_its_predecessor)
 	cluster->conf.task_min_us = cluster->conf.task_max_us = 45 * SECOND_US;
 	until_made(1);
 	story_run_ms(story, 42000);
-	ck_assert_int_eq(cursor().made, 5);
+	ck_assert_int_eq(cursor().created, 5);
 	ck_assert(cursor().before.token[0]);
 	end();
 }
@@ -279,7 +279,7 @@ START_TEST(catching_up_leaves_no_gap)
 		actor_start(cluster->actors[i]);
 	story_run_ms(story, 300000);
 	ck_assert(!cursor().missed && !cursor().skipped);
-	ck_assert_int_ge(cursor().made, 36);
+	ck_assert_int_ge(cursor().created, 36);
 	ck_assert_int_gt(cursor().at_ms, cursor().late_ms);
 	end();
 }
@@ -295,7 +295,7 @@ START_TEST(overlap_with_task_that_waits_for_retry)
 	cluster->conf.fail_ppm = 1000000;
 	until_made(1);
 	story_run_ms(story, 35000);
-	ck_assert_int_eq(cursor().made, _i ? 4 : 2);
+	ck_assert_int_eq(cursor().created, _i ? 4 : 2);
 	ck_assert_int_eq(cursor().skipped, _i ? 0 : 2);
 	story_leave(story);
 }
@@ -314,7 +314,7 @@ START_TEST(replace_task_with_pending_request)
 	snprintf(id, sizeof id, "%s", cursor().last[0].id);
 	person_ask(cluster, id, "{\"hold\":true}");
 	story_run_ms(story, 33000);
-	ck_assert(cursor().made == 4 && !cursor().skipped);
+	ck_assert(cursor().created == 4 && !cursor().skipped);
 	end();
 }
 END_TEST
@@ -446,18 +446,18 @@ START_TEST(server_clock_jumps_by_a_day)
 	invariant_jumped(cluster->invariant);
 	ensemble_jump(cluster->ensemble, day_ms);
 	story_run_ms(story, 25000);
-	ck_assert(cursor().made == 3 && !cursor().missed);
+	ck_assert(cursor().created == 3 && !cursor().missed);
 	ensemble_jump(cluster->ensemble, -day_ms);
 	story_run_ms(story, 30000);
-	ck_assert(cursor().made == 6 && !cursor().missed);
+	ck_assert(cursor().created == 6 && !cursor().missed);
 	ensemble_jump(cluster->ensemble, day_ms);
 	story_run_ms(story, 130000);
 	ck_assert_int_ge(cursor().missed, 8600);
-	ck_assert_int_ge(cursor().made, 15);
-	const int64_t made = cursor().made;
+	ck_assert_int_ge(cursor().created, 15);
+	const int64_t made = cursor().created;
 	ensemble_jump(cluster->ensemble, -day_ms);
 	story_run_ms(story, 200000);
-	ck_assert_int_ge(cursor().made, made + 5);
+	ck_assert_int_ge(cursor().created, made + 5);
 	ck_assert_int_le(cursor().at_ms, ensemble_time_ms(cluster->ensemble));
 	end();
 }
@@ -472,7 +472,7 @@ START_TEST(daylight_saving_transitions)
 	static const struct {
 		int64_t from_ms;
 		const char *times;
-		int made, last_minute;
+		int created, last_minute;
 	} rows[] = {
 		/* from 00:20 to 01:31 UTC */
 		{ 1806193200000, "30 2 * * *", 1, 60 },
@@ -507,7 +507,7 @@ START_TEST(daylight_saving_transitions)
 		if (leader)
 			actor_start(leader);
 	}
-	ck_assert_int_eq(cursor().made, rows[_i].made);
+	ck_assert_int_eq(cursor().created, rows[_i].created);
 	ck_assert(!cursor().missed && !cursor().skipped);
 	ck_assert_int_eq(cursor().at_ms, rows[_i].from_ms / 3600000 * 3600000 + rows[_i].last_minute * 60000);
 	end();
@@ -584,7 +584,7 @@ START_TEST(daylight_saving_transitions_with_faults)
 	for (int i = 0; i < 3; i++) {
 		const struct rec_cursor one = instants_cursor(ensemble_tree(ensemble), SIM_ROOT, rows[i].name);
 
-		ck_assert_int_eq(one.made + one.skipped + one.missed, rows[i].instants);
+		ck_assert_int_eq(one.created + one.skipped + one.missed, rows[i].instants);
 		person_schedule(cluster, rows[i].name, EVERY_10_S ",\"removed\":true}");
 	}
 	end();

@@ -117,7 +117,7 @@ reject_streaks(void *context, struct actor *actor, const struct zk_request *requ
 		const struct record *record = request->ops[i].record;
 
 		ck_assert(!record || record->kind != REC_REPORT ||
-		    (!record->report.streak_count && !record->report.ahead));
+		    (!record->report.streak_count && !record->report.prefetch));
 	}
 }
 

@@ -347,15 +347,15 @@ forge_report(struct story *story, const char *behind, const char *text)
 }
 
 static void
-unfit(struct story *story)
+unhealthy(struct story *story)
 {
-	forge_report(story, "{", "\"unfit\":\"load 31\",");
+	forge_report(story, "{", "\"unhealthy_reason\":\"load 31\",");
 	runs(story);
 }
 
 /* It tells of claims that were never made. */
 static void
-doubted(struct story *story)
+distrusted(struct story *story)
 {
 	forge_report(story, "\"low\":", "9");
 	runs(story);
@@ -763,12 +763,12 @@ static const struct situation {
 	{ "too large", too_large, "t1", REASON_NO_MATCH, 1, 1, 0 },
 	{ "not on", not_on, "t1", REASON_NO_MATCH, 1, 1, 0 },
 	{ "no worker", no_worker, "t1", REASON_NO_WORKER, 1, 1, 0 },
-	{ "unfit", unfit, "t1", REASON_UNFIT, 1, 1, 0 },
+	{ "unhealthy", unhealthy, "t1", REASON_UNHEALTHY, 1, 1, 0 },
 	{ "draining", draining, "t2", REASON_DRAINING, 1, 1, 0 },
 	{ "draining, and others would not do", draining_beside_others, "t2", REASON_DRAINING, 2, 1, 0 },
 	{ "worker lost", worker_lost, "t1", REASON_WORKER_LOST, 1, 1, 0 },
-	{ "report that is not believed", doubted, "t1", REASON_UNFIT, 1, 1, 0 },
-	{ "worker that may not be given tasks", not_allowed, "t1", REASON_UNFIT, 1, 1, 0 },
+	{ "report that is not believed", distrusted, "t1", REASON_UNHEALTHY, 1, 1, 0 },
+	{ "worker that may not be given tasks", not_allowed, "t1", REASON_UNHEALTHY, 1, 1, 0 },
 	{ "spread", spread, "t2", REASON_SPREAD, 1, 4, 0 },
 	{ "spread, or no slot", spread_beside_full, "t3", REASON_SPREAD, 2, 2, 0 },
 	{ "no resource", no_resource, "t2", REASON_NO_RESOURCE, 1, 4, 0 },
@@ -794,7 +794,7 @@ static const struct situation {
 	{ "segment that only the leader may read", hidden_segment, "t4", REASON_UNKNOWN, 1, 1, 0 },
 	{ "servers that do not answer", overloaded, "t2", REASON_UNKNOWN, 1, 1, 0 },
 	{ "where others fail", failing, "t22", REASON_FAILING, 2, 1, 0 },
-	{ "suspect", suspect, "t1", REASON_NO_FREE_SLOT, 1, 2, 0 },
+	{ "suspect", suspect, "t1", REASON_NO_IDLE_WORKER, 1, 2, 0 },
 	{ "beside a suspect", beside_a_suspect, "t2", REASON_ALONE, 1, 2, 0 },
 	{ "cancelled", cancelling, "t1", REASON_CANCELLING, 1, 1, 0 },
 };

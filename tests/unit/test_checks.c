@@ -488,8 +488,8 @@ START_TEST(queues)
 	setup();
 	put_int(queue, "waiting", 5);
 	put_int(queue, "checked", 5);
-	put_int(queue, "misfits", 4);
-	put_string(queue, "misfit", "default.1.iii");
+	put_int(queue, "unmatched", 4);
+	put_string(queue, "unmatched_id", "default.1.iii");
 	expect("warning queues queue default: 4 of 5 waiting tasks", "zkq explain default.1.iii");
 	setup();
 	put_int(queue, "waiting", 190000);
@@ -505,7 +505,7 @@ END_TEST
 
 START_TEST(schedules)
 {
-	replace(&facts.schedules, "[{'name':'a'},{'queue':'default','name':'hand','wrong':'times: missing'}]");
+	replace(&facts.schedules, "[{'name':'a'},{'queue':'default','name':'hand','invalid_reason':'times: missing'}]");
 	expect("error schedules schedule hand: cannot be used: times: missing", "zkq cron set -Q default hand");
 	setup();
 	replace(&facts.schedules,
@@ -521,10 +521,10 @@ END_TEST
 START_TEST(large_parents_and_foreign_znodes)
 {
 	replace(&facts.parents, "[{'path':'/zkq/queues/default/inbox','children':30000}]");
-	expect("warning folders /zkq/queues/default/inbox: 30000 children", "CLIENT_JVMFLAGS");
+	expect("warning children /zkq/queues/default/inbox: 30000 children", "CLIENT_JVMFLAGS");
 	setup();
 	facts.foreign = (struct fact_znodes){ 1, "/zkq/x", NULL };
-	expect("note strangers /zkq/x: does not belong to zkq", "fsck");
+	expect("note foreign /zkq/x: does not belong to zkq", "fsck");
 }
 END_TEST
 

@@ -365,7 +365,7 @@ report(int r, int slots, int ahead, int low, int returned)
 		.process = { "h", "b", 1, 1 },
 		.low = (uint64_t)low,
 		.slots = slots,
-		.ahead = ahead,
+		.prefetch = ahead,
 		.load1 = -1 };
 	uint64_t last[1] = { (uint64_t)returned };
 	struct record record = { .kind = REC_REPORT, .report = rec };
@@ -985,13 +985,13 @@ START_TEST(test_implausible_report)
 	look(d1);
 	ck_assert_int_eq(view.claimed, rows[_i].good ? 2 : 1);
 	/* Only a leader knows what was assigned: it tells. */
-	ck_assert_int_eq(own_says("\"doubted\":{\"w1.aaaaaaaa\":"), _i == 5);
+	ck_assert_int_eq(own_says("\"distrusted\":{\"w1.aaaaaaaa\":"), _i == 5);
 	op(OP_SET, ANY_VERSION, report(1, 2, 0, 0, 0), ROOT "/assign/w1.aaaaaaaa");
 	ck_assert_int_eq(do_ops(worker), RC_OK);
 	run_ms(1000);
 	look(d1);
 	ck_assert_int_eq(view.claimed, 2);
-	ck_assert(!own_says("doubted"));
+	ck_assert(!own_says("distrusted"));
 }
 END_TEST
 
@@ -1006,7 +1006,7 @@ START_TEST(test_revoke_after_implausible_report)
 	    ROOT "/assign/w1.aaaaaaaa");
 	ck_assert_int_eq(do_ops(worker), RC_OK);
 	run_ms(1000);
-	ck_assert(own_says("doubted"));
+	ck_assert(own_says("distrusted"));
 	client_expire(worker);
 	run_ms(2000);
 	look(d1);
@@ -2110,22 +2110,22 @@ START_TEST(test_schedule)
 {
 	set_schedule("a", false, EVERY_2_S(",\"overlap\":\"allow\",\"start_within\":60"));
 	run_ms(100);
-	ck_assert_int_eq(cursor_of("a").made, 0);
+	ck_assert_int_eq(cursor_of("a").created, 0);
 	run_ms(20000);
 	struct rec_cursor cursor = cursor_of("a");
-	ck_assert_int_eq(cursor.made, 10);
+	ck_assert_int_eq(cursor.created, 10);
 	ck_assert_int_eq(cursor.at_ms % 2000, 0);
 	ck_assert_int_eq(tasks_there(), 10);
 	const char *names = children(QUEUE "/tasks/0");
 	ck_assert(strstr(names, cursor.id.token) && strstr(names, ".start-by."));
 	char name[128];
 	snprintf(name, sizeof name, "%.*s", (int)strcspn(names, " "), names);
-	const char *says = strstr(data_of(QUEUE "/tasks/0/%s", name), ",\"schedule\":\"a\",\"instant\":\"20");
+	const char *says = strstr(data_of(QUEUE "/tasks/0/%s", name), ",\"schedule\":\"a\",\"scheduled_time\":\"20");
 	ck_assert(says && strstr(says, "Z\",\"missed\":0,\"sig\":"));
 	/* Changed: an instant that nobody takes note of is skipped while the last task waits. */
 	set_schedule("a", true, EVERY_2_S(""));
 	run_ms(4000);
-	ck_assert_int_eq(cursor_of("a").made, 10);
+	ck_assert_int_eq(cursor_of("a").created, 10);
 	ck_assert_int_eq(cursor_of("a").skipped, 2);
 	op(OP_CREATE, 0, "", QUEUE "/schedules/a.paused");
 	ck_assert_int_eq(do_ops(hand), RC_OK);
@@ -2135,7 +2135,7 @@ START_TEST(test_schedule)
 	op(OP_DELETE, 0, "", QUEUE "/schedules/a.paused");
 	ck_assert_int_eq(do_ops(hand), RC_OK);
 	run_ms(4000);
-	ck_assert_int_eq(cursor_of("a").made, 12);
+	ck_assert_int_eq(cursor_of("a").created, 12);
 	set_schedule("a", true, EVERY_2_S(",\"removed\":true"));
 	run_ms(2000);
 	ck_assert_str_eq(children(QUEUE "/schedules"), "");
@@ -2157,8 +2157,8 @@ START_TEST(test_schedule_taken_over)
 	ck_assert_ptr_null(withheld);
 	on_reply(d1, withheld_cookie, &unknown);
 	run_ms(5000);
-	ck_assert_int_eq(cursor_of("last").made, 5);
-	ck_assert_int_eq(cursor_of("all").made, 5);
+	ck_assert_int_eq(cursor_of("last").created, 5);
+	ck_assert_int_eq(cursor_of("all").created, 5);
 	ck_assert_int_eq(tasks_there(), 10);
 	driver_kill(d1);
 	run_ms(20000);
@@ -2166,8 +2166,8 @@ START_TEST(test_schedule_taken_over)
 	run_ms(4000);
 	const struct rec_cursor last = cursor_of("last"), all = cursor_of("all");
 	ck_assert_int_ge(last.missed, 8);
-	ck_assert(all.made == last.made + last.missed && !all.missed);
-	ck_assert_int_eq(tasks_there(), last.made + all.made);
+	ck_assert(all.created == last.created + last.missed && !all.missed);
+	ck_assert_int_eq(tasks_there(), last.created + all.created);
 }
 END_TEST
 
@@ -2184,7 +2184,7 @@ START_TEST(test_invalid_schedules)
 	}
 	set_schedule("a", false, EVERY_2_S(",\"overlap\":\"allow\""));
 	run_ms(200000);
-	ck_assert_int_eq(cursor_of("a").made, 100);
+	ck_assert_int_eq(cursor_of("a").created, 100);
 	for (size_t i = 0; i < sizeof wrong / sizeof *wrong; i++) {
 		char text[64];
 
@@ -2197,8 +2197,8 @@ START_TEST(test_invalid_schedules)
 	op(OP_SET, 0, "?", QUEUE "/cursors/a");
 	ck_assert_int_eq(do_ops(hand), RC_OK);
 	run_ms(64000);
-	ck_assert_int_eq(cursor_of("w0").made, 1);
-	ck_assert_int_eq(cursor_of("a").made, 32);
+	ck_assert_int_eq(cursor_of("w0").created, 1);
+	ck_assert_int_eq(cursor_of("a").created, 32);
 	ck_assert_ptr_nonnull(strstr(notes, "the cursor of schedule a is invalid"));
 }
 END_TEST

@@ -324,7 +324,7 @@ full_report(void)
 		    .returned_count = 2,
 		    .slots = 4,
 		    .in_use = 3,
-		    .ahead = 17,
+		    .prefetch = 17,
 		    .unstarted = unstarted,
 		    .unstarted_count = 1,
 		    .draining = true,
@@ -338,7 +338,7 @@ full_report(void)
 		    .at_wall_ms = NOW,
 		    .streaks = streaks,
 		    .streak_count = 1,
-		    .unfit = "load 31.2 above 16",
+		    .unhealthy_reason = "load 31.2 above 16",
 		    .cpu_busy = 0.75,
 		    .run_queue = 9,
 		    .taken = { { { "gpu", 2500 }, { "licence", 0 }, { "mem", 1500 } }, 3 },
@@ -355,7 +355,8 @@ START_TEST(reports)
 	    "{\"v\":1,\"lost_after\":30.0,\"r\":2,\"host\":\"node07\",\"boot\":\"b00t\",\"pid\":4711,"
 	    "\"start\":12345678,\"low\":812,\"done\":[\"815-820\",\"822\"],\"returned\":{\"total\":3,\"last\":[807,819]"
 	    "},"
-	    "\"slots\":4,\"in_use\":3,\"ahead\":17,\"unstarted\":[\"823-839\"],\"draining\":true,\"unfit\":\"load 31.2 "
+	    "\"slots\":4,\"in_use\":3,\"prefetch\":17,\"unstarted\":[\"823-839\"],\"draining\":true,"
+	    "\"unhealthy_reason\":\"load 31.2 "
 	    "above 16\","
 	    "\"streaks\":[{\"queue\":\"default\",\"class\":\"0000000000000017\",\"failed\":12,\"worst\":3}],"
 	    "\"taken\":{\"gpu\":2.5,\"mem\":1500},\"load\":{\"load1\":0.25,\"cpu_busy\":0.75,\"run_queue\":9,"
@@ -370,7 +371,7 @@ START_TEST(reports)
 
 	ck_assert(again.report.cpu_busy == 0.75 && again.report.run_queue == 9 &&
 	    amount_of(&again.report.taken, "gpu") == 2500);
-	EQ(again.report.unfit, "load 31.2 above 16");
+	EQ(again.report.unhealthy_reason, "load 31.2 above 16");
 	ck_assert(again.report.streak_count == 1 && again.report.streaks[0].class_hash == 0x17 &&
 	    again.report.streaks[0].failed == 12);
 	ck_assert(report_unstarted(&again.report, 830) && !report_unstarted(&again.report, 822));
@@ -378,7 +379,7 @@ START_TEST(reports)
 	struct record small = { .kind = REC_REPORT,
 		.report = { .lost_after_ms = 2125, .load1 = -1, .cpu_busy = -1, .run_queue = -1 } };
 	round_trip(&small, &again, NULL);
-	ck_assert(again.report.cpu_busy < 0 && again.report.run_queue < 0 && !again.report.unfit &&
+	ck_assert(again.report.cpu_busy < 0 && again.report.run_queue < 0 && !again.report.unhealthy_reason &&
 	    !again.report.taken.count);
 	ck_assert(again.report.lost_after_ms == 2125 && again.report.load1 < 0 && again.report.done_count == 0);
 	ck_assert(!again.report.disk_full);
@@ -440,7 +441,7 @@ START_TEST(bad_reports)
 		"{\"lost_after\":30,\"load\":{\"run_queue\":-1}}",
 		"{\"lost_after\":30,\"load\":{\"run_queue\":1.5}}",
 		"{\"lost_after\":30,\"load\":{\"mem_total_bytes\":5,\"mem_free_bytes\":6}}",
-		"{\"lost_after\":30,\"unfit\":true}",
+		"{\"lost_after\":30,\"unhealthy_reason\":true}",
 		"{\"lost_after\":30,\"taken\":{\"gpu\":-1}}",
 		"{\"lost_after\":30,\"taken\":{\"mem\":1.5}}",
 		"{\"lost_after\":30,\"taken\":{\"GPU\":1}}",
@@ -466,8 +467,8 @@ START_TEST(leader_state_in_the_candidate_record)
 {
 	static const char strange[] = "{\"v\":1,\"name\":\"d1\",\"host\":\"h\",\"pid\":7,"
 				      "\"excluded\":{\"w1.abcdefgh\":7,\"w2.abcdefgh\":\"why\"},\"reserved\":{\"w1."
-				      "abcdefgh\":\"no id\"},\"cleared\":[]}";
-	const struct rec_leader_fact known[] = { { "w3.abcdefgh", KNOWN_DOUBTED, "why" },
+				      "abcdefgh\":\"no id\"},\"preempting\":[]}";
+	const struct rec_leader_fact known[] = { { "w3.abcdefgh", KNOWN_DISTRUSTED, "why" },
 		{ "w1.abcdefgh", KNOWN_PREEMPTING, "default.4.k3v9q7xa2m4t" },
 		{ "w2.abcdefgh", KNOWN_RESERVED, "default.5.k3v9q7xa2m4t" } };
 	struct record again,
@@ -476,16 +477,16 @@ START_TEST(leader_state_in_the_candidate_record)
 			.host = "h",
 			.pid = 7,
 			.at_wall_ms = NOW,
-			.leads = true,
+			.ready = true,
 			.known = known,
 			.known_count = 3 } };
 	const char *why;
 
 	round_trip(&record, &again,
 	    "{\"v\":1,\"name\":\"d1\",\"host\":\"h\",\"pid\":7,\"start\":0,\"at\":\"2026-11-20T08:31:02.114Z\","
-	    "\"leads\":true,\"doubted\":{\"w3.abcdefgh\":\"why\"},\"reserved\":{\"w2.abcdefgh\":\"default.5."
+	    "\"ready\":true,\"distrusted\":{\"w3.abcdefgh\":\"why\"},\"reserved\":{\"w2.abcdefgh\":\"default.5."
 	    "k3v9q7xa2m4t\"},"
-	    "\"cleared\":{\"w1.abcdefgh\":\"default.4.k3v9q7xa2m4t\"}}");
+	    "\"preempting\":{\"w1.abcdefgh\":\"default.4.k3v9q7xa2m4t\"}}");
 	ck_assert_int_eq(again.candidate.known_count, 3);
 	ck_assert_int_eq(again.candidate.known[2].as, KNOWN_PREEMPTING);
 	EQ(again.candidate.known[2].text, "default.4.k3v9q7xa2m4t");
@@ -568,7 +569,7 @@ START_TEST(other_records)
 		{ .kind = REC_QUEUE },
 	};
 	static const char *const want[] = {
-		"{\"v\":1,\"mode\":\"requeue\",\"deadline\":600.0,\"leave\":true,\"by\":\"anna@desk3\",\"reason\":"
+		"{\"v\":1,\"mode\":\"requeue\",\"deadline\":600.0,\"then_exit\":true,\"by\":\"anna@desk3\",\"reason\":"
 		"\"new disks\"}",
 		"{\"v\":1,\"mode\":\"finish\"}",
 		"{\"v\":1,\"max\":5,\"by\":\"anna@desk3\"}",
@@ -744,7 +745,7 @@ START_TEST(schedules)
 		    .times = "30 2 * * *",
 		    .zone = "UTC",
 		    .id = { "default", 4, "k3v9q7xa2m4t" },
-		    .made = 7,
+		    .created = 7,
 		    .skipped = 1,
 		    .last = last,
 		    .last_count = 2 } };
@@ -801,16 +802,17 @@ START_TEST(task_gets_another_time_limit)
 	EQ(record_encode(&arena, &record, &len), "{\"argv\":[\"a\"],\"future\":[1,2.5]}");
 	ck_assert_uint_eq(len, strlen("{\"argv\":[\"a\"],\"future\":[1,2.5]}"));
 	record.task.schedule = "s";
-	record.task.instant_ms = NOW / 1000 * 1000;
+	record.task.scheduled_ms = NOW / 1000 * 1000;
 	record.task.missed = 2;
 	const char *json = record_encode(&arena, &record, &len), *why;
 	struct task_spec spec;
 	EQ(json,
-	    "{\"argv\":[\"a\"],\"future\":[1,2.5],\"schedule\":\"s\",\"instant\":\"2026-11-20T08:31:02Z\",\"missed\":"
+	    "{\"argv\":[\"a\"],\"future\":[1,2.5],\"schedule\":\"s\",\"scheduled_time\":\"2026-11-20T08:31:02Z\","
+	    "\"missed\":"
 	    "2}");
 	ck_assert(task_decode(&arena, json, len, &spec, &why) && spec.missed == 2);
 	EQ(spec.schedule, "s");
-	EQ(spec.instant, "2026-11-20T08:31:02Z");
+	EQ(spec.scheduled_time, "2026-11-20T08:31:02Z");
 	record.task.text = "no task";
 	record.task.len = 7;
 	EQ(record_encode(&arena, &record, &len), "no task");

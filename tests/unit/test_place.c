@@ -45,7 +45,7 @@ START_TEST(test_free_capacity)
 	worker.load.free = (4 - 12) * UNIT;
 	/* lower ones may fill the slots, no more */
 	ck_assert_int_eq(place_room(&worker, 9, false), (4 - 2 - 4) * UNIT);
-	worker.ahead = 6 * UNIT;
+	worker.prefetch = 6 * UNIT;
 	ck_assert_int_eq(place_room(&worker, 9, false), (4 - 2 - 4) * UNIT);
 	ck_assert_int_eq(place_room(&worker, 9, true), (4 + 6 - 2 - 4) * UNIT);
 	ck_assert_int_eq(place_room(&worker, 5, true), (4 + 6 - 3 - 4) * UNIT);
@@ -86,13 +86,13 @@ END_TEST
 
 START_TEST(test_temporary_refusals)
 {
-	worker.unfit = true;
-	expect(REFUSAL_UNFIT, NULL, false);
+	worker.unhealthy = true;
+	expect(REFUSAL_UNHEALTHY, NULL, false);
 	worker.draining = true;
 	expect(REFUSAL_DRAINING, NULL, false);
 	worker.lost = true;
 	expect(REFUSAL_LOST, NULL, false);
-	worker.lost = worker.draining = worker.unfit = false;
+	worker.lost = worker.draining = worker.unhealthy = false;
 	worker.closed = true;
 	expect(REFUSAL_NO_SLOT, NULL, false);
 }
@@ -185,7 +185,7 @@ START_TEST(test_prefetch_needs_only_slots)
 {
 	const struct place_kind kind = { &class, 5, false };
 
-	worker.ahead = 10 * UNIT;
+	worker.prefetch = 10 * UNIT;
 	ck_assert_int_eq(count_room(&kind), 14);
 	ck_assert_int_eq(place_refusal(&kind, &worker, true, NULL), REFUSAL_NONE);
 	for (int i = 0; i < 4; i++)

@@ -315,7 +315,7 @@ START_TEST(ephemeral_and_foreign_znodes_are_omitted)
 	add("queues/default/tasks/2/junk", NULL, 0);
 	make();
 	ck_assert_int_eq(restore.counts.ephemerals, 2);
-	ck_assert_int_eq(restore.counts.strangers, 2);
+	ck_assert_int_eq(restore.counts.foreign_znodes, 2);
 	ck_assert_ptr_null(made("assign/w1.aaaaaaaa"));
 	ck_assert_ptr_null(made("junk"));
 	ck_assert_ptr_nonnull(made("limits/x"));

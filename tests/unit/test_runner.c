@@ -562,7 +562,7 @@ START_TEST(task_environment)
 	message.start.spec.env = env;
 	message.start.spec.name = "label";
 	message.start.spec.schedule = "nightly";
-	message.start.spec.instant = "2026-12-24T01:30:00Z";
+	message.start.spec.scheduled_time = "2026-12-24T01:30:00Z";
 	message.start.spec.missed = 2;
 	message.start.spec.input = "in\n";
 	message.start.spec.input_len = 3;

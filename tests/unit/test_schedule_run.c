@@ -53,10 +53,10 @@ look_at(int64_t now_s)
 
 #define CAME_TO(task_s, upto_s, then_s, m, s, x) \
 	do { \
-		ck_assert_int_eq(decided.made_ms, (task_s)*1000LL); \
+		ck_assert_int_eq(decided.created_run_ms, (task_s)*1000LL); \
 		ck_assert_int_eq(decided.cursor.at_ms, (upto_s)*1000LL); \
 		ck_assert_int_eq(decided.next_ms, (then_s)*1000LL); \
-		ck_assert_int_eq(decided.cursor.made, m); \
+		ck_assert_int_eq(decided.cursor.created, m); \
 		ck_assert_int_eq(decided.cursor.skipped, s); \
 		ck_assert_int_eq(decided.cursor.missed, x); \
 	} while (0)
@@ -147,13 +147,13 @@ START_TEST(test_backlog)
 	look_at(10);
 	facts.lives = &facts.next; /* the task from before the outage */
 	look_at(25);
-	ck_assert(decided.waits_until_ms == 30000 && !decided.made_ms && !cursor.skipped);
+	ck_assert(decided.waits_until_ms == 30000 && !decided.created_run_ms && !cursor.skipped);
 	facts.lives = NULL;
 	look_at(28);
 	CAME_TO(20, 20, 30, 2, 0, 0);
 	facts.lives = &facts.next; /* the last late task */
 	look_at(30);
-	ck_assert(decided.waits_until_ms == 40000 && !decided.made_ms && !cursor.skipped);
+	ck_assert(decided.waits_until_ms == 40000 && !decided.created_run_ms && !cursor.skipped);
 	facts.lives = NULL;
 	look_at(33);
 	CAME_TO(30, 30, 40, 3, 0, 0);
@@ -261,13 +261,13 @@ START_TEST(test_clock_set_back)
 		look_at(100000);
 	while (decided.next_ms <= facts.now_ms);
 	look_at(100000 - 3 * 3600);
-	ck_assert(!decided.changed && !decided.ahead);
+	ck_assert(!decided.changed && !decided.cursor_in_future);
 	CAME_TO(0, 100000, 100010, 1, 0, 9999);
 	look_at(50003);
-	ck_assert(!decided.changed && decided.ahead);
+	ck_assert(!decided.changed && decided.cursor_in_future);
 	facts.set_back = true;
 	look_at(50003);
-	ck_assert(decided.changed && !decided.ahead);
+	ck_assert(decided.changed && !decided.cursor_in_future);
 	CAME_TO(0, 50003, 50010, 1, 0, 9999);
 }
 END_TEST
@@ -289,13 +289,13 @@ START_TEST(test_each_run_is_counted_once)
 		now_s += (int64_t)rng_below(&rng, (uint64_t)jump_s);
 		facts.paused_ms = rng_below(&rng, 8) ? 0 : now_s * 1000 - (int64_t)rng_below(&rng, 30000);
 		look_at(now_s);
-		ck_assert_int_eq(cursor.made + cursor.skipped + cursor.missed, cursor.at_ms / 10000);
+		ck_assert_int_eq(cursor.created + cursor.skipped + cursor.missed, cursor.at_ms / 10000);
 		ck_assert_int_le(cursor.at_ms, now_s * 1000);
 		ck_assert(decided.next_ms > cursor.at_ms &&
 		    decided.next_ms <= (decided.waits_until_ms ? now_s * 1000 : cursor.at_ms) + 10000);
-		ck_assert(!decided.made_ms || (decided.made_ms > last_s * 1000 && !facts.wrong));
-		ck_assert(!decided.made_ms || !facts.paused_ms || decided.made_ms <= facts.paused_ms);
-		last_s = decided.made_ms ? decided.made_ms / 1000 : last_s;
+		ck_assert(!decided.created_run_ms || (decided.created_run_ms > last_s * 1000 && !facts.wrong));
+		ck_assert(!decided.created_run_ms || !facts.paused_ms || decided.created_run_ms <= facts.paused_ms);
+		last_s = decided.created_run_ms ? decided.created_run_ms / 1000 : last_s;
 		ck_assert_int_le(cursor.last_count, RUNS_KEPT);
 		struct rec_cursor copy;
 		struct arena other = { 0 };

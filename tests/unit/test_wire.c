@@ -160,7 +160,7 @@ START_TEST(replies_to_get)
 	raw.stat.version = 2;
 	ck_assert(answer(&request, &raw).record.stamp.removing);
 	/* unless it says that only dead letters are */
-	raw.data = "{\"v\":1,\"count\":3,\"thinned\":true}";
+	raw.data = "{\"v\":1,\"count\":3,\"results_intact\":true}";
 	raw.len = strlen(raw.data);
 	ck_assert(!answer(&request, &raw).record.stamp.removing && answer(&request, &raw).record.stamp.count == 3);
 }

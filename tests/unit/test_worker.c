@@ -1639,7 +1639,7 @@ START_TEST(disk_full)
 	ck_assert_ptr_null(op_of(&out.request, OP_CREATE, NODE_RETRY));
 	const struct rec_report *report = &op_of(&out.request, OP_SET, NODE_ASSIGNMENT)->record->report;
 	ck_assert(report->disk_full && !report->draining);
-	ck_assert_int_eq(report->ahead, 0);
+	ck_assert_int_eq(report->prefetch, 0);
 	struct core_event event = reply_to(&out, RC_OK);
 	step(&event);
 	ended(1, STATE_DONE, END_NONE, 1.0);
@@ -2200,7 +2200,7 @@ START_TEST(drained_before_startup)
 	answer_class(MODE_EXCLUSIVE);
 	answer_task("{}");
 	ck_assert_ptr_null(effect(FX_START));
-	answer_drain(&(struct rec_drain){ .mode = DRAIN_FINISH, .leave = true }, now);
+	answer_drain(&(struct rec_drain){ .mode = DRAIN_FINISH, .then_exit = true }, now);
 	ck_assert_ptr_null(effect(FX_START));
 	answer(REQ_MULTI, NODE_CLAIM, RC_OK);
 	answer_list(NODE_ASSIGN, NULL, 0);
@@ -2215,12 +2215,12 @@ END_TEST
 /* ---- health ---- */
 
 static const char *
-unfit(void)
+unhealthy_reason(void)
 {
 	struct worker_view view;
 
 	worker_view(worker, &view);
-	return view.unfit ? view.unfit : "";
+	return view.unhealthy_reason ? view.unhealthy_reason : "";
 }
 
 static void
@@ -2243,11 +2243,12 @@ START_TEST(unhealthy_beyond_limits)
 {
 	register_first();
 	load(9.0, 1000, 5000);
-	ck_assert_str_eq(unfit(), "");
+	ck_assert_str_eq(unhealthy_reason(), "");
 	load(9.1, 4000, 9000);
-	ck_assert_str_eq(unfit(), "load 9.1 above 9.0");
+	ck_assert_str_eq(unhealthy_reason(), "load 9.1 above 9.0");
 	struct pending out = take(REQ_MULTI, NODE_ASSIGNMENT);
-	ck_assert_str_eq(op_of(&out.request, OP_SET, NODE_ASSIGNMENT)->record->report.unfit, "load 9.1 above 9.0");
+	ck_assert_str_eq(op_of(&out.request, OP_SET, NODE_ASSIGNMENT)->record->report.unhealthy_reason,
+	    "load 9.1 above 9.0");
 	struct core_event event = reply_to(&out, RC_OK);
 	step(&event);
 	struct node children[] = { live(1), claim(1, "aaaaaaaaaaaa", 5, 1) };
@@ -2255,30 +2256,30 @@ START_TEST(unhealthy_beyond_limits)
 	answer_list(NODE_ASSIGNMENT, children, 2);
 	ck_assert_int_ge(open_request(REQ_MULTI, NODE_CLAIM), 0); /* given back */
 	load(7.3, 4000, 9000);
-	ck_assert_str_eq(unfit(), "load 9.1 above 9.0");
+	ck_assert_str_eq(unhealthy_reason(), "load 9.1 above 9.0");
 	load(6.4, 999, 9000);
-	ck_assert_str_eq(unfit(), "memory: 999 MiB free, below 1000");
+	ck_assert_str_eq(unhealthy_reason(), "memory: 999 MiB free, below 1000");
 	load(0.1, 1199, 4999);
-	ck_assert_str_eq(unfit(), "memory: 999 MiB free, below 1000");
+	ck_assert_str_eq(unhealthy_reason(), "memory: 999 MiB free, below 1000");
 	load(0.1, 1200, 5999);
-	ck_assert_str_eq(unfit(), "disk: 4999 MiB free, below 5000");
+	ck_assert_str_eq(unhealthy_reason(), "disk: 4999 MiB free, below 5000");
 	load(-1, 0, 0); /* not known: as it was */
-	ck_assert_str_eq(unfit(), "disk: 4999 MiB free, below 5000");
+	ck_assert_str_eq(unhealthy_reason(), "disk: 4999 MiB free, below 5000");
 	load(0.1, 1200, 6000);
-	ck_assert_str_eq(unfit(), "");
+	ck_assert_str_eq(unhealthy_reason(), "");
 	event = (struct core_event){ .kind = EV_HEALTH, .health = "health command: fan stands still" };
 	step(&event);
-	ck_assert_str_eq(unfit(), "health command: fan stands still");
+	ck_assert_str_eq(unhealthy_reason(), "health command: fan stands still");
 	event = (struct core_event){ .kind = EV_HEALTH };
 	step(&event);
-	ck_assert_str_eq(unfit(), "");
+	ck_assert_str_eq(unhealthy_reason(), "");
 	event = (struct core_event){ .kind = EV_RUNNER_UNKILLABLE };
 	event.unkillable.n = 7;
 	event.unkillable.pid = 4711;
 	step(&event);
-	ck_assert_str_eq(unfit(), "process 4711 of a task cannot be killed");
+	ck_assert_str_eq(unhealthy_reason(), "process 4711 of a task cannot be killed");
 	ended(7, STATE_LOST, END_DRAINED, 2.0);
-	ck_assert_str_eq(unfit(), "");
+	ck_assert_str_eq(unhealthy_reason(), "");
 }
 END_TEST
 
@@ -2297,7 +2298,7 @@ START_TEST(changed_health_reason_is_reported)
 	for (int i = 0; i < 20 && open_request(REQ_MULTI, NODE_ASSIGNMENT) < 0; i++)
 		tick(100);
 	out = take(REQ_MULTI, NODE_ASSIGNMENT);
-	ck_assert_str_eq(op_of(&out.request, OP_SET, NODE_ASSIGNMENT)->record->report.unfit, why);
+	ck_assert_str_eq(op_of(&out.request, OP_SET, NODE_ASSIGNMENT)->record->report.unhealthy_reason, why);
 	event = reply_to(&out, RC_OK);
 	step(&event);
 	for (int i = 0; i < 20; i++)
@@ -2313,7 +2314,7 @@ expect_report_without_lease(const char *why)
 	struct pending out = take(REQ_MULTI, NODE_ASSIGNMENT);
 	struct core_event event = reply_to(&out, RC_OK);
 
-	ck_assert_str_eq(op_of(&out.request, OP_SET, NODE_ASSIGNMENT)->record->report.unfit, why);
+	ck_assert_str_eq(op_of(&out.request, OP_SET, NODE_ASSIGNMENT)->record->report.unhealthy_reason, why);
 	step(&event);
 	ck_assert_ptr_null(effect(FX_LEASE));
 	ck_assert_int_eq(pending_count, 0);
@@ -2334,7 +2335,7 @@ START_TEST(health_is_reported_without_watchdog)
 	step(&(struct core_event){ .kind = EV_HEALTH });
 	expect_report_without_lease("its watchdog is not responding");
 	simple(EV_RUNNER_PONG);
-	ck_assert_str_eq(unfit(), "");
+	ck_assert_str_eq(unhealthy_reason(), "");
 	answer(REQ_MULTI, NODE_ASSIGNMENT, RC_OK);
 	ck_assert_ptr_nonnull(effect(FX_LEASE));
 }
@@ -2355,17 +2356,17 @@ START_TEST(no_tasks_before_the_first_health_check)
 	answer(REQ_GET, NODE_ASSIGNMENT, RC_NONODE);
 	answer(REQ_GET, NODE_WORKER, RC_NONODE);
 	struct pending out = take(REQ_MULTI, NODE_WORKER);
-	ck_assert_str_eq(op_of(&out.request, OP_CREATE, NODE_ASSIGNMENT)->record->report.unfit, why);
+	ck_assert_str_eq(op_of(&out.request, OP_CREATE, NODE_ASSIGNMENT)->record->report.unhealthy_reason, why);
 	struct core_event event = reply_to(&out, RC_OK);
 	step(&event);
 	answer(REQ_EXISTS, NODE_DRAIN_WORKER, RC_NONODE);
 	answer_list(NODE_ASSIGNMENT, children, 2);
 	answer_class(MODE_EXCLUSIVE);
 	ck_assert_ptr_null(effect(FX_START));
-	ck_assert_str_eq(unfit(), why);
+	ck_assert_str_eq(unhealthy_reason(), why);
 	event = (struct core_event){ .kind = EV_HEALTH };
 	step(&event);
-	ck_assert_str_eq(unfit(), "");
+	ck_assert_str_eq(unhealthy_reason(), "");
 }
 END_TEST
 
@@ -2429,7 +2430,7 @@ START_TEST(cannot_start_some_tasks)
 	fail_to_start(1, "aaaaaaaaaaaa", END_UNAVAILABLE);
 	fail_to_start(2, "bbbbbbbbbbbb", END_UNAVAILABLE);
 	fail_to_start(3, "cccccccccccc", END_UNAVAILABLE);
-	ck_assert_str_eq(unfit(), "");
+	ck_assert_str_eq(unhealthy_reason(), "");
 }
 END_TEST
 
@@ -2439,16 +2440,16 @@ START_TEST(cannot_start_tasks)
 	register_first();
 	fail_to_start(1, "aaaaaaaaaaaa", END_SPAWN_FAILED);
 	fail_to_start(2, "bbbbbbbbbbbb", END_SPAWN_FAILED);
-	ck_assert_str_eq(unfit(), "");
+	ck_assert_str_eq(unhealthy_reason(), "");
 	fail_to_start(3, "cccccccccccc", END_SPAWN_FAILED);
-	ck_assert_str_eq(unfit(), "cannot start tasks: 3 consecutive failures");
+	ck_assert_str_eq(unhealthy_reason(), "cannot start tasks: 3 consecutive failures");
 	tick(59000);
-	ck_assert_str_ne(unfit(), "");
+	ck_assert_str_ne(unhealthy_reason(), "");
 	tick(1000);
-	ck_assert_str_eq(unfit(), "");
+	ck_assert_str_eq(unhealthy_reason(), "");
 	report_all();
 	fail_to_start(4, "dddddddddddd", END_SPAWN_FAILED);
-	ck_assert_str_eq(unfit(), "cannot start tasks: 4 consecutive failures");
+	ck_assert_str_eq(unhealthy_reason(), "cannot start tasks: 4 consecutive failures");
 	tick(60000);
 	report_all();
 	struct node children[] = { live(1), claim(5, "eeeeeeeeeeee", 5, 1), claim(6, "ffffffffffff", 5, 1) };
@@ -2581,7 +2582,7 @@ START_TEST(dead_incarnation)
 	report.report = (struct rec_report){ .lost_after_ms = LOST_AFTER,
 		.r = 2,
 		.process = { "h1", "boot1", 89, 899 },
-		.unfit = "load 9 above 8",
+		.unhealthy_reason = "load 9 above 8",
 		.keys = "a:1",
 		.unstarted = &waiting,
 		.unstarted_count = 1 };
@@ -2637,7 +2638,8 @@ START_TEST(dead_incarnation)
 	ck_assert_uint_eq(set->record->report.returned_total, 2);
 	ck_assert(set->record->report.draining);
 	/* these lay in an answer that is gone */
-	ck_assert(!set->record->report.unfit && !set->record->report.keys && !set->record->report.unstarted_count);
+	ck_assert(!set->record->report.unhealthy_reason && !set->record->report.keys &&
+	    !set->record->report.unstarted_count);
 }
 END_TEST
 

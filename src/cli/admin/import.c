@@ -72,7 +72,7 @@ print_summary(const json_t *reply)
 	print_count(reply, "existed", "already existed");
 	print_count(reply, "claimed", "of the tasks had been assigned to a worker; they will run again from the start");
 	print_count(reply, "lost", "at-most-once tasks had already started; they end as lost");
-	print_count(reply, "strangers", "znodes do not belong to zkq and were skipped");
+	print_count(reply, "foreign_znodes", "znodes do not belong to zkq and were skipped");
 	print_count(reply, "oversized", "znodes had more data than zkq ever writes, and were created without it");
 }
 

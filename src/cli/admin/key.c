@@ -349,8 +349,8 @@ print_sweep(const json_t *reply, double seconds)
 	    changed, znodes, seconds);
 	if (znodes > 1000)
 		admin_key_print(", %.0f/s", (double)(changed ? changed : znodes) / seconds);
-	if (get_int(reply, "strangers", 0))
-		admin_key_print(", %lld foreign", (long long)get_int(reply, "strangers", 0));
+	if (get_int(reply, "foreign_znodes", 0))
+		admin_key_print(", %lld foreign", (long long)get_int(reply, "foreign_znodes", 0));
 	if (get_int(reply, "refused", 0))
 		admin_key_print(", %lld refused", (long long)get_int(reply, "refused", 0));
 	admin_key_print("\n");
@@ -440,13 +440,13 @@ list_keys(const json_t *keys, const struct key_file *file)
 {
 	for (size_t i = 0; i < json_array_size(keys); i++) {
 		const json_t *key = json_array_get(keys, i);
-		const long long shown = get_int(key, "shown", 0);
+		const long long shown = get_int(key, "daemons_with_key", 0);
 
 		admin_key_print("%-24s  %s", get_string(key, "key"), get_string(key, "rights"));
 		if (shown || has_string(key, "role", "admin") || has_string(key, "role", "worker"))
 			admin_key_print("; presented by %lld daemon%s", shown, shown == 1 ? "" : "s");
-		if (*get_string(key, "not_shown_by"))
-			admin_key_print(", not by %s", get_string(key, "not_shown_by"));
+		if (*get_string(key, "names_without_key"))
+			admin_key_print(", not by %s", get_string(key, "names_without_key"));
 		if (has_string(key, "name", file->name) && !get_bool(key, "known") && file->credential.count)
 			admin_key_print("; not in %s", file_name(file));
 		admin_key_print("\n");

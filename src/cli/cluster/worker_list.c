@@ -96,14 +96,14 @@ static void
 format_note(const json_t *worker, json_t *cells)
 {
 	const json_t *drain = json_object_get(worker, "drain");
-	const char *unfit = get_string(worker, "unfit"), *by = get_string(drain, "by"),
+	const char *unhealthy_reason = get_string(worker, "unhealthy_reason"), *by = get_string(drain, "by"),
 		   *why = get_string(drain, "reason");
 	const int64_t claims = get_int(worker, "claims", 0), lost_after_ms = get_ms(worker, "lost_after_seconds", 0);
 	const bool lost = has_string(worker, "state", "lost");
 	char time[32];
 
-	if (lost && unfit)
-		put_format(cells, "note", "%s: its tasks are not reassigned", unfit);
+	if (lost && unhealthy_reason)
+		put_format(cells, "note", "%s: its tasks are not reassigned", unhealthy_reason);
 	else if (lost && claims && lost_after_ms)
 		put_format(cells, "note", "session ended; its %lld task%s to other workers after %s", (long long)claims,
 		    claims == 1 ? " goes" : "s go", duration_short(lost_after_ms, time));
@@ -115,8 +115,8 @@ format_note(const json_t *worker, json_t *cells)
 		    has_string(drain, "then", "exit") ? "; then it exits" : "");
 	else if (has_string(worker, "state", "draining"))
 		put_string(cells, "note", "takes no new tasks");
-	else if (unfit)
-		put_format(cells, "note", "%s: takes no new tasks", unfit);
+	else if (unhealthy_reason)
+		put_format(cells, "note", "%s: takes no new tasks", unhealthy_reason);
 	else if (get_string(worker, "failing"))
 		put_format(cells, "note", "tasks of queue %s keep failing here", get_string(worker, "failing"));
 	else if (get_string(worker, "unserved"))

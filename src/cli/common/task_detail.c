@@ -114,7 +114,7 @@ static const struct definition_row {
 	{ "Retry of", "retry_of", "" },
 	{ "Hook of", "hook_of", "" },
 	{ "Schedule", "schedule", "" },
-	{ "Instant", "instant", "" },
+	{ "Scheduled", "scheduled_time", "" },
 	{ "Limit", "time_limit", " s" },
 	{ "Warning", "warn_signal", "" },
 	{ "Warned", "warn_before", " s" },

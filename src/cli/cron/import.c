@@ -432,7 +432,7 @@ store_schedule(struct cron_line *line)
 	}
 	if (get_string(reply, "no_worker"))
 		cli_message("warning: no worker can run the imported jobs now: %s", get_string(reply, "no_worker"));
-	has_leader = get_bool(reply, "leader");
+	has_leader = get_bool(reply, "has_leader");
 	line->written = get_bool(reply, "changed");
 	if (line->written && line->existing)
 		report_line(line->number, false, "%s schedule %s: %s", dry ? "would change" : "changed", line->name,

@@ -45,7 +45,7 @@ static const struct table_column columns[] = {
 	{ .title = "RESULT", .field = "result" },
 	{ .title = "NOTE", .field = "note" },
 	{ .title = "ID", .field = "id", .extra = true },
-	{ .title = "MADE", .field = "made", .right = true, .extra = true },
+	{ .title = "CREATED", .field = "created", .right = true, .extra = true },
 	{ .title = "SKIPPED", .field = "skipped", .right = true, .extra = true },
 	{ .title = "MISSED", .field = "missed", .right = true, .extra = true },
 	{ .title = "BY", .field = "by", .extra = true },
@@ -66,8 +66,8 @@ describe_problem(const json_t *schedule, char note[NOTE_SIZE])
 	const int64_t next_ms = get_time(schedule, "next");
 	char time[CRON_TEXT];
 
-	if (get_string(schedule, "wrong"))
-		snprintf(note, NOTE_SIZE, "cannot be used: %s", get_string(schedule, "wrong"));
+	if (get_string(schedule, "invalid_reason"))
+		snprintf(note, NOTE_SIZE, "cannot be used: %s", get_string(schedule, "invalid_reason"));
 	else if (get_bool(schedule, "removed"))
 		snprintf(note, NOTE_SIZE, "will be removed once there is a leader");
 	else if (get_bool(schedule, "paused"))
@@ -215,7 +215,7 @@ print_schedule(const json_t *schedule)
 	if (get_string(schedule, "times"))
 		print_settings(schedule);
 	print_if("State     ", describe_problem(schedule, note) ? note : "active");
-	if (!get_string(schedule, "wrong") && !get_bool(schedule, "removed"))
+	if (!get_string(schedule, "invalid_reason") && !get_bool(schedule, "removed"))
 		print_if(", since ", cron_clock(get_string(schedule, "paused_at"), time));
 	putchar('\n');
 	print_upcoming(json_object_get(schedule, "upcoming"));
@@ -224,7 +224,7 @@ print_schedule(const json_t *schedule)
 	printf("Set       %s", cron_clock(get_string(schedule, "set"), time) ? time : "-");
 	print_if(" by ", get_string(schedule, "by"));
 	printf("\nTasks     %lld created, %lld skipped, %lld missed (scheduled runs only)\n",
-	    (long long)get_int(schedule, "made", 0), (long long)get_int(schedule, "skipped", 0),
+	    (long long)get_int(schedule, "created", 0), (long long)get_int(schedule, "skipped", 0),
 	    (long long)get_int(schedule, "missed", 0));
 	print_history(json_object_get(schedule, "last"));
 	printf("See also  'zkq status -Q %s --schedule %s', which includes manual runs\n",

@@ -38,7 +38,7 @@ change_schedule(const char *method, const char *name, const char *with_leader, c
 	else if (json_is_false(json_object_get(reply, "changed")))
 		cli_message("%s: was not paused", name);
 	else
-		cli_message("%s: %s", name, get_bool(reply, "leader") ? with_leader : without_leader);
+		cli_message("%s: %s", name, get_bool(reply, "has_leader") ? with_leader : without_leader);
 	return EXIT_OK;
 }
 

@@ -132,7 +132,7 @@ print_warnings(const char *name, const json_t *reply)
 		cli_message("%s: the schedule is paused; to resume it: zkq cron resume %s", name, name);
 	if (get_string(reply, "no_worker"))
 		cli_message("warning: no worker can run the tasks of %s now: %s", name, get_string(reply, "no_worker"));
-	if (!get_bool(reply, "leader"))
+	if (!get_bool(reply, "has_leader"))
 		cli_message("%s: no dispatcher is the leader; tasks will be created once there is one", name);
 }
 

@@ -153,7 +153,7 @@ static void
 print_event(FILE *out, const json_t *event)
 {
 	static const char *const rows[][2] = { { "Task", "id" }, { "Queue", "queue" }, { "Schedule", "schedule" },
-		{ "Scheduled", "instant" }, { "Command", "command" }, { "Submitter", "submitter" },
+		{ "Scheduled", "scheduled_time" }, { "Command", "command" }, { "Submitter", "submitter" },
 		{ "Worker", "worker" }, { "Started", "started" }, { "Ended", "ended" }, { "Message", "message" } };
 	char *what = describe_event(event);
 

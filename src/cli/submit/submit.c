@@ -115,7 +115,7 @@ warn_about_workers(const char *id, const json_t *task)
 				cli_message("warning: %s cannot start yet (%s): %s", id, reason, remedy);
 			return;
 		}
-		if (!example && get_string(worker, "lacks"))
+		if (!example && get_string(worker, "detail"))
 			example = worker;
 	}
 	/* The remedy is about the workers only if nothing else, such as a hold or a start time, delays the task. */
@@ -123,7 +123,7 @@ warn_about_workers(const char *id, const json_t *task)
 		cli_message("warning: no worker can run %s: %s; see 'zkq explain %s'", id, remedy, id);
 	else if (example)
 		cli_message("warning: no worker can run %s (%s: %s); see 'zkq explain %s'", id,
-		    get_string(example, "worker"), get_string(example, "lacks"), id);
+		    get_string(example, "worker"), get_string(example, "detail"), id);
 	else
 		cli_message("warning: no worker can run %s, because none is up; see 'zkq worker list'", id);
 }

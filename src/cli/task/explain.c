@@ -124,7 +124,7 @@ print_workers(const json_t *workers, const char *room)
 		const long long slots = count_of(worker, "slots"), claims = count_of(worker, "claims");
 
 		print_labelled(index ? "" : "Workers", "%s  %s", get_string(worker, "worker"), reason ? reason : room);
-		print_optional("  ", get_string(worker, "lacks"));
+		print_optional("  ", get_string(worker, "detail"));
 		print_age(", since ", worker, "since");
 		printf("  (%lld slot%s, %lld claim%s)\n", slots, plural(slots), claims, plural(claims));
 	}
@@ -133,30 +133,32 @@ print_workers(const json_t *workers, const char *room)
 static void
 print_room(const json_t *task)
 {
-	const long long yielding = count_of(task, "yielding");
+	const long long preemptible = count_of(task, "preemptible_tasks");
 	char left[DURATION_SIZE];
 
-	if (time_until(task, "reserve", left))
+	if (time_until(task, "reserve_at", left))
 		printf("Reserve   in %s, a worker will reserve capacity for it\n", left);
-	else if (get_time(task, "reserve"))
+	else if (get_time(task, "reserve_at"))
 		puts("Reserve   a worker is reserving capacity for it, or for a task that has waited longer");
-	if (yielding == 0)
+	if (preemptible == 0)
 		return;
-	printf("Preempt   %lld running task%s of lower priority can be preempted for it", yielding, plural(yielding));
-	print_optional(" in ", time_until(task, "yield", left));
+	printf("Preempt   %lld running task%s of lower priority can be preempted for it", preemptible,
+	    plural(preemptible));
+	print_optional(" in ", time_until(task, "preempt_at", left));
 	putchar('\n');
 }
 
 static void
 print_waiting(const json_t *task)
 {
-	const long long beside = count_of(task, "beside");
+	const long long in_other_queues = count_of(task, "in_other_queues");
 	const char *room = is_first(task) ? "would be chosen" : "has free capacity, but other tasks come first";
 
 	print_position(task);
-	if (beside > 0)
+	if (in_other_queues > 0)
 		printf("Shares    %lld of its priority wait%s in other queues: its own queue gets %lld of %lld slots\n",
-		    beside, verb_ending(beside), count_of(task, "weight"), count_of(task, "weights"));
+		    in_other_queues, verb_ending(in_other_queues), count_of(task, "weight"),
+		    count_of(task, "total_weight"));
 	const bool reached = print_limits(json_object_get(task, "limits"));
 	/* Do not claim that other tasks get the free room first: they may be waiting for the same concurrency limit. */
 	if (has_string(task, "reason", "Limit") || (reached && !has_string(task, "reason", "Ready")))
@@ -244,7 +246,7 @@ print_live(const json_t *task)
 	print_last_end(task);
 	if (json_object_get(task, "higher"))
 		print_waiting(task);
-	if (get_bool(task, "yields"))
+	if (get_bool(task, "preemptible"))
 		puts("Preempt   may be stopped for a long-waiting task of higher priority");
 	if (get_bool(task, "lost_at_once") || json_object_get(task, "lost_after_seconds"))
 		print_loss(task);
@@ -252,7 +254,7 @@ print_live(const json_t *task)
 		print_labelled("To run", "%s", get_string(task, "remedy"));
 		putchar('\n');
 	}
-	if (!get_bool(task, "leads") && get_string(task, "worker"))
+	if (!get_bool(task, "has_leader") && get_string(task, "worker"))
 		puts("Leader    none: if its worker is lost, the task is not requeued until there is a leader");
 }
 

@@ -55,8 +55,8 @@ print_failure(const json_t *item)
 {
 	const char *id = TASK_ID(item), *message = get_string(json_object_get(item, "error"), "message");
 
-	if (get_string(item, "perhaps"))
-		cli_message("%s: outcome unknown: %s; look for %s", id, message, get_string(item, "perhaps"));
+	if (get_string(item, "unconfirmed_id"))
+		cli_message("%s: outcome unknown: %s; look for %s", id, message, get_string(item, "unconfirmed_id"));
 	else if (request_has_error(item, "NotEnded"))
 		cli_message("%s: has not ended: nothing to retry", id);
 	else if (request_has_error(item, "NotFound"))

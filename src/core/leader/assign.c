@@ -38,7 +38,7 @@ may_share_znode(const struct claim *claim)
 {
 	const struct class *class = claim->task->class;
 
-	return claim->worker->place.ahead + claim->worker->place.bridge >= CLAIM_RANGE_MIN * UNIT &&
+	return claim->worker->place.prefetch + claim->worker->place.bridge >= CLAIM_RANGE_MIN * UNIT &&
 	    class->phase == CLASS_KNOWN && !class_needs_start_mark(class->mode, class->on_lost);
 }
 

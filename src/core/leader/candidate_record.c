@@ -78,7 +78,7 @@ on_written(struct dispatcher *d, struct txn *txn, const struct zk_reply *reply)
 static const char *
 exclusion_reason(const struct dispatcher *d, const struct worker *worker)
 {
-	if (worker->doubted)
+	if (worker->distrusted)
 		return "its report lists claims that were never assigned";
 	return worker->refused == RC_OK
 	    ? NULL
@@ -158,14 +158,14 @@ add_leader_facts(struct dispatcher *d, struct rec_candidate *record)
 
 		if (why)
 			list[record->known_count++] = (struct rec_leader_fact){ arena_string(arena, worker->key),
-				worker->doubted ? KNOWN_DOUBTED : KNOWN_EXCLUDED, why };
+				worker->distrusted ? KNOWN_DISTRUSTED : KNOWN_EXCLUDED, why };
 	}
 	record->known_count += list_unreadable(d, list + record->known_count);
 	for (int i = 0; i < d->rules.candidate_record.reserved_count; i++) {
 		const struct announced_reservation *announced = &d->rules.candidate_record.reserved[i];
 
 		list[record->known_count++] = (struct rec_leader_fact){ arena_string(arena, announced->worker),
-			announced->cleared ? KNOWN_PREEMPTING : KNOWN_RESERVED,
+			announced->preempting ? KNOWN_PREEMPTING : KNOWN_RESERVED,
 			arena_printf(arena, "%s.%u.%s", announced->task.queue, (unsigned)announced->task.seg,
 			    announced->task.token) };
 	}
@@ -191,7 +191,7 @@ candidate_record_reserved(struct dispatcher *d)
 		snprintf(now[count].worker, sizeof now[count].worker, "%s",
 		    ((const struct worker *)reserved->worker)->key);
 		now[count].task = task_id_of(task->segment->queue->name, task->segment->seg, task->token);
-		now[count++].cleared = reserved->hurried;
+		now[count++].preempting = reserved->preempting;
 	}
 	if (count == d->rules.candidate_record.reserved_count &&
 	    !memcmp(now, d->rules.candidate_record.reserved, sizeof now))
@@ -224,7 +224,7 @@ candidate_record_run(struct dispatcher *d)
 	}
 	struct txn *txn = txn_new(d, "announce", on_written, NULL);
 	if (!d->rules.candidate_record.short_form) {
-		record.candidate.leads = d->tree->ready;
+		record.candidate.ready = d->tree->ready;
 		add_leader_facts(d, &record.candidate);
 	}
 	txn_set(txn, txn_own_node(d), ANY_VERSION, &record);

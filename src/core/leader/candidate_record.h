@@ -15,7 +15,7 @@ struct candidate_record_rule {
 	struct announced_reservation {
 		char worker[WORKER_NAME_MAX + 1 + INC_MAX + 1];
 		struct task_id task;
-		bool cleared;     /* other tasks are being preempted for it */
+		bool preempting;  /* other tasks are being preempted for it */
 	} reserved[RESERVED_MAX]; /* the workers that the last placement round reserved for waiting tasks */
 	int reserved_count;
 };

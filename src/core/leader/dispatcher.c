@@ -25,7 +25,7 @@ dispatcher_new(const struct dispatcher_conf *conf)
 	d->tree->queue_rules_size = sizeof(struct queue_rules);
 	d->tree->worker_rules_size = sizeof(struct worker_rules);
 	d->tree->reads_max = READS_IN_FLIGHT_MAX;
-	d->tree->leads = (struct leads){ .there = true, .max_rate = conf->max_rate };
+	d->tree->leader_info = (struct leader_info){ .present = true, .max_rate = conf->max_rate };
 	d->name = xstrdup(conf->name);
 	d->host = xstrdup(conf->host ? conf->host : "");
 	d->boot = xstrdup(conf->boot);

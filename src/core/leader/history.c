@@ -200,7 +200,7 @@ end_step(struct dispatcher *d, int64_t next_ms)
 		.start_ms = history->start_ms,
 		.partial = history->taken_over || skipped,
 		.slots = (history->slots_sum + history->samples / 2) / history->samples,
-		.slots_taken = (double)history->taken_sum / (double)history->samples,
+		.slots_used = (double)history->taken_sum / (double)history->samples,
 	};
 	collect_queues(d, &history->arena, &history->ended);
 	history->start_ms = next_ms;

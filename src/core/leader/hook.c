@@ -147,11 +147,11 @@ quarantine_entry(struct dispatcher *d, struct entry *entry, enum rc rc)
 	struct pending_hooks *hooks = entry->hooks;
 
 	plan_note(d->plan, NOTE_WARNING, "queue %s: hook record %s cannot be processed: %s; trying again within %d s",
-	    hooks->queue->name, entry->name, rc_word(rc), STRANGER_PAUSE_MS / 1000);
+	    hooks->queue->name, entry->name, rc_word(rc), FOREIGN_ZNODE_PAUSE_MS / 1000);
 	move_entry(entry, NULL);
 	entry->quarantined = true;
 	if (hooks->quarantine_end_ms == NEVER)
-		hooks->quarantine_end_ms = d->now_ms + STRANGER_PAUSE_MS;
+		hooks->quarantine_end_ms = d->now_ms + FOREIGN_ZNODE_PAUSE_MS;
 }
 
 static void

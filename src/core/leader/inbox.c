@@ -328,7 +328,7 @@ create_shard(struct dispatcher *d, struct queue *queue, uint32_t shard)
 {
 	assert(!queue->rules->inbox->opening);
 
-	struct txn *txn = txn_new(d, "create-folder", on_shard_created, queue);
+	struct txn *txn = txn_new(d, "create-parent", on_shard_created, queue);
 
 	txn_item(txn, (void *)(uintptr_t)shard);
 	txn_create(txn, node_of_segment(NODE_SHARD, queue->name, shard), NULL);

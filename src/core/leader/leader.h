@@ -33,7 +33,7 @@
 #include "core/util/rng.h"
 
 /* retry interval for a znode that cannot be deleted, e.g. for a child that zkq did not create */
-#define STRANGER_PAUSE_MS 60000
+#define FOREIGN_ZNODE_PAUSE_MS 60000
 
 /* The state of the rules, each member named after the only file that writes it: see rule.h. */
 struct rules {

@@ -103,7 +103,7 @@ slots_at_work(const struct dispatcher *d)
 	int slots = 0;
 
 	for (const struct worker *worker = d->tree->workers; worker; worker = worker->hh.next)
-		if (worker->live == LIVE_PRESENT && !worker->draining && !worker->unfit)
+		if (worker->live == LIVE_PRESENT && !worker->draining && !worker->unhealthy)
 			slots += worker->slots;
 	return slots;
 }
@@ -112,7 +112,7 @@ slots_at_work(const struct dispatcher *d)
 static int64_t
 surplus(const struct worker *worker)
 {
-	const int64_t beyond = -(worker->place.load.free + worker->place.ahead);
+	const int64_t beyond = -(worker->place.load.free + worker->place.prefetch);
 
 	return beyond > 0 ? beyond : 0;
 }
@@ -129,7 +129,7 @@ extend_prefetch(struct dispatcher *d, struct worker *worker, const struct class 
     int64_t failover_ms)
 {
 	struct place_worker *place = &worker->place;
-	const int64_t all = prefetch_limit(work_in(worker, failover_ms), PREFETCH_MAX * UNIT - place->ahead);
+	const int64_t all = prefetch_limit(work_in(worker, failover_ms), PREFETCH_MAX * UNIT - place->prefetch);
 	const int64_t step = prefetch_limit(work_in(worker, PREFETCH_WORK_MS), all), has = surplus(worker);
 	const int64_t before = place->prefetch_priority == priority ? place->bridge : 0;
 	const bool has_room = has + step <= all;

@@ -338,10 +338,10 @@ report_stuck(struct dispatcher *d, struct deletion *deletion, const char *what)
 {
 	if (!deletion->logged)
 		plan_note(d->plan, NOTE_WARNING, "queue %s: deleted, but %s cannot be removed; retrying every %d s",
-		    deletion->queue->name, what, STRANGER_PAUSE_MS / 1000);
+		    deletion->queue->name, what, FOREIGN_ZNODE_PAUSE_MS / 1000);
 	deletion->logged = true;
 	deletion->acting = false;
-	retry_later(d, deletion, STRANGER_PAUSE_MS);
+	retry_later(d, deletion, FOREIGN_ZNODE_PAUSE_MS);
 }
 
 static void

@@ -102,7 +102,7 @@ void
 recall_urgent(struct dispatcher *d, struct worker *worker)
 {
 	int64_t over =
-	    -(worker->place.load.free + worker->place.ahead + worker->place.keeps) / UNIT - worker->release_ordered;
+	    -(worker->place.load.free + worker->place.prefetch + worker->place.keeps) / UNIT - worker->release_ordered;
 	struct claim **claims;
 	int highest = PRIORITY_MAX;
 
@@ -132,7 +132,8 @@ fits_elsewhere(struct dispatcher *d, const struct claim *claim)
 		struct place_worker *place = &worker->place;
 
 		if (worker == claim->worker || !worker->read_once || worker->gone || worker->live != LIVE_PRESENT ||
-		    worker->draining || worker->unfit || worker->rules->recall.promised >= place->load.free / UNIT ||
+		    worker->draining || worker->unhealthy ||
+		    worker->rules->recall.promised >= place->load.free / UNIT ||
 		    place_refusal(&kind, place, true, NULL) != REFUSAL_NONE)
 			continue;
 		worker->rules->recall.promised++;
@@ -145,7 +146,7 @@ fits_elsewhere(struct dispatcher *d, const struct claim *claim)
 static void
 recall_prefetched(struct dispatcher *d, struct worker *worker)
 {
-	int64_t over = -(worker->place.load.free + worker->place.ahead) / UNIT - worker->release_ordered;
+	int64_t over = -(worker->place.load.free + worker->place.prefetch) / UNIT - worker->release_ordered;
 	struct claim **claims;
 	int count = recallable_claims(d, worker, over, &claims);
 

@@ -14,7 +14,8 @@
  * done/<seg> is "stamped" with the number and size of its results when the segment is deleted (data version 1). It is
  * "marked" (data version 2 or more) before any child of it or of dead/<seg> is deleted, so that a submitter resolving
  * an unknown outcome can distinguish "never accepted" from "already removed". A mark written only for dead letters has
- * the "thinned" flag; the results then stay, and their age restarts. For how ages are measured, see core/tree/clock.h.
+ * the "results_intact" flag; the results then stay, and their age restarts. For how ages are measured, see
+ * core/tree/clock.h.
  */
 #include <assert.h>
 #include <stdlib.h>
@@ -95,15 +96,15 @@ struct retention {
 	enum side sweeping;
 	uint32_t turns[SIDES]; /* the next shard of moved/, and the next parent znode of keys, to sweep */
 	int letters_left;
-	uint32_t thinned; /* the segment whose dead letters are being removed */
-	struct read *thinned_stamp;
+	uint32_t letters_seg; /* the segment whose dead letters are being removed */
+	struct read *letters_stamp;
 };
 
 static bool
 retention_busy(const struct retention *retention)
 {
 	return retention->sweep || retention->marking || retention->reading || retention->letters_left ||
-	    retention->thinned_stamp;
+	    retention->letters_stamp;
 }
 
 /* ---- memory budget ---- */
@@ -247,7 +248,7 @@ remove_results(struct dispatcher *d, struct retention *retention, struct old_res
 	struct sweep_conf conf = { .parent_znode = node_of_segment(NODE_DONE_SEG, retention->queue->name, past->seg),
 		.end = on_result_dir_gone,
 		.owner = retention,
-		.keep_folder = past->live };
+		.keep_parent = past->live };
 
 	assert(!retention->sweep && !retention->marking);
 	if (past->by_age)
@@ -290,8 +291,10 @@ retention_mark(struct dispatcher *d, struct retention *retention, struct old_res
 
 	const struct node parent_znode = node_of_segment(NODE_DONE_SEG, retention->queue->name, past->seg);
 	struct record record = { .kind = REC_STAMP,
-		.stamp = {
-		    .count = past->count, .bytes = past->bytes, .removing = !past->live, .thinned = past->live } };
+		.stamp = { .count = past->count,
+		    .bytes = past->bytes,
+		    .removing = !past->live,
+		    .results_intact = past->live } };
 	struct txn *txn = txn_new(d, "mark-results", on_marked, retention);
 
 	txn_set(txn, parent_znode, past->version, &record);
@@ -482,14 +485,14 @@ on_side_swept(struct dispatcher *d, void *owner, bool gone)
 
 static void
 start_sweep(struct dispatcher *d, struct retention *retention, struct node parent_znode, sweep_test *test,
-    enum record_kind record_kind, bool keep_folder)
+    enum record_kind record_kind, bool keep_parent)
 {
 	struct sweep_conf conf = { .parent_znode = parent_znode,
 		.test = test,
 		.record_kind = record_kind,
 		.end = on_side_swept,
 		.owner = retention,
-		.keep_folder = keep_folder,
+		.keep_parent = keep_parent,
 		.turn = (uint32_t)rng_below(&d->rng, SHARD_SIZE * 16) };
 
 	assert(!retention->sweep);
@@ -603,7 +606,7 @@ static void
 remove_dead_letters(struct dispatcher *d, struct retention *retention)
 {
 	retention->sweeping = SIDE_DEAD;
-	start_sweep(d, retention, node_of_segment(NODE_DEAD_SEG, retention->queue->name, retention->thinned), NULL,
+	start_sweep(d, retention, node_of_segment(NODE_DEAD_SEG, retention->queue->name, retention->letters_seg), NULL,
 	    REC_NONE, false);
 }
 
@@ -617,7 +620,7 @@ on_letters_marked(struct dispatcher *d, struct txn *txn, const struct zk_reply *
 	retention->marking = false;
 	if (reply->rc != RC_OK)
 		return; /* the next check starts over */
-	HASH_FIND(hh, retention->past, &retention->thinned, sizeof retention->thinned, past);
+	HASH_FIND(hh, retention->past, &retention->letters_seg, sizeof retention->letters_seg, past);
 	if (past)
 		past->version = 2;
 	remove_dead_letters(d, retention);
@@ -635,9 +638,9 @@ on_letters_stamp_read(struct tree *tree, struct read *read, const struct zk_repl
 	struct record record = reply->record;
 	struct txn *txn;
 
-	assert(retention->thinned_stamp == read);
+	assert(retention->letters_stamp == read);
 	read_free(d->tree, read);
-	retention->thinned_stamp = NULL;
+	retention->letters_stamp = NULL;
 	if (reply->rc == RC_NONODE || (reply->rc == RC_OK && reply->stat.version > 1)) {
 		remove_dead_letters(d, retention);
 		return;
@@ -648,8 +651,8 @@ on_letters_stamp_read(struct tree *tree, struct read *read, const struct zk_repl
 	if (reply->bad)
 		memset(&record.stamp, 0, sizeof record.stamp);
 	record.kind = REC_STAMP;
-	record.stamp.thinned = true;
-	txn_set(txn, node_of_segment(NODE_DONE_SEG, retention->queue->name, retention->thinned), 1, &record);
+	record.stamp.results_intact = true;
+	txn_set(txn, node_of_segment(NODE_DONE_SEG, retention->queue->name, retention->letters_seg), 1, &record);
 	retention->marking = true;
 }
 
@@ -667,7 +670,7 @@ expire_dead_letters(struct dispatcher *d, struct retention *retention)
 	int64_t kept_ms = retention->queue->retain_age_ms,
 		longest = kept_ms > RETAIN_DEAD_AGE_MS ? kept_ms : RETAIN_DEAD_AGE_MS;
 
-	assert(!retention->letters_left && !retention->thinned_stamp);
+	assert(!retention->letters_left && !retention->letters_stamp);
 	for (struct dead_letters *letters = retention->letters; letters; letters = letters->hh.next) {
 		bytes += letters->count * (ZNODE_BYTES + (letters->looked ? letters->bytes / letters->looked : 0));
 		if (letters->live)
@@ -683,7 +686,7 @@ expire_dead_letters(struct dispatcher *d, struct retention *retention)
 	    (count > RETAIN_DEAD_COUNT || oldest_count == 0 || letters_over_budget(d, retention->queue) ||
 		clock_is_old(d->tree, oldest->zxid, oldest->time_ms, RETAIN_DEAD_AGE_MS + longest));
 	if (victim)
-		retention->thinned = oldest->seg;
+		retention->letters_seg = oldest->seg;
 	free_dead_letters(d, retention);
 	if (!oldest && letters_over_budget(d, retention->queue))
 		/* dead letters can be removed only after their segment is closed */
@@ -695,9 +698,9 @@ expire_dead_letters(struct dispatcher *d, struct retention *retention)
 		return;
 	}
 	plan_note(d->plan, NOTICE, "queue %s: removing %lld dead letters of segment %u", name, (long long)oldest_count,
-	    retention->thinned);
-	retention->thinned_stamp =
-	    read_start(d->tree, REQ_GET, node_of_segment(NODE_DONE_SEG, name, retention->thinned), REC_STAMP, false,
+	    retention->letters_seg);
+	retention->letters_stamp =
+	    read_start(d->tree, REQ_GET, node_of_segment(NODE_DONE_SEG, name, retention->letters_seg), REC_STAMP, false,
 		on_letters_stamp_read, retention);
 }
 
@@ -850,7 +853,7 @@ retention_end(struct dispatcher *d, struct queue *queue)
 		return;
 	sweep_free(d, retention->sweep);
 	free_dead_letters(d, retention);
-	read_free(d->tree, retention->thinned_stamp);
+	read_free(d->tree, retention->letters_stamp);
 	HASH_ITER (hh, retention->past, past, next)
 		free_results(d, retention, past);
 	read_free(d->tree, retention->done_list);

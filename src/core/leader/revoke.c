@@ -464,7 +464,7 @@ on_deleted(struct dispatcher *d, struct txn *txn, const struct zk_reply *reply)
 	} else if (on_assignment && reply->rc == RC_BADVERSION) {
 		worker_reread(d->tree, worker);
 	} else if (on_assignment && reply->rc == RC_NOTEMPTY) {
-		worker->rules->revoke.retry_ms = d->now_ms + STRANGER_PAUSE_MS;
+		worker->rules->revoke.retry_ms = d->now_ms + FOREIGN_ZNODE_PAUSE_MS;
 		if (!worker->rules->revoke.warned)
 			plan_note(d->plan, NOTE_WARNING,
 			    "worker %s: cannot delete the assignment znode of incarnation %s: it has a child that "

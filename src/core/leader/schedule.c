@@ -70,9 +70,9 @@ struct schedule {
 	int64_t cursor_czxid;   /* 0 = there is no cursor */
 	int64_t broken_ms;      /* the mtime of an invalid cursor; 0 = the cursor is valid */
 	/* While the transaction is pending: */
-	struct task_id sent; /* the schedule's last task, if the transaction succeeds */
-	int64_t next_ms;     /* the time of the next check, on the servers' clock */
-	struct task_id made; /* the last task created; token "" = none */
+	struct task_id sent;      /* the schedule's last task, if the transaction succeeds */
+	int64_t next_ms;          /* the time of the next check, on the servers' clock */
+	struct task_id last_task; /* the last task created; token "" = none */
 	/* read.sent of its segment's listing at its creation; only later listings are sure to include it */
 	uint32_t mark;
 	/* To find the time of the last success, one task at a time is tracked until it ends: */
@@ -169,9 +169,9 @@ handle_created(struct schedule *schedule, const struct task_id *id)
 {
 	const struct segment *segment = segment_find(schedule->queue, id->seg);
 
-	if (strcmp(schedule->made.token, id->token) == 0)
+	if (strcmp(schedule->last_task.token, id->token) == 0)
 		return;
-	schedule->made = *id;
+	schedule->last_task = *id;
 	schedule->mark = segment && segment->list ? segment->list->sent : 0;
 	if (!schedule->followed.token[0])
 		schedule->followed = *id;
@@ -264,11 +264,11 @@ add_run(struct dispatcher *d, struct txn *txn, const struct schedule *schedule, 
 	struct needed_class *classes;
 	const int class_count = list_classes(&d->plan->arena, record, &classes);
 
-	assert(decided->made_ms);
+	assert(decided->created_run_ms);
 	assert(id->seg == queue->tail_seg);
 	task.text = arena_copy(&d->plan->arena, record->task.text, record->task.len);
 	task.schedule = arena_string(&d->plan->arena, schedule->name);
-	task.instant_ms = decided->made_ms;
+	task.scheduled_ms = decided->created_run_ms;
 	task.missed = decided->missed;
 	txn_check(txn, node_of_segment(NODE_SEGMENT, queue->name, id->seg), 0);
 	for (int i = 0; i < class_count; i++) {
@@ -276,13 +276,13 @@ add_run(struct dispatcher *d, struct txn *txn, const struct schedule *schedule, 
 		txn_check(txn, node_of_hash(NODE_CLASS, queue->name, classes[i].hash), 0);
 	}
 	if (record->start_within_ms)
-		task.when.by_ms = decided->made_ms + record->start_within_ms;
+		task.when.by_ms = decided->created_run_ms + record->start_within_ms;
 	if (decided->cursor.before.token[0])
 		add_overlap_condition(d, txn, schedule, record, &decided->cursor.before, &task);
 	if (record->job)
-		create_job(txn, queue, id->token, record->job, &task, decided->made_ms);
+		create_job(txn, queue, id->token, record->job, &task, decided->created_run_ms);
 	else
-		create_task(txn, queue, id->token, &task, decided->made_ms);
+		create_task(txn, queue, id->token, &task, decided->created_run_ms);
 }
 
 static void
@@ -329,7 +329,7 @@ send_runs(struct dispatcher *d, struct schedule *schedule, const struct zk_reply
 		txn_set(txn, node, schedule->cursor_version, &cursor);
 	if (decided->newly_missed)
 		add_missed(d, txn, schedule, record, decided);
-	if (decided->made_ms)
+	if (decided->created_run_ms)
 		add_run(d, txn, schedule, record, decided);
 	schedule->sent = decided->cursor.id;
 	schedule->next_ms = decided->next_ms;
@@ -486,7 +486,7 @@ decide_runs(struct dispatcher *d, struct schedule *schedule, const struct zk_rep
 	input.next = task_id_of(schedule->queue->name, schedule->queue->tail_seg, "");
 	rng_token(&d->rng, input.next.token, TOKEN_LEN);
 	schedule_run_decide(&d->plan->arena, &input, &decided);
-	if (decided.made_ms) {
+	if (decided.created_run_ms) {
 		if (!complete_input(d, schedule, &input)) {
 			const struct class *class = class_find(schedule->queue, record->task.class_hash);
 			const int64_t pause_ms =
@@ -501,7 +501,7 @@ decide_runs(struct dispatcher *d, struct schedule *schedule, const struct zk_rep
 	decided.changed |= decided.cursor.done_ms != schedule->done_ms;
 	decided.cursor.done_ms = schedule->done_ms;
 	schedule->overdue_ms = schedule_overdue_ms(&times, &zone, &decided.cursor, reply->stat.mtime_ms);
-	if (!decided.ahead)
+	if (!decided.cursor_in_future)
 		schedule->ahead_ms = 0;
 	else if (!schedule->ahead_ms)
 		schedule->ahead_ms = d->now_ms;
@@ -682,10 +682,10 @@ on_result_read(struct tree *tree, struct read *read, const struct zk_reply *repl
 	assert(schedule->result == read);
 	schedule->result = NULL;
 	read_free(tree, read);
-	if (strcmp(schedule->followed.token, schedule->made.token) == 0)
+	if (strcmp(schedule->followed.token, schedule->last_task.token) == 0)
 		schedule->followed.token[0] = '\0';
 	else
-		schedule->followed = schedule->made;
+		schedule->followed = schedule->last_task;
 	if (reply->rc != RC_OK || reply->bad || reply->record.result.outcome.state != STATE_DONE)
 		return; /* the task did not succeed; a dead letter has no result here */
 	schedule->done_ms = reply->stat.ctime_ms;
@@ -707,7 +707,7 @@ track_task(struct dispatcher *d, struct schedule *schedule)
 	if (schedule->result || !id->token[0] || (segment && segment_by_token(segment, id->token)))
 		return;
 	if (segment && segment->list && !segment->final && segment->list->answered <= schedule->mark &&
-	    id->seg == schedule->made.seg) {
+	    id->seg == schedule->last_task.seg) {
 		read_want(d->tree, segment->list); /* the task may be newer than the last listing */
 		return;
 	}

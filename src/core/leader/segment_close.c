@@ -77,7 +77,7 @@ on_batches_deleted(struct dispatcher *d, struct txn *txn, const struct zk_reply 
 			continue;
 		}
 		if (why)
-			segment->closing.at_ms = d->now_ms + STRANGER_PAUSE_MS;
+			segment->closing.at_ms = d->now_ms + FOREIGN_ZNODE_PAUSE_MS;
 		/* a listing may have shown meanwhile that the conditions are gone */
 		condition_free_if_empty(d->tree, conditions);
 	}
@@ -176,12 +176,12 @@ report_stuck(struct dispatcher *d, struct segment *segment, const char *why)
 {
 	if (!segment->closing.stuck_logged)
 		plan_note(d->plan, NOTE_WARNING, "queue %s: segment %u cannot be deleted: %s; trying again every %d s",
-		    segment->queue->name, segment->seg, why, STRANGER_PAUSE_MS / 1000);
+		    segment->queue->name, segment->seg, why, FOREIGN_ZNODE_PAUSE_MS / 1000);
 	segment->closing.stuck_logged = true;
 	for (uint32_t i = 0; i < segment->batch_count; i++)
 		segment->batches[i].stuck = false;
 	count_batches(segment);
-	retry_after(d, segment, STRANGER_PAUSE_MS);
+	retry_after(d, segment, FOREIGN_ZNODE_PAUSE_MS);
 }
 
 /* ---- orphaned retry records and job marks ---- */
@@ -302,7 +302,7 @@ close_segment(struct dispatcher *d, struct segment *segment)
 	 * If done/<seg> was written before, this write raises its version to 2 or more, which normally means that its
 	 * results are being removed. The flag shows that they are not.
 	 */
-	stamp.stamp.thinned = closing->done_version > 0;
+	stamp.stamp.results_intact = closing->done_version > 0;
 	if (closing->samples_ok)
 		stamp.stamp.bytes = closing->sample_bytes * closing->result_count / closing->samples_ok;
 	if (!closing->retry_missing)

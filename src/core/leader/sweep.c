@@ -34,7 +34,7 @@ struct sweep {
 	int out; /* the number of pending transactions */
 	int tries;
 	uint32_t turn; /* as in struct sweep_conf */
-	bool failed, keep_folder, all;
+	bool failed, keep_parent, all;
 };
 
 static void
@@ -99,7 +99,7 @@ static void
 delete_dir(struct dispatcher *d, struct sweep *sweep)
 {
 	assert(!sweep->out && !sweep->foreign);
-	if (sweep->keep_folder)
+	if (sweep->keep_parent)
 		sweep_finish(d, sweep, false);
 	else
 		txn_delete(txn_new(d, "sweep", on_dir_deleted, sweep), sweep->parent_znode, ANY_VERSION);
@@ -232,7 +232,7 @@ sweep_new(struct dispatcher *d, const struct sweep_conf *conf)
 	sweep->read_kind = conf->record_kind == REC_NONE ? REQ_EXISTS : REQ_GET;
 	sweep->record_kind = conf->record_kind;
 	sweep->turn = conf->turn;
-	sweep->keep_folder = conf->keep_folder;
+	sweep->keep_parent = conf->keep_parent;
 	sweep->list = read_start(d->tree, REQ_LIST, conf->parent_znode, REC_NONE, false, on_listed, sweep);
 	return sweep;
 }

@@ -21,7 +21,7 @@ struct sweep_conf {
 	sweep_end *end;
 	void *owner;
 	uint32_t turn; /* if there are too many children to test in one sweep, the index at which to start */
-	bool keep_folder;
+	bool keep_parent;
 };
 
 /* Starts a sweep. The owner must free it in conf->end, and may do so earlier to abort it. */

@@ -85,12 +85,12 @@ struct rec_task {
 	int64_t time_limit_ms; /* 0 = none */
 	bool set_time_limit;   /* encoding only: replace the time limit in the text with time_limit_ms */
 	/*
-	 * Encoding only: name of the schedule that creates the task. If not NULL, then schedule, instant_ms, missed and
-	 * when.by_ms replace the corresponding values in the text.
+	 * Encoding only: name of the schedule that creates the task. If not NULL, then schedule, scheduled_ms, missed
+	 * and when.by_ms replace the corresponding values in the text.
 	 */
 	const char *schedule;
-	int64_t instant_ms; /* scheduled time of this run */
-	int64_t missed;     /* number of earlier scheduled times that got no task */
+	int64_t scheduled_ms; /* scheduled time of this run */
+	int64_t missed;       /* number of earlier scheduled times that got no task */
 	int64_t kill_grace_ms;
 	const char *key; /* idempotency key, or NULL; this and the next two members are used only for inbox tasks */
 	uint64_t idempotency_hash; /* hash of key */
@@ -269,7 +269,7 @@ struct rec_result {
 /* Facts that only the leader knows, and that it publishes in its candidate znode. */
 enum leader_fact_kind {
 	KNOWN_EXCLUDED,   /* a worker gets no assignments; text: the reason */
-	KNOWN_DOUBTED,    /* like KNOWN_EXCLUDED, and the leader distrusts the report's list of finished claims */
+	KNOWN_DISTRUSTED, /* like KNOWN_EXCLUDED, and the leader distrusts the report's list of finished claims */
 	KNOWN_UNREADABLE, /* some tasks are not assigned because a znode is unreadable; text: which znode */
 	KNOWN_RESERVED,   /* capacity on a worker is reserved for a long-waiting task; text: the task id */
 	KNOWN_PREEMPTING, /* like KNOWN_RESERVED, and running tasks are preempted for that task */
@@ -298,7 +298,7 @@ struct rec_candidate {
 	const char *boot;
 	uint64_t start;
 	/* Set by a leader: */
-	bool leads;   /* the leader has read the tree and is assigning tasks */
+	bool ready;   /* the leader has read the tree and is assigning tasks */
 	int max_rate; /* maximum number of assignments per second; 0 = no limit */
 	const struct rec_leader_fact *known;
 	int known_count;
@@ -401,13 +401,14 @@ struct rec_report {
 	const uint64_t *returned_last; /* the last RETURNED_LAST_MAX returned numbers, oldest first */
 	int returned_count;
 	int slots, in_use; /* in_use: attempts started and not ended */
-	int ahead;         /* number of tasks that the worker accepts in advance, beyond its slots (prefetch) */
+	int prefetch;      /* number of tasks that the worker accepts in advance, beyond its slots (prefetch) */
 	/* Claims that wait for a slot on the worker, ascending; at most UNSTARTED_MAX ranges. */
 	const struct range *unstarted;
 	int unstarted_count;
-	bool draining;     /* the worker accepts no new tasks */
-	bool disk_full;    /* no new tasks until there is disk space for output again */
-	const char *unfit; /* why the worker is unhealthy and takes no tasks: "load 31.2 above 16"; NULL = healthy */
+	bool draining;  /* the worker accepts no new tasks */
+	bool disk_full; /* no new tasks until there is disk space for output again */
+	/* why the worker is unhealthy and takes no tasks: "load 31.2 above 16"; NULL = healthy */
+	const char *unhealthy_reason;
 	const struct streak *streaks; /* classes with a failure streak; at most STREAKS_MAX */
 	int streak_count;
 	double load1;         /* load average; < 0 = unknown */
@@ -559,7 +560,7 @@ struct rec_stamp {
 	 * The znode has data version 2 or higher although no results were removed: only dead letters of the segment
 	 * were removed, or this record was written twice.
 	 */
-	bool thinned;
+	bool results_intact;
 };
 
 struct rec_moved {
@@ -619,7 +620,7 @@ struct rec_drain {
 	enum drain_mode mode;
 	/* Tasks that still run this long after the record's mtime are killed and returned; 0 = no deadline. */
 	int64_t deadline_ms;
-	bool leave;              /* the worker exits once it has no tasks */
+	bool then_exit;          /* the worker exits once it has no tasks */
 	const char *by, *reason; /* may be NULL */
 	int64_t at_wall_ms;
 	struct task_id task; /* the one task that the worker still starts (core/leader/pinned.c); token "" = none */
@@ -774,7 +775,7 @@ struct rec_cursor {
 	int64_t done_ms;
 	int64_t paused_ms; /* last scheduled time that was skipped because of a pause; 0 = none */
 	/* totals of scheduled times that got a task, were skipped (pause, overlap) or missed */
-	int64_t made, skipped, missed;
+	int64_t created, skipped, missed;
 	int64_t missed_since;       /* scheduled times missed since the last task was created */
 	const struct rec_run *last; /* history, oldest first; at most RUNS_KEPT entries */
 	int last_count;
@@ -825,8 +826,8 @@ struct rec_activity {
 struct rec_step {
 	int64_t start_ms; /* a multiple of HISTORY_STEP_MS, by the servers' clock */
 	bool partial;     /* no single leader saw all of the step, so the counts may be too small */
-	int64_t slots;    /* mean number of slots during the step; slots_taken is the mean number in use */
-	double slots_taken;
+	int64_t slots;    /* mean number of slots during the step; slots_used is the mean number in use */
+	double slots_used;
 	const struct rec_activity *queues;
 	int queue_count;
 };

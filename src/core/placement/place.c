@@ -19,9 +19,9 @@ static const char *const words[REFUSALS] = {
 	[REFUSAL_TOO_SMALL] = "NoMatch",
 	[REFUSAL_LOST] = "WorkerLost",
 	[REFUSAL_DRAINING] = "Draining",
-	[REFUSAL_UNFIT] = "Unfit",
+	[REFUSAL_UNHEALTHY] = "Unhealthy",
 	[REFUSAL_FAILING] = "Failing",
-	[REFUSAL_SUSPECT] = "NoFreeSlot",
+	[REFUSAL_SUSPECT] = "NoIdleWorker",
 	[REFUSAL_ALONE] = "Alone",
 	[REFUSAL_RESERVED] = "Reserved",
 	[REFUSAL_SPREAD] = "Spread",
@@ -63,7 +63,8 @@ place_may_prefetch(const struct place_class *class)
 int64_t
 place_room(const struct place_worker *worker, int priority, bool waiting)
 {
-	int64_t room = worker->load.free + (waiting ? worker->ahead + worker->bridge : 0), behind = -worker->load.slots;
+	int64_t room = worker->load.free + (waiting ? worker->prefetch + worker->bridge : 0),
+		behind = -worker->load.slots;
 
 	assert(priority >= PRIORITY_MIN && priority <= PRIORITY_MAX);
 	if (worker->load.free >= 0)
@@ -76,8 +77,8 @@ place_room(const struct place_worker *worker, int priority, bool waiting)
 	 * A worker that no longer asks for prefetch still holds the claims that were not recalled (worker->keeps), and
 	 * would start them next. Allow enough tasks of the higher priority to take its next free slots instead.
 	 */
-	if (waiting && worker->keeps && worker->ahead < worker->load.slots)
-		room += worker->load.slots - worker->ahead;
+	if (waiting && worker->keeps && worker->prefetch < worker->load.slots)
+		room += worker->load.slots - worker->prefetch;
 	return room + behind;
 }
 
@@ -212,7 +213,7 @@ place_streak(const struct place_worker *worker, const struct place_class *class,
 static bool
 may_do_better(const struct place_class *class, const struct place_worker *worker, bool busy)
 {
-	return !worker->lost && !worker->draining && !worker->unfit &&
+	return !worker->lost && !worker->draining && !worker->unhealthy &&
 	    (busy || worker->of_class || worker->load.free >= class->placing.need.slots) &&
 	    place_match(class, worker, NULL) == REFUSAL_NONE;
 }
@@ -350,8 +351,8 @@ place_refusal(const struct place_kind *kind, const struct place_worker *worker, 
 		return REFUSAL_LOST;
 	if (worker->draining)
 		return REFUSAL_DRAINING;
-	if (worker->unfit)
-		return REFUSAL_UNFIT;
+	if (worker->unhealthy)
+		return REFUSAL_UNHEALTHY;
 	return refine_refusal(place_now(kind, worker, idle, what), kind, worker, what);
 }
 

@@ -28,10 +28,10 @@ enum refusal {
 	REFUSAL_TOO_SMALL, /* NoMatch(cpus), NoMatch(gpu): the task needs more than the worker's total */
 	REFUSAL_LOST,      /* WorkerLost: the worker's session has ended, but it may reconnect */
 	REFUSAL_DRAINING,  /* Draining */
-	REFUSAL_UNFIT,     /* Unfit: the worker reports that it is unhealthy */
+	REFUSAL_UNHEALTHY, /* Unhealthy: the worker reports that it is unhealthy */
 	REFUSAL_FAILING,   /* Failing: the class keeps failing here, and other workers may do better */
 	REFUSAL_SPREAD,    /* Spread: the class has reached its spread limit for this worker's label value */
-	REFUSAL_SUSPECT,   /* NoFreeSlot: the task must run alone (a suspect), and the worker has other tasks */
+	REFUSAL_SUSPECT,   /* NoIdleWorker: the task must run alone (a suspect), and the worker has other tasks */
 	REFUSAL_RESOURCE,  /* NoResource(gpu): other tasks are using the resource */
 	REFUSAL_NO_SLOT,   /* NoSlot: all slots and the prefetch allowance are taken */
 	REFUSAL_ALONE,     /* Alone: the worker runs a task that must run alone, or is being emptied for one */
@@ -60,14 +60,14 @@ struct place_kind {
 struct place_worker {
 	struct policy_worker load; /* must be first; load.free = slots not taken by claims, and may be < 0 */
 	/* slots' worth of tasks that the worker asks to hold in addition to those that it runs (prefetch) */
-	int64_t ahead;
+	int64_t prefetch;
 	int64_t bridge; /* additional prefetch for prefetch_class, to last through a failover (leader/prefetch.c) */
 	const struct place_class *prefetch_class;
 	int prefetch_priority;
 	int64_t keeps; /* slots' worth of that additional prefetch that the leader does not ask the worker to return */
 	int claims;
 	bool alone; /* the worker has a task that must run alone (a suspect), and gets no other task */
-	bool draining, lost, unfit;
+	bool draining, lost, unhealthy;
 	bool closed; /* no assignment can be sent to the worker right now */
 	/*
 	 * The worker is reserved for one waiting task. If that task must run alone (reserved_suspect), the worker gets

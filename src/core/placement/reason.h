@@ -27,10 +27,10 @@ enum reason {
 	REASON_NO_WORKER,     /* no registered worker serves the queue */
 	REASON_NO_MATCH,      /* no worker of the queue meets the task's requirements */
 	REASON_DRAINING,      /* all matching workers are draining */
-	REASON_UNFIT,         /* the matching workers are unhealthy */
+	REASON_UNHEALTHY,     /* the matching workers are unhealthy */
 	REASON_LIMIT,         /* the limit of the queue, or a named limit, is reached */
 	/* The task is suspected of crashing its worker, so it needs an idle worker, and there is none. */
-	REASON_NO_FREE_SLOT,
+	REASON_NO_IDLE_WORKER,
 	REASON_FAILING,     /* slots are free only on workers where the class keeps failing */
 	REASON_SPREAD,      /* the spread limit is reached wherever slots are free */
 	REASON_NO_RESOURCE, /* other tasks are using a resource that it needs */

@@ -678,7 +678,7 @@ assign_task(struct round *round, struct round_group *group, int priority, struct
 
 	assert(round_class_open(class) && round_within_limits(round, class));
 	assert(class->queue->deficit[priority] >= slots);
-	assert(!worker->lost && !worker->draining && !worker->unfit && !worker->closed);
+	assert(!worker->lost && !worker->draining && !worker->unhealthy && !worker->closed);
 	assert(!line->suspect || !worker->claims); /* a suspect runs alone */
 	class->queue->deficit[priority] -= slots;
 	class->queue->served = group->class->served;
@@ -770,8 +770,8 @@ struct starving {
 	struct round_line *line;
 	const struct place_worker *was; /* the worker reserved for the line in the previous round, or NULL */
 	int priority;
-	bool hurried; /* tasks on that worker are being preempted for this task */
-	bool kept;    /* the previous reservation was for the same task */
+	bool preempting; /* tasks on that worker are being preempted for this task */
+	bool kept;       /* the previous reservation was for the same task */
 	struct round_task first;
 };
 
@@ -798,7 +798,7 @@ gets_next_free_slot(const struct round *round, const struct round_line *line)
 	if (line->suspect || !place_may_prefetch(&line->class->place))
 		return false;
 	for (int i = 0; i < round->worker_count && matching < 2; i++)
-		matching += !round->workers[i]->lost && !round->workers[i]->draining && !round->workers[i]->unfit &&
+		matching += !round->workers[i]->lost && !round->workers[i]->draining && !round->workers[i]->unhealthy &&
 		    place_match(&line->class->place, round->workers[i], NULL) == REFUSAL_NONE;
 	return matching > 1 || line->class->claims;
 }
@@ -818,9 +818,9 @@ is_starving(const struct round *round, const struct reservation *reservations, s
 			starving->was = reservations->was[i].worker;
 			starving->kept =
 			    reservations->was[i].seg == first->seg && reservations->was[i].seq == first->seq;
-			starving->hurried = reservations->was[i].hurried && starving->kept;
+			starving->preempting = reservations->was[i].preempting && starving->kept;
 		}
-	return line->suspect || starving->hurried || round->now_ms - first->since_ms >= RESERVE_AFTER_MS;
+	return line->suspect || starving->preempting || round->now_ms - first->since_ms >= RESERVE_AFTER_MS;
 }
 
 /*
@@ -830,7 +830,7 @@ is_starving(const struct round *round, const struct reservation *reservations, s
 static bool
 comes_first(const struct starving *one)
 {
-	return one->line->suspect || one->hurried;
+	return one->line->suspect || one->preempting;
 }
 
 /*
@@ -942,7 +942,7 @@ choose_reserved_worker(struct round *round, const struct starving *one)
 	for (int i = 0; i < round->worker_count; i++) {
 		struct place_worker *worker = round->workers[i];
 		const bool unavailable =
-		    worker->lost || worker->draining || worker->unfit || worker->alone || worker->reserved;
+		    worker->lost || worker->draining || worker->unhealthy || worker->alone || worker->reserved;
 		const bool at_spread_limit = placing->spread_max && worker->beside >= placing->spread_max;
 
 		if (unavailable || at_spread_limit || place_barred(worker, &line->class->place))
@@ -951,7 +951,7 @@ choose_reserved_worker(struct round *round, const struct starving *one)
 		if ((best && worker != one->was && !frees_up_sooner(line, worker, best, one->was)) ||
 		    place_match(&line->class->place, worker, NULL) != REFUSAL_NONE)
 			continue;
-		if (worker == one->was && one->hurried)
+		if (worker == one->was && one->preempting)
 			return worker;
 		if (!best || frees_up_sooner(line, worker, best, one->was))
 			best = worker;
@@ -994,7 +994,7 @@ reserve_one(struct round *round, struct reservation *reservations, const struct 
 	round->reserved[round->reserved_count++] = (struct round_reserved){ .line = line,
 		.priority = one->priority,
 		.worker = worker,
-		.hurried = one->hurried,
+		.preempting = one->preempting,
 		.seg = one->first.seg,
 		.seq = one->first.seq };
 }
@@ -1019,7 +1019,7 @@ round_reserve(struct round *round, struct round_class *class, int priority, stru
 	round->reserved[at] = (struct round_reserved){ .line = line,
 		.priority = priority,
 		.worker = worker,
-		.hurried = true,
+		.preempting = true,
 		.seg = first.seg,
 		.seq = first.seq };
 }
@@ -1105,7 +1105,7 @@ place_bound(struct round *round)
 		bound->booked = false;
 		worker->reserved = false; /* reserve_workers() decides again afterwards */
 		round_count_spread(round, bound->class);
-		if (worker->lost || (worker->draining && !bound->drains) || worker->unfit ||
+		if (worker->lost || (worker->draining && !bound->drains) || worker->unhealthy ||
 		    place_match(kind.class, worker, NULL) != REFUSAL_NONE)
 			continue;
 		bool room = has_room_for(bound, &kind);
@@ -1146,7 +1146,7 @@ find_eligible(struct round *round, int priority)
 	for (int i = 0; i < round->worker_count; i++) {
 		struct place_worker *worker = round->workers[i];
 
-		if (worker->lost || worker->draining || worker->unfit || worker->closed ||
+		if (worker->lost || worker->draining || worker->unhealthy || worker->closed ||
 		    place_room(worker, priority, true) <= 0)
 			continue;
 		round->eligible[round->eligible_count++] = worker;

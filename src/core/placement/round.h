@@ -120,7 +120,7 @@ struct round_reserved {
 	const struct round_line *line;
 	const struct place_worker *worker;
 	int priority;
-	bool hurried; /* preemption is making room for the task (seg, seq), so its waiting time does not matter */
+	bool preempting; /* preemption is making room for the task (seg, seq), so its waiting time does not matter */
 	uint32_t seg, seq;
 };
 

@@ -392,7 +392,7 @@ static void
 create_parent(struct submitter *s, struct group *group, struct node parent, struct plan *plan)
 {
 	group_begin(s, group, GROUP_KEY);
-	add_create(plan, plan_multi(plan, "create-folder", TAG_CREATE_PARENT, group->series), parent, 0, NULL);
+	add_create(plan, plan_multi(plan, "create-parent", TAG_CREATE_PARENT, group->series), parent, 0, NULL);
 }
 
 static void

@@ -66,11 +66,11 @@ set_start_time(const struct schedule_run_input *input, struct schedule_run_decis
 		/* The cursor is left over from an earlier schedule of this name, which was deleted by hand. */
 		cursor->at_ms = input->created_ms;
 	}
-	decision->ahead = cursor->at_ms > input->now_ms + SCHEDULE_RUN_SET_BACK_MS;
-	if (decision->ahead && input->set_back) {
+	decision->cursor_in_future = cursor->at_ms > input->now_ms + SCHEDULE_RUN_SET_BACK_MS;
+	if (decision->cursor_in_future && input->set_back) {
 		cursor->at_ms = input->now_ms;
 		cursor->late_ms = 0;
-		decision->ahead = false;
+		decision->cursor_in_future = false;
 		record_no_task(decision, input->now_ms, NO_TASK_CLOCK,
 		    "the clock of the ZooKeeper servers was set back; the schedule continues from this time");
 	}
@@ -245,15 +245,15 @@ decide_due(struct arena *arena, const struct schedule_run_input *input, struct s
 		return at;
 	}
 	/* One decision creates at most one task. */
-	assert(at < count && decision->made_ms == 0);
+	assert(at < count && decision->created_run_ms == 0);
 	const struct task_id *id = &input->next;
 	const char *id_text = arena_printf(arena, "%s.%u.%s", id->queue, (unsigned)id->seg, id->token);
 	record_run(decision, (struct rec_run){ .at_ms = due[at] * 1000, .id = id_text });
-	decision->made_ms = due[at] * 1000;
+	decision->created_run_ms = due[at] * 1000;
 	decision->missed = cursor->missed_since;
 	cursor->before = behind ? *input->lives : (struct task_id){ 0 };
 	cursor->id = *id;
-	cursor->made++;
+	cursor->created++;
 	cursor->missed_since = 0;
 	return at + 1;
 }
@@ -282,7 +282,7 @@ schedule_run_decide(struct arena *arena, const struct schedule_run_input *input,
 			decision->cursor.at_ms = due[done - 1] * 1000;
 		next_s = done < count ? due[done] : next_s;
 	}
-	if (decision->ahead)
+	if (decision->cursor_in_future)
 		decision->next_ms = input->now_ms + SCHEDULE_RUN_LATE_MS;
 	else if (decision->next_ms == NEVER && next_s != CALENDAR_NEVER)
 		decision->next_ms = next_s * 1000;

@@ -40,7 +40,7 @@ struct schedule_run_input {
 struct schedule_run_decision {
 	struct rec_cursor cursor;
 	bool changed;               /* the cursor has changed and must be written */
-	int64_t made_ms;            /* scheduled time for which to create a task; 0 = none */
+	int64_t created_run_ms;     /* scheduled time for which to create a task; 0 = none */
 	int64_t missed;             /* runs missed since the previous task was created */
 	int newly_missed;           /* runs that this decision counts as missed */
 	struct rec_run last_missed; /* the last of those runs */
@@ -50,7 +50,7 @@ struct schedule_run_decision {
 	 * decision changes only if that task ends.
 	 */
 	int64_t waits_until_ms;
-	bool ahead; /* the cursor is far in the future; if that lasts, the caller must pass input.set_back */
+	bool cursor_in_future; /* the cursor is far in the future; if that lasts, the caller must pass input.set_back */
 };
 
 /*

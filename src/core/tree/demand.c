@@ -38,7 +38,7 @@ copy_workers(struct demand *demand, struct arena *arena)
 		copy->alone = worker->unresolved == 1 && worker->claims->task->suspect;
 		demand->copies[demand->count++] = copy;
 		if (worker->live == LIVE_PRESENT && worker->record_known && !worker->gone && !worker->draining &&
-		    !worker->unfit && worker->refused == RC_OK && copy->load.free > 0)
+		    !worker->unhealthy && worker->refused == RC_OK && copy->load.free > 0)
 			demand->idle[demand->idle_count++] = copy;
 	}
 }

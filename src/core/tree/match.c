@@ -64,10 +64,10 @@ match_inspect(struct tree *tree, struct worker *worker)
 
 	place->alone = has_suspect(tree, worker);
 	place->draining = worker->draining;
-	place->unfit = worker->unfit;
+	place->unhealthy = worker->unhealthy;
 	/*
 	 * The capabilities of a worker are unknown if its session has ended or its record belongs to another
-	 * incarnation. A worker that only lacks a report is not "lost"; place.closed or place.unfit excludes it.
+	 * incarnation. A worker that only lacks a report is not "lost"; place.closed or place.unhealthy excludes it.
 	 */
 	place->lost = worker->live == LIVE_MISSING || (worker->live == LIVE_PRESENT && !worker->record_known);
 	place->closed = !takes_tasks(tree, worker);

@@ -28,7 +28,7 @@ struct observer {
 	struct rng rng;
 	bool started, no_tree;
 	struct read *root, *candidates, *leader;
-	struct arena arena; /* storage for tree.leads.known */
+	struct arena arena; /* storage for tree.leader_info.known */
 	bool partial;       /* some queues were not read completely */
 	bool blind;         /* some reads have no conclusive reply, so no round is run */
 	struct plan round;  /* the plan for the round, whose arena holds the data for the reasons */
@@ -67,12 +67,12 @@ observer_free(struct observer *observer)
 
 /* ---- the leader ---- */
 
-/* Marks as unfit the workers that the leader excludes for reasons that only the leader knows. */
+/* Marks as unhealthy the workers that the leader excludes for reasons that only the leader knows. */
 static void
 exclude_workers(struct observer *observer)
 {
 	for (struct worker *worker = observer->tree.workers; worker; worker = worker->hh.next)
-		worker->unfit |= worker_excluded(&observer->tree, worker) != NULL;
+		worker->unhealthy |= worker_excluded(&observer->tree, worker) != NULL;
 }
 
 static const struct rec_leader_fact *
@@ -96,11 +96,11 @@ on_leader_read(struct tree *tree, struct read *read, const struct zk_reply *repl
 		read_want(tree, observer->candidates); /* the leader has changed */
 	if (reply->rc != RC_OK || reply->bad)
 		return;
-	tree->leads.there = !record->importing;
-	tree->leads.reading = !record->leads;
-	tree->leads.max_rate = record->max_rate;
-	tree->leads.known = copy_known(&observer->arena, record);
-	tree->leads.known_count = record->known_count;
+	tree->leader_info.present = !record->importing;
+	tree->leader_info.reading = !record->ready;
+	tree->leader_info.max_rate = record->max_rate;
+	tree->leader_info.known = copy_known(&observer->arena, record);
+	tree->leader_info.known_count = record->known_count;
 }
 
 static void
@@ -120,7 +120,7 @@ on_candidates_listed(struct tree *tree, struct read *read, const struct zk_reply
 		lowest = number;
 		first = &reply->children[i];
 	}
-	tree->leads = (struct leads){ .there = first != NULL };
+	tree->leader_info = (struct leader_info){ .present = first != NULL };
 	read_free(tree, observer->leader);
 	observer->leader =
 	    first ? read_new(tree, REQ_GET, *first, REC_CANDIDATE, false, on_leader_read, observer) : NULL;
@@ -249,8 +249,8 @@ reserve_as_leader(struct tree *tree)
 	struct round *round = &tree->round;
 
 	round->reserved_count = 0;
-	for (int i = 0; i < tree->leads.known_count && round->reserved_count < RESERVED_MAX; i++) {
-		const struct rec_leader_fact *known = &tree->leads.known[i];
+	for (int i = 0; i < tree->leader_info.known_count && round->reserved_count < RESERVED_MAX; i++) {
+		const struct rec_leader_fact *known = &tree->leader_info.known[i];
 		const struct task *task = known->as >= KNOWN_RESERVED ? task_named(tree, known->text) : NULL;
 		const struct worker *worker = task ? worker_find_by_key(tree, known->of) : NULL;
 
@@ -259,7 +259,7 @@ reserve_as_leader(struct tree *tree)
 			    (struct round_reserved){ .line = &task->class->round.lines[task->suspect],
 				    .priority = task->priority,
 				    .worker = &worker->place,
-				    .hurried = known->as == KNOWN_PREEMPTING,
+				    .preempting = known->as == KNOWN_PREEMPTING,
 				    .seg = task->segment->seg,
 				    .seq = task->seq };
 	}
@@ -274,8 +274,8 @@ quarantine_as_leader(struct tree *tree)
 {
 	bool some = false;
 
-	for (int i = 0; i < tree->leads.known_count; i++)
-		some |= tree->leads.known[i].as == KNOWN_UNREADABLE;
+	for (int i = 0; i < tree->leader_info.known_count; i++)
+		some |= tree->leader_info.known[i].as == KNOWN_UNREADABLE;
 	for (struct queue *queue = some ? tree->queues : NULL; queue; queue = queue->hh.next)
 		for (struct segment *segment = queue->segments; segment; segment = segment->hh.next)
 			for (uint32_t i = 0; i < segment->task_count; i++) {
@@ -321,7 +321,7 @@ observer_evaluate(struct observer *observer, void (*ask)(void *context), void *c
 	observer->blind = !read_all_answered(tree) || !match_prepare(tree);
 	reserve_as_leader(tree);
 	if (!observer->blind)
-		match_run(tree, &observer->rng, observer->partial || tree->leads.max_rate ? -1 : 0);
+		match_run(tree, &observer->rng, observer->partial || tree->leader_info.max_rate ? -1 : 0);
 	ask(context);
 	round_unbook(&tree->round);
 	undo_round(tree);

@@ -92,7 +92,7 @@ tree_stop(struct tree *tree)
 		.segments_max = tree->segments_max,
 		.wants = tree->wants,
 		.wants_context = tree->wants_context,
-		.leads = tree->leads,
+		.leader_info = tree->leader_info,
 		.next_id = tree->next_id,
 		.generation = (tree->generation + 1) & GENERATION_MASK,
 		.over = tree->over,

@@ -112,15 +112,15 @@ struct tree {
 	enum node_kind missing; /* a top-level znode that was found missing; NODE_FOREIGN = none */
 	const char *over;       /* if not NULL, why the state is invalid and must be reread in a new session */
 	bool refused;           /* the cause of "over" is a permission error, and "over" names the denied action */
-	/* What is known about the current leader; "there" is whether there is one: */
-	struct leads {
-		bool there;
+	/* What is known about the current leader: */
+	struct leader_info {
+		bool present;
 		bool reading; /* the leader is still reading the tree, and assigns nothing */
 		int max_rate; /* maximum number of assignments per second; 0 = no limit */
 		/* Facts that the leader has published: worker_excluded(), unreadable_reported() and reservations. */
 		const struct rec_leader_fact *known;
 		int known_count;
-	} leads;
+	} leader_info;
 	/* Placement, and the reasons for which tasks wait: */
 	struct round round;
 	int worker_room;     /* capacity of round.workers */

@@ -38,9 +38,10 @@ unreadable_part(const struct tree *tree, const struct queue *queue)
 const char *
 unreadable_reported(const struct tree *tree, const char *name)
 {
-	for (int i = 0; i < tree->leads.known_count; i++)
-		if (tree->leads.known[i].as == KNOWN_UNREADABLE && strcmp(tree->leads.known[i].of, name) == 0)
-			return tree->leads.known[i].text;
+	for (int i = 0; i < tree->leader_info.known_count; i++)
+		if (tree->leader_info.known[i].as == KNOWN_UNREADABLE &&
+		    strcmp(tree->leader_info.known[i].of, name) == 0)
+			return tree->leader_info.known[i].text;
 	return NULL;
 }
 

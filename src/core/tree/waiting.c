@@ -33,9 +33,9 @@ reason_at_worker(const struct tree *tree, const struct place_kind *kind, const s
 	    worker->place.lost ? REFUSAL_LOST : place_refusal(kind, &worker->place, false, NULL);
 
 	if (refusal == REFUSAL_NONE)
-		return tree->leads.max_rate ? REASON_RATE : REASON_READY;
+		return tree->leader_info.max_rate ? REASON_RATE : REASON_READY;
 	if (refusal >= REFUSAL_SPREAD && worker->refused != RC_OK)
-		return REASON_UNFIT;
+		return REASON_UNHEALTHY;
 	if (refusal == REFUSAL_NO_SLOT && worker->picked_count == MULTI_TASKS_MAX &&
 	    place_fits(kind->class, &worker->place))
 		return REASON_READY; /* the worker gets more tasks in the next transaction */
@@ -50,7 +50,7 @@ reason_at_worker(const struct tree *tree, const struct place_kind *kind, const s
 static int
 distance_of(enum reason reason, bool fits)
 {
-	if (reason <= REASON_UNFIT)
+	if (reason <= REASON_UNHEALTHY)
 		return 4;
 	if (reason >= REASON_RATE)
 		return 0;
@@ -86,7 +86,7 @@ nearest_reason(const struct tree *tree, const struct place_kind *kind)
 static int64_t
 room_for(const struct place_class *class, const struct place_worker *worker)
 {
-	return class->placing.need.slots + (place_may_prefetch(class) ? 0 : worker->ahead);
+	return class->placing.need.slots + (place_may_prefetch(class) ? 0 : worker->prefetch);
 }
 
 /*
@@ -123,7 +123,7 @@ free_next(const struct worker *worker)
 	for (const struct claim *claim = worker->claims; claim; claim = claim->hh.next)
 		if (claim->task->class->round.place.placing.need.slots < least)
 			least = claim->task->class->round.place.placing.need.slots;
-	return worker->place.load.free + worker->place.ahead + least;
+	return worker->place.load.free + worker->place.prefetch + least;
 }
 
 /* Computes, once per round, which priorities compete for the next free slots of each worker. */
@@ -331,18 +331,18 @@ claimed_reason(const struct tree *tree, const struct task *task)
 
 	assert(task->phase == TASK_CLAIMED);
 	if (waiting_is_next(task))
-		return tree->leads.max_rate && !condition_bound_worker(task) ? REASON_RATE : REASON_READY;
+		return tree->leader_info.max_rate && !condition_bound_worker(task) ? REASON_RATE : REASON_READY;
 	return claim->worker->live == LIVE_MISSING ? REASON_WORKER_LOST : REASON_NONE;
 }
 
 enum reason
 waiting_in_inbox(const struct tree *tree)
 {
-	if (!tree->leads.there)
+	if (!tree->leader_info.present)
 		return REASON_NO_LEADER;
 	if (unreadable_reported(tree, UNREADABLE_ALL))
 		return REASON_UNREADABLE;
-	return tree->leads.reading ? REASON_TAKING_OVER : REASON_INBOX;
+	return tree->leader_info.reading ? REASON_TAKING_OVER : REASON_INBOX;
 }
 
 enum reason
@@ -364,7 +364,7 @@ waiting_reason(struct tree *tree, const struct task *task)
 		return REASON_SUBMITTING;
 	if (task->phase == TASK_JOB && task->job && task->job->started_ms && task->job->claimed)
 		return REASON_NONE;
-	if (!tree->leads.there || tree->leads.reading)
+	if (!tree->leader_info.present || tree->leader_info.reading)
 		return waiting_in_inbox(tree);
 	if (task->phase == TASK_DELAYED)
 		return REASON_DELAYED;

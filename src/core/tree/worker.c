@@ -28,10 +28,10 @@ struct lost_numbers {
 /* ---- adding and removing ---- */
 
 static void
-set_doubted(struct tree *tree, struct worker *worker, bool doubted)
+set_distrusted(struct tree *tree, struct worker *worker, bool distrusted)
 {
-	tree->record_due |= worker->doubted != doubted;
-	worker->doubted = doubted;
+	tree->record_due |= worker->distrusted != distrusted;
+	worker->distrusted = distrusted;
 }
 
 static struct rec_report
@@ -87,7 +87,7 @@ worker_forget(struct tree *tree, struct worker *worker)
 		claim_free(tree, claim);
 	assert(!worker->unresolved && !worker->release_ordered);
 	assert(!worker->place.claims && worker->place.load.free == worker->place.load.slots);
-	set_doubted(tree, worker, false);
+	set_distrusted(tree, worker, false);
 	read_free(tree, worker->list);
 	read_free(tree, worker->report);
 	read_free(tree, worker->live_read);
@@ -373,15 +373,15 @@ static bool
 update_capacity(struct worker *worker, const struct rec_report *report, bool future)
 {
 	struct place_worker *place = &worker->place;
-	int64_t ahead = (report->ahead < PREFETCH_MAX ? report->ahead : PREFETCH_MAX) * UNIT;
-	bool unfit = report->unfit || report->disk_full || future;
-	bool changed = worker->slots != report->slots || place->ahead != ahead ||
-	    worker->draining != report->draining || worker->unfit != unfit;
+	int64_t prefetch = (report->prefetch < PREFETCH_MAX ? report->prefetch : PREFETCH_MAX) * UNIT;
+	bool unhealthy = report->unhealthy_reason || report->disk_full || future;
+	bool changed = worker->slots != report->slots || place->prefetch != prefetch ||
+	    worker->draining != report->draining || worker->unhealthy != unhealthy;
 
 	set_slots(worker, report->slots);
 	worker->run_seconds = report->run_seconds_mean;
-	worker->unfit = unfit;
-	place->ahead = ahead;
+	worker->unhealthy = unhealthy;
+	place->prefetch = prefetch;
 	place->load.cpu_busy = report->cpu_busy;
 	place->load.mem_used =
 	    report->mem_total_bytes ? 1 - (double)report->mem_free_bytes / (double)report->mem_total_bytes : -1;
@@ -499,9 +499,10 @@ resolve_claim(struct tree *tree, struct claim *claim, const struct rec_report *r
 static const struct rec_leader_fact *
 find_excluded(const struct tree *tree, const struct worker *worker)
 {
-	for (int i = 0; i < tree->leads.known_count; i++)
-		if (tree->leads.known[i].as <= KNOWN_DOUBTED && !strcmp(tree->leads.known[i].of, worker->key))
-			return &tree->leads.known[i];
+	for (int i = 0; i < tree->leader_info.known_count; i++)
+		if (tree->leader_info.known[i].as <= KNOWN_DISTRUSTED &&
+		    !strcmp(tree->leader_info.known[i].of, worker->key))
+			return &tree->leader_info.known[i];
 	return NULL;
 }
 
@@ -522,7 +523,7 @@ end_reported_claims(struct tree *tree, struct worker *worker)
 	bool skipped = false;
 	struct claim *claim, *next;
 
-	if (!worker->reported || worker->gone || (excluded && excluded->as == KNOWN_DOUBTED))
+	if (!worker->reported || worker->gone || (excluded && excluded->as == KNOWN_DISTRUSTED))
 		return; /* a report that the leader distrusts resolves no claims */
 	HASH_ITER (hh, worker->claims, claim, next) {
 		if (!report_resolves(&report, claim->n))
@@ -653,7 +654,7 @@ handle_bad_report(struct tree *tree, struct worker *worker, const struct zk_repl
 		plan_note(tree->plan, NOTE_ERROR, "worker %s: its report cannot be read: %s; it gets no tasks",
 		    worker->name, reply->rc == RC_OK ? "not a report" : rc_word(reply->rc));
 	worker->error_logged = true;
-	worker->unfit = true;
+	worker->unhealthy = true;
 	worker->read_once = true;
 	if (!worker->live_read && worker->r_listed)
 		watch_live(tree, worker, worker->r_listed);
@@ -679,9 +680,9 @@ on_report_read(struct tree *tree, struct read *read, const struct zk_reply *repl
 	 * could never be revoked. A new leader would accept that report, too.
 	 */
 	bool good = reply->rc == RC_OK && !reply->bad && report->r > 0;
-	set_doubted(tree, worker,
+	set_distrusted(tree, worker,
 	    good && worker->reported && worker->live != LIVE_MISSING && report_highest(report) >= worker->next_n);
-	if (!good || worker->doubted) {
+	if (!good || worker->distrusted) {
 		handle_bad_report(tree, worker, reply);
 		return;
 	}

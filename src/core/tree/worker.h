@@ -55,11 +55,11 @@ struct worker {
 	int slots, in_use;
 	double run_seconds; /* mean run time of a task; 0 = unknown */
 	bool draining;
-	bool unfit;                         /* unhealthy: gets no new tasks */
+	bool unhealthy;                     /* unhealthy: gets no new tasks */
 	bool future;                        /* the report is dated in the future, which makes the worker unhealthy */
 	struct streak streaks[STREAKS_MAX]; /* storage for place.streaks */
 	char streak_queues[STREAKS_MAX][QUEUE_NAME_MAX + 1];
-	bool doubted; /* the report is distrusted, because it lists claims as resolved that were never assigned */
+	bool distrusted;       /* the report lists claims as resolved that were never assigned */
 	struct tally *tallies; /* per-queue totals of the last report; NULL before the first */
 	int tally_count;
 	/* The session: */

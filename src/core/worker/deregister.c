@@ -10,7 +10,7 @@ deregister_begin(struct worker *worker)
 {
 	struct plan *plan = worker->plan;
 	struct zk_request *multi = plan_multi(plan, "leave", TAG_LEAVE, 0);
-	const bool fulfilled = worker->drain.exists && worker->drain.leave;
+	const bool fulfilled = worker->drain.exists && worker->drain.then_exit;
 
 	add_delete(plan, multi, node_of_worker(NODE_WORKER, worker->name), ANY_VERSION);
 	add_delete(plan, multi, node_live(worker->name, worker->inc, worker->r), ANY_VERSION);

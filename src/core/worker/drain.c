@@ -179,13 +179,13 @@ drain_begin(struct worker *worker, const struct rec_drain *record, int64_t mtime
 	drain->exists = worker->draining = true;
 	drain->over = false;
 	drain->mode = record->mode;
-	drain->leave = record->leave;
+	drain->then_exit = record->then_exit;
 	drain->task = record->task;
 	drain->end_ms = deadline_of(worker, record->deadline_ms, mtime_ms);
 	plan_note(worker->plan, NOTICE, "worker %s: takes no new tasks: drained by %s%s%s; %d running tasks %s%s",
 	    worker->name, record->by ? record->by : "an unknown user", record->reason ? ": " : "",
 	    record->reason ? record->reason : "", worker->claims.in_state[CLAIM_RUNNING], what[drain->mode],
-	    drain->leave ? "; then the worker exits" : "");
+	    drain->then_exit ? "; then the worker exits" : "");
 	if (drain->mode == DRAIN_KILL)
 		stop_attempts(worker, 0);
 	for (int i = 0; i < worker->claims.count && drain->mode == DRAIN_REQUEUE; i++)
@@ -331,7 +331,7 @@ drain_drive(struct worker *worker)
 	if (worker->reg.state != REG_DONE || !worker->connected || !worker->listing.done)
 		return true;
 	claim_return_unstarted(worker, true);
-	if ((!worker->stop.wanted && !worker->drain.leave) || !may_deregister(worker))
+	if ((!worker->stop.wanted && !worker->drain.then_exit) || !may_deregister(worker))
 		return true;
 	if (!worker->stop.now && worker->stop.serve_until_ms && !step_due(worker, worker->stop.serve_until_ms))
 		return true;

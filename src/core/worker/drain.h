@@ -26,7 +26,7 @@ struct drain {
 	bool known;        /* the znode has been checked; no task starts before that */
 	bool exists;       /* the znode exists, and the following members are valid */
 	enum drain_mode mode;
-	bool leave;
+	bool then_exit;
 	struct task_id task; /* the only task that the worker still starts while drained; token "" = none */
 	int64_t mzxid;
 	int64_t end_ms;      /* the drain deadline on the local clock; NEVER = none */

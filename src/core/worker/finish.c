@@ -305,7 +305,8 @@ select_batch(struct worker *worker)
 static bool
 may_report(struct worker *worker)
 {
-	return worker->stop.wanted || strcmp(worker->report.reported.unfit, worker->health.unfit) != 0 ||
+	return worker->stop.wanted ||
+	    strcmp(worker->report.reported.unhealthy_reason, worker->health.unhealthy_reason) != 0 ||
 	    renew_runner_answers(worker);
 }
 

@@ -21,7 +21,7 @@
 bool
 health_is_unhealthy(const struct worker *worker)
 {
-	return worker->health.unfit[0] != '\0';
+	return worker->health.unhealthy_reason[0] != '\0';
 }
 
 /* ---- load, memory and disk ---- */
@@ -103,14 +103,17 @@ health_load(struct worker *worker, const struct ev_load *load)
 	health->short_of_disk = short_of_disk;
 }
 
-/* unfit is set to the same text as problem, so that health_drive() sees no change and logs no warning at startup. */
+/*
+ * unhealthy_reason is set to the same text as problem, so that health_drive() sees no change and logs no warning at
+ * startup.
+ */
 void
 health_await_command(struct worker *worker)
 {
 	struct health *health = &worker->health;
 
 	snprintf(health->problem, sizeof health->problem, "its health command has not finished yet");
-	memcpy(health->unfit, health->problem, sizeof health->problem);
+	memcpy(health->unhealthy_reason, health->problem, sizeof health->problem);
 }
 
 void
@@ -212,16 +215,16 @@ void
 health_drive(struct worker *worker)
 {
 	struct health *health = &worker->health;
-	char why[sizeof health->unfit];
+	char why[sizeof health->unhealthy_reason];
 
 	if (health->probe && health->probe_since_ms && step_due(worker, health->probe_since_ms + PROBE_MS))
 		mark_can_start(health);
 	health_evaluate(worker, why, sizeof why);
-	if (!why[0] && health->unfit[0])
+	if (!why[0] && health->unhealthy_reason[0])
 		plan_note(worker->plan, NOTICE, "worker %s: %s", worker->name,
 		    health->start_failures >= START_FAILURES_MAX ? "trying to start a task again"
 								 : "is healthy again; accepting tasks");
-	else if (why[0] && strcmp(why, health->unfit) != 0)
+	else if (why[0] && strcmp(why, health->unhealthy_reason) != 0)
 		plan_note(worker->plan, NOTE_WARNING, "worker %s: takes no new tasks: %s", worker->name, why);
-	memcpy(health->unfit, why, sizeof why);
+	memcpy(health->unhealthy_reason, why, sizeof why);
 }

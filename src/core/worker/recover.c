@@ -157,7 +157,7 @@ on_dir_read(struct worker *worker, const struct zk_reply *reply)
 	recovery->report = *report;
 	recovery->report.draining = true; /* lets the leader delete the assignment znode as soon as it is empty */
 	/* Drop the strings and lists that point into the reply; they are no longer needed. */
-	recovery->report.unfit = recovery->report.keys = NULL;
+	recovery->report.unhealthy_reason = recovery->report.keys = NULL;
 	recovery->report.unstarted_count = recovery->report.streak_count = 0;
 	recovery->report.process.host = arena_string(&recovery->arena, report->process.host);
 	recovery->report.process.boot = arena_string(&recovery->arena, report->process.boot);

@@ -107,9 +107,9 @@ current_values(const struct worker *worker)
 		.clock_ahead_ms = worker->report.clock_ahead_ms };
 
 	if (!idle)
-		now.ahead = report_prefetch_count(worker->self.slots,
+		now.prefetch = report_prefetch_count(worker->self.slots,
 		    worker->report.took_ms + extra_ms / ROUND_TRIP_FACTOR, expected_run_seconds(worker));
-	memcpy(now.unfit, worker->health.unfit, sizeof now.unfit);
+	memcpy(now.unhealthy_reason, worker->health.unhealthy_reason, sizeof now.unhealthy_reason);
 	return now;
 }
 
@@ -173,12 +173,12 @@ report_write(struct worker *worker, struct rec_report *report, const struct reso
 	report->slots = worker->self.slots;
 	report->in_use = worker->claims.in_state[CLAIM_RUNNING] + worker->claims.in_state[CLAIM_DOOMED];
 	report->taken = worker->capacity.taken.resources;
-	report->ahead = pending->ahead;
+	report->prefetch = pending->prefetch;
 	fill_unstarted(worker, report);
 	pending->unstarted = count_unstarted(worker);
 	report->draining = pending->draining;
 	report->disk_full = pending->disk_full;
-	report->unfit = pending->unfit[0] ? arena_string(arena, pending->unfit) : NULL;
+	report->unhealthy_reason = pending->unhealthy_reason[0] ? arena_string(arena, pending->unhealthy_reason) : NULL;
 	report->keys = worker->keys[0] ? arena_string(arena, worker->keys) : NULL;
 	failure_streak_report(worker, report);
 	report->load1 = worker->load.load1;
@@ -301,13 +301,13 @@ report_due(struct worker *worker)
 	 */
 	if (renew_due_ms(worker) == NEVER && step_due(worker, reported->at_ms + IDLE_PAUSE_MS))
 		return true;
-	if (now.ahead && is_full(worker))
+	if (now.prefetch && is_full(worker))
 		plan_wake(worker->plan, worker->report.started_ms + PREFETCH_WORK_MS); /* see expected_run_seconds() */
 	if (worker->starting.late_ms && !report_servers_ms(worker))
 		return true;
 	if (reported->draining != now.draining || reported->disk_full != now.disk_full ||
-	    !reported->unfit[0] != !now.unfit[0] || reported->failing != now.failing ||
-	    reported->keys_version != now.keys_version || (reported->ahead == 0 && now.ahead > 0) ||
+	    !reported->unhealthy_reason[0] != !now.unhealthy_reason[0] || reported->failing != now.failing ||
+	    reported->keys_version != now.keys_version || (reported->prefetch == 0 && now.prefetch > 0) ||
 	    now.clock_ahead_ms > reported->clock_ahead_ms + CLOCK_WRONG_MS)
 		return true;
 	/*
@@ -315,9 +315,9 @@ report_due(struct worker *worker)
 	 * the claims.
 	 */
 	const bool claims_vanished = reported->returned_total != now.returned_total;
-	const bool prefetch_changed = now.ahead != reported->ahead &&
-	    (now.ahead == 0 || differs_significantly(now.ahead, reported->ahead, worker->self.slots));
-	if ((strcmp(reported->unfit, now.unfit) != 0 || claims_vanished || prefetch_changed) &&
+	const bool prefetch_changed = now.prefetch != reported->prefetch &&
+	    (now.prefetch == 0 || differs_significantly(now.prefetch, reported->prefetch, worker->self.slots));
+	if ((strcmp(reported->unhealthy_reason, now.unhealthy_reason) != 0 || claims_vanished || prefetch_changed) &&
 	    step_due(worker, reported->at_ms + REPORT_PAUSE_MS))
 		return true;
 	/* Report only an increase in waiting claims. A claim starts when another one ends, which is reported anyway. */

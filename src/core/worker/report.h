@@ -9,18 +9,18 @@
 
 struct claim;
 
-#define HEALTH_TEXT_MAX 200               /* buffer size for the text of EV_HEALTH */
-#define UNFIT_SIZE (HEALTH_TEXT_MAX + 64) /* buffer size for the reported reason for being unhealthy */
+#define HEALTH_TEXT_MAX 200                          /* buffer size for the text of EV_HEALTH */
+#define UNHEALTHY_REASON_SIZE (HEALTH_TEXT_MAX + 64) /* buffer size for the reported reason for being unhealthy */
 
 /*
  * A snapshot of the values in a report that can change without a claim ending. A new report is due when the current
  * values differ from the last snapshot.
  */
 struct reported_values {
-	int ahead;
+	int prefetch;
 	int unstarted; /* number of claims that are waiting for capacity */
 	bool draining, disk_full;
-	char unfit[UNFIT_SIZE];
+	char unhealthy_reason[UNHEALTHY_REASON_SIZE];
 	int failing; /* number of classes with a failure streak */
 	uint64_t returned_total;
 	struct ev_load load;
@@ -58,7 +58,8 @@ struct health {
 	int64_t probe_since_ms;
 	uint64_t unkillable; /* number of a claim whose process cannot be killed; 0 = none */
 	int64_t unkillable_pid;
-	char unfit[UNFIT_SIZE]; /* the most serious current problem; "" = the worker accepts tasks */
+	/* the most serious current problem; "" = the worker accepts tasks */
+	char unhealthy_reason[UNHEALTHY_REASON_SIZE];
 };
 
 /* ---- report.c ---- */

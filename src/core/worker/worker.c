@@ -97,7 +97,7 @@ worker_view(const struct worker *worker, struct worker_view *view)
 	view->registered = worker->reg.state == REG_DONE;
 	view->draining = worker->draining;
 	view->disk_full = worker->health.disk_full;
-	view->unfit = worker->health.unfit[0] ? worker->health.unfit : NULL;
+	view->unhealthy_reason = worker->health.unhealthy_reason[0] ? worker->health.unhealthy_reason : NULL;
 	view->slots = worker->self.slots;
 	view->running = in_state[CLAIM_RUNNING] + in_state[CLAIM_DOOMED];
 	view->unstarted = in_state[CLAIM_SEEN] + in_state[CLAIM_READY] + in_state[CLAIM_MARKING];

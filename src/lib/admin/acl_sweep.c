@@ -260,7 +260,7 @@ take_acl(struct sweep *sweep, const char *path, const struct raw_reply *reply)
 
 	sweep->znodes++;
 	if (!path_parse(sweep->handle->root, path, &node) || node.kind == NODE_FOREIGN) {
-		sweep->strangers++;
+		sweep->foreign_znodes++;
 		report_znode(sweep, "ForeignZnode", path, "does not belong to zkq; left unchanged");
 		return;
 	}
@@ -391,7 +391,7 @@ process_paths(struct sweep *sweep)
 int
 acl_sweep_run_pass(struct sweep *sweep)
 {
-	sweep->znodes = sweep->strangers = sweep->refused = sweep->skipped = sweep->assignments = 0;
+	sweep->znodes = sweep->foreign_znodes = sweep->refused = sweep->skipped = sweep->assignments = 0;
 	for (const char *root = sweep->handle->root, *slash = root; slash;) {
 		slash = strchr(slash + 1, '/');
 		add_path(sweep, slash ? xstrndup(root, (size_t)(slash - root)) : xstrdup(root));
@@ -403,7 +403,7 @@ int
 acl_sweep_wait_for_tokens(struct sweep *sweep)
 {
 	const int64_t deadline_ms = link_now_ms() + TOKENS_WAIT_MS, znodes = sweep->znodes,
-		      strangers = sweep->strangers;
+		      foreign_znodes = sweep->foreign_znodes;
 	int error = ZKQ_OK;
 
 	while (error == ZKQ_OK && json_array_size(sweep->old_tokens) && !sweep->final_pass) {
@@ -414,7 +414,7 @@ acl_sweep_wait_for_tokens(struct sweep *sweep)
 			add_path(sweep, xstrdup(json_string_value(json_array_get(sweep->old_tokens, i))));
 		error = process_paths(sweep);
 		sweep->znodes = znodes;
-		sweep->strangers = strangers;
+		sweep->foreign_znodes = foreign_znodes;
 	}
 	return error;
 }

@@ -24,14 +24,14 @@ struct sweep {
 	bool contested;  /* PASSES_MAX passes were not enough, so each znode that still needs a change is reported */
 	/* Counts of this pass: */
 	int64_t znodes;
-	int64_t strangers;   /* foreign znodes; they and their descendants are not changed */
-	int64_t refused;     /* znodes that we may not change, and output tokens that were not replaced */
-	int64_t skipped;     /* znodes that we may not change, but that only cause a warning */
-	int64_t assignments; /* assignment znodes that are limited to one queue, that of "only" */
-	json_t *old_tokens;  /* the paths of the output tokens that workers have yet to replace */
-	int64_t changed;     /* ACLs, in all passes */
-	json_t *reported;    /* has a member for the path of each finding */
-	char **paths;        /* to be processed; each is allocated */
+	int64_t foreign_znodes; /* foreign znodes; they and their descendants are not changed */
+	int64_t refused;        /* znodes that we may not change, and output tokens that were not replaced */
+	int64_t skipped;        /* znodes that we may not change, but that only cause a warning */
+	int64_t assignments;    /* assignment znodes that are limited to one queue, that of "only" */
+	json_t *old_tokens;     /* the paths of the output tokens that workers have yet to replace */
+	int64_t changed;        /* ACLs, in all passes */
+	json_t *reported;       /* has a member for the path of each finding */
+	char **paths;           /* to be processed; each is allocated */
 	int count, room;
 	int64_t progress_ms;    /* when the next progress item is due */
 	struct raw_reply reply; /* the reply to the last single request */

@@ -445,7 +445,7 @@ put_counts(json_t *reply, const struct import *import)
 	put_int(reply, "lost", counts->lost);
 	put_int(reply, "ended", counts->ended);
 	put_int(reply, "ephemerals", counts->ephemerals);
-	put_int(reply, "strangers", counts->strangers);
+	put_int(reply, "foreign_znodes", counts->foreign_znodes);
 	put_int(reply, "oversized", counts->oversized);
 }
 

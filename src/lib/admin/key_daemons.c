@@ -87,10 +87,10 @@ count_daemons(struct census *census, const char *kind, const json_t *daemons, co
 		if (has_string(daemon, "state", "lost"))
 			continue;
 		if (presents_key(daemon, keys))
-			census->with++;
+			census->with_key++;
 		else if (!census->name || presents_name(daemon, census->name))
 			snprintf(census->names + used, sizeof census->names - used, "%s%s %s",
-			    census->without++ ? ", " : "", kind, get_string(daemon, "name"));
+			    census->without_key++ ? ", " : "", kind, get_string(daemon, "name"));
 	}
 }
 
@@ -119,7 +119,7 @@ key_daemons_check(struct sweep *sweep, bool wait)
 		const struct census census = key_daemons_count(&daemons, &sweep->keys, sweep->change.name);
 
 		key_daemons_free(&daemons);
-		if (error != ZKQ_OK || !census.without)
+		if (error != ZKQ_OK || !census.without_key)
 			return error;
 		if (!wait || link_now_ms() - began_ms >= call->timeout_ms) {
 			put_string(call->error, "code", "NotShown");

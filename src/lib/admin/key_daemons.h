@@ -17,7 +17,7 @@ struct daemons {
 /* The numbers of connected daemons that do and do not present one of a set of keys. */
 struct census {
 	const char *name; /* if set, daemons that have no key with this name are not counted */
-	int with, without;
+	int with_key, without_key;
 	char names[400]; /* the daemons without a key, e.g. "dispatcher d1, worker w1"; may be truncated */
 };
 

@@ -234,7 +234,7 @@ secure_tree(struct zkq_call *call, const json_t *request)
 	put_bool(call->reply, "dry_run", sweep.dry_run);
 	put_int(call->reply, "znodes", sweep.znodes);
 	put_int(call->reply, "changed", sweep.changed);
-	put_int(call->reply, "strangers", sweep.strangers);
+	put_int(call->reply, "foreign_znodes", sweep.foreign_znodes);
 	put_int(call->reply, "refused", sweep.refused);
 	json_decref(sweep.reported);
 	json_decref(sweep.old_tokens);
@@ -278,9 +278,9 @@ describe_key(struct zkq_call *call, struct access_key *key, const struct daemons
 		const struct census census =
 		    key_daemons_count(daemons, &(struct keys){ .count = 1, .list = key }, key->id);
 
-		put_int(item, "shown", census.with);
-		put_int(item, "not_shown", census.without);
-		put_format(item, "not_shown_by", "%s", census.names);
+		put_int(item, "daemons_with_key", census.with_key);
+		put_int(item, "daemons_without_key", census.without_key);
+		put_format(item, "names_without_key", "%s", census.names);
 	}
 	put_bool(item, "first", found == secrets);
 	put_bool(item, "presented", key->ours);

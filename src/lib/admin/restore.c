@@ -109,10 +109,10 @@ has_live_tasks(const struct restore *restore, const char *queue, uint32_t seg)
 	if (!segment || !stamp || stamp->stat.version == 0 ||
 	    stamp->stat.mzxid <= restore->znodes[segment->index].stat.czxid)
 		return segment != NULL;
-	const bool thinned = dump_record(&arena, stamp, REC_STAMP, &record) && record.stamp.thinned;
+	const bool results_intact = dump_record(&arena, stamp, REC_STAMP, &record) && record.stamp.results_intact;
 
 	arena_free(&arena);
-	return thinned;
+	return results_intact;
 }
 
 /* Returns the number of the new open segment, which is above all numbers ever used. */
@@ -548,7 +548,7 @@ emit_foreign_znode(struct restore *restore, int index)
 			return;
 		}
 	}
-	restore->counts.strangers++;
+	restore->counts.foreign_znodes++;
 }
 
 static void

@@ -48,8 +48,8 @@ struct restore_counts {
 	 * not kept
 	 */
 	int64_t ended;
-	int64_t ephemerals, strangers; /* omitted znodes: ephemeral ones, and those that do not belong to zkq */
-	int64_t oversized;             /* znodes whose data does not fit into a request, and is replaced */
+	int64_t ephemerals, foreign_znodes; /* omitted znodes: ephemeral ones, and those that do not belong to zkq */
+	int64_t oversized;                  /* znodes whose data does not fit into a request, and is replaced */
 };
 
 struct restore {

@@ -87,7 +87,7 @@ take_step(struct history_reader *reader, const struct rec_step *step)
 		reader->rate_since_ms -= HISTORY_STEP_MS;
 	put_time(object, "start", step->start_ms);
 	put_int(object, "slots", step->slots);
-	put_real(object, "slots_taken", step->slots_taken);
+	put_real(object, "slots_used", step->slots_used);
 	if (step->partial || (merged && !listed))
 		put_bool(object, "partial", true);
 	json_array_set_new(reader->steps, (size_t)position, object);

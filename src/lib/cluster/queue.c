@@ -143,7 +143,7 @@ add_workers(json_t *item, const struct tree *tree, const struct queue *queue)
 				done += (int64_t)worker->tallies[i].done;
 				failed += (int64_t)worker->tallies[i].failed;
 			}
-		if (worker->draining || worker->unfit || place_allowed(&any, &worker->place, NULL) != REFUSAL_NONE)
+		if (worker->draining || worker->unhealthy || place_allowed(&any, &worker->place, NULL) != REFUSAL_NONE)
 			continue;
 		workers++;
 		slots += worker->slots;

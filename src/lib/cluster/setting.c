@@ -11,7 +11,7 @@ setting_store(struct zkq_call *call, struct node node, const struct record *reco
 {
 	const char *of_worker = node.kind == NODE_DRAIN_WORKER ? "drain" : "forget";
 	const char *name = node.kind == NODE_LIMIT ? "limit" : of_worker;
-	bool exists = !record, perhaps_applied = false;
+	bool exists = !record, maybe_applied = false;
 	enum rc rc;
 
 	plan_exists(&call->plan, 0, 0, node_plain(NODE_ROOT), false);
@@ -29,9 +29,9 @@ setting_store(struct zkq_call *call, struct node node, const struct record *reco
 		error = call_result(call, &rc);
 		if (error != ZKQ_OK || rc == RC_OK)
 			return error;
-		if (!record && rc == RC_NONODE && perhaps_applied)
+		if (!record && rc == RC_NONODE && maybe_applied)
 			return ZKQ_OK;
-		perhaps_applied |= rc == RC_UNKNOWN;
+		maybe_applied |= rc == RC_UNKNOWN;
 		if (record && rc == (exists ? RC_NONODE : RC_NODEEXISTS))
 			exists = !exists;
 		else if (record && rc == RC_NONODE)

@@ -40,7 +40,7 @@ describe_drain(const struct rec_drain *drain, int64_t since_ms)
 	json_t *object = json_object();
 
 	put_string(object, "mode", drain_mode_word(drain->mode));
-	put_string(object, "then", drain->leave ? "exit" : "stay");
+	put_string(object, "then", drain->then_exit ? "exit" : "stay");
 	if (drain->deadline_ms)
 		put_ms(object, "deadline_seconds", drain->deadline_ms);
 	put_string(object, "by", drain->by);
@@ -149,8 +149,8 @@ describe_worker(const struct tree_snapshot *snapshot, const struct worker *worke
 	const struct snapshot_report *report = tree_snapshot_report(snapshot, worker);
 	const struct snapshot_record *record = tree_snapshot_record(snapshot, worker);
 	const struct policy_worker *load = &worker->place.load;
-	const char *unfit = record ? tree_snapshot_unhealthy(snapshot, worker) : NULL;
-	const char *state = unfit ? "degraded" : "up";
+	const char *unhealthy_reason = record ? tree_snapshot_unhealthy(snapshot, worker) : NULL;
+	const char *state = unhealthy_reason ? "unhealthy" : "up";
 	json_t *item = json_object();
 
 	if (!record || worker->draining)
@@ -160,10 +160,10 @@ describe_worker(const struct tree_snapshot *snapshot, const struct worker *worke
 	 * running.
 	 */
 	if (!record && worker->live == LIVE_PRESENT && worker->draining)
-		unfit = "processes of its previous incarnation cannot be killed";
+		unhealthy_reason = "processes of its previous incarnation cannot be killed";
 	put_string(item, "name", worker->name);
 	put_string(item, "state", state);
-	put_string(item, "unfit", unfit);
+	put_string(item, "unhealthy_reason", unhealthy_reason);
 	put_int(item, "slots", record && !record->bad ? record->record.slots : worker->slots);
 	put_real(item, "slots_used", (double)(load->free > 0 ? load->slots - load->free : load->slots) / UNIT);
 	put_int(item, "running", report ? report->report.in_use : 0);
@@ -484,7 +484,7 @@ drain_workers(struct zkq_call *call, const json_t *request)
 {
 	struct record record = { .kind = REC_DRAIN,
 		.drain = { .deadline_ms = get_ms(request, "deadline_seconds", 0),
-		    .leave = has_string(request, "then", "exit"),
+		    .then_exit = has_string(request, "then", "exit"),
 		    .reason = get_string(request, "reason"),
 		    .by = call->handle->by,
 		    .at_wall_ms = link_wall_ms() } };
@@ -562,7 +562,7 @@ describe_candidate(const struct zk_reply *reply)
 	json_t *item = json_object();
 
 	put_string(item, "name", record.name ? record.name : reply->node.text);
-	put_bool(item, "leads", false);
+	put_bool(item, "is_leader", false);
 	put_string(item, "host", record.host);
 	put_string(item, "http", record.http);
 	put_time(item, "since", reply->stat.ctime_ms);
@@ -607,7 +607,7 @@ describe_dispatchers(struct zkq_call *call, json_t **array)
 		if (error != ZKQ_OK || json_is_null(json_array_get(*array, i)))
 			json_array_remove(*array, i);
 	if (json_array_size(*array))
-		put_bool(json_array_get(*array, 0), "leads", true);
+		put_bool(json_array_get(*array, 0), "is_leader", true);
 	if (error != ZKQ_OK || dispatchers.rc == RC_OK)
 		return error;
 	return dispatchers.rc == RC_NOAUTH ? ZKQ_ENOAUTH : ZKQ_ENOTREE;

@@ -148,9 +148,9 @@ check_worker(const struct checker *checker, const json_t *worker)
 		REPORT(checker, LEVEL_WARNING, "WorkerLost", "worker {name}",
 		    "lost, with {claims} assigned {claims|task|tasks}",
 		    "check its host; its tasks are reassigned when its lost-after timeout expires", worker);
-	else if (has_string(worker, "state", "degraded"))
-		REPORT(checker, LEVEL_WARNING, "WorkerDegraded", "worker {name}",
-		    "unhealthy, so it takes no new tasks: {unfit}",
+	else if (has_string(worker, "state", "unhealthy"))
+		REPORT(checker, LEVEL_WARNING, "WorkerUnhealthy", "worker {name}",
+		    "unhealthy, so it takes no new tasks: {unhealthy_reason}",
 		    "check its host; it resumes automatically when it is healthy", worker);
 	else if (has_string(worker, "state", "draining"))
 		REPORT(checker, LEVEL_NOTE, "WorkerDraining", "worker {name}",
@@ -173,21 +173,21 @@ check_worker(const struct checker *checker, const json_t *worker)
 void
 check_workers(const struct checker *checker)
 {
-	int up = 0, draining = 0, degraded = 0;
+	int up = 0, draining = 0, unhealthy = 0;
 
 	EACH_ITEM (worker, checker->facts->workers) {
 		up += has_string(worker, "state", "up");
 		draining += has_string(worker, "state", "draining");
-		degraded += has_string(worker, "state", "degraded");
+		unhealthy += has_string(worker, "state", "unhealthy");
 		check_worker(checker, worker);
 	}
 	if (up)
 		REPORT(checker, LEVEL_OK, "WorkersOk", "workers", "{up} up", .values = { NUMBER("up", up) });
-	else if (draining + degraded)
+	else if (draining + unhealthy)
 		REPORT(checker, LEVEL_WARNING, "NoWorkerAvailable", "workers",
-		    "no worker accepts new tasks: {draining} draining, {degraded} unhealthy",
+		    "no worker accepts new tasks: {draining} draining, {unhealthy} unhealthy",
 		    "start another worker, or end a drain: zkq worker resume NAME",
-		    .values = { NUMBER("draining", draining), NUMBER("degraded", degraded) });
+		    .values = { NUMBER("draining", draining), NUMBER("unhealthy", unhealthy) });
 	else
 		REPORT(checker, LEVEL_WARNING, "NoWorker", "workers", "none is up, so no tasks can run",
 		    "on a host: systemctl start zkq-worker, or zkq-worker " OPTIONS
@@ -257,11 +257,11 @@ check_queue_workers(const struct checker *checker, const json_t *queue)
 	else if (get_int(queue, "workers", 0) == 0)
 		REPORT(checker, LEVEL_WARNING, "QueueWorkersUnavailable", "queue {name}",
 		    TASKS_WAIT ", and no worker that serves it accepts new tasks", "zkq worker list shows why", queue);
-	if (served && get_int(queue, "misfits", 0))
+	if (served && get_int(queue, "unmatched", 0))
 		REPORT(checker, LEVEL_WARNING, "TasksMatchNoWorker", "queue {name}",
-		    "{misfits} of {checked} waiting tasks that were checked {misfits|needs|need} something that no "
+		    "{unmatched} of {checked} waiting tasks that were checked {unmatched|needs|need} something that no "
 		    "worker has",
-		    "zkq explain {misfit} shows what each worker lacks", queue);
+		    "zkq explain {unmatched_id} shows what each worker lacks", queue);
 }
 
 static void
@@ -324,8 +324,8 @@ check_schedules(const struct checker *checker)
 	const json_t *schedule;
 	int others;
 
-	if ((schedule = find_first(all, "wrong", NULL, &others)))
-		REPORT(checker, LEVEL_ERROR, "ScheduleInvalid", what, "cannot be used: {wrong}",
+	if ((schedule = find_first(all, "invalid_reason", NULL, &others)))
+		REPORT(checker, LEVEL_ERROR, "ScheduleInvalid", what, "cannot be used: {invalid_reason}",
 		    "set it again: zkq cron set -Q {queue} {name} ...", schedule, { NUMBER("others", others) });
 	if ((schedule = find_first(all, "overdue", NULL, &others)))
 		REPORT(checker, LEVEL_WARNING, "ScheduleOverdue", what,

@@ -37,8 +37,8 @@ static const struct {
 	{ "queues", NEEDS_TREE, check_queues },
 	{ "schedules", NEEDS_TREE, check_schedules },
 	{ "quotas", NEEDS_TREE, check_quotas },
-	{ "folders", NEEDS_TREE, check_parents },
-	{ "strangers", NEEDS_TREE, check_foreign_znodes },
+	{ "children", NEEDS_TREE, check_parents },
+	{ "foreign", NEEDS_TREE, check_foreign_znodes },
 	{ "access", NEEDS_TREE, check_access },
 	{ "open", NEEDS_TREE, check_open },
 };

@@ -107,8 +107,8 @@ struct facts {
 	json_t *workers;
 	/*
 	 * The items of queue.list, with "submitters", "inbox_age_seconds", "full" (the leader accepts no tasks),
-	 * "checked" (a number of waiting tasks), "misfits" (how many of these no worker matches) and "misfit" (an
-	 * example).
+	 * "checked" (a number of waiting tasks), "unmatched" (how many of these no worker matches) and "unmatched_id"
+	 * (an example).
 	 */
 	json_t *queues;
 	/* The items of schedule.list, with "other_rules" if this machine has other rules for the time zone. */

@@ -40,7 +40,7 @@ static void
 find_misfits(const struct tree_snapshot *snapshot, json_t *item)
 {
 	const struct queue *queue = queue_find(tree_snapshot_tree(snapshot), get_string(item, "name"));
-	int checked = 0, misfits = 0;
+	int checked = 0, unmatched = 0;
 
 	for (const struct segment *segment = queue->segments; segment; segment = segment->hh.next)
 		for (uint32_t i = 0; i < segment->task_count && checked < WAITING_SAMPLES; i++) {
@@ -50,11 +50,11 @@ find_misfits(const struct tree_snapshot *snapshot, json_t *item)
 			if (task->is_job || waiting_state(task) != STATE_WAITING)
 				continue;
 			checked++;
-			if (tree_snapshot_reason(snapshot, task) == REASON_NO_MATCH && misfits++ == 0)
-				put_id(item, "misfit", &id);
+			if (tree_snapshot_reason(snapshot, task) == REASON_NO_MATCH && unmatched++ == 0)
+				put_id(item, "unmatched_id", &id);
 		}
 	put_int(item, "checked", checked);
-	put_int(item, "misfits", misfits);
+	put_int(item, "unmatched", unmatched);
 }
 
 /* Notifications are the only hook tasks with retries, so a delayed hook task is one whose delivery has failed. */

@@ -323,7 +323,7 @@ tree_snapshot_unhealthy(const struct tree_snapshot *snapshot, const struct worke
 		return "its record cannot be read";
 	if (worker->future)
 		return "its report has a future timestamp: its clock is ahead of ZooKeeper's";
-	return report->report.disk_full ? "its disk is full" : report->report.unfit;
+	return report->report.disk_full ? "its disk is full" : report->report.unhealthy_reason;
 }
 
 int64_t

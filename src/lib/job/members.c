@@ -176,7 +176,7 @@ struct scan {
 	struct sighting *sightings;
 	int count, room;
 	bool states_known; /* states has every member that has ended in another state than done */
-	bool thinned;      /* retention has begun to remove its results */
+	bool removing;     /* retention has begun to remove its results */
 	bool denied;
 };
 
@@ -221,7 +221,7 @@ on_listing(void *context, const struct zk_reply *reply)
 	if (reply->node.kind == NODE_JOB)
 		scan->states_known = reply->rc == RC_OK;
 	if (reply->node.kind == NODE_DONE_SEG)
-		scan->thinned = reply->rc != RC_OK || reply->stat.version >= 2;
+		scan->removing = reply->rc != RC_OK || reply->stat.version >= 2;
 	for (int i = 0; reply->rc == RC_OK && i < reply->child_count; i++) {
 		const struct node *child = &reply->children[i];
 
@@ -309,7 +309,7 @@ pass_members(struct scan *scan, uint32_t end)
 
 	if (scan->count)
 		qsort(scan->sightings, (size_t)scan->count, sizeof *scan->sightings, compare_sightings);
-	for (; error == ZKQ_OK && scan->next < end && (at < scan->count || scan->thinned); advance(scan)) {
+	for (; error == ZKQ_OK && scan->next < end && (at < scan->count || scan->removing); advance(scan)) {
 		bool seen = false, matches = false;
 
 		for (; at < scan->count && scan->sightings[at].number <= scan->next; at++) {
@@ -319,7 +319,7 @@ pass_members(struct scan *scan, uint32_t end)
 		if (matches && job_member_id(search->job, scan->next, &id))
 			error = search->each(search->context, &id);
 		scan->seen += seen;
-		search->removed |= !seen && scan->thinned && result_may_match(scan, scan->next);
+		search->removed |= !seen && scan->removing && result_may_match(scan, scan->next);
 	}
 	return error;
 }

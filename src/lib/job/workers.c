@@ -123,7 +123,7 @@ add_running(struct selection *selection, const struct worker *worker, const stru
 	else if (worker->draining && !own_drain)
 		leave_out(item, "Draining", "drained");
 	else if (unhealthy)
-		leave_out(item, "Unfit", arena_printf(arena, "unhealthy (%s)", unhealthy));
+		leave_out(item, "Unhealthy", arena_printf(arena, "unhealthy (%s)", unhealthy));
 }
 
 static void

@@ -37,7 +37,7 @@ struct edit {
 	/* Set by write_znode(): */
 	enum rc written;
 	struct op_name refused;
-	bool perhaps_written; /* the outcome of a transaction was unknown */
+	bool maybe_written; /* the outcome of a transaction was unknown */
 };
 
 static void
@@ -48,7 +48,7 @@ on_reply(void *context, const struct zk_reply *reply)
 	if (reply->kind == REQ_MULTI) {
 		edit->written = reply->rc;
 		edit->refused = reply->refused;
-		edit->perhaps_written |= reply->rc == RC_UNKNOWN;
+		edit->maybe_written |= reply->rc == RC_UNKNOWN;
 	} else if (reply->node.kind == NODE_QUEUE) {
 		edit->queue_rc = reply->rc;
 		edit->closing =
@@ -154,7 +154,7 @@ has_leader(struct zkq_call *call)
 {
 	json_t *dispatchers;
 	const bool leads =
-	    describe_dispatchers(call, &dispatchers) != ZKQ_OK || get_bool(json_array_get(dispatchers, 0), "leads");
+	    describe_dispatchers(call, &dispatchers) != ZKQ_OK || get_bool(json_array_get(dispatchers, 0), "is_leader");
 
 	json_decref(dispatchers);
 	return leads;
@@ -171,7 +171,7 @@ run_edit(struct zkq_call *call, int (*change)(struct edit *edit), bool must_exis
 	put_string(call->reply, "name", edit.name);
 	put_string(call->reply, "queue", edit.queue);
 	if (error == ZKQ_OK)
-		put_bool(call->reply, "leader", has_leader(call));
+		put_bool(call->reply, "has_leader", has_leader(call));
 	if (error == ZKQ_OK)
 		error = must_exist && !edit.before ? ZKQ_ENOENT : change(&edit);
 	json_decref(edit.before);
@@ -214,7 +214,7 @@ store_record(struct edit *edit, const char *text, bool *changed)
 			return error;
 		const char *old = edit->text ? comparable_record(arena, edit->text, edit->len) : NULL;
 		const bool same = old && strcmp(old, wanted) == 0 && !edit->unprotected;
-		*changed = !same || edit->perhaps_written;
+		*changed = !same || edit->maybe_written;
 		if (!same && edit->base && (!old || strcmp(old, edit->base) != 0))
 			return call_fail(edit->call, ZKQ_EBUSY,
 			    "another client has just changed the schedule %s; check it and try again", edit->name);
@@ -427,7 +427,7 @@ resume_schedule(struct edit *edit)
 {
 	const int error = write_pause(edit, NULL);
 
-	put_bool(edit->call->reply, "changed", edit->written == RC_OK || edit->perhaps_written);
+	put_bool(edit->call->reply, "changed", edit->written == RC_OK || edit->maybe_written);
 	return error;
 }
 
@@ -451,7 +451,7 @@ submit_job_run(struct edit *edit, const char *text)
 	json_t *job = json_loads(text, 0, NULL), *run = json_pack("{ss}", "schedule", edit->name);
 	struct job_plan plan;
 
-	put_time(run, "instant", link_wall_ms() / 1000 * 1000);
+	put_time(run, "scheduled_time", link_wall_ms() / 1000 * 1000);
 	json_object_update(job, run);
 	json_object_update_missing(run, json_object_get(job, "shared"));
 	put_value(job, "shared", run);
@@ -466,7 +466,7 @@ submit_run(struct edit *edit)
 	struct zkq_call *call = edit->call;
 	struct record record, task = { .kind = REC_TASK };
 	struct submit_task prepared;
-	const char *why = get_string(edit->before, "wrong");
+	const char *why = get_string(edit->before, "invalid_reason");
 	size_t len;
 	int error = read_schedule(edit);
 
@@ -480,7 +480,7 @@ submit_run(struct edit *edit)
 		return submit_job_run(edit, record.schedule.job_text);
 	task.task = record.schedule.task;
 	task.task.schedule = edit->name;
-	task.task.instant_ms = link_wall_ms();
+	task.task.scheduled_ms = link_wall_ms();
 	json_t *text = json_string_nocheck(record_encode(&call->arena, &task, &len));
 	error = submit_prepare(call, text, TASK_STORED, &prepared);
 	json_decref(text);
@@ -526,7 +526,7 @@ mark_removed(struct edit *edit)
 		if (error != ZKQ_OK)
 			return error;
 		if (!edit->text)
-			return edit->perhaps_written ? ZKQ_OK : ZKQ_ENOENT;
+			return edit->maybe_written ? ZKQ_OK : ZKQ_ENOENT;
 		if (is_marked_removed(edit, &record))
 			return ZKQ_OK;
 		record.schedule.removed = true;
@@ -545,7 +545,7 @@ remove_schedule(struct edit *edit)
 	struct record record;
 	int error = mark_removed(edit);
 
-	if (error != ZKQ_OK || !get_bool(edit->call->reply, "leader"))
+	if (error != ZKQ_OK || !get_bool(edit->call->reply, "has_leader"))
 		return error;
 	do {
 		error = call_sleep(edit->call, REMOVAL_POLL_MS);

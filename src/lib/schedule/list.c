@@ -18,9 +18,9 @@
 #include "lib/schedule/record.h"
 #include "lib/task/get.h"
 
-/* "ahead" has at most this many series, which cover at most this many runs of a cron expression. */
+/* "upcoming_series" has at most this many series, which cover at most this many runs of a cron expression. */
 #define SERIES_MAX 100
-#define AHEAD_RUNS_MAX 2000
+#define UPCOMING_RUNS_MAX 2000
 
 struct schedule_znodes {
 	struct node node;
@@ -219,7 +219,7 @@ static void
 describe_history(json_t *item, const struct rec_cursor *cursor, int count, const struct zone *zone)
 {
 	put_zoned_time(item, "last_done", cursor->done_ms, zone);
-	put_int(item, "made", cursor->made);
+	put_int(item, "created", cursor->created);
 	put_int(item, "skipped", cursor->skipped);
 	put_int(item, "missed", cursor->missed);
 	json_t *runs = put_value(item, "last", json_array());
@@ -257,15 +257,15 @@ describe_upcoming_series(json_t *item, const struct calendar *calendar, int64_t 
 	/* The end is a full hour, so that it does not move all the time. */
 	const int64_t until_s = (now_ms / HOUR_MS + 25) * (HOUR_MS / 1000), every_s = calendar->times.every_s;
 	int64_t at_s = calendar_next(&calendar->times, &calendar->zone, now_ms / 1000), total = 0;
-	json_t *ahead = put_value(item, "ahead", json_array());
+	json_t *ahead = put_value(item, "upcoming_series", json_array());
 
-	while (at_s <= until_s && json_array_size(ahead) < SERIES_MAX && total < AHEAD_RUNS_MAX) {
+	while (at_s <= until_s && json_array_size(ahead) < SERIES_MAX && total < UPCOMING_RUNS_MAX) {
 		const json_int_t first_s = at_s;
 		json_int_t count = every_s ? (until_s - at_s) / every_s + 1 : 1, step_s = every_s;
 
 		at_s = calendar_next(&calendar->times, &calendar->zone, first_s + (count - 1) * step_s);
-		for (;
-		     at_s <= until_s && total + count < AHEAD_RUNS_MAX && (!step_s || at_s == first_s + count * step_s);
+		for (; at_s <= until_s && total + count < UPCOMING_RUNS_MAX &&
+		     (!step_s || at_s == first_s + count * step_s);
 		     count++) {
 			step_s = step_s ? step_s : at_s - first_s;
 			at_s = calendar_next(&calendar->times, &calendar->zone, at_s);
@@ -292,7 +292,7 @@ describe_schedule(struct reading *reading, json_t *item, const struct schedule_z
 		    : why;
 	}
 	const struct zone *zone = problem ? NULL : &calendar.zone;
-	put_string(item, "wrong", problem);
+	put_string(item, "invalid_reason", problem);
 	put_zoned_time(item, "set", schedule->set_ms, zone);
 	put_string(item, "paused_by", schedule->pause.by);
 	put_string(item, "paused_reason", schedule->pause.reason);
@@ -302,7 +302,7 @@ describe_schedule(struct reading *reading, json_t *item, const struct schedule_z
 		const int64_t now_ms = ensemble_clock_now(reading->call->handle);
 
 		describe_future(item, schedule, &record.schedule, &calendar, now_ms);
-		if (reading->query.ahead)
+		if (reading->query.upcoming_series)
 			describe_upcoming_series(item, &calendar, now_ms);
 		if (reading->query.upcoming)
 			put_upcoming(item, &calendar, now_ms, reading->query.upcoming);

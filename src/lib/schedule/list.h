@@ -14,7 +14,7 @@ struct schedule_query {
 	int upcoming;   /* the number of future runs to describe */
 	int history;    /* the number of past runs to describe, with the states of their tasks */
 	bool no_states; /* omit those states */
-	bool ahead;     /* describe the runs of the next 24 hours */
+	bool upcoming_series;    /* describe the runs of the next 24 hours */
 	const struct tree *tree; /* a snapshot that saves listing the queues, or NULL */
 };
 

@@ -47,9 +47,9 @@ zones_read(const char *name, struct zone *zone)
 	if (!file)
 		return errno == ENOENT || errno == ENOTDIR ? unknown : "has a zone file that cannot be opened";
 	const size_t len = fread(bytes, 1, sizeof bytes, file);
-	const bool folder_itself = ferror(file) && errno == EISDIR;
+	const bool is_directory = ferror(file) && errno == EISDIR;
 	fclose(file);
-	return folder_itself ? unknown : zone_file_read(bytes, len, zone);
+	return is_directory ? unknown : zone_file_read(bytes, len, zone);
 }
 
 bool

@@ -123,14 +123,14 @@ put_refusal(json_t *object, struct arena *arena, const struct found_task *found,
 	if (refusal == REFUSAL_DRAINING && record) {
 		text = describe_drain(arena, &record->drain);
 		put_time(object, "since", record->drain.at_wall_ms);
-	} else if (refusal == REFUSAL_UNFIT) {
+	} else if (refusal == REFUSAL_UNHEALTHY) {
 		text = tree_snapshot_unhealthy(found->snapshot, worker);
 	} else if (refusal == REFUSAL_QUEUE && record && record->record.unserved) {
 		text = arena_printf(arena, "%s; not %s", text ? text : "queue", record->record.unserved);
 	}
 	put_string_or_null(object, "reason", refusal == REFUSAL_NONE ? NULL : refusal_word(refusal));
 	put_string(object, "mismatch", mismatches[refusal]);
-	put_string(object, "lacks", text);
+	put_string(object, "detail", text);
 }
 
 static json_t *
@@ -152,7 +152,7 @@ describe_candidate(struct arena *arena, const struct found_task *found, const st
 	put_string(object, "worker", worker->name);
 	if (moved) {
 		put_string(object, "reason", "Moved");
-		put_format(object, "lacks", "the task is being moved to %s", to);
+		put_format(object, "detail", "the task is being moved to %s", to);
 	} else {
 		put_refusal(object, arena, found, worker, refusal, resource);
 	}
@@ -253,9 +253,9 @@ move_remedy(struct arena *arena, const struct found_task *found, const char *to)
 		change = "must start";
 	else if (found->reason == REASON_DRAINING)
 		change = "must be resumed (zkq worker resume)";
-	else if (found->reason == REASON_UNFIT)
+	else if (found->reason == REASON_UNHEALTHY)
 		change = "must become healthy (see zkq worker list)";
-	if (found->reason >= REASON_DRAINING && found->reason != REASON_UNFIT && !operator_drains &&
+	if (found->reason >= REASON_DRAINING && found->reason != REASON_UNHEALTHY && !operator_drains &&
 	    condition_find(found->task->conditions, CONDITION_DRAIN))
 		return arena_printf(arena,
 		    "worker %s must be drained for this task and finish its other tasks: zkq worker show %s", to, to);
@@ -297,7 +297,7 @@ dependency_remedy(struct arena *arena, const struct found_task *found)
 		needed = first->kind == CONDITION_AFTER ? "end as done" : "end, and one after-fail task must fail";
 	if (other)
 		state = arena_printf(arena, "is %s", task_state_word(waiting_state(other)));
-	else if (tree_of(found)->leads.there)
+	else if (tree_of(found)->leader_info.present)
 		state = "has ended, and the leader is about to read its result";
 	return arena_printf(arena, "%s must %s; %s %s", first->text, needed,
 	    last == first ? "it" : arena_printf(arena, "it is itself blocked, ultimately by %s, which", last->text),
@@ -371,14 +371,14 @@ put_position(const struct found_task *found)
 	put_int(found->object, "higher", position.higher);
 	put_int(found->object, "before", position.before);
 	put_int(found->object, "behind", position.behind);
-	put_int(found->object, "beside", position.beside);
-	put_int(found->object, "weights", position.weights);
+	put_int(found->object, "in_other_queues", position.in_other_queues);
+	put_int(found->object, "total_weight", position.total_weight);
 	/*
 	 * Report when a worker will start to keep room free for this task. The conditions mirror
 	 * core/placement/round.c.
 	 */
 	if (position.fits && may_starve && found->reason > REASON_LIMIT && found->reason != REASON_SPREAD)
-		put_time(found->object, "reserve",
+		put_time(found->object, "reserve_at",
 		    get_time(found->object, "submitted") + (task->suspect ? 0 : RESERVE_AFTER_MS));
 }
 
@@ -412,9 +412,9 @@ put_preemptible(const struct found_task *found)
 		for (const struct claim *claim = position_eligible(task, worker) ? worker->claims : NULL; claim;
 		     claim = claim->hh.next)
 			count += is_preemptible(claim->task->class) && claim->task->priority < task->priority;
-	put_int(found->object, "yielding", count);
+	put_int(found->object, "preemptible_tasks", count);
 	if (count)
-		put_time(found->object, "yield", get_time(found->object, "submitted") + PREEMPT_AFTER_MS);
+		put_time(found->object, "preempt_at", get_time(found->object, "submitted") + PREEMPT_AFTER_MS);
 }
 
 /* ---- a running task ---- */
@@ -448,7 +448,7 @@ put_loss(const struct found_task *found)
 		put_ms(found->object, "lost_after_seconds", lost_after_ms);
 	put_string(found->object, "if_lost", task_state_word(state_if_lost(found)));
 	put_bool(found->object, "lost_at_once", class->phase == CLASS_KNOWN && class->mode == MODE_OVERLAP);
-	put_bool(found->object, "yields", is_preemptible(class));
+	put_bool(found->object, "preemptible", is_preemptible(class));
 }
 
 /* ---- the method ---- */
@@ -494,7 +494,7 @@ explain_job(const struct found_task *job)
 	member.object = put_value(job->object, "next_member", describe_live(member.task, member.reason));
 	put_string(member.object, "job_id", get_string(job->object, "id"));
 	put_time(member.object, "submitted", get_time(job->object, "submitted"));
-	put_bool(member.object, "leads", tree_of(job)->leads.there);
+	put_bool(member.object, "has_leader", tree_of(job)->leader_info.present);
 	explain_live_task(&member);
 }
 
@@ -505,7 +505,7 @@ explain_task(struct zkq_call *call, const struct found_task *found, void *contex
 	const bool in_inbox = found->node.kind == NODE_INBOX_TASK;
 
 	if (found->task || in_inbox)
-		put_bool(found->object, "leads", tree_of(found)->leads.there);
+		put_bool(found->object, "has_leader", tree_of(found)->leader_info.present);
 	if (found->task) {
 		add_live_paths(paths, call->handle->root, found);
 		(found->task->is_job ? explain_job : explain_live_task)(found);

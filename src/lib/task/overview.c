@@ -31,7 +31,7 @@ summarize_dispatchers(json_t *summary, const json_t *dispatchers)
 	const json_t *first = json_array_get(dispatchers, 0);
 	const char *name = get_string(first, "name");
 
-	if (get_bool(first, "leads"))
+	if (get_bool(first, "is_leader"))
 		put_string(summary, "leader", name ? name : "?");
 	else
 		put_string_or_null(summary, "leader", NULL);
@@ -88,7 +88,7 @@ summarize_schedules(json_t *summary, const json_t *schedules)
 		add_to(summary, "schedules_paused", paused);
 		if (json_object_get(schedule, "overdue"))
 			add_to(summary, "schedules_overdue",
-			    get_bool(schedule, "overdue") || (get_string(schedule, "wrong") && !paused));
+			    get_bool(schedule, "overdue") || (get_string(schedule, "invalid_reason") && !paused));
 		if (next_ms && (!first_ms || next_ms < first_ms)) {
 			put_time(summary, "next_run", next_ms);
 			put_string(summary, "next_schedule", get_string(schedule, "name"));

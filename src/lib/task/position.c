@@ -27,7 +27,7 @@ worker_accepts(const struct worker *worker, const struct class *class, enum work
 {
 	const struct place_worker *place = &worker->place;
 
-	return !place->lost && (scope == WORKERS_REGISTERED || (!place->draining && !place->unfit)) &&
+	return !place->lost && (scope == WORKERS_REGISTERED || (!place->draining && !place->unhealthy)) &&
 	    place_match(&class->round.place, place, NULL) == REFUSAL_NONE;
 }
 
@@ -100,7 +100,7 @@ count_queue(const struct tree *tree, const struct task *task, const struct queue
     struct position *position)
 {
 	const bool own = queue == task->segment->queue;
-	const int64_t beside_before = position->beside;
+	const int64_t others_before = position->in_other_queues;
 
 	for (const struct class *other = queue->classes; other; other = other->hh.next) {
 		if (own && competes_in_queue(tree, task->class, other, scope))
@@ -110,10 +110,10 @@ count_queue(const struct tree *tree, const struct task *task, const struct queue
 		for (int priority = task->priority + 1; priority <= PRIORITY_MAX; priority++)
 			position->higher += other->round.waiting[priority];
 		if (!own)
-			position->beside += other->round.waiting[task->priority];
+			position->in_other_queues += other->round.waiting[task->priority];
 	}
-	if (own || position->beside > beside_before)
-		position->weights += queue->round.weight;
+	if (own || position->in_other_queues > others_before)
+		position->total_weight += queue->round.weight;
 }
 
 struct position

@@ -16,8 +16,8 @@ struct position {
 	int64_t higher; /* competing tasks of a higher priority, in all queues */
 	int64_t before; /* earlier ones of the same queue, priority and group */
 	int64_t behind; /* later ones of the same queue: of the same priority and group, or of a lower priority */
-	int64_t beside; /* competing tasks of the same priority in other queues */
-	int weights;    /* the sum of the weights of those queues and of its own */
+	int64_t in_other_queues; /* competing tasks of the same priority in other queues */
+	int total_weight;        /* the sum of the weights of those queues and of its own */
 	/* a worker that accepts tasks could run it if that worker were idle; false if the task is being migrated */
 	bool fits;
 };

@@ -81,7 +81,7 @@ emit_item(struct zkq_call *call, struct retry_task *task, const struct selected 
 	    task->error ? error_item(call->handle, task->name, task->error, why) : json_pack("{ss}", "id", task->name);
 
 	if (task->new_id[0])
-		put_string(item, task->error == ZKQ_EUNKNOWN ? "perhaps" : "retried_as", task->new_id);
+		put_string(item, task->error == ZKQ_EUNKNOWN ? "unconfirmed_id" : "retried_as", task->new_id);
 	put_bool(item, "existed", task->existed);
 	if (task->error == ZKQ_OK && has_sent_files(&task->result))
 		put_bool(item, "sent_files", true);

@@ -29,7 +29,7 @@
 #define DOCTOR_RECHECK_MS 60000
 /* Findings of cluster.doctor that are ignored, because this file derives the same problems from newer facts. */
 #define OWN_FINDINGS \
-	" NoLeader NoWorker NoWorkerAvailable WorkerLost WorkerDegraded WorkerFailing QueueUnserved " \
+	" NoLeader NoWorker NoWorkerAvailable WorkerLost WorkerUnhealthy WorkerFailing QueueUnserved " \
 	"QueueWorkersUnavailable TasksMatchNoWorker QueueUnreadable ScheduleInvalid ScheduleOverdue NoSession "
 /* The warnings of these checks, or with these codes, describe the setup rather than an incident. They are advice. */
 #define SETUP_WARNINGS " version words session connections requests quorum output colocated access open DataInTmp "
@@ -176,9 +176,9 @@ find_worker_problem(const struct cluster_facts *facts, json_t *problems, const j
 		    "It has lost its connection with %lld task%s; check its machine", claims, plural_s(claims));
 	if (json_object_get(worker, "drain"))
 		return NULL;
-	if (has_string(worker, "state", "degraded"))
+	if (has_string(worker, "state", "unhealthy"))
 		return problem_new(PROBLEM_WORKER_UNHEALTHY, "worker", name, 0,
-		    "It takes no tasks: %s. Drain it until it is repaired", get_string(worker, "unfit"));
+		    "It takes no tasks: %s. Drain it until it is repaired", get_string(worker, "unhealthy_reason"));
 	if (!queue || !has_string(worker, "state", "up") || has_failing_tasks(problems, queue) ||
 	    !fails_alone(facts, queue))
 		return NULL;

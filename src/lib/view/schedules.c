@@ -257,9 +257,9 @@ find_problem(const struct evaluation *evaluation, const json_t *schedule, const 
 		    ensemble_clock_now(evaluation->call->handle) > paused_ms + FORGOTTEN_MS)
 			row = problem_new(PROBLEM_SCHEDULE_PAUSED, "schedule", name, paused_ms,
 			    "%s; its runs are skipped", describe_pause(&evaluation->call->arena, schedule));
-	} else if (get_string(schedule, "wrong")) {
+	} else if (get_string(schedule, "invalid_reason")) {
 		row = problem_new(PROBLEM_SCHEDULE_INVALID, "schedule", name, get_time(schedule, "set"),
-		    "%s; set it again with zkq cron set", get_string(schedule, "wrong"));
+		    "%s; set it again with zkq cron set", get_string(schedule, "invalid_reason"));
 	} else if (is_failed(run) && get_time(run, "ended") > success_ms) {
 		row = describe_failures(evaluation, schedule, index, success_ms, failures);
 		put_string(row, "id", get_string(run, "id"));
@@ -335,8 +335,8 @@ seconds_after_due(const json_t *run, const char *key)
 static json_t *
 describe_brief(const json_t *schedule)
 {
-	json_t *item =
-	    copy_members(json_object(), schedule, "name queue times zone paused size next ahead problem reason");
+	json_t *item = copy_members(json_object(), schedule,
+	    "name queue times zone paused size next upcoming_series problem reason");
 	json_t *runs = put_value(item, "runs", json_array()), *durations = json_array();
 
 	EACH_ITEM (run, json_object_get(schedule, "last")) {
@@ -424,7 +424,7 @@ run_list(struct zkq_call *call, const json_t *request)
 		.upcoming = (int)get_int(request, "upcoming", 0),
 		.history = brief ? RUNS_KEPT : (int)get_int(request, "history", 1),
 		.no_states = brief,
-		.ahead = brief,
+		.upcoming_series = brief,
 	};
 	json_t *items;
 

@@ -25,7 +25,7 @@ put_worker_step(json_t *row, const json_t *worker)
 	} else if (drain) {
 		PUT_COMMAND(row, "zkq", "worker", "resume", name);
 		put_action(row, "worker.resume", json_pack("{s[s]}", "workers", name), 0);
-	} else if (has_string(worker, "state", "degraded") || has_string(worker, "state", "up")) {
+	} else if (has_string(worker, "state", "unhealthy") || has_string(worker, "state", "up")) {
 		PUT_COMMAND(row, "zkq", "worker", "drain", "--reason", "repair", name);
 		put_action(row, "worker.drain", json_pack("{s[s] ss}", "workers", name, "reason", "repair"), 0);
 	} else {
@@ -102,7 +102,7 @@ describe_unavailable(const json_t *worker)
 	    has_string(worker, "state", "down") ? "name state since" : "name state");
 
 	put_int(row, "running", get_int(worker, "claims", 0));
-	put_string(row, "detail", get_string(worker, "unfit"));
+	put_string(row, "detail", get_string(worker, "unhealthy_reason"));
 	copy_members(row, json_object_get(worker, "drain"), "by reason since");
 	put_worker_step(row, worker);
 	return row;
@@ -120,7 +120,7 @@ workers_describe_brief(json_t *workers, const char *by, json_t *reply)
 	by = by ? by : best;
 	EACH_ITEM (worker, workers) {
 		const char *value = by ? get_string(json_object_get(worker, "labels"), by) : NULL;
-		const bool faulty = has_string(worker, "state", "lost") || has_string(worker, "state", "degraded");
+		const bool faulty = has_string(worker, "state", "lost") || has_string(worker, "state", "unhealthy");
 		json_t *group = json_object_get(members, value ? value : "");
 
 		if (!group) {

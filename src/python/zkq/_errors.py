@@ -138,5 +138,5 @@ def make_error(fields: Json, kind: type[Error] | None = None) -> Error:
 def check_item(item: Json) -> Json:
     """Return an item of a reply, or raise its error."""
     if "error" in item:
-        raise make_error({"id": item.get("perhaps", item.get("id")), **item["error"]})
+        raise make_error({"id": item.get("unconfirmed_id", item.get("id")), **item["error"]})
     return item

@@ -75,9 +75,9 @@ function activity(history, schedules, step) {
 		add(ms(start), 'done', done);
 		add(ms(start), 'failed', failed);
 	}
-	for (const { ahead = [], size = 1, usual_seconds = 0 } of schedules) {
+	for (const { upcoming_series = [], size = 1, usual_seconds = 0 } of schedules) {
 		const parts = Math.min(Math.ceil((usual_seconds * SECOND) / step), DAY / step) || 1;
-		for (const [first, every, count] of ahead) {
+		for (const [first, every, count] of upcoming_series) {
 			// Frequent runs are added in batches.
 			const batch = Math.min(count, Math.ceil(step / SECOND / every / 2));
 			for (let run = 0; run < count; run += batch)
@@ -124,9 +124,9 @@ function annotate(picture, axis, problems, schedules, base) {
 	};
 	problems.filter(row => row.code === 'ScheduleMissed').forEach(row => flag(row.subject, ms(row.since), 'amber'));
 	schedules
-		.filter(({ ahead }) => ahead?.length && ahead.length <= 3 && ahead.every(series => series[2] <= 3))
-		.sort((a, b) => a.ahead[0][0] - b.ahead[0][0])
-		.forEach(row => flag(row.name, row.ahead[0][0] * SECOND));
+		.filter(({ upcoming_series: all }) => all?.length && all.length <= 3 && all.every(([, , n]) => n <= 3))
+		.sort((a, b) => a.upcoming_series[0][0] - b.upcoming_series[0][0])
+		.forEach(row => flag(row.name, row.upcoming_series[0][0] * SECOND));
 	const failing = problems.find(row => row.code === 'AlwaysFails' && axis.x(ms(row.since)) > 180);
 	if (failing && !page.narrow)
 		picture.label(fit(failing.subject, 170), axis.x(ms(failing.since)) - 8, base + 13, 'red', 'end');

@@ -114,7 +114,7 @@ function calendarRow(schedule, axis, width) {
 				picture.label(S.late(duration(run.start - run.due)), due - 6, 20, 'amber', 'end');
 		}
 	}
-	for (const [first, every, count] of schedule.ahead ?? []) {
+	for (const [first, every, count] of schedule.upcoming_series ?? []) {
 		const stride = Math.ceil(60 / every); // one run a minute is enough to form a band
 		for (
 			let time = first;

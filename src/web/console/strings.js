@@ -158,9 +158,9 @@ export const T = {
 		NoWorker: 'no worker serves the queue',
 		NoMatch: 'no worker is suitable',
 		Draining: 'suitable workers are drained',
-		Unfit: 'workers are unhealthy',
+		Unhealthy: 'workers are unhealthy',
 		Limit: 'a limit is reached',
-		NoFreeSlot: 'an idle worker is needed',
+		NoIdleWorker: 'an idle worker is needed',
 		Failing: 'free workers keep failing',
 		Spread: 'the spread limit is reached',
 		NoResource: 'resources are in use',
@@ -440,7 +440,7 @@ export const T = {
 		unlabeled: label => `no ${label}`,
 		count: n => count(n, 'worker'),
 		state: (state, by) =>
-			({ degraded: 'unhealthy', draining: list(['drained', by], ' by ') })[state] ?? state,
+			({ draining: list(['drained', by], ' by ') })[state] ?? state,
 		usage: (resource, percent) => resource && `${resource} ${percent}%`,
 		slots: (used, slots) => `${number(used)} of ${count(slots, 'slot')} in use`,
 		stillRunning: ({ running, state }) =>

@@ -46,7 +46,7 @@ const MARKS = {
 export const markOf = state => Object.keys(MARKS).find(kind => MARKS[kind].split(' ').includes(state)) ?? 'failed';
 export const WORKER_MARKS = {
 	lost: 'failed',
-	degraded: 'warning',
+	unhealthy: 'warning',
 	draining: 'drained',
 	down: 'cancelled',
 	absent: 'cancelled',

@@ -48,7 +48,7 @@ function tile([name, state, slots, used, resource, percent]) {
 			picture.add(state === 'up' ? 'waiting' : 'grid', box(i * pitch + 0.5, 0.5, pitch - 3, 9));
 		if (filled > 0) picture.add('slot', box(i * pitch, 0, filled * (pitch - 2), 10));
 	}
-	const color = { up: 'second', lost: 'red', degraded: 'amber' }[state];
+	const color = { up: 'second', lost: 'red', unhealthy: 'amber' }[state];
 	return h(
 		'a',
 		{ key: name, href: tasksAddress(name), title: name },
@@ -166,7 +166,7 @@ function slotChart(history, current, waitingForSlots) {
 		{
 			start: history.steps.find(step => step.open)?.start ?? now(),
 			slots: current.slots,
-			slots_taken: current.slots_used,
+			slots_used: current.slots_used,
 		},
 	];
 	const span = age(points[0].start) > 2 * HOUR ? DAY : 2 * HOUR;
@@ -177,11 +177,11 @@ function slotChart(history, current, waitingForSlots) {
 		const top = Math.max(1, ...points.map(point => point.slots));
 		const y = slots => BASE - Math.round((72 * slots) / top);
 		let right = -Infinity;
-		for (const { start, slots, slots_taken } of points) {
+		for (const { start, slots, slots_used } of points) {
 			const left = Math.min(axis.x(ms(start)), page.width - 3);
 			const adjoins = left - right < 1;
 			right = axis.x(ms(start) + history.step_seconds * SECOND);
-			picture.add('area', box(left, BASE, right - left, y(slots_taken) - BASE));
+			picture.add('area', box(left, BASE, right - left, y(slots_used) - BASE));
 			picture.add('capacity', `${adjoins ? 'L' : 'M'}${left} ${y(slots) - 0.5}H${right}`);
 		}
 		if (!steps.length) picture.label(T.noHistory, page.width / 2, BASE - 12, null, 'middle');
@@ -199,7 +199,7 @@ function slotChart(history, current, waitingForSlots) {
 				'slots',
 				[
 					[C.time, 0, '', step => when(step.start)],
-					[C.slots, 0, 'right', step => number(step.slots_taken) + T.of(step.slots)],
+					[C.slots, 0, 'right', step => number(step.slots_used) + T.of(step.slots)],
 					[C.waiting, 0, 'right', step => number(step.waiting)],
 				],
 				steps,

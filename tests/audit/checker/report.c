@@ -160,7 +160,7 @@ print_schedules(const struct audit *audit)
 	int shown = 0, more = 0;
 
 	for (const struct schedule *schedule = audit->schedules; schedule; schedule = schedule->hh.next) {
-		const int64_t count = schedule->made + schedule->skipped + schedule->missed;
+		const int64_t count = schedule->created + schedule->skipped + schedule->missed;
 
 		if (!count || (shown == SHOWN_MAX && !settings.verbose)) {
 			more += count != 0;
@@ -170,7 +170,7 @@ print_schedules(const struct audit *audit)
 		fputs("schedule  ", stdout);
 		print_sanitized(schedule->name);
 		printf(": %s: %lld made, %lld skipped, %lld missed\n",
-		    format_count(count, "scheduled time", "scheduled times"), (long long)schedule->made,
+		    format_count(count, "scheduled time", "scheduled times"), (long long)schedule->created,
 		    (long long)schedule->skipped, (long long)schedule->missed);
 		for (const struct reason *reason = schedule->reasons; reason; reason = reason->next) {
 			printf("          %lld without a task: ", (long long)reason->count);

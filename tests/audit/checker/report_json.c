@@ -118,7 +118,7 @@ json_schedules(json_t *json, const struct audit *audit)
 		json_t *item = add_value(schedules, json_object());
 
 		put_string_or_null(item, "name", schedule->name);
-		put_int(item, "made", schedule->made);
+		put_int(item, "created", schedule->created);
 		put_int(item, "skipped", schedule->skipped);
 		put_int(item, "missed", schedule->missed);
 		put_int(item, "set_back", schedule->set_back);

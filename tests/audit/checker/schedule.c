@@ -18,7 +18,7 @@
 
 /* The contents of a cursor znode. */
 struct cursor_record {
-	int64_t at_ms, made, skipped, missed;
+	int64_t at_ms, created, skipped, missed;
 	char times[256];
 	const json_t *last; /* array of the most recent scheduled times */
 };
@@ -68,7 +68,7 @@ read_cursor(struct audit *audit, const struct change *change, struct cursor_reco
 {
 	const json_t *record = record_read(audit, change);
 
-	*cursor = (struct cursor_record){ .made = whole_number(record, "made"),
+	*cursor = (struct cursor_record){ .created = whole_number(record, "created"),
 		.skipped = whole_number(record, "skipped"),
 		.missed = whole_number(record, "missed"),
 		.last = json_object_get(record, "last") };
@@ -164,7 +164,7 @@ static void
 check_cursor(struct step *step, struct schedule *schedule, const struct change *change,
     const struct cursor_record *cursor)
 {
-	const int64_t made = cursor->made - schedule->last_made, skipped = cursor->skipped - schedule->last_skipped,
+	const int64_t made = cursor->created - schedule->last_made, skipped = cursor->skipped - schedule->last_skipped,
 		      missed = cursor->missed - schedule->last_missed, count = made + skipped + missed;
 	const bool same = strcmp(cursor->times, schedule->times) == 0;
 
@@ -175,7 +175,7 @@ check_cursor(struct step *step, struct schedule *schedule, const struct change *
 		    (long long)made, (long long)skipped, (long long)missed);
 		return;
 	}
-	schedule->made += made;
+	schedule->created += made;
 	schedule->skipped += skipped;
 	schedule->missed += missed;
 	check_task(step, schedule, change, made);
@@ -218,7 +218,7 @@ cursor_changed(struct step *step, const struct change *change, const struct node
 	schedule->known = true;
 	schedule->at_ms = cursor.at_ms;
 	strcpy(schedule->times, cursor.times);
-	schedule->last_made = cursor.made;
+	schedule->last_made = cursor.created;
 	schedule->last_skipped = cursor.skipped;
 	schedule->last_missed = cursor.missed;
 }

@@ -24,7 +24,7 @@ struct schedule {
 	int64_t at_ms;                                /* position of the cursor when last seen */
 	char times[256];                              /* time specification in that cursor */
 	int64_t last_made, last_skipped, last_missed; /* counters in that cursor */
-	int64_t made, skipped, missed;                /* totals within this log */
+	int64_t created, skipped, missed;             /* totals within this log */
 	int64_t set_back;                             /* times that the cursor moved back with the servers' clock */
 	struct reason *reasons;
 };
