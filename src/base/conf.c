@@ -315,12 +315,12 @@ conf_read(struct conf *conf, const char *file, bool may_be_missing, char *why, s
 	if (text && !parser.failed) {
 		parser.text = text;
 		parser.end = text + len;
-		int wrong_line = ini_parse_stream(next_line, &parser, on_value, &parser);
-		if (wrong_line > 0 && wrong_line < parser.fail_line)
+		int error_line = ini_parse_stream(next_line, &parser, on_value, &parser);
+		if (error_line > 0 && error_line < parser.fail_line)
 			parser.failed = false; /* inih continues after a syntax error; report the earliest error */
-		if (wrong_line > 0)
-			conf_fail(&parser, wrong_line, "syntax error: expected [section] or key = value");
-		else if (wrong_line < 0)
+		if (error_line > 0)
+			conf_fail(&parser, error_line, "syntax error: expected [section] or key = value");
+		else if (error_line < 0)
 			conf_fail(&parser, 0, "cannot read this configuration file: out of memory");
 		if (!parser.failed && len > FILE_MAX)
 			conf_fail(&parser, 0, "larger than %d kB", FILE_MAX / 1024);

@@ -117,10 +117,10 @@ parse_time(const struct option_row *row, const char *text, int64_t *into)
 	static char why[96];
 	char low[DURATION_SIZE], high[DURATION_SIZE];
 	int64_t ms;
-	const char *wrong = duration_parse(text, &ms);
+	const char *error = duration_parse(text, &ms);
 
-	if (wrong)
-		return wrong;
+	if (error)
+		return error;
 	if (row->max > 0 && (ms < row->min || ms > row->max)) {
 		snprintf(why, sizeof why, "must be a time from %s to %s", duration_exact(row->min, low),
 		    duration_exact(row->max, high));
@@ -136,10 +136,10 @@ parse_size(const struct option_row *row, const char *text, uint64_t *into)
 	static char why[96];
 	char low[SIZE_TEXT], high[SIZE_TEXT];
 	uint64_t bytes;
-	const char *wrong = size_parse(text, &bytes);
+	const char *error = size_parse(text, &bytes);
 
-	if (wrong)
-		return wrong;
+	if (error)
+		return error;
 	if (row->max > 0 && (bytes < (uint64_t)row->min || bytes > (uint64_t)row->max)) {
 		snprintf(why, sizeof why, "must be a size from %s to %s", size_short((uint64_t)row->min, low),
 		    size_short((uint64_t)row->max, high));
@@ -247,10 +247,10 @@ options_error(const struct options *options, const char *format, ...)
 	char *text = terminal_message(format, list);
 	va_end(list);
 	fprintf(stderr, "%s: %s; try '%s --help'\n", options->program, text, options->call);
-	if (options->wrong)
-		options->wrong(text);
+	if (options->on_usage_error)
+		options->on_usage_error(text);
 	free(text);
-	return OPTIONS_WRONG;
+	return OPTIONS_USAGE_ERROR;
 }
 
 /* ---- configuration files ---- */
@@ -306,11 +306,11 @@ check_value(const struct option_row *const *rows, int count, const struct conf_v
 	int i = find_row(rows, count, value->section, value->key);
 
 	if (i >= 0) {
-		const char *wrong = validate_value(rows[i], value->text);
-		if (wrong)
+		const char *error = validate_value(rows[i], value->text);
+		if (error)
 			snprintf(why, size, "%s:%d: %s = %s: %s", value->file, value->line, value->key, value->text,
-			    wrong);
-		return wrong == NULL;
+			    error);
+		return error == NULL;
 	}
 	if (find_row(rows, count, value->section, NULL) >= 0) {
 		report_unknown_key(rows, count, value, why, size);
@@ -386,9 +386,9 @@ report_file_error(const struct options *options, const char *raw)
 
 	terminal_safe(raw, strlen(raw), text, sizeof text);
 	fprintf(stderr, "%s: %s\n", options->program, text);
-	if (options->wrong_file)
-		options->wrong_file(text);
-	return OPTIONS_WRONG_FILE;
+	if (options->on_config_error)
+		options->on_config_error(text);
+	return OPTIONS_CONFIG_ERROR;
 }
 
 static void
@@ -708,7 +708,7 @@ report_getopt_error(const struct options *options, const struct option_row *cons
 	/* After an error in the middle of a word, optind has not advanced, so check both words. */
 	for (int i = 0; i < 2 && words[i]; i++)
 		if (reject_single_dash(options, rows, count, words[i]))
-			return OPTIONS_WRONG;
+			return OPTIONS_USAGE_ERROR;
 	return reject_unknown_option(options, rows, count, "-", letter, 1);
 }
 
@@ -779,7 +779,7 @@ restart_getopt(void)
 
 /*
  * Scans the command line for --config and reads the configuration files, unless help or the version is requested.
- * Returns 0 or OPTIONS_WRONG_FILE.
+ * Returns 0 or OPTIONS_CONFIG_ERROR.
  */
 static int
 load_files(const struct options *options, const struct option_row *const *rows, int count, int argc, char **argv,
@@ -892,7 +892,7 @@ options_parse(const struct options *options, int argc, char **argv)
 	if (code < 0)
 		return code;
 	if (apply_defaults(options, rows, count) < 0)
-		return OPTIONS_WRONG;
+		return OPTIONS_USAGE_ERROR;
 
 	restart_getopt();
 	for (;;) {
@@ -906,15 +906,15 @@ options_parse(const struct options *options, int argc, char **argv)
 			    argv[optind]);
 		}
 		if (chosen == -1)
-			return check_operands(options, rows, count, argv + optind) ? OPTIONS_WRONG : optind;
+			return check_operands(options, rows, count, argv + optind) ? OPTIONS_USAGE_ERROR : optind;
 		if (chosen == -2)
 			return report_getopt_error(options, rows, count, result, argv + optind - 1);
 		const struct option_row *row = rows[chosen];
 		if (result < LONG_BASE && optarg && optarg == argv[optind - 1] + 2 &&
 		    reject_single_dash(options, rows, count, argv[optind - 1]))
-			return OPTIONS_WRONG;
+			return OPTIONS_USAGE_ERROR;
 		if (result < LONG_BASE && reject_misplaced_number(options, row))
-			return OPTIONS_WRONG;
+			return OPTIONS_USAGE_ERROR;
 		switch (row->kind) {
 		case OPTION_HELP:
 			help_print(options, stdout);

@@ -104,20 +104,20 @@ struct options {
 	const char *titles[OPTION_TABLES_MAX]; /* heading of each table in the help; may be NULL */
 	/* An option that is hidden from the help and accepted only to give a better error. May be NULL. */
 	const char *refused;
-	const struct option_hint *hints;         /* may be NULL */
-	const struct option_hint *more_hints;    /* a second list; may be NULL */
-	void (*wrong)(const char *message);      /* Called after a usage error was printed. May be NULL. */
-	void (*wrong_file)(const char *message); /* Called after a configuration error was printed. May be NULL. */
-	bool without_files;                      /* read no configuration */
+	const struct option_hint *hints;              /* may be NULL */
+	const struct option_hint *more_hints;         /* a second list; may be NULL */
+	void (*on_usage_error)(const char *message);  /* Called after a usage error was printed. May be NULL. */
+	void (*on_config_error)(const char *message); /* Called after a configuration error was printed. May be NULL. */
+	bool without_files;                           /* read no configuration */
 	bool silent; /* options_reload() logs only errors, because another process logs the changes. */
 	/* When run as root, ignore files in root's home directory, and refuse files that other users can write. */
 	bool service;
 };
 
 enum {
-	OPTIONS_DONE = -1,       /* help or version was printed: exit 0 */
-	OPTIONS_WRONG = -2,      /* a usage error was printed: exit with EXIT_USAGE */
-	OPTIONS_WRONG_FILE = -3, /* a configuration error was printed: exit with EXIT_CONFIG */
+	OPTIONS_DONE = -1,         /* help or version was printed: exit 0 */
+	OPTIONS_USAGE_ERROR = -2,  /* a usage error was printed: exit with EXIT_USAGE */
+	OPTIONS_CONFIG_ERROR = -3, /* a configuration error was printed: exit with EXIT_CONFIG */
 };
 
 /*
@@ -168,7 +168,7 @@ char **options_arguments(const struct options *options, int argc, char **argv, i
 void options_free_arguments(char **list);
 /* Returns the first row with this long name, or NULL. */
 const struct option_row *options_find(const struct options *options, const char *name);
-/* Prints a usage error that refers to --help, and returns OPTIONS_WRONG. */
+/* Prints a usage error that refers to --help, and returns OPTIONS_USAGE_ERROR. */
 int options_error(const struct options *options, const char *format, ...) __attribute__((format(printf, 2, 3)));
 
 void option_list_add(struct option_list *list, const char *item);

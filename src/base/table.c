@@ -55,7 +55,7 @@ table_show(struct table *table, int column)
 }
 
 bool
-table_choose(struct table *table, const char *fields, const char **wrong, int *len)
+table_choose(struct table *table, const char *fields, const char **unknown, int *len)
 {
 	assert(table->row_count == 0);
 	table->shown_count = 0;
@@ -70,7 +70,7 @@ table_choose(struct table *table, const char *fields, const char **wrong, int *l
 		    (strncasecmp(table->columns[i].field, p, (size_t)n) != 0 || table->columns[i].field[n]))
 			i++;
 		if (i == table->column_count || !n) {
-			*wrong = p;
+			*unknown = p;
 			*len = n;
 			return false;
 		}

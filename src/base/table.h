@@ -26,9 +26,9 @@ struct table *table_new(const struct table_column *columns, int count);
 void table_free(struct table *table);
 /*
  * Selects and orders the columns by a list such as "id,state"; NULL selects all that are not extra. The table must be
- * empty. Returns false for an unknown field, which *wrong then points to (*len bytes, not NUL-terminated).
+ * empty. Returns false for an unknown field, which *unknown then points to (*len bytes, not NUL-terminated).
  */
-bool table_choose(struct table *table, const char *fields, const char **wrong, int *len);
+bool table_choose(struct table *table, const char *fields, const char **unknown, int *len);
 /* Appends a row. cells has one string per column, which is copied; NULL prints as "-". */
 void table_row(struct table *table, const char *const *cells);
 /* Sets the color of a cell in the last row to an ANSI SGR code, such as 31 for red. */

@@ -148,7 +148,7 @@ read_changes(struct reader *reader, void *record)
 	struct rec_request *request = record;
 
 	/* track the fields read, for request_refuse_unknown() */
-	reader->asked = arena_alloc(reader->arena, sizeof *reader->asked);
+	reader->fields_read = arena_alloc(reader->arena, sizeof *reader->fields_read);
 	const char *end = read_string(reader, "end");
 	const json_t *worker = json_object_get(reader->object, "worker");
 	request->cancel = end != NULL;
@@ -375,21 +375,21 @@ decode_object(struct arena *arena, const char *data, size_t len, struct record *
 
 /*
  * Decodes a request, and never fails. An invalid request, such as a misspelled cancel, must be reported rather than
- * ignored, so it becomes a request that changes nothing and carries the error in its member wrong.
+ * ignored, so it becomes a request that changes nothing and carries the error in its member invalid.
  */
 static bool
 decode_request(struct arena *arena, const char *data, size_t len, struct record *record, const char **why)
 {
 	const struct rec_request *read = &record->request;
-	struct rec_request wrong = REQUEST_NOTHING;
+	struct rec_request invalid = REQUEST_NOTHING;
 
 	if (!decode_object(arena, data, len, record, why)) {
-		wrong.tasks = read->tasks;
-		wrong.task_count = read->task_count;
-		wrong.by = read->by;
-		wrong.wrong = *why;
+		invalid.tasks = read->tasks;
+		invalid.task_count = read->task_count;
+		invalid.by = read->by;
+		invalid.invalid = *why;
 		*why = NULL;
-		record->request = wrong;
+		record->request = invalid;
 	}
 	return true;
 }

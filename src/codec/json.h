@@ -25,7 +25,7 @@ const char *record_encode(struct arena *arena, const struct record *record, size
 /*
  * Decodes len bytes as a record of the given kind, allocating in arena. Unknown fields are ignored, but rec_queue and
  * rec_task preserve them in their text. Returns false if the data is invalid, with the reason in *why. REC_TASK and
- * REC_REQUEST never fail; their errors are stored in task.invalid and request.wrong.
+ * REC_REQUEST never fail; their errors are stored in task.invalid and request.invalid.
  */
 bool record_decode(struct arena *arena, enum record_kind kind, const char *data, size_t len, struct record *record,
     const char **why);

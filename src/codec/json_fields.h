@@ -69,7 +69,7 @@ struct reader {
 	const char *data; /* the parsed text and its length; unset in the reader of a nested object */
 	size_t len;
 	const char *why;
-	struct fields_read *asked; /* records the fields read; NULL = unknown fields are ignored */
+	struct fields_read *fields_read; /* records the fields read; NULL = unknown fields are ignored */
 };
 
 /*
@@ -85,8 +85,8 @@ bool reader_close(struct reader *reader);
 /* Records the error "key: phrase" in reader->why, unless an earlier error is there. */
 void reader_fail(struct reader *reader, const char *key, const char *phrase);
 /*
- * If reader->asked is set, records an error for the first field that was not read. The message refers to page, the name
- * of a manual page.
+ * If reader->fields_read is set, records an error for the first field that was not read. The message refers to page,
+ * the name of a manual page.
  */
 void reader_reject_unknown(struct reader *reader, const char *page);
 /* Returns the value of a field as a borrowed reference, or NULL if it is absent or null. */
@@ -102,8 +102,8 @@ double read_double(struct reader *reader, const char *key, double least, double 
 bool read_bool(struct reader *reader, const char *key, bool absent);
 /* Reads a number of seconds and returns it in milliseconds, or absent if there is no such field. */
 int64_t read_ms(struct reader *reader, const char *key, int64_t absent);
-/* Like read_ms(), for a duration written by a user: it must be at least 0.001 s, or at least 0 if zero_too is set. */
-int64_t read_duration(struct reader *reader, const char *key, bool zero_too, int64_t absent);
+/* Like read_ms(), for a duration written by a user: it must be at least 0.001 s, or at least 0 if write_zero is set. */
+int64_t read_duration(struct reader *reader, const char *key, bool write_zero, int64_t absent);
 /* Reads an RFC 3339 time in UTC, and returns milliseconds since 1970, or 0 if the field is absent. */
 int64_t read_time(struct reader *reader, const char *key);
 /* Reads a required task id. Returns false and records an error if it is missing or invalid. */
@@ -182,7 +182,7 @@ struct field {
 	 * and the member least allows negative values.
 	 */
 	bool always;
-	bool zero_too;                       /* also write the value 0; implied if the member absent is negative */
+	bool write_zero;                     /* also write the value 0; implied if the member absent is negative */
 	bool lenient;                        /* WORD: treat an unknown word, perhaps from a later version, as absent */
 	bool (*ok)(const char *text);        /* STRING: validates the value; may be NULL */
 	const char *(*word)(unsigned value); /* WORD: returns the word for a value, or NULL to omit the field */

@@ -135,7 +135,7 @@ reader_close(struct reader *reader)
 static const char *
 find_unknown_field(const struct reader *reader)
 {
-	const struct fields_read *asked = reader->asked;
+	const struct fields_read *asked = reader->fields_read;
 	const char *key;
 	json_t *value;
 
@@ -164,9 +164,10 @@ reader_reject_unknown(struct reader *reader, const char *page)
 json_t *
 read_field(struct reader *reader, const char *key)
 {
-	if (reader->asked) {
-		assert(reader->asked->count < (int)(sizeof reader->asked->keys / sizeof *reader->asked->keys));
-		reader->asked->keys[reader->asked->count++] = key;
+	if (reader->fields_read) {
+		assert(reader->fields_read->count <
+		    (int)(sizeof reader->fields_read->keys / sizeof *reader->fields_read->keys));
+		reader->fields_read->keys[reader->fields_read->count++] = key;
 	}
 	json_t *field = json_object_get(reader->object, key);
 
@@ -283,18 +284,18 @@ read_ms(struct reader *reader, const char *key, int64_t absent)
 }
 
 int64_t
-read_duration(struct reader *reader, const char *key, bool zero_too, int64_t absent)
+read_duration(struct reader *reader, const char *key, bool write_zero, int64_t absent)
 {
 	json_t *field = read_field(reader, key);
 
 	if (!field)
 		return absent;
 	double seconds = json_number_value(field); /* 0 if the field is not a number */
-	if (json_is_number(field) && seconds >= (zero_too ? 0 : 0.001) && seconds <= SECONDS_MAX)
+	if (json_is_number(field) && seconds >= (write_zero ? 0 : 0.001) && seconds <= SECONDS_MAX)
 		return (int64_t)(seconds * 1000 + 0.5);
 	reader_fail(reader, key,
-	    zero_too ? "must be a number of seconds from 0 to 1000000000"
-		     : "must be a number of seconds from 0.001 to 1000000000");
+	    write_zero ? "must be a number of seconds from 0 to 1000000000"
+		       : "must be a number of seconds from 0.001 to 1000000000");
 	return absent;
 }
 

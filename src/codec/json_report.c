@@ -38,12 +38,12 @@ write_known(struct text *text, const void *record)
 		for (int i = 0; i < candidate->known_count; i++) {
 			const struct rec_leader_fact *one = &candidate->known[i];
 
-			if (one->as != as)
+			if (one->kind != as)
 				continue;
 			if (!count)
 				text_key(text, known_keys[as]);
 			text_append(text, count++ ? "," : "{");
-			text_quoted(text, one->of, strlen(one->of));
+			text_quoted(text, one->subject, strlen(one->subject));
 			text_append(text, ":");
 			text_quoted(text, one->text, strlen(one->text));
 		}
@@ -235,17 +235,17 @@ read_ranges(struct reader *reader, const char *key, int *range_count)
 {
 	json_t *array = read_field(reader, key);
 	size_t count = json_array_size(array);
-	static const char wrong[] = "must be an array of ascending ranges (\"815-820\")";
+	static const char error[] = "must be an array of ascending ranges (\"815-820\")";
 
 	if (array && (!json_is_array(array) || count > RANGES_MAX)) {
-		reader_fail(reader, key, wrong);
+		reader_fail(reader, key, error);
 		return NULL;
 	}
 	struct range *ranges = arena_alloc(reader->arena, (count + 1) * sizeof *ranges);
 	for (size_t i = 0; i < count; i++) {
 		if (!parse_range(json_string_value(json_array_get(array, i)), &ranges[i]) ||
 		    (i > 0 && ranges[i].from <= ranges[i - 1].to)) {
-			reader_fail(reader, key, wrong);
+			reader_fail(reader, key, error);
 			return NULL;
 		}
 		++*range_count;

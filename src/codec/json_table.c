@@ -25,7 +25,7 @@ write_number(struct text *text, const struct field *field, const void *at)
 {
 	const double value = field->type == FIELD_REAL ? *(const double *)at : (double)number_at(field, at);
 
-	const bool unset = value < 0 ? field->least >= 0 : value == 0 && field->absent >= 0 && !field->zero_too;
+	const bool unset = value < 0 ? field->least >= 0 : value == 0 && field->absent >= 0 && !field->write_zero;
 
 	if (unset && !field->always)
 		return;
@@ -190,7 +190,7 @@ read_row(struct reader *reader, const struct field *field, char *record)
 		*(int64_t *)at = read_ms(reader, field->key, field->absent);
 		break;
 	case FIELD_DURATION:
-		*(int64_t *)at = read_duration(reader, field->key, field->zero_too, field->absent);
+		*(int64_t *)at = read_duration(reader, field->key, field->write_zero, field->absent);
 		break;
 	case FIELD_BOOL:
 		*(bool *)at = read_bool(reader, field->key, false);

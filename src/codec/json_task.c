@@ -666,7 +666,7 @@ read_signature(struct reader *reader, void *record)
 #define MEMBER(field_type, member) .type = field_type, .at = offsetof(struct task_spec, member)
 #define AS_FLAG(member, min, max) MEMBER(FIELD_BOOL, member)
 #define AS_INTEGER(member, min, max) MEMBER(FIELD_INT, member), .least = (min), .most = (max)
-#define AS_DURATION(member, min, max) MEMBER(FIELD_DURATION, member), .zero_too = (min) == 0
+#define AS_DURATION(member, min, max) MEMBER(FIELD_DURATION, member), .write_zero = (min) == 0
 #define AS_TEXT(member, min, max) MEMBER(FIELD_STRING, member)
 #define UNWRAP(...) __VA_ARGS__
 #define TYPED_ROW(name, type, member, min, max, codec, ...) { .key = name, AS_##type(member, min, max), UNWRAP codec },
@@ -762,7 +762,7 @@ decode(struct arena *arena, const char *data, size_t len, json_t *parsed, struct
 	if (parsed ? reader_open_parsed(&reader, arena, data, len, parsed, 1)
 		   : reader_open(&reader, arena, data, len, 1)) {
 		json_object_update_missing(reader.object, json_object_get(reader.object, "job_shared"));
-		reader.asked = asked;
+		reader.fields_read = asked;
 		read_task(&reader, spec);
 		if (asked)
 			reader_reject_unknown(&reader, "zkq-task(5)");

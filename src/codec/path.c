@@ -345,11 +345,11 @@ claim_many_ok(const struct node *claim)
 {
 	uint32_t index;
 
-	return claim->together <= 1 ||
+	return claim->range_size <= 1 ||
 	    (token_is_batch(claim->task.token, NULL, &index) && claim->run == 1 &&
-		index + claim->together <= MULTI_TASKS_MAX && claim->n + claim->together > claim->n &&
-		claim->task.seq + claim->together <= (uint32_t)INT32_MAX + 1 &&
-		claim->fence.counter + claim->together > claim->fence.counter);
+		index + claim->range_size <= MULTI_TASKS_MAX && claim->n + claim->range_size > claim->n &&
+		claim->task.seq + claim->range_size <= (uint32_t)INT32_MAX + 1 &&
+		claim->fence.counter + claim->range_size > claim->fence.counter);
 }
 
 static void
@@ -361,8 +361,8 @@ write_claim(struct out *out, const struct node *claim)
 	if (node->n == 0 || node->run == 0 || !claim_many_ok(node))
 		out->bad = true;
 	out_add(out, "%" PRIu64, node->n);
-	if (node->together > 1)
-		out_add(out, "-%" PRIu64, node->n + node->together - 1);
+	if (node->range_size > 1)
+		out_add(out, "-%" PRIu64, node->n + node->range_size - 1);
 	out_word(out, ":");
 	write_queue(out, node);
 	out_word(out, ":");
@@ -727,7 +727,7 @@ read_claim(struct in in, struct node *node)
 	if (!in_number(many ? n : numbers, 1, UINT64_MAX, &node->n) ||
 	    (many && (!in_number(numbers, node->n + 1, UINT64_MAX, &last) || last - node->n >= MULTI_TASKS_MAX)))
 		return false;
-	node->together = (uint16_t)(many ? last - node->n + 1 : 0);
+	node->range_size = (uint16_t)(many ? last - node->n + 1 : 0);
 	return in_queue(queue, node->queue) && in_segment(seg, &node->seg) && in_task(name, &node->task) &&
 	    in_number32(run, 1, UINT32_MAX, &node->run) && in_fence(in, &node->fence) && claim_many_ok(node);
 }

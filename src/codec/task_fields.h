@@ -141,7 +141,7 @@
 	    .name = "preemptible", .help = "allow stopping and requeuing the task for one with a higher priority") \
 	BOUND("affinity", TEXT, affinity, 0, 0, (.ok = affinity_ok, .phrase = "must be 1 to 256 bytes"), \
 	    .name = "affinity", .argument = "TEXT", .help = "run tasks with the same TEXT on the same worker") \
-	BOUND("priority", INTEGER, priority, 0, 9, (.absent = PRIORITY_DEFAULT, .zero_too = true), \
+	BOUND("priority", INTEGER, priority, 0, 9, (.absent = PRIORITY_DEFAULT, .write_zero = true), \
 	    .letter = 'p', .name = "priority", .argument = "N", .preset = "5", .help = "0 to 9; 9 starts first") \
 	CUSTOM("idempotency_key", TEXT, NULL, (.read = read_idempotency_key), \
 	    .name = "idempotency-key", .argument = "TEXT", .help = "submit nothing if a task with this key exists") \

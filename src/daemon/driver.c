@@ -27,7 +27,7 @@ driver_defer_event(struct driver *driver, const struct core_event *event)
 	if (driver->answer_count == ANSWERS_MAX)
 		return;
 	driver->answers[driver->answer_count++] = *event;
-	timer_set(driver->soon, 0);
+	timer_set(driver->defer_timer, 0);
 }
 
 static void
@@ -59,7 +59,7 @@ execute_effect(struct driver *driver, const struct effect *effect)
 		driver_probe(driver, effect);
 		break;
 	default:
-		driver->conf.carry_out(driver->conf.context, effect);
+		driver->conf.execute_effect(driver->conf.context, effect);
 	}
 }
 
@@ -158,7 +158,8 @@ link_run(void *context)
 	if (!format || driver->ending)
 		return;
 	log_error(OTHER_FORMAT_MESSAGE("the tree at", daemon_options.root, format));
-	driver->conf.carry_out(driver->conf.context, &(struct effect){ .kind = FX_EXIT, .exit_code = EXIT_CONFIG });
+	driver->conf.execute_effect(driver->conf.context,
+	    &(struct effect){ .kind = FX_EXIT, .exit_code = EXIT_CONFIG });
 }
 
 bool
@@ -179,11 +180,11 @@ driver_open(struct driver *driver, struct event_base *base, const struct driver_
 	driver->base = base;
 	driver->exit_code = EXIT_SYSTEM; /* returned if the loop fails without driver_end() */
 	driver->alarm = alarm_new(base, on_alarm, driver);
-	driver->soon = timer_new(base, deliver_deferred_events, driver);
+	driver->defer_timer = timer_new(base, deliver_deferred_events, driver);
 	driver->link = link_new(&zk, daemon_options.root, conf->on_link, conf->context);
 	if (!driver->alarm || !driver->link)
 		return false;
-	driver->reach = connectivity_new(base, driver->link, zk.hosts);
+	driver->connectivity = connectivity_new(base, driver->link, zk.hosts);
 	driver->poller = poller_new(base, link_fd(driver->link), link_wait, link_run, driver);
 	return true;
 }
@@ -192,10 +193,10 @@ void
 driver_close(struct driver *driver)
 {
 	link_free(driver->link);
-	connectivity_free(driver->reach);
+	connectivity_free(driver->connectivity);
 	poller_free(driver->poller);
 	alarm_free(driver->alarm);
-	timer_free(driver->soon);
+	timer_free(driver->defer_timer);
 	plan_free(&driver->plan);
 }
 

@@ -24,7 +24,7 @@ struct driver_conf {
 	void *context;
 	void (*step)(void *context, const struct core_event *event, struct plan *plan); /* the step function */
 	/* Executes the effects that are specific to this daemon. */
-	void (*carry_out)(void *context, const struct effect *effect);
+	void (*execute_effect)(void *context, const struct effect *effect);
 	/* receives each ZooKeeper event, and must pass it to driver_step() */
 	void (*on_link)(void *context, const struct core_event *event);
 	bool is_worker; /* as in struct zk_conf */
@@ -36,11 +36,11 @@ struct driver {
 	struct driver_conf conf;
 	struct event_base *base;
 	struct link *link;
-	struct connectivity *reach;
+	struct connectivity *connectivity;
 	struct poller *poller;
 	struct alarm *alarm;
 	struct plan plan;
-	struct timer *soon; /* fires to deliver the deferred events in answers */
+	struct timer *defer_timer; /* fires to deliver the deferred events in answers */
 	struct core_event answers[ANSWERS_MAX];
 	int answer_count;
 	/*

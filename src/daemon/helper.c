@@ -77,7 +77,7 @@ helper_start(struct helper *helper, int fd)
 		.err = -1,
 		.pass = { fd, helper->conf.listener, helper->conf.extra },
 		.cgroup_fd = -1,
-		.dies_with_us = helper->conf.dies_with_us,
+		.dies_with_parent = helper->conf.dies_with_parent,
 	};
 	pid_t pid = spawn(&wanted, &helper->error);
 	if (environment != (const char **)environ)

@@ -23,7 +23,7 @@ struct helper_conf {
 	int listener;         /* descriptor to pass as HELPER_LISTENER; 0 = none */
 	int extra;            /* descriptor to pass as HELPER_EXTRA, only with a listener; 0 = none */
 	/* The helper gets SIGKILL when its parent exits. */
-	bool dies_with_us;
+	bool dies_with_parent;
 	bool without_secrets; /* remove the credential from the helper's environment */
 	void *context;
 	/* Returns the helper's command line in the form of options_arguments(). The supervisor frees it. */

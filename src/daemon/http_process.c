@@ -27,7 +27,7 @@ struct http_process {
 	struct timer *timer;
 	int64_t due_ms;    /* scheduled time of the timer, for measuring loop lag */
 	int64_t unread_ms; /* when the oldest unacknowledged snapshot was sent; 0 = none */
-	bool asked;
+	bool requested;
 	uint64_t dropped, starts;
 	struct histogram lag;
 };
@@ -39,7 +39,7 @@ close_channel(void *context)
 
 	channel_free(process->channel);
 	process->channel = NULL;
-	process->asked = false;
+	process->requested = false;
 }
 
 /* Adds the resource usage of this process. The HTTP process is not permitted to read it; see self_drop_privileges(). */
@@ -100,7 +100,7 @@ on_frame(void *context, const char *data, size_t len)
 	struct http_process *process = context;
 
 	process->unread_ms = 0;
-	process->asked = process->asked || (len > 0 && data[0] == HTTP_PROCESS_REQUEST[0]);
+	process->requested = process->requested || (len > 0 && data[0] == HTTP_PROCESS_REQUEST[0]);
 }
 
 /* Called when all pending frames have been read, so that one snapshot answers all accumulated requests. */
@@ -109,11 +109,11 @@ on_idle(void *context)
 {
 	struct http_process *process = context;
 
-	if (!process->asked)
+	if (!process->requested)
 		return;
-	process->asked = false;
-	if (process->conf.asked)
-		process->conf.asked(process->conf.context);
+	process->requested = false;
+	if (process->conf.on_request)
+		process->conf.on_request(process->conf.context);
 	http_process_send_snapshot(process);
 }
 
@@ -181,7 +181,7 @@ http_process_new(struct event_base *base, const struct http_process_conf *conf)
 		.argument = HELPER_HTTP,
 		.name = "HTTP process",
 		.listener = conf->listener,
-		.dies_with_us = true,
+		.dies_with_parent = true,
 		.without_secrets = true,
 		.context = process,
 		.arguments = build_arguments,

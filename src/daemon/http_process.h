@@ -43,7 +43,7 @@ struct http_process_conf {
 	 */
 	void (*started)(void *context, struct channel *channel);
 	/* Called when a snapshot is requested, so that other processes can be asked for theirs. May be NULL. */
-	void (*asked)(void *context);
+	void (*on_request)(void *context);
 };
 
 struct http_process *http_process_new(struct event_base *base, const struct http_process_conf *conf);

@@ -174,9 +174,9 @@ daemon_options_parse(const struct options *command, int argc, char **argv)
 
 	if (operand == OPTIONS_DONE)
 		return EXIT_OK;
-	if (operand == OPTIONS_WRONG)
+	if (operand == OPTIONS_USAGE_ERROR)
 		return EXIT_USAGE;
-	if (operand == OPTIONS_WRONG_FILE)
+	if (operand == OPTIONS_CONFIG_ERROR)
 		return EXIT_CONFIG;
 	if (operand < argc) {
 		options_error(command, "%s: this program takes no arguments", argv[operand]);

@@ -41,8 +41,8 @@ struct answer_count {
 
 struct source {
 	struct snapshot snapshot;
-	int64_t taken_ms; /* when the last snapshot was received */
-	int64_t asked_ms; /* when the outstanding snapshot was first requested; 0 = none outstanding */
+	int64_t taken_ms;     /* when the last snapshot was received */
+	int64_t requested_ms; /* when the outstanding snapshot was first requested; 0 = none outstanding */
 	bool has_snapshot;
 };
 
@@ -65,7 +65,7 @@ struct web {
 	struct web_conf conf;
 	struct http_server *http;
 	struct source sources[WEB_SOURCES];
-	int64_t asked_ms; /* when snapshots were last requested */
+	int64_t requested_ms; /* when snapshots were last requested */
 	struct waiting *waiting;
 	int waiting_count;
 	struct timer *late; /* runs while requests are waiting; fires when a source may have timed out */
@@ -77,9 +77,9 @@ struct web {
 static int64_t
 silent_ms(const struct web *web, int source)
 {
-	int64_t asked_ms = web->sources[source].asked_ms;
+	int64_t requested_ms = web->sources[source].requested_ms;
 
-	return asked_ms ? clock_boot_ms() - asked_ms : 0;
+	return requested_ms ? clock_boot_ms() - requested_ms : 0;
 }
 
 static bool
@@ -225,16 +225,16 @@ request_snapshots(struct web *web, const struct page *page)
 		if (!is_stale(web, i))
 			continue;
 		any = true;
-		if (!web->sources[i].asked_ms)
-			web->sources[i].asked_ms = now_ms;
+		if (!web->sources[i].requested_ms)
+			web->sources[i].requested_ms = now_ms;
 	}
 	/*
 	 * Repeat an unanswered request, at a limited rate. A request is lost if the process that it was forwarded to
 	 * has died.
 	 */
-	if (!any || (web->asked_ms && now_ms - web->asked_ms < WEB_FRESH_MS))
+	if (!any || (web->requested_ms && now_ms - web->requested_ms < WEB_FRESH_MS))
 		return;
-	web->asked_ms = now_ms;
+	web->requested_ms = now_ms;
 	channel_send(web->conf.channel, HTTP_PROCESS_REQUEST, 1);
 }
 
@@ -429,7 +429,7 @@ web_receive_snapshot(struct web *web, enum web_source source, const char *data, 
 	snapshot_free(&into->snapshot);
 	into->snapshot = snapshot;
 	into->taken_ms = clock_boot_ms();
-	into->asked_ms = 0;
+	into->requested_ms = 0;
 	into->has_snapshot = true;
 	answer_waiting(web);
 }

@@ -281,7 +281,7 @@ collect_metrics(void *context, struct snapshot *snapshot)
 {
 	struct daemon *daemon = context;
 
-	connectivity_collect(daemon->driver.reach, snapshot);
+	connectivity_collect(daemon->driver.connectivity, snapshot);
 	report_collect(daemon->dispatcher, snapshot);
 }
 
@@ -333,7 +333,7 @@ open_all(struct daemon *daemon, const struct dispatcher_conf *conf, int listener
 		.session_timeout_ms = settings.session_timeout_ms,
 		.context = daemon,
 		.step = step_dispatcher,
-		.carry_out = execute_effect,
+		.execute_effect = execute_effect,
 		.on_link = on_link,
 	};
 	struct event_base *base = loop_new();

@@ -222,9 +222,9 @@ read_query(struct http_request *request, const char *query)
 		query += len + (query[len] == '&');
 	}
 	*end = '\0';
-	int wrong = evhttp_parse_query_str(complete, &request->query);
+	int error = evhttp_parse_query_str(complete, &request->query);
 	free(complete);
-	return wrong == 0;
+	return error == 0;
 }
 
 static bool

@@ -317,7 +317,7 @@ inspect_program(const char *file, int number, struct spawn_error *error)
 	if (fd >= 0)
 		close(fd);
 	if (fd >= 0 || access(file, F_OK) == 0)
-		error->there = true;
+		error->file_exists = true;
 	line[len > 0 ? len : 0] = '\0';
 	if (strncmp(line, "#!", 2) != 0)
 		return number;
@@ -447,7 +447,7 @@ run_child(const void *context, bool outside)
 	    prctl(PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0) != 0)
 		goto failed;
 	/* Set the parent death signal only now, because changing the user clears it. */
-	if (spawn->dies_with_us) {
+	if (spawn->dies_with_parent) {
 		if (prctl(PR_SET_PDEATHSIG, SIGKILL, 0, 0, 0) != 0)
 			goto failed;
 		if (getppid() != request->parent)
@@ -520,8 +520,8 @@ exec_failure_reason(const struct spawn_error *error, char text[REASON_SIZE])
 	case ENOENT:
 		return "its dynamic loader is missing; it was probably built for another system";
 	case EACCES:
-		return error->there ? "permission denied: the file is not executable (chmod +x)"
-				    : "permission denied: the task's user cannot enter a directory in this path";
+		return error->file_exists ? "permission denied: the file is not executable (chmod +x)"
+					  : "permission denied: the task's user cannot enter a directory in this path";
 	default:
 		return strerror(error->error);
 	}
@@ -547,7 +547,7 @@ spawn_error_text(const struct spawn_error *error, const char *where, char text[S
 	else if (error->stage != SPAWN_EXEC)
 		snprintf(text, SPAWN_ERROR_TEXT_SIZE, "%.120s: %s%s: %s", program, spawn_stage_word(error->stage),
 		    where, why);
-	else if (error->there || error->error != ENOENT)
+	else if (error->file_exists || error->error != ENOENT)
 		snprintf(text, SPAWN_ERROR_TEXT_SIZE, "%.160s%s%.160s%s: %s", program, relative ? " in " : "",
 		    relative ? cwd : "", where, exec_failure_reason(error, room));
 	else if (program[0] == '/')

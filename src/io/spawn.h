@@ -35,7 +35,7 @@ struct spawn_error {
 	int error;
 	bool in_root_directory; /* cwd could not be entered, so the child uses /; see spawn.may_lack_cwd */
 	int stream;             /* SPAWN_OUTPUT: the index in spawn.output_paths */
-	bool there;             /* SPAWN_EXEC: the file exists, but lacks its interpreter, its loader or a permission */
+	bool file_exists;       /* SPAWN_EXEC: the file exists, but lacks its interpreter, its loader or a permission */
 	/* SPAWN_EXEC: the unusable interpreter from the "#!" line, including any trailing carriage return */
 	char interpreter[SPAWN_INTERPRETER];
 };
@@ -67,7 +67,7 @@ struct spawn {
 	uint64_t memory_max;         /* tasks only: RLIMIT_DATA of each process, in bytes; 0 = inherit */
 	uint64_t mark;               /* tasks only: identifies its processes; see process_mark() */
 	int64_t start_by_ms;         /* deadline on clock_boot_ms(), after which the start fails with ETIME; 0 = none */
-	bool dies_with_us;           /* the child gets SIGKILL when this process exits */
+	bool dies_with_parent;       /* the child gets SIGKILL when this process exits */
 	/* The user and groups to run as; NULL = inherit. Switching requires root; see also spawn_guards_memory(). */
 	const struct identity *identity;
 	int nice;               /* nice value, set with the rights of identity; 0 = inherit */

@@ -21,7 +21,7 @@
 
 struct thread_call {
 	int request_fd, done_fd; /* eventfds that signal a request to the thread and its completion to the loop */
-	void (*run)(void *context), (*back)(void *context);
+	void (*run)(void *context), (*on_done)(void *context);
 	void *context;
 };
 
@@ -68,18 +68,18 @@ on_completed(void *context, int fd)
 	uint64_t one;
 
 	if (read(fd, &one, sizeof one) == (ssize_t)sizeof one)
-		call->back(call->context);
+		call->on_done(call->context);
 }
 
 struct thread_call *
-thread_call_new(struct event_base *base, void (*run)(void *context), void (*back)(void *context), void *context)
+thread_call_new(struct event_base *base, void (*run)(void *context), void (*on_done)(void *context), void *context)
 {
 	struct thread_call *call = xmalloc(sizeof *call);
 
 	*call = (struct thread_call){ .request_fd = eventfd(0, EFD_CLOEXEC),
 		.done_fd = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK),
 		.run = run,
-		.back = back,
+		.on_done = on_done,
 		.context = context };
 	if (call->request_fd >= 0 && call->done_fd >= 0 &&
 	    loop_readable(base, call->done_fd, on_completed, call) == 0 &&

@@ -10,5 +10,5 @@ const struct command command_web = {
 	.name = "web",
 	.program = "zkq-web",
 	.about = "serve the web console and the HTTP API",
-	.apart = true,
+	.separate_program = true,
 };

@@ -416,7 +416,7 @@ run_server(int argc, char **argv)
 	if (operand == OPTIONS_DONE)
 		return EXIT_OK;
 	if (operand != argc)
-		return operand == OPTIONS_WRONG_FILE ? EXIT_CONFIG : EXIT_USAGE;
+		return operand == OPTIONS_CONFIG_ERROR ? EXIT_CONFIG : EXIT_USAGE;
 	if (check_config)
 		options_print_effective(&options, stdout);
 	if (complete_address() != EXIT_OK)

@@ -466,7 +466,7 @@ spawn_error_hint(const struct attempt *attempt, const struct spawn_error *error)
 		return "; create it, or choose another working directory";
 	if (error->stage == SPAWN_NICE)
 		return "; a negative value requires root, or LimitNICE= in the worker's service";
-	if (error->stage == SPAWN_EXEC && error->error == ENOENT && !error->there)
+	if (error->stage == SPAWN_EXEC && error->error == ENOENT && !error->file_exists)
 		return attempt->hint;
 	if (error->stage == SPAWN_EXEC && error->error == EAGAIN)
 		return "; the task's user has too many processes";
@@ -1003,7 +1003,7 @@ spawn_task(struct attempt *attempt, const struct user *user, const char *const *
 		.task = true,
 		.mark = attempt->mark,
 		.start_by_ms = attempt->start_by_ms,
-		.dies_with_us = true,
+		.dies_with_parent = true,
 		.nice = spec->nice,
 		.umask = umask_of(spec),
 		.identity = identity_of(user),
@@ -1315,7 +1315,7 @@ copy_grant(struct attempt *attempt, const struct grant *grant)
 
 	attempt->grant = grant ? *grant : one;
 	for (int i = 0; i < attempt->grant.need.resources.count; i++)
-		attempt->grant.things[i] = arena_string(&attempt->arena, attempt->grant.things[i]);
+		attempt->grant.units[i] = arena_string(&attempt->arena, attempt->grant.units[i]);
 }
 
 struct attempt *

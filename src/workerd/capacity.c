@@ -47,15 +47,15 @@ struct resource_units {
 
 /* Adds one named unit of a resource. Returns NULL, or a static error message. */
 static const char *
-add_unit(struct resource_units *things, const char *name)
+add_unit(struct resource_units *units, const char *name)
 {
 	if (!*name || strspn(name, UNIT_CHARACTERS) != strlen(name) || strlen(name) > LABEL_VALUE_MAX ||
-	    things->count == INDICES_MAX)
+	    units->count == INDICES_MAX)
 		return BAD_UNITS;
-	for (int i = 0; i < things->count; i++)
-		if (strcmp(things->names[i], name) == 0)
+	for (int i = 0; i < units->count; i++)
+		if (strcmp(units->names[i], name) == 0)
 			return BAD_UNITS;
-	things->names[things->count++] = arena_string(things->arena, name);
+	units->names[units->count++] = arena_string(units->arena, name);
 	return NULL;
 }
 
@@ -64,21 +64,21 @@ add_unit(struct resource_units *things, const char *name)
  * unit. Returns NULL, or a static error message.
  */
 static const char *
-add_units(struct resource_units *things, const char *text)
+add_units(struct resource_units *units, const char *text)
 {
 	size_t first = strspn(text, "0123456789"),
 	       last = text[first] == '-' ? strspn(text + first + 1, "0123456789") : 0;
 	const char *why = NULL;
 
 	if (!first || !last || text[first + 1 + last])
-		return add_unit(things, text);
+		return add_unit(units, text);
 	if (first > RANGE_DIGITS || last > RANGE_DIGITS || atoi(text) > atoi(text + first + 1))
 		return BAD_UNITS;
 	for (int i = atoi(text); !why && i <= atoi(text + first + 1); i++) {
 		char name[RANGE_DIGITS + 1];
 
 		snprintf(name, sizeof name, "%d", i);
-		why = add_unit(things, name);
+		why = add_unit(units, name);
 	}
 	return why;
 }
@@ -87,15 +87,15 @@ add_units(struct resource_units *things, const char *text)
 static const char *
 read_units(struct arena *arena, char *text, struct resource *resource)
 {
-	struct resource_units things = { .arena = arena,
-		.names = arena_alloc(arena, INDICES_MAX * sizeof *things.names) };
+	struct resource_units units = { .arena = arena,
+		.names = arena_alloc(arena, INDICES_MAX * sizeof *units.names) };
 	const char *why = NULL;
 	char *unit;
 
 	while (!why && (unit = strsep(&text, ",")))
-		why = add_units(&things, unit);
-	resource->things = things.names;
-	resource->amount = (int64_t)things.count * UNIT;
+		why = add_units(&units, unit);
+	resource->units = units.names;
+	resource->amount = (int64_t)units.count * UNIT;
 	return why;
 }
 

@@ -98,8 +98,8 @@ struct coordinator {
 	int sweep_passes;
 	/* Disk space for task output. The runner measures it, so that a hung disk cannot block the coordinator. */
 	struct disk_space disk;
-	int64_t heard_ms;                 /* when the last message from the runner arrived */
-	int64_t asked_ms;                 /* when the oldest unanswered message was sent to the runner; 0 = none */
+	int64_t last_message_ms;          /* when the last message from the runner arrived */
+	int64_t requested_ms;             /* when the oldest unanswered message was sent to the runner; 0 = none */
 	bool timing_answer, unresponsive; /* the timer "answer" is set; the runner has missed UNRESPONSIVE_MS */
 	int64_t runner_gone_ms;           /* when the runner was found dead; 0 = it is alive */
 	int64_t gone_poll_ms;             /* delay until the next check for the dead runner's processes */
@@ -137,8 +137,8 @@ send_number(struct coordinator *c, enum message_kind kind, uint64_t number)
 static void
 expect_answer(struct coordinator *c)
 {
-	if (!c->asked_ms)
-		c->asked_ms = clock_boot_ms();
+	if (!c->requested_ms)
+		c->requested_ms = clock_boot_ms();
 	if (!c->timing_answer)
 		timer_set(c->answer, UNRESPONSIVE_MS);
 	c->timing_answer = true;
@@ -479,13 +479,13 @@ static void
 on_answer_late(void *context)
 {
 	struct coordinator *c = context;
-	const int64_t left_ms = c->asked_ms + UNRESPONSIVE_MS - clock_boot_ms();
+	const int64_t left_ms = c->requested_ms + UNRESPONSIVE_MS - clock_boot_ms();
 	struct process runner;
 
-	c->timing_answer = c->asked_ms && left_ms > 0;
+	c->timing_answer = c->requested_ms && left_ms > 0;
 	if (c->timing_answer)
 		timer_set(c->answer, left_ms);
-	if (c->timing_answer || !c->asked_ms || c->runner_gone_ms)
+	if (c->timing_answer || !c->requested_ms || c->runner_gone_ms)
 		return;
 	c->unresponsive = true;
 	report_unhealthy(c, "its runner is not responding");
@@ -503,7 +503,7 @@ watch_runner(struct coordinator *c, int64_t every_ms)
 {
 	int64_t timeout_limit_ms = 2 * worker_options.lost_after_ms;
 	bool silent = clock_boot_ms() >
-	    c->heard_ms + every_ms + (timeout_limit_ms > SILENT_MIN_MS ? timeout_limit_ms : SILENT_MIN_MS);
+	    c->last_message_ms + every_ms + (timeout_limit_ms > SILENT_MIN_MS ? timeout_limit_ms : SILENT_MIN_MS);
 
 	if (silent && !runner_is_stopped(c, false))
 		kill_runner(c, "has hung");
@@ -612,7 +612,7 @@ collect_metrics(const struct coordinator *c, struct snapshot *snapshot)
 
 	if (c->worker)
 		worker_view(c->worker, &view);
-	connectivity_collect(c->driver.reach, snapshot);
+	connectivity_collect(c->driver.connectivity, snapshot);
 	snapshot_check(snapshot, "registered", view.registered, "not registered with ZooKeeper");
 	const char *problem = view.disk_full ? "its disk is full" : view.unhealthy_reason;
 	if (view.draining)
@@ -923,7 +923,7 @@ handle_message(struct coordinator *c, const struct message *message)
 		break;
 	case MSG_PROGRESS:
 		event.kind = EV_RUNNER_PROGRESS;
-		event.said = message->progress;
+		event.progress = message->progress;
 		break;
 	case MSG_UNKILLABLE:
 		event.kind = EV_RUNNER_UNKILLABLE;
@@ -974,8 +974,8 @@ on_frame(void *context, const char *data, size_t len)
 	struct coordinator *c = context;
 	struct message message;
 
-	c->heard_ms = clock_boot_ms();
-	c->asked_ms = 0;
+	c->last_message_ms = clock_boot_ms();
+	c->requested_ms = 0;
 	/*
 	 * The worker was reported as unhealthy while the runner was silent. MSG_REGISTERED makes the runner send its
 	 * actual health again.
@@ -1095,7 +1095,7 @@ open_all(struct coordinator *c, int fd)
 		.session_timeout_ms = worker_options.session_timeout_ms,
 		.context = c,
 		.step = step_worker,
-		.carry_out = execute_effect,
+		.execute_effect = execute_effect,
 		.on_link = on_link,
 		.on_keys = on_keys,
 		.is_worker = true,
@@ -1145,7 +1145,7 @@ coordinator_run(int fd)
 	}
 	attach(c);
 	send_snapshot(c); /* the HTTP process may have requested a snapshot before the coordinator started */
-	c->heard_ms = clock_boot_ms();
+	c->last_message_ms = clock_boot_ms();
 	timer_set(c->load, LOAD_EVERY_MS);
 	int code = driver_run(&c->driver);
 	driver_close(&c->driver);

@@ -41,7 +41,7 @@
  */
 #define SPACE_BYTES (64ULL * 1024 * 1024)
 #define SPACE_INODES 2000
-#define WHY_SIZE (DIRECTORY_FAULT_SIZE - 180) /* leaves room for the path and the rest of the message */
+#define WHY_SIZE (DIRECTORY_PROBLEM_SIZE - 180) /* leaves room for the path and the rest of the message */
 
 struct directories {
 	struct directories_conf conf;
@@ -57,7 +57,7 @@ struct directories {
 	bool test_write, renewed; /* this check includes a test write; it found the state directory replaced */
 	bool writable;            /* an earlier check could write to the work directory */
 	struct directory_space space;
-	char fault[DIRECTORY_FAULT_SIZE];
+	char problem[DIRECTORY_PROBLEM_SIZE];
 	/* Owned by the cleaner thread while a cleanup runs. */
 	struct log_cleanup old;
 	struct arena names;
@@ -71,7 +71,7 @@ struct directories {
 static bool
 fail(struct directories *dirs, const char *what, const char *path, const char *why)
 {
-	snprintf(dirs->fault, sizeof dirs->fault, "cannot use the %s directory %.120s: %.*s", what, path, WHY_SIZE,
+	snprintf(dirs->problem, sizeof dirs->problem, "cannot use the %s directory %.120s: %.*s", what, path, WHY_SIZE,
 	    why);
 	return false;
 }
@@ -109,7 +109,7 @@ lock_directory(struct directories *dirs, int fd)
 	int holder = 0, locked = directory_lock(fd, &holder);
 
 	if (locked > 0)
-		snprintf(dirs->fault, sizeof dirs->fault,
+		snprintf(dirs->problem, sizeof dirs->problem,
 		    "another zkq-worker, pid %d, uses the state directory %.80s: use another "
 		    "--name",
 		    holder, dirs->conf.state_dir);
@@ -316,7 +316,7 @@ check_all(void *context)
 	struct directories *dirs = context;
 
 	dirs->renewed = false;
-	dirs->fault[0] = '\0';
+	dirs->problem[0] = '\0';
 	atomic_store(&dirs->at, dirs->conf.state_dir);
 	bool done = check_state_directory(dirs) && check_scratch_directory(dirs);
 	if (done)
@@ -328,14 +328,14 @@ check_all(void *context)
 }
 
 struct directories *
-directories_open(const struct directories_conf *conf, const char **fault)
+directories_open(const struct directories_conf *conf, const char **problem)
 {
 	static struct directories instance; /* static, because a blocked thread may use it until the process exits */
 
 	instance = (struct directories){ .conf = *conf, .state_fd = -1, .logs_fd = -1, .scratch_fd = -1 };
 	check_all(&instance);
-	*fault = instance.fault;
-	return instance.fault[0] ? NULL : &instance;
+	*problem = instance.problem;
+	return instance.problem[0] ? NULL : &instance;
 }
 
 int
@@ -440,11 +440,11 @@ on_checked(void *context)
 	timer_stop(dirs->timer);
 	if (dirs->renewed)
 		dirs->conf.renewed(dirs->conf.context);
-	dirs->conf.seen(dirs->conf.context, dirs->fault[0] ? dirs->fault : NULL, dirs->space.bytes,
+	dirs->conf.seen(dirs->conf.context, dirs->problem[0] ? dirs->problem : NULL, dirs->space.bytes,
 	    dirs->space.bytes_total);
-	if (!dirs->fault[0])
+	if (!dirs->problem[0])
 		clean_when_due(dirs);
-	if (dirs->fault[0] || dirs->again)
+	if (dirs->problem[0] || dirs->again)
 		timer_set(dirs->timer, dirs->again ? RECHECK_MS : CHECK_INTERVAL_MS);
 }
 
@@ -452,14 +452,14 @@ static void
 on_timer(void *context)
 {
 	struct directories *dirs = context;
-	char fault[DIRECTORY_FAULT_SIZE];
+	char problem[DIRECTORY_PROBLEM_SIZE];
 
 	if (!dirs->checking) {
 		directories_check(dirs, true);
 		return;
 	}
-	snprintf(fault, sizeof fault, "%.120s is not responding", atomic_load(&dirs->at));
-	dirs->conf.seen(dirs->conf.context, fault, 0, 0);
+	snprintf(problem, sizeof problem, "%.120s is not responding", atomic_load(&dirs->at));
+	dirs->conf.seen(dirs->conf.context, problem, 0, 0);
 }
 
 void
@@ -469,7 +469,7 @@ directories_check(struct directories *dirs, bool now)
 		dirs->again |= now;
 		return;
 	}
-	if (!now && (dirs->fault[0] || clock_boot_ms() < dirs->checked_ms + CHECK_INTERVAL_MS))
+	if (!now && (dirs->problem[0] || clock_boot_ms() < dirs->checked_ms + CHECK_INTERVAL_MS))
 		return;
 	dirs->test_write = now;
 	dirs->checking = true;

@@ -8,7 +8,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#define DIRECTORY_FAULT_SIZE 480 /* buffer size for an error message, which may contain two paths */
+#define DIRECTORY_PROBLEM_SIZE 480 /* buffer size for an error message, which may contain two paths */
 
 struct event_base;
 struct directories;
@@ -24,10 +24,10 @@ struct directories_conf {
 	const struct owner *work_owner;
 	void *context;
 	/*
-	 * Called after each check. fault describes why a directory is unusable, or is NULL. The sizes are those of the
-	 * file system of state_dir, or 0 if they are unknown.
+	 * Called after each check. problem describes why a directory is unusable, or is NULL. The sizes are those of
+	 * the file system of state_dir, or 0 if they are unknown.
 	 */
-	void (*seen)(void *context, const char *fault, uint64_t free_bytes, uint64_t total_bytes);
+	void (*seen)(void *context, const char *problem, uint64_t free_bytes, uint64_t total_bytes);
 	void (*renewed)(void *context); /* the state directory was recreated, and its contents are lost */
 	void (*removed)(void *context, uint64_t tasks, uint64_t bytes); /* old output has been removed */
 	/* Called before old output is removed. It must call directories_keep() for the output of each running task. */
@@ -36,10 +36,10 @@ struct directories_conf {
 
 /*
  * Creates missing directories, opens them and locks state_dir. This blocks on the disk. The directories stay open until
- * the process exits. Returns NULL if one is unusable, and sets *fault to an error message that is valid until the next
- * call.
+ * the process exits. Returns NULL if one is unusable, and sets *problem to an error message that is valid until the
+ * next call.
  */
-struct directories *directories_open(const struct directories_conf *conf, const char **fault);
+struct directories *directories_open(const struct directories_conf *conf, const char **problem);
 /*
  * Return the descriptors of state_dir and of its subdirectories "logs" and "scratch". When a directory is recreated,
  * its descriptor keeps the same number and refers to the new directory.

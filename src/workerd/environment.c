@@ -67,7 +67,7 @@ format_amount(struct arena *arena, int64_t thousandths)
 
 /* Returns the variable for one granted resource, such as ZKQ_MEM=1073741824, ZKQ_RES_GPU=0,2 or ZKQ_RES_LICENCE=2. */
 static const char *
-format_resource(struct arena *arena, const struct amount *amount, const char *things)
+format_resource(struct arena *arena, const struct amount *amount, const char *units)
 {
 	char name[RESOURCE_NAME_MAX + 1];
 
@@ -76,7 +76,7 @@ format_resource(struct arena *arena, const struct amount *amount, const char *th
 	for (size_t i = 0; i < sizeof name; i++)
 		name[i] = amount->name[i] >= 'a' && amount->name[i] <= 'z' ? (char)(amount->name[i] - 'a' + 'A')
 									   : amount->name[i];
-	return arena_printf(arena, "ZKQ_RES_%s=%s", name, things ? things : format_amount(arena, amount->amount));
+	return arena_printf(arena, "ZKQ_RES_%s=%s", name, units ? units : format_amount(arena, amount->amount));
 }
 
 const char *const *
@@ -121,7 +121,7 @@ environment_build(struct arena *arena, const struct node *claim, const struct gr
 		list[count++] = arena_printf(arena, "ZKQ_HOOK_STATE=%s", spec->hook_state);
 	}
 	for (int i = 0; i < grant->need.resources.count; i++)
-		list[count++] = format_resource(arena, &grant->need.resources.list[i], grant->things[i]);
+		list[count++] = format_resource(arena, &grant->need.resources.list[i], grant->units[i]);
 	size_t fixed = count;
 	for (size_t i = 0; i < INHERITED_COUNT; i++) {
 		const char *value =

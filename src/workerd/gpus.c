@@ -79,8 +79,8 @@ gpus_variables(struct arena *arena, const struct grant *grant)
 	const char *devices = "";
 
 	for (int i = 0; i < grant->need.resources.count; i++)
-		if (strcmp(grant->need.resources.list[i].name, GPU) == 0 && grant->things[i])
-			devices = grant->things[i];
+		if (strcmp(grant->need.resources.list[i].name, GPU) == 0 && grant->units[i])
+			devices = grant->units[i];
 	list[0] = arena_printf(arena, "ROCR_VISIBLE_DEVICES=%s", devices);
 	/* AMD's HIP also reads CUDA_VISIBLE_DEVICES, as indexes into the devices that ROCR_VISIBLE_DEVICES leaves. */
 	list[1] = arena_printf(arena, "CUDA_VISIBLE_DEVICES=%s",

@@ -25,13 +25,13 @@
 #include "workerd/options.h"
 #include "workerd/runner.h"
 
-#define COMMAND_FAULT_SIZE 256
+#define COMMAND_PROBLEM_SIZE 256
 
 static struct runner *runner;
 static struct directories *dirs;
 static struct health_command *checker; /* NULL = there is no health command */
 /* Error messages; "" = healthy. A directory error is stored in full, so that the next one can be compared with it. */
-static char directory_fault[DIRECTORY_FAULT_SIZE], command_fault[COMMAND_FAULT_SIZE];
+static char directory_problem[DIRECTORY_PROBLEM_SIZE], command_problem[COMMAND_PROBLEM_SIZE];
 static bool command_has_run;
 static uint64_t free_bytes, total_bytes; /* disk space for task output */
 
@@ -42,11 +42,11 @@ static uint64_t free_bytes, total_bytes; /* disk space for task output */
 static void
 report_health_problem(void)
 {
-	const char *text = directory_fault[0] ? directory_fault : command_fault;
-	const char *fault = text[0] ? text : NULL;
+	const char *text = directory_problem[0] ? directory_problem : command_problem;
+	const char *problem = text[0] ? text : NULL;
 
-	if (fault || command_has_run || !checker)
-		runner_send(runner, &(struct message){ .kind = MSG_HEALTH, .text = fault });
+	if (problem || command_has_run || !checker)
+		runner_send(runner, &(struct message){ .kind = MSG_HEALTH, .text = problem });
 }
 
 static void
@@ -56,23 +56,23 @@ report_free_bytes(void)
 }
 
 static void
-on_command_result(void *context, const char *fault)
+on_command_result(void *context, const char *problem)
 {
 	(void)context;
 	command_has_run = true;
-	snprintf(command_fault, sizeof command_fault, "%s", fault ? fault : "");
+	snprintf(command_problem, sizeof command_problem, "%s", problem ? problem : "");
 	report_health_problem();
 }
 
 static void
-on_directories_checked(void *context, const char *fault, uint64_t bytes, uint64_t total)
+on_directories_checked(void *context, const char *problem, uint64_t bytes, uint64_t total)
 {
-	bool changed = strcmp(directory_fault, fault ? fault : "") != 0;
+	bool changed = strcmp(directory_problem, problem ? problem : "") != 0;
 
 	(void)context;
-	if (!fault)
+	if (!problem)
 		keeper_write_incarnations(false);
-	snprintf(directory_fault, sizeof directory_fault, "%s", fault ? fault : "");
+	snprintf(directory_problem, sizeof directory_problem, "%s", problem ? problem : "");
 	if (changed)
 		report_health_problem();
 	if (free_bytes != bytes) {
@@ -187,7 +187,7 @@ struct directories *
 worker_health_open(void)
 {
 	const bool root = geteuid() == 0;
-	const char *fault;
+	const char *problem;
 
 	dirs = directories_open(
 	    &(struct directories_conf){
@@ -200,9 +200,9 @@ worker_health_open(void)
 		.removed = on_removed,
 		.running = keep_running,
 	    },
-	    &fault);
+	    &problem);
 	if (!dirs)
-		log_error("worker %s: %s", worker_options.name, fault);
+		log_error("worker %s: %s", worker_options.name, problem);
 	return dirs && (!root || check_access_of_users()) ? dirs : NULL;
 }
 

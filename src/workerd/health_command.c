@@ -106,7 +106,7 @@ start_command(struct health_command *checker)
 		.task = true,
 		.umask = 022,
 		.mark = checker->mark,
-		.dies_with_us = true };
+		.dies_with_parent = true };
 	int ends[2];
 
 	snprintf(path_entry, sizeof path_entry, "PATH=%s",

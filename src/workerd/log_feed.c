@@ -148,7 +148,7 @@ start_serving(const char *where)
 		.collect = collect_metrics,
 		.send = send_snapshot,
 		.started = on_started,
-		.asked = on_request,
+		.on_request = on_request,
 	    });
 }
 

@@ -188,7 +188,7 @@ walk_grant(struct walk *walk, struct grant *grant)
 	for (int i = 0; i < resources->count && !walk->failed; i++) {
 		FIELD(walk, resources->list[i]);
 		walk->failed |= !IS_TERMINATED(resources->list[i].name);
-		walk_string(walk, &grant->things[i]);
+		walk_string(walk, &grant->units[i]);
 	}
 }
 

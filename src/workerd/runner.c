@@ -255,8 +255,8 @@ report_end(struct runner *runner, struct attempt *attempt)
 static void
 check_directories(const struct runner *runner)
 {
-	if (runner->conf.trouble)
-		runner->conf.trouble(runner->conf.context);
+	if (runner->conf.on_task_failure)
+		runner->conf.on_task_failure(runner->conf.context);
 }
 
 static void
@@ -448,8 +448,8 @@ handle_message(struct runner *runner, const struct message *message)
 	case MSG_STOP:
 	case MSG_SETTINGS:
 	case MSG_SERVE:
-		if (runner->conf.asked)
-			runner->conf.asked(runner->conf.context, message);
+		if (runner->conf.on_request)
+			runner->conf.on_request(runner->conf.context, message);
 		break;
 	default:
 		log_error("runner: unexpected message type %d from the coordinator", (int)message->kind);
@@ -462,8 +462,8 @@ on_frame(void *context, const char *data, size_t len)
 	struct runner *runner = context;
 	struct message message;
 
-	if (runner->conf.heard)
-		runner->conf.heard(runner->conf.context);
+	if (runner->conf.on_message)
+		runner->conf.on_message(runner->conf.context);
 	arena_reset(&runner->arena);
 	if (message_decode(&runner->arena, data, len, &message))
 		handle_message(runner, &message);

@@ -40,11 +40,11 @@ struct runner_conf {
 	 * clients can reach it, or NULL.
 	 */
 	const char *(*listen)(void *context, const char *address);
-	void (*heard)(void *context); /* a message from the coordinator has arrived */
+	void (*on_message)(void *context); /* a message from the coordinator has arrived */
 	/* Receives MSG_STOP, MSG_SETTINGS and MSG_SERVE from the coordinator. */
-	void (*asked)(void *context, const struct message *message);
+	void (*on_request)(void *context, const struct message *message);
 	/* A task failed, could not start or lost output, so the directories should be checked. */
-	void (*trouble)(void *context);
+	void (*on_task_failure)(void *context);
 	void (*snapshot)(void *context, const struct message *message); /* MSG_SNAPSHOT, for the HTTP process */
 	void (*finished)(void *context, int exit_code);                 /* the worker is exiting, and no task is left */
 	void (*detached)(void *context);                                /* the coordinator has disconnected or died */

@@ -324,11 +324,11 @@ open_runner(const char *log_token, const char *scratch_path)
 		.snapshot = log_feed_send,
 		.registers = on_registering,
 		.finished = on_finished,
-		.asked = on_request,
+		.on_request = on_request,
 		.detached = coordinators_detached,
 		.is_helper = is_helper,
-		.heard = on_coordinator_message,
-		.trouble = on_task_error,
+		.on_message = on_coordinator_message,
+		.on_task_failure = on_task_error,
 		.helper_ended = on_helper_ended,
 	};
 

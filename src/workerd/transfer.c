@@ -133,7 +133,7 @@ transfer_start(const struct transfer_conf *conf)
 		.cgroup_fd = -1,
 		.task = true,
 		.umask = conf->umask,
-		.dies_with_us = true,
+		.dies_with_parent = true,
 		.identity = conf->identity,
 		.no_new_privileges = true,
 	    },

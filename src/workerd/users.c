@@ -202,7 +202,7 @@ start_lookup(struct users *users)
 		.in = -1,
 		.err = -1,
 		.cgroup_fd = -1,
-		.dies_with_us = true };
+		.dies_with_parent = true };
 	users->output = memfd_create("users", MFD_CLOEXEC);
 	if (users->output < 0)
 		return -1;

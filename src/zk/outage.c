@@ -27,12 +27,12 @@ outage_state(struct outage *outage, enum zk_state state, const char *detail, int
 			snprintf(outage->detail, sizeof outage->detail, "%s", detail);
 		return false;
 	}
-	bool was_logged = outage->said;
+	bool was_logged = outage->logged;
 	if (was_logged)
 		snprintf(line, size, "ZooKeeper: connected after %lld s",
 		    (long long)(now_ms - outage->since_ms) / 1000);
 	outage->connected = true;
-	outage->said = false;
+	outage->logged = false;
 	outage->detail[0] = '\0';
 	return was_logged;
 }
@@ -49,7 +49,7 @@ outage_set_cause(struct outage *outage, const char *why, int64_t now_ms)
 	 */
 	if (strcmp(why, FOUR_LETTER_REFUSED) == 0)
 		return;
-	if (outage->said && !outage->explained)
+	if (outage->logged && !outage->explained)
 		outage->due_ms = now_ms;
 	outage->explained = true;
 }
@@ -61,7 +61,7 @@ outage_due(struct outage *outage, const char *hosts, int64_t now_ms, char *line,
 		return false;
 	snprintf(line, size, "ZooKeeper: cannot be reached at %s for %lld s%s%s; retrying", hosts,
 	    (long long)(now_ms - outage->since_ms) / 1000, outage->detail[0] ? ": " : "", outage->detail);
-	outage->said = true;
+	outage->logged = true;
 	outage->due_ms = now_ms + OUTAGE_REPEAT_MS;
 	return true;
 }

@@ -16,8 +16,8 @@
 #define OUTAGE_POLL_MS 3000 /* how often to check for the cause, which may become known only later */
 
 struct outage {
-	/* said: the current outage has been logged. explained: a specific cause is known. */
-	bool connected, said, explained;
+	/* logged: the current outage has been logged. explained: a specific cause is known. */
+	bool connected, logged, explained;
 	/* When the outage began, and when the next warning is due. */
 	int64_t since_ms, due_ms;
 	char detail[KERBEROS_ERROR_SIZE]; /* the most recently reported cause; "" = unknown */

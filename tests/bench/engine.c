@@ -233,7 +233,7 @@ simulate_begin(struct simulation *sim)
 	sim->round.rng = &sim->rng;
 	sim->round.context = sim;
 	sim->round.first = first_of;
-	sim->round.give = assign_task;
+	sim->round.assign = assign_task;
 	sim->round.count = count_class;
 	for (int i = 0; i < input->queue_count; i++) {
 		const struct simulate_queue *queue = &input->queues[i];

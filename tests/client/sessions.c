@@ -477,7 +477,7 @@ on_log(void *context, enum zk_state state, const char *detail)
 
 /* Sends all requests of the plan and waits for their replies. */
 static void
-carry_out(struct driver *driver, struct plan *plan)
+execute_effect(struct driver *driver, struct plan *plan)
 {
 	int want = driver->events[EV_REPLY] + plan->count;
 	double deadline = seconds() + PATIENCE_S;
@@ -521,34 +521,34 @@ link_story(void)
 	CHECK(driver.link);
 	link_on_state(driver.link, on_log, &driver);
 	plan_get(&plan, 1, 2, node_plain(NODE_ROOT), REC_ROOT, false);
-	carry_out(&driver, &plan);
+	execute_effect(&driver, &plan);
 	CHECK(driver.rc == RC_NOTSENT);
 	until_connected(&driver, 1);
 	CHECK(driver.told_log);
 	plan_get(&plan, 1, 3, node_of_queue(NODE_QUEUE, "Bad Name"), REC_QUEUE, false);
-	carry_out(&driver, &plan);
+	execute_effect(&driver, &plan);
 	CHECK(driver.rc == RC_INVALID && driver.arg == 3);
 	plan_exists(&plan, 1, 4, node_plain(NODE_QUEUES), true);
-	carry_out(&driver, &plan);
+	execute_effect(&driver, &plan);
 	CHECK(driver.rc == RC_NONODE);
 	struct zk_request *multi = plan_multi(&plan, "test", 1, 5);
 	add_create(&plan, multi, node_plain(NODE_ROOT), 0, &root);
 	add_create(&plan, multi, node_plain(NODE_QUEUES), 0, NULL);
-	carry_out(&driver, &plan);
+	execute_effect(&driver, &plan);
 	CHECK(driver.rc == RC_OK && driver.arg == 5);
 	CHECK(driver.events[EV_WATCH] == 1 && driver.watched.kind == NODE_QUEUES); /* the root's are the link's own */
 	plan_get(&plan, 1, 6, node_plain(NODE_ROOT), REC_ROOT, false);
-	carry_out(&driver, &plan);
+	execute_effect(&driver, &plan);
 	CHECK(driver.rc == RC_OK && strcmp(driver.cluster, "k3v9") == 0);
 	plan_list(&plan, 1, 7, node_plain(NODE_ROOT), false);
-	carry_out(&driver, &plan);
+	execute_effect(&driver, &plan);
 	CHECK(driver.rc == RC_OK && driver.children == 1);
 	plan_get(&plan, 1, 8, node_of_text(NODE_INBOX_TASK, "q", 0, "some task"), REC_TASK, false);
-	carry_out(&driver, &plan);
+	execute_effect(&driver, &plan);
 	CHECK(driver.rc == RC_NONODE);
 	plan_get(&plan, 1, 9, node_plain(NODE_ROOT), REC_ROOT, false);
 	link_new_session(driver.link);
-	carry_out(&driver, &plan);
+	execute_effect(&driver, &plan);
 	CHECK(driver.rc == RC_NOTSENT);
 	until_connected(&driver, 2);
 	CHECK(driver.events[EV_EXPIRED] == 1);

@@ -16,7 +16,7 @@
 #include "fuzz.h"
 
 static struct {
-	bool flag, wrong;
+	bool flag, on_usage_error;
 	const char *config, *text, *name;
 	int number;
 	int64_t ms;
@@ -93,7 +93,7 @@ static void
 on_wrong_file(const char *message)
 {
 	(void)message;
-	values.wrong = true;
+	values.on_usage_error = true;
 }
 
 static const struct options options = {
@@ -104,7 +104,7 @@ static const struct options options = {
 	.manual = "fuzz(1)",
 	.version = "0",
 	.tables = { rows },
-	.wrong_file = on_wrong_file,
+	.on_config_error = on_wrong_file,
 };
 
 /* A file in memory; its name stays the same. */
@@ -198,7 +198,7 @@ parse(const char *name)
 	int result = options_parse(&options, 3, argv);
 	stderr = real;
 	const char *said = fuzz_memory_end(&len);
-	MUST(result == (len ? OPTIONS_WRONG_FILE : 3) && values.wrong == (len > 0));
+	MUST(result == (len ? OPTIONS_CONFIG_ERROR : 3) && values.on_usage_error == (len > 0));
 	/* One line that a terminal may have, with the place in it. */
 	MUST(!len || (fuzz_harmless(said, len, "\n") && strchr(said, '\n') == said + len - 1));
 	MUST(!len || strncmp(said, "fuzz: /proc/self/fd/", 20) == 0);

@@ -116,14 +116,14 @@ parse(int argc, char *const *words, char **said)
 	stderr = real;
 	*said = strdup(fuzz_memory_end(&len));
 	MUST(fuzz_harmless(*said, len, "\n") && strlen(*said) == len);
-	MUST((result == OPTIONS_WRONG) == (len > 0) && result != OPTIONS_DONE && result != OPTIONS_WRONG_FILE);
+	MUST((result == OPTIONS_USAGE_ERROR) == (len > 0) && result != OPTIONS_DONE && result != OPTIONS_CONFIG_ERROR);
 	/* One line. */
 	MUST(!len || (strncmp(*said, "fuzz: ", 6) == 0 && strchr(*said, '\n') == *said + len - 1));
 	for (int i = 0; i < argc; i++) /* perhaps in another order */
 		for (int k = 0; k < argc; k++)
 			found += argv[i] == words[k];
 	MUST(found == argc && !argv[argc]);
-	if (result != OPTIONS_WRONG)
+	if (result != OPTIONS_USAGE_ERROR)
 		check(result, argc);
 	return result;
 }

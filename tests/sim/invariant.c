@@ -787,7 +787,7 @@ look_at_company(struct invariant *invariant, const struct itask *task)
 			const struct node one = claim_at(&node, place);
 			const struct itask *other = task_find(invariant, one.queue, one.seg, one.task.token);
 
-			if (other != task && (node.together <= 1 || (other && other->claims)) &&
+			if (other != task && (node.range_size <= 1 || (other && other->claims)) &&
 			    (task->suspect || (other && other->suspect)))
 				invariant_break(invariant,
 				    "task %s is assigned beside %s, and one of them is a suspect", task->key,
@@ -915,7 +915,7 @@ look_at_claim(struct invariant *invariant, const struct change *change, const st
 {
 	const struct node alone = claim_range(one, 1);
 	struct itask *task = task_find(invariant, one->queue, one->seg, one->task.token);
-	const bool many = one->together > 1;
+	const bool many = one->range_size > 1;
 	char name[PATH_BUFFER];
 
 	claim_name(invariant, one, name);
@@ -1902,7 +1902,7 @@ claims_known(struct invariant *invariant, const struct node *znode, const char *
 		claim_name(invariant, &one, name);
 		if (task && task->claims == 1 && strcmp(task->claim, name) == 0)
 			count++;
-		else if (znode->together <= 1 || (task && task->in_tasks))
+		else if (znode->range_size <= 1 || (task && task->in_tasks))
 			invariant_break(invariant, "scan: claim %s is not known", path);
 	}
 	return count;

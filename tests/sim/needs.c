@@ -25,8 +25,8 @@ is_eu(const char *worker)
 void
 needs_worker(struct worker_conf *conf, const char *name)
 {
-	static const char *const things[] = { "0", "1" };
-	static const struct resource gpus = { .name = "gpu", .amount = NEEDS_GPUS * UNIT, .things = things };
+	static const char *const units[] = { "0", "1" };
+	static const struct resource gpus = { .name = "gpu", .amount = NEEDS_GPUS * UNIT, .units = units };
 
 	conf->resources = &gpus;
 	conf->resource_count = 1;
@@ -95,9 +95,9 @@ static int
 tasks_of(const char *root, const struct tree *tree, const struct node *znode)
 {
 	char path[PATH_BUFFER];
-	int count = znode->together <= 1;
+	int count = znode->range_size <= 1;
 
-	for (int place = 0; place < znode->together; place++) {
+	for (int place = 0; place < znode->range_size; place++) {
 		const struct node one = claim_at(znode, place), task = node_task(one.queue, one.seg, &one.task);
 
 		count += path_write(root, &task, false, path, sizeof path) > 0 && tree_find(tree, path);
@@ -175,7 +175,7 @@ needs_add(struct needs_sum *sum, const struct grant *grant, int slots)
 	for (int i = 0; i < amounts->count; i++) {
 		int64_t amount = amounts->list[i].amount, each = amount < UNIT ? amount : UNIT;
 
-		for (const char *name = grant->things[i]; name && *name; name += 1 + (name[1] == ',')) {
+		for (const char *name = grant->units[i]; name && *name; name += 1 + (name[1] == ',')) {
 			int64_t *gpu = &sum->gpu[*name - '0'];
 
 			amount -= each;

@@ -240,9 +240,9 @@ claim_deleted(struct cluster *cluster, const struct txn *txn, const struct node 
 {
 	const char *token = node->task.token;
 
-	if (actor && node->together > 1 && actor->kind == ACTOR_DISPATCHER)
+	if (actor && node->range_size > 1 && actor->kind == ACTOR_DISPATCHER)
 		reached(cluster, REACHED_MANY_REVOKED);
-	else if (actor && node->together > 1 && !runner_is(actor->runner, node->inc))
+	else if (actor && node->range_size > 1 && !runner_is(actor->runner, node->inc))
 		reached(cluster, REACHED_MANY_HANDED_BACK);
 	if (!actor || creates(txn, NODE_RESULT, token) || creates(txn, NODE_DEAD, token))
 		return;

@@ -35,8 +35,8 @@ struct attempt {
 	struct outcome outcome; /* what it will be, then what it was */
 	uint64_t generation;    /* of the planned end */
 	char inc[INC_MAX + 1];
-	bool orphan;      /* of a dead life */
-	const char *said; /* static */
+	bool orphan;          /* of a dead life */
+	const char *progress; /* static */
 	struct limit_change limit;
 };
 
@@ -296,9 +296,9 @@ tell_said(struct runner *runner, const struct attempt *attempt)
 	struct message *message = message_new(runner);
 
 	message->event.kind = EV_RUNNER_PROGRESS;
-	message->event.said.n = attempt->claim.n;
-	message->event.said.text = attempt->said;
-	message->event.said.limit = attempt->limit;
+	message->event.progress.n = attempt->claim.n;
+	message->event.progress.text = attempt->progress;
+	message->event.progress.limit = attempt->limit;
 	tell(runner, message);
 }
 
@@ -307,7 +307,7 @@ runner_says(struct runner *runner, const char *text)
 {
 	for (struct attempt *attempt = runner->attempts; runner->up && attempt; attempt = attempt->next)
 		if (!attempt->orphan && attempt->state == ATTEMPT_RUNNING) {
-			attempt->said = attempt->outcome.message = text;
+			attempt->progress = attempt->outcome.message = text;
 			tell_said(runner, attempt);
 		}
 }
@@ -359,7 +359,7 @@ runner_hello(struct runner *runner)
 		}
 	tell(runner, message);
 	for (struct attempt *attempt = runner->attempts; attempt; attempt = attempt->next) {
-		if (!attempt->orphan && attempt->said && attempt->state != ATTEMPT_ENDED)
+		if (!attempt->orphan && attempt->progress && attempt->state != ATTEMPT_ENDED)
 			tell_said(runner, attempt);
 		if (is_paused(attempt))
 			tell_attempt(runner, attempt, EV_RUNNER_PAUSED);
@@ -821,7 +821,7 @@ runner_effect(struct runner *runner, const struct effect *effect)
 		message->effect.start.grant = message->grants = need(calloc(1, sizeof *message->grants));
 		message->grants->need = effect->start.grant->need;
 		for (int i = 0; i < RESOURCES_MAX; i++)
-			message->grants->things[i] = needs_gpus(effect->start.grant->things[i]);
+			message->grants->units[i] = needs_gpus(effect->start.grant->units[i]);
 		if (!effect->start.task)
 			invariant_break(cluster->invariant, "%s: FX_START without a task", actor_name(runner->actor));
 	}

@@ -94,7 +94,7 @@ count_claims(void *context, struct actor *actor, const struct zk_request *reques
 	for (int i = 0; actor_kind(actor) == ACTOR_DISPATCHER && request->kind == REQ_MULTI && i < request->op_count;
 	     i++)
 		if (request->ops[i].kind == OP_CREATE && request->ops[i].node.kind == NODE_CLAIM) {
-			requests += request->ops[i].node.together > 1 ? request->ops[i].node.together : 1;
+			requests += request->ops[i].node.range_size > 1 ? request->ops[i].node.range_size : 1;
 			znodes++;
 		}
 }

@@ -112,8 +112,8 @@ spell(struct cluster *cluster, const struct change *change, char *line, size_t s
 		break;
 	case NODE_CLAIM:
 		word_of(change, "message", word, sizeof word);
-		if (node.together > 1)
-			snprintf(many, sizeof many, "...%u", node.together);
+		if (node.range_size > 1)
+			snprintf(many, sizeof many, "...%u", node.range_size);
 		snprintf(to, size, " %cclaim %s#%d %s%s%s%s", sign, node.worker,
 		    inc_number(cluster, node.worker, node.inc), name, many,
 		    sign != '=' ? ""

@@ -81,7 +81,7 @@ ask_observer(struct truth *truth, struct tree *tree, const struct task *task)
 
 	if (truth->whole)
 		said->excluded = count_excluded_workers(tree, task);
-	for (const struct request_item *asked = task->asked; asked; asked = asked->later)
+	for (const struct request_item *asked = task->requests; asked; asked = asked->later)
 		/* too late: clocks differ a little */
 		truth->misled |= asked->request->own && asked->request->wanted.cancel;
 	if (task->phase == TASK_CLAIMED && task->aux.claim->worker->place.lost)
@@ -155,6 +155,7 @@ truth_asked_leader(struct truth *truth, struct dispatcher *d)
 bool
 truth_is_idle(const struct dispatcher *d)
 {
-	return d->tree->ready && d->rules.fence.number && !d->tree->agenda && !d->tree->reads_out && !d->tree->frozen &&
-	    !d->tree->place_due && !d->tree->record_due && !d->rules.candidate_record.writing && !d->tree->known_due;
+	return d->tree->ready && d->rules.fence.number && !d->tree->send_queue && !d->tree->reads_out &&
+	    !d->tree->frozen && !d->tree->place_due && !d->tree->record_due && !d->rules.candidate_record.writing &&
+	    !d->tree->known_due;
 }

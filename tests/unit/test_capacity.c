@@ -31,9 +31,9 @@ START_TEST(reads_resources_and_labels)
 	ck_assert_int_gt(capacity.resources[0].amount, 1 << 20); /* the machine's */
 	ck_assert_str_eq(capacity.resources[1].name, "gpu");
 	ck_assert_int_eq(capacity.resources[1].amount, 2 * UNIT);
-	ck_assert_str_eq(capacity.resources[1].things[1], "GPU-7a:1");
+	ck_assert_str_eq(capacity.resources[1].units[1], "GPU-7a:1");
 	ck_assert_int_eq(capacity.resources[2].amount, 2500);
-	ck_assert_ptr_null(capacity.resources[2].things);
+	ck_assert_ptr_null(capacity.resources[2].units);
 	ck_assert_int_eq(capacity.resources[3].amount, 1000000LL * UNIT);
 	ck_assert_int_eq(capacity.labels.count, 2);
 	ck_assert_str_eq(capacity.labels.list[0].name, "ssd");
@@ -44,9 +44,9 @@ START_TEST(reads_resources_and_labels)
 	ck_assert_int_eq(capacity.resources[0].amount, 12LL << 30);
 	read_lists("gpu[8-11,GPU-7]", NULL, "a");
 	ck_assert_int_eq(capacity.resources[1].amount, 5 * UNIT);
-	ck_assert_str_eq(capacity.resources[1].things[0], "8");
-	ck_assert_str_eq(capacity.resources[1].things[3], "11");
-	ck_assert_str_eq(capacity.resources[1].things[4], "GPU-7");
+	ck_assert_str_eq(capacity.resources[1].units[0], "8");
+	ck_assert_str_eq(capacity.resources[1].units[3], "11");
+	ck_assert_str_eq(capacity.resources[1].units[4], "GPU-7");
 	capacity_free(&capacity);
 }
 END_TEST
@@ -76,7 +76,7 @@ START_TEST(adds_detected_gpus)
 	ck_assert_int_eq(capacity.resource_count, offered ? 2 : 1);
 	if (offered) {
 		ck_assert_int_eq(capacity.resources[1].amount, offered * UNIT);
-		ck_assert_str_eq(capacity.resources[1].things[offered - 1], gpu_cases[_i].last_device);
+		ck_assert_str_eq(capacity.resources[1].units[offered - 1], gpu_cases[_i].last_device);
 	}
 	capacity_free(&capacity);
 }

@@ -49,9 +49,9 @@ setup(void)
 		servers[i] = (struct fact_server){ .name = names[i],
 			.address = names[i],
 			.connect_ms = 1,
-			.srvr = SAID,
-			.conf = SAID,
-			.mntr = SAID,
+			.srvr = ANSWERED,
+			.conf = ANSWERED,
+			.mntr = ANSWERED,
 			.version = { 3, 9, 4 },
 			.mode = modes[i],
 			.latency_avg_ms = 0.5,
@@ -74,11 +74,11 @@ setup(void)
 		.server_count = 3,
 		.connected = true,
 		.server = "zk1:2181",
-		.asked_ms = 10000,
+		.requested_ms = 10000,
 		.granted_ms = 10000,
 		.clock_known = true,
-		.clock_off_ms = 3,
-		.clock_doubt_ms = 2,
+		.clock_offset_ms = 3,
+		.clock_error_ms = 2,
 		.root_state = ROOT_GOOD,
 		.format = 2,
 		.cluster = "x",
@@ -226,7 +226,7 @@ START_TEST(server)
 	servers[0].mode = NULL;
 	expect("note server zk1:2181", "4lw.commands.whitelist=srvr,conf,mntr");
 	setup();
-	servers[0].srvr = NOT_SAID;
+	servers[0].srvr = NOT_ANSWERED;
 	servers[0].mode = NULL;
 	expect("warning server zk1:2181: accepts connections, but does not answer", "hung, overloaded");
 	expect("warning server zk1:2181", "garbage collection");
@@ -240,7 +240,7 @@ START_TEST(unreachable)
 		servers[i] =
 		    (struct fact_server){ .name = "zk", .why = "refused", .version = { UNKNOWN }, .tick_ms = UNKNOWN };
 	facts.connected = false;
-	facts.trouble = "connecting to zk";
+	facts.connect_error = "connecting to zk";
 	facts.root_state = ROOT_UNKNOWN;
 	const struct seen *seen = judge();
 	ck_assert_int_eq(seen->errors, 4);
@@ -357,11 +357,11 @@ END_TEST
 
 START_TEST(clocks)
 {
-	facts.clock_off_ms = 1002;
+	facts.clock_offset_ms = 1002;
 	ck_assert_str_eq(judge()->text, "");
-	facts.clock_off_ms = -61000;
+	facts.clock_offset_ms = -61000;
 	expect("warning clock clock: the local clock is 61.0 s behind the server's", "NTP");
-	facts.clock_off_ms = 7300000;
+	facts.clock_offset_ms = 7300000;
 	expect("warning clock clock: the local clock is 2 h ahead of the server's", "NTP");
 	facts.clock_known = false;
 	put_ms(json_array_get(facts.clocks, 0), "offset_seconds", -5000);

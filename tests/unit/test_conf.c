@@ -94,8 +94,8 @@ static const struct options options = { .program = "test",
 	.manual = "test(1)",
 	.version = "1",
 	.tables = { table },
-	.wrong = remember,
-	.wrong_file = remember };
+	.on_usage_error = remember,
+	.on_config_error = remember };
 
 static void
 sink(void *context, enum log_level line_level, const char *line)
@@ -145,7 +145,7 @@ refused(const char *text, const char *rest)
 	char wanted[512];
 
 	write_file(text);
-	ck_assert_msg(PARSE("-c", path) == OPTIONS_WRONG_FILE, "%s", text);
+	ck_assert_msg(PARSE("-c", path) == OPTIONS_CONFIG_ERROR, "%s", text);
 	snprintf(wanted, sizeof wanted, "%s%s", path, rest);
 	ck_assert_str_eq(message, wanted);
 	ck_assert_ptr_null(strchr(message, '\n'));
@@ -217,7 +217,7 @@ START_TEST(order_of_precedence)
 	ck_assert_int_eq(PARSE("--config=/dev/null"), 2);
 	ck_assert_int_eq(slots, 2);
 	setenv("TEST_CONF_FILE", "/nonexistent/zkq.conf", 1);
-	ck_assert_int_eq(PARSE("x"), OPTIONS_WRONG_FILE);
+	ck_assert_int_eq(PARSE("x"), OPTIONS_CONFIG_ERROR);
 	ck_assert_str_eq(message,
 	    "/nonexistent/zkq.conf: cannot open this configuration file: No such file or directory");
 	ck_assert_int_eq(PARSE("-c", path), 3);
@@ -294,11 +294,11 @@ START_TEST(syntax_errors)
 	refused("[log]\nlog-level = loud\n", ":2: log-level = loud: must be error, warning, info or debug");
 	refused("[client]\nutc = maybe\n", ":2: utc = maybe: must be yes or no");
 	write_file("[worker]\ndrain-deadline = 10x\n");
-	ck_assert_int_eq(PARSE("-c", path), OPTIONS_WRONG_FILE);
+	ck_assert_int_eq(PARSE("-c", path), OPTIONS_CONFIG_ERROR);
 	write_file("[worker]\ndrain-deadline = 99999999999999999999s\n");
-	ck_assert_int_eq(PARSE("-c", path), OPTIONS_WRONG_FILE);
+	ck_assert_int_eq(PARSE("-c", path), OPTIONS_CONFIG_ERROR);
 	write_file("[worker]\nroom = 99999999999999999999K\n");
-	ck_assert_int_eq(PARSE("-c", path), OPTIONS_WRONG_FILE);
+	ck_assert_int_eq(PARSE("-c", path), OPTIONS_CONFIG_ERROR);
 }
 END_TEST
 
@@ -314,7 +314,7 @@ START_TEST(bad_files)
 	ck_assert_int_eq(slots, 2);
 
 	write_bytes(path, nul, sizeof nul - 1);
-	ck_assert_int_eq(PARSE("-c", path), OPTIONS_WRONG_FILE);
+	ck_assert_int_eq(PARSE("-c", path), OPTIONS_CONFIG_ERROR);
 	snprintf(wanted, sizeof wanted, "%s:2: contains a NUL character: not a text file", path);
 	ck_assert_str_eq(message, wanted);
 
@@ -322,30 +322,30 @@ START_TEST(bad_files)
 	line[size] = '\0';
 	memcpy(line, "[worker]\nname = ", 16);
 	write_bytes(path, line, size);
-	ck_assert_int_eq(PARSE("-c", path), OPTIONS_WRONG_FILE);
+	ck_assert_int_eq(PARSE("-c", path), OPTIONS_CONFIG_ERROR);
 	snprintf(wanted, sizeof wanted,
 	    "%s:2: longer than 199 characters; to continue a list, end the line with a comma and indent the next",
 	    path);
 	ck_assert_str_eq(message, wanted);
 	memset(line, '\n', size);
 	write_bytes(path, line, size);
-	ck_assert_int_eq(PARSE("-c", path), OPTIONS_WRONG_FILE);
+	ck_assert_int_eq(PARSE("-c", path), OPTIONS_CONFIG_ERROR);
 	ck_assert_ptr_nonnull(strstr(message, ": larger than 256 kB"));
 	free(line);
 
 	write_file("[worker]\nslots = 4\n");
 	chmod(path, 0666);
-	ck_assert_int_eq(PARSE("-c", path), OPTIONS_WRONG_FILE);
+	ck_assert_int_eq(PARSE("-c", path), OPTIONS_CONFIG_ERROR);
 	snprintf(wanted, sizeof wanted, "%s: is world-writable; run: chmod o-w %s", path, path);
 	ck_assert_str_eq(message, wanted);
 
 	unlink(path);
-	ck_assert_int_eq(PARSE("-c", path), OPTIONS_WRONG_FILE);
+	ck_assert_int_eq(PARSE("-c", path), OPTIONS_CONFIG_ERROR);
 	ck_assert_int_eq(mkfifo(path, 0644), 0);
-	ck_assert_int_eq(PARSE("-c", path), OPTIONS_WRONG_FILE);
+	ck_assert_int_eq(PARSE("-c", path), OPTIONS_CONFIG_ERROR);
 	snprintf(wanted, sizeof wanted, "%s: is a FIFO, not a file", path);
 	ck_assert_str_eq(message, wanted);
-	ck_assert_int_eq(PARSE("-c", directory), OPTIONS_WRONG_FILE);
+	ck_assert_int_eq(PARSE("-c", directory), OPTIONS_CONFIG_ERROR);
 	snprintf(wanted, sizeof wanted, "%s: is a directory, not a file", directory);
 	ck_assert_str_eq(message, wanted);
 }

@@ -70,7 +70,7 @@ tick(void *context, void *object, uint64_t arg)
 }
 
 static void
-carry_out(struct driver *driver, const struct zk_request *request)
+execute_effect(struct driver *driver, const struct zk_request *request)
 {
 	struct arena arena = { 0 };
 	struct raw_request raw;
@@ -101,7 +101,7 @@ step(struct driver *driver, struct core_event *event)
 		const struct effect *effect = &driver->plan.effects[i];
 
 		if (effect->kind == FX_REQUEST)
-			carry_out(driver, &effect->request);
+			execute_effect(driver, &effect->request);
 		else if (effect->kind == FX_EXIT)
 			driver->exited = true, driver->exit_code = effect->exit_code;
 		else if (effect->kind == FX_CANDIDATE)

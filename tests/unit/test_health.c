@@ -47,7 +47,7 @@ log_feed_process(void)
 
 START_TEST(a_long_error_is_sent_only_when_it_changes)
 {
-	char fault[DIRECTORY_FAULT_SIZE] = "";
+	char fault[DIRECTORY_PROBLEM_SIZE] = "";
 
 	memset(fault, 'x', sizeof fault - 1);
 	ck_assert_ptr_nonnull(worker_health_open());

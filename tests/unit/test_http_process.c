@@ -210,7 +210,7 @@ frames_within(struct event_base *base, int wanted, int ms)
 START_TEST(snapshot_requests_are_coalesced)
 {
 	static const struct http_process_conf conf = {
-		.owner = "test", .arguments = arguments, .collect = collect, .asked = on_asked
+		.owner = "test", .arguments = arguments, .collect = collect, .on_request = on_asked
 	};
 	struct event_base *base = loop_new();
 

@@ -60,7 +60,7 @@ round_trip(const struct record *record, struct record *again, const char *want)
 
 		memcpy(copy, text, len);
 		if (record_decode(&arena, record->kind, copy, len, &cut, &why))
-			why = record->kind == REC_REQUEST ? cut.request.wrong : NULL;
+			why = record->kind == REC_REQUEST ? cut.request.invalid : NULL;
 		ck_assert_ptr_nonnull(why);
 		free(copy);
 	}
@@ -488,11 +488,11 @@ START_TEST(leader_state_in_the_candidate_record)
 	    "k3v9q7xa2m4t\"},"
 	    "\"preempting\":{\"w1.abcdefgh\":\"default.4.k3v9q7xa2m4t\"}}");
 	ck_assert_int_eq(again.candidate.known_count, 3);
-	ck_assert_int_eq(again.candidate.known[2].as, KNOWN_PREEMPTING);
+	ck_assert_int_eq(again.candidate.known[2].kind, KNOWN_PREEMPTING);
 	EQ(again.candidate.known[2].text, "default.4.k3v9q7xa2m4t");
 	ck_assert(record_decode(&arena, REC_CANDIDATE, strange, strlen(strange), &again, &why));
 	ck_assert_int_eq(again.candidate.known_count, 1);
-	EQ(again.candidate.known[0].of, "w2.abcdefgh");
+	EQ(again.candidate.known[0].subject, "w2.abcdefgh");
 }
 END_TEST
 
@@ -628,7 +628,7 @@ START_TEST(requests)
 	EQ(again.request.worker, "node09");
 	ck_assert_int_eq(again.request.task_count, 2);
 	EQ(again.request.tasks[1], tasks[1]);
-	ck_assert_ptr_null(again.request.wrong);
+	ck_assert_ptr_null(again.request.invalid);
 
 	/* What is not said stays as it is; no data say nothing, either. */
 	round_trip(&nothing, &again, "{\"v\":1}");
@@ -637,7 +637,7 @@ START_TEST(requests)
 
 		ck_assert(!request->cancel && request->hold == -1 && request->priority == -1 &&
 		    request->time_limit_ms == -1);
-		ck_assert(!request->worker && !request->task_count && !request->wrong);
+		ck_assert(!request->worker && !request->task_count && !request->invalid);
 		ck_assert(record_decode(&arena, REC_REQUEST, "", 0, &again, &why));
 	}
 	round_trip(&least, &again,
@@ -679,8 +679,8 @@ START_TEST(invalid_requests)
 
 		ck_assert(record_decode(&arena, REC_REQUEST, wrong[i].text, strlen(wrong[i].text), &record, &why));
 		ck_assert_ptr_null(why);
-		ck_assert_msg(request->wrong && !strncmp(request->wrong, wrong[i].why, strlen(wrong[i].why)), "%s: %s",
-		    wrong[i].text, request->wrong);
+		ck_assert_msg(request->invalid && !strncmp(request->invalid, wrong[i].why, strlen(wrong[i].why)),
+		    "%s: %s", wrong[i].text, request->invalid);
 		ck_assert(!request->cancel && request->hold == -1 && request->priority == -1 &&
 		    request->time_limit_ms == -1 && !request->worker);
 		ck_assert_int_eq(request->task_count, wrong[i].tasks);
@@ -1438,7 +1438,7 @@ START_TEST(garbage)
 			if (kind == REC_TASK)
 				ck_assert_ptr_nonnull(record.task.invalid);
 			if (kind == REC_REQUEST)
-				ck_assert_ptr_nonnull(record.request.wrong);
+				ck_assert_ptr_nonnull(record.request.invalid);
 			arena_reset(&arena);
 		}
 	}

@@ -80,7 +80,7 @@ START_TEST(start_round_trips)
 	struct message message = { .kind = MSG_START };
 
 	struct grant grant = { .need = { .slots = 500, .resources = { { { "gpu", 2000 }, { "mem", 7 } }, 2 } },
-		.things = { "0,2" } };
+		.units = { "0,2" } };
 	message.start.claim = claim(17);
 	message.start.grant = &grant;
 	message.start.exclusive = true;
@@ -98,8 +98,8 @@ START_TEST(start_round_trips)
 	ck_assert(back.start.exclusive);
 	ck_assert_int_eq(back.start.grant->need.slots, 500);
 	ck_assert_int_eq(amount_of(&back.start.grant->need.resources, "mem"), 7);
-	ck_assert_str_eq(back.start.grant->things[0], "0,2");
-	ck_assert_ptr_null(back.start.grant->things[1]);
+	ck_assert_str_eq(back.start.grant->units[0], "0,2");
+	ck_assert_ptr_null(back.start.grant->units[1]);
 	ck_assert_ptr_null(back.start.invalid);
 	ck_assert_str_eq(back.start.spec.argv[1], "-c");
 	ck_assert_str_eq(back.start.spec.argv[2], "");

@@ -82,7 +82,7 @@ static const struct options options = { .program = "test",
 	.version = "1.2.3",
 	.tables = { table },
 	.hints = hints,
-	.wrong = remember };
+	.on_usage_error = remember };
 
 #define PARSE(...) parse((char *[]){ "test", __VA_ARGS__, NULL })
 
@@ -252,7 +252,7 @@ START_TEST(rejects_invalid_options)
 	for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
 		char *argv[] = { "test", (char *)rows[i].argument[0], (char *)rows[i].argument[1], NULL };
 
-		ck_assert_int_eq(parse(argv), OPTIONS_WRONG);
+		ck_assert_int_eq(parse(argv), OPTIONS_USAGE_ERROR);
 		ck_assert_str_eq(message, rows[i].message);
 	}
 }

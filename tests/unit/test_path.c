@@ -199,8 +199,8 @@ START_TEST(range_claims)
 	struct node znode, before;
 
 	ck_assert(path_parse(ROOT, "/zkq/assign/w1.abcdefg1/" MANY, &znode));
-	ck_assert(znode.kind == NODE_CLAIM && znode.together == 100 && znode.place == 0);
-	for (int place = 0; place < znode.together; place++) {
+	ck_assert(znode.kind == NODE_CLAIM && znode.range_size == 100 && znode.range_index == 0);
+	for (int place = 0; place < znode.range_size; place++) {
 		struct node claim = claim_at(&znode, place), back = claim_at(&claim, 0), alone = claim_range(&claim, 1);
 
 		ck_assert(claim.n == 812 + (uint64_t)place && claim.task.seq == 17 + (uint32_t)place);

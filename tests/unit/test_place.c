@@ -107,7 +107,7 @@ count_room(const struct place_kind *kind)
 
 	while (place_refusal(kind, &then, false, NULL) == REFUSAL_NONE) {
 		place_take(&then, kind->class, kind->priority);
-		then.beside++;
+		then.spread_count++;
 		count++;
 	}
 	return count;
@@ -253,23 +253,26 @@ START_TEST(test_spread)
 	strcpy(class.placing.spread, "zone");
 	class.placing.spread_max = 2;
 	place_spread(&class, workers, 4);
-	ck_assert(others[0].beside == 1 && others[1].beside == 5 && others[2].beside == 1 && worker.beside == 1);
+	ck_assert(others[0].spread_count == 1 && others[1].spread_count == 5 && others[2].spread_count == 1 &&
+	    worker.spread_count == 1);
 	expect(REFUSAL_NONE, NULL, false);
 	others[2].of_class = 1;
 	place_spread(&class, workers, 4);
 	expect(REFUSAL_SPREAD, "zone", false);
 	place_spread_one(&others[0]);
-	ck_assert(others[0].beside == 3 && others[1].beside == 5 && others[2].beside == 3 && worker.beside == 3);
+	ck_assert(others[0].spread_count == 3 && others[1].spread_count == 5 && others[2].spread_count == 3 &&
+	    worker.spread_count == 3);
 	strcpy(class.placing.spread, "rack"); /* nobody has it: each is a place of its own */
 	place_spread(&class, workers, 4);
 	expect(REFUSAL_NONE, NULL, false);
-	ck_assert_int_eq(others[1].beside, 5);
+	ck_assert_int_eq(others[1].spread_count, 5);
 	place_spread_one(&others[1]);
-	ck_assert(others[0].beside == 1 && others[1].beside == 6);
+	ck_assert(others[0].spread_count == 1 && others[1].spread_count == 6);
 	struct labels unknown = { 0 }; /* anybody's neighbour */
 	others[2].labels = &unknown;
 	place_spread(&class, workers, 4);
-	ck_assert(others[0].beside == 2 && others[1].beside == 6 && others[2].beside == 7 && worker.beside == 1);
+	ck_assert(others[0].spread_count == 2 && others[1].spread_count == 6 && others[2].spread_count == 7 &&
+	    worker.spread_count == 1);
 }
 END_TEST
 

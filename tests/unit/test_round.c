@@ -275,7 +275,7 @@ no_assignment(void *context, struct round_line *line, int priority, struct place
 START_TEST(test_limits_with_unread_class)
 {
 	const struct placing placing = { .need = { .slots = UNIT }, .limits = { { "db", 1 } }, .limit_count = 1 };
-	struct round round = { .first = no_first_task, .give = no_assignment };
+	struct round round = { .first = no_first_task, .assign = no_assignment };
 	struct round_queue queue = { .name = "a", .open = true, .weight = 1 };
 	struct round_class unread[2] = { 0 }, limited = { 0 };
 	struct arena arena = { 0 };
@@ -377,9 +377,12 @@ count_looks(int waiting, int *full, int *one)
 	struct round_class kinds[KINDS];
 	struct round_queue queue = { .name = "a", .open = true, .weight = 1 };
 	struct rng rng;
-	struct round round = {
-		.workers = row, .worker_count = PLACES, .rng = &rng, .context = &round, .first = look, .give = hand_over
-	};
+	struct round round = { .workers = row,
+		.worker_count = PLACES,
+		.rng = &rng,
+		.context = &round,
+		.first = look,
+		.assign = hand_over };
 	struct arena arena = { 0 };
 	const struct placing placing = { .need = { .slots = UNIT } };
 

@@ -555,7 +555,7 @@ START_TEST(task_environment)
 	const char *env[] = { "COLOR=red", "ZKQ_ID=forged", "LANG=de_DE", NULL };
 	struct grant grant = { .need = { .slots = 2500,
 				   .resources = { { { "gpu", 2000 }, { "licence", 250 }, { "mem", 1 << 30 } }, 3 } },
-		.things = { "0,2" } };
+		.units = { "0,2" } };
 	char expected[2048];
 
 	message.start.grant = &grant;
@@ -670,7 +670,7 @@ START_TEST(progress_messages)
 		       answer;
 	char command[64], path[256];
 
-	struct grant grant = { .need = { .slots = 500, .resources = { { { "gpu", 2000 } }, 1 } }, .things = { "0,2" } };
+	struct grant grant = { .need = { .slots = 500, .resources = { { { "gpu", 2000 } }, 1 } }, .units = { "0,2" } };
 	message.start.grant = &grant;
 	send_message(&message);
 	expect(MSG_STARTED);

@@ -74,7 +74,7 @@ START_TEST(test_consecutive_runs)
 	ck_assert_str_eq(LAST.id, "q.3.k3v9q7xa2m4t");
 	look_at(19);
 	CAME_TO(0, 10, 20, 1, 0, 0);
-	facts.lives = &facts.next;
+	facts.live_task = &facts.next;
 	look_at(21);
 	CAME_TO(0, 20, 30, 1, 1, 0);
 	ck_assert_str_eq(LAST.why, "q.3.k3v9q7xa2m4t had not ended");
@@ -94,12 +94,12 @@ START_TEST(test_consecutive_runs)
 	look_at(72);
 	CAME_TO(0, 70, 80, 3, 4, 0);
 	facts.paused_ms = 0;
-	facts.wrong = "the queue was full";
+	facts.error = "the queue was full";
 	look_at(82);
 	CAME_TO(0, 80, 90, 3, 4, 1);
-	ck_assert_str_eq(LAST.why, facts.wrong);
+	ck_assert_str_eq(LAST.why, facts.error);
 	ck_assert_int_eq(LAST.reason, facts.queue_full ? NO_TASK_QUEUE_FULL : NO_TASK_INVALID);
-	facts.wrong = NULL;
+	facts.error = NULL;
 	look_at(90);
 	CAME_TO(90, 90, 100, 4, 4, 1);
 	ck_assert_int_eq(decided.missed, 1);
@@ -116,18 +116,18 @@ START_TEST(test_catch_up)
 	schedule.catch_up = CATCH_UP_ALL;
 	look_at(75);
 	CAME_TO(50, 50, 60, 3, 0, 2);
-	facts.lives = &facts.next;
+	facts.live_task = &facts.next;
 	look_at(76);
 	ck_assert(decided.waits_until_ms == 80000 && !decided.changed); /* for its turn */
-	facts.lives = NULL;
+	facts.live_task = NULL;
 	look_at(81);
 	CAME_TO(60, 60, 70, 4, 0, 2);
 	look_at(91);
 	CAME_TO(70, 70, 80, 5, 0, 2);
-	facts.lives = &facts.next;
+	facts.live_task = &facts.next;
 	look_at(91);
 	ck_assert(decided.waits_until_ms && !decided.changed); /* 80 and 90 have joined the backlog */
-	facts.lives = NULL;
+	facts.live_task = NULL;
 	schedule.catch_up = CATCH_UP_NONE;
 	look_at(185);
 	CAME_TO(130, 130, 140, 6, 0, 7);
@@ -145,21 +145,21 @@ START_TEST(test_backlog)
 {
 	schedule.catch_up = CATCH_UP_ALL;
 	look_at(10);
-	facts.lives = &facts.next; /* the task from before the outage */
+	facts.live_task = &facts.next; /* the task from before the outage */
 	look_at(25);
 	ck_assert(decided.waits_until_ms == 30000 && !decided.created_run_ms && !cursor.skipped);
-	facts.lives = NULL;
+	facts.live_task = NULL;
 	look_at(28);
 	CAME_TO(20, 20, 30, 2, 0, 0);
-	facts.lives = &facts.next; /* the last late task */
+	facts.live_task = &facts.next; /* the last late task */
 	look_at(30);
 	ck_assert(decided.waits_until_ms == 40000 && !decided.created_run_ms && !cursor.skipped);
-	facts.lives = NULL;
+	facts.live_task = NULL;
 	look_at(33);
 	CAME_TO(30, 30, 40, 3, 0, 0);
 	look_at(40);
 	CAME_TO(40, 40, 50, 4, 0, 0);
-	facts.lives = &facts.next;
+	facts.live_task = &facts.next;
 	look_at(50);
 	CAME_TO(0, 50, 60, 4, 1, 0);
 }
@@ -170,11 +170,11 @@ START_TEST(test_catch_up_all_waits_for_room)
 	schedule.catch_up = CATCH_UP_ALL;
 	schedule.overlap = _i ? OVERLAP_ALLOW : OVERLAP_SKIP;
 	look_at(10);
-	facts.wrong = "the queue was full";
+	facts.error = "the queue was full";
 	facts.queue_full = true;
 	look_at(20);
 	CAME_TO(0, 10, 21, 1, 0, 0);
-	facts.wrong = NULL;
+	facts.error = NULL;
 	facts.queue_full = false;
 	look_at(35);
 	CAME_TO(20, 20, 30, 2, 0, 0);
@@ -186,7 +186,7 @@ START_TEST(test_replace)
 	schedule.overlap = OVERLAP_REPLACE;
 	schedule.start_within_ms = 3000;
 	look_at(10);
-	facts.lives = &facts.next;
+	facts.live_task = &facts.next;
 	look_at(20);
 	CAME_TO(20, 20, 30, 2, 0, 0); /* even a task that has not started */
 	facts.blocked = true;
@@ -206,7 +206,7 @@ START_TEST(test_replace_in_backlog)
 	look_at(10);
 	look_at(45);
 	CAME_TO(20, 20, 30, 2, 0, 0);
-	facts.lives = &facts.next;
+	facts.live_task = &facts.next;
 	look_at(46);
 	ck_assert(decided.waits_until_ms == 50000 && !decided.changed);
 	look_at(50);
@@ -283,8 +283,8 @@ START_TEST(test_each_run_is_counted_once)
 	for (int i = 0; i < 2000; i++) {
 		schedule.overlap = rng_below(&rng, 2) ? OVERLAP_SKIP : OVERLAP_ALLOW;
 		schedule.catch_up = (enum catch_up)rng_below(&rng, CATCH_UPS);
-		facts.lives = rng_below(&rng, 2) ? &facts.next : NULL;
-		facts.wrong = rng_below(&rng, 8) ? NULL : "full";
+		facts.live_task = rng_below(&rng, 2) ? &facts.next : NULL;
+		facts.error = rng_below(&rng, 8) ? NULL : "full";
 		jump_s = rng_below(&rng, 100) ? 8 : rng_below(&rng, 2) ? 300 : 50000;
 		now_s += (int64_t)rng_below(&rng, (uint64_t)jump_s);
 		facts.paused_ms = rng_below(&rng, 8) ? 0 : now_s * 1000 - (int64_t)rng_below(&rng, 30000);
@@ -293,7 +293,7 @@ START_TEST(test_each_run_is_counted_once)
 		ck_assert_int_le(cursor.at_ms, now_s * 1000);
 		ck_assert(decided.next_ms > cursor.at_ms &&
 		    decided.next_ms <= (decided.waits_until_ms ? now_s * 1000 : cursor.at_ms) + 10000);
-		ck_assert(!decided.created_run_ms || (decided.created_run_ms > last_s * 1000 && !facts.wrong));
+		ck_assert(!decided.created_run_ms || (decided.created_run_ms > last_s * 1000 && !facts.error));
 		ck_assert(!decided.created_run_ms || !facts.paused_ms || decided.created_run_ms <= facts.paused_ms);
 		last_s = decided.created_run_ms ? decided.created_run_ms / 1000 : last_s;
 		ck_assert_int_le(cursor.last_count, RUNS_KEPT);

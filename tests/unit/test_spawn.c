@@ -192,7 +192,7 @@ try(int *error_number, int *status)
 		.out = 1,
 		.err = 2,
 		.task = true,
-		.dies_with_us = true,
+		.dies_with_parent = true,
 		.cgroup_fd = -1,
 		.identity = privileged ? &stranger : NULL };
 	struct spawn_error *error;
@@ -339,7 +339,7 @@ begin(const char *line, bool no_new_privileges, int out)
 		.out = out,
 		.err = -1,
 		.task = true,
-		.dies_with_us = true,
+		.dies_with_parent = true,
 		.cgroup_fd = -1,
 		.identity = &stranger,
 		.no_new_privileges = no_new_privileges };

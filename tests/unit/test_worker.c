@@ -1134,8 +1134,8 @@ says(uint64_t n, const char *text)
 {
 	struct core_event event = { .kind = EV_RUNNER_PROGRESS };
 
-	event.said.n = n;
-	event.said.text = text;
+	event.progress.n = n;
+	event.progress.text = text;
 	step(&event);
 }
 
@@ -1175,10 +1175,10 @@ claims_in(const struct zk_request *multi)
 		    op->kind == OP_CREATE       ? '+'
 			: op->kind == OP_DELETE ? '-'
 						: '=',
-		    (int)op->node.n - op->node.place);
-		if (op->node.together > 1)
+		    (int)op->node.n - op->node.range_index);
+		if (op->node.range_size > 1)
 			len += (size_t)snprintf(text + len, sizeof text - len, "-%d",
-			    (int)op->node.n - op->node.place + op->node.together - 1);
+			    (int)op->node.n - op->node.range_index + op->node.range_size - 1);
 	}
 	return text;
 }
@@ -1215,7 +1215,7 @@ START_TEST(range_claim_is_split)
 	step(&event);
 	struct pending told = take(REQ_MULTI, NODE_CLAIM);
 	ck_assert(told.request.ops[1].kind == OP_SET && told.request.ops[1].node.n == 3 &&
-	    told.request.ops[1].node.together <= 1);
+	    told.request.ops[1].node.range_size <= 1);
 	ended(1, STATE_LOST, END_REQUEUED, 1);
 	out = take(REQ_MULTI, NODE_ASSIGNMENT);
 	ck_assert_str_eq(claims_in(&out.request), "-1-2 +2");
@@ -1774,12 +1774,12 @@ START_TEST(indexed_resources_are_allocated)
 	answer_need(UNIT / 2, UNIT, 0);
 	answer_need(UNIT / 2, 2 * UNIT, 0);
 	answer_task("{}");
-	ck_assert_str_eq(start_of(1)->start.grant->things[0], "a");
-	ck_assert_ptr_null(start_of(1)->start.grant->things[1]);
+	ck_assert_str_eq(start_of(1)->start.grant->units[0], "a");
+	ck_assert_ptr_null(start_of(1)->start.grant->units[1]);
 	answer_task("{}");
-	ck_assert_str_eq(start_of(2)->start.grant->things[0], "a");
+	ck_assert_str_eq(start_of(2)->start.grant->units[0], "a");
 	answer_task("{}");
-	ck_assert_str_eq(start_of(3)->start.grant->things[0], "b");
+	ck_assert_str_eq(start_of(3)->start.grant->units[0], "b");
 	answer_task("{}");
 	ck_assert_ptr_null(start_of(4));
 	ended(1, STATE_DONE, END_NONE, 2.0);
@@ -1790,7 +1790,7 @@ START_TEST(indexed_resources_are_allocated)
 	ended(3, STATE_DONE, END_NONE, 2.0);
 	ck_assert_ptr_null(start_of(4));
 	ended(2, STATE_DONE, END_NONE, 2.0);
-	ck_assert_str_eq(start_of(4)->start.grant->things[0], "a,b");
+	ck_assert_str_eq(start_of(4)->start.grant->units[0], "a,b");
 }
 END_TEST
 
@@ -1826,7 +1826,7 @@ END_TEST
 /* Resources that an earlier coordinator granted to attempts stay allocated until those attempts end. */
 START_TEST(grants_survive_a_restart)
 {
-	struct grant grant = { .need.slots = UNIT + UNIT / 2, .things = { "b" } };
+	struct grant grant = { .need.slots = UNIT + UNIT / 2, .units = { "b" } };
 	struct held_attempt held = { .claim = claim_of(1, 12, 5), .grant = &grant };
 
 	amount_add(&grant.need.resources, "gpu", UNIT);
@@ -1848,7 +1848,7 @@ START_TEST(grants_survive_a_restart)
 	answer_need(UNIT / 2, 0, 0);
 	answer_task("{}");
 	answer_task("{}");
-	ck_assert_str_eq(start_of(2)->start.grant->things[0], "a");
+	ck_assert_str_eq(start_of(2)->start.grant->units[0], "a");
 	answer_task("{}");
 	ck_assert_ptr_null(effect(FX_START)); /* both slots are taken */
 	ended(1, STATE_DONE, END_NONE, 2.0);

@@ -300,17 +300,17 @@ int
 cli_table_new(const struct table_column *columns, int count, struct table **table)
 {
 	char names[512] = "";
-	const char *wrong;
+	const char *unknown;
 	int len;
 
 	*table = table_new(columns, count);
-	if (table_choose(*table, settings.fields, &wrong, &len))
+	if (table_choose(*table, settings.fields, &unknown, &len))
 		return EXIT_OK;
 	table_free(*table);
 	*table = NULL;
 	for (int i = 0; i < count; i++)
 		snprintf(names + strlen(names), sizeof names - strlen(names), "%s%s", i ? ", " : "", columns[i].field);
-	return cli_usage("option '--output': no field '%.*s'; the fields are: %s", len, wrong, names);
+	return cli_usage("option '--output': no field '%.*s'; the fields are: %s", len, unknown, names);
 }
 
 static void

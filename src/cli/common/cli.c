@@ -399,8 +399,8 @@ describe_options(const struct command *command)
 		.refused = command->lists ? NULL : "output",
 		.hints = command->hints,
 		.more_hints = command->more_hints,
-		.wrong = report_usage_error,
-		.wrong_file = report_configuration_error,
+		.on_usage_error = report_usage_error,
+		.on_config_error = report_configuration_error,
 	};
 	parsed.titles[n] = "Options:";
 	parsed.tables[n++] = command->options ? command->options : no_options;
@@ -474,7 +474,7 @@ void
 cli_help(const struct command *command)
 {
 	describe_options(command);
-	if (command->apart)
+	if (command->separate_program)
 		exec_external_command(command, (char *[]){ NULL, (char *)"--help", NULL });
 	help_print(&parsed, stdout);
 }
@@ -591,7 +591,7 @@ cli_check_task_options(const char *where, const char **words, int count)
 		.tables = { running->task_options, running->job_options ? running->job_options : no_options,
 		    running->task_starts },
 		.hints = parsed.hints,
-		.wrong = parsed.wrong };
+		.on_usage_error = parsed.on_usage_error };
 	const int code = parse_words(&task_only, &(struct option_list){ words, count }, &(struct option_list){ 0 });
 
 	free(program);
@@ -620,7 +620,7 @@ cli_run(const struct command *command, int argc, char **argv)
 	for (int i = 1; i < argc; i++)
 		option_list_add(&command_line, argv[i]);
 	describe_options(command);
-	if (command->apart)
+	if (command->separate_program)
 		return exec_external_command(command, argv);
 	began_ms = cli_now();
 	if (command->as_task_by && argc > 0)
@@ -628,9 +628,9 @@ cli_run(const struct command *command, int argc, char **argv)
 	int first = options_parse(&parsed, argc, argv);
 	if (first == OPTIONS_DONE)
 		return EXIT_OK;
-	if (first == OPTIONS_WRONG)
+	if (first == OPTIONS_USAGE_ERROR)
 		return cli_error_exit_code(EXIT_USAGE);
-	if (first == OPTIONS_WRONG_FILE)
+	if (first == OPTIONS_CONFIG_ERROR)
 		return cli_error_exit_code(EXIT_CONFIG);
 	as_task = command->as_task;
 	settings.timeout_given = options_given("timeout");

@@ -37,7 +37,7 @@ struct command {
 	bool reads; /* The command changes nothing, so after a timeout it is certain that it had no effect. */
 	bool lists; /* The command prints a table and accepts --output. */
 	bool local; /* The command has no connection options. */
-	bool apart; /* The command is a separate program, which zkq executes. */
+	bool separate_program;             /* The command is a separate program, which zkq executes. */
 	int (*run)(int argc, char **argv); /* Receives the NULL-terminated operands, and returns the exit code. */
 };
 

@@ -45,7 +45,7 @@ on_record_read(struct tree *tree, struct read *read, const struct zk_reply *repl
 static bool
 may_be_registered(const struct tree *tree, const char *name)
 {
-	for (const struct worker *worker = worker_find_by_name(tree, name); worker; worker = worker->namesake)
+	for (const struct worker *worker = worker_find_by_name(tree, name); worker; worker = worker->next_same_name)
 		if (!worker->read_once || (worker->live == LIVE_PRESENT && worker->record_known))
 			return true;
 	return false;

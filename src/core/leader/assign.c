@@ -38,7 +38,7 @@ may_share_znode(const struct claim *claim)
 {
 	const struct class *class = claim->task->class;
 
-	return claim->worker->place.prefetch + claim->worker->place.bridge >= CLAIM_RANGE_MIN * UNIT &&
+	return claim->worker->place.prefetch + claim->worker->place.failover_prefetch >= CLAIM_RANGE_MIN * UNIT &&
 	    class->phase == CLASS_KNOWN && !class_needs_start_mark(class->mode, class->on_lost);
 }
 
@@ -170,8 +170,8 @@ add_claims(struct txn *txn)
 		for (int i = from; i < to && to - from > 1; i++) {
 			struct claim *claim = txn->items[i];
 
-			claim->together = (uint16_t)(to - from);
-			claim->place = (uint16_t)(i - from);
+			claim->range_size = (uint16_t)(to - from);
+			claim->range_index = (uint16_t)(i - from);
 		}
 		from = to;
 	}

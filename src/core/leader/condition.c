@@ -49,13 +49,13 @@ want_condition(struct condition_diff *difference, const struct task *task, enum 
 
 /* Returns the condition znodes to create and to delete in order to fulfil the request. */
 static struct condition_diff
-compute_diff(const struct request_item *asked)
+compute_diff(const struct request_item *item)
 {
-	const struct rec_request *wanted = &asked->request->wanted;
-	const struct task *task = asked->task;
+	const struct rec_request *wanted = &item->request->wanted;
+	const struct task *task = item->task;
 	const struct condition to = { CONDITION_TO, 0, wanted->worker },
 			       at = { CONDITION_AT, wanted->start_at_ms, NULL };
-	const struct condition limit = { CONDITION_MAX_RUNNING, 0, asked->request->max_running };
+	const struct condition limit = { CONDITION_MAX_RUNNING, 0, item->request->max_running };
 	struct condition_diff difference = { .held = condition_find(task->conditions, CONDITION_HOLD) != NULL };
 
 	if (wanted->hold >= 0 && (wanted->hold > 0) != difference.held)
@@ -72,31 +72,31 @@ compute_diff(const struct request_item *asked)
 static struct condition_znode *
 next_dependency(struct condition_znode *znode)
 {
-	while (znode && !condition_is_dependency(&znode->is))
+	while (znode && !condition_is_dependency(&znode->value))
 		znode = znode->next;
 	return znode;
 }
 
 /* Returns the first dependency that the request removes, or NULL. */
 static struct condition_znode *
-first_removed_dependency(const struct request_item *asked)
+first_removed_dependency(const struct request_item *item)
 {
-	const struct conditions *conditions = asked->task->conditions;
+	const struct conditions *conditions = item->task->conditions;
 
-	return asked->request->wanted.no_deps && conditions ? next_dependency(conditions->znodes) : NULL;
+	return item->request->wanted.no_deps && conditions ? next_dependency(conditions->znodes) : NULL;
 }
 
 bool
-condition_wanted(const struct request_item *asked)
+condition_wanted(const struct request_item *item)
 {
-	const struct condition_diff difference = compute_diff(asked);
+	const struct condition_diff difference = compute_diff(item);
 
 	/*
 	 * The worker of an assigned task may be returning it at this moment, with a flag that asks for it to be held.
 	 * Releasing such a task therefore always needs a transaction, which fails if the claim is gone.
 	 */
-	return asked->request->past || difference.hold.kind || difference.old_count || difference.new_count ||
-	    first_removed_dependency(asked) || (asked->task->phase == TASK_CLAIMED && asked->request->wanted.hold == 0);
+	return item->request->retry_record || difference.hold.kind || difference.old_count || difference.new_count ||
+	    first_removed_dependency(item) || (item->task->phase == TASK_CLAIMED && item->request->wanted.hold == 0);
 }
 
 static struct txn *
@@ -106,19 +106,19 @@ condition_begin(struct dispatcher *d, txn_done *done)
 }
 
 static void
-add_condition_changes(struct dispatcher *d, struct txn *txn, const struct request_item *asked)
+add_condition_changes(struct dispatcher *d, struct txn *txn, const struct request_item *item)
 {
-	const struct request *request = asked->request;
-	const struct condition_diff difference = compute_diff(asked);
+	const struct request *request = item->request;
+	const struct condition_diff difference = compute_diff(item);
 	const struct record remark = { .kind = REC_REMARK,
-		.remark = { request->past ? d->by : request->wanted.by,
-		    request->past ? "its worker was lost" : request->wanted.reason,
+		.remark = { request->retry_record ? d->by : request->wanted.by,
+		    request->retry_record ? "its worker was lost" : request->wanted.reason,
 		    request->own ? d->wall_ms : request->wanted.at_wall_ms } };
 
-	assert(asked->out);
-	txn_check(txn, task_node(asked->task), ANY_VERSION);
-	if (asked->task->phase == TASK_CLAIMED)
-		txn_check(txn, claim_node(asked->task->aux.claim), ANY_VERSION);
+	assert(item->out);
+	txn_check(txn, task_node(item->task), ANY_VERSION);
+	if (item->task->phase == TASK_CLAIMED)
+		txn_check(txn, claim_node(item->task->aux.claim), ANY_VERSION);
 	if (difference.hold.kind && difference.held)
 		txn_delete(txn, difference.hold, ANY_VERSION);
 	else if (difference.hold.kind)
@@ -127,21 +127,21 @@ add_condition_changes(struct dispatcher *d, struct txn *txn, const struct reques
 		txn_delete(txn, difference.old[i], ANY_VERSION);
 	for (int i = 0; i < difference.new_count; i++)
 		txn_create(txn, difference.new[i], &remark);
-	for (struct condition_znode *znode = first_removed_dependency(asked); znode;
+	for (struct condition_znode *znode = first_removed_dependency(item); znode;
 	     znode = next_dependency(znode->next))
-		txn_delete(txn, condition_node(asked->task->conditions, znode), ANY_VERSION);
-	if (!request->past)
+		txn_delete(txn, condition_node(item->task->conditions, znode), ANY_VERSION);
+	if (!request->retry_record)
 		return;
-	struct record retry = { .kind = REC_RETRY, .retry = *history_of(request->past) };
+	struct record retry = { .kind = REC_RETRY, .retry = *history_of(request->retry_record) };
 	retry.retry.hold = false;
-	txn_set(txn, task_retry_node(asked->task), request->version, &retry);
+	txn_set(txn, task_retry_node(item->task), request->version, &retry);
 }
 
 static void
-on_conditions_changed(struct dispatcher *d, struct request_item *asked)
+on_conditions_changed(struct dispatcher *d, struct request_item *item)
 {
-	const struct condition_diff difference = compute_diff(asked);
-	struct task *task = asked->task;
+	const struct condition_diff difference = compute_diff(item);
+	struct task *task = item->task;
 	struct segment *segment = task->segment;
 
 	if (difference.hold.kind && difference.held)
@@ -153,30 +153,30 @@ on_conditions_changed(struct dispatcher *d, struct request_item *asked)
 	for (int i = 0; i < difference.old_count; i++)
 		condition_remove(d->tree, segment, &difference.old[i]);
 	condition_task_known(task);
-	for (const struct condition_znode *znode; (znode = first_removed_dependency(asked));) {
+	for (const struct condition_znode *znode; (znode = first_removed_dependency(item));) {
 		const struct node node = condition_node(task->conditions, znode);
 
 		condition_remove(d->tree, segment, &node);
 	}
 	if (difference.hold.kind) {
-		const char *held = asked->request->past ? "held: its worker was lost" : "held";
+		const char *held = item->request->retry_record ? "held: its worker was lost" : "held";
 
-		plan_note(d->plan, asked->request->past ? NOTE_WARNING : NOTE_INFO, "task %s: %s",
+		plan_note(d->plan, item->request->retry_record ? NOTE_WARNING : NOTE_INFO, "task %s: %s",
 		    task_id_text(d->tree, task), difference.held ? "released" : held);
 	}
-	request_queue_complete(asked);
+	request_queue_complete(item);
 	if (task->phase != TASK_CLAIMED)
 		task_proceed(d->tree, task);
 }
 
 static bool
-condition_refused(struct dispatcher *d, struct request_item *asked, const struct zk_reply *reply)
+condition_refused(struct dispatcher *d, struct request_item *item, const struct zk_reply *reply)
 {
 	const char *why = arena_printf(&d->plan->arena, "cannot hold, release or migrate it: %s", rc_word(reply->rc));
 
-	if (asked->task->phase == TASK_CLAIMED)
+	if (item->task->phase == TASK_CLAIMED)
 		return false;
-	task_quarantine(d->tree, asked->task, why);
+	task_quarantine(d->tree, item->task, why);
 	return true;
 }
 

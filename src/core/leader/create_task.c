@@ -57,7 +57,7 @@ create_prepare(struct dispatcher *d, struct queue *queue, uint64_t hash, const c
 		return CREATE_NOW;
 	if (class->creating || class->read->busy || class->read->dirty)
 		return CREATE_LATER;
-	if (class->phase == CLASS_BAD && class->there) {
+	if (class->phase == CLASS_BAD && class->exists) {
 		read_want(d->tree, class->read); /* the znode may be repaired before the next attempt */
 		*why = "its class znode is invalid";
 		return CREATE_BAD_CLASS;

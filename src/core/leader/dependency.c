@@ -53,7 +53,7 @@ summarize_after_fail(const struct conditions *conditions)
 	struct after_fail group = { false, false };
 
 	for (const struct condition_znode *znode = conditions->znodes; znode; znode = znode->next) {
-		if (znode->is.kind != CONDITION_AFTER_FAIL)
+		if (znode->value.kind != CONDITION_AFTER_FAIL)
 			continue;
 		if (has_ended(znode))
 			group.failed |= task_state_is_failure(znode->awaited->end);
@@ -66,7 +66,7 @@ summarize_after_fail(const struct conditions *conditions)
 static enum action
 choose_action(const struct condition_znode *znode, struct after_fail group)
 {
-	switch (znode->is.kind) {
+	switch (znode->value.kind) {
 	case CONDITION_AFTER:
 		if (has_ended(znode))
 			return znode->awaited->end == STATE_DONE ? ACTION_DELETE : ACTION_SKIP;
@@ -102,7 +102,7 @@ skip_reason(struct dispatcher *d, const struct condition_znode *znode)
 		[STATE_DISCARDED] = "was discarded",
 	};
 	const struct awaited *awaited = znode->awaited;
-	const bool after_fail = znode->is.kind == CONDITION_AFTER_FAIL;
+	const bool after_fail = znode->value.kind == CONDITION_AFTER_FAIL;
 	const char *word = awaited->end < STATES ? words[awaited->end] : NULL;
 
 	assert(znode->awaited);
@@ -128,7 +128,7 @@ static bool
 has_condition(const struct conditions *conditions, const struct condition *condition)
 {
 	for (const struct condition_znode *znode = conditions->znodes; znode; znode = znode->next)
-		if (condition_same(&znode->is, condition))
+		if (condition_same(&znode->value, condition))
 			return true;
 	return false;
 }
@@ -257,8 +257,8 @@ resolve_task(struct dispatcher *d, struct txn **txn, struct conditions *conditio
 	const struct condition_znode *unsatisfiable = find_action(conditions, group, ACTION_SKIP);
 	struct task *task = conditions->task;
 
-	if (!task || !task_is_parked(task) || request_queue_pending(task) || conditions->settling || queue->burying ||
-	    queue->delete_force)
+	if (!task || !task_is_parked(task) || request_queue_pending(task) || conditions->settling ||
+	    queue->marking_deleted || queue->delete_force)
 		return true;
 	if (!unsatisfiable)
 		return !find_action(conditions, group, ACTION_DELETE) ||

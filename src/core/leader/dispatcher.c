@@ -21,7 +21,7 @@ dispatcher_new(const struct dispatcher_conf *conf)
 	assert(conf->max_rate >= 0 && conf->tree_bytes >= 0);
 	d->tree = xcalloc(1, sizeof *d->tree);
 	d->tree->leader = d;
-	d->tree->call_back = migrate_recall;
+	d->tree->recall = migrate_recall;
 	d->tree->queue_rules_size = sizeof(struct queue_rules);
 	d->tree->worker_rules_size = sizeof(struct worker_rules);
 	d->tree->reads_max = READS_IN_FLIGHT_MAX;
@@ -52,8 +52,8 @@ dispatcher_free(struct dispatcher *d)
 		return;
 	leader_stop(d);
 	free(d->tree);
-	free(d->mine);
-	free(d->before);
+	free(d->own_candidate);
+	free(d->predecessor);
 	free(d->first);
 	free(d->former);
 	free(d->find_name);
@@ -127,7 +127,7 @@ dispatcher_step(struct dispatcher *d, const struct core_event *event, struct pla
 		break;
 	case EV_WATCH:
 		election_watch(d, &event->watch.node);
-		if (d->standing == STAND_LEADING)
+		if (d->candidacy == CANDIDACY_LEADING)
 			leader_notify(d, &event->watch.node);
 		break;
 	case EV_PROBED:
@@ -135,7 +135,7 @@ dispatcher_step(struct dispatcher *d, const struct core_event *event, struct pla
 		break;
 	case EV_STOP:
 		plan_note(plan, NOTICE, "dispatcher %s: stopping%s", d->name,
-		    d->standing == STAND_LEADING ? "; a standby will take over" : "");
+		    d->candidacy == CANDIDACY_LEADING ? "; a standby will take over" : "");
 		d->stopping = true;
 		break;
 	default:
@@ -146,6 +146,6 @@ dispatcher_step(struct dispatcher *d, const struct core_event *event, struct pla
 		return;
 	}
 	election_tick(d);
-	if (d->standing == STAND_LEADING)
+	if (d->candidacy == CANDIDACY_LEADING)
 		leader_run(d);
 }

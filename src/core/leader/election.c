@@ -27,9 +27,9 @@ make_tag(const struct dispatcher *d)
 }
 
 static void
-set_phase(struct dispatcher *d, enum candidacy standing)
+set_phase(struct dispatcher *d, enum candidacy candidacy)
 {
-	d->standing = standing;
+	d->candidacy = candidacy;
 	predecessor_forget(d);
 	d->election_turn = (d->election_turn + 1) & GENERATION_MASK;
 }
@@ -54,11 +54,11 @@ replace_string(char **where, const char *name)
 static void
 retire_candidate(struct dispatcher *d)
 {
-	if (!d->mine)
+	if (!d->own_candidate)
 		return;
 	free(d->former);
-	d->former = d->mine;
-	d->mine = NULL;
+	d->former = d->own_candidate;
+	d->own_candidate = NULL;
 }
 
 static void
@@ -71,8 +71,8 @@ forget_former(struct dispatcher *d)
 static void
 register_later(struct dispatcher *d)
 {
-	set_phase(d, STAND_LATER);
-	d->stand_at_ms = d->now_ms + RETRY_PAUSE_MS + (int64_t)rng_below(&d->rng, RETRY_PAUSE_MS);
+	set_phase(d, CANDIDACY_RETRY);
+	d->election_retry_ms = d->now_ms + RETRY_PAUSE_MS + (int64_t)rng_below(&d->rng, RETRY_PAUSE_MS);
 }
 
 /*
@@ -106,10 +106,10 @@ register_candidate(struct dispatcher *d)
 	char text[UUID_LEN + sizeof "-n_"];
 
 	assert(!d->tree->worker_list); /* this dispatcher is not the leader */
-	set_phase(d, STAND_CREATE);
+	set_phase(d, CANDIDACY_CREATE);
 	snprintf(text, sizeof text, "%s-n_", d->uuid);
 	record.candidate = candidate_record_own(d);
-	struct zk_request *multi = plan_multi(d->plan, "stand", make_tag(d), ASK_CREATE);
+	struct zk_request *multi = plan_multi(d->plan, "stand", make_tag(d), ELECTION_CREATE);
 	if (d->former)
 		add_delete(d->plan, multi, candidate_node(d->former), ANY_VERSION);
 	add_create(d->plan, multi, candidate_node(text), CREATE_EPHEMERAL | CREATE_SEQUENCE, &record);
@@ -119,26 +119,26 @@ static void
 find_own_candidate(struct dispatcher *d)
 {
 	assert(!d->tree->worker_list);
-	set_phase(d, STAND_FIND);
+	set_phase(d, CANDIDACY_FIND);
 	plan_sync(d->plan, make_tag(d), 0, node_plain(NODE_CANDIDATES));
-	plan_list(d->plan, make_tag(d), ASK_FIND, node_plain(NODE_CANDIDATES), false);
+	plan_list(d->plan, make_tag(d), ELECTION_FIND, node_plain(NODE_CANDIDATES), false);
 }
 
 static void
 read_own_candidate(struct dispatcher *d)
 {
-	assert(d->mine);
-	set_phase(d, STAND_OWN);
-	plan_get(d->plan, make_tag(d), ASK_OWN, txn_own_node(d), REC_CANDIDATE, false);
+	assert(d->own_candidate);
+	set_phase(d, CANDIDACY_OWN);
+	plan_get(d->plan, make_tag(d), ELECTION_OWN, txn_own_node(d), REC_CANDIDATE, false);
 }
 
 static void
 adopt_candidate(struct dispatcher *d, const char *name)
 {
-	assert(d->standing == STAND_CREATE || d->standing == STAND_FIND);
+	assert(d->candidacy == CANDIDACY_CREATE || d->candidacy == CANDIDACY_FIND);
 	assert(name);
 	forget_former(d);
-	replace_string(&d->mine, name);
+	replace_string(&d->own_candidate, name);
 	struct effect *effect = plan_effect(d->plan, FX_CANDIDATE);
 	effect->candidate = arena_string(&d->plan->arena, name);
 	read_own_candidate(d);
@@ -147,10 +147,10 @@ adopt_candidate(struct dispatcher *d, const char *name)
 static void
 rank_candidates(struct dispatcher *d)
 {
-	assert(d->standing == STAND_OWN || d->standing == STAND_RANK || d->standing == STAND_BEHIND);
-	assert(d->mine);
-	set_phase(d, STAND_RANK);
-	plan_list(d->plan, make_tag(d), ASK_RANK, node_plain(NODE_CANDIDATES), false);
+	assert(d->candidacy == CANDIDACY_OWN || d->candidacy == CANDIDACY_RANK || d->candidacy == CANDIDACY_STANDBY);
+	assert(d->own_candidate);
+	set_phase(d, CANDIDACY_RANK);
+	plan_list(d->plan, make_tag(d), ELECTION_RANK, node_plain(NODE_CANDIDATES), false);
 }
 
 static int64_t
@@ -188,14 +188,14 @@ lowest_own(const struct dispatcher *d, const struct zk_reply *reply)
 static void
 on_created(struct dispatcher *d, const struct zk_reply *reply)
 {
-	assert(d->standing == STAND_CREATE);
+	assert(d->candidacy == CANDIDACY_CREATE);
 	if (reply->rc == RC_OK && reply->result_count > 0) {
 		adopt_candidate(d, reply->results[reply->result_count - 1].created.text);
 	} else if (multi_outcome(reply) == MULTI_REFUSED && reply->refused.op == OP_DELETE) {
 		forget_former(d);
 		register_candidate(d);
 	} else if (multi_outcome(reply) == MULTI_UNKNOWN) {
-		d->standing = STAND_FIND;
+		d->candidacy = CANDIDACY_FIND;
 		if (d->tree->connected)
 			find_own_candidate(d);
 	} else if (reply->rc == RC_NONODE) {
@@ -213,7 +213,7 @@ on_found(struct dispatcher *d, const struct zk_reply *reply)
 {
 	const char *own = reply->rc == RC_OK ? lowest_own(d, reply) : NULL;
 
-	assert(d->standing == STAND_FIND);
+	assert(d->candidacy == CANDIDACY_FIND);
 	if (reply->rc == RC_NONODE) {
 		bootstrap_later(d);
 	} else if (reply->rc != RC_OK) {
@@ -222,14 +222,14 @@ on_found(struct dispatcher *d, const struct zk_reply *reply)
 		register_candidate(d);
 	} else {
 		replace_string(&d->find_name, own);
-		plan_exists(d->plan, make_tag(d), ASK_OWNER, candidate_node(own), false);
+		plan_exists(d->plan, make_tag(d), ELECTION_OWNER, candidate_node(own), false);
 	}
 }
 
 static void
 on_owner_read(struct dispatcher *d, const struct zk_reply *reply)
 {
-	assert(d->standing == STAND_FIND && d->find_name);
+	assert(d->candidacy == CANDIDACY_FIND && d->find_name);
 	if (reply->rc == RC_OK && reply->stat.owner == d->session_id) {
 		adopt_candidate(d, d->find_name);
 	} else if (reply->rc == RC_OK || reply->rc == RC_NONODE) {
@@ -242,9 +242,9 @@ on_owner_read(struct dispatcher *d, const struct zk_reply *reply)
 static void
 on_own_read(struct dispatcher *d, const struct zk_reply *reply)
 {
-	assert(d->standing == STAND_OWN && d->mine);
+	assert(d->candidacy == CANDIDACY_OWN && d->own_candidate);
 	if (reply->rc == RC_OK && reply->stat.owner == d->session_id) {
-		d->stood_ms = reply->stat.ctime_ms;
+		d->candidate_ctime_ms = reply->stat.ctime_ms;
 		rank_candidates(d);
 	} else if (reply->rc == RC_OK) {
 		register_candidate(d);
@@ -256,13 +256,13 @@ on_own_read(struct dispatcher *d, const struct zk_reply *reply)
 static void
 become_leader(struct dispatcher *d)
 {
-	assert(d->standing == STAND_RANK || d->standing == STAND_BEHIND);
-	assert(d->mine);
+	assert(d->candidacy == CANDIDACY_RANK || d->candidacy == CANDIDACY_STANDBY);
+	assert(d->own_candidate);
 	assert(!d->deposed);
-	set_phase(d, STAND_LEADING);
+	set_phase(d, CANDIDACY_LEADING);
 	d->elections_won_total++;
-	d->tree->claim_base = (uint64_t)suffix(d->mine) * CLAIMS_PER_LEADER;
-	plan_note(d->plan, d->refused_said ? NOTE_DEBUG : NOTICE, "dispatcher %s: elected leader", d->name);
+	d->tree->claim_base = (uint64_t)suffix(d->own_candidate) * CLAIMS_PER_LEADER;
+	plan_note(d->plan, d->refused_logged ? NOTE_DEBUG : NOTICE, "dispatcher %s: elected leader", d->name);
 	leader_start(d);
 }
 
@@ -272,14 +272,16 @@ become_leader(struct dispatcher *d)
 static void
 read_predecessors(struct dispatcher *d, const struct zk_reply *reply, const char *before)
 {
-	assert(d->standing == STAND_BEHIND && d->lower > 0);
+	assert(d->candidacy == CANDIDACY_STANDBY && d->lower > 0);
 	for (int i = 0; i < reply->child_count; i++) {
 		const struct node *child = &reply->children[i];
 
-		if (child->kind == NODE_CANDIDATE && child->text != before && suffix(child->text) < suffix(d->mine))
-			plan_get(d->plan, make_tag(d), ASK_LOWER, candidate_node(child->text), REC_CANDIDATE, false);
+		if (child->kind == NODE_CANDIDATE && child->text != before &&
+		    suffix(child->text) < suffix(d->own_candidate))
+			plan_get(d->plan, make_tag(d), ELECTION_LOWER, candidate_node(child->text), REC_CANDIDATE,
+			    false);
 	}
-	plan_get(d->plan, make_tag(d), ASK_BEFORE, candidate_node(before), REC_CANDIDATE, true);
+	plan_get(d->plan, make_tag(d), ELECTION_PREDECESSOR, candidate_node(before), REC_CANDIDATE, true);
 }
 
 static void
@@ -289,8 +291,8 @@ on_ranked(struct dispatcher *d, const struct zk_reply *reply)
 	bool there = false;
 	int lower = 0;
 
-	assert(d->standing == STAND_RANK || d->standing == STAND_BEHIND);
-	assert(d->mine);
+	assert(d->candidacy == CANDIDACY_RANK || d->candidacy == CANDIDACY_STANDBY);
+	assert(d->own_candidate);
 	if (reply->rc == RC_NONODE) {
 		bootstrap_later(d);
 		return;
@@ -304,31 +306,32 @@ on_ranked(struct dispatcher *d, const struct zk_reply *reply)
 
 		if (child->kind != NODE_CANDIDATE)
 			continue;
-		lower += suffix(child->text) < suffix(d->mine);
+		lower += suffix(child->text) < suffix(d->own_candidate);
 		if (!first || suffix(child->text) < suffix(first))
 			first = child->text;
-		if (!strcmp(child->text, d->mine))
+		if (!strcmp(child->text, d->own_candidate))
 			there = true;
-		else if (suffix(child->text) < suffix(d->mine) && (!before || suffix(child->text) > suffix(before)))
+		else if (suffix(child->text) < suffix(d->own_candidate) &&
+		    (!before || suffix(child->text) > suffix(before)))
 			before = child->text;
 	}
 	const char *own = lowest_own(d, reply);
 	if (!there)
 		register_candidate(d);
-	else if (own && strcmp(own, d->mine))
+	else if (own && strcmp(own, d->own_candidate))
 		find_own_candidate(d); /* an earlier candidate is ours too; do not wait behind it */
 	else if (!before)
 		become_leader(d);
 	else {
-		bool changed = !d->before || strcmp(d->before, before) != 0;
+		bool changed = !d->predecessor || strcmp(d->predecessor, before) != 0;
 
-		replace_string(&d->before, before);
+		replace_string(&d->predecessor, before);
 		replace_string(&d->first, first);
 		d->lower = lower;
-		set_phase(d, STAND_BEHIND);
-		d->look_ms = d->now_ms + PERMISSION_POLL_MS;
+		set_phase(d, CANDIDACY_STANDBY);
+		d->next_check_ms = d->now_ms + PERMISSION_POLL_MS;
 		/* the new predecessor is logged once its record, which has its name, has been read */
-		d->before_new = d->before_new || changed;
+		d->predecessor_new = d->predecessor_new || changed;
 		read_predecessors(d, reply, before);
 	}
 }
@@ -338,30 +341,30 @@ on_ranked(struct dispatcher *d, const struct zk_reply *reply)
 static void
 election_leave(struct dispatcher *d)
 {
-	const char *led = d->standing == STAND_LEADING ? "lost leadership" : "cannot become leader";
+	const char *led = d->candidacy == CANDIDACY_LEADING ? "lost leadership" : "cannot become leader";
 
-	assert(d->tree->over);
+	assert(d->tree->abandon_reason);
 	if (!d->tree->refused)
-		plan_note(d->plan, NOTE_WARNING, "dispatcher %s: %s: %s", d->name, led, d->tree->over);
-	else if (!d->refused_said)
+		plan_note(d->plan, NOTE_WARNING, "dispatcher %s: %s: %s", d->name, led, d->tree->abandon_reason);
+	else if (!d->refused_logged)
 		plan_note(d->plan, NOTE_DENIED,
 		    "dispatcher %s: %s: not allowed to %s; retrying at intervals of up to %d s", d->name, led,
-		    d->tree->over, DENIED_BACKOFF_MAX_MS / 1000);
+		    d->tree->abandon_reason, DENIED_BACKOFF_MAX_MS / 1000);
 	if (!d->tree->refused)
 		d->refused_ms = 0;
-	else if (!d->refused_said)
+	else if (!d->refused_logged)
 		d->refused_ms = PERMISSION_POLL_MS;
 	else
 		d->refused_ms = d->refused_ms * 2 < DENIED_BACKOFF_MAX_MS ? d->refused_ms * 2 : DENIED_BACKOFF_MAX_MS;
-	d->refused_said |= d->tree->refused;
-	if (d->standing == STAND_LEADING) {
+	d->refused_logged |= d->tree->refused;
+	if (d->candidacy == CANDIDACY_LEADING) {
 		d->elections_lost_total++;
 		leader_stop(d);
 	}
-	set_phase(d, STAND_NOT);
+	set_phase(d, CANDIDACY_NONE);
 	retire_candidate(d);
-	d->stand_at_ms = d->now_ms + d->refused_ms;
-	d->tree->over = NULL;
+	d->election_retry_ms = d->now_ms + d->refused_ms;
+	d->tree->abandon_reason = NULL;
 	d->tree->refused = false;
 	plan_effect(d->plan, FX_NEW_SESSION);
 }
@@ -370,47 +373,47 @@ void
 election_reply(struct dispatcher *d, const struct zk_reply *reply)
 {
 	bool retry = reply->rc == RC_UNKNOWN || reply->rc == RC_NOTSENT;
-	bool about_other_candidate = reply->arg == ASK_BEFORE || reply->arg == ASK_LOWER ||
+	bool about_other_candidate = reply->arg == ELECTION_PREDECESSOR || reply->arg == ELECTION_LOWER ||
 	    reply_refused(reply, OP_DELETE, NODE_CANDIDATE, RC_NOAUTH);
 
-	if (reply->arg > 0 && reply->arg < ASK_CREATE) {
+	if (reply->arg > 0 && reply->arg < ELECTION_CREATE) {
 		if (bootstrap_reply(d, reply))
 			election_connected(d, true);
 		return;
 	}
-	if (reply->kind == REQ_SYNC || (retry && reply->arg != ASK_CREATE && !d->tree->connected))
+	if (reply->kind == REQ_SYNC || (retry && reply->arg != ELECTION_CREATE && !d->tree->connected))
 		return; /* the request is repeated after the reconnection */
 	if (reply->rc == RC_NOAUTH && !about_other_candidate) {
 		read_denied(d->tree, "take part in the election");
 		return;
 	}
-	switch ((enum asked)reply->arg) {
-	case ASK_CREATE:
+	switch ((enum election_request)reply->arg) {
+	case ELECTION_CREATE:
 		on_created(d, reply);
 		break;
-	case ASK_FIND:
+	case ELECTION_FIND:
 		on_found(d, reply);
 		break;
-	case ASK_OWNER:
+	case ELECTION_OWNER:
 		on_owner_read(d, reply);
 		break;
-	case ASK_OWN:
+	case ELECTION_OWN:
 		on_own_read(d, reply);
 		break;
-	case ASK_RANK:
+	case ELECTION_RANK:
 		on_ranked(d, reply);
 		break;
-	case ASK_BEFORE:
+	case ELECTION_PREDECESSOR:
 		if (reply->rc == RC_OK)
 			predecessor_seen(d, reply);
 		/* an unreadable predecessor cannot be watched, so election_tick() polls */
 		else if (reply->rc != RC_NOAUTH)
 			rank_candidates(d);
 		break;
-	case ASK_LOWER:
+	case ELECTION_LOWER:
 		predecessor_seen(d, reply);
 		break;
-	case ASK_REMOVE:
+	case ELECTION_REMOVE:
 		if (reply->rc == RC_OK)
 			rank_candidates(d);
 		else if (reply->rc == RC_NOTEMPTY || reply->rc == RC_NOAUTH)
@@ -425,7 +428,7 @@ election_reply(struct dispatcher *d, const struct zk_reply *reply)
 static void
 step_down(struct dispatcher *d)
 {
-	assert(d->standing == STAND_LEADING);
+	assert(d->candidacy == CANDIDACY_LEADING);
 	plan_note(d->plan, NOTE_WARNING, "dispatcher %s: lost leadership: its candidate znode was deleted", d->name);
 	d->elections_lost_total++;
 	d->deposed = false;
@@ -433,44 +436,44 @@ step_down(struct dispatcher *d)
 	if (d->tree->connected)
 		find_own_candidate(d);
 	else
-		set_phase(d, STAND_FIND);
+		set_phase(d, CANDIDACY_FIND);
 }
 
 void
 election_connected(struct dispatcher *d, bool fresh)
 {
 	if (fresh) {
-		if (d->standing == STAND_LEADING)
+		if (d->candidacy == CANDIDACY_LEADING)
 			leader_stop(d);
 		retire_candidate(d);
-		if (d->now_ms < d->stand_at_ms)
-			set_phase(d, STAND_LATER);
+		if (d->now_ms < d->election_retry_ms)
+			set_phase(d, CANDIDACY_RETRY);
 		else if (d->booted)
 			register_candidate(d);
 		else
 			bootstrap_start(d);
 		return;
 	}
-	switch (d->standing) {
-	case STAND_NOT:
-	case STAND_BOOT:
+	switch (d->candidacy) {
+	case CANDIDACY_NONE:
+	case CANDIDACY_BOOT:
 		bootstrap_start(d);
 		break;
-	case STAND_CREATE:
-	case STAND_FIND:
+	case CANDIDACY_CREATE:
+	case CANDIDACY_FIND:
 		find_own_candidate(d);
 		break;
-	case STAND_OWN:
+	case CANDIDACY_OWN:
 		read_own_candidate(d);
 		break;
-	case STAND_RANK:
-	case STAND_BEHIND:
+	case CANDIDACY_RANK:
+	case CANDIDACY_STANDBY:
 		rank_candidates(d);
 		break;
-	case STAND_LEADING:
+	case CANDIDACY_LEADING:
 		tree_reconnected(d->tree);
 		break;
-	case STAND_LATER:
+	case CANDIDACY_RETRY:
 		break;
 	}
 }
@@ -478,41 +481,41 @@ election_connected(struct dispatcher *d, bool fresh)
 void
 election_lost(struct dispatcher *d)
 {
-	if (d->standing == STAND_LEADING) {
+	if (d->candidacy == CANDIDACY_LEADING) {
 		plan_note(d->plan, NOTE_WARNING, "dispatcher %s: lost leadership: session expired", d->name);
 		d->elections_lost_total++;
 		leader_stop(d);
 	}
-	set_phase(d, STAND_NOT);
+	set_phase(d, CANDIDACY_NONE);
 	retire_candidate(d);
 }
 
 void
 election_watch(struct dispatcher *d, const struct node *node)
 {
-	if (d->standing == STAND_BEHIND && node->kind == NODE_CANDIDATE && d->before && node->text &&
-	    !strcmp(node->text, d->before) && d->tree->connected)
+	if (d->candidacy == CANDIDACY_STANDBY && node->kind == NODE_CANDIDATE && d->predecessor && node->text &&
+	    !strcmp(node->text, d->predecessor) && d->tree->connected)
 		rank_candidates(d);
 }
 
 void
 election_tick(struct dispatcher *d)
 {
-	if (d->tree->over)
+	if (d->tree->abandon_reason)
 		election_leave(d);
 	else if (d->deposed)
 		step_down(d);
-	if (d->standing == STAND_BEHIND && d->tree->connected) {
-		plan_wake(d->plan, d->look_ms);
-		if (d->now_ms >= d->look_ms) {
-			d->look_ms = d->now_ms + PERMISSION_POLL_MS;
-			plan_list(d->plan, make_tag(d), ASK_RANK, node_plain(NODE_CANDIDATES), false);
+	if (d->candidacy == CANDIDACY_STANDBY && d->tree->connected) {
+		plan_wake(d->plan, d->next_check_ms);
+		if (d->now_ms >= d->next_check_ms) {
+			d->next_check_ms = d->now_ms + PERMISSION_POLL_MS;
+			plan_list(d->plan, make_tag(d), ELECTION_RANK, node_plain(NODE_CANDIDATES), false);
 		}
 	}
-	if (d->standing != STAND_LATER)
+	if (d->candidacy != CANDIDACY_RETRY)
 		return;
-	if (d->now_ms < d->stand_at_ms || !d->tree->connected)
-		plan_wake(d->plan, d->tree->connected ? d->stand_at_ms : NEVER);
+	if (d->now_ms < d->election_retry_ms || !d->tree->connected)
+		plan_wake(d->plan, d->tree->connected ? d->election_retry_ms : NEVER);
 	else if (d->booted)
 		find_own_candidate(d); /* a candidate of this session may exist despite the error */
 	else

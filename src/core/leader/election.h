@@ -11,23 +11,23 @@ void election_lost(struct dispatcher *d);                  /* the session has ex
 void election_reply(struct dispatcher *d, const struct zk_reply *reply);
 void election_watch(struct dispatcher *d, const struct node *node);
 /*
- * Runs after each event. If the leader's copy of the tree is invalid and must be read again (tree.over), ends the
- * session, which removes this dispatcher's candidate znode: other candidates then do not wait for a dispatcher that
+ * Runs after each event. If the leader's copy of the tree is invalid and must be read again (tree.abandon_reason), ends
+ * the session, which removes this dispatcher's candidate znode: other candidates then do not wait for a dispatcher that
  * cannot lead, and the next leader reads everything. If the candidate znode has been deleted, steps down and registers
  * again. Also runs the election's timers.
  */
 void election_tick(struct dispatcher *d);
 
 /* The purpose of an election request, passed as its arg. Smaller numbers belong to bootstrap.c. */
-enum asked {
-	ASK_CREATE = 100,
-	ASK_FIND,
-	ASK_OWNER,
-	ASK_OWN,
-	ASK_RANK,
-	ASK_BEFORE,
-	ASK_LOWER,
-	ASK_REMOVE
+enum election_request {
+	ELECTION_CREATE = 100,
+	ELECTION_FIND,
+	ELECTION_OWNER,
+	ELECTION_OWN,
+	ELECTION_RANK,
+	ELECTION_PREDECESSOR,
+	ELECTION_LOWER,
+	ELECTION_REMOVE
 };
 
 /* bootstrap.c: creates the tree. bootstrap_reply() returns true once the tree is complete. */

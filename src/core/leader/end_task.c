@@ -52,14 +52,14 @@ end_begin(struct dispatcher *d, txn_done *done)
 
 /* Adds a summary of the job's tasks to its result, and adds the deletion of the job's znodes to txn. */
 static void
-add_job_end(struct dispatcher *d, struct txn *txn, const struct request_item *asked, struct rec_result *result)
+add_job_end(struct dispatcher *d, struct txn *txn, const struct request_item *item, struct rec_result *result)
 {
-	const struct job *job = asked->task->job;
+	const struct job *job = item->task->job;
 	struct arena *arena = &d->plan->arena;
 	struct rec_job *summary = job_result(arena, job);
 	struct outcome *outcome = &result->outcome;
 
-	summary->data = job_data_copy(arena, &asked->text->job_data);
+	summary->data = job_data_copy(arena, &item->text->job_data);
 	result->job = summary;
 	if (outcome->state == STATE_DONE)
 		result->task = summary->data.shared = summary->data.stages = NULL;
@@ -72,9 +72,9 @@ add_job_end(struct dispatcher *d, struct txn *txn, const struct request_item *as
 		outcome->ended_wall_ms = summary->started_ms + clock_age(d->tree, summary->started_ms);
 		outcome->log_complete = true;
 	}
-	if (job->standing == JOB_ACCEPTED)
+	if (job->status == JOB_ACCEPTED)
 		txn_delete(txn, node_job(NODE_JOB, job->queue->name, job->token), ANY_VERSION);
-	if (asked->text->has_job_data)
+	if (item->text->has_job_data)
 		txn_delete(txn, node_job(NODE_JOB_DATA, job->queue->name, job->token), ANY_VERSION);
 }
 
@@ -83,14 +83,14 @@ add_job_end(struct dispatcher *d, struct txn *txn, const struct request_item *as
  * does not prevent the task from ending.
  */
 static struct rec_result
-build_result(struct dispatcher *d, const struct request_item *asked)
+build_result(struct dispatcher *d, const struct request_item *item)
 {
-	const struct task *task = asked->task;
-	const struct request *request = asked->request;
+	const struct task *task = item->task;
+	const struct request *request = item->request;
 	const struct job_stop *stop =
 	    request->own && task->job && !task->is_job && request->end == task->job->stop.state ? &task->job->stop
 												: NULL;
-	struct rec_result result = task_payload_result(d->tree, asked->text, task);
+	struct rec_result result = task_payload_result(d->tree, item->text, task);
 
 	result.outcome.state = request->end;
 	result.outcome.reason_code = stop && !request->wanted.reason ? stop->code : reason_by_state[request->end];
@@ -102,23 +102,23 @@ build_result(struct dispatcher *d, const struct request_item *asked)
 }
 
 static void
-end_add(struct dispatcher *d, struct txn *txn, const struct request_item *asked)
+end_add(struct dispatcher *d, struct txn *txn, const struct request_item *item)
 {
-	const struct task *task = asked->task;
+	const struct task *task = item->task;
 	struct segment *segment = task->segment;
 	struct task_ending end = { .source = task_node(task), .has_retry = task->retry_exists };
 	struct rec_result result;
 
-	assert(asked->out);
+	assert(item->out);
 	/* The tasks of a job whose submission was abandoned were never accepted, so they get no result. */
-	if (asked->request->end != STATE_DISCARDED) {
-		result = build_result(d, asked);
+	if (item->request->end != STATE_DISCARDED) {
+		result = build_result(d, item);
 		end.result = &result;
-		end.task_hooks = asked->text->hooks;
+		end.task_hooks = item->text->hooks;
 		end.queue_hooks = segment->queue->hooks;
 	}
 	if (task->is_job && task->job)
-		add_job_end(d, txn, asked, &result);
+		add_job_end(d, txn, item, &result);
 	if (segment->closing.done_missing)
 		txn_create(txn, segment_dir(segment, NODE_DONE_SEG), NULL);
 	if (segment->closing.retry_missing)
@@ -131,10 +131,10 @@ end_add(struct dispatcher *d, struct txn *txn, const struct request_item *asked)
 }
 
 static void
-on_task_ended(struct dispatcher *d, struct request_item *asked)
+on_task_ended(struct dispatcher *d, struct request_item *item)
 {
-	const enum task_state state = asked->request->end;
-	struct task *task = asked->task;
+	const enum task_state state = item->request->end;
+	struct task *task = item->task;
 
 	if (task->is_job)
 		plan_note(d->plan, NOTE_INFO, "job %s: %s", task_id_text(d->tree, task), task_state_word(state));
@@ -144,15 +144,15 @@ on_task_ended(struct dispatcher *d, struct request_item *asked)
 	counters_end(d->tree, counter_for_state(&task->segment->queue->counts, state));
 	if (!task->is_job && task_state_is_failure(state) && state != STATE_DISCARDED)
 		counters_failed(task->segment->queue);
-	asked->request->cancelled++;
+	item->request->cancelled++;
 	condition_forget(d->tree, task->conditions);
 	task_gone(d->tree, task); /* also completes the other requests for this task */
 }
 
 static bool
-end_refused(struct dispatcher *d, struct request_item *asked, const struct zk_reply *reply)
+end_refused(struct dispatcher *d, struct request_item *item, const struct zk_reply *reply)
 {
-	struct task *task = asked->task;
+	struct task *task = item->task;
 
 	if (reply_refused(reply, OP_CREATE, NODE_RESULT, RC_NONODE)) {
 		task->segment->closing.done_missing = true;

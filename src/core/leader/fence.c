@@ -46,8 +46,8 @@ on_root_read(struct tree *tree, struct read *read, const struct zk_reply *reply)
 	txn = txn_new(d, "lead", on_number_stored, NULL);
 	d->rules.fence.first |= record.root.fence == 0;
 	record.root.fence++;
-	if (record.root.fence < d->stood_ms * 1000)
-		record.root.fence = d->stood_ms * 1000;
+	if (record.root.fence < d->candidate_ctime_ms * 1000)
+		record.root.fence = d->candidate_ctime_ms * 1000;
 	d->rules.fence.proposed = record.root.fence;
 	txn_set(txn, node_plain(NODE_ROOT), reply->stat.version, &record);
 }
@@ -57,6 +57,6 @@ fence_start(struct dispatcher *d)
 {
 	assert(!d->rules.fence.root && d->rules.fence.number == 0);
 	d->rules.fence.root = read_new(d->tree, REQ_GET, node_plain(NODE_ROOT), REC_ROOT, false, on_root_read, NULL);
-	d->rules.fence.root->must = "read the root of the tree";
+	d->rules.fence.root->essential = "read the root of the tree";
 	read_want(d->tree, d->rules.fence.root);
 }

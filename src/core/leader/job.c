@@ -49,7 +49,7 @@ check_claims(struct dispatcher *d)
 			if (!claim->task->job)
 				continue;
 			claim->task->job->running += !worker_reports_unstarted(claim);
-			if (!worker->gone && !claim->task->job->queue->burying)
+			if (!worker->gone && !claim->task->job->queue->marking_deleted)
 				order_member(d, claim);
 		}
 }
@@ -91,10 +91,10 @@ publish_progress(struct dispatcher *d)
 	for (struct queue *queue = d->tree->queues; queue; queue = queue->hh.next) {
 		struct txn *txn = NULL;
 
-		for (struct job *job = queue->jobs; job && !queue->burying; job = job->hh.next) {
+		for (struct job *job = queue->jobs; job && !queue->marking_deleted; job = job->hh.next) {
 			if (d->rules.job.unwritten)
 				read_want(d->tree, job->read);
-			else if (job->known && job->standing == JOB_ACCEPTED && job->entry && !job_is_drained(job))
+			else if (job->known && job->status == JOB_ACCEPTED && job->entry && !job_is_drained(job))
 				write_progress(d, job, &txn);
 		}
 	}
@@ -109,12 +109,12 @@ job_run(struct dispatcher *d)
 	if (!tree->job_count)
 		return;
 	job_gate_run(tree);
-	if (tree->job_recall_due || d->now_ms >= d->rules.job.look_ms)
+	if (tree->job_recall_due || d->now_ms >= d->rules.job.next_check_ms)
 		check_claims(d);
 	tree->job_recall_due = false;
-	if (d->now_ms >= d->rules.job.look_ms) {
+	if (d->now_ms >= d->rules.job.next_check_ms) {
 		publish_progress(d);
-		d->rules.job.look_ms = d->now_ms + CHECK_INTERVAL_MS;
+		d->rules.job.next_check_ms = d->now_ms + CHECK_INTERVAL_MS;
 	}
-	plan_wake(d->plan, d->rules.job.look_ms);
+	plan_wake(d->plan, d->rules.job.next_check_ms);
 }

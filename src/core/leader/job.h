@@ -8,8 +8,8 @@
 #include "core/leader/rule.h"
 
 struct job_rule {
-	int64_t look_ms; /* the time of the next check of the claims and the progress of all jobs */
-	bool unwritten;  /* a write of progress has failed or has an unknown outcome, so the records are read again */
+	int64_t next_check_ms; /* the time of the next check of the claims and the progress of all jobs */
+	bool unwritten; /* a write of progress has failed or has an unknown outcome, so the records are read again */
 };
 
 /* Must run after requests have been applied, and before tasks are assigned. */

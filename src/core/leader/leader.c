@@ -18,7 +18,7 @@
 void
 leader_start(struct dispatcher *d)
 {
-	assert(d->standing == STAND_LEADING);
+	assert(d->candidacy == CANDIDACY_LEADING);
 	assert(!d->txns);
 	tree_start(d->tree);
 	fence_start(d);
@@ -51,7 +51,7 @@ leader_stop(struct dispatcher *d)
 	txn_free_all(d);
 	tree_stop(d->tree);
 	d->rules = (struct rules){ 0 };
-	d->ready_said = d->deposed = false;
+	d->ready_logged = d->deposed = false;
 }
 
 void
@@ -59,7 +59,7 @@ leader_notify(struct dispatcher *d, const struct node *node)
 {
 	struct queue *queue = queue_find(d->tree, node->queue);
 
-	assert(d->standing == STAND_LEADING);
+	assert(d->candidacy == CANDIDACY_LEADING);
 	tree_notify(d->tree, node);
 	repair_tree_notify(d, node);
 	admit_notify(d, node);
@@ -79,13 +79,13 @@ log_ready(struct dispatcher *d)
 	const struct tree *tree = d->tree;
 	uint64_t claims = 0;
 
-	if (d->ready_said || !tree->ready)
+	if (d->ready_logged || !tree->ready)
 		return;
 	for (struct worker *worker = tree->workers; worker; worker = worker->hh.next)
 		claims += worker->unresolved;
-	d->ready_said = true;
+	d->ready_logged = true;
 	d->tree->record_due = true;
-	d->refused_said = false;
+	d->refused_logged = false;
 	plan_note(d->plan, NOTICE,
 	    "dispatcher %s: has taken over: %u queues, %u workers, %llu tasks waiting, %llu claimed", d->name,
 	    HASH_COUNT(tree->queues), HASH_COUNT(tree->workers), (unsigned long long)tree->waiting,
@@ -115,7 +115,7 @@ run_queue(struct dispatcher *d, struct queue *queue)
 		return;
 	repair_queue_run(d, queue);
 	queue_delete_run(d, queue);
-	if (!queue->ready || queue->deleted || queue->burying || queue->delete_force)
+	if (!queue->ready || queue->deleted || queue->marking_deleted || queue->delete_force)
 		return;
 	if (!queue->rules->inbox)
 		start_queue_rules(d, queue);
@@ -132,7 +132,7 @@ run_queue(struct dispatcher *d, struct queue *queue)
 void
 leader_run(struct dispatcher *d)
 {
-	assert(d->standing == STAND_LEADING && d->mine);
+	assert(d->candidacy == CANDIDACY_LEADING && d->own_candidate);
 	assert(!d->deposed);
 	if (d->tree->connected) {
 		tree_run(d->tree);

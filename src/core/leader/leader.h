@@ -81,15 +81,15 @@ struct worker_rules {
 };
 
 enum candidacy {
-	STAND_NOT,    /* no session */
-	STAND_BOOT,   /* creating the top-level znodes */
-	STAND_CREATE, /* creating this dispatcher's candidate (election) znode */
-	STAND_FIND,   /* the outcome of the creation is unknown; searching for the candidate */
-	STAND_OWN,    /* reading this dispatcher's candidate */
-	STAND_RANK,   /* listing the candidates */
-	STAND_BEHIND, /* on standby: another candidate has a lower number */
-	STAND_LEADING,
-	STAND_LATER, /* a request failed; retrying at stand_at_ms */
+	CANDIDACY_NONE,    /* no session */
+	CANDIDACY_BOOT,    /* creating the top-level znodes */
+	CANDIDACY_CREATE,  /* creating this dispatcher's candidate (election) znode */
+	CANDIDACY_FIND,    /* the outcome of the creation is unknown; searching for the candidate */
+	CANDIDACY_OWN,     /* reading this dispatcher's candidate */
+	CANDIDACY_RANK,    /* listing the candidates */
+	CANDIDACY_STANDBY, /* on standby: another candidate has a lower number */
+	CANDIDACY_LEADING,
+	CANDIDACY_RETRY, /* a request failed; retrying at election_retry_ms */
 };
 
 #define SUSPECTS_MAX 8 /* earlier candidates whose processes are checked at a time; the rest wait for the next pass */
@@ -115,31 +115,32 @@ struct dispatcher {
 	int32_t timeout_ms;
 	char uuid[UUID_LEN + 1];
 	/* The election (election.c, bootstrap.c, predecessor.c): */
-	enum candidacy standing;
+	enum candidacy candidacy;
 	uint32_t election_turn; /* included in request tags, so that replies from an earlier phase are ignored */
 	bool booted;
 	bool waits_for_tree;
 	bool boot_again;
-	int boot_out;        /* the number of pending creates */
-	enum rc boot_said;   /* the last bootstrap error logged, to avoid repeating it */
-	char *mine, *before; /* names of this dispatcher's candidate and of the predecessor that it watches */
+	int boot_pending;          /* the number of pending creates */
+	enum rc logged_boot_error; /* the last bootstrap error logged, to avoid repeating it */
+	/* names of this dispatcher's candidate and of the predecessor that it watches */
+	char *own_candidate, *predecessor;
 	/*
 	 * This dispatcher's candidate znode from an earlier session, or that of the dead process that it replaces; NULL
 	 * = none. It is deleted when the next candidate is created.
 	 */
 	char *former;
-	bool before_new; /* the current predecessor has not been logged yet */
-	int64_t stand_at_ms;
-	int64_t look_ms;    /* when a standby next lists the candidates, which also verifies its permissions */
-	bool refused_said;  /* a permission error has been logged */
-	int64_t refused_ms; /* the current backoff after permission errors */
-	int64_t stood_ms;   /* the creation time of this dispatcher's candidate, on the servers' clock */
-	char *find_name;    /* the candidate whose ephemeral owner is being checked */
-	char *first;        /* the name of the leader's candidate znode */
-	int lower;          /* the number of candidates ahead of this one in the election */
-	int64_t sign_mzxid; /* the zxid of the leader's last heartbeat */
+	bool predecessor_new; /* the current predecessor has not been logged yet */
+	int64_t election_retry_ms;
+	int64_t next_check_ms;      /* when a standby next lists the candidates, which also verifies its permissions */
+	bool refused_logged;        /* a permission error has been logged */
+	int64_t refused_ms;         /* the current backoff after permission errors */
+	int64_t candidate_ctime_ms; /* the creation time of this dispatcher's candidate, on the servers' clock */
+	char *find_name;            /* the candidate whose ephemeral owner is being checked */
+	char *first;                /* the name of the leader's candidate znode */
+	int lower;                  /* the number of candidates ahead of this one in the election */
+	int64_t heartbeat_mzxid;    /* the zxid of the leader's last heartbeat */
 	/* when the heartbeat was last checked, and for how long it has not changed */
-	int64_t sign_looked_ms, silent_ms;
+	int64_t heartbeat_checked_ms, silent_ms;
 	/*
 	 * The czxid of the candidate znode of a leader that cannot read enough of the tree to assign tasks (0 = none),
 	 * and when that was first seen.
@@ -151,7 +152,7 @@ struct dispatcher {
 	struct txn *txns; /* hash by id */
 	bool deposed;     /* this dispatcher's candidate znode has been deleted */
 	uint64_t next_txn;
-	bool ready_said;
+	bool ready_logged;
 	struct rules rules;
 
 	/* Counters for dispatcher_view(): */

@@ -40,7 +40,7 @@ segment_bytes(const struct segment *segment)
 	bytes += (segment->condition_count + (segment->pins ? segment->mark_count : 0)) *
 	    (int64_t)(ZNODE_BYTES + CONDITION_BYTES);
 	return bytes + segment->retry_bytes + segment->task_count * (int64_t)ZNODE_BYTES +
-	    (segment->task_count - shared) * mean(segment->sampled_bytes, segment->looked);
+	    (segment->task_count - shared) * mean(segment->sampled_bytes, segment->sample_count);
 }
 
 /*
@@ -62,7 +62,7 @@ queue_bytes(const struct dispatcher *d, struct queue *queue)
 	int64_t new_failure_bytes = (int64_t)failed * (queue->rules->memory_budget.task_bytes + LETTER_BYTES);
 	if (new_failure_bytes > d->tree_bytes / 16)
 		retention_letters_grew(queue);
-	return bytes + new_failure_bytes + queue->rules->retention.letters_bytes + inbox_bytes(queue);
+	return bytes + new_failure_bytes + queue->rules->retention.dead_letters_bytes + inbox_bytes(queue);
 }
 
 /*

@@ -13,7 +13,7 @@ struct migrate_rule {
 /* Deletes the condition znodes of migrations that are complete or impossible. */
 void migrate_run(struct dispatcher *d);
 /*
- * The callback for tree.call_back: orders the worker that has the task to return it, because the target worker of its
+ * The callback for tree.recall: orders the worker that has the task to return it, because the target worker of its
  * migration has room now.
  */
 void migrate_recall(struct tree *tree, struct task *task);

@@ -22,12 +22,12 @@ handle_refused(struct dispatcher *d, struct claim *claim, enum verb verb, const 
 	struct worker *worker = claim->worker;
 	bool gone = reply_refused(reply, OP_CHECK, NODE_CLAIM, RC_NONODE);
 	/* the claim shared a znode, and the worker may have moved it to another one */
-	bool moved = gone && claim->together > 1;
+	bool moved = gone && claim->range_size > 1;
 
 	claim_set_order(claim, verb, false);
 	if (moved)
 		worker_resolve_unknown(d->tree, worker);
-	if (claim->task->asked && (moved || multi_outcome(reply) == MULTI_UNKNOWN || reply->rc == RC_NOTSENT))
+	if (claim->task->requests && (moved || multi_outcome(reply) == MULTI_UNKNOWN || reply->rc == RC_NOTSENT))
 		task_check_requests(d->tree, claim->task);
 	else if (gone)
 		read_want(d->tree, worker->report);
@@ -92,16 +92,16 @@ begin_orders(struct dispatcher *d, txn_done *done)
 }
 
 static void
-add_order(struct dispatcher *d, struct txn *txn, const struct request_item *asked)
+add_order(struct dispatcher *d, struct txn *txn, const struct request_item *item)
 {
-	struct claim *claim = asked->task->aux.claim;
+	struct claim *claim = item->task->aux.claim;
 	struct record record = { .kind = REC_REQUEST, .request = REQUEST_NOTHING };
-	const enum verb verb = asked->request->wanted.signal ? VERB_SIGNAL : VERB_LIMIT;
+	const enum verb verb = item->request->wanted.signal ? VERB_SIGNAL : VERB_LIMIT;
 
 	if (verb == VERB_LIMIT)
-		record.request.time_limit_ms = asked->request->wanted.time_limit_ms;
-	record.request.signal = asked->request->wanted.signal;
-	record.request.by = arena_string(&d->plan->arena, asked->request->wanted.by);
+		record.request.time_limit_ms = item->request->wanted.time_limit_ms;
+	record.request.signal = item->request->wanted.signal;
+	record.request.by = arena_string(&d->plan->arena, item->request->wanted.by);
 	record.request.at_wall_ms = d->wall_ms;
 	txn_check(txn, claim_node(claim), ANY_VERSION);
 	txn_create(txn, claim_order_node(claim, verb), &record);
@@ -109,10 +109,10 @@ add_order(struct dispatcher *d, struct txn *txn, const struct request_item *aske
 }
 
 static void
-on_ordered(struct dispatcher *d, struct request_item *asked)
+on_ordered(struct dispatcher *d, struct request_item *item)
 {
-	asked->ordered = true;
-	task_check_requests(d->tree, asked->task);
+	item->ordered = true;
+	task_check_requests(d->tree, item->task);
 }
 
 /*
@@ -120,9 +120,9 @@ on_ordered(struct dispatcher *d, struct request_item *asked)
  * so the order is tried again later.
  */
 static bool
-on_order_refused(struct dispatcher *d, struct request_item *asked, const struct zk_reply *reply)
+on_order_refused(struct dispatcher *d, struct request_item *item, const struct zk_reply *reply)
 {
-	(void)d, (void)asked, (void)reply;
+	(void)d, (void)item, (void)reply;
 	return false;
 }
 

@@ -231,7 +231,7 @@ has_foreign_namesake(const struct tree *tree, const struct worker *worker)
 {
 	if (!worker->only_queue[0])
 		return false;
-	for (const struct worker *other = worker_find_by_name(tree, worker->name); other; other = other->namesake)
+	for (const struct worker *other = worker_find_by_name(tree, worker->name); other; other = other->next_same_name)
 		if (other->listed && !other->gone && strcmp(other->only_queue, worker->only_queue) != 0)
 			return true;
 	return false;

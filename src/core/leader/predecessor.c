@@ -32,11 +32,11 @@ predecessor_forget(struct dispatcher *d)
 static void
 remove_candidate(struct dispatcher *d, const char *name, int32_t version)
 {
-	assert(d->standing == STAND_BEHIND);
-	assert(strcmp(name, d->mine) != 0);
+	assert(d->candidacy == CANDIDACY_STANDBY);
+	assert(strcmp(name, d->own_candidate) != 0);
 
 	struct zk_request *multi =
-	    plan_multi(d->plan, "remove-candidate", TAG(TAG_ELECTION, d->election_turn), ASK_REMOVE);
+	    plan_multi(d->plan, "remove-candidate", TAG(TAG_ELECTION, d->election_turn), ELECTION_REMOVE);
 
 	add_delete(d->plan, multi, node_of_text(NODE_CANDIDATE, "", 0, name), version);
 }
@@ -51,13 +51,13 @@ remove_candidate(struct dispatcher *d, const char *name, int32_t version)
 static bool
 leader_hangs(struct dispatcher *d, const struct zk_reply *reply)
 {
-	const int64_t since_ms = d->now_ms - d->sign_looked_ms;
+	const int64_t since_ms = d->now_ms - d->heartbeat_checked_ms;
 
 	assert(reply->rc == RC_OK);
 	assert(d->lower > 0);
-	d->sign_looked_ms = d->now_ms;
-	if (reply->stat.mzxid != d->sign_mzxid || (!reply->bad && reply->record.candidate.importing)) {
-		d->sign_mzxid = reply->stat.mzxid;
+	d->heartbeat_checked_ms = d->now_ms;
+	if (reply->stat.mzxid != d->heartbeat_mzxid || (!reply->bad && reply->record.candidate.importing)) {
+		d->heartbeat_mzxid = reply->stat.mzxid;
 		d->silent_ms = 0;
 	} else {
 		d->silent_ms += since_ms < 2 * PERMISSION_POLL_MS ? since_ms : 0;
@@ -79,7 +79,7 @@ leader_stuck_reason(struct dispatcher *d, const struct zk_reply *reply)
 	assert(reply->rc == RC_OK);
 	assert(d->lower > 0);
 	for (int i = 0; !reply->bad && i < leader->known_count; i++)
-		if (leader->known[i].as == KNOWN_UNREADABLE && strcmp(leader->known[i].of, UNREADABLE_ALL) == 0)
+		if (leader->known[i].kind == KNOWN_UNREADABLE && strcmp(leader->known[i].subject, UNREADABLE_ALL) == 0)
 			what = leader->known[i].text;
 	if (!what || d->stuck_czxid != reply->stat.czxid)
 		d->stuck_ms = d->now_ms;
@@ -93,15 +93,15 @@ predecessor_seen(struct dispatcher *d, const struct zk_reply *reply)
 	const struct rec_candidate *other = &reply->record.candidate;
 
 	assert(d->suspect_count <= SUSPECTS_MAX);
-	if (d->before_new && reply->rc == RC_OK && d->standing == STAND_BEHIND && reply->node.text &&
-	    !strcmp(reply->node.text, d->before)) {
+	if (d->predecessor_new && reply->rc == RC_OK && d->candidacy == CANDIDACY_STANDBY && reply->node.text &&
+	    !strcmp(reply->node.text, d->predecessor)) {
 		const bool known = !reply->bad && other->name && other->host;
 
-		d->before_new = false;
+		d->predecessor_new = false;
 		plan_note(d->plan, NOTE_INFO, "dispatcher %s: on standby behind %s%s%s", d->name,
-		    known ? other->name : d->before, known ? " on " : "", known ? other->host : "");
+		    known ? other->name : d->predecessor, known ? " on " : "", known ? other->host : "");
 	}
-	const bool leads = reply->rc == RC_OK && d->standing == STAND_BEHIND && reply->node.text &&
+	const bool leads = reply->rc == RC_OK && d->candidacy == CANDIDACY_STANDBY && reply->node.text &&
 	    !strcmp(reply->node.text, d->first);
 	const char *unreadable = leads ? leader_stuck_reason(d, reply) : NULL;
 	if (unreadable) {
@@ -126,7 +126,7 @@ predecessor_seen(struct dispatcher *d, const struct zk_reply *reply)
 	 * forever.
 	 */
 	if (reply->rc == RC_OK && (reply->stat.owner == 0 || reply->stat.owner == INT64_MIN) &&
-	    d->standing == STAND_BEHIND && reply->node.text) {
+	    d->candidacy == CANDIDACY_STANDBY && reply->node.text) {
 		plan_note(d->plan, NOTE_WARNING,
 		    "dispatcher %s: removing candidate %s, which is not ephemeral and so does not belong to a "
 		    "dispatcher",
@@ -134,9 +134,10 @@ predecessor_seen(struct dispatcher *d, const struct zk_reply *reply)
 		remove_candidate(d, reply->node.text, ANY_VERSION);
 		return;
 	}
-	if (reply->rc != RC_OK || reply->bad || reply->record.kind != REC_CANDIDATE || d->standing != STAND_BEHIND ||
-	    !d->boot || !other->host || !other->boot || strcmp(other->host, d->host) || strcmp(other->boot, d->boot) ||
-	    other->pid <= 0 || d->suspect_count == SUSPECTS_MAX)
+	if (reply->rc != RC_OK || reply->bad || reply->record.kind != REC_CANDIDATE ||
+	    d->candidacy != CANDIDACY_STANDBY || !d->boot || !other->host || !other->boot ||
+	    strcmp(other->host, d->host) || strcmp(other->boot, d->boot) || other->pid <= 0 ||
+	    d->suspect_count == SUSPECTS_MAX)
 		return;
 	if (other->pid == d->pid && other->start == d->start) {
 		/* This process created the candidate in a session that ended before the reply arrived. */
@@ -155,7 +156,7 @@ predecessor_probed(struct dispatcher *d, uint64_t arg, bool dead)
 {
 	uint64_t index = arg & ((1 << INDEX_BITS) - 1);
 
-	if (!dead || d->standing != STAND_BEHIND || arg >> INDEX_BITS != d->election_turn ||
+	if (!dead || d->candidacy != CANDIDACY_STANDBY || arg >> INDEX_BITS != d->election_turn ||
 	    index >= (uint64_t)d->suspect_count)
 		return;
 	plan_note(d->plan, NOTE_INFO, "dispatcher %s: removing candidate %s, whose process has exited", d->name,

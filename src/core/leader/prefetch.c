@@ -94,7 +94,7 @@ falls_behind(const struct dispatcher *d, const struct worker *worker, int64_t fa
 
 	for (int i = 0; claim && i < worker->slots; i++)
 		claim = claim->hh.next;
-	return claim && d->now_ms - claim->given_ms > failover_ms + failover_ms / 2;
+	return claim && d->now_ms - claim->assigned_ms > failover_ms + failover_ms / 2;
 }
 
 static int
@@ -131,17 +131,17 @@ extend_prefetch(struct dispatcher *d, struct worker *worker, const struct class 
 	struct place_worker *place = &worker->place;
 	const int64_t all = prefetch_limit(work_in(worker, failover_ms), PREFETCH_MAX * UNIT - place->prefetch);
 	const int64_t step = prefetch_limit(work_in(worker, PREFETCH_WORK_MS), all), has = surplus(worker);
-	const int64_t before = place->prefetch_priority == priority ? place->bridge : 0;
+	const int64_t before = place->prefetch_priority == priority ? place->failover_prefetch : 0;
 	const bool has_room = has + step <= all;
 
 	assert(has_short_tasks(worker) && !worker->rules->recall.surplus);
 	assert(class->round.known && place_may_prefetch(&class->round.place));
-	place->bridge = has_room ? has + step : 0;
+	place->failover_prefetch = has_room ? has + step : 0;
 	place->prefetch_class = &class->round.place;
 	place->prefetch_priority = priority; /* lower priorities of this class must not overtake other classes */
-	place->keeps = has_room ? has + step : has;
+	place->failover_kept = has_room ? has + step : has;
 	worker->rules->prefetch.active = true;
-	d->tree->place_due |= place->bridge > before;
+	d->tree->place_due |= place->failover_prefetch > before;
 }
 
 /* Stops prefetching for the worker, which keeps the tasks that it already has. */
@@ -150,9 +150,9 @@ stop_prefetch(struct worker *worker)
 {
 	const int64_t has = worker->rules->prefetch.active ? surplus(worker) : 0;
 
-	if (worker->place.keeps > has)
-		worker->place.keeps = has;
-	worker->place.bridge = 0;
+	if (worker->place.failover_kept > has)
+		worker->place.failover_kept = has;
+	worker->place.failover_prefetch = 0;
 }
 
 void

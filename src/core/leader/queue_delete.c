@@ -34,7 +34,7 @@
 
 struct deletion {
 	struct queue *queue;
-	bool acting; /* a transaction, listing or sweep is pending */
+	bool busy; /* a transaction, listing or sweep is pending */
 	bool sealed, inbox_gone, tried, logged;
 	bool retired_exists;
 	/* a transaction may or may not have been applied; do nothing until the queue's record has been reread */
@@ -121,8 +121,8 @@ on_sealed(struct dispatcher *d, struct txn *txn, const struct zk_reply *reply)
 	struct queue *queue = deletion->queue;
 	struct segment *segment = segment_find(queue, queue->tail_seg);
 
-	assert(deletion->acting);
-	deletion->acting = false;
+	assert(deletion->busy);
+	deletion->busy = false;
 	if (reply->rc != RC_OK) {
 		seal_refused(d, deletion, reply);
 		return;
@@ -166,7 +166,7 @@ seal_queue(struct dispatcher *d, struct deletion *deletion)
 	struct segment *tail = segment_find(queue, queue->tail_seg);
 	struct txn *txn;
 
-	assert(!deletion->sealed && !deletion->acting);
+	assert(!deletion->sealed && !deletion->busy);
 	if (tail && tail->list && was_sealed(deletion, tail)) {
 		deletion->sealed = true;
 		retry_later(d, deletion, 0);
@@ -180,7 +180,7 @@ seal_queue(struct dispatcher *d, struct deletion *deletion)
 	if (!queue->delete_force && !deletion->inbox_gone)
 		txn_delete(txn, node_of_queue(NODE_INBOX, queue->name), ANY_VERSION);
 	txn_set(txn, node_of_segment(NODE_SEGMENT, queue->name, queue->tail_seg), 0, NULL);
-	deletion->acting = true;
+	deletion->busy = true;
 }
 
 /* ---- remaining tasks ---- */
@@ -249,7 +249,7 @@ mark_deleted(struct dispatcher *d, struct queue *queue)
 	queue_delete_stop_rules(d, queue);
 	request_end(d->tree, queue);
 	queue_forget(d->tree, queue);
-	queue->needs_cleanup = queue->burying = false;
+	queue->needs_cleanup = queue->marking_deleted = false;
 	plan_note(d->plan, NOTICE, "queue %s: deleted; removing its znodes", queue->name);
 }
 
@@ -268,8 +268,8 @@ on_marked_deleted(struct dispatcher *d, struct txn *txn, const struct zk_reply *
 	struct deletion *deletion = txn->owner;
 	struct queue *queue = deletion->queue;
 
-	assert(deletion->acting);
-	deletion->acting = false;
+	assert(deletion->busy);
+	deletion->busy = false;
 	if (reply->rc == RC_OK) {
 		queue->next = queue->tail_seg + 1;
 		queue->needs_cleanup = true;
@@ -277,14 +277,14 @@ on_marked_deleted(struct dispatcher *d, struct txn *txn, const struct zk_reply *
 		return;
 	}
 	reread_record(d, deletion);
-	queue->burying = multi_outcome(reply) == MULTI_UNKNOWN;
+	queue->marking_deleted = multi_outcome(reply) == MULTI_UNKNOWN;
 	retry_later(d, deletion, reply->rc == RC_BADVERSION ? RECHECK_MS : RETRY_PAUSE_MS);
 }
 
 static void
 send_mark_deleted(struct dispatcher *d, struct deletion *deletion)
 {
-	assert(deletion->sealed && !deletion->acting);
+	assert(deletion->sealed && !deletion->busy);
 	assert(!deletion->queue->claimed && is_idle(deletion->queue));
 
 	struct queue *queue = deletion->queue;
@@ -292,7 +292,7 @@ send_mark_deleted(struct dispatcher *d, struct deletion *deletion)
 	struct txn *txn = txn_new(d, "end-queue", on_marked_deleted, deletion);
 
 	txn_set(txn, node_of_queue(NODE_QUEUE, queue->name), queue->config_version, &record);
-	deletion->acting = queue->burying = true;
+	deletion->busy = queue->marking_deleted = true;
 }
 
 /*
@@ -315,7 +315,7 @@ prepare_deletion(struct dispatcher *d, struct deletion *deletion)
 	struct queue *queue = deletion->queue;
 
 	assert(queue->deleting && queue->ready && !queue->deleted);
-	queue->burying = false;
+	queue->marking_deleted = false;
 	if (!deletion->sealed) {
 		seal_queue(d, deletion);
 	} else if (queue->claimed) {
@@ -340,7 +340,7 @@ report_stuck(struct dispatcher *d, struct deletion *deletion, const char *what)
 		plan_note(d->plan, NOTE_WARNING, "queue %s: deleted, but %s cannot be removed; retrying every %d s",
 		    deletion->queue->name, what, FOREIGN_ZNODE_PAUSE_MS / 1000);
 	deletion->logged = true;
-	deletion->acting = false;
+	deletion->busy = false;
 	retry_later(d, deletion, FOREIGN_ZNODE_PAUSE_MS);
 }
 
@@ -350,8 +350,8 @@ on_gone(struct dispatcher *d, struct txn *txn, const struct zk_reply *reply)
 	struct deletion *deletion = txn->owner;
 	struct queue *queue = deletion->queue;
 
-	assert(deletion->acting);
-	deletion->acting = false;
+	assert(deletion->busy);
+	deletion->busy = false;
 	if (reply->rc == RC_OK || reply_refused(reply, OP_DELETE, NODE_QUEUE, RC_NONODE)) {
 		plan_note(d->plan, NOTICE, "queue %s: all znodes removed", queue->name);
 		queue->gone = true;
@@ -370,7 +370,7 @@ on_gone(struct dispatcher *d, struct txn *txn, const struct zk_reply *reply)
 static void
 delete_queue_znode(struct dispatcher *d, struct deletion *deletion)
 {
-	assert(!deletion->acting);
+	assert(!deletion->busy);
 
 	struct queue *queue = deletion->queue;
 	struct record next = { .kind = REC_TAIL, .tail.tail = queue->next };
@@ -382,7 +382,7 @@ delete_queue_znode(struct dispatcher *d, struct deletion *deletion)
 	else
 		txn_create(txn, retired, &next);
 	txn_delete(txn, node_of_queue(NODE_QUEUE, queue->name), ANY_VERSION);
-	deletion->acting = true;
+	deletion->busy = true;
 }
 
 static void next_part(struct dispatcher *d, struct deletion *deletion);
@@ -393,13 +393,13 @@ on_swept(struct dispatcher *d, void *owner, bool is_gone)
 	struct deletion *deletion = owner;
 	bool parent_znode = deletion->part_at > deletion->part_count;
 
-	assert(deletion->sweep && deletion->acting);
+	assert(deletion->sweep && deletion->busy);
 	sweep_free(d, deletion->sweep);
 	deletion->sweep = NULL;
 	if (!is_gone)
 		report_stuck(d, deletion, "a znode that does not belong to zkq");
 	else if (parent_znode)
-		deletion->acting = false; /* continue with the next child of the queue */
+		deletion->busy = false; /* continue with the next child of the queue */
 	else
 		next_part(d, deletion);
 }
@@ -409,7 +409,7 @@ sweep_node(struct dispatcher *d, struct deletion *deletion, struct node parent_z
 {
 	struct sweep_conf conf = { .parent_znode = parent_znode, .end = on_swept, .owner = deletion };
 
-	assert(!deletion->sweep && deletion->acting);
+	assert(!deletion->sweep && deletion->busy);
 	deletion->sweep = sweep_new(d, &conf);
 }
 
@@ -423,7 +423,7 @@ on_part_marked(struct dispatcher *d, struct txn *txn, const struct zk_reply *rep
 		sweep_node(d, deletion, deletion->parts[deletion->part_at - 1]);
 		return;
 	}
-	deletion->acting = false;
+	deletion->busy = false;
 	retry_later(d, deletion, RETRY_PAUSE_MS);
 }
 
@@ -462,11 +462,11 @@ on_parts_listed(struct tree *tree, struct read *read, const struct zk_reply *rep
 	struct deletion *deletion = read->owner;
 	int count = 0;
 
-	assert(deletion->list == read && deletion->acting);
+	assert(deletion->list == read && deletion->busy);
 	read_free(d->tree, read);
 	deletion->list = NULL;
 	if (reply->rc != RC_OK) {
-		deletion->acting = false;
+		deletion->busy = false;
 		retry_later(d, deletion, reply->rc == RC_NONODE ? 0 : RETRY_PAUSE_MS);
 		return;
 	}
@@ -493,8 +493,8 @@ on_top_listed(struct tree *tree, struct read *read, const struct zk_reply *reply
 		NODE_LOGKEYS, NODE_QUEUE_PAUSE, NODE_SIGNING_KEY };
 	struct deletion *deletion = read->owner;
 
-	assert(deletion->top == read && deletion->acting);
-	deletion->acting = false;
+	assert(deletion->top == read && deletion->busy);
+	deletion->busy = false;
 	if (reply->rc != RC_OK) {
 		read_want(d->tree, deletion->queue->config);
 		retry_later(d, deletion, RETRY_PAUSE_MS);
@@ -506,7 +506,7 @@ on_top_listed(struct tree *tree, struct read *read, const struct zk_reply *reply
 				deletion->parent_znode = reply->children[i];
 				deletion->list = read_start(d->tree, REQ_LIST, deletion->parent_znode, REC_NONE, false,
 				    on_parts_listed, deletion);
-				deletion->acting = true;
+				deletion->busy = true;
 				return;
 			}
 	if (reply->child_count)
@@ -518,12 +518,12 @@ on_top_listed(struct tree *tree, struct read *read, const struct zk_reply *reply
 static void
 remove_rest(struct dispatcher *d, struct deletion *deletion)
 {
-	assert(deletion->queue->deleted && !deletion->acting);
+	assert(deletion->queue->deleted && !deletion->busy);
 	if (!deletion->top)
 		deletion->top = read_new(d->tree, REQ_LIST, node_of_queue(NODE_QUEUE, deletion->queue->name), REC_NONE,
 		    false, on_top_listed, deletion);
 	read_want(d->tree, deletion->top);
-	deletion->acting = true;
+	deletion->busy = true;
 }
 
 /* ---- the rule ---- */
@@ -542,19 +542,19 @@ queue_delete_run(struct dispatcher *d, struct queue *queue)
 	struct deletion *deletion = queue->rules->queue_delete;
 
 	/* The record is no longer marked as deleted. A removal can be pending here only if it was edited by hand. */
-	if (queue->needs_reload && !(deletion && deletion->acting)) {
+	if (queue->needs_reload && !(deletion && deletion->busy)) {
 		queue_delete_end(d, queue);
 		queue_revive(d->tree, queue);
 	}
 	if (queue->needs_cleanup)
 		mark_deleted(d, queue);
 	if (!queue->deleted && (!queue->deleting || !queue->ready)) {
-		queue->burying = false;
+		queue->marking_deleted = false;
 		queue_delete_end(d, queue);
 		return;
 	}
 	deletion = deletion_of(queue);
-	if (deletion->acting || is_reading_record(deletion))
+	if (deletion->busy || is_reading_record(deletion))
 		return;
 	if (d->now_ms < deletion->at_ms)
 		plan_wake(d->plan, deletion->at_ms);

@@ -38,7 +38,7 @@ on_ordered(struct dispatcher *d, struct txn *txn, const struct zk_reply *reply)
 
 		if (!claim)
 			continue;
-		moved |= why && gone && claim->together > 1;
+		moved |= why && gone && claim->range_size > 1;
 		if (!(why && there))
 			claim_set_order(claim, VERB_RELEASE, false);
 	}
@@ -101,8 +101,8 @@ may_recall(const struct worker *worker)
 void
 recall_urgent(struct dispatcher *d, struct worker *worker)
 {
-	int64_t over =
-	    -(worker->place.load.free + worker->place.prefetch + worker->place.keeps) / UNIT - worker->release_ordered;
+	int64_t over = -(worker->place.load.free + worker->place.prefetch + worker->place.failover_kept) / UNIT -
+	    worker->release_ordered;
 	struct claim **claims;
 	int highest = PRIORITY_MAX;
 
@@ -184,14 +184,14 @@ recall_late(struct dispatcher *d, struct worker *worker)
 	int late_count = 0, lowest = PRIORITY_MAX + 1; /* the lowest priority of a late claim */
 
 	for (int i = 0; i < count; i++)
-		if (d->now_ms < claims[i]->given_ms + BEHIND_MS)
-			plan_wake(d->plan, claims[i]->given_ms + BEHIND_MS);
+		if (d->now_ms < claims[i]->assigned_ms + BEHIND_MS)
+			plan_wake(d->plan, claims[i]->assigned_ms + BEHIND_MS);
 		else if (claims[i]->task->priority < lowest)
 			lowest = claims[i]->task->priority;
 	for (int priority = PRIORITY_MAX; priority >= lowest; priority--)
 		for (int i = 0; i < count; i++)
 			if (claims[i]->task->priority == priority &&
-			    (priority > lowest || d->now_ms >= claims[i]->given_ms + BEHIND_MS) &&
+			    (priority > lowest || d->now_ms >= claims[i]->assigned_ms + BEHIND_MS) &&
 			    fits_elsewhere(d, claims[i]))
 				late[late_count++] = claims[i];
 	recall_claims(d, worker, late, late_count, "another worker is idle");

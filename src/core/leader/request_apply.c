@@ -36,15 +36,15 @@
 
 /* Marks the item as no longer in flight, and frees its payload. */
 static void
-clear_in_flight(struct dispatcher *d, struct request_item *asked)
+clear_in_flight(struct dispatcher *d, struct request_item *item)
 {
-	assert(asked->out);
-	assert(asked->request->out > 0 && asked->request->queue->requests.out > 0);
-	request_free_payload(d->tree, asked);
-	asked->out = false;
-	asked->request->out--;
-	asked->request->queue->requests.out--;
-	request_queue_touch(asked->request);
+	assert(item->out);
+	assert(item->request->out > 0 && item->request->queue->requests.out > 0);
+	request_free_payload(d->tree, item);
+	item->out = false;
+	item->request->out--;
+	item->request->queue->requests.out--;
+	request_queue_touch(item->request);
 }
 
 /*
@@ -61,23 +61,23 @@ is_unexpected(const struct zk_reply *reply)
 }
 
 static void
-handle_task_reply(struct dispatcher *d, struct request_item *asked, const struct zk_reply *reply, bool refused)
+handle_task_reply(struct dispatcher *d, struct request_item *item, const struct zk_reply *reply, bool refused)
 {
-	struct task *task = asked->task;
+	struct task *task = item->task;
 	const bool claimed = task->phase == TASK_CLAIMED, stale = refused && is_unexpected(reply);
 
 	if (!claimed)
 		task_move(d->tree, task, TASK_UNREAD);
 	if (reply->rc == RC_OK) {
-		asked->work->applied(d, asked);
+		item->work->applied(d, item);
 		return;
 	}
-	if (refused && !stale && asked->work->refused(d, asked, reply))
+	if (refused && !stale && item->work->refused(d, item, reply))
 		return;
-	if (stale && asked->request->past && asked->stage != ITEM_COMPLETE)
-		request_queue_complete(asked); /* the retry record is read again */
+	if (stale && item->request->retry_record && item->stage != ITEM_COMPLETE)
+		request_queue_complete(item); /* the retry record is read again */
 	if (claimed || multi_outcome(reply) == MULTI_NOT_APPLIED)
-		asked->not_before_ms = d->now_ms + RETRY_PAUSE_MS;
+		item->not_before_ms = d->now_ms + RETRY_PAUSE_MS;
 	if (claimed && refused && reply->refused.node == NODE_CLAIM)
 		/* the claim has ended, or has moved to another znode */
 		worker_resolve_unknown(d->tree, task->aux.claim->worker);
@@ -95,22 +95,22 @@ static void
 on_reply(struct dispatcher *d, struct txn *txn, const struct zk_reply *reply)
 {
 	for (int i = 0; i < txn->item_count; i++) {
-		struct request_item *asked = txn->items[i];
+		struct request_item *item = txn->items[i];
 
-		segment_find(asked->request->queue, asked->request->key.seg)->refs--;
-		clear_in_flight(d, asked);
-		if (asked->task) /* otherwise the task was claimed and has ended meanwhile */
-			handle_task_reply(d, asked, reply, reply->rc != RC_OK && i == reply->refused.item);
+		segment_find(item->request->queue, item->request->key.seg)->refs--;
+		clear_in_flight(d, item);
+		if (item->task) /* otherwise the task was claimed and has ended meanwhile */
+			handle_task_reply(d, item, reply, reply->rc != RC_OK && i == reply->refused.item);
 	}
 }
 
 /* Estimates the bytes that the task adds to a transaction that ends or updates it. */
 static size_t
-bytes_of(const struct request_item *asked)
+bytes_of(const struct request_item *item)
 {
-	size_t bytes = asked->text ? asked->text->len + asked->text->job_bytes : 0;
+	size_t bytes = item->text ? item->text->len + item->text->job_bytes : 0;
 
-	for (const struct condition_znode *znode = asked->task->conditions ? asked->task->conditions->znodes : NULL;
+	for (const struct condition_znode *znode = item->task->conditions ? item->task->conditions->znodes : NULL;
 	     znode; znode = znode->next)
 		bytes += CONDITION_BYTES;
 	return bytes;
@@ -141,19 +141,19 @@ send_ready(struct dispatcher *d, struct queue *queue)
 	    (requests->ready_count >= BATCH_MAX || requests->ready_count == requests->preparing)) {
 		const struct request_action *work = requests->ready->work;
 		struct txn *txn = work->begin(d, on_reply);
-		struct request_item *asked, *next;
+		struct request_item *item, *next;
 		size_t bytes = 0;
 
-		DL_FOREACH_SAFE (requests->ready, asked, next) {
-			if (asked->work != work)
+		DL_FOREACH_SAFE (requests->ready, item, next) {
+			if (item->work != work)
 				continue;
-			bytes += bytes_of(asked);
+			bytes += bytes_of(item);
 			if (txn->item_count && (txn->item_count == BATCH_MAX || bytes > BYTES_MAX))
 				break;
-			txn_item(txn, asked);
-			work->add(d, txn, asked);
-			asked->task->segment->refs++;
-			DL_DELETE(requests->ready, asked);
+			txn_item(txn, item);
+			work->add(d, txn, item);
+			item->task->segment->refs++;
+			DL_DELETE(requests->ready, item);
 			requests->ready_count--;
 			requests->preparing--;
 		}
@@ -161,68 +161,68 @@ send_ready(struct dispatcher *d, struct queue *queue)
 }
 
 static void
-mark_ready(struct request_item *asked)
+mark_ready(struct request_item *item)
 {
-	struct requests *requests = &asked->request->queue->requests;
+	struct requests *requests = &item->request->queue->requests;
 
-	assert(asked->out && asked->work);
+	assert(item->out && item->work);
 	assert(requests->ready_count < requests->preparing);
-	DL_APPEND(requests->ready, asked);
+	DL_APPEND(requests->ready, item);
 	requests->ready_count++;
 }
 
 static void
 on_text_read(struct tree *tree, struct task_payload *text)
 {
-	struct request_item *asked = text->owner;
+	struct request_item *item = text->owner;
 	struct dispatcher *d = tree->leader;
-	const char *obstacle = asked->work == &update_work ? update_obstacle(d, asked) : NULL;
+	const char *obstacle = item->work == &update_work ? update_obstacle(d, item) : NULL;
 
 	if (obstacle) {
-		struct task *task = asked->task;
+		struct task *task = item->task;
 
 		plan_note(d->plan, NOTE_WARNING, "task %s: cannot be updated: %s", task_id_text(tree, task), obstacle);
-		asked->request->queue->requests.preparing--;
-		clear_in_flight(d, asked);
+		item->request->queue->requests.preparing--;
+		clear_in_flight(d, item);
 		task_move(tree, task, TASK_UNREAD);
-		asked->changed = true; /* give up on this part of the request */
+		item->changed = true; /* give up on this part of the request */
 		task_proceed(tree, task);
 		return;
 	}
-	mark_ready(asked);
+	mark_ready(item);
 }
 
 static void
-start_task_change(struct dispatcher *d, struct request_item *asked, const struct request_action *work)
+start_task_change(struct dispatcher *d, struct request_item *item, const struct request_action *work)
 {
-	struct task *task = asked->task;
-	const bool reads = (work == &end_work && asked->request->end != STATE_DISCARDED) ||
-	    (work == &update_work && update_wants_text(asked));
+	struct task *task = item->task;
+	const bool reads = (work == &end_work && item->request->end != STATE_DISCARDED) ||
+	    (work == &update_work && update_wants_text(item));
 
-	asked->text = reads ? xcalloc(1, sizeof *asked->text) : NULL;
+	item->text = reads ? xcalloc(1, sizeof *item->text) : NULL;
 	if (task->phase != TASK_CLAIMED)
 		task_move(d->tree, task, TASK_ENDING);
-	asked->work = work;
-	asked->out = true;
-	asked->request->out++;
-	asked->request->queue->requests.out++;
-	asked->request->queue->requests.preparing++;
+	item->work = work;
+	item->out = true;
+	item->request->out++;
+	item->request->queue->requests.out++;
+	item->request->queue->requests.preparing++;
 	if (work == &end_work && task->job && !task->is_job)
-		job_set_failing(d->tree, task, task_state_is_failure(asked->request->end));
+		job_set_failing(d->tree, task, task_state_is_failure(item->request->end));
 	if (reads)
-		task_payload_read(d->tree, asked->text, task, on_text_read, asked);
+		task_payload_read(d->tree, item->text, task, on_text_read, item);
 	else
-		mark_ready(asked);
+		mark_ready(item);
 }
 
 /* ---- one task ---- */
 
 static bool
-wants_change(const struct request_item *asked)
+wants_change(const struct request_item *item)
 {
-	const struct rec_request *wanted = &asked->request->wanted;
+	const struct rec_request *wanted = &item->request->wanted;
 
-	return !asked->changed && (wanted->priority >= 0 || wanted->time_limit_ms >= 0);
+	return !item->changed && (wanted->priority >= 0 || wanted->time_limit_ms >= 0);
 }
 
 /*
@@ -254,67 +254,67 @@ order_worker(struct dispatcher *d, struct claim *claim, enum verb verb, const st
  * another try, because no later event would do so.
  */
 static bool
-apply_to_claimed(struct dispatcher *d, struct request_item *asked, struct claim *claim)
+apply_to_claimed(struct dispatcher *d, struct request_item *item, struct claim *claim)
 {
-	const struct rec_request *wanted = &asked->request->wanted;
+	const struct rec_request *wanted = &item->request->wanted;
 
 	if (claim->phase != CLAIM_HELD || claim->worker->unsettled)
 		/* the reply to the pending assignment queues the item again */
 		return claim->phase == CLAIM_SENDING || claim->phase == CLAIM_FROZEN;
-	if (wanted->cancel && asked->request->own) { /* the task has started after all, or its worker is returning it */
-		request_queue_complete(asked);
+	if (wanted->cancel && item->request->own) { /* the task has started after all, or its worker is returning it */
+		request_queue_complete(item);
 		task_check_requests(d->tree, claim->task);
 		return true;
 	}
 	if (wanted->cancel) {
 		order_worker(d, claim, VERB_KILL, wanted);
-	} else if (wants_change(asked) && request_is_time_limit(wanted)) {
+	} else if (wants_change(item) && request_is_time_limit(wanted)) {
 		/* The request remains after the order, so that the task itself is updated if it is ever requeued. */
-		if (!asked->ordered) {
-			start_task_change(d, asked, &order_work);
+		if (!item->ordered) {
+			start_task_change(d, item, &order_work);
 			return true;
 		}
-	} else if (wants_change(asked)) {
+	} else if (wants_change(item)) {
 		plan_note(d->plan, NOTE_INFO, "task %s: not updated: already assigned to worker %s",
 		    task_id_text(d->tree, claim->task), claim->worker->name);
-		asked->changed = true;
-		return apply_to_claimed(d, asked, claim);
-	} else if (wanted->signal && !asked->ordered) {
-		start_task_change(d, asked, &order_work);
+		item->changed = true;
+		return apply_to_claimed(d, item, claim);
+	} else if (wanted->signal && !item->ordered) {
+		start_task_change(d, item, &order_work);
 		return true;
 	} else if (wanted->hold > 0) {
 		order_worker(d, claim, VERB_RELEASE, wanted);
-	} else if (condition_wanted(asked)) {
-		start_task_change(d, asked, &condition_work);
+	} else if (condition_wanted(item)) {
+		start_task_change(d, item, &condition_work);
 		return true;
-	} else if (!wanted->wrong) {
-		request_queue_complete(asked);
+	} else if (!wanted->invalid) {
+		request_queue_complete(item);
 		task_check_requests(d->tree, claim->task);
 		return true;
 	}
-	request_queue_block(asked);
-	if (request_queue_first(claim->task) != asked) /* the next request was waiting for this one */
+	request_queue_block(item);
+	if (request_queue_first(claim->task) != item) /* the next request was waiting for this one */
 		request_queue_add_first(claim->task);
 	return true;
 }
 
 static void
-apply_to_waiting(struct dispatcher *d, struct request_item *asked, struct task *task)
+apply_to_waiting(struct dispatcher *d, struct request_item *item, struct task *task)
 {
-	const struct rec_request *wanted = &asked->request->wanted;
+	const struct rec_request *wanted = &item->request->wanted;
 
 	if (!acquire_task(d, task))
 		return;
-	if (wanted->wrong || (wanted->cancel && task->is_job && task->job && !job_is_drained(task->job))) {
-		request_queue_block(asked); /* a job ends only after all its members */
+	if (wanted->invalid || (wanted->cancel && task->is_job && task->job && !job_is_drained(task->job))) {
+		request_queue_block(item); /* a job ends only after all its members */
 	} else if (wanted->cancel) {
-		start_task_change(d, asked, &end_work);
-	} else if (wants_change(asked)) {
-		start_task_change(d, asked, &update_work);
-	} else if (condition_wanted(asked)) {
-		start_task_change(d, asked, &condition_work);
+		start_task_change(d, item, &end_work);
+	} else if (wants_change(item)) {
+		start_task_change(d, item, &update_work);
+	} else if (condition_wanted(item)) {
+		start_task_change(d, item, &condition_work);
 	} else {
-		request_queue_complete(asked);
+		request_queue_complete(item);
 		task_proceed(d->tree, task);
 	}
 }
@@ -324,16 +324,16 @@ apply_to_waiting(struct dispatcher *d, struct request_item *asked, struct task *
  * event would do so.
  */
 static bool
-apply_request(struct dispatcher *d, struct request_item *asked)
+apply_request(struct dispatcher *d, struct request_item *item)
 {
-	struct task *task = asked->task;
+	struct task *task = item->task;
 
-	if (request_queue_first(task) != asked)
-		request_queue_block(asked); /* wait until the earlier request is complete */
+	if (request_queue_first(task) != item)
+		request_queue_block(item); /* wait until the earlier request is complete */
 	else if (task->phase == TASK_CLAIMED)
-		return apply_to_claimed(d, asked, task->aux.claim);
+		return apply_to_claimed(d, item, task->aux.claim);
 	else
-		apply_to_waiting(d, asked, task);
+		apply_to_waiting(d, item, task);
 	return true;
 }
 
@@ -347,11 +347,11 @@ static void
 drop_finished_tasks(struct dispatcher *d, struct request *request)
 {
 	for (int i = 0; i < request->count; i++) {
-		struct task *task = request->asked[i].task;
+		struct task *task = request->items[i].task;
 
-		if (!task || request->asked[i].stage != ITEM_COMPLETE)
+		if (!task || request->items[i].stage != ITEM_COMPLETE)
 			continue;
-		request_queue_detach(&request->asked[i]);
+		request_queue_detach(&request->items[i]);
 		task_check_requests(d->tree, task);
 	}
 }
@@ -379,10 +379,10 @@ on_dropped(struct dispatcher *d, struct txn *txn, const struct zk_reply *reply)
 		} else {
 			const bool stuck = refused && multi_outcome(reply) == MULTI_REFUSED;
 
-			if (stuck && !request->said)
+			if (stuck && !request->logged)
 				plan_note(d->plan, NOTE_WARNING, "queue %s: request %u.%s cannot be deleted: %s",
 				    request->queue->name, request->key.seg, request->key.token, rc_word(reply->rc));
-			request->said |= stuck;
+			request->logged |= stuck;
 			if (stuck || reply->refused.item < 0)
 				request->not_before_ms = d->now_ms + (stuck ? QUARANTINE_MS : RETRY_PAUSE_MS);
 			request_queue_touch(request);
@@ -398,8 +398,8 @@ add_remaining_tasks(struct dispatcher *d, struct txn *txn, const struct request 
 	const char **tokens = arena_alloc(&d->plan->arena, ((size_t)request->left + 1) * sizeof *tokens);
 
 	for (int i = 0; i < request->count; i++)
-		if (request->asked[i].stage != ITEM_COMPLETE)
-			tokens[record.request.task_count++] = arena_string(&d->plan->arena, request->asked[i].token);
+		if (request->items[i].stage != ITEM_COMPLETE)
+			tokens[record.request.task_count++] = arena_string(&d->plan->arena, request->items[i].token);
 	record.request.tasks = tokens;
 	txn_set(txn, request_node(request), request->version, &record);
 }
@@ -415,7 +415,7 @@ needs_update(const struct request *request)
 {
 	return request->left ||
 	    (request->wanted.cancel && !request->version && !request->unprotected &&
-		request->cancelled < request->count && strcmp(request->key.token, request->asked->token));
+		request->cancelled < request->count && strcmp(request->key.token, request->items->token));
 }
 
 /*
@@ -429,7 +429,7 @@ is_complete(const struct request *request)
 {
 	return !request->busy && !request->out && !request->gone && request->known &&
 	    (!request->left ||
-		(request->left < request->written && request->left == request->standing && !request->wanted.wrong &&
+		(request->left < request->written && request->left == request->blocked && !request->wanted.invalid &&
 		    !request->unprotected && (!request->version || !request->wanted.cancel)));
 }
 
@@ -450,7 +450,7 @@ complete_requests(struct dispatcher *d, struct queue *queue)
 		 * A request whose remaining tasks are all blocked may exist for a long time, so watch its znode for
 		 * changes.
 		 */
-		if (request->standing && request->get && !request->get->watch) {
+		if (request->blocked && request->get && !request->get->watch) {
 			request->get->watch = true;
 			request_read(d->tree, request);
 		}
@@ -476,7 +476,7 @@ void
 request_apply_run(struct dispatcher *d, struct queue *queue)
 {
 	struct requests *requests = &queue->requests;
-	struct request_item *asked, *next, *last = requests->due ? requests->due->prev : NULL;
+	struct request_item *item, *next, *last = requests->due ? requests->due->prev : NULL;
 	bool end = false;
 
 	if (requests->unread) {
@@ -485,17 +485,17 @@ request_apply_run(struct dispatcher *d, struct queue *queue)
 		return;
 	}
 	/* Stop at the item that was last on entry, so that items queued again wait for the next run. */
-	DL_FOREACH_SAFE (requests->due, asked, next) {
+	DL_FOREACH_SAFE (requests->due, item, next) {
 		if (end || requests->out >= IN_FLIGHT_MAX)
 			break;
-		end = asked == last;
-		if (asked->not_before_ms > d->now_ms) {
-			plan_wake(d->plan, asked->not_before_ms);
+		end = item == last;
+		if (item->not_before_ms > d->now_ms) {
+			plan_wake(d->plan, item->not_before_ms);
 			continue;
 		}
-		request_queue_remove(asked);
-		if (!apply_request(d, asked))
-			request_queue_add(asked);
+		request_queue_remove(item);
+		if (!apply_request(d, item))
+			request_queue_add(item);
 	}
 	send_ready(d, queue);
 	complete_requests(d, queue);

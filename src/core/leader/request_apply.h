@@ -17,26 +17,26 @@
 struct request_action {
 	struct txn *(*begin)(struct dispatcher *d, txn_done *done);
 	/* Adds the operations for one task. */
-	void (*add)(struct dispatcher *d, struct txn *txn, const struct request_item *asked);
+	void (*add)(struct dispatcher *d, struct txn *txn, const struct request_item *item);
 	/*
 	 * Called when the transaction has succeeded. The task is either claimed or in TASK_UNREAD; this callback must
 	 * advance it to its next phase.
 	 */
-	void (*applied)(struct dispatcher *d, struct request_item *asked);
+	void (*applied)(struct dispatcher *d, struct request_item *item);
 	/*
 	 * Called when an operation for this task has made the transaction fail. Returns true if it has dealt with the
 	 * task, or false if the caller must retry.
 	 */
-	bool (*refused)(struct dispatcher *d, struct request_item *asked, const struct zk_reply *reply);
+	bool (*refused)(struct dispatcher *d, struct request_item *item, const struct zk_reply *reply);
 };
 extern const struct request_action end_work, update_work, condition_work, order_work;
 
 /* Returns whether the task's payload must be read before its priority or time limit can be changed. */
-bool update_wants_text(const struct request_item *asked);
+bool update_wants_text(const struct request_item *item);
 /* Returns why the task cannot be updated, or NULL if it can. The payload must have been read. */
-const char *update_obstacle(struct dispatcher *d, const struct request_item *asked);
+const char *update_obstacle(struct dispatcher *d, const struct request_item *item);
 /*
  * Returns whether the request needs a transaction that creates or deletes condition znodes of the task, such as a hold
  * or a start time.
  */
-bool condition_wanted(const struct request_item *asked);
+bool condition_wanted(const struct request_item *item);

@@ -66,11 +66,11 @@ struct dead_letters {
 	uint32_t seg;
 	UT_hash_handle hh;
 	struct queue *queue;
-	struct read *look, *looks[LETTER_SAMPLES];
+	struct read *list, *samples[LETTER_SAMPLES];
 	bool live; /* the segment still exists, so its dead letters are kept */
 	int64_t count;
-	int64_t zxid, time_ms; /* the creation of dead/<seg> */
-	int64_t bytes, looked; /* the total size and the number of the sampled dead letters */
+	int64_t zxid, time_ms;       /* the creation of dead/<seg> */
+	int64_t bytes, sample_count; /* the total size and the number of the sampled dead letters */
 };
 
 enum side {
@@ -84,27 +84,27 @@ struct retention {
 	struct queue *queue;
 	struct read *done_list;
 	struct read *side_lists[SIDES];
-	struct old_results *past;
+	struct old_results *old;
 	struct dead_letters *letters;
 	struct sweep *sweep;
 	struct old_results *removing; /* the results whose removal is in progress */
 	uint32_t reading;             /* the number of pending reads of the data of done/<seg> znodes */
 	bool marking, passing;
-	int64_t pass_at_ms, side_at_ms, letters_at_ms, warn_at_ms;
+	int64_t pass_at_ms, side_at_ms, dead_letters_at_ms, warn_at_ms;
 	enum side side;
 	uint32_t lowest; /* the lowest segment with tasks or results; entries of moved/ for lower ones are removed */
 	enum side sweeping;
 	uint32_t turns[SIDES]; /* the next shard of moved/, and the next parent znode of keys, to sweep */
-	int letters_left;
-	uint32_t letters_seg; /* the segment whose dead letters are being removed */
-	struct read *letters_stamp;
+	int dead_letters_left;
+	uint32_t dead_letters_seg; /* the segment whose dead letters are being removed */
+	struct read *dead_letters_stamp;
 };
 
 static bool
 retention_busy(const struct retention *retention)
 {
-	return retention->sweep || retention->marking || retention->reading || retention->letters_left ||
-	    retention->letters_stamp;
+	return retention->sweep || retention->marking || retention->reading || retention->dead_letters_left ||
+	    retention->dead_letters_stamp;
 }
 
 /* ---- memory budget ---- */
@@ -136,11 +136,11 @@ letters_over_budget(const struct dispatcher *d, const struct queue *queue)
 {
 	int64_t letters = 0;
 
-	if (!queue->rules->retention.letters_bytes)
+	if (!queue->rules->retention.dead_letters_bytes)
 		return false;
 	for (const struct queue *other = d->tree->queues; other; other = other->hh.next) {
-		letters += other->rules->retention.letters_bytes;
-		if (other->rules->retention.letters_bytes > queue->rules->retention.letters_bytes)
+		letters += other->rules->retention.dead_letters_bytes;
+		if (other->rules->retention.dead_letters_bytes > queue->rules->retention.dead_letters_bytes)
 			return false;
 	}
 	return letters > d->tree_bytes / 4;
@@ -162,33 +162,33 @@ lingering_segment(const struct queue *queue, uint32_t seg)
 
 /* Returns the number of results, including those of tasks that have ended in a live segment since it was read. */
 static int64_t
-count_results(const struct old_results *past)
+count_results(const struct old_results *old)
 {
-	const struct segment *segment = past->live ? segment_find(past->queue, past->seg) : NULL;
+	const struct segment *segment = old->live ? segment_find(old->queue, old->seg) : NULL;
 
-	return past->count + (segment && segment->task_count < past->tasks ? past->tasks - segment->task_count : 0);
+	return old->count + (segment && segment->task_count < old->tasks ? old->tasks - segment->task_count : 0);
 }
 
 /* Makes the next pass read done/<seg> again. */
 static void
-reread_results(struct dispatcher *d, struct old_results *past)
+reread_results(struct dispatcher *d, struct old_results *old)
 {
-	past->read = false;
-	read_free(d->tree, past->stamp);
-	past->stamp = NULL;
+	old->read = false;
+	read_free(d->tree, old->stamp);
+	old->stamp = NULL;
 }
 
 static void
-free_results(struct dispatcher *d, struct retention *retention, struct old_results *past)
+free_results(struct dispatcher *d, struct retention *retention, struct old_results *old)
 {
-	assert(!past->stamp || past->read || retention->reading > 0);
-	if (past->stamp && !past->read)
+	assert(!old->stamp || old->read || retention->reading > 0);
+	if (old->stamp && !old->read)
 		retention->reading--;
-	read_free(d->tree, past->stamp);
-	HASH_DEL(retention->past, past);
-	if (retention->removing == past)
+	read_free(d->tree, old->stamp);
+	HASH_DEL(retention->old, old);
+	if (retention->removing == old)
 		retention->removing = NULL;
-	free(past);
+	free(old);
 }
 
 static void expire_results(struct dispatcher *d, struct retention *retention);
@@ -197,24 +197,24 @@ static void
 on_result_dir_gone(struct dispatcher *d, void *owner, bool gone)
 {
 	struct retention *retention = owner;
-	struct old_results *past = retention->removing;
+	struct old_results *old = retention->removing;
 
 	assert(retention->sweep);
 	sweep_free(d, retention->sweep);
 	retention->sweep = NULL;
 	retention->removing = NULL;
-	if (past && past->live && !gone) {
+	if (old && old->live && !gone) {
 		/* some results were too new to remove */
-		past->not_before_ms = d->now_ms + (past->by_age ? STUCK_MS : 2 * FRESH_MS);
-		reread_results(d, past);
-	} else if (past && gone) {
+		old->not_before_ms = d->now_ms + (old->by_age ? STUCK_MS : 2 * FRESH_MS);
+		reread_results(d, old);
+	} else if (old && gone) {
 		plan_note(d->plan, NOTE_INFO, "queue %s: %lld results of segment %u removed", retention->queue->name,
-		    (long long)past->count, past->seg);
-		free_results(d, retention, past);
-	} else if (past) {
-		past->not_before_ms = d->now_ms + STUCK_MS;
+		    (long long)old->count, old->seg);
+		free_results(d, retention, old);
+	} else if (old) {
+		old->not_before_ms = d->now_ms + STUCK_MS;
 		plan_note(d->plan, NOTE_WARNING, "queue %s: cannot remove the results of segment %u; retrying later",
-		    retention->queue->name, past->seg);
+		    retention->queue->name, old->seg);
 	}
 	expire_results(d, retention);
 }
@@ -243,19 +243,19 @@ result_is_settled(struct dispatcher *d, void *owner, const struct zk_reply *repl
 }
 
 static void
-remove_results(struct dispatcher *d, struct retention *retention, struct old_results *past)
+remove_results(struct dispatcher *d, struct retention *retention, struct old_results *old)
 {
-	struct sweep_conf conf = { .parent_znode = node_of_segment(NODE_DONE_SEG, retention->queue->name, past->seg),
+	struct sweep_conf conf = { .parent_znode = node_of_segment(NODE_DONE_SEG, retention->queue->name, old->seg),
 		.end = on_result_dir_gone,
 		.owner = retention,
-		.keep_parent = past->live };
+		.keep_parent = old->live };
 
 	assert(!retention->sweep && !retention->marking);
-	if (past->by_age)
+	if (old->by_age)
 		conf.test = result_is_old;
-	else if (past->live)
+	else if (old->live)
 		conf.test = result_is_settled;
-	retention->removing = past;
+	retention->removing = old;
 	retention->sweep = sweep_new(d, &conf);
 }
 
@@ -263,56 +263,54 @@ static void
 on_marked(struct dispatcher *d, struct txn *txn, const struct zk_reply *reply)
 {
 	struct retention *retention = txn->owner;
-	struct old_results *past = retention->removing;
+	struct old_results *old = retention->removing;
 
 	assert(retention->marking);
 	retention->marking = false;
 	retention->removing = NULL;
-	if (!past)
+	if (!old)
 		return;
 	if (reply->rc == RC_OK) {
-		past->version = past->version ? past->version + 1 : 2;
-		past->removing = !past->live;
-		remove_results(d, retention, past);
+		old->version = old->version ? old->version + 1 : 2;
+		old->removing = !old->live;
+		remove_results(d, retention, old);
 		return;
 	}
 	if (reply->rc == RC_NONODE)
-		free_results(d, retention, past);
+		free_results(d, retention, old);
 	else
-		reread_results(d, past);
+		reread_results(d, old);
 	retention->pass_at_ms = d->now_ms + RETRY_PAUSE_MS;
 }
 
 static void
-retention_mark(struct dispatcher *d, struct retention *retention, struct old_results *past)
+retention_mark(struct dispatcher *d, struct retention *retention, struct old_results *old)
 {
 	assert(!retention_busy(retention));
-	assert(past->read && !past->removing);
+	assert(old->read && !old->removing);
 
-	const struct node parent_znode = node_of_segment(NODE_DONE_SEG, retention->queue->name, past->seg);
+	const struct node parent_znode = node_of_segment(NODE_DONE_SEG, retention->queue->name, old->seg);
 	struct record record = { .kind = REC_STAMP,
-		.stamp = { .count = past->count,
-		    .bytes = past->bytes,
-		    .removing = !past->live,
-		    .results_intact = past->live } };
+		.stamp = {
+		    .count = old->count, .bytes = old->bytes, .removing = !old->live, .results_intact = old->live } };
 	struct txn *txn = txn_new(d, "mark-results", on_marked, retention);
 
-	txn_set(txn, parent_znode, past->version, &record);
-	if (!past->version)
+	txn_set(txn, parent_znode, old->version, &record);
+	if (!old->version)
 		/* a second write, because the removal mark is a data version of at least 2 */
 		txn_set(txn, parent_znode, 1, &record);
 	retention->marking = true;
-	retention->removing = past;
+	retention->removing = old;
 }
 
 static bool
-too_old(const struct dispatcher *d, const struct queue *queue, const struct old_results *past)
+too_old(const struct dispatcher *d, const struct queue *queue, const struct old_results *old)
 {
-	return clock_is_old(d->tree, past->zxid, past->time_ms, queue->retain_age_ms);
+	return clock_is_old(d->tree, old->zxid, old->time_ms, queue->retain_age_ms);
 }
 
 static void
-warn_of_early_removal(struct dispatcher *d, struct retention *retention, const struct old_results *past, int64_t count)
+warn_of_early_removal(struct dispatcher *d, struct retention *retention, const struct old_results *old, int64_t count)
 {
 	if (d->now_ms < retention->warn_at_ms)
 		return;
@@ -320,7 +318,7 @@ warn_of_early_removal(struct dispatcher *d, struct retention *retention, const s
 	plan_note(d->plan, NOTE_WARNING,
 	    "queue %s: history is full with %lld results; removing some after %.1f h instead of %.1f h; "
 	    "see MEMORY in zkq(7)",
-	    retention->queue->name, (long long)count, (double)(d->wall_ms - past->time_ms) / 3600000,
+	    retention->queue->name, (long long)count, (double)(d->wall_ms - old->time_ms) / 3600000,
 	    (double)retention->queue->retain_age_ms / 3600000);
 }
 
@@ -337,25 +335,25 @@ expire_results(struct dispatcher *d, struct retention *retention)
 
 	if (retention_busy(retention))
 		return;
-	for (struct old_results *past = retention->past; past; past = past->hh.next) {
-		if (!past->read || (past->live ? !count_results(past) : past->version < 1))
+	for (struct old_results *old = retention->old; old; old = old->hh.next) {
+		if (!old->read || (old->live ? !count_results(old) : old->version < 1))
 			continue;
-		if (past->live) {
-			live += count_results(past);
-		} else if (!past->removing) {
-			count += past->count;
-			bytes += past->bytes;
+		if (old->live) {
+			live += count_results(old);
+		} else if (!old->removing) {
+			count += old->count;
+			bytes += old->bytes;
 		}
-		quiet += past->quiet && !past->removing ? count_results(past) : 0;
-		const bool older = !past->removing && (!oldest || past->seg < oldest->seg),
-			   burst = !past->removing && !past->quiet && (!oldest_burst || past->seg < oldest_burst->seg),
-			   first = (past->removing || too_old(d, queue, past)) && (!victim || past->seg < victim->seg);
-		if (past->not_before_ms > d->now_ms || (!older && !burst && !first) ||
-		    awaited_needs(d->tree, queue, past->seg))
+		quiet += old->quiet && !old->removing ? count_results(old) : 0;
+		const bool older = !old->removing && (!oldest || old->seg < oldest->seg),
+			   burst = !old->removing && !old->quiet && (!oldest_burst || old->seg < oldest_burst->seg),
+			   first = (old->removing || too_old(d, queue, old)) && (!victim || old->seg < victim->seg);
+		if (old->not_before_ms > d->now_ms || (!older && !burst && !first) ||
+		    awaited_needs(d->tree, queue, old->seg))
 			continue;
-		oldest = older ? past : oldest;
-		oldest_burst = burst ? past : oldest_burst;
-		victim = first ? past : victim;
+		oldest = older ? old : oldest;
+		oldest_burst = burst ? old : oldest_burst;
+		victim = first ? old : victim;
 	}
 	bytes += live * (count ? bytes / count : RESULT_BYTES);
 	count += live;
@@ -383,52 +381,52 @@ static void
 on_stamp_read(struct tree *tree, struct read *read, const struct zk_reply *reply)
 {
 	struct dispatcher *d = tree->leader;
-	struct old_results *past = read->owner;
-	struct retention *retention = past->queue->rules->retention.state;
+	struct old_results *old = read->owner;
+	struct retention *retention = old->queue->rules->retention.state;
 
-	assert(past->stamp == read && !past->read);
+	assert(old->stamp == read && !old->read);
 	assert(retention->reading > 0);
 	if (reply->rc == RC_OK) {
-		past->version = reply->stat.version;
-		past->removing = reply->bad ? past->version > 1 : reply->record.stamp.removing;
-		past->zxid = reply->stat.mzxid;
-		past->time_ms = reply->stat.mtime_ms;
-		past->count = reply->bad ? 0 : reply->record.stamp.count;
-		past->bytes = reply->bad ? 0 : reply->record.stamp.bytes;
-		const struct segment *segment = lingering_segment(past->queue, past->seg);
-		past->live = segment != NULL;
-		past->quiet = (segment ? d->wall_ms : reply->stat.mtime_ms) - reply->stat.ctime_ms >= QUIET_SPAN_MS;
+		old->version = reply->stat.version;
+		old->removing = reply->bad ? old->version > 1 : reply->record.stamp.removing;
+		old->zxid = reply->stat.mzxid;
+		old->time_ms = reply->stat.mtime_ms;
+		old->count = reply->bad ? 0 : reply->record.stamp.count;
+		old->bytes = reply->bad ? 0 : reply->record.stamp.bytes;
+		const struct segment *segment = lingering_segment(old->queue, old->seg);
+		old->live = segment != NULL;
+		old->quiet = (segment ? d->wall_ms : reply->stat.mtime_ms) - reply->stat.ctime_ms >= QUIET_SPAN_MS;
 		if (segment) {
-			past->removing = false;
-			past->count = reply->stat.children;
-			past->tasks = segment->task_count;
+			old->removing = false;
+			old->count = reply->stat.children;
+			old->tasks = segment->task_count;
 		}
 	} else {
-		past->version = 0;
+		old->version = 0;
 	}
-	past->read = true;
+	old->read = true;
 	retention->reading--;
 	if (!retention->reading)
 		expire_results(d, retention);
 }
 
 static void
-want_stamp(struct dispatcher *d, struct retention *retention, struct old_results *past)
+want_stamp(struct dispatcher *d, struct retention *retention, struct old_results *old)
 {
-	if (past->stamp && !past->read)
+	if (old->stamp && !old->read)
 		return; /* a read is pending */
-	if (past->read && (past->live ? lingering_segment(past->queue, past->seg) != NULL : past->version > 0))
+	if (old->read && (old->live ? lingering_segment(old->queue, old->seg) != NULL : old->version > 0))
 		return; /* the data of done/<seg> is already known */
-	if (!past->stamp)
-		past->stamp =
-		    read_new(d->tree, REQ_GET, node_of_segment(NODE_DONE_SEG, retention->queue->name, past->seg),
-			REC_STAMP, false, on_stamp_read, past);
-	if (!past->stamp)
+	if (!old->stamp)
+		old->stamp =
+		    read_new(d->tree, REQ_GET, node_of_segment(NODE_DONE_SEG, retention->queue->name, old->seg),
+			REC_STAMP, false, on_stamp_read, old);
+	if (!old->stamp)
 		return;
-	past->stamp->late = true; /* low priority: there may be many segments, and a new leader has more urgent reads */
-	past->read = false;
+	old->stamp->late = true; /* low priority: there may be many segments, and a new leader has more urgent reads */
+	old->read = false;
 	retention->reading++;
-	read_want(d->tree, past->stamp);
+	read_want(d->tree, old->stamp);
 }
 
 static void
@@ -436,33 +434,33 @@ on_done_listed(struct tree *tree, struct read *read, const struct zk_reply *repl
 {
 	struct dispatcher *d = tree->leader;
 	struct retention *retention = read->owner;
-	struct old_results *past, *next;
+	struct old_results *old, *next;
 
 	assert(retention->done_list == read && retention->passing);
 	retention->passing = false;
 	if (reply->rc != RC_OK)
 		return;
-	HASH_ITER (hh, retention->past, past, next)
-		past->in_tree = false;
+	HASH_ITER (hh, retention->old, old, next)
+		old->in_tree = false;
 	for (int i = 0; i < reply->child_count; i++) {
 		uint32_t seg = reply->children[i].seg;
 
 		if (reply->children[i].kind != NODE_DONE_SEG ||
 		    (segment_find(retention->queue, seg) && !lingering_segment(retention->queue, seg)))
 			continue;
-		HASH_FIND(hh, retention->past, &seg, sizeof seg, past);
-		if (!past) {
-			past = xcalloc(1, sizeof *past);
-			past->seg = seg;
-			past->queue = retention->queue;
-			HASH_ADD(hh, retention->past, seg, sizeof past->seg, past);
+		HASH_FIND(hh, retention->old, &seg, sizeof seg, old);
+		if (!old) {
+			old = xcalloc(1, sizeof *old);
+			old->seg = seg;
+			old->queue = retention->queue;
+			HASH_ADD(hh, retention->old, seg, sizeof old->seg, old);
 		}
-		past->in_tree = true;
-		want_stamp(d, retention, past);
+		old->in_tree = true;
+		want_stamp(d, retention, old);
 	}
-	HASH_ITER (hh, retention->past, past, next)
-		if (!past->in_tree && retention->removing != past)
-			free_results(d, retention, past);
+	HASH_ITER (hh, retention->old, old, next)
+		if (!old->in_tree && retention->removing != old)
+			free_results(d, retention, old);
 	expire_results(d, retention);
 }
 
@@ -508,9 +506,9 @@ lowest_segment(const struct retention *retention)
 	for (const struct segment *segment = retention->queue->segments; segment; segment = segment->hh.next)
 		if (segment->seg < lowest)
 			lowest = segment->seg;
-	for (const struct old_results *past = retention->past; past; past = past->hh.next)
-		if (past->seg < lowest)
-			lowest = past->seg;
+	for (const struct old_results *old = retention->old; old; old = old->hh.next)
+		if (old->seg < lowest)
+			lowest = old->seg;
 	return lowest;
 }
 
@@ -593,36 +591,36 @@ free_dead_letters(struct dispatcher *d, struct retention *retention)
 	struct dead_letters *letters, *next;
 
 	HASH_ITER (hh, retention->letters, letters, next) {
-		read_free(d->tree, letters->look);
+		read_free(d->tree, letters->list);
 		for (int i = 0; i < LETTER_SAMPLES; i++)
-			read_free(d->tree, letters->looks[i]);
+			read_free(d->tree, letters->samples[i]);
 		HASH_DEL(retention->letters, letters);
 		free(letters);
 	}
-	retention->letters_left = 0;
+	retention->dead_letters_left = 0;
 }
 
 static void
 remove_dead_letters(struct dispatcher *d, struct retention *retention)
 {
 	retention->sweeping = SIDE_DEAD;
-	start_sweep(d, retention, node_of_segment(NODE_DEAD_SEG, retention->queue->name, retention->letters_seg), NULL,
-	    REC_NONE, false);
+	start_sweep(d, retention, node_of_segment(NODE_DEAD_SEG, retention->queue->name, retention->dead_letters_seg),
+	    NULL, REC_NONE, false);
 }
 
 static void
 on_letters_marked(struct dispatcher *d, struct txn *txn, const struct zk_reply *reply)
 {
 	struct retention *retention = txn->owner;
-	struct old_results *past;
+	struct old_results *old;
 
 	assert(retention->marking);
 	retention->marking = false;
 	if (reply->rc != RC_OK)
 		return; /* the next check starts over */
-	HASH_FIND(hh, retention->past, &retention->letters_seg, sizeof retention->letters_seg, past);
-	if (past)
-		past->version = 2;
+	HASH_FIND(hh, retention->old, &retention->dead_letters_seg, sizeof retention->dead_letters_seg, old);
+	if (old)
+		old->version = 2;
 	remove_dead_letters(d, retention);
 }
 
@@ -638,9 +636,9 @@ on_letters_stamp_read(struct tree *tree, struct read *read, const struct zk_repl
 	struct record record = reply->record;
 	struct txn *txn;
 
-	assert(retention->letters_stamp == read);
+	assert(retention->dead_letters_stamp == read);
 	read_free(d->tree, read);
-	retention->letters_stamp = NULL;
+	retention->dead_letters_stamp = NULL;
 	if (reply->rc == RC_NONODE || (reply->rc == RC_OK && reply->stat.version > 1)) {
 		remove_dead_letters(d, retention);
 		return;
@@ -652,7 +650,7 @@ on_letters_stamp_read(struct tree *tree, struct read *read, const struct zk_repl
 		memset(&record.stamp, 0, sizeof record.stamp);
 	record.kind = REC_STAMP;
 	record.stamp.results_intact = true;
-	txn_set(txn, node_of_segment(NODE_DONE_SEG, retention->queue->name, retention->letters_seg), 1, &record);
+	txn_set(txn, node_of_segment(NODE_DONE_SEG, retention->queue->name, retention->dead_letters_seg), 1, &record);
 	retention->marking = true;
 }
 
@@ -670,23 +668,24 @@ expire_dead_letters(struct dispatcher *d, struct retention *retention)
 	int64_t kept_ms = retention->queue->retain_age_ms,
 		longest = kept_ms > RETAIN_DEAD_AGE_MS ? kept_ms : RETAIN_DEAD_AGE_MS;
 
-	assert(!retention->letters_left && !retention->letters_stamp);
+	assert(!retention->dead_letters_left && !retention->dead_letters_stamp);
 	for (struct dead_letters *letters = retention->letters; letters; letters = letters->hh.next) {
-		bytes += letters->count * (ZNODE_BYTES + (letters->looked ? letters->bytes / letters->looked : 0));
+		bytes += letters->count *
+		    (ZNODE_BYTES + (letters->sample_count ? letters->bytes / letters->sample_count : 0));
 		if (letters->live)
 			continue;
 		count += letters->count;
 		if ((!oldest || letters->seg < oldest->seg) && !awaited_needs(d->tree, retention->queue, letters->seg))
 			oldest = letters;
 	}
-	retention->queue->rules->retention.letters_bytes = bytes;
+	retention->queue->rules->retention.dead_letters_bytes = bytes;
 	d->tree->size_changed = true;
 	int64_t oldest_count = oldest ? oldest->count : 0;
 	bool victim = oldest &&
 	    (count > RETAIN_DEAD_COUNT || oldest_count == 0 || letters_over_budget(d, retention->queue) ||
 		clock_is_old(d->tree, oldest->zxid, oldest->time_ms, RETAIN_DEAD_AGE_MS + longest));
 	if (victim)
-		retention->letters_seg = oldest->seg;
+		retention->dead_letters_seg = oldest->seg;
 	free_dead_letters(d, retention);
 	if (!oldest && letters_over_budget(d, retention->queue))
 		/* dead letters can be removed only after their segment is closed */
@@ -698,10 +697,10 @@ expire_dead_letters(struct dispatcher *d, struct retention *retention)
 		return;
 	}
 	plan_note(d->plan, NOTICE, "queue %s: removing %lld dead letters of segment %u", name, (long long)oldest_count,
-	    retention->letters_seg);
-	retention->letters_stamp =
-	    read_start(d->tree, REQ_GET, node_of_segment(NODE_DONE_SEG, name, retention->letters_seg), REC_STAMP, false,
-		on_letters_stamp_read, retention);
+	    retention->dead_letters_seg);
+	retention->dead_letters_stamp =
+	    read_start(d->tree, REQ_GET, node_of_segment(NODE_DONE_SEG, name, retention->dead_letters_seg), REC_STAMP,
+		false, on_letters_stamp_read, retention);
 }
 
 static void
@@ -711,12 +710,12 @@ on_letter_seen(struct tree *tree, struct read *read, const struct zk_reply *repl
 	struct dead_letters *letters = read->owner;
 	struct retention *retention = letters->queue->rules->retention.state;
 
-	assert(retention->letters_left > 0);
+	assert(retention->dead_letters_left > 0);
 	if (reply->rc == RC_OK) {
-		letters->looked++;
+		letters->sample_count++;
 		letters->bytes += reply->stat.length;
 	}
-	if (!--retention->letters_left)
+	if (!--retention->dead_letters_left)
 		expire_dead_letters(d, retention);
 }
 
@@ -728,17 +727,17 @@ on_letters_seen(struct tree *tree, struct read *read, const struct zk_reply *rep
 	struct retention *retention = letters->queue->rules->retention.state;
 	int count = reply->rc == RC_OK ? reply->child_count : 0;
 
-	assert(letters->look == read);
-	assert(retention->letters_left > 0);
+	assert(letters->list == read);
+	assert(retention->dead_letters_left > 0);
 	letters->count = count;
 	letters->zxid = reply->rc == RC_OK ? reply->stat.czxid : 0;
 	letters->time_ms = reply->rc == RC_OK ? reply->stat.ctime_ms : 0;
 	for (int i = 0; i < LETTER_SAMPLES && i < count; i++) {
-		letters->looks[i] = read_start(d->tree, REQ_EXISTS, reply->children[i * count / LETTER_SAMPLES],
+		letters->samples[i] = read_start(d->tree, REQ_EXISTS, reply->children[i * count / LETTER_SAMPLES],
 		    REC_NONE, false, on_letter_seen, letters);
-		retention->letters_left++;
+		retention->dead_letters_left++;
 	}
-	if (!--retention->letters_left)
+	if (!--retention->dead_letters_left)
 		expire_dead_letters(d, retention);
 }
 
@@ -750,7 +749,7 @@ on_dead_listed(struct tree *tree, struct read *read, const struct zk_reply *repl
 	if (reply->rc != RC_OK || retention_busy(retention))
 		return;
 	assert(!retention->letters);
-	retention->letters_at_ms = tree->now_ms + PASS_MS;
+	retention->dead_letters_at_ms = tree->now_ms + PASS_MS;
 	retention->queue->rules->retention.failed_before =
 	    retention->queue->counts.failed + retention->queue->counts.dead;
 	for (int i = 0; i < reply->child_count; i++) {
@@ -763,8 +762,8 @@ on_dead_listed(struct tree *tree, struct read *read, const struct zk_reply *repl
 		letters->queue = retention->queue;
 		letters->live = child->seg >= retention->queue->tail_seg || segment_find(retention->queue, child->seg);
 		HASH_ADD(hh, retention->letters, seg, sizeof letters->seg, letters);
-		letters->look = read_start(tree, REQ_LIST, *child, REC_NONE, false, on_letters_seen, letters);
-		retention->letters_left++;
+		letters->list = read_start(tree, REQ_LIST, *child, REC_NONE, false, on_letters_seen, letters);
+		retention->dead_letters_left++;
 	}
 }
 
@@ -777,14 +776,14 @@ retention_run(struct dispatcher *d, struct queue *queue)
 
 	assert(retention);
 	/* Keep checking the dead letters until they fit the budget. */
-	if (queue->rules->retention.letters_due ||
-	    (d->now_ms >= retention->letters_at_ms && letters_over_budget(d, queue))) {
+	if (queue->rules->retention.dead_letters_due ||
+	    (d->now_ms >= retention->dead_letters_at_ms && letters_over_budget(d, queue))) {
 		retention->side = SIDE_DEAD;
 		retention->side_at_ms = d->now_ms;
 	}
 	if (queue->rules->retention.results_due && retention->pass_at_ms > d->now_ms + RETRY_PAUSE_MS)
 		retention->pass_at_ms = d->now_ms + RETRY_PAUSE_MS;
-	queue->rules->retention.letters_due = queue->rules->retention.results_due = false;
+	queue->rules->retention.dead_letters_due = queue->rules->retention.results_due = false;
 	if (d->now_ms >= retention->pass_at_ms && !retention->passing && !retention_busy(retention)) {
 		retention->pass_at_ms = d->now_ms + PASS_MS;
 		retention->passing = true;
@@ -803,7 +802,7 @@ retention_run(struct dispatcher *d, struct queue *queue)
 void
 retention_letters_grew(struct queue *queue)
 {
-	queue->rules->retention.letters_due = true;
+	queue->rules->retention.dead_letters_due = true;
 }
 
 void
@@ -847,20 +846,20 @@ void
 retention_end(struct dispatcher *d, struct queue *queue)
 {
 	struct retention *retention = queue->rules->retention.state;
-	struct old_results *past, *next;
+	struct old_results *old, *next;
 
 	if (!retention)
 		return;
 	sweep_free(d, retention->sweep);
 	free_dead_letters(d, retention);
-	read_free(d->tree, retention->letters_stamp);
-	HASH_ITER (hh, retention->past, past, next)
-		free_results(d, retention, past);
+	read_free(d->tree, retention->dead_letters_stamp);
+	HASH_ITER (hh, retention->old, old, next)
+		free_results(d, retention, old);
 	read_free(d->tree, retention->done_list);
 	for (int i = 0; i < SIDES; i++)
 		read_free(d->tree, retention->side_lists[i]);
 	free(retention);
 	queue->rules->retention.state = NULL;
 	queue->rules->retention.results_bytes = 0;
-	queue->rules->retention.letters_bytes = 0;
+	queue->rules->retention.dead_letters_bytes = 0;
 }

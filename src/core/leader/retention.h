@@ -5,12 +5,12 @@
 #include "core/leader/rule.h"
 
 struct retention_queue {
-	struct retention *state; /* non-NULL between retention_start() and retention_end() */
-	int64_t results_bytes;   /* estimated server memory of the results */
-	int64_t letters_bytes;   /* estimated server memory of the dead letters, when they were last measured */
-	uint64_t failed_before;  /* the queue's count of failed tasks when the dead letters were last measured */
-	bool letters_due;        /* the dead letters are to be measured soon */
-	bool results_due;        /* the results are to be counted soon */
+	struct retention *state;    /* non-NULL between retention_start() and retention_end() */
+	int64_t results_bytes;      /* estimated server memory of the results */
+	int64_t dead_letters_bytes; /* estimated server memory of the dead letters, when they were last measured */
+	uint64_t failed_before;     /* the queue's count of failed tasks when the dead letters were last measured */
+	bool dead_letters_due;      /* the dead letters are to be measured soon */
+	bool results_due;           /* the results are to be counted soon */
 };
 
 void retention_start(struct dispatcher *d, struct queue *queue);

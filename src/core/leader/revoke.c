@@ -69,7 +69,7 @@ on_text_read(struct tree *tree, struct task_payload *text)
 static uint32_t
 crashes_after(const struct claim *claim)
 {
-	return loss_crashes(history_of(claim->past), claim->started == STARTED_YES);
+	return loss_crashes(history_of(claim->retry_record), claim->started == STARTED_YES);
 }
 
 /*
@@ -79,7 +79,7 @@ crashes_after(const struct claim *claim)
 static uint32_t
 losses_after(const struct claim *claim)
 {
-	return history_of(claim->past)->losses + (claim->started != STARTED_NO);
+	return history_of(claim->retry_record)->losses + (claim->started != STARTED_NO);
 }
 
 static bool
@@ -91,7 +91,7 @@ suspect_after(const struct claim *claim)
 	 */
 	if (claim->task->class->service)
 		return false;
-	return history_of(claim->past)->suspect || lost_is_suspect(losses_after(claim));
+	return history_of(claim->retry_record)->suspect || lost_is_suspect(losses_after(claim));
 }
 
 /* Returns whether the outcome for a lost task of this class depends on whether its worker had marked it as started. */
@@ -112,11 +112,11 @@ outcome_of(const struct claim *claim)
 
 	if (claim->task_missing)
 		return FATE_CLAIM_ONLY;
-	return loss_outcome(class->phase == CLASS_KNOWN ? &class_record : NULL, history_of(claim->past),
+	return loss_outcome(class->phase == CLASS_KNOWN ? &class_record : NULL, history_of(claim->retry_record),
 	    claim->started == STARTED_YES);
 }
 
-/* Sets claim->fate to what happens to the task. Returns false if something must be read first. */
+/* Sets claim->loss_action to what happens to the task. Returns false if something must be read first. */
 static bool
 decide_outcome(struct dispatcher *d, struct claim *claim)
 {
@@ -127,19 +127,19 @@ decide_outcome(struct dispatcher *d, struct claim *claim)
 	assert(claim->worker->live == LIVE_MISSING);
 	/* Only the class shows whether a task may start again, so keep the claim while the class is unreadable. */
 	if (claim->fetch || task_payload_busy(&claim->text) || class->phase == CLASS_READING ||
-	    (class->phase == CLASS_BAD && class->there))
+	    (class->phase == CLASS_BAD && class->exists))
 		return false;
-	if (claim->run > 1 && !claim->past) {
+	if (claim->run > 1 && !claim->retry_record) {
 		claim_read_retry(d->tree, claim);
 		return false;
 	}
-	if (claim->started == STARTED_UNKNOWN && (wants_mark(class) || history_of(claim->past)->suspect)) {
+	if (claim->started == STARTED_UNKNOWN && (wants_mark(class) || history_of(claim->retry_record)->suspect)) {
 		claim->fetch =
 		    read_start(d->tree, REQ_EXISTS, claim_node(claim), REC_NONE, false, on_claim_seen, claim);
 		return false;
 	}
-	claim->fate = outcome_of(claim);
-	if ((claim->fate == FATE_DEAD || claim->fate == FATE_LOST) && !claim->text.known) {
+	claim->loss_action = outcome_of(claim);
+	if ((claim->loss_action == FATE_DEAD || claim->loss_action == FATE_LOST) && !claim->text.known) {
 		task_payload_read(d->tree, &claim->text, task, on_text_read, claim);
 		return false;
 	}
@@ -163,11 +163,11 @@ static void
 add_retry(struct dispatcher *d, struct txn *txn, struct claim *claim)
 {
 	struct task *task = claim->task;
-	struct record record = { .kind = REC_RETRY, .retry = *history_of(claim->past) };
+	struct record record = { .kind = REC_RETRY, .retry = *history_of(claim->retry_record) };
 	bool create = claim->retry_create || (claim->run <= 1 && !claim->retry_set);
 	struct rec_attempt attempt = attempt_lost(d, claim);
 
-	assert(claim->fate == FATE_REQUEUE || claim->fate == FATE_HOLD);
+	assert(claim->loss_action == FATE_REQUEUE || claim->loss_action == FATE_HOLD);
 	record.retry.losses = losses_after(claim);
 	record.retry.crashes = crashes_after(claim);
 	record.retry.suspect = suspect_after(claim);
@@ -185,7 +185,7 @@ add_hold(struct dispatcher *d, struct txn *txn, struct claim *claim)
 	const struct segment *segment = claim->task->segment;
 	struct record record = { .kind = REC_REMARK, .remark = { d->by, "its worker was lost", d->wall_ms } };
 
-	assert(claim->fate == FATE_HOLD);
+	assert(claim->loss_action == FATE_HOLD);
 	assert(claim->started == STARTED_YES);
 	if (!condition_find(claim->task->conditions, CONDITION_HOLD))
 		txn_create(txn, node_hold(segment->queue->name, segment->seg, claim->task->token), &record);
@@ -195,11 +195,11 @@ static void
 add_end(struct dispatcher *d, struct txn *txn, struct claim *claim)
 {
 	struct task *task = claim->task;
-	const bool dead = claim->fate == FATE_DEAD;
+	const bool dead = claim->loss_action == FATE_DEAD;
 	const bool has_retry = claim->run > 1 && !claim->retry_gone && task->retry_exists;
 	struct rec_result result = task_payload_result(d->tree, &claim->text, task);
 
-	assert(dead || (claim->fate == FATE_LOST && claim->started == STARTED_YES));
+	assert(dead || (claim->loss_action == FATE_LOST && claim->started == STARTED_YES));
 	result.outcome.state = dead ? STATE_DEAD : STATE_LOST;
 	result.outcome.reason_code = dead ? END_CRASH_LIMIT : END_WORKER_LOST;
 	result.attempt = claim->run;
@@ -229,11 +229,11 @@ add_claim(struct dispatcher *d, struct txn *txn, struct claim *claim, bool same_
 		txn_delete(txn, claim_node(claim), unmarked ? 0 : ANY_VERSION);
 	if (claim->retry_create_parent)
 		txn_create(txn, segment_dir(claim->task->segment, NODE_RETRY_SEG), NULL);
-	if (claim->fate == FATE_REQUEUE || claim->fate == FATE_HOLD)
+	if (claim->loss_action == FATE_REQUEUE || claim->loss_action == FATE_HOLD)
 		add_retry(d, txn, claim);
-	else if (claim->fate != FATE_CLAIM_ONLY)
+	else if (claim->loss_action != FATE_CLAIM_ONLY)
 		add_end(d, txn, claim);
-	if (claim->fate == FATE_HOLD)
+	if (claim->loss_action == FATE_HOLD)
 		add_hold(d, txn, claim);
 	for (enum verb verb = 0; verb < VERBS; verb++)
 		if (claim->orders & 1 << verb)
@@ -247,7 +247,7 @@ handle_revoked(struct dispatcher *d, struct claim *claim)
 {
 	struct task *task = claim->task;
 	struct queue_counts *counts = &task->segment->queue->counts;
-	enum loss_action fate = claim->fate;
+	enum loss_action fate = claim->loss_action;
 
 	if (fate == FATE_HOLD) {
 		const struct node hold = node_hold(task->segment->queue->name, task->segment->seg, task->token);
@@ -355,7 +355,7 @@ on_revoked(struct dispatcher *d, struct txn *txn, const struct zk_reply *reply)
 		struct claim *claim = txn->items[i];
 
 		claim_set_phase(d->tree, claim, CLAIM_HELD);
-		claim->hold_unknown |= claim->fate == FATE_HOLD && multi_outcome(reply) == MULTI_UNKNOWN;
+		claim->hold_unknown |= claim->loss_action == FATE_HOLD && multi_outcome(reply) == MULTI_UNKNOWN;
 		if (reply->rc == RC_OK)
 			handle_revoked(d, claim);
 		else if (i == reply->refused.item)
@@ -387,10 +387,10 @@ on_revoked(struct dispatcher *d, struct txn *txn, const struct zk_reply *reply)
 static int
 pick_claims(struct dispatcher *d, struct claim *claim, struct claim **picked)
 {
-	const uint64_t first = claim->n - claim->place;
+	const uint64_t first = claim->n - claim->range_index;
 	int count = 0;
 
-	for (uint64_t n = first; n == first || n < first + claim->together; n++) {
+	for (uint64_t n = first; n == first || n < first + claim->range_size; n++) {
 		struct claim *one = claim_numbered(claim->worker, n);
 
 		if (one && (one->phase != CLAIM_HELD || one->postponed || !decide_outcome(d, one)))
@@ -429,7 +429,7 @@ revoke_claims(struct dispatcher *d, struct worker *worker, bool due)
 	worker->refs++;
 	txn_check(txn, node_assignment(worker->name, worker->inc), worker->lost_version);
 	size_t bytes = 0;
-	struct node before = { .together = 0 };
+	struct node before = { .range_size = 0 };
 	for (int i = 0; i < count; i++) {
 		const struct node node = claim_node(picked[i]);
 		const bool same_znode = claim_same_znode(&before, &node);
@@ -441,7 +441,7 @@ revoke_claims(struct dispatcher *d, struct worker *worker, bool due)
 		}
 		txn_item(txn, picked[i]);
 		bytes += REVOKE_BYTES + picked[i]->text.len * 3 +
-		    (size_t)history_of(picked[i]->past)->attempt_count * ATTEMPT_BYTES;
+		    (size_t)history_of(picked[i]->retry_record)->attempt_count * ATTEMPT_BYTES;
 		add_claim(d, txn, picked[i], same_znode);
 		before = node;
 	}

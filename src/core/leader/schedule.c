@@ -54,7 +54,8 @@ struct schedule {
 	bool logged;          /* the current problem has been logged */
 	struct task_id waits; /* the next run is delayed until this task ends, without further reads; token "" = none */
 	int64_t waits_until_ms; /* the end of that wait: the next scheduled time, on the servers' clock */
-	bool asked; /* a request named after the task to cancel exists, so the cancel request needs another name */
+	/* a request named after the task to cancel exists, so the cancel request needs another name */
+	bool request_exists;
 	struct read *record, *cursor;
 	struct read *pause; /* NULL = the schedule was never paused */
 	int64_t paused_ms;  /* when the schedule was paused; 0 = not known yet */
@@ -160,7 +161,7 @@ handle_refused(struct dispatcher *d, struct schedule *schedule, uint64_t class_h
 		read_want(d->tree, class->read); /* the class was deleted or changed */
 	if (reply_refused(reply, OP_CREATE, NODE_CURSOR, RC_NONODE))
 		queue_incomplete(queue, false);
-	schedule->asked |= reply->refused.node == NODE_REQUEST;
+	schedule->request_exists |= reply->refused.node == NODE_REQUEST;
 	set_next_check(schedule, d->now_ms + (reply->refused.node == NODE_CLASS ? RETRY_PAUSE_MS : ASK_AGAIN_PAUSE_MS));
 }
 
@@ -190,7 +191,7 @@ on_run_written(struct dispatcher *d, struct txn *txn, const struct zk_reply *rep
 		handle_refused(d, schedule, by_class ? (uint64_t)(uintptr_t)txn->items[reply->refused.item] : 0, reply);
 		return;
 	}
-	schedule->asked = schedule->logged = false;
+	schedule->request_exists = schedule->logged = false;
 	handle_created(schedule, &schedule->sent);
 	create_done(d, queue, reply);
 	set_next_check_at(d, schedule, schedule->next_ms);
@@ -215,7 +216,7 @@ add_overlap_condition(struct dispatcher *d, struct txn *txn, const struct schedu
 	if (task->when.by_ms)
 		task->when.by_ms += task->kill_grace_ms;
 	strcpy(name, before->token);
-	if (schedule->asked) {
+	if (schedule->request_exists) {
 		const char **tokens = arena_alloc(&d->plan->arena, sizeof *tokens);
 
 		*tokens = arena_string(&d->plan->arena, before->token);
@@ -391,14 +392,14 @@ previous_task(struct dispatcher *d, const struct schedule *schedule, bool *sure)
 
 /* Returns false while a class is being read or created. Sets *wrong if one cannot be used. */
 static bool
-prepare_classes(struct dispatcher *d, struct queue *queue, const struct rec_schedule *record, const char **wrong)
+prepare_classes(struct dispatcher *d, struct queue *queue, const struct rec_schedule *record, const char **error)
 {
 	struct needed_class *classes;
 	const int count = list_classes(&d->plan->arena, record, &classes);
 	bool ready = true;
 
 	for (int i = 0; i < count; i++)
-		ready &= create_prepare(d, queue, classes[i].hash, classes[i].text, wrong) != CREATE_LATER;
+		ready &= create_prepare(d, queue, classes[i].hash, classes[i].text, error) != CREATE_LATER;
 	return ready;
 }
 
@@ -418,7 +419,7 @@ complete_input(struct dispatcher *d, struct schedule *schedule, struct schedule_
 	const struct task *unfinished = last ? last : previous;
 
 	if (unfinished) {
-		input->lives = last ? &schedule->settled.id : &schedule->settled.before;
+		input->live_task = last ? &schedule->settled.id : &schedule->settled.before;
 		input->started = unfinished->phase == TASK_CLAIMED || unfinished->runs > 0 ||
 		    (unfinished->job && unfinished->job->started_ms);
 		input->blocked = last && previous;
@@ -426,8 +427,8 @@ complete_input(struct dispatcher *d, struct schedule *schedule, struct schedule_
 	}
 	input->queue_full = queue->rules->memory_budget.full || (int64_t)queue->waiting + size > queue->waiting_max;
 	if (input->queue_full)
-		input->wrong = "the queue was full";
-	else if (!prepare_classes(d, queue, input->schedule, &input->wrong))
+		input->error = "the queue was full";
+	else if (!prepare_classes(d, queue, input->schedule, &input->error))
 		return false;
 	return sure;
 }
@@ -495,7 +496,7 @@ decide_runs(struct dispatcher *d, struct schedule *schedule, const struct zk_rep
 			set_next_check(schedule, d->now_ms + pause_ms);
 			return;
 		}
-		if (input.wrong || input.lives)
+		if (input.error || input.live_task)
 			schedule_run_decide(&d->plan->arena, &input, &decided);
 	}
 	decided.changed |= decided.cursor.done_ms != schedule->done_ms;
@@ -509,7 +510,7 @@ decide_runs(struct dispatcher *d, struct schedule *schedule, const struct zk_rep
 		send_runs(d, schedule, reply, &decided);
 		return;
 	}
-	const struct task_id waits = decided.waits_until_ms ? *input.lives : (struct task_id){ 0 };
+	const struct task_id waits = decided.waits_until_ms ? *input.live_task : (struct task_id){ 0 };
 	set_next_check_at(d, schedule, decided.next_ms);
 	schedule->waits = waits;
 	schedule->waits_until_ms = decided.waits_until_ms;

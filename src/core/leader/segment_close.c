@@ -31,7 +31,7 @@ count_batches(struct segment *segment)
 	for (uint32_t i = 0; i < segment->batch_count; i++) {
 		struct batch_use use = segment->batches[i];
 
-		if (!use.refs && !use.there)
+		if (!use.refs && !use.listed)
 			continue;
 		segment->batches_free += !use.refs && !use.stuck;
 		segment->batches[left++] = use;
@@ -57,7 +57,7 @@ on_batches_deleted(struct dispatcher *d, struct txn *txn, const struct zk_reply 
 		bool refused = item++ == reply->refused.item;
 		use->ending = false;
 		if (reply->rc == RC_OK || (refused && missing)) {
-			use->there = false;
+			use->listed = false;
 		} else if (refused) {
 			use->stuck = true;
 			if (!segment->closing.stuck_logged)
@@ -96,7 +96,7 @@ delete_batches(struct dispatcher *d, struct segment *segment)
 	for (uint32_t i = 0; i < segment->batch_count; i++) {
 		struct batch_use *use = &segment->batches[i];
 
-		if (use->refs || !use->there || use->stuck)
+		if (use->refs || !use->listed || use->stuck)
 			continue;
 		if (txn->item_count == DELETES_MAX)
 			break;
@@ -384,7 +384,7 @@ process_segment(struct dispatcher *d, struct segment *segment)
 	struct closing *closing = &segment->closing;
 
 	assert(!segment->gone);
-	if (!queue->ready || queue->burying || segment->refs || closing->under_way)
+	if (!queue->ready || queue->marking_deleted || segment->refs || closing->under_way)
 		return;
 	if (d->now_ms < closing->at_ms) {
 		if ((segment->final && !segment->task_count) || segment->batches_free || condition_orphans(segment))

@@ -14,9 +14,9 @@
 static enum dispatcher_role
 role_of(const struct dispatcher *d)
 {
-	if (d->standing == STAND_LEADING)
+	if (d->candidacy == CANDIDACY_LEADING)
 		return tree_is_reading(d->tree) ? ROLE_TAKING_OVER : ROLE_LEADER;
-	if (d->standing == STAND_BEHIND || d->standing == STAND_RANK || d->standing == STAND_OWN)
+	if (d->candidacy == CANDIDACY_STANDBY || d->candidacy == CANDIDACY_RANK || d->candidacy == CANDIDACY_OWN)
 		return ROLE_CANDIDATE;
 	return ROLE_NONE;
 }
@@ -42,7 +42,7 @@ dispatcher_view(const struct dispatcher *d, struct dispatcher_view *view)
 {
 	memset(view, 0, sizeof *view);
 	view->role = role_of(d);
-	view->has_leader = d->standing == STAND_LEADING || d->standing == STAND_BEHIND;
+	view->has_leader = d->candidacy == CANDIDACY_LEADING || d->candidacy == CANDIDACY_STANDBY;
 	view->epoch = d->rules.fence.number;
 	view->waiting = d->tree->waiting + d->tree->bound;
 	view->claimed = d->tree->claimed;

@@ -15,8 +15,8 @@
 struct node
 txn_own_node(const struct dispatcher *d)
 {
-	assert(d->mine);
-	return node_of_text(NODE_CANDIDATE, "", 0, d->mine);
+	assert(d->own_candidate);
+	return node_of_text(NODE_CANDIDATE, "", 0, d->own_candidate);
 }
 
 /* Returns whether operations may still be added. txn->multi becomes invalid when the plan reallocates its effects. */
@@ -32,7 +32,7 @@ txn_new(struct dispatcher *d, const char *name, txn_done *done, void *owner)
 	struct tree *tree = d->tree;
 	struct txn *txn = xcalloc(1, sizeof *txn);
 
-	assert(d->standing == STAND_LEADING);
+	assert(d->candidacy == CANDIDACY_LEADING);
 	txn->id = ++d->next_txn;
 	txn->done = done;
 	txn->owner = owner;
@@ -127,7 +127,7 @@ txn_reply(struct dispatcher *d, const struct zk_reply *reply)
 	HASH_FIND(hh, d->txns, &id, sizeof id, txn);
 	if (!txn)
 		return;
-	assert(d->standing == STAND_LEADING);
+	assert(d->candidacy == CANDIDACY_LEADING);
 	assert(reply->refused.item < txn->item_count);
 	txn->multi = NULL;
 	d->refused_total += multi_outcome(reply) == MULTI_REFUSED;

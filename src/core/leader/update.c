@@ -26,34 +26,34 @@ update_begin(struct dispatcher *d, txn_done *done)
  * is in a batch znode, because its own znode is empty.
  */
 bool
-update_wants_text(const struct request_item *asked)
+update_wants_text(const struct request_item *item)
 {
-	return asked->request->wanted.time_limit_ms >= 0 || asked->task->whole ||
-	    !token_is_batch(asked->task->token, NULL, NULL);
+	return item->request->wanted.time_limit_ms >= 0 || item->task->whole ||
+	    !token_is_batch(item->task->token, NULL, NULL);
 }
 
 const char *
-update_obstacle(struct dispatcher *d, const struct request_item *asked)
+update_obstacle(struct dispatcher *d, const struct request_item *item)
 {
-	const struct task_payload *text = asked->text;
+	const struct task_payload *text = item->text;
 
 	assert(text->known);
 	if (text->rc != RC_OK)
 		/* for NONODE, the transaction fails and reveals the cause */
 		return text->rc == RC_NONODE ? NULL : rc_word(text->rc);
 	/* Waiting for the key would keep the task from starting, and from being cancelled. */
-	if (!asked->request->queue->can_sign)
+	if (!item->request->queue->can_sign)
 		return "the signing key of its queue cannot be read";
-	if (asked->request->wanted.time_limit_ms >= 0 && (!text->text || text->invalid))
+	if (item->request->wanted.time_limit_ms >= 0 && (!text->text || text->invalid))
 		return text->invalid ? arena_string(&d->plan->arena, text->invalid) : "its data cannot be read";
 	return NULL;
 }
 
 static struct task_name
-name_of(const struct request_item *asked)
+name_of(const struct request_item *item)
 {
-	const struct rec_request *wanted = &asked->request->wanted;
-	struct task_name name = task_name_of(asked->task);
+	const struct rec_request *wanted = &item->request->wanted;
+	struct task_name name = task_name_of(item->task);
 
 	if (wanted->priority >= 0)
 		name.priority = (uint8_t)wanted->priority;
@@ -62,16 +62,16 @@ name_of(const struct request_item *asked)
 }
 
 static void
-update_change(struct dispatcher *d, struct txn *txn, const struct request_item *asked)
+update_change(struct dispatcher *d, struct txn *txn, const struct request_item *item)
 {
-	const struct task *task = asked->task;
-	const struct rec_request *wanted = &asked->request->wanted;
-	const struct task_name name = name_of(asked);
+	const struct task *task = item->task;
+	const struct rec_request *wanted = &item->request->wanted;
+	const struct task_name name = name_of(item);
 	struct record record = { .kind = REC_TASK };
 
-	if (asked->text && asked->text->text) {
-		record.task.text = arena_copy(&d->plan->arena, asked->text->text, asked->text->len);
-		record.task.len = asked->text->len;
+	if (item->text && item->text->text) {
+		record.task.text = arena_copy(&d->plan->arena, item->text->text, item->text->len);
+		record.task.len = item->text->len;
 		record.task.set_time_limit = wanted->time_limit_ms >= 0;
 		record.task.time_limit_ms = wanted->time_limit_ms;
 	}
@@ -86,25 +86,25 @@ update_change(struct dispatcher *d, struct txn *txn, const struct request_item *
 }
 
 static void
-on_changed(struct dispatcher *d, struct request_item *asked)
+on_changed(struct dispatcher *d, struct request_item *item)
 {
-	const struct task_name name = name_of(asked);
-	struct task *task = asked->task;
+	const struct task_name name = name_of(item);
+	struct task *task = item->task;
 
 	task->priority = name.priority;
 	task->whole = name.whole;
-	asked->changed = true;
+	item->changed = true;
 	plan_note(d->plan, NOTE_INFO, "task %s: updated: priority %d%s", task_id_text(d->tree, task), task->priority,
-	    asked->request->wanted.time_limit_ms >= 0 ? ", new time limit" : "");
+	    item->request->wanted.time_limit_ms >= 0 ? ", new time limit" : "");
 	task_proceed(d->tree, task); /* the rest of the request is applied next */
 }
 
 static bool
-update_refused(struct dispatcher *d, struct request_item *asked, const struct zk_reply *reply)
+update_refused(struct dispatcher *d, struct request_item *item, const struct zk_reply *reply)
 {
-	plan_note(d->plan, NOTE_WARNING, "task %s: cannot be updated: %s", task_id_text(d->tree, asked->task),
+	plan_note(d->plan, NOTE_WARNING, "task %s: cannot be updated: %s", task_id_text(d->tree, item->task),
 	    rc_word(reply->rc));
-	asked->changed = true; /* give up on this part of the request */
+	item->changed = true; /* give up on this part of the request */
 	return false;
 }
 

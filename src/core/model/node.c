@@ -159,13 +159,13 @@ struct node
 claim_at(const struct node *claim, int place)
 {
 	struct node node = *claim;
-	const int by = place - claim->place;
+	const int by = place - claim->range_index;
 	uint32_t index;
 
 	assert(place >= 0 && place <= UINT16_MAX);
 	if (!by || !token_is_batch(claim->task.token, NULL, &index))
 		return node;
-	node.place = (uint16_t)place;
+	node.range_index = (uint16_t)place;
 	node.n += (uint64_t)(int64_t)by;
 	node.task.seq += (uint32_t)by;
 	node.fence.counter += (uint64_t)(int64_t)by;
@@ -183,21 +183,21 @@ claim_range(const struct node *first, int count)
 	struct node node = *first;
 
 	assert(count > 0 && count <= UINT16_MAX);
-	node.together = (uint16_t)(count > 1 ? count : 0);
-	node.place = 0;
+	node.range_size = (uint16_t)(count > 1 ? count : 0);
+	node.range_index = 0;
 	return node;
 }
 
 int
 claim_count(const struct node *claim)
 {
-	return claim->together > 1 ? claim->together : 1;
+	return claim->range_size > 1 ? claim->range_size : 1;
 }
 
 bool
 claim_same_znode(const struct node *a, const struct node *b)
 {
-	return a->together > 1 && a->together == b->together && a->n - a->place == b->n - b->place;
+	return a->range_size > 1 && a->range_size == b->range_size && a->n - a->range_index == b->n - b->range_index;
 }
 
 struct node

@@ -185,8 +185,8 @@ struct node {
 	};
 	uint64_t n;                 /* NODE_CLAIM, NODE_ORDER: number of the claim, from 1 */
 	struct fence fence;         /* NODE_CLAIM */
-	uint16_t together;          /* NODE_CLAIM: number of claims in the same znode; 0 or 1 = only this one */
-	uint16_t place;             /* NODE_CLAIM: index of this claim within that znode, from 0 */
+	uint16_t range_size;        /* NODE_CLAIM: number of claims in the same znode; 0 or 1 = only this one */
+	uint16_t range_index;       /* NODE_CLAIM: index of this claim within that znode, from 0 */
 	enum verb verb;             /* NODE_ORDER */
 	struct condition condition; /* NODE_CONDITION */
 	uint64_t hash;              /* NODE_CLASS, NODE_KEY_DIR, NODE_KEY */
@@ -226,7 +226,7 @@ struct node node_claim(const char *worker, const char *inc, uint64_t n, const ch
  */
 /* Returns whether claim b may directly follow claim a in a range. */
 bool claim_follows(const struct node *a, const struct node *b);
-/* Returns the claim at index place (less than claim->together) in the same znode as claim. */
+/* Returns the claim at index place (less than claim->range_size) in the same znode as claim. */
 struct node claim_at(const struct node *claim, int place);
 /* Returns a copy of the claim "first" that stands for the first of count consecutive claims in one znode. */
 struct node claim_range(const struct node *first, int count);

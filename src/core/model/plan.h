@@ -198,7 +198,9 @@ enum event_kind {
 	EV_RUNNER_HELLO,   /* the runner is connected; hello.* lists all of its attempts */
 	EV_RUNNER_STARTED, /* attempt.n has been forked */
 	EV_RUNNER_ENDED,   /* attempt.n has ended and has no processes left; see attempt.outcome */
-	/* Attempt said.n has a new progress message or time limit, or was resumed. Repeated after EV_RUNNER_HELLO. */
+	/*
+	 * Attempt progress.n has a new progress message or time limit, or was resumed. Repeated after EV_RUNNER_HELLO.
+	 */
 	EV_RUNNER_PROGRESS,
 	/* Attempt unkillable.n has survived SIGKILL for a long time. EV_RUNNER_ENDED still follows when it ends. */
 	EV_RUNNER_UNKILLABLE,
@@ -269,7 +271,7 @@ struct core_event {
 			const char *text;      /* progress message; NULL = the message was cleared */
 			double paused_seconds; /* total of the attempt's pauses that have ended */
 			struct limit_change limit;
-		} said;
+		} progress;
 		struct ev_unkillable {
 			uint64_t n;
 			int64_t pid;

@@ -190,7 +190,7 @@ request_is_time_limit(const struct rec_request *request)
 {
 	return request->time_limit_ms >= 0 && request->priority < 0 && request->start_at_ms < 0 && !request->no_deps &&
 	    !request->max_running && request->hold < 0 && !request->worker && !request->signal && !request->cancel &&
-	    !request->wrong;
+	    !request->invalid;
 }
 
 struct rec_step

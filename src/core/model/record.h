@@ -283,8 +283,8 @@ struct rec_leader_fact {
 	 * The subject: "<worker>.<inc>", or for unreadable tasks UNREADABLE_ALL, "<queue>", "<queue>.<seg>" or a task
 	 * id.
 	 */
-	const char *of;
-	enum leader_fact_kind as;
+	const char *subject;
+	enum leader_fact_kind kind;
 	const char *text;
 };
 
@@ -599,7 +599,7 @@ struct rec_request {
 	 * Decoded only: describes a field that is invalid or unknown to this version, or NULL. If set, the rest of the
 	 * request is ignored and its tasks do not start.
 	 */
-	const char *wrong;
+	const char *invalid;
 	const char *by, *reason; /* may be NULL */
 	int64_t at_wall_ms;
 };

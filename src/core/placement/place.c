@@ -63,7 +63,7 @@ place_may_prefetch(const struct place_class *class)
 int64_t
 place_room(const struct place_worker *worker, int priority, bool waiting)
 {
-	int64_t room = worker->load.free + (waiting ? worker->prefetch + worker->bridge : 0),
+	int64_t room = worker->load.free + (waiting ? worker->prefetch + worker->failover_prefetch : 0),
 		behind = -worker->load.slots;
 
 	assert(priority >= PRIORITY_MIN && priority <= PRIORITY_MAX);
@@ -74,10 +74,11 @@ place_room(const struct place_worker *worker, int priority, bool waiting)
 	if (behind <= 0)
 		return room;
 	/*
-	 * A worker that no longer asks for prefetch still holds the claims that were not recalled (worker->keeps), and
-	 * would start them next. Allow enough tasks of the higher priority to take its next free slots instead.
+	 * A worker that no longer asks for prefetch still holds the claims that were not recalled
+	 * (worker->failover_kept), and would start them next. Allow enough tasks of the higher priority to take its
+	 * next free slots instead.
 	 */
-	if (waiting && worker->keeps && worker->prefetch < worker->load.slots)
+	if (waiting && worker->failover_kept && worker->prefetch < worker->load.slots)
 		room += worker->load.slots - worker->prefetch;
 	return room + behind;
 }
@@ -248,7 +249,7 @@ longest_streak(const struct streak *streak)
 
 enum bar
 place_bar(const struct place_class *class, uint64_t hash, struct place_worker *const *workers, int count,
-    const struct place_worker *well, bool busy)
+    const struct place_worker *last_success, bool busy)
 {
 	/* the two shortest failure streaks among the workers that could do better */
 	int least = STREAK_MAX, second = STREAK_MAX;
@@ -262,8 +263,9 @@ place_bar(const struct place_class *class, uint64_t hash, struct place_worker *c
 		const struct streak *streak = place_streak(workers[i], class, hash);
 		const int longest = longest_streak(streak);
 
-		proved |= (workers[i]->of_class || workers[i] == well) && !workers[i]->lost && !is_failing(streak);
-		if (longest >= second || !may_do_better(class, workers[i], busy || workers[i] == well))
+		proved |=
+		    (workers[i]->of_class || workers[i] == last_success) && !workers[i]->lost && !is_failing(streak);
+		if (longest >= second || !may_do_better(class, workers[i], busy || workers[i] == last_success))
 			continue;
 		if (longest < least) {
 			second = least;
@@ -304,7 +306,7 @@ place_now(const struct place_kind *kind, const struct place_worker *worker, bool
 
 	if (worker->barred_count && place_barred(worker, kind->class))
 		return REFUSAL_FAILING;
-	if (placing->spread_max && worker->beside >= placing->spread_max)
+	if (placing->spread_max && worker->spread_count >= placing->spread_max)
 		return record_refusal(REFUSAL_SPREAD, placing->spread, what);
 	if (kind->suspect) {
 		bool free = !worker->claims && worker->load.free >= placing->need.slots;
@@ -317,7 +319,7 @@ place_now(const struct place_kind *kind, const struct place_worker *worker, bool
 		return worker->reserved_suspect ? REFUSAL_ALONE : REFUSAL_RESERVED;
 	int64_t room = place_room(worker, kind->priority, waits);
 	if (waits && (kind->class != worker->prefetch_class || kind->priority != worker->prefetch_priority))
-		room -= worker->bridge;
+		room -= worker->failover_prefetch;
 	if (worker->closed || room < placing->need.slots || (idle && worker->load.free < placing->need.slots))
 		return REFUSAL_NO_SLOT;
 	const char *misses = place_missing_resource(kind->class, worker);
@@ -372,11 +374,11 @@ find_neighbours(struct place_worker *worker, struct place_worker **buckets, cons
 	while (first && strcmp(label_value(first->labels, name), value) != 0)
 		first = first->other;
 	worker->neighbour = worker;
-	worker->beside = worker->of_class;
+	worker->spread_count = worker->of_class;
 	if (first) {
 		worker->neighbour = first->neighbour;
 		first->neighbour = worker;
-		first->beside += worker->of_class;
+		first->spread_count += worker->of_class;
 	} else if (value) {
 		worker->other = *bucket;
 		*bucket = worker;
@@ -400,12 +402,12 @@ place_spread(const struct place_class *class, struct place_worker *const *worker
 		for (struct place_worker *first = buckets[i]; first; first = first->other)
 			for (struct place_worker *worker = first->neighbour; worker != first;
 			     worker = worker->neighbour)
-				worker->beside = first->beside;
+				worker->spread_count = first->spread_count;
 	/*
 	 * The labels of a lost worker may be unknown, so its tasks count towards the spread limit of every label value.
 	 */
 	for (int i = 0; i < count; i++)
-		workers[i]->beside = workers[i]->labels->count ? workers[i]->beside + unlabeled : all;
+		workers[i]->spread_count = workers[i]->labels->count ? workers[i]->spread_count + unlabeled : all;
 }
 
 void
@@ -415,7 +417,7 @@ place_spread_one(struct place_worker *worker)
 
 	assert(worker->neighbour);
 	do {
-		neighbour->beside++;
+		neighbour->spread_count++;
 		neighbour = neighbour->neighbour;
 	} while (neighbour != worker);
 }

@@ -61,10 +61,12 @@ struct place_worker {
 	struct policy_worker load; /* must be first; load.free = slots not taken by claims, and may be < 0 */
 	/* slots' worth of tasks that the worker asks to hold in addition to those that it runs (prefetch) */
 	int64_t prefetch;
-	int64_t bridge; /* additional prefetch for prefetch_class, to last through a failover (leader/prefetch.c) */
+	/* additional prefetch for prefetch_class, to last through a failover (leader/prefetch.c) */
+	int64_t failover_prefetch;
 	const struct place_class *prefetch_class;
 	int prefetch_priority;
-	int64_t keeps; /* slots' worth of that additional prefetch that the leader does not ask the worker to return */
+	/* the part of failover_prefetch that the worker may keep without being asked to return tasks */
+	int64_t failover_kept;
 	int claims;
 	bool alone; /* the worker has a task that must run alone (a suspect), and gets no other task */
 	bool draining, lost, unhealthy;
@@ -92,7 +94,7 @@ struct place_worker {
 	struct amounts taken;        /* resources taken by claims */
 	struct fractions fractions;  /* the part of taken that consists of fractions of a unit, such as half a GPU */
 	int of_class;                /* scratch: tasks of the current class on this worker */
-	int beside; /* scratch: sum of of_class over the workers with the same value of the spread label */
+	int spread_count; /* scratch: sum of of_class over the workers with the same value of the spread label */
 	struct place_worker *neighbour; /* scratch: circular list of the workers with that label value */
 	struct place_worker *other;     /* scratch: next list in the same hash bucket */
 };
@@ -136,8 +138,8 @@ const char *place_missing_resource(const struct place_class *class, const struct
 /*
  * place_bar() bars (excludes) workers on which a class keeps failing, so that they get no more of its tasks while
  * another worker could do better. Another worker counts if it has capacity for such a task, is running one, or is the
- * argument "well" (the last worker that completed one, or NULL), unless its report shows the same failures. If the
- * class fails everywhere, no worker is barred.
+ * argument "last_success" (the last worker that completed one, or NULL), unless its report shows the same failures. If
+ * the class fails everywhere, no worker is barred.
  *
  * hash is the hash of the class. If busy is set, workers without capacity also count, unless the class fails on two
  * workers that are not barred from anything. Call the function for all classes without busy first, and then with it.
@@ -149,7 +151,7 @@ enum bar {
 	BAR_PROVED
 };
 enum bar place_bar(const struct place_class *class, uint64_t hash, struct place_worker *const *workers, int count,
-    const struct place_worker *well, bool busy);
+    const struct place_worker *last_success, bool busy);
 /*
  * Returns the consecutive failures that the worker reports for the class, whose hash is given, or NULL if it reports
  * none.
@@ -157,11 +159,13 @@ enum bar place_bar(const struct place_class *class, uint64_t hash, struct place_
 const struct streak *place_streak(const struct place_worker *worker, const struct place_class *class, uint64_t hash);
 bool place_barred(const struct place_worker *worker, const struct place_class *class);
 /*
- * Sets each worker's "beside" to the number of tasks of the class on all workers that share its value of the spread
- * label. of_class must be set.
+ * Sets each worker's "spread_count" to the number of tasks of the class on all workers that share its value of the
+ * spread label. of_class must be set.
  */
 void place_spread(const struct place_class *class, struct place_worker *const *workers, int count);
-/* Updates "beside" after one task was assigned to the worker. Nothing else may have changed since place_spread(). */
+/*
+ * Updates "spread_count" after one task was assigned to the worker. Nothing else may have changed since place_spread().
+ */
 void place_spread_one(struct place_worker *worker);
 /* Add a task of the class to the load of the worker, or remove it. */
 void place_take(struct place_worker *worker, const struct place_class *class, int priority);

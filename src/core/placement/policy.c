@@ -224,7 +224,7 @@ choice_begin(struct choice *choice, enum policy policy, struct policy_worker **w
 	choice->policy = policy;
 	choice->workers = workers;
 	choice->count = count;
-	choice->past = past;
+	choice->history = past;
 	choice->rng = rng;
 	choice->now = 0;
 	choice->ring = false;
@@ -276,7 +276,7 @@ void
 choice_record_assignment(struct choice *choice, struct policy_worker *worker)
 {
 	assert(!is_heap(choice) || choice->workers[worker->at] == worker);
-	worker->served = worker->turn = ++choice->past->served;
+	worker->served = worker->turn = ++choice->history->served;
 	if (choice->policy == POLICY_WEIGHTED) {
 		choice->now = worker->rank;
 		worker->rank += 1 / relative_rate(worker);

@@ -49,7 +49,7 @@ struct choice {
 	enum policy policy;
 	struct policy_worker **workers; /* the caller's array, which is reordered */
 	int count;                      /* the first count workers are still candidates */
-	struct policy_history *past;
+	struct policy_history *history;
 	struct rng *rng;
 	double now; /* weighted policy: the rank (virtual time) of the latest selection */
 	/* State of POLICY_HASH (core/placement/hash_ring.h): */

@@ -54,14 +54,14 @@ struct resource {
 	const char *name;
 	int64_t amount;
 	/* Names of the amount / UNIT units of an indexed resource; NULL = the resource is only counted. */
-	const char *const *things;
+	const char *const *units;
 };
 
 /* The resources that a worker has allocated to one attempt (execution) of a task. */
 struct grant {
 	struct need need;
 	/* For each entry of need.resources, the granted units, such as "0,2"; NULL = the resource is only counted. */
-	const char *things[RESOURCES_MAX];
+	const char *units[RESOURCES_MAX];
 };
 
 /* Returns the amount of the named resource, or 0 if it is absent. */

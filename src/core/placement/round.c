@@ -265,7 +265,7 @@ round_ended(struct round_class *class, const struct place_worker *worker, int64_
 
 	if (streak && streak->failed)
 		return;
-	class->well = worker;
+	class->last_success_worker = worker;
 	class->last_success_ms = now_ms;
 	class->try_ms = 0;
 }
@@ -326,7 +326,9 @@ bar_failing_classes(struct round *round, bool busy)
 			for (int j = 0; j < round->worker_count; j++)
 				round->workers[j]->of_class = round->count(round->context, class, round->workers[j]);
 			class->bar = place_bar(&class->place, class->hash, round->workers, round->worker_count,
-			    round->now_ms < class->last_success_ms + RECENT_SUCCESS_MS ? class->well : NULL, busy);
+			    round->now_ms < class->last_success_ms + RECENT_SUCCESS_MS ? class->last_success_worker
+										       : NULL,
+			    busy);
 			if (busy || class->bar != BAR_NONE)
 				allow_trial_tasks(round, class);
 		}
@@ -386,7 +388,7 @@ begin_choice(struct round *round, struct round_line *line, int priority)
 	}
 	assert(line->stage != LINE_FULL);
 	assert(count <= round->eligible_count);
-	choice_begin(&round->choice, policy, workers, count, placing->near, &round->past, round->rng);
+	choice_begin(&round->choice, policy, workers, count, placing->near, &round->history, round->rng);
 	round->chooser = line;
 }
 
@@ -426,7 +428,8 @@ draw_worker(struct round *round, const struct round_line *line, const struct pla
 		} else if (worker != other && can_start_now(line, kind, worker)) {
 			if (other || policy == POLICY_RANDOM) {
 				end_choice(round);
-				choice_begin(&round->choice, policy, round->offered, 0, "", &round->past, round->rng);
+				choice_begin(&round->choice, policy, round->offered, 0, "", &round->history,
+				    round->rng);
 				return other ? (struct place_worker *)policy_less_loaded(&other->load, &worker->load)
 					     : worker;
 			}
@@ -448,13 +451,13 @@ next_worker(struct round *round, const struct round_line *line, const struct pla
 	int count = 0;
 
 	assert(policy_has_order(policy));
-	if (round->chooser != &round->anybody || round->choice.policy != policy) {
+	if (round->chooser != &round->shared_line || round->choice.policy != policy) {
 		end_choice(round);
 		for (int i = 0; i < round->eligible_count; i++)
 			round->offered[i] = &round->eligible[i]->load;
-		choice_begin(&round->choice, policy, round->offered, round->eligible_count, "", &round->past,
+		choice_begin(&round->choice, policy, round->offered, round->eligible_count, "", &round->history,
 		    round->rng);
-		round->chooser = &round->anybody;
+		round->chooser = &round->shared_line;
 	}
 	while (!found && count < DRAWS && (next = choice_next(&round->choice, 0))) {
 		struct place_worker *worker = (struct place_worker *)next;
@@ -684,7 +687,7 @@ assign_task(struct round *round, struct round_group *group, int priority, struct
 	class->queue->served = group->class->served;
 	group->class->served += slots;
 	round_use_limits(round, class, 1);
-	round->give(round->context, line, priority, worker);
+	round->assign(round->context, line, priority, worker);
 	worker->alone |= line->suspect;
 	choice_record_assignment(&round->choice, &worker->load);
 	if (class->place.placing.spread_max)
@@ -768,7 +771,7 @@ place_priority(struct round *round, int priority)
 /* A line whose first waiting task needs a worker to be reserved for it. */
 struct starving {
 	struct round_line *line;
-	const struct place_worker *was; /* the worker reserved for the line in the previous round, or NULL */
+	const struct place_worker *previous; /* the worker reserved for the line in the previous round, or NULL */
 	int priority;
 	bool preempting; /* tasks on that worker are being preempted for this task */
 	bool kept;       /* the previous reservation was for the same task */
@@ -776,8 +779,8 @@ struct starving {
 };
 
 struct reservation {
-	struct round_reserved was[RESERVED_MAX]; /* the reservations of the previous round */
-	int was_count;
+	struct round_reserved previous[RESERVED_MAX]; /* the reservations of the previous round */
+	int previous_count;
 	struct starving *list;
 	int count, room;
 	bool several_queues; /* the lines in list belong to more than one queue */
@@ -813,12 +816,12 @@ is_starving(const struct round *round, const struct reservation *reservations, s
 	if (gets_next_free_slot(round, line) || !round_within_limits(round, line->class) ||
 	    !round->first(round->context, line, priority, &starving->first))
 		return false;
-	for (int i = 0; i < reservations->was_count; i++)
-		if (reservations->was[i].line == line) {
-			starving->was = reservations->was[i].worker;
+	for (int i = 0; i < reservations->previous_count; i++)
+		if (reservations->previous[i].line == line) {
+			starving->previous = reservations->previous[i].worker;
 			starving->kept =
-			    reservations->was[i].seg == first->seg && reservations->was[i].seq == first->seq;
-			starving->preempting = reservations->was[i].preempting && starving->kept;
+			    reservations->previous[i].seg == first->seg && reservations->previous[i].seq == first->seq;
+			starving->preempting = reservations->previous[i].preempting && starving->kept;
 		}
 	return line->suspect || starving->preempting || round->now_ms - first->since_ms >= RESERVE_AFTER_MS;
 }
@@ -917,8 +920,8 @@ compute_outlook(const struct round_line *line, const struct place_worker *worker
 
 /*
  * Returns whether worker "one" is better to reserve than "other". If both are expected to have capacity equally soon
- * (enum outlook), "was", the worker reserved in the previous round, wins; otherwise each round could start over with
- * another worker.
+ * (enum outlook), "previous", the worker reserved in the previous round, wins; otherwise each round could start over
+ * with another worker.
  */
 static bool
 frees_up_sooner(const struct round_line *line, const struct place_worker *one, const struct place_worker *other,
@@ -943,17 +946,17 @@ choose_reserved_worker(struct round *round, const struct starving *one)
 		struct place_worker *worker = round->workers[i];
 		const bool unavailable =
 		    worker->lost || worker->draining || worker->unhealthy || worker->alone || worker->reserved;
-		const bool at_spread_limit = placing->spread_max && worker->beside >= placing->spread_max;
+		const bool at_spread_limit = placing->spread_max && worker->spread_count >= placing->spread_max;
 
 		if (unavailable || at_spread_limit || place_barred(worker, &line->class->place))
 			continue;
 		/* place_match() is slow, so call it only for a worker that would be an improvement. */
-		if ((best && worker != one->was && !frees_up_sooner(line, worker, best, one->was)) ||
+		if ((best && worker != one->previous && !frees_up_sooner(line, worker, best, one->previous)) ||
 		    place_match(&line->class->place, worker, NULL) != REFUSAL_NONE)
 			continue;
-		if (worker == one->was && one->preempting)
+		if (worker == one->previous && one->preempting)
 			return worker;
-		if (!best || frees_up_sooner(line, worker, best, one->was))
+		if (!best || frees_up_sooner(line, worker, best, one->previous))
 			best = worker;
 	}
 	return best;
@@ -1042,11 +1045,11 @@ has_share_reserved(const struct round *round, const struct reservation *reservat
 static void
 reserve_workers(struct round *round)
 {
-	struct reservation reservations = { .was_count = round->reserved_count };
+	struct reservation reservations = { .previous_count = round->reserved_count };
 
-	memcpy(reservations.was, round->reserved, sizeof reservations.was);
+	memcpy(reservations.previous, round->reserved, sizeof reservations.previous);
 	round->reserved_count = 0;
-	for (int i = 0; reservations.was_count && i < round->worker_count; i++)
+	for (int i = 0; reservations.previous_count && i < round->worker_count; i++)
 		round->workers[i]->reserved = false;
 	find_starving(round, &reservations);
 	for (int i = 0; i < reservations.count && round->reserved_count < RESERVED_MAX; i++)
@@ -1064,7 +1067,7 @@ static void
 book_slots(struct round *round, struct round_bound *bound)
 {
 	assert(!bound->booked);
-	if (!bound->away && !round_within_limits(round, bound->class))
+	if (!bound->assigned_elsewhere && !round_within_limits(round, bound->class))
 		return;
 	if (bound->suspect) {
 		bound->worker->alone = true;
@@ -1109,10 +1112,10 @@ place_bound(struct round *round)
 		    place_match(kind.class, worker, NULL) != REFUSAL_NONE)
 			continue;
 		bool room = has_room_for(bound, &kind);
-		room = room && (bound->away || round_within_limits(round, bound->class));
+		room = room && (bound->assigned_elsewhere || round_within_limits(round, bound->class));
 		if (room)
-			round->give_bound(round->context, bound);
-		if (!room || bound->away) {
+			round->assign_bound(round->context, bound);
+		if (!room || bound->assigned_elsewhere) {
 			book_slots(round, bound);
 			continue;
 		}
@@ -1159,8 +1162,8 @@ find_eligible(struct round *round, int priority)
 int
 round_place(struct round *round, struct arena *arena)
 {
-	assert(round->first && round->give);
-	assert(round->give_bound || !round->bound_count);
+	assert(round->first && round->assign);
+	assert(round->assign_bound || !round->bound_count);
 	assert(!round->chooser);
 	round->arena = arena;
 	round->eligible = arena_alloc(round->arena, ((size_t)round->worker_count + 1) * sizeof *round->eligible);

@@ -60,17 +60,18 @@ struct round_class {
 	int claims;                    /* tasks that are assigned to workers */
 	int waiting[PRIORITY_MAX + 1]; /* waiting tasks per priority, including suspects */
 	/* Private to round.c: */
-	struct round_line lines[2];      /* the waiting tasks: [0] ordinary ones, [1] those that must run alone */
-	struct round_class *group;       /* the class that stores served and visit for the whole fair-share group */
-	int64_t served;                  /* slots assigned so far to the fair-share group, in thousandths */
-	struct round_group *visit;       /* the group's lines at the priority that is being placed */
-	int uses[LIMITS_MAX];            /* index in round.uses of each named limit */
-	const struct place_worker *well; /* last worker that completed a task of the class; never dereferenced */
-	int64_t last_success_ms;         /* the time of that completion */
-	uint32_t barred_round;           /* value of round.round when place_bar() was last called for the class */
-	enum bar bar;                    /* whether that call excluded workers on which the class fails */
-	int tried;                       /* number of tasks last allowed onto the excluded workers as a trial */
-	int64_t try_ms;                  /* when the next such trial begins; 0 = none planned */
+	struct round_line lines[2]; /* the waiting tasks: [0] ordinary ones, [1] those that must run alone */
+	struct round_class *group;  /* the class that stores served and visit for the whole fair-share group */
+	int64_t served;             /* slots assigned so far to the fair-share group, in thousandths */
+	struct round_group *visit;  /* the group's lines at the priority that is being placed */
+	int uses[LIMITS_MAX];       /* index in round.uses of each named limit */
+	/* last worker that completed a task of the class; never dereferenced */
+	const struct place_worker *last_success_worker;
+	int64_t last_success_ms; /* the time of that completion */
+	uint32_t barred_round;   /* value of round.round when place_bar() was last called for the class */
+	enum bar bar;            /* whether that call excluded workers on which the class fails */
+	int tried;               /* number of tasks last allowed onto the excluded workers as a trial */
+	int64_t try_ms;          /* when the next such trial begins; 0 = none planned */
 };
 
 struct round_queue {
@@ -98,9 +99,9 @@ struct round_bound {
 	struct round_class *class;
 	int priority;
 	bool suspect;
-	bool away;   /* the task is still assigned to another worker */
-	bool pinned; /* the task can never run on another worker */
-	bool drains; /* the worker is being drained for this task */
+	bool assigned_elsewhere; /* the task is still assigned to another worker */
+	bool pinned;             /* the task can never run on another worker */
+	bool drains;             /* the worker is being drained for this task */
 	struct place_worker *worker;
 	void *task;  /* opaque to the round */
 	bool booked; /* private to round.c: its capacity counts as taken in this round */
@@ -145,21 +146,22 @@ struct round {
 	/* Stores the first task of the line at this priority in *first. Returns false if the line is empty. */
 	bool (*first)(void *context, const struct round_line *line, int priority, struct round_task *first);
 	/* Assigns the first task of the line to the worker. Must call round_add_waiting() and round_add_claim(). */
-	void (*give)(void *context, struct round_line *line, int priority, struct place_worker *worker);
+	void (*assign)(void *context, struct round_line *line, int priority, struct place_worker *worker);
 	/*
-	 * Called when a task for one particular worker fits there. Assigns it like give(), or, if another worker still
-	 * has it (bound->away), asks that worker to return it. The second case may be repeated in later rounds.
+	 * Called when a task for one particular worker fits there. Assigns it like assign(), or, if another worker
+	 * still has it (bound->assigned_elsewhere), asks that worker to return it. The second case may be repeated in
+	 * later rounds.
 	 */
-	void (*give_bound)(void *context, const struct round_bound *bound);
+	void (*assign_bound)(void *context, const struct round_bound *bound);
 	/* Returns the number of tasks of the class that the worker has. */
 	int (*count)(void *context, const struct round_class *class, const struct place_worker *worker);
 	/* Private to round.c: */
 	struct round_queue *turn[PRIORITY_MAX + 1];
-	struct policy_history past;
+	struct policy_history history;
 	struct choice choice; /* the current choice of workers */
 	/* the line whose tasks "choice" selects workers for; NULL = no choice is in progress */
 	struct round_line *chooser;
-	struct round_line anybody; /* a dummy line: chooser points to it while all classes share one choice */
+	struct round_line shared_line; /* a dummy line: chooser points to it while all classes share one choice */
 	struct round_reserved reserved[RESERVED_MAX];
 	int reserved_count;
 	struct arena *arena;
@@ -229,7 +231,7 @@ void round_use_limits(struct round *round, const struct round_class *class, int6
 bool round_within_limits(const struct round *round, const struct round_class *class);
 /*
  * If the class has a spread limit, counts its tasks per worker (place_worker.of_class) and per value of the spread
- * label (place_worker.beside).
+ * label (place_worker.spread_count).
  */
 void round_count_spread(struct round *round, const struct round_class *class);
 /*

@@ -98,7 +98,7 @@ next_tail(struct submit_queue *queue, bool supposed)
 	assert(queue->state == TAIL_KNOWN);
 	queue->tail++;
 	queue->tail_version++;
-	queue->supposed = supposed;
+	queue->tail_inferred = supposed;
 	queue->roll = false;
 }
 
@@ -112,7 +112,7 @@ submit_queue_closed(struct submit_queue *queue, uint32_t seg, const struct core_
 {
 	if (seg != queue->tail || queue->state != TAIL_KNOWN)
 		return; /* the cached tail has already moved on, or is about to be read */
-	if (queue->supposed || event->now_ms >= queue->read_ms + CACHE_VALID_MS)
+	if (queue->tail_inferred || event->now_ms >= queue->read_ms + CACHE_VALID_MS)
 		submit_queue_invalidate(queue);
 	else
 		next_tail(queue, true);
@@ -127,7 +127,7 @@ submit_queue_accepted(struct submit_queue *queue, uint32_t seg, int tasks, size_
 	queue->sent_bytes += (int64_t)bytes;
 	if (seg != queue->tail)
 		return;
-	queue->supposed = false;
+	queue->tail_inferred = false;
 	queue->roll |= last_seq >= SEGMENT_SIZE;
 }
 
@@ -178,7 +178,7 @@ read_tail(struct submitter *s, struct submit_queue *queue, struct plan *plan)
 
 	assert(queue->state == TAIL_UNKNOWN || queue->state == TAIL_KNOWN);
 	set_state(queue, TAIL_READING, series_new(s));
-	queue->trouble = TROUBLE_NONE;
+	queue->error = TAIL_ERROR_NONE;
 	if (queue->sync)
 		plan_sync(plan, TAG_QUEUE_SYNC, queue->series, tasks);
 	plan_get(plan, TAG_QUEUE_TAIL, queue->series, tasks, REC_TAIL, false);
@@ -202,26 +202,27 @@ check_queue_exists(struct submitter *s, struct submit_queue *queue, struct plan 
 }
 
 static void
-refuse_for(struct submit_queue *queue, enum tail_error trouble)
+refuse_for(struct submit_queue *queue, enum tail_error error)
 {
 	static const struct {
 		enum refused_code code;
 		const char *text;
 	} refusals[] = {
-		[TROUBLE_NO_SIGNING_KEY] = { REFUSED_OTHER,
+		[TAIL_ERROR_NO_SIGNING_KEY] = { REFUSED_OTHER,
 		    "the queue's signing-key znode is missing or invalid; delete it if it exists, and try again when a "
 		    "dispatcher has recreated it" },
-		[TROUBLE_UNREADABLE] = { REFUSED_OTHER, "the queue's tail record cannot be read; see zkq admin fsck" },
-		[TROUBLE_FORBIDDEN] = { REFUSED_NOAUTH, NULL },
-		[TROUBLE_NO_TASKS] = { REFUSED_OTHER,
+		[TAIL_ERROR_UNREADABLE] = { REFUSED_OTHER,
+		    "the queue's tail record cannot be read; see zkq admin fsck" },
+		[TAIL_ERROR_FORBIDDEN] = { REFUSED_NOAUTH, NULL },
+		[TAIL_ERROR_NO_TASKS] = { REFUSED_OTHER,
 		    "the queue's tasks znode was deleted; a dispatcher recreates it within seconds, so try again" },
-		[TROUBLE_DELETING] = { REFUSED_NOQUEUE, "the queue is being deleted" },
-		[TROUBLE_NO_QUEUE] = { REFUSED_NOQUEUE, NULL },
-		[TROUBLE_NO_ROOT] = { REFUSED_NOTREE, NULL },
+		[TAIL_ERROR_DELETING] = { REFUSED_NOQUEUE, "the queue is being deleted" },
+		[TAIL_ERROR_NO_QUEUE] = { REFUSED_NOQUEUE, NULL },
+		[TAIL_ERROR_NO_ROOT] = { REFUSED_NOTREE, NULL },
 	};
 
-	assert(trouble != TROUBLE_NONE && trouble != TROUBLE_NO_ANSWER);
-	submit_queue_refuse(queue, refusals[trouble].code, refusals[trouble].text);
+	assert(error != TAIL_ERROR_NONE && error != TAIL_ERROR_NO_ANSWER);
+	submit_queue_refuse(queue, refusals[error].code, refusals[error].text);
 }
 
 /*
@@ -252,7 +253,7 @@ accept_tail(struct submit_queue *queue, const struct core_event *event)
 	bool full = queue->full;
 
 	set_state(queue, TAIL_KNOWN, 0);
-	queue->sync = queue->supposed = false;
+	queue->sync = queue->tail_inferred = false;
 	queue->read_ms = event->now_ms;
 	queue->sent_bytes = 0;
 	if (!queue->counted) {
@@ -268,21 +269,21 @@ accept_tail(struct submit_queue *queue, const struct core_event *event)
 static void
 finish_reading(struct submitter *s, struct submit_queue *queue, const struct core_event *event, struct plan *plan)
 {
-	const enum tail_error trouble = queue->trouble;
+	const enum tail_error error = queue->error;
 	const bool checked_existence = queue->state == TAIL_MISSING;
 
 	assert(queue->left == 0);
 	set_state(queue, TAIL_UNKNOWN, 0);
-	if (trouble == TROUBLE_NONE)
+	if (error == TAIL_ERROR_NONE)
 		accept_tail(queue, event);
-	else if (trouble == TROUBLE_NO_ANSWER)
+	else if (error == TAIL_ERROR_NO_ANSWER)
 		return; /* the next pump reads the tail again */
-	else if (!checked_existence && !queue->sync && (trouble == TROUBLE_NO_TASKS || trouble == TROUBLE_DELETING))
+	else if (!checked_existence && !queue->sync && (error == TAIL_ERROR_NO_TASKS || error == TAIL_ERROR_DELETING))
 		queue->sync = true; /* the server may be lagging, so retry after a sync */
-	else if (!checked_existence && trouble == TROUBLE_NO_TASKS)
+	else if (!checked_existence && error == TAIL_ERROR_NO_TASKS)
 		check_queue_exists(s, queue, plan);
 	else
-		refuse_for(queue, trouble);
+		refuse_for(queue, error);
 }
 
 /* ---- replies ---- */
@@ -329,19 +330,19 @@ on_leader_reply(struct submitter *s, struct submit_queue *queue, const struct co
 }
 
 static void
-set_tail_error(struct submit_queue *queue, enum tail_error trouble)
+set_tail_error(struct submit_queue *queue, enum tail_error error)
 {
-	if (trouble > queue->trouble)
-		queue->trouble = trouble;
+	if (error > queue->error)
+		queue->error = error;
 }
 
 static void
 on_tail_reply(struct submit_queue *queue, const struct zk_reply *reply)
 {
 	if (reply->rc == RC_NONODE) {
-		set_tail_error(queue, TROUBLE_NO_TASKS);
+		set_tail_error(queue, TAIL_ERROR_NO_TASKS);
 	} else if (reply->rc != RC_OK || reply->bad) {
-		set_tail_error(queue, TROUBLE_UNREADABLE);
+		set_tail_error(queue, TAIL_ERROR_UNREADABLE);
 	} else {
 		queue->tail = reply->record.tail.tail;
 		queue->tail_version = reply->stat.version;
@@ -358,7 +359,7 @@ on_config_reply(struct submit_queue *queue, const struct zk_reply *reply)
 	if (reply->rc != RC_OK || reply->bad)
 		return;
 	if (config->deleting || config->deleted)
-		set_tail_error(queue, TROUBLE_DELETING);
+		set_tail_error(queue, TAIL_ERROR_DELETING);
 	else if (config->waiting_max > 0)
 		queue->waiting_max = config->waiting_max;
 }
@@ -368,7 +369,7 @@ on_signing_key_reply(struct submit_queue *queue, const struct zk_reply *reply)
 {
 	reply_signing_key(reply, queue->signing_key);
 	if (!queue->signing_key[0])
-		set_tail_error(queue, TROUBLE_NO_SIGNING_KEY);
+		set_tail_error(queue, TAIL_ERROR_NO_SIGNING_KEY);
 }
 
 static void
@@ -378,9 +379,9 @@ on_read_reply(struct submitter *s, struct submit_queue *queue, const struct core
 
 	assert((queue->state == TAIL_READING || queue->state == TAIL_MISSING) && queue->left > 0);
 	if (series_unanswered(s, event))
-		set_tail_error(queue, TROUBLE_NO_ANSWER);
+		set_tail_error(queue, TAIL_ERROR_NO_ANSWER);
 	else if (reply->rc == RC_NOAUTH)
-		set_tail_error(queue, TROUBLE_FORBIDDEN);
+		set_tail_error(queue, TAIL_ERROR_FORBIDDEN);
 	else if (reply->tag == TAG_QUEUE_TAIL)
 		on_tail_reply(queue, reply);
 	else if (reply->tag == TAG_QUEUE_CONFIG)
@@ -392,9 +393,9 @@ on_read_reply(struct submitter *s, struct submit_queue *queue, const struct core
 	else if (reply->tag == TAG_QUEUE_COUNT && reply->rc == RC_OK)
 		queue->count += reply->stat.children;
 	else if (reply->tag == TAG_QUEUE_EXISTS && reply->rc == RC_NONODE)
-		set_tail_error(queue, TROUBLE_NO_QUEUE);
+		set_tail_error(queue, TAIL_ERROR_NO_QUEUE);
 	else if (reply->tag == TAG_QUEUE_ROOT && reply->rc == RC_NONODE)
-		set_tail_error(queue, TROUBLE_NO_ROOT);
+		set_tail_error(queue, TAIL_ERROR_NO_ROOT);
 	if (--queue->left == 0)
 		finish_reading(s, queue, event, plan);
 }

@@ -17,15 +17,15 @@ enum tail_state {
 
 /* Reasons why reading the tail failed. If several apply, the one listed last takes precedence. */
 enum tail_error {
-	TROUBLE_NONE,
-	TROUBLE_NO_SIGNING_KEY,
-	TROUBLE_UNREADABLE,
-	TROUBLE_FORBIDDEN,
-	TROUBLE_NO_TASKS,
-	TROUBLE_DELETING,
-	TROUBLE_NO_QUEUE,
-	TROUBLE_NO_ROOT,
-	TROUBLE_NO_ANSWER
+	TAIL_ERROR_NONE,
+	TAIL_ERROR_NO_SIGNING_KEY,
+	TAIL_ERROR_UNREADABLE,
+	TAIL_ERROR_FORBIDDEN,
+	TAIL_ERROR_NO_TASKS,
+	TAIL_ERROR_DELETING,
+	TAIL_ERROR_NO_QUEUE,
+	TAIL_ERROR_NO_ROOT,
+	TAIL_ERROR_NO_ANSWER
 };
 
 struct submit_queue {
@@ -36,14 +36,14 @@ struct submit_queue {
 
 	enum tail_state state; /* in READING, MISSING and ROLLING, requests with the id "series" are in flight */
 	uint64_t series;
-	int left;                /* number of those requests that have no reply yet */
-	enum tail_error trouble; /* most significant error in the replies so far */
-	bool sync;               /* sync before the next read, because the server may be lagging */
+	int left;              /* number of those requests that have no reply yet */
+	enum tail_error error; /* most significant error in the replies so far */
+	bool sync;             /* sync before the next read, because the server may be lagging */
 
 	uint32_t tail;        /* number of the open segment */
 	int32_t tail_version; /* znode version of the tail record */
 	int64_t read_ms;      /* when the tail record was read */
-	bool supposed;        /* tail was not read, but inferred from the closing of the previous segment */
+	bool tail_inferred;   /* tail was not read, but inferred from the closing of the previous segment */
 	bool roll;            /* the open segment is full and should be closed */
 	bool may_not_roll;
 	int consecutive_failures; /* consecutive failures; see submit_queue_count_failure() */

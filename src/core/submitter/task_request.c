@@ -89,10 +89,10 @@ struct task_request {
 	struct request_task **by_token; /* the same tasks, sorted by token */
 	int count, open;                /* open: number of tasks without an answer */
 	enum request_state state;
-	uint64_t series; /* id of the ZooKeeper requests in flight (series_new()); 0 = none */
-	int left;        /* number of outstanding replies */
-	bool again;      /* one of those reads failed, so all of them must be repeated */
-	bool second;     /* some tasks were not found, and everything is being read again after a sync */
+	uint64_t series;  /* id of the ZooKeeper requests in flight (series_new()); 0 = none */
+	int left;         /* number of outstanding replies */
+	bool again;       /* one of those reads failed, so all of them must be repeated */
+	bool second_pass; /* some tasks were not found, and everything is being read again after a sync */
 	bool synced;
 	bool maybe_written;       /* the reply to a write was lost, so the write may have been applied */
 	int32_t version;          /* version of the request znode when the tasks were last listed */
@@ -370,7 +370,7 @@ request_list(struct task_request *request, struct plan *plan)
 {
 	const struct node node = node_of_segment(request->kind == CALL_CANCELLED ? NODE_DONE_SEG : NODE_SEGMENT,
 	    request->queue, request->seg);
-	const bool releases = is_release(request), sync = request->second || releases;
+	const bool releases = is_release(request), sync = request->second_pass || releases;
 
 	request->synced = !sync;
 	EACH_OPEN (request, task) {
@@ -838,9 +838,9 @@ on_result_reply(struct submitter *s, struct task_request *request, const struct 
 	}
 	if (request->maybe_written && request->no_result)
 		task_request_answer_all(request, false, &(struct answer){ .kind = ANSWER_DISCARDED }, plan);
-	else if (request->second)
+	else if (request->second_pass)
 		task_request_answer_all(request, false, &(struct answer){ .kind = ANSWER_NOTASK }, plan);
-	request->second = !request->second;
+	request->second_pass = !request->second_pass;
 	next_state(request, REQUEST_LIST);
 }
 

@@ -35,7 +35,7 @@ struct waiter {
 
 enum get_state {
 	GET_NONE,
-	GET_ASKED,
+	GET_REQUESTED,
 	GET_MISSING
 };
 
@@ -43,17 +43,18 @@ struct wait_task {
 	struct wait_task *next;
 	char token[TOKEN_MAX + 1];
 	struct waiter *waiters;
-	bool asked, armed; /* the watch on done/<seg>/<token> is being requested, or is set */
-	bool live;         /* the task was in the latest listing of tasks/<seg> */
-	bool in_check;     /* the current listing of tasks/<seg> was requested after this wait began */
+	bool requested, armed; /* the watch on done/<seg>/<token> is being requested, or is set */
+	bool live;             /* the task was in the latest listing of tasks/<seg> */
+	bool in_check;         /* the current listing of tasks/<seg> was requested after this wait began */
 	enum get_state done, dead;
 };
 
 /* The znode done/<seg> or dead/<seg>, whose children are listed whenever they change. */
 struct watched_parent {
 	enum node_kind kind;
-	bool asked, armed; /* asked: a request is in flight; armed: a watch is set and the last listing is current */
-	bool missing;      /* the znode does not exist; the watch fires when it is created */
+	/* requested: a request is in flight; armed: a watch is set and the last listing is current */
+	bool requested, armed;
+	bool missing; /* the znode does not exist; the watch fires when it is created */
 	int64_t not_before_ms;
 };
 
@@ -66,7 +67,7 @@ struct wait_segment {
 	int count;
 	bool watch_parent; /* watch the children of done/<seg> instead of single results */
 	struct watched_parent done, dead;
-	bool check_asked, check_synced;
+	bool check_requested, check_synced;
 	/* earliest time to list tasks/<seg>; the listing also waits until all existing results are read */
 	int64_t check_ms;
 	int64_t due_ms; /* when the next request is due */
@@ -316,9 +317,9 @@ get_result(struct wait_segment *segment, struct wait_task *task, bool dead, stru
 {
 	enum get_state *state = dead ? &task->dead : &task->done;
 
-	if (*state == GET_ASKED)
+	if (*state == GET_REQUESTED)
 		return;
-	*state = GET_ASKED;
+	*state = GET_REQUESTED;
 	plan_get(plan, TAG_WAIT_GET, 0,
 	    node_of_token(dead ? NODE_DEAD : NODE_RESULT, segment->queue, segment->seg, task->token), REC_RESULT,
 	    false);
@@ -340,7 +341,7 @@ on_get_reply(struct submitter *s, struct wait_segment *segment, const struct cor
 		*state = GET_MISSING;
 		if (task->done == GET_MISSING && task->dead == GET_MISSING && !task->live)
 			answer_without_result(s, segment, task, ANSWER_NOTASK, REFUSED_NONE, plan);
-		else if (task->done != GET_ASKED && task->dead != GET_ASKED)
+		else if (task->done != GET_REQUESTED && task->dead != GET_REQUESTED)
 			/* the task existed a moment ago, so list tasks/<seg> again */
 			segment->check_ms = event->now_ms;
 	} else if (reply->rc == RC_NOAUTH) {
@@ -365,7 +366,7 @@ on_exists_reply(struct submitter *s, struct wait_segment *segment, const struct 
 		s->result_watches++;
 	if (!task)
 		return;
-	task->asked = false;
+	task->requested = false;
 	if (reply->rc == RC_OK) {
 		task->armed = true;
 		get_result(segment, task, false, plan);
@@ -385,7 +386,7 @@ on_parent_reply(struct submitter *s, struct wait_segment *segment, const struct 
 	bool dead = reply->node.kind == NODE_DEAD_SEG;
 	struct watched_parent *parent = dead ? &segment->dead : &segment->done;
 
-	parent->asked = false;
+	parent->requested = false;
 	parent->not_before_ms = event->now_ms + list_pause_ms(reply->child_count);
 	if (reply->rc == RC_NOAUTH) {
 		handle_forbidden(s, segment, plan);
@@ -427,7 +428,7 @@ on_check_reply(struct submitter *s, struct wait_segment *segment, const struct c
 {
 	const struct zk_reply *reply = &event->reply;
 
-	segment->check_asked = false;
+	segment->check_requested = false;
 	if (reply->rc == RC_NOAUTH) {
 		handle_forbidden(s, segment, plan);
 		return;
@@ -504,13 +505,13 @@ pump_parent(struct wait_segment *segment, struct watched_parent *parent, const s
     struct plan *plan, int64_t *due)
 {
 	assert(parent == &segment->done || parent == &segment->dead);
-	if (parent->armed || parent->asked)
+	if (parent->armed || parent->requested)
 		return;
 	if (event->now_ms < parent->not_before_ms) {
 		*due = parent->not_before_ms < *due ? parent->not_before_ms : *due;
 		return;
 	}
-	parent->asked = true;
+	parent->requested = true;
 	if (parent->missing)
 		plan_exists(plan, TAG_WAIT_PARENT, 0, node_of_segment(parent->kind, segment->queue, segment->seg),
 		    true);
@@ -528,14 +529,14 @@ pump_results(struct wait_segment *segment, struct plan *plan)
 	bool seen = segment->dead.armed && (!segment->watch_parent || segment->done.armed);
 
 	EACH_TASK (segment, task) {
-		if (task->done == GET_ASKED || task->dead == GET_ASKED)
+		if (task->done == GET_REQUESTED || task->dead == GET_REQUESTED)
 			seen = false;
 		if (segment->watch_parent || task->armed)
 			continue;
 		seen = false;
-		if (task->asked)
+		if (task->requested)
 			continue;
-		task->asked = true;
+		task->requested = true;
 		plan_exists(plan, TAG_WAIT_RESULT, 0,
 		    node_of_token(NODE_RESULT, segment->queue, segment->seg, task->token), true);
 	}
@@ -545,7 +546,7 @@ pump_results(struct wait_segment *segment, struct plan *plan)
 static void
 pump_check(struct wait_segment *segment, bool seen, const struct core_event *event, struct plan *plan, int64_t *due)
 {
-	if (segment->check_asked)
+	if (segment->check_requested)
 		return;
 	if (segment->check_ms > event->now_ms) {
 		*due = segment->check_ms < *due ? segment->check_ms : *due;
@@ -557,7 +558,7 @@ pump_check(struct wait_segment *segment, bool seen, const struct core_event *eve
 		task->live = false;
 		task->in_check = true;
 	}
-	segment->check_asked = true;
+	segment->check_requested = true;
 	segment->check_synced = false;
 	plan_sync(plan, TAG_WAIT_SYNC, 0, node_of_segment(NODE_SEGMENT, segment->queue, segment->seg));
 	plan_list(plan, TAG_WAIT_TASKS, 0, node_of_segment(NODE_SEGMENT, segment->queue, segment->seg), false);

@@ -150,7 +150,7 @@ extend_backlog(const struct schedule_run_input *input, struct schedule_run_decis
 {
 	struct rec_cursor *cursor = &decision->cursor;
 	const bool late = input->now_ms - oldest_s * 1000 >= SCHEDULE_RUN_ON_TIME_MS;
-	const bool behind_late_task = input->lives && cursor->at_ms <= cursor->late_ms;
+	const bool behind_late_task = input->live_task && cursor->at_ms <= cursor->late_ms;
 
 	if (newest_s * 1000 <= cursor->late_ms || (!late && !behind_late_task))
 		return false;
@@ -166,7 +166,7 @@ waits_in_backlog(const struct schedule_run_input *input, struct schedule_run_dec
 {
 	const bool extended = extend_backlog(input, decision, oldest_s, newest_s);
 
-	if (!input->lives || oldest_s * 1000 > decision->cursor.late_ms)
+	if (!input->live_task || oldest_s * 1000 > decision->cursor.late_ms)
 		return false;
 	/*
 	 * With OVERLAP_REPLACE, whenever a new run becomes due, the oldest waiting run replaces the unfinished task.
@@ -180,7 +180,7 @@ waits_in_backlog(const struct schedule_run_input *input, struct schedule_run_dec
 static bool
 may_follow(const struct schedule_run_input *input, int64_t at_s)
 {
-	assert(input->lives);
+	assert(input->live_task);
 	/* At most one task waits for its predecessor. */
 	if (input->blocked)
 		return false;
@@ -199,14 +199,14 @@ decide_due(struct arena *arena, const struct schedule_run_input *input, struct s
     const int64_t *due, int count, bool more)
 {
 	struct rec_cursor *cursor = &decision->cursor;
-	const char *why = input->wrong;
+	const char *why = input->error;
 	const bool paused = was_paused(input, cursor, due[0]);
 	const bool waits_for_room = input->queue_full && input->schedule->catch_up == CATCH_UP_ALL;
 	enum no_task_reason reason = NO_TASK_LATE;
 	int at = 0, missed = 0;
 
 	assert(count > 0 && count <= DUE_MAX);
-	if (!paused && input->wrong && !waits_for_room) {
+	if (!paused && input->error && !waits_for_room) {
 		missed = count;
 		reason = input->queue_full ? NO_TASK_QUEUE_FULL : NO_TASK_INVALID;
 	} else if (!paused) {
@@ -234,9 +234,9 @@ decide_due(struct arena *arena, const struct schedule_run_input *input, struct s
 		decision->next_ms = input->now_ms + QUEUE_FULL_RETRY_MS;
 		return at;
 	}
-	const bool behind = input->lives && may_follow(input, due[at]);
-	if (paused || (input->lives && !behind && input->schedule->overlap != OVERLAP_ALLOW)) {
-		why = paused ? "the schedule was paused" : overlap_message(arena, input->lives);
+	const bool behind = input->live_task && may_follow(input, due[at]);
+	if (paused || (input->live_task && !behind && input->schedule->overlap != OVERLAP_ALLOW)) {
+		why = paused ? "the schedule was paused" : overlap_message(arena, input->live_task);
 		cursor->skipped += count - at;
 		if (paused)
 			cursor->paused_ms = due[count - 1] * 1000;
@@ -251,7 +251,7 @@ decide_due(struct arena *arena, const struct schedule_run_input *input, struct s
 	record_run(decision, (struct rec_run){ .at_ms = due[at] * 1000, .id = id_text });
 	decision->created_run_ms = due[at] * 1000;
 	decision->missed = cursor->missed_since;
-	cursor->before = behind ? *input->lives : (struct task_id){ 0 };
+	cursor->before = behind ? *input->live_task : (struct task_id){ 0 };
 	cursor->id = *id;
 	cursor->created++;
 	cursor->missed_since = 0;

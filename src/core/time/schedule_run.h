@@ -28,12 +28,12 @@ struct schedule_run_input {
 	int64_t now_ms;
 	bool set_back;     /* the cursor has stayed far in the future, so the clock must have been set back */
 	int64_t paused_ms; /* when the schedule was paused, which affects later runs only; 0 = not paused */
-	const char *wrong; /* message why no task can be created now; NULL = a task can be created */
-	bool queue_full;   /* "wrong" is set because the queue is full, which is temporary */
+	const char *error; /* message why no task can be created now; NULL = a task can be created */
+	bool queue_full;   /* "error" is set because the queue is full, which is temporary */
 	/* The schedule's last task if it has not ended, else the one before if that has not ended, else NULL. */
-	const struct task_id *lives;
-	bool started;        /* the task in "lives" is assigned, or is waiting for a further attempt */
-	bool blocked;        /* the task in "lives" is still waiting for its own predecessor */
+	const struct task_id *live_task;
+	bool started;        /* the task in "live_task" is assigned, or is waiting for a further attempt */
+	bool blocked;        /* the task in "live_task" is still waiting for its own predecessor */
 	struct task_id next; /* the id to use for a new task */
 };
 

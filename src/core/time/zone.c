@@ -107,7 +107,7 @@ zone_parse(const char *rule, struct zone *zone)
 		return NULL;
 	if (!skip_abbreviation(&p))
 		return "invalid DST name after the UTC offset";
-	zone->summer = true;
+	zone->has_dst = true;
 	zone->dst_s = -zone->standard_s - HOUR_S;
 	if (*p && *p != ',' && !read_clock(&p, OFFSET_HOURS_MAX, &zone->dst_s))
 		return "invalid UTC offset after the DST name";
@@ -161,7 +161,7 @@ rule_at(const struct zone *zone, int64_t at_s)
 	int64_t year;
 	int month, day;
 
-	if (!zone->summer)
+	if (!zone->has_dst)
 		return period;
 	date_split(at_s / DAY_S, &year, &month, &day);
 	/*

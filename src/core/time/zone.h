@@ -32,7 +32,7 @@ struct zone_exception {
 struct zone {
 	char rule[ZONE_RULE_MAX + 1]; /* the text that was parsed */
 	int standard_s, dst_s;
-	bool summer; /* daylight saving time applies from begin to end, which may be in the next year */
+	bool has_dst; /* daylight saving time applies from begin to end, which may be in the next year */
 	struct zone_date begin, end;
 	struct zone_exception exceptions[ZONE_EXCEPTIONS_MAX]; /* sorted by time */
 	int exception_count;

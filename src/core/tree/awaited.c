@@ -65,11 +65,11 @@ awaited_add(struct tree *tree, struct condition_znode *znode)
 	struct awaited *awaited;
 
 	assert(!znode->awaited);
-	assert(condition_is_dependency(&znode->is));
-	HASH_FIND_STR(tree->awaited, znode->is.text, awaited);
+	assert(condition_is_dependency(&znode->value));
+	HASH_FIND_STR(tree->awaited, znode->value.text, awaited);
 	if (!awaited) {
-		awaited = xcalloc(1, sizeof *awaited + strlen(znode->is.text) + 1);
-		strcpy(awaited->id, znode->is.text);
+		awaited = xcalloc(1, sizeof *awaited + strlen(znode->value.text) + 1);
+		strcpy(awaited->id, znode->value.text);
 		HASH_ADD_STR(tree->awaited, id, awaited);
 		DL_APPEND(tree->awaited_new, awaited);
 	}

@@ -31,17 +31,17 @@ on_result_read(struct tree *tree, struct read *read, const struct zk_reply *repl
 
 	assert(awaited->phase == AWAITED_READING_RESULT);
 	assert(awaited->result == read);
-	assert(awaited->looks < (int)(sizeof places / sizeof *places));
+	assert(awaited->misses < (int)(sizeof places / sizeof *places));
 	if (reply->rc != RC_OK && reply->rc != RC_NONODE) {
 		read_want_at(tree, read, tree->now_ms + REREAD_DELAY_MS);
 		return;
 	}
-	if (reply->rc == RC_OK || ++awaited->looks == sizeof places / sizeof *places) {
+	if (reply->rc == RC_OK || ++awaited->misses == sizeof places / sizeof *places) {
 		awaited_ended(tree, awaited,
 		    reply->rc == RC_OK && !reply->bad ? reply->record.result.outcome.state : STATES);
 		return;
 	}
-	node.kind = places[awaited->looks];
+	node.kind = places[awaited->misses];
 	read_free(tree, read);
 	awaited->result = read_start(tree, REQ_GET, node, REC_RESULT, false, on_result_read, awaited);
 }
@@ -51,7 +51,7 @@ look_up_result(struct tree *tree, struct awaited *awaited, const struct task_id 
 {
 	assert(awaited->phase == AWAITED_NEW);
 	assert(!awaited->result);
-	awaited->looks = 0;
+	awaited->misses = 0;
 	awaited_move(tree, awaited, AWAITED_READING_RESULT);
 	awaited->result = read_new(tree, REQ_GET, node_of_token(NODE_RESULT, id->queue, id->seg, id->token), REC_RESULT,
 	    false, on_result_read, awaited);

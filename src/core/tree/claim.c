@@ -26,8 +26,8 @@ claim_node(const struct claim *claim)
 	struct node node = node_claim(claim->worker->name, claim->worker->inc, claim->n, segment->queue->name,
 	    segment->seg, &name, claim->run, claim->fence);
 
-	node.together = claim->together;
-	node.place = claim->place;
+	node.range_size = claim->range_size;
+	node.range_index = claim->range_index;
 	return node;
 }
 
@@ -51,7 +51,7 @@ claim_new(struct tree *tree, struct worker *worker, uint64_t n, struct task *tas
 	claim->task = task;
 	claim->run = run;
 	claim->fence = fence;
-	claim->given_ms = tree->now_ms;
+	claim->assigned_ms = tree->now_ms;
 	HASH_ADD(hh, worker->claims, n, sizeof claim->n, claim);
 	task_move(tree, task, TASK_CLAIMED);
 	task->aux.claim = claim;
@@ -81,7 +81,7 @@ claim_free(struct tree *tree, struct claim *claim)
 	task_move(tree, task, TASK_UNREAD);
 	read_free(tree, claim->fetch);
 	task_payload_free(tree, &claim->text);
-	retry_history_free(claim->past);
+	retry_history_free(claim->retry_record);
 	free(claim);
 	tree->place_due = true;
 }
@@ -117,15 +117,15 @@ claim_set_phase(struct tree *tree, struct claim *claim, enum claim_phase phase)
 }
 
 void
-claim_set_order(struct claim *claim, enum verb verb, bool there)
+claim_set_order(struct claim *claim, enum verb verb, bool exists)
 {
 	bool before = claim->orders & 1 << verb;
 
 	assert(verb < VERBS);
 	assert(verb != VERB_RELEASE || !before || claim->worker->release_ordered > 0);
-	claim->orders = (uint8_t)(there ? claim->orders | 1 << verb : claim->orders & ~(1 << verb));
-	if (verb == VERB_RELEASE && there != before)
-		claim->worker->release_ordered += there ? 1u : -1u;
+	claim->orders = (uint8_t)(exists ? claim->orders | 1 << verb : claim->orders & ~(1 << verb));
+	if (verb == VERB_RELEASE && exists != before)
+		claim->worker->release_ordered += exists ? 1u : -1u;
 }
 
 /* ---- the retry record ---- */
@@ -150,11 +150,11 @@ on_retry_read(struct tree *tree, struct read *read, const struct zk_reply *reply
 		read_want_at(tree, read, tree->now_ms + RETRY_PAUSE_MS);
 		return;
 	}
-	claim->past = history_new(reply->rc == RC_OK && !reply->bad ? &reply->record.retry : NULL);
+	claim->retry_record = history_new(reply->rc == RC_OK && !reply->bad ? &reply->record.retry : NULL);
 	task->retry_known = true;
 	task->retry_exists = reply->rc == RC_OK;
 	claim->retry_create = !task->retry_exists;
-	task->suspect = claim->past->retry.suspect;
+	task->suspect = claim->retry_record->retry.suspect;
 	claim_fetched(tree, claim);
 	tree->place_due = true;
 }

@@ -31,17 +31,17 @@ struct claim {
 	uint32_t run;
 	uint8_t phase;
 	uint8_t started;
-	uint8_t orders;           /* pending orders, as a bit set of enum verb */
-	uint16_t together, place; /* as in struct node */
-	bool seen;                /* present in the listing that is being processed */
+	uint8_t orders;                   /* pending orders, as a bit set of enum verb */
+	uint16_t range_size, range_index; /* as in struct node */
+	bool seen;                        /* present in the listing that is being processed */
 	bool any; /* until the claim is written, its task may be swapped for one of the same class and priority */
-	int64_t given_ms; /* when the leader created the claim, or found it in a listing */
+	int64_t assigned_ms; /* when the leader created the claim, or found it in a listing */
 	/* Data that leader/revoke.c reads before it takes the task away from a lost worker: */
-	struct read *fetch;       /* pending read of the retry record, or of whether the task has started */
-	struct history *past;     /* the retry record; NULL = not read, or this is the first attempt */
-	struct task_payload text; /* payload of the task, if the revocation ends it */
+	struct read *fetch;           /* pending read of the retry record, or of whether the task has started */
+	struct history *retry_record; /* the retry record; NULL = not read, or this is the first attempt */
+	struct task_payload text;     /* payload of the task, if the revocation ends it */
 	/* enum loss_action: what the revocation does with the task. */
-	uint8_t fate;
+	uint8_t loss_action;
 	/* Facts that leader/revoke.c has learned from failed transactions: */
 	bool retry_create;        /* the retry record must be created, although run > 1 */
 	bool retry_set;           /* the retry record already exists, although run is 1 */
@@ -67,9 +67,12 @@ struct node claim_order_node(const struct claim *claim, enum verb verb);
 int claim_compare_urgency(const void *a, const void *b);
 /* Changes the phase of a claim and updates tree.frozen. */
 void claim_set_phase(struct tree *tree, struct claim *claim, enum claim_phase phase);
-/* Records whether ("there") the znode of an order with this verb, such as kill, exists for the claim. */
-void claim_set_order(struct claim *claim, enum verb verb, bool there);
-/* Starts reading the task's retry record into claim->past. When the reply arrives, a placement round is requested. */
+/* Records whether the znode of an order with this verb, such as kill, exists for the claim. */
+void claim_set_order(struct claim *claim, enum verb verb, bool exists);
+/*
+ * Starts reading the task's retry record into claim->retry_record. When the reply arrives, a placement round is
+ * requested.
+ */
 void claim_read_retry(struct tree *tree, struct claim *claim);
 /* Frees claim->fetch once its reply has been handled. */
 void claim_fetched(struct tree *tree, struct claim *claim);

@@ -54,7 +54,7 @@ on_class_read(struct tree *tree, struct read *read, const struct zk_reply *reply
 
 	assert(class->read == read);
 	tree->place_due = true;
-	class->there = reply->rc != RC_NONODE;
+	class->exists = reply->rc != RC_NONODE;
 	class->round.unread = false;
 	if (reply->rc == RC_OK && !reply->bad && record->hash_matches && apply_placing(tree, class, &record->placing)) {
 		class->phase = CLASS_KNOWN;
@@ -62,14 +62,14 @@ on_class_read(struct tree *tree, struct read *read, const struct zk_reply *reply
 		class->on_lost = record->on_lost;
 		class->service = record->service;
 		class->crash_limit = record->crash_limit ? record->crash_limit : CRASH_LIMIT;
-		class->said = false;
+		class->logged = false;
 		return;
 	}
 	class->phase = CLASS_BAD;
-	if (!class->said && class->tasks)
+	if (!class->logged && class->tasks)
 		plan_note(tree->plan, NOTE_WARNING, "queue %s: class %016llx: %s; its tasks are quarantined",
 		    class->queue->name, (unsigned long long)class->hash, describe_error(reply));
-	class->said = class->said || class->tasks;
+	class->logged = class->logged || class->tasks;
 	if (class->tasks)
 		read_want_at(tree, read, tree->now_ms + REREAD_DELAY_MS);
 }

@@ -21,8 +21,8 @@ struct class
 	struct read *read;
 	struct read *age; /* pending read of a task's creation time (age.h), or NULL */
 	enum class_phase phase;
-	bool there;    /* the class's znode existed at the last read */
-	bool said;     /* the warning about an invalid class has been logged */
+	bool exists;   /* the class's znode existed at the last read */
+	bool logged;   /* the warning about an invalid class has been logged */
 	bool creating; /* the leader is creating the class's znode */
 	enum class_mode mode;
 	enum on_lost on_lost;

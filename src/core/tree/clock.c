@@ -15,9 +15,9 @@
  * the time of that read; writes from before the jump are then ignored. A forward jump is accepted only after writes
  * have confirmed it for an hour.
  */
-#define LEAP_MS 60000 /* smaller forward steps are accepted at once, as clocks drift and are corrected */
-#define LEAP_LASTS_MS (3600 * 1000)
-#define LEAP_DEADLINES_MS 60000 /* start times accept a jump sooner; at worst, a task starts too early */
+#define JUMP_MS 60000 /* smaller forward steps are accepted at once, as clocks drift and are corrected */
+#define JUMP_LASTS_MS (3600 * 1000)
+#define JUMP_DEADLINES_MS 60000 /* start times accept a jump sooner; at worst, a task starts too early */
 #define CHECKPOINT_GAP 4        /* the gap between two checkpoints may grow to their age divided by this */
 
 /* ---- checkpoints ---- */
@@ -98,7 +98,7 @@ clock_begin(struct tree *tree, const struct znode_stat *stat)
 	tree->clock.ahead_ms = stat->mtime_ms - tree->now_ms;
 	tree->clock.mzxid = stat->mzxid;
 	tree->clock.since_ms = tree->now_ms;
-	tree->clock.leap_ms = 0;
+	tree->clock.jump_seen_ms = 0;
 	tree->clock.checkpoint_count = 0;
 	add_checkpoint(tree, stat->mzxid, tree->now_ms);
 }
@@ -111,24 +111,24 @@ clock_learn(struct tree *tree, const struct znode_stat *stat)
 	if (!tree->clock.known || stat->mtime_ms <= 0 || stat->mzxid < tree->clock.back_mzxid)
 		return;
 	if (stat->mzxid <= tree->clock.mzxid) {
-		if (more > 0 && more <= LEAP_MS)
+		if (more > 0 && more <= JUMP_MS)
 			tree->clock.ahead_ms = ahead;
 		return;
 	}
 	tree->clock.mzxid = stat->mzxid;
-	if (more <= LEAP_MS) {
-		tree->clock.leap_ms = 0;
-	} else if (!tree->clock.leap_ms) {
-		tree->clock.leap_ms = tree->now_ms;
+	if (more <= JUMP_MS) {
+		tree->clock.jump_seen_ms = 0;
+	} else if (!tree->clock.jump_seen_ms) {
+		tree->clock.jump_seen_ms = tree->now_ms;
 		plan_note(tree->plan, NOTE_WARNING,
 		    "tree: the clock of the ZooKeeper servers has jumped forward by %lld s; this does not "
 		    "make results expire early",
 		    (long long)more / 1000);
 	}
-	tree->clock.leapt_ms = more;
-	if (more > 0 && (more <= LEAP_MS || tree->now_ms >= tree->clock.leap_ms + LEAP_LASTS_MS)) {
+	tree->clock.jump_ms = more;
+	if (more > 0 && (more <= JUMP_MS || tree->now_ms >= tree->clock.jump_seen_ms + JUMP_LASTS_MS)) {
 		tree->clock.ahead_ms = ahead;
-		tree->clock.leapt_ms = 0;
+		tree->clock.jump_ms = 0;
 	}
 }
 
@@ -146,7 +146,7 @@ clock_learn_exact(struct tree *tree, const struct znode_stat *stat)
 void
 clock_learn_upper_bound(struct tree *tree, struct read *read, const struct zk_reply *reply)
 {
-	int64_t upper_bound_ms = reply->stat.mtime_ms - read->looked_ms;
+	int64_t upper_bound_ms = reply->stat.mtime_ms - read->requested_ms;
 
 	assert(reply->rc == RC_OK);
 	assert(read->kind == REQ_GET);
@@ -157,7 +157,7 @@ clock_learn_upper_bound(struct tree *tree, struct read *read, const struct zk_re
 		tree->record_due = true; /* writing the candidate znode gives the exact time */
 	}
 	read->mzxid = reply->stat.mzxid;
-	read->looked_ms = reply->sent_ms;
+	read->requested_ms = reply->sent_ms;
 }
 
 int64_t
@@ -169,9 +169,9 @@ clock_now(const struct tree *tree)
 int64_t
 clock_for_deadlines(const struct tree *tree)
 {
-	const bool leapt = tree->clock.leap_ms && tree->now_ms >= tree->clock.leap_ms + LEAP_DEADLINES_MS;
+	const bool jumped = tree->clock.jump_seen_ms && tree->now_ms >= tree->clock.jump_seen_ms + JUMP_DEADLINES_MS;
 
-	return clock_now(tree) + (leapt ? tree->clock.leapt_ms : 0);
+	return clock_now(tree) + (jumped ? tree->clock.jump_ms : 0);
 }
 
 int64_t

@@ -20,12 +20,12 @@ struct zk_reply;
 
 struct clock {
 	bool known;
-	int64_t ahead_ms;   /* the accepted estimate of server clock minus now_ms */
-	int64_t mzxid;      /* latest known write; only later writes can reveal a clock jump */
-	int64_t since_ms;   /* when clock_begin() was called */
-	int64_t leap_ms;    /* when a forward jump that is not accepted yet was first seen; 0 = none */
-	int64_t leapt_ms;   /* size of that jump */
-	int64_t back_mzxid; /* first write seen after the last backward jump; older writes are ignored */
+	int64_t ahead_ms;     /* the accepted estimate of server clock minus now_ms */
+	int64_t mzxid;        /* latest known write; only later writes can reveal a clock jump */
+	int64_t since_ms;     /* when clock_begin() was called */
+	int64_t jump_seen_ms; /* when a forward jump that is not accepted yet was first seen; 0 = none */
+	int64_t jump_ms;      /* size of that jump */
+	int64_t back_mzxid;   /* first write seen after the last backward jump; older writes are ignored */
 	struct checkpoint {
 		int64_t zxid;
 		int64_t at_ms;          /* on the scale of now_ms, as if this process had always been the leader */

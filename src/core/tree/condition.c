@@ -29,15 +29,16 @@ struct node
 condition_node(const struct conditions *conditions, const struct condition_znode *znode)
 {
 	assert(znode->conditions == conditions);
-	return node_condition(conditions->segment->queue->name, conditions->segment->seg, conditions->token, znode->is);
+	return node_condition(conditions->segment->queue->name, conditions->segment->seg, conditions->token,
+	    znode->value);
 }
 
 const struct condition *
 condition_find(const struct conditions *conditions, enum condition_kind kind)
 {
 	for (const struct condition_znode *znode = conditions ? conditions->znodes : NULL; znode; znode = znode->next)
-		if (znode->is.kind == kind)
-			return &znode->is;
+		if (znode->value.kind == kind)
+			return &znode->value;
 	return NULL;
 }
 
@@ -80,8 +81,8 @@ update_timer(struct tree *tree, struct conditions *conditions)
 	int64_t next_ms = 0;
 
 	for (const struct condition_znode *znode = conditions->znodes; znode; znode = znode->next)
-		if (znode->is.time_ms > now_ms && (!next_ms || znode->is.time_ms < next_ms))
-			next_ms = znode->is.time_ms;
+		if (znode->value.time_ms > now_ms && (!next_ms || znode->value.time_ms < next_ms))
+			next_ms = znode->value.time_ms;
 	if (next_ms == conditions->time_ms)
 		return;
 	if (conditions->time_ms)
@@ -97,7 +98,7 @@ find_link(struct conditions *conditions, const struct condition *condition)
 {
 	struct condition_znode **at = &conditions->znodes;
 
-	while (*at && !condition_same(&(*at)->is, condition))
+	while (*at && !condition_same(&(*at)->value, condition))
 		at = &(*at)->next;
 	return at;
 }
@@ -111,10 +112,10 @@ remove_znode(struct tree *tree, struct conditions *conditions, struct condition_
 	assert(conditions->segment->condition_count > 0);
 	*at = znode->next;
 	conditions->segment->condition_count--;
-	if (znode->is.kind == CONDITION_TO || znode->is.kind == CONDITION_ON)
+	if (znode->value.kind == CONDITION_TO || znode->value.kind == CONDITION_ON)
 		update_worker_lists(tree, conditions);
 	awaited_remove(tree, znode);
-	if (znode->is.time_ms)
+	if (znode->value.time_ms)
 		update_timer(tree, conditions);
 	free(znode);
 }
@@ -125,9 +126,9 @@ add_znode(struct tree *tree, struct conditions *conditions, const struct conditi
 	const size_t len = condition->text ? strlen(condition->text) + 1 : 0;
 	struct condition_znode *znode = xcalloc(1, sizeof *znode + len);
 
-	znode->is = *condition;
+	znode->value = *condition;
 	if (len)
-		znode->is.text = memcpy(znode + 1, condition->text, len);
+		znode->value.text = memcpy(znode + 1, condition->text, len);
 	znode->next = conditions->znodes;
 	conditions->znodes = znode;
 	conditions->segment->condition_count++;
@@ -234,7 +235,7 @@ condition_blocks(const struct task *task)
 {
 	for (const struct condition_znode *znode = task->conditions ? task->conditions->znodes : NULL; znode;
 	     znode = znode->next)
-		if (condition_is_dependency(&znode->is))
+		if (condition_is_dependency(&znode->value))
 			return true;
 	return false;
 }

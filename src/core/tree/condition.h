@@ -15,8 +15,8 @@ struct task;
 
 struct condition_znode {
 	struct condition_znode *next;
-	struct condition is; /* is.text is allocated together with this struct */
-	bool seen;           /* present in the listing that is being processed */
+	struct condition value; /* is.text is allocated together with this struct */
+	bool seen;              /* present in the listing that is being processed */
 	/* The set of conditions that this one belongs to. The members below it are used only by dependencies. */
 	struct conditions *conditions;
 	struct awaited *awaited;                             /* the task that the dependency names */

@@ -42,13 +42,13 @@ on_record_read(struct tree *tree, struct read *read, const struct zk_reply *repl
 	/* Watch only during submission: accepted jobs can be too many to restore their watches after a reconnect. */
 	read->watch = reply->rc == RC_OK && reply->stat.owner != 0;
 	if (read->watch) {
-		job->standing = JOB_SUBMITTING;
+		job->status = JOB_SUBMITTING;
 		if (!watched && !tree->once)
 			read_want(tree, read);
 	} else if (reply->rc == RC_NONODE) {
-		job->standing = JOB_MISSING;
+		job->status = JOB_MISSING;
 	} else if (reply->rc == RC_OK && !reply->bad) {
-		job->standing = JOB_ACCEPTED;
+		job->status = JOB_ACCEPTED;
 		job->record = reply->record.job;
 		if (job->record.started_ms)
 			job->started_ms = job->record.started_ms;
@@ -326,9 +326,9 @@ job_check_needs(struct tree *tree, struct task *task, uint32_t *failed)
 	assert(job->known && !task->is_job);
 	for (const struct condition_znode *znode = task->conditions ? task->conditions->znodes : NULL; znode;
 	     znode = znode->next) {
-		if (znode->is.kind != CONDITION_NEEDS && znode->is.kind != CONDITION_NEEDS_ANY)
+		if (znode->value.kind != CONDITION_NEEDS && znode->value.kind != CONDITION_NEEDS_ANY)
 			continue;
-		struct barrier *barrier = barrier_of(job, &znode->is);
+		struct barrier *barrier = barrier_of(job, &znode->value);
 		advance_barrier(job, barrier);
 		if (barrier->failed >= 0) {
 			*failed = (uint32_t)barrier->failed;

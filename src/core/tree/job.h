@@ -67,7 +67,7 @@ struct job {
 	struct job *prev, *next; /* tree.jobs_due */
 	bool due;
 	struct read *read; /* read of the job's record */
-	enum job_status standing;
+	enum job_status status;
 	struct rec_job record; /* as last read or written */
 	struct task *entry;    /* NULL = not seen yet, or ended */
 	int64_t started_ms;    /* as in struct rec_job */

@@ -34,7 +34,7 @@
 static bool
 has_seen_all(const struct tree *tree, const struct job *job)
 {
-	if (!job->entry || (job->standing != JOB_ACCEPTED && job->standing != JOB_MISSING))
+	if (!job->entry || (job->status != JOB_ACCEPTED && job->status != JOB_MISSING))
 		return false;
 	for (const struct segment *segment = job->queue->segments; segment && !tree->once; segment = segment->hh.next)
 		if (segment->seg < job->entry->segment->seg && !segment->final && !segment->gone)
@@ -57,17 +57,17 @@ read_requests(const struct task *entry, bool *open, int *limit)
 {
 	const struct request *end = NULL;
 
-	for (const struct request_item *asked = entry->asked; asked; asked = asked->later) {
-		const struct rec_request *wanted = &asked->request->wanted;
+	for (const struct request_item *item = entry->requests; item; item = item->later) {
+		const struct rec_request *wanted = &item->request->wanted;
 
-		if (asked->stage == ITEM_COMPLETE)
+		if (item->stage == ITEM_COMPLETE)
 			continue;
-		if (wanted->hold > 0 || wanted->start_at_ms > 0 || wanted->wrong)
+		if (wanted->hold > 0 || wanted->start_at_ms > 0 || wanted->invalid)
 			*open = false;
 		if (wanted->max_running > 0 && wanted->max_running < *limit)
 			*limit = wanted->max_running;
 		if (wanted->cancel && !end)
-			end = asked->request;
+			end = item->request;
 	}
 	return end;
 }
@@ -81,11 +81,11 @@ choose_stop(const struct job *job, const struct request *end, bool open)
 {
 	const int max_fails = job_setting(job, CONDITION_MAX_FAILS, INT_MAX);
 
-	if (job->standing == JOB_MISSING && !job->entry)
+	if (job->status == JOB_MISSING && !job->entry)
 		return (struct job_stop){ .state = STATE_DISCARDED };
 	if (!job->known)
 		return (struct job_stop){ .state = STATE_WAITING };
-	if (job->standing == JOB_MISSING)
+	if (job->status == JOB_MISSING)
 		return (struct job_stop){ STATE_CANCELLED, END_CANCELLED, false, NULL,
 			"the record of its job was deleted" };
 	if (end && end->end == STATE_CANCELLED)
@@ -244,7 +244,7 @@ final_state(const struct job *job)
 {
 	const struct rec_job summary = job_summary(job);
 
-	if (job->standing == JOB_MISSING)
+	if (job->status == JOB_MISSING)
 		return STATE_CANCELLED;
 	if (summary.counts[STATE_DONE] == summary.size)
 		return STATE_DONE;
@@ -265,7 +265,7 @@ end_entry(struct tree *tree, struct job *job)
 
 	if (!first || !first->request->wanted.cancel || first->stage == ITEM_COMPLETE)
 		task_end(tree, job->entry, final_state(job), NULL);
-	else if (first->standing)
+	else if (first->blocked)
 		request_queue_add_first(job->entry);
 }
 
@@ -273,7 +273,7 @@ end_entry(struct tree *tree, struct job *job)
 static bool
 run_job(struct tree *tree, struct job *job)
 {
-	if (!job->queue->requests.read || job->queue->delete_force || job->queue->burying)
+	if (!job->queue->requests.read || job->queue->delete_force || job->queue->marking_deleted)
 		return false;
 	const bool newly_known = !job->known && has_seen_all(tree, job);
 	job->known |= newly_known;
@@ -297,7 +297,7 @@ job_gate_run(struct tree *tree)
 	struct job *job, *next;
 
 	DL_FOREACH_SAFE (tree->jobs_due, job, next) {
-		const bool over = job->standing == JOB_MISSING && !job->entry && !job->live && !job->unsettled;
+		const bool over = job->status == JOB_MISSING && !job->entry && !job->live && !job->unsettled;
 
 		if (over) {
 			job_free(tree, job);

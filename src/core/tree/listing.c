@@ -31,10 +31,10 @@ note_batches(struct tree *tree, struct segment *segment, const struct segment_na
 	for (int i = 0; i < names->batch_count; i++) {
 		struct batch_use *use = segment_batch(segment, names->batches[i]);
 
-		if (use && !use->there) {
+		if (use && !use->listed) {
 			const struct node batch = node_batch(segment->queue->name, segment->seg, use->batch);
 
-			use->there = true;
+			use->listed = true;
 			size_sample(tree, segment->queue, &batch, true);
 			if (!use->refs)
 				segment->batches_free++;

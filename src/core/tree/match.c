@@ -25,7 +25,7 @@
 struct worker *
 match_worker(const struct tree *tree, const char *name)
 {
-	for (struct worker *worker = worker_find_by_name(tree, name); worker; worker = worker->namesake)
+	for (struct worker *worker = worker_find_by_name(tree, name); worker; worker = worker->next_same_name)
 		if (worker->live == LIVE_PRESENT && worker->reported && worker->record_known && !worker->gone)
 			return worker;
 	return NULL;
@@ -139,10 +139,10 @@ assign_bound(void *context, const struct round_bound *bound)
 {
 	struct tree *tree = context;
 
-	if (!bound->away)
+	if (!bound->assigned_elsewhere)
 		pick_task(tree, (struct worker *)bound->worker, bound->task);
-	else if (tree->call_back)
-		tree->call_back(tree, bound->task);
+	else if (tree->recall)
+		tree->recall(tree, bound->task);
 }
 
 int
@@ -227,7 +227,7 @@ add_bound(struct tree *tree, const struct conditions *conditions)
 	tree->round.bound[tree->round.bound_count++] = (struct round_bound){ .class = &task->class->round,
 		.priority = task->priority,
 		.suspect = task->suspect,
-		.away = task->phase != TASK_BOUND,
+		.assigned_elsewhere = task->phase != TASK_BOUND,
 		.pinned = conditions->pinned,
 		.drains = drains,
 		.worker = &to->place,
@@ -258,7 +258,7 @@ gather_bound(struct tree *tree)
 bool
 match_queue_open(const struct queue *queue)
 {
-	return queue->ready && queue->requests.read && !queue->gone && !queue->burying && !queue->delete_force;
+	return queue->ready && queue->requests.read && !queue->gone && !queue->marking_deleted && !queue->delete_force;
 }
 
 bool
@@ -297,8 +297,8 @@ match_run(struct tree *tree, struct rng *rng, int most)
 	round->rng = rng;
 	round->context = tree;
 	round->first = get_first_task;
-	round->give = assign_task;
-	round->give_bound = assign_bound;
+	round->assign = assign_task;
+	round->assign_bound = assign_bound;
 	round->count = match_count;
 	round->most = most;
 	return round_place(round, &tree->plan->arena);

@@ -28,10 +28,10 @@ struct observer {
 	struct rng rng;
 	bool started, no_tree;
 	struct read *root, *candidates, *leader;
-	struct arena arena; /* storage for tree.leader_info.known */
-	bool partial;       /* some queues were not read completely */
-	bool blind;         /* some reads have no conclusive reply, so no round is run */
-	struct plan round;  /* the plan for the round, whose arena holds the data for the reasons */
+	struct arena arena;    /* storage for tree.leader_info.known */
+	bool partial;          /* some queues were not read completely */
+	bool reads_incomplete; /* some reads have no conclusive reply, so no round is run */
+	struct plan round;     /* the plan for the round, whose arena holds the data for the reasons */
 };
 
 struct observer *
@@ -81,8 +81,8 @@ copy_known(struct arena *arena, const struct rec_candidate *record)
 	struct rec_leader_fact *list = arena_alloc(arena, ((size_t)record->known_count + 1) * sizeof *list);
 
 	for (int i = 0; i < record->known_count; i++)
-		list[i] = (struct rec_leader_fact){ arena_string(arena, record->known[i].of), record->known[i].as,
-			arena_string(arena, record->known[i].text) };
+		list[i] = (struct rec_leader_fact){ arena_string(arena, record->known[i].subject),
+			record->known[i].kind, arena_string(arena, record->known[i].text) };
 	return list;
 }
 
@@ -183,7 +183,7 @@ observer_step(struct observer *observer, const struct core_event *event, struct 
 			clock_learn(tree, &event->reply.stat);
 		read_reply(tree, &event->reply);
 	}
-	if (tree->over || event->more)
+	if (tree->abandon_reason || event->more)
 		return;
 	tree_run(tree);
 	while (segment_next_changed(tree))
@@ -196,7 +196,7 @@ observer_step(struct observer *observer, const struct core_event *event, struct 
 bool
 observer_done(const struct observer *observer)
 {
-	return observer->tree.over || observer->no_tree || (observer->started && read_idle(&observer->tree));
+	return observer->tree.abandon_reason || observer->no_tree || (observer->started && read_idle(&observer->tree));
 }
 
 enum observed
@@ -204,7 +204,7 @@ observer_result(const struct observer *observer)
 {
 	if (observer->no_tree)
 		return OBSERVED_NO_TREE;
-	if (observer->tree.over)
+	if (observer->tree.abandon_reason)
 		return observer->tree.refused ? OBSERVED_DENIED : OBSERVED_CHANGED;
 	for (const struct worker *worker = observer->tree.workers; worker; worker = worker->hh.next)
 		if (worker->closed)
@@ -251,15 +251,15 @@ reserve_as_leader(struct tree *tree)
 	round->reserved_count = 0;
 	for (int i = 0; i < tree->leader_info.known_count && round->reserved_count < RESERVED_MAX; i++) {
 		const struct rec_leader_fact *known = &tree->leader_info.known[i];
-		const struct task *task = known->as >= KNOWN_RESERVED ? task_named(tree, known->text) : NULL;
-		const struct worker *worker = task ? worker_find_by_key(tree, known->of) : NULL;
+		const struct task *task = known->kind >= KNOWN_RESERVED ? task_named(tree, known->text) : NULL;
+		const struct worker *worker = task ? worker_find_by_key(tree, known->subject) : NULL;
 
 		if (worker)
 			round->reserved[round->reserved_count++] =
 			    (struct round_reserved){ .line = &task->class->round.lines[task->suspect],
 				    .priority = task->priority,
 				    .worker = &worker->place,
-				    .preempting = known->as == KNOWN_PREEMPTING,
+				    .preempting = known->kind == KNOWN_PREEMPTING,
 				    .seg = task->segment->seg,
 				    .seq = task->seq };
 	}
@@ -275,7 +275,7 @@ quarantine_as_leader(struct tree *tree)
 	bool some = false;
 
 	for (int i = 0; i < tree->leader_info.known_count; i++)
-		some |= tree->leader_info.known[i].as == KNOWN_UNREADABLE;
+		some |= tree->leader_info.known[i].kind == KNOWN_UNREADABLE;
 	for (struct queue *queue = some ? tree->queues : NULL; queue; queue = queue->hh.next)
 		for (struct segment *segment = queue->segments; segment; segment = segment->hh.next)
 			for (uint32_t i = 0; i < segment->task_count; i++) {
@@ -318,9 +318,9 @@ observer_evaluate(struct observer *observer, void (*ask)(void *context), void *c
 	 * assigns only tasks that are restricted to one worker, which always take precedence, so that no other task is
 	 * wrongly shown as taking capacity.
 	 */
-	observer->blind = !read_all_answered(tree) || !match_prepare(tree);
+	observer->reads_incomplete = !read_all_answered(tree) || !match_prepare(tree);
 	reserve_as_leader(tree);
-	if (!observer->blind)
+	if (!observer->reads_incomplete)
 		match_run(tree, &observer->rng, observer->partial || tree->leader_info.max_rate ? -1 : 0);
 	ask(context);
 	round_unbook(&tree->round);
@@ -349,7 +349,7 @@ is_uncertain(const struct observer *observer, const struct task *task, enum reas
 enum reason
 observer_reason(struct observer *observer, const struct task *task)
 {
-	if (observer->blind && (task->phase == TASK_WAITING || task->phase == TASK_BOUND))
+	if (observer->reads_incomplete && (task->phase == TASK_WAITING || task->phase == TASK_BOUND))
 		return REASON_UNKNOWN;
 	const enum reason reason = waiting_reason(&observer->tree, task);
 

@@ -536,7 +536,7 @@ queue_revive(struct tree *tree, struct queue *queue)
 	assert(queue->deleted);
 	assert(queue->config);
 	queue->config_read = queue->tail_read = queue->ready = queue->gone = queue->deleted = queue->deleting =
-	    queue->delete_force = queue->burying = queue->needs_cleanup = queue->needs_reload = false;
+	    queue->delete_force = queue->marking_deleted = queue->needs_cleanup = queue->needs_reload = false;
 	queue->config->czxid = 0;
 	if (queue->tail)
 		queue->tail->czxid = 0;
@@ -598,7 +598,7 @@ queue_notify(struct tree *tree, struct queue *queue, const struct node *node)
 	switch (node->kind) {
 	case NODE_JOB:
 		job = job_find(queue, node->task.token);
-		if (job && job->standing != JOB_ACCEPTED)
+		if (job && job->status != JOB_ACCEPTED)
 			read_want(tree, job->read);
 		break;
 	case NODE_QUEUE:

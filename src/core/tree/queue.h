@@ -77,7 +77,7 @@ struct queue {
 	 * The transaction that marks the queue as deleted is pending, or its outcome is unknown. No other work on the
 	 * queue may start.
 	 */
-	bool burying;
+	bool marking_deleted;
 	struct queue_rules *rules; /* the leader's private state for this queue; see tree.queue_rules_size */
 };
 

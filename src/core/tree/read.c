@@ -12,19 +12,19 @@
 
 struct read *
 read_new(struct tree *tree, enum zk_request_kind kind, struct node node, enum record_kind record_kind, bool watch,
-    read_callback *got, void *owner)
+    read_callback *callback, void *owner)
 {
 	struct read *read = xcalloc(1, sizeof *read);
 
 	assert(kind == REQ_GET || kind == REQ_LIST || kind == REQ_EXISTS);
 	assert(kind == REQ_GET || record_kind == REC_NONE);
-	assert(got);
+	assert(callback);
 	read->kind = kind;
 	read->node = node;
 	read->node.text = read->text = xstrdup(node.text);
 	read->record_kind = record_kind;
 	read->watch = watch;
-	read->got = got;
+	read->callback = callback;
 	read->owner = owner;
 	read->id = ++tree->next_id;
 	HASH_ADD(hh, tree->reads, id, sizeof read->id, read);
@@ -36,21 +36,21 @@ enqueue(struct tree *tree, struct read *read)
 {
 	assert(read->dirty && !read->queued && !read->busy);
 	read->queued = true;
-	if (read->late || !tree->agenda_late)
-		DL_APPEND(tree->agenda, read);
+	if (read->late || !tree->send_queue_late)
+		DL_APPEND(tree->send_queue, read);
 	else
-		DL_PREPEND_ELEM(tree->agenda, tree->agenda_late, read);
-	if (read->late && !tree->agenda_late)
-		tree->agenda_late = read;
+		DL_PREPEND_ELEM(tree->send_queue, tree->send_queue_late, read);
+	if (read->late && !tree->send_queue_late)
+		tree->send_queue_late = read;
 }
 
 static void
 dequeue(struct tree *tree, struct read *read)
 {
 	assert(read->queued);
-	if (read == tree->agenda_late)
-		tree->agenda_late = read->next;
-	DL_DELETE(tree->agenda, read);
+	if (read == tree->send_queue_late)
+		tree->send_queue_late = read->next;
+	DL_DELETE(tree->send_queue, read);
 	read->queued = false;
 }
 
@@ -102,7 +102,7 @@ read_free_all(struct tree *tree)
 		read_free(tree, read);
 	tree->reads_out = 0;
 	assert(tree->reads_out == 0 && tree->denied == 0);
-	assert(!tree->agenda && !tree->agenda_late);
+	assert(!tree->send_queue && !tree->send_queue_late);
 }
 
 void
@@ -117,9 +117,9 @@ read_want(struct tree *tree, struct read *read)
 
 struct read *
 read_start(struct tree *tree, enum zk_request_kind kind, struct node node, enum record_kind record_kind, bool watch,
-    read_callback *got, void *owner)
+    read_callback *callback, void *owner)
 {
-	struct read *read = read_new(tree, kind, node, record_kind, watch, got, owner);
+	struct read *read = read_new(tree, kind, node, record_kind, watch, callback, owner);
 
 	read_want(tree, read);
 	return read;
@@ -167,7 +167,7 @@ read_idle(const struct tree *tree)
 {
 	if (tree->reads_out)
 		return false;
-	for (const struct read *read = tree->agenda; read; read = read->next)
+	for (const struct read *read = tree->send_queue; read; read = read->next)
 		if (read->not_before_ms <= tree->now_ms)
 			return false;
 	return true;
@@ -187,7 +187,7 @@ read_run(struct tree *tree)
 {
 	if (!tree->connected)
 		return;
-	for (struct read *read = tree->agenda, *next; read; read = next) {
+	for (struct read *read = tree->send_queue, *next; read; read = next) {
 		next = read->next;
 		if (tree->reads_out >= (read->late ? LATE_READS_MAX : tree->reads_max))
 			return;
@@ -220,8 +220,8 @@ read_reply(struct tree *tree, const struct zk_reply *reply)
 		read_want_at(tree, read, tree->now_ms + ASK_AGAIN_PAUSE_MS);
 		return;
 	}
-	if (reply->rc == RC_NOAUTH && read->must) {
-		read_denied(tree, read->must);
+	if (reply->rc == RC_NOAUTH && read->essential) {
+		read_denied(tree, read->essential);
 		return;
 	}
 	if (read->kind == REQ_LIST && !tree->once)
@@ -230,7 +230,7 @@ read_reply(struct tree *tree, const struct zk_reply *reply)
 		clock_learn_upper_bound(tree, read, reply);
 	read->answered = read->sent;
 	set_denied(tree, read, reply->rc == RC_NOAUTH || (reply->rc == RC_UNTRUSTED && read->node.kind == NODE_QUEUE));
-	read->got(tree, read, reply);
+	read->callback(tree, read, reply);
 	HASH_FIND(hh, tree->reads, &id, sizeof id, read);
 	if (read && read->dirty && !read->busy && !read->queued)
 		enqueue(tree, read);
@@ -242,7 +242,7 @@ void
 read_abandon(struct tree *tree, const char *why)
 {
 	assert(why);
-	tree->over = why;
+	tree->abandon_reason = why;
 }
 
 void

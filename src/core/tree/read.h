@@ -19,14 +19,14 @@ typedef void read_callback(struct tree *tree, struct read *read, const struct zk
 struct read {
 	uint64_t id;
 	UT_hash_handle hh;
-	struct read *prev, *next; /* links of tree.agenda, the reads that wait to be sent */
-	bool queued, busy, dirty; /* queued: in the agenda; busy: in flight; dirty: must be sent (again) */
+	struct read *prev, *next; /* links of tree.send_queue, the reads that wait to be sent */
+	bool queued, busy, dirty; /* queued: in the send queue; busy: in flight; dirty: must be sent (again) */
 	bool denied;              /* the last reply was "permission denied" */
 	bool late;                /* low priority: sent after all other waiting reads */
 	uint32_t sent;     /* number of requests sent; save it at an event, and answered > saved means a newer reply */
 	uint32_t answered; /* value of sent at the last conclusive reply */
-	int64_t mzxid, looked_ms; /* GET: mzxid of the last reply, and when it was requested; 0 = none yet */
-	int64_t czxid;            /* czxid of the znode that was read before; see read_same() */
+	int64_t mzxid, requested_ms; /* GET: mzxid of the last reply, and when it was requested; 0 = none yet */
+	int64_t czxid;               /* czxid of the znode that was read before; see read_same() */
 	int64_t not_before_ms;
 	enum zk_request_kind kind;
 	struct node node;
@@ -35,21 +35,21 @@ struct read {
 	const char *signing_key; /* GET: as in struct zk_request; must live as long as the read */
 	bool watch;
 	/* if not NULL, the read is essential: a permission error calls read_denied() with this text */
-	const char *must;
-	read_callback *got;
+	const char *essential;
+	read_callback *callback;
 	void *owner;
 };
 
 /*
  * Creates a read without sending it. kind is REQ_GET, REQ_LIST or REQ_EXISTS, and record_kind selects the decoder for a
- * GET. got is called for each conclusive reply, and owner is stored for its use. node.text is copied. Release the read
- * with read_free().
+ * GET. callback is called for each conclusive reply, and owner is stored for its use. node.text is copied. Release the
+ * read with read_free().
  */
 struct read *read_new(struct tree *tree, enum zk_request_kind kind, struct node node, enum record_kind record_kind,
-    bool watch, read_callback *got, void *owner);
+    bool watch, read_callback *callback, void *owner);
 /* Like read_new(), followed by read_want(). */
 struct read *read_start(struct tree *tree, enum zk_request_kind kind, struct node node, enum record_kind record_kind,
-    bool watch, read_callback *got, void *owner);
+    bool watch, read_callback *callback, void *owner);
 void read_free(struct tree *tree, struct read *read);
 void read_free_all(struct tree *tree);
 /* Requests one more read at the end of this step, even if an earlier request is in flight. read may be NULL. */
@@ -75,8 +75,8 @@ void read_reply(struct tree *tree, const struct zk_reply *reply);
 bool read_same(struct tree *tree, struct read *read, const struct zk_reply *reply);
 
 /*
- * Declares the in-memory state invalid by setting tree.over, so that it is read again in a new session. why must live
- * as long as the plan.
+ * Declares the in-memory state invalid by setting tree.abandon_reason, so that it is read again in a new session. why
+ * must live as long as the plan.
  */
 void read_abandon(struct tree *tree, const char *why);
 /* Calls read_abandon() because a part of the queue was deleted by hand and created again. */

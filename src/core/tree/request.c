@@ -27,22 +27,22 @@ request_node(const struct request *request)
 /* ---- freeing requests ---- */
 
 void
-request_free_payload(struct tree *tree, struct request_item *asked)
+request_free_payload(struct tree *tree, struct request_item *item)
 {
-	if (asked->text)
-		task_payload_free(tree, asked->text);
-	free(asked->text);
-	asked->text = NULL;
+	if (item->text)
+		task_payload_free(tree, item->text);
+	free(item->text);
+	item->text = NULL;
 }
 
 static void
-set_stage(struct request_item *asked, enum stage stage)
+set_stage(struct request_item *item, enum stage stage)
 {
-	int *unfound = &asked->request->queue->requests.unfound;
+	int *unfound = &item->request->queue->requests.unfound;
 
-	*unfound -= asked->stage == ITEM_AWAITS_TAIL || asked->stage == ITEM_AWAITS_LISTING;
-	asked->stage = stage;
-	*unfound += asked->stage == ITEM_AWAITS_TAIL || asked->stage == ITEM_AWAITS_LISTING;
+	*unfound -= item->stage == ITEM_AWAITS_TAIL || item->stage == ITEM_AWAITS_LISTING;
+	item->stage = stage;
+	*unfound += item->stage == ITEM_AWAITS_TAIL || item->stage == ITEM_AWAITS_LISTING;
 	assert(*unfound >= 0);
 }
 
@@ -50,22 +50,22 @@ static void
 free_items(struct tree *tree, struct request *request)
 {
 	for (int i = 0; i < request->count; i++) {
-		struct request_item *asked = &request->asked[i];
-		struct task *task = asked->task;
+		struct request_item *item = &request->items[i];
+		struct task *task = item->task;
 
-		assert(!asked->out);
-		if (asked->stage != ITEM_COMPLETE) {
-			set_stage(asked, ITEM_ATTACHED);
-			request_queue_complete(asked);
+		assert(!item->out);
+		if (item->stage != ITEM_COMPLETE) {
+			set_stage(item, ITEM_ATTACHED);
+			request_queue_complete(item);
 		}
-		request_queue_detach(asked);
+		request_queue_detach(item);
 		if (task)
 			task_check_requests(tree, task);
 	}
 	if (!request->own)
 		arena_reset(&request->arena);
-	free(request->asked);
-	request->asked = NULL;
+	free(request->items);
+	request->items = NULL;
 	request->count = request->left = 0;
 }
 
@@ -102,7 +102,7 @@ request_free(struct tree *tree, struct request *request)
 	else
 		HASH_DEL(requests->all, request);
 	read_free(tree, request->get);
-	retry_history_free(request->past);
+	retry_history_free(request->retry_record);
 	arena_free(&request->arena);
 	free(request->own_reason);
 	free(request);
@@ -113,8 +113,8 @@ static void
 abandon_reads(struct tree *tree, struct request *request)
 {
 	for (int i = 0; i < request->count; i++) {
-		request->asked[i].out = false;
-		request_free_payload(tree, &request->asked[i]);
+		request->items[i].out = false;
+		request_free_payload(tree, &request->items[i]);
 	}
 	request_free(tree, request);
 }
@@ -125,7 +125,7 @@ request_end(struct tree *tree, struct queue *queue)
 	struct requests *requests = &queue->requests;
 	struct request *request, *next;
 
-	requests->over = true;
+	requests->ending = true;
 	HASH_ITER (hh, requests->all, request, next)
 		abandon_reads(tree, request);
 	while (requests->own)
@@ -138,17 +138,17 @@ request_end(struct tree *tree, struct queue *queue)
 
 /* Attaches the item to its task, or requests the listing that shows whether the task exists. */
 static void
-find_task(struct tree *tree, struct request_item *asked)
+find_task(struct tree *tree, struct request_item *item)
 {
-	struct queue *queue = asked->request->queue;
-	struct segment *segment = segment_find(queue, asked->request->key.seg);
-	struct task *task = segment && !segment->gone ? segment_by_token(segment, asked->token) : NULL;
+	struct queue *queue = item->request->queue;
+	struct segment *segment = segment_find(queue, item->request->key.seg);
+	struct task *task = segment && !segment->gone ? segment_by_token(segment, item->token) : NULL;
 
-	assert(!asked->task && asked->stage != ITEM_COMPLETE);
+	assert(!item->task && item->stage != ITEM_COMPLETE);
 	assert(queue->tail);
 	if (task) {
-		set_stage(asked, ITEM_ATTACHED);
-		request_queue_attach(asked, task);
+		set_stage(item, ITEM_ATTACHED);
+		request_queue_attach(item, task);
 		if (task->is_job && task->job)
 			job_changed(tree, task->job);
 		/*
@@ -156,15 +156,15 @@ find_task(struct tree *tree, struct request_item *asked)
 		 */
 		if (task->phase == TASK_WAITING)
 			task_move(tree, task, TASK_UNREAD);
-		if (asked->stage != ITEM_COMPLETE) /* a later request may already have superseded the item */
-			request_queue_add(asked);
+		if (item->stage != ITEM_COMPLETE) /* a later request may already have superseded the item */
+			request_queue_add(item);
 	} else if (segment && !segment->gone && segment->list) {
-		set_stage(asked, ITEM_AWAITS_LISTING);
-		asked->mark = segment->list->sent;
+		set_stage(item, ITEM_AWAITS_LISTING);
+		item->mark = segment->list->sent;
 		read_want(tree, segment->list);
 	} else {
-		set_stage(asked, ITEM_AWAITS_TAIL);
-		asked->mark = queue->tail->sent;
+		set_stage(item, ITEM_AWAITS_TAIL);
+		item->mark = queue->tail->sent;
 		/* An observer may skip the segment on purpose (queue.partial); no listing would help then. */
 		if (!segment || !queue->partial)
 			read_want(tree, queue->tail);
@@ -179,19 +179,19 @@ recheck(struct tree *tree, struct request *request)
 	struct segment *segment = segment_find(queue, request->key.seg);
 
 	for (int i = 0; i < request->count; i++) {
-		struct request_item *asked = &request->asked[i];
-		const bool in_list = asked->stage == ITEM_AWAITS_LISTING;
+		struct request_item *item = &request->items[i];
+		const bool in_list = item->stage == ITEM_AWAITS_LISTING;
 
-		if (!in_list && asked->stage != ITEM_AWAITS_TAIL)
+		if (!in_list && item->stage != ITEM_AWAITS_TAIL)
 			continue;
 		const struct read *segment_list = segment ? segment->list : NULL;
 		const struct read *listing = in_list ? segment_list : queue->tail;
-		bool decided = !listing || listing->answered > asked->mark;
-		if (segment && !segment->gone && (!in_list || segment_by_token(segment, asked->token))) {
-			find_task(tree, asked);
+		bool decided = !listing || listing->answered > item->mark;
+		if (segment && !segment->gone && (!in_list || segment_by_token(segment, item->token))) {
+			find_task(tree, item);
 		} else if (decided || (in_list && segment->gone)) {
-			set_stage(asked, ITEM_ATTACHED);
-			request_queue_complete(asked);
+			set_stage(item, ITEM_ATTACHED);
+			request_queue_complete(item);
 		}
 	}
 }
@@ -236,23 +236,23 @@ store_request(struct tree *tree, struct request *request, const struct rec_reque
 	assert(!request->out && !request->busy);
 	assert(!request->own);
 	free_items(tree, request);
-	request->asked = xcalloc((size_t)count, sizeof *request->asked);
+	request->items = xcalloc((size_t)count, sizeof *request->items);
 	request->wanted = *wanted;
 	request->wanted.by = arena_string(&request->arena, wanted->by);
 	request->wanted.reason = arena_string(&request->arena, wanted->reason);
 	request->wanted.worker = arena_string(&request->arena, wanted->worker);
-	request->wanted.wrong = arena_string(&request->arena, wanted->wrong);
+	request->wanted.invalid = arena_string(&request->arena, wanted->invalid);
 	request->wanted.tasks = NULL;
 	snprintf(request->max_running, sizeof request->max_running, "%d", wanted->max_running);
 	request->wanted.task_count = 0;
 	request->count = request->left = request->written = count;
 	for (int i = 0; (token = request_token(wanted, request->key.token, i)); i++) {
-		struct request_item *asked = &request->asked[i];
+		struct request_item *item = &request->items[i];
 
-		*asked = (struct request_item){
+		*item = (struct request_item){
 			.request = request, .stage = ITEM_ATTACHED, .token = arena_string(&request->arena, token)
 		};
-		find_task(tree, asked);
+		find_task(tree, item);
 	}
 }
 
@@ -278,10 +278,10 @@ on_request_read(struct tree *tree, struct read *read, const struct zk_reply *rep
 		request->ctime_ms = reply->stat.ctime_ms;
 		request->unprotected = reply->unprotected;
 		store_request(tree, request, &reply->record.request);
-		if (request->wanted.wrong)
+		if (request->wanted.invalid)
 			plan_note(tree->plan, NOTE_WARNING,
 			    "queue %s: request %u.%s is not valid, so its tasks do not start: %s", request->queue->name,
-			    request->key.seg, request->key.token, request->wanted.wrong);
+			    request->key.seg, request->key.token, request->wanted.invalid);
 	}
 	if (same)
 		request_queue_touch(request); /* the request may be complete, and need only be deleted */
@@ -290,10 +290,10 @@ on_request_read(struct tree *tree, struct read *read, const struct zk_reply *rep
 		request->czxid = 0;
 	}
 	if (reply->rc != RC_OK) {
-		if (!request->said)
+		if (!request->logged)
 			plan_note(tree->plan, NOTE_WARNING, "queue %s: request %u.%s cannot be read: %s",
 			    request->queue->name, request->key.seg, request->key.token, rc_word(reply->rc));
-		request->said = true;
+		request->logged = true;
 		read_want_at(tree, read, tree->now_ms + REREAD_DELAY_MS);
 	}
 	mark_known(tree, request);

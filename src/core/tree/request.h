@@ -33,7 +33,7 @@ struct request_item {
 	enum stage stage;
 	uint32_t mark; /* ITEM_AWAITS_*: only a listing whose read.sent exceeds this is recent enough */
 	bool due;      /* in requests.due, for the leader to process */
-	bool standing; /* waits until a worker returns the task, or an earlier request is complete */
+	bool blocked;  /* waits until a worker returns the task, or an earlier request is complete */
 	bool out;      /* a read or transaction for this item is pending */
 	bool ordered;  /* the worker has been ordered to send the signal or to change the time limit */
 	bool changed;  /* the changes of priority and time limit have been applied, or cannot be */
@@ -56,9 +56,9 @@ struct request {
 	struct arena arena; /* holds the strings of wanted and the tokens */
 	struct rec_request wanted;
 	char max_running[12];       /* wanted.max_running as the text of a condition */
-	struct request_item *asked; /* array with one item per task */
+	struct request_item *items; /* array with one item per task */
 	int count, left;            /* left: items that are not in ITEM_COMPLETE */
-	int standing;               /* items that wait for a worker to return the task, or for an earlier request */
+	int blocked;                /* items that wait for a worker to return the task, or for an earlier request */
 	int out;                    /* items with a pending read or transaction */
 	int written;                /* number of tasks that the znode currently names */
 	int cancelled;              /* number of tasks that the leader has ended for this request */
@@ -69,13 +69,13 @@ struct request {
 	bool setting;
 	bool unprotected; /* as in struct zk_reply; the leader never rewrites the znode, but only deletes it */
 	bool gone;        /* another client has deleted the znode */
-	bool said;        /* a failure to read or delete the znode has been logged */
+	bool logged;      /* a failure to read or delete the znode has been logged */
 	int64_t not_before_ms;
 	/* An internal request of the leader, which has no znode: request_queue_hold(), task_end(). */
 	bool own;
 	char *own_reason;
 	/* for an internal hold: the retry record that asks for it, at data version "version"; else NULL */
-	struct history *past;
+	struct history *retry_record;
 	enum task_state end; /* the state in which the tasks end, if wanted.cancel is set */
 };
 
@@ -99,7 +99,7 @@ struct requests {
 	struct request_item *due, *ready;
 	int ready_count, preparing; /* preparing: items that are ready or will be */
 	int out;                    /* items with a pending read or transaction */
-	bool over;                  /* request_end() is running, so no new internal request may be created */
+	bool ending;                /* request_end() is running, so no new internal request may be created */
 };
 
 /* Starts reading the requests of a queue that has become ready. */
@@ -114,7 +114,7 @@ struct node request_node(const struct request *request);
 /* Frees a request that has been deleted or is complete, and lets its tasks proceed. */
 void request_free(struct tree *tree, struct request *request);
 /* Frees the task payload that was read for the item (asked->text), and cancels any read of it. */
-void request_free_payload(struct tree *tree, struct request_item *asked);
+void request_free_payload(struct tree *tree, struct request_item *item);
 /*
  * Marks a request as unread and reads it again. Use this if the znode may have been deleted and recreated with the same
  * name and version; the leader does not act on it until the reply arrives.

@@ -24,39 +24,39 @@ request_queue_touch(struct request *request)
 }
 
 static void
-set_standing(struct request_item *asked, bool standing)
+set_blocked(struct request_item *item, bool blocked)
 {
-	if (asked->standing == standing)
+	if (item->blocked == blocked)
 		return;
-	asked->standing = standing;
-	asked->request->standing += standing ? 1 : -1;
-	request_queue_touch(asked->request);
-	assert(asked->request->standing >= 0);
+	item->blocked = blocked;
+	item->request->blocked += blocked ? 1 : -1;
+	request_queue_touch(item->request);
+	assert(item->request->blocked >= 0);
 }
 
 void
-request_queue_add(struct request_item *asked)
+request_queue_add(struct request_item *item)
 {
-	set_standing(asked, false);
-	if (asked->due || asked->out)
+	set_blocked(item, false);
+	if (item->due || item->out)
 		return;
-	asked->due = true;
-	DL_APPEND(asked->request->queue->requests.due, asked);
+	item->due = true;
+	DL_APPEND(item->request->queue->requests.due, item);
 }
 
 void
-request_queue_remove(struct request_item *asked)
+request_queue_remove(struct request_item *item)
 {
-	if (asked->due)
-		DL_DELETE(asked->request->queue->requests.due, asked);
-	asked->due = false;
+	if (item->due)
+		DL_DELETE(item->request->queue->requests.due, item);
+	item->due = false;
 }
 
 void
-request_queue_block(struct request_item *asked)
+request_queue_block(struct request_item *item)
 {
-	request_queue_remove(asked);
-	set_standing(asked, true);
+	request_queue_remove(item);
+	set_blocked(item, true);
 }
 
 /* ---- the requests of one task ---- */
@@ -66,7 +66,7 @@ static bool
 replaces(const struct request_item *later, const struct request_item *earlier)
 {
 	const struct rec_request *new = &later->request->wanted, *old = &earlier->request->wanted;
-	const bool replaceable = !old->cancel && !old->signal && !old->wrong && !earlier->request->own;
+	const bool replaceable = !old->cancel && !old->signal && !old->invalid && !earlier->request->own;
 	const bool covers_fields = earlier->changed ||
 	    ((old->priority < 0 || new->priority >= 0) && (old->time_limit_ms < 0 || new->time_limit_ms >= 0));
 	const bool covers_conditions = (old->hold < 0 || new->hold >= 0) && (!old->worker || new->worker) &&
@@ -77,46 +77,46 @@ replaces(const struct request_item *later, const struct request_item *earlier)
 }
 
 void
-request_queue_attach(struct request_item *asked, struct task *task)
+request_queue_attach(struct request_item *item, struct task *task)
 {
-	struct request_item **at = &task->asked;
+	struct request_item **at = &task->requests;
 
-	assert(!asked->task && !asked->later);
-	assert(asked->request->queue == task->segment->queue);
-	while (*at && (*at)->request->czxid <= asked->request->czxid)
+	assert(!item->task && !item->later);
+	assert(item->request->queue == task->segment->queue);
+	while (*at && (*at)->request->czxid <= item->request->czxid)
 		at = &(*at)->later;
-	asked->later = *at;
-	*at = asked;
-	asked->task = task;
-	for (struct request_item *earlier = task->asked; earlier; earlier = earlier->later)
+	item->later = *at;
+	*at = item;
+	item->task = task;
+	for (struct request_item *earlier = task->requests; earlier; earlier = earlier->later)
 		for (struct request_item *later = earlier->later; later; later = later->later)
 			if (earlier->stage != ITEM_COMPLETE && !earlier->out && replaces(later, earlier))
 				request_queue_complete(earlier);
 }
 
 void
-request_queue_detach(struct request_item *asked)
+request_queue_detach(struct request_item *item)
 {
-	struct request_item **at = asked->task ? &asked->task->asked : NULL;
+	struct request_item **at = item->task ? &item->task->requests : NULL;
 
-	while (at && *at != asked)
+	while (at && *at != item)
 		at = &(*at)->later;
 	if (at)
-		*at = asked->later;
-	asked->later = NULL;
-	asked->task = NULL;
+		*at = item->later;
+	item->later = NULL;
+	item->task = NULL;
 }
 
 void
-request_queue_complete(struct request_item *asked)
+request_queue_complete(struct request_item *item)
 {
-	assert(asked->stage != ITEM_COMPLETE);
-	assert(asked->request->left > 0);
-	request_queue_remove(asked);
-	set_standing(asked, false);
-	asked->stage = ITEM_COMPLETE;
-	asked->request->left--;
-	request_queue_touch(asked->request);
+	assert(item->stage != ITEM_COMPLETE);
+	assert(item->request->left > 0);
+	request_queue_remove(item);
+	set_blocked(item, false);
+	item->stage = ITEM_COMPLETE;
+	item->request->left--;
+	request_queue_touch(item->request);
 }
 
 /*
@@ -124,19 +124,19 @@ request_queue_complete(struct request_item *asked)
  * to hold it or store its time limit. A later request for the same change would have superseded it.
  */
 static bool
-awaits_return(const struct request_item *asked)
+awaits_return(const struct request_item *item)
 {
-	const struct rec_request *wanted = &asked->request->wanted;
+	const struct rec_request *wanted = &item->request->wanted;
 
-	return asked->standing &&
-	    ((wanted->hold > 0 && !wanted->worker) || (asked->ordered && request_is_time_limit(wanted)));
+	return item->blocked &&
+	    ((wanted->hold > 0 && !wanted->worker) || (item->ordered && request_is_time_limit(wanted)));
 }
 
 bool
 request_queue_allows_move(const struct task *task)
 {
-	for (const struct request_item *asked = task->asked; asked; asked = asked->later)
-		if (task->phase != TASK_CLAIMED || !request_is_time_limit(&asked->request->wanted))
+	for (const struct request_item *item = task->requests; item; item = item->later)
+		if (task->phase != TASK_CLAIMED || !request_is_time_limit(&item->request->wanted))
 			return false;
 	return true;
 }
@@ -144,47 +144,46 @@ request_queue_allows_move(const struct task *task)
 struct request_item *
 request_queue_first(const struct task *task)
 {
-	struct request_item *first = task->asked;
+	struct request_item *first = task->requests;
 
-	for (struct request_item *asked = task->asked; asked; asked = asked->later)
-		if (asked->request->wanted.cancel && asked->stage != ITEM_COMPLETE)
-			return asked;
-	for (struct request_item *asked = task->asked; asked && asked->later && awaits_return(asked);
-	     asked = asked->later)
-		if (task->phase == TASK_CLAIMED || asked->later->out)
-			first = asked->later;
+	for (struct request_item *item = task->requests; item; item = item->later)
+		if (item->request->wanted.cancel && item->stage != ITEM_COMPLETE)
+			return item;
+	for (struct request_item *item = task->requests; item && item->later && awaits_return(item); item = item->later)
+		if (task->phase == TASK_CLAIMED || item->later->out)
+			first = item->later;
 	return first;
 }
 
 bool
 request_queue_pending(const struct task *task)
 {
-	const struct request_item *asked = task->asked;
+	const struct request_item *item = task->requests;
 
-	while (asked && asked->stage == ITEM_COMPLETE)
-		asked = asked->later;
-	return asked != NULL;
+	while (item && item->stage == ITEM_COMPLETE)
+		item = item->later;
+	return item != NULL;
 }
 
 bool
 request_queue_add_first(struct task *task)
 {
-	struct request_item *asked = request_queue_first(task);
+	struct request_item *item = request_queue_first(task);
 
-	if (asked && asked->stage != ITEM_COMPLETE)
-		request_queue_add(asked);
+	if (item && item->stage != ITEM_COMPLETE)
+		request_queue_add(item);
 	return request_queue_pending(task);
 }
 
 void
 request_queue_ended(struct task *task)
 {
-	while (task->asked) {
-		struct request_item *asked = task->asked;
+	while (task->requests) {
+		struct request_item *item = task->requests;
 
-		if (asked->stage != ITEM_COMPLETE)
-			request_queue_complete(asked);
-		request_queue_detach(asked);
+		if (item->stage != ITEM_COMPLETE)
+			request_queue_complete(item);
+		request_queue_detach(item);
 	}
 }
 
@@ -193,19 +192,19 @@ static struct request *
 own_request(const struct task *task)
 {
 	struct request *request = xcalloc(1, sizeof *request);
-	struct request_item *asked = xcalloc(1, sizeof *asked);
+	struct request_item *item = xcalloc(1, sizeof *item);
 
 	*request = (struct request){ .queue = task->segment->queue,
 		.key.seg = task->segment->seg,
 		.own = true,
 		.known = true,
 		.in_tree = true,
-		.asked = asked,
+		.items = item,
 		.count = 1,
 		.left = 1,
 		.wanted = REQUEST_NOTHING };
 	strcpy(request->key.token, task->token);
-	*asked = (struct request_item){ .request = request, .token = request->key.token, .stage = ITEM_ATTACHED };
+	*item = (struct request_item){ .request = request, .token = request->key.token, .stage = ITEM_ATTACHED };
 	DL_APPEND2(request->queue->requests.own, request, own_prev, own_next);
 	return request;
 }
@@ -215,28 +214,28 @@ request_queue_hold(struct task *task, const struct rec_retry *retry, int32_t ver
 {
 	assert(retry->hold);
 	assert(task->phase == TASK_READING);
-	for (struct request_item *asked = task->asked; asked; asked = asked->later)
-		if (asked->request->past && asked->stage != ITEM_COMPLETE)
+	for (struct request_item *item = task->requests; item; item = item->later)
+		if (item->request->retry_record && item->stage != ITEM_COMPLETE)
 			return; /* a hold is already pending */
 	struct request *request = own_request(task);
-	request->past = history_new(retry);
+	request->retry_record = history_new(retry);
 	request->version = version;
 	request->wanted.hold = 1;
-	request_queue_attach(request->asked, task);
+	request_queue_attach(request->items, task);
 }
 
 void
 request_queue_end(struct task *task, enum task_state state, const char *reason)
 {
 	assert(state == STATE_EXPIRED || state == STATE_SKIPPED || state == STATE_LOST || task->job);
-	if (task->segment->queue->requests.over)
+	if (task->segment->queue->requests.ending)
 		return;
-	for (const struct request_item *asked = task->asked; asked; asked = asked->later)
-		if (asked->request->own && asked->request->wanted.cancel && asked->stage != ITEM_COMPLETE)
+	for (const struct request_item *item = task->requests; item; item = item->later)
+		if (item->request->own && item->request->wanted.cancel && item->stage != ITEM_COMPLETE)
 			return; /* an end is already pending */
 	struct request *request = own_request(task);
 	request->end = state;
 	request->wanted.cancel = true;
 	request->wanted.reason = request->own_reason = xstrdup(reason);
-	request_queue_attach(request->asked, task);
+	request_queue_attach(request->items, task);
 }

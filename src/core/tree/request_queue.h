@@ -10,24 +10,24 @@
 struct task;
 
 /* Add the item to requests.due, the items that the leader processes next, or remove it from that list. */
-void request_queue_add(struct request_item *asked);
-void request_queue_remove(struct request_item *asked);
+void request_queue_add(struct request_item *item);
+void request_queue_remove(struct request_item *item);
 /* Marks the item as blocked until a worker returns the task or an earlier request is complete. */
-void request_queue_block(struct request_item *asked);
+void request_queue_block(struct request_item *item);
 /* Queues a request whose items have changed, so that the leader checks whether it is complete. */
 void request_queue_touch(struct request *request);
 /*
  * Adds the item to its task's list, sorted by the creation of the requests. An item whose changes are all overridden by
  * a later one is marked as complete.
  */
-void request_queue_attach(struct request_item *asked, struct task *task);
+void request_queue_attach(struct request_item *item, struct task *task);
 /* Detaches the item from its task, because the request was deleted or no longer names the task. */
-void request_queue_detach(struct request_item *asked);
+void request_queue_detach(struct request_item *item);
 /*
  * Marks the item as complete, whether it was applied or cannot be. Later requests for the task still wait until this
  * request is deleted; otherwise a new leader would apply it again and undo them.
  */
-void request_queue_complete(struct request_item *asked);
+void request_queue_complete(struct request_item *item);
 /*
  * Returns the task's item to process next, which may already be complete, or NULL if there is none. A cancellation
  * comes first, and the others follow in request order. A hold or time limit change that only waits for the worker to

@@ -19,10 +19,10 @@ struct task;
 /* A batch znode, which holds the payloads of several tasks. */
 struct batch_use {
 	char batch[TOKEN_MAX + 1];
-	uint32_t refs;      /* number of tasks in the batch */
-	int32_t bytes;      /* size of the znode's data; 0 = not known yet */
-	bool there, ending; /* there: the znode was listed; ending: its deletion is in flight */
-	bool stuck;         /* the deletion failed, and is retried when the segment is deleted */
+	uint32_t refs;       /* number of tasks in the batch */
+	int32_t bytes;       /* size of the znode's data; 0 = not known yet */
+	bool listed, ending; /* listed: the znode was listed; ending: its deletion is in flight */
+	bool stuck;          /* the deletion failed, and is retried when the segment is deleted */
 };
 
 /* State of leader/segment_close.c for the deletion of a segment. */
@@ -57,8 +57,8 @@ struct segment {
 	/* list->sent when leader/class_cleanup.c asked for a fresh listing, to prove classes unused */
 	uint32_t unused_mark;
 	int64_t retry_bytes;   /* server memory used by the retry records of the tasks */
-	int64_t sampled_bytes; /* total size of the sampled task znodes (size.h), whose number is "looked" */
-	uint32_t looked;
+	int64_t sampled_bytes; /* total size of the sampled task znodes (size.h), whose number is "sample_count" */
+	uint32_t sample_count;
 	uint32_t doubts;     /* number of tasks in TASK_DOUBT */
 	struct task **tasks; /* sorted by segment_order() */
 	uint32_t task_count, task_room;

@@ -30,7 +30,7 @@ on_sampled(struct tree *tree, struct read *read, const struct zk_reply *reply)
 	} else if (segment && reply->node.kind == NODE_BATCH) {
 		segment_batch_size(segment, reply->node.batch, reply->stat.length);
 	} else if (segment) {
-		segment->looked++;
+		segment->sample_count++;
 		segment->sampled_bytes += reply->stat.length;
 	}
 }

@@ -189,7 +189,7 @@ task_new(struct tree *tree, struct segment *segment, const struct task_name *nam
 	struct task *task = segment_alloc(segment);
 
 	/* If the class's znode was missing, read it again now: submitting this task must have recreated it. */
-	if (class->phase == CLASS_BAD && !class->there) {
+	if (class->phase == CLASS_BAD && !class->exists) {
 		class->read->not_before_ms = 0;
 		read_want(tree, class->read);
 	}
@@ -215,7 +215,7 @@ static void
 release_task(struct tree *tree, struct task *task, bool ended)
 {
 	assert(task->phase != TASK_CLAIMED);
-	assert(!task->asked);
+	assert(!task->requests);
 	assert(task->class->tasks > 0);
 	task_move(tree, task, TASK_UNREAD);
 	task->class->tasks--;

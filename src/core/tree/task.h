@@ -64,7 +64,7 @@ struct task {
 	bool awaited : 1;           /* other tasks depend on this one (awaited.h) */
 	bool aged : 1;              /* the creation time has been requested (age.h) */
 	char token[TOKEN_MAX + 1];
-	struct request_item *asked;    /* list of the requests for this task (request_queue.h) */
+	struct request_item *requests; /* list of the requests for this task (request_queue.h) */
 	struct conditions *conditions; /* start conditions; NULL = none */
 	struct job *job;               /* the job, if this is an entry task or a member; else NULL */
 	char *avoid; /* worker to avoid, because the last attempt failed or found no room there; or NULL */

@@ -24,8 +24,8 @@ notify_owner(struct tree *tree, struct task_payload *text)
 	read_free(tree, text->out);
 	text->out = NULL;
 	text->known = true;
-	if (text->got)
-		text->got(tree, text);
+	if (text->callback)
+		text->callback(tree, text);
 }
 
 static void
@@ -34,9 +34,9 @@ on_history_read(struct tree *tree, struct read *read, const struct zk_reply *rep
 	struct task_payload *text = read->owner;
 
 	assert(text->out == read);
-	assert(!text->past);
+	assert(!text->retry_record);
 	if (reply->rc == RC_OK && !reply->bad)
-		text->past = history_new(&reply->record.retry);
+		text->retry_record = history_new(&reply->record.retry);
 	notify_owner(tree, text);
 }
 
@@ -166,14 +166,14 @@ on_task_read(struct tree *tree, struct read *read, const struct zk_reply *reply)
 }
 
 void
-task_payload_read(struct tree *tree, struct task_payload *text, const struct task *task, task_payload_fn *got,
+task_payload_read(struct tree *tree, struct task_payload *text, const struct task *task, task_payload_fn *callback,
     void *owner)
 {
 	char batch[TOKEN_MAX + 1];
 
 	task_payload_free(tree, text);
 	text->task = task;
-	text->got = got;
+	text->callback = callback;
 	text->owner = owner;
 	if (!task->whole && token_is_batch(task->token, batch, NULL)) {
 		join_batch(tree, text, batch);
@@ -199,7 +199,7 @@ task_payload_free(struct tree *tree, struct task_payload *text)
 	free(text->submitter);
 	free(text->command);
 	arena_free(&text->arena);
-	retry_history_free(text->past);
+	retry_history_free(text->retry_record);
 	memset(text, 0, sizeof *text);
 }
 
@@ -210,7 +210,7 @@ task_payload_result(struct tree *tree, const struct task_payload *text, const st
 	struct rec_retry past;
 
 	assert(text->known && text->task == task);
-	retry_copy(arena, history_of(text->past), &past);
+	retry_copy(arena, history_of(text->retry_record), &past);
 	return (struct rec_result){
 		.id = task_id_of(task->segment->queue->name, task->segment->seg, task->token),
 		.name = arena_string(arena, text->name),

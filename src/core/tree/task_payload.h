@@ -23,17 +23,17 @@ struct task_payload {
 	struct batch_text *batch; /* the batch read that this payload waits for; prev and next link its waiters */
 	struct task_payload *prev, *next;
 	const struct task *task;
-	task_payload_fn *got;
+	task_payload_fn *callback;
 	void *owner;
 	bool known; /* the read is complete, and the following members are valid */
 	enum rc rc; /* RC_NONODE = the task does not exist; other errors = it could not be read */
 	char *text; /* the task's JSON; NULL = not available */
 	size_t len;
-	char *invalid;             /* why the payload is not a valid task, or NULL */
-	char *name;                /* display name, or NULL */
-	char *submitter, *command; /* as in struct rec_task */
-	struct history *past;      /* the retry record, or NULL */
-	const struct hooks *hooks; /* in arena; NULL = none */
+	char *invalid;                /* why the payload is not a valid task, or NULL */
+	char *name;                   /* display name, or NULL */
+	char *submitter, *command;    /* as in struct rec_task */
+	struct history *retry_record; /* the retry record, or NULL */
+	const struct hooks *hooks;    /* in arena; NULL = none */
 	struct arena arena;
 	/* For the entry task of a job: */
 	bool has_job_data;
@@ -46,7 +46,7 @@ struct task_payload {
  * step, unless task_payload_free() is called first; owner is stored for its use. Until then, task and text must stay at
  * their addresses, and the task must be in a phase in which nothing else ends or changes it.
  */
-void task_payload_read(struct tree *tree, struct task_payload *text, const struct task *task, task_payload_fn *got,
+void task_payload_read(struct tree *tree, struct task_payload *text, const struct task *task, task_payload_fn *callback,
     void *owner);
 /* Returns whether a read is in progress. */
 bool task_payload_busy(const struct task_payload *text);

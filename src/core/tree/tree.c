@@ -35,10 +35,10 @@ tree_start(struct tree *tree)
 	tree->queue_list = read_new(tree, REQ_LIST, node_plain(NODE_QUEUES), REC_NONE, true, queue_all_listed, NULL);
 	if (!tree->worker_list || !tree->queue_list)
 		return;
-	tree->worker_list->must = "list the assignment znodes of workers";
-	tree->queue_list->must = "list the queues";
+	tree->worker_list->essential = "list the assignment znodes of workers";
+	tree->queue_list->essential = "list the queues";
 	read_want(tree, tree->worker_list);
-	tree->look_ms = tree->now_ms + PERMISSION_POLL_MS;
+	tree->next_check_ms = tree->now_ms + PERMISSION_POLL_MS;
 }
 
 /* Starts reading the queues once all workers have been read. */
@@ -83,7 +83,7 @@ tree_stop(struct tree *tree)
 		.wall_ms = tree->wall_ms,
 		.connected = tree->connected,
 		.leader = tree->leader,
-		.call_back = tree->call_back,
+		.recall = tree->recall,
 		.queue_rules_size = tree->queue_rules_size,
 		.worker_rules_size = tree->worker_rules_size,
 		.once = tree->once,
@@ -95,7 +95,7 @@ tree_stop(struct tree *tree)
 		.leader_info = tree->leader_info,
 		.next_id = tree->next_id,
 		.generation = (tree->generation + 1) & GENERATION_MASK,
-		.over = tree->over,
+		.abandon_reason = tree->abandon_reason,
 		.refused = tree->refused,
 		.assigned_total = tree->assigned_total,
 		.dispatch = tree->dispatch };
@@ -160,8 +160,8 @@ check_permissions(struct tree *tree)
 {
 	if (tree->once)
 		return;
-	if (tree->now_ms >= tree->look_ms) {
-		tree->look_ms = tree->now_ms + PERMISSION_POLL_MS;
+	if (tree->now_ms >= tree->next_check_ms) {
+		tree->next_check_ms = tree->now_ms + PERMISSION_POLL_MS;
 		read_want(tree, tree->worker_list);
 		if (tree->workers_ready)
 			read_want(tree, tree->queue_list);
@@ -171,7 +171,7 @@ check_permissions(struct tree *tree)
 				read_want(tree, queue->tail);
 			}
 	}
-	plan_wake(tree->plan, tree->look_ms);
+	plan_wake(tree->plan, tree->next_check_ms);
 }
 
 bool

@@ -53,7 +53,7 @@ struct tree {
 	bool once;                 /* observer mode: each znode is read once, and no watch is set */
 	struct dispatcher *leader; /* opaque to the tree; NULL for an observer */
 	/* Takes a task back from its current worker, because it must move to another one; NULL for an observer. */
-	void (*call_back)(struct tree *tree, struct task *task);
+	void (*recall)(struct tree *tree, struct task *task);
 	/*
 	 * Size of the zeroed private state that each queue and each worker has for the leader's rules. The tree frees
 	 * that memory with the object and never accesses it. 0 for an observer.
@@ -61,8 +61,8 @@ struct tree {
 	size_t queue_rules_size, worker_rules_size;
 	struct clock clock;
 	/* Reads (read.h): */
-	struct read *reads;                /* hash by id */
-	struct read *agenda, *agenda_late; /* reads that wait to be sent, and the first low-priority one */
+	struct read *reads;                        /* hash by id */
+	struct read *send_queue, *send_queue_late; /* reads that wait to be sent, and the first low-priority one */
 	uint64_t next_id;
 	int reads_max;         /* maximum number of reads in flight */
 	bool no_queues;        /* read only the workers and the classes of their tasks */
@@ -74,7 +74,8 @@ struct tree {
 	int denied; /* number of reads whose last reply was "permission denied" (unreadable.h) */
 	/* Contents: */
 	struct worker *workers;
-	struct worker *workers_by_name; /* hash by name, with one incarnation each; worker.namesake links the others */
+	/* hash by name, with one incarnation each; worker.next_same_name links the others */
+	struct worker *workers_by_name;
 	struct queue *queues;
 	struct limit_set *limits;  /* hash by name */
 	struct conditions *moves;  /* list of tasks that are to move to a worker (condition.h) */
@@ -95,7 +96,7 @@ struct tree {
 	bool queues_listed, limits_listed;
 	bool ready; /* the initial read was completed, at ready_ms */
 	int64_t ready_ms;
-	int64_t look_ms; /* time of the next permission check (PERMISSION_POLL_MS) */
+	int64_t next_check_ms; /* time of the next permission check (PERMISSION_POLL_MS) */
 	/* Changes that the leader has yet to act on: */
 	struct segment *changed; /* list; see segment_changed() */
 	bool place_due;          /* tasks or workers have changed, so a placement round is due */
@@ -108,10 +109,11 @@ struct tree {
 	bool aged;      /* age.c has found that a task has waited longer, so preemption must be checked again */
 	/* a job has been stopped, held or limited, so its assigned members may have to be recalled */
 	bool job_recall_due;
-	bool no_queue;          /* the tree has no queue at all */
-	enum node_kind missing; /* a top-level znode that was found missing; NODE_FOREIGN = none */
-	const char *over;       /* if not NULL, why the state is invalid and must be reread in a new session */
-	bool refused;           /* the cause of "over" is a permission error, and "over" names the denied action */
+	bool no_queue;              /* the tree has no queue at all */
+	enum node_kind missing;     /* a top-level znode that was found missing; NODE_FOREIGN = none */
+	const char *abandon_reason; /* if not NULL, why the state is invalid and must be reread in a new session */
+	/* the cause of "abandon_reason" is a permission error, and "abandon_reason" names the denied action */
+	bool refused;
 	/* What is known about the current leader: */
 	struct leader_info {
 		bool present;

@@ -39,8 +39,8 @@ const char *
 unreadable_reported(const struct tree *tree, const char *name)
 {
 	for (int i = 0; i < tree->leader_info.known_count; i++)
-		if (tree->leader_info.known[i].as == KNOWN_UNREADABLE &&
-		    strcmp(tree->leader_info.known[i].of, name) == 0)
+		if (tree->leader_info.known[i].kind == KNOWN_UNREADABLE &&
+		    strcmp(tree->leader_info.known[i].subject, name) == 0)
 			return tree->leader_info.known[i].text;
 	return NULL;
 }

@@ -182,7 +182,7 @@ class_reason(const struct class *class)
 	assert(!class->round.known);
 	if (class->phase == CLASS_READING)
 		return REASON_UNKNOWN;
-	return class->there ? REASON_CLASS_INVALID : REASON_CLASS_UNKNOWN;
+	return class->exists ? REASON_CLASS_INVALID : REASON_CLASS_UNKNOWN;
 }
 
 /*
@@ -265,8 +265,8 @@ bound_reason(struct tree *tree, const struct task *task)
 static bool
 is_cancelled(const struct task *task)
 {
-	for (const struct request_item *asked = task->asked; asked; asked = asked->later)
-		if (asked->request->wanted.cancel && !asked->request->own && asked->stage != ITEM_COMPLETE)
+	for (const struct request_item *item = task->requests; item; item = item->later)
+		if (item->request->wanted.cancel && !item->request->own && item->stage != ITEM_COMPLETE)
 			return true;
 	if (task->job && !task->is_job && job_stops(task) && task->job->stop.state == STATE_CANCELLED)
 		return true;
@@ -284,8 +284,8 @@ waiting_is_next(const struct task *task)
 static bool
 is_held(const struct task *task)
 {
-	for (const struct request_item *asked = task->asked; asked; asked = asked->later)
-		if (asked->stage != ITEM_COMPLETE && (asked->request->past || asked->request->wanted.wrong))
+	for (const struct request_item *item = task->requests; item; item = item->later)
+		if (item->stage != ITEM_COMPLETE && (item->request->retry_record || item->request->wanted.invalid))
 			return true;
 	return condition_holds(task);
 }
@@ -360,7 +360,7 @@ waiting_reason(struct tree *tree, const struct task *task)
 		return REASON_DEPENDENCY;
 	if (closed_entry(task) && closed_entry(task)->phase != TASK_JOB)
 		return waiting_reason(tree, closed_entry(task));
-	if (task->job && !task->job->entry && task->job->standing != JOB_ACCEPTED)
+	if (task->job && !task->job->entry && task->job->status != JOB_ACCEPTED)
 		return REASON_SUBMITTING;
 	if (task->phase == TASK_JOB && task->job && task->job->started_ms && task->job->claimed)
 		return REASON_NONE;

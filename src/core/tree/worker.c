@@ -71,9 +71,9 @@ index_name(struct tree *tree, struct worker *worker, bool add)
 	if (first)
 		HASH_DELETE(by_name, tree->workers_by_name, first);
 	if (add)
-		LL_APPEND2(first, worker, namesake);
+		LL_APPEND2(first, worker, next_same_name);
 	else
-		LL_DELETE2(first, worker, namesake);
+		LL_DELETE2(first, worker, next_same_name);
 	if (first)
 		HASH_ADD(by_name, tree->workers_by_name, name, strlen(first->name), first);
 }
@@ -224,8 +224,8 @@ adopt_claim(struct tree *tree, struct worker *worker, const struct node *node)
 	struct claim *claim = claim_new(tree, worker, node->n, task, node->run, node->fence);
 	claim_set_phase(tree, claim, CLAIM_HELD);
 	claim->seen = true;
-	claim->together = node->together;
-	claim->place = node->place;
+	claim->range_size = node->range_size;
+	claim->range_index = node->range_index;
 	task_check_requests(tree, task);
 }
 
@@ -239,8 +239,8 @@ claim_listed(struct tree *tree, struct worker *worker, const struct node *node)
 		return;
 	}
 	claim->seen = true;
-	claim->together = node->together;
-	claim->place = node->place;
+	claim->range_size = node->range_size;
+	claim->range_index = node->range_index;
 	if (claim->phase == CLAIM_FROZEN) {
 		claim_set_phase(tree, claim, CLAIM_HELD);
 		counters_assigned(tree, claim);
@@ -260,11 +260,11 @@ znode_listed(struct tree *tree, struct worker *worker, const struct node *znode)
 
 	if (last >= worker->next_n)
 		worker->next_n = last + 1;
-	if (znode->together <= 1) {
+	if (znode->range_size <= 1) {
 		claim_listed(tree, worker, znode);
 		return;
 	}
-	for (int place = 0; place < znode->together; place++) {
+	for (int place = 0; place < znode->range_size; place++) {
 		const struct node node = claim_at(znode, place);
 
 		if (!worker->reported || !report_resolves(&report, node.n))
@@ -429,10 +429,10 @@ apply_report(struct tree *tree, struct worker *worker, const struct rec_report *
 	worker->low = report->low;
 	worker->returned_total = report->returned_total;
 	worker->lost_after_ms = report->lost_after_ms > 0 ? report->lost_after_ms : LOST_AFTER_MS;
-	if (future != worker->future)
+	if (future != worker->report_from_future)
 		plan_note(tree->plan, future ? NOTE_WARNING : NOTICE, "worker %s: its report is dated %s", worker->name,
 		    future ? "in the future; it gets no new tasks until its clock is corrected" : "correctly again");
-	worker->future = future;
+	worker->report_from_future = future;
 	if (update_capacity(worker, report, future))
 		tree->place_due = true;
 	if (update_streaks(worker, report))
@@ -500,8 +500,8 @@ static const struct rec_leader_fact *
 find_excluded(const struct tree *tree, const struct worker *worker)
 {
 	for (int i = 0; i < tree->leader_info.known_count; i++)
-		if (tree->leader_info.known[i].as <= KNOWN_DISTRUSTED &&
-		    !strcmp(tree->leader_info.known[i].of, worker->key))
+		if (tree->leader_info.known[i].kind <= KNOWN_DISTRUSTED &&
+		    !strcmp(tree->leader_info.known[i].subject, worker->key))
 			return &tree->leader_info.known[i];
 	return NULL;
 }
@@ -523,7 +523,7 @@ end_reported_claims(struct tree *tree, struct worker *worker)
 	bool skipped = false;
 	struct claim *claim, *next;
 
-	if (!worker->reported || worker->gone || (excluded && excluded->as == KNOWN_DISTRUSTED))
+	if (!worker->reported || worker->gone || (excluded && excluded->kind == KNOWN_DISTRUSTED))
 		return; /* a report that the leader distrusts resolves no claims */
 	HASH_ITER (hh, worker->claims, claim, next) {
 		if (!report_resolves(&report, claim->n))
@@ -875,7 +875,7 @@ worker_notify(struct tree *tree, const struct node *node)
 	struct worker *worker;
 
 	if (node->kind == NODE_WORKER || node->kind == NODE_DRAIN_WORKER) {
-		for (worker = worker_find_by_name(tree, node->worker); worker; worker = worker->namesake)
+		for (worker = worker_find_by_name(tree, node->worker); worker; worker = worker->next_same_name)
 			read_want(tree, node->kind == NODE_WORKER ? worker->record : worker->drain);
 		return;
 	}

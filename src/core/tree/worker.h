@@ -26,7 +26,7 @@ struct worker {
 	char name[WORKER_NAME_MAX + 1];
 	char inc[INC_MAX + 1];
 	UT_hash_handle hh, by_name;
-	struct worker *namesake; /* the next incarnation with the same name */
+	struct worker *next_same_name; /* the next incarnation with the same name */
 	struct read *list, *report, *live_read, *record;
 	/* reads of the drain znode and of its task's result (leader/pinned.c), or NULL; owned */
 	struct read *drain, *drain_result;
@@ -56,7 +56,7 @@ struct worker {
 	double run_seconds; /* mean run time of a task; 0 = unknown */
 	bool draining;
 	bool unhealthy;                     /* unhealthy: gets no new tasks */
-	bool future;                        /* the report is dated in the future, which makes the worker unhealthy */
+	bool report_from_future;            /* the report is dated in the future, which makes the worker unhealthy */
 	struct streak streaks[STREAKS_MAX]; /* storage for place.streaks */
 	char streak_queues[STREAKS_MAX][QUEUE_NAME_MAX + 1];
 	bool distrusted;       /* the report lists claims as resolved that were never assigned */
@@ -134,7 +134,7 @@ void worker_reread(struct tree *tree, struct worker *worker);
  * as finished or returned. Frees the worker if it is gone and this was the last reference.
  */
 void worker_release(struct tree *tree, struct worker *worker);
-/* Returns an incarnation of the worker with this name, or NULL. worker.namesake links the others. */
+/* Returns an incarnation of the worker with this name, or NULL. worker.next_same_name links the others. */
 struct worker *worker_find_by_name(const struct tree *tree, const char *name);
 /* Returns the worker with the key "<worker>.<inc>", or NULL. */
 struct worker *worker_find_by_key(const struct tree *tree, const char *key);

@@ -18,9 +18,9 @@ copy_units(struct stock *stock, const char *const *names)
 {
 	int count = (int)(stock->amount / UNIT);
 
-	stock->things = xcalloc(((size_t)count + 1), sizeof *stock->things);
-	for (; stock->thing_count < count; stock->thing_count++)
-		stock->things[stock->thing_count].name = xstrdup(names[stock->thing_count]);
+	stock->units = xcalloc(((size_t)count + 1), sizeof *stock->units);
+	for (; stock->unit_count < count; stock->unit_count++)
+		stock->units[stock->unit_count].name = xstrdup(names[stock->unit_count]);
 }
 
 void
@@ -34,9 +34,9 @@ capacity_init(struct worker *worker, const struct worker_conf *conf)
 		stock->amount = resource->amount;
 		stock->name = xstrdup(resource->name);
 		amount_add(&worker->self.resources, resource->name, resource->amount);
-		if (!resource->things)
+		if (!resource->units)
 			continue;
-		copy_units(stock, resource->things);
+		copy_units(stock, resource->units);
 		amount_index(&worker->self.resources, resource->name);
 	}
 }
@@ -47,9 +47,9 @@ capacity_clear(struct worker *worker)
 	for (int i = 0; i < worker->capacity.stock_count; i++) {
 		struct stock *stock = &worker->capacity.stocks[i];
 
-		for (int k = 0; k < stock->thing_count; k++)
-			free(stock->things[k].name);
-		free(stock->things);
+		for (int k = 0; k < stock->unit_count; k++)
+			free(stock->units[k].name);
+		free(stock->units);
 		free(stock->name);
 	}
 }
@@ -59,7 +59,7 @@ static struct stock *
 units_of(const struct worker *worker, const char *name)
 {
 	for (int i = 0; i < worker->capacity.stock_count; i++)
-		if (worker->capacity.stocks[i].things && strcmp(worker->capacity.stocks[i].name, name) == 0)
+		if (worker->capacity.stocks[i].units && strcmp(worker->capacity.stocks[i].name, name) == 0)
 			return (struct stock *)&worker->capacity.stocks[i];
 	return NULL;
 }
@@ -80,16 +80,16 @@ whole_units(int64_t amount)
  * Selects a unit for a fractional amount: the fullest one that has room, so that whole units stay free. Returns NULL if
  * none has room.
  */
-static struct thing *
+static struct unit *
 shared_unit(const struct stock *stock, int64_t amount)
 {
-	struct thing *best = NULL;
+	struct unit *best = NULL;
 
-	for (int i = 0; i < stock->thing_count; i++) {
-		struct thing *thing = &stock->things[i];
+	for (int i = 0; i < stock->unit_count; i++) {
+		struct unit *unit = &stock->units[i];
 
-		if (thing->used + amount <= UNIT && (!best || thing->used > best->used))
-			best = thing;
+		if (unit->used + amount <= UNIT && (!best || unit->used > best->used))
+			best = unit;
 	}
 	return best;
 }
@@ -101,8 +101,8 @@ units_fit(const struct stock *stock, int64_t amount)
 
 	if (amount < UNIT)
 		return shared_unit(stock, amount) != NULL;
-	for (int i = 0; i < stock->thing_count; i++)
-		unused += stock->things[i].used == 0;
+	for (int i = 0; i < stock->unit_count; i++)
+		unused += stock->units[i].used == 0;
 	return unused >= whole_units(amount);
 }
 
@@ -110,23 +110,23 @@ units_fit(const struct stock *stock, int64_t amount)
 static char *
 take_units(struct stock *stock, int64_t amount)
 {
-	struct thing *shared = amount < UNIT ? shared_unit(stock, amount) : NULL;
+	struct unit *shared = amount < UNIT ? shared_unit(stock, amount) : NULL;
 	int64_t wanted = whole_units(amount);
 	size_t size = 1;
 
-	for (int i = 0; i < stock->thing_count; i++)
-		size += strlen(stock->things[i].name) + 1;
+	for (int i = 0; i < stock->unit_count; i++)
+		size += strlen(stock->units[i].name) + 1;
 	char *names = xcalloc(1, size), *end = names;
-	for (int i = 0; i < stock->thing_count && wanted > 0; i++) {
-		struct thing *thing = &stock->things[i];
+	for (int i = 0; i < stock->unit_count && wanted > 0; i++) {
+		struct unit *unit = &stock->units[i];
 
-		if (shared ? thing != shared : thing->used > 0)
+		if (shared ? unit != shared : unit->used > 0)
 			continue;
-		thing->used += shared ? amount : UNIT;
+		unit->used += shared ? amount : UNIT;
 		wanted--;
 		if (end > names)
 			*end++ = ',';
-		strcpy(end, thing->name);
+		strcpy(end, unit->name);
 		end += strlen(end);
 	}
 	assert(wanted == 0);
@@ -139,9 +139,9 @@ use_units(struct stock *stock, const char *names, int64_t amount)
 {
 	for (size_t len; *names; names += len + (names[len] == ',')) {
 		len = strcspn(names, ",");
-		for (int i = 0; i < stock->thing_count; i++)
-			if (strlen(stock->things[i].name) == len && strncmp(stock->things[i].name, names, len) == 0)
-				stock->things[i].used += amount;
+		for (int i = 0; i < stock->unit_count; i++)
+			if (strlen(stock->units[i].name) == len && strncmp(stock->units[i].name, names, len) == 0)
+				stock->units[i].used += amount;
 	}
 }
 
@@ -158,7 +158,7 @@ capacity_suffices(const struct worker *worker, const struct need *need)
 	for (int i = 0; i < need->resources.count; i++) {
 		const struct stock *stock = units_of(worker, need->resources.list[i].name);
 
-		if (stock && whole_units(need->resources.list[i].amount) > stock->thing_count)
+		if (stock && whole_units(need->resources.list[i].amount) > stock->unit_count)
 			return false;
 	}
 	return true;
@@ -217,7 +217,7 @@ capacity_take(struct worker *worker, struct claim *claim, const struct need *nee
 		struct stock *stock = units_of(worker, one->name);
 
 		if (stock)
-			grant->things[i] = take_units(stock, one->amount);
+			grant->units[i] = take_units(stock, one->amount);
 	}
 }
 
@@ -232,9 +232,9 @@ capacity_adopt(struct worker *worker, struct claim *claim, const struct grant *h
 		const struct amount *amount = &grant->need.resources.list[i];
 		struct stock *stock = units_of(worker, amount->name);
 
-		grant->things[i] = xstrdup(held->things[i]);
-		if (stock && grant->things[i])
-			use_units(stock, grant->things[i], amount->amount < UNIT ? amount->amount : UNIT);
+		grant->units[i] = xstrdup(held->units[i]);
+		if (stock && grant->units[i])
+			use_units(stock, grant->units[i], amount->amount < UNIT ? amount->amount : UNIT);
 	}
 }
 
@@ -252,9 +252,9 @@ capacity_release(struct worker *worker, struct claim *claim)
 		const struct amount *one = &grant->need.resources.list[i];
 		struct stock *stock = units_of(worker, one->name);
 
-		if (stock && grant->things[i])
-			use_units(stock, grant->things[i], one->amount < UNIT ? -one->amount : -UNIT);
-		free((char *)grant->things[i]);
+		if (stock && grant->units[i])
+			use_units(stock, grant->units[i], one->amount < UNIT ? -one->amount : -UNIT);
+		free((char *)grant->units[i]);
 	}
 	free(grant);
 	claim->grant = NULL;

@@ -12,11 +12,11 @@ struct claim;
 struct stock {
 	char *name;
 	int64_t amount;
-	struct thing {
+	struct unit {
 		char *name;
 		int64_t used; /* the share in use, from 0 to UNIT */
-	} * things;           /* the named units; NULL = the resource is a plain amount */
-	int thing_count;
+	} * units;            /* the named units; NULL = the resource is a plain amount */
+	int unit_count;
 };
 
 struct capacity {

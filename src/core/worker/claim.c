@@ -52,8 +52,8 @@ claim_add(struct worker *worker, const struct node *node, enum claim_state state
 	step_add(&claims->list, &claims->count, &claims->room, claim);
 	claim->node =
 	    node_claim(worker->name, worker->inc, node->n, node->queue, node->seg, &node->task, node->run, node->fence);
-	claim->node.together = node->together;
-	claim->node.place = node->place;
+	claim->node.range_size = node->range_size;
+	claim->node.range_index = node->range_index;
 	claim->seen_ms = worker->now_ms;
 	claim->state = state;
 	claim->has_retry = node->run > 1;
@@ -164,7 +164,7 @@ claim_remove(struct worker *worker, struct claim *claim)
 	memmove(claims->list + place, claims->list + place + 1,
 	    (size_t)(claims->count - place) * sizeof(struct claim *));
 	payload_drop(worker, claim);
-	retry_history_free(claim->past);
+	retry_history_free(claim->retry_record);
 	free(claim->reason);
 	free(claim->tail);
 	free(claim->result);

@@ -66,9 +66,9 @@ struct claim {
 
 	/* The claim's znode, which it may share with a range of claims (range.c). */
 	bool split; /* the claim needs a znode of its own */
-	/* the transaction in flight moves the claim to position to_place in a znode of to_together claims */
+	/* the transaction in flight moves the claim to position to_range_index in a znode of to_range_size claims */
 	bool moving;
-	uint16_t to_together, to_place;
+	uint16_t to_range_size, to_range_index;
 
 	/* The task, its class and its retry record (fetch.c). */
 	enum reading payload, retry;
@@ -77,10 +77,10 @@ struct claim {
 	struct batch *batch;
 	/* the fields that all tasks of its job share, cached as a batch of one item; NULL = not needed */
 	struct batch *shared;
-	struct payload own;     /* the payload of a task that is not in a batch; see payload_of() */
-	struct arena own_arena; /* owns own.hooks */
-	bool has_retry;         /* a retry record exists, and must be deleted when the task ends */
-	struct history *past;   /* the contents of the retry record; NULL = none */
+	struct payload own;           /* the payload of a task that is not in a batch; see payload_of() */
+	struct arena own_arena;       /* owns own.hooks */
+	bool has_retry;               /* a retry record exists, and must be deleted when the task ends */
+	struct history *retry_record; /* the contents of the retry record; NULL = none */
 
 	/* The attempt. */
 	bool adopted;              /* the attempt was already running when this coordinator process started */
@@ -100,13 +100,13 @@ struct claim {
 
 	/* The decision about the task, made once the claim is OVER (outcome.c). */
 	enum leave leave;
-	bool decided;            /* outcome_decide_finish() has set leave, back and delay_ms */
-	enum return_reason back; /* for LEAVE_RETURN: why the claim is returned */
-	int64_t delay_ms;        /* for LEAVE_RETURN: minimum delay before the next attempt */
-	uint32_t backoff;        /* for RETURN_RESTART: the backoff level for the retry record */
-	bool hold;               /* for LEAVE_RETURN: the leader must hold the task */
-	int children;            /* children of the task's znode that zkq did not create, and that are being deleted */
-	bool children_stay;      /* some of those children could not be deleted */
+	bool decided;                     /* outcome_decide_finish() has set leave, back and delay_ms */
+	enum return_reason return_reason; /* for LEAVE_RETURN: why the claim is returned */
+	int64_t delay_ms;                 /* for LEAVE_RETURN: minimum delay before the next attempt */
+	uint32_t backoff;                 /* for RETURN_RESTART: the backoff level for the retry record */
+	bool hold;                        /* for LEAVE_RETURN: the leader must hold the task */
+	int children;       /* children of the task's znode that zkq did not create, and that are being deleted */
+	bool children_stay; /* some of those children could not be deleted */
 };
 
 /* All claims of the worker, sorted by claim number. */

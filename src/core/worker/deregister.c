@@ -51,7 +51,7 @@ return_claims(struct worker *worker, const struct node *znode)
 	for (int place = 0; place < claim_count(znode); place++) {
 		const uint64_t n = znode->n + (uint64_t)place;
 
-		if (znode->together > 1 && resolved_has(&worker->resolved, n))
+		if (znode->range_size > 1 && resolved_has(&worker->resolved, n))
 			continue;
 		resolved_return(&worker->resolved, n, n);
 		count++;

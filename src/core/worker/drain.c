@@ -177,7 +177,7 @@ drain_begin(struct worker *worker, const struct rec_drain *record, int64_t mtime
 		[DRAIN_KILL] = "are killed and requeued" };
 
 	drain->exists = worker->draining = true;
-	drain->over = false;
+	drain->deadline_passed = false;
 	drain->mode = record->mode;
 	drain->then_exit = record->then_exit;
 	drain->task = record->task;
@@ -255,7 +255,7 @@ static void
 enforce_deadlines(struct worker *worker)
 {
 	struct drain *drain = &worker->drain;
-	int64_t by_ms = drain->over || !drain->exists ? NEVER : drain->end_ms;
+	int64_t by_ms = drain->deadline_passed || !drain->exists ? NEVER : drain->end_ms;
 
 	if (by_ms > worker->stop.by_ms)
 		by_ms = worker->stop.by_ms;
@@ -266,7 +266,7 @@ enforce_deadlines(struct worker *worker)
 	if (stop_due)
 		worker->stop.by_ms = NEVER;
 	if (drain->exists && worker->now_ms >= drain->end_ms)
-		drain->over = true;
+		drain->deadline_passed = true;
 	plan_note(worker->plan, NOTICE, "worker %s: drain deadline reached; stopping and requeuing %d running tasks",
 	    worker->name, worker->claims.in_state[CLAIM_RUNNING]);
 	stop_attempts(worker, stop_due && worker->stop.now ? 0 : -1);
@@ -286,7 +286,8 @@ wait_for_zookeeper(struct worker *worker)
 		worker->stop.give_up_ms = 0;
 		return true;
 	}
-	if (!worker->reg.ever && worker->claims.count == 0 && !worker->reg.unknown && worker->reg.state != REG_SENT) {
+	if (!worker->reg.registered_once && worker->claims.count == 0 && !worker->reg.unknown &&
+	    worker->reg.state != REG_SENT) {
 		step_exit(worker, 0);
 		return false;
 	}
@@ -310,7 +311,7 @@ static bool
 may_deregister(const struct worker *worker)
 {
 	const bool quiet = !worker->listing.busy && !worker->listing.wanted && !worker->finish.busy &&
-	    !worker->finish.unknown && !worker->proof.busy;
+	    !worker->finish.unknown && !worker->renewal.busy;
 	/* Deregistering deletes the drain znode, so make sure that it has not been replaced by a newer request. */
 	const bool drain_changed = worker->drain.exists && (worker->drain.wanted || worker->drain.busy);
 

@@ -29,10 +29,10 @@ struct drain {
 	bool then_exit;
 	struct task_id task; /* the only task that the worker still starts while drained; token "" = none */
 	int64_t mzxid;
-	int64_t end_ms;      /* the drain deadline on the local clock; NEVER = none */
-	bool over;           /* the deadline has passed */
-	int64_t notified_ms; /* when the znode's watch last fired; 0 = not since connecting */
-	bool time_known;     /* ahead_ms, the servers' clock minus now_ms, has been measured */
+	int64_t end_ms;       /* the drain deadline on the local clock; NEVER = none */
+	bool deadline_passed; /* the deadline has passed */
+	int64_t notified_ms;  /* when the znode's watch last fired; 0 = not since connecting */
+	bool time_known;      /* ahead_ms, the servers' clock minus now_ms, has been measured */
 	int64_t ahead_ms;
 };
 

@@ -58,7 +58,7 @@ record_success(struct worker *worker, struct cached_class *class, int64_t run_ms
 	streak->failed = streak->ignored = 0;
 	streak->pause_ms = 0;
 	streak->last_success_ms = worker->now_ms;
-	if (streak->worst && ++streak->well % DECAY_SUCCESSES == 0)
+	if (streak->worst && ++streak->successes % DECAY_SUCCESSES == 0)
 		streak->worst /= 2;
 }
 

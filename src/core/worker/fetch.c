@@ -296,13 +296,13 @@ retry_reply(struct worker *worker, const struct zk_reply *reply)
 		worker->reading.wanted = true;
 		return;
 	}
-	assert(!claim->past && claim->node.run > 1);
+	assert(!claim->retry_record && claim->node.run > 1);
 	claim->retry = READ_COMPLETE;
 	claim->has_retry = reply->rc != RC_NONODE;
 	bool readable = reply->rc == RC_OK && !reply->bad && reply->record.kind == REC_RETRY;
 	/* If the record is unreadable, assume the worst: every attempt failed, and the last worker was lost. */
 	struct rec_retry worst = { .runs = claim->node.run - 1, .failures = claim->node.run - 1, .suspect = true };
-	claim->past = history_new(readable ? &reply->record.retry : &worst);
+	claim->retry_record = history_new(readable ? &reply->record.retry : &worst);
 	check_complete(worker, claim);
 }
 

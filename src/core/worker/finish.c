@@ -56,9 +56,9 @@ estimate_size(const struct claim *claim, size_t *data)
 {
 	size_t size = CLAIM_BYTES + (3 + VERBS) * PATH_BYTES;
 
-	if (claim->past)
-		size += (size_t)claim->past->retry.attempt_count * ATTEMPT_BYTES;
-	if (claim->leave == LEAVE_RETURN && claim->back != RETURN_UNUSED)
+	if (claim->retry_record)
+		size += (size_t)claim->retry_record->retry.attempt_count * ATTEMPT_BYTES;
+	if (claim->leave == LEAVE_RETURN && claim->return_reason != RETURN_UNUSED)
 		size += ATTEMPT_BYTES + RESULT_BYTES;
 	if (claim->leave != LEAVE_DONE && claim->leave != LEAVE_DEAD)
 		return size;
@@ -99,7 +99,7 @@ static struct rec_result
 build_result(struct worker *worker, const struct claim *claim)
 {
 	const struct node *node = &claim->node;
-	const struct rec_retry *past = history_of(claim->past);
+	const struct rec_retry *past = history_of(claim->retry_record);
 	struct rec_result result = {
 		.id = task_id_of(node->queue, node->seg, node->task.token),
 		.outcome = claim->outcome,
@@ -176,7 +176,7 @@ add_claim(struct worker *worker, struct zk_request *multi, struct claim *claim)
 	const bool ends = claim->leave != LEAVE_RETURN && claim->leave != LEAVE_TASKLESS;
 
 	assert(claim->state == CLAIM_OVER && can_finish(claim) && !claim->grant);
-	if (node->together <= 1) /* range_add_finish_ops() handles a range znode */
+	if (node->range_size <= 1) /* range_add_finish_ops() handles a range znode */
 		add_delete(plan, multi, *node, ANY_VERSION);
 	for (enum verb verb = 0; verb < VERBS; verb++)
 		if (claim->orders & 1u << verb)

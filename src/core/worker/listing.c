@@ -146,8 +146,8 @@ process_znode(struct worker *worker, const struct node *znode)
 		if (!claim || !same_claim(&claim->node, &node))
 			continue;
 		claim->listed_in = worker->listing.sequence;
-		claim->node.together = node.together;
-		claim->node.place = node.place;
+		claim->node.range_size = node.range_size;
+		claim->node.range_index = node.range_index;
 	}
 }
 

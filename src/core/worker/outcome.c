@@ -48,7 +48,7 @@ return_task(struct claim *claim)
 	const bool spawn = machine_failed(&claim->outcome), lease = claim->outcome.reason_code == END_LEASE_EXPIRED;
 	const struct cached_class *class = claim->class;
 
-	claim->back = claim->outcome.started_wall_ms || spawn ? RETURN_STOPPED : RETURN_UNUSED;
+	claim->return_reason = claim->outcome.started_wall_ms || spawn ? RETURN_STOPPED : RETURN_UNUSED;
 	claim->delay_ms = spawn ? SPAWN_PAUSE_MS : 0;
 	if (!claim->outcome.started_wall_ms || spawn || !class || class->missing)
 		return;
@@ -107,7 +107,7 @@ decide_finish_action(struct worker *worker, struct claim *claim)
 	if (claim->leave != LEAVE_DONE || (runs_once(claim) && !service))
 		return;
 	struct decision decision =
-	    retry_decide(payload_of(claim)->policy, history_of(claim->past), &claim->outcome, &worker->rng);
+	    retry_decide(payload_of(claim)->policy, history_of(claim->retry_record), &claim->outcome, &worker->rng);
 	claim->delay_ms = decision.delay_ms;
 	switch (decision.verdict) {
 	case VERDICT_END:
@@ -117,7 +117,7 @@ decide_finish_action(struct worker *worker, struct claim *claim)
 		break;
 	case VERDICT_RESTART:
 		claim->leave = LEAVE_RETURN;
-		claim->back = RETURN_RESTART;
+		claim->return_reason = RETURN_RESTART;
 		claim->backoff = decision.backoff;
 		plan_note(worker->plan, NOTE_INFO, "task %s: attempt %u has ended (%s); restarting it in %.1f s",
 		    claim_id(worker, claim), claim->node.run, describe_end(worker, &claim->outcome),
@@ -125,7 +125,7 @@ decide_finish_action(struct worker *worker, struct claim *claim)
 		break;
 	case VERDICT_RETRY:
 		claim->leave = LEAVE_RETURN;
-		claim->back = RETURN_FAILED;
+		claim->return_reason = RETURN_FAILED;
 		PLAN_DEBUG(worker->plan, "task %s: attempt %u failed, next attempt in %lld ms at the earliest",
 		    claim_id(worker, claim), claim->node.run, (long long)claim->delay_ms);
 		break;
@@ -157,8 +157,8 @@ outcome_record(struct worker *worker, const struct claim *claim, struct rec_retr
 	enum attempt_end end = outcome->state == STATE_TIMEOUT ? ATTEMPT_TIMEOUT : ATTEMPT_FAILED;
 
 	assert(claim->leave == LEAVE_RETURN);
-	*retry = *history_of(claim->past);
-	switch (claim->back) {
+	*retry = *history_of(claim->retry_record);
+	switch (claim->return_reason) {
 	case RETURN_UNUSED:
 		return false;
 	case RETURN_STOPPED:

@@ -54,7 +54,7 @@ struct cached_class {
 	struct class_streak {
 		int failed, worst;          /* consecutive failures now, and the most that were followed by a success */
 		int ignored;                /* successes since the last failure that were too short to end the streak */
-		unsigned well;              /* successes while worst is nonzero; worst is halved at regular counts */
+		unsigned successes;         /* successes while worst is nonzero; worst is halved at regular counts */
 		int64_t last_success_ms;    /* time of the last success; 0 = none */
 		int64_t run_ms;             /* run time of the last failed task */
 		int64_t pause_ms, again_ms; /* length and end of the pause before a failing class is tried again */

@@ -14,7 +14,7 @@
 bool
 range_split(struct worker *worker, struct claim *claim)
 {
-	if (claim->node.together <= 1)
+	if (claim->node.range_size <= 1)
 		return false;
 	claim->split = worker->finish.split_wanted = true;
 	return true;
@@ -46,7 +46,7 @@ create_range(struct worker *worker, struct zk_request *multi, const struct node 
 {
 	const struct node first = claim_at(znode, from), node = claim_range(&first, to - from);
 
-	assert(from >= 0 && from < to && to <= znode->together);
+	assert(from >= 0 && from < to && to <= znode->range_size);
 	add_create(worker->plan, multi, node, 0, NULL);
 	for (int place = from; place < to; place++) {
 		struct claim *claim = claim_find(worker, znode->n + (uint64_t)place);
@@ -54,8 +54,8 @@ create_range(struct worker *worker, struct zk_request *multi, const struct node 
 		if (!claim)
 			continue;
 		claim->moving = true;
-		claim->to_together = node.together;
-		claim->to_place = (uint16_t)(place - from);
+		claim->to_range_size = node.range_size;
+		claim->to_range_index = (uint16_t)(place - from);
 	}
 }
 
@@ -64,9 +64,9 @@ recreate_ranges(struct worker *worker, struct zk_request *multi, const struct no
 {
 	int from = 0, staying = 0;
 
-	for (int place = 0; place <= znode->together; place++) {
+	for (int place = 0; place <= znode->range_size; place++) {
 		const enum claim_fate fate =
-		    place < znode->together ? fate_of(worker, znode->n + (uint64_t)place) : FATE_RETURNED;
+		    place < znode->range_size ? fate_of(worker, znode->n + (uint64_t)place) : FATE_RETURNED;
 
 		staying += fate == FATE_STAYS;
 		if (fate != FATE_RETURNED && fate != FATE_SPLIT)
@@ -86,8 +86,8 @@ add_split(struct worker *worker, struct zk_request *multi, const struct node *zn
 {
 	bool recreate = false, empty = true;
 
-	assert(znode->together > 1);
-	for (int place = 0; place < znode->together; place++) {
+	assert(znode->range_size > 1);
+	for (int place = 0; place < znode->range_size; place++) {
 		const enum claim_fate fate = fate_of(worker, znode->n + (uint64_t)place);
 
 		recreate |= fate == FATE_RETURNED || fate == FATE_SPLIT;
@@ -104,7 +104,7 @@ add_split(struct worker *worker, struct zk_request *multi, const struct node *zn
 void
 range_add_finish_ops(struct worker *worker, struct zk_request *multi)
 {
-	struct node znode = { .together = 0 };
+	struct node znode = { .range_size = 0 };
 	int splits = 0;
 
 	assert(multi->item == -1);
@@ -113,7 +113,7 @@ range_add_finish_ops(struct worker *worker, struct zk_request *multi)
 
 		if (claim->split && ++splits > SPLITS_MAX)
 			claim->split = false; /* postponed; the claim requests the split again */
-		if (claim->node.together <= 1 || (claim->state != CLAIM_LEAVING && !claim->split) ||
+		if (claim->node.range_size <= 1 || (claim->state != CLAIM_LEAVING && !claim->split) ||
 		    claim_same_znode(&claim->node, &znode))
 			continue;
 		znode = claim_at(&claim->node, 0);
@@ -129,8 +129,8 @@ range_apply_finish(struct worker *worker, bool applied)
 		struct claim *claim = worker->claims.list[i];
 
 		if (claim->moving && applied) {
-			claim->node.together = claim->to_together;
-			claim->node.place = claim->to_place;
+			claim->node.range_size = claim->to_range_size;
+			claim->node.range_index = claim->to_range_index;
 		}
 		claim->moving = claim->split = false;
 	}

@@ -36,7 +36,7 @@ drop_claims(struct recovery *recovery)
 static void
 finish_incarnation(struct worker *worker)
 {
-	struct recovery *recovery = &worker->earlier;
+	struct recovery *recovery = &worker->recovery;
 
 	drop_claims(recovery);
 	recovery->state = RECOVER_NONE;
@@ -46,7 +46,7 @@ finish_incarnation(struct worker *worker)
 static void
 read_dir(struct worker *worker)
 {
-	struct recovery *recovery = &worker->earlier;
+	struct recovery *recovery = &worker->recovery;
 
 	/* The claims of the running incarnation must never be returned as orphans. */
 	assert(strcmp(recovery->inc, worker->inc) != 0);
@@ -62,7 +62,7 @@ read_dir(struct worker *worker)
 static void
 restart_reading(struct worker *worker)
 {
-	struct recovery *recovery = &worker->earlier;
+	struct recovery *recovery = &worker->recovery;
 
 	if (++recovery->attempts > RECOVER_ATTEMPTS_MAX) {
 		plan_note(worker->plan, NOTE_WARNING,
@@ -78,23 +78,23 @@ void
 recover_restart(struct worker *worker)
 {
 	finish_incarnation(worker);
-	worker->earlier.count = 0;
-	worker->earlier.wanted = true;
+	worker->recovery.count = 0;
+	worker->recovery.wanted = true;
 }
 
 void
 recover_free(struct worker *worker)
 {
-	drop_claims(&worker->earlier);
-	resolved_free(&worker->earlier.resolved);
-	arena_free(&worker->earlier.arena);
-	free(worker->earlier.incs);
+	drop_claims(&worker->recovery);
+	resolved_free(&worker->recovery.resolved);
+	arena_free(&worker->recovery.arena);
+	free(worker->recovery.incs);
 }
 
 static void
 sweep_processes(struct worker *worker)
 {
-	struct recovery *recovery = &worker->earlier;
+	struct recovery *recovery = &worker->recovery;
 	struct effect *effect = plan_effect(worker->plan, FX_SWEEP);
 
 	assert(recovery->state == RECOVER_PROBING && recovery->inc[0]);
@@ -110,7 +110,7 @@ sweep_processes(struct worker *worker)
 static void
 vouch(struct worker *worker)
 {
-	struct recovery *recovery = &worker->earlier;
+	struct recovery *recovery = &worker->recovery;
 	struct plan *plan = worker->plan;
 	struct record record = { .kind = REC_REPORT };
 
@@ -132,7 +132,7 @@ vouch(struct worker *worker)
 static void
 list_dir(struct worker *worker)
 {
-	struct recovery *recovery = &worker->earlier;
+	struct recovery *recovery = &worker->recovery;
 
 	recovery->state = RECOVER_LISTING;
 	plan_list(worker->plan, TAG_EARLIER_LIST, arg_of(recovery, 0), node_assignment(worker->name, recovery->inc),
@@ -142,7 +142,7 @@ list_dir(struct worker *worker)
 static void
 on_dir_read(struct worker *worker, const struct zk_reply *reply)
 {
-	struct recovery *recovery = &worker->earlier;
+	struct recovery *recovery = &worker->recovery;
 	const struct rec_report *report = &reply->record.report;
 
 	assert(recovery->state == RECOVER_DIR);
@@ -173,7 +173,7 @@ on_dir_read(struct worker *worker, const struct zk_reply *reply)
 void
 recover_probed(struct worker *worker, bool dead)
 {
-	if (worker->earlier.state != RECOVER_PROBING)
+	if (worker->recovery.state != RECOVER_PROBING)
 		return;
 	if (dead)
 		sweep_processes(worker);
@@ -184,7 +184,7 @@ recover_probed(struct worker *worker, bool dead)
 void
 recover_swept(struct worker *worker, const char *inc)
 {
-	struct recovery *recovery = &worker->earlier;
+	struct recovery *recovery = &worker->recovery;
 
 	if ((recovery->state != RECOVER_SWEEPING && recovery->state != RECOVER_VOUCHING) ||
 	    strcmp(recovery->inc, inc) != 0)
@@ -206,13 +206,13 @@ decide_return(struct recover_claim *claim)
 {
 	if (claim->gone || claim->for_leader || claim->version == 0)
 		return;
-	claim->past.crashes += claim->past.suspect;
+	claim->retry_record.crashes += claim->retry_record.suspect;
 	/*
 	 * The claim is marked as started, so its task may have run. Leave it to the leader if the task must not simply
 	 * run again, or has crashed too many workers; the leader ends or holds it.
 	 */
 	if (class_needs_start_mark(claim->mode, claim->on_lost) ||
-	    loss_limit_reached(claim->past.crashes, claim->crash_limit))
+	    loss_limit_reached(claim->retry_record.crashes, claim->crash_limit))
 		claim->for_leader = true;
 }
 
@@ -224,7 +224,7 @@ static void
 add_return(struct worker *worker, struct zk_request *multi, const struct recover_claim *claim, bool same_znode)
 {
 	struct plan *plan = worker->plan;
-	struct record record = { .kind = REC_RETRY, .retry = claim->past };
+	struct record record = { .kind = REC_RETRY, .retry = claim->retry_record };
 	const struct node *node = &claim->node;
 	struct node retry = node_of_token(NODE_RETRY, node->queue, node->seg, node->task.token);
 	struct rec_attempt attempt = { .number = node->run,
@@ -234,7 +234,7 @@ add_return(struct worker *worker, struct zk_request *multi, const struct recover
 		.ended_wall_ms = worker->wall_ms };
 
 	record.retry.losses++;
-	record.retry.suspect = !claim->service && (claim->past.suspect || lost_is_suspect(record.retry.losses));
+	record.retry.suspect = !claim->service && (claim->retry_record.suspect || lost_is_suspect(record.retry.losses));
 	record.retry.delay_ms = 0;
 	retry_add(&plan->arena, &record.retry, &attempt, "its worker exited while the task was assigned to it",
 	    arena_printf(&plan->arena, "worker %s", worker->name), worker->wall_ms);
@@ -259,7 +259,7 @@ shares_znode(const struct recovery *recovery, int index)
 static void
 send_returns(struct worker *worker)
 {
-	struct recovery *recovery = &worker->earlier;
+	struct recovery *recovery = &worker->recovery;
 	struct plan *plan = worker->plan;
 	int from = recovery->sent_from + recovery->sent_count, count = 0, end = from;
 
@@ -311,7 +311,7 @@ change_applied(struct worker *worker, const struct zk_reply *reply)
 {
 	if (reply->rc == RC_OK) {
 		renew_confirmed(worker, reply->sent_ms);
-		worker->earlier.version++;
+		worker->recovery.version++;
 		return true;
 	}
 	if (reply_refused(reply, OP_CHECK, NODE_LIVE, RC_NONODE) && worker->reg.state == REG_DONE)
@@ -324,7 +324,7 @@ change_applied(struct worker *worker, const struct zk_reply *reply)
 static void
 on_vouched(struct worker *worker, const struct zk_reply *reply)
 {
-	struct recovery *recovery = &worker->earlier;
+	struct recovery *recovery = &worker->recovery;
 
 	assert(recovery->state == RECOVER_VOUCHING);
 	if (!change_applied(worker, reply))
@@ -341,7 +341,7 @@ on_vouched(struct worker *worker, const struct zk_reply *reply)
 static void
 leave_segment_to_leader(struct worker *worker, const struct node *failed)
 {
-	struct recovery *recovery = &worker->earlier;
+	struct recovery *recovery = &worker->recovery;
 
 	for (int i = recovery->sent_from; i < recovery->claim_count; i++) {
 		struct recover_claim *claim = &recovery->claims[i];
@@ -359,7 +359,7 @@ leave_segment_to_leader(struct worker *worker, const struct node *failed)
 static void
 on_returned(struct worker *worker, const struct zk_reply *reply)
 {
-	struct recovery *recovery = &worker->earlier;
+	struct recovery *recovery = &worker->recovery;
 
 	assert(recovery->state == RECOVER_RETURNING);
 	if (reply->refused.node == NODE_RETRY) {
@@ -380,7 +380,7 @@ on_returned(struct worker *worker, const struct zk_reply *reply)
 static void
 all_read(struct worker *worker)
 {
-	struct recovery *recovery = &worker->earlier;
+	struct recovery *recovery = &worker->recovery;
 
 	for (int i = 0; i < recovery->claim_count; i++)
 		decide_return(&recovery->claims[i]);
@@ -395,7 +395,7 @@ add_claims(struct recovery *recovery, const struct node *znode)
 	for (int place = 0; place < claim_count(znode); place++) {
 		struct recover_claim *claim = &recovery->claims[recovery->claim_count];
 
-		if (znode->together > 1 && resolved_has(&recovery->resolved, znode->n + (uint64_t)place))
+		if (znode->range_size > 1 && resolved_has(&recovery->resolved, znode->n + (uint64_t)place))
 			continue;
 		claim->node = claim_at(znode, place);
 		claim->crash_limit = CRASH_LIMIT;
@@ -406,7 +406,7 @@ add_claims(struct recovery *recovery, const struct node *znode)
 static void
 on_listed(struct worker *worker, const struct zk_reply *reply)
 {
-	struct recovery *recovery = &worker->earlier;
+	struct recovery *recovery = &worker->recovery;
 	struct plan *plan = worker->plan;
 
 	assert(recovery->state == RECOVER_LISTING && !recovery->claims);
@@ -435,7 +435,7 @@ on_listed(struct worker *worker, const struct zk_reply *reply)
 	for (int i = 0; i < recovery->claim_count; i++) {
 		const struct node *node = &recovery->claims[i].node;
 
-		if (node->together > 1)
+		if (node->range_size > 1)
 			continue;
 		recovery->waiting++;
 		plan_exists(plan, TAG_EARLIER_CLAIM, arg_of(recovery, i), *node, false);
@@ -452,7 +452,7 @@ on_listed(struct worker *worker, const struct zk_reply *reply)
 static void
 read_class(struct worker *worker, const struct recover_claim *claim, uint64_t arg)
 {
-	worker->earlier.waiting++;
+	worker->recovery.waiting++;
 	plan_get(worker->plan, TAG_EARLIER_CLASS, arg,
 	    node_of_hash(NODE_CLASS, claim->node.queue, claim->node.task.class_hash), REC_CLASS, false);
 }
@@ -460,7 +460,7 @@ read_class(struct worker *worker, const struct recover_claim *claim, uint64_t ar
 static void
 on_claim_read(struct worker *worker, const struct zk_reply *reply)
 {
-	struct recovery *recovery = &worker->earlier;
+	struct recovery *recovery = &worker->recovery;
 	struct recover_claim *claim = &recovery->claims[(uint32_t)reply->arg];
 
 	assert(recovery->state == RECOVER_READING && recovery->waiting > 0);
@@ -477,14 +477,14 @@ on_claim_read(struct worker *worker, const struct zk_reply *reply)
 	case TAG_EARLIER_RETRY:
 		claim->has_retry = reply->rc == RC_OK;
 		if (reply->rc == RC_OK && !reply->bad && reply->record.kind == REC_RETRY)
-			retry_copy(&recovery->arena, &reply->record.retry, &claim->past);
+			retry_copy(&recovery->arena, &reply->record.retry, &claim->retry_record);
 		else if (reply->rc != RC_NONODE)
 			claim->for_leader = true;
 		/*
 		 * This loss would make the task a suspect, which must run alone. Services are exempt, so read the class
 		 * to find out whether it is one.
 		 */
-		if (!claim->past.suspect && lost_is_suspect(claim->past.losses + 1))
+		if (!claim->retry_record.suspect && lost_is_suspect(claim->retry_record.losses + 1))
 			read_class(worker, claim, reply->arg);
 		break;
 	default:
@@ -507,7 +507,7 @@ on_claim_read(struct worker *worker, const struct zk_reply *reply)
 static void
 on_incarnations_listed(struct worker *worker, const struct zk_reply *reply)
 {
-	struct recovery *earlier = &worker->earlier;
+	struct recovery *earlier = &worker->recovery;
 
 	assert(earlier->busy);
 	earlier->busy = false;
@@ -530,26 +530,26 @@ on_incarnations_listed(struct worker *worker, const struct zk_reply *reply)
 bool
 recover_idle(const struct worker *worker)
 {
-	return !worker->earlier.wanted && !worker->earlier.busy && !worker->earlier.count &&
-	    worker->earlier.state == RECOVER_NONE;
+	return !worker->recovery.wanted && !worker->recovery.busy && !worker->recovery.count &&
+	    worker->recovery.state == RECOVER_NONE;
 }
 
 void
 recover_drive(struct worker *worker)
 {
-	struct recovery *recovery = &worker->earlier;
+	struct recovery *recovery = &worker->recovery;
 
 	assert(worker->connected && worker->reg.state == REG_DONE);
 	if (recovery->state == RECOVER_SWEEPING && step_due(worker, recovery->vouch_at_ms))
 		vouch(worker);
-	if (worker->stop.wanted || !worker->listing.done || recovery->state != RECOVER_NONE || worker->earlier.busy)
+	if (worker->stop.wanted || !worker->listing.done || recovery->state != RECOVER_NONE || worker->recovery.busy)
 		return;
-	if (worker->earlier.wanted) {
-		worker->earlier.wanted = false;
-		worker->earlier.busy = true;
+	if (worker->recovery.wanted) {
+		worker->recovery.wanted = false;
+		worker->recovery.busy = true;
 		plan_list(worker->plan, TAG_EARLIER, 0, node_plain(NODE_ASSIGN), false);
-	} else if (worker->earlier.count) {
-		memcpy(recovery->inc, worker->earlier.incs[--worker->earlier.count], sizeof recovery->inc);
+	} else if (worker->recovery.count) {
+		memcpy(recovery->inc, worker->recovery.incs[--worker->recovery.count], sizeof recovery->inc);
 		recovery->attempts = 0;
 		recovery->swept = false;
 		read_dir(worker);
@@ -559,7 +559,7 @@ recover_drive(struct worker *worker)
 void
 recover_reply(struct worker *worker, const struct zk_reply *reply)
 {
-	struct recovery *recovery = &worker->earlier;
+	struct recovery *recovery = &worker->recovery;
 
 	if (reply->tag == TAG_EARLIER) {
 		on_incarnations_listed(worker, reply);

@@ -25,7 +25,7 @@ struct recover_claim {
 	bool gone, for_leader;
 	int32_t version; /* version of the claim's znode; 1 or more = marked as started */
 	bool has_retry;
-	struct rec_retry past; /* the retry record; its strings are in recovery.arena */
+	struct rec_retry retry_record; /* the retry record; its strings are in recovery.arena */
 	enum class_mode mode;
 	enum on_lost on_lost;
 	uint32_t crash_limit;

@@ -179,7 +179,7 @@ on_report_read(struct worker *worker, const struct zk_reply *reply)
 	}
 	worker->assignment.r = report->r;
 	report_note_mtime(worker, report->at_wall_ms + report->clock_ahead_ms, reply->stat.mtime_ms, 0);
-	if (!worker->reg.ever) {
+	if (!worker->reg.registered_once) {
 		/*
 		 * Resume from the report written before this coordinator process restarted, including its lost_after
 		 * timeout, which must not change within an incarnation.
@@ -311,7 +311,7 @@ handle_registered(struct worker *worker)
 	finish_not_applied(worker);
 	plan_note(worker->plan, NOTE_INFO, "worker %s: registered as incarnation %s (registration %u), %d slots",
 	    worker->name, worker->inc, worker->r, worker->self.slots);
-	worker->reg.ever = true;
+	worker->reg.registered_once = true;
 }
 
 /* Decides how to register, once the assignment znode and workers/<w> have been read. */

@@ -25,11 +25,11 @@ enum registration_state {
 
 struct registration {
 	enum registration_state state;
-	int64_t at_ms; /* earliest time for the next attempt to register */
-	bool lost;     /* a reply showed that the registration is gone; handled by register_repair() */
-	bool refused;  /* a reply showed that the worker lacks a permission; handled likewise */
-	bool unknown;  /* the last register transaction may have been committed */
-	bool ever;     /* this coordinator has registered at least once */
+	int64_t at_ms;        /* earliest time for the next attempt to register */
+	bool lost;            /* a reply showed that the registration is gone; handled by register_repair() */
+	bool refused;         /* a reply showed that the worker lacks a permission; handled likewise */
+	bool unknown;         /* the last register transaction may have been committed */
+	bool registered_once; /* this coordinator has registered at least once */
 	bool no_tree_logged, blocked_logged, refused_logged;
 	int64_t refused_until_ms; /* earliest retry after permission was denied */
 	int64_t session;          /* the session that owns the registration's znodes; 0 = none */

@@ -17,7 +17,7 @@ renew_holds(const struct worker *worker, bool exclusive)
 	 * A task whose attempts may overlap needs no lease, but a worker without a recent renewal starts no new task.
 	 */
 	if (!exclusive)
-		return worker->lease.kill_by_ms && worker->now_ms < worker->proof.sent_ms + 2 * interval;
+		return worker->lease.kill_by_ms && worker->now_ms < worker->renewal.sent_ms + 2 * interval;
 	/* The remaining lease must last for one interval, so that the next renewal has time to arrive. */
 	return lease_holds(&worker->lease, worker->now_ms + interval);
 }
@@ -54,8 +54,8 @@ renew_confirmed(struct worker *worker, int64_t sent_ms)
 	/* A lease counts from the time at which the renewing transaction was sent. */
 	assert(sent_ms <= worker->now_ms);
 	assert(worker->r > 0);
-	if (sent_ms > worker->proof.sent_ms)
-		worker->proof.sent_ms = sent_ms;
+	if (sent_ms > worker->renewal.sent_ms)
+		worker->renewal.sent_ms = sent_ms;
 	lease_renew(&worker->lease, lease_kill_by(sent_ms, worker->lost_after_ms));
 	if (worker->lease.kill_by_ms == before_ms)
 		return;
@@ -96,7 +96,7 @@ renew_due_ms(const struct worker *worker)
 {
 	if (!lease_needed(worker))
 		return NEVER;
-	return worker->lease.kill_by_ms ? worker->proof.sent_ms + lease_interval(worker->lost_after_ms) : 0;
+	return worker->lease.kill_by_ms ? worker->renewal.sent_ms + lease_interval(worker->lost_after_ms) : 0;
 }
 
 void
@@ -104,7 +104,7 @@ renew_drive(struct worker *worker)
 {
 	int64_t interval = lease_interval(worker->lost_after_ms);
 	int64_t due_ms = renew_due_ms(worker);
-	if (worker->proof.busy || due_ms == NEVER)
+	if (worker->renewal.busy || due_ms == NEVER)
 		return;
 	/* A finish transaction that is in flight renews the lease as well. */
 	if (worker->finish.busy && worker->finish.renews_lease && worker->finish.sent_ms + interval > due_ms)
@@ -113,14 +113,14 @@ renew_drive(struct worker *worker)
 		return;
 	assert(worker->connected && worker->reg.state == REG_DONE);
 	step_txn(worker, "renew", TAG_RENEW, 0);
-	worker->proof.busy = true;
+	worker->renewal.busy = true;
 }
 
 void
 renew_reply(struct worker *worker, const struct zk_reply *reply)
 {
-	assert(worker->proof.busy);
-	worker->proof.busy = false;
+	assert(worker->renewal.busy);
+	worker->renewal.busy = false;
 	if (reply->rc == RC_OK)
 		renew_confirmed(worker, reply->sent_ms);
 	else if (reply->rc == RC_NOAUTH)

@@ -21,7 +21,7 @@
 #define TINY_TASK_SECONDS 0.01
 #define STREAM_MIN 100      /* consecutive successes before report_is_streaming(); a broken worker is fast, too */
 #define STREAM_EXTRA_MS 300 /* extra prefetch while report_is_streaming(); results are sent after about half of it */
-#define LEAP_MS 60000       /* a larger jump of the servers' clock is accepted only after lasting this long */
+#define JUMP_MS 60000       /* a larger jump of the servers' clock is accepted only after lasting this long */
 
 /* ---- measurements ---- */
 
@@ -204,13 +204,13 @@ update_server_clock(struct worker *worker, int64_t lower_ms, int64_t upper_ms)
 	struct reports *report = &worker->report;
 
 	if (report->servers_ms && lower_ms <= report->servers_ms) {
-		report->leap_ms = 0;
+		report->jump_seen_ms = 0;
 		if (upper_ms >= report->servers_ms)
 			return false;
-	} else if (report->servers_ms && lower_ms > report->servers_ms + LEAP_MS) {
-		if (!report->leap_ms)
-			report->leap_ms = worker->now_ms;
-		if (worker->now_ms < report->leap_ms + LEAP_MS)
+	} else if (report->servers_ms && lower_ms > report->servers_ms + JUMP_MS) {
+		if (!report->jump_seen_ms)
+			report->jump_seen_ms = worker->now_ms;
+		if (worker->now_ms < report->jump_seen_ms + JUMP_MS)
 			return false;
 	}
 	report->servers_ms = upper_ms;
@@ -325,6 +325,6 @@ report_due(struct worker *worker)
 	    step_due(worker, reported->at_ms + REPORT_PAUSE_MS))
 		return true;
 	/* If a renewal is in flight, the load report can wait for the next one. */
-	return worker->health.measured && !worker->proof.busy && load_changed(&now.load, &reported->load) &&
+	return worker->health.measured && !worker->renewal.busy && load_changed(&now.load, &reported->load) &&
 	    step_due(worker, load_due_ms(worker));
 }

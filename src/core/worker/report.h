@@ -35,7 +35,7 @@ struct reports {
 	int64_t clock_ahead_ms;   /* how far our wall clock is ahead of the servers'; 0 = not significantly */
 	int64_t servers_ms;       /* upper bound on the servers' clock minus now_ms; 0 = not known yet */
 	int64_t servers_error_ms; /* servers_ms may be too high by this much */
-	int64_t leap_ms;          /* when a large forward jump of the servers' clock was first seen; 0 = none */
+	int64_t jump_seen_ms;     /* when a large forward jump of the servers' clock was first seen; 0 = none */
 	int64_t started_ms;       /* when the last task started */
 	double run_seconds_mean;  /* moving average of the run time of tasks; 0 = unknown */
 	uint64_t successes;       /* length of the current series of successful tasks */

@@ -129,7 +129,8 @@ needs_mark(const struct claim *claim)
 	const struct cached_class *class = claim->class;
 
 	return !claim->marked &&
-	    (history_of(claim->past)->suspect || class->missing || class_needs_start_mark(class->mode, class->on_lost));
+	    (history_of(claim->retry_record)->suspect || class->missing ||
+		class_needs_start_mark(class->mode, class->on_lost));
 }
 
 /* Marks the claim as started, with the transaction "start": multi[ check live-<r>, set claim "started" ]. */
@@ -140,7 +141,7 @@ send_mark(struct worker *worker, struct claim *claim)
 
 	assert(claim->state == CLAIM_READY && !claim->marked && !claim->in_runner);
 	/* The start is recorded in the data of the znode, so the claim needs a znode of its own. */
-	assert(claim->node.together <= 1);
+	assert(claim->node.range_size <= 1);
 	assert(worker->connected);
 	add_set(worker->plan, step_txn(worker, "start", TAG_MARK, claim->node.n), claim->node, 0, &record);
 	claim_move(worker, claim, CLAIM_MARKING);

@@ -89,7 +89,7 @@ struct worker {
 	struct {
 		int64_t sent_ms; /* when the last committed renewal was sent */
 		bool busy;
-	} proof; /* lease renewals */
+	} renewal; /* lease renewals */
 
 	struct claims claims;
 	struct capacity capacity;
@@ -153,7 +153,7 @@ struct worker {
 	struct stop stop;
 	struct drain drain;
 	bool exited;
-	struct recovery earlier;
+	struct recovery recovery;
 
 	struct {
 		uint64_t started, finished, returned, revoked;

@@ -47,7 +47,7 @@ init_worker(struct worker *worker, const struct worker_conf *conf)
 	worker->stop.by_ms = NEVER;
 	worker->load.load1 = worker->load.cpu_busy = worker->load.run_queue = -1;
 	worker->report.reported.load.load1 = -1;
-	worker->earlier.wanted = true;
+	worker->recovery.wanted = true;
 	worker->log_tokens.derive = conf->derive_token;
 }
 
@@ -369,7 +369,7 @@ worker_step(struct worker *worker, const struct core_event *event, struct plan *
 		outcome_ended(worker, event->attempt.n, &event->attempt.outcome);
 		break;
 	case EV_RUNNER_PROGRESS:
-		progress_received(worker, &event->said);
+		progress_received(worker, &event->progress);
 		break;
 	case EV_RUNNER_UNKILLABLE:
 		health_unkillable(worker, event->unkillable.n, event->unkillable.pid);

@@ -20,7 +20,7 @@ struct fsck {
 	struct zkq_call *call;
 	bool frame;
 	bool repair;
-	const char *delete_path; /* drastic repairs are made only at and below this path; NULL = nowhere */
+	const char *delete_path; /* destructive repairs are made only at and below this path; NULL = nowhere */
 	int64_t repaired, deleted;
 	/* The second reading, and the violations that the first one also had. Their paths point into the tree. */
 	struct tree tree;
@@ -128,13 +128,13 @@ describe(struct fsck *fsck, const struct violation *one, bool repaired)
 	put_format(item, "value", "%s", one->text);
 	if (repaired || !one->op_count)
 		put_format(item, "next", "%s", one->advice);
-	else if (one->drastic)
+	else if (one->destructive)
 		put_format(item, "next", "zkq admin fsck --delete=%s: %s", shell_quote(&fsck->broken.arena, path),
 		    one->advice);
 	else
 		put_format(item, "next", "zkq admin fsck --repair: %s", one->advice);
 	if (one->op_count)
-		put_string(item, "remedy", one->drastic ? "delete" : "repair");
+		put_string(item, "remedy", one->destructive ? "delete" : "repair");
 	return item;
 }
 
@@ -159,7 +159,7 @@ is_requested(const struct fsck *fsck, const struct violation *one)
 	const size_t len = fsck->delete_path ? strlen(fsck->delete_path) : 0;
 	const char *path = printable_path(fsck, one);
 
-	if (!one->drastic)
+	if (!one->destructive)
 		return fsck->repair && one->op_count;
 	return fsck->delete_path && strncmp(path, fsck->delete_path, len) == 0 && (path[len] == '/' || !path[len]);
 }
@@ -173,7 +173,7 @@ repair_one(struct fsck *fsck, struct violation *one)
 
 	if (error == ZKQ_OK && reply.rc == RC_OK) {
 		fsck->repaired++;
-		fsck->deleted += one->drastic;
+		fsck->deleted += one->destructive;
 		call_emit(fsck->call, describe(fsck, one, true));
 	}
 	return error;
@@ -187,10 +187,10 @@ repair_all(struct fsck *fsck)
 	int error = ZKQ_OK;
 
 	for (int i = 0; i < fsck->broken.count && error == ZKQ_OK; i++)
-		if (!list[i].drastic && is_requested(fsck, &list[i]))
+		if (!list[i].destructive && is_requested(fsck, &list[i]))
 			error = repair_one(fsck, &list[i]);
 	for (int i = fsck->broken.count; i-- > 0 && error == ZKQ_OK;)
-		if (list[i].drastic && is_requested(fsck, &list[i]))
+		if (list[i].destructive && is_requested(fsck, &list[i]))
 			error = repair_one(fsck, &list[i]);
 	return error;
 }

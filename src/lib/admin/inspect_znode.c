@@ -46,11 +46,11 @@ static void
 check_trust(const struct inspection *state, const struct tree_node *node)
 {
 	if (node->trust == ZNODE_AS_CREATED)
-		violation_add_drastic(state, VIOLATION_OPEN_RECORD, node,
+		violation_add_destructive(state, VIOLATION_OPEN_RECORD, node,
 		    "a client without the access key can change it; it is then ignored",
 		    "delete it, unless you created it");
 	else if (node->trust == ZNODE_UNTRUSTED && trust_is_user_record(node->node.kind))
-		violation_add_drastic(state, VIOLATION_UNTRUSTED_RECORD, node,
+		violation_add_destructive(state, VIOLATION_UNTRUSTED_RECORD, node,
 		    "is ignored, because a client without the access key may have changed it", "delete it");
 	else if (node->trust == ZNODE_UNTRUSTED)
 		violation_add(state, VIOLATION_OPEN_ZNODE, node->path,
@@ -85,7 +85,7 @@ report_denied(const struct inspection *state, const struct tree_node *node)
 		    "to check it, run fsck again with --auth-file and the key of its creator");
 		return;
 	}
-	violation_add_drastic(state, VIOLATION_PERMISSION_DENIED, node,
+	violation_add_destructive(state, VIOLATION_PERMISSION_DENIED, node,
 	    "permission denied: another client has given it an ACL that excludes the admin key",
 	    "delete it; if it has children, only its owner or ZooKeeper's superuser can");
 }
@@ -148,15 +148,15 @@ repair_class(const struct inspection *state, struct violation *one, const struct
 		return;
 	}
 	one->advice = "delete it; then run fsck again, and cancel the tasks that it lists for this class";
-	one->drastic = true;
-	for (int i = 0; i < state->refs.count && one->drastic; i++) {
+	one->destructive = true;
+	for (int i = 0; i < state->refs.count && one->destructive; i++) {
 		const struct ref *ref = &state->refs.list[i];
 
 		if (ref->kind == NODE_TASK && !strcmp(ref->queue, node->node.queue) &&
 		    state->tree->list[ref->index].node.task.class_hash == node->node.hash)
 			return violation_delete(one, node);
 	}
-	one->drastic = false;
+	one->destructive = false;
 	one->advice = "delete it: no task has this class";
 	violation_delete(one, node);
 }
@@ -202,7 +202,7 @@ repair_record(const struct inspection *state, struct violation *one, const struc
 	case NODE_RESULT:
 	case NODE_DEAD:
 		one->advice = "delete it, unless you need its contents";
-		one->drastic = true;
+		one->destructive = true;
 		violation_delete(one, node);
 		break;
 	default:
@@ -225,7 +225,7 @@ is_being_imported(const struct tree_node *node, const struct record *record)
 static void
 add_unknown(const struct inspection *state, const struct tree_node *node, const char *why)
 {
-	violation_add_drastic(state, VIOLATION_UNKNOWN_CONDITION, node,
+	violation_add_destructive(state, VIOLATION_UNKNOWN_CONDITION, node,
 	    arena_printf(&state->broken->arena, "prevents its task from starting: %s", why),
 	    "no action needed if dispatchers of a newer version are running; otherwise delete it");
 }
@@ -259,8 +259,8 @@ check_record(const struct inspection *state, const struct tree_node *node)
 		repair_record(state,
 		    violation_add(state, VIOLATION_INVALID_RECORD, node->path, "has the id of another task or job", ""),
 		    node);
-	else if (kind == REC_REQUEST && record.request.wrong)
-		add_unknown(state, node, record.request.wrong);
+	else if (kind == REC_REQUEST && record.request.invalid)
+		add_unknown(state, node, record.request.invalid);
 	else if (kind == REC_CLASS && record.class.hash != node->node.hash)
 		repair_class(state,
 		    violation_add(state, VIOLATION_WRONG_CLASS_HASH, node->path,
@@ -389,7 +389,7 @@ check_job_part(const struct inspection *state, const struct tree_node *node)
 	else if (!job ||
 	    (violation_decode(&arena, job, REC_JOB, &record, &why) &&
 		!violation_find(state, queue, record.job.id.seg, token, NODE_TASK)))
-		violation_add_drastic(state, VIOLATION_INCOMPLETE_JOB, node,
+		violation_add_destructive(state, VIOLATION_INCOMPLETE_JOB, node,
 		    "belongs to a job that has no entry in tasks/",
 		    "delete it and restart the leader, which then removes the members of the job");
 	arena_free(&arena);
@@ -436,7 +436,7 @@ inspect_taskless(const struct inspection *state, const struct tree_node *claim, 
 static void
 check_claim_range(const struct inspection *state, const struct tree_node *node)
 {
-	for (int place = 0; place < node->node.together; place++) {
+	for (int place = 0; place < node->node.range_size; place++) {
 		const struct node claim = claim_at(&node->node, place);
 
 		if (violation_find(state, claim.queue, claim.seg, claim.task.token, NODE_TASK))
@@ -450,7 +450,7 @@ inspect_znode(const struct inspection *state, const struct tree_node *node)
 {
 	if (!node->known) {
 		if (!is_reserved(state, node))
-			violation_add_drastic(state, VIOLATION_FOREIGN_ZNODE, node, "does not belong to zkq",
+			violation_add_destructive(state, VIOLATION_FOREIGN_ZNODE, node, "does not belong to zkq",
 			    "delete it, unless another application needs it");
 		return;
 	}
@@ -470,11 +470,11 @@ inspect_znode(const struct inspection *state, const struct tree_node *node)
 	} else if (node->node.kind == NODE_CONDITION && node->node.condition.kind == CONDITION_UNKNOWN) {
 		add_unknown(state, node, "unknown condition in this version");
 	} else if (node->node.kind == NODE_TASK_CHILD) {
-		violation_add_drastic(state, VIOLATION_CHILD_OF_TASK, node,
+		violation_add_destructive(state, VIOLATION_CHILD_OF_TASK, node,
 		    "is a child of a task, so the worker must delete it before the task can finish", "delete it");
 	} else if (node->node.kind == NODE_INBOX_TASK) {
 		check_inbox(state, node);
-	} else if (node->node.kind == NODE_CLAIM && node->node.together > 1) {
+	} else if (node->node.kind == NODE_CLAIM && node->node.range_size > 1) {
 		check_claim_range(state, node);
 	}
 }

@@ -75,7 +75,7 @@ group_of(const struct inspection *state, int first, int *next)
 				group.about = node;
 			break;
 		case NODE_CLAIM:
-			if (node->node.together > 1 &&
+			if (node->node.range_size > 1 &&
 			    !violation_find(state, refs[i].queue, refs[i].seg, refs[i].token, NODE_TASK))
 				break; /* a claim range may still name a task that has ended */
 			group.second = group.claim;
@@ -116,7 +116,7 @@ check_places(const struct inspection *state, const struct group *group)
 	const struct tree_node *end = group->result ? group->result : group->dead;
 
 	if (group->result && group->dead)
-		violation_add_drastic(state, VIOLATION_RESULT_AND_DEAD_LETTER, group->dead,
+		violation_add_destructive(state, VIOLATION_RESULT_AND_DEAD_LETTER, group->dead,
 		    "the task also has a result", "delete the dead letter, and keep the result");
 	if (!group->task || !end)
 		return;

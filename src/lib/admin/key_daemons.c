@@ -24,7 +24,7 @@ read_workers(struct zkq_call *call, json_t **array)
 	int error = tree_snapshot_load(call, &snapshot);
 
 	if (error == ZKQ_ENOAUTH && snapshot.observer && observer_done(snapshot.observer) &&
-	    !tree_snapshot_tree(&snapshot)->over)
+	    !tree_snapshot_tree(&snapshot)->abandon_reason)
 		error = ZKQ_OK;
 	*array = error == ZKQ_OK ? describe_workers(&snapshot) : json_array();
 	tree_snapshot_free(&snapshot);

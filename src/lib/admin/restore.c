@@ -394,10 +394,10 @@ add_requests(struct restore *restore, int index)
 		return;
 	const char *token;
 	for (int i = 0; (token = request_token(&record.request, node->task.token, i)); i++) {
-		struct restored_request *wish =
-		    array_add(&restore->wishes, &restore->wish_count, &restore->wish_room, sizeof *wish);
+		struct restored_request *request =
+		    array_add(&restore->requests, &restore->request_count, &restore->request_room, sizeof *request);
 
-		*wish = (struct restored_request){ node->queue, token, node->seg, znode, record.request };
+		*request = (struct restored_request){ node->queue, token, node->seg, znode, record.request };
 	}
 }
 
@@ -452,17 +452,17 @@ merge_request(struct rec_request *all, const struct rec_request *next)
 static void
 emit_requests(struct restore *restore)
 {
-	if (restore->wish_count)
-		qsort(restore->wishes, (size_t)restore->wish_count, sizeof *restore->wishes, compare_requests);
-	for (int i = 0; i < restore->wish_count;) {
-		const struct restored_request *first = &restore->wishes[i], *strange = NULL;
+	if (restore->request_count)
+		qsort(restore->requests, (size_t)restore->request_count, sizeof *restore->requests, compare_requests);
+	for (int i = 0; i < restore->request_count;) {
+		const struct restored_request *first = &restore->requests[i], *strange = NULL;
 		const struct node node = node_of_token(NODE_REQUEST, first->queue, first->seg, first->token);
 		struct record record = { .kind = REC_REQUEST, .request = REQUEST_NOTHING };
 
-		for (; i < restore->wish_count && !compare_tasks(first, &restore->wishes[i]); i++) {
-			merge_request(&record.request, &restore->wishes[i].request);
-			if (restore->wishes[i].request.wrong)
-				strange = &restore->wishes[i];
+		for (; i < restore->request_count && !compare_tasks(first, &restore->requests[i]); i++) {
+			merge_request(&record.request, &restore->requests[i].request);
+			if (restore->requests[i].request.invalid)
+				strange = &restore->requests[i];
 		}
 		if (!is_waiting(restore, &node))
 			continue;
@@ -699,7 +699,7 @@ void
 restore_free(struct restore *restore)
 {
 	free(restore->list);
-	free(restore->wishes);
+	free(restore->requests);
 	refs_free(&restore->refs);
 	arena_free(&restore->arena);
 	*restore = (struct restore){ .count = 0 };

@@ -63,8 +63,8 @@ struct restore {
 	struct node *nodes; /* znode_count elements; NODE_FOREIGN = a foreign znode */
 	struct refs refs;
 	int znode_count;
-	struct restored_request *wishes;
-	int wish_count, wish_room;
+	struct restored_request *requests;
+	int request_count, request_room;
 	const char *by;
 	int64_t wall_ms;
 };

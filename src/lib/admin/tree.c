@@ -39,7 +39,7 @@ send_read(struct tree *tree, enum zk_request_kind kind, const char *path, uint64
 static void
 visit(struct tree *tree, const char *path)
 {
-	struct tree_node *node = array_add(&tree->asked, &tree->asked_count, &tree->asked_room, sizeof *node);
+	struct tree_node *node = array_add(&tree->pending, &tree->pending_count, &tree->pending_room, sizeof *node);
 
 	node->path = path;
 	node->known = path_parse(tree->handle->root, path, &node->node);
@@ -106,7 +106,7 @@ take_children(struct tree *tree, const struct tree_node *parent_znode, const str
 			continue;
 		visit(tree, arena_printf(&tree->arena, "%s/%s", parent_znode->path, reply->children[i]));
 		if (trust_is_forged_claim(&child, worker_queue)) {
-			struct tree_node *forged = &tree->asked[tree->asked_count - 1];
+			struct tree_node *forged = &tree->pending[tree->pending_count - 1];
 
 			*forged = (struct tree_node){ .path = forged->path, .node.kind = NODE_FOREIGN, .forged = true };
 		}
@@ -138,12 +138,12 @@ follow_frame(struct tree *tree, const struct tree_node *part, const char *path, 
 static void
 take_data(struct tree *tree, int at, const char *path, const struct raw_reply *reply)
 {
-	struct tree_node *node = &tree->asked[at];
+	struct tree_node *node = &tree->pending[at];
 
 	if (at == 0 && tree->wave == WAVE_REST)
 		tree->root_rc = reply->rc;
 	node->denied = reply->rc == RC_NOAUTH;
-	if (reply->rc != RC_OK && reply->rc != RC_NOAUTH && node->node.together <= 1) {
+	if (reply->rc != RC_OK && reply->rc != RC_NOAUTH && node->node.range_size <= 1) {
 		node->path = NULL;
 		return;
 	}
@@ -168,15 +168,15 @@ on_reply(void *context, uint64_t arg, const struct raw_request *request, const s
 		break;
 	case REQ_ACL:
 		if (reply->rc == RC_OK) {
-			tree->asked[at].acl = copy_acl(&tree->arena, reply);
-			tree->asked[at].acl_count = reply->acl_count;
-			if (tree->asked[at].known)
-				tree->asked[at].trust =
-				    zk_trust_znode(link_zk(tree->handle->link), &tree->asked[at].node, reply);
+			tree->pending[at].acl = copy_acl(&tree->arena, reply);
+			tree->pending[at].acl_count = reply->acl_count;
+			if (tree->pending[at].known)
+				tree->pending[at].trust =
+				    zk_trust_znode(link_zk(tree->handle->link), &tree->pending[at].node, reply);
 		}
 		break;
 	case REQ_LIST: {
-		struct tree_node parent_znode = tree->asked[at]; /* the list moves when it grows */
+		struct tree_node parent_znode = tree->pending[at]; /* the list moves when it grows */
 
 		parent_znode.path = request->path;
 		take_children(tree, &parent_znode, reply);
@@ -198,9 +198,9 @@ is_read(const struct tree *tree, enum node_kind kind)
 static void
 send_request(struct tree *tree, int at)
 {
-	const char *path = tree->asked[at].path;
+	const char *path = tree->pending[at].path;
 
-	if (!is_read(tree, tree->asked[at].node.kind))
+	if (!is_read(tree, tree->pending[at].node.kind))
 		return;
 	send_read(tree, REQ_GET, path, (uint64_t)at);
 	if (tree->want_acl)
@@ -222,19 +222,19 @@ run_wave(struct tree *tree)
 	int error = ZKQ_OK, next = 0;
 
 	call_progress(call); /* the time spent on an earlier reading does not count */
-	while (error == ZKQ_OK && (next < tree->asked_count || call->outstanding)) {
-		if (next < tree->asked_count && call->outstanding < READS_MAX) {
+	while (error == ZKQ_OK && (next < tree->pending_count || call->outstanding)) {
+		if (next < tree->pending_count && call->outstanding < READS_MAX) {
 			send_request(tree, next++);
 			emit_progress(tree, tree->count + next);
 		} else {
 			error = call_drain(call, call->outstanding / 2);
 		}
 	}
-	for (int i = 0; error == ZKQ_OK && i < tree->asked_count; i++)
-		if (tree->asked[i].path)
+	for (int i = 0; error == ZKQ_OK && i < tree->pending_count; i++)
+		if (tree->pending[i].path)
 			*(struct tree_node *)array_add(&tree->list, &tree->count, &tree->room, sizeof *tree->list) =
-			    tree->asked[i];
-	tree->asked_count = 0;
+			    tree->pending[i];
+	tree->pending_count = 0;
 	return error;
 }
 
@@ -308,7 +308,7 @@ void
 tree_free(struct tree *tree)
 {
 	free(tree->list);
-	free(tree->asked);
+	free(tree->pending);
 	arena_free(&tree->arena);
 }
 

@@ -32,8 +32,8 @@ struct tree {
 	int count, room;
 	/* Only during the reading: */
 	struct zkq_call *call;
-	struct tree_node *asked; /* the znodes still to be visited */
-	int asked_count, asked_room;
+	struct tree_node *pending; /* the znodes still to be visited */
+	int pending_count, pending_room;
 	int wave;
 	bool want_acl;
 	bool frame; /* only the frame is read; see tree_read_frame() */

@@ -103,12 +103,12 @@ violation_set(struct violation *broken, const struct tree_node *node, const char
 }
 
 void
-violation_add_drastic(const struct inspection *state, enum violation_code code, const struct tree_node *node,
+violation_add_destructive(const struct inspection *state, enum violation_code code, const struct tree_node *node,
     const char *text, const char *advice)
 {
 	struct violation *one = violation_add(state, code, node->path, text, advice);
 
-	one->drastic = true;
+	one->destructive = true;
 	violation_delete(one, node);
 }
 

@@ -58,7 +58,7 @@ struct violation {
 	struct raw_op ops[REPAIR_OPS_MAX]; /* a transaction that repairs this and nothing else, or fails */
 	int op_count;
 	/* The repair deletes data that an operator may want to inspect first, so it must be requested by path. */
-	bool drastic;
+	bool destructive;
 };
 
 struct violation_list {
@@ -106,7 +106,7 @@ const char *violation_encode(const struct inspection *state, const struct record
 struct violation *violation_add(const struct inspection *state, enum violation_code code, const char *path,
     const char *text, const char *advice);
 /* Adds a finding whose only repair is to delete the znode, which an operator must request explicitly. */
-void violation_add_drastic(const struct inspection *state, enum violation_code code, const struct tree_node *node,
+void violation_add_destructive(const struct inspection *state, enum violation_code code, const struct tree_node *node,
     const char *text, const char *advice);
 /* Each of these adds an operation to the repair, which fails if the znode has changed since it was read. */
 void violation_delete(struct violation *broken, const struct tree_node *node);

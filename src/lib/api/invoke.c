@@ -239,7 +239,7 @@ call_sync(struct zkq *handle, const char *method, json_t *request, int timeout_m
 
 	if (timeout_ms && json_is_object(request))
 		put_ms(request, "timeout_seconds", timeout_ms < 0 ? -1000 : timeout_ms);
-	if (handle->inside)
+	if (handle->dispatching)
 		json_decref(request);
 	else
 		result.error = zkq_call_json(handle, method, request, NULL, keep_reply, &result, NULL);

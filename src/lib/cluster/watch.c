@@ -49,10 +49,11 @@ can_follow(const struct method *method)
 static void
 deliver(struct watch *watch, json_t *reply)
 {
-	const int64_t heard_ms = watch->call->handle->heard_ms, time_ms = ensemble_clock_now(watch->call->handle);
+	const int64_t last_reply_ms = watch->call->handle->last_reply_ms,
+		      time_ms = ensemble_clock_now(watch->call->handle);
 	json_t *item = json_object();
 
-	watch->as_of_ms = watch->call->watch_fired ? MIN(watch->round_ms, heard_ms) : heard_ms;
+	watch->as_of_ms = watch->call->watch_fired ? MIN(watch->round_ms, last_reply_ms) : last_reply_ms;
 	put_time(item, "time", time_ms);
 	put_time(item, "as_of", time_ms - (link_now_ms() - watch->as_of_ms));
 	if (reply) {
@@ -128,7 +129,7 @@ advance(struct watch *watch)
 	if (wanted && link_now_ms() >= watch->earliest_ms)
 		return start_round(watch);
 	cache_probe(handle);
-	if (!watch->round && !call->watch_fired && handle->heard_ms - watch->as_of_ms >= CONFIRM_MS)
+	if (!watch->round && !call->watch_fired && handle->last_reply_ms - watch->as_of_ms >= CONFIRM_MS)
 		deliver(watch, NULL);
 	call->watch_fired |= link_now_ms() >= watch->earliest_ms + REFRESH_MS && !watch->round;
 	const int error = call_wait(call, wanted ? watch->earliest_ms : link_now_ms() + CONFIRM_MS / 2);

@@ -568,7 +568,7 @@ describe_candidate(const struct zk_reply *reply)
 	put_time(item, "since", reply->stat.ctime_ms);
 	put_words(item, "keys", record.keys);
 	for (int i = record.known_count - 1; i >= 0; i--)
-		if (record.known[i].as == KNOWN_UNREADABLE)
+		if (record.known[i].kind == KNOWN_UNREADABLE)
 			put_string(item, "unreadable", record.known[i].text);
 	return item;
 }

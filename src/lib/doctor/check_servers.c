@@ -21,7 +21,8 @@
 #define SESSION_SHORT_MS 4000
 
 #define SERVER(server) TEXT("server", (server)->name)
-#define TIMEOUTS(facts) SECONDS("granted_seconds", (facts)->granted_ms), SECONDS("requested_seconds", (facts)->asked_ms)
+#define TIMEOUTS(facts) \
+	SECONDS("granted_seconds", (facts)->granted_ms), SECONDS("requested_seconds", (facts)->requested_ms)
 #define DIRECTION(offset_ms) TEXT("direction", (offset_ms) > 0 ? "ahead of" : "behind")
 #define NAME_ALL_SERVERS "list all servers in --zk (ZKQ_ZK, zkq.conf)"
 #define SEPARATE_DISK "give its transaction log (dataLogDir) a disk of its own"
@@ -64,7 +65,7 @@ check_server(const struct checker *checker, const struct fact_server *server)
 		REPORT(checker, LEVEL_NOTE, "ServerStatusDenied", "{server}",
 		    "reachable, but its four-letter command srvr is disabled",
 		    "in its zoo.cfg: 4lw.commands.whitelist=srvr,conf,mntr", .values = { SERVER(server) });
-	else if (server->srvr == NOT_SAID)
+	else if (server->srvr == NOT_ANSWERED)
 		REPORT(checker, LEVEL_WARNING, "ServerSilent", "{server}", "accepts connections, but does not answer",
 		    "see its log: it may be hung, overloaded or in a long garbage collection; or this port belongs "
 		    "to TLS (write tls:HOST:PORT; see TLS in zkq-install(7)) or to another service",
@@ -188,8 +189,8 @@ check_four_letter(const struct checker *checker)
 	for (int i = 0; i < checker->facts->server_count; i++) {
 		const struct fact_server *server = &checker->facts->servers[i];
 
-		if (!server->why && server->srvr == SAID && (server->conf != SAID || server->mntr != SAID) &&
-		    count++ == 0)
+		if (!server->why && server->srvr == ANSWERED &&
+		    (server->conf != ANSWERED || server->mntr != ANSWERED) && count++ == 0)
 			first = server;
 	}
 	if (first)
@@ -216,12 +217,12 @@ check_session_timeout(const struct checker *checker)
 	const struct facts *facts = checker->facts;
 	const struct fact_server *conf = first_with_conf(facts);
 
-	if (facts->granted_ms < facts->asked_ms)
+	if (facts->granted_ms < facts->requested_ms)
 		REPORT(checker, LEVEL_WARNING, "SessionTimeoutLowered", "session timeout",
 		    "{granted_seconds} granted instead of {requested_seconds}",
 		    "in zoo.cfg: maxSessionTimeout={suggested_ms} (its default is 20 x tickTime)",
-		    .values = { TIMEOUTS(facts), NUMBER("suggested_ms", facts->asked_ms * 4) });
-	else if (facts->granted_ms > facts->asked_ms)
+		    .values = { TIMEOUTS(facts), NUMBER("suggested_ms", facts->requested_ms * 4) });
+	else if (facts->granted_ms > facts->requested_ms)
 		REPORT(checker, LEVEL_WARNING, "SessionTimeoutRaised", "session timeout",
 		    "{granted_seconds} granted instead of {requested_seconds}: lost daemons are detected later",
 		    "in zoo.cfg: lower tickTime or minSessionTimeout", .values = { TIMEOUTS(facts) });
@@ -254,11 +255,11 @@ check_session(const struct checker *checker)
 		    "see KERBEROS in zkq-install(7)");
 	else if (facts->kerberos_failed)
 		REPORT(checker, LEVEL_ERROR, "KerberosFailed", "session", "none: {error}",
-		    "see KERBEROS in zkq-install(7)", .values = { TEXT("error", facts->trouble) });
+		    "see KERBEROS in zkq-install(7)", .values = { TEXT("error", facts->connect_error) });
 	else if (!facts->connected)
 		REPORT(checker, LEVEL_ERROR, "NoSession", "session", "none: {error}",
 		    "check the servers above: more than half of them must be running",
-		    .values = { TEXT("error", facts->trouble) });
+		    .values = { TEXT("error", facts->connect_error) });
 	else
 		check_session_timeout(checker);
 }
@@ -367,16 +368,16 @@ void
 check_clock(const struct checker *checker)
 {
 	const struct facts *facts = checker->facts;
-	const int64_t least_ms = llabs(facts->clock_off_ms) - facts->clock_doubt_ms;
+	const int64_t least_ms = llabs(facts->clock_offset_ms) - facts->clock_error_ms;
 
 	if (facts->clock_known && least_ms > CLOCK_OFF_MS)
 		REPORT(checker, LEVEL_WARNING, "ClockSkew", "clock",
 		    "the local clock is {skew_seconds} {direction} the server's",
 		    "run an NTP service on both; displayed times are wrong, but no decision depends on them",
-		    .values = { SECONDS("skew_seconds", least_ms), DIRECTION(facts->clock_off_ms) });
+		    .values = { SECONDS("skew_seconds", least_ms), DIRECTION(facts->clock_offset_ms) });
 	else if (facts->clock_known)
 		REPORT(checker, LEVEL_OK, "ClockOk", "clock", "within {skew_seconds} of the server's",
-		    .values = { SECONDS("skew_seconds", llabs(facts->clock_off_ms) + facts->clock_doubt_ms) });
+		    .values = { SECONDS("skew_seconds", llabs(facts->clock_offset_ms) + facts->clock_error_ms) });
 	EACH_ITEM (clock, facts->clocks) {
 		const int64_t offset_ms = get_ms(clock, "offset_seconds", 0);
 

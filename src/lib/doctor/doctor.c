@@ -61,8 +61,8 @@ static enum word_fact
 word_fact_of(enum four_letter_state state)
 {
 	if (state == FOUR_LETTER_ANSWERED)
-		return SAID;
-	return state == FOUR_LETTER_DENIED ? NOT_ALLOWED : NOT_SAID;
+		return ANSWERED;
+	return state == FOUR_LETTER_DENIED ? NOT_ALLOWED : NOT_ANSWERED;
 }
 
 static void
@@ -87,11 +87,11 @@ parse_server(struct arena *arena, const struct four_letter_server *response, str
 		.max_files = UNKNOWN,
 		.large_known = response->large_known,
 		.large_ok = response->large_ok };
-	if (server->srvr == SAID)
+	if (server->srvr == ANSWERED)
 		facts_read_srvr(server, response->text[FOUR_LETTER_SRVR], arena);
-	if (server->conf == SAID)
+	if (server->conf == ANSWERED)
 		facts_read_conf(server, response->text[FOUR_LETTER_CONF]);
-	if (server->mntr == SAID)
+	if (server->mntr == ANSWERED)
 		facts_read_mntr(server, response->text[FOUR_LETTER_MNTR]);
 }
 
@@ -166,9 +166,9 @@ has_other_rules(const json_t *schedule)
 	struct record record;
 	struct cron_expr times;
 	struct zone zone;
-	const char *wrong;
+	const char *error;
 
-	const bool differs = text && record_decode(&arena, REC_SCHEDULE, text, strlen(text), &record, &wrong) &&
+	const bool differs = text && record_decode(&arena, REC_SCHEDULE, text, strlen(text), &record, &error) &&
 	    schedule_calendar(&record.schedule, get_string(schedule, "name"), &times, &zone, why) && !times.every_s &&
 	    zones_differ(get_string(schedule, "zone"), &zone, link_wall_ms() / 1000);
 	arena_free(&arena);
@@ -245,12 +245,12 @@ examine_cluster(struct doctor *doctor)
 	}
 	facts->trust = zk_trust(link_zk(handle->link));
 	if (error == ZKQ_EUNREACHABLE || error == ZKQ_ESASL) {
-		facts->trouble = call_connection_state(call);
+		facts->connect_error = call_connection_state(call);
 		facts->kerberos_failed = handle->kerberos_failed;
 		return ZKQ_OK;
 	}
 	facts->connected = true;
-	facts->asked_ms = handle->asked_timeout_ms;
+	facts->requested_ms = handle->requested_timeout_ms;
 	facts->granted_ms = handle->session_timeout_ms;
 	if (zk_server(link_zk(handle->link), server, sizeof server))
 		facts->server = arena_string(&call->arena, server);

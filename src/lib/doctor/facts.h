@@ -20,9 +20,9 @@
 
 /* How a server responded to a four-letter word, which is a ZooKeeper admin command such as "srvr". */
 enum word_fact {
-	NOT_SAID,
+	NOT_ANSWERED,
 	NOT_ALLOWED,
-	SAID
+	ANSWERED
 };
 
 struct fact_server {
@@ -71,12 +71,12 @@ struct facts {
 	bool on_server;             /* a server of the ensemble runs on this machine */
 
 	bool connected;
-	bool kerberos_failed;         /* the reason is in trouble */
-	const char *trouble;          /* why there is no session */
-	const char *server;           /* the server that the session is connected to */
-	int64_t asked_ms, granted_ms; /* the requested and the negotiated session timeout */
+	bool kerberos_failed;             /* the reason is in trouble */
+	const char *connect_error;        /* why there is no session */
+	const char *server;               /* the server that the session is connected to */
+	int64_t requested_ms, granted_ms; /* the requested and the negotiated session timeout */
 	bool clock_known;
-	int64_t clock_off_ms, clock_doubt_ms; /* our clock minus the server's, and the margin of error */
+	int64_t clock_offset_ms, clock_error_ms; /* our clock minus the server's, and the margin of error */
 
 	enum root_fact root_state;
 	const char *denied;

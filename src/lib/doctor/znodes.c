@@ -489,8 +489,8 @@ read_server_clock(struct doctor *doctor)
 	if (error != ZKQ_OK)
 		return error;
 	doctor->facts.clock_known = reply.rc == RC_OK;
-	doctor->facts.clock_off_ms = (before_ms + after_ms) / 2 - reply.stat.ctime_ms;
-	doctor->facts.clock_doubt_ms = (after_ms - before_ms + 1) / 2;
+	doctor->facts.clock_offset_ms = (before_ms + after_ms) / 2 - reply.stat.ctime_ms;
+	doctor->facts.clock_error_ms = (after_ms - before_ms + 1) / 2;
 	op = (struct raw_op){ .kind = OP_DELETE, .path = path, .version = ANY_VERSION };
 	return run_request(doctor->call, &write, &reply);
 }

@@ -339,7 +339,7 @@ invalidate(struct zkq *handle, enum watch_kind kind, const struct node *node)
 
 /*
  * Requests the mtime of a znode that has just changed. Its watch event would have preceded any later reply, so the
- * change happened after heard_ms.
+ * change happened after last_reply_ms.
  */
 static void
 sample_clock(struct zkq *handle, const struct node *node)
@@ -348,7 +348,7 @@ sample_clock(struct zkq *handle, const struct node *node)
 		return;
 	handle->cache.next_sample_ms = link_now_ms() + SAMPLE_MS;
 	send_request(handle,
-	    (struct zk_request){ .kind = REQ_EXISTS, .node = *node, .arg = (uint64_t)handle->heard_ms });
+	    (struct zk_request){ .kind = REQ_EXISTS, .node = *node, .arg = (uint64_t)handle->last_reply_ms });
 }
 
 bool
@@ -357,7 +357,7 @@ cache_handle_event(struct zkq *handle, const struct core_event *event)
 	const struct zk_reply *reply = event->kind == EV_REPLY ? &event->reply : NULL;
 
 	if (event->kind == EV_CONNECTED || (reply && reply->rc != RC_UNKNOWN && reply->rc != RC_NOTSENT))
-		handle->heard_ms = event->now_ms;
+		handle->last_reply_ms = event->now_ms;
 	/*
 	 * Only a new session invalidates the cache. Within a session, the server reports the changes that happened
 	 * while the connection was down.

@@ -43,7 +43,7 @@ void cache_store(struct zkq *handle, const struct zk_reply *reply);
  * date.
  */
 bool cache_handle_event(struct zkq *handle, const struct core_event *event);
-/* Sends a request if the server has been silent for a while, so that handle->heard_ms advances. */
+/* Sends a request if the server has been silent for a while, so that handle->last_reply_ms advances. */
 void cache_probe(struct zkq *handle);
 void cache_free(struct zkq *handle);
 

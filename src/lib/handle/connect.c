@@ -44,8 +44,8 @@ probe_servers(struct zkq_call *call, int timeout_ms)
 		silent += probe.result->servers[i].why != NULL;
 		refused += probe.result->servers[i].refused;
 	}
-	if (count && silent == count && !handle->trouble[0])
-		snprintf(handle->trouble, sizeof handle->trouble, ": %s", probe.result->servers[0].why);
+	if (count && silent == count && !handle->connect_error[0])
+		snprintf(handle->connect_error, sizeof handle->connect_error, ": %s", probe.result->servers[0].why);
 	four_letter_free(probe.result);
 	return count && refused == count;
 }
@@ -66,7 +66,7 @@ wait_for_session(struct zkq_call *call, int64_t until_ms)
 	while (error == ZKQ_OK && !may_start(call) && link_now_ms() < until_ms) {
 		/* After the first session, this counts as an outage instead: the user or the KDC may recover. */
 		if (call->handle->kerberos_failed && !call->handle->ever_connected)
-			return call_fail(call, ZKQ_ESASL, "ZooKeeper%s", call->handle->trouble);
+			return call_fail(call, ZKQ_ESASL, "ZooKeeper%s", call->handle->connect_error);
 		error = call_wait(call, until_ms);
 	}
 	return error;
@@ -79,7 +79,7 @@ describe_connect_error(struct zkq_call *call)
 	const struct zkq *handle = call->handle;
 	const char *why = zk_connect_error(link_zk(handle->link));
 
-	return handle->trouble[0] || !why ? handle->trouble : arena_printf(&call->arena, ": %s", why);
+	return handle->connect_error[0] || !why ? handle->connect_error : arena_printf(&call->arena, ": %s", why);
 }
 
 const char *

@@ -26,9 +26,9 @@ struct zkq {
 	struct conf_location location;        /* owns credential.directories */
 	/* the author that this handle writes into records, such as "anna@desk3" */
 	char *by;
-	int flags;            /* as in struct zkq_options */
-	int64_t timeout_ms;   /* the default for calls */
-	int asked_timeout_ms; /* the session timeout to ask for */
+	int flags;                /* as in struct zkq_options */
+	int64_t timeout_ms;       /* the default for calls */
+	int requested_timeout_ms; /* the session timeout to ask for */
 	void (*on_open_tree)(const char *root);
 
 	/* The connection: */
@@ -37,15 +37,15 @@ struct zkq {
 	int64_t session_id;                       /* the session of the last connection */
 	int session_timeout_ms;                   /* as negotiated */
 	char *kerberos_service, *kerberos_keytab; /* NULL = not set */
-	bool kerberos_failed;              /* the last attempt to open a session has failed because of Kerberos */
-	char trouble[KERBEROS_ERROR_SIZE]; /* why there is no connection, if that is known */
-	int broken;                        /* the error for a tree that the handle refuses to use, or 0 */
-	struct zkq_call *any_tree_call;    /* see call_accept_any_tree() */
-	unsigned keys_generation;          /* of the access keys under which the cache was filled */
+	bool kerberos_failed;                    /* the last attempt to open a session has failed because of Kerberos */
+	char connect_error[KERBEROS_ERROR_SIZE]; /* why there is no connection, if that is known */
+	int broken;                              /* the error for a tree that the handle refuses to use, or 0 */
+	struct zkq_call *any_tree_call;          /* see call_accept_any_tree() */
+	unsigned keys_generation;                /* of the access keys under which the cache was filled */
 
 	/* The event loop: */
-	int epoll_fd; /* the link's descriptor, and the sockets of call_poll() */
-	bool inside;  /* zkq_dispatch() or zkq_close() is running */
+	int epoll_fd;     /* the link's descriptor, and the sockets of call_poll() */
+	bool dispatching; /* zkq_dispatch() or zkq_close() is running */
 	bool closing;
 	atomic_bool cancel_requested;    /* by zkq_interrupt() */
 	struct zkq_call *running;        /* the running calls, in the order of their start */
@@ -71,8 +71,8 @@ struct zkq {
 		int64_t probe_ms;          /* the earliest time of the next probe */
 		int64_t next_sample_ms;    /* when a changed znode may next be read for its mtime */
 	} cache;
-	int64_t heard_ms;     /* when the server last answered, by link_now_ms() */
-	int64_t next_read_us; /* when the request budget (the rate limit in cache.h) allows the next request */
+	int64_t last_reply_ms; /* when the server last answered, by link_now_ms() */
+	int64_t next_read_us;  /* when the request budget (the rate limit in cache.h) allows the next request */
 
 	/* ensemble_clock.c: */
 	struct {
@@ -101,5 +101,5 @@ struct zkq {
 	struct plan plan;
 	int64_t wake_ms;                /* when the submitter needs a tick */
 	struct submission *submissions; /* by id */
-	uint64_t calls_drawn;
+	uint64_t last_call_id;
 };

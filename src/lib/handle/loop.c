@@ -94,9 +94,9 @@ loop_event(void *context, const struct core_event *event)
 void
 zkq_dispatch(struct zkq *handle)
 {
-	if (handle->inside)
+	if (handle->dispatching)
 		return;
-	handle->inside = true;
+	handle->dispatching = true;
 	link_dispatch(handle->link);
 	const int64_t now_ms = link_now_ms();
 	if (now_ms >= handle->wake_ms)
@@ -111,7 +111,7 @@ zkq_dispatch(struct zkq *handle)
 			call_wake(call);
 		}
 	calls_run(handle);
-	handle->inside = false;
+	handle->dispatching = false;
 }
 
 int

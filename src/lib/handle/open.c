@@ -35,13 +35,13 @@ on_state(void *context, enum zk_state state, const char *detail)
 	struct zkq *handle = context;
 
 	if (state == ZK_UNRESOLVED)
-		snprintf(handle->trouble, sizeof handle->trouble, ": cannot be resolved%s%s", detail ? ": " : "",
-		    detail ? detail : "");
+		snprintf(handle->connect_error, sizeof handle->connect_error, ": cannot be resolved%s%s",
+		    detail ? ": " : "", detail ? detail : "");
 	else if (state == ZK_AUTH_FAILED)
-		snprintf(handle->trouble, sizeof handle->trouble, ": %s",
+		snprintf(handle->connect_error, sizeof handle->connect_error, ": %s",
 		    detail ? detail : "the credential was refused");
 	else
-		handle->trouble[0] = '\0';
+		handle->connect_error[0] = '\0';
 	handle->kerberos_failed = state == ZK_AUTH_FAILED && handle->kerberos_service;
 	if (handle->kerberos_failed)
 		loop_wake_all(handle);
@@ -209,7 +209,7 @@ open_link(struct zkq *handle)
 			.kerberos_keytab = handle->kerberos_keytab,
 			.accept = handle->flags & ZKQ_ANY_TREE ? ZK_ACCEPT_ANY : ZK_ACCEPT_OPEN,
 			.seed = seeds[1],
-			.session_timeout_ms = handle->asked_timeout_ms };
+			.session_timeout_ms = handle->requested_timeout_ms };
 
 		handle->submitter = submitter_new(seeds[0]);
 		handle->link = link_new(&conf, root, loop_event, handle);
@@ -237,7 +237,7 @@ zkq_open(const struct zkq_options *given, struct zkq **opened)
 	handle->wake_ms = handle->resend_ms = handle->unpaced_until_ms = NEVER;
 	handle->epoll_fd = -1;
 	handle->by = options.by ? xstrdup(options.by) : default_by();
-	handle->asked_timeout_ms = options.session_timeout_ms ? options.session_timeout_ms : SESSION_TIMEOUT_MS;
+	handle->requested_timeout_ms = options.session_timeout_ms ? options.session_timeout_ms : SESSION_TIMEOUT_MS;
 	handle->flags = options.flags;
 	handle->on_open_tree = options.on_open_tree;
 	int error = configure(handle, &options);
@@ -253,9 +253,9 @@ zkq_open(const struct zkq_options *given, struct zkq **opened)
 void
 zkq_close(struct zkq *handle)
 {
-	if (!handle || handle->inside)
+	if (!handle || handle->dispatching)
 		return;
-	handle->inside = handle->closing = true;
+	handle->dispatching = handle->closing = true;
 	/*
 	 * Report a disconnect to the submitter first. Otherwise, abandoning one submission could make it send the next
 	 * one.

@@ -321,7 +321,7 @@ tree_snapshot_unhealthy(const struct tree_snapshot *snapshot, const struct worke
 		return "its report cannot be read";
 	if (record && record->bad)
 		return "its record cannot be read";
-	if (worker->future)
+	if (worker->report_from_future)
 		return "its report has a future timestamp: its clock is ahead of ZooKeeper's";
 	return report->report.disk_full ? "its disk is full" : report->report.unhealthy_reason;
 }

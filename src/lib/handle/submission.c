@@ -64,7 +64,7 @@ void
 submission_start(struct zkq_call *call, struct submission *submission, struct call work, answer_fn *on_answer,
     void *context)
 {
-	work.id = ++call->handle->calls_drawn;
+	work.id = ++call->handle->last_call_id;
 	*submission = (struct submission){ .call = call,
 		.unanswered = work.kind == CALL_SUBMIT ? work.submit.count : work.ids.count,
 		.on_answer = on_answer,

@@ -185,10 +185,10 @@ download(struct output *output)
 	struct fetch *fetch = &output->fetch;
 
 	set_error(output, fetch_open(output->call, fetch));
-	int64_t heard_ms = link_now_ms();
+	int64_t last_reply_ms = link_now_ms();
 	while (output->error == ZKQ_OK && http_open_now(&fetch->http) && !is_superseded(output)) {
 		struct pollfd ready = { .fd = fetch->http.fd, .events = http_events(&fetch->http) };
-		const int64_t until_ms = heard_ms + (output->final ? FINAL_SILENCE_MS : SILENCE_MS);
+		const int64_t until_ms = last_reply_ms + (output->final ? FINAL_SILENCE_MS : SILENCE_MS);
 
 		set_error(output, call_poll(output->call, &ready, 1, until_ms));
 		if (ready.revents)
@@ -199,7 +199,7 @@ download(struct output *output)
 			break;
 		else if (output->wanted_attempt && !output->claim.attempt)
 			output->final = true; /* the worker may have died without closing the connection */
-		heard_ms = link_now_ms();
+		last_reply_ms = link_now_ms();
 		if (output->items.lines && output_lines_complete(output->items.lines))
 			set_error(output, ENOUGH_LINES);
 	}

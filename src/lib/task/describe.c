@@ -250,8 +250,9 @@ put_dependencies(json_t *object, const char *key, const struct task *task, enum 
 	     znode = znode->next) {
 		const char *earlier = get_string(object, key);
 
-		if (znode->is.kind == kind)
-			put_format(object, key, "%s%s%s", earlier ? earlier : "", earlier ? "," : "", znode->is.text);
+		if (znode->value.kind == kind)
+			put_format(object, key, "%s%s%s", earlier ? earlier : "", earlier ? "," : "",
+			    znode->value.text);
 	}
 }
 

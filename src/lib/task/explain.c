@@ -69,7 +69,7 @@ add_live_paths(json_t *paths, const char *root, const struct found_task *found)
 	for (const struct condition_znode *znode = task->conditions ? task->conditions->znodes : NULL; znode;
 	     znode = znode->next)
 		add_path(paths, root, condition_node(task->conditions, znode));
-	for (const struct request_item *item = task->asked; item; item = item->later)
+	for (const struct request_item *item = task->requests; item; item = item->later)
 		if (!item->request->own)
 			add_path(paths, root, request_node(item->request));
 }
@@ -271,9 +271,9 @@ first_dependency(const struct task *blocked)
 {
 	const struct condition_znode *znode = blocked->conditions ? blocked->conditions->znodes : NULL;
 
-	while (znode && !condition_is_dependency(&znode->is))
+	while (znode && !condition_is_dependency(&znode->value))
 		znode = znode->next;
-	return znode ? &znode->is : NULL;
+	return znode ? &znode->value : NULL;
 }
 
 /* Names the first dependency and, if that is blocked too, the task at the end of the chain. */
@@ -323,7 +323,7 @@ find_remedy(struct arena *arena, const struct found_task *found)
 	const struct task *entry = found->task->job ? found->task->job->entry : NULL;
 	char job_id[ID_MAX + 1] = "";
 
-	if (!entry && found->task->job && found->task->job->standing == JOB_ACCEPTED &&
+	if (!entry && found->task->job && found->task->job->status == JOB_ACCEPTED &&
 	    found->task->phase != TASK_CLAIMED)
 		return NO_ENTRY_MESSAGE;
 	if (entry) {

@@ -539,15 +539,15 @@ describe_requests(struct chunk *chunk, struct lookup *lookup)
 
 	if (unknown)
 		found->invalid = arena_printf(&chunk->arena, "unknown condition \"%s\"", unknown->text);
-	for (const struct request_item *item = task->asked; item; item = item->later) {
+	for (const struct request_item *item = task->requests; item; item = item->later) {
 		const struct rec_request *wanted = &item->request->wanted;
 		const struct rec_remark remark = {
 			.by = wanted->by, .reason = wanted->reason, .at_wall_ms = item->request->ctime_ms
 		};
 
-		if (wanted->wrong) {
+		if (wanted->invalid) {
 			invalid = remark;
-			found->invalid = arena_printf(&chunk->arena, "a request is not valid: %s", wanted->wrong);
+			found->invalid = arena_printf(&chunk->arena, "a request is not valid: %s", wanted->invalid);
 		}
 		if (wanted->hold >= 0 && !item->request->own) {
 			held = wanted->hold || is_held;

@@ -73,8 +73,8 @@ describe_spread(struct arena *arena, const struct place_worker *worker, const st
 	const char *value = label_value(worker->labels, placing->spread);
 
 	return arena_printf(arena, "%s%s%s: %d similar %s there, at most %d allowed", placing->spread,
-	    value && *value ? "=" : "", value ? value : "", worker->beside, worker->beside == 1 ? "task" : "tasks",
-	    placing->spread_max);
+	    value && *value ? "=" : "", value ? value : "", worker->spread_count,
+	    worker->spread_count == 1 ? "task" : "tasks", placing->spread_max);
 }
 
 /* Returns the name of the secret that is the first feature of the list, or NULL if that is FEATURE_IMAGE. */

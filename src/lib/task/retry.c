@@ -443,9 +443,9 @@ static bool
 waits_for_selected(const struct retry_set *set, const struct conditions *conditions)
 {
 	for (const struct condition_znode *znode = conditions->znodes; conditions->task && znode; znode = znode->next) {
-		if (znode->is.kind != CONDITION_AFTER && znode->is.kind != CONDITION_AFTER_FAIL)
+		if (znode->value.kind != CONDITION_AFTER && znode->value.kind != CONDITION_AFTER_FAIL)
 			continue;
-		const struct task_id id = task_id_from_text(znode->is.text);
+		const struct task_id id = task_id_from_text(znode->value.text);
 		const struct retry_task *other = retry_set_find(set, &id);
 		if (other && other->selected)
 			return true;

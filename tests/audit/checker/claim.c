@@ -371,7 +371,7 @@ claim_changed(struct step *step, const struct change *change, const struct node 
 		claim_assigned(step, change, node);
 	} else if (change->kind == CHANGE_DELETE) {
 		handle_deleted(step, change, node);
-	} else if (node->together <= 1) {
+	} else if (node->range_size <= 1) {
 		claim_marked(step, change, node);
 	} else if (step->actor == ACTOR_WORKER) {
 		finding_fault(step, "I4", "%s is marked as started, although it claims several tasks", change->path);

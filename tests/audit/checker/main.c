@@ -130,7 +130,7 @@ static const struct options options = {
 	.anywhere = true,
 	.titles = { "Options:", "Common:" },
 	.tables = { own_options, common_options },
-	.wrong = usage_error,
+	.on_usage_error = usage_error,
 };
 
 /* Prints an error that prevents the audit, and returns code. word is the JSON error code; id may be NULL. */
@@ -151,7 +151,7 @@ audit_fail(int code, const char *word, const char *id, const char *format, ...)
 
 /* ---- command line ---- */
 
-/* Parses --since or --until, which is a zxid or a time. Returns 0, or OPTIONS_WRONG after printing an error. */
+/* Parses --since or --until, which is a zxid or a time. Returns 0, or OPTIONS_USAGE_ERROR after printing an error. */
 static int
 read_bound(const char *name, const char *text, int64_t *zxid, int64_t *wall_ms)
 {
@@ -167,7 +167,7 @@ read_settings(void)
 
 	if (read_bound("since", since, &audit_settings.since_zxid, &audit_settings.since_ms) ||
 	    read_bound("until", until, &audit_settings.until_zxid, &audit_settings.until_ms))
-		return OPTIONS_WRONG;
+		return OPTIONS_USAGE_ERROR;
 	/* A zxid and a time cannot be compared before the log is read. */
 	if ((audit_settings.until_zxid && audit_settings.until_zxid < audit_settings.since_zxid) ||
 	    (audit_settings.until_ms && audit_settings.until_ms < audit_settings.since_ms))

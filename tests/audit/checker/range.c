@@ -43,7 +43,7 @@ struct expansion {
 static bool
 is_range(const struct node *node)
 {
-	return node->kind == NODE_CLAIM && node->together > 1;
+	return node->kind == NODE_CLAIM && node->range_size > 1;
 }
 
 /* Only the worker itself may move claims to another znode. */
@@ -59,7 +59,7 @@ single_claim(const struct node *znode, int place)
 {
 	struct node one = claim_at(znode, place);
 
-	one.together = one.place = 0;
+	one.range_size = one.range_index = 0;
 	return one;
 }
 
@@ -148,7 +148,7 @@ find_task(struct expansion *expansion, const struct node *task, int *place)
 		struct held *held = &expansion->held[i];
 		const uint32_t at = task->task.seq - held->node->task.seq;
 
-		if (at < held->node->together && task->seg == held->node->seg &&
+		if (at < held->node->range_size && task->seg == held->node->seg &&
 		    strcmp(task->queue, held->node->queue) == 0 &&
 		    strcmp(claim_at(held->node, (int)at).task.token, task->task.token) == 0) {
 			*place = (int)at;
@@ -168,7 +168,7 @@ find_same(const struct step *step, struct expansion *expansion, const struct nod
 		struct held *held = &expansion->held[i];
 		const uint64_t at = one->n - held->node->n;
 
-		if (!held->deleted || at >= held->node->together)
+		if (!held->deleted || at >= held->node->range_size)
 			continue;
 		const struct node same = single_claim(held->node, (int)at);
 		if (write_path(step, one, path) && write_path(step, &same, before) && strcmp(path, before) == 0) {
@@ -233,7 +233,7 @@ add_taken(const struct step *step, struct expansion *expansion, const struct nod
 
 	while (held->node != znode)
 		held++;
-	for (int place = 0; place < znode->together; place++) {
+	for (int place = 0; place < znode->range_size; place++) {
 		const struct node one = single_claim(znode, place);
 
 		if (held->fates[place] == FATE_TAKEN && is_taken(step, &one))
