@@ -907,7 +907,7 @@ def showing():
         '"group":"g","limits":{"db":3},' \
         '"policy":"pack","near":"/eu","affinity":"k","preemptible":true,"nice":5,"umask":"027"}'
     expect("show: needs", run(["show", "default.1.bbbbbbbbbbbb"], task=json.loads(payload)), 0, out_has=
-           'CPUs      2\nTakes     gpu=1\nWhere     ssd\nNever on  w1\nSpread    zone=2\nGroup     g\n'
+           'CPUs      2\nRequires  gpu=1\nWhere     ssd\nNever on  w1\nSpread    zone=2\nGroup     g\n'
            'Limits    db=3\nPolicy    pack\nNear      /eu\nAffinity  k\nPreempt   true\nNice      5\nUmask     027\n')
     payload = json.dumps({"argv": ["sh", "-c", "echo 'a b'; x", "", "\u00e4\n", "\U0001f600"], "env": {"A": "1",
         "B": "x,y"}})

@@ -51,7 +51,7 @@ def office_views(office):
         "/jobs": ["media-transcode", "send-invoices"],
         "/jobs?worker=app01": ["found"],
         "/job/" + ids["nightly-report"]: ["aggregate", "publish"],
-        "/job/" + ids["media-transcode"]: ["of 1,000 tasks done"],
+        "/job/" + ids["media-transcode"]: ["of 1,000 members done"],
         "/job/" + ids["hbase-compact"]: ["hb06"],
         "/task/" + ids["etl-clicks"]: ["Running", "rows have no session id"],
         "/task/" + ids["gpu-train"]: ["Waiting"],
@@ -177,7 +177,9 @@ class Console(unittest.TestCase):
 
         def workers():
             rows = [line.split() for line in zkq(cluster, "worker", "list", "--no-header").splitlines()]
-            return page.text("h1"), "%d of %d workers accept tasks." % (sum(row[1] == "up" for row in rows), len(rows))
+            shown = page.text("h1"), {row[0]: row[1] for row in page.rows("div.unavailable")}
+            return shown, ("%d of %d workers accept tasks." % (sum(row[1] == "up" for row in rows), len(rows)),
+                           {row[0]: row[1] for row in rows if row[1] != "up"})
         self.wait_until_equal(page, overview)
         page.press("gw")
         self.wait_until_equal(page, workers)

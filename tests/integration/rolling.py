@@ -166,7 +166,7 @@ class Rolling(unittest.TestCase):
             command = ["run", "--all-workers", "--where=role==db", "--", "echo", "hello"]
             done = cluster.zkq(*command)
             self.assertEqual((done.returncode, done.stdout), (0, "up\thello\n"), done.stderr)
-            for line in "down: stopped", "drained: drained", "not serving queue default: elsewhere":
+            for line in "down: stopped", "draining: drained", "not serving queue default: elsewhere":
                 self.assertIn(line, done.stderr)
             self.assertNotRegex(done.stderr, "web|idle")
             self.assertIn("is running", cluster.zkq("worker", "remove", "up").stderr)

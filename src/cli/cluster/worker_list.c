@@ -176,7 +176,7 @@ print_worker(json_t *worker)
 		{ "Users", "users" }, { "Unserved", "unserved" }, { "Warning", "unenforced" }, { "Labels", "labels" },
 		{ "Features", "features" }, { "Resources", "resources" }, { "Output", "log" }, { "Slots", "slots" },
 		{ "Load", "load" }, { "Memory", "mem" }, { "Disk", "disk" }, { "Reported", "reported" },
-		{ "Tasks", "claims" } };
+		{ "Claims", "claims" } };
 	json_t *cells = json_object();
 	char text[2][32];
 

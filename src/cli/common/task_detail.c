@@ -103,7 +103,7 @@ static const struct definition_row {
 	const char *unit; /* follows a number */
 } definition_rows[] = {
 	{ "Command", "argv", "" },
-	{ "In", "cwd", "" },
+	{ "Directory", "cwd", "" },
 	{ "Variables", "env", "" },
 	{ "Secrets", "secrets", "" },
 	{ "Image", "image", "" },
@@ -132,7 +132,7 @@ static const struct definition_row {
 	{ "Notify", "notify", "" },
 	{ "Max pause", "pause_limit", " s" },
 	{ "CPUs", "cpus", "" },
-	{ "Takes", "resources", "" },
+	{ "Requires", "resources", "" },
 	{ "Where", "where", "" },
 	{ "Never on", "not_on", "" },
 	{ "Spread", "spread", "" },
@@ -268,7 +268,7 @@ task_print_conditions(const json_t *task)
 	print_start_times(task);
 	print_dependencies(get_string(task, "needs"), "these members are done");
 	print_dependencies(get_string(task, "needs_any"), "these members have ended");
-	print_dependencies(get_string(task, "after"), "these have succeeded");
+	print_dependencies(get_string(task, "after"), "these are done");
 	print_dependencies(get_string(task, "after_any"), "these have ended");
 	print_dependencies(get_string(task, "after_fail"), "all of these have ended and one has failed");
 }

@@ -121,7 +121,7 @@ add_running(struct selection *selection, const struct worker *worker, const stru
 	else if (refusal != REFUSAL_NONE)
 		leave_out(item, "NoMatch", arena_printf(arena, "too small (%s)", what));
 	else if (worker->draining && !own_drain)
-		leave_out(item, "Draining", "drained");
+		leave_out(item, "Draining", "draining");
 	else if (unhealthy)
 		leave_out(item, "Unhealthy", arena_printf(arena, "unhealthy (%s)", unhealthy));
 }

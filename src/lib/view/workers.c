@@ -101,8 +101,8 @@ describe_unavailable(const json_t *worker)
 	json_t *row = copy_members(json_object(), worker,
 	    has_string(worker, "state", "down") ? "name state since" : "name state");
 
-	put_int(row, "running", get_int(worker, "claims", 0));
-	put_string(row, "detail", get_string(worker, "unhealthy_reason"));
+	put_int(row, "claims", get_int(worker, "claims", 0));
+	put_string(row, "unhealthy_reason", get_string(worker, "unhealthy_reason"));
 	copy_members(row, json_object_get(worker, "drain"), "by reason since");
 	put_worker_step(row, worker);
 	return row;
@@ -114,7 +114,7 @@ workers_describe_brief(json_t *workers, const char *by, json_t *reply)
 	const char *best = choose_label(workers, reply);
 	json_t *groups = put_value(reply, "groups", json_array()), *members = json_object();
 	json_t *unavailable = json_array(), *intended = json_array();
-	int64_t running = 0, slots = 0;
+	int64_t claims = 0, slots = 0;
 	double used = 0;
 
 	by = by ? by : best;
@@ -130,7 +130,7 @@ workers_describe_brief(json_t *workers, const char *by, json_t *reply)
 		add_value(group, describe_brief(worker));
 		if (!has_string(worker, "state", "up"))
 			add_value(faulty ? unavailable : intended, describe_unavailable(worker));
-		running += get_int(worker, "claims", 0);
+		claims += get_int(worker, "claims", 0);
 		slots += get_int(worker, "slots", 0);
 		used += get_real(worker, "slots_used");
 	}
@@ -138,7 +138,7 @@ workers_describe_brief(json_t *workers, const char *by, json_t *reply)
 	put_string(reply, "by", by);
 	put_int(reply, "workers", (int64_t)json_array_size(workers));
 	put_int(reply, "available", (int64_t)(json_array_size(workers) - json_array_size(unavailable)));
-	put_int(reply, "running", running);
+	put_int(reply, "claims", claims);
 	put_int(reply, "slots", slots);
 	put_real(reply, "slots_used", used);
 	put_rows(reply, "unavailable", unavailable, UNAVAILABLE_MAX);

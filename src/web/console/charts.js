@@ -14,7 +14,7 @@ const outline = (x, y, size) => box(x + 0.5, y + 0.5, size - 1, size - 1);
 /** Each state has a shape as well as a color. The default is a filled square. */
 const SHAPES = {
 	waiting: outline,
-	drained: outline,
+	draining: outline,
 	retried: (x, y, size) => outline(x - 2, y - 2, size + 4),
 	cancelled: (x, y, size) => `${outline(x, y, size)}M${x} ${y + size}l${size} ${-size}`,
 	failed: (x, y, size) => `M${x + 1} ${y + 1}l${size - 2} ${size - 2}m0 ${2 - size}l${2 - size} ${size - 2}`,

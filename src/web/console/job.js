@@ -176,7 +176,7 @@ const stageTable = job =>
 				'right',
 				stage => number(stage[name]),
 			]),
-			[C.now, '14%', 'right blue', stage => number(stage.running)],
+			[C.runningCount, '14%', 'right blue', stage => number(stage.running)],
 		],
 		job.stages,
 		stage => stage.first,

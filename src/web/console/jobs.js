@@ -158,8 +158,8 @@ export function render({ list, overview, errors }) {
 					row => row.job && doneOf(row.job.counts.done, row.job.size),
 				],
 				[
-					C.now,
-					60,
+					C.runningCount,
+					76,
 					'right blue wide',
 					row => row.job?.counts.running > 0 && number(row.job.counts.running),
 				],

@@ -1,10 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
 // All text of the console, except what the API delivers. Functions build sentences from values.
+// Use the words of the command line. A state is shown as the API names it.
 
 import { MINUTE, duration, number, when } from './format.js';
 
 const count = (n, one, many = one + 's') => `${number(n)} ${n === 1 ? one : many}`;
 const tasks = n => count(n, 'task');
+const members = n => count(n, 'member');
 const list = (parts, separator = ', ') => parts.filter(Boolean).join(separator);
 const capitalize = text => text[0].toUpperCase() + text.slice(1);
 const sentences = parts =>
@@ -59,7 +61,7 @@ export const T = {
 	header: {
 		overview: 'Overview',
 		jobs: 'Jobs',
-		schedules: 'Schedules',
+		schedules: 'Cron',
 		workers: 'Workers',
 		failures: 'Failures',
 		find: 'Find',
@@ -85,9 +87,9 @@ export const T = {
 		runningCount: 'running',
 		queueName: 'queue',
 		rate: 'done/min',
-		size: 'tasks',
+		size: 'members',
 		peak: 'most at once',
-		notable: 'Notable tasks',
+		notable: 'Notable members',
 		schedule: 'Schedule',
 		lastRun: 'Last run',
 		next: 'Next',
@@ -157,7 +159,7 @@ export const T = {
 		ClassInvalid: 'requirements are invalid',
 		NoWorker: 'no worker serves the queue',
 		NoMatch: 'no worker is suitable',
-		Draining: 'suitable workers are drained',
+		Draining: 'suitable workers are draining',
 		Unhealthy: 'workers are unhealthy',
 		Limit: 'a limit is reached',
 		NoIdleWorker: 'an idle worker is needed',
@@ -210,11 +212,7 @@ export const T = {
 				`Queue ${row.subject} is paused` + (until ? ` until ${until}` : ''),
 			QueueLimit: row => `Queue ${row.subject} is limited to ${count(row.count, 'running task')}`,
 			Limit: row => `Limit ${row.subject} is set to ${number(row.count)}`,
-			Drain: row =>
-				list([
-					`Worker ${row.subject} is drained`,
-					row.count && `${tasks(row.count)} still running`,
-				]),
+			Drain: row => list([`Worker ${row.subject} is draining`, row.count && T.workers.claims(row.count)]),
 			SchedulePaused: row => `Schedule ${row.subject} is paused`,
 			Held: row => `${tasks(row.count)} held in ${row.subject}`,
 		},
@@ -248,7 +246,7 @@ export const T = {
 							)
 					: `${task.state} at ${when(task.ended)}`,
 				list([
-					`${number(done)} of ${tasks(size)} done`,
+					`${number(done)} of ${members(size)} done`,
 					failed && `${number(failed)} failed`,
 					skipped && `${number(skipped)} skipped or cancelled`,
 				]),
@@ -284,21 +282,21 @@ export const T = {
 			failed: 'failed',
 			cancelled: 'skipped or cancelled',
 		},
-		perSquare: n => `Each square is ${tasks(n)}.`,
+		perSquare: n => `Each square is ${members(n)}.`,
 		showAll: 'Show the whole job',
-		listTasks: 'list tasks',
+		listTasks: 'list members',
 		lastRuns: 'Durations of the last runs',
-		concurrency: 'Running tasks, by stage',
+		concurrency: 'Running members, by stage',
 		from: 'From',
 		atOnce: 'At once',
 		onFailure: 'On failure',
 		nextRun: 'Next run',
-		limit: n => (n ? `at most ${tasks(n)}` : 'no limit'),
+		limit: n => (n ? `at most ${members(n)}` : 'no limit'),
 		failurePolicy: (retries, maxFails, kind) =>
 			list(
 				[
 					retries ? count(retries, 'retry', 'retries') : 'no retries',
-					kind === 'graph' && 'dependent tasks are skipped',
+					kind === 'graph' && 'dependent members are skipped',
 					maxFails != null && `the job stops after ${count(maxFails + 1, 'failure')}`,
 				],
 				'; ',
@@ -312,7 +310,7 @@ export const T = {
 	},
 
 	task: {
-		state: state => ({ dead: 'Failed (dead letter)', timeout: 'Timed out' })[state] ?? capitalize(state),
+		state: capitalize,
 		delayed: (time, retry) => `${retry ? 'the next attempt' : 'it'} may start at ${time}`,
 		on: ' on ',
 		by: ' by ',
@@ -327,7 +325,7 @@ export const T = {
 		heldBy: 'Held by',
 		after: 'Runs after',
 		requiredBy: 'Required by',
-		ifLost: 'If worker is lost',
+		ifLost: 'If lost',
 		retriedAs: 'Retried as',
 		id: 'ID',
 		runTime: (time, live) => (live ? ` for ${time}` : ` after ${time}`),
@@ -381,7 +379,7 @@ export const T = {
 		notKept: 'earlier runs are not kept',
 		late: time => `${time} late`,
 		run: (state, time, late) =>
-			list([state === 'unknown' ? 'result removed' : state, time, late && 'late']),
+			list([state === 'unknown' ? 'no result is kept' : state, time, late && 'late']),
 		noRun: (state, code) =>
 			list(
 				[
@@ -421,8 +419,7 @@ export const T = {
 			(available < workers ? `${number(available)} of ` : '') +
 			`${count(workers, 'worker accepts', 'workers accept')} tasks.`,
 		summary: (reply, many) =>
-			`${count(reply.running, 'task uses', 'tasks use')} ${number(reply.slots_used)} of ` +
-			`${count(reply.slots, 'slot')}.` +
+			`${T.workers.slots(reply.slots_used, reply.slots)}, ${T.workers.claims(reply.claims)}.` +
 			(many ? ' Each square is a worker, filled by its slots in use.' : ''),
 		none: ['No workers yet.', 'Tasks wait until a worker is running.'],
 		legend: { slot: 'slot in use', waiting: 'free' },
@@ -431,7 +428,7 @@ export const T = {
 			waiting: 'free',
 			warning: 'unhealthy',
 			failed: 'lost',
-			drained: 'drained',
+			draining: 'draining',
 		},
 		percent: 'percent: the highest of CPU, memory and disk',
 		all: 'all',
@@ -439,14 +436,12 @@ export const T = {
 		groupBy: label => `group by ${label}`,
 		unlabeled: label => `no ${label}`,
 		count: n => count(n, 'worker'),
-		state: (state, by) =>
-			({ draining: list(['drained', by], ' by ') })[state] ?? state,
+		drainedBy: user => user && `drained by ${user}`,
 		usage: (resource, percent) => resource && `${resource} ${percent}%`,
 		slots: (used, slots) => `${number(used)} of ${count(slots, 'slot')} in use`,
-		stillRunning: ({ running, state }) =>
-			`${tasks(running)} ${state === 'lost' ? 'affected' : 'still running'}`,
+		claims: n => `${count(n, 'claim')} (assigned tasks)`,
 		rolling: job =>
-			` runs on ${count(job.size, 'machine')}, ${job.max_running ?? 'all'} at a time: ` +
+			` runs on ${count(job.size, 'worker')}, ${job.max_running ?? 'all'} at a time: ` +
 			`${number(job.done)} done`,
 		history: hours => ` in the last ${hours} hours.`,
 		shortage: n => ` ${count(n, 'task is', 'tasks are')} waiting for a slot: more workers would help.`,
@@ -467,7 +462,7 @@ export const T = {
 		listAll: n => `List all ${number(n)}`,
 		allOn: worker => `all on ${worker}`,
 		outcome: ({ done, live }) =>
-			list([done && `${number(done)} succeeded later`, live && `${number(live)} in progress`]),
+			list([done && `${number(done)} done later`, live && `${number(live)} in progress`]),
 		histogram: (n, first, last) => `${number(n)} between ${first} and ${last}`,
 	},
 

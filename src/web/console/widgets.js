@@ -47,7 +47,7 @@ export const markOf = state => Object.keys(MARKS).find(kind => MARKS[kind].split
 export const WORKER_MARKS = {
 	lost: 'failed',
 	unhealthy: 'warning',
-	draining: 'drained',
+	draining: 'draining',
 	down: 'cancelled',
 	absent: 'cancelled',
 };

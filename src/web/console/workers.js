@@ -55,7 +55,7 @@ function tile([name, state, slots, used, resource, percent]) {
 		h(
 			'div.spread',
 			h('b.cut', name),
-			h('span', { class: color }, state === 'up' ? S.usage(resource, percent) : S.state(state)),
+			h('span', { class: color }, state === 'up' ? S.usage(resource, percent) : state),
 		),
 		picture.svg(WIDTH, 10, S.slots(used, slots)),
 	);
@@ -83,7 +83,7 @@ function squares(workers) {
 				[];
 			return (
 				name && {
-					title: `${name}: ${S.state(state)}, ${S.slots(used, slots)}`,
+					title: `${name}: ${state}, ${S.slots(used, slots)}`,
 					href: tasksAddress(name),
 				}
 			);
@@ -97,7 +97,7 @@ const workerTable = groups =>
 		[
 			[C.Worker, 0, '', ({ worker }) => nameLink(tasksAddress(worker[0]), worker[0])],
 			[C.group, 0, 'second wide', ({ value }) => value],
-			[C.state, 90, '', ({ worker }) => S.state(worker[1])],
+			[C.state, 90, '', ({ worker }) => worker[1]],
 			[C.slots, 100, 'right', ({ worker }) => number(worker[3]) + T.of(worker[2])],
 			[C.usage, 100, 'right second wide', ({ worker }) => S.usage(worker[4], worker[5])],
 		],
@@ -109,7 +109,7 @@ const workerTable = groups =>
 function mergeRows(rows) {
 	const groups = new Map();
 	for (const row of rows) {
-		const key = [row.state, row.by, row.reason, row.detail, row.command?.slice(0, -1)].join();
+		const key = [row.state, row.by, row.reason, row.unhealthy_reason, row.command?.slice(0, -1)].join();
 		groups.set(key, [...(groups.get(key) ?? []), row]);
 	}
 	return [...groups.values()].map(group => {
@@ -122,7 +122,7 @@ function mergeRows(rows) {
 			: {
 					...first,
 					name: names.length > 3 ? S.count(names.length) : names.join(', '),
-					running: null,
+					claims: null,
 					names,
 					command: action ? [...argv.slice(0, -1), ...names] : ['zkq', 'worker', 'list'],
 					action: action && { ...action, request },
@@ -143,12 +143,16 @@ const unavailableTable = (rows, more) =>
 					row.names ? h('b', row.name) : nameLink(tasksAddress(row.name), row.name),
 				],
 			],
-			[C.why, '14%', '', row => S.state(row.state, row.by)],
+			[C.state, '14%', '', row => row.state],
 			[
 				null,
 				0,
 				'second below',
-				row => joined([row.detail, row.reason, row.running > 0 && S.stillRunning(row)], '; '),
+				({ unhealthy_reason, by, reason, claims }) =>
+					joined(
+						[unhealthy_reason, S.drainedBy(by), reason, claims > 0 && S.claims(claims)],
+						'; ',
+					),
 			],
 			[C.since, 100, 'second right', row => when(row.since)],
 			[null, '31%', 'right below', command],
