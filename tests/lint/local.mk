@@ -34,4 +34,5 @@ EXTRA_DIST += \
 	%D%/sample \
 	%D%/selftest \
 	%D%/transactions \
-	%D%/units
+	%D%/units \
+	%D%/words
