@@ -21,19 +21,19 @@ AC_ARG_ENABLE([sanitizers],
     [AS_HELP_STRING([--enable-sanitizers], [build with AddressSanitizer and UndefinedBehaviorSanitizer])],
     [], [enable_sanitizers=no])
 AC_ARG_ENABLE([thread-sanitizer],
-    [AS_HELP_STRING([--enable-thread-sanitizer], [build with ThreadSanitizer; tests/run tells what is run with it])],
+    [AS_HELP_STRING([--enable-thread-sanitizer], [build with ThreadSanitizer, for the stage tsan of tests/run])],
     [], [enable_thread_sanitizer=no])
 AC_ARG_ENABLE([coverage],
     [AS_HELP_STRING([--enable-coverage], [build for gcov; see tests/coverage])],
     [], [enable_coverage=no])
 AC_ARG_ENABLE([fuzzing],
-    [AS_HELP_STRING([--enable-fuzzing], [build for libFuzzer, with both sanitizers; wants CC=clang, see tests/fuzz/fuzz.h])],
+    [AS_HELP_STRING([--enable-fuzzing], [build for libFuzzer, with both sanitizers; requires CC=clang, see tests/fuzz/fuzz.h])],
     [], [enable_fuzzing=no])
 
-# Position-independent, as the archives go into the shared library, too.
+# The code is position-independent, because the archives are also linked into the shared library.
 ZKQ_CFLAGS="-std=gnu11 -fPIC -Wall -Wextra -Wshadow -Wstrict-prototypes -Wmissing-prototypes -Wvla"
 AS_IF([test "x$enable_maintainer_build" = xyes], [ZKQ_CFLAGS="$ZKQ_CFLAGS -Werror"])
-# A block for each allocation of an arena shows AddressSanitizer its ends.
+# Arenas allocate a separate block each time, so that AddressSanitizer detects overruns.
 AS_IF([test "x$enable_fuzzing" = xyes],
     [ZKQ_CFLAGS="$ZKQ_CFLAGS -fsanitize=fuzzer-no-link,address,undefined -fno-sanitize-recover=undefined"
      ZKQ_CFLAGS="$ZKQ_CFLAGS -fno-omit-frame-pointer -DARENA_BLOCK_SIZE=0"],
@@ -92,15 +92,15 @@ AC_SUBST([ZOOKEEPER_LIBS])
 # The same list for -Wl, which keeps libtool from moving the libraries in front of the archives that need them.
 AC_SUBST([ZOOKEEPER_LINKER_ARGS], [`echo $ZOOKEEPER_LIBS | tr ' ' ,`])
 
-# Below the prefix, so that an installation into a home directory or of distcheck stays there.
+# The default is below the prefix, so that distcheck and installations into a home directory write nowhere else.
 AC_ARG_WITH([systemdsystemunitdir],
-    [AS_HELP_STRING([--with-systemdsystemunitdir=DIR], [systemd units go there; default: PREFIX/lib/systemd/system])],
+    [AS_HELP_STRING([--with-systemdsystemunitdir=DIR], [install the systemd units in DIR; default: PREFIX/lib/systemd/system])],
     [], [with_systemdsystemunitdir='${prefix}/lib/systemd/system'])
 AC_SUBST([systemdsystemunitdir], [$with_systemdsystemunitdir])
 AC_SUBST([sysusersdir], ['${prefix}/lib/sysusers.d'])
 AC_SUBST([tmpfilesdir], ['${prefix}/lib/tmpfiles.d'])
 
-# Each program takes of them what it uses.
+# Link each program only with the libraries that it uses.
 LIBS="-Wl,--as-needed $EVENT_LIBS $ZOOKEEPER_LIBS $JANSSON_LIBS $INIH_LIBS $ZLIB_LIBS $NETTLE_LIBS $LIBS"
 
 AC_PATH_PROG([MANDOC], [mandoc], [no])
@@ -111,7 +111,7 @@ AS_IF(["$PYTHON3" -c 'import json, sys; sys.exit(sys.version_info < (3, 9))' 2> 
     [AC_MSG_ERROR([Python 3.9 or later is missing: apt-get install python3])])
 # Choose a directory below the prefix that the system's Python searches. AM_PATH_PYTHON does not do that on Debian.
 AC_ARG_WITH([pythondir],
-    [AS_HELP_STRING([--with-pythondir=DIR], [install the Python package there; default: below PREFIX/lib])],
+    [AS_HELP_STRING([--with-pythondir=DIR], [install the Python package in DIR; default: below PREFIX/lib])],
     [], [zkq_prefix=$prefix
      test "x$zkq_prefix" != xNONE || zkq_prefix=$ac_default_prefix
      zkq_site=`"$PYTHON3" -c 'import site; print(*site.getsitepackages(), sep="\n")' 2> /dev/null |

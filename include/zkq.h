@@ -78,7 +78,7 @@ struct zkq;
 #define ZKQ_ANY_TREE 1
 /* If the first connection is slow, probe the servers, so that the error message can name the cause. */
 #define ZKQ_PROBE_SERVERS 2
-/* Probe them, and do not wait for the timeout if every server refuses connections. */
+/* Like ZKQ_PROBE_SERVERS, but also fail before the timeout if every server refuses connections. */
 #define ZKQ_FAIL_FAST 4
 /* Let every method that only reads share the cache and the limit of 500 requests per second of cluster.watch. */
 #define ZKQ_PACE_READS 8

@@ -126,7 +126,9 @@ on_started(void *context, int fd)
 	if (sent && watchdog)
 		sent = send(caller_fd, &watchdog, sizeof watchdog, MSG_DONTWAIT | MSG_NOSIGNAL) == sizeof watchdog;
 	if (!sent)
-		log_warning("runner: cannot send to the keeper: %s", strerror(errno));
+		log_warning(
+		    "runner: cannot initialize the keeper process: %s; orphaned task processes may not be killed",
+		    strerror(errno));
 }
 
 struct helper *

@@ -41,7 +41,8 @@ struct member_block {
 /* A dependency on other members of the job (a needs or needs-any condition), shared by all members that have it. */
 struct barrier {
 	UT_hash_handle hh;
-	struct barrier *prev, *next; /* member_block.watchers or job.woken, while it has waiters */
+	/* While members wait for the barrier, it is in one of the lists member_block.watchers and job.woken. */
+	struct barrier *prev, *next;
 	bool any;                    /* true for needs-any */
 	struct number_range *ranges; /* members not yet known to have ended; the highest is awaited first */
 	int range_count;

@@ -270,7 +270,10 @@ history_free(struct audit *audit)
 
 /* ---- comparison with the log ---- */
 
-/* Matches a payload with the history by its name. task is NULL if it became a dead letter immediately. */
+/*
+ * Finds the submission of a task in the clients' history, by the name in its payload. task is NULL if the leader stored
+ * the payload as a dead letter without creating a task.
+ */
 static void
 note_name(const struct step *step, const json_t *payload, struct task *task)
 {
