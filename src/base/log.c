@@ -19,6 +19,7 @@
 #include <unistd.h>
 
 #include "base/terminal.h"
+#include "core/util/keywords.h"
 
 #define LINE_SIZE 2048 /* longer messages are truncated; exceeds any path or id that we log */
 #define LINE_MAX_BYTES (2 * LINE_SIZE + 256)
@@ -27,14 +28,9 @@
 #define FLUSH_MS 1000
 #define WRITER_STACK (128 * 1024)
 
-static const struct {
-	const char *word;
-	int journal; /* syslog priority */
-} levels[LEVELS] = {
-	[LEVEL_ERROR] = { "error", 3 },
-	[LEVEL_WARNING] = { "warning", 4 },
-	[LEVEL_INFO] = { "info", 6 },
-	[LEVEL_DEBUG] = { "debug", 7 },
+static const char *const level_words[LEVELS] = { LOG_LEVEL_KEYWORDS(KEYWORD_AT) };
+static const int syslog_priorities[LEVELS] = {
+	[LEVEL_ERROR] = 3, [LEVEL_WARNING] = 4, [LEVEL_INFO] = 6, [LEVEL_DEBUG] = 7
 };
 
 static struct {
@@ -262,7 +258,7 @@ bool
 log_level_parse(const char *text, enum log_level *level)
 {
 	for (int i = 0; i < LEVELS; i++)
-		if (strcmp(levels[i].word, text) == 0) {
+		if (strcmp(level_words[i], text) == 0) {
 			*level = (enum log_level)i;
 			return true;
 		}
@@ -286,13 +282,14 @@ log_get_format(void)
 bool
 log_format_parse(const char *text, enum log_format *format)
 {
-	if (strcmp(text, "text") == 0)
-		*format = LOG_TEXT;
-	else if (strcmp(text, "json") == 0)
-		*format = LOG_JSON;
-	else
-		return false;
-	return true;
+	static const char *const words[] = { LOG_FORMAT_KEYWORDS(KEYWORD_AT) };
+
+	for (size_t i = 0; i < sizeof words / sizeof *words; i++)
+		if (strcmp(words[i], text) == 0) {
+			*format = (enum log_format)i;
+			return true;
+		}
+	return false;
 }
 
 void
@@ -326,7 +323,7 @@ write_json(char *line, size_t size, const char *stamp, int ms, enum log_level le
 	escape_json(text, escaped, sizeof escaped);
 	return snprintf(line, size,
 	    "{\"time\":\"%s.%03dZ\",\"level\":\"%s\",\"program\":\"%s\",\"pid\":%ld,\"message\":\"%s\"}\n", stamp, ms,
-	    levels[level].word, state.program ? state.program : "", (long)getpid(), escaped);
+	    level_words[level], state.program ? state.program : "", (long)getpid(), escaped);
 }
 
 static size_t
@@ -345,11 +342,11 @@ compose_line(char line[LINE_MAX_BYTES], enum log_level level, const char *text)
 	if (state.format == LOG_JSON) {
 		len = write_json(line, LINE_MAX_BYTES, stamp, (int)(now.tv_nsec / 1000000), level, text);
 	} else if (state.journal) {
-		len = snprintf(line, LINE_MAX_BYTES, "<%d>%s\n", levels[level].journal, text);
+		len = snprintf(line, LINE_MAX_BYTES, "<%d>%s\n", syslog_priorities[level], text);
 	} else {
 		bool plain = level == LEVEL_INFO;
 		len = snprintf(line, LINE_MAX_BYTES, "%s.%03dZ %s%s%s%s%s\n", stamp, (int)(now.tv_nsec / 1000000),
-		    program, colon, plain ? "" : levels[level].word, plain ? "" : ": ", text);
+		    program, colon, plain ? "" : level_words[level], plain ? "" : ": ", text);
 	}
 	if (len >= LINE_MAX_BYTES) {
 		len = LINE_MAX_BYTES - 1;

@@ -22,6 +22,7 @@
 #include "base/size.h"
 #include "base/terminal.h"
 #include "core/util/alloc.h"
+#include "core/util/keywords.h"
 
 #define ROWS_MAX 128   /* options of one program; collect_rows() asserts this */
 #define LONG_BASE 1000 /* getopt_long() returns LONG_BASE + i for the long form of row i */
@@ -152,15 +153,14 @@ parse_size(const struct option_row *row, const char *text, uint64_t *into)
 static const char *
 parse_color(const char *text, enum color_when *into)
 {
-	if (strcmp(text, "auto") == 0)
-		*into = COLOR_AUTO;
-	else if (strcmp(text, "always") == 0)
-		*into = COLOR_ALWAYS;
-	else if (strcmp(text, "never") == 0)
-		*into = COLOR_NEVER;
-	else
-		return "must be auto, always or never";
-	return NULL;
+	static const char *const words[] = { COLOR_KEYWORDS(KEYWORD_AT) };
+
+	for (size_t i = 0; i < sizeof words / sizeof *words; i++)
+		if (strcmp(words[i], text) == 0) {
+			*into = (enum color_when)i;
+			return NULL;
+		}
+	return "must be auto, always or never";
 }
 
 static const char *

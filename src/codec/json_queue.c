@@ -15,6 +15,7 @@
 #include "codec/time.h"
 #include "core/placement/policy.h"
 #include "core/util/alloc.h"
+#include "core/util/keywords.h"
 #include "core/util/utf8.h"
 
 #define CRASH_LIMIT_MAX 1000000
@@ -25,17 +26,8 @@ static const char *const mode_words[] = {
 	[MODE_AT_MOST_ONCE] = "at-most-once",
 };
 
-static const char *const on_lost_words[] = {
-	[ON_LOST_REQUEUE] = "requeue",
-	[ON_LOST_FAIL] = "fail",
-	[ON_LOST_HOLD] = "hold",
-};
-
-static const char *const drain_words[] = {
-	[DRAIN_FINISH] = "finish",
-	[DRAIN_REQUEUE] = "requeue",
-	[DRAIN_KILL] = "kill",
-};
+static const char *const on_lost_words[] = { ON_LOST_KEYWORDS(KEYWORD_AT) };
+static const char *const drain_words[] = { DRAIN_KEYWORDS(KEYWORD_AT) };
 
 #define COUNT(array) ((int)(sizeof(array) / sizeof *(array)))
 

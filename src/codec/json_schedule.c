@@ -9,16 +9,12 @@
 #include "codec/json_fields.h"
 #include "core/model/job.h"
 #include "core/model/numbers.h"
+#include "core/util/keywords.h"
 
 const char *
 overlap_word(enum overlap overlap)
 {
-	static const char *const words[OVERLAPS] = {
-		[OVERLAP_SKIP] = "skip",
-		[OVERLAP_ALLOW] = "allow",
-		[OVERLAP_QUEUE] = "queue",
-		[OVERLAP_REPLACE] = "replace",
-	};
+	static const char *const words[OVERLAPS] = { OVERLAP_KEYWORDS(KEYWORD_AT) };
 
 	return overlap < OVERLAPS ? words[overlap] : NULL;
 }
@@ -26,9 +22,7 @@ overlap_word(enum overlap overlap)
 const char *
 catch_up_word(enum catch_up catch_up)
 {
-	static const char *const words[CATCH_UPS] = {
-		[CATCH_UP_LAST] = "last", [CATCH_UP_ALL] = "all", [CATCH_UP_NONE] = "none"
-	};
+	static const char *const words[CATCH_UPS] = { CATCH_UP_KEYWORDS(KEYWORD_AT) };
 
 	return catch_up < CATCH_UPS ? words[catch_up] : NULL;
 }

@@ -7,6 +7,7 @@
 
 #include "core/placement/hash_ring.h"
 #include "core/placement/location.h"
+#include "core/util/keywords.h"
 
 /*
  * policy.c: the placement policies. Each chooses among the workers that can take the task:
@@ -38,15 +39,7 @@
 #define HEADROOM_MIN 0.1
 #define IDLE 1e15 /* rank offset for idle workers, larger than any number of slots */
 
-static const char *const words[POLICIES] = {
-	[POLICY_RANDOM] = "random",
-	[POLICY_ROUND_ROBIN] = "round-robin",
-	[POLICY_WEIGHTED] = "weighted",
-	[POLICY_LEAST_LOADED] = "least-loaded",
-	[POLICY_NEAREST] = "nearest",
-	[POLICY_HASH] = "hash",
-	[POLICY_PACK] = "pack",
-};
+static const char *const words[POLICIES] = { POLICY_KEYWORDS(KEYWORD_AT) };
 
 const char *
 policy_word(enum policy policy)
