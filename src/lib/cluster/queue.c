@@ -248,7 +248,7 @@ describe_queues(struct zkq_call *call, const struct tree_snapshot *snapshot, boo
 int
 queue_read_all(struct zkq_call *call, json_t **array)
 {
-	struct tree_snapshot snapshot = { 0 };
+	struct tree_snapshot snapshot = { .conf.segments_max = get_bool(call->request, "brief") ? 1 : 0 };
 	int error = tree_snapshot_load(call, &snapshot);
 
 	if (error == ZKQ_OK)
@@ -279,6 +279,7 @@ const struct method method_queue_list = {
 	.name = "queue.list",
 	.params =
 	    (const struct param[]){
+		{ "brief", .type = PARAM_BOOLEAN, .console = true },
 		{ "queue", PARAM_STRING, .check = check_queue_name },
 		{ 0 },
 	    },

@@ -13,6 +13,7 @@
 
 #include "base/conf.h"
 #include "core/util/alloc.h"
+#include "core/util/keywords.h"
 #include "lib/api/method.h"
 #include "lib/cluster/setting.h"
 #include "lib/view/workers.h"
@@ -639,7 +640,7 @@ const struct method method_worker_drain = {
 		{ "workers", PARAM_STRINGS, .required = true, .check = check_worker_name },
 		{ "mode", PARAM_STRING, .words = "finish requeue kill" },
 		{ "deadline_seconds", PARAM_SECONDS, .min = 1, .max = DEADLINE_MAX_MS },
-		{ "then", PARAM_STRING, .words = "stay exit" },
+		{ "then", PARAM_STRING, .words = DRAIN_THEN_WORDS },
 		{ "reason", PARAM_STRING, .check = check_remark },
 		{ .name = "absent", .type = PARAM_BOOLEAN },
 		{ .name = "wait", .type = PARAM_BOOLEAN },

@@ -10,6 +10,8 @@
 #include <string.h>
 #include <strings.h>
 
+#include "core/util/keywords.h"
+
 enum {
 	WAITING = 1 << 0,
 	HELD = 1 << 1,
@@ -36,25 +38,14 @@ enum {
 	NEVER_OF_JOB = TIMEOUT | LOST | DEAD | DISCARDED,
 };
 
+#define STATE_ROW(states, word) { word, states },
+
+/* clang-format off */
 static const struct {
 	const char *word;
 	unsigned states;
 } words[] = {
-	{ "waiting", WAITING },
-	{ "held", HELD },
-	{ "blocked", BLOCKED },
-	{ "delayed", DELAYED },
-	{ "running", RUNNING },
-	{ "stopping", STOPPING },
-	{ "done", DONE },
-	{ "failed", FAILED },
-	{ "timeout", TIMEOUT },
-	{ "cancelled", CANCELLED },
-	{ "expired", EXPIRED },
-	{ "skipped", SKIPPED },
-	{ "lost", LOST },
-	{ "dead", DEAD },
-	{ "discarded", DISCARDED },
+	STATE_KEYWORDS(STATE_ROW)
 	{ "unknown", UNREADABLE },
 	/* The names that other schedulers use. */
 	{ "pending", ANY_WAITING },
@@ -63,6 +54,7 @@ static const struct {
 	{ "succeeded", DONE },
 	{ "canceled", CANCELLED },
 };
+/* clang-format on */
 
 static unsigned
 parse_state(const char *word)
@@ -123,6 +115,7 @@ filter_parse(const json_t *request, enum select_scope scope)
 		.submitter = get_string(request, "submitter"),
 		.schedule = get_string(request, "schedule"),
 		.error = get_string(request, "error"),
+		.id_prefix = get_string(request, "id_prefix"),
 		.since_ms = get_time(request, "since"),
 		.until_ms = get_time(request, "until"),
 	};
@@ -185,10 +178,22 @@ filter_allows_ended(const struct filter *filter)
 }
 
 bool
+filter_allows_id(const struct filter *filter, const char *queue, uint32_t seg, const char *token)
+{
+	char id[ID_MAX + 1];
+
+	if (!filter->id_prefix)
+		return true;
+	snprintf(id, sizeof id, "%s.%u.%s", queue, (unsigned)seg, token ? token : "");
+	return strncmp(id, filter->id_prefix, strlen(filter->id_prefix)) == 0 ||
+	    (!token && strncmp(id, filter->id_prefix, strlen(id)) == 0);
+}
+
+bool
 filter_allows_all_results(const struct filter *filter)
 {
 	return filter->states == ANY_STATE && !filter->members && !filter->not_retried && !filter->since_ms &&
-	    !filter_needs_definition(filter);
+	    !filter->id_prefix && !filter_needs_definition(filter);
 }
 
 bool

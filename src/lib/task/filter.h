@@ -39,6 +39,7 @@ enum select_scope {
 struct filter {
 	const char *queue, *name, *worker, *submitter; /* borrowed from the request; NULL = any */
 	const char *schedule, *error;                  /* also borrowed; error is a prefix of an error hash */
+	const char *id_prefix;                         /* also borrowed; only lists without ids apply it */
 	int64_t since_ms, until_ms;                    /* 0 = no bound */
 	bool since_submitted;                          /* since_ms applies to live tasks too */
 	unsigned states;                               /* a bit for each allowed state */
@@ -64,6 +65,8 @@ bool filter_allows_state(const struct filter *filter, const char *state);
 bool filter_allows_waiting(const struct filter *filter);
 bool filter_allows_live(const struct filter *filter);
 bool filter_allows_ended(const struct filter *filter);
+/* Returns whether id_prefix allows the task with this token or, if token is NULL, some task of the segment. */
+bool filter_allows_id(const struct filter *filter, const char *queue, uint32_t seg, const char *token);
 /* Returns whether every result of the selected queues matches. */
 bool filter_allows_all_results(const struct filter *filter);
 /* Returns whether the state is the only one that the filter allows. */

@@ -35,7 +35,8 @@ wants_segment(const void *context, const char *queue, uint32_t seg)
 {
 	const struct task_list *list = context;
 
-	return needs_live_tasks(list) && (!list->filter.queue || strcmp(queue, list->filter.queue) == 0);
+	return needs_live_tasks(list) && (!list->filter.queue || strcmp(queue, list->filter.queue) == 0) &&
+	    (list->all_counts || filter_allows_id(&list->filter, queue, seg, NULL));
 }
 
 static int
@@ -97,7 +98,7 @@ add_job_id(void *context, json_t *task)
 int
 list_tasks(struct task_list *list)
 {
-	if (list->filter.queue || !needs_live_tasks(list))
+	if (list->filter.queue || list->filter.id_prefix || !needs_live_tasks(list))
 		list->snapshot.conf =
 		    (struct observer_conf){ .segments_max = 1, .wants = wants_segment, .context = list };
 	int error = tree_snapshot_load(list->call, &list->snapshot);

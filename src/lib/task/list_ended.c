@@ -72,6 +72,8 @@ on_segment_names(void *context, const struct zk_reply *reply)
 
 		if (child->kind != NODE_DONE_SEG && child->kind != NODE_DEAD_SEG)
 			continue;
+		if (!filter_allows_id(&scan->list->filter, child->queue, child->seg, NULL))
+			continue;
 		struct result_segment *segment =
 		    array_add(&scan->segments, &scan->segment_count, &scan->segment_room, sizeof *segment);
 		segment->seg = child->seg;
@@ -147,6 +149,8 @@ on_result_names(void *context, const struct zk_reply *reply)
 		if (child->kind != NODE_RESULT && child->kind != NODE_DEAD)
 			continue;
 		if (!scan->list->filter.members && token_is_member(child->task.token, NULL, NULL))
+			continue;
+		if (!filter_allows_id(&scan->list->filter, child->queue, child->seg, child->task.token))
 			continue;
 		struct row *row = array_add(&scan->rows, &scan->row_count, &scan->row_room, sizeof *row);
 		row->id = task_id_of(child->queue, child->seg, child->task.token);

@@ -39,6 +39,8 @@ struct candidates {
 static bool
 may_match(const struct filter *filter, const struct task *task)
 {
+	if (!filter_allows_id(filter, task->segment->queue->name, task->segment->seg, task->token))
+		return false;
 	/* The state of a job depends on its record, which has not been read yet. */
 	if (task->is_job)
 		return !filter->members;
@@ -97,6 +99,34 @@ add_queue(struct candidates *candidates, const struct queue *queue)
 				if (task->priority == priority && may_match(&candidates->list->filter, task))
 					add_candidate(candidates, task);
 			}
+	free(segments);
+}
+
+static int
+compare_newest_first(const void *a, const void *b)
+{
+	const struct segment *one = *(const struct segment *const *)a, *other = *(const struct segment *const *)b;
+	const uint32_t one_age = one->queue->tail_seg - one->seg, other_age = other->queue->tail_seg - other->seg;
+
+	return (one_age > other_age) - (one_age < other_age);
+}
+
+/* Visits the newest tasks of every queue first, so that a long queue does not fill a limited list. */
+static void
+add_newest_first(struct candidates *candidates, const struct queue *const *queues)
+{
+	const struct segment **segments = NULL;
+	int count = 0, room = 0;
+
+	for (; *queues; queues++)
+		for (const struct segment *segment = (*queues)->segments; segment; segment = segment->hh.next)
+			*(const struct segment **)array_add(&segments, &count, &room, sizeof *segments) = segment;
+	if (count)
+		qsort(segments, (size_t)count, sizeof *segments, compare_newest_first);
+	for (int i = 0; i < count; i++)
+		for (uint32_t k = segments[i]->task_count; k-- > 0;)
+			if (may_match(&candidates->list->filter, segments[i]->tasks[k]))
+				add_candidate(candidates, segments[i]->tasks[k]);
 	free(segments);
 }
 
@@ -265,8 +295,11 @@ list_live_tasks(struct task_list *list, const struct queue *const *queues)
 {
 	struct candidates candidates = { .list = list };
 
-	for (; *queues; queues++)
-		add_queue(&candidates, *queues);
+	if (list->filter.id_prefix)
+		add_newest_first(&candidates, queues);
+	else
+		for (; *queues; queues++)
+			add_queue(&candidates, *queues);
 	return list_candidates(&candidates);
 }
 

@@ -214,6 +214,7 @@ const struct method method_task_list = {
 		{ "brief", .type = PARAM_BOOLEAN },
 		{ "count", .type = PARAM_INTEGER, .max = INT32_MAX },
 		{ "fields", .type = PARAM_STRINGS, .console = true },
+		{ "id_prefix", .type = PARAM_STRING, .console = true },
 		{ "max_examined", PARAM_INTEGER, .max = INT32_MAX, .console = true },
 		{ "newest_first", .type = PARAM_BOOLEAN },
 		{ "offset", PARAM_INTEGER, .max = INT32_MAX, .console = true },
