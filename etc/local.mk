@@ -49,7 +49,7 @@ dist_zshcompletion_DATA = %D%/completion/_zkq
 
 # bash-completion loads the file that has the name of the command.
 install-data-hook: install-man-links
-	cd '$(DESTDIR)$(bashcompletiondir)' && for c in submit dispatcher worker; do \
+	cd '$(DESTDIR)$(bashcompletiondir)' && for c in submit web dispatcher worker; do \
 	    rm -f zkq-$$c && ln -s zkq.bash zkq-$$c || exit 1; \
 	done
 
@@ -64,7 +64,7 @@ install-data-local:
 	    $(INSTALL_DATA) '$(srcdir)/%D%/packaging/debian/zkq.conf' '$(DESTDIR)$(sysconfdir)/zkq/zkq.conf'
 uninstall-local: uninstall-man-links
 	rm -f '$(DESTDIR)$(sysusersdir)/zkq.conf' '$(DESTDIR)$(tmpfilesdir)/zkq.conf'
-	for c in submit dispatcher worker; do rm -f '$(DESTDIR)$(bashcompletiondir)'/zkq-$$c; done
+	for c in submit web dispatcher worker; do rm -f '$(DESTDIR)$(bashcompletiondir)'/zkq-$$c; done
 	if cmp -s '$(srcdir)/%D%/packaging/debian/zkq.conf' '$(DESTDIR)$(sysconfdir)/zkq/zkq.conf'; then \
 	    rm -f '$(DESTDIR)$(sysconfdir)/zkq/zkq.conf'; \
 	fi

@@ -38,9 +38,11 @@ struct option_list {
 };
 
 struct option_row {
-	char letter;          /* the short option; 0 = none */
-	const char *name;     /* the long option; NULL ends a table */
-	const char *argument; /* the placeholder in the help, such as "TIME"; NULL = no argument */
+	char letter;      /* the short option; 0 = none */
+	const char *name; /* the long option; NULL ends a table */
+	/* The placeholder in the help, such as "TIME", which also selects the completions; NULL = no argument. */
+	const char *argument;
+	const char *words; /* the valid arguments for completion, separated by spaces; NULL = no fixed set */
 	/*
 	 * If not NULL, the argument is optional, and this is its value when it is omitted. For OPTION_TIME, the next
 	 * word is used as the argument if it is a valid duration, such as "5" or "1h30m".
@@ -86,7 +88,7 @@ struct option_hint {
 struct options {
 	const char *program;  /* the prefix of every message: "zkq queue" */
 	const char *call;     /* the command as the user types it: "zkq queue pause" */
-	const char *usage;    /* the forms of the command line, separated by newlines */
+	const char *usage;    /* the forms of the command line, one per line; complete.h uses the first */
 	const char *about;    /* what the program does, as a phrase without a capital or a period */
 	const char *notes;    /* a paragraph after the options in --help-all; may be NULL */
 	const char *manual;   /* "zkq-submit(1)" */

@@ -15,6 +15,7 @@ libcli_a_SOURCES = \
 	%D%/cluster/worker_list.c \
 	%D%/common/call.c %D%/common/call.h \
 	%D%/common/cli.c %D%/common/cli.h \
+	%D%/common/complete.c %D%/common/complete.h \
 	%D%/common/line_reader.c %D%/common/line_reader.h \
 	%D%/common/number.c %D%/common/number.h \
 	%D%/common/output_stream.c %D%/common/output_stream.h \

@@ -11,6 +11,7 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "base/complete.h"
 #include "base/conf.h"
 #include "base/exit_codes.h"
 #include "base/members.h"
@@ -404,6 +405,82 @@ run_help(int argc, char **argv)
 	return EXIT_OK;
 }
 
+/* Returns whether the first argument of zkq selects command_check. */
+static bool
+starts_check(const char *word)
+{
+	return strncmp(word, "--c", 3) == 0 || strncmp(word, "-c", 2) == 0;
+}
+
+/* Offers the subcommands of a group, or the first words of all commands if group is NULL. */
+static void
+offer_commands(const char *group)
+{
+	for (int i = 0; i < COMMANDS; i++) {
+		const char *name = commands[i]->name, *second = strchr(name, ' ');
+		char first[32], subcommands[256];
+
+		snprintf(first, sizeof first, "%.*s", (int)strcspn(name, " "), name);
+		group_words(first, subcommands, sizeof subcommands);
+		if (!group)
+			complete_offer(first, second ? subcommands : commands[i]->about);
+		else if (strcmp(first, group) == 0)
+			complete_offer(second + 1, commands[i]->about);
+	}
+}
+
+/* Completes the word after "zkq", or with help after "zkq help". */
+static void
+complete_first_word(const char *prefix, bool help)
+{
+	complete_begin("words", prefix);
+	offer_commands(NULL);
+	if (help) {
+		complete_offer_words(TOPICS);
+	} else if (prefix[0] != '-') {
+		complete_offer("help", "describe a command, or show a manual page");
+	} else {
+		complete_offer_option(check_options);
+		/* The options without a variable print the help or the version, and need no command. */
+		for (const struct option_row *row = common_options; row->name; row++)
+			if (!row->into)
+				complete_offer_option(row);
+	}
+}
+
+/* argv[0] is the option --complete. Completes the name of a command, or passes the option on to the command. */
+static int
+run_completion(int argc, char **argv)
+{
+	const int cursor = complete_cursor(argc, argv);
+	const bool help = cursor > 1 && strcmp(argv[1], "help") == 0;
+	const int first = help ? 2 : 1;
+	int words;
+	bool group;
+
+	if (cursor == first)
+		complete_first_word(argv[cursor], help);
+	if (cursor <= first)
+		return EXIT_OK;
+	const struct command *command = find_command(argv[first], argv[first + 1], &words, &group);
+	if (group && cursor == first + 1 && argv[cursor][0] != '-') {
+		complete_begin("words", argv[cursor]);
+		offer_commands(argv[first]);
+		return EXIT_OK;
+	}
+	if (help)
+		return EXIT_OK;
+	if (starts_check(argv[1])) {
+		command = &command_check;
+		words = 0;
+	} else if (!command) {
+		command = find_alias(argv[1], argv[2], group);
+		words = group ? 2 : 1;
+	}
+	argv[words] = argv[0];
+	return command ? cli_run(command, argc - words + 1, argv + words - 1) : EXIT_OK;
+}
+
 /* argv holds the arguments after the program name. */
 static int
 dispatch_command(int argc, char **argv)
@@ -427,7 +504,9 @@ dispatch_command(int argc, char **argv)
 	}
 	if (strcmp(argv[0], "help") == 0)
 		return run_help(argc - 1, argv + 1);
-	if (strncmp(argv[0], "--c", 3) == 0 || strncmp(argv[0], "-c", 2) == 0)
+	if (complete_requested(argv[0]))
+		return run_completion(argc, argv);
+	if (starts_check(argv[0]))
 		return cli_run(&command_check, argc + 1, argv - 1);
 	const struct command *command = find_command(argv[0], argv[1], &words, &group);
 	if (group && argc > 1 && has_subcommands(argv[0]) &&

@@ -20,6 +20,8 @@
  */
 #pragma once
 
+#include "core/util/keywords.h"
+
 #define TASK_DURATION_MAX 1000000000000
 #define TASK_RETRIES_MAX 1000
 
@@ -39,7 +41,7 @@
 	    .help = "working directory on the worker: an absolute path, or . " \
 		    "(default: the home of the task's user)") \
 	CUSTOM("env", LIST, add_variable, (.write = write_env, .read = read_env), \
-	    .letter = 'e', .name = "env", .argument = "NAME[=VALUE]", \
+	    .letter = 'e', .name = "env", .argument = "VARIABLE[=VALUE]", \
 	    .help = "set an environment variable; without VALUE, copy it from your environment") \
 	CUSTOM("secrets", LIST, add_words, (.write = write_secrets, .read = read_secrets), \
 	    .name = "secret", .argument = "NAME", \
@@ -76,7 +78,7 @@
 	    .help = "send SIGNAL this long before the time limit (default: 60s)") \
 	PLAIN("restart", TEXT, restart, 0, 0, \
 	    (.ok = restart_ok, .phrase = "must be always; to run a task again only after a failure, use retries"), \
-	    .name = "restart", .argument = "always", \
+	    .name = "restart", .argument = "always", .words = "always", \
 	    .help = "run as a service: restart the command whenever it exits, until the task is cancelled") \
 	BOUND("retries", INTEGER, policy.retries, 0, TASK_RETRIES_MAX, (), \
 	    .letter = 'r', .name = "retries", .argument = "N", .preset = "0", \
@@ -104,7 +106,7 @@
 	    .omit_default = true, .phrase = "must be exclusive, non-exclusive or at-most-once")) \
 	CUSTOM("on_lost", TEXT, NULL, (MEMBER(FIELD_WORD, on_lost), .word = on_lost_name, .most = ON_LOST_HOLD, \
 	    .omit_default = true, .phrase = "must be requeue, fail or hold"), \
-	    .name = "on-lost", .argument = "WHAT", \
+	    .name = "on-lost", .argument = "WHAT", .words = ON_LOST_KEYWORDS(KEYWORD_TEXT), \
 	    .help = "what to do if the worker is lost: requeue, fail or hold (default: requeue)") \
 	CUSTOM("cpus", TEXT, add_cpus, (.write = write_placement, .read = read_placement), \
 	    .name = "cpus", .argument = "N", .help = "slots to reserve, such as 4 or 0.5 (default: 1)") \
@@ -118,7 +120,7 @@
 	    .name = "where", .argument = "EXPR", \
 	    .help = "required worker labels: 'zone==eu && ssd'") \
 	CUSTOM("not_on", LIST, add_words, (), \
-	    .name = "not-on", .argument = "WORKER", .help = "do not run on this worker") \
+	    .name = "not-on", .argument = "WORKER,...", .help = "do not run on this worker") \
 	INTERNAL("on", (MEMBER(FIELD_STRING, when.on), .ok = worker_name_ok, \
 	    .phrase = "must be the name of a worker")) \
 	INTERNAL("drain", (MEMBER(FIELD_STRING, when.drain), .ok = worker_name_ok, \
@@ -129,12 +131,13 @@
 	CUSTOM("group", TEXT, NULL, (), \
 	    .name = "group", .argument = "NAME", .help = "share the queue fairly between groups") \
 	CUSTOM("limits", LIST, add_count, (), \
-	    .name = "limit", .argument = "NAME:N", \
+	    .name = "limit", .argument = "LIMIT:N", \
 	    .help = "run at most N tasks of the queue with this named limit at once") \
 	CUSTOM("mutex", LIST, add_words, (), \
-	    .name = "mutex", .argument = "NAME", .help = "the same as --limit=NAME:1") \
+	    .name = "mutex", .argument = "LIMIT,...", .help = "the same as --limit=LIMIT:1") \
 	CUSTOM("policy", TEXT, NULL, (), \
-	    .name = "policy", .argument = "WORD", .help = "placement policy (default: that of the queue)") \
+	    .name = "policy", .argument = "WORD", .words = POLICY_KEYWORDS(KEYWORD_TEXT), \
+	    .help = "placement policy (default: that of the queue)") \
 	CUSTOM("near", TEXT, NULL, (), \
 	    .name = "near", .argument = "PLACE", .help = "run on the nearest worker: /eu/fr or 48.85,2.35") \
 	BOUND("preemptible", FLAG, placing.preemptible, 0, 0, (), \

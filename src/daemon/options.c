@@ -10,6 +10,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/complete.h"
 #include "base/exit_codes.h"
 #include "base/log.h"
 #include "base/trusted_path.h"
@@ -170,6 +171,10 @@ apply_log_settings(void)
 int
 daemon_options_parse(const struct options *command, int argc, char **argv)
 {
+	if (argc > 1 && complete_requested(argv[1])) {
+		complete_arguments(command, argc - 1, argv + 1, NULL);
+		return EXIT_OK;
+	}
 	int operand = options_parse(command, argc, argv);
 
 	if (operand == OPTIONS_DONE)

@@ -16,6 +16,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "base/complete.h"
 #include "base/exit_codes.h"
 #include "base/log.h"
 #include "base/notify.h"
@@ -407,6 +408,10 @@ serve(int fd, const char *key)
 static int
 run_server(int argc, char **argv)
 {
+	if (argc > 1 && complete_requested(argv[1])) {
+		complete_arguments(&options, argc - 1, argv + 1, NULL);
+		return EXIT_OK;
+	}
 	const int operand = options_parse(&options, argc, argv);
 	const struct passwd *user = getpwuid(geteuid());
 	const char *why;

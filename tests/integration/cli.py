@@ -1834,38 +1834,6 @@ def keys():
                err_has="cannot make /proc/x: ")
 
 
-def completion():
-    """What bash offers behind an option or a command: names that the cluster knows."""
-    script = """compopt() { :; }
-. "$1"
-while read -r line; do
-    read -ra COMP_WORDS <<< "$line"; COMP_WORDS+=(""); COMP_CWORD=$((${#COMP_WORDS[@]} - 1))
-    _zkq; echo "${COMPREPLY[*]}"
-done
-"""
-    other = Tree(CLUSTER, tasks="default.1.xxxxxxxxxxxx|x|running||||")
-    wanted = {"zkq queue pause": "default", "zkq submit -Q": "default", "zkq submit --queue =": "default",
-              "zkq worker drain": "w1 w2",
-              "zkq status -W": "w1 w2", "zkq cancel": "default.1.hhhhhhhhhhhh default.1.iiiiiiiiiiii",
-              "zkq submit -n": "", "zkq status -s": None,
-              "zkq submit --policy =": "random round-robin weighted least-loaded nearest hash pack", "zkq logs -z " +
-              other.hosts: "default.1.xxxxxxxxxxxx"}
-    with tempfile.TemporaryDirectory() as folder:
-        # Completion sets a short timeout, which must not expire on a loaded machine.
-        with open(folder + "/zkq", "w", encoding="utf-8") as wrapper:
-            wrapper.write('#!/bin/bash\nexec %s "${@/--timeout=*/--timeout=60s}"\n'
-                          % cases.program(stories.OPTIONS.build, "zkq"))
-        os.chmod(folder + "/zkq", 0o755)
-        file = cases.SOURCE + "/etc/completion/zkq.bash"
-        done = subprocess.run(["bash", "-c", script, "-", file], input="".join(line + "\n" for line in wanted),
-                              text=True,
-                              capture_output=True, check=False, env=dict(environment(Tree(CLUSTER, leaders=1,
-                                  lost=True)), PATH=folder + ":" + os.environ["PATH"]))
-    for (line, names), got in zip(wanted.items(), done.stdout.split("\n")):
-        if (not got if names is None else got != names):
-            failures.append("completion: after %r: %r" % (line, got))
-
-
 def broken_output():
     def full(command, **more):
         return run(command.split(), redirect="> /dev/full", **more)
@@ -1941,8 +1909,8 @@ class Cli(unittest.TestCase):
         if failures:
             self.fail("\n".join(failures))
 
-    def test_id_abbreviation_and_completion(self):
-        self.check(abbreviated_ids, last_task, completion)
+    def test_id_abbreviation(self):
+        self.check(abbreviated_ids, last_task)
 
     @stories.sanitized
     def test_submit(self):

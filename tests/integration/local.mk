@@ -23,6 +23,7 @@ EXTRA_DIST += \
 	%D%/client.py \
 	%D%/clitree.py \
 	%D%/commands.py \
+	%D%/completion.py \
 	%D%/conditions.py \
 	%D%/config.py \
 	%D%/console.py \

@@ -16,7 +16,6 @@ format:
 
 EXTRA_DIST += \
 	%D%/calls \
-	%D%/completion \
 	%D%/core.allowed \
 	%D%/exports \
 	%D%/findings \

@@ -812,7 +812,7 @@ const struct option_hint key_hints[] = { { "group", "--unix-group sets who may r
 const struct command command_admin_key = {
 	.name = "admin key",
 	.about = "list, create, rotate or revoke access keys",
-	.usage = "zkq admin key [NAME] [--new | --revoke-old | --remove] [OPTIONS]",
+	.usage = "zkq admin key [KEY] [--new | --revoke-old | --remove] [OPTIONS]",
 	.examples = "zkq admin key\n"
 		    "sudo zkq admin key render.read --new --unix-group=dashboard\n"
 		    "sudo zkq admin key render --new\n"

@@ -75,7 +75,8 @@ const struct command command_limit_list = {
 	.everyday = "Options: json",
 	.examples = "zkq limit list",
 	.reads = true,
-	.lists = true,
+	.columns = columns,
+	.column_count = sizeof columns / sizeof *columns,
 	.operand = "",
 	.run = cmd_limit_list,
 };
@@ -83,7 +84,7 @@ const struct command command_limit_list = {
 const struct command command_limit_set = {
 	.name = "limit set",
 	.about = "set how many tasks with a named limit may run at once",
-	.usage = "zkq limit set [OPTIONS] NAME N",
+	.usage = "zkq limit set [OPTIONS] LIMIT N",
 	.examples = "zkq limit set db 3",
 	.notes = "N overrides the number given with --limit, also for tasks that are already waiting, and counts the "
 		 "tasks of all queues together. If N is 0, none of them starts.",
@@ -93,7 +94,7 @@ const struct command command_limit_set = {
 const struct command command_limit_remove = {
 	.name = "limit remove",
 	.about = "remove the override of a named limit",
-	.usage = "zkq limit remove [OPTIONS] NAME",
+	.usage = "zkq limit remove [OPTIONS] LIMIT",
 	.examples = "zkq limit remove db",
 	.operand = "limit",
 	.run = cmd_limit_remove,

@@ -8,6 +8,7 @@
 
 #include "base/exit_codes.h"
 #include "cli/common/call.h"
+#include "core/util/keywords.h"
 
 #define DEADLINE_MAX_MS (366LL * 24 * 3600 * 1000)
 
@@ -18,6 +19,7 @@ static bool wait_until_done, absent;
 static const struct option_row options[] = {
 	{ .name = "mode",
 	    .argument = "MODE",
+	    .words = DRAIN_KEYWORDS(KEYWORD_TEXT),
 	    .kind = OPTION_TEXT,
 	    .into = &mode,
 	    .help = "running tasks: finish, requeue (stop them and run them elsewhere) or kill (default: finish)" },
@@ -30,6 +32,7 @@ static const struct option_row options[] = {
 	    .help = "requeue the tasks that still run after TIME (default: never)" },
 	{ .name = "then",
 	    .argument = "WHAT",
+	    .words = DRAIN_THEN_WORDS,
 	    .kind = OPTION_TEXT,
 	    .into = &then,
 	    .help = "stay, or exit when no tasks are left (default: stay)" },

@@ -249,7 +249,8 @@ const struct command command_worker_list = {
 		    "zkq worker list -o name,state",
 	.options = list_options,
 	.reads = true,
-	.lists = true,
+	.columns = columns,
+	.column_count = sizeof columns / sizeof *columns,
 	.operand = "",
 	.run = cmd_worker_list,
 };

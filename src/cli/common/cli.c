@@ -24,6 +24,7 @@
 #include "base/help.h"
 #include "base/terminal.h"
 #include "cli/common/call.h"
+#include "cli/common/complete.h"
 #include "core/util/alloc.h"
 
 struct settings settings;
@@ -95,7 +96,7 @@ const struct option_row common_options[] = {
 	{ .name = "json", .kind = OPTION_FLAG, .into = &settings.json, .help = "print JSON" },
 	{ .letter = 'o',
 	    .name = "output",
-	    .argument = "FIELDS",
+	    .argument = "FIELD,...",
 	    .kind = OPTION_TEXT,
 	    .into = &settings.fields,
 	    .help = "columns to show, such as name,state" },
@@ -396,7 +397,7 @@ describe_options(const struct command *command)
 		.version = zkq_version(),
 		.anywhere = !command->runs,
 		.named = command->named,
-		.refused = command->lists ? NULL : "output",
+		.refused = command->columns ? NULL : "output",
 		.hints = command->hints,
 		.more_hints = command->more_hints,
 		.on_usage_error = report_usage_error,
@@ -614,6 +615,12 @@ cli_has_separator(char *const *operands)
 	return first > 0 && strcmp(command_line.items[first - 1], "--") == 0;
 }
 
+static void
+complete_running(const struct completion *completion)
+{
+	cli_complete(running, completion);
+}
+
 int
 cli_run(const struct command *command, int argc, char **argv)
 {
@@ -623,6 +630,10 @@ cli_run(const struct command *command, int argc, char **argv)
 	if (command->separate_program)
 		return exec_external_command(command, argv);
 	began_ms = cli_now();
+	if (argc > 1 && complete_requested(argv[1])) {
+		complete_arguments(&parsed, argc - 1, argv + 1, complete_running);
+		return EXIT_OK;
+	}
 	if (command->as_task_by && argc > 0)
 		as_task = command->as_task_by(argv + 1);
 	int first = options_parse(&parsed, argc, argv);
@@ -638,7 +649,7 @@ cli_run(const struct command *command, int argc, char **argv)
 		settings.json = true;
 		settings.fields = NULL;
 	}
-	if (settings.fields && !command->lists)
+	if (settings.fields && !command->columns)
 		return cli_usage("--output selects table columns, but this command prints no table%s",
 		    command->task_options ? "; --stdout=FILE writes the output of the task to a file" : "");
 	if (command->operand && argc - first != (*command->operand ? 1 : 0))

@@ -9,6 +9,7 @@
 #include <stdint.h>
 
 #include "base/options.h"
+#include "base/table.h"
 #include "base/terminal.h"
 #include "zkq.h"
 
@@ -35,9 +36,12 @@ struct command {
 	/* the kind of its single operand, such as "queue"; "" = none; NULL = run() checks the operands */
 	const char *operand;
 	bool reads; /* The command changes nothing, so after a timeout it is certain that it had no effect. */
-	bool lists; /* The command prints a table and accepts --output. */
 	bool local; /* The command has no connection options. */
-	bool separate_program;             /* The command is a separate program, which zkq executes. */
+	bool separate_program; /* The command is a separate program, which zkq executes. */
+	/* the columns that --output selects; NULL = the command prints no table */
+	const struct table_column *columns;
+	int column_count;
+	const char *states; /* Completion offers only tasks in these states, separated by commas; NULL = all tasks. */
 	int (*run)(int argc, char **argv); /* Receives the NULL-terminated operands, and returns the exit code. */
 };
 

@@ -5,9 +5,11 @@
 #pragma once
 
 #include "cli/common/call.h"
+#include "core/util/keywords.h"
 
 /* The states that --failed selects. */
 #define FAILED_STATES "failed,timeout,expired,lost,dead,unknown"
+#define UNFINISHED_STATES "waiting,held,blocked,delayed,running,stopping"
 
 /* The values of the selection options; NULL = no condition. */
 extern struct choice {
@@ -21,18 +23,19 @@ extern struct choice {
 	bool no_inbox_names;
 } choice;
 
-/* The options that select tasks, as rows of the table of a command. */
+/* The options that select tasks, as rows of the table of a command. More members may follow the help text. */
 /* clang-format off */
-#define SELECTOR_ROW(LETTER, NAME, ARGUMENT, MEMBER, HELP) \
+#define SELECTOR_ROW(LETTER, NAME, ARGUMENT, MEMBER, ...) \
 	{ .letter = LETTER, .name = NAME, .argument = ARGUMENT, .kind = OPTION_TEXT, .into = &choice.MEMBER, \
-	    .once = true, .help = HELP }
+	    .once = true, .help = __VA_ARGS__ }
 #define SELECTOR_ROWS \
-	SELECTOR_ROW('Q', "queue", "NAME", queue, "tasks of this queue"), \
+	SELECTOR_ROW('Q', "queue", "QUEUE", queue, "tasks of this queue"), \
 	SELECTOR_ROW('n', "name", "PATTERN", name, "tasks with this name: 'sim-*'"), \
-	SELECTOR_ROW('s', "state", "STATE[,...]", states, "tasks in these states: waiting, running, done, ..."), \
-	SELECTOR_ROW('W', "worker", "NAME", worker, "tasks that are running or ran on this worker"), \
+	SELECTOR_ROW('s', "state", "STATE[,...]", states, "tasks in these states: waiting, running, done, ...", \
+	    .words = STATE_KEYWORDS(KEYWORD_TEXT)), \
+	SELECTOR_ROW('W', "worker", "WORKER", worker, "tasks that are running or ran on this worker"), \
 	SELECTOR_ROW('u', "user", "NAME", user, "tasks that this user submitted"), \
-	SELECTOR_ROW(0, "schedule", "NAME", schedule, "tasks that this schedule created"), \
+	SELECTOR_ROW(0, "schedule", "SCHEDULE", schedule, "tasks that this schedule created"), \
 	SELECTOR_ROW(0, "error", "HASH", error, "tasks that failed with this error; see zkq show"), \
 	SELECTOR_ROW(0, "since", "TIME", since, "tasks since this time: 1h, yesterday, 08:30"), \
 	SELECTOR_ROW(0, "until", "TIME", until, "tasks before this time"), \

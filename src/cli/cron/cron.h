@@ -14,7 +14,7 @@
 extern const char *cron_queue;
 #define CRON_QUEUE_ROW \
 	{ \
-		.letter = 'Q', .name = "queue", .argument = "NAME", .kind = OPTION_TEXT, .into = &cron_queue, \
+		.letter = 'Q', .name = "queue", .argument = "QUEUE", .kind = OPTION_TEXT, .into = &cron_queue, \
 		.help = "only schedules of this queue" \
 	}
 

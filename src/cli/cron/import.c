@@ -19,6 +19,7 @@
 #include "cli/cron/shell_line.h"
 #include "cli/submit/task_options.h"
 #include "core/util/alloc.h"
+#include "core/util/keywords.h"
 
 #define CRONTAB_LINE (64 * 1024)
 #define USER_SIZE 64
@@ -53,11 +54,13 @@ static const struct option_row options[] = {
 	    .help = "time zone of lines without CRON_TZ (default: local)" },
 	{ .name = "overlap",
 	    .argument = "WHAT",
+	    .words = OVERLAP_KEYWORDS(KEYWORD_TEXT),
 	    .kind = OPTION_TEXT,
 	    .into = &overlap,
 	    .help = "see 'zkq cron set' (default: skip; cron(8) behaves like allow)" },
 	{ .name = "catch-up",
 	    .argument = "WHICH",
+	    .words = CATCH_UP_KEYWORDS(KEYWORD_TEXT),
 	    .kind = OPTION_TEXT,
 	    .into = &catch_up,
 	    .help = "see 'zkq cron set' (default: last; cron(8) behaves like none)" },
@@ -567,6 +570,7 @@ const struct command command_cron_import = {
 	.task_options = task_options,
 	.hints = task_hints + TASK_START_HINTS, /* skips the hints about the start time of a single task */
 	.more_hints = cron_hints,
-	.lists = true,
+	.columns = columns,
+	.column_count = sizeof columns / sizeof *columns,
 	.run = cmd_cron_import,
 };

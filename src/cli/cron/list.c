@@ -261,7 +261,8 @@ const struct command command_cron_list = {
 	    "run; 'zkq status --schedule NAME' also lists manual runs.",
 	.options = options,
 	.reads = true,
-	.lists = true,
+	.columns = columns,
+	.column_count = sizeof columns / sizeof *columns,
 	.operand = "",
 	.run = cmd_cron_list,
 };
@@ -269,7 +270,7 @@ const struct command command_cron_list = {
 const struct command command_cron_show = {
 	.name = "cron show",
 	.about = "show a schedule with its next and recent runs",
-	.usage = "zkq cron show [OPTIONS] NAME",
+	.usage = "zkq cron show [OPTIONS] SCHEDULE",
 	.examples = "zkq cron show nightly",
 	.options = show_options,
 	.hints = show_hints,

@@ -150,7 +150,7 @@ cmd_cron_logs(int argc, char **argv)
 const struct command command_cron_logs = {
 	.name = "cron logs",
 	.about = "show the output of the latest run of a schedule",
-	.usage = "zkq cron logs [OPTIONS] NAME",
+	.usage = "zkq cron logs [OPTIONS] SCHEDULE",
 	.everyday = "Options: follow lines state timestamps",
 	.examples = "zkq cron logs nightly\n"
 		    "zkq cron logs --state=failed nightly",

@@ -67,7 +67,7 @@ cmd_cron_remove(int argc, char **argv)
 const struct command command_cron_pause = {
 	.name = "cron pause",
 	.about = "suspend a schedule",
-	.usage = "zkq cron pause [OPTIONS] NAME",
+	.usage = "zkq cron pause [OPTIONS] SCHEDULE",
 	.examples = "zkq cron pause --reason='database upgrade' nightly",
 	.options = pause_options,
 	.operand = "schedule",
@@ -77,7 +77,7 @@ const struct command command_cron_pause = {
 const struct command command_cron_resume = {
 	.name = "cron resume",
 	.about = "resume a paused schedule",
-	.usage = "zkq cron resume [OPTIONS] NAME",
+	.usage = "zkq cron resume [OPTIONS] SCHEDULE",
 	.examples = "zkq cron resume nightly",
 	.options = options,
 	.operand = "schedule",
@@ -87,7 +87,7 @@ const struct command command_cron_resume = {
 const struct command command_cron_remove = {
 	.name = "cron remove",
 	.about = "remove a schedule",
-	.usage = "zkq cron remove [OPTIONS] NAME",
+	.usage = "zkq cron remove [OPTIONS] SCHEDULE",
 	.examples = "zkq cron remove nightly",
 	.options = options,
 	.operand = "schedule",

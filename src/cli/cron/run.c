@@ -58,7 +58,7 @@ cmd_cron_run(int argc, char **argv)
 const struct command command_cron_run = {
 	.name = "cron run",
 	.about = "run the command of a schedule now",
-	.usage = "zkq cron run [OPTIONS] NAME",
+	.usage = "zkq cron run [OPTIONS] SCHEDULE",
 	.examples = "zkq cron run --follow nightly",
 	.notes = "Prints the id of the task. The scheduled runs are not affected, and a paused schedule stays "
 		 "paused.",

@@ -14,6 +14,7 @@
 #include "cli/submit/job_options.h"
 #include "cli/submit/task_options.h"
 #include "core/util/alloc.h"
+#include "core/util/keywords.h"
 
 static const char *times, *zone, *overlap, *catch_up;
 static int64_t every_ms, start_within_ms;
@@ -39,11 +40,13 @@ static const struct option_row options[] = {
 	    .help = "time zone, such as Europe/Berlin (default: local)" },
 	{ .name = "overlap",
 	    .argument = "WHAT",
+	    .words = OVERLAP_KEYWORDS(KEYWORD_TEXT),
 	    .kind = OPTION_TEXT,
 	    .into = &overlap,
 	    .help = "if the previous run is still active: skip, allow, queue or replace (default: skip)" },
 	{ .name = "catch-up",
 	    .argument = "WHICH",
+	    .words = CATCH_UP_KEYWORDS(KEYWORD_TEXT),
 	    .kind = OPTION_TEXT,
 	    .into = &catch_up,
 	    .help = "which runs to catch up on after an outage: last, all or none (default: last)" },
@@ -249,10 +252,10 @@ cmd_cron_set(int argc, char **argv)
 const struct command command_cron_set = {
 	.name = "cron set",
 	.about = "create or change a schedule",
-	.usage = "zkq cron set NAME --at=TIMES [OPTIONS] [--] COMMAND [ARG]...\n"
-		 "zkq cron set NAME --every=TIME [OPTIONS] [--] COMMAND [ARG]...\n"
-		 "zkq cron set NAME --at=TIMES [OPTIONS] --commands=FILE|--file=FILE\n"
-		 "zkq cron set NAME [--at=TIMES | --every=TIME] [--tz=ZONE]",
+	.usage = "zkq cron set SCHEDULE --at=TIMES [OPTIONS] [--] COMMAND [ARG]...\n"
+		 "zkq cron set SCHEDULE --every=TIME [OPTIONS] [--] COMMAND [ARG]...\n"
+		 "zkq cron set SCHEDULE --at=TIMES [OPTIONS] --commands=FILE|--file=FILE\n"
+		 "zkq cron set SCHEDULE [--at=TIMES | --every=TIME] [--tz=ZONE]",
 	.everyday = "Schedule: at every tz overlap dry-run\n"
 		    "Task: queue time-limit retries where notify",
 	.examples = "zkq cron set nightly --at '30 2 * * *' -- ./backup.sh\n"

@@ -11,6 +11,7 @@
 #include "cli/admin/key.h"
 #include "cli/common/call.h"
 #include "cli/submit/files.h"
+#include "core/util/keywords.h"
 
 #define PAUSE_MAX_MS (366LL * 24 * 3600 * 1000)
 #define TAKES_EFFECT "takes effect when the leader reads the change"
@@ -77,6 +78,7 @@ static const struct option_row set_options[] = {
 	    .help = "run at most N of its tasks at once; 0 = no limit" },
 	{ .name = "policy",
 	    .argument = "WORD",
+	    .words = POLICY_KEYWORDS(KEYWORD_TEXT),
 	    .kind = OPTION_TEXT,
 	    .into = &policy,
 	    .help = "how to choose workers: random, round-robin, weighted, least-loaded, nearest, hash, pack" },
@@ -286,7 +288,7 @@ cmd_queue_remove(int argc, char **argv)
 const struct command command_queue_create = {
 	.name = "queue create",
 	.about = "create a queue",
-	.usage = "zkq queue create [OPTIONS] QUEUE",
+	.usage = "zkq queue create [OPTIONS] NAME",
 	.examples = "zkq queue create batch\n"
 		    "sudo zkq queue create render --unix-group=render",
 	.notes = "A worker takes tasks only from the queues in its configuration.",

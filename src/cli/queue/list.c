@@ -184,7 +184,8 @@ const struct command command_queue_list = {
 	.examples = "zkq queue list\n"
 		    "zkq queue list -o name,slots_wanted",
 	.reads = true,
-	.lists = true,
+	.columns = columns,
+	.column_count = sizeof columns / sizeof *columns,
 	.operand = "",
 	.run = cmd_queue_list,
 };

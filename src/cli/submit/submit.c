@@ -19,6 +19,8 @@
 #include "cli/submit/job_preview.h"
 #include "cli/submit/task_options.h"
 
+#define DRY_RUN_FORMATS "text dot"
+
 /* timeout for finding out whether the new task can start; a warning is not worth a longer wait */
 #define EXPLAIN_MS 2000
 #define LONG_TIMEOUT_MS 300000 /* a --timeout this long was probably meant as the task's time limit */
@@ -29,7 +31,7 @@ static bool wait_for, follow, hold;
 static const char *
 check_format(const char *format)
 {
-	return has_word("text dot", format) ? NULL : "must be text or dot";
+	return has_word(DRY_RUN_FORMATS, format) ? NULL : "must be text or dot";
 }
 
 static const struct option_row options[] = {
@@ -51,6 +53,7 @@ static const struct option_row options[] = {
 	{ .name = "hold", .kind = OPTION_FLAG, .into = &hold, .help = "submit the task held; 'zkq release' starts it" },
 	{ .name = "dry-run",
 	    .argument = "FORMAT",
+	    .words = DRY_RUN_FORMATS,
 	    .bare = "text",
 	    .kind = OPTION_TEXT,
 	    .into = &dry,

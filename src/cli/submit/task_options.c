@@ -588,11 +588,11 @@ const struct option_row task_options[] = {
 	    .help = "run TEXT with /bin/sh -c" },
 	{ .name = "script", .argument = "FILE", .kind = OPTION_TEXT, .into = &script_option,
 	    .help = "send this script and run it; '-' is standard input" },
-	{ .name = "send", .argument = "PATH", .kind = OPTION_LIST, .into = &sent_paths,
+	{ .name = "send", .argument = "FILE", .kind = OPTION_LIST, .into = &sent_paths,
 	    .help = "send a file or directory (64 KiB in total)" },
 	{ .name = "here", .kind = OPTION_FLAG, .into = &here,
 	    .help = "run in the current directory and environment, on a shared file system" },
-	{ .letter = 'Q', .name = "queue", .argument = "NAME", .kind = OPTION_TEXT, .into = &queue, .preset = "default",
+	{ .letter = 'Q', .name = "queue", .argument = "QUEUE", .kind = OPTION_TEXT, .into = &queue, .preset = "default",
 	    .help = "queue of the task" },
 	{ 0 },
 };

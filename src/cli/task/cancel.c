@@ -102,5 +102,6 @@ const struct command command_cancel = {
 	.notes = "An ID of '-' reads ids from standard input. Exit status: 0 if all were cancelled, 1 if some had "
 		 "ended or do not exist, 75 if the request is stored but not yet applied.",
 	.options = options,
+	.states = UNFINISHED_STATES,
 	.run = cmd_cancel,
 };

@@ -66,5 +66,6 @@ const struct command command_discard = {
 	.notes = "An ID of '-' reads ids from standard input. Discarded tasks are removed like other results. Exit "
 		 "status: 0 if all were discarded, 1 if some are not dead letters, 75 if the outcome is unknown.",
 	.options = options,
+	.states = "dead",
 	.run = cmd_discard,
 };

@@ -46,6 +46,7 @@ const struct command command_hold = {
 		 "held, 1 if some are running, have ended or do not exist, 75 if the request is stored but not yet "
 		 "applied.",
 	.options = hold_options,
+	.states = UNFINISHED_STATES,
 	.run = cmd_hold,
 };
 
@@ -60,5 +61,6 @@ const struct command command_release = {
 	.notes = "An ID of '-' reads ids from standard input. Exit status: 0 if none is held any more, 1 if some "
 		 "have ended or do not exist, 75 if the request is stored but not yet applied.",
 	.options = release_options,
+	.states = "held",
 	.run = cmd_release,
 };

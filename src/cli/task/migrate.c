@@ -37,8 +37,8 @@ cmd_migrate(int argc, char **argv)
 const struct command command_migrate = {
 	.name = "migrate",
 	.about = "move tasks to another worker",
-	.usage = "zkq migrate --to WORKER [OPTIONS] ID...\n"
-		 "zkq migrate --to WORKER [OPTIONS] [-Q QUEUE] [--name=PATTERN] [-s STATE]",
+	.usage = "zkq migrate --to=WORKER [OPTIONS] ID...\n"
+		 "zkq migrate --to=WORKER [OPTIONS] [-Q QUEUE] [--name=PATTERN] [-s STATE]",
 	.everyday = "Options: to anywhere wait\n"
 		    "Selection: worker queue name",
 	.examples = "zkq migrate --to=node09 last\n"
@@ -47,5 +47,6 @@ const struct command command_migrate = {
 		 "moved), 1 if some have ended, do not exist or cannot run there, 75 if the request is stored but "
 		 "not yet applied.",
 	.options = options,
+	.states = UNFINISHED_STATES,
 	.run = cmd_migrate,
 };

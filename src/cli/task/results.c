@@ -165,6 +165,7 @@ const struct command command_results = {
 		 "not ended or do not exist.",
 	.options = options,
 	.reads = true,
-	.lists = true,
+	.columns = task_columns,
+	.column_count = TASK_COLUMNS,
 	.run = cmd_results,
 };

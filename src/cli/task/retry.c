@@ -197,5 +197,6 @@ const struct command command_retry = {
 		 "is unknown; with --wait, that of zkq wait.",
 	.options = options,
 	.hints = hints,
+	.states = FAILED_STATES ",cancelled,skipped,discarded",
 	.run = cmd_retry,
 };

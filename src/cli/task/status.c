@@ -452,6 +452,7 @@ const struct command command_status = {
 	.options = options,
 	.hints = hints,
 	.reads = true,
-	.lists = true,
+	.columns = task_columns,
+	.column_count = TASK_COLUMNS,
 	.run = cmd_status,
 };

@@ -94,5 +94,6 @@ const struct command command_update = {
 		 "be changed or do not exist, 75 if the request is stored but not yet applied.",
 	.options = options,
 	.hints = hints,
+	.states = UNFINISHED_STATES,
 	.run = cmd_update,
 };

@@ -1,0 +1,151 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * complete.c: looks up the names of queues, workers, schedules and tasks for shell completion.
+ */
+#include "config.h"
+
+#include "cli/common/complete.h"
+
+#include <stdlib.h>
+#include <string.h>
+#include <unistd.h>
+
+#include "base/exit_codes.h"
+#include "cli/common/selector.h"
+#include "cli/cron/cron.h"
+#include "core/util/alloc.h"
+
+#define TASKS_OFFERED 200
+/* Names are first searched among this many of the newest unfinished tasks, and as many results. */
+#define NAMES_SAMPLE 2000
+
+/* The methods whose items have a "name". */
+static const struct {
+	const char *placeholder, *method, *request;
+} lists[] = {
+	{ "QUEUE", "queue.list", "{\"brief\":true}" },
+	{ "WORKER", "worker.list", "{\"all\":true}" },
+	{ "SCHEDULE", "schedule.list", "{\"history\":0}" },
+	{ "LIMIT", "limit.list", "{}" },
+	{ "KEY", "admin.keys", "{}" },
+};
+
+static void
+on_named_item(void *context, json_t *item)
+{
+	complete_offer(get_string(item, "name"), get_string(item, "state"));
+}
+
+static void
+offer_task(const char *prefix, const char *candidate, const char *description)
+{
+	if (complete_offer(candidate, description) < TASKS_OFFERED)
+		return;
+	/* Keep the shell from inserting a common prefix that the omitted tasks may not have. */
+	complete_offer(prefix, "more tasks match; type more characters");
+	_exit(EXIT_OK);
+}
+
+static void
+on_task_id(void *prefix, json_t *task)
+{
+	const char *id = get_string(task, "id"), *name = get_string(task, "name"), *state = get_string(task, "state");
+
+	if (!id || !state)
+		return;
+	char *description = xasprintf("%s %s", state, name ? name : "");
+	const char *dot = strrchr(id, '.');
+
+	/* Commands also accept the token alone. */
+	offer_task(prefix, dot && strncmp(id, prefix, strlen(prefix)) != 0 ? dot + 1 : id, description);
+	free(description);
+}
+
+/* The argument of --name is a pattern, so wildcards in the name are escaped. */
+static void
+on_task_name(void *prefix, json_t *task)
+{
+	const char *name = get_string(task, "name");
+
+	if (!name)
+		return;
+	char *pattern = xcalloc(2 * strlen(name) + 1, 1);
+
+	for (char *end = pattern; *name; name++) {
+		if (strchr("*?[\\", *name))
+			*end++ = '\\';
+		*end++ = *name;
+	}
+	offer_task(prefix, pattern, NULL);
+	free(pattern);
+}
+
+/* Returns a new request for the tasks that the command applies to, the newest first. */
+static json_t *
+new_task_request(const struct command *command, const char *id_prefix)
+{
+	json_t *request = json_pack("{ss sb}", "scope", "all", "newest_first", true);
+
+	put_string(request, "id_prefix", id_prefix);
+	choice.states = command->states;
+	selector_request(NULL, request);
+	return request;
+}
+
+static void
+offer_task_ids(const struct command *command, const char *prefix)
+{
+	json_t *request = new_task_request(command, prefix);
+
+	complete_offer("last", "the most recent submission");
+	put_int(request, "count", TASKS_OFFERED);
+	if (cli_try("task.list", request, on_task_id, (void *)prefix, NULL) != ZKQ_OK || !*prefix ||
+	    strchr(prefix, '.') || complete_offer(NULL, NULL) > 0)
+		return;
+	/* No id begins with the prefix, which may be the beginning of a token. */
+	request = new_task_request(command, "");
+	add_string(put_value(request, "ids", json_array()), prefix);
+	cli_try("task.list", request, on_task_id, (void *)prefix, NULL);
+}
+
+/* Examines at most this many tasks, or all if it is 0. Returns whether any were left out. */
+static bool
+offer_task_names(const struct command *command, const char *prefix, int max_examined)
+{
+	json_t *request = new_task_request(command, ""), *reply;
+
+	put_format(request, "name", "%s*", prefix);
+	put_int(request, "max_examined", max_examined);
+	cli_try("task.list", request, on_task_name, (void *)prefix, &reply);
+	return get_int(reply, "unexamined", 0) > 0;
+}
+
+void
+cli_complete(const struct command *command, const struct completion *completion)
+{
+	const char *placeholder = completion->placeholder;
+
+	if (strcmp(placeholder, "FIELD") == 0) {
+		for (int i = 0; i < command->column_count; i++)
+			complete_offer(command->columns[i].field, NULL);
+		return;
+	}
+	if (options_parse(completion->options, completion->context.count - 1, (char **)completion->context.items) < 0)
+		return;
+	if (strcmp(placeholder, "ID") == 0)
+		offer_task_ids(command, completion->prefix);
+	/* The search of all tasks may last until the time limit, so it needs a prefix. */
+	if (strcmp(placeholder, "PATTERN") == 0 && offer_task_names(command, completion->prefix, NAMES_SAMPLE) &&
+	    *completion->prefix)
+		offer_task_names(command, completion->prefix, 0);
+	for (size_t i = 0; i < sizeof lists / sizeof *lists; i++) {
+		if (strcmp(placeholder, lists[i].placeholder) != 0)
+			continue;
+		json_t *request = json_loads(lists[i].request, 0, NULL);
+
+		if (strcmp(placeholder, "SCHEDULE") == 0)
+			put_string(request, "queue", cron_queue ? cron_queue : choice.queue);
+		cli_try(lists[i].method, request, on_named_item, NULL, NULL);
+	}
+	cli_close();
+}
