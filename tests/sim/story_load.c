@@ -305,7 +305,8 @@ START_TEST(tasks_do_not_wait_for_a_lost_worker)
 	const int starts = starts_at(story, "w1");
 	ck_assert_int_lt(starts, 18);
 	actor_kill_both(story_actor(story, "w2"));
-	story_until(story, "end of session: -worker w2 -live w2#1-1");
+	while (tree_find(ensemble_tree(story_cluster(story)->ensemble), SIM_ROOT "/workers/w2"))
+		story_run_ms(story, 10);
 	story_run_ms(story, 200);
 	ck_assert_int_gt(starts_at(story, "w1"), starts);
 	story_end(story);
