@@ -390,11 +390,11 @@ class Teams(TeamCase):
             with Traffic(cluster, "--auth-file=" + self.keys + "render", "--queue=render") as traffic:
                 for name in "render", "worker":
                     self.zkq(None, "admin", "key", name, "--new")
-                done = conditions.with_short_timeout(
+                refused = conditions.with_short_timeout(
                     lambda timeout: self.run_with(None, "admin", "key", "worker", "--revoke-old", "--timeout=" + timeout),
                     lambda done: "lock out" in done.stdout + done.stderr)
-                self.assertIn("lock out worker w1", done.stdout + done.stderr)
-                self.assertEqual(done.returncode, 75)
+                self.assertIn("lock out worker w1", refused.stdout + refused.stderr)
+                self.assertEqual(refused.returncode, 75)
                 cluster.daemons[1].signal(signal.SIGHUP)
                 for name in "render", "worker":
                     self.zkq(None, "admin", "key", name, "--revoke-old")
