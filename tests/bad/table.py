@@ -99,7 +99,7 @@ FIELDS = {
     "hold": (("number", "string", "array", "object"), "hold: must be true or false"),
     "idempotency_key": (("number", "boolean", "array", "object"), "idempotency_key: must be a string"),
     "schedule": (("number", "boolean", "array", "object"), "schedule: must be a string"),
-    "scheduled_time": (("number", "boolean", "array", "object"), "instant: must be a string"),
+    "scheduled_time": (("number", "boolean", "array", "object"), "scheduled_time: must be a string"),
     "missed": (("string", "boolean", "array", "object"), "missed: must be a whole number of at least 0"),
 }
 for field, (kinds, why) in FIELDS.items():

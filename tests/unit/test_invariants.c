@@ -12,7 +12,7 @@
 static struct zkq handle = { .root = (char[]){ "/zkq" } };
 static struct tree_node list[40];
 static struct tree tree;
-static char seen[8192]; /* "error folder /zkq/queues/q/inbox is missing", one a line */
+static char seen[8192]; /* "error parent /zkq/queues/q/inbox is missing", one a line */
 
 static void
 add(const char *path, const char *data, int version)
@@ -82,12 +82,12 @@ START_TEST(parts_of_a_live_queue)
 	queue("{\"v\":1}", ALL, true, 0);
 	ck_assert_str_eq(check(), "");
 	queue("{\"v\":1}", ALL, false, 0);
-	ck_assert_str_eq(check(), "error folder /zkq/queues/q/inbox is missing\n");
+	ck_assert_str_eq(check(), "error parent /zkq/queues/q/inbox is missing\n");
 	queue("{\"v\":1}", ALL, true, 1);
 	ck_assert_str_eq(check(),
 	    "error tail /zkq/queues/q/tasks/0 should be the open segment but is closed, so no task can be submitted\n");
 	queue("{\"v\":1}", 7, true, 0);
-	ck_assert_str_eq(check(), "error folder /zkq/queues/q/tasks is missing\n");
+	ck_assert_str_eq(check(), "error parent /zkq/queues/q/tasks is missing\n");
 }
 END_TEST
 
@@ -132,7 +132,7 @@ START_TEST(queue_being_deleted)
 	ck_assert_str_eq(check(), "");
 	queue("{\"v\":1,\"deleting\":true}", 11, false, 1);
 	ck_assert_str_eq(check(),
-	    "error folder /zkq/queues/q/dead/0 is missing, so the tasks of the segment cannot finish\n");
+	    "error parent /zkq/queues/q/dead/0 is missing, so the tasks of the segment cannot finish\n");
 }
 END_TEST
 
