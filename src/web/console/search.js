@@ -87,7 +87,7 @@ function results(overview, text, filters) {
 			([name, state, slots, used]) => [
 				WORKER_MARKS[state] ?? 'slot',
 				name,
-				`${T.workers.state(state)}, ${T.workers.slots(used, slots)}`,
+				`${state}, ${T.workers.slots(used, slots)}`,
 				address('/jobs', { worker: name }),
 			],
 		),
