@@ -207,7 +207,7 @@ struct zkq_info {
 	int signal;         /* the signal that ended it; 0 = none */
 	int attempt;        /* from 1; 0 = it was never assigned */
 	double run_seconds;
-	const char *tail; /* the end of the output: tail_size bytes and a NUL */
+	const char *tail; /* the end of the output for display, with secrets masked: tail_size bytes and a NUL */
 	size_t tail_size;
 	const char *json; /* the whole task object, as the method task.get returns it */
 };

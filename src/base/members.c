@@ -54,6 +54,12 @@ get_bytes(const json_t *object, const char *key, size_t *len)
 	return NULL;
 }
 
+char *
+get_exact_tail(const json_t *task, size_t *len)
+{
+	return get_bytes(get_bool(task, "tail_masked") ? NULL : task, "tail", len);
+}
+
 bool
 get_bool(const json_t *object, const char *key)
 {

@@ -17,6 +17,11 @@ const char *get_string(const json_t *object, const char *key);
 bool has_string(const json_t *object, const char *key, const char *text);
 /* Returns a copy of KEY or the decoded KEY_base64, with a NUL appended, or NULL. The caller frees it. */
 char *get_bytes(const json_t *object, const char *key, size_t *len);
+/*
+ * Like get_bytes() for the tail of a task, but returns NULL and a length of 0 unless the tail is the unaltered end of
+ * the stored output. Code that passes a tail on as output must get it here; other tails are only for display.
+ */
+char *get_exact_tail(const json_t *task, size_t *len);
 bool get_bool(const json_t *object, const char *key);
 int64_t get_int(const json_t *object, const char *key, int64_t absent);
 /* Returns a number member, or 0 if it is absent. */

@@ -153,7 +153,9 @@ static const struct field run_fields[] = { FIELD(rec_result, "attempt", attempt,
 	FIELD(rec_result, "dropped_bytes", outcome.dropped_bytes, .always = true),
 	FIELD(rec_result, "log_complete", outcome.log_complete, .always = true),
 	FIELD(rec_result, "tail_masked", outcome.tail_masked), FIELD(rec_result, "files_bytes", outcome.files_bytes),
-	FIELD(rec_result, "files_crc32", outcome.files_crc32), OWN(write_output, read_output), END };
+	FIELD(rec_result, "files_crc32", outcome.files_crc32),
+	FIELD(rec_result, "result_withheld_bytes", outcome.result_withheld_bytes), OWN(write_output, read_output),
+	END };
 
 /* Appends the fields of the last run. They are omitted for a task that never reached a worker. */
 static void

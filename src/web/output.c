@@ -98,7 +98,7 @@ serve_output(struct exchange *exchange)
 	if (!require_chunks(exchange))
 		return;
 	if (has_string(exchange->parameters, "stream", "files")) {
-		exchange_fail(exchange, "Usage", "stream: expected stdout or stderr");
+		exchange_fail(exchange, "Usage", "stream: expected stdout, stderr or result");
 		return;
 	}
 	json_t *request = json_copy(exchange->parameters);

@@ -631,13 +631,15 @@ copy_result_file(struct attempt *attempt)
 	const char *data;
 	const ssize_t len = task_io_result_file(attempt->io, &data);
 
-	if (len > 0 && len <= RESULT_FILE_BYTES) {
+	if (len > 0 && len <= RESULT_FILE_BYTES && !data) {
+		attempt->outcome.result_withheld_bytes = (uint32_t)len;
+	} else if (len > 0 && len <= RESULT_FILE_BYTES) {
 		attempt->outcome.result = arena_copy(&attempt->arena, data, (size_t)len);
 		attempt->outcome.result_len = (size_t)len;
 	} else if (len != 0) {
 		attempt->return_unmatched = false;
 		attempt->return_error = len < 0
-		    ? "cannot read $ZKQ_RESULT_FILE"
+		    ? "cannot read or store $ZKQ_RESULT_FILE"
 		    : "it wrote more than 4096 bytes to $ZKQ_RESULT_FILE; use --return for larger results";
 	}
 }

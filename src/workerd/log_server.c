@@ -16,6 +16,8 @@
  *         header Zkq-From-Stderr is the other offset.
  *     GET /log/<id>/<attempt>/files?from=OFFSET
  *         The tar archive of the files that the attempt has returned.
+ *     GET /log/<id>/<attempt>/result?from=OFFSET
+ *         The attempt's result data, if it was withheld from ZooKeeper.
  */
 #include "config.h"
 
@@ -448,7 +450,7 @@ parse_path(const char *path, struct reader *reader)
 		part->wanted = strcmp(stream, capture_words[i]) == 0;
 		known = known || part->wanted;
 	}
-	if (strcmp(stream, CAPTURE_FILES_WORD) != 0)
+	if (strcmp(stream, CAPTURE_FILES_WORD) != 0 && strcmp(stream, CAPTURE_RESULT_WORD) != 0)
 		return known;
 	snprintf(reader->parts[0].file, sizeof reader->parts[0].file, "%s.%s", attempt, stream);
 	reader->parts[0].wanted = true;

@@ -243,6 +243,7 @@ walk_outcome(struct walk *walk, struct outcome *out)
 	walk_string(walk, &out->message);
 	walk_limit_change(walk, &out->limit);
 	walk_blob(walk, &out->result, &out->result_len);
+	FIELD(walk, out->result_withheld_bytes);
 	FIELD(walk, out->files_bytes);
 	FIELD(walk, out->files_crc32);
 }

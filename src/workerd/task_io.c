@@ -66,6 +66,7 @@ struct task_io {
 	char tail[TAIL_OTHER_BYTES];
 	char result_file[RESULT_FILE_BYTES + 1];
 	ssize_t result_file_len;
+	bool result_withheld;
 	char *_Atomic new_message; /* ownership passes to the loop; "" = the message was removed */
 	/* Owned by the thread. */
 	struct event_base *base;
@@ -160,6 +161,23 @@ open_scratch(struct task_io *io)
 	return scratch_create_directory(fd, io->directory_name, io->uid, io->gid);
 }
 
+/* Stores result data that contains part of a secret next to the output, because it must not reach ZooKeeper. */
+static void
+withhold_secret_result(struct task_io *io)
+{
+	const size_t len = io->result_file_len > 0 ? (size_t)io->result_file_len : 0;
+	char masked[sizeof io->result_file];
+
+	io->result_withheld = secrets_mask(io->conf.secrets, memcpy(masked, io->result_file, len), len);
+	if (!io->result_withheld)
+		return;
+	const int fd = capture_create_file(io->capture, CAPTURE_RESULT_WORD, "");
+	if (fd < 0 || write(fd, io->result_file, len) != (ssize_t)len || fsync(fd) != 0)
+		io->result_file_len = -1;
+	if (fd >= 0)
+		close(fd);
+}
+
 static void
 close_scratch(struct task_io *io)
 {
@@ -167,8 +185,7 @@ close_scratch(struct task_io *io)
 
 	io->result_file_len =
 	    io->result_name ? scratch_take_file(fd, io->result_name, io->result_file, sizeof io->result_file) : 0;
-	if (io->result_file_len > 0)
-		secrets_mask(io->conf.secrets, io->result_file, (size_t)io->result_file_len);
+	withhold_secret_result(io);
 	if (io->directory_name)
 		scratch_remove_directory(fd, io->directory_name);
 	io->result_name = io->directory_name = NULL;
@@ -217,8 +234,8 @@ mask_tail(struct task_io *io)
 	io->result.tail_masked = secrets_mask(io->conf.secrets, io->tail, io->result.tail_len);
 	/* A tail that was cut may begin with a remainder of a secret that is too short to be recognized. */
 	if (io->conf.secrets && io->result.tail_len == sizeof io->tail) {
-		memset(io->tail, '*', SECRET_RUN - 1);
-		io->result.tail_masked = true;
+		io->result.tail += SECRET_RUN - 1;
+		io->result.tail_len -= SECRET_RUN - 1;
 	}
 }
 
@@ -234,11 +251,11 @@ close_files(struct task_io *io)
 	if (io->result.tail_len > 0)
 		io->result.tail = memcpy(io->tail, io->result.tail, io->result.tail_len);
 	mask_tail(io);
+	close_scratch(io);
 	capture_free(io->capture);
 	io->capture = NULL;
 	if (io->setup.archive_fd >= 0)
 		close(io->setup.archive_fd);
-	close_scratch(io);
 	progress_end(&io->progress, io->conf.scratch_fd);
 	if (had_message || io->progress.text)
 		publish_message(io);
@@ -389,7 +406,7 @@ task_io_result(const struct task_io *io)
 ssize_t
 task_io_result_file(const struct task_io *io, const char **data)
 {
-	*data = io->result_file;
+	*data = io->result_withheld ? NULL : io->result_file;
 	return io->result_file_len;
 }
 

@@ -74,8 +74,9 @@ void task_io_mask(const struct task_io *io, char *text);
 void task_io_finish(struct task_io *io);
 const struct capture_result *task_io_result(const struct task_io *io);
 /*
- * Valid when task_io_result() is: sets *data to the contents of the result file. Returns their length, which exceeds
- * RESULT_FILE_BYTES if the file is too large, or -1 if it cannot be read.
+ * Valid when task_io_result() is: sets *data to the contents of the result file, or to NULL if they contain part of a
+ * secret and were stored next to the output. Returns their length, which exceeds RESULT_FILE_BYTES if the file is too
+ * large, or -1 if it cannot be read or stored.
  */
 ssize_t task_io_result_file(const struct task_io *io, const char **data);
 /* As task_io_finish(), but there are no more callbacks, and io must not be used again. io may be NULL. */

@@ -55,6 +55,25 @@ class Secrets(unittest.TestCase):
             worker.signal(signal.SIGHUP)
             self.assertEqual(cluster.result(task)["state"], "done")
 
+    def test_masked_text_is_never_data(self):
+        with Cluster() as cluster:
+            worker = self.start(cluster)
+            command = ("--secret=DB", "--shell", 'echo "row $DB" | tee "$ZKQ_RESULT_FILE"')
+            row = "row %s\n" % VALUE
+            for option, members, tag in (("--array=1-2", 2, ""), ("--all-workers", 1, "w1\t"), ("--idempotency-key=key", 1, "")):
+                done = cluster.zkq("run", option, *command, seconds=60)
+                self.assertEqual((done.returncode, done.stdout), (0, tag + row * members))
+                task = done.stderr.split()[2]
+                self.assertEqual(cluster.zkq("get", "--result", task).stdout, row * members)
+            worker.expected = True
+            worker.signal(signal.SIGTERM)
+            worker.process.wait(60)
+            for arguments, code in ((["run", "--idempotency-key=key", *command], 125), (["logs", task], 1),
+                                    (["get", "--result", task], 69), (["results", task], 1)):
+                done = cluster.zkq(*arguments, seconds=60)
+                self.assertEqual(done.returncode, code, done.stderr)
+                self.assertNotIn("row", done.stdout)
+
     def test_value_stays_on_the_worker(self):
         with Cluster() as cluster:
             worker = self.start(cluster)
@@ -65,7 +84,8 @@ class Secrets(unittest.TestCase):
             self.assertIn("**** is neither a regular file", cluster.result(named)["reason"])
             self.assertIn("+ false '****", cluster.result(traced)["tail"])
             self.assertEqual(cluster.result(traced)["message"], "uses ****'********")
-            self.assertEqual(cluster.result(traced)["result"], "uses ****'********\n")
+            self.assertNotIn("result", cluster.result(traced))
+            self.assertEqual(cluster.zkq("get", "--result", traced).stdout, "uses %s\n" % VALUE)
             self.assertTrue(cluster.result(cut)["tail"].endswith("end"))
             self.assertIn("Wm9v", cluster.zkq("logs", cut).stdout)
             cluster.judge([traced, cut, named], {"failed"})

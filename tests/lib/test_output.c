@@ -233,12 +233,12 @@ START_TEST(short_output)
 }
 END_TEST
 
-/* Submits a task and ends it as the leader does, which does not know the sizes of the output. */
+/* Submits a task and ends it with this outcome. */
 static void
-make_result(enum task_state state, const char *worker, uint32_t attempt)
+make_outcome(struct outcome outcome, const char *worker, uint32_t attempt)
 {
 	struct record record = { .kind = REC_RESULT,
-		.result = { .attempt = attempt, .worker = worker, .outcome.state = state } };
+		.result = { .attempt = attempt, .worker = worker, .outcome = outcome } };
 	const struct task_id *task = &record.result.id;
 	char path[PATH_BUFFER];
 
@@ -250,6 +250,56 @@ make_result(enum task_state state, const char *worker, uint32_t attempt)
 	path_write("/zkq", &live, false, path, sizeof path);
 	ck_assert_int_eq(do_op(OP_DELETE, path, NULL, 0), RC_OK);
 }
+
+/* Submits a task and ends it as the leader does, which does not know the sizes of the output. */
+static void
+make_result(enum task_state state, const char *worker, uint32_t attempt)
+{
+	make_outcome((struct outcome){ .state = state }, worker, attempt);
+}
+
+START_TEST(masked_text_is_never_delivered)
+{
+	start_server();
+	make_outcome((struct outcome){ .state = STATE_DONE,
+			 .log_complete = true,
+			 .stdout_bytes = 6,
+			 .tail = "9****5",
+			 .tail_len = 6,
+			 .tail_masked = true,
+			 .result_withheld_bytes = 4 },
+	    "w1", 1);
+	EXPECT({ "/1/stdout?from=0", "", BODY("912345") });
+	ck_assert_str_eq(output(""), "worker: 912345");
+	EXPECT({ "/1/stdout?from=0", "", BODY("91"), .breaks = true });
+	ck_assert_str_eq(output(""), "partial OutputIncomplete: 91");
+	EXPECT({ "/1/result?from=0", "", BODY("1234") });
+	ck_assert_str_eq(output("'stream':'result'"), "worker: 1234");
+	EXPECT({ "/1/result?from=0", "", BODY("12") });
+	ck_assert_str_eq(output("'stream':'result'"), "partial WorkerUnreachable: 12");
+	close(listener);
+	ck_assert_str_eq(output(""), "none OutputIncomplete: ");
+	ck_assert_ptr_nonnull(strstr(problem(), "with secrets masked"));
+	ck_assert_str_eq(output("'stream':'result'"), "none WorkerUnreachable: ");
+	make_outcome((struct outcome){ .state = STATE_DONE, .result = "42", .result_len = 2 }, "w1", 1);
+	ck_assert_str_eq(output("'stream':'result'"), "worker: 42");
+}
+END_TEST
+
+/* The worker ends its response properly, but its file is shorter than the output, or of unknown size. */
+START_TEST(short_file_is_incomplete)
+{
+	start_server();
+	make_ended(50, 0, 0);
+	EXPECT({ "/1/stdout?from=0", "", BODY("half") });
+	ck_assert_str_eq(output(""), "partial OutputIncomplete: half");
+	EXPECT({ "/1/stdout?from=0", .headers = "" });
+	ck_assert_str_eq(output(""), "tail OutputIncomplete: a\nb\n");
+	make_outcome((struct outcome){ .state = STATE_DONE, .has_exit = true }, "w1", 1);
+	EXPECT({ "/1/stdout?from=0&stderr=0", FRAMES, BODY("\1\0\0\4half") });
+	ck_assert_str_eq(output(""), "partial OutputIncomplete: half");
+}
+END_TEST
 
 START_TEST(lost_task)
 {
@@ -535,9 +585,9 @@ END_TEST
 int
 main(void)
 {
-	return RUN_TESTS("output", running_task, unknown_task, short_output, lost_task, cancelled_while_waiting,
-	    only_the_tail_is_left, tail_completes_a_download, worker_dropped_output, follow_across_attempts,
-	    follow_misses_an_attempt, follow_one_attempt, frames_across_connections, timestamps_across_connections,
-	    pieces_end_between_characters, alternating_lines_need_few_items, raw_pieces_are_not_split,
-	    large_output_is_not_buffered);
+	return RUN_TESTS("output", running_task, unknown_task, short_output, masked_text_is_never_delivered,
+	    short_file_is_incomplete, lost_task, cancelled_while_waiting, only_the_tail_is_left,
+	    tail_completes_a_download, worker_dropped_output, follow_across_attempts, follow_misses_an_attempt,
+	    follow_one_attempt, frames_across_connections, timestamps_across_connections, pieces_end_between_characters,
+	    alternating_lines_need_few_items, raw_pieces_are_not_split, large_output_is_not_buffered);
 }

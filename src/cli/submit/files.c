@@ -208,12 +208,12 @@ files_warn_of_hooks(const json_t *object)
 /* ---- receiving ---- */
 
 static void
-on_data(void *archive, json_t *item)
+on_data(void *file, json_t *item)
 {
 	size_t len;
 	char *data = get_bytes(item, "data", &len);
 
-	fwrite(data, 1, len, archive);
+	fwrite(data, 1, len, file);
 	free(data);
 }
 
@@ -229,20 +229,20 @@ open_temporary(int directory_fd)
 	return fd >= 0 ? fdopen(fd, "w+") : tmpfile();
 }
 
-static int
-download(const char *id, FILE *archive)
+int
+files_download(const char *id, const char *stream, FILE *file)
 {
-	json_t *request = json_pack("{ss ss}", "id", id, "stream", "files"), *reply;
+	json_t *request = json_pack("{ss ss}", "id", id, "stream", stream), *reply;
 
 	if (settings.timeout_given)
 		put_ms(request, "timeout_seconds", cli_left());
-	if (cli_try("task.output", request, on_data, archive, &reply) != ZKQ_OK)
+	if (cli_try("task.output", request, on_data, file, &reply) != ZKQ_OK)
 		return cli_report(reply);
 	const json_t *problem = json_object_get(reply, "incomplete");
 	if (problem)
 		return cli_fail(has_string(problem, "code", "WorkerUnreachable") ? EXIT_UNAVAILABLE : EXIT_NO,
 		    get_string(problem, "code"), id, !cli_has_accepted(), "%s: %s", id, get_string(problem, "message"));
-	return fflush(archive) != 0 || ferror(archive) ? cli_fail_file(EXIT_IO, "write", "a temporary file") : 0;
+	return fflush(file) != 0 || ferror(file) ? cli_fail_file(EXIT_IO, "write", "a temporary file") : 0;
 }
 
 static int
@@ -283,7 +283,8 @@ files_receive(const char *id, const struct receive_options *options, json_t *nam
 	if (fd < 0)
 		return cli_fail_file(EXIT_IO, "open", directory);
 	FILE *archive = open_temporary(fd);
-	int code = archive ? download(id, archive) : cli_fail_file(EXIT_IO, "create", "a temporary file");
+	int code =
+	    archive ? files_download(id, "files", archive) : cli_fail_file(EXIT_IO, "create", "a temporary file");
 	if (code == 0)
 		code = unpack(id, archive, options,
 		    (struct tarball_target){ .directory_fd = fd, .on_file = on_file, .context = names });

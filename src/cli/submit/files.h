@@ -29,5 +29,7 @@ struct receive_options {
 	bool overwrite; /* replace files that have other contents */
 };
 
+/* Writes the stream "files" or "result" of a task to file. After an error, the contents must be discarded. */
+int files_download(const char *id, const char *stream, FILE *file);
 /* Fetches the files that a task has returned, and appends their names to the array names. */
 int files_receive(const char *id, const struct receive_options *options, json_t *names);

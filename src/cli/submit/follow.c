@@ -356,8 +356,9 @@ on_output(void *context, json_t *item)
 
 /* Returns why the output that was shown is not what the task wrote, or NULL. The caller frees the text. */
 static char *
-find_missing_output(const json_t *task)
+find_missing_output(const json_t *reply)
 {
+	const json_t *task = json_object_get(reply, "task");
 	const uint64_t out = (uint64_t)get_int(task, "stdout_bytes", 0),
 		       err = (uint64_t)get_int(task, "stderr_bytes", 0);
 	const int64_t dropped = get_int(task, "dropped_bytes", 0);
@@ -367,10 +368,12 @@ find_missing_output(const json_t *task)
 	size_t tail_len;
 
 	/* Even if the worker stored nothing, the tail in the result may hold all of a short output. */
-	free(get_bytes(task, "tail", &tail_len));
+	free(get_exact_tail(task, &tail_len));
 	if (dropped && (missing || out + err > tail_len))
 		return xasprintf("%" PRId64 " bytes were dropped because %s; write large output to a file", dropped,
 		    get_string(task, "dropped_reason"));
+	if (!missing && has_string(task, "state", "done"))
+		return xstrdup(get_string(json_object_get(reply, "incomplete"), "message"));
 	if (!missing)
 		return NULL;
 	return xasprintf("it could not be fetched from worker %s (%" PRIu64 " of %" PRIu64
@@ -387,7 +390,7 @@ static int
 check_output(const json_t *reply, int code)
 {
 	const char *id = state.id;
-	char *missing = find_missing_output(json_object_get(reply, "task"));
+	char *missing = find_missing_output(reply);
 
 	if (missing && state.interrupted)
 		cli_message("%s: the output is incomplete: %s", id, missing);

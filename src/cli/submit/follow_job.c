@@ -158,10 +158,11 @@ show_output(const json_t *member, const char *tag)
 	const size_t out = (size_t)get_int(member, "stdout_bytes", 0), err = (size_t)get_int(member, "stderr_bytes", 0);
 	struct shown shown = { .number = get_int(member, "member", 0), .tag = settings.json ? NULL : tag };
 	size_t len;
-	char *tail = get_bytes(member, "tail", &len);
+	char *tail = get_exact_tail(member, &len);
+	const bool sizes_unknown = has_string(member, "state", "done") && !get_bool(member, "log_complete");
 
 	/* The result holds all of a short output, but does not separate the streams. */
-	if (out + err != len || (out && err))
+	if (out + err != len || (out && err) || sizes_unknown)
 		fetch_output(member, &shown);
 	else if (len)
 		show_data(&shown, err > 0, tail, len);

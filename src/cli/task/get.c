@@ -53,6 +53,23 @@ print_data(const char *data, size_t len)
 	terminal_stream_write(&out, NULL, 0);
 }
 
+/* Adds the result data that only the worker has to the task. Returns the exit code. */
+static int
+fetch_withheld_result(json_t *task)
+{
+	char *data;
+	size_t len;
+	FILE *file = xcheck(open_memstream(&data, &len));
+	const int code = files_download(get_string(task, "id"), "result", file);
+
+	if (fclose(file) != 0)
+		out_of_memory();
+	if (code == EXIT_OK)
+		put_bytes(task, "result", data, len);
+	free(data);
+	return code;
+}
+
 static int
 print_result(const json_t *task)
 {
@@ -118,7 +135,15 @@ get_from(const json_t *task)
 	if (!has_string(task, "state", "done"))
 		cli_message("warning: %s did not succeed: %s%s%s", id, task_state_title(task, title),
 		    *task_outcome(task, outcome) ? ", " : "", outcome);
-	return result ? print_result(task) : fetch_files(task);
+	if (!result)
+		return fetch_files(task);
+	json_t *copy = xcheck(json_deep_copy(task));
+	int code = json_object_get(task, "result_withheld_bytes") ? fetch_withheld_result(copy) : EXIT_OK;
+
+	if (code == EXIT_OK)
+		code = print_result(copy);
+	json_decref(copy);
+	return code;
 }
 
 /* A member that is done need not have returned anything, because the stages of a job can differ. */
@@ -129,7 +154,7 @@ get_from_selected(const json_t *task)
 	if (!state.many || json_object_get(task, "error"))
 		return get_from(task);
 	if (json_object_get(task, result ? "result" : "files_bytes") ||
-	    (result && json_object_get(task, "result_base64"))) {
+	    (result && (json_object_get(task, "result_base64") || json_object_get(task, "result_withheld_bytes")))) {
 		state.fetched++;
 		return get_from(task);
 	}

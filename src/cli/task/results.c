@@ -52,7 +52,7 @@ write_csv(FILE *out, const json_t *task)
 	if (task_has_ended(task) && get_string(task, "started"))
 		fprintf(out, "%.3f", get_real(task, "run_seconds"));
 	putc(',', out);
-	write_text(out, task, "tail");
+	write_text(out, get_bool(task, "tail_masked") ? NULL : task, "tail");
 	fputs(get_bool(task, "orphans_killed") ? "true\n" : "\n", out);
 }
 
@@ -97,6 +97,10 @@ on_task(void *context, json_t *task)
 		if (!settings.json)
 			put_string(task, "state", "unknown");
 	}
+	if (!settings.json && !printer->table && get_bool(task, "tail_masked"))
+		code = cli_fail(EXIT_NO, "OutputIncomplete", TASK_ID(task), true,
+		    "%s: the tail is left out because it contains part of a secret; 'zkq logs' prints the output",
+		    TASK_ID(task));
 	printer->code = printer->code ? printer->code : code;
 	if (settings.json)
 		cli_print_item("task.list", task);
@@ -162,7 +166,7 @@ const struct command command_results = {
 	.examples = "zkq results --since=1h >results.csv\n"
 		    "zkq results --json last",
 	.notes = "An ID of '-' reads ids from standard input. -o prints a table. Exit status: 1 if some tasks have "
-		 "not ended or do not exist.",
+		 "not ended or do not exist, or if a tail is left out.",
 	.options = options,
 	.reads = true,
 	.columns = task_columns,

@@ -225,8 +225,11 @@ print_task(const json_t *task, bool first)
 	print_time("Ended", task, "ended");
 	if (!json_object_get(task, "job"))
 		print_usage(task);
+	if (json_object_get(task, "result_withheld_bytes"))
+		puts("Result    contains part of a secret; 'zkq get --result' fetches it from the worker");
 	print_block("Result:", task, "result");
-	print_block("End of output:", task, "tail");
+	print_block(get_bool(task, "tail_masked") ? "End of output, with secrets masked:" : "End of output:", task,
+	    "tail");
 }
 
 static int

@@ -168,7 +168,8 @@ struct outcome {
 	struct limit_change limit;
 	const char *result; /* the contents of ZKQ_RESULT_FILE, any bytes; NULL = empty */
 	size_t result_len;
-	uint64_t files_bytes; /* size of the archive of returned files on the worker; 0 = none */
+	uint32_t result_withheld_bytes; /* in place of result: the size of contents that only the worker stores */
+	uint64_t files_bytes;           /* size of the archive of returned files on the worker; 0 = none */
 	uint32_t files_crc32;
 };
 

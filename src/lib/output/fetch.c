@@ -57,7 +57,7 @@ send_request(struct fetch *fetch)
 	if (first == 0 && !fetch->streams[1].complete)
 		snprintf(second, sizeof second, "&stderr=%" PRIu64, fetch->streams[1].offset);
 	snprintf(path, sizeof path, "/log/%s/%d/%s?%s%s%s%s", options->id, fetch->attempt,
-	    fetch->items->files ? "files" : output_stream_names[first], start, second,
+	    fetch->items->file ? fetch->items->file : output_stream_names[first], start, second,
 	    options->follow ? "&follow=1" : "", options->timestamps ? "&ts=1" : "");
 	fetch->stream = first;
 	fetch->streams[0].prefix_received = fetch->streams[1].prefix_received = 0;

@@ -25,7 +25,7 @@ emit(struct output_items *items, int stream, const char *data, size_t size)
 	if (size == 0)
 		return;
 	json_t *item = json_object();
-	put_string(item, "stream", items->files ? "files" : output_stream_names[stream]);
+	put_string(item, "stream", items->file ? items->file : output_stream_names[stream]);
 	put_bytes(item, "data", data, size);
 	call_emit(items->call, item);
 }
@@ -73,7 +73,7 @@ output_items_add(struct output_items *items, int stream, const char *data, size_
 {
 	const size_t skipped = items->skip < size ? (size_t)items->skip : size;
 
-	if (items->files)
+	if (items->file)
 		items->crc32 = (uint32_t)crc32_z(items->crc32, (const Bytef *)data, size);
 	items->skip -= skipped;
 	data += skipped;

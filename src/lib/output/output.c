@@ -38,6 +38,7 @@ enum source {
 	SOURCE_WORKER,  /* all of the output, from the worker or the result */
 	SOURCE_PARTIAL, /* the download could not be completed */
 	SOURCE_TAIL,    /* only the tail in the result */
+	SOURCE_ALTERED, /* nothing, because only the tail remains, and get_exact_tail() refuses it */
 	SOURCE_DROPPED, /* all that the worker has stored, but it dropped some */
 };
 
@@ -293,14 +294,29 @@ deliver_rest(struct output *output, const char *tail, size_t len)
 	const uint64_t missing = stream_size(output, i) - stream->offset;
 
 	if (stream_size(output, 1 - i) || output->options.timestamps || dropped_bytes(output) || !tail ||
-	    get_bool(output->task, "tail_masked") || !stream->positioned || stream->offset > stream_size(output, i) ||
-	    missing > len)
+	    !stream->positioned || stream->offset > stream_size(output, i) || missing > len)
 		return false;
 	if (!stream->complete)
 		output_items_add(&output->items, i, tail + len - missing, (size_t)missing);
 	return true;
 }
 
+/*
+ * Lets the sizes in the result decide whether the streams are complete. A response may have ended early: the log server
+ * can find the files of an attempt before it learns that the attempt is running, and a file may have been removed.
+ */
+static bool
+check_sizes(struct output *output)
+{
+	struct fetch *fetch = &output->fetch;
+
+	for (int i = 0; i < 2 && !dropped_bytes(output); i++)
+		fetch->streams[i].complete =
+		    !output->options.wanted[i] || fetch->streams[i].offset >= stream_size(output, i);
+	return fetch_is_complete(fetch);
+}
+
+/* tail is NULL if the result has none that may be delivered. */
 static enum source
 deliver_last_attempt(struct output *output, const char *tail, size_t len)
 {
@@ -308,18 +324,11 @@ deliver_last_attempt(struct output *output, const char *tail, size_t len)
 	const uint64_t sizes[2] = { stream_size(output, 0), stream_size(output, 1) };
 	const bool *wanted = output->options.wanted;
 
-	/*
-	 * The sizes in the result decide whether a stream is complete. A response may have ended early: the log server
-	 * can find the files of an attempt before it learns that the attempt is running.
-	 */
-	for (int i = 0; i < 2 && !dropped_bytes(output); i++)
-		fetch->streams[i].complete = !wanted[i] || fetch->streams[i].offset >= sizes[i];
-	if (!fetch->delivered && !output->options.timestamps && sizes[0] + sizes[1] == len && !(sizes[0] && sizes[1]) &&
-	    !get_bool(output->task, "tail_masked")) {
+	if (!fetch->delivered && !output->options.timestamps && sizes[0] + sizes[1] == len && !(sizes[0] && sizes[1])) {
 		deliver_tail(output, tail, len);
 		return SOURCE_WORKER;
 	}
-	const bool complete = fetch_is_complete(fetch) || download(output);
+	const bool complete = check_sizes(output) || (download(output) && check_sizes(output));
 	if (output->error != ZKQ_OK || (complete && !dropped_bytes(output)))
 		return SOURCE_WORKER;
 	if (fetch->delivered && complete)
@@ -327,16 +336,16 @@ deliver_last_attempt(struct output *output, const char *tail, size_t len)
 	if (fetch->delivered)
 		return deliver_rest(output, tail, len) ? SOURCE_WORKER : SOURCE_PARTIAL;
 	deliver_tail(output, tail, len);
-	return (wanted[0] && sizes[0]) || (wanted[1] && sizes[1]) ? SOURCE_TAIL : SOURCE_WORKER;
+	if (!(wanted[0] && sizes[0]) && !(wanted[1] && sizes[1]))
+		return SOURCE_WORKER;
+	return tail ? SOURCE_TAIL : SOURCE_ALTERED;
 }
 
-/* The result of an attempt that was lost with its worker has sizes of 0, whatever the attempt wrote. */
+/* The sizes are 0, whatever the attempt wrote, if it was lost with its worker or storing its output has timed out. */
 static bool
 has_unknown_sizes(const struct output *output)
 {
-	return (has_string(output->task, "state", "lost") ||
-		   has_string(output->task, "reason_code", end_reason_code(END_CRASH_LIMIT))) &&
-	    !get_bool(output->task, "log_complete") && !stream_size(output, 0) && !stream_size(output, 1);
+	return !get_bool(output->task, "log_complete") && !stream_size(output, 0) && !stream_size(output, 1);
 }
 
 static enum source
@@ -346,10 +355,14 @@ read_last_attempt(struct output *output)
 	size_t len;
 
 	/* A task that ends while it waits for a retry has no worker. */
-	if (!worker || has_unknown_sizes(output))
-		return read_attempt(output, worker, last_attempt(output));
+	if (!worker || has_unknown_sizes(output)) {
+		const enum source source = read_attempt(output, worker, last_attempt(output));
+		const bool exited = get_int(output->task, "exit", -1) >= 0 || get_int(output->task, "signal", 0);
+
+		return worker && exited ? SOURCE_PARTIAL : source;
+	}
 	select_attempt(output, worker, last_attempt(output));
-	char *tail = get_bytes(output->task, "tail", &len);
+	char *tail = get_exact_tail(output->task, &len);
 	const enum source source = deliver_last_attempt(output, tail, len);
 	free(tail);
 	return source;
@@ -604,9 +617,16 @@ explain_source(const struct output *output, enum source source, json_t *reply)
 
 	if (source == SOURCE_NONE)
 		explain_no_output(output, reply);
+	else if (source == SOURCE_PARTIAL && has_ended(output) && has_unknown_sizes(output))
+		put_problem(reply, "OutputIncomplete",
+		    "its worker did not confirm that it has stored all of the output");
 	else if (source == SOURCE_PARTIAL)
 		put_problem(reply, "OutputIncomplete", "some output could not be fetched from its worker");
-	else if (source == SOURCE_DROPPED)
+	else if (source == SOURCE_ALTERED && get_bool(output->task, "tail_masked"))
+		put_problem(reply, "OutputIncomplete",
+		    "%s; zkq show %s shows the end of the output, with secrets masked", describe_loss(output, source),
+		    id);
+	else if (source == SOURCE_DROPPED || source == SOURCE_ALTERED)
 		put_problem(reply, "OutputIncomplete", "%s; zkq show %s shows the end of the output",
 		    describe_loss(output, source), id);
 	else if (source == SOURCE_TAIL && mixed && output->options.wanted[0] != output->options.wanted[1])
@@ -619,36 +639,63 @@ explain_source(const struct output *output, enum source source, json_t *reply)
 		    output->options.timestamps ? ", without timestamps" : "");
 }
 
-/* ---- returned files ---- */
+/* ---- returned files and result data ---- */
 
-/* The result has the size and checksum of the archive, so nothing but the whole archive counts. */
-static enum source
-read_files(struct output *output, json_t *reply)
+/* Downloads output->items.file from the worker of an ended task. Returns whether it has the expected size. */
+static bool
+download_file(struct output *output, const char *worker, uint64_t size)
 {
-	read_task(output);
-	const uint64_t size = (uint64_t)get_int(output->task, "files_bytes", 0);
-	const char *worker = get_string(output->task, "worker");
 	struct fetch *fetch = &output->fetch;
 	uint64_t before;
 
-	if (output->error != ZKQ_OK)
-		return SOURCE_NONE;
-	if (size == 0 || !worker) {
-		const bool requested = json_object_get(json_object_get(output->task, "task"), "return") != NULL;
-
-		if (has_ended(output))
-			put_problem(reply, "NotFound", "it has returned no files%s",
-			    requested ? "" : "; --return names the files to keep");
-		else
-			put_problem(reply, "NotFound", "it has not ended yet");
-		return SOURCE_NONE;
-	}
 	output->final = true;
 	select_attempt(output, worker, last_attempt(output));
 	do
 		before = bytes_fetched(fetch);
 	while (!download(output) && output->error == ZKQ_OK && bytes_fetched(fetch) > before);
-	if (bytes_fetched(fetch) == size && output->items.crc32 == get_int(output->task, "files_crc32", 0))
+	return bytes_fetched(fetch) == size;
+}
+
+/* Withheld data has no checksum, because a short secret could be recovered from one. */
+static enum source
+read_result_data(struct output *output, json_t *reply)
+{
+	const uint64_t size = (uint64_t)get_int(output->task, "result_withheld_bytes", 0);
+	const char *worker = get_string(output->task, "worker");
+	size_t len;
+	char *data = get_bytes(output->task, "result", &len);
+
+	if (data)
+		output_items_add(&output->items, 0, data, len);
+	free(data);
+	if (len || (size && worker && download_file(output, worker, size)))
+		return SOURCE_WORKER;
+	if (size && worker)
+		put_problem(reply, "WorkerUnreachable",
+		    "its result data contains part of a secret, so it is stored only on worker %s, which cannot be "
+		    "reached or does not have it any more",
+		    worker);
+	else
+		put_problem(reply, "NotFound", "it wrote nothing to $ZKQ_RESULT_FILE");
+	return output->fetch.delivered ? SOURCE_PARTIAL : SOURCE_NONE;
+}
+
+/* The result has the size and checksum of the archive, so nothing but the whole archive counts. */
+static enum source
+read_archive(struct output *output, json_t *reply)
+{
+	const uint64_t size = (uint64_t)get_int(output->task, "files_bytes", 0);
+	const char *worker = get_string(output->task, "worker");
+	const struct fetch *fetch = &output->fetch;
+
+	if (size == 0 || !worker) {
+		const bool requested = json_object_get(json_object_get(output->task, "task"), "return") != NULL;
+
+		put_problem(reply, "NotFound", "it has returned no files%s",
+		    requested ? "" : "; --return names the files to keep");
+		return SOURCE_NONE;
+	}
+	if (download_file(output, worker, size) && output->items.crc32 == get_int(output->task, "files_crc32", 0))
 		return SOURCE_WORKER;
 	if (fetch_is_complete(fetch))
 		put_problem(reply, "OutputIncomplete", "its files are missing or damaged on worker %s", worker);
@@ -662,6 +709,19 @@ read_files(struct output *output, json_t *reply)
 		    "'zkq doctor', then run 'zkq get %s'",
 		    worker, output->options.id);
 	return fetch->delivered ? SOURCE_PARTIAL : SOURCE_NONE;
+}
+
+static enum source
+read_file(struct output *output, json_t *reply)
+{
+	read_task(output);
+	if (output->error != ZKQ_OK)
+		return SOURCE_NONE;
+	if (!has_ended(output)) {
+		put_problem(reply, "NotFound", "it has not ended yet");
+		return SOURCE_NONE;
+	}
+	return strcmp(output->items.file, "files") == 0 ? read_archive(output, reply) : read_result_data(output, reply);
 }
 
 /* ---- numbered lines ---- */
@@ -700,31 +760,33 @@ get_output(struct zkq_call *call, const json_t *request)
 		[SOURCE_WORKER] = "worker",
 		[SOURCE_PARTIAL] = "partial",
 		[SOURCE_TAIL] = "tail",
+		[SOURCE_ALTERED] = "none",
 		[SOURCE_DROPPED] = "dropped" };
-	const bool files = has_string(request, "stream", "files");
+	const bool is_file = has_string(request, "stream", "files") || has_string(request, "stream", "result");
 	struct output output = { .call = call,
 		.options = { .id = get_string(request, "id"),
 		    .wanted = { !has_string(request, "stream", "stderr"),
-			!files && !has_string(request, "stream", "stdout") },
+			!is_file && !has_string(request, "stream", "stdout") },
 		    .follow = get_bool(request, "follow"),
 		    .timestamps = get_bool(request, "timestamps"),
 		    .lines = (int)get_int(request, "lines", 0) },
 		.wanted_attempt = (int)get_int(request, "attempt", 0),
 		.may_restart = !json_is_false(json_object_get(request, "service")),
 		.items = { .call = call,
-		    .files = files,
-		    .raw = files || get_bool(request, "raw"),
+		    .file = is_file ? get_string(request, "stream") : NULL,
+		    .raw = is_file || get_bool(request, "raw"),
 		    .skip = (uint64_t)get_int(request, "from", 0) } };
 	const bool numbered = get_bool(request, "numbered");
 	enum source source = SOURCE_NONE;
 	char complete_id[ID_MAX + 1];
 
-	if (numbered && (files || output.items.skip))
-		return call_fail(call, ZKQ_EINVAL, "numbered: cannot be combined with from or the stream files");
-	if (files &&
+	if (numbered && (is_file || output.items.skip))
+		return call_fail(call, ZKQ_EINVAL,
+		    "numbered: cannot be combined with from or the stream files or result");
+	if (is_file &&
 	    (output.options.follow || output.options.timestamps || output.options.lines || output.wanted_attempt))
 		return call_fail(call, ZKQ_EINVAL,
-		    "stream: files cannot be combined with attempt, follow, lines or timestamps");
+		    "stream: %s cannot be combined with attempt, follow, lines or timestamps", output.items.file);
 	if (output.items.skip && (output.options.timestamps || output.options.lines))
 		return call_fail(call, ZKQ_EINVAL, "from: cannot be combined with lines or timestamps");
 	if (json_object_get(request, "first_line") && !numbered)
@@ -740,8 +802,8 @@ get_output(struct zkq_call *call, const json_t *request)
 		choose_lines(&output, request);
 	if (output.error == ZKQ_OK && output.options.follow && output.wanted_attempt)
 		follow_one_attempt(&output);
-	if (output.error == ZKQ_OK && files)
-		source = read_files(&output, call->reply);
+	if (output.error == ZKQ_OK && is_file)
+		source = read_file(&output, call->reply);
 	else if (output.error == ZKQ_OK)
 		source = follows_all_attempts(&output) ? follow_all_attempts(&output) : read_present(&output);
 	output_items_flush(&output.items);
@@ -753,7 +815,7 @@ get_output(struct zkq_call *call, const json_t *request)
 		call_fail(call, ZKQ_ENOENT, "%s: " NO_TASK_MESSAGE, output.options.id);
 	if (output.error == ZKQ_OK) {
 		put_string(call->reply, "source", source_words[source]);
-		if (!files)
+		if (!is_file)
 			explain_source(&output, source, call->reply);
 		if (output.task)
 			put_value(call->reply, "task", json_incref(output.task));
@@ -776,7 +838,7 @@ const struct method method_task_output = {
 		{ "numbered", .type = PARAM_BOOLEAN, .console = true },
 		{ "raw", .type = PARAM_BOOLEAN },
 		{ "service", .type = PARAM_BOOLEAN },
-		{ "stream", PARAM_STRING, .words = "stdout stderr files" },
+		{ "stream", PARAM_STRING, .words = "stdout stderr files result" },
 		{ "timestamps", .type = PARAM_BOOLEAN },
 		{ 0 },
 	    },

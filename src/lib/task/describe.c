@@ -168,6 +168,8 @@ describe_outcome(json_t *task, const struct outcome *outcome)
 	}
 	if (outcome->result)
 		put_bytes(task, "result", outcome->result, outcome->result_len);
+	if (outcome->result_withheld_bytes)
+		put_int(task, "result_withheld_bytes", outcome->result_withheld_bytes);
 	if (outcome->tail)
 		put_bytes(task, "tail", outcome->tail, outcome->tail_len);
 }

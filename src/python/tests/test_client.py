@@ -4,6 +4,7 @@ import asyncio
 import datetime
 import os
 import pickle
+import subprocess
 import threading
 
 import pytest
@@ -252,3 +253,21 @@ def test_errors_name_the_problem(client):
         with pytest.raises(kind, match=text):
             action()
     job.cancel()
+
+
+def test_result_data_with_a_secret(client, tmp_path, name):
+    """The secret is the first byte of a zlib stream, so it is in every outcome of an Executor."""
+    (tmp_path / "secret").write_text("x")
+    (tmp_path / "secret").chmod(0o600)
+    command = ["zkq-worker", f"--name={name}", f"--secrets=X={tmp_path}/secret", f"--state-dir={tmp_path}/state",
+               "--http-address=127.0.0.1:0", *(["--user=root"] if os.geteuid() == 0 else [])]
+    with subprocess.Popen(command) as worker:
+        try:
+            task = client.run('printf "a${X}b" >"$ZKQ_RESULT_FILE"', shell=True, secrets=["X"], check=True)
+            assert task.result_data == b"axb" and "result" not in task.info
+            with zkq.Executor(secrets=["X"]) as executor:
+                assert executor.submit(pow, 2, 10).result() == 1024
+        finally:
+            worker.terminate()
+    with pytest.raises(zkq.OutputIncomplete, match="part of a secret"):
+        task.result_data

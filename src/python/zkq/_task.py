@@ -9,7 +9,7 @@ from pathlib import Path
 from typing import IO, TYPE_CHECKING, Any, AsyncGenerator, AsyncIterator, Generator, Literal, NoReturn, get_args
 
 from . import _archive
-from ._async import Stream, operation
+from ._async import Stream, operation, run_blocking
 from ._definition import Duration, decode, to_request, to_seconds
 from ._errors import Error, Invalid, Json, OutputIncomplete, TaskFailed, Timeout, Unreachable, check_item, make_error
 
@@ -81,8 +81,16 @@ class Task:
 
     @property
     def result_data(self) -> bytes | None:
-        """What the ended task has written to $ZKQ_RESULT_FILE."""
-        return decode(self.info, "result")
+        """What the ended task has written to $ZKQ_RESULT_FILE.
+
+        Data that contains part of a secret is fetched from the worker. Raise OutputIncomplete if that fails.
+        """
+        return run_blocking(self._read_result_data())
+
+    async def _read_result_data(self) -> bytes | None:
+        if "result_withheld_bytes" not in self.info:
+            return decode(self.info, "result")
+        return b"".join([piece async for piece in self._download("result")])
 
     # ---- state ----
 

@@ -13,6 +13,7 @@ import zlib
 from typing import Any, Coroutine, TypeVar
 
 from ._client import RECONNECT_DELAY_S, Client, log
+from ._definition import decode
 from ._errors import Error, Json, OutcomeUnknown, RemoteError, Timeout, Unreachable, check_item
 from ._runner import VALUES_FILE
 from ._task import Task, make_failure
@@ -233,7 +234,10 @@ class Tracker:
         task = future.task
         try:
             task.info = check_item(item)
-            data = task.result_data
+            data = decode(item, "result")
+            if not data and "result_withheld_bytes" in item:
+                async with self._downloads:
+                    data = await task._read_result_data()
             if not data and "files_bytes" in item:
                 async with self._downloads:
                     data = (await task.files.aio()).get(VALUES_FILE)

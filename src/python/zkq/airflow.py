@@ -83,7 +83,10 @@ class ZkqOperator(BaseOperator):
             context["ti"].xcom_push("zkq_id", task.id)
             self._log_output(task)
             result = task.wait(check=True).result_data
-        return None if result is None else result.decode(errors="replace").rstrip("\n")
+        try:
+            return None if result is None else result.decode().rstrip("\n")
+        except UnicodeDecodeError:
+            raise ValueError(f"task {task.id}: $ZKQ_RESULT_FILE is not UTF-8, which an XCom needs; encode it") from None
 
     def on_kill(self) -> None:
         """Cancel the zkq task."""
