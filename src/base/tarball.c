@@ -36,9 +36,9 @@
 	X(entry_filetype) X(entry_free) X(entry_hardlink) X(entry_new) X(entry_pathname) X(entry_perm) \
 	X(entry_set_mode) X(entry_set_pathname) X(entry_set_size) X(entry_size) X(error_string) \
 	X(read_append_filter) X(read_data) X(read_free) X(read_new) X(read_next_header) X(read_open_fd) \
-	X(read_support_format_tar) X(write_add_filter_gzip) X(write_close) X(write_data) X(write_free) \
-	X(write_header) X(write_new) X(write_open) X(write_set_bytes_in_last_block) X(write_set_format_gnutar) \
-	X(write_set_options)
+	X(read_support_format_tar) X(write_add_filter_gzip) X(write_close) X(write_data) X(write_finish_entry) \
+	X(write_free) X(write_header) X(write_new) X(write_open) X(write_set_bytes_per_block) \
+	X(write_set_format_gnutar) X(write_set_options)
 /* clang-format on */
 
 #define DECLARE(name) __typeof__(archive_##name) *name;
@@ -175,7 +175,7 @@ on_block(struct archive *archive, void *context, const void *data, size_t len)
 	report->crc32 = (uint32_t)crc32_z(report->crc32, data, len);
 	if (writer->to_send && report->bytes > TARBALL_SENT_MAX)
 		fail(report, TARBALL_TOO_LARGE, "the files exceed the limit of 64 KiB after compression");
-	else if (!write_all(writer->fd, data, len))
+	else if (report->status == TARBALL_OK && !write_all(writer->fd, data, len))
 		fail(report, TARBALL_FAILED, "cannot write the archive: %s", strerror(errno));
 	/* libarchive leaks memory after a failed write, so errors are only recorded. */
 	return (la_ssize_t)len;
@@ -192,7 +192,7 @@ tarball_create(int fd, bool to_send, struct tarball_report *report)
 	writer->archive = xcheck(lib.write_new());
 	/* Unlike pax, this format stores names as bytes, whatever the locale. */
 	lib.write_set_format_gnutar(writer->archive);
-	lib.write_set_bytes_in_last_block(writer->archive, 1);
+	lib.write_set_bytes_per_block(writer->archive, 0); /* unbuffered, for leave_out_entry() */
 	if (to_send) {
 		lib.write_add_filter_gzip(writer->archive);
 		lib.write_set_options(writer->archive, "gzip:!timestamp,gzip:compression-level=9");
@@ -251,6 +251,8 @@ write_contents(struct tarball_writer *writer, const char *path, off_t size)
 		fail(writer->report, TARBALL_INVALID, "cannot read %.300s: %s", path, strerror(errno));
 	else if (size != 0)
 		fail(writer->report, TARBALL_INVALID, "%.300s changed while it was being read", path);
+	else if (!writer->report->status)
+		lib.write_finish_entry(writer->archive);
 	if (fd >= 0)
 		close(fd);
 }
@@ -300,6 +302,18 @@ add_found(struct tarball_writer *writer, const FTSENT *found, const char *name)
 	}
 }
 
+/* Takes back the entry that has caused the report's error, and continues from the report as it was before it. */
+static void
+leave_out_entry(struct tarball_writer *writer, struct tarball_report before)
+{
+	lib.write_finish_entry(writer->archive);
+	if (before.left_out++ == 0)
+		memcpy(before.message, writer->report->message, sizeof before.message);
+	*writer->report = before;
+	if (ftruncate(writer->fd, (off_t)before.bytes) != 0 || lseek(writer->fd, 0, SEEK_END) < 0)
+		fail(writer->report, TARBALL_FAILED, "cannot write the archive: %s", strerror(errno));
+}
+
 static int
 compare_names(const FTSENT **a, const FTSENT **b)
 {
@@ -319,8 +333,14 @@ tarball_add(struct tarball_writer *writer, const char *path)
 	char *top = tarball_name_of(path);
 	while (!writer->report->status && (found = fts_read(walk))) {
 		char *joined = xasprintf("%s/%s", top, found->fts_path + strlen(path)), *name = normalize(joined);
+		const struct tarball_report before = *writer->report;
+		const uint64_t total = writer->total;
 
 		add_found(writer, found, name);
+		if (!writer->to_send && writer->report->status && writer->report->status != TARBALL_FAILED) {
+			leave_out_entry(writer, before);
+			writer->total = total;
+		}
 		free(name);
 		free(joined);
 	}
@@ -370,7 +390,7 @@ struct pass {
 	struct archive *archive;
 	struct archive_entry *entry;
 	char *name;   /* normalized name of the current entry */
-	bool skipped; /* the entry equals its original, and was not placed */
+	bool skipped; /* the entry was not placed, because the existing file is kept */
 };
 
 static bool
@@ -530,9 +550,15 @@ place_in(struct pass *pass, int parent, const char *base)
 		return fail_to_write(pass);
 	if (type == AE_IFDIR)
 		return exists || !pass->writing || mkdirat(parent, base, mode | S_IRWXU) == 0 || fail_to_write(pass);
+	if (pass->writing && exists && pass->target->existing == TARBALL_KEEP) {
+		pass->skipped = !has_same_contents(pass, parent, base);
+		if (pass->skipped && pass->report->left_out++ == 0)
+			snprintf(pass->report->message, sizeof pass->report->message, "%.300s", pass->name);
+		return true;
+	}
 	if (pass->writing)
 		return write_file(pass, parent, base, mode | S_IRUSR | S_IWUSR, exists ? find_original(pass) : NULL);
-	if (exists && pass->target->keep_existing && !has_same_contents(pass, parent, base))
+	if (exists && pass->target->existing == TARBALL_REFUSE && !has_same_contents(pass, parent, base))
 		return fail(pass->report, TARBALL_EXISTS, "%.300s already exists with different contents", pass->name);
 	return true;
 }

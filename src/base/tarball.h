@@ -18,7 +18,7 @@
 enum tarball_status {
 	TARBALL_OK,
 	TARBALL_INVALID,   /* an invalid archive, or a file that cannot be packed or must not be replaced */
-	TARBALL_EXISTS,    /* keep_existing is set, and a file exists with other contents */
+	TARBALL_EXISTS,    /* a file exists with other contents, and the target has TARBALL_REFUSE */
 	TARBALL_TOO_LARGE, /* a limit is exceeded */
 	TARBALL_FAILED,    /* writing failed, or libarchive is missing */
 };
@@ -29,6 +29,7 @@ struct tarball_report {
 	char message[TARBALL_MESSAGE_SIZE]; /* may contain file names, which can be any bytes */
 	uint64_t bytes;                     /* size of the archive that was written */
 	uint32_t crc32;
+	uint32_t left_out; /* number of files that were skipped; with TARBALL_OK, message is about the first */
 };
 
 struct tarball_writer;
@@ -39,7 +40,10 @@ struct tarball_writer;
  * tarball_finish(). After an error, the functions below do nothing.
  */
 struct tarball_writer *tarball_create(int fd, bool to_send, struct tarball_report *report);
-/* Adds a file, or a directory with its contents, under tarball_name_of(path). Symbolic links are followed. */
+/*
+ * Adds a file, or a directory with its contents, under tarball_name_of(path). Symbolic links are followed. Unless the
+ * archive is to be sent, an entry that cannot be packed is no error, but is counted in the report's left_out.
+ */
 void tarball_add(struct tarball_writer *writer, const char *path);
 /* Adds an executable file from memory. It takes the place of a file with that name that is added later. */
 void tarball_add_program(struct tarball_writer *writer, const char *name, const char *data, size_t len);
@@ -54,10 +58,17 @@ char *tarball_name_of(const char *path);
 /* Returns whether a path is relative and has no component "..". */
 bool tarball_path_is_below(const char *path);
 
+/* What happens to an existing file that has other contents. */
+enum tarball_existing {
+	TARBALL_REPLACE,
+	TARBALL_REFUSE, /* nothing is unpacked */
+	TARBALL_KEEP,   /* the file is counted in the report's left_out, and the others are unpacked */
+};
+
 struct tarball_target {
-	int directory_fd;            /* -1 = only validate the archive and list its files */
-	bool sent;                   /* the archive is compressed and has the limits of sent files */
-	bool keep_existing;          /* fail rather than replace a file that has other contents */
+	int directory_fd; /* -1 = only validate the archive and list its files */
+	bool sent;        /* the archive is compressed and has the limits of sent files */
+	enum tarball_existing existing;
 	const char *const *patterns; /* NULL-terminated; each name must match one or be below a match. NULL = any */
 	/*
 	 * Descriptor of the archive of files that were sent with the task, or NULL. A returned file that is identical

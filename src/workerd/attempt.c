@@ -184,11 +184,13 @@ on_packed(void *context, const struct tarball_report *report)
 
 	/* The message may name a file, and the task may have built that name from a secret. */
 	memcpy(message, report->message, sizeof message);
+	if (report->status == TARBALL_OK && report->left_out > 1)
+		snprintf(message, sizeof message, "%.450s (and %u more)", report->message, report->left_out - 1);
 	task_io_mask(attempt->io, message);
 	attempt->transfer = NULL;
 	attempt->outcome.files_bytes = report->bytes;
 	attempt->outcome.files_crc32 = report->crc32;
-	attempt->return_unmatched = report->status == TARBALL_OK;
+	attempt->return_unmatched = report->status == TARBALL_OK && !report->left_out;
 	end_packing(attempt, message[0] ? message : NULL);
 }
 

@@ -68,7 +68,7 @@ pack(char **patterns, struct tarball_report *report)
 		report->status = TARBALL_FAILED;
 		snprintf(report->message, sizeof report->message, "cannot write the archive: %s", strerror(errno));
 	}
-	if (report->status == TARBALL_OK && unmatched)
+	if (report->status == TARBALL_OK && !report->left_out && unmatched)
 		snprintf(report->message, sizeof report->message, "no file matches '%.300s'", unmatched);
 	if (report->status == TARBALL_OK && !empty)
 		return;

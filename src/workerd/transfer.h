@@ -25,7 +25,7 @@ struct transfer_conf {
 	mode_t umask;
 	/*
 	 * Called when the child has exited; the transfer is freed afterwards. TARBALL_OK together with a message means
-	 * that a pattern matched no file, and that the archive holds the other files.
+	 * that a pattern matched no file or that files were left out, and that the archive holds the other files.
 	 */
 	void (*on_done)(void *context, const struct tarball_report *report);
 	void *context;

@@ -73,7 +73,7 @@ unpack(int fd, bool sent)
 	struct tarball_report report = { 0 };
 	const bool unpacked = tarball_unpack(fd,
 	    &(struct tarball_target){
-		.directory_fd = directory, .sent = sent, .keep_existing = true, .on_file = on_file },
+		.directory_fd = directory, .sent = sent, .existing = TARBALL_REFUSE, .on_file = on_file },
 	    &report);
 
 	MUST(unpacked == (report.message[0] == '\0'));

@@ -207,6 +207,30 @@ class Files(unittest.TestCase):
         # The next task does not inherit the result file.
         self.assertNotIn("result", self.cluster.result(client.submit("true")))
 
+    def test_bad_entries_do_not_discard_the_other_files(self):
+        client = self.client
+        # A file in /proc has the size 0, so it fails only after its header is in the archive.
+        done = client.zkq("run", "--return", "out", "--return", "z", "--shell",
+                          "mkdir out; cd out; echo a >a; ln -s gone b; seq 30000 >c; mkfifo d; ln -s /proc/self/status e; "
+                          "echo f >f; truncate -s 2G g; ln -s . h; echo z >../z", code=125)
+        self.assertIn("out/b is a broken or circular symbolic link (and 4 more)", done.stderr)
+        self.assertEqual(sorted(os.listdir(client.path("out"))), ["a", "c", "f"])
+        self.assertEqual([client.read(name) for name in ("out/a", "out/c", "out/f", "z")],
+                         ["a\n", "".join("%d\n" % n for n in range(1, 30001)), "f\n", "z\n"])
+        self.assertEqual(client.zkq("get", "--directory=again", "last", code=1).stdout, "out/a\nout/c\nout/f\nz\n")
+
+    def test_failed_task_replaces_no_file(self):
+        client = self.client
+        client.write("report", "good")
+        for options, log in (([], "task.log"), (["--array=1"], "member.log")):
+            done = client.zkq("run", *options, "--return=report", "--return=" + log, "--shell",
+                              ": >report; echo why >%s; exit 3" % log, code=3)
+            self.assertIn("report was not replaced, because the task did not succeed; 'zkq get --directory=DIR", done.stderr)
+            self.assertEqual((client.read("report"), client.read(log)), ("good", "why\n"))
+        client.zkq("get", "--force", "last[1]", code=1)
+        client.zkq("get", "--directory=failed", "last[1]")
+        self.assertEqual((client.read("report"), client.read("failed/report")), ("good", ""))
+
     def test_retry_keeps_files(self):
         """Failed and cancelled tasks and dead letters can be retried with files of almost the maximum size."""
         client = self.client

@@ -256,7 +256,6 @@ unpack(const char *id, FILE *archive, const struct receive_options *options, str
 	for (size_t i = 0; i < json_array_size(returns); i++)
 		patterns[i] = json_string_value(json_array_get(returns, i));
 	target.patterns = returns ? patterns : NULL;
-	target.keep_existing = !options->overwrite;
 	target.original_fd = sent_fd >= 0 ? &sent_fd : NULL;
 	tarball_unpack(fileno(archive), &target, &report);
 	if (sent_fd >= 0)
@@ -269,14 +268,22 @@ unpack(const char *id, FILE *archive, const struct receive_options *options, str
 	if (report.status != TARBALL_OK)
 		return cli_fail(EXIT_IO, "OutputIncomplete", id, !cli_has_accepted(),
 		    "%s: %s; 'zkq get --directory=DIR %s' fetches the files again", id, report.message, id);
-	return 0;
+	if (!report.left_out)
+		return 0;
+	cli_message("%s: the local file %s%s was not replaced, because the task did not succeed; "
+		    "'zkq get --directory=DIR %s' fetches the task's files",
+	    id, report.message, report.left_out > 1 ? " (and others)" : "", id);
+	return FILES_KEPT;
 }
 
 int
-files_receive(const char *id, const struct receive_options *options, json_t *names)
+files_receive(const json_t *ended, const struct receive_options *options, json_t *names)
 {
-	const char *directory = options->directory;
+	const char *directory = options->directory, *id = get_string(ended, "id");
+	enum tarball_existing existing = TARBALL_KEEP;
 
+	if (has_string(ended, "state", "done"))
+		existing = options->overwrite ? TARBALL_REPLACE : TARBALL_REFUSE;
 	if (access(directory, F_OK) != 0 && mkdir(directory, 0777) != 0)
 		return cli_fail_file(EXIT_IO, "create", directory);
 	const int fd = open(directory, O_PATH | O_DIRECTORY | O_CLOEXEC);
@@ -287,7 +294,8 @@ files_receive(const char *id, const struct receive_options *options, json_t *nam
 	    archive ? files_download(id, "files", archive) : cli_fail_file(EXIT_IO, "create", "a temporary file");
 	if (code == 0)
 		code = unpack(id, archive, options,
-		    (struct tarball_target){ .directory_fd = fd, .on_file = on_file, .context = names });
+		    (struct tarball_target){
+			.directory_fd = fd, .existing = existing, .on_file = on_file, .context = names });
 	if (archive)
 		fclose(archive);
 	close(fd);

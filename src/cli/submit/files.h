@@ -19,6 +19,8 @@ void files_warn_of_hooks(const json_t *object);
 /* Returns a new array of the names of the files that are sent with a task. */
 json_t *files_list_sent(const json_t *task);
 
+#define FILES_KEPT (-1)
+
 struct receive_options {
 	const char *directory; /* created if it is missing */
 	/*
@@ -26,10 +28,13 @@ struct receive_options {
 	 * files that come back unchanged replace nothing, because the user may have edited them in the meantime.
 	 */
 	const json_t *task;
-	bool overwrite; /* replace files that have other contents */
+	bool overwrite; /* replace files that have other contents, unless the task has not succeeded */
 };
 
 /* Writes the stream "files" or "result" of a task to file. After an error, the contents must be discarded. */
 int files_download(const char *id, const char *stream, FILE *file);
-/* Fetches the files that a task has returned, and appends their names to the array names. */
-int files_receive(const char *id, const struct receive_options *options, json_t *names);
+/*
+ * Fetches the files that an ended task has returned, and appends their names to the array names. Returns FILES_KEPT
+ * after a message if the task has not succeeded and would have replaced a file.
+ */
+int files_receive(const json_t *ended, const struct receive_options *options, json_t *names);

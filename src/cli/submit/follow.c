@@ -436,7 +436,7 @@ report_result(const json_t *task)
  * fails.
  */
 static int
-receive_files(const json_t *task, int code)
+receive_files(const json_t *task, const json_t *ended, int code)
 {
 	const struct receive_options options = { .directory = ".", .task = task, .overwrite = true };
 	json_t *names = json_array();
@@ -444,14 +444,14 @@ receive_files(const json_t *task, int code)
 	/* The task has ended, so there is nothing left to cancel. */
 	signal(SIGINT, SIG_DFL);
 	signal(SIGTERM, SIG_DFL);
-	const int failure = files_receive(state.id, &options, names);
+	const int failure = files_receive(ended, &options, names);
 	const size_t count = settings.quiet ? 0 : json_array_size(names);
 	for (size_t i = 0; i < count && i < NAMES_SHOWN; i++)
 		cli_message("received %s", json_string_value(json_array_get(names, i)));
 	if (count > NAMES_SHOWN)
 		cli_message("received %zu files in total", count);
 	json_decref(names);
-	return failure ? EXIT_ZKQ_ERROR : code;
+	return failure && failure != FILES_KEPT ? EXIT_ZKQ_ERROR : code;
 }
 
 static int
@@ -482,6 +482,6 @@ follow_task(const char *id, bool output, bool owner, const json_t *task)
 	const json_t *ended = json_object_get(reply, "task");
 	const int code = check_output(reply, report_result(ended));
 	if (owner && !state.interrupted && get_int(ended, "files_bytes", 0) > 0)
-		return receive_files(task, code);
+		return receive_files(task, ended, code);
 	return code;
 }

@@ -186,7 +186,8 @@ receive_files(const json_t *member, const json_t *patterns)
 	size_t i;
 
 	job_progress_erase();
-	state.incomplete += files_receive(get_string(member, "id"), &options, names) != 0;
+	const int failure = files_receive(member, &options, names);
+	state.incomplete += failure && failure != FILES_KEPT;
 	json_decref(task);
 	json_array_foreach (names, i, name) {
 		const char *path = json_string_value(name);

@@ -33,7 +33,7 @@ static const struct option_row options[] = {
 	{ .name = "force",
 	    .kind = OPTION_FLAG,
 	    .into = &receive.overwrite,
-	    .help = "replace files that have other contents" },
+	    .help = "replace files that have other contents, if the task has succeeded" },
 	{ .name = "result", .kind = OPTION_FLAG, .into = &result, .help = "print the task's $ZKQ_RESULT_FILE instead" },
 	{ 0 },
 };
@@ -102,7 +102,7 @@ fetch_files(const json_t *task)
 	own.directory = directory;
 	if (state.many)
 		mkdir(receive.directory, 0777); /* if this fails, so does the next step */
-	const int code = files_receive(get_string(task, "id"), &own, names);
+	const int code = files_receive(task, &own, names);
 
 	json_array_foreach (names, i, name) {
 		json_t *item = json_pack("{so}", "file", json_sprintf("%s%s", prefix, json_string_value(name)));
@@ -118,7 +118,10 @@ fetch_files(const json_t *task)
 	json_decref(names);
 	free(directory);
 	free(prefix);
-	return code;
+	if (code == EXIT_OK && has_string(task, "reason_code", "ReturnFailed"))
+		return cli_fail(EXIT_NO, "OutputIncomplete", TASK_ID(task), true,
+		    "%s: not all of its files were stored", TASK_ID(task));
+	return code == FILES_KEPT ? EXIT_NO : code;
 }
 
 static int

@@ -132,6 +132,18 @@ def test_send_and_return_files(client, tmp_path, monkeypatch):
         client.submit(["true"]).wait().files()
 
 
+def test_files_of_a_failed_task(client, tmp_path):
+    (tmp_path / "a").write_text("good")
+    task = client.submit(": >a; echo new >b; exit 1", shell=True, returns="*")
+    with pytest.raises(zkq.Conflict, match="has not replaced .*/a; use files"):
+        task.download(tmp_path)
+    assert [(tmp_path / name).read_text() for name in "ab"] == ["good", "new\n"]
+    assert task.files() == {"a": b"", "b": b"new\n"}
+    with pytest.raises(zkq.OutputIncomplete, match="a is neither") as raised:
+        client.submit("mkfifo a; echo >b", shell=True, returns="*").files()
+    assert raised.value.files == {"b": b"\n"}
+
+
 def test_map(client, tmp_path):
     job = client.map("printf %s {}", ["a b", b"\xff", tmp_path, 7], shell=True, max_running=2).wait(check=True)
     assert (job.size, job.counts["done"]) == (4, 4)

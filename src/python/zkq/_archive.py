@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import base64
+import filecmp
 import gzip
 import io
 import os
@@ -73,9 +74,12 @@ def unpack(file: IO[bytes]) -> Iterator[tuple[tarfile.TarInfo, IO[bytes]]]:
             yield entry, content
 
 
-def extract(file: IO[bytes], directory: Path) -> list[Path]:
-    """Write the files of a returned archive below a directory. Each appears complete or not at all."""
-    paths = []
+def extract(file: IO[bytes], directory: Path, replace: bool) -> tuple[list[Path], list[Path]]:
+    """Write the files of a returned archive below a directory. Each appears complete or not at all.
+
+    Return their paths, and the paths of the existing files with other contents that were kept because replace is false.
+    """
+    paths, kept = [], []
     for entry, content in unpack(file):
         path = directory / entry.name
         if not path.parent.resolve().is_relative_to(directory.resolve()):
@@ -86,9 +90,13 @@ def extract(file: IO[bytes], directory: Path) -> list[Path]:
             partial.touch(0o777 if entry.mode & 0o100 else 0o666)
             with partial.open("wb") as target:
                 shutil.copyfileobj(content, target)
-            partial.replace(path)
+            if replace or not os.path.lexists(path):
+                partial.replace(path)
+            elif not (path.is_file() and filecmp.cmp(partial, path, shallow=False)):
+                kept.append(path)
+                continue
         paths.append(path)
-    return paths
+    return paths, kept
 
 
 def _is_below(name: str) -> bool:

@@ -84,10 +84,11 @@ class ConfigError(Error):
 class OutputIncomplete(Error):
     """Output or returned files are missing, for example because the worker is down.
 
-    The attribute output has the part that Task.output() could read.
+    The attribute output has the part that Task.output() could read, and files has that of Task.files().
     """
 
     output = b""
+    files: dict[str, bytes] = {}
 
 
 class TaskFailed(Error):

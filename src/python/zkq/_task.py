@@ -152,15 +152,35 @@ class Task:
 
     @operation
     async def files(self) -> dict[str, bytes]:
-        """Wait until the task has ended, and return the files that it has returned, by name."""
+        """Wait until the task has ended, and return the files that it has returned, by name.
+
+        Raise OutputIncomplete if some could not be stored or fetched.
+        """
         async with self._fetch_archive() as file:
-            return {entry.name: content.read() for entry, content in _archive.unpack(file)}
+            files = {entry.name: content.read() for entry, content in _archive.unpack(file)}
+        self._check_returned(files)
+        return files
 
     @operation
     async def download(self, directory: str | os.PathLike[str] = ".") -> list[Path]:
-        """Like files(), but write them below a directory, replacing files of the same name, and return their paths."""
+        """Like files(), but write them below a directory, replacing files of the same name, and return their paths.
+
+        A task that has not succeeded replaces no file: the others are written, and Conflict is raised.
+        """
         async with self._fetch_archive() as file:
-            return _archive.extract(file, Path(directory))
+            paths, kept = _archive.extract(file, Path(directory), replace=self.ok)
+        if kept:
+            message = f"task {self.id} did not succeed, so it has not replaced {', '.join(map(str, kept))}"
+            hint = "use files(), or download to another directory"
+            raise make_error({"id": self.id, "code": "Exists", "message": message, "hint": hint})
+        self._check_returned({})
+        return paths
+
+    def _check_returned(self, files: dict[str, bytes]) -> None:
+        if self.info.get("reason_code") == "ReturnFailed":
+            error = OutputIncomplete(f"task {self.id}: {self.reason}")
+            error.id, error.code, error.files = self.id, "OutputIncomplete", files
+            raise error
 
     @contextlib.asynccontextmanager
     async def _fetch_archive(self) -> AsyncIterator[IO[bytes]]:
