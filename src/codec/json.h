@@ -111,11 +111,14 @@ const char *task_label(const struct task_spec *spec);
  */
 const char *task_command(struct arena *arena, const char *const *argv);
 /*
- * Replaces the placeholders in the path for standard output or standard error. name may be NULL. Returns the path in
- * arena, or NULL if it has an unknown placeholder.
+ * Sets files to the paths, in arena, to which an attempt of a valid task writes its standard output and standard error;
+ * NULL = the stream is not redirected. A path is relative only if the task has no cwd and directory is NULL.
  */
-const char *task_output_path(struct arena *arena, const char *pattern, const char *id, const char *name,
-    uint32_t attempt);
+void task_output_files(struct arena *arena, const struct task_spec *spec, const struct task_id *id, uint32_t attempt,
+    const char *directory, const char *files[2]);
+/* Like task_output_files() for the JSON of a task, but returns UTF-8 of at most OUTPUT_FILE_BYTES, for display. */
+void task_output_names(struct arena *arena, const char *json, const struct task_id *id, uint32_t attempt,
+    const char *names[2]);
 /* Formats a task in arena. Its strings, except for argv and input, must be UTF-8. The result is not validated. */
 const char *task_encode(struct arena *arena, const struct task_spec *spec, size_t *len);
 /*

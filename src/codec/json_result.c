@@ -138,6 +138,28 @@ read_output(struct reader *reader, void *record)
 	outcome->result = read_bytes(reader, "result", "result_base64", &outcome->result_len);
 }
 
+static void
+write_output_files(struct text *text, const void *record)
+{
+	const struct rec_result *result = record;
+	const char *json = result->task ? result->task : result->definition;
+	const char *names[2] = { result->output_files[0], result->output_files[1] };
+
+	if (json && result->attempt && !names[0] && !names[1])
+		task_output_names(text->arena, json, &result->id, result->attempt, names);
+	text_string(text, "stdout_file", names[0]);
+	text_string(text, "stderr_file", names[1]);
+}
+
+static void
+read_output_files(struct reader *reader, void *record)
+{
+	struct rec_result *result = record;
+
+	result->output_files[0] = read_string(reader, "stdout_file");
+	result->output_files[1] = read_string(reader, "stderr_file");
+}
+
 static const struct field run_fields[] = { FIELD(rec_result, "attempt", attempt, .always = true),
 	OWN(write_fence, read_fence), FIELD(rec_result, "worker", worker),
 	TIME(rec_result, "started", outcome.started_wall_ms), TIME(rec_result, "ended", outcome.ended_wall_ms),
@@ -154,8 +176,8 @@ static const struct field run_fields[] = { FIELD(rec_result, "attempt", attempt,
 	FIELD(rec_result, "log_complete", outcome.log_complete, .always = true),
 	FIELD(rec_result, "tail_masked", outcome.tail_masked), FIELD(rec_result, "files_bytes", outcome.files_bytes),
 	FIELD(rec_result, "files_crc32", outcome.files_crc32),
-	FIELD(rec_result, "result_withheld_bytes", outcome.result_withheld_bytes), OWN(write_output, read_output),
-	END };
+	FIELD(rec_result, "result_withheld_bytes", outcome.result_withheld_bytes),
+	OWN(write_output_files, read_output_files), OWN(write_output, read_output), END };
 
 /* Appends the fields of the last run. They are omitted for a task that never reached a worker. */
 static void

@@ -59,7 +59,8 @@ image_ok(const char *text)
 	return len > 0 && len <= IMAGE_MAX_BYTES && !text[len] && text[0] != '-';
 }
 
-const char *
+/* Replaces the placeholders in a path. name may be NULL. Returns NULL if the path has an unknown placeholder. */
+static const char *
 task_output_path(struct arena *arena, const char *pattern, const char *id, const char *name, uint32_t attempt)
 {
 	char *safe_name = arena_string(arena, name ? name : "task");
@@ -798,6 +799,41 @@ task_label(const struct task_spec *spec)
 	return *base && strlen(base) <= NAME_MAX_BYTES && utf8_printable(base) ? base : NULL;
 }
 
+void
+task_output_files(struct arena *arena, const struct task_spec *spec, const struct task_id *id, uint32_t attempt,
+    const char *directory, const char *files[2])
+{
+	const char *const patterns[2] = { spec->stdout_path, spec->stderr_path };
+	const char *base = spec->cwd ? spec->cwd : directory;
+	char id_text[ID_MAX + 1];
+
+	id_write(id, id_text);
+	for (int i = 0; i < 2; i++) {
+		files[i] =
+		    patterns[i] ? task_output_path(arena, patterns[i], id_text, task_label(spec), attempt) : NULL;
+		if (files[i] && files[i][0] != '/' && base)
+			files[i] = arena_printf(arena, "%s/%s", base, files[i]);
+	}
+}
+
+void
+task_output_names(struct arena *arena, const char *json, const struct task_id *id, uint32_t attempt,
+    const char *names[2])
+{
+	const char *files[2] = { NULL, NULL }, *why;
+	struct task_spec spec;
+
+	if (task_decode(arena, json, strlen(json), &spec, &why))
+		task_output_files(arena, &spec, id, attempt, NULL, files);
+	for (int i = 0; i < 2; i++) {
+		char *name = files[i] ? arena_alloc(arena, OUTPUT_FILE_BYTES + 1) : NULL;
+
+		if (name)
+			utf8_copy(files[i], strlen(files[i]), name, OUTPUT_FILE_BYTES + 1);
+		names[i] = name;
+	}
+}
+
 const char *
 task_command(struct arena *arena, const char *const *argv)
 {
@@ -870,6 +906,7 @@ decode_parsed_task(struct arena *arena, const char *data, size_t len, json_t *pa
 	task->kill_grace_ms = spec.kill_grace_ms;
 	task->noop = spec.noop;
 	task->job_files = spec.job_files;
+	task->redirects = spec.stdout_path || spec.stderr_path;
 	task->class_text = class_text_of(arena, &spec);
 	task->key_hash = affinity_hash(spec.affinity);
 	task->when = spec.when;

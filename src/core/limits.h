@@ -212,7 +212,8 @@
 /* end of the output in a successful result; a million results must fit in the server heap */
 #define TAIL_DONE_BYTES 512
 #define TAIL_OTHER_BYTES 4096
-#define ERROR_LINE_MAX 200 /* bytes in the one-line summary of a failure; a record has one for each failed attempt */
+#define OUTPUT_FILE_BYTES 512 /* the name of an output file in a result */
+#define ERROR_LINE_MAX 200    /* bytes in the one-line summary of a failure; a record has one for each failed attempt */
 #define DISK_FULL_BYTES (1024 * 1024)     /* with less free space for output, a worker takes no new tasks */
 #define DISK_ROOM_BYTES (2 * 1024 * 1024) /* free space at which the worker takes tasks again */
 #define STREAK_MIN 4   /* after this many consecutive failures of tasks of one class, the worker may be at fault */

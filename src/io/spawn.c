@@ -401,12 +401,33 @@ is_same_file(int fd, int other_fd)
 	    one.st_ino == other.st_ino;
 }
 
+/* Implements SPAWN_RENAME. path may be NULL. RENAME_NOREPLACE is not used, because NFS lacks it. */
+static bool
+rename_output(const char *path)
+{
+	char backup[PATH_MAX + 16];
+	struct stat file;
+	unsigned number = 0;
+
+	if (!path || stat(path, &file) != 0 || !S_ISREG(file.st_mode))
+		return true;
+	do
+		snprintf(backup, sizeof backup, "%s.~%u~", path, ++number);
+	while (lstat(backup, &file) == 0);
+	return rename(path, backup) == 0;
+}
+
 static bool
 redirect_output(const struct spawn *spawn, struct spawn_error *error)
 {
+	const int append = spawn->existing_output == SPAWN_APPEND ? O_APPEND : 0;
 	/* With O_NONBLOCK, a FIFO without a reader is an error instead of an endless wait. */
-	const int flags = O_WRONLY | O_CREAT | O_TRUNC | O_NOCTTY | O_NONBLOCK | O_CLOEXEC;
+	const int flags = O_WRONLY | O_CREAT | (append ? 0 : O_TRUNC) | O_NOCTTY | O_NONBLOCK | O_CLOEXEC;
 
+	/* Rename both files before creating either, because they may be the same. */
+	for (error->stream = 0; spawn->existing_output == SPAWN_RENAME && error->stream < 2; error->stream++)
+		if (!rename_output(spawn->output_paths[error->stream]))
+			return false;
 	for (error->stream = 0; error->stream < 2; error->stream++) {
 		const char *path = spawn->output_paths[error->stream];
 
@@ -414,7 +435,7 @@ redirect_output(const struct spawn *spawn, struct spawn_error *error)
 			continue;
 		const int fd = open(path, flags, 0666);
 		/* Two streams in one file must share their offset, or they would overwrite each other. */
-		if (fd < 0 || fcntl(fd, F_SETFL, 0) != 0 ||
+		if (fd < 0 || fcntl(fd, F_SETFL, append) != 0 ||
 		    dup2(is_same_file(fd, STDOUT_FILENO) ? STDOUT_FILENO : fd, STDOUT_FILENO + error->stream) < 0)
 			return false;
 	}

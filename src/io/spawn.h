@@ -50,6 +50,13 @@ struct identity {
 	int group_count;
 };
 
+/* What happens to an output file that exists. */
+enum spawn_existing {
+	SPAWN_TRUNCATE,
+	SPAWN_RENAME, /* a regular file becomes FILE.~N~, with the lowest unused N */
+	SPAWN_APPEND,
+};
+
 struct spawn {
 	const char *const *argv;     /* NULL-terminated; an argv[0] without a slash is searched in path */
 	const char *const *environ;  /* NULL-terminated */
@@ -60,14 +67,15 @@ struct spawn {
 	bool may_lack_cwd;           /* fall back to / if cwd cannot be entered */
 	int in, out, err;            /* stdin, stdout, stderr; -1 = /dev/null for in, inherit for out and err */
 	const char *output_paths[2]; /* files that replace out and err, opened by the child in cwd; may be NULL */
-	int pass[SPAWN_PASS_MAX];    /* become descriptors 3, 4, ...; a 0 ends the list */
-	int cgroup_fd;               /* cgroup in which the child starts, or -1 */
-	bool task;                   /* the child is a task: own session, no core dumps */
-	mode_t umask;                /* tasks only */
-	uint64_t memory_max;         /* tasks only: RLIMIT_DATA of each process, in bytes; 0 = inherit */
-	uint64_t mark;               /* tasks only: identifies its processes; see process_mark() */
-	int64_t start_by_ms;         /* deadline on clock_boot_ms(), after which the start fails with ETIME; 0 = none */
-	bool dies_with_parent;       /* the child gets SIGKILL when this process exits */
+	enum spawn_existing existing_output;
+	int pass[SPAWN_PASS_MAX]; /* become descriptors 3, 4, ...; a 0 ends the list */
+	int cgroup_fd;            /* cgroup in which the child starts, or -1 */
+	bool task;                /* the child is a task: own session, no core dumps */
+	mode_t umask;             /* tasks only */
+	uint64_t memory_max;      /* tasks only: RLIMIT_DATA of each process, in bytes; 0 = inherit */
+	uint64_t mark;            /* tasks only: identifies its processes; see process_mark() */
+	int64_t start_by_ms;      /* deadline on clock_boot_ms(), after which the start fails with ETIME; 0 = none */
+	bool dies_with_parent;    /* the child gets SIGKILL when this process exits */
 	/* The user and groups to run as; NULL = inherit. Switching requires root; see also spawn_guards_memory(). */
 	const struct identity *identity;
 	int nice;               /* nice value, set with the rights of identity; 0 = inherit */

@@ -139,6 +139,12 @@ working_directory(const struct attempt *attempt)
 	return attempt->spec.cwd ? attempt->spec.cwd : task_io_setup(attempt->io)->directory;
 }
 
+static bool
+has_files_to_collect(const struct task_spec *spec)
+{
+	return spec->returns || spec->stdout_path || spec->stderr_path;
+}
+
 static mode_t
 umask_of(const struct task_spec *spec)
 {
@@ -170,15 +176,16 @@ static void
 end_packing(struct attempt *attempt, const char *why)
 {
 	abort_transfer(attempt);
-	if (why)
+	if (why && attempt->spec.returns)
 		attempt->return_error = describe_transfer_error(attempt, "return its files", why);
 	attempt->polls = 0;
 	task_io_finish(attempt->io);
 }
 
 static void
-on_packed(void *context, const struct tarball_report *report)
+on_packed(void *context, const struct transfer_report *transfer)
 {
+	const struct tarball_report *report = &transfer->archive;
 	struct attempt *attempt = context;
 	char message[TARBALL_MESSAGE_SIZE];
 
@@ -188,6 +195,7 @@ on_packed(void *context, const struct tarball_report *report)
 		snprintf(message, sizeof message, "%.450s (and %u more)", report->message, report->left_out - 1);
 	task_io_mask(attempt->io, message);
 	attempt->transfer = NULL;
+	task_io_add_tail(attempt->io, transfer->tail, transfer->tail_len, attempt->output_files[1] != NULL);
 	attempt->outcome.files_bytes = report->bytes;
 	attempt->outcome.files_crc32 = report->crc32;
 	attempt->return_unmatched = report->status == TARBALL_OK && !report->left_out;
@@ -195,21 +203,25 @@ on_packed(void *context, const struct tarball_report *report)
 }
 
 /*
- * Starts packing the files that the task returns, if any. All processes are gone, so the files no longer change. The
- * task_io is finished afterwards.
+ * Starts packing the files that the task returns, if any, and after a failure reading the end of its output files. All
+ * processes are gone, so the files no longer change. The task_io is finished afterwards.
  */
 static void
 pack_files(struct attempt *attempt)
 {
 	const bool runs_again = attempt->fenced || (attempt->stopping && attempt->stop_state == STATE_LOST);
+	const bool reads_output = (attempt->status != 0 || attempt->stopping) && attempt->error->stage == SPAWN_EXEC &&
+	    (attempt->output_files[0] || attempt->output_files[1]);
 
-	if (!attempt->spec.returns || attempt->error->error || (runs_again && attempt->status != 0)) {
+	if (!(attempt->spec.returns || reads_output) || attempt->error->error || (runs_again && attempt->status != 0)) {
 		end_packing(attempt, NULL);
 		return;
 	}
 	attempt->transfer = transfer_start(&(struct transfer_conf){
 	    .directory = working_directory(attempt),
+	    .collects = true,
 	    .patterns = attempt->spec.returns,
+	    .output_files = reads_output ? attempt->output_files : NULL,
 	    .archive_fd = task_io_setup(attempt->io)->archive_fd,
 	    .identity = attempt->identity,
 	    .on_done = on_packed,
@@ -976,12 +988,18 @@ register_with_watchdog(const struct attempt *attempt)
 	    watchdog_client_flush(attempt->host->watchdog);
 }
 
-static const char *
-output_path(struct attempt *attempt, const char *pattern)
+static void
+choose_output_files(struct attempt *attempt, struct spawn *request)
 {
-	return pattern ? task_output_path(&attempt->spec_arena, pattern, attempt->id, task_label(&attempt->spec),
-			     attempt->claim.run)
-		       : NULL;
+	const struct node *claim = &attempt->claim;
+	const struct task_id id = task_id_of(claim->queue, claim->seg, claim->task.token);
+
+	task_output_files(&attempt->spec_arena, &attempt->spec, &id, claim->run, request->cwd, attempt->output_files);
+	memcpy(request->output_paths, attempt->output_files, sizeof request->output_paths);
+	if (attempt->spec.restart)
+		request->existing_output = SPAWN_APPEND;
+	else if (claim->run > 1 || attempt->spec.retry_of)
+		request->existing_output = SPAWN_RENAME;
 }
 
 /* Starts the task's main process. Returns 0, or -1 with errno, which is ESRCH if there is no watchdog. */
@@ -1000,7 +1018,6 @@ spawn_task(struct attempt *attempt, const struct user *user, const char *const *
 		.in = spawn_input(spec->input, spec->input ? spec->input_len : 0),
 		.out = task_io_setup(attempt->io)->fds[CAPTURE_STDOUT],
 		.err = task_io_setup(attempt->io)->fds[CAPTURE_STDERR],
-		.output_paths = { output_path(attempt, spec->stdout_path), output_path(attempt, spec->stderr_path) },
 		.cgroup_fd = -1,
 		.make_cwd = !cwd && work_dir[0] && !user,
 		.may_lack_cwd = !cwd && !work_dir[0],
@@ -1016,6 +1033,7 @@ spawn_task(struct attempt *attempt, const struct user *user, const char *const *
 	if (request.in < 0)
 		return -1;
 	attempt->own_cwd = !spec->cwd;
+	choose_output_files(attempt, &request);
 	create_cgroup(attempt, &request);
 	limit_memory(attempt, &request);
 	/*
@@ -1171,11 +1189,11 @@ start_process(struct attempt *attempt)
 		attempt_warn(attempt, spec->time_limit_ms);
 }
 
-/* Notifies the host that PREPARING is over, and frees the task's spec unless it is needed to return files. */
+/* Notifies the host that PREPARING is over, and frees the task's spec unless it is needed to collect files. */
 static void
 report_start(struct attempt *attempt)
 {
-	if (!attempt->spec.returns) {
+	if (!has_files_to_collect(&attempt->spec)) {
 		arena_free(&attempt->spec_arena);
 		attempt->spec = (struct task_spec){ .noop = false };
 	}
@@ -1183,8 +1201,9 @@ report_start(struct attempt *attempt)
 }
 
 static void
-on_unpacked(void *context, const struct tarball_report *report)
+on_unpacked(void *context, const struct transfer_report *transfer)
 {
+	const struct tarball_report *report = &transfer->archive;
 	struct attempt *attempt = context;
 
 	attempt->transfer = NULL;
@@ -1288,7 +1307,7 @@ prepare(struct attempt *attempt, const struct message *message)
 
 	if (!find_user(attempt, &conf.user))
 		return;
-	if ((spec->files || spec->returns) && identity_of(conf.user))
+	if ((spec->files || has_files_to_collect(spec)) && identity_of(conf.user))
 		copy_identity(attempt, identity_of(conf.user));
 	/*
 	 * An exclusive task must start before the current lease ends. A later lease is no proof that the task is still
@@ -1398,7 +1417,8 @@ poll_processes(struct attempt *attempt)
 static void
 poll_transfer(struct attempt *attempt)
 {
-	if (attempt->phase == ATTEMPT_FINISHING && attempt->polls >= PACK_POLLS) {
+	if (attempt->phase == ATTEMPT_FINISHING &&
+	    attempt->polls >= (attempt->spec.returns ? PACK_POLLS : FINISH_POLLS)) {
 		end_packing(attempt, "reading them has timed out");
 	} else if (attempt->phase == ATTEMPT_PREPARING && attempt->polls >= UNPACK_POLLS) {
 		refuse_start(attempt, END_UNAVAILABLE, "unpacking its files has timed out");

@@ -145,6 +145,7 @@ struct attempt {
 	char *tail;
 	struct transfer *transfer;       /* the helper process that is unpacking or packing its files; NULL = none */
 	const struct identity *identity; /* the user that transfers run as, in spec_arena; NULL = the runner's user */
+	const char *output_files[2];     /* absolute paths of --stdout and --stderr, in spec_arena; may be NULL */
 	const char *return_error; /* why the files to return, or the result file, could not be stored; in arena */
 	bool return_unmatched;    /* return_error only reports a pattern that matched no file */
 

@@ -269,6 +269,7 @@ walk_spec(struct walk *walk, struct task_spec *task)
 	TASK_FIELDS(TASK_WALK, TASK_SKIP, TASK_SKIP, TASK_SKIP)
 	FIELD(walk, task->warn_signal);
 	FIELD(walk, task->warn_before_ms);
+	walk_string(walk, &task->retry_of);
 	walk_string(walk, &task->schedule);
 	walk_string(walk, &task->scheduled_time);
 	FIELD(walk, task->missed);

@@ -6,6 +6,7 @@
 
 #include "workerd/task_io.h"
 
+#include <assert.h>
 #include <errno.h>
 #include <inttypes.h>
 #include <stdatomic.h>
@@ -13,6 +14,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/eventfd.h>
+#include <sys/param.h>
 #include <unistd.h>
 
 #include "codec/path.h"
@@ -60,6 +62,10 @@ struct task_io {
 	gid_t gid;
 	uint64_t number;      /* identifies this task_io in the names of the files that it reuses */
 	uint64_t task_number; /* serial number of the task in this runner, which names its scratch directory */
+	/* Written by the loop before REQUEST_FINISH; see task_io_add_tail(). */
+	char file_tail[TAIL_OTHER_BYTES];
+	size_t file_tail_len;
+	bool file_tail_last;
 	/* Written by the thread before the event that announces them. */
 	struct task_io_setup setup;
 	struct capture_result result;
@@ -227,6 +233,31 @@ open_files(struct task_io *io)
 	return open_scratch(io);
 }
 
+/* Appends at most sizeof io->tail bytes to the tail, and drops its beginning if necessary. */
+static void
+append_tail(struct task_io *io, const char *data, size_t len)
+{
+	const size_t kept = MIN(io->result.tail_len, sizeof io->tail - len);
+
+	if (len == 0)
+		return;
+	memmove(io->tail, io->tail + io->result.tail_len - kept, kept);
+	memcpy(io->tail + kept, data, len);
+	io->result.tail_len = kept + len;
+}
+
+static void
+join_tails(struct task_io *io)
+{
+	const struct capture_result captured = io->result;
+
+	io->result.tail = io->tail;
+	io->result.tail_len = 0;
+	append_tail(io, io->file_tail, io->file_tail_last ? 0 : io->file_tail_len);
+	append_tail(io, captured.tail, captured.tail_len);
+	append_tail(io, io->file_tail, io->file_tail_last ? io->file_tail_len : 0);
+}
+
 /* Masks the secrets in the last bytes of the output, because those are stored in ZooKeeper. */
 static void
 mask_tail(struct task_io *io)
@@ -248,8 +279,7 @@ close_files(struct task_io *io)
 	memset(&io->result, 0, sizeof io->result);
 	if (io->capture)
 		capture_finish(io->capture, &io->result);
-	if (io->result.tail_len > 0)
-		io->result.tail = memcpy(io->tail, io->result.tail, io->result.tail_len);
+	join_tails(io);
 	mask_tail(io);
 	close_scratch(io);
 	capture_free(io->capture);
@@ -357,6 +387,7 @@ task_io_open(struct event_base *base, const struct task_io_conf *conf)
 	}
 	idle = io->next_idle;
 	io->finishing = false;
+	io->file_tail_len = 0;
 	io->conf = *conf;
 	snprintf(io->id, sizeof io->id, "%s", conf->id);
 	if (conf->user)
@@ -387,6 +418,15 @@ task_io_mask(const struct task_io *io, char *text)
 	/* The thread frees the secrets when it finishes. */
 	if (!io->finishing)
 		secrets_mask(io->conf.secrets, text, strlen(text));
+}
+
+void
+task_io_add_tail(struct task_io *io, const char *data, size_t len, bool last)
+{
+	assert(!io->finishing && len <= sizeof io->file_tail);
+	memcpy(io->file_tail, data, len);
+	io->file_tail_len = len;
+	io->file_tail_last = last;
 }
 
 void

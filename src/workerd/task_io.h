@@ -68,6 +68,11 @@ const char *task_io_message(const struct task_io *io);
 /* Between TASK_IO_READY and task_io_finish(): hides the task's secrets in a text that will be stored in ZooKeeper. */
 void task_io_mask(const struct task_io *io, char *text);
 /*
+ * Between TASK_IO_READY and task_io_finish(): adds the end of the task's output files to the tail, after the captured
+ * output if last is set and otherwise before it. len is at most TAIL_OTHER_BYTES, and only then may data be truncated.
+ */
+void task_io_add_tail(struct task_io *io, const char *data, size_t len, bool last);
+/*
  * Call this when the task's processes are gone. Reads the remaining output and closes all files and pipes.
  * TASK_IO_FINISHED follows.
  */

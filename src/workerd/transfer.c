@@ -15,6 +15,8 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/mman.h>
+#include <sys/param.h>
+#include <sys/stat.h>
 #include <sys/wait.h>
 #include <unistd.h>
 #include <utlist.h>
@@ -24,8 +26,8 @@
 #include "io/self.h"
 #include "io/spawn.h"
 
-#define ARCHIVE_FD 3
-#define REPORT_FD 4
+#define REPORT_FD 3
+#define ARCHIVE_FD 4
 
 /* ---- child process ---- */
 
@@ -77,19 +79,49 @@ pack(char **patterns, struct tarball_report *report)
 	(void)!ftruncate(ARCHIVE_FD, 0);
 }
 
-void
-transfer_run(char **patterns)
+/* Reads as much of the end of a regular file as fits in front of the report's tail. */
+static void
+prepend_file_end(struct transfer_report *report, const char *path)
 {
-	struct tarball_report report = { 0 };
+	char end[sizeof report->tail];
+	struct stat file;
+
+	if (stat(path, &file) != 0 || !S_ISREG(file.st_mode))
+		return;
+	const int fd = open(path, O_RDONLY | O_NONBLOCK);
+	const off_t len = MIN(file.st_size, (off_t)(sizeof end - report->tail_len));
+	if (pread(fd, end, (size_t)len, file.st_size - len) == len) {
+		memmove(report->tail + len, report->tail, report->tail_len);
+		memcpy(report->tail, end, (size_t)len);
+		report->tail_len += (size_t)len;
+	}
+	close(fd);
+}
+
+static void
+collect(char **arguments, struct transfer_report *report)
+{
+	prepend_file_end(report, arguments[1]);
+	if (strcmp(arguments[0], arguments[1]) != 0)
+		prepend_file_end(report, arguments[0]);
+	if (arguments[2])
+		pack(arguments + 2, &report->archive);
+}
+
+void
+transfer_run(char **arguments)
+{
+	struct transfer_report report = { 0 };
 
 	self_set_undumpable();
 	signal(SIGXFSZ, SIG_IGN);
 	setlocale(LC_CTYPE, "C.UTF-8"); /* the client checks the names against the patterns in this locale */
-	if (patterns[0])
-		pack(patterns, &report);
+	if (arguments[0] && arguments[1])
+		collect(arguments, &report);
 	else
 		tarball_unpack(ARCHIVE_FD,
-		    &(struct tarball_target){ .directory_fd = open(".", O_PATH | O_DIRECTORY), .sent = true }, &report);
+		    &(struct tarball_target){ .directory_fd = open(".", O_PATH | O_DIRECTORY), .sent = true },
+		    &report.archive);
 	_exit(pwrite(REPORT_FD, &report, sizeof report, 0) == sizeof report ? 0 : 1);
 }
 
@@ -99,7 +131,7 @@ struct transfer {
 	pid_t pid;
 	int report_fd;
 	struct spawn_error *error;
-	void (*on_done)(void *context, const struct tarball_report *report); /* NULL = aborted */
+	void (*on_done)(void *context, const struct transfer_report *report); /* NULL = aborted */
 	void *context;
 	struct transfer *next;
 };
@@ -109,12 +141,14 @@ static struct transfer *transfers; /* list of the transfers whose child has not 
 struct transfer *
 transfer_start(const struct transfer_conf *conf)
 {
-	const char *argv[RETURN_PATTERNS_MAX + 3] = { "zkq-worker", HELPER_TRANSFER };
+	const char *argv[RETURN_PATTERNS_MAX + 5] = { "zkq-worker", HELPER_TRANSFER };
 	const char *libraries = getenv("LD_LIBRARY_PATH");
 	struct transfer transfer = { .on_done = conf->on_done, .context = conf->context };
 
+	for (int i = 0; conf->collects && i < 2; i++)
+		argv[i + 2] = conf->output_files && conf->output_files[i] ? conf->output_files[i] : "";
 	for (int i = 0; conf->patterns && conf->patterns[i] && i < RETURN_PATTERNS_MAX; i++)
-		argv[i + 2] = conf->patterns[i];
+		argv[i + 4] = conf->patterns[i];
 	transfer.report_fd = memfd_create("report", MFD_CLOEXEC);
 	if (transfer.report_fd < 0)
 		return NULL;
@@ -129,7 +163,7 @@ transfer_start(const struct transfer_conf *conf)
 		.in = -1,
 		.out = transfer.report_fd, /* the task's user must not write to the runner's log */
 		.err = transfer.report_fd,
-		.pass = { conf->archive_fd, transfer.report_fd },
+		.pass = { transfer.report_fd, conf->archive_fd },
 		.cgroup_fd = -1,
 		.task = true,
 		.umask = conf->umask,
@@ -173,19 +207,21 @@ transfer_has_child(pid_t pid)
 }
 
 static void
-read_report(const struct transfer *transfer, int status, struct tarball_report *report)
+read_report(const struct transfer *transfer, int status, struct transfer_report *all)
 {
+	struct tarball_report *report = &all->archive;
 	char why[SPAWN_ERROR_TEXT_SIZE];
 
 	/* Validate the report, because other processes of the task's user could have tampered with the child. */
-	if (status == 0 && pread(transfer->report_fd, report, sizeof *report, 0) == sizeof *report &&
-	    report->status <= TARBALL_FAILED && report->bytes <= 2 * TARBALL_RETURNED_MAX) {
+	if (status == 0 && pread(transfer->report_fd, all, sizeof *all, 0) == sizeof *all &&
+	    all->tail_len <= sizeof all->tail && report->status <= TARBALL_FAILED &&
+	    report->bytes <= 2 * TARBALL_RETURNED_MAX) {
 		report->message[sizeof report->message - 1] = '\0';
 		return;
 	}
 	/* A crash counts as an invalid archive, because it would recur on every worker. */
 	const bool crashed = WIFSIGNALED(status) && WTERMSIG(status) != SIGKILL;
-	*report = (struct tarball_report){ .status = crashed ? TARBALL_INVALID : TARBALL_FAILED };
+	*all = (struct transfer_report){ .archive.status = crashed ? TARBALL_INVALID : TARBALL_FAILED };
 	if (transfer->error->error)
 		snprintf(report->message, sizeof report->message, "%.500s", spawn_error_text(transfer->error, "", why));
 	else
@@ -197,7 +233,7 @@ void
 transfer_reaped(pid_t pid, int status)
 {
 	struct transfer *transfer = find_transfer(pid);
-	struct tarball_report report;
+	struct transfer_report report;
 
 	if (!transfer)
 		return;

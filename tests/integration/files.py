@@ -289,6 +289,41 @@ class Files(unittest.TestCase):
         self.assertIn("goes to the file " + client.path("failed.out"), client.zkq("logs", "last").stderr)
         self.assertTrue(client.zkq("get", "last", code=1).stderr.endswith("it has returned no files\n"))
 
+    def test_later_attempts_keep_the_output_file(self):
+        client = self.client
+        command = ("--stderr=%x.log", "--stdout=%x.log", "--shell", "echo $ZKQ_ID/$ZKQ_ATTEMPT; echo end >&2; exit 1")
+        for name, options in (("task", []), ("job", ["--array=1"])):
+            client.write(name + ".log", "of an unrelated run")
+            first = client.submit("--name=" + name, "--retries=1", "--retry-delay=1ms", *options, *command)
+            client.zkq("wait", first, code=1)
+            second = client.zkq("retry", first).stdout.strip()
+            client.zkq("wait", second, code=1)
+            texts = [client.read(name + ".log" + suffix) for suffix in (".~1~", ".~2~", ".~3~", "")]
+            self.assertEqual([text.rpartition("/")[2] for text in texts], ["1\nend\n", "2\nend\n"] * 2)
+            self.assertEqual(len(set(texts)), 4)
+        service = client.submit("--restart=always", "--stdout=service.log", "--shell", "echo $ZKQ_ATTEMPT; [ $ZKQ_ATTEMPT = 2 ] && sleep 600")
+        self.addCleanup(client.zkq, "cancel", service)
+        self.cluster.wait(lambda: os.path.exists(client.path("service.log")) and client.read("service.log") == "1\n2\n",
+                          60, "the second attempt has appended")
+        self.assertIn("goes to the file " + client.path("service.log"), client.zkq("logs", service).stderr)
+
+    def test_output_file_gives_the_error_line(self):
+        client = self.client
+        for options in (["--stdout=%x-%j.log", "--stderr=%x-%j.log"], ["--stdout=%x-%j.log", "--stderr=/dev/stdout"],
+                        ["--stderr=%x-%j.log"]):
+            task = client.submit("--name=etl", *options, "--on-fail=cat >%s/$ZKQ_HOOK_ID.tmp; mv %s/$ZKQ_HOOK_ID.tmp %s/event"
+                                 % ((client.directory,) * 3), "--shell", 'seq 5000; echo "ERROR: disk full" >&2; exit 1')
+            file = client.path("etl-%s.log" % task)
+            self.assertEqual(self.cluster.result(task)["error_line"], "ERROR: disk full")
+            done = client.zkq("logs", task)
+            self.assertIn("goes to the file " + file, done.stderr)
+            self.assertNotIn("disk full", done.stdout)
+            self.cluster.wait(lambda: os.path.exists(client.path("event")), 60, "the hook has run")
+            self.assertIn(file, json.loads(client.read("event")).values())
+            os.unlink(client.path("event"))
+        task = client.submit("-w", "--stdout=%j.log", "true")
+        self.assertIn("goes to the file " + client.path(task + ".log"), client.zkq("logs", task).stderr)
+
     def test_dead_mount_harms_only_its_task(self):
         with diskimage.mounted() as mount:
             with diskimage.frozen(mount):

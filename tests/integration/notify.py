@@ -109,6 +109,14 @@ class Delivery(unittest.TestCase):
             to.status = 503
             self.assertEqual(to.notify("--test", "mailto:ops@example.org").returncode, 75)
 
+    def test_output_file_is_named(self):
+        with Receivers() as to:
+            event = failure(stdout_file="/logs/backup.out", stderr_file="/logs/backup.err")
+            for events in ([event], [event, event]):
+                self.assertEqual(to.notify("mailto:ops@example.org", events=events).returncode, 0)
+                self.assertIn("/logs/backup.err", to.mails[-1].get_content())
+                self.assertNotIn("zkq logs", to.mails[-1].get_content())
+
     def test_expired_run(self):
         with Receivers() as to:
             event = {"event": "ended", "queue": "q", "id": "q.0.t0", "schedule": "backup", "state": "expired"}

@@ -138,7 +138,7 @@ print_next_steps(FILE *out, const json_t *event)
 		    out);
 		print_line(out, "Requirements: zkq show %s", id);
 		print_line(out, "Workers:      zkq worker list --all -o name,state,queues,labels");
-	} else if (id) {
+	} else if (id && !(get_string(event, "stdout_file") && get_string(event, "stderr_file"))) {
 		print_line(out, "Full output:  zkq logs %s", id);
 	}
 	if (id && task_has_failed(event))
@@ -154,7 +154,8 @@ print_event(FILE *out, const json_t *event)
 {
 	static const char *const rows[][2] = { { "Task", "id" }, { "Queue", "queue" }, { "Schedule", "schedule" },
 		{ "Scheduled", "scheduled_time" }, { "Command", "command" }, { "Submitter", "submitter" },
-		{ "Worker", "worker" }, { "Started", "started" }, { "Ended", "ended" }, { "Message", "message" } };
+		{ "Worker", "worker" }, { "Started", "started" }, { "Ended", "ended" }, { "Message", "message" },
+		{ "Stdout", "stdout_file" }, { "Stderr", "stderr_file" } };
 	char *what = describe_event(event);
 
 	print_line(out, "%s %s", name_of(event), what);
@@ -206,10 +207,13 @@ print_digest(FILE *out, const json_t *events)
 		if (printed++ == DIGEST_GROUPS)
 			break;
 		print_line(out, "%zu x %s", count, what);
-		for (size_t i = 0; i < count && i < DIGEST_EXAMPLES; i++)
-			print_line(out, "  %s  %s  %s", name_of(json_array_get(group, i)),
-			    member_or(json_array_get(group, i), "id", ""),
-			    member_or(json_array_get(group, i), "worker", ""));
+		for (size_t i = 0; i < count && i < DIGEST_EXAMPLES; i++) {
+			const json_t *event = json_array_get(group, i);
+			const char *file = member_or(event, "stderr_file", member_or(event, "stdout_file", ""));
+
+			print_line(out, "  %s  %s  %s%s%s", name_of(event), member_or(event, "id", ""),
+			    member_or(event, "worker", ""), *file ? "  " : "", file);
+		}
 		if (count > DIGEST_EXAMPLES)
 			print_line(out, "  and %zu more", count - DIGEST_EXAMPLES);
 		print_output(out, "Last lines of output of the first:\n", json_array_get(group, 0),

@@ -123,18 +123,14 @@ make_request(const char *id)
 	return request;
 }
 
-/*
- * Reports that a stream was redirected to a file. This is not always known, because the result of a successful task
- * omits its options.
- */
 static void
-report_output_file(const char *id, const json_t *reply, const char *stream)
+report_output_file(const char *id, const json_t *reply, const char *stream, const char *key)
 {
-	const json_t *task = json_object_get(json_object_get(reply, "task"), "task");
+	const char *file = get_string(json_object_get(reply, "task"), key);
 
-	if (get_string(task, stream) && !settings.quiet)
-		cli_message("%s: its %s is not shown, because it goes to the file %s", id, stream,
-		    get_string(task, stream));
+	if (file)
+		cli_message("%s: its %s is not shown, because it goes to the file %s%s", id, stream, file,
+		    attempt ? " in the last attempt" : "");
 }
 
 int
@@ -152,9 +148,9 @@ logs_show(const char *id)
 	if (error != ZKQ_OK)
 		return cli_report(reply);
 	if (!only_stderr || only_stdout)
-		report_output_file(id, reply, "stdout");
+		report_output_file(id, reply, "stdout", "stdout_file");
 	if (!only_stdout || only_stderr)
-		report_output_file(id, reply, "stderr");
+		report_output_file(id, reply, "stderr", "stderr_file");
 	if (follow && !attempt)
 		follow_report_end(json_object_get(reply, "task"));
 	const json_t *problem = json_object_get(reply, "incomplete");

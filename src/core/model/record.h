@@ -96,6 +96,7 @@ struct rec_task {
 	uint64_t idempotency_hash; /* hash of key */
 	uint64_t fingerprint;      /* as in struct rec_key */
 	bool noop;
+	bool redirects;                    /* the task has a file for standard output or standard error */
 	bool job_files;                    /* the script and files are stored with the job, in rec_job_data.shared */
 	const struct retry_policy *policy; /* NULL = the task ends with its first completed attempt */
 	/*
@@ -161,7 +162,7 @@ struct outcome {
 	uint64_t max_rss_bytes, stdout_bytes, stderr_bytes, dropped_bytes;
 	bool log_complete;
 	bool orphans_killed; /* processes outlived the main process by more than the grace time and were killed */
-	const char *tail;    /* end of the output; may contain any bytes */
+	const char *tail;    /* end of the output, after a failure also of its files; may contain any bytes */
 	size_t tail_len;
 	bool tail_masked;    /* secrets were overwritten, so the tail differs from the output */
 	const char *message; /* the task's last progress message, or NULL */
@@ -263,6 +264,9 @@ struct rec_result {
 	int priority;        /* priority of the task, stored only if "task" is set; < 0 = not given */
 	bool held;           /* the task was on hold when it was skipped, so a resubmitted copy starts on hold too */
 	const struct rec_job *job; /* NULL unless it is the result of a job */
+	/* The files for standard output and standard error, or NULL. Encoding derives them from task or definition. */
+	const char *output_files[2];
+	const char *definition;    /* encoding only: the task's JSON where it is not stored; may be NULL */
 	int64_t submitted_wall_ms; /* decoded only: submission time on the submitter's clock; 0 = unknown */
 	int64_t ctime_ms;          /* decoded only: creation time of the znode, server clock; 0 = unknown */
 };

@@ -171,6 +171,9 @@ result_copy(struct arena *arena, const struct rec_result *result, struct rec_res
 	copy->by = arena_string(arena, result->by);
 	copy->cancelled_by = arena_string(arena, result->cancelled_by);
 	copy->task = arena_string(arena, result->task);
+	copy->definition = arena_string(arena, result->definition);
+	for (int i = 0; i < 2; i++)
+		copy->output_files[i] = arena_string(arena, result->output_files[i]);
 	copy->job = job_record_copy(arena, result->job);
 	copy->message = arena_string(arena, result->message);
 	copy->attempts = copy_attempts(arena, result->attempts, copy->attempt_count);

@@ -207,7 +207,7 @@ tail_length(const struct outcome *outcome)
 {
 	size_t max_len = outcome->state == STATE_DONE ? TAIL_DONE_BYTES : TAIL_OTHER_BYTES;
 	size_t len = outcome->tail_len > max_len ? max_len : outcome->tail_len;
-	bool cut = len < outcome->stdout_bytes + outcome->stderr_bytes;
+	bool cut = len != outcome->stdout_bytes + outcome->stderr_bytes;
 
 	for (int i = 0; i < 3 && cut && len > 0 && (outcome->tail[outcome->tail_len - len] & 0xc0) == 0x80; i++)
 		len--;

@@ -75,6 +75,8 @@ estimate_size(const struct claim *claim, size_t *data)
 		*data += encoded_size(payload_of(claim)->text, payload_of(claim)->len) + 2 * ERROR_LINE_MAX;
 	else if (payload_of(claim)->item)
 		*data += encoded_size(payload_of(claim)->item, strlen(payload_of(claim)->item));
+	if (payload_of(claim)->redirects)
+		*data += 2 * 6 * OUTPUT_FILE_BYTES;
 	if (payload_of(claim)->command)
 		*data += encoded_size(payload_of(claim)->command, strlen(payload_of(claim)->command));
 	if (payload_of(claim)->submitter)
@@ -109,6 +111,7 @@ build_result(struct worker *worker, const struct claim *claim)
 		.name = payload_of(claim)->name,
 		.submitter = payload_of(claim)->submitter,
 		.command = payload_of(claim)->command,
+		.definition = payload_of(claim)->redirects ? payload_of(claim)->text : NULL,
 		.message = claim->message,
 		.by = arena_printf(&worker->plan->arena, "worker %s", worker->name),
 		.at_wall_ms = worker->wall_ms,

@@ -36,6 +36,7 @@ payload_keep(struct claim *claim, const struct rec_task *task)
 	own->policy = task->policy ? xmemdup(task->policy, sizeof *task->policy) : NULL;
 	own->noop = task->noop;
 	own->job_files = task->job_files;
+	own->redirects = task->redirects;
 	own->hooks = hooks_copy(&claim->own_arena, task->hooks);
 	own->start_by_ms = task->when.by_ms;
 	own->name = xstrdup(task->name);
@@ -164,6 +165,7 @@ payload_keep_batch(struct batch *batch, const struct rec_batch *record)
 			.invalid = arena_string(arena, task->invalid),
 			.noop = task->noop,
 			.job_files = task->job_files,
+			.redirects = task->redirects,
 			.hooks = hooks_copy(arena, task->hooks),
 			.start_by_ms = task->when.by_ms,
 			.policy = task->policy ? (void *)arena_copy(arena, task->policy, sizeof *task->policy) : NULL };

@@ -23,6 +23,7 @@ struct payload {
 	const char *name, *invalid;             /* the task's label, and why it is invalid; both may be NULL */
 	const char *submitter, *command, *item; /* may be NULL */
 	bool noop;                              /* the task starts no process */
+	bool redirects;                         /* as in struct rec_task */
 	bool job_files;                         /* the task needs the shared fields of its job (claim.shared) */
 	const struct retry_policy *policy;      /* NULL = the task is not retried */
 	const struct hooks *hooks;              /* NULL = none */

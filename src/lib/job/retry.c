@@ -121,6 +121,7 @@ add_stage(struct rebuild *rebuild, json_t *stage, bool skipped)
 	for (size_t i = 0; i < sizeof start_fields / sizeof *start_fields; i++)
 		if (!skipped || rebuild->retry->no_deps)
 			json_object_del(json_object_get(stage, "task"), start_fields[i]);
+	put_string(json_object_get(stage, "task"), "retry_of", rebuild->job.name);
 	put_time(json_object_get(stage, "task"), "at", link_wall_ms());
 	put_string(json_object_get(stage, "task"), "by", rebuild->call->handle->by);
 	add_value(rebuild->stages, stage);

@@ -639,6 +639,21 @@ explain_source(const struct output *output, enum source source, json_t *reply)
 		    output->options.timestamps ? ", without timestamps" : "");
 }
 
+/* Adds the names of the output files to a live task, as its result will have them. */
+static void
+name_output_files(const struct output *output)
+{
+	char *json = json_dumps(json_object_get(output->task, "task"), JSON_COMPACT);
+	const char *names[2];
+
+	if (json && !has_ended(output) && last_attempt(output)) {
+		task_output_names(&output->call->arena, json, &output->id, (uint32_t)last_attempt(output), names);
+		put_string(output->task, "stdout_file", names[0]);
+		put_string(output->task, "stderr_file", names[1]);
+	}
+	free(json);
+}
+
 /* ---- returned files and result data ---- */
 
 /* Downloads output->items.file from the worker of an ended task. Returns whether it has the expected size. */
@@ -817,6 +832,7 @@ get_output(struct zkq_call *call, const json_t *request)
 		put_string(call->reply, "source", source_words[source]);
 		if (!is_file)
 			explain_source(&output, source, call->reply);
+		name_output_files(&output);
 		if (output.task)
 			put_value(call->reply, "task", json_incref(output.task));
 	}

@@ -217,6 +217,8 @@ describe_result(const struct task_id *id, const struct rec_result *result, bool 
 	put_string(task, "command", result->command);
 	put_string(task, "message", result->message);
 	put_string(task, "cancelled_by", result->cancelled_by);
+	put_string(task, "stdout_file", result->output_files[0]);
+	put_string(task, "stderr_file", result->output_files[1]);
 	describe_outcome(task, outcome);
 	if (result->job)
 		describe_ended_job(task, result->job);
