@@ -163,6 +163,10 @@ const char *job_compile(struct arena *arena, struct json_t *job, int64_t submitt
 typedef void job_member_fn(void *context, uint32_t number, const struct rec_task *task, const char *item);
 /* Calls visit for each member of a stage that job_compile() has accepted, in the order of their numbers. */
 void job_stage_visit(struct json_t *stage, job_member_fn *visit, void *context);
+/* Receives one member of a job, and returns whether to continue. scratch is reset after the call. */
+typedef bool job_spec_fn(void *context, struct arena *scratch, uint32_t number, const struct task_spec *spec);
+/* Like job_stage_visit(), but much faster, because the members are not encoded. */
+void job_stage_visit_specs(struct json_t *stage, job_spec_fn *visit, void *context);
 /*
  * Returns a new JSON object for the job's entry task, a no-op that represents the whole job in its queue. It has the
  * fields of job (see job_compile()) except for its stages, shared files and job limits. The caller releases it.

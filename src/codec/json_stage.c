@@ -183,27 +183,57 @@ omit_defaults(struct task_spec *spec)
 	spec->priority = -1;
 }
 
+/* Sets *spec to the member at the given position in the stage. Returns NULL or an error message. */
+static const char *
+expand_member(struct arena *arena, const struct stage *stage, uint32_t position, uint32_t number,
+    struct task_spec *spec)
+{
+	struct template_values values = { .index = (int)number - stage->offset };
+
+	*spec = stage->spec;
+	if (!stage->expand)
+		return NULL;
+	if (stage->items && !read_item(arena, json_array_get(stage->items, position), &values))
+		return "items: must be strings, {\"base64\":...} or arrays of these, without NUL";
+	omit_defaults(spec);
+	spec->has_index = true;
+	spec->index = values.index;
+	spec->item =
+	    stage->items ? shorten_item(arena, join_columns(arena, json_array_get(stage->items, position))) : NULL;
+	return template_expand(arena, spec, &values);
+}
+
 /* Returns the JSON of the member at the given position in the stage, or NULL with an error message in *why. */
 static const char *
 member_text(struct arena *arena, const struct stage *stage, uint32_t position, uint32_t number, const char **why)
 {
-	struct template_values values = { .index = (int)number - stage->offset };
-	struct task_spec spec = stage->spec;
+	struct task_spec spec;
 	size_t len;
 
 	if (!stage->expand)
 		return stage->text;
-	if (stage->items && !read_item(arena, json_array_get(stage->items, position), &values)) {
-		*why = "items: must be strings, {\"base64\":...} or arrays of these, without NUL";
-		return NULL;
-	}
-	omit_defaults(&spec);
-	spec.has_index = true;
-	spec.index = values.index;
-	spec.item =
-	    stage->items ? shorten_item(arena, join_columns(arena, json_array_get(stage->items, position))) : NULL;
-	*why = template_expand(arena, &spec, &values);
+	*why = expand_member(arena, stage, position, number, &spec);
 	return *why ? NULL : task_encode(arena, &spec, &len);
+}
+
+void
+job_stage_visit_specs(json_t *object, job_spec_fn *visit, void *context)
+{
+	struct arena arena = { 0 }, scratch = { 0 };
+	struct stage stage;
+	const bool valid = !read_stage(&arena, object, &stage);
+	struct numbers numbers = { .rest = stage.numbers };
+	struct task_spec spec;
+	uint32_t number;
+
+	for (uint32_t position = 0; valid && numbers_next(&numbers, &number); position++) {
+		if (expand_member(&scratch, &stage, position, number, &spec) ||
+		    !visit(context, &scratch, number, &spec))
+			break;
+		arena_reset(&scratch);
+	}
+	arena_free(&scratch);
+	arena_free(&arena);
 }
 
 void

@@ -56,6 +56,7 @@ libclient_a_SOURCES = \
 	%D%/handle/submission.c %D%/handle/submission.h \
 	%D%/job/graph.c %D%/job/graph.h \
 	%D%/job/members.c %D%/job/members.h \
+	%D%/job/output_files.c %D%/job/output_files.h \
 	%D%/job/retry.c %D%/job/retry.h \
 	%D%/job/submit.c %D%/job/submit.h \
 	%D%/job/workers.c %D%/job/workers.h \

@@ -307,6 +307,10 @@ class Files(unittest.TestCase):
                           60, "the second attempt has appended")
         self.assertIn("goes to the file " + client.path("service.log"), client.zkq("logs", service).stderr)
 
+    def test_members_cannot_share_an_output_file(self):
+        done = self.client.zkq("cron", "set", "nightly", "--at=@daily", "--array=1-2", "--stdout=%x.log", "true", code=64)
+        self.assertIn("members 1 and 2 would overwrite the same file", done.stderr)
+
     def test_output_file_gives_the_error_line(self):
         client = self.client
         for options in (["--stdout=%x-%j.log", "--stderr=%x-%j.log"], ["--stdout=%x-%j.log", "--stderr=/dev/stdout"],

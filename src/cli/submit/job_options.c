@@ -119,22 +119,6 @@ check_combinations(char **operands)
 	return 0;
 }
 
-/*
- * Rejects an output path that is the same for all members, because each would truncate the file. With --all-workers
- * that is allowed, since each member runs on its own machine.
- */
-static int
-check_output_path(const json_t *defaults, const char *key)
-{
-	const char *path = get_string(defaults, key);
-
-	if (!path || all_workers || strpbrk(path, "{%") || strncmp(path, "/dev/", strlen("/dev/")) == 0 ||
-	    (path[0] != '/' && strchr(get_string(defaults, "cwd") ? get_string(defaults, "cwd") : "", '{')))
-		return 0;
-	return cli_usage("option '--%s': all members would overwrite the same file; put %s into its name", key,
-	    array || each ? "{#} or {id}" : "{id}");
-}
-
 int
 job_options_from_command(char **operands, json_t *job)
 {
@@ -296,10 +280,6 @@ job_options_make(char **operands, json_t *job)
 	if (code == 0)
 		code = job_options_from_command(operands, job);
 	const json_t *defaults = json_object_get(job, "defaults");
-	if (code == 0)
-		code = check_output_path(defaults, "stdout");
-	if (code == 0)
-		code = check_output_path(defaults, "stderr");
 	if (code)
 		return code;
 	json_t *tasks = put_value(job, "tasks", json_array());

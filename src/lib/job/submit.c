@@ -12,6 +12,7 @@
 #include "lib/api/method.h"
 #include "lib/handle/connect.h"
 #include "lib/job/graph.h"
+#include "lib/job/output_files.h"
 #include "lib/job/workers.h"
 #include "lib/task/dependencies.h"
 #include "lib/task/describe.h"
@@ -132,6 +133,8 @@ compile_job(struct zkq_call *call, json_t *job, struct job_plan *plan)
 	if (!get_string(job, "name"))
 		put_string(job, "name", get_string(first, "name"));
 	const char *why = job_compile(&call->arena, job, link_wall_ms(), plan, &index);
+	if (!why)
+		why = job_check_output_files(call, json_object_get(job, "stages"), &index);
 	if (!why)
 		return ZKQ_OK;
 	blame_stage(call, job, (size_t)index);

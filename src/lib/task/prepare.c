@@ -7,6 +7,7 @@
  */
 #include "config.h"
 
+#include <ctype.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -57,6 +58,22 @@ awaits_impossible_failure(const struct submit_task *task)
 	return failures && impossible == failures;
 }
 
+const char *
+submit_check_scratch_output(const struct task_spec *spec)
+{
+	const char *const paths[2] = { spec->stdout_path, spec->stderr_path };
+
+	if (spec->cwd || spec->returns || (!spec->files && !spec->job_files))
+		return NULL;
+	/* In the template of a member, the path may begin with an item that is absolute. */
+	for (int i = 0; i < 2; i++)
+		if (paths[i] && paths[i][0] != '/' &&
+		    (spec->has_index || paths[i][0] != '{' || isalpha((unsigned char)paths[i][1])))
+			return "a relative output file would be removed with the task's scratch directory; use an absolute "
+			       "path, or return the file";
+	return NULL;
+}
+
 static const char *
 find_mistake(struct arena *arena, const struct task_spec *spec, const struct submit_task *task)
 {
@@ -74,7 +91,7 @@ find_mistake(struct arena *arena, const struct task_spec *spec, const struct sub
 	if (awaits_impossible_failure(task))
 		return "after_fail: a task cannot both succeed (after) and fail; "
 		       "to wait for any outcome, use after_any";
-	return NULL;
+	return submit_check_scratch_output(spec);
 }
 
 /*
