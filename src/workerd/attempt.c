@@ -517,19 +517,6 @@ record_spawn_error(struct attempt *attempt)
 }
 
 /*
- * Detects a script with Windows line endings: the shell or env(1) exits with 127 because it cannot find a program such
- * as "python3\r". Some print the carriage return literally, and others escape it.
- */
-static bool
-has_carriage_return(const struct attempt *attempt)
-{
-	const size_t len = attempt->outcome.tail_len;
-
-	return attempt->outcome.exit_code == 127 && attempt->tail &&
-	    (memmem(attempt->tail, len, "\\r", 2) || memmem(attempt->tail, len, "\r: ", 3));
-}
-
-/*
  * Returns whether the main process was killed by SIGKILL. A shell exits with 128 + SIGKILL instead if the signal
  * reaches its child first.
  */
@@ -541,26 +528,35 @@ died_of_sigkill(const struct attempt *attempt)
 	return WIFSIGNALED(status) ? WTERMSIG(status) == SIGKILL : WEXITSTATUS(status) == 128 + SIGKILL;
 }
 
-/*
- * Suggests the memory limit as the cause of a failure. Under a per-process limit, allocations fail, and programs either
- * crash or print a message about memory.
- */
-static void
-explain_memory_limit(struct attempt *attempt)
+static bool
+tail_contains(const struct attempt *attempt, const char *text)
 {
-	struct outcome *outcome = &attempt->outcome;
-	const bool crashed = outcome->signal == SIGABRT || outcome->signal == SIGSEGV || outcome->signal == SIGTRAP;
-	const bool mentions_memory = attempt->tail &&
-	    (memmem(attempt->tail, outcome->tail_len, "emory", 5) ||
-		memmem(attempt->tail, outcome->tail_len, "alloc", 5));
+	return attempt->tail && memmem(attempt->tail, attempt->outcome.tail_len, text, strlen(text));
+}
 
-	if (!crashed && !mentions_memory)
-		return;
+/*
+ * Returns a possible cause of a failure, or NULL. It is guessed from the output, so it must not get a reason code or
+ * influence any decision.
+ */
+static const char *
+find_hint(struct attempt *attempt)
+{
+	const struct outcome *outcome = &attempt->outcome;
+	const bool crashed = outcome->signal == SIGABRT || outcome->signal == SIGSEGV || outcome->signal == SIGTRAP;
+
+	/* A shell or env(1) cannot find a program such as "python3\r". It prints the name literally, or in quotes. */
+	if (outcome->exit_code == 127 &&
+	    (tail_contains(attempt, "\r: ") || tail_contains(attempt, "\\r'") || tail_contains(attempt, "\\r\u2019")))
+		return "possibly " SPAWN_CARRIAGE_RETURN;
+	/* Under a per-process limit, allocations fail, and programs either crash or print a message about memory. */
+	if (!attempt->process_memory_max ||
+	    !(crashed || tail_contains(attempt, "emory") || tail_contains(attempt, "bad_alloc") ||
+		tail_contains(attempt, " allocate ")))
+		return NULL;
 	snprintf(attempt->reason, sizeof attempt->reason,
 	    "possibly out of memory: each process was limited to %llu MiB plus a margin of %d MiB; raise --mem",
 	    (unsigned long long)(attempt->process_memory_max >> 20), UNTOUCHED_MIB);
-	outcome->reason_code = END_MEMORY_LIMIT;
-	outcome->reason = attempt->reason;
+	return attempt->reason;
 }
 
 static void
@@ -585,14 +581,10 @@ evaluate_exit(struct attempt *attempt)
 	} else {
 		outcome->orphans_killed = attempt->orphan_count > 0;
 		outcome->state = success ? STATE_DONE : STATE_FAILED;
-		if (attempt->out_of_memory && !success) {
+		if (!success && attempt->out_of_memory)
 			outcome->reason_code = END_OUT_OF_MEMORY;
-		} else if (!success && has_carriage_return(attempt)) {
-			outcome->reason_code = END_CANNOT_EXECUTE;
-			outcome->reason = SPAWN_CARRIAGE_RETURN;
-		} else if (!success && attempt->process_memory_max) {
-			explain_memory_limit(attempt);
-		}
+		else if (!success)
+			outcome->reason = find_hint(attempt);
 	}
 }
 

@@ -63,6 +63,7 @@ START_TEST(prefers_what_zkq_knows)
 		{ { .reason_code = END_CANNOT_EXECUTE, .reason = "/x: No such file on alpha" }, "/x: No such file" },
 		{ { .reason_code = END_SPAWN_FAILED, .reason = "cannot fork on alpha: full" }, "cannot fork: full" },
 		{ { .reason_code = END_WORKER_LOST, .reason = "worker alpha is gone" }, "worker lost" },
+		{ { .reason = "possibly out of memory" }, "an error" },
 		{ { .signal = 11 }, "killed by signal 11" },
 		{ { .signal = 6 }, "an error" },
 	};

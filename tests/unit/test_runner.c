@@ -499,9 +499,16 @@ START_TEST(start_failure_is_explained)
 		ck_assert_int_eq(outcome.exit_code, rows[i].exit_code);
 		ck_assert_msg(strstr(outcome.reason, reason), "%s: '%s' and not '%s'", rows[i].program, outcome.reason,
 		    reason);
+		/* A cause that was guessed from the output is only a hint. */
+		ck_assert_int_eq(outcome.reason_code, outcome.tail_len ? END_NONE : END_CANNOT_EXECUTE);
 		if (rows[i].text)
 			unlink(path);
 	}
+	struct message message = task("printf '%s\\n' 'copying to C:\\reports'; no-such-program");
+	const struct outcome outcome = run_message(&message);
+	ck_assert_int_eq(outcome.exit_code, 127);
+	ck_assert_int_eq(outcome.reason_code, END_NONE);
+	ck_assert_ptr_null(outcome.reason);
 }
 END_TEST
 
@@ -621,10 +628,15 @@ START_TEST(too_much_memory)
 	struct outcome outcome = run_message(&message);
 	ck_assert_int_eq(outcome.state, STATE_FAILED);
 	ck_assert_msg(outcome.reason_code == END_OUT_OF_MEMORY ||
-		(outcome.reason_code == END_MEMORY_LIMIT && strstr(outcome.reason, "limited to 16 MiB")),
+		(outcome.reason_code == END_NONE && strstr(outcome.reason, "limited to 16 MiB")),
 	    "reason %d", outcome.reason_code);
 	if (outcome.reason_code == END_OUT_OF_MEMORY)
 		return;
+	message = task("echo no such account: allocation-2026; exit 2");
+	message.start.grant = &grant;
+	outcome = run_message(&message);
+	ck_assert_int_eq(outcome.reason_code, END_NONE);
+	ck_assert_ptr_null(outcome.reason);
 	/* Without a cgroup, Java and Node.js can still reserve address space, and Java sizes its heap by the limit. */
 	message = task("[ $(ulimit -v) = unlimited ] && [ \"$JAVA_TOOL_OPTIONS\" = '-XX:MaxRAM=16777216 -Dx=y' ]");
 	message.start.grant = &grant;

@@ -118,7 +118,7 @@ print_attempt(const json_t *attempt, const char *label)
 	if (get_time(attempt, "ended"))
 		printf("  ended %s", cli_format_time(get_time(attempt, "ended"), time));
 	putchar('\n');
-	if (!get_string(attempt, "reason"))
+	if (!get_string(attempt, "reason_code"))
 		print_text("", "   ", attempt, "error_line");
 }
 

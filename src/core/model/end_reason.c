@@ -13,7 +13,6 @@ static const struct {
 	[END_CANCELLED] = { "Cancelled", "cancelled" },
 	[END_TIME_LIMIT] = { "TimeLimit", "timeout" },
 	[END_OUT_OF_MEMORY] = { "OutOfMemory", "out of memory" },
-	[END_MEMORY_LIMIT] = { "MemoryLimit", "possibly out of memory" },
 	[END_CANNOT_EXECUTE] = { "CannotExecute", "the command could not be executed" },
 	[END_RETURN_FAILED] = { "ReturnFailed", "the returned files or the result file could not be saved" },
 	[END_INVALID] = { "Invalid", "invalid" },

@@ -114,8 +114,7 @@ known_reason(const struct outcome *outcome)
 	const char *reason = end_reason_text(outcome->reason_code, outcome->reason), *cause;
 
 	switch (outcome->reason_code) {
-	case END_NONE:
-	case END_MEMORY_LIMIT:
+	case END_NONE: /* a text without a code is only a hint */
 		return NULL;
 	case END_RETRIES_EXHAUSTED: /* the reason of the last attempt, if it had one, follows a colon */
 		cause = strstr(reason, ": ");

@@ -152,7 +152,8 @@ struct limit_change {
 struct outcome {
 	enum task_state state; /* DONE, FAILED, TIMEOUT, CANCELLED or LOST */
 	enum end_reason reason_code;
-	const char *reason; /* text for users, on which no decision depends; NULL = store the standard text */
+	/* Text for users, on which no decision depends; NULL = store the standard text. With END_NONE, it is a hint. */
+	const char *reason;
 	bool has_exit;
 	int exit_code;                          /* valid if has_exit */
 	int signal;                             /* 0 = none */

@@ -35,11 +35,11 @@ was_interrupted(const struct outcome *outcome)
 	    reason == END_REQUEUED || reason == END_REVOKED;
 }
 
-/* Returns NULL if the outcome has no reason. */
+/* Returns NULL if the outcome has no reason, or only a hint. */
 static const char *
 reason_text(const struct outcome *outcome)
 {
-	return end_reason_text(outcome->reason_code, outcome->reason);
+	return outcome->reason_code == END_NONE ? NULL : end_reason_text(outcome->reason_code, outcome->reason);
 }
 
 static void
