@@ -425,9 +425,10 @@ def as_task():
         content = {"leaders": 1, "needs": {"where": "none"}}
         with start([arguments[0], "--quiet", *arguments[1:]], Tree(CLUSTER, **content)) as piped:
             text = on_terminal(arguments, until=reason % token, **content)
+            first_line = piped.stderr.readline().decode()
             piped.kill()
-            if b"waiting (" in piped.communicate()[1]:
-                failures.append("%s: the reason for waiting is written with --quiet" % arguments)
+            if reason % token not in first_line:
+                failures.append("%s: --quiet hides that no worker fits: %r" % (arguments, first_line))
         if text.count(reason % token) != 1:
             failures.append("%s: the reason for waiting is not shown once: %r" % (arguments, text))
     expect("submit -w: the task is gone", run(["submit", "-w", "x"], "task.wait=ENOENT"), 125, err_has="not found")

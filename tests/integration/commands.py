@@ -128,6 +128,41 @@ class Commands(unittest.TestCase):
             self.assertEqual(big.stderr.partition("\n")[2], wanted)
 
     @stories.timed
+    def test_quiet_explains_why_a_task_did_not_start(self):
+        with Dev() as dev:
+            for words, code, cause in ((["--stdout=/nonexistent/{id}", "true"], 126, "/nonexistent/"),
+                                       (["-C", "/nonexistent", "true"], 126, "cannot enter directory"),
+                                       (["/etc/passwd"], 126, "not executable"),
+                                       (["--shell", "no-such-program"], 127, "no-such-program: "),
+                                       (["--return=missing", "true"], 125, "missing")):
+                for job in [], ["--array=1-2"]:
+                    for command in ["run"], ["submit", "-w"]:
+                        self.assertIn(cause, dev.run(*command, "-q", *job, *words, code=code).stderr)
+                    self.assertIn(cause, dev.run("wait", "-q", "last", code=code).stderr)
+            # The command's own failure needs no explanation.
+            for job in [], ["--array=1-2"]:
+                self.assertEqual(dev.run("run", "-q", *job, "false", code=1).stderr, "")
+                self.assertEqual(dev.run("wait", "-q", "last", code=1).stderr, "")
+
+    def test_quiet_reports_that_no_worker_fits(self):
+        with Dev() as dev:
+            too_large = ["--where=nothing==here", "true"]
+            self.assertIn("no worker can run", dev.run("cron", "set", "-q", "never", "--at=@yearly", *too_large).stderr)
+            # A held task waits as the user has asked, so --quiet does not mention it.
+            held = subprocess.Popen(["zkq", "wait", "-q", dev.run("submit", "--hold", "true").stdout.strip()],
+                                    env=dev.environment, text=True, stderr=subprocess.PIPE)
+            commands = (["run", *too_large], ["submit", "-w", "--array=1-2", *too_large],
+                        ["wait", dev.run("submit", *too_large).stdout.strip()])
+            clients = [subprocess.Popen(["zkq", command[0], "-q", *command[1:]], env=dev.environment, text=True,
+                                        stdin=subprocess.DEVNULL, stdout=subprocess.DEVNULL, stderr=subprocess.PIPE)
+                       for command in commands]
+            for client in clients:
+                self.assertIn("waiting (NoMatch)", client.stderr.readline())
+                client.terminate()
+                client.communicate(timeout=120)
+            held.kill()
+            self.assertEqual(held.communicate()[1], "")
+
     def test_messages_for_new_users(self):
         """Errors typical for users of other tools name the problem, its place and the next step. A command completes
         its work even if its output is closed."""

@@ -425,7 +425,7 @@ store_schedule(struct cron_line *line)
 	}
 	put_string(line->request, "queue", queue);
 	put_bool(line->request, "dry_run", dry);
-	put_bool(line->request, "check_workers", !workers_checked && !settings.quiet);
+	put_bool(line->request, "check_workers", !workers_checked);
 	workers_checked = true;
 	if (call_for_line("schedule.set", line, line->name, &reply) != ZKQ_OK) {
 		json_t *error = json_object_get(reply, "error");

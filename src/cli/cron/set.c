@@ -133,8 +133,6 @@ print_warnings(const char *name, const json_t *reply)
 		    name, task_options_sent_script());
 	if (get_bool(reply, "paused"))
 		cli_message("%s: the schedule is paused; to resume it: zkq cron resume %s", name, name);
-	if (get_string(reply, "no_worker"))
-		cli_message("warning: no worker can run the tasks of %s now: %s", name, get_string(reply, "no_worker"));
 	if (!get_bool(reply, "has_leader"))
 		cli_message("%s: no dispatcher is the leader; tasks will be created once there is one", name);
 }
@@ -214,7 +212,7 @@ store(const char *name, json_t *request)
 	if (start_within_ms)
 		put_ms(request, "start_within_seconds", start_within_ms);
 	put_bool(request, "dry_run", dry);
-	put_bool(request, "check_workers", settings.json || !settings.quiet);
+	put_bool(request, "check_workers", true);
 	if (cli_try("schedule.set", json_incref(request), NULL, NULL, &reply) != ZKQ_OK)
 		return report_error(reply);
 	if (settings.json) {
@@ -223,6 +221,8 @@ store(const char *name, json_t *request)
 		print_outcome(name, reply);
 		print_warnings(name, reply);
 	}
+	if (!settings.json && get_string(reply, "no_worker"))
+		cli_message("warning: no worker can run the tasks of %s now: %s", name, get_string(reply, "no_worker"));
 	return EXIT_OK;
 }
 

@@ -31,6 +31,8 @@
 #define SUBMIT_GRACE_S 2           /* how long a signal waits for the id of a task that is being submitted */
 /* The reasons for waiting that pass within moments, and are not worth a line. */
 #define TRANSIENT_REASONS "Cancelling Inbox NotStarted Ready Submitting TakingOver"
+/* The reasons for waiting that do not end by themselves, which are printed even with --quiet. */
+#define STUCK_REASONS "ClassInvalid ClassUnknown Draining NoLeader NoMatch NoWorker QueuePaused Unhealthy Unreadable"
 
 static struct {
 	char id[ZKQ_ID_SIZE];
@@ -183,24 +185,49 @@ follow_report_failure(const json_t *task)
 	print_end(task, get_string(task, "name"), true);
 }
 
+static bool
+was_not_executed(const json_t *task)
+{
+	const int code = task_exit_code(task);
+
+	return code == EXIT_NOT_FOUND || code == EXIT_NOT_EXECUTABLE;
+}
+
+bool
+follow_must_explain(const json_t *task)
+{
+	const char *reason = get_string(task, "reason_code");
+
+	return reason ? !has_word("Cancelled MembersFailed TimeLimit", reason) : was_not_executed(task);
+}
+
 void
 follow_report_end(const json_t *task)
 {
-	const int code = task_exit_code(task);
-	const bool has_reason = get_string(task, "reason") != NULL;
 	/*
 	 * Explain exit codes 126 and 127 if no output was shown, or the user would suspect a missing program on the
 	 * local machine.
 	 */
-	const bool not_executed = (code == EXIT_NOT_FOUND || code == EXIT_NOT_EXECUTABLE) && !bytes_shown();
-	const bool unusual = code == EXIT_ZKQ_ERROR || get_int(task, "signal", 0) || has_reason ||
-	    has_string(task, "state", "timeout") || not_executed;
+	const bool has_code = get_string(task, "reason_code") != NULL;
+	const bool with_output = !has_code && was_not_executed(task) && !bytes_shown();
+	/* Neither the output nor the exit code shows that zkq has stopped the command. */
+	const bool stopped = !has_string(task, "state", "done") && !has_string(task, "state", "failed");
+	const bool essential =
+	    with_output || (has_code && follow_must_explain(task)) || (stopped && state.owner && !state.interrupted);
+	const bool unusual = task_exit_code(task) == EXIT_ZKQ_ERROR || get_int(task, "signal", 0) ||
+	    get_string(task, "reason") || has_string(task, "state", "timeout");
 
-	if (!settings.quiet && (unusual || settings.verbose))
-		print_end(task, NULL, not_executed && !has_reason);
+	if (essential || (!settings.quiet && (unusual || settings.verbose)))
+		print_end(task, NULL, with_output);
 }
 
 /* ---- waiting ---- */
+
+static bool
+is_worth_printing(const char *reason)
+{
+	return reason && (settings.quiet ? has_word(STUCK_REASONS, reason) : !has_word(TRANSIENT_REASONS, reason));
+}
 
 static bool
 is_waiting(const json_t *task)
@@ -216,8 +243,7 @@ on_explained(void *context, int error, json_t *reply)
 	const json_t *next = json_object_get(task, "next_member") ? json_object_get(task, "next_member") : task;
 	const char *reason = get_string(next, "reason_code"), *remedy = get_string(next, "remedy");
 
-	if (!is_waiting(task) || !reason || !remedy || has_word(TRANSIENT_REASONS, reason) ||
-	    get_bool(state.reasons, reason))
+	if (!is_waiting(task) || !is_worth_printing(reason) || !remedy || get_bool(state.reasons, reason))
 		return;
 	json_object_set_new(state.reasons, reason, json_true());
 	job_progress_erase();
@@ -269,7 +295,7 @@ follow_waiting(json_t *ids)
 	state.awaited = json_incref(ids);
 	state.reasons = json_object();
 	state.reason_delay_ms = REASON_DELAY_MS;
-	if (!settings.quiet && json_array_size(ids))
+	if (json_array_size(ids))
 		cli_set_timer(REASON_DELAY_MS, read_reasons);
 }
 
@@ -421,10 +447,6 @@ report_result(const json_t *task)
 		cli_print_item("task.wait", task);
 	follow_warn_of_orphans(task);
 	follow_report_end(task);
-	/* Even with --quiet: neither the output nor the exit code shows that zkq has stopped the command. */
-	if (settings.quiet && state.owner && !state.interrupted && !has_string(task, "state", "done") &&
-	    !has_string(task, "state", "failed"))
-		print_end(task, NULL, false);
 	/* A local command that is interrupted exits with the code of the signal, too. */
 	if (state.interrupted && task_exit_code(task) == EXIT_ZKQ_ERROR && has_string(task, "state", "cancelled"))
 		return EXIT_SIGNAL + state.interrupted;

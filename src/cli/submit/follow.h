@@ -18,7 +18,8 @@
 int follow_task(const char *id, bool output, bool owner, const json_t *task);
 /*
  * Prints why the first of these tasks or jobs has not started, if the command still waits after a few seconds, and
- * again for each new reason. Respects --quiet. ids is an array of a few complete ids; the function keeps a reference.
+ * again for each new reason. With --quiet, prints only reasons that do not end by themselves, such as NoMatch. ids is
+ * an array of a few complete ids; the function keeps a reference.
  */
 void follow_waiting(json_t *ids);
 
@@ -44,7 +45,13 @@ int follow_end(int error, json_t *reply);
 /* Prints the task's id, name, state, outcome and last line of output. */
 void follow_report_failure(const json_t *task);
 /*
- * Prints why the task has no exit code of its own or was stopped; with --verbose, prints any outcome. Respects --quiet.
+ * Returns whether the failure must be reported even with --quiet, because the task could not start, or because zkq and
+ * not the command has decided that it failed. A cancellation or time limit does not count: the user has asked for it.
+ */
+bool follow_must_explain(const json_t *task);
+/*
+ * Prints why the task has no exit code of its own or was stopped; with --verbose, prints any outcome. With --quiet,
+ * prints only failures that the user could not explain otherwise.
  */
 void follow_report_end(const json_t *task);
 /* Warns, even with --quiet, if processes of the task were killed as orphans. */

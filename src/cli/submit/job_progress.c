@@ -14,6 +14,7 @@
 #include "base/duration.h"
 #include "base/exit_codes.h"
 #include "cli/common/number.h"
+#include "cli/submit/follow.h"
 #include "core/util/alloc.h"
 
 #define BAR_COLUMNS_MAX 30
@@ -211,10 +212,12 @@ on_failure(void *context, json_t *member)
 	if (json_object_get(member, "error"))
 		return; /* the result was removed by retention */
 	const int code = task_exit_code(member);
-	char *signature = make_signature(member);
-	json_t *group = json_object_get(failures->groups, signature);
 
 	failures->code = !failures->code || failures->code == code ? code : EXIT_NO;
+	if (settings.quiet && !follow_must_explain(member))
+		return;
+	char *signature = make_signature(member);
+	json_t *group = json_object_get(failures->groups, signature);
 	if (!group) {
 		group = json_pack("{s[]}", "members");
 		json_object_set_new_nocheck(failures->groups, signature, group);
@@ -455,7 +458,8 @@ job_report_end(const json_t *job, bool print)
 	job_progress_erase();
 	if (totals.failed)
 		read_failures(id, &failures);
-	if (print) {
+	const bool essential = json_object_size(failures.groups) || follow_must_explain(job);
+	if (print || (settings.quiet && essential)) {
 		print_counts(job, &totals);
 		print_failures(id, failures.groups);
 	}

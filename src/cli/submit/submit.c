@@ -136,7 +136,7 @@ submit_warn_if_stuck(const char *id)
 {
 	json_t *reply;
 
-	if (settings.quiet || !isatty(STDERR_FILENO))
+	if (!isatty(STDERR_FILENO))
 		return;
 	json_t *request = json_pack("{s[s] sb}", "ids", id, "literal_ids", true);
 	put_ms(request, "timeout_seconds", EXPLAIN_MS);

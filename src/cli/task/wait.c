@@ -52,6 +52,7 @@ static const struct {
 static struct {
 	int selected; /* -1 until the method has found the tasks */
 	int ended;
+	int reported;     /* unsuccessful tasks and jobs that were listed */
 	int unsuccessful; /* tasks that ended in any state but done */
 	json_t *counts;   /* by the keys of categories */
 	int code;         /* the exit code that the unsuccessful tasks share, or else EXIT_NO */
@@ -74,7 +75,7 @@ count(const char *key)
 static bool
 prints_failures(void)
 {
-	return !settings.quiet && (state.unsuccessful < FAILURES_SHOWN || settings.verbose);
+	return state.reported < FAILURES_SHOWN || settings.verbose;
 }
 
 static void
@@ -87,10 +88,12 @@ count_failure(int code)
 static void
 report_failure(const json_t *task)
 {
-	if (prints_failures() && progress && state.terminal)
-		fputs("\r\x1b[K", stderr);
-	if (prints_failures())
+	if (prints_failures() && (!settings.quiet || follow_must_explain(task))) {
+		if (progress && state.terminal)
+			fputs("\r\x1b[K", stderr);
 		follow_report_failure(task);
+		state.reported++;
+	}
 	count_failure(task_exit_code(task));
 }
 
@@ -102,9 +105,10 @@ report_jobs(void)
 		const json_t *job = json_array_get(state.ended_jobs, i);
 		const bool done = has_string(job, "state", "done");
 		const bool print = done ? progress || settings.verbose || (state.shows_jobs && state.selected == 1)
-					: prints_failures();
+					: !settings.quiet && prints_failures();
 		const int code = job_report_end(job, print);
 
+		state.reported += !done && print;
 		if (!done)
 			count_failure(code);
 	}
