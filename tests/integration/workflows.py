@@ -112,6 +112,13 @@ class Snakemake(Workflow):
         self.assertEqual(self.states(), ["failed"] * 2)
         self.assertIn("42 errors", self.read(".snakemake/zkq/broken/%s.log" % self.tasks()[0]["id"]))
 
+    def test_rule_that_fits_on_no_worker(self):
+        self.write("Snakefile", 'rule wide:\n    output: "out"\n    threads: 8\n    shell: "touch {output}"\n')
+        snakemake = self.snakemake()
+        self.wait(lambda: "needs 8" in snakemake.log(), "the explanation")
+        self.cluster.worker("w2", 8, extra=["--resource=mem(16G)"])
+        self.assertEqual(self.finish(snakemake, 0).count("no worker can run"), 1)
+
     def test_interrupt(self):
         self.write("Snakefile", self.SLOW)
         snakemake = self.snakemake("1.out", "2.out", "3.out")
@@ -158,6 +165,8 @@ class Snakemake(Workflow):
             proxy.forward()
             self.assertIn("no such task", self.finish(snakemake, 0))
         self.assertTrue(self.exists("1.out"))
-        unknown = subprocess.run([TOOLS + "/snakemake/zkq-snakemake-status", "default.0.zzzzzzzzzzzz"],
+        # The output of a job is no proof of success.
+        self.write(".snakemake/zkq/slow/default.0.zzzzzzzzzzzz.log", "zkq: job succeeded\n")
+        unknown = subprocess.run([TOOLS + "/snakemake/zkq-snakemake-status", "default.0.zzzzzzzzzzzz"], cwd=self.directory,
                                  env=self.cluster.environment, stdout=subprocess.PIPE, text=True, check=True)
         self.assertEqual(unknown.stdout, "failed\n")
