@@ -58,6 +58,22 @@ class Proxy:
             target.shutdown(socket.SHUT_RDWR)
 
 
+@pytest.mark.parametrize("stream", ["stdout", "files"])
+def test_download_is_checked_against_the_result(client, monkeypatch, stream):
+    task = client.submit("seq 50000 | tee out", shell=True, returns=["out"]).wait(check=True)
+    put, dropped = zkq._transport.Call.put, []
+
+    def drop_first_piece(call, message):
+        if message.get("stream") == stream and not dropped:
+            dropped.append(message)
+        else:
+            put(call, message)
+
+    monkeypatch.setattr(zkq._transport.Call, "put", drop_first_piece)
+    with pytest.raises(zkq.OutputIncomplete, match="the result records"):
+        task.files() if stream == "files" else task.output()
+
+
 def test_unreachable(cluster, closed_port):
     for settings in {"hosts": closed_port}, {"url": "http://" + closed_port}:
         with zkq.Client(timeout=0.2, **settings) as client, pytest.raises(zkq.Unreachable) as caught:

@@ -2,6 +2,7 @@
 """Task and Job: handles for what has been submitted."""
 from __future__ import annotations
 
+import collections
 import contextlib
 import os
 import tempfile
@@ -194,12 +195,21 @@ class Task:
 
     async def _download(self, stream: str, follow: bool = False) -> AsyncGenerator[bytes, None]:
         request = {"id": self.id, "raw": True, "follow": follow, "stream": None if stream == "both" else stream}
+        received: collections.Counter[str] = collections.Counter()
         async for message in self._client._messages("task.output", request):
+            if "attempt" in message:  # the result has the sizes of the last attempt only
+                received.clear()
             if data := decode(message, "data"):
+                received[message["stream"]] += len(data)
                 yield data
         self.info = message.get("task", self.info)
         if "incomplete" in message:
             raise make_error({"id": self.id, **message["incomplete"]}, OutputIncomplete)
+        if stream == "files" or self.info.get("log_complete"):
+            for name in ("stdout", "stderr") if stream == "both" else (stream,):
+                if received[name] != (size := self.info[name + "_bytes"]):
+                    text = f"received {received[name]} bytes of {name}, but the result records {size}; try again"
+                    raise make_error({"id": self.id, "code": "OutputIncomplete", "message": text}, OutputIncomplete)
 
     # ---- changes ----
 
@@ -292,9 +302,9 @@ def make_handle(client: Client, info: Json) -> Task:
 def make_failure(task: Task) -> TaskFailed:
     """Return the exception for a task that has ended without success."""
     details = [task.reason]
-    if task.exit_code and not task.reason:
+    if task.exit_code and not task.info.get("reason_code"):  # a reason without a code is only a hint
         status = f"exit code {task.exit_code}" if task.exit_code > 0 else f"signal {-task.exit_code}"
-        details = [status, task.info.get("error_line")]
+        details = [status, task.info.get("error_line"), task.reason]
     text = "".join(f": {detail}" for detail in details if detail and detail != task.state)
     error = TaskFailed(f"task {task.id} ({task.name}) ended in the state {task.state}{text}; see 'zkq show {task.id}'")
     error.id, error.task = task.id, task
