@@ -519,12 +519,12 @@ http_hold(struct http_request *request, const char *owner)
 }
 
 bool
-http_stream(struct http_request *request, const char *type, const struct http_stream_callbacks *callbacks,
+http_stream(struct http_request *request, int code, const char *type, const struct http_stream_callbacks *callbacks,
     void *context)
 {
 	if (evhttp_request_get_command(request->request) == EVHTTP_REQ_HEAD) {
-		if (begin_answer(request, HTTP_OK, type)) {
-			evhttp_send_reply(request->request, HTTP_OK, NULL, NULL);
+		if (begin_answer(request, code, type)) {
+			evhttp_send_reply(request->request, code, NULL, NULL);
 			free_request(request);
 		}
 		return false;
@@ -533,10 +533,10 @@ http_stream(struct http_request *request, const char *type, const struct http_st
 		http_reply(request, HTTP_SERVUNAVAIL, "too many streams are open\n");
 		return false;
 	}
-	if (!begin_answer(request, HTTP_OK, type))
+	if (!begin_answer(request, code, type))
 		return false;
 	http_defer(request, callbacks, context);
-	evhttp_send_reply_start(request->request, HTTP_OK, NULL);
+	evhttp_send_reply_start(request->request, code, NULL);
 	return true;
 }
 

@@ -92,12 +92,12 @@ void http_defer(struct http_request *request, const struct http_stream_callbacks
  */
 bool http_hold(struct http_request *request, const char *owner);
 /*
- * Begins a response of unknown length with the given media type, and exempts the connection from limits as http_hold()
- * does. Returns false if the request has ended instead: it was HEAD, or http_hold() failed and the client got status
- * 503.
+ * Begins a response with the given status and media type, and exempts the connection from limits as http_hold() does.
+ * The response is chunked unless it has the header Content-Length. Returns false if the request has ended instead: it
+ * was HEAD, or http_hold() failed and the client got status 503.
  */
-bool http_stream(struct http_request *request, const char *type, const struct http_stream_callbacks *callbacks,
-    void *context);
+bool http_stream(struct http_request *request, int code, const char *type,
+    const struct http_stream_callbacks *callbacks, void *context);
 /* Appends data to the stream. ready() follows unless len is 0. */
 void http_stream_send(struct http_request *request, const void *data, size_t len);
 /* Returns the number of bytes that have not been written to the socket yet. */

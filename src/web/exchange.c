@@ -6,6 +6,7 @@
 
 #include "web/exchange.h"
 
+#include <assert.h>
 #include <stdlib.h>
 #include <string.h>
 #include <utlist.h>
@@ -13,12 +14,15 @@
 #include "base/conf.h"
 #include "base/size.h"
 #include "core/util/alloc.h"
+#include "io/timer.h"
 #include "web/settings.h"
 
 /* 15 digits print a rounded decimal such as 0.1 as it was written. */
 #define DUMP_FLAGS (JSON_COMPACT | JSON_ENCODE_ANY | JSON_REAL_PRECISION(15))
 /* The remaining codes mean that the state of an object does not allow the request. */
 #define STATUS_CONFLICT 409
+/* Half of the shortest idle timeout that proxies and load balancers commonly have. */
+#define HEARTBEAT_MS 15000
 
 static const struct {
 	int status;
@@ -98,6 +102,8 @@ release_exchange(struct exchange *exchange)
 	}
 	if (exchange->on_free)
 		exchange->on_free(exchange);
+	if (exchange->heartbeat)
+		timer_free(exchange->heartbeat);
 	session_release(exchange->session, 0);
 	json_decref(exchange->parameters);
 	free(exchange->state);
@@ -129,6 +135,7 @@ exchange_new(struct http_request *http)
 	struct exchange *exchange = xcalloc(1, sizeof *exchange);
 
 	exchange->http = http;
+	exchange->stream_status = 200;
 	exchange->parameters = json_object();
 	DL_APPEND(exchanges, exchange);
 	http_defer(http, &callbacks, exchange);
@@ -213,6 +220,11 @@ exchange_break_streams(struct session *session)
 void
 exchange_reply_as(struct exchange *exchange, int status, const char *type, const char *data, size_t len)
 {
+	if (exchange->streaming) {
+		exchange_send(exchange, data, len);
+		exchange_end(exchange, status == exchange->stream_status);
+		return;
+	}
 	if (status == 401)
 		http_header(exchange->http, "WWW-Authenticate", "Bearer");
 	if (status == 429 || status == 503)
@@ -292,10 +304,37 @@ exchange_stream(struct exchange *exchange, const char *type)
 	/* nginx would otherwise buffer the stream. */
 	http_header(exchange->http, "X-Accel-Buffering", "no");
 	exchange->streaming = true;
-	if (http_stream(exchange->http, type, &callbacks, exchange))
+	if (http_stream(exchange->http, exchange->stream_status, type, &callbacks, exchange))
 		return true;
 	release_exchange(exchange);
 	return false;
+}
+
+void
+exchange_send(struct exchange *exchange, const char *data, size_t len)
+{
+	http_stream_send(exchange->http, data, len);
+	if (exchange->heartbeat && len)
+		timer_set(exchange->heartbeat, HEARTBEAT_MS);
+}
+
+static void
+on_heartbeat(void *context)
+{
+	struct exchange *exchange = context;
+
+	/* Without a call, the response is complete and only waits to be written. */
+	if (exchange->http && exchange->call)
+		exchange->on_silence(exchange);
+}
+
+void
+exchange_keep_alive(struct exchange *exchange, void (*on_silence)(struct exchange *exchange))
+{
+	assert(!exchange->heartbeat);
+	exchange->on_silence = on_silence;
+	exchange->heartbeat = timer_new(settings.base, on_heartbeat, exchange);
+	timer_set(exchange->heartbeat, HEARTBEAT_MS);
 }
 
 void

@@ -13,6 +13,7 @@
 
 struct exchange;
 struct route;
+struct timer;
 
 typedef void exchange_step_fn(struct exchange *exchange, json_t *reply); /* reply is borrowed */
 
@@ -23,6 +24,7 @@ struct exchange {
 	struct session *session; /* set by authentication */
 	bool by_link;            /* the credential is the link key or the cookie */
 	bool streaming;
+	int stream_status; /* the status with which a stream begins; 200 by default */
 
 	/* For handlers: */
 	void *state;                                              /* freed with the exchange */
@@ -34,6 +36,8 @@ struct exchange {
 	struct exchange *prev, *next;
 	struct zkq_call *call;
 	exchange_step_fn *next_step;
+	struct timer *heartbeat; /* NULL = none */
+	void (*on_silence)(struct exchange *exchange);
 };
 
 struct exchange *exchange_new(struct http_request *http);
@@ -46,7 +50,10 @@ bool exchange_cancel_all(void);
 /* Resets the connections of all streams that use the session. Their exchanges end later, in the event loop. */
 void exchange_break_streams(struct session *session);
 
-/* Replies with data of a media type, and ends the exchange. */
+/*
+ * Replies with data of a media type, and ends the exchange. If a stream has begun, the data is its last piece,
+ * and a status other than that of the stream aborts the transfer after the data.
+ */
 void exchange_reply_as(struct exchange *exchange, int status, const char *type, const char *data, size_t len);
 /* Replies with JSON, and ends the exchange. body is borrowed. */
 void exchange_reply(struct exchange *exchange, int status, const json_t *body);
@@ -60,6 +67,13 @@ json_t *exchange_json_body(struct exchange *exchange);
 
 /* Begins a stream unless that has happened. For a HEAD request, ends the exchange and returns false. */
 bool exchange_stream(struct exchange *exchange, const char *type);
+/* Appends data to the stream, and postpones the heartbeat. */
+void exchange_send(struct exchange *exchange, const char *data, size_t len);
+/*
+ * Calls on_silence whenever exchange_send() has not been called for 15 seconds. It should send something, so that
+ * proxies keep the connection open and the client can tell it from a dead one. Call this at most once.
+ */
+void exchange_keep_alive(struct exchange *exchange, void (*on_silence)(struct exchange *exchange));
 /* Ends the stream and the exchange. Unless complete is true, the client sees a transfer error after all the data. */
 void exchange_end(struct exchange *exchange, bool complete);
 

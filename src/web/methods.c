@@ -10,40 +10,22 @@
 
 #include "base/conf.h"
 #include "core/util/alloc.h"
-#include "io/timer.h"
 #include "web/handlers.h"
 #include "web/request.h"
 #include "web/routes.h"
-#include "web/settings.h"
 #include "web/spec.h"
 
 /* The items of one reply, as text: about 100,000 tasks. The output of a task could otherwise exhaust the memory. */
 #define ITEMS_BYTES_MAX (32 << 20)
 #define JSON_LINES "application/x-ndjson"
-/* An empty line at this interval lets a client notice a dead connection, and keeps proxies from closing it. */
-#define HEARTBEAT_MS 15000
 
 /* ---- POST /v1/METHOD as JSON lines ---- */
 
-struct heartbeat {
-	struct timer *timer;
-};
-
 static void
-free_heartbeat(struct exchange *exchange)
+on_silence(struct exchange *exchange)
 {
-	timer_free(((struct heartbeat *)exchange->state)->timer);
-}
-
-static void
-on_heartbeat(void *context)
-{
-	struct exchange *exchange = context;
-
-	if (!exchange->http || !exchange_stream(exchange, JSON_LINES))
-		return;
-	http_stream_send(exchange->http, "\n", 1);
-	timer_set(((struct heartbeat *)exchange->state)->timer, HEARTBEAT_MS);
+	if (exchange_stream(exchange, JSON_LINES))
+		exchange_send(exchange, "\n", 1);
 }
 
 /* The stream begins with the first line, so that an earlier error still gets its status. */
@@ -55,7 +37,7 @@ send_line(struct exchange *exchange, json_t *object)
 
 	text[len] = '\n';
 	if (exchange_stream(exchange, JSON_LINES))
-		http_stream_send(exchange->http, text, len + 1);
+		exchange_send(exchange, text, len + 1);
 	free(text);
 }
 
@@ -71,11 +53,7 @@ on_last_line(struct exchange *exchange, json_t *reply)
 static void
 stream_method(struct exchange *exchange, const char *method, json_t *request)
 {
-	struct heartbeat *heartbeat = exchange->state = xmalloc(sizeof *heartbeat);
-
-	heartbeat->timer = timer_new(settings.base, on_heartbeat, exchange);
-	timer_set(heartbeat->timer, HEARTBEAT_MS);
-	exchange->on_free = free_heartbeat;
+	exchange_keep_alive(exchange, on_silence);
 	exchange->on_item = send_line;
 	exchange_call(exchange, method, request, on_last_line);
 }

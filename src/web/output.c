@@ -2,11 +2,13 @@
 /*
  * output.c: streams the output and the returned files of a task.
  *
- * The status line is sent before the end is known. A failure after that is signalled by closing the connection without
- * the last chunk, which every HTTP client reports as an error.
+ * The status line is sent before the end is known. A failure after that closes the connection without the last chunk,
+ * but some proxies hide this from the client. So success also has a positive proof: a download has the length that the
+ * result records, and a run ends with a line that the task cannot imitate.
  */
 #include "config.h"
 
+#include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/param.h>
@@ -19,6 +21,9 @@
 #include "web/settings.h"
 
 #define TEXT "text/plain; charset=utf-8"
+#define LINE_START "zkq: task "
+/* An unfinished line of output is held back until it has this many bytes. */
+#define HELD_MAX (1 << 20)
 /* A silent task is queried after this time, and then at doubling intervals, so that short tasks cost no query. */
 #define QUERY_FIRST_MS 3000
 #define QUERY_INTERVAL_MAX_MS 30000
@@ -37,9 +42,17 @@ struct reporter {
 
 struct download {
 	const char *type;
-	bool mid_line; /* the last byte sent was not a newline */
-	bool active;   /* data was sent since the reporter last ran */
+	int64_t length;   /* in bytes, according to the result; 0 = unknown */
+	int64_t received; /* bytes from task.output */
+	char last;        /* the last byte of a download of known length, which is held back until the verdict */
+};
+
+struct run {
 	char id[ZKQ_ID_SIZE];
+	char *held; /* the unfinished line of output, so that zkq's own lines do not split it */
+	size_t held_len;
+	bool mid_line; /* the last byte sent was not a newline */
+	bool active;   /* output has arrived since the reporter last ran */
 	struct reporter *reporter;
 };
 
@@ -50,33 +63,30 @@ require_chunks(struct exchange *exchange)
 	    exchange_fail(exchange, "Usage", "streams need HTTP/1.1; in nginx, set proxy_http_version 1.1");
 }
 
+/* ---- GET output and files ---- */
+
 /* The stream begins with the first data, so that an earlier error still gets its status. */
 static void
 on_data(struct exchange *exchange, json_t *item)
 {
 	struct download *download = exchange->state;
+	const int64_t room = download->length - download->received;
 	size_t len;
-	char *data = get_bytes(item, "data", &len);
+	char *data = get_bytes(item, "data", &len), number[24];
 
-	if (len && exchange_stream(exchange, download->type)) {
-		http_stream_send(exchange->http, data, len);
-		download->mid_line = data[len - 1] != '\n';
-		download->active = true;
+	download->received += (int64_t)len;
+	if (len && download->length && (int64_t)len >= room) {
+		download->last = data[len - 1];
+		len = (size_t)MAX(room - 1, 0);
 	}
+	if (len && download->length && !exchange->streaming) {
+		snprintf(number, sizeof number, "%" PRId64, download->length);
+		http_header(exchange->http, "Content-Length", number);
+	}
+	if (len && exchange_stream(exchange, download->type))
+		exchange_send(exchange, data, len);
 	free(data);
 }
-
-static struct download *
-begin_download(struct exchange *exchange, const char *type)
-{
-	struct download *download = exchange->state = xcalloc(1, sizeof *download);
-
-	download->type = type;
-	exchange->on_item = on_data;
-	return download;
-}
-
-/* ---- GET output and files ---- */
 
 static void
 on_download_end(struct exchange *exchange, json_t *reply)
@@ -86,10 +96,58 @@ on_download_end(struct exchange *exchange, json_t *reply)
 
 	if (incomplete)
 		put_value(reply, "error", json_incref(incomplete));
-	if (exchange->streaming)
-		exchange_end(exchange, reply_status(reply) == 200);
+	const bool matches = !download->length || download->received == download->length;
+
+	if (reply_status(reply) == 200 && matches)
+		exchange_reply_as(exchange, 200, download->type, &download->last, download->length ? 1 : 0);
+	else if (exchange->streaming)
+		exchange_end(exchange, false);
 	else if (!exchange_pass_error(exchange, reply))
-		exchange_reply_as(exchange, 200, download->type, "", 0);
+		exchange_fail(exchange, "OutputIncomplete",
+		    "the output does not have the size that the result records");
+}
+
+/* Returns the number of bytes that the request selects, or 0 if the task's result does not determine it. */
+static int64_t
+find_length(const json_t *request, const json_t *task)
+{
+	const int64_t attempt = get_int(task, "attempt", 0);
+
+	if (has_string(request, "stream", "files"))
+		return get_int(task, "files_bytes", 0);
+	if (!get_string(task, "ended") || get_int(request, "attempt", attempt) != attempt ||
+	    get_int(request, "lines", 0) || get_bool(request, "timestamps"))
+		return 0;
+	const int64_t out = has_string(request, "stream", "stderr") ? 0 : get_int(task, "stdout_bytes", 0);
+	const int64_t err = has_string(request, "stream", "stdout") ? 0 : get_int(task, "stderr_bytes", 0);
+	return MAX(out + err - get_int(request, "from", 0), 0);
+}
+
+/* If the task does not exist, task.output reports that. */
+static void
+on_task_read(struct exchange *exchange, json_t *reply)
+{
+	struct download *download = exchange->state;
+
+	if (exchange_pass_error(exchange, reply))
+		return;
+	json_t *request = json_copy(exchange->parameters);
+	download->length = find_length(request, json_array_get(json_object_get(reply, "items"), 0));
+	put_bool(request, "raw", true);
+	if (download->length)
+		json_object_del(request, "follow"); /* the task has ended */
+	exchange->on_item = on_data;
+	exchange_call(exchange, "task.output", request, on_download_end);
+}
+
+static void
+begin_download(struct exchange *exchange, const char *type)
+{
+	struct download *download = exchange->state = xcalloc(1, sizeof *download);
+
+	download->type = type;
+	exchange_call(exchange, "task.get", json_pack("{s[s]}", "ids", get_string(exchange->parameters, "id")),
+	    on_task_read);
 }
 
 void
@@ -101,10 +159,7 @@ serve_output(struct exchange *exchange)
 		exchange_fail(exchange, "Usage", "stream: expected stdout, stderr or result");
 		return;
 	}
-	json_t *request = json_copy(exchange->parameters);
-	put_bool(request, "raw", true);
 	begin_download(exchange, TEXT);
-	exchange_call(exchange, "task.output", request, on_download_end);
 }
 
 void
@@ -114,14 +169,51 @@ serve_files(struct exchange *exchange)
 		return;
 	put_string(exchange->parameters, "stream", "files");
 	begin_download(exchange, "application/x-tar");
-	exchange_call(exchange, "task.output", json_copy(exchange->parameters), on_download_end);
 }
 
 /* ---- submit and follow ---- */
 
+/* Returns whether tools take the byte for the end of a line. grep does so for NUL. */
+static bool
+ends_line(char byte)
+{
+	return byte == '\n' || byte == '\r' || byte == '\0';
+}
+
+/*
+ * Sends the first len bytes of the held output. A line that begins like one of zkq's own is quoted, so that it cannot
+ * pass for the result even if the connection ends after it.
+ */
+static void
+send_held(struct exchange *exchange, size_t len)
+{
+	struct run *run = exchange->state;
+
+	if (len == 0)
+		return;
+	const char *text = run->held, *end = text + len, *unsent = text;
+	for (const char *at = text; (at = memmem(at, (size_t)(end - at), LINE_START, strlen(LINE_START))); at++) {
+		if (at > text && !ends_line(at[-1]))
+			continue;
+		exchange_send(exchange, unsent, (size_t)(at - unsent));
+		exchange_send(exchange, "> ", 2);
+		unsent = at;
+	}
+	exchange_send(exchange, unsent, (size_t)(end - unsent));
+	run->mid_line = end[-1] != '\n';
+	run->held_len -= len;
+	memmove(run->held, end, run->held_len);
+}
+
+static void
+flush_held(struct exchange *exchange)
+{
+	send_held(exchange, ((struct run *)exchange->state)->held_len);
+}
+
 static void __attribute__((format(printf, 2, 3))) send_line(struct exchange *exchange, const char *format, ...)
 {
-	struct download *download = exchange->state;
+	struct run *run = exchange->state;
 	va_list list;
 
 	va_start(list, format);
@@ -130,9 +222,9 @@ static void __attribute__((format(printf, 2, 3))) send_line(struct exchange *exc
 	/* The reason of a task may have several lines, and scripts rely on the last one. */
 	for (char *at = message; (at = strpbrk(at, "\r\n"));)
 		*at = ' ';
-	char *line = xasprintf("%szkq: task %s: %s\n", download->mid_line ? "\n" : "", download->id, message);
-	http_stream_send(exchange->http, line, strlen(line));
-	download->mid_line = false;
+	char *line = xasprintf("%s" LINE_START "%s: %s\n", run->mid_line ? "\n" : "", run->id, message);
+	exchange_send(exchange, line, strlen(line));
+	run->mid_line = false;
 	free(line);
 	free(message);
 }
@@ -148,12 +240,12 @@ free_reporter(struct reporter *reporter)
 static void
 stop_reporter(struct exchange *exchange)
 {
-	struct download *download = exchange->state;
-	struct reporter *reporter = download->reporter;
+	struct run *run = exchange->state;
+	struct reporter *reporter = run->reporter;
 
 	if (!reporter)
 		return;
-	download->reporter = NULL;
+	run->reporter = NULL;
 	reporter->exchange = NULL;
 	if (reporter->query)
 		session_cancel(reporter->session, reporter->query);
@@ -186,14 +278,14 @@ static void
 on_query_due(void *context)
 {
 	struct reporter *reporter = context;
-	struct download *download = reporter->exchange->state;
+	struct run *run = reporter->exchange->state;
 
-	if (!download->active)
+	if (!run->active)
 		reporter->query = session_call(reporter->session, "task.explain",
-		    json_pack("{s[s] sb}", "ids", download->id, "brief", true), NULL, on_explained, reporter);
+		    json_pack("{s[s] sb}", "ids", run->id, "brief", true), NULL, on_explained, reporter);
 	if (!reporter->query)
 		timer_set(reporter->timer, reporter->interval_ms);
-	download->active = false;
+	run->active = false;
 }
 
 static void
@@ -206,8 +298,20 @@ start_reporter(struct exchange *exchange)
 		.timer = timer_new(settings.base, on_query_due, reporter),
 		.interval_ms = QUERY_FIRST_MS };
 	timer_set(reporter->timer, reporter->interval_ms);
-	((struct download *)exchange->state)->reporter = reporter;
-	exchange->on_free = stop_reporter;
+	((struct run *)exchange->state)->reporter = reporter;
+}
+
+static void
+free_run(struct exchange *exchange)
+{
+	stop_reporter(exchange);
+	free(((struct run *)exchange->state)->held);
+}
+
+static void
+on_silence(struct exchange *exchange)
+{
+	send_line(exchange, "has not ended yet");
 }
 
 static void
@@ -220,10 +324,11 @@ on_task_end(struct exchange *exchange, json_t *reply)
 	const int code = output_lost && task_exit_code(task) == EXIT_OK ? EXIT_ZKQ_ERROR : task_exit_code(task);
 
 	stop_reporter(exchange);
+	flush_held(exchange);
 	if (output_lost)
 		send_line(exchange, "%s", get_string(incomplete, "message"));
 	if (reason && code != EXIT_OK && !has_string(task, "state", reason))
-		send_line(exchange, "%s", reason);
+		send_line(exchange, "reason: %s", reason);
 	if (task)
 		send_line(exchange, "%s, exit code %d", get_string(task, "state"), code);
 	else
@@ -236,21 +341,41 @@ on_task_end(struct exchange *exchange, json_t *reply)
 static void
 on_followed_item(struct exchange *exchange, json_t *item)
 {
-	const struct download *download = exchange->state;
+	struct run *run = exchange->state;
 	const int attempt = (int)get_int(item, "attempt", 0);
+	size_t len;
+	char *data = get_bytes(item, "data", &len);
 
-	if (attempt)
+	if (attempt) {
+		flush_held(exchange);
 		send_line(exchange, "started again, attempt %d; /v1/tasks/%s/output?attempt=%d has the previous one",
-		    attempt, download->id, attempt - 1);
-	on_data(exchange, item);
+		    attempt, run->id, attempt - 1);
+	}
+	const size_t before = run->held_len;
+	if (len) {
+		run->held_len += len;
+		run->held = xcheck(realloc(run->held, run->held_len));
+		memcpy(run->held + before, data, len);
+		run->active = true;
+	}
+	while (len && !ends_line(data[len - 1]))
+		len--;
+	if (len)
+		send_held(exchange, before + len);
+	else if (before >= HELD_MAX)
+		flush_held(exchange);
+	free(data);
 }
 
 void
 follow_submitted(struct exchange *exchange, const char *id, bool existed)
 {
-	snprintf(begin_download(exchange, TEXT)->id, ZKQ_ID_SIZE, "%s", id);
 	if (!exchange_stream(exchange, TEXT))
 		return;
+	struct run *run = exchange->state = xcalloc(1, sizeof *run);
+	snprintf(run->id, sizeof run->id, "%s", id);
+	exchange->on_free = free_run;
+	exchange_keep_alive(exchange, on_silence);
 	send_line(exchange, existed ? "submitted earlier with this idempotency key" : "submitted");
 	start_reporter(exchange);
 	exchange->on_item = on_followed_item;

@@ -91,9 +91,7 @@ complete_definitions(const struct exchange *exchange, json_t *definitions)
 static void
 send_submission(struct exchange *exchange)
 {
-	const json_t *submission = json_object_get(exchange->parameters, "submission");
-
-	exchange_reply(exchange, json_is_false(json_object_get(submission, "existed")) ? 201 : 200, submission);
+	exchange_reply(exchange, exchange->stream_status, json_object_get(exchange->parameters, "submission"));
 }
 
 /* The task has been accepted, so the response says so even if its state cannot be read. */
@@ -147,9 +145,13 @@ on_submitted(struct exchange *exchange, json_t *reply)
 		free(location);
 	}
 	put_value(exchange->parameters, "submission", json_incref(reply));
-	if (get_bool(exchange->parameters, "follow"))
+	if (get_bool(exchange->parameters, "follow")) {
 		follow_submitted(exchange, id, get_bool(reply, "existed"));
-	else if (json_object_get(exchange->parameters, "wait"))
+		return;
+	}
+	if (json_is_false(json_object_get(reply, "existed")))
+		exchange->stream_status = 201;
+	if (json_object_get(exchange->parameters, "wait"))
 		await_task(exchange, id, get_ms(exchange->parameters, "wait", 0), on_task);
 	else
 		send_submission(exchange);

@@ -31,6 +31,14 @@ on_waited(struct exchange *exchange, json_t *reply)
 		wait->next_step(exchange, reply);
 }
 
+/* JSON parsers skip leading white space. */
+static void
+on_silence(struct exchange *exchange)
+{
+	if (exchange_stream(exchange, "application/json"))
+		exchange_send(exchange, "\n", 1);
+}
+
 void
 await_task(struct exchange *exchange, const char *id, int64_t wait_ms, exchange_step_fn *next_step)
 {
@@ -44,6 +52,8 @@ await_task(struct exchange *exchange, const char *id, int64_t wait_ms, exchange_
 	wait->next_step = next_step;
 	strcpy(wait->id, id);
 	put_ms(request, "timeout_seconds", wait_ms);
+	if (http_has_chunks(exchange->http))
+		exchange_keep_alive(exchange, on_silence);
 	exchange_call(exchange, "task.wait", request, on_waited);
 }
 

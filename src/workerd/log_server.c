@@ -611,7 +611,7 @@ serve_log(struct log_server *server, struct http_request *request)
 		http_reply(request, 404, "no such log\n");
 	} else {
 		add_headers(reader);
-		if (http_stream(request, "application/octet-stream", &callbacks, reader)) {
+		if (http_stream(request, 200, "application/octet-stream", &callbacks, reader)) {
 			send_next(reader);
 			return;
 		}

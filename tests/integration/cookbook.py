@@ -265,15 +265,15 @@ class Clients(unittest.TestCase):
         site.run_text(client)
 
         desk.environment.update(CI_JOB_ID="2", CI_COMMIT_SHA="bad")
-        site.run_text(step.partition("zkq: task")[0] + "...\nzkq: task ...: failed, exit code 2\ncurl: (18) ...\n",
-                      failing=("curl", 18))
+        site.run_text(step.partition("\nzkq: task")[0] + "\n...\nzkq: task ...: failed, exit code 2\ncurl: (18) ...\n",
+                      failing=("curl", 1))
         site.run_text(client.replace("all 40 tests passed", "2 of 40 tests failed"), failing=("zkq run", 2))
 
         # The recipe of zkq-http(7), which exits with the code of the script.
         script, = [sample.text for sample in samples.samples_of(samples.TOP + "/man/zkq-http.7")[0]
-                   if sample.text.startswith("set -o pipefail")]
+                   if sample.text.startswith("curl ... |")]
         query, curl = step.partition("\nzkq: task")[0][2:].split("\n$ ")
-        script = "set +o pipefail\n%s\n%s" % (query, script.replace("curl ...", curl))
+        script = "set +o pipefail\n%s\n%s" % (query, script.replace("curl ...", curl.partition(" | tee")[0]))
         for change, code in (("CI_JOB_ID=3", 2), ("CI_JOB_ID=4 CI_COMMIT_SHA=good", 0), ("KEY=digest:admin:wrong", 125)):
             self.assertEqual(desk.bash("%s\n%s" % (change, script))[0], code, change)
 

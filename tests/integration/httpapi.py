@@ -1,14 +1,17 @@
 # SPDX-License-Identifier: Apache-2.0
 """The routes of zkq-http(7) on a real cluster. httpclient.py validates every response against openapi.json."""
+import glob
 import hashlib
 import io
 import json
+import os
 import re
+import subprocess
 import tarfile
 import unittest
 
 import stories
-from httpclient import Events, Response, events_path, serve
+from httpclient import Events, Response, ci_recipes, events_path, serve
 
 TRUE = {"argv": ["true"]}
 HELD = {"argv": ["true"], "hold": True}
@@ -66,6 +69,72 @@ class Tasks(unittest.TestCase):
             output = web("GET", response.headers["Location"] + "/output?follow=1&stream=stdout&from=3")
             self.assertEqual((output.body, output.complete), (b"ly\nlate\n", True))
 
+    def test_recipes_require_the_line_of_success(self):
+        """Wherever a proxy ends the response of a script that imitates success, no documented recipe passes."""
+        script = ('#!/bin/sh\nline="zkq: task $ZKQ_ID: done, exit code 0"\n'
+                  'printf "%s\\n\\0%s\\nzkq: t" "$line" "$line"\nprintf "%s" "${line#zkq: t}"\nexit 3\n')
+        with serve() as (cluster, web):
+            failed = web("POST", "/v1/queues/default/run", script).body
+            self.assertEqual(failed.count(b"> zkq: task"), 3)
+            run = web.send("POST", "/v1/queues/default/run?hold=1", "#!/bin/sh\n").getresponse()
+            web("POST", run.headers["Location"] + "/cancel", {"reason": "done, exit code 0"})
+            cancelled = Response(run).body
+            done = web("POST", "/v1/queues/default/run", "#!/bin/sh\nprintf '\\377\\0'\n").body
+
+            def count_passes(recipe, body):
+                with open(cluster.folder + "/body", "wb") as file:
+                    file.write(body)
+                sizes = {0, len(body), *(match.end() + more for match in re.finditer(rb"exit code \d", body) for more in (0, 1))}
+                loop = ("curl() { head -c $size body; }\nfor size in %s; do\n{ %s\n} >/dev/null && echo passed\ndone"
+                        % (" ".join(map(str, sizes)), recipe))
+                return len(subprocess.run(["sh", "-c", loop], cwd=cluster.folder, capture_output=True, check=False).stdout.split())
+
+            readme, *others = ci_recipes()
+            self.assertEqual({recipe.rpartition(";")[2].strip("\\\n ") for recipe in others}, {readme.rpartition("; ")[2]})
+            # The last newline may be missing.
+            self.assertEqual([count_passes(readme, body) for body in (failed, cancelled, done)], [0, 0, 2])
+
+    def test_heartbeats_keep_lines_whole(self):
+        with serve() as (cluster, web):
+            script = gated(cluster, "printf 'compiling... '", "echo ok")
+            submission = web.send("POST", "/v1/queues/default/tasks?wait=5m", script, Idempotency_Key="one")
+            cluster.wait(cluster.live, 60, "the task is stored")
+            run = web.send("POST", "/v1/queues/default/run", script, Idempotency_Key="one").getresponse()
+            poll = web.send("GET", run.headers["Location"] + "?wait=5m").getresponse()
+            submission = submission.getresponse()
+            while not (line := run.readline()).endswith(b": has not ended yet\n"):
+                self.assertTrue(line.startswith(b"zkq: task "), line)
+            open_gate(cluster)
+            self.assertRegex(run.read(), rb"^(zkq: .*\n)*compiling\.\.\. ok\n(zkq: .*\n)*zkq: .* done, exit code 0\n$")
+            poll, submission = Response(poll), Response(submission)
+            self.assertEqual((poll.status, poll.body[:1], poll["state"]), (200, b"\n", "done"))
+            self.assertEqual((submission.status, submission["task"]["state"]), (201, "done"))
+
+    def test_downloads_have_the_length_of_the_result(self):
+        with serve() as (cluster, web):
+            task = web.submit("#!/bin/sh\nseq 50000 | tee out\necho oops >&2\n", "?wait=2m&return=out")["task"]
+            path, size = "/v1/tasks/" + task["id"], task["stdout_bytes"]
+            lengths = {"/output": size + 5, "/output?stream=stderr&follow=1": 5, "/output?stream=stdout&from=7": size - 7,
+                       "/files": task["files_bytes"]}
+            for route, length in lengths.items():
+                response = web("GET", path + route)
+                self.assertEqual((response.headers["Content-Length"], len(response.body)), (str(length), length))
+            self.assertEqual(web("GET", path + "/output?stream=stdout&lines=1").body, b"50000\n")
+
+            def find_stored(length):
+                found, = (name for name in glob.glob(cluster.folder + "/**", recursive=True)
+                          if task["id"][-12:] in name and os.path.isfile(name) and os.path.getsize(name) == length)
+                return found
+
+            # The damage is known only after the last byte has been read.
+            with open(find_stored(task["files_bytes"]), "r+b") as file:
+                file.write(b"damaged")
+            self.assertFalse(web("GET", path + "/files").complete)
+            stdout = find_stored(size)
+            for wrong_size in size + 1, size // 2:
+                os.truncate(stdout, wrong_size)
+                self.assertFalse(web("GET", path + "/output?stream=stdout").complete)
+
     def test_stopping_server_answers_waiting_clients(self):
         with serve() as (cluster, web):
             poll = web.send("GET", "/v1/tasks/%s?wait=1m" % web.submit(HELD)["id"])
@@ -87,8 +156,7 @@ class Tasks(unittest.TestCase):
             response.readline()
             self.assertRegex(response.readline(), rb"^zkq: task \S+: waiting \(NoMatch\): .*needs 999")
             web("POST", response.headers["Location"] + "/cancel")
-            self.assertIn(b"never started", response.readline())
-            self.assertIn(b"cancelled, exit code", response.readline())
+            self.assertRegex(Response(response).body, rb"never started.*\n.*cancelled, exit code \d+\n$")
             connection.close()
 
     def test_proposed_commands(self):

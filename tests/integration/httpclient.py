@@ -10,6 +10,7 @@ import subprocess
 import unittest
 import urllib.parse
 
+import samples
 import stories
 from stories import Cluster, schema
 
@@ -112,8 +113,10 @@ class Web(stories.Daemon):
         return response
 
     def curl(self, path, *options, text=None):
-        return subprocess.run(["curl", "-sSN", "--fail-with-body", "--noproxy", "*", "-H", "Authorization: Bearer " + self.token,
+        done = subprocess.run(["curl", "-sSN", "--fail-with-body", "--noproxy", "*", "-H", "Authorization: Bearer " + self.token,
                                *options, self.url + path], input=text, capture_output=True, text=True, timeout=120, check=False)
+        done.stdout = samples.drop_heartbeats(done.stdout)
+        return done
 
     def is_sanitized(self):
         with open("/proc/%d/maps" % self.pid, encoding="utf-8") as file:
@@ -122,6 +125,14 @@ class Web(stories.Daemon):
     def peak_memory_kb(self):
         with open("/proc/%d/status" % self.pid, encoding="ascii") as file:
             return int(re.search(r"VmHWM:\s*(\d+)", file.read())[1])
+
+
+def ci_recipes():
+    """Returns the documented commands that run a script with curl, beginning with that of the README."""
+    texts = (sample.text for page in ("README.md", "man/zkq-http.7", "man/zkq-cookbook.7")
+             for sample in samples.samples_of(samples.TOP + "/" + page)[0])
+    commands = (match[1] for text in texts for match in re.finditer(r"(?ms)^\$ (curl .*?[^\\])$", text))
+    return [command for command in commands if "/default/run" in command]
 
 
 def apply_patch(document, patch):

@@ -62,6 +62,7 @@ EXTRA_DIST += \
 	%D%/httpaccess.py \
 	%D%/httpapi.py \
 	%D%/httpclient.py \
+	%D%/httpproxies.py \
 	%D%/httpspec.py \
 	%D%/images.py \
 	%D%/jobids.py \

@@ -54,7 +54,7 @@ EXCEPTIONS = {  # page, begin of the sample: why it is not run
     ("README.md", "sudo apt install"): ETC,
     ("README.md", "$ zkq run --all-workers"): "needs workers with a role; rolling.py runs it",
     ("README.md", " zkq, libzkq, zkCli"): DRAWING,
-    ("zkq-http.7", "set -o pipefail"): "part of a script; cookbook.py runs it with the recipe for CI",
+    ("zkq-http.7", "curl ... |"): "part of a script; cookbook.py runs it with the recipe for CI",
     ("zkq-http.7", '{"script":'): "a request body; httpapi.py sends such bodies",
     ("zkq-web.1", "$ zkq web\n"): "never ends, and uses a fixed port",
     ("zkq-web.1", "$ ssh "): "needs an SSH server",
@@ -178,6 +178,11 @@ def pages():
     return [TOP + "/README.md", stories.OPTIONS.build + "/man/zkq-api.7"] + sorted(written)
 
 
+def drop_heartbeats(output):
+    """Removes the lines that zkq-web adds if a busy machine delays a task."""
+    return re.sub(r"(?m)^zkq: task \S+: has not ended yet\n", "", output)
+
+
 def python_environment():
     """Returns the variables with which Python finds the package zkq and libzkq in the build tree."""
     return {"PYTHONPATH": stories.OPTIONS.build + "/python", "ZKQ_LIBRARY": stories.OPTIONS.build + "/.libs/libzkq.so"}
@@ -255,7 +260,7 @@ class Transcript:
 
     def compare(self, sample, command, shown, output):
         new, pattern = self.pattern(shown.replace("\\\n", ""))
-        got = "\n".join(line.rstrip() for line in output.rstrip("\n").split("\n"))
+        got = "\n".join(line.rstrip() for line in drop_heartbeats(output).rstrip("\n").split("\n"))
         match = re.fullmatch(pattern, got)
         if not match:
             raise AssertionError("%s: $ %s\nshown:\n%s\ncame:\n%s" % (sample, command, shown, got))

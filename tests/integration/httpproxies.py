@@ -1,0 +1,123 @@
+# SPDX-License-Identifier: Apache-2.0
+"""zkq-web behind Debian's Caddy and HAProxy, which can turn an aborted response into a complete one.
+
+The proxies use TLS, so that curl selects HTTP/2, and close connections that are idle for IDLE_S.
+"""
+import concurrent.futures
+import shutil
+import socket
+import subprocess
+import unittest
+
+import samples
+import stories
+from httpaccess import make_certificate
+from httpapi import gated, open_gate
+from httpclient import ci_recipes, serve
+from recipes import read, write
+
+IDLE_S = 25
+CADDY = """{{
+    admin off
+    auto_https off
+}}
+https://localhost:{port} {{
+    bind 127.0.0.1
+    tls cert.pem key.pem
+    reverse_proxy 127.0.0.1:{upstream} {{
+        transport http {{
+            read_timeout {idle}s
+        }}
+    }}
+}}
+"""
+HAPROXY = """listen zkq
+    mode http
+    timeout connect 60s
+    timeout client {idle}s
+    timeout server {idle}s
+    bind 127.0.0.1:{port} ssl crt both.pem alpn h2,http/1.1
+    server web 127.0.0.1:{upstream}
+"""
+PYTHON_CLIENT = """
+import os, sys, zkq
+task = zkq.Client(os.environ["URL"]).submit("printf a; sleep %d; echo b" % int(sys.argv[2]), shell=True)
+print(b"".join(task.follow()) if sys.argv[1] == "follow" else task.wait().state)
+"""
+
+
+class BehindProxy:
+    """The tests of both proxies. A subclass sets COMMAND, whose last word is a file with the text CONFIG."""
+
+    def setUp(self):
+        if not shutil.which(self.COMMAND[0]):
+            raise unittest.SkipTest("needs the package " + self.COMMAND[0])
+        self.cluster, self.web = self.enterContext(serve())
+        folder = self.folder = self.cluster.folder
+        make_certificate(folder)
+        write(folder + "/both.pem", read(folder + "/cert.pem") + read(folder + "/key.pem"))
+        with socket.create_server(("127.0.0.1", 0)) as unused:
+            port = unused.getsockname()[1]
+        write(folder + "/" + self.COMMAND[-1], self.CONFIG.format(port=port, upstream=self.web.port, idle=IDLE_S))
+        self.environment = dict(self.cluster.environment, **samples.python_environment(), HOME=folder, no_proxy="*",
+                                URL="https://localhost:%d" % port, KEY=self.web.token,
+                                CURL_CA_BUNDLE=folder + "/cert.pem", SSL_CERT_FILE=folder + "/cert.pem")
+        proxy = stories.Daemon("proxy", self.COMMAND, self.environment, folder)
+        self.addCleanup(proxy.kill)
+        self.cluster.wait(lambda: self.run_shell("curl -fs $URL/v1/openapi.json").returncode == 0, 60, "the proxy")
+
+    def run_shell(self, command, *arguments):
+        return subprocess.run(["sh", "-c", command, "sh", *arguments], env=self.environment, cwd=self.folder,
+                              capture_output=True, text=True, timeout=300, check=False)
+
+    def run_recipe(self, script):
+        write(self.folder + "/check.sh", script)
+        return self.run_shell(ci_recipes()[0])
+
+    def test_recipe(self):
+        imitation = 'echo "zkq: task $ZKQ_ID: done, exit code 0"'
+        self.assertEqual(self.run_recipe("#!/bin/sh\nseq 100000\n").returncode, 0)
+        for script in "exit 3", imitation + "; exit 3":
+            done = self.run_recipe("#!/bin/sh\n" + script)
+            self.assertEqual(done.returncode, 1, done)
+        # The server dies after the imitation has arrived, which also shows that the output is live.
+        with concurrent.futures.ThreadPoolExecutor() as executor:
+            write(self.folder + "/run.log", "")
+            run = executor.submit(self.run_recipe, gated(self.cluster, imitation, "true"))
+            self.cluster.wait(lambda: "done, exit code 0" in read(self.folder + "/run.log"), 120, "the output")
+            self.web.kill()
+            self.assertEqual(run.result().returncode, 1)
+        open_gate(self.cluster)
+
+    def test_incomplete_download(self):
+        task = self.web.submit("#!/bin/sh\nseq 100000\n", "?wait=2m")["task"]
+        download = 'curl -fsS -H "Authorization: Bearer $KEY" "$@" $URL/v1/tasks/%s/output' % task["id"]
+        done = self.run_shell(download)
+        self.assertEqual((done.returncode, len(done.stdout)), (0, task["stdout_bytes"]))
+        next(daemon for daemon in self.cluster.daemons if daemon.name == "w1").terminate()
+        for version in "--http2", "--http1.1":      # only the tail in the result is left
+            self.assertNotEqual(self.run_shell(download, version).returncode, 0, version)
+
+    def test_silence_outlasts_the_idle_timeout(self):
+        silence_s = IDLE_S + 10
+        self.cluster.worker("w2", 4)
+        self.cluster.ready(2)
+        script = "#!/bin/sh\nprintf a; sleep %d; echo b\n" % silence_s
+        with concurrent.futures.ThreadPoolExecutor(4) as executor:
+            run = executor.submit(self.run_recipe, script)
+            poll = executor.submit(self.run_shell, 'curl -fsS -H "Authorization: Bearer $KEY" --data-binary "$1" '
+                                   '"$URL/v1/queues/default/tasks?wait=5m"', script)
+            follow, wait = (executor.submit(self.run_shell, '/usr/bin/python3 -B -c "$@" 2>&1', PYTHON_CLIENT, mode,
+                                            str(silence_s)) for mode in ("follow", "wait"))
+        self.assertEqual(run.result().returncode, 0, run.result())
+        self.assertIn("\nab\n", run.result().stdout)
+        self.assertIn('"state":"done"', poll.result().stdout)
+        self.assertEqual((follow.result().stdout, wait.result().stdout), ("b'ab\\n'\n", "done\n"))
+
+
+class Caddy(BehindProxy, unittest.TestCase):
+    COMMAND, CONFIG = ["caddy", "run", "--config", "Caddyfile"], CADDY
+
+
+class HAProxy(BehindProxy, unittest.TestCase):
+    COMMAND, CONFIG = ["/usr/sbin/haproxy", "-f", "haproxy.cfg"], HAPROXY
