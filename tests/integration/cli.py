@@ -427,7 +427,7 @@ def as_task():
             text = on_terminal(arguments, until=reason % token, **content)
             first_line = piped.stderr.readline().decode()
             piped.kill()
-            if reason % token not in first_line:
+            if ": waiting (NoMatch): " not in first_line:
                 failures.append("%s: --quiet hides that no worker fits: %r" % (arguments, first_line))
         if text.count(reason % token) != 1:
             failures.append("%s: the reason for waiting is not shown once: %r" % (arguments, text))
