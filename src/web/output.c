@@ -115,6 +115,12 @@ find_length(const json_t *request, const json_t *task)
 
 	if (has_string(request, "stream", "files"))
 		return get_int(task, "files_bytes", 0);
+	if (has_string(request, "stream", "result")) {
+		size_t len;
+
+		free(get_bytes(task, "result", &len));
+		return MAX(get_int(task, "result_withheld_bytes", (int64_t)len) - get_int(request, "from", 0), 0);
+	}
 	if (!get_string(task, "ended") || get_int(request, "attempt", attempt) != attempt ||
 	    get_int(request, "lines", 0) || get_bool(request, "timestamps"))
 		return 0;

@@ -149,6 +149,13 @@ class Tasks(unittest.TestCase):
             poll.close()
             open_gate(cluster)
 
+    def test_result_data_is_a_stream(self):
+        with serve() as (cluster, web):
+            task = web.submit({"argv": ["sh", "-c", 'echo output; printf "\\377\\0" >$ZKQ_RESULT_FILE']})["id"]
+            cluster.result(task)
+            response = web("GET", "/v1/tasks/%s/output?stream=result" % task)
+            self.assertEqual((response.body, response.headers["Content-Length"]), (b"\xff\0", "2"))
+
     def test_run_reports_why_the_task_waits(self):
         with serve() as (_, web):
             connection = web.send("POST", "/v1/queues/default/run?cpus=999", "#!/bin/sh\ntrue\n")

@@ -205,9 +205,9 @@ class Task:
         self.info = message.get("task", self.info)
         if "incomplete" in message:
             raise make_error({"id": self.id, **message["incomplete"]}, OutputIncomplete)
-        if stream == "files" or self.info.get("log_complete"):
+        if stream in ("files", "result") or self.info.get("log_complete"):
             for name in ("stdout", "stderr") if stream == "both" else (stream,):
-                if received[name] != (size := self.info[name + "_bytes"]):
+                if received[name] != (size := self.info["result_withheld_bytes" if name == "result" else name + "_bytes"]):
                     text = f"received {received[name]} bytes of {name}, but the result records {size}; try again"
                     raise make_error({"id": self.id, "code": "OutputIncomplete", "message": text}, OutputIncomplete)
 
