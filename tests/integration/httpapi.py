@@ -134,6 +134,7 @@ class Tasks(unittest.TestCase):
             for wrong_size in size + 1, size // 2:
                 os.truncate(stdout, wrong_size)
                 self.assertFalse(web("GET", path + "/output?stream=stdout").complete)
+                self.assertEqual(cluster.zkq("logs", task["id"]).returncode, 1)
 
     def test_stopping_server_answers_waiting_clients(self):
         with serve() as (cluster, web):

@@ -286,7 +286,7 @@ START_TEST(masked_text_is_never_delivered)
 }
 END_TEST
 
-/* The worker ends its response properly, but its file is shorter than the output, or of unknown size. */
+/* The worker ends its response properly, but its file has another size than the output, or an unknown one. */
 START_TEST(short_file_is_incomplete)
 {
 	start_server();
@@ -295,6 +295,9 @@ START_TEST(short_file_is_incomplete)
 	ck_assert_str_eq(output(""), "partial OutputIncomplete: half");
 	EXPECT({ "/1/stdout?from=0", .headers = "" });
 	ck_assert_str_eq(output(""), "tail OutputIncomplete: a\nb\n");
+	make_ended(1, 0, 0);
+	EXPECT({ "/1/stdout?from=0", "", BODY("too long") });
+	ck_assert_str_eq(output(""), "partial OutputIncomplete: too long");
 	make_outcome((struct outcome){ .state = STATE_DONE, .has_exit = true }, "w1", 1);
 	EXPECT({ "/1/stdout?from=0&stderr=0", FRAMES, BODY("\1\0\0\4half") });
 	ck_assert_str_eq(output(""), "partial OutputIncomplete: half");
@@ -456,7 +459,8 @@ START_TEST(frames_across_connections)
 	submit_one();
 	start_server();
 	claim(1);
-	final_tail = "one\ntwo\nend\n";
+	final_tail = "wo\nend\n";
+	more_bytes = 5; /* the result then has 12 bytes of standard output, and 5 of standard error */
 	EXPECT({ "/1/stdout?from=0&stderr=0&follow=1", FRAMES, BODY("\1\0\0\4one\n\2\0\0\4er"), .breaks = true },
 	    { "/1/stdout?from=4&stderr=2&follow=1", FRAMES, BODY("\2\0\0\2r\n\1\0"), .breaks = true },
 	    { "/1/stdout?from=4&stderr=4&follow=1", FRAMES, BODY("\1\0\0\4two\n"), .breaks = true },

@@ -303,7 +303,7 @@ deliver_rest(struct output *output, const char *tail, size_t len)
 
 /*
  * Lets the sizes in the result decide whether the streams are complete. A response may have ended early: the log server
- * can find the files of an attempt before it learns that the attempt is running, and a file may have been removed.
+ * can find the files of an attempt before it learns that the attempt is running, and a file may have been changed.
  */
 static bool
 check_sizes(struct output *output)
@@ -312,7 +312,7 @@ check_sizes(struct output *output)
 
 	for (int i = 0; i < 2 && !dropped_bytes(output); i++)
 		fetch->streams[i].complete =
-		    !output->options.wanted[i] || fetch->streams[i].offset >= stream_size(output, i);
+		    !output->options.wanted[i] || fetch->streams[i].offset == stream_size(output, i);
 	return fetch_is_complete(fetch);
 }
 
