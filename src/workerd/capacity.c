@@ -99,16 +99,17 @@ read_units(struct arena *arena, char *text, struct resource *resource)
 	return why;
 }
 
-/* GPUs are always individual units, because a task must know which devices it has: gpu(2) means gpu[0-1]. */
+/* GPUs are always individual units, because a task must know which devices it has. capacity_add_gpus() names them. */
 static const char *
-read_gpu_count(struct arena *arena, const char *text, struct resource *resource)
+read_gpu_count(const char *text, struct resource *resource)
 {
 	char *end;
 	const long count = strtol(text, &end, 10);
 
 	if (*text < '0' || *text > '9' || *end || count > INDICES_MAX)
 		return "the number of GPUs must be a whole number from 0 to 256";
-	return count > 0 ? read_units(arena, arena_printf(arena, "0-%ld", count - 1), resource) : NULL;
+	resource->amount = count * UNIT;
+	return NULL;
 }
 
 /*
@@ -134,7 +135,7 @@ read_resource(struct arena *arena, char *text, struct resource *resource)
 		if (open == '[')
 			return read_units(arena, text + len + 1, resource);
 		if (strcmp(text, GPU) == 0)
-			return read_gpu_count(arena, text + len + 1, resource);
+			return read_gpu_count(text + len + 1, resource);
 		resource->amount = read_amount(text + len + 1);
 		return resource->amount > 0 ? NULL
 					    : "must be a number from 0.001 to 1000000 with at most three decimals";
@@ -188,6 +189,25 @@ read_resources(const char *text, struct capacity *capacity)
 			break;
 	}
 	return why;
+}
+
+/* Removes those units from allowed that a configured list lacks, or that exceed a configured count. */
+static void
+keep_configured_units(struct arena *arena, struct resource *allowed, const struct resource *configured)
+{
+	const char **names = arena_alloc(arena, INDICES_MAX * sizeof *names);
+	int64_t count = 0;
+
+	for (int i = 0; i < allowed->amount / UNIT && count < configured->amount / UNIT; i++) {
+		bool is_listed = !configured->units;
+
+		for (int j = 0; !is_listed && j < configured->amount / UNIT; j++)
+			is_listed = strcmp(configured->units[j], allowed->units[i]) == 0;
+		if (is_listed)
+			names[count++] = allowed->units[i];
+	}
+	allowed->units = names;
+	allowed->amount = count * UNIT;
 }
 
 /* ---- labels ---- */
@@ -273,18 +293,34 @@ capacity_read(const struct option_list *resources, const struct option_list *lab
 }
 
 const char *
-capacity_add_gpus(struct capacity *capacity, int detected)
+capacity_add_gpus(struct capacity *capacity, int detected, const char *given)
 {
+	struct arena *arena = &capacity->arena;
+	struct resource configured = { 0 }, gpus = { .name = GPU };
+	const char *why = NULL;
+
 	for (int i = 0; i < capacity->resource_count; i++) {
-		if (strcmp(capacity->resources[i].name, GPU) != 0)
-			continue;
-		capacity->has_gpus = true;
-		if (capacity->resources[i].amount == 0)
+		if (strcmp(capacity->resources[i].name, GPU) == 0) {
+			configured = capacity->resources[i];
 			capacity->resources[i] = capacity->resources[--capacity->resource_count];
-		return NULL;
+		}
 	}
-	capacity->has_gpus = detected > 0;
-	return detected > 0 ? read_resources(arena_printf(&capacity->arena, GPU "(%d)", detected), capacity) : NULL;
+	const int count = configured.name ? (int)(configured.amount / UNIT) : detected;
+	capacity->has_gpus = configured.name || detected > 0 || given;
+	if (count == 0)
+		return NULL;
+	if (!given && configured.units)
+		gpus = configured;
+	else if (!given)
+		why = read_units(arena, arena_printf(arena, "0-%d", count - 1), &gpus);
+	else if (*given)
+		why = read_units(arena, arena_copy(arena, given, strlen(given)), &gpus);
+	if (given && configured.name)
+		keep_configured_units(arena, &gpus, &configured);
+	if (gpus.amount < configured.amount)
+		why = "the setting resource has devices that *_VISIBLE_DEVICES does not allow; change one of them";
+	const char *full = gpus.amount > 0 ? add_resource(capacity, &gpus) : NULL;
+	return full ? full : why;
 }
 
 void

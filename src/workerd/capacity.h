@@ -13,7 +13,7 @@ struct capacity {
 	struct resource resources[RESOURCES_MAX];
 	int resource_count;
 	struct labels labels;
-	bool has_gpus; /* GPUs were detected or configured, even as gpu(0); set by capacity_add_gpus() */
+	bool has_gpus; /* GPUs were detected, restricted or configured, even as gpu(0); set by capacity_add_gpus() */
 };
 
 /*
@@ -30,9 +30,9 @@ const char *capacity_check_labels(const char *text);
 const char *capacity_read(const struct option_list *resources, const struct option_list *labels,
     struct capacity *capacity);
 /*
- * Call once after capacity_read(). Adds a resource gpu with the detected number of GPUs, unless the configuration
- * already has that resource. A configured gpu(0), which means "offer no GPUs", is removed from the list. Returns NULL,
- * or a static phrase if the GPUs cannot be added.
+ * Call once after capacity_read(). Sets the resource gpu to the configured GPUs or else the detected ones, and leaves it
+ * out if there are none. Unless given is NULL, only the devices in that list are used; see gpus_given(). Returns NULL,
+ * or a static phrase if some GPUs were left out.
  */
-const char *capacity_add_gpus(struct capacity *capacity, int detected);
+const char *capacity_add_gpus(struct capacity *capacity, int detected, const char *given);
 void capacity_free(struct capacity *capacity);

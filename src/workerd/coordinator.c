@@ -869,9 +869,12 @@ handle_hello(struct coordinator *c, const struct message *message)
 		}
 		return;
 	}
-	const char *why = capacity_add_gpus(&worker_options.capacity, message->hello.gpus);
+	const char *given = message->hello.given_gpus;
+	if (given)
+		log_info("worker %s: GPUs allowed by *_VISIBLE_DEVICES: %s", c->name, *given ? given : "none");
+	const char *why = capacity_add_gpus(&worker_options.capacity, message->hello.gpus, given);
 	if (why)
-		log_warning("worker %s: cannot offer its %d GPUs: %s", c->name, message->hello.gpus, why);
+		log_warning("worker %s: cannot offer all its GPUs: %s", c->name, why);
 	create_worker(c, message);
 }
 

@@ -8,6 +8,7 @@
 
 #include <glob.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
 
@@ -61,6 +62,67 @@ gpus_count(void)
 	return nvidia + amd;
 }
 
+struct devices {
+	const char *names[INDICES_MAX];
+	int count;
+};
+
+/* Returns the device that one entry of a *_VISIBLE_DEVICES variable selects, or NULL if the entry is invalid. */
+static const char *
+find_device(const struct devices *devices, const char *entry)
+{
+	char *end;
+	const long index = strtol(entry, &end, 10);
+
+	if (strncmp(entry, "GPU-", 4) == 0 || strncmp(entry, "MIG-", 4) == 0)
+		return entry;
+	return end > entry && !*end && index >= 0 && index < devices->count ? devices->names[index] : NULL;
+}
+
+/* Keeps the devices that list selects. As in CUDA and ROCm, an invalid or repeated entry ends the list. */
+static void
+select_devices(struct arena *arena, struct devices *devices, const char *list)
+{
+	const struct devices before = *devices;
+	char *rest = arena_copy(arena, list, strlen(list));
+
+	for (devices->count = 0; rest && devices->count < INDICES_MAX;) {
+		rest += strspn(rest, " ");
+		const char *name = find_device(&before, strsep(&rest, ","));
+
+		if (!name)
+			return;
+		for (int i = 0; i < devices->count; i++)
+			if (strcmp(devices->names[i], name) == 0)
+				return;
+		devices->names[devices->count++] = name;
+	}
+}
+
+const char *
+gpus_given(struct arena *arena, int detected)
+{
+	const bool may_be_amd = has_amd_gpus || detected == 0;
+	const char *rocr = may_be_amd ? getenv("ROCR_VISIBLE_DEVICES") : NULL;
+	const char *hip = may_be_amd ? getenv("HIP_VISIBLE_DEVICES") : NULL;
+	const char *cuda = hip ? hip : getenv("CUDA_VISIBLE_DEVICES");
+	struct devices devices = { .count = detected > 0 && detected < INDICES_MAX ? detected : INDICES_MAX };
+	const char *list = "";
+
+	if (!rocr && !cuda)
+		return NULL;
+	for (int i = 0; i < devices.count; i++)
+		devices.names[i] = arena_printf(arena, "%d", i);
+	if (rocr)
+		select_devices(arena, &devices, rocr);
+	/* HIP selects from the devices that ROCr leaves, but Slurm sets all variables to the same list. */
+	if (cuda && (!rocr || strcmp(cuda, rocr) != 0))
+		select_devices(arena, &devices, cuda);
+	for (int i = 0; i < devices.count; i++)
+		list = arena_printf(arena, "%s%s%s", list, i ? "," : "", devices.names[i]);
+	return list;
+}
+
 /* Returns "0,1,2" for a list of three devices. */
 static const char *
 renumber_devices(struct arena *arena, const char *devices)
@@ -76,7 +138,7 @@ const char *const *
 gpus_variables(struct arena *arena, const struct grant *grant)
 {
 	const char **list = arena_alloc(arena, 4 * sizeof *list);
-	const char *devices = "";
+	const char *devices = "", *order = getenv("CUDA_DEVICE_ORDER");
 
 	for (int i = 0; i < grant->need.resources.count; i++)
 		if (strcmp(grant->need.resources.list[i].name, GPU) == 0 && grant->units[i])
@@ -86,9 +148,9 @@ gpus_variables(struct arena *arena, const struct grant *grant)
 	list[1] = arena_printf(arena, "CUDA_VISIBLE_DEVICES=%s",
 	    has_amd_gpus && *devices ? renumber_devices(arena, devices) : devices);
 	/*
-	 * Make CUDA number the devices by bus address, or two tasks could refer to the same device by different
-	 * numbers.
+	 * All tasks must number the devices as the worker's own CUDA_VISIBLE_DEVICES does, or two tasks could refer to
+	 * the same device by different numbers.
 	 */
-	list[2] = "CUDA_DEVICE_ORDER=PCI_BUS_ID";
+	list[2] = arena_printf(arena, "CUDA_DEVICE_ORDER=%s", order ? order : "PCI_BUS_ID");
 	return list;
 }

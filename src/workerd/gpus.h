@@ -13,6 +13,12 @@
 /* Returns the number of NVIDIA GPUs or, if there is none, of AMD GPUs. */
 int gpus_count(void);
 /*
+ * Returns the devices to which the environment of this process restricts it, such as "2,3", or "" for none. Returns
+ * NULL if there is no restriction. detected is the result of gpus_count(); if it is 0, device numbers are not checked.
+ * The list is in arena.
+ */
+const char *gpus_given(struct arena *arena, int detected);
+/*
  * Returns the "NAME=VALUE" entries that restrict a task to the GPUs in grant, the resources assigned to it. If the
  * grant has no GPU, the entries hide all of them. The list is in arena and ends with NULL.
  */

@@ -297,6 +297,7 @@ walk_hello(struct walk *walk, struct message *message)
 	FIELD(walk, message->hello.disk.free_bytes);
 	FIELD(walk, message->hello.disk.total_bytes);
 	FIELD(walk, message->hello.gpus);
+	walk_string(walk, &message->hello.given_gpus);
 	walk_flag(walk, &message->hello.stopping);
 	FIELD(walk, message->hello.count);
 	if (walk->failed)

@@ -159,6 +159,8 @@ send_hello(struct runner *runner, const char *address)
 {
 	const struct runner_conf *conf = &runner->conf;
 	struct held_attempt *held = xcalloc(HASH_COUNT(runner->attempts.all) + 1, sizeof *held);
+	struct arena arena = { 0 };
+	const int gpus = gpus_count();
 	struct message message = { .kind = MSG_HELLO,
 		.hello = {
 		    .name = conf->name,
@@ -168,7 +170,8 @@ send_hello(struct runner *runner, const char *address)
 		    .log_token = conf->log_token,
 		    .unenforced = runner->unenforced[0] ? runner->unenforced : NULL,
 		    .disk = runner->disk,
-		    .gpus = gpus_count(),
+		    .gpus = gpus,
+		    .given_gpus = gpus_given(&arena, gpus),
 		    .stopping = runner->stopping,
 		    .attempts = held,
 		} };
@@ -183,6 +186,7 @@ send_hello(struct runner *runner, const char *address)
 	memcpy(message.hello.inc, runner->inc, sizeof message.hello.inc);
 	runner->greeted = true;
 	send_message(runner, &message);
+	arena_free(&arena);
 	free(held);
 	runner_send_queues(runner);
 	for (const struct attempt *attempt = runner->attempts.all; attempt; attempt = attempt->hh.next) {

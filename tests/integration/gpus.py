@@ -18,13 +18,14 @@ PRINT = 'echo "cuda=${CUDA_VISIBLE_DEVICES-unset} rocr=${ROCR_VISIBLE_DEVICES-un
 
 class Machines(Cluster):
     devices = "true"    # shell command that creates the devices of the next worker
+    variables = ""      # its NAME=VALUE settings
 
     def program(self, name):
-        prefix = ["unshare", "-m", "sh", "-c", PRIVATE_DEV % self.devices, "sh"] if name == "zkq-worker" else []
-        return prefix + super().program(name)
+        prefix = ["unshare", "-m", "sh", "-c", PRIVATE_DEV % self.devices, "sh", "env", *self.variables.split()]
+        return (prefix if name == "zkq-worker" else []) + super().program(name)
 
-    def worker_with(self, devices, name, *extra):
-        self.devices = devices
+    def worker_with(self, devices, name, *extra, variables=""):
+        self.devices, self.variables = devices, variables
         return self.worker(name, 4, extra=extra)
 
     def visible(self, worker, *options):
@@ -63,13 +64,26 @@ class Gpus(unittest.TestCase):
                 self.assertEqual(cluster.visible(worker, "--gpus=1"), second)
                 cluster.zkq("cancel", task)
 
+    def test_only_given_devices(self):
+        with Machines() as cluster:
+            cluster.dispatcher("d1")
+            cluster.worker_with(NVIDIA, "second", variables="CUDA_VISIBLE_DEVICES=1")
+            cluster.worker_with(NVIDIA, "hidden", variables="CUDA_VISIBLE_DEVICES=")
+            cluster.worker_with(AMD, "rocr", variables="ROCR_VISIBLE_DEVICES=1 CUDA_VISIBLE_DEVICES=1")
+            cluster.worker_with(AMD, "hip", variables="ROCR_VISIBLE_DEVICES=1,0 HIP_VISIBLE_DEVICES=0")
+            cluster.ready(4)
+            self.assertEqual([cluster.offered(name) for name in ("second", "hidden", "rocr", "hip")], [1, None, 1, 1])
+            self.assertEqual(cluster.visible("second", "--gpus=1", "-e", "CUDA_VISIBLE_DEVICES=0"), "cuda=1 rocr=1")
+            self.assertEqual(cluster.visible("hidden", "-e", "CUDA_VISIBLE_DEVICES=0"), "cuda= rocr=")
+            self.assertEqual([cluster.visible(name, "--gpus=1") for name in ("rocr", "hip")], ["cuda=0 rocr=1"] * 2)
+
     def test_coordinator_sees_no_devices(self):
         """As with the systemd units, whose coordinator has PrivateDevices=yes."""
         with Machines() as cluster:
             cluster.dispatcher("d1")
             socket = cluster.folder + "/socket"
-            cluster.worker_with(NVIDIA, "w1", "--runner=" + socket)
+            cluster.worker_with(NVIDIA, "w1", "--runner=" + socket, variables="CUDA_VISIBLE_DEVICES=1,0")
             cluster.wait(lambda: os.path.exists(socket), 30, "the runner listens")
             cluster.worker_with("true", "w1", "--attach=" + socket)
             cluster.ready(1)
-            self.assertEqual(cluster.visible("w1", "--gpus=2"), "cuda=0,1 rocr=0,1")
+            self.assertEqual(cluster.visible("w1", "--gpus=2"), "cuda=1,0 rocr=1,0")

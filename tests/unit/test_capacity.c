@@ -4,6 +4,7 @@
 #include <stdlib.h>
 
 #include "workerd/capacity.h"
+#include "workerd/gpus.h"
 
 static struct capacity capacity;
 
@@ -56,12 +57,35 @@ static const struct {
 	int detected, offered;
 	const char *last_device;
 	bool has_gpus;
+	const char *variable; /* the worker's CUDA_VISIBLE_DEVICES */
+	bool warns;
 } gpu_cases[] = {
-	{ "mem(1G)", 0, 0, NULL, false },
-	{ "mem(1G)", 3, 3, "2", true },
-	{ "mem(1G),gpu[4,7]", 3, 2, "7", true },
-	{ "mem(1G),gpu(2)", 0, 2, "1", true },
-	{ "mem(1G),gpu(0)", 3, 0, NULL, true },
+	{ "mem(1G)", 0, 0, NULL, false, NULL, false },
+	{ "mem(1G)", 3, 3, "2", true, NULL, false },
+	{ "mem(1G),gpu[4,7]", 3, 2, "7", true, NULL, false },
+	{ "mem(1G),gpu(2)", 0, 2, "1", true, NULL, false },
+	{ "mem(1G),gpu(0)", 3, 0, NULL, true, NULL, false },
+	{ "mem(1G)", 4, 2, "3", true, "2,3", false },
+	{ "mem(1G)", 4, 2, "1", true, "3, 01", false },
+	{ "mem(1G)", 4, 0, NULL, true, "", false },
+	{ "mem(1G)", 4, 0, NULL, true, "-1", false },
+	{ "mem(1G)", 4, 0, NULL, true, "NoDevFiles", false },
+	{ "mem(1G)", 4, 0, NULL, true, "1-3", false },
+	{ "mem(1G)", 4, 2, "2", true, "0,2,-1,1", false },
+	{ "mem(1G)", 4, 1, "3", true, "3,4,0", false },
+	{ "mem(1G)", 4, 1, "1", true, "1,1,2", false },
+	{ "mem(1G)", 4, 1, "1", true, "1,", false },
+	{ "mem(1G)", 4, 2, "GPU-91c2", true, "GPU-5f3a,GPU-91c2", false },
+	{ "mem(1G)", 1, 2, "MIG-GPU-5f3a/2/0", true, "MIG-7b,MIG-GPU-5f3a/2/0", false },
+	{ "mem(1G)", 4, 1, "2", true, "2,GPU-a b", true },
+	{ "mem(1G)", 0, 0, NULL, true, "2,3", false },
+	{ "mem(1G),gpu(2)", 0, 2, "3", true, "2,3", false },
+	{ "mem(1G),gpu(1)", 4, 1, "2", true, "2,3", false },
+	{ "mem(1G),gpu(4)", 4, 2, "3", true, "2,3", true },
+	{ "mem(1G),gpu(2)", 4, 0, NULL, true, "", true },
+	{ "mem(1G),gpu(0)", 4, 0, NULL, true, "2,3", false },
+	{ "mem(1G),gpu[3]", 4, 1, "3", true, "2,3", false },
+	{ "mem(1G),gpu[0-2]", 4, 1, "2", true, "2,3", true },
 };
 
 START_TEST(adds_detected_gpus)
@@ -71,7 +95,13 @@ START_TEST(adds_detected_gpus)
 
 	ck_assert_ptr_null(capacity_read(&(struct option_list){ &configured, 1 }, &(struct option_list){ 0 },
 	    &capacity));
-	ck_assert_ptr_null(capacity_add_gpus(&capacity, gpu_cases[_i].detected));
+	unsetenv("CUDA_VISIBLE_DEVICES");
+	unsetenv("HIP_VISIBLE_DEVICES");
+	unsetenv("ROCR_VISIBLE_DEVICES");
+	if (gpu_cases[_i].variable)
+		setenv("CUDA_VISIBLE_DEVICES", gpu_cases[_i].variable, 1);
+	const char *given = gpus_given(&capacity.arena, gpu_cases[_i].detected);
+	ck_assert_int_eq(capacity_add_gpus(&capacity, gpu_cases[_i].detected, given) != NULL, gpu_cases[_i].warns);
 	ck_assert_int_eq(capacity.has_gpus, gpu_cases[_i].has_gpus);
 	ck_assert_int_eq(capacity.resource_count, offered ? 2 : 1);
 	if (offered) {

@@ -134,6 +134,7 @@ START_TEST(hello_round_trips)
 	};
 	memcpy(message.hello.inc, "a1b2c3d4", 9);
 	message.hello.r = 4;
+	message.hello.given_gpus = "";
 	message.hello.process = (struct process_id){ .host = "h", .boot = "b", .pid = 12, .start = 99 };
 	message.hello.attempts = held;
 	message.hello.count = 2;
@@ -143,6 +144,7 @@ START_TEST(hello_round_trips)
 	ck_assert_str_eq(back.hello.process.host, "h");
 	ck_assert_int_eq(back.hello.process.start, 99);
 	ck_assert_ptr_null(back.hello.log);
+	ck_assert_str_eq(back.hello.given_gpus, "");
 	ck_assert_int_eq(back.hello.count, 2);
 	ck_assert_int_eq(back.hello.attempts[0].claim.n, 1);
 	ck_assert(!back.hello.attempts[0].ended);
