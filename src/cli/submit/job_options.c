@@ -260,6 +260,8 @@ add_lines(json_t *job, json_t *tasks)
 	json_decref(probe);
 	if (code == 0)
 		code = job_input_read(&input, tasks);
+	if (code == 0 && file)
+		task_options_add_software(json_object_get(job, "defaults"), tasks);
 	if (code == 0)
 		warn_about_local_programs(json_object_get(job, "defaults"), tasks);
 	return code;

@@ -39,6 +39,7 @@ typedef int convert_fn(json_t *task, const char *key, const char *text);
 
 static const char *queue, *env_file, *shell, *script_option;
 static bool non_exclusive, at_most_once, here;
+static json_t *software_variables; /* those of --here that only a task without an image gets */
 static struct option_list sent_paths;
 static struct script script;
 static bool bare_limit;            /* the time limit has no unit, which other schedulers would read as minutes */
@@ -218,20 +219,51 @@ add_own_environment(json_t *task)
 {
 	static const char own[] =
 	    "_ DBUS_SESSION_BUS_ADDRESS DISPLAY HOME HOSTNAME LOGNAME OLDPWD PWD SHLVL TERM TMPDIR "
-	    "USER XDG_RUNTIME_DIR";
+	    "USER XDG_RUNTIME_DIR CUDA_VISIBLE_DEVICES HIP_VISIBLE_DEVICES NVIDIA_VISIBLE_DEVICES ROCR_VISIBLE_DEVICES";
+	/* These locate installed software. An image has its own values. */
+	static const char software[] =
+	    "BASH_ENV CARGO_HOME CLASSPATH CONDA_DEFAULT_ENV CONDA_EXE CONDA_PREFIX CONDA_SHLVL CPATH CUDA_HOME "
+	    "CURL_CA_BUNDLE GEM_HOME GEM_PATH GOPATH GOROOT JAVA_HOME LANG LD_LIBRARY_PATH LD_PRELOAD LIBRARY_PATH "
+	    "MANPATH NODE_PATH PATH PERL5LIB PKG_CONFIG_PATH PYTHONHOME PYTHONPATH REQUESTS_CA_BUNDLE RUSTUP_HOME "
+	    "R_HOME R_LIBS R_LIBS_USER SHELL SSL_CERT_DIR SSL_CERT_FILE VIRTUAL_ENV XDG_CACHE_HOME XDG_CONFIG_HOME "
+	    "XDG_DATA_DIRS XDG_DATA_HOME";
 
+	software_variables = json_object();
 	current_option = "here";
 	for (char **entry = environ; *entry; entry++) {
 		char *name = xstrndup(*entry, strcspn(*entry, "="));
 		const char *value = *entry + strlen(name);
+		json_t *target =
+		    has_word(software, name) ? software_variables : ensure_member(task, "env", json_object);
 
 		if (*value && is_variable(name) && !has_word(own, name) && strncmp(name, "ZKQ_", 4) != 0 &&
-		    strncmp(name, "SSH_", 4) != 0 &&
-		    json_object_set_new(ensure_member(task, "env", json_object), name, json_string(value + 1)) != 0)
+		    strncmp(name, "SSH_", 4) != 0 && json_object_set_new(target, name, json_string(value + 1)) != 0)
 			cli_message("warning: the variable %s is not passed, because it is not UTF-8", name);
 		free(name);
 	}
 	return add_directory(task, "cwd", ".");
+}
+
+void
+task_options_add_software(json_t *defaults, json_t *tasks)
+{
+	bool has_image = false;
+	const char *name;
+	json_t *task, *value;
+	size_t i;
+
+	if (!software_variables || get_string(defaults, "image"))
+		return;
+	json_t *env = ensure_member(defaults, "env", json_object);
+	json_object_foreach (env, name, value)
+		json_object_del(software_variables, name);
+	json_array_foreach (tasks, i, task)
+		has_image |= get_string(task, "image") != NULL;
+	if (!has_image)
+		json_object_update(env, software_variables);
+	json_array_foreach (tasks, i, task)
+		if (has_image && !get_string(task, "image"))
+			json_object_update_missing(ensure_member(task, "env", json_object), software_variables);
 }
 
 /* Without a working directory, a relative path can only mean the current directory. */
@@ -877,6 +909,8 @@ task_options_make(char **operands, json_t *task)
 		for (int i = 0; code == 0 && table->fields[i].key; i++)
 			if (options_given(table->options[i].name))
 				code = add_option(task, &table->options[i], &table->fields[i]);
+	if (!options_given("file"))
+		task_options_add_software(task, NULL);
 	if (code == 0)
 		code = add_files(task, operands);
 	if (code == 0)

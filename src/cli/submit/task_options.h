@@ -33,6 +33,11 @@ const char *task_options_used(void);
  * only the syntax of the options; the methods validate the task.
  */
 int task_options_make(char **operands, json_t *task);
+/*
+ * With --here, adds PATH and the other variables that locate installed software to those tasks that have no image. Call
+ * this after reading the lines of --file into the array tasks; otherwise task_options_make() does it.
+ */
+void task_options_add_software(json_t *defaults, json_t *tasks);
 /* Returns a new JSON string with the data in base64. */
 json_t *task_encode_base64(const char *data, size_t len);
 /* Sets the command of a task. argv is NULL-terminated, and may hold any bytes. */
