@@ -1128,6 +1128,8 @@ apply_features(struct attempt *attempt, const char *const **environment)
 		return false;
 	}
 	*environment = environment_add_names(arena, *environment, spec->env);
+	*environment = environment_override(arena, *environment,
+	    (const char *[]){ arena_printf(arena, "ZKQ_IMAGE=%s", spec->image), NULL });
 	spec->argv = container_command(arena, image_command, spec->image, spec->argv);
 	attempt->in_container = true;
 	return true;

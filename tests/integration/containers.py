@@ -46,9 +46,10 @@ class Prefix(unittest.TestCase):
             cluster.judge([task], {"done"})
 
 
-class Runtime:
-    """The tests for each runtime. A subclass has a uid of its own, programs, image_command() and create_image()."""
+class Fixture:
+    """A worker with a real runtime. A subclass has a uid of its own, programs, image_command() and create_image()."""
     mounts = "true"
+    user = "boxer"
 
     def setUp(self):
         conditions.require_other_users(self.uid)
@@ -68,7 +69,7 @@ class Runtime:
         cluster.dispatcher("d1")
         self.worker = Worker("w1", ["unshare", "-m", "sh", "-c", PRIVATE.format(self.uid, self.mounts), "sh", cluster.folder] +
                              cluster.program("zkq-worker") + [
-            "--zk=" + self.proxy.endpoint + cluster.ensemble.chroot, "--name=w1", "--slots=4", "--user=boxer",
+            "--zk=" + self.proxy.endpoint + cluster.ensemble.chroot, "--name=w1", "--slots=4", "--user=" + self.user,
             "--lost-after=%ds" % cluster.lost_after_s, "--state-dir=%s/state" % cluster.folder, "--resource=gpu[3]",
             "--secrets=DB=%s/db" % cluster.folder, "--image-command=" + self.image_command()], cluster.environment, cluster.folder)
         cluster.daemons.append(self.worker)
@@ -91,6 +92,20 @@ class Runtime:
 
     def run_task(self, *arguments, **options):
         return self.cluster.zkq("run", *arguments, seconds=90, **options)
+
+    def check_programs(self):
+        """--here keeps the PATH of the image, and a missing program is named."""
+        directory = self.cluster.folder + "/home"
+        done = self.run_task(self.image, "--here", "-C", directory, "--shell", "echo $PATH")
+        self.assertEqual(done.stdout, "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin\n", done.stderr)
+        for missing in ("no-such-tool", "/usr/bin/dpkg"):
+            done = self.run_task("-q", self.image, "--", missing)
+            self.assertIn(missing, done.stderr)
+            self.assertIn(done.returncode, self.missing_codes, done.stderr)
+
+
+class Runtime(Fixture):
+    """The tests for each runtime."""
 
     def processes(self):
         """Returns the cgroup of each live process that the worker has started as the user or in its containers."""
@@ -178,6 +193,7 @@ class Runtime:
 
     def test_container_lifecycle(self):
         self.check_task()
+        self.check_programs()
         self.check_many()
         self.check_stops()
         self.check_lease()
@@ -187,18 +203,44 @@ class Runtime:
         self.cluster.wait(lambda: not self.processes(), 30, "the container dies with the runner")
 
 
-@stories.slow
-class Podman(Runtime, unittest.TestCase):
-    uid = 54100
+class PodmanFixture(Fixture):
     programs = ("podman", "crun", "runc", "catatonit", "newuidmap")
+    missing_codes = (127,)
 
     def image_command(self):
         return self.cluster.folder + "/commands/run-podman"
 
-    def create_image(self, directory):
-        done = self.run_task("--shell", "tar -C %s -c . | podman --cgroup-manager=cgroupfs import -q - localhost/test" % directory)
+    def create_image(self, directory, name="localhost/test", options=""):
+        done = self.run_task("--shell", "tar -C %s -c . | podman --cgroup-manager=cgroupfs import -q %s - %s" % (directory, options, name))
         self.assertEqual(done.returncode, 0, done.stderr)
-        return "localhost/test"
+        return name
+
+    def test_image_with_user(self):
+        """The command runs as the image's user, who owns the task's files. The host sees the task's user."""
+        cluster, directory = self.cluster, self.cluster.folder + "/home"
+        write(cluster.folder + "/image/etc/passwd", "root:x:0:0::/:/bin/sh\napp:x:1000:100::/tmp:/bin/sh\n")
+        os.chmod(cluster.folder + "/image/etc/passwd", 0o644)
+        write(cluster.folder + "/in", "sent\n")
+        script = ('#!/bin/sh -e\numask 077; mkdir -p private; cat "$ZKQ_SCRATCH/in" >private/out; test -n "$DB"\n'
+                  'echo hello >"$ZKQ_MESSAGE_FILE"; echo "$(id -u):$(id -g) $PATH" >"$ZKQ_RESULT_FILE"')
+        for user, ids, options in (("70000:0", "70000:0", ["-C", directory]), ("app", "1000:100", [])):
+            image = self.create_image(cluster.folder + "/image", "localhost/user", "-c USER=%s -c ENV=PATH=/bin:/opt" % user)
+            done = self.run_task("--image=" + image, *options, "--secret=DB", "--send=in", "--return=private/out", "--script=-", text=script)
+            self.assertEqual((done.returncode, cluster.zkq("get", "--result", "last").stdout), (0, ids + " /bin:/opt\n"), done.stderr)
+            with open(cluster.folder + "/private/out", encoding="ascii") as file:
+                self.assertEqual(file.read(), "sent\n")
+            shutil.rmtree(cluster.folder + "/private")
+        created, owner = os.stat(directory + "/private/out"), 0 if self.user == "root" else self.uid
+        self.assertEqual((created.st_uid, created.st_gid), (owner, owner))
+        done = self.run_task("--image=" + image, "--script=-", text="#!/bin/bash -e\ntrue\n")
+        self.assertEqual(done.returncode, 127, done.stderr)
+        self.assertIn("/bin/bash: not found in the image localhost/user", done.stderr)
+        cluster.wait(lambda: not glob.glob(cluster.folder + "/state/scratch/*/"), 60, "the scratch directories are removed")
+
+
+@stories.slow
+class Podman(PodmanFixture, Runtime, unittest.TestCase):
+    uid = 54100
 
     def check_cleanup(self):
         task, = self.cluster.submit(self.image, "true")
@@ -213,9 +255,22 @@ class PodmanUnified(Podman):
 
 
 @stories.slow
+class PodmanRoot(PodmanFixture, unittest.TestCase):
+    """Tasks run as root, with a private image store."""
+    uid = 54104
+    user = "root"
+    mounts = PodmanUnified.mounts + " && mkdir -p /var/lib/containers && mount -t tmpfs -o mode=755 none /var/lib/containers"
+
+    def image_command(self):
+        # Root's podman raises these limits by default, which the test machine may forbid.
+        return super().image_command() + " --ulimit nofile=1024:1024 --ulimit nproc=4096:4096"
+
+
+@stories.slow
 class Apptainer(Runtime, unittest.TestCase):
     uid = 54102
     programs = ("apptainer",)
+    missing_codes = (127, 255)
 
     def image_command(self):
         return "env ZKQ_APPTAINER_DIR=%s %s/commands/run-apptainer" % (os.path.dirname(shutil.which("apptainer")), self.cluster.folder)
