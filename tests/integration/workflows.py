@@ -105,6 +105,42 @@ class Snakemake(Workflow):
         self.assertEqual(self.read("a.sorted") + self.read("b.sorted"), "a\nb\nc\n")
         self.assertEqual([(task["name"], task["state"]) for task in self.tasks()], [("sort", "done")] * 2)
 
+    def check_interrupted_job(self, interrupt):
+        """The first task leaves half of its output. Snakemake must remove that before the job runs again."""
+        self.write("Snakefile", 'rule table:\n    output: "out"\n    shell: "trap \'\' TERM; echo first >> out; echo $ZKQ_ID >> started; '
+                   '[ $ZKQ_WORKER = w2 ] || sleep 1000; echo second >> out"\n')
+        self.cluster.zkq("queue", "create", "other")
+        worker = self.cluster.worker("doomed", extra=["--queues=other"])
+        snakemake = self.snakemake("--retries=1", "--default-resources", "zkq_queue=other", "zkq_options='--kill-grace 0'")
+        self.wait_started(1)
+        interrupt(worker)
+        self.cluster.worker("w2", extra=["--queues=other"])
+        self.finish(snakemake, 0)
+        self.assertEqual((self.read("out"), self.states()), ("first\nsecond\n", ["done", "lost"]))
+
+    def test_lost_worker(self):
+        self.check_interrupted_job(lambda worker: worker.kill())
+
+    def test_drain_with_deadline(self):
+        self.check_interrupted_job(lambda _: self.cluster.zkq("worker", "drain", "--deadline=1s", "doomed"))
+
+    def requested_memory(self, *arguments):
+        """Returns the MiB that the task of each rule requests, and Snakemake's output."""
+        rules = {"plain": "", "grouped": 'group: "grouped"', "own": "resources: mem_mb=1500", "same": "resources: mem_mb=1000"}
+        self.write("Snakefile", "".join('rule %s:\n    output: "%s.out"\n    %s\n    shell: "echo ${{ZKQ_MEM-0}} > {output}"\n'
+                                        % (name, name, line) for name, line in rules.items()))
+        output = self.finish(self.snakemake(*rules, *arguments), 0)
+        return {name: int(self.read(name + ".out")) >> 20 for name in rules}, output
+
+    def test_default_memory_is_no_limit(self):
+        self.assertEqual(self.requested_memory()[0], {"plain": 0, "grouped": 0, "own": 1500, "same": 1000})
+
+    def test_default_memory_with_other_default_resources(self):
+        """The option replaces the setting of the profile, which brings Snakemake's default back."""
+        memory, output = self.requested_memory("--default-resources", "zkq_queue=default")
+        self.assertEqual(memory, {"plain": 0, "grouped": 0, "own": 1500, "same": 0})
+        self.assertEqual(output.count("add mem_mb=None to --default-resources"), 1)
+
     def test_failure(self):
         self.write("Snakefile", 'rule broken:\n    output: "out"\n    shell: "echo $((6 * 7)) errors >&2; exit 3"\n')
         output = self.finish(self.snakemake("--retries=1"), 1)
