@@ -1319,7 +1319,9 @@ def crontabs():
         """stored: the expected fields of schedules and of their tasks, by name."""
         tree = Tree(CLUSTER, leaders=1, more=schedules_fixture())
         done = run(["cron", "import", *(arguments or ["--tz=Europe/Berlin"])], inject, tree, stdin=text)
-        done.stderr = done.stderr.partition(b"zkq cron: these jobs may run on any worker")[0]
+        done.stderr, _, general = done.stderr.partition(b"zkq cron: these jobs may run on any worker")
+        if general and b"a run starts again if its worker is lost" not in general:
+            failures.append("cron import: %s: %r" % (title, general))
         expect("cron import: " + title, done, code, err=said, **output)
         for name, record in stored.items():
             found = tree.record(QUEUE + "/schedules/" + name)

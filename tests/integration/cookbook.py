@@ -53,7 +53,8 @@ class Tasks(unittest.TestCase):
         log, names = site.share("log"), ["live/%04d" % number for number in range(1, count + 1)]
         names[-1] = "studio/take 2/it's $(late)"
         site.replacements["-o zkq-task"] = "-o " + site.task_user
-        site.install("lame", 'echo "$2" >>$SRV/log/calls\nread -r sound <"$2" && echo "mp3 of $sound" >"$3" && exit\n'
+        # This converter appends, so the result shows whether the remains of a failed attempt were removed.
+        site.install("lame", 'echo "$2" >>$SRV/log/calls\nread -r sound <"$2" && echo "mp3 of $sound" >>"$3" && exit\n'
                      'echo partial >"$3"; echo "lame: unsupported audio format" >&2; exit 1')
         for name in names:
             write("%s/audio/%s.wav" % (site.srv, name), "" if name in ("live/0017", "live/0042") else name + "\n")
@@ -93,6 +94,7 @@ class Tasks(unittest.TestCase):
         log = site.share("log")
         site.replacements["chown zkq-task"] = "chown " + site.task_user
         write(site.srv + "/etl/orders.csv", "".join("%d,%s\n" % (i, "abc"[i % 3]) for i in range(40)))
+        write(site.srv + "/etl/clean7", "left by an earlier run\n")
         site.install("cut", 'echo $3 >>$SRV/log/calls\n[ $3 != part2 ] || [ -e $SRV/log/fixed ] || exit 3\n'
                      'exec %s "$@"' % shutil.which("cut"))
         site.save()
@@ -126,8 +128,9 @@ class Tasks(unittest.TestCase):
 
         # The database of db1 is down, but its worker is up. Whichever replica is tried first fails.
         db1.start("zkq-worker")
-        db2.install("pg_dump", '[ $ZKQ_ATTEMPT != 1 ] && echo dump >"$7"')
+        db2.install("pg_dump", 'echo dump >>"$7"; [ $ZKQ_ATTEMPT != 1 ]')
         self.assertRegex(site.desk.output("zkq cron run --wait backup && zkq show last"), r"DONE .* on db2 +attempt [23]")
+        self.assertEqual([read(path) for path in glob.glob(backups + "/*")], ["dump\n"])
         db2.stop("zkq-worker")
         self.assertEqual(site.desk.bash("zkq cron run --wait backup")[0], 1)
         site.until(lambda: site.mails("connection refused"), "the failure is reported")
@@ -358,7 +361,7 @@ class Operations(unittest.TestCase):
         site.run()
         self.assertFalse(os.path.exists(desk.home + "/table"))
         write(site.srv + "/broken", "")
-        desk.output("zkq cron run sync-stock")
+        self.assertIn("at-most-once", desk.output("zkq cron run sync-stock && zkq show --json last"))
         self.assertIn("To: ops@example.org", site.until(lambda: site.mails("no stock"), "the failure is reported")[0])
         site.run()
         self.assertEqual((read(desk.home + "/table"), json.loads(desk.output("zkq cron list --json"))["items"]), (table, []))

@@ -466,6 +466,8 @@ report_general_differences(void)
 		cli_message("unlike cron, a run is skipped while the previous one is unfinished (see --overlap)");
 	if (!catch_up)
 		cli_message("unlike cron, the last run missed in an outage starts late (see --catch-up)");
+	if (!json_object_get(common_task, "mode"))
+		cli_message("unlike cron, a run starts again if its worker is lost (see --at-most-once)");
 }
 
 static int

@@ -59,6 +59,20 @@ def test_exception_after_the_last_retry(cluster):
     assert isinstance(future.exception(), ZeroDivisionError) and future.task.refresh().state == "dead"
 
 
+def test_second_attempt_finds_no_remains(cluster):
+    def call():
+        found = os.path.exists("partial"), os.path.getsize("zkq-values"), os.path.getsize(os.environ["ZKQ_RESULT_FILE"])
+        if os.environ["ZKQ_ATTEMPT"] == "1":
+            for path in ("partial", "zkq-values", os.environ["ZKQ_RESULT_FILE"]):
+                with open(path, "w", encoding="ascii") as file:
+                    file.write("half")
+            os._exit(1)
+        return found
+
+    with zkq.Executor(retries=1, retry_delay=0.01) as executor:
+        assert executor.submit(call).result() == (False, 0, 0)
+
+
 def test_outcomes_that_cannot_come_back(plain):
     class Picky(Exception):
         def __init__(self, first, second):
