@@ -247,6 +247,21 @@ apply_return_error(struct attempt *attempt)
 	outcome->reason = attempt->return_error;
 }
 
+/*
+ * Marks a task for one worker as failed if it lost processes. It has probably restarted a daemon, which is now dead, so
+ * a rolling run must not continue with the next machine.
+ */
+static void
+apply_killed_orphans(struct attempt *attempt)
+{
+	struct outcome *outcome = &attempt->outcome;
+
+	if (!attempt->fails_with_orphans || !outcome->orphans_killed || outcome->state != STATE_DONE)
+		return;
+	outcome->state = STATE_FAILED;
+	outcome->reason_code = END_ORPHANS_KILLED;
+}
+
 /* ---- stopping ---- */
 
 /* Signals the task's process group, or only the child if it has not created its group yet. */
@@ -607,6 +622,7 @@ end_when_finished(struct attempt *attempt)
 		record_spawn_error(attempt);
 	} else {
 		evaluate_exit(attempt);
+		apply_killed_orphans(attempt);
 		apply_return_error(attempt);
 	}
 	arena_free(&attempt->spec_arena);
@@ -1309,6 +1325,7 @@ prepare(struct attempt *attempt, const struct message *message)
 	 */
 	attempt->start_by_ms = attempt->exclusive ? host->lease.kill_by_ms : 0;
 	attempt->kill_grace_ms = spec->kill_grace_ms >= 0 ? spec->kill_grace_ms : KILL_GRACE_MS;
+	attempt->fails_with_orphans = spec->when.on != NULL;
 	attempt->has_gpus = message->start.has_gpus;
 	attempt->warn_signal = spec->warn_signal;
 	attempt->warn_before_ms = spec->warn_before_ms;

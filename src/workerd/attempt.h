@@ -179,6 +179,7 @@ struct attempt {
 	uint64_t process_memory_max; /* per-process memory limit in bytes, used without a cgroup limit; 0 = none */
 	bool out_of_memory;          /* the kernel's OOM killer has killed a process in the attempt's cgroup */
 	int orphan_count;            /* processes that outlived the main one and had to be killed */
+	bool fails_with_orphans;     /* the task is for one worker, as the members of a rolling run are */
 	char reason[SPAWN_ERROR_TEXT_SIZE + 40];
 	struct outcome outcome; /* valid when ENDED; its strings are owned by this struct */
 

@@ -197,6 +197,9 @@ kill_orphan(pid_t pid, const struct attempt *owner)
  * Handles an orphaned process whose mark (see process_mark()) matches no attempt: it has changed its mark, or the
  * health command started it. The process is counted in the orphans of every attempt that it may descend from, and is
  * killed when none of these attempts may run any longer.
+ *
+ * While the process is spared for a running attempt, it counts only for attempts that fail with orphans, until their
+ * grace is over. Otherwise a rolling run would continue, and its daemons would be killed later.
  */
 static void
 check_unknown_orphan(struct attempts *attempts, pid_t pid, uint64_t mark)
@@ -205,24 +208,22 @@ check_unknown_orphan(struct attempts *attempts, pid_t pid, uint64_t mark)
 	const uid_t uid = process_user(pid);
 	struct process process;
 	struct attempt *attempt;
-	bool in_grace = false;
+	bool in_grace = false, spared = false;
 
 	/* As pid 1 of a container, the runner also inherits processes that belong to no task. */
 	if (!ours && getpid() == 1)
 		return;
 	double born =
 	    process_read(pid, &process) ? (double)(process.start + 1) / (double)sysconf(_SC_CLK_TCK) : HUGE_VAL;
-	for (attempt = attempts->running; attempt && !ours; attempt = attempt->hh_pid.next) {
-		if (may_own(attempt, uid, born))
-			return;
-	}
+	for (attempt = attempts->running; attempt && !ours && !spared; attempt = attempt->hh_pid.next)
+		spared = may_own(attempt, uid, born);
 	DL_FOREACH (attempts->clearing, attempt) {
-		if (!may_own(attempt, uid, born))
+		if (!may_own(attempt, uid, born) || (spared && (!attempt->fails_with_orphans || attempt->killed)))
 			continue;
 		attempt->orphans++;
 		in_grace |= !attempt->killed;
 	}
-	if (ours || !in_grace)
+	if (ours || (!in_grace && !spared))
 		kill_orphan(pid, NULL);
 }
 

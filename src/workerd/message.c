@@ -270,6 +270,7 @@ walk_spec(struct walk *walk, struct task_spec *task)
 	FIELD(walk, task->warn_signal);
 	FIELD(walk, task->warn_before_ms);
 	walk_string(walk, &task->retry_of);
+	walk_string(walk, &task->when.on);
 	walk_string(walk, &task->schedule);
 	walk_string(walk, &task->scheduled_time);
 	FIELD(walk, task->missed);

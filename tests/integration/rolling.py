@@ -81,6 +81,26 @@ class Rolling(unittest.TestCase):
             self.assertEqual(ledger.lines(), in_turn("n1", "n2", "n9", "n9", "n10", "n11"))
             cluster.judge()
 
+    def test_killed_daemon_stops_the_run(self):
+        """The script starts a daemon as hbase-daemon.sh does. Retries of the job and of its member fail too."""
+        with Cluster() as cluster:
+            cluster.dispatcher("d1")
+            for name in "w1", "w2":
+                cluster.worker(name)
+            cluster.ready(2)
+            ledger = Ledger(cluster.folder)
+            command = ["--kill-grace=0", "--", "sh", "-c", 'echo $ZKQ_WORKER >> "$0"; nohup setsid sleep 1000 &', ledger.path]
+            done = cluster.zkq("submit", "--wait", "--all-workers", "--rolling=1", *command)
+            job = done.stdout.strip()
+            self.assertEqual((done.returncode, cluster.result(job)["job"]["members"]), (125, {"failed": "1", "skipped": "2"}))
+            self.assertRegex(done.stderr, "FAILED .*let systemd start the daemon, with systemctl or systemd-run")
+            for selected in job + "[1]", job:
+                self.assertEqual(cluster.zkq("wait", retry(cluster, selected)).returncode, 125)
+            self.assertEqual(ledger.lines(), [["w1"]] * 3)
+            done = cluster.zkq("run", "--quiet", "--all-workers", *command)
+            self.assertEqual((done.returncode, done.stderr.count("systemd-run")), (125, 2), done.stderr)
+            cluster.judge()
+
     def test_drained(self):
         """The command waits for the task of its worker. Only the worker on which it fails stays drained."""
         with Cluster() as cluster:

@@ -1119,6 +1119,51 @@ static const char *const daemons[] = {
 	"(setsid sh -c 'trap \"\" TERM HUP; echo $$ > left; kill -STOP $$' &) ; while ! [ -s left ]; do :; done",
 };
 
+/* Runs a script as a task for one worker, with a short grace for its orphans. */
+static struct outcome
+run_pinned(const char *script)
+{
+	struct message message = task(script);
+
+	message.start.spec.when.on = "w1";
+	message.start.spec.kill_grace_ms = 50;
+	send_message(&message);
+	expect(MSG_STARTED);
+	return expect(MSG_ENDED).ended.outcome;
+}
+
+START_TEST(orphans_fail_a_pinned_task)
+{
+	ck_assert_int_eq(run_pinned("sleep 0 & wait").state, STATE_DONE);
+	const struct outcome outcome = run_pinned(daemons[_i]);
+
+	ck_assert(!runs(pid_in("left")));
+	ck_assert_int_eq(outcome.state, STATE_FAILED);
+	ck_assert_int_eq(outcome.reason_code, END_ORPHANS_KILLED);
+	ck_assert_int_eq(outcome.exit_code, 0);
+}
+END_TEST
+
+/* A process without a mark is spared while an older task runs, but is killed when that ends. */
+START_TEST(unmarked_orphan_fails_a_pinned_task)
+{
+	struct message older = task("exec sleep 1000");
+
+	send_message(&older);
+	expect(MSG_STARTED);
+	const struct outcome outcome = run_pinned(
+	    "exec bash -c 'ulimit -S -x unlimited; env -i setsid -f sh -c \"echo \\$\\$ > left; exec sleep 1000\";"
+	    " until [ -s left ]; do :; done'");
+
+	ck_assert_int_eq(outcome.state, STATE_FAILED);
+	ck_assert_int_eq(outcome.reason_code, END_ORPHANS_KILLED);
+	ck_assert(runs(pid_in("left")));
+	cancel(&older);
+	expect(MSG_ENDED);
+	ck_assert(!runs(pid_in("left")));
+}
+END_TEST
+
 START_TEST(orphans_are_killed)
 {
 	char path[256];
@@ -1777,10 +1822,12 @@ main(int argc, char **argv)
 	tcase_add_test(bare, held_pipe);
 	tcase_add_test(bare, lease_expiry);
 	tcase_add_test(bare, unmarked_orphan);
+	tcase_add_test(bare, unmarked_orphan_fails_a_pinned_task);
 	for (int i = 0; i < 2; i++) {
 		TCase *both = i ? bare_faults : faults;
 
 		tcase_add_test(both, orphan_grace);
+		tcase_add_loop_test(both, orphans_fail_a_pinned_task, 0, daemon_count);
 		tcase_add_loop_test(both, blocked_pipe, 0, 2);
 		tcase_add_test(both, time_limit_without_runner);
 		tcase_add_test(both, watchdog_dies);

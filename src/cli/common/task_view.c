@@ -317,7 +317,8 @@ task_add_row(struct table *table, const json_t *task)
 	char *item = get_bytes(task, "item", &len);
 
 	task_outcome(task, outcome);
-	if (task_has_ended(task) && get_bool(task, "orphans_killed"))
+	if (task_has_ended(task) && get_bool(task, "orphans_killed") &&
+	    !has_string(task, "reason_code", "OrphansKilled"))
 		append_clause(outcome, "", "orphaned processes killed");
 	char *summary = summarize(task, outcome, line, message);
 	table_row(table,

@@ -161,7 +161,8 @@ follow_warn_of_orphans(const json_t *task)
 {
 	if (get_bool(task, "orphans_killed"))
 		cli_message("%s: warning: processes that outlived the main process were killed, so their work may be "
-			    "incomplete; make the task wait for them (see ORPHANED PROCESSES in zkq-guarantees(7))",
+			    "incomplete; make the task wait for them, or let systemd start a daemon, with systemctl or "
+			    "systemd-run (see ORPHANED PROCESSES in zkq-guarantees(7))",
 		    TASK_ID(task));
 }
 

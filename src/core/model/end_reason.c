@@ -15,6 +15,9 @@ static const struct {
 	[END_OUT_OF_MEMORY] = { "OutOfMemory", "out of memory" },
 	[END_CANNOT_EXECUTE] = { "CannotExecute", "the command could not be executed" },
 	[END_RETURN_FAILED] = { "ReturnFailed", "the returned files or the result file could not be saved" },
+	[END_ORPHANS_KILLED] = { "OrphansKilled",
+	    "the processes that it left running were killed; let systemd start the daemon, with systemctl or "
+	    "systemd-run" },
 	[END_INVALID] = { "Invalid", "invalid" },
 	[END_QUEUE_FULL] = { "QueueFull", "the queue is full; submit the task again later" },
 	[END_START_DEADLINE] = { "StartDeadline", "not started in time" },
