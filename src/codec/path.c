@@ -208,7 +208,13 @@ static bool
 mark_ok(const struct node *node, uint32_t *first)
 {
 	return token_is_member(node->task.token, NULL, first) && node->last >= *first &&
-	    node->last - *first < MULTI_TASKS_MAX && node->state > STATE_DONE && node->state < STATES;
+	    node->last - *first < MULTI_TASKS_MAX && node->state > STATE_DONE && node->state <= MARK_ORPHANS;
+}
+
+static const char *
+mark_word(uint32_t state)
+{
+	return state == MARK_ORPHANS ? "orphans" : task_state_word(state);
 }
 
 static void
@@ -224,7 +230,7 @@ write_mark(struct out *out, const struct node *node)
 	write_token(out, node);
 	if (node->last > first)
 		out_add(out, "-%" PRIu32, node->last);
-	out_add(out, ".%s", task_state_word(node->state));
+	out_add(out, ".%s", mark_word(node->state));
 }
 
 static void
@@ -667,7 +673,7 @@ read_mark(struct in in, struct node *node)
 	    !token_is_member(node->task.token, NULL, &node->last) ||
 	    (many && !in_number32(members, node->last + 1, MEMBER_NUMBER_MAX, &node->last)))
 		return false;
-	while (node->state < STATES && !in_is(in, task_state_word(node->state)))
+	while (node->state <= MARK_ORPHANS && !in_is(in, mark_word(node->state)))
 		node->state++;
 	return mark_ok(node, &first);
 }

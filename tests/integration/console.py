@@ -88,6 +88,12 @@ class Console(unittest.TestCase):
         except TimeoutError:
             self.assertEqual(*read_pair())
 
+    def test_killed_orphans(self):
+        with open_console(democlusters.start_empty) as (cluster, _, page):
+            job, = cluster.submit("--array=1-2", "--kill-grace=0", "--shell", "sleep 1000 &")
+            for address in "/job/" + job, "/task/%s%%5B1%%5D" % job:
+                page.visit(address, "that outlived the main process were killed")
+
     @stories.timed
     def test_live_task(self):
         """A new task appears, its output follows with both streams in order, and it ends, all without a reload."""

@@ -56,6 +56,23 @@ class Orphans(unittest.TestCase):
             self.assertEqual((done.returncode, done.stdout, done.stderr), (0, "last line\n", ""))
             self.assertEqual(Ledger(cluster.folder, "copy").lines(), [["last", "line"]])
 
+    def test_reported_for_a_job(self):
+        with Cluster() as cluster:
+            cluster.dispatcher("d1")
+            cluster.worker("w1", 2)
+            cluster.ready(1)
+            command = ["--array=1-3", "--kill-grace=0", "--shell", "[ {} != 2 ] || { sleep 1000 & }"]
+            submitted = cluster.zkq("submit", "--wait", *command)
+            job = submitted.stdout.strip()
+            for done in submitted, cluster.zkq("wait", "--quiet", job), cluster.zkq("run", *command):
+                self.assertEqual((done.returncode, done.stderr.count("main process were killed")), (0, 1), done.stderr)
+            self.assertIn("\nOrphans ", cluster.zkq("show", job).stdout)
+            self.assertIn("3 of 3 done, orphaned processes killed", cluster.zkq("status", "-a", job).stdout)
+            rows = cluster.zkq("results", "--no-header", job).stdout.splitlines()
+            self.assertEqual([row.endswith(",true") for row in rows], [False, True, False])
+            self.assertNotIn("killed", cluster.zkq("submit", "--wait", "--array=1-3", "true").stderr)
+            cluster.judge()
+
     @stories.slow
     def test_watchdog_killed(self):
         """No task runs without its deadlines being enforced: it is killed, and starts again under a new watchdog."""

@@ -388,7 +388,10 @@ START_TEST(import_keeps_jobs_and_their_failures)
 	/* This member ended after the export had read retry/. */
 	ck_assert_int_eq(do_op(OP_DELETE, arena_printf(&arena, QUEUE "/retry/0/e.%s_2.failed", job_id.token), NULL, 0),
 	    RC_OK);
+	make(QUEUE "/retry/0/e.%s_3.orphans", NULL, job_id.token);
 	export_and_import();
+	ck_assert(tree_find(ensemble_tree(ensemble),
+	    arena_printf(&arena, "/copy/queues/default/retry/0/e.%s_3.orphans", job_id.token)));
 	for (int number = 1; number <= 3; number++)
 		ck_assert_int_eq(!tree_find(ensemble_tree(ensemble),
 				     arena_printf(&arena, "/copy/queues/default/retry/0/e.%s_%d.failed", job_id.token,

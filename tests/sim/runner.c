@@ -592,6 +592,8 @@ plan_outcome(struct outcome *outcome, const char *ends, uint32_t run)
 		return;
 	for (uint32_t i = 1; i < run && strchr(ends, ','); i++)
 		ends = strchr(ends, ',') + 1;
+	outcome->orphans_killed = *ends == 'o';
+	ends += outcome->orphans_killed;
 	outcome->has_exit = *ends != 'k' && *ends != 't';
 	outcome->exit_code = outcome->has_exit ? atoi(ends) : 0;
 	outcome->signal = *ends == 'k' ? 9 : *ends == 't' ? 15 : 0;

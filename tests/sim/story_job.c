@@ -292,6 +292,32 @@ START_TEST(an_expired_member_stops_its_job_at_once)
 }
 END_TEST
 
+/* The first member succeeds or fails, with or without orphans, long before a new leader ends the job. */
+START_TEST(killed_orphans_are_remembered_until_the_job_ends)
+{
+	static const char *const ends[] = { "0", "o0", "o1" };
+	char job[300], path[120], token[20];
+	unsigned seg;
+
+	begin(1, 4, 1);
+	snprintf(job, sizeof job,
+	    "{'stages':[{'numbers':'1','task':{'ends':'%s'}},{'numbers':'301-302','task':{" SUCCEEDS "}},"
+	    "{'numbers':'601','task':{'start_in':120," SUCCEEDS "}}]}",
+	    ends[_i]);
+	user_submit_job(s1, job);
+	story_run_ms(story, 60000);
+	strike(0);
+	story_run_ms(story, 90000);
+	ck_assert_int_eq(sscanf(id_of(1), "default.%u.%19s", &seg, token), 2);
+	snprintf(path, sizeof path, SIM_ROOT "/queues/default/done/%u/%s", seg, token);
+	const struct znode *result = tree_find(ensemble_tree(cluster->ensemble), path);
+
+	ck_assert(result);
+	ck_assert_int_eq(strstr(result->blob->data, "\"orphans_killed\":true") != NULL, _i > 0);
+	end_with(_i == 2 ? "failed failed done done done" : "done done done done done");
+}
+END_TEST
+
 /* The parent of the marks has been deleted by hand: the worker, or the leader that cancels, creates it again. */
 START_TEST(marks_get_their_parent_back)
 {
@@ -326,6 +352,7 @@ story_job(void)
 	tcase_add_loop_test(tcase, partly_submitted_job_never_runs, 0, 6);
 	tcase_add_loop_test(tcase, max_fails_stops_a_job_but_not_its_final_task, 0, 4);
 	tcase_add_loop_test(tcase, a_failure_is_remembered_until_the_job_ends, 0, 3);
+	tcase_add_loop_test(tcase, killed_orphans_are_remembered_until_the_job_ends, 0, 3);
 	tcase_add_loop_test(tcase, one_request_cancels_a_job, 0, 6);
 	tcase_add_test(tcase, a_job_that_never_started_is_cancelled_with_its_final_task);
 	tcase_add_loop_test(tcase, jobs_wait_for_each_other, 0, 3);

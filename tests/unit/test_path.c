@@ -102,6 +102,7 @@ static const struct {
 	{ "/zkq/queues/render/jobs/k3v9q7xa2m4t" },
 	{ "/zkq/queues/render/jobs/k3v9q7xa2m4t.data" },
 	{ "/zkq/queues/render/retry/4/e.k3v9q7xa2m4t_17-19.failed" },
+	{ "/zkq/queues/render/retry/4/e.k3v9q7xa2m4t_17.orphans" },
 	{ "/zkq/limits" },
 	{ "/zkq/limits/db" },
 };

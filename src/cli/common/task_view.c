@@ -251,6 +251,8 @@ summarize_job(const json_t *task, const char *outcome)
 	char counts[TASK_TEXT_SIZE];
 
 	task_member_counts(task, counts);
+	if (get_bool(task, "orphans_killed"))
+		append_clause(counts, "", "orphaned processes killed");
 	if (retried_as)
 		append_clause(counts, "retried as ", retried_as);
 	if (task_has_ended(task) || !*outcome)

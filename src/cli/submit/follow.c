@@ -164,6 +164,8 @@ follow_warn_of_orphans(const json_t *task)
 			    "incomplete; make the task wait for them, or let systemd start a daemon, with systemctl or "
 			    "systemd-run (see ORPHANED PROCESSES in zkq-guarantees(7))",
 		    TASK_ID(task));
+	if (get_bool(task, "orphans_killed") && json_object_get(task, "job"))
+		cli_message("to see which members are affected: zkq results %s", TASK_ID(task));
 }
 
 static void

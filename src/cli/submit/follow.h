@@ -54,5 +54,5 @@ bool follow_must_explain(const json_t *task);
  * prints only failures that the user could not explain otherwise.
  */
 void follow_report_end(const json_t *task);
-/* Warns, even with --quiet, if processes of the task were killed as orphans. */
+/* Warns, even with --quiet, if processes of the task, or of members of the job, were killed as orphans. */
 void follow_warn_of_orphans(const json_t *task);

@@ -289,6 +289,8 @@ report_job(bool bar)
 		    get_string(error, "message"));
 	if (settings.json)
 		cli_print_item("task.wait", state.job);
+	if (!state.options->output)
+		follow_warn_of_orphans(state.job); /* otherwise each member had its own warning */
 	if (files && !settings.quiet)
 		cli_message("received %zu file%s", files, files == 1 ? "" : "s");
 	const int code = job_report_end(state.job,

@@ -61,6 +61,7 @@ add_job_end(struct dispatcher *d, struct txn *txn, const struct request_item *it
 
 	summary->data = job_data_copy(arena, &item->text->job_data);
 	result->job = summary;
+	outcome->orphans_killed = job->orphans_killed;
 	if (outcome->state == STATE_DONE)
 		result->task = summary->data.shared = summary->data.stages = NULL;
 	else if (outcome->state == STATE_FAILED)

@@ -176,7 +176,7 @@ struct node {
 	struct task_name task;
 	union {
 		uint32_t r;     /* NODE_LIVE: registration number, from 1 */
-		uint32_t state; /* NODE_MARK: enum task_state */
+		uint32_t state; /* NODE_MARK: enum task_state, or MARK_ORPHANS */
 		uint32_t hour;  /* NODE_HOUR: since 1970 */
 	};
 	union {

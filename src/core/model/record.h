@@ -133,6 +133,9 @@ enum task_state {
 	STATES
 };
 
+/* In place of the state in a NODE_MARK: orphaned processes of the members were killed, however the members ended. */
+#define MARK_ORPHANS STATES
+
 /* Returns the name of a state as it is stored in records, such as "waiting" or "done". */
 const char *task_state_word(enum task_state state);
 /*

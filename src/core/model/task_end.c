@@ -19,11 +19,11 @@ last_mark(struct zk_request *multi)
 }
 
 /*
- * Records the final state of an unsuccessful job member in an end mark (NODE_MARK). Consecutive members with the same
- * state share one such znode, so cancelling a large job creates few of them.
+ * Records the final state of an unsuccessful job member, or MARK_ORPHANS, in an end mark (NODE_MARK). Consecutive
+ * members with the same state share one such znode, so cancelling a large job creates few of them.
  */
 static void
-add_mark(struct plan *plan, struct zk_request *multi, const struct task_id *id, uint32_t number, enum task_state state)
+add_mark(struct plan *plan, struct zk_request *multi, const struct task_id *id, uint32_t number, uint32_t state)
 {
 	struct node mark = node_of_token(NODE_MARK, id->queue, id->seg, id->token);
 	struct node *last = last_mark(multi);
@@ -104,8 +104,12 @@ add_task_end(struct plan *plan, struct zk_request *multi, const struct task_endi
 		record.result.schedule = arena_string(&plan->arena, end->task_hooks->schedule);
 	}
 	add_create(plan, multi, node_of_token(kind, id->queue, id->seg, id->token), 0, &record);
-	if (outcome->state != STATE_DONE && source->kind != NODE_DEAD && token_is_member(id->token, NULL, &number))
-		add_mark(plan, multi, id, number, outcome->state);
+	if (source->kind != NODE_DEAD && token_is_member(id->token, NULL, &number)) {
+		if (outcome->state != STATE_DONE)
+			add_mark(plan, multi, id, number, outcome->state);
+		if (outcome->orphans_killed)
+			add_mark(plan, multi, id, number, MARK_ORPHANS);
+	}
 	if (end->task_hooks || end->queue_hooks)
 		add_hook_record(plan, multi, end, &record.result);
 }

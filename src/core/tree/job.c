@@ -367,6 +367,11 @@ take_mark(struct tree *tree, struct segment *segment, struct job *job, const str
 {
 	uint32_t number = 0;
 
+	if (mark->state == MARK_ORPHANS) {
+		job->orphans_killed = true;
+		pin_segment(job, segment);
+		return;
+	}
 	for (token_is_member(mark->task.token, NULL, &number); number <= mark->last; number++) {
 		const struct member_block *block = block_of(job, number);
 

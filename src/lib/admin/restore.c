@@ -241,8 +241,12 @@ emit_mark_of_result(struct restore *restore, int index)
 
 	if (!token_is_member(mark.task.token, NULL, &mark.last) || !is_job_kept(restore, mark.queue, mark.task.token))
 		return;
-	mark.state = dump_record(&arena, &restore->znodes[index], REC_RESULT, &record) ? record.result.outcome.state
-										       : STATE_DEAD;
+	const bool valid = dump_record(&arena, &restore->znodes[index], REC_RESULT, &record);
+
+	mark.state = MARK_ORPHANS;
+	if (valid && record.result.outcome.orphans_killed)
+		emit_mark(restore, mark);
+	mark.state = valid ? record.result.outcome.state : STATE_DEAD;
 	if (mark.state == STATE_DISCARDED)
 		mark.state = STATE_DEAD;
 	if (mark.state != STATE_DONE)

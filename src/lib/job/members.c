@@ -230,7 +230,9 @@ on_listing(void *context, const struct zk_reply *reply)
 		if (child->kind == NODE_TASK || child->kind == NODE_DEAD || child->kind == NODE_RESULT)
 			*(struct sighting *)array_add(&scan->sightings, &scan->count, &scan->room,
 			    sizeof *scan->sightings) = (struct sighting){ number, child->kind };
-		for (; child->kind == NODE_MARK && number <= child->last && number <= MEMBER_NUMBER_MAX; number++)
+		if (child->kind != NODE_MARK || child->state == MARK_ORPHANS)
+			continue;
+		for (; number <= child->last && number <= MEMBER_NUMBER_MAX; number++)
 			scan->states[number] = (uint8_t)child->state;
 	}
 }

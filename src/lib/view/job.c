@@ -40,7 +40,7 @@
 #define STATE_MARKS "dc?whrWRf"
 #define TASK_MEMBERS \
 	"id member name queue state reason reason_code submitter schedule submitted claimed started ended " \
-	"delayed_until worker attempt exit signal run_seconds error_line message retried_as job"
+	"delayed_until worker attempt exit signal run_seconds error_line message retried_as orphans_killed job"
 
 enum notable {
 	NOTABLE_FAILED,

@@ -167,6 +167,12 @@ def test_array(client):
     assert job.retry().wait().size == 1
 
 
+def test_killed_orphans(client):
+    job = client.array("[ {} = 1 ] || { sleep 600 & }", range(1, 3), shell=True, kill_grace=0).wait(check=True)
+    assert job.orphans_killed
+    assert [member.orphans_killed for member in job.members()] == [False, True]
+
+
 @pytest.mark.short
 def test_graph(client, tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)

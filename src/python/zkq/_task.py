@@ -81,6 +81,11 @@ class Task:
         return self.info.get("worker")
 
     @property
+    def orphans_killed(self) -> bool:
+        """Whether processes that outlived the main process were killed; for an ended job, in any of its members."""
+        return bool(self.info.get("orphans_killed"))
+
+    @property
     def result_data(self) -> bytes | None:
         """What the ended task has written to $ZKQ_RESULT_FILE.
 

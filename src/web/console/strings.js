@@ -30,6 +30,7 @@ export const T = {
 	asChart: 'show as chart',
 	noHistory: 'No history yet. The leader records it every 10 minutes.',
 	searchFurther: 'Search further',
+	orphansKilled: 'processes that outlived the main process were killed',
 	kind: { array: 'array', graph: 'graph', rolling: 'rolling run' },
 	rows: (first, last, total) => `${number(first)} to ${number(last)} of ${number(total)}`,
 	more: n => `${number(n)} more`,
@@ -250,6 +251,7 @@ export const T = {
 					failed && `${number(failed)} failed`,
 					skipped && `${number(skipped)} skipped or cancelled`,
 				]),
+				task.orphans_killed && T.orphansKilled,
 				live &&
 					expected_end &&
 					list([

@@ -56,6 +56,7 @@ function reasonsOf(task) {
 	return [
 		markOf(task.state) === 'failed' && T.ending(task),
 		task.reason,
+		task.orphans_killed && task.reason_code !== 'OrphansKilled' && T.orphansKilled,
 		task.message && S.message(task.message),
 	];
 }

@@ -201,6 +201,8 @@ mark_changed(struct step *step, struct job *job, const struct change *change, co
 	if (step->actor != ACTOR_LEADER && (step->actor != ACTOR_WORKER || change->kind != CHANGE_CREATE)) {
 		session_by_hand(step, &job->by_hand, "J6", change->path, "changed");
 	} else if (change->kind == CHANGE_CREATE) {
+		if (strcmp(strrchr(change->path, '.'), ".orphans") == 0)
+			return;
 		token_is_member(mark->task.token, NULL, &first);
 		for (uint32_t number = first; number <= mark->last; number++) {
 			token_of_member(mark->task.token, number, member.task.token);
