@@ -101,6 +101,30 @@ class Rolling(unittest.TestCase):
             self.assertEqual((done.returncode, done.stderr.count("systemd-run")), (125, 2), done.stderr)
             cluster.judge()
 
+    def test_reason_for_waiting(self):
+        """Services fill the second and the third worker. Each wait is reported, although the run has begun."""
+        with Cluster() as cluster:
+            cluster.dispatcher("d1")
+            for name in "w1", "w2", "w3":
+                cluster.worker(name, 1)
+            cluster.ready(3)
+            services = {name: cluster.submit("--restart=always", "--where=worker==" + name, "sleep", "1000")[0] for name in ("w2", "w3")}
+            cluster.wait(lambda: cluster.zkq("status").stdout.count("RUNNING") == 2, 30, "the services run")
+            run = stories.Daemon("run", cluster.program("zkq") + ["run", "--all-workers", "--rolling=1", "echo", "restarted"],
+                                 cluster.environment, cluster.folder)
+            job = cluster.wait(lambda: re.search(r"default\.\S+", run.log()), 30, "the run is accepted")[0]
+            wait = stories.Daemon("wait", cluster.program("zkq") + ["wait", job], cluster.environment, cluster.folder)
+            for client in run, wait:
+                client.expected = True
+                cluster.daemons.append(client)
+            for name, service in services.items():
+                remedy = "worker %s must have enough free capacity" % name
+                cluster.wait(lambda: remedy in run.log() and remedy in wait.log(), 60, "both commands report: " + remedy)
+                self.assertIn("w1  NoMatch  on: the task runs only on " + name, cluster.zkq("explain", job).stdout)
+                self.assertEqual(cluster.zkq("cancel", service).returncode, 0)
+            self.assertEqual([client.process.wait(60) for client in (run, wait)], [0, 0])
+            cluster.judge()
+
     def test_drained(self):
         """The command waits for the task of its worker. Only the worker on which it fails stays drained."""
         with Cluster() as cluster:

@@ -510,6 +510,9 @@ START_TEST(conditions_and_requests)
 	char data[100];
 
 	start_cluster();
+	submit_json("'on':'w2'");
+	ck_assert_str_eq(explain(id, "to reason"), "-:NoWorker");
+	ck_assert_str_eq(explained("workers", "reason detail"), "NoMatch:on: the task runs only on w2");
 	submit_one();
 	add_condition(id, "to.w2", "{\"v\":1}");
 	ck_assert_str_eq(explain(id, "to reason"), "w2:NoWorker");

@@ -27,6 +27,7 @@
 #define NAMES_SHOWN 5              /* the number of received files that are listed by name */
 #define REASON_DELAY_MS 3000       /* after this time, print why the task has not started */
 #define REASON_DELAY_MAX_MS 300000 /* the delay doubles up to this, because each query reads the cluster state */
+#define MEMBERS_PER_DELAY_MS 10    /* the state of a large job is queried later, because that costs more */
 #define KILL_GRACE_MS 30000        /* the default kill grace of a task */
 #define SUBMIT_GRACE_S 2           /* how long a signal waits for the id of a task that is being submitted */
 /* The reasons for waiting that pass within moments, and are not worth a line. */
@@ -44,8 +45,9 @@ static struct {
 	unsigned cancel_s;                 /* how long a cancel may take */
 	bool mixed;                        /* standard output also holds the output of an earlier attempt */
 	json_t *awaited;                   /* the ids for follow_waiting() */
-	json_t *reasons;                   /* the reason codes that were seen: true if printed */
-	int64_t reason_delay_ms;           /* until the next query */
+	json_t *reasons;         /* the set of the reason codes that were explained since a job made progress */
+	json_t *remedies;        /* the set of the remedies that were printed */
+	int64_t reason_delay_ms; /* until the next query */
 } state;
 
 /* ---- signals ---- */
@@ -235,8 +237,12 @@ is_worth_printing(const char *reason)
 static bool
 is_waiting(const json_t *task)
 {
-	return get_string(task, "state") && !task_has_ended(task) && !get_string(task, "worker") &&
-	    !has_string(task, "state", "running") && !bytes_shown() && !state.interrupted;
+	if (!get_string(task, "state") || task_has_ended(task) || state.interrupted)
+		return false;
+	/* A job that has started stays in the state running, and has a reason while none of its members runs. */
+	if (json_object_get(task, "job"))
+		return get_string(task, "reason_code") != NULL;
+	return !get_string(task, "worker") && !has_string(task, "state", "running") && !bytes_shown();
 }
 
 static void
@@ -246,9 +252,9 @@ on_explained(void *context, int error, json_t *reply)
 	const json_t *next = json_object_get(task, "next_member") ? json_object_get(task, "next_member") : task;
 	const char *reason = get_string(next, "reason_code"), *remedy = get_string(next, "remedy");
 
-	if (!is_waiting(task) || !is_worth_printing(reason) || !remedy || get_bool(state.reasons, reason))
+	if (!is_waiting(task) || !is_worth_printing(reason) || !remedy || get_bool(state.remedies, remedy))
 		return;
-	json_object_set_new(state.reasons, reason, json_true());
+	put_bool(state.remedies, remedy, true);
 	job_progress_erase();
 	cli_message("%s: waiting (%s): %s", get_string(task, "id"), reason, remedy);
 }
@@ -271,7 +277,7 @@ on_tasks_read(void *context, int error, json_t *reply)
 			continue;
 		if (json_object_get(state.reasons, reason))
 			break;
-		json_object_set_new(state.reasons, reason, json_false());
+		put_bool(state.reasons, reason, true);
 		cli_start("task.explain",
 		    json_pack("{s[s] sb sb}", "ids", get_string(task, "id"), "literal_ids", true, "brief", true), NULL,
 		    on_explained, NULL);
@@ -285,7 +291,7 @@ on_tasks_read(void *context, int error, json_t *reply)
 static void
 read_reasons(void)
 {
-	if (!bytes_shown())
+	if (!bytes_shown() || strcmp(state.noun, "job") == 0)
 		cli_start("task.get", json_pack("{sO sb}", "ids", state.awaited, "literal_ids", true), NULL,
 		    on_tasks_read, NULL);
 }
@@ -295,11 +301,23 @@ follow_waiting(json_t *ids)
 {
 	json_decref(state.awaited);
 	json_decref(state.reasons);
+	json_decref(state.remedies);
 	state.awaited = json_incref(ids);
 	state.reasons = json_object();
+	state.remedies = json_object();
 	state.reason_delay_ms = REASON_DELAY_MS;
 	if (json_array_size(ids))
 		cli_set_timer(REASON_DELAY_MS, read_reasons);
+}
+
+void
+follow_job_progress(const json_t *progress)
+{
+	if (!state.awaited || get_int(json_object_get(progress, "counts"), "running", 0) > 0)
+		return;
+	json_object_clear(state.reasons);
+	state.reason_delay_ms = REASON_DELAY_MS + get_int(progress, "size", 0) / MEMBERS_PER_DELAY_MS;
+	cli_set_timer(state.reason_delay_ms, read_reasons);
 }
 
 void

@@ -22,6 +22,11 @@ int follow_task(const char *id, bool output, bool owner, const json_t *task);
  * an array of a few complete ids; the function keeps a reference.
  */
 void follow_waiting(json_t *ids);
+/*
+ * Call with the "progress" of each item of task.wait. If no member of that job is running, the check of
+ * follow_waiting() starts again, so that a job also reports why it does not continue.
+ */
+void follow_job_progress(const json_t *progress);
 
 /*
  * Call before submitting a task that Ctrl-C is to cancel. SIGINT and SIGTERM then wait for follow_task(), which knows

@@ -34,6 +34,7 @@ static struct {
 	json_t *received; /* the set of the names of returned files */
 	int error, waits; /* the error code that goes with 'failure'; the number of waits still running */
 	int incomplete;   /* members whose output or files could not be fetched */
+	bool has_bar;     /* a progress bar is shown */
 	bool collided;    /* two members have returned the same file */
 } state;
 
@@ -251,10 +252,13 @@ on_member(void *context, json_t *member)
 static void
 on_job(void *context, json_t *item)
 {
-	if (json_object_get(item, "progress"))
-		job_progress_update(item);
-	else
+	if (!json_object_get(item, "progress")) {
 		state.job = json_incref(item);
+		return;
+	}
+	follow_job_progress(json_object_get(item, "progress"));
+	if (state.has_bar)
+		job_progress_update(item);
 }
 
 static void
@@ -279,7 +283,7 @@ start_wait(const char *suffix, bool progress, zkq_json_item_fn *on_item)
 }
 
 static int
-report_job(bool bar)
+report_job(void)
 {
 	const json_t *error = json_object_get(state.job, "error");
 	const size_t files = json_object_size(state.received);
@@ -294,7 +298,7 @@ report_job(bool bar)
 	if (files && !settings.quiet)
 		cli_message("received %zu file%s", files, files == 1 ? "" : "s");
 	const int code = job_report_end(state.job,
-	    !settings.quiet && (bar || settings.verbose || !has_string(state.job, "state", "done")));
+	    !settings.quiet && (state.has_bar || settings.verbose || !has_string(state.job, "state", "done")));
 	if (follow_interrupted() && has_string(state.job, "state", "cancelled"))
 		return EXIT_SIGNAL + follow_interrupted();
 	if (state.incomplete)
@@ -307,8 +311,7 @@ report_job(bool bar)
 int
 follow_job(const char *id, const json_t *job, const struct follow_options *options)
 {
-	const bool bar = isatty(STDERR_FILENO) && !settings.quiet;
-
+	state.has_bar = isatty(STDERR_FILENO) && !settings.quiet;
 	state.id = id;
 	state.options = options;
 	state.sent = json_object_get(json_object_get(job, "defaults"), "files_base64");
@@ -316,7 +319,7 @@ follow_job(const char *id, const json_t *job, const struct follow_options *optio
 	state.ended = json_object();
 	state.received = json_object();
 	follow_begin(id, "job", options->owner, json_object_get(job, "defaults"));
-	start_wait("", bar, on_job);
+	start_wait("", true, on_job);
 	if (options->output)
 		start_wait("[*]", false, on_member);
 	while (!state.failure) {
@@ -325,11 +328,11 @@ follow_job(const char *id, const json_t *job, const struct follow_options *optio
 		if (!shown && state.waits == 0)
 			break;
 		job_progress_show();
-		const int64_t idle_ms = bar ? JOB_PROGRESS_MS : -1;
+		const int64_t idle_ms = state.has_bar ? JOB_PROGRESS_MS : -1;
 
 		cli_poll(shown ? 0 : idle_ms, -1);
 	}
 	job_progress_erase();
 	const int code = follow_end(state.error, state.failure);
-	return code ? code : report_job(bar);
+	return code ? code : report_job();
 }

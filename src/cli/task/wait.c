@@ -18,6 +18,7 @@
 
 #define SHOW_MS 200       /* between two updates of the line on a terminal */
 #define FAILURES_SHOWN 20 /* without --verbose */
+#define FOLLOWED_MAX 16   /* the number of ids for which the reason for waiting is followed */
 #define WORKERS_MS 2000   /* between two queries for the number of running tasks */
 
 static bool any, progress;
@@ -60,7 +61,7 @@ static struct {
 	int64_t began_ms, shown_ms, workers_ms;
 	int shown_tenth;
 	bool terminal;
-	bool shows_jobs;    /* the progress of jobs has been requested */
+	bool shows_jobs;    /* the progress of jobs is to be shown */
 	bool has_jobs;      /* the progress of jobs is shown instead of that of tasks */
 	json_t *ended_jobs; /* the ended jobs that have not been reported yet */
 	json_t *reply;      /* NULL until the call has ended */
@@ -130,8 +131,10 @@ on_item(void *context, json_t *item)
 		state.has_jobs = true;
 		job_progress_update(item);
 	}
-	if (is_progress)
+	if (is_progress) {
+		follow_job_progress(json_object_get(item, "progress"));
 		return;
+	}
 	job_progress_erase();
 	state.ended++;
 	if (settings.json) {
@@ -257,7 +260,8 @@ wait_for_selected(json_t *request, bool ids_given)
 	state.shows_jobs = progress || (state.terminal && !settings.quiet);
 	put_bool(request, "any", any);
 	put_bool(request, "announce", true);
-	if (state.shows_jobs)
+	/* Progress also reveals a job that is stuck, but costs a read for each selected task. */
+	if (state.shows_jobs || (ids_given && json_array_size(json_object_get(request, "ids")) <= FOLLOWED_MAX))
 		put_bool(request, "progress", true);
 	state.counts = json_object();
 	state.ended_jobs = json_array();

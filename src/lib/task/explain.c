@@ -147,10 +147,15 @@ describe_candidate(struct arena *arena, const struct found_task *found, const st
 	 * precedence, because it would also prevent a move to this worker.
 	 */
 	const bool moved = to && strcmp(worker->name, to) != 0 && (refusal == REFUSAL_NONE || refusal > REFUSAL_LOST);
+	const bool pinned_elsewhere = to && strcmp(worker->name, to) != 0 && condition_pins(task);
 	json_t *object = json_object();
 
 	put_string(object, "worker", worker->name);
-	if (moved) {
+	if (pinned_elsewhere) {
+		put_string(object, "reason", refusal_word(REFUSAL_NOT_ON));
+		put_string(object, "mismatch", "on");
+		put_format(object, "detail", "on: the task runs only on %s", to);
+	} else if (moved) {
 		put_string(object, "reason", "Moved");
 		put_format(object, "detail", "the task is being moved to %s", to);
 	} else {
