@@ -69,6 +69,8 @@ struct task_spec {
 	const char *affinity;   /* affinity key; NULL = none */
 	const char *by;         /* the submitter; NULL = unset */
 	const char *retry_of;   /* the id of the retried task; NULL = none */
+	/* for a job: the workers that retries have left out, separated by spaces; NULL = none */
+	const char *removed_workers;
 	/* The following fields apply to members of a job, which are the tasks that it consists of. */
 	const char *item; /* the input item of a member, at most ITEM_BYTES; any bytes but NUL; NULL = none */
 	bool has_index;   /* the task is an element of an array, and index is valid */

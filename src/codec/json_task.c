@@ -904,6 +904,7 @@ decode_parsed_task(struct arena *arena, const char *data, size_t len, json_t *pa
 	task->item = !spec.item && spec.has_index ? arena_printf(arena, "%d", spec.index) : spec.item;
 	task->time_limit_ms = spec.time_limit_ms;
 	task->kill_grace_ms = spec.kill_grace_ms;
+	task->removed_workers = spec.removed_workers;
 	task->noop = spec.noop;
 	task->job_files = spec.job_files;
 	task->redirects = spec.stdout_path || spec.stderr_path;

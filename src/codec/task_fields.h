@@ -158,6 +158,7 @@
 	INTERNAL("final", (MEMBER(FIELD_BOOL, final))) \
 	INTERNAL("job_files", (MEMBER(FIELD_BOOL, job_files))) \
 	INTERNAL("retry_of", (MEMBER(FIELD_STRING, retry_of))) \
+	INTERNAL("removed_workers", (MEMBER(FIELD_STRING, removed_workers))) \
 	INTERNAL("hook_of", (MEMBER(FIELD_STRING, hook_of), .ok = task_name_ok, \
 	    .phrase = "must be at most 128 bytes without control characters")) \
 	INTERNAL("hook_name", (MEMBER(FIELD_STRING, hook_name))) \

@@ -125,6 +125,32 @@ class Rolling(unittest.TestCase):
             self.assertEqual([client.process.wait(60) for client in (run, wait)], [0, 0])
             cluster.judge()
 
+    def test_continued_without_a_removed_worker(self):
+        """The machine on which the run failed is given up. Its name is kept through a further retry."""
+        with Cluster() as cluster:
+            cluster.dispatcher("d1")
+            workers = [cluster.worker(name) for name in ("w1", "w2", "w3")]
+            cluster.ready(3)
+            ledger = Ledger(cluster.folder)
+            touch(ledger.path + ".w1.fail")
+            broken = touch(ledger.path + ".w3.fail")
+            job, = cluster.submit("--all-workers", "--rolling=1", "--", "sh", "-c", RESTART, ledger.path)
+            self.assertEqual(cluster.zkq("wait", job).returncode, 1)
+            cluster.wait(lambda: "w1" in cluster.children(cluster.root + "/roster"), 30, "the leader knows w1")
+            self.assertEqual(workers[0].terminate(), 0)
+            self.assertEqual(cluster.zkq("worker", "remove", "w1").returncode, 0)
+            done = cluster.zkq("retry", "--wait", job)
+            self.assertEqual(done.returncode, 1, done.stderr)
+            self.assertIn("warning: leaving out removed workers: w1\n", done.stderr)
+            os.unlink(broken)
+            job = retry(cluster, done.stdout.strip())
+            done = cluster.zkq("wait", "--quiet", job)
+            self.assertEqual((done.returncode, cluster.result(job)["reason_code"]), (0, "WorkersRemoved"))
+            for text in done.stderr, cluster.zkq("show", job).stdout, cluster.zkq("status", "-a", job).stdout:
+                self.assertRegex(text, "DONE.*removed workers were left out: w1")
+            self.assertEqual(ledger.lines(), in_turn("w1", "w2", "w3", "w3"))
+            cluster.judge()
+
     def test_drained(self):
         """The command waits for the task of its worker. Only the worker on which it fails stays drained."""
         with Cluster() as cluster:
@@ -232,6 +258,11 @@ class Rolling(unittest.TestCase):
             workers[1].kill()
             self.assertEqual(cluster.result(job, 90)["job"]["members"], {"lost": "2", "skipped": "3"})
             self.assertEqual(ledger.lines(), in_turn("w1") + [["start", "w2"]])
+            advice = "zkq worker remove w2 && zkq retry " + job
+            self.assertIn(advice, cluster.zkq("wait", job).stderr)
+            self.assertEqual(cluster.zkq("worker", "remove", "w2").returncode, 0)
+            self.assertEqual(cluster.zkq("retry", "--wait", job).returncode, 0)
+            self.assertEqual(ledger.lines(), in_turn("w1") + [["start", "w2"]] + in_turn("w3"))
             cluster.judge()
 
 

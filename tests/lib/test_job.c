@@ -317,6 +317,36 @@ START_TEST(retry_from_the_results_of_members)
 }
 END_TEST
 
+/* w1 is registered, w2 is down, and w3 and w4 were removed. */
+START_TEST(retry_leaves_out_removed_workers)
+{
+	make_worker(NULL);
+	make("/zkq/roster/w2", "{}");
+	submit_job("'tasks':[{'argv':['a'],'on':'w3'},{'argv':['a'],'on':'w4'},{'argv':['a'],'on':'w2'},"
+		   "{'argv':['a'],'on':'w1'}]");
+	for (uint32_t number = 1; number <= 4; number++)
+		end_member(number, number == 1 ? STATE_LOST : STATE_SKIPPED);
+	end_job(true);
+	ck_assert_str_eq(retry("", "removed_workers"), "w3 w4");
+	adopt(get_string(item_at(0), "retried_as"));
+	ck_assert_str_eq(get("[*]", "", "member task.on"), "3:w2 4:w1");
+	ck_assert_str_eq(get("", "", "task.removed_workers"), "w3 w4");
+
+	submit_job("'tasks':[{'argv':['a'],'on':'w3'}]");
+	end_member(1, STATE_LOST);
+	end_job(true);
+	check_contains(retry("", "error.message"), "except those that were removed: w3");
+
+	/* A member that was left out would count as done for the member that needs it. */
+	submit_job("'tasks':[{'argv':['a'],'on':'w3','label':'a'},{'argv':['b'],'on':'w1','after':['a']}]");
+	end_member(1, STATE_LOST);
+	end_member(2, STATE_SKIPPED);
+	end_job(true);
+	adopt(retry("", "retried_as"));
+	ck_assert_str_eq(get("[*]", "", "task.on"), "w3 w1");
+}
+END_TEST
+
 START_TEST(retry_respects_the_retry_of_a_member)
 {
 	fail_graph(true);
@@ -481,7 +511,7 @@ main(void)
 	return RUN_TESTS("job", members_by_number, a_job_is_one_item, member_of_a_large_held_job_is_held,
 	    failures_are_found_without_reading_other_results, removed_results_are_reported, wait_reports_progress,
 	    changes_go_to_the_job_or_to_its_members, retry_repeats_what_is_not_done, retry_from_the_results_of_members,
-	    retry_respects_the_retry_of_a_member, forged_job_is_not_retried, forged_member_is_not_retried,
-	    import_keeps_jobs_and_their_failures, stages_have_a_character_for_each_member, stages_of_a_large_definition,
-	    a_square_of_a_large_job_has_the_worst_state);
+	    retry_leaves_out_removed_workers, retry_respects_the_retry_of_a_member, forged_job_is_not_retried,
+	    forged_member_is_not_retried, import_keeps_jobs_and_their_failures, stages_have_a_character_for_each_member,
+	    stages_of_a_large_definition, a_square_of_a_large_job_has_the_worst_state);
 }

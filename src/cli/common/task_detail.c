@@ -112,6 +112,7 @@ static const struct definition_row {
 	{ "Stderr", "stderr", "" },
 	{ "By", "by", "" },
 	{ "Retry of", "retry_of", "" },
+	{ "Left out", "removed_workers", "" },
 	{ "Hook of", "hook_of", "" },
 	{ "Schedule", "schedule", "" },
 	{ "Scheduled", "scheduled_time", "" },

@@ -251,6 +251,8 @@ summarize_job(const json_t *task, const char *outcome)
 	char counts[TASK_TEXT_SIZE];
 
 	task_member_counts(task, counts);
+	if (is_in_state(task, "done") && get_string(task, "reason"))
+		append_clause(counts, "", get_string(task, "reason"));
 	if (get_bool(task, "orphans_killed"))
 		append_clause(counts, "", "orphaned processes killed");
 	if (retried_as)

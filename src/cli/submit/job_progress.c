@@ -159,6 +159,7 @@ job_progress_show(void)
 
 struct failures {
 	json_t *groups; /* by signature: {"count", "members"}, with at most NUMBERS_SHOWN members */
+	char *lost;     /* the workers of lost members that can run nowhere else, each after a space; NULL = none */
 	int code;       /* the exit code that the failed members share, or else EXIT_NO; 0 = none was read */
 };
 
@@ -205,6 +206,18 @@ make_signature(const json_t *member)
 }
 
 static void
+add_lost_worker(struct failures *failures, const json_t *member)
+{
+	const char *worker = get_string(json_object_get(member, "task"), "on");
+	char *earlier = failures->lost;
+
+	if (!worker || !has_string(member, "state", "lost"))
+		return;
+	failures->lost = xasprintf("%s %s", earlier ? earlier : "", worker);
+	free(earlier);
+}
+
+static void
 on_failure(void *context, json_t *member)
 {
 	struct failures *failures = context;
@@ -225,6 +238,7 @@ on_failure(void *context, json_t *member)
 	put_int(group, "count", get_int(group, "count", 0) + 1);
 	if (get_int(group, "count", 0) <= NUMBERS_SHOWN)
 		json_array_append(json_object_get(group, "members"), member);
+	add_lost_worker(failures, member);
 	free(signature);
 }
 
@@ -421,7 +435,7 @@ print_drained(const char *id)
 
 /* Advises a retry of the job, or reports on its latest retry. The items of task.wait do not show retries. */
 static void
-print_retry_advice(const char *id)
+print_retry_advice(const char *id, const char *lost_workers)
 {
 	json_t *chain = json_array(), *reply;
 	char title[32];
@@ -443,6 +457,9 @@ print_retry_advice(const char *id)
 	if (!retried || (task_has_ended(latest) && !has_string(latest, "state", "done")))
 		cli_message("to run the members that are not done: zkq retry %s",
 		    retried ? get_string(latest, "id") : id);
+	if (!retried && lost_workers)
+		cli_message("to continue without a worker that is gone for good: zkq worker remove%s && zkq retry %s",
+		    lost_workers, id);
 	json_decref(chain);
 }
 
@@ -451,6 +468,7 @@ job_report_end(const json_t *job, bool print)
 {
 	const char *id = get_string(job, "id");
 	const bool done = has_string(job, "state", "done");
+	const int64_t lost = get_int(json_object_get(json_object_get(job, "job"), "counts"), "lost", 0);
 	struct failures failures = { .groups = json_object() };
 	struct totals totals = { 0 };
 
@@ -459,14 +477,17 @@ job_report_end(const json_t *job, bool print)
 	if (totals.failed)
 		read_failures(id, &failures);
 	const bool essential = json_object_size(failures.groups) || follow_must_explain(job);
-	if (print || (settings.quiet && essential)) {
+	/* A job that is done has a reason only if it left out workers, which its exit status does not show. */
+	if (print || (settings.quiet && essential) || (done && get_string(job, "reason"))) {
 		print_counts(job, &totals);
 		print_failures(id, failures.groups);
 	}
 	if (print && !done) {
 		print_drained(id);
-		print_retry_advice(id);
+		/* There is nothing to continue with if all other members are done. */
+		print_retry_advice(id, totals.done + lost < totals.size ? failures.lost : NULL);
 	}
 	json_decref(failures.groups);
+	free(failures.lost);
 	return failures.code && has_string(job, "state", "failed") ? failures.code : task_exit_code(job);
 }

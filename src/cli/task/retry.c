@@ -83,6 +83,8 @@ report_retry(const json_t *item)
 		if (!settings.json)
 			puts(new_id);
 		fflush(stdout);
+		if (get_string(item, "removed_workers"))
+			cli_message("warning: leaving out removed workers: %s", get_string(item, "removed_workers"));
 		return EXIT_OK;
 	}
 	/* A dependent task that another failure still blocks, or that was just retried, is no error of this command. */

@@ -67,6 +67,10 @@ add_job_end(struct dispatcher *d, struct txn *txn, const struct request_item *it
 	else if (outcome->state == STATE_FAILED)
 		outcome->reason = arena_printf(arena, "%d of %d tasks did not succeed",
 		    summary->size - summary->counts[STATE_DONE], summary->size);
+	if (outcome->state == STATE_DONE && item->text->removed_workers) {
+		outcome->reason_code = END_WORKERS_REMOVED;
+		outcome->reason = arena_printf(arena, "removed workers were left out: %s", item->text->removed_workers);
+	}
 	if (summary->started_ms) {
 		outcome->started_wall_ms = summary->started_ms;
 		outcome->run_seconds = (double)clock_age(d->tree, summary->started_ms) / 1000;

@@ -24,6 +24,7 @@ static const struct {
 	[END_DEPENDENCY] = { "DependencyNotMet", "a dependency can no longer be met" },
 	[END_MAX_FAILS] = { "MaxFails", "too many tasks of its job have failed" },
 	[END_MEMBERS] = { "MembersFailed", "not all tasks of the job succeeded" },
+	[END_WORKERS_REMOVED] = { "WorkersRemoved", "removed workers were left out" },
 	[END_RETRIES_EXHAUSTED] = { "RetriesExhausted", "retries used up" },
 	[END_CRASH_LIMIT] = { "CrashLimit", "crash limit" },
 	[END_WORKER_LOST] = { "WorkerLost", "worker lost" },

@@ -93,8 +93,9 @@ struct rec_task {
 	int64_t missed;       /* number of earlier scheduled times that got no task */
 	int64_t kill_grace_ms;
 	const char *key; /* idempotency key, or NULL; this and the next two members are used only for inbox tasks */
-	uint64_t idempotency_hash; /* hash of key */
-	uint64_t fingerprint;      /* as in struct rec_key */
+	uint64_t idempotency_hash;   /* hash of key */
+	uint64_t fingerprint;        /* as in struct rec_key */
+	const char *removed_workers; /* for a job: the workers that retries have left out; may be NULL */
 	bool noop;
 	bool redirects;                    /* the task has a file for standard output or standard error */
 	bool job_files;                    /* the script and files are stored with the job, in rec_job_data.shared */

@@ -65,6 +65,7 @@ keep_payload(struct tree *tree, struct task_payload *text, enum rc rc, const str
 		text->name = xstrdup(task->name);
 		text->submitter = xstrdup(task->submitter);
 		text->command = xstrdup(task->command);
+		text->removed_workers = arena_string(&text->arena, task->removed_workers);
 		text->hooks = hooks_copy(&text->arena, task->hooks);
 	}
 	if (text->task->is_job) {

@@ -36,6 +36,7 @@ struct task_payload {
 	const struct hooks *hooks;    /* in arena; NULL = none */
 	struct arena arena;
 	/* For the entry task of a job: */
+	const char *removed_workers; /* as in struct rec_task; in arena */
 	bool has_job_data;
 	struct rec_job_data job_data; /* in arena */
 	size_t job_bytes;             /* an upper bound for what the job adds to its result */

@@ -28,6 +28,8 @@
 #define CHECKED_MAX 10000
 /* Idempotency keys that were written by hand can form a cycle. */
 #define CHAIN_MAX 1000
+/* In a set of worker names: a listing has failed, so the absence of a name proves nothing. No worker has this name. */
+#define UNLISTED "/"
 
 struct old_member {
 	struct task_id id, retried_as;
@@ -284,6 +286,65 @@ read_members(struct rebuild *rebuild)
 	return error == ZKQ_OK ? read_slice(rebuild) : error;
 }
 
+/* ---- removed workers ---- */
+
+static void
+on_workers_listed(void *names, const struct zk_reply *reply)
+{
+	if (reply->rc != RC_OK)
+		put_bool(names, UNLISTED, true);
+	for (int i = 0; reply->rc == RC_OK && i < reply->child_count; i++)
+		put_bool(names, reply->children[i].worker, true);
+}
+
+/* Returns whether each stage is for one worker, and none relies on the success of another, as with "all_workers". */
+static bool
+is_run_on_workers(const json_t *stages)
+{
+	for (size_t i = 0; i < json_array_size(stages); i++) {
+		const json_t *task = json_object_get(json_array_get(stages, i), "task");
+
+		if (!get_string(task, "on") || get_string(task, "needs"))
+			return false;
+	}
+	return json_array_size(stages) > 0;
+}
+
+/*
+ * Drops the stages of workers that are neither registered nor in the roster, and adds their names to "removed_workers"
+ * of the new job. A worker that is only down keeps its stage, because the command may be what took it down.
+ */
+static int
+leave_out_removed_workers(const struct rebuild *rebuild, json_t *job)
+{
+	struct zkq_call *call = rebuild->call;
+
+	if (!is_run_on_workers(rebuild->stages))
+		return ZKQ_OK;
+	json_t *known = json_object();
+
+	plan_list(&call->plan, 0, 0, node_plain(NODE_WORKERS), false);
+	plan_list(&call->plan, 0, 0, node_plain(NODE_ROSTER), false);
+	const int error = call_read(call, on_workers_listed, known);
+
+	for (size_t i = 0; error == ZKQ_OK && !get_bool(known, UNLISTED) && i < json_array_size(rebuild->stages);) {
+		const char *worker = get_string(json_object_get(json_array_get(rebuild->stages, i), "task"), "on");
+		const char *earlier = get_string(job, "removed_workers");
+
+		if (get_bool(known, worker)) {
+			i++;
+			continue;
+		}
+		put_format(job, "removed_workers", "%s%s%s", earlier ? earlier : "", earlier ? " " : "", worker);
+		json_array_remove(rebuild->stages, i);
+	}
+	json_decref(known);
+	if (json_array_size(rebuild->stages) == 0)
+		return call_fail(call, ZKQ_EINVAL, "it has succeeded on all workers except those that were removed: %s",
+		    get_string(job, "removed_workers"));
+	return error;
+}
+
 /* ---- the new job ---- */
 
 static bool
@@ -346,8 +407,11 @@ submit_stages(const struct rebuild *rebuild, json_t *reply)
 		put_int(job, "max_fails", summary->max_fails);
 	if (rebuild->retry->hold)
 		put_bool(job, "hold", true);
-	const int error = job_prepare(rebuild->call, job, TASK_STORED, &plan, NULL);
+	int error = leave_out_removed_workers(rebuild, job);
 
+	if (error == ZKQ_OK)
+		error = job_prepare(rebuild->call, job, TASK_STORED, &plan, NULL);
+	put_string(reply, "removed_workers", get_string(job, "removed_workers"));
 	json_decref(job);
 	return error == ZKQ_OK ? job_submit(rebuild->call, rebuild->job.id.queue, &plan, reply) : error;
 }

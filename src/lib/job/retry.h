@@ -18,7 +18,7 @@ struct job_retry {
 /*
  * Submits a job with the members that are not done, under their old numbers, and with all final members (those that run
  * at the end in any case). Returns as job_submit() does. A job that cannot be retried gives ZKQ_EINVAL or ZKQ_EBUSY,
- * and a message in call->error.
+ * and a message in call->error. Members for workers that were removed are left out, and reply gets "removed_workers".
  */
 int job_retry(struct zkq_call *call, const struct job_retry *retry, json_t *reply);
 /*

@@ -83,6 +83,7 @@ emit_item(struct zkq_call *call, struct retry_task *task, const struct selected 
 	if (task->new_id[0])
 		put_string(item, task->error == ZKQ_EUNKNOWN ? "unconfirmed_id" : "retried_as", task->new_id);
 	put_bool(item, "existed", task->existed);
+	put_string(item, "removed_workers", task->removed_workers);
 	if (task->error == ZKQ_OK && has_sent_files(&task->result))
 		put_bool(item, "sent_files", true);
 	if (named)
@@ -191,7 +192,7 @@ detach_member(struct retry *retry, struct retry_task *task)
 	if (retry->job_over_limit && task->when.on)
 		return arena_printf(arena,
 		    "the selected members would run on more workers at once than their job allows; "
-		    "to run them in turn: zkq retry %s",
+		    "to run them in turn: zkq retry %s (to leave out a worker that is gone, run 'zkq worker remove' first)",
 		    retry->job.name);
 	if (task->has_needs && task->result.attempt == 0 && !retry->no_deps)
 		return "it waits for other members; retry the job, or use --no-deps to run it anyway";
@@ -710,6 +711,8 @@ submit_job(struct retry *retry, struct retry_task *task, const struct submit_tas
 
 	snprintf(task->new_id, sizeof task->new_id, "%s", id ? id : "");
 	task->existed = get_bool(reply, "existed");
+	if (error == ZKQ_OK && !task->existed)
+		task->removed_workers = arena_string(&call->arena, get_string(reply, "removed_workers"));
 	answer(retry, task, error, get_string(call->error, "message"));
 	json_object_clear(call->error);
 	json_decref(reply);

@@ -36,6 +36,7 @@ struct retry_task {
 	bool named, selected, answered;
 	bool existed;                  /* new_id was created by an earlier call, or has been reported already */
 	struct retry_task *retried_by; /* the selected task whose retry replaces this one, usually itself; or NULL */
+	const char *removed_workers;   /* the workers that the new job leaves out, or NULL */
 	char new_id[ID_MAX + 1];       /* once answered without an error, or with ZKQ_EUNKNOWN */
 };
 

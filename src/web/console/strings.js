@@ -251,6 +251,7 @@ export const T = {
 					failed && `${number(failed)} failed`,
 					skipped && `${number(skipped)} skipped or cancelled`,
 				]),
+				task.state === 'done' && task.reason,
 				task.orphans_killed && T.orphansKilled,
 				live &&
 					expected_end &&
