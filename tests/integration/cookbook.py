@@ -16,11 +16,25 @@ import conditions
 import containers
 import samples
 import stories
-from recipes import KEY, read, recipe, write
+import units
+from recipes import KEY, read, recipe, split_session, write
 
 # Runs until the test creates /srv/log/finish, and records the tasks that are running.
 BLOCKING = ('touch $SRV/log/run-$ZKQ_INDEX-$CUDA_VISIBLE_DEVICES\n'
             'until [ -e $SRV/log/finish ]; do sleep 0.05; done')
+
+# Behaves like hbase-daemon.sh. The daemon is a web server, and cannot be started while /opt/hbase/broken exists.
+CONTROL_SCRIPT = """#!/bin/sh
+cd /opt/hbase
+if [ -e pid ] && kill $(cat pid); then
+    while [ -e /proc/$(cat pid) ]; do sleep 0.1; done
+fi
+rm -f pid
+[ ! -e broken ] || { echo cannot start; exit 1; }
+nohup python3 -m http.server -b 127.0.0.1 16030 </dev/null >/dev/null 2>&1 &
+echo $! >pid
+sleep 1
+"""
 
 
 def require(*programs):
@@ -157,6 +171,68 @@ class Tasks(unittest.TestCase):
         write(log + "/fixed", "")
         site.run()
         self.assertEqual(read(log + "/calls"), "".join("rs%d restart hbase-regionserver\n" % n for n in (1, 2, 2, 3)))
+
+    @stories.slow
+    @recipe("A rolling restart with a control script")
+    def test_control_script(self, site):
+        """Runs on a real systemd with the real sudo, and ends with the example of the README."""
+        require("sudo")
+        label, wrapper, setup, script, session = (site.take() for _ in range(5))
+        (restart, _), = split_session(session)
+        with units.Machine() as machine:
+            def save(path, text):
+                machine.run("printf %%s %s > %s; chmod 755 %s" % (shlex.quote(text), path, path))
+
+            def daemon():
+                """Returns the user and the cgroup of the daemon, which must be answering."""
+                return machine.run("curl -fs localhost:16030/rs-status && cd /proc/$(cat /opt/hbase/pid) && "
+                                   "stat -c %U . && grep -o '[^/]*$' cgroup | tail -n 1").split()
+
+            def failure(command):
+                return machine.run("! %s 2>&1" % command.strip())
+
+            servers = machine.install()
+            machine.run("mkdir -p /etc/zkq /usr/local/etc /opt/hbase/bin /run/desk && ln -sfT /etc/zkq /usr/local/etc/zkq && "
+                        "useradd -r hbase && chown hbase /opt/hbase && touch /opt/hbase/rs-status")
+            machine.before = "cd /run/desk; "
+            save("/etc/zkq/zkq.conf", "[zookeeper]\nzk = %s\n%sname = rs1\nuser = zkq-task\n" % (servers, label))
+            save("/opt/hbase/bin/hbase-daemon.sh", CONTROL_SCRIPT)
+            save("restart-regionserver", wrapper)
+            save("restart.sh", script)
+            machine.run("zkq admin init && systemctl start zkq-dispatcher")
+            for command, _ in split_session(setup):
+                machine.run(command)
+            site.until(lambda: "rs1" in machine.run("zkq worker list"), "the worker is up")
+
+            # The first run replaces a daemon that was started by hand, and the second one that of the first.
+            machine.run("runuser -u hbase /opt/hbase/bin/hbase-daemon.sh")
+            seen = set()
+            for _ in range(2):
+                self.assertEqual(machine.run(restart), "rs1\thealthy\n")
+                user, unit = daemon()
+                self.assertRegex(user + " " + unit, r"^hbase regionserver-\d+\.service$")
+                seen.add(unit)
+            self.assertEqual(len(seen), 2)
+            machine.run("systemctl stop zkq-worker; systemctl start zkq-worker")
+            self.assertEqual(daemon(), [user, unit])
+            site.until(lambda: " up " in machine.run("zkq worker list"), "the worker is up again")
+
+            machine.run("touch /opt/hbase/broken")
+            self.assertRegex(failure(restart), r"Job for regionserver-\d+\.service failed")
+            site.until(lambda: "cannot start" in machine.run("journalctl -u 'regionserver-*'"), "the journal has the output")
+            machine.run("rm /opt/hbase/broken; zkq retry --wait last")
+            self.assertEqual(daemon()[0], "hbase")
+
+            save("/etc/sudoers.d/other", "zkq-task ALL=(ALL) NOPASSWD: ALL\n")
+            machine.run("chmod 440 /etc/sudoers.d/other")
+            self.assertIn("let systemd start the daemon",
+                          failure("zkq run --all-workers --rolling 1 -- sudo -u hbase /opt/hbase/bin/hbase-daemon.sh"))
+
+            save("/run/systemd/system/hbase-regionserver.service",
+                 "[Service]\nType=forking\nUser=hbase\nExecStart=/opt/hbase/bin/hbase-daemon.sh\n")
+            machine.run(re.search(r"(?m)^\$ (zkq run --all-workers.*)", read(samples.TOP + "/README"))[1])
+            site.until(lambda: machine.run("curl -s localhost:16030", check=False), "the daemon answers")
+            self.assertEqual(daemon(), ["hbase", "hbase-regionserver.service"])
 
     @recipe("Exactly one copy of a service")
     def test_service(self, site):
