@@ -82,7 +82,9 @@ struct task_spec {
 	 */
 	const char *needs, *needs_any;
 	bool final;
-	bool job_files; /* the script and sent files are stored with the job */
+	bool job_files;     /* the script and sent files are stored with the job */
+	const char *job_id; /* added by the worker when it starts the member; NULL = none */
+	int job_size;       /* number of members when the job was first submitted; 0 = unset */
 	/*
 	 * For a hook task, which runs a hook such as --on-fail: the id of the task that triggered it, or a summary of
 	 * the events, and the ended task's name and state. NULL for other tasks.

@@ -71,7 +71,7 @@ read_data(struct reader *reader, void *record)
 	data->signature = read_string(reader, "sig");
 }
 
-const struct field job_data_fields[] = { OWN(write_data, read_data), END };
+const struct field job_data_fields[] = { FIELD(rec_job_data, "segment", seg), OWN(write_data, read_data), END };
 
 /* ---- jobs/<job>, and the summary in the result of a job ---- */
 

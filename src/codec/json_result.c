@@ -142,7 +142,7 @@ static void
 write_output_files(struct text *text, const void *record)
 {
 	const struct rec_result *result = record;
-	const char *json = result->task ? result->task : result->definition;
+	const char *json = result->definition ? result->definition : result->task;
 	const char *names[2] = { result->output_files[0], result->output_files[1] };
 
 	if (json && result->attempt && !names[0] && !names[1])

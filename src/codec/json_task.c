@@ -59,14 +59,15 @@ image_ok(const char *text)
 	return len > 0 && len <= IMAGE_MAX_BYTES && !text[len] && text[0] != '-';
 }
 
-/* Replaces the placeholders in a path. name may be NULL. Returns NULL if the path has an unknown placeholder. */
+/* Replaces the placeholders in a path. name may be NULL. Returns NULL if a placeholder is unknown. */
 static const char *
-task_output_path(struct arena *arena, const char *pattern, const char *id, const char *name, uint32_t attempt)
+task_output_path(struct arena *arena, const char *pattern, const char *id, const char *job_id, const char *name,
+    uint32_t attempt)
 {
 	char *safe_name = arena_string(arena, name ? name : "task");
 	const char *const values[][2] = { { "{id}", id }, { "{name}", safe_name },
-		{ "{attempt}", arena_printf(arena, "%u", attempt) }, { "%j", id }, { "%x", safe_name },
-		{ "%%", "%" }, /* as in Slurm */
+		{ "{attempt}", arena_printf(arena, "%u", attempt) }, { "%j", id }, { "%A", job_id },
+		{ "%x", safe_name }, { "%%", "%" }, /* as in Slurm */
 		{ "{{}", "{" } };
 	const size_t count = sizeof values / sizeof *values;
 	struct text path = { .arena = arena };
@@ -94,7 +95,7 @@ output_path_ok(const char *text)
 {
 	struct arena arena = { 0 };
 	const bool ok =
-	    strlen(text) <= CWD_MAX_BYTES && strcmp(text, "-") != 0 && task_output_path(&arena, text, "", "", 0);
+	    strlen(text) <= CWD_MAX_BYTES && strcmp(text, "-") != 0 && task_output_path(&arena, text, "", "", "", 0);
 
 	arena_free(&arena);
 	return ok;
@@ -808,9 +809,14 @@ task_output_files(struct arena *arena, const struct task_spec *spec, const struc
 	char id_text[ID_MAX + 1];
 
 	id_write(id, id_text);
+	/* Only a member's worker knows the id of the job. Elsewhere, the placeholder stays. */
+	const char *job_id = token_is_member(id->token, NULL, NULL) ? "%A" : id_text;
+	if (spec->job_id)
+		job_id = spec->job_id;
 	for (int i = 0; i < 2; i++) {
-		files[i] =
-		    patterns[i] ? task_output_path(arena, patterns[i], id_text, task_label(spec), attempt) : NULL;
+		files[i] = patterns[i]
+		    ? task_output_path(arena, patterns[i], id_text, job_id, task_label(spec), attempt)
+		    : NULL;
 		if (files[i] && files[i][0] != '/' && base)
 			files[i] = arena_printf(arena, "%s/%s", base, files[i]);
 	}

@@ -157,6 +157,8 @@
 	INTERNAL("needs_any", (MEMBER(FIELD_STRING, needs_any), .ok = needs_ok, .phrase = NEEDS_PHRASE)) \
 	INTERNAL("final", (MEMBER(FIELD_BOOL, final))) \
 	INTERNAL("job_files", (MEMBER(FIELD_BOOL, job_files))) \
+	INTERNAL("job_id", (MEMBER(FIELD_STRING, job_id))) \
+	INTERNAL("job_size", (MEMBER(FIELD_INT, job_size), .most = INT32_MAX)) \
 	INTERNAL("retry_of", (MEMBER(FIELD_STRING, retry_of))) \
 	INTERNAL("removed_workers", (MEMBER(FIELD_STRING, removed_workers))) \
 	INTERNAL("hook_of", (MEMBER(FIELD_STRING, hook_of), .ok = task_name_ok, \

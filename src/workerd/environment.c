@@ -24,7 +24,7 @@
 static const char *const inherited[] = { "PATH", "LANG", "TZ", "HOME", "USER", "LOGNAME", "SHELL" };
 #define FIRST_USER_VARIABLE 3 /* index of the first inherited variable that is taken from the task's user */
 #define INHERITED_COUNT (sizeof inherited / sizeof *inherited)
-#define OWN_COUNT (19 + RESOURCES_MAX)
+#define OWN_COUNT (21 + RESOURCES_MAX)
 
 static bool
 same_name(const char *entry, const char *name)
@@ -110,6 +110,11 @@ environment_build(struct arena *arena, const struct node *claim, const struct gr
 	list[count++] = arena_printf(arena, "ZKQ_CPUS=%s", format_amount(arena, grant->need.slots));
 	if (spec->has_index)
 		list[count++] = arena_printf(arena, "ZKQ_INDEX=%d", spec->index);
+	/* A member that is retried on its own belongs to no job. */
+	if (spec->job_id || spec->job_size)
+		list[count++] = arena_printf(arena, "ZKQ_JOB_ID=%s", spec->job_id ? spec->job_id : id_text);
+	if (spec->job_size)
+		list[count++] = arena_printf(arena, "ZKQ_JOB_SIZE=%d", spec->job_size);
 	if (spec->schedule) {
 		list[count++] = arena_printf(arena, "ZKQ_SCHEDULE=%s", spec->schedule);
 		list[count++] = arena_printf(arena, "ZKQ_INSTANT=%s", spec->scheduled_time ? spec->scheduled_time : "");

@@ -276,6 +276,8 @@ walk_spec(struct walk *walk, struct task_spec *task)
 	FIELD(walk, task->missed);
 	walk_flag(walk, &task->has_index);
 	FIELD(walk, task->index);
+	walk_string(walk, &task->job_id);
+	FIELD(walk, task->job_size);
 	walk_string(walk, &task->hook_of);
 	walk_string(walk, &task->hook_name);
 	walk_string(walk, &task->hook_state);

@@ -464,7 +464,7 @@ class Operations(unittest.TestCase):
             self.assertRegex(output, SBATCH[theirs].replace("ID", done), theirs)
 
         values = desk.output("zkq run -q --name n --array 7 --cpus 2 -- printenv " + " ".join(ours for _, ours in variables))
-        self.assertRegex(values, r"^default\.\S+\nn\ndefault\n7\n2\nnode07\n$")
+        self.assertRegex(values, r"^default\.\S+\nn\ndefault\ndefault\.\S+\n7\n1\n2\nnode07\n$")
 
         task = desk.output("zkq submit -q --in 1h true").strip()
         for _, ours in commands:

@@ -328,6 +328,22 @@ class Files(unittest.TestCase):
         task = client.submit("-w", "--stdout=%j.log", "true")
         self.assertIn("goes to the file " + client.path(task + ".log"), client.zkq("logs", task).stderr)
 
+    def test_members_know_their_job(self):
+        """The job is larger than a segment, so its id has another segment number than that of its first member."""
+        client = self.client
+        lines = [{"argv": ["sh", "-c", "echo $ZKQ_JOB_ID $ZKQ_JOB_SIZE; test -e %s" % client.path("fixed")],
+                  "stdout": client.path("%A.out")}, {"noop": True, "array": "1-799"}]
+        job = client.zkq("submit", "--file=-", text="\n".join(map(json.dumps, lines))).stdout.strip()
+        client.zkq("wait", job, code=1)
+        first = json.loads(client.zkq("show", "--json", job + "[1]").stdout)
+        self.assertNotEqual(first["id"].split(".")[1], job.split(".")[1])
+        self.assertEqual(client.read(job + ".out"), job + " 800\n")
+        self.assertEqual(first["stdout_file"], client.path(job + ".out"))
+        client.write("fixed", "")
+        retry = client.zkq("retry", job).stdout.strip()
+        client.zkq("wait", retry)
+        self.assertEqual(client.read(retry + ".out"), retry + " 800\n")
+
     def test_dead_mount_harms_only_its_task(self):
         with diskimage.mounted() as mount:
             with diskimage.frozen(mount):

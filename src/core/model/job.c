@@ -68,7 +68,8 @@ data_record(struct arena *arena, const struct job_plan *job, uint32_t seg, const
 			places[count++] = place;
 	}
 	return (struct record){ .kind = REC_JOB_DATA,
-		.job_data = { .parts = places,
+		.job_data = { .seg = seg,
+		    .parts = places,
 		    .part_count = count,
 		    .shared = arena_string(arena, job->shared),
 		    .stages = arena_string(arena, job->stages),
@@ -131,6 +132,7 @@ struct rec_job_data
 job_data_copy(struct arena *arena, const struct rec_job_data *data)
 {
 	return (struct rec_job_data){
+		.seg = data->seg,
 		.parts = (void *)arena_copy(arena, data->parts, (size_t)data->part_count * sizeof *data->parts),
 		.part_count = data->part_count,
 		.shared = arena_string(arena, data->shared),

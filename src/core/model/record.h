@@ -215,6 +215,7 @@ struct job_place {
 
 /* The immutable data of a job. */
 struct rec_job_data {
+	uint32_t seg;                  /* the segment in the job's id, which may be later than those of its members */
 	const struct job_place *parts; /* sorted by first */
 	int part_count;
 	/* a JSON object with the script and files that members share (rec_task.job_files); NULL = none */
@@ -271,7 +272,7 @@ struct rec_result {
 	const struct rec_job *job; /* NULL unless it is the result of a job */
 	/* The files for standard output and standard error, or NULL. Encoding derives them from task or definition. */
 	const char *output_files[2];
-	const char *definition;    /* encoding only: the task's JSON where it is not stored; may be NULL */
+	const char *definition;    /* encoding only: the task's JSON as the runner gets it; may be NULL */
 	int64_t submitted_wall_ms; /* decoded only: submission time on the submitter's clock; 0 = unknown */
 	int64_t ctime_ms;          /* decoded only: creation time of the znode, server clock; 0 = unknown */
 };

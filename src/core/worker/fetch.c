@@ -23,11 +23,12 @@ fetch_done(const struct claim *claim)
 static bool
 lacks_shared(const struct claim *claim)
 {
-	return claim->state == CLAIM_SEEN && claim->payload == READ_COMPLETE && payload_of(claim)->job_files &&
+	return claim->state == CLAIM_SEEN && claim->payload == READ_COMPLETE &&
+	    (payload_of(claim)->job_files || token_is_member(claim->node.task.token, NULL, NULL)) &&
 	    (!claim->shared || claim->shared->reading != READ_COMPLETE);
 }
 
-/* Reads the fields that all tasks of the claim's job share: its script and input files. They are read once per job. */
+/* Reads the fields that all tasks of the claim's job share: its id, script and files. They are read once per job. */
 static void
 read_shared(struct worker *worker, struct claim *claim)
 {
@@ -60,8 +61,9 @@ check_complete(struct worker *worker, struct claim *claim)
 	worker->reading.wanted |= lacks_shared(claim) && !claim->shared;
 	if (lacks_shared(claim))
 		return;
-	const char *invalid = claim->shared && claim->shared->gone ? "the script and files of its job cannot be read"
-								   : payload_of(claim)->invalid;
+	const char *invalid = payload_of(claim)->invalid;
+	if (payload_of(claim)->job_files && (claim->shared->gone || claim->shared->count == 0))
+		invalid = "the script and files of its job cannot be read";
 	if (invalid) {
 		struct outcome outcome = { .state = STATE_DEAD, .reason_code = END_INVALID, .log_complete = true };
 
@@ -204,11 +206,13 @@ keep_batch(struct batch *batch, const struct zk_reply *reply)
 	const enum record_kind kind = reply->rc == RC_OK && !reply->bad ? reply->record.kind : REC_NONE;
 	const char *shared = kind == REC_JOB_DATA ? reply->record.job_data.shared : NULL;
 
-	batch->gone = kind != REC_BATCH && !shared;
+	batch->gone = kind != REC_BATCH && kind != REC_JOB_DATA;
+	if (kind == REC_JOB_DATA)
+		batch->job_seg = reply->record.job_data.seg;
 	if (shared)
 		payload_keep_batch(batch,
 		    &(struct rec_batch){ &(struct rec_task){ .text = shared, .len = strlen(shared) }, 1 });
-	else if (!batch->gone)
+	else if (kind == REC_BATCH)
 		payload_keep_batch(batch, &reply->record.batch);
 }
 

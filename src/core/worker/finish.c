@@ -111,7 +111,7 @@ build_result(struct worker *worker, const struct claim *claim)
 		.name = payload_of(claim)->name,
 		.submitter = payload_of(claim)->submitter,
 		.command = payload_of(claim)->command,
-		.definition = payload_of(claim)->redirects ? payload_of(claim)->text : NULL,
+		.definition = payload_of(claim)->redirects ? payload_text(worker, claim, &(size_t){ 0 }) : NULL,
 		.message = claim->message,
 		.by = arena_printf(&worker->plan->arena, "worker %s", worker->name),
 		.at_wall_ms = worker->wall_ms,

@@ -133,13 +133,15 @@ const char *
 payload_text(struct worker *worker, const struct claim *claim, size_t *len)
 {
 	const struct payload *payload = payload_of(claim);
+	const struct batch *job = claim->shared;
 
 	*len = payload->len;
-	if (!payload->job_files)
+	if (!job || job->reading != READ_COMPLETE || job->gone)
 		return payload->text;
-	/* task_decode() takes the fields that the task lacks from this object. */
-	const char *text = arena_printf(&worker->plan->arena, "%.*s,\"job_shared\":%s}", (int)payload->len - 1,
-	    payload->text, claim->shared->items[0].text);
+	/* task_decode() takes the fields that the task lacks from job_shared. */
+	const char *text = arena_printf(&worker->plan->arena, "%.*s,\"job_id\":\"%s.%u.%s\",\"job_shared\":%s}",
+	    (int)payload->len - 1, payload->text, job->queue, job->job_seg, job->token,
+	    payload->job_files && job->count ? job->items[0].text : "{}");
 	*len = strlen(text);
 	return text;
 }

@@ -37,7 +37,8 @@ struct batch {
 	char token[TOKEN_MAX + 1];
 	enum reading reading;
 	bool gone;
-	int refs; /* number of claims that refer to the batch */
+	uint32_t job_seg; /* for the shared fields of a job: the segment in the job's id */
+	int refs;         /* number of claims that refer to the batch */
 	struct payload *items;
 	int count;
 	struct arena arena;
@@ -76,7 +77,7 @@ void payload_drop(struct worker *worker, struct claim *claim);
 struct batch *payload_batch(struct worker *worker, struct claim *claim, const char *token);
 /* Like payload_batch(), for the shared fields of the claim's job. */
 struct batch *payload_shared(struct worker *worker, struct claim *claim, const char *job);
-/* Returns the complete JSON of the task, in the arena of the plan if it has shared fields. */
+/* Returns the complete JSON of the task, in the arena of the plan if it is a member of a job. */
 const char *payload_text(struct worker *worker, const struct claim *claim, size_t *len);
 void payload_keep_batch(struct batch *batch, const struct rec_batch *record);
 void payload_trim(struct worker *worker); /* frees unreferenced batches, except for a few recent ones */

@@ -358,6 +358,20 @@ add_stages(struct graph *graph)
 	return error;
 }
 
+/* The size is part of each task, so that it stays the same in a retry, which has fewer members. */
+static void
+add_job_size(json_t *stages)
+{
+	int64_t size = 0;
+	json_t *stage;
+	size_t i;
+
+	json_array_foreach (stages, i, stage)
+		size += numbers_count(get_string(stage, "numbers"));
+	json_array_foreach (stages, i, stage)
+		put_int(json_object_get(stage, "task"), "job_size", size);
+}
+
 int
 graph_number(struct zkq_call *call, json_t *job)
 {
@@ -375,6 +389,8 @@ graph_number(struct zkq_call *call, json_t *job)
 	for (size_t i = 0; i < graph.count; i++)
 		graph.vertices[i].given = json_array_get(tasks, i);
 	const int error = add_stages(&graph);
+	if (error == ZKQ_OK)
+		add_job_size(graph.stages);
 	free(graph.vertices);
 	json_decref(graph.labels);
 	json_object_del(job, "defaults");

@@ -285,7 +285,7 @@ add_fields(json_t *fields, json_t *object)
 	json_t *value;
 
 	json_object_foreach (object, key, value) {
-		if (has_word("v stages shared schedule job_files script", key))
+		if (has_word("v stages shared schedule job_files job_size script script_returns", key))
 			continue;
 		char *name = xstrdup(key), *encoding = strstr(name, "_base64");
 		if (encoding)
