@@ -4,6 +4,7 @@ libbase_a_SOURCES = \
 	%D%/complete.c %D%/complete.h \
 	%D%/conf.c %D%/conf.h \
 	%D%/credential.c %D%/credential.h \
+	%D%/directive.c %D%/directive.h \
 	%D%/duration.c %D%/duration.h \
 	%D%/exit_codes.c %D%/exit_codes.h \
 	%D%/help.c %D%/help.h \

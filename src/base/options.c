@@ -355,9 +355,8 @@ read_files(const struct option_row *const *rows, int count, struct conf *conf, c
 	return good;
 }
 
-/* Returns the hint for an option of another tool, or NULL. */
-static const char *
-find_hint(const struct options *options, const char *name)
+const char *
+options_find_hint(const struct options *options, const char *name)
 {
 	const struct option_hint *const lists[] = { options->hints, options->more_hints };
 
@@ -372,7 +371,7 @@ find_hint(const struct options *options, const char *name)
 static void
 add_letter_hint(const struct options *options, int letter, char why[WHY_SIZE])
 {
-	const char *hint = letter < LONG_BASE ? find_hint(options, (char[]){ (char)letter, '\0' }) : NULL;
+	const char *hint = letter < LONG_BASE ? options_find_hint(options, (char[]){ (char)letter, '\0' }) : NULL;
 	const size_t len = strlen(why);
 
 	if (hint)
@@ -637,7 +636,7 @@ reject_unknown_option(const struct options *options, const struct option_row *co
 
 	snprintf(wanted, sizeof wanted, "%.*s", (int)len, name);
 	/* Single letters match only after one dash. */
-	const char *hint = (len == 1) == !dashes[1] ? find_hint(options, wanted) : NULL;
+	const char *hint = (len == 1) == !dashes[1] ? options_find_hint(options, wanted) : NULL;
 	if (hint)
 		return options_error(options, "there is no option '%s%s': %s", dashes, wanted, hint);
 	for (int i = 0; i < count; i++) {
@@ -662,7 +661,7 @@ reject_unknown_option(const struct options *options, const struct option_row *co
 static bool
 reject_single_dash(const struct options *options, const struct option_row *const *rows, int count, const char *word)
 {
-	const char *hint = word[0] == '-' ? find_hint(options, word) : NULL;
+	const char *hint = word[0] == '-' ? options_find_hint(options, word) : NULL;
 
 	if (hint)
 		return options_error(options, "there is no option '%s': %s", word, hint) != 0;
@@ -837,7 +836,7 @@ report_bad_argument(const struct options *options, const struct option_row *row,
 static bool
 reject_misplaced_number(const struct options *options, const struct option_row *row)
 {
-	const char *hint = find_hint(options, (char[]){ row->letter, '\0' });
+	const char *hint = options_find_hint(options, (char[]){ row->letter, '\0' });
 
 	if (!hint || row->kind != OPTION_TEXT || !*optarg || optarg[strspn(optarg, "+-0123456789")])
 		return false;
@@ -915,6 +914,11 @@ options_parse(const struct options *options, int argc, char **argv)
 			return OPTIONS_USAGE_ERROR;
 		if (result < LONG_BASE && reject_misplaced_number(options, row))
 			return OPTIONS_USAGE_ERROR;
+		const char *refusal = options->screen ? options->screen(options->screen_context, row, optarg) : NULL;
+		if (refusal)
+			return options_error(options,
+			    "option '--%s%s%s' cannot be used in a script (%s); it must be on the command line",
+			    row->name, optarg ? "=" : "", optarg ? optarg : "", refusal);
 		switch (row->kind) {
 		case OPTION_HELP:
 			help_print(options, stdout);

@@ -32,6 +32,15 @@ enum option_kind {
 	OPTION_VERSION,  /* prints the version */
 };
 
+/* Whether a directive ("#ZKQ" line) of a script, which is not trusted, may give an option. */
+enum option_directive {
+	DIRECTIVE_REFUSED, /* the default: the option must be on the command line */
+	DIRECTIVE_ALLOWED, /* the option only describes the task */
+	DIRECTIVE_READS,   /* the argument is a local path, which must be confined to the current directory */
+	DIRECTIVE_WRITES,  /* the argument is a pattern of local files to write, which must not be hidden */
+	DIRECTIVE_ASSIGNS, /* the argument must have the form NAME=VALUE */
+};
+
 struct option_list {
 	const char **items; /* The array belongs to the list; the strings are borrowed. */
 	int count;
@@ -70,7 +79,11 @@ struct option_row {
 	const char *each;
 	/* Validates a text, list item or time. Returns NULL, or a static description of the error. May be NULL. */
 	const char *(*check)(const char *text);
+	enum option_directive directive;
 };
+
+/* Returns NULL, or why a script must not give the option. argument is NULL for a flag. */
+typedef const char *option_screen_fn(void *context, const struct option_row *row, const char *argument);
 
 /* A hint for users who type an option of another tool. */
 struct option_hint {
@@ -114,6 +127,9 @@ struct options {
 	bool silent; /* options_reload() logs only errors, because another process logs the changes. */
 	/* When run as root, ignore files in root's home directory, and refuse files that other users can write. */
 	bool service;
+	/* Set if the words come from a script. Called for each option before it has any effect. */
+	option_screen_fn *screen;
+	void *screen_context;
 };
 
 enum {
@@ -170,6 +186,8 @@ char **options_arguments(const struct options *options, int argc, char **argv, i
 void options_free_arguments(char **list);
 /* Returns the first row with this long name, or NULL. */
 const struct option_row *options_find(const struct options *options, const char *name);
+/* Returns the hint for the option of another tool with this long name or letter, or NULL. */
+const char *options_find_hint(const struct options *options, const char *name);
 /* Prints a usage error that refers to --help, and returns OPTIONS_USAGE_ERROR. */
 int options_error(const struct options *options, const char *format, ...) __attribute__((format(printf, 2, 3)));
 

@@ -109,6 +109,35 @@ tarball_path_is_below(const char *path)
 	return path[0] != '/';
 }
 
+bool
+tarball_path_is_hidden(const char *path)
+{
+	char *name = normalize(path);
+	const bool hidden = name[0] == '.' || strstr(name, "/.");
+
+	free(name);
+	return hidden;
+}
+
+const char *
+tarball_check_confined(const char *path)
+{
+	char current[PATH_MAX], real[PATH_MAX];
+
+	if (!tarball_path_is_below(path))
+		return "the path is not relative to and below the current directory";
+	if (tarball_path_is_hidden(path))
+		return "the path is hidden";
+	/* A path that cannot be resolved may still be opened, such as a link to /proc/self/fd/0. */
+	if (!realpath(".", current) || !realpath(path, real))
+		return strerror(errno);
+	/* Nothing passes in the root directory, where the whole machine would be below. */
+	const size_t len = strlen(current);
+	if (len == 1 || strncmp(real, current, len) != 0 || (real[len] && real[len] != '/'))
+		return "it leads out of the current directory";
+	return tarball_path_is_hidden(real + len) ? "it is a link to a hidden file" : NULL;
+}
+
 char *
 tarball_name_of(const char *path)
 {
@@ -320,11 +349,11 @@ compare_names(const FTSENT **a, const FTSENT **b)
 	return strcmp((*a)->fts_name, (*b)->fts_name);
 }
 
-void
-tarball_add(struct tarball_writer *writer, const char *path)
+static void
+add_tree(struct tarball_writer *writer, const char *path, bool confined)
 {
 	FTS *walk = fts_open((char *[]){ (char *)path, NULL }, FTS_LOGICAL, compare_names);
-	const FTSENT *found;
+	FTSENT *found;
 
 	if (!walk) {
 		fail(writer->report, TARBALL_INVALID, "cannot read '%.300s': %s", path, strerror(errno));
@@ -335,8 +364,16 @@ tarball_add(struct tarball_writer *writer, const char *path)
 		char *joined = xasprintf("%s/%s", top, found->fts_path + strlen(path)), *name = normalize(joined);
 		const struct tarball_report before = *writer->report;
 		const uint64_t total = writer->total;
+		const char *problem = confined ? tarball_check_confined(found->fts_path) : NULL;
 
-		add_found(writer, found, name);
+		if (problem && tarball_path_is_hidden(name)) {
+			snprintf(writer->report->hidden, sizeof writer->report->hidden, "%s", name);
+			fts_set(walk, found, FTS_SKIP);
+		} else if (problem) {
+			fail(writer->report, TARBALL_INVALID, "a script cannot send %.300s: %s", name, problem);
+		} else {
+			add_found(writer, found, name);
+		}
 		if (!writer->to_send && writer->report->status && writer->report->status != TARBALL_FAILED) {
 			leave_out_entry(writer, before);
 			writer->total = total;
@@ -348,6 +385,18 @@ tarball_add(struct tarball_writer *writer, const char *path)
 		fail(writer->report, TARBALL_INVALID, "cannot read %.300s: %s", path, strerror(errno));
 	free(top);
 	fts_close(walk);
+}
+
+void
+tarball_add(struct tarball_writer *writer, const char *path)
+{
+	add_tree(writer, path, false);
+}
+
+void
+tarball_add_confined(struct tarball_writer *writer, const char *path)
+{
+	add_tree(writer, path, true);
 }
 
 bool
@@ -423,6 +472,20 @@ matches_pattern(const char *const *patterns, const char *name)
 		free(pattern);
 	}
 	return matches;
+}
+
+/* Returns whether the entry is hidden, and only confined patterns request it. Records its name in the report. */
+static bool
+skip_hidden(struct pass *pass)
+{
+	const char *const *others = pass->target->patterns;
+
+	for (int i = 0; i < pass->target->confined_count && *others; i++)
+		others++;
+	if (!tarball_path_is_hidden(pass->name) || matches_pattern(others, pass->name))
+		return false;
+	snprintf(pass->report->hidden, sizeof pass->report->hidden, "%s", pass->name);
+	return true;
 }
 
 static bool
@@ -599,8 +662,8 @@ read_entries(struct pass *pass)
 			return;
 		}
 		pass->name = normalize(path);
-		if (validate_entry(pass, path) && place_entry(pass) && pass->writing && !pass->skipped &&
-		    target->on_file && lib.entry_filetype(pass->entry) == AE_IFREG)
+		if (validate_entry(pass, path) && !skip_hidden(pass) && place_entry(pass) && pass->writing &&
+		    !pass->skipped && target->on_file && lib.entry_filetype(pass->entry) == AE_IFREG)
 			target->on_file(target->context, pass->name);
 		free(pass->name);
 	}

@@ -30,6 +30,7 @@ struct tarball_report {
 	uint64_t bytes;                     /* size of the archive that was written */
 	uint32_t crc32;
 	uint32_t left_out; /* number of files that were skipped; with TARBALL_OK, message is about the first */
+	char hidden[TARBALL_MESSAGE_SIZE / 2]; /* no error: the name of a hidden file that was left out, or "" */
 };
 
 struct tarball_writer;
@@ -45,6 +46,8 @@ struct tarball_writer *tarball_create(int fd, bool to_send, struct tarball_repor
  * archive is to be sent, an entry that cannot be packed is no error, but is counted in the report's left_out.
  */
 void tarball_add(struct tarball_writer *writer, const char *path);
+/* Like tarball_add(), but leaves out hidden files, and fails at any other that tarball_check_confined() refuses. */
+void tarball_add_confined(struct tarball_writer *writer, const char *path);
 /* Adds an executable file from memory. It takes the place of a file with that name that is added later. */
 void tarball_add_program(struct tarball_writer *writer, const char *name, const char *data, size_t len);
 /* Completes the archive and frees the writer. Returns whether the report has no error. */
@@ -57,6 +60,13 @@ bool tarball_finish(struct tarball_writer *writer);
 char *tarball_name_of(const char *path);
 /* Returns whether a path is relative and has no component "..". */
 bool tarball_path_is_below(const char *path);
+/* Returns whether a path has a component other than "." that begins with a dot. This includes "..". */
+bool tarball_path_is_hidden(const char *path);
+/*
+ * Returns NULL if a file exists below the current directory and is not hidden, both by its path and after symbolic
+ * links are resolved. Otherwise returns a static description of the problem.
+ */
+const char *tarball_check_confined(const char *path);
 
 /* What happens to an existing file that has other contents. */
 enum tarball_existing {
@@ -70,6 +80,7 @@ struct tarball_target {
 	bool sent;        /* the archive is compressed and has the limits of sent files */
 	enum tarball_existing existing;
 	const char *const *patterns; /* NULL-terminated; each name must match one or be below a match. NULL = any */
+	int confined_count;          /* a hidden file is left out unless it matches a pattern after this many */
 	/*
 	 * Descriptor of the archive of files that were sent with the task, or NULL. A returned file that is identical
 	 * to its sent version never replaces an existing file.

@@ -55,6 +55,7 @@ struct task_spec {
 	size_t files_len;
 	bool script;                /* argv[0] is relative to the scratch directory */
 	const char *const *returns; /* NULL-terminated patterns of the files to return; NULL = none */
+	int script_returns;         /* the first patterns, this many, come from a script and select no hidden files */
 	/* The PLAIN fields of task_fields.h. An absent text is NULL. A negative duration means "use the default". */
 	TASK_FIELDS(TASK_MEMBER, TASK_SKIP, TASK_SKIP, TASK_SKIP)
 	int warn_signal;            /* signal number; 0 = none */

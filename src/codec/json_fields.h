@@ -39,6 +39,8 @@ void text_quoted(struct text *text, const char *bytes, size_t len);
 /* The following functions append one "key":value pair. A NULL string and a time of 0 are omitted. */
 void text_string(struct text *text, const char *key, const char *value);
 void text_strings(struct text *text, const char *key, const char *const *strings, int count);
+/* Appends a field whose value is JSON text, unless that is NULL. */
+void text_json(struct text *text, const char *key, const char *json);
 void text_id(struct text *text, const char *key, const struct task_id *id);
 void text_int(struct text *text, const char *key, int64_t value);
 void text_uint(struct text *text, const char *key, uint64_t value);
@@ -93,6 +95,8 @@ void reader_reject_unknown(struct reader *reader, const char *page);
 struct json_t *read_field(struct reader *reader, const char *key);
 /* Returns a copy of a string field in the reader's arena, or NULL if it is absent or invalid. */
 const char *read_string(struct reader *reader, const char *key);
+/* Returns the JSON text of a field, or NULL if it is absent, empty or not of the given json_type. */
+const char *read_json(struct reader *reader, const char *key, int type);
 /* Returns the decoded bytes of a base64 field and sets *len, or NULL if the field is absent or invalid. */
 const char *read_base64(struct reader *reader, const char *key, size_t *len);
 /* Read a number within the given bounds, or a boolean. For a missing field they return absent (read_uint(): 0). */

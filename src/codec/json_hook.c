@@ -132,8 +132,8 @@ write_ended(struct text *text, const struct rec_hook *hook)
 	/* Omit the bulky fields, because the event becomes the standard input of a task, whose size is limited. */
 	job.data.part_count = job.has_members = 0;
 	result.job = result.job ? &job : NULL;
-	result.definition = result.task ? result.task : result.definition;
-	result.task = result.schedule = NULL; /* omit both; the event already names the schedule */
+	result.definition = result.definition ? result.definition : result.task;
+	result.task = result.return_spec = result.schedule = NULL; /* the event already names the schedule */
 	text_append(text, "{");
 	text_string(text, "event", "ended");
 	text_string(text, "queue", result.id.queue);

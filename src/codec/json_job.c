@@ -11,15 +11,6 @@
 /* ---- jobs/<job>.data ---- */
 
 static void
-write_json(struct text *text, const char *key, const char *json)
-{
-	if (!json)
-		return;
-	text_key(text, key);
-	text_append(text, json);
-}
-
-static void
 write_data(struct text *text, const void *record)
 {
 	const struct rec_job_data *data = record;
@@ -30,22 +21,10 @@ write_data(struct text *text, const void *record)
 		text_append(text,
 		    arena_printf(text->arena, "%s[%u,%u]", i ? "," : "", data->parts[i].seg, data->parts[i].first));
 	text_append(text, "]");
-	write_json(text, "shared", data->shared);
-	write_json(text, "stages", data->stages);
-	write_json(text, "outline", data->outline);
+	text_json(text, "shared", data->shared);
+	text_json(text, "stages", data->stages);
+	text_json(text, "outline", data->outline);
 	text_string(text, "sig", data->signature);
-}
-
-/* Returns the JSON text of a field, or NULL if it is absent, empty or not of the given type. */
-static const char *
-read_json(struct reader *reader, const char *key, json_type type)
-{
-	const json_t *value = read_field(reader, key);
-	size_t len;
-
-	if (!value || json_typeof(value) != type || json_object_size(value) + json_array_size(value) == 0)
-		return NULL;
-	return jansson_format(reader->arena, value, &len);
 }
 
 static void

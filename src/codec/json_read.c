@@ -427,3 +427,14 @@ is_object(struct arena *arena, const char *text, size_t len)
 	json_decref(json);
 	return ok;
 }
+
+const char *
+read_json(struct reader *reader, const char *key, int type)
+{
+	const json_t *value = read_field(reader, key);
+	size_t len;
+
+	if (!value || (int)json_typeof(value) != type || json_object_size(value) + json_array_size(value) == 0)
+		return NULL;
+	return jansson_format(reader->arena, value, &len);
+}

@@ -202,6 +202,7 @@ write_task(struct text *text, const void *record)
 	const struct rec_result *result = record;
 	size_t len = result->task ? strlen(result->task) : 0;
 
+	text_json(text, "return_spec", result->return_spec);
 	if (!result->task)
 		return;
 	if (is_object(text->arena, result->task, len)) {
@@ -227,6 +228,7 @@ read_task(struct reader *reader, void *record)
 
 	result->priority = (int)read_int(reader, "priority", PRIORITY_MIN, PRIORITY_MAX, -1);
 	result->class_hash = read_class_hash(reader);
+	result->return_spec = read_json(reader, "return_spec", JSON_OBJECT);
 	if (read_object(reader, "task", &task)) {
 		const char *at = json_string_value(read_field(&task, "at")); /* user-supplied, so possibly invalid */
 		const char *value = value_of(reader->data, reader->len, "\"task\"", &len);

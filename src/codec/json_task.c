@@ -251,6 +251,20 @@ write_returns(struct text *text, const void *record)
 		text_strings(text, "return", patterns, count);
 }
 
+/* Returns the value of rec_task.return_spec. */
+static const char *
+format_return_spec(struct arena *arena, const struct task_spec *spec)
+{
+	struct text text = { .arena = arena };
+
+	text_append(&text, "{");
+	write_returns(&text, spec);
+	if (spec->script_returns)
+		text_int(&text, "script_returns", spec->script_returns);
+	text_append(&text, "}");
+	return text.data;
+}
+
 static void
 write_warning(struct text *text, const void *record)
 {
@@ -908,6 +922,7 @@ decode_parsed_task(struct arena *arena, const char *data, size_t len, json_t *pa
 	task->submitter = spec.by && remark_ok(spec.by) ? spec.by : NULL;
 	task->command = task_command(arena, spec.argv);
 	task->item = !spec.item && spec.has_index ? arena_printf(arena, "%d", spec.index) : spec.item;
+	task->return_spec = spec.returns ? format_return_spec(arena, &spec) : NULL;
 	task->time_limit_ms = spec.time_limit_ms;
 	task->kill_grace_ms = spec.kill_grace_ms;
 	task->removed_workers = spec.removed_workers;

@@ -275,3 +275,12 @@ text_base64(struct text *text, const char *bytes, size_t len)
 	text->len += BASE64_ENCODE_RAW_LENGTH(len);
 	text_append(text, "\"");
 }
+
+void
+text_json(struct text *text, const char *key, const char *json)
+{
+	if (!json)
+		return;
+	text_key(text, key);
+	text_append(text, json);
+}

@@ -11,9 +11,11 @@
 #include <sys/mman.h>
 #include <unistd.h>
 
+#include "base/directive.h"
 #include "base/tarball.h"
 
 #define SCRIPT_NAME "script"
+#define DIRECTIVES_REFUSED "#ZKQ lines are not supported over HTTP; use query parameters such as ?cpus=4"
 
 /* Returns NULL, or why the script would not run as its author expects. script ends with a NUL. */
 static const char *
@@ -27,14 +29,7 @@ check_script(const char *script)
 		return "script: it has no line breaks; with curl, use --data-binary instead of -d";
 	if (line[-1] == '\r')
 		return "script: its lines end in a carriage return, as in files from Windows";
-	for (; line; line = strchr(line, '\n')) {
-		line += strspn(line, " \t\n");
-		if (strncmp(line, "#ZKQ ", 5) == 0 || strncmp(line, "#ZKQ\t", 5) == 0)
-			return "script: #ZKQ lines are not supported over HTTP; use query parameters such as ?cpus=4";
-		if (*line != '#')
-			break;
-	}
-	return NULL;
+	return directive_in_text(script) ? "script: " DIRECTIVES_REFUSED : NULL;
 }
 
 /* Like add_file(), returns NULL or what is wrong. */
@@ -70,8 +65,9 @@ is_below_file(const json_t *files, const char *path)
 	return false;
 }
 
+/* Adds the name to the set scripts if the file has directives. */
 static const char *
-add_file(struct tarball_writer *writer, const json_t *files, const char *path, json_t *file)
+add_file(struct tarball_writer *writer, const json_t *files, const char *path, json_t *file, json_t *scripts)
 {
 	json_t *object = json_is_string(file) ? json_pack("{sO}", "data", file) : json_incref(file);
 	char *name = tarball_name_of(path);
@@ -87,6 +83,8 @@ add_file(struct tarball_writer *writer, const json_t *files, const char *path, j
 		problem = "files: each file must be a string, or an object with data_base64";
 	else
 		tarball_add_program(writer, name, data, len);
+	if (!problem && directive_in_text(data))
+		put_bool(scripts, path, true);
 	free(data);
 	free(name);
 	json_decref(object);
@@ -95,7 +93,7 @@ add_file(struct tarball_writer *writer, const json_t *files, const char *path, j
 
 /* Returns false after ending the exchange. task may be NULL or invalid, which libzkq reports. */
 static bool
-pack_task(struct exchange *exchange, json_t *task)
+pack_files(struct exchange *exchange, json_t *task, json_t *scripts)
 {
 	static const char *const codes[] = { [TARBALL_OK] = "System",
 		[TARBALL_INVALID] = "Invalid",
@@ -117,7 +115,7 @@ pack_task(struct exchange *exchange, json_t *task)
 	struct tarball_writer *writer = tarball_create(fd, true, &report);
 	const char *problem = has_script ? add_script(writer, task) : NULL;
 	json_object_foreach (files, path, file)
-		problem = problem ? problem : add_file(writer, files, path, file);
+		problem = problem ? problem : add_file(writer, files, path, file, scripts);
 	const bool packed = tarball_finish(writer) && pread(fd, archive, report.bytes, 0) == (ssize_t)report.bytes;
 	close(fd);
 	if (problem)
@@ -131,7 +129,29 @@ pack_task(struct exchange *exchange, json_t *task)
 }
 
 static bool
-pack_tasks(struct exchange *exchange, json_t *tasks)
+lookup_script(const void *scripts, const char *word)
+{
+	char *name = tarball_name_of(word);
+	const bool found = word[0] != '/' && get_bool(scripts, name);
+
+	free(name);
+	return found;
+}
+
+/* scripts is the set of the request's files that have directives, since a member can run a file of the defaults. */
+static bool
+pack_task(struct exchange *exchange, json_t *task, json_t *scripts)
+{
+	if (!pack_files(exchange, task, scripts))
+		return false;
+	char *name = directive_find_script(task, lookup_script, scripts);
+	const bool accepted = !name || exchange_fail(exchange, "Invalid", "%s: " DIRECTIVES_REFUSED, name);
+	free(name);
+	return accepted;
+}
+
+static bool
+pack_tasks(struct exchange *exchange, json_t *tasks, json_t *scripts)
 {
 	json_t *task;
 	size_t i;
@@ -140,7 +160,7 @@ pack_tasks(struct exchange *exchange, json_t *tasks)
 		/* libzkq would store a string as it is, so it could name another submitter. */
 		if (!json_is_object(task))
 			return exchange_fail(exchange, "Usage", "tasks: over HTTP, each task must be an object");
-		if (!pack_task(exchange, task))
+		if (!pack_task(exchange, task, scripts))
 			return false;
 	}
 	return true;
@@ -153,11 +173,13 @@ request_prepare(struct exchange *exchange, const char *method, json_t *request)
 
 	if (exchange->by_link && strcmp(method, "cluster.doctor") == 0)
 		put_bool(request, "dry_run", true);
-	if (pack_task(exchange, json_object_get(request, "task")) &&
-	    pack_tasks(exchange, json_object_get(request, "tasks")) &&
-	    pack_task(exchange, json_object_get(job, "defaults")) &&
-	    pack_tasks(exchange, json_object_get(job, "tasks")))
-		return true;
-	json_decref(request);
-	return false;
+	json_t *scripts = json_object();
+	const bool packed = pack_task(exchange, json_object_get(request, "task"), scripts) &&
+	    pack_tasks(exchange, json_object_get(request, "tasks"), scripts) &&
+	    pack_task(exchange, json_object_get(job, "defaults"), scripts) &&
+	    pack_tasks(exchange, json_object_get(job, "tasks"), scripts);
+	json_decref(scripts);
+	if (!packed)
+		json_decref(request);
+	return packed;
 }

@@ -1,6 +1,6 @@
 # Command line tests that need no ZooKeeper server.
-TESTS += %D%/commands %D%/completion %D%/jobs %D%/web.py
-EXTRA_DIST += %D%/cases.py %D%/commands %D%/completion %D%/jobs %D%/schema.py %D%/shells.py %D%/web.py
+TESTS += %D%/commands %D%/completion %D%/jobs %D%/scripts %D%/web.py
+EXTRA_DIST += %D%/cases.py %D%/commands %D%/completion %D%/jobs %D%/schema.py %D%/scripts %D%/shells.py %D%/web.py
 
 # The zkq command with injectable library failures.
 check_PROGRAMS += %D%/zkq_inject

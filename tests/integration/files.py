@@ -109,6 +109,47 @@ class Files(unittest.TestCase):
         self.assertIn("bad interpreter: /no/interpreter", client.zkq("run", "./other.sh", code=127).stderr)
         self.wait_until_scratch_is_removed()
 
+    def test_scripts_are_copied_at_submission(self):
+        client = self.client
+        line = '{"argv":["./job.sh"]}\n'
+        forms = [["--here", "./job.sh"], ["-C", "/", "./job.sh"], [client.path("job.sh")], ["--stream=-"], ["--here", "--file=-"]]
+        tasks = []
+        for number, form in enumerate(forms):
+            client.write("job.sh", "#!/bin/sh\necho version %d\n" % number)
+            tasks.append(client.zkq("submit", "--hold", *form, text=line).stdout.strip())
+        os.unlink(client.path("job.sh"))
+        client.zkq("release", *tasks)
+        client.zkq("wait", *tasks)
+        tasks[-1] += "[1]"
+        self.assertEqual([client.zkq("logs", task).stdout for task in tasks], ["version %d\n" % n for n in range(len(forms))])
+
+    def test_script_returns_no_hidden_files(self):
+        client = self.client
+        client.write("job.sh", "#!/bin/sh\n#ZKQ --return .\nmkdir -p out/.git; touch .rc .asked out/.git/hook out/a; exit $1\n")
+
+        def take():
+            found = sorted(os.path.relpath(os.path.join(top, name), client.directory)
+                           for top, directories, names in os.walk(client.directory) for name in directories + names)
+            subprocess.run(["rm", "-rf", "out", ".asked"], cwd=client.directory, check=True)
+            return found
+
+        for options, code, member in (([], 0, ""), ([], 3, ""), (["--array=1"], 0, "[1]")):
+            done = client.zkq("run", *options, "--return=.asked", "./job.sh", str(code), code=code)
+            self.assertIn("leaves out hidden files", done.stderr)
+            self.assertEqual(take(), [".asked", "job.sh", "out", "out/a"])
+            client.zkq("get", "last" + member)
+            self.assertEqual(take(), [".asked", "job.sh", "out", "out/a"])
+
+    def test_get_writes_only_requested_files(self):
+        """The worker's archive has a file that the patterns in the result do not match."""
+        client = self.client
+        task = client.submit("--return=*.txt", "touch", "a.txt", "planted.txt")
+        result = self.cluster.result(task)
+        self.assertEqual(result["return_spec"], {"return": ["*.txt"]})
+        self.cluster.client.set(self.cluster.result_path(task), json.dumps({**result, "return_spec": {"return": ["a.txt"]}}).encode())
+        self.assertIn("planted.txt, which was not requested", client.zkq("get", task, code=74).stderr)
+        self.assertEqual(os.listdir(client.directory), [])
+
     def test_local_scripts_that_are_not_sent(self):
         client = self.client
         client.write("alert.sh", "#!/bin/sh\n")
@@ -128,7 +169,7 @@ class Files(unittest.TestCase):
         for script, code, message in (
                 ("echo x\n", 65, "must name an interpreter"), ("", 65, "must name an interpreter"),
                 ("\ufeff#!/bin/sh\n", 65, "byte order mark"),
-                ("#!/bin/sh\r\n", 65, "carriage return"), ("#!/bin/sh\n#ZKQ --zk=other\n", 64, "job, line 2: unknown option"),
+                ("#!/bin/sh\r\n", 65, "carriage return"), ("#!/bin/sh\n#ZKQ --zk=other\n", 64, "job, line 2: option '--zk=other' cannot"),
                 ("#!/bin/sh\n\n#ZKQ -t x\n", 64, "job, line 3: option '--time-limit'"),
                 ("#!/bin/sh\n#ZKQ -n 'x\n", 64, "quote is not closed"), ("#!/bin/sh\n#ZKQ -- x\n", 64, "not an option"),
                 ("#!/bin/sh\n#ZKQ --script x\n", 64, "cannot be used in a script")):
@@ -335,7 +376,7 @@ class Files(unittest.TestCase):
                   "stdout": client.path("%A.out")}, {"noop": True, "array": "1-799"}]
         job = client.zkq("submit", "--file=-", text="\n".join(map(json.dumps, lines))).stdout.strip()
         client.zkq("wait", job, code=1)
-        first = json.loads(client.zkq("show", "--json", job + "[1]").stdout)
+        first = json.loads(client.zkq("show", "--json", job + "[1]").stdout)["items"][0]
         self.assertNotEqual(first["id"].split(".")[1], job.split(".")[1])
         self.assertEqual(client.read(job + ".out"), job + " 800\n")
         self.assertEqual(first["stdout_file"], client.path(job + ".out"))

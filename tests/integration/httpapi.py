@@ -55,7 +55,9 @@ class Tasks(unittest.TestCase):
             self.assertRegex(run(json.dumps({"tasks": [TRUE, {"argv": ["false"]}]})).stdout, r"failed, exit code 1\n$")
             for script, reason in (("echo hi\n", "begins with #!"), ("#!/bin/shecho hi", "--data-binary"),
                                    ("#!/bin/sh\r\n", "carriage return"), ("\ufeff#!/bin/sh\n", "byte order mark"),
-                                   ("#!/bin/sh\n#ZKQ --cpus=2\n", "#ZKQ"), ("", "the body is empty")):
+                                   ("#!/bin/sh\n#ZKQ --cpus=2\n", "#ZKQ"), ("", "the body is empty"),
+                                   ("#!/bin/sh\ndate\n#ZKQ --cpus=2\n", "#ZKQ"), ("#!/bin/sh\n# zkq --cpus=2\n", "#ZKQ"),
+                                   (json.dumps({"argv": ["sh", "./a"], "files": {"a": "#ZKQ -t 1"}}), "./a: #ZKQ")):
                 done = run(script)
                 self.assertEqual(done.returncode, 22)
                 self.assertIn(reason, done.stdout)

@@ -210,6 +210,23 @@ cli_message(const char *format, ...)
 	va_end(list);
 }
 
+void
+cli_message_once(const char *format, ...)
+{
+	static json_t *printed; /* the set of messages */
+	va_list list;
+
+	va_start(list, format);
+	char *text = terminal_message(format, list);
+	va_end(list);
+	if (!printed)
+		printed = json_object();
+	if (!json_object_get(printed, text))
+		cli_message("%s", text);
+	json_object_set_new_nocheck(printed, text, json_true());
+	free(text);
+}
+
 bool
 cli_confirm(const char *format, ...)
 {
@@ -579,22 +596,24 @@ parse_words(const struct options *options, const struct option_list *first, cons
 	return operand < 0 ? cli_error_exit_code(EXIT_USAGE) : 0;
 }
 
+const struct options *
+cli_options(void)
+{
+	return &parsed;
+}
+
 int
-cli_check_task_options(const char *where, const char **words, int count)
+cli_check_directive(const char *where, const struct option_list *words, option_screen_fn *screen, void *context)
 {
 	char *program = xasprintf("%s: %s", parsed.program, where);
-	const struct options task_only = { .program = program,
-		.call = parsed.call,
-		/*
-		 * The array of tables ends at the first NULL, so missing job_options need a placeholder, and
-		 * task_starts comes last.
-		 */
-		.tables = { running->task_options, running->job_options ? running->job_options : no_options,
-		    running->task_starts },
-		.hints = parsed.hints,
-		.on_usage_error = parsed.on_usage_error };
-	const int code = parse_words(&task_only, &(struct option_list){ words, count }, &(struct option_list){ 0 });
+	struct options screened = parsed;
 
+	screened.program = program;
+	screened.named = false;
+	screened.without_files = true;
+	screened.screen = screen;
+	screened.screen_context = context;
+	const int code = parse_words(&screened, words, &(struct option_list){ 0 });
 	free(program);
 	return code;
 }

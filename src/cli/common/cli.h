@@ -60,11 +60,13 @@ extern const struct option_row common_options[], connection_options[];
 
 /* Parses the options in argv, ignoring argv[0], runs the command, and returns its exit code. */
 int cli_run(const struct command *command, int argc, char **argv);
+/* Returns the options of the running command. */
+const struct options *cli_options(void);
 /*
- * Checks that count words are options that describe a task; where starts the error message. This invalidates the values
- * of all options until cli_prepend_options() is called. Returns 0, or the exit code after printing an error.
+ * Checks that words are options that screen accepts; where starts the error message. This invalidates the values of all
+ * options until cli_prepend_options() is called. Returns 0, or the exit code after printing an error.
  */
-int cli_check_task_options(const char *where, const char **words, int count);
+int cli_check_directive(const char *where, const struct option_list *words, option_screen_fn *screen, void *context);
 /*
  * Parses the command line again with words prepended, which must stay valid. Returns 0, or the exit code after printing
  * an error.
@@ -95,6 +97,8 @@ const char *cli_daemon_options(char *text);
 const char *cli_program(void);
 /* Prints a line on standard error, with the program name as a prefix and control characters escaped. */
 void cli_message(const char *format, ...) __attribute__((format(printf, 1, 2)));
+/* Like cli_message(), unless this function has already printed the same text. */
+void cli_message_once(const char *format, ...) __attribute__((format(printf, 1, 2)));
 /* Asks a question on standard error and reads the answer from standard input. Returns true for "y" or "yes". */
 bool cli_confirm(const char *format, ...) __attribute__((format(printf, 1, 2)));
 /* Prints a usage error that refers to --help, and returns the exit code. */

@@ -17,6 +17,7 @@
 #include "cli/cron/cron.h"
 #include "cli/cron/crontab.h"
 #include "cli/cron/shell_line.h"
+#include "cli/submit/script.h"
 #include "cli/submit/task_options.h"
 #include "core/util/alloc.h"
 #include "core/util/keywords.h"
@@ -173,7 +174,12 @@ keep_line(int number, const struct crontab_entry *entry)
 	put_string(line.request, "zone", crontab.zone ? crontab.zone : zone);
 	put_string(line.request, "overlap", overlap);
 	put_string(line.request, "catch_up", catch_up);
-	put_value(line.request, "task", make_task(entry));
+	const json_t *task = put_value(line.request, "task", make_task(entry));
+	const int code = script_check_command(task, get_string(task, "cwd"));
+	if (code) {
+		json_decref(line.request);
+		return code;
+	}
 	const int error = call_for_line("schedule.check", &line, entry->name, &reply);
 	if (error == ZKQ_OK) {
 		if ((line_count & (line_count - 1)) == 0)
@@ -496,7 +502,7 @@ import_crontab(FILE *in, const char *name)
 static int
 read_options(void)
 {
-	static const char *const per_line[] = { "shell", "stdin", "idempotency-key" };
+	static const char *const per_line[] = { "shell", "script", "stdin", "idempotency-key" };
 	static char placeholder[] = "true", *command[] = { placeholder, NULL };
 
 	if (replace && keep_both)

@@ -28,6 +28,16 @@ on_file(void *names, const char *name)
 	add_string(names, name);
 }
 
+static void
+warn_about_hidden(const struct tarball_report *report, const char *option)
+{
+	if (report->hidden[0])
+		cli_message_once(
+		    "warning: --%s in a script leaves out hidden files, such as %s; to include them, give the "
+		    "option on the command line",
+		    option, report->hidden);
+}
+
 /* ---- sending ---- */
 
 /*
@@ -58,8 +68,13 @@ check_script(const struct script *script)
 }
 
 static int
-report_packing_error(const struct tarball_report *report)
+report_packing_error(const json_t *task, const struct tarball_report *report)
 {
+	if (report->status == TARBALL_TOO_LARGE && get_string(task, "cwd"))
+		return cli_fail(EXIT_DATA, "TooLarge", NULL, false,
+		    "cannot send the script and files: %s; to run a script from a shared file system without a copy, "
+		    "write 'env' before it",
+		    report->message);
 	if (report->status == TARBALL_TOO_LARGE)
 		return cli_fail(EXIT_DATA, "TooLarge", NULL, false,
 		    "cannot send the script and files: %s; use --here on a shared file system, or let the task "
@@ -74,18 +89,21 @@ files_send(json_t *task, const struct script *script, const struct option_list *
 {
 	static char archive[TARBALL_SENT_MAX];
 	struct tarball_report report = { 0 };
-	int code = script ? check_script(script) : 0;
+	int code = 0;
 
+	for (const struct script *each = script; each && code == 0; each = each->next)
+		code = check_script(each);
 	if (code || (!script && paths->count == 0))
 		return code;
 	const int fd = memfd_create("files", MFD_CLOEXEC);
 	struct tarball_writer *writer = tarball_create(fd, true, &report);
-	if (script)
-		tarball_add_program(writer, script->name, script->data, script->len);
+	for (const struct script *each = script; each; each = each->next)
+		tarball_add_program(writer, each->name, each->data, each->len);
 	for (int i = 0; i < paths->count; i++)
-		tarball_add(writer, paths->items[i]);
+		(script && i < script->send_count ? tarball_add_confined : tarball_add)(writer, paths->items[i]);
+	warn_about_hidden(&report, "send");
 	if (!tarball_finish(writer))
-		code = report_packing_error(&report);
+		code = report_packing_error(task, &report);
 	else if (pread(fd, archive, report.bytes, 0) != (ssize_t)report.bytes)
 		code = cli_fail_file(EXIT_IO, "read", "the archive");
 	else
@@ -255,12 +273,14 @@ unpack(const char *id, FILE *archive, const struct receive_options *options, str
 
 	for (size_t i = 0; i < json_array_size(returns); i++)
 		patterns[i] = json_string_value(json_array_get(returns, i));
-	target.patterns = returns ? patterns : NULL;
+	target.patterns = patterns;
+	target.confined_count = (int)get_int(options->task, "script_returns", 0);
 	target.original_fd = sent_fd >= 0 ? &sent_fd : NULL;
 	tarball_unpack(fileno(archive), &target, &report);
 	if (sent_fd >= 0)
 		close(sent_fd);
 	free(patterns);
+	warn_about_hidden(&report, "return");
 	if (report.status == TARBALL_EXISTS)
 		return cli_fail(EXIT_NO, "Exists", id, true,
 		    "%s: %s, so nothing was written; use --force to replace it, or choose another --directory", id,

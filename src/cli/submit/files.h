@@ -8,7 +8,7 @@
 #include "cli/common/call.h"
 #include "cli/submit/script.h"
 
-/* Packs the paths and the script, which may be NULL, into the task. Does nothing if there is neither. */
+/* Packs the paths and the list of scripts, which may be NULL, into the task. Does nothing if there is neither. */
 int files_send(json_t *task, const struct script *script, const struct option_list *paths);
 /* Warns if one of the NULL-terminated arguments names a local file that the task will not find. */
 void files_warn_if_unsent(const json_t *task, char *const *arguments);
@@ -24,8 +24,9 @@ json_t *files_list_sent(const json_t *task);
 struct receive_options {
 	const char *directory; /* created if it is missing */
 	/*
-	 * The task as it was submitted, or NULL. Files that its field "return" does not name are refused. Sent
-	 * files that come back unchanged replace nothing, because the user may have edited them in the meantime.
+	 * The task as it was submitted, or the member "return_spec" of its result. Files that its field "return" does
+	 * not name are refused. Sent files that come back unchanged replace nothing, because the user may have edited
+	 * them in the meantime.
 	 */
 	const json_t *task;
 	bool overwrite; /* replace files that have other contents, unless the task has not succeeded */

@@ -26,7 +26,7 @@ static struct {
 	const char *id;
 	const struct follow_options *options;
 	json_t *sent;     /* the archive of the files that were sent to all members; NULL = none */
-	json_t *members;  /* by number, ascending: {"tag", "return"}; NULL if they are not needed */
+	json_t *members;  /* by number, ascending: {"tag", "return", "script_returns"}; NULL if not needed */
 	void *next;       /* with keep_order, the iterator of members that is to be shown next */
 	json_t *ended;    /* the results of members that were not shown yet, by number, in the order of arrival */
 	json_t *job;      /* the last item of the wait for the job; NULL until then */
@@ -81,7 +81,9 @@ follow_job_add_member(void *context, json_t *member)
 	char *tag = terminal_cut(item ? item : name, 0);
 	if (!state.members)
 		state.members = json_object();
-	json_t *known = put_value(state.members, number, json_pack("{sO*}", "return", json_object_get(task, "return")));
+	json_t *known = put_value(state.members, number,
+	    json_pack("{sO* sO*}", "return", json_object_get(task, "return"), "script_returns",
+		json_object_get(task, "script_returns")));
 	if (label && !item && json_object_get(task, "index"))
 		put_format(known, "tag", "%s[%lld]", tag, (long long)get_int(task, "index", 0));
 	else
@@ -179,9 +181,10 @@ show_output(const json_t *member, const char *tag)
 }
 
 static void
-receive_files(const json_t *member, const json_t *patterns)
+receive_files(const json_t *member, const json_t *known)
 {
-	json_t *task = json_pack("{sO sO*}", "return", patterns, "files_base64", state.sent);
+	json_t *task = json_pack("{sO sO* sO*}", "return", json_object_get(known, "return"), "script_returns",
+	    json_object_get(known, "script_returns"), "files_base64", state.sent);
 	const struct receive_options options = { .directory = ".", .task = task, .overwrite = true };
 	json_t *names = json_array(), *name;
 	size_t i;
@@ -226,7 +229,7 @@ show_next_member(void)
 	if (!output_broken())
 		show_output(member, state.options->tag ? get_string(known, "tag") : NULL);
 	if (state.options->owner && get_int(member, "files_bytes", 0) > 0 && json_object_get(known, "return"))
-		receive_files(member, json_object_get(known, "return"));
+		receive_files(member, known);
 	if (settings.json)
 		cli_print_item("task.wait", member);
 	if (get_bool(member, "orphans_killed"))

@@ -6,6 +6,7 @@
 
 #include "cli/submit/job_input.h"
 
+#include <ctype.h>
 #include <regex.h>
 #include <stdlib.h>
 #include <string.h>
@@ -37,10 +38,29 @@ reject_line(const struct reading *reading, const char *problem, const char *deta
 	    reading->input->null ? "item" : "line", reading->number, problem, detail);
 }
 
+/* Returns whether a regular expression has an escape of Perl, such as \d, that regcomp() would take literally. */
+static bool
+has_perl_escape(const char *pattern)
+{
+	bool in_brackets = false;
+
+	for (const char *at = pattern; *at; at++) {
+		if (*at == '[' || *at == ']')
+			in_brackets = *at == '[';
+		if (*at == '\\' && at[1] && isalnum((unsigned char)*++at) && !strchr(in_brackets ? "t" : "tsSwW", *at))
+			return true;
+	}
+	return false;
+}
+
 /* As in GNU parallel, the separator is a regular expression in which \t is a tab. A single character is literal. */
 static int
 compile_separator(const char *colsep, regex_t *separator)
 {
+	if (has_perl_escape(colsep))
+		return cli_usage("option '--colsep': '%s': the escapes of Perl are not supported; write [0-9] for \\d, "
+				 "and [[:space:]] for \\s",
+		    colsep);
 	char *pattern =
 	    xasprintf("%s%s", strlen(colsep) == 1 && strchr("\\.[|(){*+?^$", colsep[0]) ? "\\" : "", colsep);
 

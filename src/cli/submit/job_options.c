@@ -6,6 +6,7 @@
 
 #include "cli/submit/job_options.h"
 
+#include <regex.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -54,27 +55,33 @@ check_max_fails(const char *text)
 
 /* clang-format off */
 const struct option_row job_options[] = {
-	{ .name = "array", .argument = "RANGES", .kind = OPTION_TEXT, .into = &array, .check = check_array,
+	{ .name = "array", .directive = DIRECTIVE_ALLOWED, .argument = "RANGES", .kind = OPTION_TEXT, .into = &array,
+	    .check = check_array,
 	    .help = "run once for each index, which replaces {}: 0-999, 1,5-9 or 0-100:5" },
-	{ .name = "each", .argument = "FILE", .kind = OPTION_TEXT, .into = &each, .once = true,
+	{ .name = "each", .directive = DIRECTIVE_READS, .argument = "FILE", .kind = OPTION_TEXT, .into = &each,
+	    .once = true,
 	    .help = "run once for each line, which replaces {} or is appended; '-' is standard input" },
-	{ .letter = '0', .name = "null", .kind = OPTION_FLAG, .into = &input.null,
+	{ .letter = '0', .name = "null", .directive = DIRECTIVE_ALLOWED, .kind = OPTION_FLAG, .into = &input.null,
 	    .help = "the items of --each end with NUL, not with a newline" },
-	{ .name = "colsep", .argument = "REGEX", .kind = OPTION_TEXT, .into = &input.colsep,
+	{ .name = "colsep", .directive = DIRECTIVE_ALLOWED, .argument = "REGEX", .kind = OPTION_TEXT,
+	    .into = &input.colsep,
 	    .help = "split the items of --each into {1}, {2} ..." },
 	{ .name = "commands", .argument = "FILE", .kind = OPTION_TEXT, .into = &commands, .once = true,
 	    .help = "run each line of FILE as a shell command" },
 	{ .name = "file", .argument = "FILE", .kind = OPTION_TEXT, .into = &file, .once = true,
 	    .help = "run each line of FILE as a task in JSON; other options are defaults for every line" },
-	{ .name = "all-workers", .kind = OPTION_FLAG, .into = &all_workers,
+	{ .name = "all-workers", .directive = DIRECTIVE_ALLOWED, .kind = OPTION_FLAG, .into = &all_workers,
 	    .help = "run once on each worker that matches --where" },
-	{ .name = "rolling", .argument = "N", .kind = OPTION_NUMBER, .into = &rolling, .min = 1, .max = MEMBERS_MAX,
+	{ .name = "rolling", .directive = DIRECTIVE_ALLOWED, .argument = "N", .kind = OPTION_NUMBER, .into = &rolling,
+	    .min = 1, .max = MEMBERS_MAX,
 	    .help = "with --all-workers: N workers at a time, and stop at the first failure" },
 	{ .name = "drained", .kind = OPTION_FLAG, .into = &drained,
 	    .help = "with --all-workers: drain each worker first, and resume it only if the command succeeds" },
-	{ .letter = 'j', .name = "max-running", .argument = "N", .kind = OPTION_NUMBER, .into = &max_running,
+	{ .letter = 'j', .name = "max-running", .directive = DIRECTIVE_ALLOWED, .argument = "N",
+	    .kind = OPTION_NUMBER, .into = &max_running,
 	    .max = MEMBERS_MAX, .help = "run at most N tasks of the job at once" },
-	{ .name = "max-fails", .argument = "N|P%", .kind = OPTION_TEXT, .into = &max_fails, .check = check_max_fails,
+	{ .name = "max-fails", .directive = DIRECTIVE_ALLOWED, .argument = "N|P%", .kind = OPTION_TEXT,
+	    .into = &max_fails, .check = check_max_fails,
 	    .help = "start no more members when more than this many have failed" },
 	{ 0 },
 };
@@ -179,23 +186,35 @@ warn_about_dashes(const json_t *items, const json_t *argv)
 
 /* GNU parallel replaces these strings, but here the command gets them literally. */
 static void
-warn_about_unreplaced(const json_t *argv)
+warn_about_unreplaced(const json_t *defaults)
 {
-	bool slot = false, first = false, second = false;
-	json_t *value;
-	size_t i;
+	/* {%}, {##}, {0#}, {-1}, {+/}, {..}, {/..}, {:-default}, {%suffix}, {#prefix}, {/from/to} and {= code =} */
+	static const char others[] =
+	    "(^|[^$])([{](0?%|[0#]#|-[0-9]+[./]*|[0-9]*([+][./]+|/?[.]{2,3}|(:-|[%#])[^}]+|:[0-9:]+|"
+	    "/[^}]+/[^}]*|=.*=))[}])";
+	static const char *const keys[] = { "argv", "return", "cwd", "name" };
+	regmatch_t match[3];
+	regex_t pattern;
 
-	json_array_foreach (settings.quiet ? NULL : argv, i, value) {
-		const char *word = json_string_value(value);
+	if (regcomp(&pattern, others, REG_EXTENDED) != 0)
+		out_of_memory();
+	for (size_t k = 0; k < sizeof keys / sizeof *keys; k++) {
+		const json_t *value = json_object_get(defaults, keys[k]);
 
-		slot |= strstr(word, "{%}") != NULL;
-		first |= strstr(word, "{1}") && !strstr(word, "${1}");
-		second |= strstr(word, "{2}") && !strstr(word, "${2}");
+		for (size_t i = 0; i == 0 || i < json_array_size(value); i++) {
+			const char *word = json_string_value(json_is_array(value) ? json_array_get(value, i) : value);
+
+			if (word && regexec(&pattern, word, 3, match, 0) == 0)
+				cli_message_once(
+				    "warning: %.*s is not replaced, unlike in GNU parallel; see REPLACEMENT "
+				    "STRINGS in zkq-jobs(7)",
+				    (int)(match[2].rm_eo - match[2].rm_so), word + match[2].rm_so);
+			const char *column = word && each && !input.colsep ? strstr(word, "{2}") : NULL;
+			if (column && (column == word || !strchr("$])", column[-1])))
+				cli_message_once("warning: {2} is not replaced without --colsep");
+		}
 	}
-	if (slot)
-		cli_message("warning: {%%} is not replaced; use {#} for a unique number, or --gpus to share GPUs");
-	if (first && second && !input.colsep)
-		cli_message("warning: {2} is not replaced without --colsep");
+	regfree(&pattern);
 }
 
 static int
@@ -208,7 +227,6 @@ add_items(const json_t *defaults, json_t *tasks)
 		add_value(tasks, json_pack("{sO}", "items", items));
 		files_warn_if_unsent(defaults, (char *[]){ (char *)json_string_value(json_array_get(items, 0)), NULL });
 		warn_about_dashes(items, json_object_get(defaults, "argv"));
-		warn_about_unreplaced(json_object_get(defaults, "argv"));
 	}
 	json_decref(items);
 	return code;
@@ -224,24 +242,6 @@ add_all_workers(json_t *job, json_t *tasks)
 		put_int(job, "max_running", rolling);
 	if (rolling && !max_fails)
 		put_int(job, "max_fails", 0);
-}
-
-/* Unlike the command on the command line, a local script that a line names is not sent automatically. */
-static void
-warn_about_local_programs(const json_t *defaults, const json_t *tasks)
-{
-	struct option_list programs = { 0 };
-
-	for (size_t i = 0; i < json_array_size(tasks); i++) {
-		const json_t *task = json_array_get(tasks, i);
-		const char *program = json_string_value(json_array_get(json_object_get(task, "argv"), 0));
-
-		if (program && strchr(program, '/') && !get_string(task, "cwd") && !get_string(task, "files_base64"))
-			option_list_add(&programs, program);
-	}
-	option_list_add(&programs, NULL);
-	files_warn_if_unsent(defaults, (char *const *)programs.items);
-	option_list_free(&programs);
 }
 
 static int
@@ -263,7 +263,7 @@ add_lines(json_t *job, json_t *tasks)
 	if (code == 0 && file)
 		task_options_add_software(json_object_get(job, "defaults"), tasks);
 	if (code == 0)
-		warn_about_local_programs(json_object_get(job, "defaults"), tasks);
+		code = task_options_send_line_scripts(json_object_get(job, "defaults"), tasks);
 	return code;
 }
 
@@ -285,6 +285,8 @@ job_options_make(char **operands, json_t *job)
 	if (code)
 		return code;
 	json_t *tasks = put_value(job, "tasks", json_array());
+	if (array || each)
+		warn_about_unreplaced(defaults);
 	if (array)
 		add_array(job, tasks);
 	else if (all_workers)

@@ -1,24 +1,38 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * script.h: finds the local script that a command line names, and applies the options in its "#ZKQ" lines.
+ * script.h: finds the local scripts that tasks run, and applies the options in their directives ("#ZKQ" lines).
+ * Functions that return an int return 0, or the exit code after printing an error. Their argument directory is the
+ * task's working directory, or NULL if it has none.
  */
 #pragma once
 
 #include <stdbool.h>
 #include <stddef.h>
 
+#include "base/members.h"
+
 struct script {
-	const char *path; /* as on the command line; NULL = there is no local script */
-	const char *name; /* the path in the task's scratch directory */
-	const char *data;
+	char *path; /* the local file; NULL = there is no script */
+	char *name; /* the path in the task's scratch directory */
+	char *data;
 	size_t len;
 	bool explicit;    /* named by --script, so the operands are only its arguments */
-	bool has_options; /* the script has "#ZKQ" lines */
+	bool has_options; /* the script has directives */
+	/* How many arguments of --send and of --return come from directives. They precede those of the command line. */
+	int send_count, return_count;
+	struct script *next; /* another script that is sent in the same archive, or NULL */
 };
 
 /*
- * Loads the script that option (the value of --script, or NULL) or program (the first operand, or NULL) names. The
- * latter counts if it is a relative path to a local file. This may parse the command line again, so call it before
- * using any other option. The strings are never freed. Returns 0, or the exit code after printing an error.
+ * Loads the script that option (the value of --script, or NULL) or program (the first operand, or NULL) names, if any.
+ * This may parse the command line again, so call it before using any other option. The strings are never freed.
  */
-int script_load(const char *option, const char *program, struct script *script);
+int script_load(const char *option, const char *program, const char *directory, struct script *script);
+/*
+ * If the program of a task from a line of --file or --stream is a local script, adds it to the list *scripts, and makes
+ * the task run the copy. Refuses directives. The caller must send the scripts with the task.
+ */
+int script_load_line(json_t *task, const char *directory, struct script **scripts);
+void script_free_list(struct script *scripts);
+/* Refuses a task that runs a script whose directives were not applied, and warns about variables of Slurm. */
+int script_check_command(const json_t *task, const char *directory);

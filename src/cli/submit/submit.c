@@ -67,19 +67,11 @@ static const struct option_row options[] = {
 void
 submit_print_warnings(const json_t *reply)
 {
-	static json_t *printed; /* the set of messages */
 	json_t *warning;
 	size_t i;
 
-	json_array_foreach (json_object_get(reply, "warnings"), i, warning) {
-		const char *message = get_string(warning, "message");
-
-		if (!printed)
-			printed = json_object();
-		if (!settings.quiet && !json_object_get(printed, message))
-			cli_message("%s", message);
-		put_bool(printed, message, true);
-	}
+	json_array_foreach (settings.quiet ? NULL : json_object_get(reply, "warnings"), i, warning)
+		cli_message_once("%s", get_string(warning, "message"));
 }
 
 void

@@ -17,6 +17,7 @@
 #include "base/last_id.h"
 #include "base/output.h"
 #include "cli/common/number.h"
+#include "cli/submit/files.h"
 #include "cli/submit/submit.h"
 #include "core/util/alloc.h"
 
@@ -122,7 +123,7 @@ next_line(struct lines *lines, bool block, char **line, int *code)
 
 struct batch {
 	struct batch *next;
-	json_t *tasks; /* the lines, as strings */
+	json_t *tasks; /* the lines, as strings, or as objects if a script was added */
 	int64_t line[BATCH_TASKS];
 	/*
 	 * No other batch may be sent at the same time. A call that must first connect or look up dependencies could be
@@ -162,6 +163,24 @@ free_batch(struct batch *batch)
 	free(batch);
 }
 
+/* Appends a line to tasks, with the local script that it runs. Returns 0, or the exit code. */
+static int
+add_line(json_t *tasks, const char *line)
+{
+	json_t *task = json_loads(line, JSON_REJECT_DUPLICATES, NULL);
+	struct script *script = NULL;
+	int code = script_load_line(task, NULL, &script);
+
+	if (code == 0)
+		code = files_send(task, script, &(struct option_list){ 0 });
+	/* The method reports a line that is not UTF-8, or not JSON. */
+	if (code == 0)
+		add_value(tasks, script ? json_incref(task) : json_string_nocheck(line));
+	script_free_list(script);
+	json_decref(task);
+	return code;
+}
+
 /* Reads the lines that are available. With block, it waits for the first one. */
 static struct batch *
 read_batch(struct lines *lines, bool block, enum lines_result *result, int *code)
@@ -173,13 +192,14 @@ read_batch(struct lines *lines, bool block, enum lines_result *result, int *code
 	batch->tasks = json_array();
 	for (int count = 0; count < BATCH_TASKS && bytes < BATCH_BYTES; count++) {
 		*result = next_line(lines, block && count == 0, &line, code);
+		if (*result == LINES_ONE && (*code = add_line(batch->tasks, line)) != 0)
+			*result = LINES_BAD;
 		if (*result != LINES_ONE)
 			break;
-		/* The method reports a line that is not UTF-8. */
-		add_value(batch->tasks, json_string_nocheck(line));
 		batch->line[count] = lines->number;
 		batch->alone |= strstr(line, "\"after") || strstr(line, "\"idempotency_key\"");
-		bytes += strlen(line);
+		bytes += strlen(line) +
+		    json_string_length(json_object_get(json_array_get(batch->tasks, count), "files_base64"));
 	}
 	return batch;
 }

@@ -28,8 +28,9 @@
 #include "core/util/alloc.h"
 
 #define DIGITS "0123456789"
-#define INPUT_MAX (64 * 1024) /* the maximum size of the standard input stored with a task */
-#define SILENT_MS 1000        /* a pipe that is silent for this long was probably inherited, and not meant as input */
+#define FUNCTION_PREFIX "BASH_FUNC_" /* of the variables in which bash exports functions */
+#define INPUT_MAX (64 * 1024)        /* the maximum size of the standard input stored with a task */
+#define SILENT_MS 1000 /* a pipe that is silent for this long was probably inherited, and not meant as input */
 #define VARIABLE_MAX (128 * 1024) /* no program can be started with a longer variable */
 #define NUMBER_MAX 1e18           /* beyond every limit of a task, but finite as JSON requires */
 #define TOKEN_LENGTH 12           /* the length of the last part of a complete id */
@@ -213,6 +214,22 @@ add_variable(json_t *task, const char *key, const char *text)
 	return set_member(ensure_member(task, key, json_object), text, len, json_string(value));
 }
 
+static void
+warn_about_functions(void)
+{
+	const size_t len = strlen(FUNCTION_PREFIX);
+	char names[128] = "";
+
+	for (char **entry = environ; *entry; entry++)
+		if (strncmp(*entry, FUNCTION_PREFIX, len) == 0)
+			snprintf(names + strlen(names), sizeof names - strlen(names), " %.*s",
+			    (int)strcspn(*entry + len, "%(="), *entry + len);
+	if (names[0])
+		cli_message("warning: --here does not pass exported shell functions:%s; if the task needs one, define "
+			    "it in the script, or read the login profile with '#!/bin/bash -l'",
+		    names);
+}
+
 /* --here passes the environment, except for what describes this machine, session or user. */
 static int
 add_own_environment(json_t *task)
@@ -230,6 +247,7 @@ add_own_environment(json_t *task)
 
 	software_variables = json_object();
 	current_option = "here";
+	warn_about_functions();
 	for (char **entry = environ; *entry; entry++) {
 		char *name = xstrndup(*entry, strcspn(*entry, "="));
 		const char *value = *entry + strlen(name);
@@ -362,7 +380,7 @@ read_input(int fd, const char *name, bool implicit, json_t *task)
 	}
 	if (size || !implicit)
 		task_set_input(task, data, size);
-	return 0;
+	return implicit ? script_check_command(task, get_string(task, "cwd")) : 0;
 }
 
 static int
@@ -611,16 +629,17 @@ add_dependencies(json_t *task, const char *key, const char *text)
 /* clang-format off */
 const struct option_row task_options[] = {
 	TASK_FIELDS(TYPED_OPTION, TYPED_OPTION, CUSTOM_OPTION, TASK_SKIP)
-	{ .name = "non-exclusive", .kind = OPTION_FLAG, .into = &non_exclusive,
+	{ .name = "non-exclusive", .directive = DIRECTIVE_ALLOWED, .kind = OPTION_FLAG, .into = &non_exclusive,
 	    .help = "if its worker is lost, start it elsewhere at once: the old copy may still run" },
-	{ .name = "at-most-once", .kind = OPTION_FLAG, .into = &at_most_once, .help = "never start it a second time" },
-	{ .name = "env-file", .argument = "FILE", .kind = OPTION_TEXT, .into = &env_file,
+	{ .name = "at-most-once", .directive = DIRECTIVE_ALLOWED, .kind = OPTION_FLAG, .into = &at_most_once,
+	    .help = "never start it a second time" },
+	{ .name = "env-file", .directive = DIRECTIVE_READS, .argument = "FILE", .kind = OPTION_TEXT, .into = &env_file,
 	    .help = "read variables from a file, one NAME=VALUE a line" },
 	{ .name = "shell", .argument = "TEXT", .kind = OPTION_TEXT, .into = &shell,
 	    .help = "run TEXT with /bin/sh -c" },
 	{ .name = "script", .argument = "FILE", .kind = OPTION_TEXT, .into = &script_option,
 	    .help = "send this script and run it; '-' is standard input" },
-	{ .name = "send", .argument = "FILE", .kind = OPTION_LIST, .into = &sent_paths,
+	{ .name = "send", .directive = DIRECTIVE_READS, .argument = "FILE", .kind = OPTION_LIST, .into = &sent_paths,
 	    .help = "send a file or directory (64 KiB in total)" },
 	{ .name = "here", .kind = OPTION_FLAG, .into = &here,
 	    .help = "run in the current directory and environment, on a shared file system" },
@@ -664,7 +683,7 @@ const struct option_hint task_hints[] = {
 	{ "label l constraint on node host nodelist w nodename node-selector selector",
 	    "--where chooses workers by their labels: --where=gpu, --where=worker==node01" },
 	{ "exclude x", "--not-on=WORKER excludes a worker" },
-	{ "merge error", "--stdout and --stderr write its output to files; otherwise zkq logs ID shows it" },
+	{ "merge output error", "--stdout and --stderr write its output to files; otherwise zkq logs ID shows it" },
 	{ "export V", "--here passes your directory and environment, and --env one variable" },
 	{ "upload input transfer", "--send sends a file with the task, and --return fetches one" },
 	{ "a arg-file", "--array takes a range of indices, and --each a file of items" },
@@ -713,8 +732,26 @@ task_options_load_script(char **operands)
 
 	if (script_option && shell)
 		return cli_usage("--script and --shell both give the command: use one of them");
-	/* With --chdir to another directory, a relative program path does not refer to a local script. */
-	return script_load(script_option, !directory || strcmp(directory, ".") == 0 ? operands[0] : NULL, &script);
+	return script_load(script_option, operands[0], !directory && here ? "." : directory, &script);
+}
+
+int
+task_options_send_line_scripts(json_t *defaults, json_t *tasks)
+{
+	const bool had_files = json_object_get(defaults, "files_base64") != NULL;
+	json_t *task;
+	size_t i;
+	int code = 0;
+
+	for (i = 0; code == 0 && i < json_array_size(tasks); i++)
+		code = script_load_line(json_array_get(tasks, i), get_string(defaults, "cwd"), &script.next);
+	if (code || !script.next)
+		return code;
+	/* Files would change the working directory of the other lines to a scratch directory. */
+	json_array_foreach (had_files ? NULL : tasks, i, task)
+		if (!get_bool(task, "script") && !json_object_get(task, "files_base64"))
+			put_value(task, "files_base64", json_null());
+	return files_send(defaults, script.path ? &script : script.next, &sent_paths);
 }
 
 bool
@@ -726,7 +763,7 @@ task_options_script_has_options(void)
 const char *
 task_options_sent_script(void)
 {
-	return script.explicit || (!here && !options_given("chdir")) ? script.path : NULL;
+	return script.path;
 }
 
 const char *
@@ -831,7 +868,7 @@ add_command(json_t *task, char **operands)
 
 	if (input && script_option && strcmp(input, "-") == 0 && strcmp(script_option, "-") == 0)
 		return cli_usage("--script and --stdin cannot both read standard input");
-	if (task_options_sent_script() && !shell) {
+	if (script.path && !shell) {
 		set_script_command(task, script.explicit ? operands : operands + 1);
 		return 0;
 	}
@@ -857,6 +894,12 @@ warn_about_late_option(char **operands)
 					  "--catch-up --kill-grace --warn-signal --mutex --idempotency-key "
 					  "--at-most-once --non-exclusive --all-workers";
 
+	for (char **word = operands; *word; word++)
+		if (has_word("::: :::: :::+ ::::+", *word))
+			cli_message_once(
+			    "warning: %s is passed to the command, unlike in GNU parallel; --each reads the "
+			    "items from a file or a pipe",
+			    *word);
 	if (settings.quiet || !operands[0] || cli_has_separator(operands))
 		return;
 	bool found = false;
@@ -880,7 +923,7 @@ add_files(json_t *task, char **operands)
 	if (code == 0)
 		code = resolve_output_path(task, "stderr");
 	if (code == 0)
-		code = files_send(task, task_options_sent_script() ? &script : NULL, &sent_paths);
+		code = files_send(task, script.path ? &script : NULL, &sent_paths);
 	if (code == 0 && operands[0])
 		files_warn_if_unsent(task, script.explicit ? operands : operands + 1);
 	if (code == 0) {
@@ -911,6 +954,10 @@ task_options_make(char **operands, json_t *task)
 				code = add_option(task, &table->options[i], &table->fields[i]);
 	if (!options_given("file"))
 		task_options_add_software(task, NULL);
+	if (script.return_count)
+		put_int(task, "script_returns", script.return_count);
+	if (code == 0)
+		code = script_check_command(task, get_string(task, "cwd"));
 	if (code == 0)
 		code = add_files(task, operands);
 	if (code == 0)

@@ -18,6 +18,8 @@ extern const struct option_hint task_hints[];
  * lines. Call this before using any option.
  */
 int task_options_load_script(char **operands);
+/* Adds the local scripts that the tasks of --file run to the files of the job's defaults. */
+int task_options_send_line_scripts(json_t *defaults, json_t *tasks);
 /* Returns whether the loaded script has "#ZKQ" lines. */
 bool task_options_script_has_options(void);
 /* Returns the path of the script that is sent with the task, or NULL. */

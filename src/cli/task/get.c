@@ -100,6 +100,7 @@ fetch_files(const json_t *task)
 	size_t i;
 
 	own.directory = directory;
+	own.task = json_object_get(task, "return_spec");
 	if (state.many)
 		mkdir(receive.directory, 0777); /* if this fails, so does the next step */
 	const int code = files_receive(task, &own, names);

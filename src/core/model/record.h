@@ -77,13 +77,14 @@ struct rec_task {
 	int priority;        /* 0-9; PRIORITY_DEFAULT if absent (only inbox tasks have this field) */
 	uint64_t class_hash; /* hash of class_text; only inbox tasks contain the class fields */
 	const char *class_text;
-	uint64_t key_hash;     /* hash of the affinity key; 0 = none */
-	const char *name;      /* display name; may be NULL */
-	const char *submitter; /* the field "by"; NULL if absent or longer than REMARK_MAX */
-	const char *command;   /* command line for the result, from task_command(); may be NULL */
-	const char *item;      /* the input item of a member, or else its index in an array; may be NULL */
-	int64_t time_limit_ms; /* 0 = none */
-	bool set_time_limit;   /* encoding only: replace the time limit in the text with time_limit_ms */
+	uint64_t key_hash;       /* hash of the affinity key; 0 = none */
+	const char *name;        /* display name; may be NULL */
+	const char *submitter;   /* the field "by"; NULL if absent or longer than REMARK_MAX */
+	const char *command;     /* command line for the result, from task_command(); may be NULL */
+	const char *item;        /* the input item of a member, or else its index in an array; may be NULL */
+	const char *return_spec; /* a JSON object with the fields "return" and "script_returns"; NULL = no patterns */
+	int64_t time_limit_ms;   /* 0 = none */
+	bool set_time_limit;     /* encoding only: replace the time limit in the text with time_limit_ms */
 	/*
 	 * Encoding only: name of the schedule that creates the task. If not NULL, then schedule, scheduled_ms, missed
 	 * and when.by_ms replace the corresponding values in the text.
@@ -259,6 +260,7 @@ struct rec_result {
 	const char *error_line; /* of a failure other than that of a job (core/model/error_line.h), else NULL */
 	const char *submitter, *command; /* as in struct rec_task */
 	const char *item;                /* as in struct rec_task; NULL if "task" is set, which contains it */
+	const char *return_spec;         /* like item, and only if the task has returned files */
 	const char *by;                  /* author of this record: "worker w1", "dispatcher d1" */
 	const char *cancelled_by; /* user who cancelled the task: "anna@desk3"; NULL = unknown, or not cancelled */
 	int64_t at_wall_ms;

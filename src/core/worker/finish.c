@@ -77,6 +77,8 @@ estimate_size(const struct claim *claim, size_t *data)
 		*data += encoded_size(payload_of(claim)->item, strlen(payload_of(claim)->item));
 	if (payload_of(claim)->redirects)
 		*data += 2 * 6 * OUTPUT_FILE_BYTES;
+	if (!carries_task(claim) && payload_of(claim)->return_spec)
+		*data += strlen(payload_of(claim)->return_spec);
 	if (payload_of(claim)->command)
 		*data += encoded_size(payload_of(claim)->command, strlen(payload_of(claim)->command));
 	if (payload_of(claim)->submitter)
@@ -127,6 +129,7 @@ build_result(struct worker *worker, const struct claim *claim)
 		result.priority = node->task.priority;
 	} else {
 		result.item = payload_of(claim)->item;
+		result.return_spec = claim->outcome.files_bytes ? payload_of(claim)->return_spec : NULL;
 	}
 	return result;
 }

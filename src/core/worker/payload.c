@@ -43,6 +43,7 @@ payload_keep(struct claim *claim, const struct rec_task *task)
 	own->submitter = xstrdup(task->submitter);
 	own->command = xstrdup(task->command);
 	own->item = xstrdup(task->item);
+	own->return_spec = xstrdup(task->return_spec);
 	own->invalid = xstrdup(task->invalid);
 }
 
@@ -164,6 +165,7 @@ payload_keep_batch(struct batch *batch, const struct rec_batch *record)
 			.submitter = arena_string(arena, task->submitter),
 			.command = arena_string(arena, task->command),
 			.item = arena_string(arena, task->item),
+			.return_spec = arena_string(arena, task->return_spec),
 			.invalid = arena_string(arena, task->invalid),
 			.noop = task->noop,
 			.job_files = task->job_files,
@@ -184,6 +186,7 @@ payload_drop(struct worker *worker, struct claim *claim)
 	free((char *)claim->own.submitter);
 	free((char *)claim->own.command);
 	free((char *)claim->own.item);
+	free((char *)claim->own.return_spec);
 	free((char *)claim->own.invalid);
 	free((void *)claim->own.policy);
 	arena_free(&claim->own_arena);

@@ -22,6 +22,7 @@ struct payload {
 	size_t len;
 	const char *name, *invalid;             /* the task's label, and why it is invalid; both may be NULL */
 	const char *submitter, *command, *item; /* may be NULL */
+	const char *return_spec;                /* as in struct rec_task */
 	bool noop;                              /* the task starts no process */
 	bool redirects;                         /* as in struct rec_task */
 	bool job_files;                         /* the task needs the shared fields of its job (claim.shared) */

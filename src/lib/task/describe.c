@@ -189,6 +189,20 @@ describe_item(json_t *task)
 	free(item);
 }
 
+/* Adds the patterns against which clients check the returned files. */
+static void
+describe_return_spec(json_t *task, const struct rec_result *result)
+{
+	const json_t *definition = json_object_get(task, "task");
+
+	if (result->return_spec)
+		put_json(task, "return_spec", result->return_spec, strlen(result->return_spec));
+	else if (result->outcome.files_bytes)
+		put_value(task, "return_spec",
+		    json_pack("{sO* sO*}", "return", json_object_get(definition, "return"), "script_returns",
+			json_object_get(definition, "script_returns")));
+}
+
 json_t *
 describe_result(const struct task_id *id, const struct rec_result *result, bool dead)
 {
@@ -227,6 +241,7 @@ describe_result(const struct task_id *id, const struct rec_result *result, bool 
 	json_object_del(json_object_get(task, "task"), "sig");
 	put_string(task, "item", result->item);
 	describe_item(task);
+	describe_return_spec(task, result);
 	put_string(task, "hook_of", result->hook_of);
 	put_string(task, "schedule",
 	    result->schedule ? result->schedule : get_string(json_object_get(task, "task"), "schedule"));

@@ -1,0 +1,36 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * directive.h: recognizes directives, the "#ZKQ" lines of a script. Only the zkq command applies them, and only to a
+ * script that it is given as the command. Every other way to submit such a script must be refused.
+ */
+#pragma once
+
+#include <stdbool.h>
+
+#include "base/members.h"
+
+#define DIRECTIVE_MARKER "#ZKQ"
+
+enum directive_line {
+	LINE_COMMAND,
+	LINE_COMMENT, /* also an empty line */
+	LINE_DIRECTIVE,
+	LINE_MISSPELLED, /* a comment that resembles a directive, such as "# zkq --cpus 2" */
+};
+
+/* Classifies the line that begins at text, and ends with a newline or a NUL. */
+enum directive_line directive_classify(const char *text);
+/*
+ * Returns whether a script has a directive, or a misspelled one. The search ends at the first here-document, which may
+ * be the text of another script.
+ */
+bool directive_in_text(const char *text);
+
+/* Returns whether a word of a command names a script that has directives. */
+typedef bool directive_lookup_fn(const void *context, const char *word);
+/*
+ * Searches a task (zkq-task(5)) for a script with directives that it would execute: as its program, through an
+ * interpreter as in "sh job.sh", in a shell command, or from standard input. Returns a name for messages, which the
+ * caller frees, or NULL if there is none.
+ */
+char *directive_find_script(const json_t *task, directive_lookup_fn *lookup, const void *context);
