@@ -14,6 +14,7 @@ dist_zkqpython_DATA = \
 	%D%/zkq/_payload.py \
 	%D%/zkq/_runner.py \
 	%D%/zkq/_schedule.py \
+	%D%/zkq/_script.py \
 	%D%/zkq/_task.py \
 	%D%/zkq/_tracker.py \
 	%D%/zkq/_transport.py \

@@ -144,6 +144,48 @@ def test_files_of_a_failed_task(client, tmp_path):
     assert raised.value.files == {"b": b"\n"}
 
 
+def test_scripts_are_copied(client, tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    script = tmp_path / "job.sh"
+    script.write_text('#!/bin/sh\ncat "$ZKQ_SCRATCH/data"\n')
+    files = {"data": "copied"}
+    tasks = [client.submit([script], files=files, hold=True), client.submit(["./job.sh"], cwd="/", files=files, hold=True)]
+    job = client.graph([{"command": ["./job.sh"]}], cwd=tmp_path, files=files, hold=True)
+    script.unlink()
+    for task in *tasks, job:
+        task.release()
+        task.wait(check=True)
+    assert [task.output() for task in (*tasks, job.member(1))] == [b"copied"] * 3
+
+
+def test_directives_are_refused(client, tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    text = "#!/bin/sh\n#ZKQ --cpus 2\n"
+    (tmp_path / "job.sh").write_text(text)
+    for command, options in ((["./job.sh"], {}), ([tmp_path / "job.sh"], {}), (["bash", "-e", "job.sh"], {}),
+                             ("date && ./job.sh", {"shell": True}), (["sh"], {"input": text}),
+                             (["./other"], {"files": {"other": text}})):
+        with pytest.raises(zkq.Invalid, match="has #ZKQ lines"):
+            client.submit(command, **options)
+    assert client.run(["cat", "job.sh"], send="job.sh").output() == text.encode()
+    (tmp_path / "job.sh").write_text("#!/bin/sh\necho $SLURM_JOB_ID\n")
+    with pytest.warns(UserWarning, match="SLURM_JOB_ID"):
+        client.run(["./job.sh"])
+
+
+def test_download_writes_only_requested_files(client, tmp_path):
+    patterns = ["out", "[[:digit:]][^a].\\*"]
+    submitted = client.run("mkdir out; touch out/a out/.rc '1b.*'", shell=True, returns=patterns, script_returns=1)
+    task = client.task(submitted.id)
+    with pytest.warns(UserWarning, match="out/.rc"):
+        assert task.download(tmp_path) == [tmp_path / "out/a", tmp_path / "1b.*"]
+    assert os.listdir(tmp_path / "out") == ["a"]
+    submitted._returns = ["out"]  # as if the worker had added a file
+    with pytest.raises(zkq.Invalid, match="matches none of the task's patterns"):
+        submitted.download(tmp_path / "new")
+    assert not (tmp_path / "new").exists()
+
+
 def test_map(client, tmp_path):
     job = client.map("printf %s {}", ["a b", b"\xff", tmp_path, 7], shell=True, max_running=2).wait(check=True)
     assert (job.size, job.counts["done"]) == (4, 4)

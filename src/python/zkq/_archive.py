@@ -4,21 +4,26 @@ from __future__ import annotations
 
 import base64
 import filecmp
+import fnmatch
 import gzip
 import io
 import os
+import re
 import shutil
 import tarfile
 import tempfile
+import warnings
 from pathlib import Path, PurePosixPath
 from typing import IO, Iterator, Mapping
 
-from ._errors import Invalid, TooLarge
+from ._errors import Invalid, Json, TooLarge
 
 # The limits of zkq-task(5) for files_base64.
 SENT_MAX = 64 << 10
 UNPACKED_MAX = 64 << 20
 TOO_LARGE = "the files to send exceed 64 KiB after compression; use a shared file system, or let the task download them"
+CHARACTER_CLASSES = {"alnum": "A-Za-z0-9", "alpha": "A-Za-z", "digit": "0-9", "lower": "a-z", "upper": "A-Z"}
+CHARACTER_CLASSES |= {"blank": " \t", "punct": ":-@!-/[-`{-~", "space": " \t-\r", "xdigit": "0-9A-Fa-f"}
 
 
 def name_of(path: str | os.PathLike[str], directory: str = ".") -> str:
@@ -74,13 +79,14 @@ def unpack(file: IO[bytes]) -> Iterator[tuple[tarfile.TarInfo, IO[bytes]]]:
             yield entry, content
 
 
-def extract(file: IO[bytes], directory: Path, replace: bool) -> tuple[list[Path], list[Path]]:
+def extract(file: IO[bytes], directory: Path, return_spec: Json, replace: bool) -> tuple[list[Path], list[Path]]:
     """Write the files of a returned archive below a directory. Each appears complete or not at all.
 
+    return_spec has the task's fields "return" and "script_returns". Nothing is written if a file was not requested.
     Return their paths, and the paths of the existing files with other contents that were kept because replace is false.
     """
     paths, kept = [], []
-    for entry, content in unpack(file):
+    for entry, content in [pair for pair in unpack(file) if _is_wanted(pair[0].name, directory, return_spec)]:
         path = directory / entry.name
         if not path.parent.resolve().is_relative_to(directory.resolve()):
             raise Invalid(f"returned file {entry.name!r}: a symbolic link leads out of {directory}")
@@ -97,6 +103,39 @@ def extract(file: IO[bytes], directory: Path, replace: bool) -> tuple[list[Path]
                 continue
         paths.append(path)
     return paths, kept
+
+
+def _is_wanted(name: str, directory: Path, return_spec: Json) -> bool:
+    """Return False for a hidden file that only a script has requested. Raise Invalid if no pattern matches."""
+    patterns = return_spec.get("return", [])
+    if any(_matches(pattern, name) for pattern in patterns[return_spec.get("script_returns", 0):]):
+        return True
+    if not any(_matches(pattern, name) for pattern in patterns):
+        raise Invalid(f"returned file {name!r}: it matches none of the task's patterns, so nothing was written")
+    resolved = os.path.relpath((directory / name).parent.resolve(), directory.resolve())
+    if any(part.startswith(".") for part in PurePosixPath(name).parts + Path(resolved).parts):
+        warnings.warn(f"returned file {name!r} is not written: the patterns of a script select no hidden files")
+        return False
+    return True
+
+
+def _matches(pattern: str, name: str) -> bool:
+    """Return whether a pattern of glob(7) matches a file or one of the directories that contain it."""
+    wanted, parts = PurePosixPath(pattern).parts, PurePosixPath(name).parts
+    return len(wanted) <= len(parts) and all(map(_matches_component, wanted, parts))
+
+
+def _matches_component(pattern: str, name: str) -> bool:
+    def translate(match: re.Match[str]) -> str:
+        """Convert an escaped character or a bracket expression to the syntax of fnmatch."""
+        if match[1]:
+            return f"[{match[1]}]" if match[1] in "*?[" else match[1]
+        members = re.sub(r"\[:(\w+):\]", lambda named: CHARACTER_CLASSES.get(named[1], ""), match[3])
+        return f"[{'!' if match[2] else ''}{members}]"
+
+    if name.startswith(".") and not pattern.startswith((".", "\\.")):
+        return False
+    return fnmatch.fnmatchcase(name, re.sub(r"\\(.)|\[([!^]?)(\]?(?:\[:\w+:\]|[^]])*)\]", translate, pattern))
 
 
 def _is_below(name: str) -> bool:

@@ -112,7 +112,7 @@ class Client:
     async def submit(self, /, command: Command, *, queue: str = "default", **options: Any) -> Task:
         """Submit a command, and return when the cluster has accepted it.
 
-        command is a list of arguments, or a string with shell=True. A relative path to a local script is sent with the
+        command is a list of arguments, or a string with shell=True. A local script is sent with the
         task. The options are the fields of zkq-task(5), such as name, cpus, mem, env, time_limit, retries and after,
         and these:
 
@@ -124,7 +124,7 @@ class Client:
         """
         task = make_task({"command": command, **options})
         item = await self._submit("task.submit", {"queue": queue, "tasks": [task]}, task)
-        return Task(self, {"id": item["id"], "state": "waiting"}, item["existed"])
+        return Task(self, {"id": item["id"], "state": "waiting"}, item["existed"], task.get("return", []))
 
     @operation
     async def run(self, /, command: Command, *, check: bool = False, **options: Any) -> Task:
@@ -162,7 +162,7 @@ class Client:
         "array" and "final". The options of this method are as for map(), and are defaults for all tasks.
         """
         shell = options.pop("shell", None)
-        members = [make_task({"shell": shell, **task}) for task in tasks]
+        members = [make_task({"shell": shell, **task}, options) for task in tasks]
         return await self._submit_job(queue, make_job(members, make_task(options)))
 
     async def _submit_job(self, queue: str, job: Json) -> Job:

@@ -11,7 +11,7 @@ import re
 from datetime import datetime, timedelta, timezone
 from typing import Any, Mapping, Sequence, Union
 
-from . import _archive
+from . import _archive, _script
 from ._errors import Invalid, Json, TooLarge
 
 Argument = Union[str, bytes, int, float, "os.PathLike[str]"]
@@ -107,7 +107,8 @@ def to_item(item: Any) -> Any:
         return {"base64": encode(_to_bytes(item))}
 
 
-def _add_command(task: Json, command: Any) -> None:
+def _add_command(task: Json, command: Any, defaults: Json) -> list[str]:
+    """Set argv, and add a local script to the files to send. Return the words of the command."""
     if callable(command):
         raise TypeError("a Client runs commands; to run a Python function, use zkq.Executor")
     if task.pop("shell", False):
@@ -117,24 +118,31 @@ def _add_command(task: Json, command: Any) -> None:
     elif not isinstance(command, list):
         raise TypeError(f"the command must be a list such as ['ls', '-l'], or a string with shell=True: {command!r}")
     argv = [_to_bytes(argument) for argument in command]
-    program = os.fsdecode(argv[0]) if argv else ""
-    if "/" in program and not os.path.isabs(program) and "cwd" not in task and os.path.isfile(program):
-        task.setdefault("send", []).append(program)
+    script = _script.find(os.fsdecode(argv[0]), task.get("cwd", defaults.get("cwd"))) if argv else None
+    if script:
+        # The archive of a member replaces that of the job's defaults.
+        if not {"send", "files"} & task.keys():
+            task.update(send=defaults.get("send", []), files=defaults.get("files", {}))
+        task["send"] = [*task.get("send", []), script]
         task["script"] = True
-        argv[0] = os.fsencode("./" + _archive.name_of(program))
+        argv[0] = os.fsencode("./" + _archive.name_of(script))
     try:
         task["argv"] = [argument.decode() for argument in argv]
     except UnicodeDecodeError:
         task["argv_base64"] = [encode(argument) for argument in argv]
+    return [os.fsdecode(argument) for argument in argv]
 
 
-def make_task(options: Mapping[str, Any]) -> Json:
-    """Return a task of zkq-task(5). options are as for Client.submit(), and may include the command."""
+def make_task(options: Mapping[str, Any], defaults: Mapping[str, Any] | None = None) -> Json:
+    """Return a task of zkq-task(5). options are as for Client.submit(), and may include the command.
+
+    defaults are the options of the task's job, which affect where its script is found and what is sent with it.
+    """
     task = to_request(options)
+    inherited = to_request({name: (defaults or {}).get(name) for name in ("cwd", "files", "send")})
     for name in ALTERNATIVES.keys() & task.keys():
         raise TypeError(f"there is no option {name}; {ALTERNATIVES[name]}")
-    if "command" in task:
-        _add_command(task, task.pop("command"))
+    argv = _add_command(task, task.pop("command"), inherited) if "command" in task else []
     for name in DURATIONS & task.keys():
         task[name] = to_seconds(name, task[name])
     if isinstance(task.get("cwd"), str) and not os.path.isabs(task["cwd"]):
@@ -157,6 +165,8 @@ def make_task(options: Mapping[str, Any]) -> Json:
     if isinstance(task.get("array"), list):
         task["array"] = _format_indexes(task["array"])
     files = _archive.collect(task.pop("send", []), task.pop("files", {}))
+    text = os.fsdecode(data) if isinstance(data, (str, bytes)) else ""
+    _script.check(argv, task.get("cwd", inherited.get("cwd")), text, files)
     if files:
         task["files_base64"] = _archive.pack(files)
     return task

@@ -33,8 +33,9 @@ class Task:
         existed: whether the submission found an earlier task with its idempotency key.
     """
 
-    def __init__(self, client: Client, info: Json, existed: bool = False) -> None:
+    def __init__(self, client: Client, info: Json, existed: bool = False, returns: list[str] | None = None) -> None:
         self._client = client
+        self._returns = returns  # as submitted, which unlike the result does not depend on the worker
         self.id: str = info["id"]
         self.info = info
         self.existed = existed
@@ -174,7 +175,8 @@ class Task:
         A task that has not succeeded replaces no file: the others are written, and Conflict is raised.
         """
         async with self._fetch_archive() as file:
-            paths, kept = _archive.extract(file, Path(directory), replace=self.ok)
+            spec = self.info.get("return_spec", {}) if self._returns is None else {"return": self._returns}
+            paths, kept = _archive.extract(file, Path(directory), spec, replace=self.ok)
         if kept:
             message = f"task {self.id} did not succeed, so it has not replaced {', '.join(map(str, kept))}"
             hint = "use files(), or download to another directory"
