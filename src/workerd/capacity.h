@@ -30,9 +30,9 @@ const char *capacity_check_labels(const char *text);
 const char *capacity_read(const struct option_list *resources, const struct option_list *labels,
     struct capacity *capacity);
 /*
- * Call once after capacity_read(). Sets the resource gpu to the configured GPUs or else the detected ones, and leaves it
- * out if there are none. Unless given is NULL, only the devices in that list are used; see gpus_given(). Returns NULL,
- * or a static phrase if some GPUs were left out.
+ * Call once after capacity_read(). Sets the resource gpu to the configured GPUs or else the detected ones, and leaves
+ * it out if there are none. Unless given is NULL, only the devices in that list are used; see gpus_given(). Returns
+ * NULL, or a static phrase if some GPUs were left out.
  */
 const char *capacity_add_gpus(struct capacity *capacity, int detected, const char *given);
 void capacity_free(struct capacity *capacity);
