@@ -279,7 +279,8 @@ report_unknown_command(const char *word, const char *next, bool group)
 	group_words(word, words, sizeof words);
 	if (word[0] == '-')
 		fprintf(stderr,
-		    "zkq: '%s': options come after the command, as in 'zkq status %s ...'; try 'zkq --help'\n", safe,
+		    "zkq: '%s': only --help, --help-all and --version may precede the command; put other "
+		    "options after it\n",
 		    safe);
 	else if (strcmp(word, "dead") == 0)
 		fputs("zkq: no command 'dead'; list dead letters with 'zkq status -s dead', and use 'zkq show', "

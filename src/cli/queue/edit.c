@@ -107,6 +107,11 @@ static const struct option_row remove_options[] = {
 	{ 0 },
 };
 
+static const struct option_hint remove_hints[] = {
+	{ "f", "--force also removes its tasks, results and schedules" },
+	{ 0 },
+};
+
 static json_t *
 new_request(const char *queue)
 {
@@ -341,6 +346,7 @@ const struct command command_queue_remove = {
 		 "if it was removed, 1 if it is not empty or does not exist, 75 if the request is stored but not yet "
 		 "applied.",
 	.options = remove_options,
+	.hints = remove_hints,
 	.operand = "queue",
 	.run = cmd_queue_remove,
 };

@@ -11,10 +11,16 @@
 static bool all, yes;
 
 static const struct option_row options[] = {
-	{ .letter = 'a', .name = "all", .kind = OPTION_FLAG, .into = &all, .help = "all dead letters" },
+	{ .name = "all", .kind = OPTION_FLAG, .into = &all, .help = "all dead letters" },
 	SELECTOR_ROWS,
 	REASON_CONTAINS_ROW,
 	{ .letter = 'y', .name = "yes", .kind = OPTION_FLAG, .into = &yes, .help = "do not ask for confirmation" },
+	{ 0 },
+};
+
+/* Elsewhere, -a only lists more, so it must not select everything here. */
+static const struct option_hint hints[] = {
+	{ "a", "--all selects all dead letters" },
 	{ 0 },
 };
 
@@ -66,6 +72,7 @@ const struct command command_discard = {
 	.notes = "An ID of '-' reads ids from standard input. Discarded tasks are removed like other results. Exit "
 		 "status: 0 if all were discarded, 1 if some are not dead letters, 75 if the outcome is unknown.",
 	.options = options,
+	.hints = hints,
 	.states = "dead",
 	.run = cmd_discard,
 };
