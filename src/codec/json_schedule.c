@@ -113,7 +113,7 @@ const struct field schedule_fields[] = { FIELD(rec_schedule, "times", times, .re
 	END };
 
 static const struct field scheduled_time_fields[] = { TIME(rec_run, "at", at_ms), FIELD(rec_run, "id", id),
-	FIELD(rec_run, "why", why),
+	FIELD(rec_run, "detail", why),
 	WORD(rec_run, "reason_code", reason, no_task_code, NO_TASK_REASONS - 1, .lenient = true), END };
 
 static void

@@ -27,7 +27,7 @@ libcore_a_SOURCES = \
 	%D%/leader/predecessor.c \
 	%D%/leader/preempt.c %D%/leader/preempt.h \
 	%D%/leader/prefetch.c %D%/leader/prefetch.h \
-	%D%/leader/queue_delete.c \
+	%D%/leader/queue_remove.c \
 	%D%/leader/recall.c %D%/leader/recall.h \
 	%D%/leader/repair_queue.c \
 	%D%/leader/repair_tree.c %D%/leader/repair_tree.h \

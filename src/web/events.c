@@ -45,7 +45,7 @@ struct viewer {
 	struct exchange *exchange;
 	struct timer *timer;
 	int64_t next_update_ms, next_status_ms;
-	int64_t paid_until_ms;   /* when the patches sent so far fit the rate */
+	int64_t rate_limit_ms;   /* when the patches sent so far fit the rate */
 	int64_t clock_offset_ms; /* as last reported; see struct watch */
 	bool connected;          /* as last reported */
 	int count;
@@ -148,8 +148,8 @@ update_viewer(void *context)
 			as_of_ms = as_of_ms ? MIN(as_of_ms, subscription->as_of_ms) : subscription->as_of_ms;
 	}
 	if (len) {
-		viewer->paid_until_ms = MAX(viewer->paid_until_ms, now_ms - BURST_MS) + (int64_t)len / BYTES_PER_MS;
-		viewer->next_update_ms = MAX(now_ms + UPDATE_INTERVAL_MS, viewer->paid_until_ms);
+		viewer->rate_limit_ms = MAX(viewer->rate_limit_ms, now_ms - BURST_MS) + (int64_t)len / BYTES_PER_MS;
+		viewer->next_update_ms = MAX(now_ms + UPDATE_INTERVAL_MS, viewer->rate_limit_ms);
 	}
 	if (now_ms >= viewer->next_status_ms || connected != viewer->connected ||
 	    llabs(offset_ms - viewer->clock_offset_ms) > CLOCK_STEP_MS) {

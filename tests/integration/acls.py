@@ -27,7 +27,7 @@ class Acls(unittest.TestCase):
 
     def errors(self, cluster, *options):
         items = json.loads(cluster.zkq("doctor", "--json", *options).stdout)["items"]
-        return ["%s: %s" % (item["what"], item["value"]) for item in items if item["level"] == "error"]
+        return ["%s: %s" % (item["object"], item["value"]) for item in items if item["level"] == "error"]
 
     def explained(self, cluster, task, *options):
         cluster.wait(lambda: "(Unreadable)" in cluster.zkq("explain", task, *options).stdout, 20, "the leader says what it cannot read")

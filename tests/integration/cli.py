@@ -105,7 +105,7 @@ def attempts(count):
 def schedules_fixture(late=False):
     """Returns the znodes of an invalid, a paused and an active schedule. late: the active one has missed a run."""
     cursor = {"created": 31, "skipped": 1, "last": [
-        {"at": "2026-11-20T07:11:00.000Z", "why": "the task before has not ended"},
+        {"at": "2026-11-20T07:11:00.000Z", "detail": "the task before has not ended"},
         {"at": "2026-11-20T07:11:07.000Z", "id": "default.1.aaaaaaaaaaaa"}]}
     if late:
         cursor["at"] = "2024-06-01T00:00:00.000Z"
@@ -1276,7 +1276,7 @@ def schedules():
     expect("cron show: made by hand", cron(["cron", "show", "hand"]), 0,
            out_has="State     cannot be used: times: missing\n")
     expect("cron show --json", cron(["cron", "show", "--json", "nightly"]), 0, out_has=['"zkq.schedule.list/1"',
-        '"why":"the task before has not ended"'])
+        '"detail":"the task before has not ended"'])
     # The clocks of this zone always change on 1 March and on 1 October, so the notes do not depend on the year.
     changing = schedule_znodes("nightly", "30 2 1 3,10 *", ["true"], rule="CET-1CEST,J60,J274/3")
     expect("cron show: clock changes", run(["cron", "show", "--count=2", "nightly"], more=changing), 0, err="", out_has=[

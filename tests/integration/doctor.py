@@ -25,7 +25,7 @@ def examine(cluster, *arguments):
 
 
 def found(items, level, check, text=""):
-    return [item for item in items if item["level"] == level and item["check"] == check and text in "%s: %s" % (item["what"], item["value"])]
+    return [item for item in items if item["level"] == level and item["check"] == check and text in "%s: %s" % (item["object"], item["value"])]
 
 
 def tree(cluster, path="/"):

@@ -222,11 +222,12 @@ START_TEST(cursor_of_the_leader)
 	snprintf(cursor, sizeof cursor,
 	    "{\"at\":\"%s\",\"times\":\"@every 10h\",\"zone\":\"UTC\",\"created\":7,\"skipped\":2,\"missed\":1,"
 	    "\"last\":["
-	    "{\"at\":\"%s\",\"why\":\"full\"},{\"at\":\"%s\",\"id\":\"default.0.k3v9q7xa2m4t\"}]}",
+	    "{\"at\":\"%s\",\"detail\":\"full\"},{\"at\":\"%s\",\"id\":\"default.0.k3v9q7xa2m4t\"}]}",
 	    at, at, at);
 	make("/zkq/queues/default/cursors/nightly", cursor);
 	ck_assert_str_eq(list_schedules("created skipped missed"), "7:2:1");
-	ck_assert_str_eq(members_of(json_object_get(item_at(0), "last"), "id why"), "default.0.k3v9q7xa2m4t:- -:full");
+	ck_assert_str_eq(members_of(json_object_get(item_at(0), "last"), "id detail"),
+	    "default.0.k3v9q7xa2m4t:- -:full");
 	ck_assert_int_lt(get_time(item_at(0), "next"), link_wall_ms());
 	/* Other times count from the change, and the reply says what is dropped. */
 	ck_assert_int_eq(set_schedule("nightly", "@every 11h"), ZKQ_OK);

@@ -122,7 +122,7 @@ judge(void)
 		const bool ok = has_string(finding, "level", "ok");
 		const size_t len = strlen(seen.text);
 
-		ck_assert(*get_string(finding, "code") && *get_string(finding, "what") &&
+		ck_assert(*get_string(finding, "code") && *get_string(finding, "object") &&
 		    *get_string(finding, "value"));
 		ck_assert(json_is_object(json_object_get(finding, "values")));
 		ck_assert((get_string(finding, "next") == NULL) == ok);
@@ -132,7 +132,7 @@ judge(void)
 		seen.errors += has_string(finding, "level", "error");
 		if (!ok)
 			snprintf(seen.text + len, sizeof seen.text - len, "%s %s %s: %s -> %s\n",
-			    get_string(finding, "level"), get_string(finding, "check"), get_string(finding, "what"),
+			    get_string(finding, "level"), get_string(finding, "check"), get_string(finding, "object"),
 			    get_string(finding, "value"), get_string(finding, "next"));
 	}
 	return &seen;
@@ -398,7 +398,7 @@ START_TEST(permissions)
 	put_string(probe, "result", "missing");
 	ck_assert_str_eq(judge()->text, "");
 	setup();
-	facts.no_write = true;
+	facts.dry_run = true;
 	expect("note permissions permissions:", "--dry-run");
 }
 END_TEST

@@ -78,7 +78,7 @@ print_finding(const json_t *finding)
 		printf("\033[%dm%-9s\033[0m", color_of(level), level);
 	else
 		printf("%-9s", level);
-	terminal_print(get_string(finding, "what"));
+	terminal_print(get_string(finding, "object"));
 	fputs(": ", stdout);
 	terminal_print(get_string(finding, "value"));
 	if (get_string(finding, "next")) {

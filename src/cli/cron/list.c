@@ -90,7 +90,7 @@ static void
 format_schedule(const json_t *schedule, json_t *cells)
 {
 	const json_t *run = last_run(schedule);
-	const char *why = get_string(run, "why");
+	const char *why = get_string(run, "detail");
 	char text[CRON_TEXT], note[NOTE_SIZE];
 
 	put_string(cells, "next", cron_clock(get_string(schedule, "next"), text));
@@ -172,7 +172,7 @@ print_history(const json_t *runs)
 		print_if("  ", id ? id : "no task");
 		if (id)
 			print_if("  ", get_string(run, "state") ? task_state_title(run, text) : "(no result is kept)");
-		print_if(": ", get_string(run, "why"));
+		print_if(": ", get_string(run, "detail"));
 		putchar('\n');
 	}
 }

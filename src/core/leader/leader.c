@@ -42,8 +42,8 @@ void
 leader_stop(struct dispatcher *d)
 {
 	for (struct queue *queue = d->tree->queues; queue; queue = queue->hh.next) {
-		queue_delete_stop_rules(d, queue);
-		queue_delete_end(d, queue);
+		queue_remove_stop_rules(d, queue);
+		queue_remove_end(d, queue);
 		repair_queue_end(d, queue);
 	}
 	roster_stop(d);
@@ -114,7 +114,7 @@ run_queue(struct dispatcher *d, struct queue *queue)
 	if (queue->gone)
 		return;
 	repair_queue_run(d, queue);
-	queue_delete_run(d, queue);
+	queue_remove_run(d, queue);
 	if (!queue->ready || queue->deleted || queue->marking_deleted || queue->delete_force)
 		return;
 	if (!queue->rules->inbox)

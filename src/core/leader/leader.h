@@ -66,7 +66,7 @@ struct queue_rules {
 	struct class_cleanup *class_cleanup;
 	struct pending_hooks *hook;
 	struct inbox *inbox;
-	struct deletion *queue_delete;
+	struct deletion *queue_remove;
 	struct queue_repair *repair_queue;
 	struct schedules *schedule;
 };
@@ -223,8 +223,8 @@ void class_cleanup_end(struct dispatcher *d, struct queue *queue);
 void class_cleanup_run(struct dispatcher *d, struct queue *queue);
 void class_cleanup_notify(struct dispatcher *d, struct queue *queue); /* the children of classes/ have changed */
 
-/* queue_delete.c: deletes a queue */
-void queue_delete_run(struct dispatcher *d, struct queue *queue);
-void queue_delete_end(struct dispatcher *d, struct queue *queue);
+/* queue_remove.c: deletes a queue */
+void queue_remove_run(struct dispatcher *d, struct queue *queue);
+void queue_remove_end(struct dispatcher *d, struct queue *queue);
 /* Stops the queue's other rules and frees their state. */
-void queue_delete_stop_rules(struct dispatcher *d, struct queue *queue);
+void queue_remove_stop_rules(struct dispatcher *d, struct queue *queue);

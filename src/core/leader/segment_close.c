@@ -89,7 +89,7 @@ on_batches_deleted(struct dispatcher *d, struct txn *txn, const struct zk_reply 
 static void
 delete_batches(struct dispatcher *d, struct segment *segment)
 {
-	assert(!segment->refs && !segment->closing.under_way);
+	assert(!segment->refs && !segment->closing.in_progress);
 
 	struct txn *txn = txn_new(d, "delete-batches", on_batches_deleted, segment);
 
@@ -164,7 +164,7 @@ run_batches(struct dispatcher *d)
 static void
 retry_after(struct dispatcher *d, struct segment *segment, int64_t pause_ms)
 {
-	segment->closing.under_way = false;
+	segment->closing.in_progress = false;
 	segment->closing.at_ms = d->now_ms + pause_ms;
 	/* The listing renews the watch, which was ignored meanwhile, and causes the segment to be processed again. */
 	read_want_at(d->tree, segment->list, segment->closing.at_ms);
@@ -191,7 +191,7 @@ on_orphans_deleted(struct dispatcher *d, struct txn *txn, const struct zk_reply 
 {
 	struct segment *segment = txn->owner;
 
-	assert(segment->refs > 0 && segment->closing.under_way);
+	assert(segment->refs > 0 && segment->closing.in_progress);
 	segment->refs--;
 	if (reply->rc != RC_OK)
 		plan_note(d->plan, NOTE_WARNING, "queue %s: retry records of segment %u cannot be deleted: %s",
@@ -216,7 +216,7 @@ on_orphans_listed(struct tree *tree, struct read *read, const struct zk_reply *r
 	struct segment *segment = read->owner;
 	int count = 0;
 
-	assert(segment->retries == read && segment->closing.under_way);
+	assert(segment->retries == read && segment->closing.in_progress);
 	read_free(tree, read);
 	segment->retries = NULL;
 	if (reply->rc != RC_OK || segment->task_count || !reply->child_count) {
@@ -275,7 +275,7 @@ on_closed(struct dispatcher *d, struct txn *txn, const struct zk_reply *reply)
 	struct queue *queue = segment->queue;
 	uint32_t seg = segment->seg;
 
-	assert(segment->refs > 0 && segment->closing.under_way);
+	assert(segment->refs > 0 && segment->closing.in_progress);
 	segment->refs--;
 	if (reply->rc == RC_OK) {
 		plan_note(d->plan, NOTE_DEBUG, "queue %s: segment %u deleted, %lld results kept", queue->name, seg,
@@ -296,7 +296,7 @@ close_segment(struct dispatcher *d, struct segment *segment)
 	struct record stamp = { .kind = REC_STAMP, .stamp.count = closing->result_count };
 	struct txn *txn = txn_new(d, "delete-segment", on_closed, segment);
 
-	assert(closing->under_way && !closing->samples_left);
+	assert(closing->in_progress && !closing->samples_left);
 	assert(segment->seg < segment->queue->tail_seg); /* the open segment is never deleted */
 	/*
 	 * If done/<seg> was written before, this write raises its version to 2 or more, which normally means that its
@@ -339,7 +339,7 @@ on_results_listed(struct tree *tree, struct read *read, const struct zk_reply *r
 	struct segment *segment = read->owner;
 	struct closing *closing = &segment->closing;
 
-	assert(closing->results == read && closing->under_way);
+	assert(closing->results == read && closing->in_progress);
 	read_free(tree, read);
 	closing->results = NULL;
 	if (segment->task_count || (reply->rc != RC_OK && reply->rc != RC_NONODE)) {
@@ -384,7 +384,7 @@ process_segment(struct dispatcher *d, struct segment *segment)
 	struct closing *closing = &segment->closing;
 
 	assert(!segment->gone);
-	if (!queue->ready || queue->marking_deleted || segment->refs || closing->under_way)
+	if (!queue->ready || queue->marking_deleted || segment->refs || closing->in_progress)
 		return;
 	if (d->now_ms < closing->at_ms) {
 		if ((segment->final && !segment->task_count) || segment->batches_free || condition_orphans(segment))
@@ -400,7 +400,7 @@ process_segment(struct dispatcher *d, struct segment *segment)
 	    segment->seg >= queue->tail_seg || segment->conditions || segment->pins || segment->exit_count)
 		return;
 	assert(!closing->results);
-	closing->under_way = true;
+	closing->in_progress = true;
 	closing->results = read_start(d->tree, REQ_LIST, segment_dir(segment, NODE_DONE_SEG), REC_NONE, false,
 	    on_results_listed, segment);
 }

@@ -616,7 +616,7 @@ queue_notify(struct tree *tree, struct queue *queue, const struct node *node)
 	case NODE_SEGMENT:
 		segment = segment_find(queue, node->seg);
 		/* The leader's own deletion fires this watch. If the deletion fails, the segment is listed again. */
-		if (segment && !segment->gone && !segment->closing.under_way && segment->list && segment->list->watch)
+		if (segment && !segment->gone && !segment->closing.in_progress && segment->list && segment->list->watch)
 			read_want(tree, segment->list);
 		break;
 	default:

@@ -27,7 +27,7 @@ struct batch_use {
 
 /* State of leader/segment_close.c for the deletion of a segment. */
 struct closing {
-	bool under_way;
+	bool in_progress;
 	/* The segment's znode below done/, dead/ or retry/ is missing; keep_dead: it still has dead letters. */
 	bool done_missing, dead_missing, retry_missing, keep_dead;
 	int32_t done_version; /* version of done/<seg> when its results were listed */

@@ -67,7 +67,7 @@ check_permissions(const struct checker *checker)
 		REPORT(checker, LEVEL_NOTE, "PermissionsNotChecked", "permissions",
 		    "other queues, ACLs, the structure of the tree and the clock were not checked",
 		    "run zkq doctor with the admin key");
-	else if (facts->no_write)
+	else if (facts->dry_run)
 		REPORT(checker, LEVEL_NOTE, "PermissionsNotChecked", "permissions",
 		    "permissions and clock were not checked", "run zkq doctor without --dry-run");
 	else if (allowed && allowed == json_array_size(facts->permissions))

@@ -293,7 +293,7 @@ run_doctor(struct zkq_call *call, const json_t *request)
 		    .own_host = host,
 		    .key_advice = handle->key_advice,
 		    .version = zkq_version(),
-		    .no_write = get_bool(request, "dry_run") || handle->flags & ZKQ_READ_ONLY } };
+		    .dry_run = get_bool(request, "dry_run") || handle->flags & ZKQ_READ_ONLY } };
 
 	gethostname(host, sizeof host - 1);
 	query_servers(call, &doctor.facts);

@@ -18,7 +18,7 @@ struct doctor {
 int doctor_read_root(struct doctor *doctor);
 /* znodes.c: looks for a part of the tree that this client has no permission to read, and sets facts.denied. */
 int doctor_find_denied(struct doctor *doctor);
-/* znodes.c: examines ACLs, sizes, names and clocks and, unless facts.no_write is set, permissions. */
+/* znodes.c: examines ACLs, sizes, names and clocks and, unless facts.dry_run is set, permissions. */
 int doctor_read_znodes(struct doctor *doctor);
 /* check_quotas.c: reads the ZooKeeper quotas of the queues in facts.queues. */
 int doctor_read_quotas(struct doctor *doctor);

@@ -62,7 +62,7 @@ struct facts {
 	const char *hosts, *root, *version; /* the settings and the version of this program */
 	const char *own_host;               /* the name of this machine */
 	const char *key_advice;             /* how to get the right access key */
-	bool no_write;
+	bool dry_run;
 
 	struct fact_server *servers;
 	int server_count;

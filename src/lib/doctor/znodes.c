@@ -509,7 +509,7 @@ doctor_read_znodes(struct doctor *doctor)
 	for (size_t i = 0; i < json_array_size(facts->queues); i++)
 		fetch_queue(doctor, i);
 	int error = call_drain(doctor->call, 0);
-	if (error != ZKQ_OK || facts->no_write || facts->limited || (error = read_server_clock(doctor)) != ZKQ_OK)
+	if (error != ZKQ_OK || facts->dry_run || facts->limited || (error = read_server_clock(doctor)) != ZKQ_OK)
 		return error;
 	probe_permission(doctor, "create parts of the tree, as a dispatcher must", facts->root);
 	probe_permission(doctor, "assign tasks, as a dispatcher must", join(doctor, facts->root, "/assign"));

@@ -228,7 +228,7 @@ describe_history(json_t *item, const struct rec_cursor *cursor, int count, const
 
 		put_zoned_time(run, "at", cursor->last[i].at_ms, zone);
 		put_string(run, "id", cursor->last[i].id);
-		put_string(run, "why", cursor->last[i].why);
+		put_string(run, "detail", cursor->last[i].why);
 		put_string(run, "reason_code", no_task_code(cursor->last[i].reason));
 	}
 }

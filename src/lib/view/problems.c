@@ -299,7 +299,7 @@ on_doctor_ended(void *context, int error, json_t *reply)
 			continue;
 		json_t *row = add_value(handle->findings,
 		    problem_new(is_error ? PROBLEM_DOCTOR_ERROR : PROBLEM_DOCTOR_WARNING, "cluster",
-			get_string(finding, "what"), 0, "%s: %s. Next step: %s", get_string(finding, "what"),
+			get_string(finding, "object"), 0, "%s: %s. Next step: %s", get_string(finding, "object"),
 			get_string(finding, "value"), get_string(finding, "next")));
 		PUT_COMMAND(copy_members(row, finding, "code"), "zkq", "doctor");
 		if (!is_error &&

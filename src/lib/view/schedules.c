@@ -265,7 +265,7 @@ find_problem(const struct evaluation *evaluation, const json_t *schedule, const 
 		put_string(row, "id", get_string(run, "id"));
 		return row;
 	} else if (is_missed(run) && get_time(run, "at") > success_ms && !live) {
-		const char *why = get_string(run, get_string(run, "why") ? "why" : "reason");
+		const char *why = get_string(run, get_string(run, "detail") ? "detail" : "reason");
 
 		verb = "run";
 		row = problem_new(PROBLEM_SCHEDULE_MISSED, "schedule", name, get_time(run, "at"),
@@ -353,7 +353,8 @@ describe_brief(const json_t *schedule)
 		put_ms(item, "usual_seconds",
 		    get_int(json_array_get(durations, json_array_size(durations) / 2), "ms", 0));
 	json_decref(durations);
-	return copy_members(item, run_at(schedule, 0), get_int(run_at(schedule, 0), "exit", 0) ? "exit why" : "why");
+	return copy_members(item, run_at(schedule, 0),
+	    get_int(run_at(schedule, 0), "exit", 0) ? "exit detail" : "detail");
 }
 
 /* Returns a new array with the requested page, without the runs that are too old. */

@@ -473,7 +473,7 @@ export const T = {
 		sections: {
 			workers: 'Workers',
 			queues: 'Queues',
-			schedules: 'Schedules',
+			schedules: 'Cron',
 			problems: 'Problems',
 			failures: 'Failures',
 			tasks: 'Jobs and tasks',

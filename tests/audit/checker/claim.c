@@ -462,7 +462,7 @@ claim_end(struct audit *audit)
 	for (const struct task *task = audit->tasks; task; task = task->hh.next) {
 		const char *left = find_leftover(task, audit->now_ms - LEFT_GRACE_MS);
 
-		if (left && queue_segment(audit, task->key.queue, task->key.seg)->there)
+		if (left && queue_segment(audit, task->key.queue, task->key.seg)->exists)
 			finding_end(audit, "I20", task->ended_zxid, "task %s has ended, but its %s was not removed",
 			    audit_task_id(task), left);
 	}

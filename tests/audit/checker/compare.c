@@ -146,10 +146,10 @@ compare_servers(struct server *servers, int count, struct comparison *agreement,
 	while (good && compare_one(heads, servers, count, met, agreement))
 		;
 	for (int i = 0; i < count * count; i++)
-		agreement->strangers |= met[i] && heads[i / count].group != heads[i % count].group;
+		agreement->different_ensembles |= met[i] && heads[i / count].group != heads[i % count].group;
 	for (int i = 0; i < count; i++) {
 		txnlog_close(heads[i].log);
-		if (agreement->strangers) /* logs of different ensembles prove nothing about each other */
+		if (agreement->different_ensembles) /* logs of different ensembles prove nothing about each other */
 			servers[i].last_zxid = servers[i].behind.count = servers[i].joined.count = 0;
 	}
 	free(heads);
@@ -200,7 +200,7 @@ verdict_of(const struct server *servers, int count, const struct comparison *agr
 {
 	bool valid = false;
 
-	for (int i = 0; i < count && !agreement->strangers; i++)
+	for (int i = 0; i < count && !agreement->different_ensembles; i++)
 		if (compare_lost(&servers[i]))
 			return VERDICT_SERVER;
 	for (int i = 0; i < count; i++) {
@@ -211,7 +211,7 @@ verdict_of(const struct server *servers, int count, const struct comparison *agr
 			return verdict;
 		valid |= verdict == VERDICT_VALID;
 	}
-	if (agreement->strangers)
+	if (agreement->different_ensembles)
 		return VERDICT_UNKNOWN;
 	if (agreement->different)
 		return VERDICT_SERVER;
@@ -222,9 +222,9 @@ void
 compare_check(const struct server *servers, int count, struct comparison *agreement)
 {
 	if (count > 1 && !agreement->compared)
-		agreement->strangers = other_clusters(servers, count);
+		agreement->different_ensembles = other_clusters(servers, count);
 	agreement->history = -1;
-	for (int i = count; i-- > 0 && !agreement->strangers;)
+	for (int i = count; i-- > 0 && !agreement->different_ensembles;)
 		if (is_authoritative(&servers[i]))
 			agreement->history = i;
 	agreement->verdict = verdict_of(servers, count, agreement);

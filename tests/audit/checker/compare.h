@@ -11,7 +11,7 @@ struct comparison {
 	int64_t different; /* compared zxids whose contents differ, which is a ZooKeeper error */
 	int64_t first_different;
 	/* the logs come from different ensembles: for example, they share zxids but not a single transaction */
-	bool strangers;
+	bool different_ensembles;
 	int history;          /* index of the server with the authoritative log; -1 = none */
 	enum verdict verdict; /* overall verdict */
 };

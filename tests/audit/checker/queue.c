@@ -157,7 +157,7 @@ segment_created(struct step *step, struct segment *segment, struct queue *queue,
 	    /* the parent tasks/ may have been recreated after a manual deletion */
 	    !step_find(step, CHANGE_CREATE, NODE_TASKS, queue->name, UINT32_MAX, NULL))
 		session_by_hand(step, NULL, "I4", change->path, "created without updating the tail record");
-	segment->there = segment->known = true;
+	segment->exists = segment->known = true;
 	segment->closed = false;
 	queue->open++;
 	queue->touched = true;
@@ -168,7 +168,7 @@ segment_closed(struct step *step, struct segment *segment, struct queue *queue)
 {
 	if (!segment->closed && segment->known)
 		queue->open--;
-	segment->there = segment->closed = true;
+	segment->exists = segment->closed = true;
 	queue->touched = true;
 	if (!segment->live)
 		segment->empty_ms = step->txn->wall_ms;
@@ -184,7 +184,7 @@ segment_deleted(struct step *step, struct segment *segment, struct queue *queue,
 	if (!segment->closed && segment->known)
 		queue->open--;
 	queue->touched = true;
-	segment->there = false;
+	segment->exists = false;
 	segment->gone = true;
 	segment->empty_ms = 0;
 }
@@ -197,7 +197,7 @@ batch_changed(struct step *step, const struct change *change, const struct node 
 	struct segment *segment = queue_segment(step->audit, node->queue, node->seg);
 	struct batch *batch = queue_batch(segment, node->batch);
 
-	batch->there = change->kind != CHANGE_DELETE;
+	batch->exists = change->kind != CHANGE_DELETE;
 	if (change->kind == CHANGE_CREATE)
 		queue_check_open(step, change, node, NULL);
 	if (change->kind == CHANGE_SET)
@@ -292,7 +292,7 @@ queue_check(struct step *step)
 		if (node->kind != NODE_TASK || step->txn->changes[i].kind == CHANGE_CHECK)
 			continue;
 		struct segment *segment = queue_segment(audit, node->queue, node->seg);
-		segment->empty_ms = segment->closed && segment->there && !segment->live ? step->txn->wall_ms : 0;
+		segment->empty_ms = segment->closed && segment->exists && !segment->live ? step->txn->wall_ms : 0;
 	}
 }
 

@@ -24,7 +24,7 @@ enum mode {
 
 struct batch {
 	char name[TOKEN_MAX + 1];
-	bool there;
+	bool exists;
 	int refs;
 	UT_hash_handle hh;
 };
@@ -34,8 +34,8 @@ struct segment {
 		char queue[QUEUE_NAME_MAX + 1];
 		uint32_t seg;
 	} key;
-	bool there, known; /* there: tasks/<seg> exists; known: its creation is in the log */
-	bool gone;         /* the segment was deleted, so its number must not be reused */
+	bool exists, known; /* exists: tasks/<seg> exists; known: its creation is in the log */
+	bool gone;          /* the segment was deleted, so its number must not be reused */
 	bool closed;
 	int live;             /* number of tasks in the segment */
 	int64_t last_seq;     /* highest sequence number of its tasks, plus 1 */

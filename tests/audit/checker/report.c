@@ -296,7 +296,7 @@ print_comparison(const struct server *servers, int count, const struct compariso
 	if (agreement->different)
 		printf(", first 0x%llx", (unsigned long long)agreement->first_different);
 	putchar('\n');
-	if (agreement->strangers) {
+	if (agreement->different_ensembles) {
 		printf("          %s: the logs come from different ensembles\n",
 		    agreement->compared ? "two logs share zxids but no transaction"
 					: "no zxids in common, and different cluster names");
@@ -343,8 +343,8 @@ static const char *
 verdict_text(const struct server *servers, int count, const struct comparison *agreement)
 {
 	const struct server *audited = &servers[agreement->history < 0 ? 0 : agreement->history];
-	const char *why =
-	    agreement->strangers ? "these are logs of different ensembles" : audit_why_unknown(audited->audit);
+	const char *why = agreement->different_ensembles ? "these are logs of different ensembles"
+							 : audit_why_unknown(audited->audit);
 
 	switch (agreement->verdict) {
 	case VERDICT_VALID:

@@ -222,7 +222,7 @@ report_json(const struct server *servers, int count, const struct comparison *ag
 	put_string_or_null(json, "root", settings.root);
 	put_int(json, "compared", agreement->compared);
 	put_int(json, "different", agreement->different);
-	put_bool(json, "different_ensembles", agreement->strangers);
+	put_bool(json, "different_ensembles", agreement->different_ensembles);
 	if (timeline)
 		timeline_json(timeline, json);
 	json_t *list = put_value(json, "servers", json_array());

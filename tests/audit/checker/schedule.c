@@ -79,7 +79,7 @@ read_cursor(struct audit *audit, const struct change *change, struct cursor_reco
 static void
 count_reason(struct schedule *schedule, const json_t *run, int64_t count)
 {
-	const char *why = json_string_value(json_object_get(run, "why"));
+	const char *why = json_string_value(json_object_get(run, "detail"));
 	const char *code = json_string_value(json_object_get(run, "reason_code"));
 	char text[128];
 

@@ -110,7 +110,7 @@ task_created(struct step *step, const struct change *change, const struct node *
 	} else {
 		count_accepted(step, task, node, change);
 	}
-	if (batch && !batch->there && segment->known && !task->by_hand)
+	if (batch && !batch->exists && segment->known && !task->by_hand)
 		session_fault(step, "I3", "task %s has its payload in a batch that does not exist",
 		    audit_task_id(task));
 	task->in_tasks++;

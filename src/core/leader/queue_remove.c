@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * queue_delete.c: deletes a queue whose record is marked as "deleting".
+ * queue_remove.c: deletes a queue whose record is marked as "deleting".
  *
  *     deleting ──▶ sealed ──▶ no task left (with force: no claim) ──▶ deleted ──▶ its znodes removed ──▶ gone
  *
@@ -54,17 +54,17 @@ struct deletion {
 static struct deletion *
 deletion_of(struct queue *queue)
 {
-	if (!queue->rules->queue_delete) {
-		queue->rules->queue_delete = xcalloc(1, sizeof *queue->rules->queue_delete);
-		queue->rules->queue_delete->queue = queue;
+	if (!queue->rules->queue_remove) {
+		queue->rules->queue_remove = xcalloc(1, sizeof *queue->rules->queue_remove);
+		queue->rules->queue_remove->queue = queue;
 	}
-	return queue->rules->queue_delete;
+	return queue->rules->queue_remove;
 }
 
 void
-queue_delete_end(struct dispatcher *d, struct queue *queue)
+queue_remove_end(struct dispatcher *d, struct queue *queue)
 {
-	struct deletion *deletion = queue->rules->queue_delete;
+	struct deletion *deletion = queue->rules->queue_remove;
 
 	if (!deletion)
 		return;
@@ -74,7 +74,7 @@ queue_delete_end(struct dispatcher *d, struct queue *queue)
 	read_free(d->tree, deletion->list);
 	free(deletion->parts);
 	free(deletion);
-	queue->rules->queue_delete = NULL;
+	queue->rules->queue_remove = NULL;
 }
 
 static void
@@ -225,7 +225,7 @@ is_idle(struct queue *queue)
 /* ---- freeing the queue's state ---- */
 
 void
-queue_delete_stop_rules(struct dispatcher *d, struct queue *queue)
+queue_remove_stop_rules(struct dispatcher *d, struct queue *queue)
 {
 	inbox_end(d, queue);
 	hook_end(d, queue);
@@ -245,8 +245,8 @@ mark_deleted(struct dispatcher *d, struct queue *queue)
 		plan_wake(d->plan, d->now_ms + RETRY_PAUSE_MS);
 		return;
 	}
-	queue_delete_end(d, queue);
-	queue_delete_stop_rules(d, queue);
+	queue_remove_end(d, queue);
+	queue_remove_stop_rules(d, queue);
 	request_end(d->tree, queue);
 	queue_forget(d->tree, queue);
 	queue->needs_cleanup = queue->marking_deleted = false;
@@ -355,7 +355,7 @@ on_gone(struct dispatcher *d, struct txn *txn, const struct zk_reply *reply)
 	if (reply->rc == RC_OK || reply_refused(reply, OP_DELETE, NODE_QUEUE, RC_NONODE)) {
 		plan_note(d->plan, NOTICE, "queue %s: all znodes removed", queue->name);
 		queue->gone = true;
-		queue_delete_end(d, queue);
+		queue_remove_end(d, queue);
 		read_want(d->tree, d->tree->queue_list);
 		return;
 	}
@@ -537,20 +537,20 @@ is_reading_record(struct deletion *deletion)
 }
 
 void
-queue_delete_run(struct dispatcher *d, struct queue *queue)
+queue_remove_run(struct dispatcher *d, struct queue *queue)
 {
-	struct deletion *deletion = queue->rules->queue_delete;
+	struct deletion *deletion = queue->rules->queue_remove;
 
 	/* The record is no longer marked as deleted. A removal can be pending here only if it was edited by hand. */
 	if (queue->needs_reload && !(deletion && deletion->busy)) {
-		queue_delete_end(d, queue);
+		queue_remove_end(d, queue);
 		queue_revive(d->tree, queue);
 	}
 	if (queue->needs_cleanup)
 		mark_deleted(d, queue);
 	if (!queue->deleted && (!queue->deleting || !queue->ready)) {
 		queue->marking_deleted = false;
-		queue_delete_end(d, queue);
+		queue_remove_end(d, queue);
 		return;
 	}
 	deletion = deletion_of(queue);
