@@ -132,7 +132,7 @@ for field, value in (("retry_on", '["1"]'), ("no_retry_on", '["1"]'), ("retry_de
     Task(field + " without retries", '{"argv":["true"],"%s":%s}' % (field, value), field + ": has no effect without retries")
 for field, value in (("retry_on", "[]"), ("retry_on", '["0"]'), ("no_retry_on", '["SIGFOO"]'), ("no_retry_on", '[256]')):
     Task("%s %s" % (field, value), '{"argv":["true"],"retries":1,"%s":%s}' % (field, value), field + ": must be a list of exit codes")
-Task("a field of another job queue", '{"argv":["true"],"snooze_on":{"75":30}}', "snooze_on: unknown field")
+Task("a field of another job queue", '{"argv":["true"],"snooze_on":{"75":30}}', "snooze_on: unknown field", only="file")
 Task("an unknown mode", '{"argv":["true"],"mode":"fast"}', "mode: must be exclusive, non-exclusive or at-most-once")
 Task("an unknown on_lost", '{"argv":["true"],"on_lost":"retry"}', "on_lost: must be requeue, fail or hold")
 Task("at most once, with retries", '{"argv":["true"],"mode":"at-most-once","retries":1}', "retries: a task that runs at most once cannot be retried")
