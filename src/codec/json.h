@@ -96,7 +96,6 @@ struct task_spec {
 	int64_t missed;                        /* number of immediately preceding scheduled times that got no task */
 	const char *key;                       /* idempotency key, NULL = none; decoded but never encoded */
 	int64_t at_wall_ms;                    /* time of submission; 0 = unset */
-	bool hold; /* decoded but never encoded; applies only when libzkq submits the task */
 };
 
 /* Returns true if name is a valid name for a secret, which is also the name of its environment variable. */

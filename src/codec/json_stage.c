@@ -575,14 +575,12 @@ make_conditions(struct compiler *c, const struct stage *stage, struct job_stage 
 {
 	const struct task_spec *spec = &stage->spec;
 	const size_t needs = (spec->needs ? strlen(spec->needs) : 0) + (spec->needs_any ? strlen(spec->needs_any) : 0);
-	struct start_rule when = spec->when;
 	const struct condition *own;
 
 	if (needs / NEEDS_NAME_MAX > NEEDS_CONDITIONS_MAX)
 		return "after: too many non-adjacent dependencies; put them next to each other in the file, "
 		       "or make them an array";
-	when.hold = spec->hold;
-	common->condition_count = start_rule_conditions(c->arena, &when, c->submitted_ms, &own);
+	common->condition_count = start_rule_conditions(c->arena, &spec->when, c->submitted_ms, &own);
 	struct condition *list =
 	    arena_alloc(c->arena, ((size_t)common->condition_count + needs / NEEDS_NAME_MAX + 4) * sizeof *list);
 	common->conditions = memcpy(list, own, (size_t)common->condition_count * sizeof *list);

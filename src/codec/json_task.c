@@ -664,10 +664,11 @@ read_idempotency_key(struct reader *reader, void *record)
 		reader_fail(reader, "idempotency_key", task_key_error(spec->key));
 }
 
+/* The hold is never encoded, because it becomes a condition znode at submission. */
 static void
 read_hold(struct reader *reader, void *record)
 {
-	((struct task_spec *)record)->hold = read_bool(reader, "hold", false);
+	((struct task_spec *)record)->when.hold = read_bool(reader, "hold", false);
 }
 
 /* The signature is never encoded from a specification, because it is valid only for one text and task id. */
@@ -728,6 +729,10 @@ check_service(struct reader *reader, const struct task_spec *spec)
 			reader_fail(reader, hooks[i],
 			    "a service (restart always) ends only when it is cancelled, which runs no hook; omit "
 			    "one of the two");
+	if (spec->returns)
+		reader_fail(reader, "return",
+		    "a service (restart always) ends only when it is cancelled, so it returns no files; let it write "
+		    "them to a shared file system");
 	if (spec->mode == MODE_AT_MOST_ONCE)
 		reader_fail(reader, "restart",
 		    "a task that runs at most once cannot be restarted; omit one of the two");
@@ -736,6 +741,21 @@ check_service(struct reader *reader, const struct task_spec *spec)
 		    "a service (restart always) moves when its worker is lost; omit one of the two");
 	if (spec->noop)
 		reader_fail(reader, "restart", "a service needs a command; omit noop");
+}
+
+/*
+ * Unknown fields in a znode are ignored, because a later version may have added them. These names are the exception:
+ * jobs, the command line, HTTP or Python give them a meaning, so the author of an inbox task expects an effect.
+ */
+static void
+reject_foreign_options(struct reader *reader)
+{
+	static const char *const names[] = { "all_workers", "args", "array", "at_most_once", "chdir", "files", "gpus",
+		"input", "items", "limit", "non_exclusive", "queue", "returns", "secret", "send", "timeout" };
+
+	for (size_t i = 0; i < sizeof names / sizeof *names; i++)
+		if (json_object_get(reader->object, names[i]))
+			reader_fail(reader, names[i], "unknown field; see zkq-task(5)");
 }
 
 static void
@@ -782,6 +802,8 @@ decode(struct arena *arena, const char *data, size_t len, json_t *parsed, struct
 		read_task(&reader, spec);
 		if (asked)
 			reader_reject_unknown(&reader, "zkq-task(5)");
+		else
+			reject_foreign_options(&reader);
 		ok = reader_close(&reader);
 	}
 	*why = reader.why;

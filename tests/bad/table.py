@@ -44,6 +44,8 @@ Task("a key twice, deeper", '{"argv":["true"],"env":{"A":"1","A":"2"}}', "not JS
 Task("an unknown key in the inbox", '{"argv":["true"],"later":{"x":[1,null]}}', None, DONE, only="inbox")
 for field in ("later", "Argv", "cpu", "memory", "args"):
     Task("an unknown key: " + field, '{"argv":["true"],"%s":1}' % field, field + ": unknown field; see zkq-task(5)", only="file")
+for field in ("array", "items", "files", "send", "secret", "limit", "gpus", "at_most_once"):
+    Task("an option of another interface: " + field, '{"argv":["true"],"%s":"1"}' % field, field + ": unknown field; see zkq-task(5)", only="inbox")
 Task("a field of every kind", '{"v":1,"argv":["true"],"mem":268435456,"mutex":"a","by":"x","at":"y","retry_of":"z","idempotency_key":null}', None, DONE)
 Task("bytes that are not UTF-8", b'{"argv":["\xff"]}', "not JSON: unable to decode byte 0xff")
 Task("overlong UTF-8", b'{"argv":["\xc0\xaf"]}', "not JSON: unable to decode byte 0xc0")

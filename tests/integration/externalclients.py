@@ -50,6 +50,19 @@ class Inbox(unittest.TestCase):
             self.assertEqual(cluster.children(QUEUE + "/inbox"), [])
             cluster.judge(ids)
 
+    def test_hold(self):
+        with Cluster() as cluster:
+            cluster.dispatcher("d1")
+            cluster.worker("w1")
+            cluster.ready(1)
+            held = moved_id(cluster, put(cluster, {"argv": ["true"], "hold": True}))
+            later = moved_id(cluster, put(cluster, {"argv": ["true"]}))
+            cluster.result(later)
+            self.assertEqual([task["state"] for task in json.loads(cluster.zkq("status", "--json", held).stdout)["items"]], ["held"])
+            self.assertEqual(cluster.zkq("release", held).returncode, 0)
+            cluster.result(held)
+            cluster.judge([held, later], {"done"})
+
 
 class ClosedTree(unittest.TestCase):
     """A tree with a key. Clients create znodes that everybody may write, so who reaches ZooKeeper's port can write these."""

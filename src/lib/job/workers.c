@@ -63,10 +63,10 @@ prepare_task(struct selection *selection, const char *queue, const json_t *job, 
 	const bool valid = task_decode(&call->arena, text, strlen(text), &spec, &why);
 
 	free(text);
+	if (get_string(task, "on") || json_object_get(task, "array") || json_object_get(task, "items"))
+		return submit_reject(call, "all_workers: cannot be combined with on, array or items");
 	if (!valid)
 		return submit_reject(call, why);
-	if (spec.when.on || json_object_get(task, "array") || json_object_get(task, "items"))
-		return submit_reject(call, "all_workers: cannot be combined with on, array or items");
 	if (get_string(task, "on_lost") && spec.on_lost != ON_LOST_FAIL)
 		return submit_reject(call,
 		    "on_lost: a task for one worker fails when that worker is lost; leave it out");

@@ -195,7 +195,6 @@ submit_prepare(struct zkq_call *call, const json_t *task, enum task_source sourc
 		    "%zu bytes of JSON: at most 65536 are allowed, not counting standard input and sent files", size);
 	if (source == TASK_NEW && json_is_string(task) && !spec.by)
 		add_submitter(call, prepared);
-	spec.when.hold = spec.hold;
 	prepared->condition_count = start_rule_conditions(arena, &spec.when, link_wall_ms(), &prepared->conditions);
 	if (source != TASK_STORED && (why = find_mistake(arena, &spec, prepared)))
 		return submit_reject(call, why);
