@@ -71,10 +71,16 @@ complete_definitions(const struct exchange *exchange, json_t *definitions)
 		return "only one task can be awaited; submit several tasks as a job";
 	json_array_foreach (definitions, i, definition) {
 		json_object_foreach (exchange->parameters, name, value) {
-			if (json_is_object(value) && json_is_object(json_object_get(definition, name)))
-				json_object_update(json_object_get(definition, name), value);
+			json_t *given = json_object_get(definition, name);
+
+			if (json_is_object(value) && json_is_object(given))
+				json_object_update(given, value);
+			else if (json_is_array(value) && json_is_array(given))
+				json_array_extend(given, value);
+			else if (json_is_array(value) && json_is_string(given))
+				json_array_extend(put_value(definition, name, json_pack("[O]", given)), value);
 			else if (!has_word(CONTROL_PARAMETERS, name))
-				put_value(definition, name, json_incref(value));
+				put_value(definition, name, json_deep_copy(value));
 		}
 		if (key && json_object_get(definition, "idempotency_key"))
 			return "use either the header Idempotency-Key or the member idempotency_key";

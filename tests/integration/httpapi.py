@@ -201,6 +201,8 @@ class Tasks(unittest.TestCase):
             web("POST", "/v1/task.submit", {"tasks": [TRUE]}, 400, Idempotency_Key="would be ignored")
             web("POST", "/v1/task.submit", {"tasks": [json.dumps(dict(TRUE, by="someone@else"))]}, 400)
             web.submit(dict(TRUE, env={"A": "x" * 70000}), status=413)
+            dry = web.submit(dict(HELD, mutex="a", secrets=["A"]), "?dry_run=1&mutex=b&secret=B", 200)["items"][0]["task"]
+            self.assertEqual((dry["limits"], dry["secrets"]), ({"a": 1, "b": 1}, ["A", "B"]))
             dry = web.submit(dict(HELD, env={"A": "1"}), "?dry_run=1&time_limit=10m&env=B=2&limit=db=3", 200)["items"][0]["task"]
             self.assertEqual((dry["time_limit"], dry["env"], dry["limits"]), (600, {"A": "1", "B": "2"}, {"db": 3}))
             self.assertEqual(web.submit(json.dumps(HELD) + '\n{"argv":[]}\n', status=400)["error"]["index"], 1)

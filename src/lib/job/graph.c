@@ -162,7 +162,20 @@ drop_replaced_defaults(json_t *task, const json_t *given)
 	}
 }
 
-/* Returns a new task. Objects such as env are merged by name. The files of the defaults are stored once, in shared. */
+/* Returns a new array with the elements of both values. Any other value than an array counts as one element. */
+static json_t *
+join_names(json_t *first, json_t *second)
+{
+	json_t *names = json_is_array(first) ? json_copy(first) : json_pack("[O]", first);
+
+	(json_is_array(second) ? json_array_extend : json_array_append)(names, second);
+	return names;
+}
+
+/*
+ * Returns a new task. Objects such as env and limits are merged by name, and so are secrets and mutex, which add to
+ * those two. The files of the defaults are stored once, in shared.
+ */
 static json_t *
 apply_defaults(const struct graph *graph, json_t *given)
 {
@@ -184,6 +197,9 @@ apply_defaults(const struct graph *graph, json_t *given)
 
 		if (json_is_object(base) && json_is_object(value))
 			json_object_update(put_value(task, key, json_copy(base)), value);
+		else if (base && !json_is_null(base) && !json_is_null(value) &&
+		    (strcmp(key, "secrets") == 0 || strcmp(key, "mutex") == 0))
+			put_value(task, key, join_names(base, value));
 		else
 			put_value(task, key, json_incref(value));
 	}
