@@ -8,6 +8,24 @@ from stories import Cluster
 
 
 class Cron(unittest.TestCase):
+    def test_overlapping_runs_need_their_own_output_files(self):
+        with Cluster() as cluster:
+            cluster.dispatcher("d1")
+            cluster.ready(0)
+
+            def assert_refused(*arguments):
+                done = cluster.zkq("cron", "set", "report", "--overlap=allow", *arguments)
+                self.assertNotEqual(done.returncode, 0)
+                self.assertIn("several runs would write /o/", done.stderr)
+
+            for options in ["--stdout=/o/out"], ["--stderr=/o/{name}"], ["--array=1-2", "--stdout=/o/{}"]:
+                assert_refused("--at=@yearly", *options, "true")
+                self.assertEqual(cluster.zkq("cron", "set", "report", "--at=@yearly", *options, "true").returncode, 0)
+                assert_refused()
+            for options in ["--stdout=/o/{id}", "--stderr=/dev/null"], ["--array=1-2", "--stdout=/o/%A-%a"]:
+                done = cluster.zkq("cron", "set", "report", "--at=@yearly", "--overlap=allow", *options, "true")
+                self.assertEqual(done.returncode, 0, done.stderr)
+
     @stories.sanitized
     @stories.short
     def test_schedule_lifecycle(self):

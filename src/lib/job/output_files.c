@@ -52,6 +52,13 @@ is_device(const char *path)
 	    strncmp(path, "/proc/", 6) == 0;
 }
 
+/* Returns whether a path is in a scratch directory, where a task that returns files runs unless it has a cwd. */
+static bool
+is_private(const struct task_spec *spec, const char *path)
+{
+	return path[0] != '/' && spec->returns;
+}
+
 static void
 check_path(struct path_check *check, const char *field, uint32_t number, const char *path)
 {
@@ -75,10 +82,9 @@ on_member(void *context, struct arena *scratch, uint32_t number, const struct ta
 
 	token_of_member(JOB_TOKEN, number, id.token);
 	task_output_files(scratch, spec, &id, 1, NULL, files);
-	check->why = submit_check_scratch_output(spec);
+	check->why = submit_check_scratch_output(scratch, spec);
 	for (int i = 0; i < 2 && !check->why; i++) {
-		/* A task that returns files runs in a scratch directory of its own, unless it has a cwd. */
-		if (files[i] && (files[i][0] == '/' || !spec->returns))
+		if (files[i] && !is_private(spec, files[i]))
 			check_path(check, i ? "stderr" : "stdout", number, normalize_path(scratch, files[i]));
 	}
 	return !check->why;
@@ -99,4 +105,26 @@ job_check_output_files(struct zkq_call *call, const json_t *stages, int *index)
 	}
 	json_decref(check.writers);
 	return check.why;
+}
+
+const char *
+job_check_overlapping_output(struct arena *arena, const char *text)
+{
+	const struct task_id ids[2] = { task_id_of("default", 0, JOB_TOKEN), task_id_of("default", 1, JOB_TOKEN) };
+	const char *files[2][2], *why;
+	struct task_spec spec;
+
+	if (!task_decode(arena, text, strlen(text), &spec, &why))
+		return why;
+	for (int run = 0; run < 2; run++)
+		task_output_files(arena, &spec, &ids[run], 1, NULL, files[run]);
+	for (int i = 0; i < 2; i++) {
+		const char *path = files[0][i];
+
+		if (path && !is_private(&spec, path) && !is_device(path) && strcmp(path, files[1][i]) == 0)
+			return arena_printf(arena,
+			    "%s: with the overlap allow, several runs would write %s at once; put {id} into its name",
+			    i ? "stderr" : "stdout", path);
+	}
+	return NULL;
 }

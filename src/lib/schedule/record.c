@@ -12,6 +12,7 @@
 #include <time.h>
 
 #include "core/util/alloc.h"
+#include "lib/job/output_files.h"
 #include "lib/job/submit.h"
 #include "lib/schedule/zones.h"
 #include "lib/task/submit.h"
@@ -228,6 +229,15 @@ check_repeatable(struct zkq_call *call, const char *field, const char *key, bool
 }
 
 static int
+check_output_files(struct zkq_call *call, const struct rec_schedule *record, const char *task_text)
+{
+	const char *why =
+	    record->overlap == OVERLAP_ALLOW ? job_check_overlapping_output(&call->arena, task_text) : NULL;
+
+	return why ? submit_reject(call, why) : ZKQ_OK;
+}
+
+static int
 check_job(struct zkq_call *call, const struct job_plan *plan)
 {
 	bool has_start_rule = has_start_condition(plan->conditions, plan->condition_count);
@@ -282,6 +292,13 @@ encode_job(struct zkq_call *call, const json_t *request, struct rec_schedule *re
 		error = job_prepare(call, numbered, TASK_TEMPLATE, &plan, NULL);
 	if (error == ZKQ_OK)
 		error = check_job(call, &plan);
+	const json_t *stages = json_object_get(numbered, "stages");
+	for (size_t i = 0; error == ZKQ_OK && i < json_array_size(stages); i++) {
+		char *task = xcheck(json_dumps(json_object_get(json_array_get(stages, i), "task"), JSON_COMPACT));
+
+		error = check_output_files(call, record, task);
+		free(task);
+	}
 	char *text = xcheck(json_dumps(numbered, JSON_COMPACT | JSON_SORT_KEYS));
 	record->job_text = arena_string(&call->arena, text);
 	free(text);
@@ -300,7 +317,9 @@ encode_task(struct zkq_call *call, const json_t *request, struct rec_schedule *r
 	if (json_is_object(task) && !json_object_get(task, "name"))
 		put_string(task, "name", get_string(request, "name"));
 	/* A string is the stored task of an existing schedule. */
-	const int error = submit_prepare(call, task, json_is_string(task) ? TASK_STORED : TASK_TEMPLATE, &prepared);
+	int error = submit_prepare(call, task, json_is_string(task) ? TASK_STORED : TASK_TEMPLATE, &prepared);
+	if (error == ZKQ_OK)
+		error = check_output_files(call, record, prepared.text);
 	if (error != ZKQ_OK)
 		return error;
 	if (get_string(task, "restart"))

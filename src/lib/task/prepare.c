@@ -8,6 +8,7 @@
 #include "config.h"
 
 #include <ctype.h>
+#include <fnmatch.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -58,16 +59,40 @@ awaits_impossible_failure(const struct submit_task *task)
 	return failures && impossible == failures;
 }
 
-const char *
-submit_check_scratch_output(const struct task_spec *spec)
+static const char *
+skip_dot_slash(const char *path)
 {
-	const char *const paths[2] = { spec->stdout_path, spec->stderr_path };
+	while (strncmp(path, "./", 2) == 0)
+		path += 2;
+	return path;
+}
 
-	if (spec->cwd || spec->returns || (!spec->files && !spec->job_files))
+static bool
+is_returned(const struct task_spec *spec, const char *path)
+{
+	for (const char *const *each = spec->returns; each && *each; each++) {
+		const char *pattern = skip_dot_slash(*each);
+
+		if (!*pattern || strcmp(pattern, ".") == 0 ||
+		    fnmatch(pattern, skip_dot_slash(path), FNM_PATHNAME | FNM_PERIOD | FNM_LEADING_DIR) == 0)
+			return true;
+	}
+	return false;
+}
+
+const char *
+submit_check_scratch_output(struct arena *arena, const struct task_spec *spec)
+{
+	const struct task_id id = task_id_of("default", 0, "aaaaaaaaaaaa"); /* the task has no id yet */
+	const char *const paths[2] = { spec->stdout_path, spec->stderr_path };
+	const char *files[2];
+
+	if (spec->cwd || (!spec->returns && !spec->files && !spec->job_files))
 		return NULL;
+	task_output_files(arena, spec, &id, 1, NULL, files);
 	/* In the template of a member, the path may begin with an item that is absolute. */
 	for (int i = 0; i < 2; i++)
-		if (paths[i] && paths[i][0] != '/' &&
+		if (paths[i] && paths[i][0] != '/' && !is_returned(spec, files[i]) &&
 		    (spec->has_index || paths[i][0] != '{' || isalpha((unsigned char)paths[i][1])))
 			return "a relative output file would be removed with the task's scratch directory; use an absolute "
 			       "path, or return the file";
@@ -91,7 +116,7 @@ find_mistake(struct arena *arena, const struct task_spec *spec, const struct sub
 	if (awaits_impossible_failure(task))
 		return "after_fail: a task cannot both succeed (after) and fail; "
 		       "to wait for any outcome, use after_any";
-	return submit_check_scratch_output(spec);
+	return submit_check_scratch_output(arena, spec);
 }
 
 /*

@@ -32,4 +32,4 @@ int submit_fail(struct zkq_call *call, const json_t *item, int error);
 /* Fails with ZKQ_EINVAL and this message. If it has the form "field: problem", the error also gets the "field". */
 int submit_reject(struct zkq_call *call, const char *why);
 /* Returns a static error message if an output file of the task would be lost with its scratch directory, else NULL. */
-const char *submit_check_scratch_output(const struct task_spec *spec);
+const char *submit_check_scratch_output(struct arena *arena, const struct task_spec *spec);

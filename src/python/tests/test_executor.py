@@ -209,6 +209,12 @@ def test_invalid_options(cluster):
     for kind, options in (zkq.Invalid, {"cpu": 1}), (TypeError, {"cpus": print}), (TypeError, {"input": "a"}):
         with pytest.raises(kind):
             zkq.Executor(**options)
+    with pytest.raises(TypeError, match="does not accept files_base64"):
+        zkq.Executor(files_base64="")
+    with pytest.raises(ValueError, match="stdout: all calls would overwrite the same file"):
+        zkq.Executor(stdout="/shared/out")
+    with pytest.raises(zkq.Invalid, match="removed with the task's scratch directory"):
+        zkq.Executor(stderr="{id}.err")
 
 
 def test_initializer(cluster):

@@ -7,6 +7,7 @@ import concurrent.futures
 import functools
 import math
 import os
+import re
 import sys
 import threading
 import time
@@ -29,6 +30,7 @@ CHUNKS_MIN = 16
 NAME_MAX = 32  # characters of a function's name; at most 128 bytes, which is the limit of a task's name
 # The executor sets these fields itself, or they would not work for many tasks.
 RESERVED = {"argv", "command", "cwd", "idempotency_key", "restart", "return", "script", "shell", "stdin"}
+RESERVED |= {"argv_base64", "files_base64", "noop", "stdin_base64"}
 # Arguments: the runner, the client's version, and the interpreters to try.
 LAUNCHER = (
     'r=$0 v=$1; shift; for p; do command -v "$p" >/dev/null && exec "$p" -B "$r" "$v"; done; '
@@ -69,6 +71,9 @@ class Executor(concurrent.futures.Executor):
         options = to_request(options)
         if RESERVED & options.keys():
             raise TypeError(f"an Executor does not accept {', '.join(sorted(RESERVED & options.keys()))}")
+        for stream in "stdout", "stderr":
+            if not re.search(r"\{id\}|%j|^/dev/null$", str(options.get(stream, os.devnull))):
+                raise ValueError(f"{stream}: all calls would overwrite the same file; put {{id}} into its name")
         send, files = options.pop("send", []), options.pop("files", {})
         self._read_files = functools.partial(_archive.collect, send, files, os.getcwd() if send else ".")
         self._read_files()  # reports a missing file early
