@@ -51,6 +51,19 @@ def kill_leader(cluster):
 
 
 class Rolling(unittest.TestCase):
+    def test_workers_without_the_secret_or_image_are_left_out(self):
+        with Cluster() as cluster:
+            cluster.dispatcher("d1")
+            cluster.worker("boxed", extra=["--image-command=env --chdir"])
+            cluster.worker("plain")
+            cluster.ready(2)
+            done = cluster.zkq("run", "--all-workers", "--image=/usr", "pwd")
+            self.assertEqual((done.returncode, done.stdout), (0, "boxed\t/usr\n"), done.stderr)
+            self.assertIn("skipping workers that are not configured for image: plain", done.stderr)
+            done = cluster.zkq("submit", "--all-workers", "--secret=DB", "true")
+            self.assertEqual((done.returncode, done.stdout), (1, ""))
+            self.assertIn("no worker can run the task: boxed is not configured for secret:DB", done.stderr)
+
     def test_restart_stops_at_the_third_worker_and_is_continued(self):
         """The leader is killed during the run and during its retry. tests/audit checks the limit at the end."""
         with Cluster() as cluster:

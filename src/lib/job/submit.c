@@ -124,6 +124,21 @@ normalize_job(struct zkq_call *call, json_t *job, enum task_source source)
 	return error;
 }
 
+/* A job with a service ends only when it is cancelled, which runs no hook. Sets *index to the stage of the service. */
+static const char *
+check_hooks(const json_t *job, int *index)
+{
+	const json_t *stages = json_object_get(job, "stages");
+
+	if (!get_string(job, "on_fail") && !get_string(job, "on_done") && !get_string(job, "on_end") &&
+	    !json_object_get(job, "notify"))
+		return NULL;
+	for (*index = 0; *index < (int)json_array_size(stages); ++*index)
+		if (get_string(json_object_get(json_array_get(stages, (size_t)*index), "task"), "restart"))
+			return "restart: a service never ends, so the hooks of its job would not run; omit one of the two";
+	return NULL;
+}
+
 static int
 compile_job(struct zkq_call *call, json_t *job, struct job_plan *plan)
 {
@@ -135,6 +150,8 @@ compile_job(struct zkq_call *call, json_t *job, struct job_plan *plan)
 	const char *why = job_compile(&call->arena, job, link_wall_ms(), plan, &index);
 	if (!why)
 		why = job_check_output_files(call, json_object_get(job, "stages"), &index);
+	if (!why)
+		why = check_hooks(job, &index);
 	if (!why)
 		return ZKQ_OK;
 	blame_stage(call, job, (size_t)index);

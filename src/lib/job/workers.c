@@ -70,7 +70,14 @@ prepare_task(struct selection *selection, const char *queue, const json_t *job, 
 	if (get_string(task, "on_lost") && spec.on_lost != ON_LOST_FAIL)
 		return submit_reject(call,
 		    "on_lost: a task for one worker fails when that worker is lost; leave it out");
-	place_class_init(&selection->class, queue, &spec.placing);
+	if (spec.restart)
+		return submit_reject(call,
+		    "restart: a service moves between workers, so it cannot be bound to each of them; omit one of the two");
+	/* Unlike the task's own placing, that of its class includes the secrets and the image. */
+	const char *class_text = class_text_of(&call->arena, &spec);
+	struct record record;
+	record_decode(&call->arena, REC_CLASS, class_text, strlen(class_text), &record, &why);
+	place_class_init(&selection->class, queue, &record.class.placing);
 	/* The tag depends only on the task, so the same command continues with the workers that it left drained. */
 	if (get_bool(job, "drained"))
 		selection->tag = arena_printf(&call->arena, "%016llx", (unsigned long long)hash);
@@ -118,6 +125,9 @@ add_running(struct selection *selection, const struct worker *worker, const stru
 		return;
 	if (refusal == REFUSAL_QUEUE)
 		leave_out(item, "NoMatch", arena_printf(arena, "not serving queue %s", selection->class.queue));
+	else if (refusal == REFUSAL_FEATURE)
+		leave_out(item, "NoMatch",
+		    arena_printf(arena, "not configured for %.*s", (int)strcspn(what, ","), what));
 	else if (refusal != REFUSAL_NONE)
 		leave_out(item, "NoMatch", arena_printf(arena, "too small (%s)", what));
 	else if (worker->draining && !own_drain)
