@@ -73,6 +73,7 @@ EXTRA_DIST += \
 	%D%/lease.py \
 	%D%/logs.py \
 	%D%/logtest.py \
+	%D%/matrix.py \
 	%D%/monitoring.py \
 	%D%/notify.py \
 	%D%/orphans.py \
