@@ -166,6 +166,19 @@ pack_tasks(struct exchange *exchange, json_t *tasks, json_t *scripts)
 	return true;
 }
 
+/* The archive of a task replaces that of its job's defaults, so a task that has only a script needs their files, too. */
+static void
+inherit_files(const json_t *job)
+{
+	json_t *files = json_object_get(json_object_get(job, "defaults"), "files"), *task;
+	size_t i;
+
+	json_array_foreach (json_object_get(job, "tasks"), i, task)
+		if (files && !json_object_get(task, "files") &&
+		    (get_string(task, "script") || get_string(task, "script_base64")))
+			json_object_set(task, "files", files);
+}
+
 bool
 request_prepare(struct exchange *exchange, const char *method, json_t *request)
 {
@@ -173,6 +186,7 @@ request_prepare(struct exchange *exchange, const char *method, json_t *request)
 
 	if (exchange->by_link && strcmp(method, "cluster.doctor") == 0)
 		put_bool(request, "dry_run", true);
+	inherit_files(job);
 	json_t *scripts = json_object();
 	const bool packed = pack_task(exchange, json_object_get(request, "task"), scripts) &&
 	    pack_tasks(exchange, json_object_get(request, "tasks"), scripts) &&

@@ -219,6 +219,8 @@ class Tasks(unittest.TestCase):
             self.assertEqual((job["size"], job["task"]["state"]), (3, "done"))
             self.assertEqual(web("GET", "/v1/tasks/%s[2]/output" % job["id"]).body, b"2\n")
             web("GET", "/v1/tasks/%s[*]" % job["id"], status=400)
+            job = web.submit({"defaults": {"files": {"in": "shared"}}, "tasks": [{"script": "#!/bin/sh\ncat in\n"}]}, "?wait=1m")
+            self.assertEqual(web("GET", "/v1/tasks/%s[1]/output" % job["id"]).body, b"shared")
 
             files = {"in/a.txt": "b\na\n", "raw": {"data_base64": "/wA="}}
             task = web.submit({"script": "#!/bin/sh\n(sort $1; cat raw) >out\n", "args": ["in/a.txt"], "files": files,
