@@ -845,7 +845,7 @@ task_output_files(struct arena *arena, const struct task_spec *spec, const struc
 	char id_text[ID_MAX + 1];
 
 	id_write(id, id_text);
-	/* Only a member's worker knows the id of the job. Elsewhere, the placeholder stays. */
+	/* A member's id does not contain that of its job, so without job_id the placeholder stays. */
 	const char *job_id = token_is_member(id->token, NULL, NULL) ? "%A" : id_text;
 	if (spec->job_id)
 		job_id = spec->job_id;

@@ -368,6 +368,10 @@ class Files(unittest.TestCase):
             os.unlink(client.path("event"))
         task = client.submit("-w", "--stdout=%j.log", "true")
         self.assertIn("goes to the file " + client.path(task + ".log"), client.zkq("logs", task).stderr)
+        job = client.submit("--array=1", "--stdout=%A-%a.log", "sleep", "600")
+        self.addCleanup(client.zkq, "cancel", job)
+        self.cluster.wait(lambda: os.path.exists(client.path(job + "-1.log")), 60, "the member runs")
+        self.assertIn("goes to the file " + client.path(job + "-1.log"), client.zkq("logs", job).stderr)
 
     def test_members_know_their_job(self):
         """The job is larger than a segment, so its id has another segment number than that of its first member."""

@@ -19,6 +19,7 @@
 #include "core/util/alloc.h"
 #include "lib/api/method.h"
 #include "lib/handle/submission.h"
+#include "lib/job/members.h"
 #include "lib/output/fetch.h"
 #include "lib/task/describe.h"
 #include "lib/task/get.h"
@@ -639,19 +640,30 @@ explain_source(const struct output *output, enum source source, json_t *reply)
 		    output->options.timestamps ? ", without timestamps" : "");
 }
 
-/* Adds the names of the output files to a live task, as its result will have them. */
+/*
+ * Adds the names of the output files to a task that has a definition. A live task lacks them, and the result of a
+ * lost member has names without the id of its job.
+ */
 static void
 name_output_files(const struct output *output)
 {
-	char *json = json_dumps(json_object_get(output->task, "task"), JSON_COMPACT);
+	json_t *definition = json_object_get(output->task, "task");
+	struct job_info job = { 0 };
 	const char *names[2];
 
-	if (json && !has_ended(output) && last_attempt(output)) {
-		task_output_names(&output->call->arena, json, &output->id, (uint32_t)last_attempt(output), names);
-		put_string(output->task, "stdout_file", names[0]);
-		put_string(output->task, "stderr_file", names[1]);
-	}
+	if (!last_attempt(output) || (!get_string(definition, "stdout") && !get_string(definition, "stderr")))
+		return;
+	definition = xcheck(json_copy(definition));
+	if (token_is_member(output->id.token, NULL, NULL) &&
+	    job_read_of_member(output->call, &output->id, &job) == ZKQ_OK)
+		put_string(definition, "job_id", job.name);
+	char *json = xcheck(json_dumps(definition, JSON_COMPACT));
+	task_output_names(&output->call->arena, json, &output->id, (uint32_t)last_attempt(output), names);
+	put_string(output->task, "stdout_file", names[0]);
+	put_string(output->task, "stderr_file", names[1]);
 	free(json);
+	json_decref(definition);
+	job_info_free(&job);
 }
 
 /* ---- returned files and result data ---- */
