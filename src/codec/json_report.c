@@ -254,39 +254,54 @@ read_ranges(struct reader *reader, const char *key, int *range_count)
 }
 
 static void
-write_last(struct text *text, const void *record)
+write_numbers(struct text *text, const char *key, const uint64_t *numbers, int count)
 {
-	const struct rec_report *report = record;
 	char buffer[24];
 
-	text_key(text, "last");
+	text_key(text, key);
 	text_append(text, "[");
-	for (int i = 0; i < report->returned_count; i++) {
-		snprintf(buffer, sizeof buffer, "%s%" PRIu64, i ? "," : "", report->returned_last[i]);
+	for (int i = 0; i < count; i++) {
+		snprintf(buffer, sizeof buffer, "%s%" PRIu64, i ? "," : "", numbers[i]);
 		text_append(text, buffer);
 	}
 	text_append(text, "]");
+}
+
+/* Reads an array of at most "most" positive integers into the reader's arena, and adds their number to *count. */
+static const uint64_t *
+read_numbers(struct reader *reader, const char *key, size_t most, const char *phrase, int *count)
+{
+	json_t *array = read_field(reader, key);
+	uint64_t *numbers = arena_alloc(reader->arena, (most + 1) * sizeof *numbers);
+
+	if (array && (!json_is_array(array) || json_array_size(array) > most))
+		reader_fail(reader, key, phrase);
+	for (size_t i = 0; !reader->why && i < json_array_size(array); i++) {
+		json_t *number = json_array_get(array, i);
+
+		if (!json_is_integer(number) || json_integer_value(number) < 1)
+			reader_fail(reader, key, phrase);
+		else
+			numbers[(*count)++] = (uint64_t)json_integer_value(number);
+	}
+	return numbers;
+}
+
+static void
+write_last(struct text *text, const void *record)
+{
+	const struct rec_report *report = record;
+
+	write_numbers(text, "last", report->returned_last, report->returned_count);
 }
 
 static void
 read_last(struct reader *reader, void *record)
 {
 	struct rec_report *report = record;
-	json_t *array = read_field(reader, "last");
-	size_t count = json_array_size(array);
 
-	if (array && (!json_is_array(array) || count > RETURNED_LAST_MAX))
-		reader_fail(reader, "last", "must be an array of at most 256 claim numbers");
-	uint64_t *last = arena_alloc(reader->arena, (RETURNED_LAST_MAX + 1) * sizeof *last);
-	for (size_t i = 0; !reader->why && i < count; i++) {
-		json_t *number = json_array_get(array, i);
-
-		if (!json_is_integer(number) || json_integer_value(number) < 1)
-			reader_fail(reader, "last", "must be an array of at most 256 claim numbers");
-		else
-			last[report->returned_count++] = (uint64_t)json_integer_value(number);
-	}
-	report->returned_last = last;
+	report->returned_last = read_numbers(reader, "last", RETURNED_LAST_MAX,
+	    "must be an array of at most 256 claim numbers", &report->returned_count);
 }
 
 static const struct field returned_fields[] = { FIELD(rec_report, "total", returned_total, .always = true),
@@ -375,11 +390,32 @@ check_streak(struct reader *reader, void *record)
 	streak->class_hash = read_class_hash(reader);
 	if (!streak->queue || !queue_name_ok(streak->queue))
 		reader_fail(reader, "queue", "must be the name of a queue");
+	if (!(streak->workload & (WORKLOAD_JOB | WORKLOAD_COMMAND)))
+		reader_fail(reader, "workload", "must be the hash of a job or command");
 }
 
-static const struct field streak_fields[] = { FIELD(streak, "queue", queue), OWN(write_class_hash, check_streak),
-	FIELD(streak, "failed", failed, .most = STREAK_MAX, .always = true),
+static const struct field streak_fields[] = { FIELD(streak, "queue", queue), FIELD(streak, "workload", workload),
+	OWN(write_class_hash, check_streak), FIELD(streak, "failed", failed, .most = STREAK_MAX, .always = true),
+	FIELD(streak, "abnormal", abnormal, .most = STREAK_MAX),
 	FIELD(streak, "worst", worst, .most = STREAK_MAX, .always = true), END };
+
+static void
+write_succeeded(struct text *text, const void *record)
+{
+	const struct rec_report *report = record;
+
+	if (report->succeeded_count)
+		write_numbers(text, "succeeded", report->succeeded, report->succeeded_count);
+}
+
+static void
+read_succeeded(struct reader *reader, void *record)
+{
+	struct rec_report *report = record;
+
+	report->succeeded = read_numbers(reader, "succeeded", SUCCEEDED_MAX, "must be an array of at most 16 hashes",
+	    &report->succeeded_count);
+}
 
 static void
 write_taken(struct text *text, const void *record)
@@ -415,6 +451,6 @@ const struct field report_fields[] = { SECONDS(rec_report, "lost_after", lost_af
 	FIELD(rec_report, "initial", initial),
 	LIST(rec_report, "streaks", streaks, streak_count, streak_fields, .most = STREAKS_MAX,
 	    .phrase = "must be an array of at most 32 objects"),
-	OWN(write_taken, read_taken), OBJECT("load", load_fields),
+	OWN(write_succeeded, read_succeeded), OWN(write_taken, read_taken), OBJECT("load", load_fields),
 	FIELD(rec_report, "run_seconds_mean", run_seconds_mean, .always = true), OWN(write_counts, read_counts),
 	TIME(rec_report, "at", at_wall_ms), SECONDS(rec_report, "clock_ahead", clock_ahead_ms), END };

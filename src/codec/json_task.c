@@ -917,6 +917,23 @@ task_fingerprint(struct arena *arena, const struct task_spec *spec)
 	return text ? text_hash(text, len) >> 1 | 1 : 0;
 }
 
+static uint64_t
+add_to_hash(uint64_t hash, const char *text)
+{
+	return hash * 31 + (text ? text_hash(text, strlen(text)) : 0);
+}
+
+/* Returns the task's workload: a hash of its arguments, script, directory and image. */
+static uint32_t
+hash_command(const struct task_spec *spec)
+{
+	uint64_t hash = spec->script && spec->files ? text_hash(spec->files, spec->files_len) : 0;
+
+	for (const char *const *word = spec->argv; word && *word; word++)
+		hash = add_to_hash(hash, *word);
+	return (uint32_t)add_to_hash(add_to_hash(hash, spec->cwd), spec->image) << 2 | WORKLOAD_COMMAND;
+}
+
 /* Like decode_task(); see decode() for parsed. */
 static void
 decode_parsed_task(struct arena *arena, const char *data, size_t len, json_t *parsed, struct rec_task *task)
@@ -943,6 +960,7 @@ decode_parsed_task(struct arena *arena, const char *data, size_t len, json_t *pa
 	task->name = task_label(&spec);
 	task->submitter = spec.by && remark_ok(spec.by) ? spec.by : NULL;
 	task->command = task_command(arena, spec.argv);
+	task->workload = hash_command(&spec);
 	task->item = !spec.item && spec.has_index ? arena_printf(arena, "%d", spec.index) : spec.item;
 	task->return_spec = spec.returns ? format_return_spec(arena, &spec) : NULL;
 	task->time_limit_ms = spec.time_limit_ms;

@@ -216,9 +216,10 @@
 #define ERROR_LINE_MAX 200    /* bytes in the one-line summary of a failure; a record has one for each failed attempt */
 #define DISK_FULL_BYTES (1024 * 1024)     /* with less free space for output, a worker takes no new tasks */
 #define DISK_ROOM_BYTES (2 * 1024 * 1024) /* free space at which the worker takes tasks again */
-#define STREAK_MIN 4   /* after this many consecutive failures of tasks of one class, the worker may be at fault */
-#define STREAK_MAX 12  /* consecutive failures are not counted beyond this number */
-#define STREAKS_MAX 32 /* classes whose failure streaks a report lists, about 2 KB */
+#define STREAK_MIN 4     /* after this many consecutive failures of one workload, the worker may be at fault */
+#define STREAK_MAX 12    /* consecutive failures are not counted beyond this number */
+#define STREAKS_MAX 32   /* failure streaks that a worker keeps and reports, about 3 KB */
+#define SUCCEEDED_MAX 16 /* workloads whose success a worker reports; every report pays for them, so they are few */
 /*
  * Maximum number of tasks that are assigned to a worker in advance, beyond its slots (prefetch). With half as many, the
  * ensemble is idle between two placement rounds.

@@ -116,6 +116,7 @@ libcore_a_SOURCES = \
 	%D%/tree/unreadable.c %D%/tree/unreadable.h \
 	%D%/tree/waiting.c %D%/tree/waiting.h \
 	%D%/tree/worker.c %D%/tree/worker.h \
+	%D%/tree/workload.c %D%/tree/workload.h \
 	%D%/util/alloc.c %D%/util/alloc.h \
 	%D%/util/arena.c %D%/util/arena.h \
 	%D%/util/array.c %D%/util/array.h \

@@ -122,11 +122,12 @@ assign_task(void *context, struct round_line *line, int priority, struct place_w
 }
 
 static int
-count_class(void *context, const struct round_class *class, const struct place_worker *place)
+count_class(void *context, const struct round_class *class, uint32_t workload, const struct place_worker *place)
 {
 	const struct simulation *sim = context;
 	int count = 0;
 
+	(void)workload;
 	for (int i = 0; i < sim->running_count; i++)
 		count += &sim->workers[sim->running[i].worker].place == place &&
 		    &sim->classes[sim->input->tasks[sim->running[i].task].class].sched == class;

@@ -115,8 +115,12 @@ class Health(unittest.TestCase):
             self.assertIn(why, cluster.zkq("doctor", "--dry-run").stdout)
             os.unlink(one.work_dir)
             cluster.wait(lambda: "unhealthy" not in cluster.zkq("worker", "list").stdout, 30, "it is well by itself")
-            many = cluster.submit_many([{"argv": ["sh", "-c", '[ "$ZKQ_WORKER" = w2 ] && sleep 0.02']}] * 150)
-            cluster.wait_ended(230, 60)
+            # Exit code 1 counts against w1 only after the command has succeeded elsewhere.
+            picky = {"argv": ["sh", "-c", '[ "$ZKQ_WORKER" = w2 ] && sleep 0.02']}
+            cluster.submit_many([{**picky, "where": "worker==w2"}])
+            cluster.wait_ended(81, 40)
+            many = cluster.submit_many([picky] * 150)
+            cluster.wait_ended(231, 60)
             self.assertLessEqual(sum(cluster.result(task)["state"] == "failed" for task in many), 10)
             self.assertIn("tasks of queue default keep failing here", cluster.zkq("worker", "list").stdout)
             cluster.judge(ids, {"done"})

@@ -41,15 +41,17 @@ struct cluster_conf {
 	bool fails_variously;             /* ... or with other codes and signals */
 	const char *broken;               /* names of workers where every task fails at once: "w1"; NULL = none */
 	int64_t broken_us;                /* ... or after this long; 0 = at once */
-	uint32_t trivial_ppm;             /* tasks that succeed within a millisecond, even on a broken worker */
-	const char *without_cgroups;      /* names of workers that cannot pause tasks: "w1 w3"; NULL = none */
-	const char *with_queue_key;       /* names of workers that need the leader to admit them; NULL = none */
-	int64_t freeze_max_us;            /* longest time that a task takes to freeze */
-	int64_t pause_limit_ms;           /* of every task; 0 = it is killed when the lease ends */
-	bool load_changes;                /* of the workers' machines, whenever they look */
-	int max_rate;                     /* of the dispatchers: tasks assigned in a second; 0 = any number */
-	int64_t tree_bytes;               /* ... and what the tree may take of the servers' memory; 0 = the default */
-	bool verbose;                     /* trace to standard output */
+	int broken_exit;                  /* the exit code of those tasks; 0 = 127 */
+	const char *command;  /* the command of all tasks that users submit outside jobs; NULL = each has its own */
+	uint32_t trivial_ppm; /* tasks that succeed within a millisecond, even on a broken worker */
+	const char *without_cgroups; /* names of workers that cannot pause tasks: "w1 w3"; NULL = none */
+	const char *with_queue_key;  /* names of workers that need the leader to admit them; NULL = none */
+	int64_t freeze_max_us;       /* longest time that a task takes to freeze */
+	int64_t pause_limit_ms;      /* of every task; 0 = it is killed when the lease ends */
+	bool load_changes;           /* of the workers' machines, whenever they look */
+	int max_rate;                /* of the dispatchers: tasks assigned in a second; 0 = any number */
+	int64_t tree_bytes;          /* ... and what the tree may take of the servers' memory; 0 = the default */
+	bool verbose;                /* trace to standard output */
 };
 
 enum actor_kind {

@@ -65,6 +65,7 @@ endif
 	%D%/story_after.c \
 	%D%/story_bridge.c \
 	%D%/story_faults.c \
+	%D%/story_health.c \
 	%D%/story_history.c \
 	%D%/story_hold.c \
 	%D%/story_hook.c \

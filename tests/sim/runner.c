@@ -685,7 +685,7 @@ start(struct runner *runner, const struct effect *effect, int64_t limit_ms, cons
 		took_us = cluster->conf.broken_us ? cluster->conf.broken_us : 1000;
 		attempt->outcome.run_seconds = (double)took_us / SECOND_US;
 		attempt->outcome.state = STATE_FAILED;
-		attempt->outcome.exit_code = 127;
+		attempt->outcome.exit_code = cluster->conf.broken_exit ? cluster->conf.broken_exit : 127;
 	}
 	look_at_room(runner);
 	if (invariant_started(cluster->invariant, &attempt->claim, attempt->exclusive) > 1)

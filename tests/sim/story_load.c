@@ -264,6 +264,7 @@ begin_streak(int workers, int slots, const char *broken)
 	conf.workers = workers;
 	conf.slots = slots;
 	conf.task_min_us = conf.task_max_us = 50000;
+	conf.command = "work";
 	struct story *story = story_begin(&conf);
 	story_cluster(story)->conf.broken = broken;
 	return story;

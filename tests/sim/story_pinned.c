@@ -68,10 +68,11 @@ START_TEST(a_pinned_task_stays_with_its_worker)
 }
 END_TEST
 
-START_TEST(a_pinned_task_runs_where_its_class_keeps_failing)
+START_TEST(a_pinned_task_runs_where_its_command_keeps_failing)
 {
 	begin();
-	submit(8, "\"on\":\"w2\",\"ends\":\"1\"");
+	story_cluster(story)->conf.command = "work";
+	submit(8, "\"on\":\"w2\",\"ends\":\"127\"");
 	story_run_ms(story, 5 * 60000);
 	const uint64_t task = submit(1, "\"on\":\"w2\"");
 	story_run_ms(story, 15000);
@@ -370,7 +371,7 @@ story_pinned(void)
 
 	tcase_set_timeout(tests, 60);
 	tcase_add_test(tests, a_pinned_task_stays_with_its_worker);
-	tcase_add_test(tests, a_pinned_task_runs_where_its_class_keeps_failing);
+	tcase_add_test(tests, a_pinned_task_runs_where_its_command_keeps_failing);
 	tcase_add_test(tests, a_pinned_task_is_lost_when_its_worker_stays_away);
 	tcase_add_loop_test(tests, a_worker_is_emptied_and_returns_to_service, 0, 5);
 	tcase_add_test(tests, a_failure_keeps_the_drain_for_a_task_with_the_same_tag);

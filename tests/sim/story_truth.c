@@ -697,6 +697,7 @@ failing(struct story *story)
 
 	two_tasks(story);
 	cluster->conf.broken = "w1 w2";
+	cluster->conf.command = "work";
 	user_cancel(user(story), story_count(story, "w1: starts t1") ? 1 : 2);
 	story_run_ms(story, 1000);
 	cluster->conf.task_min_us = cluster->conf.task_max_us = 1000;

@@ -251,6 +251,8 @@ draw_work(struct swarm *swarm, bool calm)
 	if (calm)
 		return;
 	swarm->conf.broken = swarm->conf.slots == 3 ? "w1" : NULL;
+	swarm->conf.broken_exit = swarm->conf.workers % 2;
+	swarm->conf.command = swarm->conf.slots > 1 ? "work" : NULL;
 	if (one_in(3)) {
 		weights[WORK_HOLD] = 15;
 		weights[WORK_RELEASE] = 12;

@@ -12,6 +12,7 @@ Suite *story_others(void);
 Suite *story_races(void);
 Suite *story_pause(void);
 Suite *story_submit(void);
+Suite *story_health(void);
 Suite *story_load(void);
 Suite *story_bridge(void);
 Suite *story_queue(void);
@@ -52,6 +53,7 @@ main(void)
 	srunner_add_suite(runner, story_races());
 	srunner_add_suite(runner, story_pause());
 	srunner_add_suite(runner, story_submit());
+	srunner_add_suite(runner, story_health());
 	srunner_add_suite(runner, story_load());
 	srunner_add_suite(runner, story_bridge());
 	srunner_add_suite(runner, story_queue());

@@ -192,12 +192,6 @@ is_candidate(const struct cluster *cluster, const struct actor *actor)
 }
 
 static bool
-waits_for_slot(enum reason reason)
-{
-	return reason == REASON_NO_SLOT || reason == REASON_PRIORITY;
-}
-
-static bool
 is_by_time(enum reason reason)
 {
 	return reason == REASON_DELAYED || reason == REASON_QUEUE_PAUSED;
@@ -205,7 +199,7 @@ is_by_time(enum reason reason)
 
 /*
  * Clocks differ a little: a delay or a pause may be over for one of the two only. And a leader remembers where a lost
- * worker is, while for others it may be anywhere; also which worker did well lately, where tasks fail on another one.
+ * worker is, while for others it may be anywhere; also when it tries a worker on which tasks keep failing.
  */
 static bool
 may_differ(const struct truth *truth)
@@ -219,11 +213,7 @@ may_differ(const struct truth *truth)
 		if (observer != leader && truth->lost_spread &&
 		    (observer == REASON_SPREAD || (observer == REASON_NO_SLOT && leader == REASON_PRIORITY)))
 			return true;
-		if (observer == REASON_FAILING || leader == REASON_FAILING)
-			return true;
-		/* Whether a task is outranked depends on the workers that it and the other tasks may use. */
-		if (truth->exclusions_differ && observer != leader && waits_for_slot(observer) &&
-		    waits_for_slot(leader))
+		if (truth->in_trial && observer != leader && is_about_room(observer) && is_about_room(leader))
 			return true;
 	}
 	return false;

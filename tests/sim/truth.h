@@ -23,7 +23,6 @@ struct said {
 	char token[TOKEN_MAX + 1];
 	/* REASON_UNKNOWN: cannot tell. part: an observer that reads the first segment of each queue only */
 	enum reason observer, part, leader;
-	int excluded; /* workers that the observer excludes because the task's class keeps failing on them */
 };
 
 struct truth {
@@ -32,8 +31,7 @@ struct truth {
 	bool led;         /* the leader has run a round; else it knows nothing of tasks that wait for a worker */
 	bool misled;      /* it knows what the tree does not show, such as a task that a person has deleted */
 	bool lost_spread; /* a lost worker has a task with a spread: only a leader may remember where that worker is */
-	/* The leader excludes more or fewer workers for a waiting task: only it knows recent successes and trials. */
-	bool exclusions_differ;
+	bool in_trial;    /* the leader lets some tasks onto a worker on which they keep failing, as only it knows */
 	struct observer *observer; /* while it is asked: */
 	bool whole;                /* ... for observer, else for part */
 };

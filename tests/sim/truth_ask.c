@@ -61,26 +61,13 @@ add_said(struct truth *truth, const struct task *task)
 	return said;
 }
 
-static int
-count_excluded_workers(const struct tree *tree, const struct task *task)
-{
-	int count = 0;
-
-	if (task->phase != TASK_WAITING)
-		return 0;
-	for (const struct worker *worker = tree->workers; worker; worker = worker->hh.next)
-		count += place_barred(&worker->place, &task->class->round.place);
-	return count;
-}
-
 static void
 ask_observer(struct truth *truth, struct tree *tree, const struct task *task)
 {
 	const enum reason reason = observer_reason(truth->observer, task);
 	struct said *said = truth->whole ? add_said(truth, task) : find_said(truth, task);
 
-	if (truth->whole)
-		said->excluded = count_excluded_workers(tree, task);
+	(void)tree;
 	for (const struct request_item *asked = task->requests; asked; asked = asked->later)
 		/* too late: clocks differ a little */
 		truth->misled |= asked->request->own && asked->request->wanted.cancel;
@@ -116,7 +103,7 @@ ask_leader(struct truth *truth, struct tree *tree, const struct task *task)
 		return;
 	}
 	said->leader = waiting_reason(tree, task);
-	truth->exclusions_differ |= said->excluded != count_excluded_workers(tree, task);
+	truth->in_trial |= task_line(task)->tries > 0;
 }
 
 static void

@@ -186,10 +186,15 @@ decoded(struct arena *arena, const char *text)
 }
 
 static char *
-task_text(uint64_t serial, const struct wanted *wanted)
+task_text(uint64_t serial, const struct wanted *wanted, const char *command)
 {
 	char text[2 * TEXT_MAX];
 
+	if (command && !wanted->key) {
+		snprintf(text, sizeof text, "{\"argv\":[\"%s\"],\"serial\":\"S%llu\"%s}", command,
+		    (unsigned long long)serial, wanted->asks ? wanted->asks : "");
+		return need(strdup(text));
+	}
 	snprintf(text, sizeof text, wanted->key ? "{\"argv\":[\"S%llu\",\"%s\"]%s}" : "{\"argv\":[\"S%llu\"]%s%s}",
 	    (unsigned long long)serial, wanted->key ? wanted->key : "", wanted->asks ? wanted->asks : "");
 	return need(strdup(text));
@@ -219,7 +224,7 @@ user_submit_as(struct actor *actor, const struct wanted *wanted)
 	for (int i = 0; i < count; i++) {
 		uint64_t serial = ++user->cluster->next_serial;
 
-		texts[i] = task_text(serial, wanted);
+		texts[i] = task_text(serial, wanted, user->cluster->conf.command);
 		/* As libzkq does: class and conditions are what the task says. */
 		struct rec_task task = decoded(&arena, texts[i]);
 		const char *class = wanted->says_class ? task.class_text : user_class_text(wanted->class);

@@ -97,6 +97,36 @@ full_result(void)
 	return record;
 }
 
+static uint32_t
+workload_of(const char *text)
+{
+	struct arena own = { 0 };
+	struct record decoded;
+	const char *why;
+
+	ck_assert(record_decode(&own, REC_TASK, text, strlen(text), &decoded, &why) && !decoded.task.invalid);
+	const uint32_t workload = decoded.task.workload;
+	arena_free(&own);
+	return workload;
+}
+
+START_TEST(workload_is_the_command)
+{
+	static const char *const different[] = { "{\"argv\":[\"a\",\"b\"]}", "{\"argv\":[\"b\",\"a\"]}",
+		"{\"argv\":[\"ab\"]}", "{\"argv\":[\"a\",\"b\"],\"cwd\":\"/x\"}",
+		"{\"argv\":[\"a\",\"b\"],\"image\":\"x\"}",
+		"{\"argv\":[\"a\"],\"script\":true,\"files_base64\":\"AAAA\"}",
+		"{\"argv\":[\"a\"],\"script\":true,\"files_base64\":\"AAAB\"}" };
+
+	for (size_t i = 0; i < sizeof different / sizeof *different; i++)
+		for (size_t k = 0; k < i; k++)
+			ck_assert_uint_ne(workload_of(different[i]), workload_of(different[k]));
+	/* The runs of a schedule differ in such fields. */
+	ck_assert_uint_eq(workload_of(different[0]),
+	    workload_of("{\"argv\":[\"a\",\"b\"],\"name\":\"other\",\"by\":\"anna\",\"retries\":1}"));
+}
+END_TEST
+
 START_TEST(results)
 {
 	struct record record = full_result(), again;
@@ -310,7 +340,8 @@ full_report(void)
 	static const uint64_t last[] = { 807, 819 };
 	static const struct range unstarted[] = { { 823, 839 } };
 	static const struct queue_count counts[] = { { "default", 7, 2, 0, 0 }, { "render", 0, 1, 0, 0 } };
-	static const struct streak streaks[] = { { "default", 0x17, 12, 3 } };
+	static const struct streak streaks[] = { { "default", 0x17, 4294967295, 12, 5, 3 } };
+	static const uint64_t succeeded[] = { 6, 4294967293 };
 	struct record record = { .kind = REC_REPORT,
 		.report = {
 		    .lost_after_ms = 30000,
@@ -338,6 +369,8 @@ full_report(void)
 		    .at_wall_ms = NOW,
 		    .streaks = streaks,
 		    .streak_count = 1,
+		    .succeeded = succeeded,
+		    .succeeded_count = 2,
 		    .unhealthy_reason = "load 31.2 above 16",
 		    .cpu_busy = 0.75,
 		    .run_queue = 9,
@@ -358,7 +391,8 @@ START_TEST(reports)
 	    "\"slots\":4,\"in_use\":3,\"prefetch\":17,\"unstarted\":[\"823-839\"],\"draining\":true,"
 	    "\"unhealthy_reason\":\"load 31.2 "
 	    "above 16\","
-	    "\"streaks\":[{\"queue\":\"default\",\"class\":\"0000000000000017\",\"failed\":12,\"worst\":3}],"
+	    "\"streaks\":[{\"queue\":\"default\",\"workload\":4294967295,\"class\":\"0000000000000017\","
+	    "\"failed\":12,\"abnormal\":5,\"worst\":3}],\"succeeded\":[6,4294967293],"
 	    "\"taken\":{\"gpu\":2.5,\"mem\":1500},\"load\":{\"load1\":0.25,\"cpu_busy\":0.75,\"run_queue\":9,"
 	    "\"mem_total_bytes\":1099511627776,\"mem_free_bytes\":5,\"disk_free_bytes\":6},\"run_seconds_mean\":0.012,"
 	    "\"counts\":{\"default\":{\"done\":7,\"failed\":2},\"render\":{\"done\":0,\"failed\":1}},"
@@ -374,6 +408,8 @@ START_TEST(reports)
 	EQ(again.report.unhealthy_reason, "load 31.2 above 16");
 	ck_assert(again.report.streak_count == 1 && again.report.streaks[0].class_hash == 0x17 &&
 	    again.report.streaks[0].failed == 12);
+	ck_assert(again.report.streaks[0].workload == 4294967295 && again.report.streaks[0].abnormal == 5);
+	ck_assert(again.report.succeeded_count == 2 && again.report.succeeded[1] == 4294967293);
 	ck_assert(report_unstarted(&again.report, 830) && !report_unstarted(&again.report, 822));
 
 	struct record small = { .kind = REC_REPORT,
@@ -396,7 +432,7 @@ START_TEST(reports_name_many_classes_that_fail)
 	struct record record = full_report(), again;
 
 	for (int i = 0; i < 32; i++)
-		streaks[i] = (struct streak){ "default", (uint64_t)i + 1, 4, 0 };
+		streaks[i] = (struct streak){ "default", (uint64_t)i + 1, WORKLOAD_JOB, 4, 0, 0 };
 	record.report.streaks = streaks;
 	record.report.streak_count = 32;
 	round_trip(&record, &again, NULL);
@@ -1540,6 +1576,7 @@ main(void)
 	tcase_add_checked_fixture(cases, setup, teardown);
 	tcase_set_timeout(cases, 60);
 	tcase_add_loop_test_raise_signal(cases, parser_without_memory_aborts, SIGABRT, 0, 10);
+	tcase_add_test(cases, workload_is_the_command);
 	tcase_add_test(cases, results);
 	tcase_add_test(cases, results_of_every_state);
 	tcase_add_test(cases, output_tails);

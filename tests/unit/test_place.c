@@ -29,7 +29,7 @@ setup(void)
 static void
 expect(enum refusal refusal, const char *about, bool suspect)
 {
-	const struct place_kind kind = { &class, 5, suspect };
+	const struct place_kind kind = { &class, 5, suspect, 0 };
 	const char *what = NULL;
 
 	ck_assert_str_eq(refusal_word(place_refusal(&kind, &worker, false, &what)), refusal_word(refusal));
@@ -116,7 +116,7 @@ count_room(const struct place_kind *kind)
 /* Amounts are accounted to the thousandth: allocated amounts are unavailable, and released ones are available again. */
 START_TEST(test_amounts)
 {
-	const struct place_kind kind = { &class, 5, false };
+	const struct place_kind kind = { &class, 5, false, 0 };
 
 	class.placing.need.slots = UNIT / 2;
 	ck_assert_int_eq(count_room(&kind), 8);
@@ -156,7 +156,7 @@ refuse_gpu(int64_t amount)
  */
 START_TEST(test_indexed_resources)
 {
-	const struct place_kind kind = { &class, 5, false };
+	const struct place_kind kind = { &class, 5, false, 0 };
 
 	class.placing.need.slots = UNIT / 10;
 	amount_add(&class.placing.need.resources, "gpu", 600);
@@ -183,7 +183,7 @@ END_TEST
 /* Only tasks that need nothing but a slot may be prefetched. */
 START_TEST(test_prefetch_needs_only_slots)
 {
-	const struct place_kind kind = { &class, 5, false };
+	const struct place_kind kind = { &class, 5, false, 0 };
 
 	worker.prefetch = 10 * UNIT;
 	ck_assert_int_eq(count_room(&kind), 14);

@@ -183,8 +183,7 @@ candidate_record_reserved(struct dispatcher *d)
 	memset(now, 0, sizeof now);
 	for (int i = 0; i < round->reserved_count; i++) {
 		const struct round_reserved *reserved = &round->reserved[i];
-		const struct class *class = (const struct class *)reserved->line->class;
-		const struct task *task = heap_first(&class->ready[reserved->priority][reserved->line->suspect]);
+		const struct task *task = heap_first(class_ready(reserved->line, reserved->priority));
 
 		if (!task || task->segment->seg != reserved->seg || task->seq != reserved->seq)
 			continue; /* the task has just been assigned */

@@ -100,17 +100,17 @@ choose_victims(const struct worker *worker, const struct place_kind *kind, struc
 }
 
 static void
-make_room(struct dispatcher *d, struct worker *worker, struct claim **claims, int count, struct round_class *class,
+make_room(struct dispatcher *d, struct worker *worker, struct claim **claims, int count, struct round_line *line,
     int priority)
 {
 	assert(count > 0);
 	assert(worker->live == LIVE_PRESENT);
 	assert(is_preemptible(claims[0]) && claims[0]->task->priority < priority);
 	plan_note(d->plan, NOTICE, "worker %s: preempting %d tasks for a long-waiting task of priority %d in queue %s",
-	    worker->name, count, priority, class->queue->name);
+	    worker->name, count, priority, line->class->queue->name);
 	for (int i = 0; i < count; i++)
 		order_claim(d, claims[i], VERB_REQUEUE, "preempted by a task of higher priority");
-	round_reserve(&d->tree->round, class, priority, &worker->place);
+	round_reserve(&d->tree->round, line, priority, &worker->place);
 }
 
 /*
@@ -118,9 +118,10 @@ make_room(struct dispatcher *d, struct worker *worker, struct claim **claims, in
  * fits somewhere.
  */
 static bool
-find_room(struct dispatcher *d, struct round_class *class, int priority)
+find_room(struct dispatcher *d, struct round_line *line, int priority)
 {
-	const struct place_kind kind = { &class->place, priority, false };
+	const struct round_class *class = line->class;
+	const struct place_kind kind = round_kind(line, priority);
 	struct worker *best = NULL;
 	struct claim **claims = NULL;
 	int count = 0;
@@ -141,21 +142,22 @@ find_room(struct dispatcher *d, struct round_class *class, int priority)
 		}
 	}
 	if (best)
-		make_room(d, best, claims, count, class, priority);
+		make_room(d, best, claims, count, line, priority);
 	return best != NULL;
 }
 
 /*
- * Returns whether the first task of the class at this priority has waited for PREEMPT_AFTER_MS, and is blocked only by
+ * Returns whether the first task of the line at this priority has waited for PREEMPT_AFTER_MS, and is blocked only by
  * a lack of capacity.
  */
 static bool
-is_starving(struct dispatcher *d, struct round_class *class, int priority)
+is_starving(struct dispatcher *d, const struct round_line *line, int priority)
 {
+	const struct round_class *class = line->class;
 	struct round_task first;
 
-	return class->known && class->waiting[priority] && round_within_limits(&d->tree->round, class) &&
-	    d->tree->round.first(d->tree, &class->lines[false], priority, &first) &&
+	return class->known && round_class_open(class) && !line->suspect &&
+	    round_within_limits(&d->tree->round, class) && d->tree->round.first(d->tree, line, priority, &first) &&
 	    d->now_ms - first.since_ms >= PREEMPT_AFTER_MS;
 }
 
@@ -172,7 +174,7 @@ preempt_run(struct dispatcher *d)
 		for (struct round_queue *queue = d->tree->round.waiting[priority] ? d->tree->round.queues : NULL; queue;
 		     queue = queue->next)
 			for (struct round_class *class = queue->classes; class; class = class->next)
-				if (round_class_open(class) && is_starving(d, class, priority) &&
-				    find_room(d, class, priority))
-					return;
+				for (struct round_line *line = class->lines; line; line = line->next)
+					if (is_starving(d, line, priority) && find_room(d, line, priority))
+						return;
 }

@@ -48,7 +48,7 @@ next_class(const struct dispatcher *d, int *at)
 			for (const struct class *class = queue->classes; class; class = class->hh.next) {
 				if (!class->round.waiting[priority] || !round_class_open(&class->round))
 					continue;
-				if (next || !class->round.known || class->ready[priority][true].count)
+				if (next || !class->round.known || class->lists[true].ready[priority].count)
 					return NULL;
 				next = class;
 				*at = priority;

@@ -125,8 +125,7 @@ recall_urgent(struct dispatcher *d, struct worker *worker)
 static bool
 fits_elsewhere(struct dispatcher *d, const struct claim *claim)
 {
-	const struct place_kind kind = { &claim->task->class->round.place, claim->task->priority,
-		claim->task->suspect };
+	const struct place_kind kind = task_kind(claim->task);
 
 	for (struct worker *worker = d->tree->workers; worker; worker = worker->hh.next) {
 		struct place_worker *place = &worker->place;

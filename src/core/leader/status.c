@@ -77,8 +77,8 @@ oldest_ms(const struct queue *queue, int64_t now_ms)
 		return -1;
 	for (const struct class *class = queue->classes; class; class = class->hh.next)
 		for (int priority = 0; priority <= PRIORITY_MAX; priority++)
-			for (int suspect = 0; suspect < 2; suspect++) {
-				const struct task *task = heap_first(&class->ready[priority][suspect]);
+			for (const struct round_line *line = class->round.lines; line; line = line->next) {
+				const struct task *task = heap_first(class_ready(line, priority));
 
 				if (task && now_ms - task->seen_ms > oldest)
 					oldest = now_ms - task->seen_ms;

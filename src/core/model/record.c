@@ -144,6 +144,22 @@ streak_limit(int worst)
 }
 
 bool
+streak_is_failing(const struct streak *streak)
+{
+	return streak && streak->failed >= streak_limit(streak->worst);
+}
+
+uint32_t
+workload_of_job(const char *token)
+{
+	uint32_t hash = 0;
+
+	for (; *token; token++)
+		hash = hash * 37 + (uint8_t)*token;
+	return hash << 1 | WORKLOAD_JOB;
+}
+
+bool
 task_state_is_failure(enum task_state state)
 {
 	return state == STATE_FAILED || state == STATE_TIMEOUT || state == STATE_LOST || state == STATE_EXPIRED ||

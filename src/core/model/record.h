@@ -85,6 +85,7 @@ struct rec_task {
 	const char *return_spec; /* a JSON object with the fields "return" and "script_returns"; NULL = no patterns */
 	int64_t time_limit_ms;   /* 0 = none */
 	bool set_time_limit;     /* encoding only: replace the time limit in the text with time_limit_ms */
+	uint32_t workload;       /* hash of the command, for a task outside a job; 0 if the task is invalid */
 	/*
 	 * Encoding only: name of the schedule that creates the task. If not NULL, then schedule, scheduled_ms, missed
 	 * and when.by_ms replace the corresponding values in the text.
@@ -382,13 +383,26 @@ struct queue_count {
 };
 
 /*
- * Consecutive failures of tasks of one class on a worker. "failed" is the length of the current streak, and "worst"
- * that of the longest earlier streak that was followed by a success.
+ * A workload is a job, or a command outside a job (PROTOCOL.md, "Workers on which tasks keep failing"). Its id is a
+ * hash whose lowest bits are one of the following; 0 = none.
  */
+enum {
+	WORKLOAD_JOB = 1,     /* the lowest bit */
+	WORKLOAD_COMMAND = 2, /* the lowest two bits */
+	WORKLOAD_UNREAD = 4   /* not an id: stands for any command whose task has not been read */
+};
+
+/* Returns the workload of the members of the job with this token. */
+uint32_t workload_of_job(const char *token);
+
+/* Consecutive failures of the tasks of one class and workload on a worker. The counts are at most STREAK_MAX. */
 struct streak {
 	const char *queue;
 	uint64_t class_hash;
-	int failed, worst; /* at most STREAK_MAX */
+	uint32_t workload;
+	int failed;   /* length of the current streak */
+	int abnormal; /* those of its tasks that could not start, were killed by a signal or timed out */
+	int worst;    /* length of the longest earlier streak that was followed by a success */
 };
 
 /*
@@ -396,6 +410,8 @@ struct streak {
  * otherwise 3 * worst + 1. For classes that often fail, the result exceeds STREAK_MAX and is never reached.
  */
 int streak_limit(int worst);
+/* Returns whether the streak, which may be NULL, has reached its limit with failures of any kind. */
+bool streak_is_failing(const struct streak *streak);
 
 /*
  * A worker's report, which is the data of its assignment znode (NODE_ASSIGNMENT). Every report contains the complete
@@ -422,8 +438,10 @@ struct rec_report {
 	bool disk_full; /* no new tasks until there is disk space for output again */
 	/* why the worker is unhealthy and takes no tasks: "load 31.2 above 16"; NULL = healthy */
 	const char *unhealthy_reason;
-	const struct streak *streaks; /* classes with a failure streak; at most STREAKS_MAX */
+	const struct streak *streaks; /* at most STREAKS_MAX */
 	int streak_count;
+	const uint64_t *succeeded; /* workloads that have recently succeeded; at most SUCCEEDED_MAX */
+	int succeeded_count;
 	double load1;         /* load average; < 0 = unknown */
 	double cpu_busy;      /* recent utilization of all CPUs, 0 to 1; < 0 = unknown */
 	int run_queue;        /* number of runnable processes; < 0 = unknown */

@@ -45,7 +45,6 @@ place_class_init(struct place_class *class, const char *queue, const struct plac
 	assert(queue);
 	class->queue = queue;
 	class->placing = *placing;
-	class->tries = 0;
 	if (class->placing.need.slots <= 0)
 		class->placing.need.slots = UNIT;
 	return where_parse(placing->where, &class->where, &why, &at);
@@ -202,40 +201,40 @@ place_missing_resource(const struct place_class *class, const struct place_worke
 	    : fractions_missing_resource(&worker->fractions, need, worker->all, &worker->taken);
 }
 
-const struct streak *
-place_streak(const struct place_worker *worker, const struct place_class *class, uint64_t hash)
+/* Returns the consecutive failures that the worker reports for the kind, or NULL. hash is that of its class. */
+static const struct streak *
+find_streak(const struct place_worker *worker, const struct place_kind *kind, uint64_t hash)
 {
-	for (int i = 0; i < worker->streak_count; i++)
-		if (worker->streaks[i].class_hash == hash && strcmp(worker->streaks[i].queue, class->queue) == 0)
-			return &worker->streaks[i];
+	for (int i = 0; i < worker->streak_count; i++) {
+		const struct streak *streak = &worker->streaks[i];
+
+		if (streak->workload == kind->workload && streak->class_hash == hash &&
+		    strcmp(streak->queue, kind->class->queue) == 0)
+			return streak;
+	}
 	return NULL;
 }
 
-static bool
-may_do_better(const struct place_class *class, const struct place_worker *worker, bool busy)
+bool
+place_has_succeeded(const struct place_worker *worker, uint32_t workload)
 {
-	return !worker->lost && !worker->draining && !worker->unhealthy &&
-	    (busy || worker->of_class || worker->load.free >= class->placing.need.slots) &&
-	    place_match(class, worker, NULL) == REFUSAL_NONE;
-}
-
-static bool
-is_failing(const struct streak *streak)
-{
-	return streak && streak->failed >= streak_limit(streak->worst);
+	for (int i = 0; i < worker->succeeded_count; i++)
+		if (worker->succeeded[i] == workload)
+			return true;
+	return false;
 }
 
 /*
- * Returns whether the class fails on at least two workers that are not barred (excluded) from any other class. The
- * tasks rather than the workers are then at fault, and there is no point in waiting for a busy worker.
+ * Returns whether the workload fails on at least two workers that are not barred (excluded) from any other. The tasks
+ * rather than the workers are then at fault, and there is no point in waiting for a busy worker.
  */
 static bool
-tasks_are_at_fault(const struct place_class *class, uint64_t hash, struct place_worker *const *workers, int count)
+tasks_are_at_fault(const struct place_kind *kind, uint64_t hash, struct place_worker *const *workers, int count)
 {
 	int failing = 0;
 
 	for (int i = 0; i < count; i++)
-		failing += !workers[i]->barred_count && is_failing(place_streak(workers[i], class, hash));
+		failing += !workers[i]->barred_count && streak_is_failing(find_streak(workers[i], kind, hash));
 	return failing > 1;
 }
 
@@ -247,54 +246,78 @@ longest_streak(const struct streak *streak)
 	return streak->failed > streak->worst ? streak->failed : streak->worst;
 }
 
-enum bar
-place_bar(const struct place_class *class, uint64_t hash, struct place_worker *const *workers, int count,
-    const struct place_worker *last_success, bool busy)
+/* How a workload does on the workers that could take its tasks. */
+struct comparison {
+	int least;           /* the shortest failure streak */
+	int least_succeeded; /* the shortest on a worker where the workload has succeeded */
+	bool running;        /* a worker on which it is not failing has one of its tasks */
+	bool healthy;        /* its last task on some worker has succeeded */
+};
+
+static void
+compare_worker(struct comparison *comparison, const struct place_kind *kind, const struct place_worker *worker,
+    const struct streak *streak, bool busy)
 {
-	/* the two shortest failure streaks among the workers that could do better */
-	int least = STREAK_MAX, second = STREAK_MAX;
-	const struct place_worker *best = NULL;
+	const bool succeeded = place_has_succeeded(worker, kind->workload);
+	const bool healthy = succeeded && !(streak && streak->failed);
+	const bool available = worker->of_class || place_fits(kind->class, worker);
+	const int longest = longest_streak(streak);
+
+	if (worker->lost)
+		return;
+	comparison->running |= worker->of_class && !streak_is_failing(streak);
+	comparison->healthy |= healthy;
+	if (worker->draining || worker->unhealthy || place_match(kind->class, worker, NULL) != REFUSAL_NONE)
+		return;
+	if ((available || healthy || busy) && longest < comparison->least)
+		comparison->least = longest;
+	/* If tasks have also failed on a busy worker, their exit codes are no reason to wait for it. */
+	if (succeeded && (available || !longest) && longest < comparison->least_succeeded)
+		comparison->least_succeeded = longest;
+}
+
+/* Returns whether this many failures are clearly more than in the worker's own past, and than "least" elsewhere. */
+static bool
+stands_out(int failures, const struct streak *streak, int least)
+{
+	return failures >= streak_limit(streak->worst) && failures >= streak_limit(least);
+}
+
+enum bar
+place_bar(const struct place_kind *kind, uint64_t hash, struct place_worker *const *workers, int count, bool busy)
+{
+	struct comparison others = { .least = STREAK_MAX, .least_succeeded = STREAK_MAX };
 	enum bar bar = BAR_NONE;
-	bool proved = false;
 
-	if (busy && tasks_are_at_fault(class, hash, workers, count))
+	if (busy && tasks_are_at_fault(kind, hash, workers, count))
 		return BAR_NONE;
-	for (int i = 0; i < count; i++) {
-		const struct streak *streak = place_streak(workers[i], class, hash);
-		const int longest = longest_streak(streak);
-
-		proved |=
-		    (workers[i]->of_class || workers[i] == last_success) && !workers[i]->lost && !is_failing(streak);
-		if (longest >= second || !may_do_better(class, workers[i], busy || workers[i] == last_success))
-			continue;
-		if (longest < least) {
-			second = least;
-			least = longest;
-			best = workers[i];
-		} else {
-			second = longest;
-		}
-	}
+	/* This includes the failing workers, which is harmless: no streak stands out against itself. */
+	for (int i = 0; i < count; i++)
+		compare_worker(&others, kind, workers[i], find_streak(workers[i], kind, hash), busy);
 	for (int i = 0; i < count; i++) {
 		struct place_worker *worker = workers[i];
-		const struct streak *streak = place_streak(worker, class, hash);
+		const struct streak *streak = find_streak(worker, kind, hash);
+		const bool abnormal = streak && stands_out(streak->abnormal, streak, others.least);
 
-		if (is_failing(streak) && streak->failed >= streak_limit(worker == best ? second : least) &&
-		    worker->barred_count < STREAKS_MAX) {
-			worker->barred[worker->barred_count++] = class;
-			bar = proved ? BAR_PROVED : BAR_GUESSED;
-		}
+		if (!abnormal && !(streak && stands_out(streak->failed, streak, others.least_succeeded)))
+			continue;
+		assert(worker->barred_count < worker->streak_count);
+		worker->barred[worker->barred_count++] = (struct place_bar){ kind->class, kind->workload };
+		bar = others.running || (abnormal && others.healthy) ? BAR_PROVED : BAR_GUESSED;
 	}
 	return bar;
 }
 
 bool
-place_barred(const struct place_worker *worker, const struct place_class *class)
+place_barred(const struct place_worker *worker, const struct place_kind *kind)
 {
-	assert(worker->barred_count <= STREAKS_MAX);
-	for (int i = 0; i < worker->barred_count; i++)
-		if (worker->barred[i] == class)
-			return !class->tries;
+	for (int i = 0; i < worker->barred_count; i++) {
+		const struct place_bar *bar = &worker->barred[i];
+		const bool possibly = kind->workload == WORKLOAD_UNREAD && !(bar->workload & WORKLOAD_JOB);
+
+		if (bar->class == kind->class && (bar->workload == kind->workload || possibly))
+			return true;
+	}
 	return false;
 }
 
@@ -304,7 +327,7 @@ place_now(const struct place_kind *kind, const struct place_worker *worker, bool
 	const struct placing *placing = &kind->class->placing;
 	bool waits = !idle && place_may_prefetch(kind->class);
 
-	if (worker->barred_count && place_barred(worker, kind->class))
+	if (kind->workload && place_barred(worker, kind))
 		return REFUSAL_FAILING;
 	if (placing->spread_max && worker->spread_count >= placing->spread_max)
 		return record_refusal(REFUSAL_SPREAD, placing->spread, what);

@@ -29,7 +29,7 @@ enum refusal {
 	REFUSAL_LOST,      /* WorkerLost: the worker's session has ended, but it may reconnect */
 	REFUSAL_DRAINING,  /* Draining */
 	REFUSAL_UNHEALTHY, /* Unhealthy: the worker reports that it is unhealthy */
-	REFUSAL_FAILING,   /* Failing: the class keeps failing here, and other workers may do better */
+	REFUSAL_FAILING,   /* Failing: the task's workload keeps failing here, and other workers may do better */
 	REFUSAL_SPREAD,    /* Spread: the class has reached its spread limit for this worker's label value */
 	REFUSAL_SUSPECT,   /* NoIdleWorker: the task must run alone (a suspect), and the worker has other tasks */
 	REFUSAL_RESOURCE,  /* NoResource(gpu): other tasks are using the resource */
@@ -47,14 +47,14 @@ struct place_class {
 	const char *queue;
 	struct placing placing;
 	struct where where; /* placing.where, parsed */
-	int tries;          /* tasks that may still be sent, as a trial, to workers on which the class keeps failing */
 };
 
 /* A set of tasks that are interchangeable for placement. */
 struct place_kind {
 	const struct place_class *class;
 	int priority;
-	bool suspect; /* must run alone on its worker, so that a crash can be attributed to it */
+	bool suspect;      /* must run alone on its worker, so that a crash can be attributed to it */
+	uint32_t workload; /* for place_barred(); 0 = the tasks are barred from no worker */
 };
 
 struct place_worker {
@@ -78,10 +78,15 @@ struct place_worker {
 	 */
 	bool reserved, reserved_suspect;
 	int reserved_priority;
-	const struct streak *streaks; /* consecutive task failures per class, from the worker's report */
+	const struct streak *streaks; /* from the worker's report, like succeeded */
 	int streak_count;
-	/* classes that keep failing here, and go to other workers (place_bar()) */
-	const struct place_class *barred[STREAKS_MAX];
+	uint64_t succeeded[SUCCEEDED_MAX];
+	int succeeded_count;
+	/* workloads that keep failing here, and go to other workers (place_bar()) */
+	struct place_bar {
+		const struct place_class *class;
+		uint32_t workload;
+	} barred[STREAKS_MAX];
 	int barred_count;
 	const void *reserved_for;       /* class of the reserved task; only compared, never dereferenced */
 	struct need reserved_need;      /* the requirements of the reserved task, or a part of them */
@@ -135,29 +140,30 @@ enum refusal place_now(const struct place_kind *kind, const struct place_worker 
 bool place_fits(const struct place_class *class, const struct place_worker *worker);
 /* Returns the name of a resource, other than slots, that the worker lacks for one more task, or NULL. */
 const char *place_missing_resource(const struct place_class *class, const struct place_worker *worker);
-/*
- * place_bar() bars (excludes) workers on which a class keeps failing, so that they get no more of its tasks while
- * another worker could do better. Another worker counts if it has capacity for such a task, is running one, or is the
- * argument "last_success" (the last worker that completed one, or NULL), unless its report shows the same failures. If
- * the class fails everywhere, no worker is barred.
- *
- * hash is the hash of the class. If busy is set, workers without capacity also count, unless the class fails on two
- * workers that are not barred from anything. Call the function for all classes without busy first, and then with it.
- * of_class must be set, and barred_count must be 0 before the first call.
- */
+
 enum bar {
 	BAR_NONE,
-	BAR_GUESSED, /* workers were barred, but no other worker has shown that it can run the class */
+	BAR_GUESSED, /* workers were barred, but the tasks may be at fault, and no other worker is running one */
 	BAR_PROVED
 };
-enum bar place_bar(const struct place_class *class, uint64_t hash, struct place_worker *const *workers, int count,
-    const struct place_worker *last_success, bool busy);
+
 /*
- * Returns the consecutive failures that the worker reports for the class, whose hash is given, or NULL if it reports
- * none.
+ * Bars (excludes) workers on which a workload keeps failing, so that they get no more of its tasks of this class while
+ * another worker does better. If the workload fails everywhere, no worker is barred.
+ *
+ * Ordinary exit codes are compared only with workers on which the workload has succeeded. Abnormal failures are also
+ * compared with the other workers that have capacity for such a task or are running one. If busy is set, those without
+ * capacity count too, unless the workload fails on two workers that are not barred from anything.
+ *
+ * hash is the hash of the class. Call the function for all workloads without busy first, and then with it. of_class
+ * must be the number of the workload's tasks on each worker, and barred_count must be 0 before the first call.
  */
-const struct streak *place_streak(const struct place_worker *worker, const struct place_class *class, uint64_t hash);
-bool place_barred(const struct place_worker *worker, const struct place_class *class);
+enum bar place_bar(const struct place_kind *kind, uint64_t hash, struct place_worker *const *workers, int count,
+    bool busy);
+/* Returns whether place_bar() has barred the worker from tasks of this kind. */
+bool place_barred(const struct place_worker *worker, const struct place_kind *kind);
+/* Returns whether the worker reports a recent success of the workload. */
+bool place_has_succeeded(const struct place_worker *worker, uint32_t workload);
 /*
  * Sets each worker's "spread_count" to the number of tasks of the class on all workers that share its value of the
  * spread label. of_class must be set.

@@ -45,7 +45,7 @@ static const struct {
 	[REASON_NO_IDLE_WORKER] = { "NoIdleWorker",
 	    "a worker must become idle: workers were lost while running this task, so it now runs alone" },
 	[REASON_FAILING] = { "Failing",
-	    "a slot must become free on another worker; or find out why similar tasks fail on the free workers" },
+	    "a slot must become free on another worker; or find out why its job or command fails on the free workers" },
 	[REASON_SPREAD] = { "Spread",
 	    "its spread limit is reached: a similar task must end, or a slot must become free elsewhere" },
 	[REASON_NO_RESOURCE] = { "NoResource", "a task that uses the same resources must end" },

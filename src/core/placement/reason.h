@@ -31,7 +31,7 @@ enum reason {
 	REASON_LIMIT,         /* the limit of the queue, or a named limit, is reached */
 	/* The task is suspected of crashing its worker, so it needs an idle worker, and there is none. */
 	REASON_NO_IDLE_WORKER,
-	REASON_FAILING,     /* slots are free only on workers where the class keeps failing */
+	REASON_FAILING,     /* slots are free only on workers where its job or command keeps failing */
 	REASON_SPREAD,      /* the spread limit is reached wherever slots are free */
 	REASON_NO_RESOURCE, /* other tasks are using a resource that it needs */
 	REASON_PRIORITY,    /* no slot is free, and tasks of a higher priority get the next ones */

@@ -75,6 +75,26 @@ round_class_add(struct round_queue *queue, struct round_class *class)
 	place_class_init(&class->place, queue->name, &plain);
 	for (int i = 0; i < 2; i++)
 		class->lines[i] = (struct round_line){ .class = class, .suspect = i };
+	class->lines[0].next = &class->lines[1];
+}
+
+struct place_kind
+round_kind(const struct round_line *line, int priority)
+{
+	return (struct place_kind){ &line->class->place, priority, line->suspect, line->tries ? 0 : line->workload };
+}
+
+void
+round_line_remove(struct round *round, struct round_line *line)
+{
+	struct round_line **at = &line->class->lines[1].next;
+
+	while (*at != line)
+		at = &(*at)->next;
+	*at = line->next;
+	for (int i = 0; i < round->reserved_count; i++)
+		if (round->reserved[i].line == line)
+			round->reserved[i].line = &line->class->lines[0];
 }
 
 /*
@@ -141,8 +161,6 @@ round_add_claim(struct round_class *class, int priority, struct place_worker *wo
 	place_take(worker, &class->place, priority);
 	class->claims++;
 	class->queue->claims++;
-	if (class->place.tries)
-		class->place.tries--;
 }
 
 void
@@ -254,84 +272,54 @@ round_count_spread(struct round *round, const struct round_class *class)
 	if (!class->place.placing.spread_max)
 		return;
 	for (int i = 0; i < round->worker_count; i++)
-		round->workers[i]->of_class = round->count(round->context, class, round->workers[i]);
+		round->workers[i]->of_class = round->count(round->context, class, 0, round->workers[i]);
 	place_spread(&class->place, round->workers, round->worker_count);
 }
 
-void
-round_ended(struct round_class *class, const struct place_worker *worker, int64_t now_ms)
-{
-	const struct streak *streak = worker->streak_count ? place_streak(worker, &class->place, class->hash) : NULL;
-
-	if (streak && streak->failed)
-		return;
-	class->last_success_worker = worker;
-	class->last_success_ms = now_ms;
-	class->try_ms = 0;
-}
-
-static struct round_class *
-find_streak_class(const struct round *round, const struct streak *streak)
-{
-	for (struct round_queue *queue = round->queues; queue; queue = queue->next)
-		for (struct round_class *class = strcmp(queue->name, streak->queue) ? NULL : queue->classes; class;
-		     class = class->next)
-			if (class->hash == streak->class_hash)
-				return class->known ? class : NULL;
-	return NULL;
-}
-
 /*
- * Allows a few trial tasks onto workers that are barred because the class keeps failing there, if no other worker has
- * shown that it can run the class. The others may stay busy for hours, and the tasks rather than the barred workers may
- * be at fault. The number of trial tasks doubles every TRIAL_INTERVAL_MS.
+ * Allows a few trial tasks onto workers that are barred because the workload keeps failing there, unless that is proved
+ * to be their fault. The others may stay busy for hours, and the tasks rather than the barred workers may be at fault.
+ * The number of trial tasks doubles every TRIAL_INTERVAL_MS.
  */
 static void
-allow_trial_tasks(struct round *round, struct round_class *class)
+allow_trial_tasks(struct round *round, struct round_line *line)
 {
 	bool waits = false;
 
 	for (int priority = PRIORITY_MIN; priority <= PRIORITY_MAX; priority++)
-		waits |= class->waiting[priority] > 0;
-	if (class->bar != BAR_GUESSED || !waits) {
-		class->place.tries = 0;
-		class->try_ms = 0;
+		waits |= round->first(round->context, line, priority, &line->first);
+	if (line->bar != BAR_GUESSED || !waits) {
+		line->tries = 0;
+		line->try_ms = 0;
 		return;
 	}
-	if (!class->try_ms) {
-		class->tried = 0;
-		class->try_ms = round->now_ms + TRIAL_INTERVAL_MS;
-	} else if (round->now_ms >= class->try_ms && !class->place.tries) {
-		class->place.tries = class->tried = class->tried ? 2 * class->tried : 1;
-		class->try_ms = round->now_ms + TRIAL_INTERVAL_MS;
+	if (!line->try_ms) {
+		line->tried = 0;
+		line->try_ms = round->now_ms + TRIAL_INTERVAL_MS;
+	} else if (round->now_ms >= line->try_ms && !line->tries) {
+		line->tries = line->tried = line->tried ? 2 * line->tried : 1;
+		line->try_ms = round->now_ms + TRIAL_INTERVAL_MS;
 	}
-	if (class->try_ms > round->now_ms && (!round->again_ms || class->try_ms < round->again_ms))
-		round->again_ms = class->try_ms;
+	if (line->try_ms > round->now_ms && (!round->again_ms || line->try_ms < round->again_ms))
+		round->again_ms = line->try_ms;
 }
 
-/* Excludes workers from the classes that keep failing on them, by calling place_bar() once for each such class. */
+/* Excludes the workers on which the line's workload keeps failing. busy is as for place_bar(). */
 static void
-bar_failing_classes(struct round *round, bool busy)
+bar_line(struct round *round, struct round_line *line, bool busy)
 {
-	round->round++;
-	for (int i = 0; i < round->worker_count; i++)
-		for (int k = 0; k < round->workers[i]->streak_count; k++) {
-			const struct streak *streak = &round->workers[i]->streaks[k];
-			struct round_class *class =
-			    streak->failed >= streak_limit(streak->worst) ? find_streak_class(round, streak) : NULL;
+	const struct place_kind kind = { .class = &line->class->place, .workload = line->workload };
 
-			if (!class || class->barred_round == round->round || (busy && class->bar != BAR_NONE))
-				continue;
-			class->barred_round = round->round;
-			for (int j = 0; j < round->worker_count; j++)
-				round->workers[j]->of_class = round->count(round->context, class, round->workers[j]);
-			class->bar = place_bar(&class->place, class->hash, round->workers, round->worker_count,
-			    round->now_ms < class->last_success_ms + RECENT_SUCCESS_MS ? class->last_success_worker
-										       : NULL,
-			    busy);
-			if (busy || class->bar != BAR_NONE)
-				allow_trial_tasks(round, class);
-		}
+	if (!busy)
+		line->bar = BAR_NONE;
+	if (!line->failing || !line->class->known || line->bar != BAR_NONE)
+		return;
+	for (int i = 0; i < round->worker_count; i++)
+		round->workers[i]->of_class =
+		    round->count(round->context, line->class, line->workload, round->workers[i]);
+	line->bar = place_bar(&kind, line->class->hash, round->workers, round->worker_count, busy);
+	if (busy || line->bar != BAR_NONE)
+		allow_trial_tasks(round, line);
 }
 
 static void
@@ -340,8 +328,11 @@ bar_workers(struct round *round)
 	for (int i = 0; i < round->worker_count; i++)
 		round->workers[i]->barred_count = 0;
 	round->again_ms = 0;
-	bar_failing_classes(round, false);
-	bar_failing_classes(round, true);
+	for (int busy = 0; busy < 2; busy++)
+		for (struct round_queue *queue = round->queues; queue; queue = queue->next)
+			for (struct round_class *class = queue->classes; class; class = class->next)
+				for (struct round_line *line = class->lines[1].next; line; line = line->next)
+					bar_line(round, line, busy);
 }
 
 static void
@@ -360,7 +351,7 @@ static void
 begin_choice(struct round *round, struct round_line *line, int priority)
 {
 	end_choice(round);
-	const struct place_kind kind = { &line->class->place, priority, line->suspect };
+	const struct place_kind kind = round_kind(line, priority);
 	const struct placing *placing = &kind.class->placing;
 	struct policy_worker **workers = round->offered;
 	enum policy policy = placing->policy != POLICY_UNSET ? placing->policy : line->class->queue->policy;
@@ -523,7 +514,7 @@ find_alternative(const struct choice *choice, struct policy_worker *chosen, cons
 static struct place_worker *
 find_worker(struct round *round, struct round_line *line, int priority)
 {
-	const struct place_kind kind = { &line->class->place, priority, line->suspect };
+	const struct place_kind kind = round_kind(line, priority);
 
 	assert(line->class->known && line->class->waiting[priority] > 0);
 	if (round->chooser != line) {
@@ -642,10 +633,8 @@ begin_visit(struct round *round, struct round_queue *queue, int priority)
 		return;
 	visit->groups = arena_alloc(round->arena, classes * sizeof *visit->groups);
 	for (struct round_class *class = queue->classes; class; class = class->next)
-		for (int suspect = 1;
-		     suspect >= 0 && class->known && class->waiting[priority] && round_class_open(class); suspect--) {
-			struct round_line *line = &class->lines[suspect];
-
+		for (struct round_line *line = class->lines;
+		     line && class->known && class->waiting[priority] && round_class_open(class); line = line->next) {
 			line->stage = LINE_IDLE;
 			if (round->first(round->context, line, priority, &line->first))
 				add_line(group_of(visit, class), line);
@@ -687,6 +676,10 @@ assign_task(struct round *round, struct round_group *group, int priority, struct
 	class->queue->served = group->class->served;
 	group->class->served += slots;
 	round_use_limits(round, class, 1);
+	if (line->tries)
+		line->tries--;
+	else if (line->bar != BAR_NONE)
+		line->try_ms = 0; /* the other workers take the tasks, so no trial is needed */
 	round->assign(round->context, line, priority, worker);
 	worker->alone |= line->suspect;
 	choice_record_assignment(&round->choice, &worker->load);
@@ -891,9 +884,10 @@ find_starving(struct round *round, struct reservation *reservations)
 		for (struct round_queue *queue = round->waiting[priority] ? round->queues : NULL; queue;
 		     queue = queue->next)
 			for (struct round_class *class = queue->classes; class; class = class->next)
-				for (int i = 0;
-				     i < 2 && class->known && class->waiting[priority] && round_class_open(class); i++)
-					if (is_starving(round, reservations, &class->lines[i], priority, &one))
+				for (struct round_line *line = class->lines;
+				     line && class->known && class->waiting[priority] && round_class_open(class);
+				     line = line->next)
+					if (is_starving(round, reservations, line, priority, &one))
 						add_starving(round, reservations, &one);
 	if (reservations->count)
 		qsort(reservations->list, (size_t)reservations->count, sizeof *reservations->list, compare_by_wait);
@@ -939,6 +933,7 @@ choose_reserved_worker(struct round *round, const struct starving *one)
 {
 	const struct round_line *line = one->line;
 	const struct placing *placing = &line->class->place.placing;
+	const struct place_kind kind = round_kind(line, one->priority);
 	struct place_worker *best = NULL;
 
 	round_count_spread(round, line->class);
@@ -948,7 +943,7 @@ choose_reserved_worker(struct round *round, const struct starving *one)
 		    worker->lost || worker->draining || worker->unhealthy || worker->alone || worker->reserved;
 		const bool at_spread_limit = placing->spread_max && worker->spread_count >= placing->spread_max;
 
-		if (unavailable || at_spread_limit || place_barred(worker, &line->class->place))
+		if (unavailable || at_spread_limit || place_barred(worker, &kind))
 			continue;
 		/* place_match() is slow, so call it only for a worker that would be an improvement. */
 		if ((best && worker != one->previous && !frees_up_sooner(line, worker, best, one->previous)) ||
@@ -1003,13 +998,12 @@ reserve_one(struct round *round, struct reservation *reservations, const struct 
 }
 
 void
-round_reserve(struct round *round, struct round_class *class, int priority, struct place_worker *worker)
+round_reserve(struct round *round, struct round_line *line, int priority, struct place_worker *worker)
 {
-	struct round_line *line = &class->lines[false];
 	struct round_task first;
 	int at = 0;
 
-	assert(class->known);
+	assert(line->class->known);
 	assert(round->reserved_count <= RESERVED_MAX);
 	if (!round->first(round->context, line, priority, &first))
 		return;
@@ -1077,23 +1071,6 @@ book_slots(struct round *round, struct round_bound *bound)
 	bound->booked = true;
 }
 
-/*
- * Returns whether the task fits on its worker now. A pinned task cannot run elsewhere, so it is accepted even if tasks
- * of its class keep failing on that worker.
- */
-static bool
-has_room_for(const struct round_bound *bound, const struct place_kind *kind)
-{
-	struct place_worker *worker = bound->worker;
-	const int barred_count = worker->barred_count;
-
-	if (bound->pinned)
-		worker->barred_count = 0;
-	const bool room = place_now(kind, worker, false, NULL) == REFUSAL_NONE;
-	worker->barred_count = barred_count;
-	return room;
-}
-
 static int
 place_bound(struct round *round)
 {
@@ -1102,7 +1079,7 @@ place_bound(struct round *round)
 	for (int i = 0; i < round->bound_count; i++) {
 		struct round_bound *bound = &round->bound[i];
 		struct place_worker *worker = bound->worker;
-		const struct place_kind kind = { &bound->class->place, bound->priority, bound->suspect };
+		const struct place_kind kind = { &bound->class->place, bound->priority, bound->suspect, 0 };
 
 		assert(bound->class->known && round_class_open(bound->class));
 		bound->booked = false;
@@ -1111,7 +1088,7 @@ place_bound(struct round *round)
 		if (worker->lost || (worker->draining && !bound->drains) || worker->unhealthy ||
 		    place_match(kind.class, worker, NULL) != REFUSAL_NONE)
 			continue;
-		bool room = has_room_for(bound, &kind);
+		bool room = place_now(&kind, worker, false, NULL) == REFUSAL_NONE;
 		room = room && (bound->assigned_elsewhere || round_within_limits(round, bound->class));
 		if (room)
 			round->assign_bound(round->context, bound);
@@ -1170,6 +1147,7 @@ round_place(struct round *round, struct arena *arena)
 	round->offered = arena_alloc(round->arena, ((size_t)round->worker_count + 1) * sizeof *round->offered);
 	if (!round_count_limits(round))
 		return 0;
+	round->round++;
 	bar_workers(round);
 	round->given = place_bound(round);
 	reserve_workers(round);

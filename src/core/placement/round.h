@@ -6,8 +6,9 @@
  * workers and assigned tasks, but not on the number of waiting tasks.
  *
  * A "line" holds the waiting tasks of one class and priority in order of arrival. Suspects (tasks that may have crashed
- * a worker, and so must run alone) have a separate line. A "group" is a name that submitters give to tasks, in order to
- * share a queue fairly. Tasks are chosen by these rules, from the outermost to the innermost:
+ * a worker, and so must run alone) have a separate line, and so has each job or command that keeps failing on some
+ * worker. A "group" is a name that submitters give to tasks, in order to share a queue fairly. Tasks are chosen by
+ * these rules, from the outermost to the innermost:
  *
  *     priority   The highest goes first. A task that fits on no worker does not block others.
  *     queues     Queues share the slots by weight, using deficit round robin (Shreedhar and Varghese, 1995).
@@ -38,7 +39,13 @@ struct round_task {
 
 struct round_line {
 	struct round_class *class;
+	struct round_line *next; /* next line of the class; the caller adds those of workloads after lines[1] */
 	bool suspect;
+	uint32_t workload; /* the workload of all its tasks, or WORKLOAD_UNREAD; 0 = any */
+	bool failing;      /* set by the caller: a worker's streak for the workload has reached its limit */
+	enum bar bar;      /* whether the last round excluded workers on which the workload fails */
+	int tries, tried;  /* tasks that may still go to the excluded workers as a trial, and their initial number */
+	int64_t try_ms;    /* when the next such trial begins; 0 = none planned */
 	/* Progress in the current round and priority: filling idle slots, prefetching, or finished. */
 	enum {
 		LINE_IDLE,
@@ -65,13 +72,6 @@ struct round_class {
 	int64_t served;             /* slots assigned so far to the fair-share group, in thousandths */
 	struct round_group *visit;  /* the group's lines at the priority that is being placed */
 	int uses[LIMITS_MAX];       /* index in round.uses of each named limit */
-	/* last worker that completed a task of the class; never dereferenced */
-	const struct place_worker *last_success_worker;
-	int64_t last_success_ms; /* the time of that completion */
-	uint32_t barred_round;   /* value of round.round when place_bar() was last called for the class */
-	enum bar bar;            /* whether that call excluded workers on which the class fails */
-	int tried;               /* number of tasks last allowed onto the excluded workers as a trial */
-	int64_t try_ms;          /* when the next such trial begins; 0 = none planned */
 };
 
 struct round_queue {
@@ -100,7 +100,6 @@ struct round_bound {
 	int priority;
 	bool suspect;
 	bool assigned_elsewhere; /* the task is still assigned to another worker */
-	bool pinned;             /* the task can never run on another worker */
 	bool drains;             /* the worker is being drained for this task */
 	struct place_worker *worker;
 	void *task;  /* opaque to the round */
@@ -153,8 +152,9 @@ struct round {
 	 * later rounds.
 	 */
 	void (*assign_bound)(void *context, const struct round_bound *bound);
-	/* Returns the number of tasks of the class that the worker has. */
-	int (*count)(void *context, const struct round_class *class, const struct place_worker *worker);
+	/* Returns the number of tasks of the class and workload (0 = any) that the worker has. */
+	int (*count)(void *context, const struct round_class *class, uint32_t workload,
+	    const struct place_worker *worker);
 	/* Private to round.c: */
 	struct round_queue *turn[PRIORITY_MAX + 1];
 	struct policy_history history;
@@ -176,9 +176,7 @@ struct round {
 	int use_count, use_room;
 };
 
-/* A worker counts as healthy for a class for this long after a success, even while it is busy. */
-#define RECENT_SUCCESS_MS (10 * 60 * 1000)
-/* While the other workers are busy, workers on which a class keeps failing get a few of its tasks at this interval. */
+/* While the other workers are busy, workers on which a workload keeps failing get a few tasks at this interval. */
 #define TRIAL_INTERVAL_MS 30000
 #define RESERVE_AFTER_MS (5 * 60 * 1000) /* waiting time after which capacity is reserved for a task */
 #ifndef PREEMPT_AFTER_MS
@@ -196,6 +194,11 @@ void round_class_remove(struct round_class *class);
  */
 bool round_class_set_placing(struct round_class *class, const struct placing *placing);
 
+/* Returns the kind of the line's tasks at this priority. */
+struct place_kind round_kind(const struct round_line *line, int priority);
+/* Unlinks the empty line of a workload, and passes its reservation to the ordinary line. */
+void round_line_remove(struct round *round, struct round_line *line);
+
 /* Returns whether the state of the queue allows tasks of the class to be assigned. */
 bool round_class_open(const struct round_class *class);
 
@@ -205,11 +208,6 @@ bool round_class_open(const struct round_class *class);
  */
 void round_add_claim(struct round_class *class, int priority, struct place_worker *worker);
 void round_remove_claim(struct round_class *class, int priority, struct place_worker *worker);
-/*
- * Records that a task has ended on the worker. The worker then counts as healthy for the class (see RECENT_SUCCESS_MS),
- * unless it reports that the latest tasks of the class have failed.
- */
-void round_ended(struct round_class *class, const struct place_worker *worker, int64_t now_ms);
 /* Adds "more", which may be negative, to the number of waiting tasks. */
 void round_add_waiting(struct round *round, struct round_class *class, int priority, int more);
 
@@ -235,10 +233,10 @@ bool round_within_limits(const struct round *round, const struct round_class *cl
  */
 void round_count_spread(struct round *round, const struct round_class *class);
 /*
- * Reserves the worker for the first task of the class, however long that has waited, because tasks there are being
+ * Reserves the worker for the first task of the line, however long that has waited, because tasks there are being
  * preempted for it.
  */
-void round_reserve(struct round *round, struct round_class *class, int priority, struct place_worker *worker);
+void round_reserve(struct round *round, struct round_line *line, int priority, struct place_worker *worker);
 
 /*
  * Runs a round and returns the number of tasks assigned. Temporary memory comes from arena. Tasks that must go to one

@@ -41,15 +41,15 @@ on_stat(struct tree *tree, struct read *read, const struct zk_reply *reply)
 }
 
 /*
- * Starts reading the creation time of at most one task of the class: the first waiting task of the highest priority
- * that still needs it. Tasks with a retry record are skipped, as they have waited only since their last attempt.
+ * Unless the class already has such a read, starts reading the creation time of one task: the line's first task of the
+ * highest priority that still needs it. Tasks with a retry record have waited only since their last attempt.
  */
 static void
-read_age(struct tree *tree, struct class *class)
+read_age(struct tree *tree, struct class *class, const struct round_line *line)
 {
 	assert(tree->ready);
 	for (int priority = PRIORITY_MAX; priority >= PRIORITY_MIN && !class->age; priority--) {
-		struct task *task = class->round.waiting[priority] ? heap_first(&class->ready[priority][false]) : NULL;
+		struct task *task = heap_first(class_ready(line, priority));
 
 		if (!task || task->aged || task->retry_exists || task->seen_ms > tree->ready_ms ||
 		    (task->seen_ms > tree->now_ms - SCAN_INTERVAL_MS && !tree->once))
@@ -68,7 +68,8 @@ age_run(struct tree *tree)
 		tree->age_ms = tree->now_ms + SCAN_INTERVAL_MS;
 		for (struct queue *queue = tree->queues; queue; queue = queue->hh.next)
 			for (struct class *class = queue->classes; class; class = class->hh.next)
-				read_age(tree, class);
+				for (const struct round_line *line = class->round.lines; line; line = line->next)
+					read_age(tree, class, line);
 	}
 	plan_wake(tree->plan, tree->age_ms);
 }

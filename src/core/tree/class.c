@@ -6,6 +6,7 @@
 
 #include <assert.h>
 #include <stdlib.h>
+#include <utlist.h>
 
 #include "core/tree/claim.h"
 #include "core/tree/queue.h"
@@ -103,6 +104,49 @@ class_of(struct tree *tree, struct queue *queue, uint64_t hash)
 	return class;
 }
 
+struct waitlist *
+class_waitlist(const struct round_line *line)
+{
+	if (line == &line->class->lines[line->suspect])
+		return &((struct class *)line->class)->lists[line->suspect];
+	return &((struct workload_line *)line)->tasks;
+}
+
+struct heap *
+class_ready(const struct round_line *line, int priority)
+{
+	assert(priority <= PRIORITY_MAX);
+	return &class_waitlist(line)->ready[priority];
+}
+
+struct round_line *
+class_find_line(const struct class *class, uint32_t workload)
+{
+	struct round_line *line = class->round.lines[1].next;
+
+	while (line && line->workload != workload)
+		line = line->next;
+	return line;
+}
+
+static void
+free_waitlist(struct waitlist *list)
+{
+	for (int priority = 0; priority <= PRIORITY_MAX; priority++)
+		heap_free(&list->ready[priority]);
+}
+
+void
+class_free_line(struct tree *tree, struct workload_line *line)
+{
+	for (int i = 0; i < line->read_count; i++)
+		read_free(tree, line->reads[i]);
+	free_waitlist(&line->tasks);
+	round_line_remove(&tree->round, &line->round);
+	DL_DELETE(tree->workloads, line);
+	free(line);
+}
+
 void
 class_free(struct tree *tree, struct class *class)
 {
@@ -111,9 +155,10 @@ class_free(struct tree *tree, struct class *class)
 	assert(class_find(class->queue, class->hash) == class);
 	read_free(tree, class->read);
 	read_free(tree, class->age);
-	for (int priority = 0; priority <= PRIORITY_MAX; priority++)
-		for (int suspect = 0; suspect < 2; suspect++)
-			heap_free(&class->ready[priority][suspect]);
+	while (class->round.lines[1].next)
+		class_free_line(tree, (struct workload_line *)class->round.lines[1].next);
+	free_waitlist(&class->lists[0]);
+	free_waitlist(&class->lists[1]);
 	round_class_remove(&class->round);
 	HASH_DEL(class->queue->classes, class);
 	free(class);

@@ -12,6 +12,25 @@ enum class_phase {
 	CLASS_BAD
 };
 
+#define COMMAND_READS_MAX 32 /* payloads that workload.c reads at a time for one class */
+
+/* The waiting tasks of one line (struct round_line). */
+struct waitlist {
+	struct heap ready[PRIORITY_MAX + 1]; /* per priority, in submission order */
+	uint32_t why_round;                  /* the placement round for which waiting.c has cached "why" */
+	uint8_t why[PRIORITY_MAX + 1]; /* why the tasks in each heap wait: enum reason + 1; 0 = not computed yet */
+};
+
+/* The line of a workload that keeps failing on some worker, or of WORKLOAD_UNREAD; see workload.h. */
+struct workload_line {
+	struct round_line round; /* must be first */
+	struct waitlist tasks;
+	struct workload_line *prev, *next;     /* tree.workloads */
+	bool needed;                           /* the reports of the workers still call for the line */
+	struct read *reads[COMMAND_READS_MAX]; /* only for WORKLOAD_UNREAD; the first read_count may be pending */
+	int read_count, pending;
+};
+
 struct class
 {
 	struct round_class round; /* must be first; the placement requirements */
@@ -28,21 +47,20 @@ struct class
 	enum on_lost on_lost;
 	uint32_t crash_limit;
 	bool service;
-	uint32_t tasks; /* number of tasks of this class */
-	/*
-	 * Waiting tasks, indexed by priority and by whether they are suspected of crashing workers. Each heap is in
-	 * submission order.
-	 */
-	struct heap ready[PRIORITY_MAX + 1][2];
-	/* The placement round for which waiting.c has cached its results in "why". */
-	uint32_t why_round;
-	/* why the tasks in each ready heap wait: enum reason + 1; 0 = not computed yet */
-	uint8_t why[PRIORITY_MAX + 1][2];
+	uint32_t tasks;           /* number of tasks of this class */
+	struct waitlist lists[2]; /* the tasks of round.lines */
 };
 
 /* Returns the class with this hash, creating it if necessary. Its znode is read when its first task appears. */
 struct class *class_of(struct tree *tree, struct queue *queue, uint64_t hash);
 /* Returns the class with this hash, or NULL. */
 struct class *class_find(const struct queue *queue, uint64_t hash);
+/* Return the waiting tasks of a line of any class: all of them, or those of one priority. */
+struct waitlist *class_waitlist(const struct round_line *line);
+struct heap *class_ready(const struct round_line *line, int priority);
+/* Returns the class's line for the workload, or NULL. */
+struct round_line *class_find_line(const struct class *class, uint32_t workload);
+/* Frees the line of a workload, which must have no tasks. */
+void class_free_line(struct tree *tree, struct workload_line *line);
 /* Frees a class, which must have no tasks. */
 void class_free(struct tree *tree, struct class *class);

@@ -49,15 +49,14 @@ survey_spread(struct demand *demand, const struct class *class)
 	int i = 0;
 
 	for (const struct worker *worker = demand->tree->workers; worker; worker = worker->hh.next)
-		demand->copies[i++]->of_class = match_count(NULL, &class->round, &worker->place);
+		demand->copies[i++]->of_class = match_count(NULL, &class->round, 0, &worker->place);
 	place_spread(&class->round.place, demand->copies, demand->count);
 }
 
 /* Places count tasks on free slots, and adds those that do not fit to the demand of their queue. */
 static void
-add_tasks(struct demand *demand, const struct class *class, int priority, bool suspect, int64_t count)
+add_tasks(struct demand *demand, const struct class *class, struct place_kind kind, int64_t count)
 {
-	const struct place_kind kind = { &class->round.place, priority, suspect };
 	const struct placing *placing = &kind.class->placing;
 
 	if (placing->spread_max && demand->idle_count)
@@ -67,8 +66,8 @@ add_tasks(struct demand *demand, const struct class *class, int priority, bool s
 
 		while (count > 0 && place_now(&kind, worker, true, NULL) == REFUSAL_NONE &&
 		    place_match(kind.class, worker, NULL) == REFUSAL_NONE) {
-			place_take(worker, kind.class, priority);
-			worker->alone = suspect;
+			place_take(worker, kind.class, kind.priority);
+			worker->alone = kind.suspect;
 			if (placing->spread_max)
 				place_spread_one(worker);
 			count--;
@@ -101,14 +100,15 @@ add_prefetched(struct demand *demand, const struct worker *worker)
 
 		free -= task->class->round.place.placing.need.slots;
 		if (free < 0 && may_start(task->class) && !condition_bound_worker(task))
-			add_tasks(demand, task->class, task->priority, false, 1);
+			add_tasks(demand, task->class, task_kind(task), 1);
 	}
 }
 
 static void
-add_waiting(struct demand *demand, const struct class *class, int priority, bool suspect)
+add_waiting(struct demand *demand, const struct round_line *line, int priority)
 {
-	const int64_t waiting = class->ready[priority][suspect].count;
+	const struct class *class = (const struct class *)line->class;
+	const int64_t waiting = class_ready(line, priority)->count;
 
 	if (!waiting || !may_start(class))
 		return;
@@ -116,7 +116,7 @@ add_waiting(struct demand *demand, const struct class *class, int priority, bool
 	const int64_t count = waiting < room ? waiting : room;
 	round_use_limits(&demand->round, &class->round, count);
 	class->queue->demand.claims += count;
-	add_tasks(demand, class, priority, suspect, count);
+	add_tasks(demand, class, round_kind(line, priority), count);
 }
 
 void
@@ -137,8 +137,10 @@ demand_update(struct tree *tree)
 	for (int priority = PRIORITY_MAX; priority >= PRIORITY_MIN; priority--)
 		for (const struct queue *queue = tree->queues; queue; queue = queue->hh.next)
 			for (const struct class *class = queue->classes; class; class = class->hh.next) {
-				add_waiting(&demand, class, priority, true);
-				add_waiting(&demand, class, priority, false);
+				/* Tasks that need an empty worker come before the ordinary line. */
+				for (const struct round_line *line = &class->round.lines[1]; line; line = line->next)
+					add_waiting(&demand, line, priority);
+				add_waiting(&demand, &class->round.lines[0], priority);
 			}
 	arena_free(&arena);
 }

@@ -103,8 +103,7 @@ pick_task(struct tree *tree, struct worker *worker, struct task *task)
 static bool
 get_first_task(void *context, const struct round_line *line, int priority, struct round_task *first)
 {
-	const struct class *class = (const struct class *)line->class;
-	const struct task *task = heap_first(&class->ready[priority][line->suspect]);
+	const struct task *task = heap_first(class_ready(line, priority));
 
 	(void)context;
 	if (!task)
@@ -121,13 +120,13 @@ static void
 assign_task(void *context, struct round_line *line, int priority, struct place_worker *place)
 {
 	struct tree *tree = context;
-	struct class *class = (struct class *)line->class;
 	struct worker *worker = (struct worker *)place;
-	struct task *task = heap_first(&class->ready[priority][line->suspect]);
+	struct task *task = heap_first(class_ready(line, priority));
 
 	assert(task && task->priority == priority && task->suspect == line->suspect);
 	pick_task(tree, worker, task);
-	task->aux.claim->any = !line->suspect && !task->key_hash && !task->avoid;
+	task->aux.claim->any = !line->suspect && !task->key_hash && !task->avoid && line->bar == BAR_NONE &&
+	    line->workload != WORKLOAD_UNREAD;
 }
 
 /*
@@ -146,14 +145,14 @@ assign_bound(void *context, const struct round_bound *bound)
 }
 
 int
-match_count(void *context, const struct round_class *class, const struct place_worker *place)
+match_count(void *context, const struct round_class *class, uint32_t workload, const struct place_worker *place)
 {
 	const struct worker *worker = (const struct worker *)place;
 	int count = 0;
 
 	(void)context;
 	for (const struct claim *claim = worker->claims; claim; claim = claim->hh.next)
-		count += &claim->task->class->round == class;
+		count += &claim->task->class->round == class && (!workload || task_workload(claim->task) == workload);
 	return count;
 }
 
@@ -228,7 +227,6 @@ add_bound(struct tree *tree, const struct conditions *conditions)
 		.priority = task->priority,
 		.suspect = task->suspect,
 		.assigned_elsewhere = task->phase != TASK_BOUND,
-		.pinned = conditions->pinned,
 		.drains = drains,
 		.worker = &to->place,
 		.task = task };

@@ -27,10 +27,10 @@ int match_run(struct tree *tree, struct rng *rng, int most);
 /* Returns whether tasks of the queue may be assigned, ignoring a pause. */
 bool match_queue_open(const struct queue *queue);
 /*
- * Returns how many tasks of the class are assigned to a worker. place must belong to a struct worker; context is
- * unused.
+ * Returns how many tasks of the class and workload (0 = any) are assigned to a worker. place must belong to a struct
+ * worker; context is unused.
  */
-int match_count(void *context, const struct round_class *class, const struct place_worker *place);
+int match_count(void *context, const struct round_class *class, uint32_t workload, const struct place_worker *place);
 /* Refreshes the flags in worker.place that prevent assignments. They are not kept current between rounds. */
 void match_inspect(struct tree *tree, struct worker *worker);
 /* Returns the live, fully read incarnation of the worker with this name, or NULL. */

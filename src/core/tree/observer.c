@@ -255,13 +255,12 @@ reserve_as_leader(struct tree *tree)
 		const struct worker *worker = task ? worker_find_by_key(tree, known->subject) : NULL;
 
 		if (worker)
-			round->reserved[round->reserved_count++] =
-			    (struct round_reserved){ .line = &task->class->round.lines[task->suspect],
-				    .priority = task->priority,
-				    .worker = &worker->place,
-				    .preempting = known->kind == KNOWN_PREEMPTING,
-				    .seg = task->segment->seg,
-				    .seq = task->seq };
+			round->reserved[round->reserved_count++] = (struct round_reserved){ .line = task_line(task),
+				.priority = task->priority,
+				.worker = &worker->place,
+				.preempting = known->kind == KNOWN_PREEMPTING,
+				.seg = task->segment->seg,
+				.seq = task->seq };
 	}
 }
 

@@ -78,11 +78,57 @@ is_sooner(const void *a, const void *b)
 static const struct heap_order by_age = { is_older, offsetof(struct task, aux.position) };
 static const struct heap_order by_delay = { is_sooner, offsetof(struct task, aux.position) };
 
-static struct heap *
-ready_list(const struct task *task)
+uint32_t
+task_workload(const struct task *task)
 {
-	assert(task->priority <= PRIORITY_MAX);
-	return &task->class->ready[task->priority][task->suspect];
+	return task->job ? workload_of_job(task->job->token) : task->workload;
+}
+
+struct round_line *
+task_line(const struct task *task)
+{
+	struct round_line *lines = task->class->round.lines;
+	struct round_line *own =
+	    lines[1].next && !task->suspect ? class_find_line(task->class, task_workload(task)) : NULL;
+
+	return own ? own : &lines[task->suspect];
+}
+
+struct place_kind
+task_kind(const struct task *task)
+{
+	struct place_kind kind = round_kind(task_line(task), task->priority);
+
+	if (condition_bound_worker(task))
+		kind.workload = 0; /* the user has chosen the worker */
+	return kind;
+}
+
+static void
+join_line(struct task *task)
+{
+	heap_add(class_ready(task_line(task), task->priority), task, &by_age);
+}
+
+static void
+leave_line(struct task *task)
+{
+	for (const struct round_line *line = task->class->round.lines; line; line = line->next) {
+		struct heap *heap = class_ready(line, task->priority);
+
+		if (task->aux.position < heap->count && heap->items[task->aux.position] == task) {
+			heap_remove(heap, task, &by_age);
+			return;
+		}
+	}
+	assert(!"a waiting task is in no line");
+}
+
+void
+task_change_line(struct task *task)
+{
+	leave_line(task);
+	join_line(task);
 }
 
 /* Updates the counts when the task enters (more = 1) or leaves (more = -1) its phase. */
@@ -148,7 +194,7 @@ leave_phase(struct tree *tree, struct task *task)
 {
 	count_task(tree, task, -1);
 	if (task->phase == TASK_WAITING)
-		heap_remove(ready_list(task), task, &by_age);
+		leave_line(task);
 	else if (task->phase == TASK_DELAYED)
 		heap_remove(&tree->delayed, task, &by_delay);
 	else if (task->phase == TASK_READING)
@@ -168,7 +214,7 @@ task_move(struct tree *tree, struct task *task, enum phase phase)
 	assert(phase != TASK_DELAYED || task_is_early(tree, task));
 	leave_phase(tree, task);
 	if (phase == TASK_WAITING)
-		heap_add(ready_list(task), task, &by_age);
+		join_line(task);
 	if (phase == TASK_DELAYED)
 		heap_add(&tree->delayed, task, &by_delay);
 	task->phase = (uint8_t)phase;
@@ -197,6 +243,7 @@ task_new(struct tree *tree, struct segment *segment, const struct task_name *nam
 	task->class = class;
 	task->key_hash = name->key_hash;
 	task->seq = name->seq;
+	task->workload = WORKLOAD_UNREAD;
 	task->priority = name->priority <= PRIORITY_MAX ? name->priority : PRIORITY_MAX;
 	task->whole = name->whole;
 	task->is_job = name->job;

@@ -48,6 +48,7 @@ struct task {
 	uint32_t seq;
 	uint32_t number;     /* member number, if the task belongs to a job */
 	uint32_t runs;       /* number of earlier attempts, from the retry record; valid if retry_known */
+	uint32_t workload;   /* see task_workload() */
 	uint16_t retry_size; /* server memory used by the retry record */
 	uint8_t priority;
 	uint8_t phase;
@@ -98,6 +99,14 @@ void task_check_requests(struct tree *tree, struct task *task);
  * has no effect if a worker turns out to have the task, so repeat it when the task has been returned.
  */
 void task_end(struct tree *tree, struct task *task, enum task_state state, const char *reason);
+/* Returns the task's job or command as a workload, or WORKLOAD_UNREAD unless workload.c has read the command. */
+uint32_t task_workload(const struct task *task);
+/* Returns the line of its class in which the task waits, or would wait. */
+struct round_line *task_line(const struct task *task);
+/* Returns the task's kind for placement. */
+struct place_kind task_kind(const struct task *task);
+/* Moves a task in TASK_WAITING to its task_line(), after that may have changed. */
+void task_change_line(struct task *task);
 /* Returns whether the task is waiting for one of its conditions or for its job. */
 bool task_is_parked(const struct task *task);
 /* Returns whether the task's start time, or the end of its retry delay, is still in the future. */

@@ -18,6 +18,7 @@
 #include "core/tree/task.h"
 #include "core/tree/unreadable.h"
 #include "core/tree/worker.h"
+#include "core/tree/workload.h"
 
 /* ---- the order of reading ---- */
 
@@ -209,5 +210,6 @@ tree_run(struct tree *tree)
 	awaited_lookup_run(tree);
 	task_run_delayed(tree);
 	job_gate_run(tree);
+	workload_run(tree);
 	age_run(tree);
 }

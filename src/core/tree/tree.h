@@ -98,9 +98,10 @@ struct tree {
 	int64_t ready_ms;
 	int64_t next_check_ms; /* time of the next permission check (PERMISSION_POLL_MS) */
 	/* Changes that the leader has yet to act on: */
-	struct segment *changed; /* list; see segment_changed() */
-	bool place_due;          /* tasks or workers have changed, so a placement round is due */
-	bool size_changed;       /* the tree's use of server memory has changed */
+	struct segment *changed;         /* list; see segment_changed() */
+	struct workload_line *workloads; /* list of the lines of workloads in all classes (workload.h) */
+	bool place_due;                  /* tasks or workers have changed, so a placement round is due */
+	bool size_changed;               /* the tree's use of server memory has changed */
 	/*
 	 * The leader must rewrite its candidate znode, to publish a change or to learn the server time from the write.
 	 */

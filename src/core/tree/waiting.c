@@ -90,17 +90,22 @@ room_for(const struct place_class *class, const struct place_worker *worker)
 }
 
 /*
- * Lowers worker.next_room, for this priority and the lower ones, on each worker where tasks of the class wait only for
+ * Lowers worker.next_room, for this priority and the lower ones, on each worker where tasks of the line wait only for
  * a slot. A worker is skipped if a task of the same or a higher priority already waits there and needs no more
  * capacity.
  */
 static void
-add_next(struct tree *tree, struct class *class, int priority)
+add_next(struct tree *tree, const struct round_line *line)
 {
-	const struct place_kind kind = { &class->round.place, priority, false };
+	int priority = PRIORITY_MAX;
 
-	assert(class->round.known);
-	round_count_spread(&tree->round, &class->round);
+	while (priority > PRIORITY_MIN && !class_ready(line, priority)->count)
+		priority--;
+	if (priority == PRIORITY_MIN || line->suspect || !line->class->known || !round_class_open(line->class) ||
+	    !round_within_limits(&tree->round, line->class))
+		return;
+	const struct place_kind kind = round_kind(line, priority);
+	round_count_spread(&tree->round, line->class);
 	for (struct worker *worker = tree->workers; worker; worker = worker->hh.next) {
 		const struct place_worker *place = &worker->place;
 		const bool reserved =
@@ -139,15 +144,9 @@ find_next(struct tree *tree)
 			worker->next_room[priority] = INT64_MAX;
 	}
 	for (struct queue *queue = tree->queues; queue; queue = queue->hh.next)
-		for (struct class *class = queue->classes; class; class = class->hh.next) {
-			int priority = PRIORITY_MAX;
-
-			while (priority > PRIORITY_MIN && !heap_first(&class->ready[priority][false]))
-				priority--;
-			if (priority > PRIORITY_MIN && class->round.known && round_class_open(&class->round) &&
-			    round_within_limits(&tree->round, &class->round))
-				add_next(tree, class, priority);
-		}
+		for (struct class *class = queue->classes; class; class = class->hh.next)
+			for (const struct round_line *line = class->round.lines; line; line = line->next)
+				add_next(tree, line);
 }
 
 /* Returns whether tasks of a higher priority get the next free slots on every worker that could take this task. */
@@ -196,9 +195,10 @@ reason_or_limit(const struct tree *tree, const struct class *class, enum reason 
 }
 
 static enum reason
-find_reason(struct tree *tree, struct class *class, int priority, bool suspect)
+find_reason(struct tree *tree, const struct round_line *line, int priority)
 {
-	const struct place_kind kind = { &class->round.place, priority, suspect };
+	const struct class *class = (const struct class *)line->class;
+	const struct place_kind kind = round_kind(line, priority);
 
 	if (!class->round.known)
 		return class_reason(class);
@@ -207,17 +207,19 @@ find_reason(struct tree *tree, struct class *class, int priority, bool suspect)
 	return reason == REASON_NO_SLOT && is_outranked(tree, class, &kind) ? REASON_PRIORITY : reason;
 }
 
-enum reason
-waiting_line(struct tree *tree, struct class *class, int priority, bool suspect)
+/* Returns why the tasks of a line and priority have not been assigned; they all share one reason. */
+static enum reason
+line_reason(struct tree *tree, const struct round_line *line, int priority)
 {
-	uint8_t *why = &class->why[priority][suspect];
+	struct waitlist *list = class_waitlist(line);
+	uint8_t *why = &list->why[priority];
 
 	assert(priority >= PRIORITY_MIN && priority <= PRIORITY_MAX);
-	if (class->why_round != tree->round.round)
-		memset(class->why, 0, sizeof class->why);
-	class->why_round = tree->round.round;
+	if (list->why_round != tree->round.round)
+		memset(list->why, 0, sizeof list->why);
+	list->why_round = tree->round.round;
 	if (!*why)
-		*why = (uint8_t)(find_reason(tree, class, priority, suspect) + 1);
+		*why = (uint8_t)(find_reason(tree, line, priority) + 1);
 	return (enum reason)(*why - 1);
 }
 
@@ -245,7 +247,7 @@ bound_reason(struct tree *tree, const struct task *task)
 {
 	struct worker *to = match_worker(tree, condition_bound_worker(task));
 	struct round_class *class = &task->class->round;
-	const struct place_kind kind = { &class->place, task->priority, task->suspect };
+	const struct place_kind kind = task_kind(task);
 
 	assert(task->phase == TASK_BOUND);
 	if (!class->known)
@@ -387,7 +389,7 @@ waiting_reason(struct tree *tree, const struct task *task)
 	case TASK_JOB:
 		return task->job && task->job->live ? waiting_reason(tree, job_first_member(task->job)) : REASON_READY;
 	case TASK_WAITING:
-		return waiting_line(tree, task->class, task->priority, task->suspect);
+		return line_reason(tree, task_line(task), task->priority);
 	default:
 		return REASON_UNKNOWN;
 	}

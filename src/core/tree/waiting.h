@@ -18,8 +18,6 @@ struct task;
 enum task_state waiting_state(const struct task *task);
 /* Returns why the task is not running; REASON_NONE if it is. */
 enum reason waiting_reason(struct tree *tree, const struct task *task);
-/* Returns why the ready tasks in class->ready[priority][suspect] have not been assigned; they all share one reason. */
-enum reason waiting_line(struct tree *tree, struct class *class, int priority, bool suspect);
 /*
  * Returns why a task in an inbox waits: there is no leader, the leader is still reading, or it has not moved the task
  * yet. May be called at any time.

@@ -390,18 +390,24 @@ update_capacity(struct worker *worker, const struct rec_report *report, bool fut
 	return changed;
 }
 
-/* Copies the failure streaks from a report, and returns whether they have changed. */
+/* Copies the failure streaks and successes from a report, and returns whether they have changed. */
 static bool
 update_streaks(struct worker *worker, const struct rec_report *report)
 {
 	int count = report->streak_count < STREAKS_MAX ? report->streak_count : STREAKS_MAX;
-	bool changed = count != worker->place.streak_count;
+	bool changed = count != worker->place.streak_count || report->succeeded_count != worker->place.succeeded_count;
 
+	assert(report->succeeded_count <= SUCCEEDED_MAX);
+	for (int i = 0; i < report->succeeded_count; i++) {
+		changed |= worker->place.succeeded[i] != report->succeeded[i];
+		worker->place.succeeded[i] = report->succeeded[i];
+	}
+	worker->place.succeeded_count = report->succeeded_count;
 	for (int i = 0; i < count; i++) {
 		struct streak *streak = &worker->streaks[i];
 
-		changed |=
-		    streak->class_hash != report->streaks[i].class_hash || streak->failed != report->streaks[i].failed;
+		changed |= streak->workload != report->streaks[i].workload ||
+		    streak->failed != report->streaks[i].failed || streak->abnormal != report->streaks[i].abnormal;
 		*streak = report->streaks[i];
 		streak->queue = strncpy(worker->streak_queues[i], report->streaks[i].queue, QUEUE_NAME_MAX);
 	}
@@ -476,8 +482,6 @@ resolve_claim(struct tree *tree, struct claim *claim, const struct rec_report *r
 	assert(report_resolves(report, n));
 	if (report_returned(report, n))
 		avoid_worker(task, worker);
-	else
-		round_ended(&task->class->round, &worker->place, tree->now_ms);
 	claim_free(tree, claim);
 	if (!worker->read_once && !task->segment->listed)
 		/* during takeover, the later listing of the segment finds the task if it is still live */

@@ -55,6 +55,7 @@ struct claim {
 	enum claim_state state;
 	uint32_t listed_in; /* number of the last listing that contained the claim */
 	int64_t seen_ms;
+	uint32_t passed; /* value of worker.starting.round when failure_streak_may_start() last held the claim back */
 	int64_t started_ms; /* when the attempt started; 0 = not yet, or before the coordinator restarted */
 
 	/* Orders from the leader (order.c). The masks have the bit 1 << verb. */

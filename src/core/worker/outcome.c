@@ -212,8 +212,8 @@ outcome_ended(struct worker *worker, uint64_t n, const struct outcome *outcome)
 		drain_note_files(worker, outcome->files_bytes);
 	/*
 	 * Leave quick failures out of the mean run time, because a short mean makes the leader send more tasks; the
-	 * exception is a class that is already reported as failing. A service in a crash loop is a single task, and is
-	 * no evidence of the worker's health or speed.
+	 * exception is a workload that is already reported as failing. A service in a crash loop is a single task, and
+	 * is no evidence of the worker's health or speed.
 	 */
 	if (!claim_is_service(claim) && failure_streak_ended(worker, claim) && outcome->started_wall_ms)
 		report_add_run(worker, outcome);

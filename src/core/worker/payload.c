@@ -34,6 +34,7 @@ payload_keep(struct claim *claim, const struct rec_task *task)
 	own->len = task->text ? task->len : 0;
 	own->text = memcpy(xcalloc(own->len + 1, 1), task->text ? task->text : "", own->len);
 	own->policy = task->policy ? xmemdup(task->policy, sizeof *task->policy) : NULL;
+	own->workload = task->workload;
 	own->noop = task->noop;
 	own->job_files = task->job_files;
 	own->redirects = task->redirects;
@@ -167,6 +168,7 @@ payload_keep_batch(struct batch *batch, const struct rec_batch *record)
 			.item = arena_string(arena, task->item),
 			.return_spec = arena_string(arena, task->return_spec),
 			.invalid = arena_string(arena, task->invalid),
+			.workload = task->workload,
 			.noop = task->noop,
 			.job_files = task->job_files,
 			.redirects = task->redirects,

@@ -23,6 +23,7 @@ struct payload {
 	const char *name, *invalid;             /* the task's label, and why it is invalid; both may be NULL */
 	const char *submitter, *command, *item; /* may be NULL */
 	const char *return_spec;                /* as in struct rec_task */
+	uint32_t workload;                      /* as in struct rec_task */
 	bool noop;                              /* the task starts no process */
 	bool redirects;                         /* as in struct rec_task */
 	bool job_files;                         /* the task needs the shared fields of its job (claim.shared) */
@@ -54,14 +55,6 @@ struct cached_class {
 	struct need need;
 	bool missing;    /* the class is missing or unreadable; its tasks are treated as at-most-once */
 	uint32_t passed; /* value of worker.starting.round when a claim of the class last could not start */
-	struct class_streak {
-		int failed, worst;          /* consecutive failures now, and the most that were followed by a success */
-		int ignored;                /* successes since the last failure that were too short to end the streak */
-		unsigned successes;         /* successes while worst is nonzero; worst is halved at regular counts */
-		int64_t last_success_ms;    /* time of the last success; 0 = none */
-		int64_t run_ms;             /* run time of the last failed task */
-		int64_t pause_ms, again_ms; /* length and end of the pause before a failing class is tried again */
-	} streak;
 };
 
 /* ---- payload.c ---- */

@@ -158,7 +158,7 @@ on_dir_read(struct worker *worker, const struct zk_reply *reply)
 	recovery->report.draining = true; /* lets the leader delete the assignment znode as soon as it is empty */
 	/* Drop the strings and lists that point into the reply; they are no longer needed. */
 	recovery->report.unhealthy_reason = recovery->report.keys = NULL;
-	recovery->report.unstarted_count = recovery->report.streak_count = 0;
+	recovery->report.unstarted_count = recovery->report.streak_count = recovery->report.succeeded_count = 0;
 	recovery->report.process.host = arena_string(&recovery->arena, report->process.host);
 	recovery->report.process.boot = arena_string(&recovery->arena, report->process.boot);
 	resolved_load(&recovery->resolved, report);

@@ -21,7 +21,7 @@ struct reported_values {
 	int unstarted; /* number of claims that are waiting for capacity */
 	bool draining, disk_full;
 	char unhealthy_reason[UNHEALTHY_REASON_SIZE];
-	int failing; /* number of classes with a failure streak */
+	int failing; /* from failure_streak_failing() */
 	uint64_t returned_total;
 	struct ev_load load;
 	int64_t at_ms;
@@ -109,14 +109,38 @@ void health_unkillable(struct worker *worker, uint64_t n, int64_t pid);
 void health_drive(struct worker *worker);
 
 /* ---- failure_streak.c ---- */
+struct failure_streak {
+	struct streak counts;
+	char queue[QUEUE_NAME_MAX + 1]; /* storage for counts.queue */
+	int ignored;                    /* successes since the last failure that were too short to end the streak */
+	unsigned successes;             /* successes while counts.worst is nonzero, which is halved at regular counts */
+	int64_t used_ms;                /* when the last task ended */
+	int64_t run_ms;                 /* run time of the last failed task */
+	int64_t pause_ms, again_ms;     /* length and end of the pause before a failing workload is tried again */
+};
+
+/* When one of these lists is full, a new workload replaces the least useful entry. */
+struct failure_streaks {
+	struct failure_streak list[STREAKS_MAX];
+	int count;
+	struct success {
+		uint32_t workload; /* 0 = unused */
+		bool recurs;       /* the workload is a job, or has succeeded more than once */
+		int64_t at_ms;
+	} succeeded[SUCCEEDED_MAX];
+};
+
 /*
  * Records the outcome of an attempt. Returns false if its run time must be left out of the statistics, because it
  * failed quickly and this worker may be the cause.
  */
 bool failure_streak_ended(struct worker *worker, const struct claim *claim);
-bool failure_streak_may_start(struct worker *worker,
-    const struct claim *wanted); /* Returns whether the claim may start now. If not, a wake-up is scheduled. */
+/*
+ * Returns whether the claim may start now. If not, schedules a wake-up, and marks all claims of its workload as passed
+ * in this round.
+ */
+bool failure_streak_may_start(struct worker *worker, const struct claim *wanted);
 void failure_streak_drive(struct worker *worker);
-/* Returns the number of classes whose tasks all fail on this worker. */
+/* Returns the number of workloads whose tasks all fail on this worker. */
 int failure_streak_failing(const struct worker *worker);
 void failure_streak_report(struct worker *worker, struct rec_report *report);

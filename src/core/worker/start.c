@@ -18,10 +18,10 @@
 #define FRAGMENTED_MS 60000
 
 /*
- * Returns the next READY claim to try, or NULL. Classes that were skipped in this round are ignored. The highest
- * priority wins, then the class with the lowest claim number, then the oldest task of that class. Age does not count
- * between classes: the leader has already ordered them, and older tasks that arrive later must not keep overtaking.
- * *from is the index at which the search begins, and is advanced to the first READY claim.
+ * Returns the next READY claim to try, or NULL. Classes and claims that were skipped in this round are ignored. The
+ * highest priority wins, then the class with the lowest claim number, then the oldest task of that class. Age does not
+ * count between classes: the leader has already ordered them, and older tasks that arrive later must not keep
+ * overtaking. *from is the index at which the search begins, and is advanced to the first READY claim.
  */
 static struct claim *
 next_start(const struct worker *worker, int *from)
@@ -37,7 +37,7 @@ next_start(const struct worker *worker, int *from)
 			continue;
 		if (left-- == worker->claims.in_state[CLAIM_READY])
 			*from = i;
-		if (claim->class->passed == worker->starting.round ||
+		if (claim->class->passed == worker->starting.round || claim->passed == worker->starting.round ||
 		    (worker->draining && !claim_is_exempt(worker, &claim->node)))
 			continue;
 		if (!best || claim->node.task.priority > best->node.task.priority ||
@@ -264,7 +264,6 @@ start_drive(struct worker *worker)
 				continue;
 			}
 		} else if (!failure_streak_may_start(worker, claim)) {
-			claim->class->passed = worker->starting.round;
 			continue;
 		} else if (must_yield(worker, claim) || !renew_holds(worker, is_exclusive(claim))) {
 			return; /* the reply to the pending read or lease renewal triggers another attempt */

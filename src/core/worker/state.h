@@ -20,7 +20,7 @@
  *     range.c           handles znodes that hold a range of claims
  *     report.c          builds the report to the leader
  *     health.c          decides whether the worker is healthy
- *     failure_streak.c  detects classes whose tasks all fail on this worker
+ *     failure_streak.c  detects jobs and commands whose tasks all fail on this worker
  *     renew.c           renews the lease
  *     claim.c           the list of claims and their state machine
  *     capacity.c        accounts for slots and resources
@@ -120,6 +120,7 @@ struct worker {
 		struct cached_class **list;
 		int count, room;
 	} classes;
+	struct failure_streaks streaks;
 	struct {
 		struct queue_hooks **list;
 		int count, room;

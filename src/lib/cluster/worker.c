@@ -12,6 +12,7 @@
 #include <string.h>
 
 #include "base/conf.h"
+#include "core/tree/workload.h"
 #include "core/util/alloc.h"
 #include "core/util/keywords.h"
 #include "lib/api/method.h"
@@ -55,13 +56,13 @@ describe_drain(const struct rec_drain *drain, int64_t since_ms)
 }
 
 static void
-add_report(json_t *item, const struct tree *tree, const struct snapshot_report *seen)
+add_report(json_t *item, const struct tree *tree, const struct worker *worker, const struct snapshot_report *seen)
 {
 	const struct rec_report *report = &seen->report;
 	const int64_t age_ms = clock_age(tree, seen->mtime_ms);
 
 	for (int i = report->streak_count - 1; i >= 0; i--)
-		if (report->streaks[i].failed >= streak_limit(report->streaks[i].worst))
+		if (workload_blames(tree, worker, &report->streaks[i]))
 			put_string(item, "failing", report->streaks[i].queue);
 	put_string(item, "host", report->process.host);
 	put_words(item, "keys", report->keys);
@@ -170,7 +171,7 @@ describe_worker(const struct tree_snapshot *snapshot, const struct worker *worke
 	put_int(item, "running", report ? report->report.in_use : 0);
 	put_int(item, "claims", (int64_t)worker->unresolved);
 	if (report)
-		add_report(item, tree_snapshot_tree(snapshot), report);
+		add_report(item, tree_snapshot_tree(snapshot), worker, report);
 	if (record)
 		add_record(item, record, worker);
 	return item;

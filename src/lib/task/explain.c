@@ -137,7 +137,7 @@ static json_t *
 describe_candidate(struct arena *arena, const struct found_task *found, const struct worker *worker)
 {
 	const struct task *task = found->task;
-	const struct place_kind kind = { &task->class->round.place, task->priority, task->suspect };
+	const struct place_kind kind = task_kind(task);
 	const char *to = condition_bound_worker(task), *resource = NULL;
 	/* The record of a lost worker disappeared with its session. */
 	const enum refusal refusal =

@@ -90,9 +90,11 @@ count_in_queue(const struct task *task, const struct class *other, struct positi
 	for (int priority = PRIORITY_MIN; priority < task->priority; priority++)
 		position->behind += other->round.waiting[priority];
 	/* Groups take turns, so the order between them does not matter. */
-	for (int suspect = 0; suspect < 2 && other->round.group == task->class->round.group; suspect++)
-		for (uint32_t i = 0; i < other->ready[task->priority][suspect].count; i++)
-			count_in_order(task, other->ready[task->priority][suspect].items[i], position);
+	if (other->round.group != task->class->round.group)
+		return;
+	for (const struct round_line *line = other->round.lines; line; line = line->next)
+		for (uint32_t i = 0; i < class_ready(line, task->priority)->count; i++)
+			count_in_order(task, class_ready(line, task->priority)->items[i], position);
 }
 
 static void

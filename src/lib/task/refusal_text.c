@@ -123,7 +123,7 @@ refusal_text(struct arena *arena, const struct place_worker *worker, const struc
 	case REFUSAL_RESERVED:
 		return "for a task that has waited longer";
 	case REFUSAL_FAILING:
-		return "several similar tasks have failed there in a row";
+		return "the same job or command has failed there several times in a row";
 	case REFUSAL_SPREAD:
 		return describe_spread(arena, worker, placing);
 	default:

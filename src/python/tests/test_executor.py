@@ -53,6 +53,15 @@ def test_own_exception_with_the_remote_traceback(executor):
     assert (future.task.state, future.task.output()) == ("failed", b"working\n")
 
 
+def test_exceptions_are_not_blamed_on_the_worker(executor):
+    """Workers ignore exit code 65, and count the other failures of each function as those of a separate command."""
+    raising, other = executor.submit(int, "a typo"), executor.submit(os._exit, 1)
+    assert isinstance(raising.exception(), ValueError) and other.exception()
+    assert (raising.task.exit_code, other.task.exit_code) == (65, 1)
+    first, second = (executor._make_task(function, set())[0]["argv"] for function in (int, float))
+    assert first != second
+
+
 def test_exception_after_the_last_retry(cluster):
     with zkq.Executor(retries=1, retry_delay=0.01) as executor:
         future = executor.submit(divmod, 1, 0)

@@ -31,9 +31,10 @@ NAME_MAX = 32  # characters of a function's name; at most 128 bytes, which is th
 # The executor sets these fields itself, or they would not work for many tasks.
 RESERVED = {"argv", "command", "cwd", "idempotency_key", "restart", "return", "script", "shell", "stdin"}
 RESERVED |= {"argv_base64", "files_base64", "noop", "stdin_base64"}
-# Arguments: the runner, the client's version, and the interpreters to try.
+# Arguments: the runner, the client's version, the function's name, and the interpreters to try. The name only makes the
+# calls of each function a separate command, for which the workers count failures separately.
 LAUNCHER = (
-    'r=$0 v=$1; shift; for p; do command -v "$p" >/dev/null && exec "$p" -B "$r" "$v"; done; '
+    'r=$0 v=$1; shift 2; for p; do command -v "$p" >/dev/null && exec "$p" -B "$r" "$v"; done; '
     'echo "no Python interpreter found; tried: $*" >&2; exit 127'
 )
 
@@ -79,9 +80,8 @@ class Executor(concurrent.futures.Executor):
         self._read_files()  # reports a missing file early
         if max_workers:
             options["limits"] = {**options.get("limits", {}), f"python-{uuid.uuid4().hex[:12]}": max_workers}
-        pythons = [python] if python else [sys.executable, "python%d.%d" % sys.version_info[:2], "python3"]
-        command = ["/bin/sh", "-c", LAUNCHER, _payload.RUNNER, _runner.get_version(), *pythons]
-        self._template = make_task({**options, "command": command, "return": _runner.VALUES_FILE})
+        self._pythons = [python] if python else [sys.executable, "python%d.%d" % sys.version_info[:2], "python3"]
+        self._template = make_task({**options, "command": self._make_command(""), "return": _runner.VALUES_FILE})
         self._max_workers, self._queue = max_workers, queue
         self._client = client or _get_default_client()
         self._client.call("task.submit", tasks=[self._template], queue=queue, dry_run=True)  # validates the options
@@ -166,11 +166,15 @@ class Executor(concurrent.futures.Executor):
                 weakref.finalize(self, _close_abandoned, self._tracker)
             self._tracker.add(work)
 
+    def _make_command(self, name: str) -> list[str]:
+        return ["/bin/sh", "-c", LAUNCHER, _payload.RUNNER, _runner.get_version(), name, *self._pythons]
+
     def _make_task(self, fn: Callable[..., Any], modules: set[str]) -> tuple[Json, list[str]]:
         """Return a task without its input, and the local modules that it lacks."""
         archive, unsent_modules = _payload.pack_files(modules, self._read_files())
         name = str(getattr(getattr(fn, "func", fn), "__name__", type(fn).__name__))[:NAME_MAX]
-        return {"name": name, **self._template, "files_base64": archive}, unsent_modules
+        task = {"name": name, **self._template, "argv": self._make_command(name), "files_base64": archive}
+        return task, unsent_modules
 
     def _pickle_chunk(self, fn: Callable[..., Any], calls: list[tuple[Any, ...]], modules: set[str]) -> list[bytes]:
         """Return the input for one task, or for several if the calls do not fit into one."""

@@ -16,6 +16,7 @@ import zlib
 
 RESULT_MAX = 4096  # the limit of $ZKQ_RESULT_FILE
 VALUES_FILE = "zkq-values"  # the returned file for an outcome that exceeds RESULT_MAX
+EXIT_CALL_FAILED = 65  # EX_DATAERR, which is never blamed on the worker; see HEALTH in zkq-worker(8)
 PROTOCOL = 4  # all versions of Python can read it, which the report of a version mismatch needs
 
 
@@ -47,21 +48,21 @@ def describe(error: BaseException, problem: str | None = None) -> tuple[bytes | 
         return None, f"the function raised an exception that cannot be pickled: {summary}", trace
 
 
-def run(version: str) -> tuple[list[object], tuple[bytes | None, str, str] | None]:
-    """Load and run the calls, and return their outcome."""
+def run(version: str) -> tuple[list[object], tuple[bytes | None, str, str] | None, int]:
+    """Load and run the calls. Return their outcome, and the exit code: 1 if this machine cannot load them."""
     if version != get_version():
         message = f"{sys.executable} is {get_version()}, but the client uses {version}"
-        return [], (None, f"{message}; install that version, or select it with Executor(python=...)", "")
+        return [], (None, f"{message}; install that version, or select it with Executor(python=...)", ""), 1
     try:
         initializer, function, calls, kwargs = pickle.loads(zlib.decompress(sys.stdin.buffer.read()))
     except ModuleNotFoundError as error:
         remedy = "install it there, or select another interpreter with Executor(python=...)"
-        return [], (None, f"{sys.executable} has no module {error.name!r}; {remedy}", describe(error)[2])
+        return [], (None, f"{sys.executable} has no module {error.name!r}; {remedy}", describe(error)[2]), 1
     except Exception as error:
         problem = "cannot load the function and its arguments"
         if isinstance(error, AttributeError) and "__main__" in str(error):
             problem += " (move functions with decorators such as lru_cache from the main script into a module)"
-        return [], describe(error, problem)
+        return [], describe(error, problem), 1
     values: list[object] = []
     try:
         if initializer:
@@ -69,27 +70,27 @@ def run(version: str) -> tuple[list[object], tuple[bytes | None, str, str] | Non
         for args in calls:
             values.append(function(*args, **kwargs))
     except BaseException as error:
-        return values, describe(error)
-    return values, None
+        return values, describe(error), EXIT_CALL_FAILED
+    return values, None, 0
 
 
 def main() -> int:
-    """Write the outcome. The exit code is 1 after a failure, so that zkq reports it and can retry the task."""
+    """Write the outcome. The exit code is not 0 after a failure, so that zkq reports it and can retry the task."""
     # The function may change the directory and the environment.
     values_path, result_path = os.path.abspath(VALUES_FILE), os.environ["ZKQ_RESULT_FILE"]
     open(values_path, "wb").close()  # a task fails if a file to return is missing
-    values, failure = run(sys.argv[1])
+    values, failure, status = run(sys.argv[1])
     try:
         data = dump((values, failure)) if values else pickle.dumps((values, failure), PROTOCOL)
     except Exception as error:
         failure = describe(error, "the function returned a value that cannot be pickled")
-        data = pickle.dumps(([], failure), PROTOCOL)
+        data, status = pickle.dumps(([], failure), PROTOCOL), EXIT_CALL_FAILED
     data = zlib.compress(data, 1)
     with open(result_path if len(data) <= RESULT_MAX else values_path, "wb") as file:
         file.write(data)
     if failure:
         print(failure[2] or failure[1], file=sys.stderr)
-    return 1 if failure else 0
+    return status
 
 
 if __name__ == "__main__":
