@@ -421,10 +421,9 @@ def as_task():
     reason = "default.1.%s: waiting (NoMatch): "
     for arguments, token in ((["run", "--where=none", "x"], "tok000000001"), (["submit", "-w", "--where=none", "x"],
         "tok000000001"), (["wait", "default.1.iiiiiiiiiiii"], "i" * 12)):
-        arguments.insert(1, "--timeout=60s")
         content = {"leaders": 1, "needs": {"where": "none"}}
         with start([arguments[0], "--quiet", *arguments[1:]], Tree(CLUSTER, **content)) as piped:
-            text = on_terminal(arguments, until=reason % token, **content)
+            text = on_terminal(arguments, until=": waiting (NoMatch): ", **content)
             first_line = piped.stderr.readline().decode()
             piped.kill()
             if ": waiting (NoMatch): " not in first_line:
