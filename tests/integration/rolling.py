@@ -111,7 +111,7 @@ class Rolling(unittest.TestCase):
                 self.assertEqual(cluster.zkq("wait", retry(cluster, selected)).returncode, 125)
             self.assertEqual(ledger.lines(), [["w1"]] * 3)
             done = cluster.zkq("run", "--quiet", "--all-workers", *command)
-            self.assertEqual((done.returncode, done.stderr.count("systemd-run")), (125, 2), done.stderr)
+            self.assertEqual((done.returncode, len(re.findall("warning: .*systemd-run", done.stderr))), (125, 2), done.stderr)
             cluster.judge()
 
     def test_reason_for_waiting(self):

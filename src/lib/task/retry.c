@@ -192,7 +192,8 @@ detach_member(struct retry *retry, struct retry_task *task)
 	if (retry->job_over_limit && task->when.on)
 		return arena_printf(arena,
 		    "the selected members would run on more workers at once than their job allows; "
-		    "to run them in turn: zkq retry %s (to leave out a worker that is gone, run 'zkq worker remove' first)",
+		    "to run them in turn: zkq retry %s "
+		    "(to leave out a worker that is gone, run 'zkq worker remove' first)",
 		    retry->job.name);
 	if (task->has_needs && task->result.attempt == 0 && !retry->no_deps)
 		return "it waits for other members; retry the job, or use --no-deps to run it anyway";
