@@ -15,6 +15,7 @@ import zkq
 SLOTS = 6
 # Only a hang takes this long.
 PATIENCE_S = 60
+TEST_TIMEOUT_S = 600
 
 
 def pytest_configure():
@@ -43,6 +44,15 @@ def pytest_runtest_logreport(report):
 def cluster():
     with zkq.dev(slots=SLOTS) as cluster:
         yield cluster
+
+
+@pytest.fixture(autouse=True)
+def fail_on_hang():
+    """Fail a test that hangs, with a traceback that shows where."""
+    signal.signal(signal.SIGALRM, lambda *_: pytest.fail(f"timed out after {TEST_TIMEOUT_S} s"))
+    signal.alarm(TEST_TIMEOUT_S)
+    yield
+    signal.alarm(0)
 
 
 @pytest.fixture(autouse=True)

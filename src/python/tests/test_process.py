@@ -13,12 +13,13 @@ import zkq
 def test_ctrl_c_interrupts_a_wait_and_keeps_the_client(script, url):
     process = script(
         """
-        import os, signal, sys, threading, zkq
+        import signal, sys, threading, zkq
         client = zkq.Client(sys.argv[1] or None)
         task = client.submit(["echo", "survived"], hold=True)
         for block in task.wait, lambda: list(task.follow()):
             try:
-                threading.Timer(0.05, os.kill, (os.getpid(), signal.SIGINT)).start()
+                # The timer's thread receives the signal, so the system call of the main thread is not interrupted.
+                threading.Timer(0.05, signal.raise_signal, [signal.SIGINT]).start()
                 block()
             except KeyboardInterrupt:
                 print("interrupted")

@@ -17,6 +17,7 @@ from ._definition import decode
 from ._errors import Error, Json, OutcomeUnknown, RemoteError, Timeout, Unreachable, check_item
 from ._runner import VALUES_FILE
 from ._task import Task, make_failure
+from ._transport import SIGNAL_CHECK_S
 
 T = TypeVar("T")
 
@@ -90,7 +91,8 @@ class Tracker:
         """Wait for the end of the thread. Thread.join() cannot be repeated after Ctrl-C has interrupted it."""
         if threading.current_thread() is self._thread:
             raise RuntimeError("the callback of a future cannot wait for its executor; use shutdown(wait=False)")
-        self._ended.wait()
+        while not self._ended.wait(SIGNAL_CHECK_S):
+            pass
 
     def _post(self, function: Any, *args: Any) -> None:
         def run() -> None:

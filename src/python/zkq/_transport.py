@@ -15,6 +15,9 @@ from ._errors import Json, Timeout
 
 # A call is paused while this many items are unread, which bounds the memory that a slow reader of output needs.
 BACKLOG_MAX = 64
+# A signal does not interrupt a wait for a lock if it arrives just before the wait or in another thread. Python runs
+# its handler only when the wait ends, so no single wait is longer than this.
+SIGNAL_CHECK_S = 0.5
 
 
 def get_ids(item: Json) -> set[str]:
@@ -62,14 +65,19 @@ class Call:
         if self._messages.empty() and self._paused:
             self._paused = False
             self.set_paused(False)
-        timeout = None if deadline is None else max(0.0, deadline - time.monotonic())
         try:
             if blocking.get():
-                return self._messages.get(timeout=timeout)
-            await self._wait_readable(timeout)
+                return self._get_blocking(deadline)
+            await self._wait_readable(None if deadline is None else max(0.0, deadline - time.monotonic()))
             return self._messages.get_nowait()
         except queue.Empty:
             raise Timeout(f"{self.method}: the timeout has passed") from None
+
+    def _get_blocking(self, deadline: float | None) -> Json:
+        while deadline is None or deadline - time.monotonic() > SIGNAL_CHECK_S:
+            with contextlib.suppress(queue.Empty):
+                return self._messages.get(timeout=SIGNAL_CHECK_S)
+        return self._messages.get(timeout=max(0.0, deadline - time.monotonic()))
 
     async def _wait_readable(self, timeout: float | None) -> None:
         loop = asyncio.get_running_loop()
