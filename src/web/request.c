@@ -166,7 +166,7 @@ pack_tasks(struct exchange *exchange, json_t *tasks, json_t *scripts)
 	return true;
 }
 
-/* The archive of a task replaces that of its job's defaults, so a task that has only a script needs their files, too. */
+/* A task's archive replaces that of its job's defaults, so a task that has only a script needs their files, too. */
 static void
 inherit_files(const json_t *job)
 {

@@ -199,8 +199,8 @@ receive_files(const json_t *member, const json_t *known)
 		/* Invalid UTF-8 appears as question marks, so such names cannot be compared. */
 		if (json_object_get(state.received, path) && !strchr(path, '?') && !state.collided) {
 			cli_message(
-			    "several members have returned %s, and only the last one is kept; use a different name in each "
-			    "member, or fetch the files with 'zkq get %s'",
+			    "several members have returned %s, and only the last one is kept; use a different name "
+			    "in each member, or fetch the files with 'zkq get %s'",
 			    path, state.id);
 			state.collided = true;
 		}

@@ -12,7 +12,7 @@
  */
 const char *job_check_output_files(struct zkq_call *call, const json_t *stages, int *index);
 /*
- * Checks the JSON of a task or stage of a schedule whose runs may overlap. Returns NULL, or an error message in arena if
- * two runs would write the same file.
+ * Checks the JSON of a task or stage of a schedule whose runs may overlap. Returns NULL, or an error message in arena
+ * if two runs would write the same file.
  */
 const char *job_check_overlapping_output(struct arena *arena, const char *text);

@@ -135,7 +135,8 @@ check_hooks(const json_t *job, int *index)
 		return NULL;
 	for (*index = 0; *index < (int)json_array_size(stages); ++*index)
 		if (get_string(json_object_get(json_array_get(stages, (size_t)*index), "task"), "restart"))
-			return "restart: a service never ends, so the hooks of its job would not run; omit one of the two";
+			return "restart: a service never ends, so the hooks of its job would not run; "
+			       "omit one of the two";
 	return NULL;
 }
 

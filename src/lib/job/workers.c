@@ -72,7 +72,8 @@ prepare_task(struct selection *selection, const char *queue, const json_t *job, 
 		    "on_lost: a task for one worker fails when that worker is lost; leave it out");
 	if (spec.restart)
 		return submit_reject(call,
-		    "restart: a service moves between workers, so it cannot be bound to each of them; omit one of the two");
+		    "restart: a service moves between workers, so it cannot be bound to each of them; "
+		    "omit one of the two");
 	/* Unlike the task's own placing, that of its class includes the secrets and the image. */
 	const char *class_text = class_text_of(&call->arena, &spec);
 	struct record record;

@@ -94,8 +94,8 @@ submit_check_scratch_output(struct arena *arena, const struct task_spec *spec)
 	for (int i = 0; i < 2; i++)
 		if (paths[i] && paths[i][0] != '/' && !is_returned(spec, files[i]) &&
 		    (spec->has_index || paths[i][0] != '{' || isalpha((unsigned char)paths[i][1])))
-			return "a relative output file would be removed with the task's scratch directory; use an absolute "
-			       "path, or return the file";
+			return "a relative output file would be removed with the task's scratch directory; "
+			       "use an absolute path, or return the file";
 	return NULL;
 }
 
