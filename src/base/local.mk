@@ -14,6 +14,7 @@ libbase_a_SOURCES = \
 	%D%/notify.c %D%/notify.h \
 	%D%/options.c %D%/options.h \
 	%D%/output.c %D%/output.h \
+	%D%/output_path.c %D%/output_path.h \
 	%D%/size.c %D%/size.h \
 	%D%/table.c %D%/table.h \
 	%D%/tarball.c %D%/tarball.h \

@@ -23,6 +23,9 @@
 
 #include "core/util/keywords.h"
 
+/* In an output path, this ends a directory that applies only if the item after it is a relative path. */
+#define TEMPLATE_BASE_END "/./"
+
 #define TASK_DURATION_MAX 1000000000000
 #define TASK_RETRIES_MAX 1000
 

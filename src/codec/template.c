@@ -497,6 +497,20 @@ expand_path(struct expansion *expansion, const char *key, const char *path, enum
 	return expanded;
 }
 
+static const char *
+expand_output_path(struct expansion *expansion, const char *key, const char *path)
+{
+	const char *base_end = path ? strstr(path, TEMPLATE_BASE_END "{") : NULL;
+
+	if (!base_end)
+		return expand_path(expansion, key, path, SYNTAX_OUTPUT_PATH);
+	const char *rest = expand_path(expansion, key, base_end + strlen(TEMPLATE_BASE_END), SYNTAX_OUTPUT_PATH);
+	const char *base = arena_copy(expansion->arena, path, (size_t)(base_end - path));
+	if (rest[0] == '/')
+		return rest;
+	return arena_printf(expansion->arena, "%s/%s", expand_path(expansion, key, base, SYNTAX_OUTPUT_PATH), rest);
+}
+
 static const char *const *
 expand_patterns(struct expansion *expansion, const char *const *patterns)
 {
@@ -543,8 +557,8 @@ template_expand(struct arena *arena, struct task_spec *spec, const struct templa
 	spec->cwd = expand_path(&expansion, "cwd", spec->cwd, SYNTAX_PLAIN);
 	spec->argv = expand_argv(&expansion, spec->argv);
 	spec->name = expand_name(&expansion, spec->name);
-	spec->stdout_path = expand_path(&expansion, "stdout", spec->stdout_path, SYNTAX_OUTPUT_PATH);
-	spec->stderr_path = expand_path(&expansion, "stderr", spec->stderr_path, SYNTAX_OUTPUT_PATH);
+	spec->stdout_path = expand_output_path(&expansion, "stdout", spec->stdout_path);
+	spec->stderr_path = expand_output_path(&expansion, "stderr", spec->stderr_path);
 	spec->returns = expand_patterns(&expansion, spec->returns);
 	return expansion.why;
 }

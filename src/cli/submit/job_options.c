@@ -260,6 +260,8 @@ add_lines(json_t *job, json_t *tasks)
 	json_decref(probe);
 	if (code == 0)
 		code = job_input_read(&input, tasks);
+	for (size_t i = 0; code == 0 && i < json_array_size(tasks); i++)
+		code = task_resolve_line_output(json_array_get(tasks, i), json_object_get(job, "defaults"));
 	if (code == 0 && file)
 		task_options_add_software(json_object_get(job, "defaults"), tasks);
 	if (code == 0)

@@ -16,9 +16,11 @@
 #include "base/exit_codes.h"
 #include "base/last_id.h"
 #include "base/output.h"
+#include "base/output_path.h"
 #include "cli/common/number.h"
 #include "cli/submit/files.h"
 #include "cli/submit/submit.h"
+#include "cli/submit/task_options.h"
 #include "core/util/alloc.h"
 
 #define BATCH_TASKS 500              /* lines in one call */
@@ -123,7 +125,7 @@ next_line(struct lines *lines, bool block, char **line, int *code)
 
 struct batch {
 	struct batch *next;
-	json_t *tasks; /* the lines, as strings, or as objects if a script was added */
+	json_t *tasks; /* the lines, as strings, or as objects if they may have been changed */
 	int64_t line[BATCH_TASKS];
 	/*
 	 * No other batch may be sent at the same time. A call that must first connect or look up dependencies could be
@@ -144,6 +146,7 @@ static struct {
 	bool hold, terminal;
 	struct batch *first, *last; /* sent but not printed, in the order of their lines */
 	int open;
+	json_t *writers; /* the line number for each output file */
 	struct run *runs;
 	size_t run_count;
 	int64_t accepted, existed, refused, unknown;
@@ -163,19 +166,55 @@ free_batch(struct batch *batch)
 	free(batch);
 }
 
+/* Rejects a line that would overwrite the output file of an earlier one. Returns 0, or the exit code. */
+static int
+check_output_file(const json_t *task, const char *field, int64_t number)
+{
+	const char *file = get_string(task, field), *name = get_string(task, "name");
+
+	/* A service appends, and a relative path without a cwd is in a scratch directory. */
+	if (!file || get_string(task, "restart") || (file[0] != '/' && !get_string(task, "cwd")))
+		return 0;
+	if (!name)
+		name = json_string_value(json_array_get(json_object_get(task, "argv"), 0));
+	char *absolute = xasprintf("%s/%s", file[0] == '/' ? "" : get_string(task, "cwd"), file);
+	char *current = get_current_dir_name(), *path = output_path_canonical(absolute, current);
+	char *key = xasprintf("%s\n%s", path, name && (strstr(path, "{name}") || strstr(path, "%x")) ? name : "");
+	int64_t writer = number;
+
+	if (!strstr(path, "{id}") && !strstr(path, "%j") && !strstr(path, "%A") && !output_path_is_device(path)) {
+		writer = get_int(state.writers, key, number);
+		put_int(state.writers, key, writer);
+	}
+	if (writer != number)
+		cli_fail(EXIT_DATA, "Invalid", NULL, false,
+		    "%s: lines %lld and %lld would overwrite the same file, %s; put {id} into its name", state.name,
+		    (long long)writer, (long long)number, path);
+	free(key);
+	free(path);
+	free(current);
+	free(absolute);
+	return writer != number ? EXIT_DATA : 0;
+}
+
 /* Appends a line to tasks, with the local script that it runs. Returns 0, or the exit code. */
 static int
-add_line(json_t *tasks, const char *line)
+add_line(json_t *tasks, const char *line, int64_t number)
 {
 	json_t *task = json_loads(line, JSON_REJECT_DUPLICATES, NULL);
+	const bool redirects = get_string(task, "stdout") || get_string(task, "stderr");
 	struct script *script = NULL;
 	int code = script_load_line(task, NULL, &script);
 
 	if (code == 0)
 		code = files_send(task, script, &(struct option_list){ 0 });
+	if (code == 0)
+		code = task_resolve_line_output(task, NULL);
+	for (int i = 0; code == 0 && i < 2; i++)
+		code = check_output_file(task, i ? "stderr" : "stdout", number);
 	/* The method reports a line that is not UTF-8, or not JSON. */
 	if (code == 0)
-		add_value(tasks, script ? json_incref(task) : json_string_nocheck(line));
+		add_value(tasks, script || redirects ? json_incref(task) : json_string_nocheck(line));
 	script_free_list(script);
 	json_decref(task);
 	return code;
@@ -192,7 +231,7 @@ read_batch(struct lines *lines, bool block, enum lines_result *result, int *code
 	batch->tasks = json_array();
 	for (int count = 0; count < BATCH_TASKS && bytes < BATCH_BYTES; count++) {
 		*result = next_line(lines, block && count == 0, &line, code);
-		if (*result == LINES_ONE && (*code = add_line(batch->tasks, line)) != 0)
+		if (*result == LINES_ONE && (*code = add_line(batch->tasks, line, lines->number)) != 0)
 			*result = LINES_BAD;
 		if (*result != LINES_ONE)
 			break;
@@ -537,7 +576,9 @@ submit_stream(const char *file, const char *queue, bool hold, bool dry)
 	state.hold = hold;
 	/* If the ids go to the same terminal, they show the progress. */
 	state.terminal = isatty(STDERR_FILENO) && !isatty(STDOUT_FILENO) && !settings.quiet;
+	state.writers = json_object();
 	const int code = submit_lines(&lines, dry);
+	json_decref(state.writers);
 	free(lines.data);
 	if (!is_stdin)
 		close(lines.fd);

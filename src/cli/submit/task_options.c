@@ -292,15 +292,21 @@ resolve_output_path(json_t *task, const char *key)
 
 	if (!path || !path[0] || path[0] == '/' || strcmp(path, "-") == 0 || json_object_get(task, "cwd"))
 		return 0;
-	/* A path that starts with the item is resolved on the worker, like the item itself. */
-	const char *modifier = path + 1 + strspn(path + 1, DIGITS);
-	if (options_given("each") && path[0] == '{' &&
-	    (*modifier == '}' || strncmp(modifier, ".}", 2) == 0 || strncmp(modifier, "//}", 3) == 0))
-		return 0;
-	char *relative = xasprintf("./%s", path);
+	const bool starts_with_item = path[0] == '{' && path[1 + strspn(path + 1, DIGITS "./")] == '}';
+	char *relative = xasprintf(".%s%s", starts_with_item ? TEMPLATE_BASE_END : "/", path);
 	const int code = add_directory(task, key, relative);
 	free(relative);
 	return code;
+}
+
+int
+task_resolve_line_output(json_t *task, const json_t *defaults)
+{
+	/* With "return", the line has a scratch directory, from which it can return its output files. */
+	if (get_string(defaults, "cwd") || json_object_get(task, "return"))
+		return 0;
+	const int code = resolve_output_path(task, "stdout");
+	return code ? code : resolve_output_path(task, "stderr");
 }
 
 static int

@@ -10,8 +10,11 @@
 
 #include <inttypes.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
+#include <unistd.h>
 
+#include "base/output_path.h"
 #include "codec/hash.h"
 #include "lib/task/submit.h"
 
@@ -20,37 +23,9 @@
 struct path_check {
 	struct arena *arena;
 	json_t *writers; /* the member number for the hash of each path; the paths themselves could take gigabytes */
+	char *current;   /* the current directory, or NULL */
 	const char *why;
 };
-
-/* Returns the path without empty components and ".", and with ".." applied to the component before it. */
-static const char *
-normalize_path(struct arena *arena, const char *path)
-{
-	char *normal = arena_alloc(arena, strlen(path) + 3), *end = normal;
-
-	if (path[0] != '/')
-		*end++ = '.';
-	for (size_t len; *path; path += len + (path[len] == '/')) {
-		char *last = memrchr(normal, '/', (size_t)(end - normal));
-
-		len = strcspn(path, "/");
-		if (len == 2 && strncmp(path, "..", 2) == 0 && last && strcmp(last, "/..") != 0)
-			end = last;
-		else if (len > 1 || (len == 1 && path[0] != '.'))
-			end = mempcpy(stpcpy(end, "/"), path, len);
-		*end = '\0';
-	}
-	return normal;
-}
-
-/* Returns whether a path names a device or a descriptor. /dev/shm holds ordinary files. */
-static bool
-is_device(const char *path)
-{
-	return (strncmp(path, "/dev/", 5) == 0 && strncmp(path, "/dev/shm/", 9) != 0) ||
-	    strncmp(path, "/proc/", 6) == 0;
-}
 
 /* Returns whether a path is in a scratch directory, where a task that returns files runs unless it has a cwd. */
 static bool
@@ -60,17 +35,18 @@ is_private(const struct task_spec *spec, const char *path)
 }
 
 static void
-check_path(struct path_check *check, const char *field, uint32_t number, const char *path)
+check_path(struct path_check *check, const char *field, uint32_t number, const char *file)
 {
-	char hash[17];
+	char hash[17], *path = output_path_canonical(file, check->current);
 
 	snprintf(hash, sizeof hash, "%" PRIx64, text_hash(path, strlen(path)));
 	const int64_t writer = get_int(check->writers, hash, number);
 	put_int(check->writers, hash, writer);
-	if (writer != number && !is_device(path))
+	if (writer != number && !output_path_is_device(path))
 		check->why = arena_printf(check->arena,
 		    "%s: members %" PRId64 " and %" PRIu32 " would overwrite the same file, %s; put {id} into its name",
 		    field, writer, number, path);
+	free(path);
 }
 
 static bool
@@ -85,7 +61,7 @@ on_member(void *context, struct arena *scratch, uint32_t number, const struct ta
 	check->why = submit_check_scratch_output(scratch, spec);
 	for (int i = 0; i < 2 && !check->why; i++) {
 		if (files[i] && !is_private(spec, files[i]))
-			check_path(check, i ? "stderr" : "stdout", number, normalize_path(scratch, files[i]));
+			check_path(check, i ? "stderr" : "stdout", number, files[i]);
 	}
 	return !check->why;
 }
@@ -93,7 +69,9 @@ on_member(void *context, struct arena *scratch, uint32_t number, const struct ta
 const char *
 job_check_output_files(struct zkq_call *call, const json_t *stages, int *index)
 {
-	struct path_check check = { .arena = &call->arena, .writers = json_object() };
+	struct path_check check = {
+		.arena = &call->arena, .writers = json_object(), .current = get_current_dir_name()
+	};
 
 	for (size_t i = 0; !check.why && i < json_array_size(stages); i++) {
 		json_t *stage = json_array_get(stages, i);
@@ -104,6 +82,7 @@ job_check_output_files(struct zkq_call *call, const json_t *stages, int *index)
 		*index = (int)i;
 	}
 	json_decref(check.writers);
+	free(check.current);
 	return check.why;
 }
 
@@ -121,7 +100,7 @@ job_check_overlapping_output(struct arena *arena, const char *text)
 	for (int i = 0; i < 2; i++) {
 		const char *path = files[0][i];
 
-		if (path && !is_private(&spec, path) && !is_device(path) && strcmp(path, files[1][i]) == 0)
+		if (path && !is_private(&spec, path) && !output_path_is_device(path) && strcmp(path, files[1][i]) == 0)
 			return arena_printf(arena,
 			    "%s: with the overlap allow, several runs would write %s at once; put {id} into its name",
 			    i ? "stderr" : "stdout", path);

@@ -70,6 +70,8 @@ skip_dot_slash(const char *path)
 static bool
 is_returned(const struct task_spec *spec, const char *path)
 {
+	if (strncmp(path, "../", 3) == 0 || strstr(path, "/../"))
+		return false;
 	for (const char *const *each = spec->returns; each && *each; each++) {
 		const char *pattern = skip_dot_slash(*each);
 
