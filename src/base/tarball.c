@@ -432,6 +432,7 @@ struct original {
 struct pass {
 	const struct tarball_target *target;
 	struct tarball_report *report;
+	struct tarball_report unwritten; /* the first returned file that cannot be written; the pass continues */
 	bool writing;
 	bool collecting; /* adds the files to originals instead of placing them */
 	struct original *originals;
@@ -452,11 +453,12 @@ static bool
 fail_to_write(struct pass *pass)
 {
 	const bool conflict = errno == ENOTDIR || errno == ELOOP || errno == EISDIR || errno == EEXIST;
+	struct tarball_report *report = pass->target->sent ? pass->report : &pass->unwritten;
 
 	if (conflict)
-		return fail(pass->report, TARBALL_INVALID,
+		return fail(report, TARBALL_INVALID,
 		    "cannot write %.300s: a symbolic link, or a file of another type, is in the way", pass->name);
-	return fail(pass->report, errno == ENAMETOOLONG ? TARBALL_INVALID : TARBALL_FAILED, "cannot write %.300s: %s",
+	return fail(report, errno == ENAMETOOLONG ? TARBALL_INVALID : TARBALL_FAILED, "cannot write %.300s: %s",
 	    pass->name, strerror(errno));
 }
 
@@ -503,20 +505,38 @@ validate_entry(struct pass *pass, const char *path)
 	return count_entry(path, lib.entry_size(pass->entry), pass->target->sent, &pass->total, pass->report);
 }
 
+/* Returns whether the first len bytes of the entry's name may be a symbolic link to a directory. */
+static bool
+may_follow(const struct pass *pass, size_t len)
+{
+	const struct tarball_target *target = pass->target;
+	bool named = false;
+
+	for (int i = 0; target->follow_links && !named && target->patterns[i]; i++) {
+		char *pattern = normalize(target->patterns[i]);
+
+		named = i >= target->confined_count && strncmp(pattern, pass->name, len) == 0 &&
+		    (pattern[len] == '/' || !pattern[len]) &&
+		    matches_pattern((const char *[]){ pattern, NULL }, pass->name);
+		free(pattern);
+	}
+	return named;
+}
+
 /* Opens the directory that contains the entry, and sets *base to the last component. Returns -1 with errno. */
 static int
 open_parent(const struct pass *pass, const char **base)
 {
-	const int flags = O_PATH | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC;
+	const int flags = O_PATH | O_DIRECTORY | O_CLOEXEC;
 	int fd = openat(pass->target->directory_fd, ".", flags);
 	char *name = pass->name;
 
 	for (char *slash; fd >= 0 && (slash = strchr(name, '/')); name = slash + 1) {
-		const int parent = fd;
+		const int parent = fd, nofollow = may_follow(pass, (size_t)(slash - pass->name)) ? 0 : O_NOFOLLOW;
 
 		*slash = '\0';
 		const bool exists = !pass->writing || mkdirat(parent, name, 0777) == 0 || errno == EEXIST;
-		fd = exists ? openat(parent, name, flags) : -1;
+		fd = exists ? openat(parent, name, flags | nofollow) : -1;
 		*slash = '/';
 		close(parent);
 	}
@@ -605,7 +625,8 @@ place_in(struct pass *pass, int parent, const char *base)
 {
 	const mode_t type = lib.entry_filetype(pass->entry), mode = lib.entry_perm(pass->entry) & ACCESSPERMS;
 	struct stat old;
-	const bool exists = fstatat(parent, base, &old, AT_SYMLINK_NOFOLLOW) == 0;
+	const bool follow = type == AE_IFDIR && may_follow(pass, strlen(pass->name));
+	const bool exists = fstatat(parent, base, &old, follow ? 0 : AT_SYMLINK_NOFOLLOW) == 0;
 
 	if (exists && (old.st_mode & S_IFMT) != type)
 		errno = EEXIST;
@@ -683,6 +704,8 @@ run_pass(int fd, struct pass *pass)
 	else
 		fail_to_read(pass);
 	lib.read_free(pass->archive);
+	if (pass->writing && pass->unwritten.status)
+		fail(pass->report, pass->unwritten.status, "%s", pass->unwritten.message);
 	return pass->report->status == TARBALL_OK;
 }
 

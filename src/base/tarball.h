@@ -81,6 +81,7 @@ struct tarball_target {
 	enum tarball_existing existing;
 	const char *const *patterns; /* NULL-terminated; each name must match one or be below a match. NULL = any */
 	int confined_count;          /* a hidden file is left out unless it matches a pattern after this many */
+	bool follow_links; /* follow a link to a directory that such a later pattern names without wildcards */
 	/*
 	 * Descriptor of the archive of files that were sent with the task, or NULL. A returned file that is identical
 	 * to its sent version never replaces an existing file.
@@ -92,6 +93,7 @@ struct tarball_target {
 
 /*
  * Unpacks the archive in the seekable file fd. Nothing is written unless the whole archive is valid. No symbolic link
- * is followed or replaced, and each file appears complete or not at all. Returns whether the report has no error.
+ * is replaced, or followed without follow_links, and each file appears complete or not at all. A returned file that
+ * cannot be written is an error, but the others are written. Returns whether the report has no error.
  */
 bool tarball_unpack(int fd, const struct tarball_target *target, struct tarball_report *report);

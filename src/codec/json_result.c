@@ -176,6 +176,7 @@ static const struct field run_fields[] = { FIELD(rec_result, "attempt", attempt,
 	FIELD(rec_result, "log_complete", outcome.log_complete, .always = true),
 	FIELD(rec_result, "tail_masked", outcome.tail_masked), FIELD(rec_result, "files_bytes", outcome.files_bytes),
 	FIELD(rec_result, "files_crc32", outcome.files_crc32),
+	FIELD(rec_result, "files_incomplete", outcome.files_incomplete),
 	FIELD(rec_result, "result_withheld_bytes", outcome.result_withheld_bytes),
 	OWN(write_output_files, read_output_files), OWN(write_output, read_output), END };
 

@@ -237,10 +237,11 @@ apply_return_error(struct attempt *attempt)
 {
 	struct outcome *outcome = &attempt->outcome;
 
-	if (!attempt->return_error || outcome->reason_code != END_NONE)
-		return;
 	/* A command that failed is not expected to have written all its files, so keep its own error. */
-	if (outcome->state != STATE_DONE && attempt->return_unmatched)
+	if (!attempt->return_error || (outcome->state != STATE_DONE && attempt->return_unmatched))
+		return;
+	outcome->files_incomplete = true;
+	if (outcome->reason_code != END_NONE)
 		return;
 	outcome->state = STATE_FAILED;
 	outcome->reason_code = END_RETURN_FAILED;

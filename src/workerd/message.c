@@ -246,6 +246,7 @@ walk_outcome(struct walk *walk, struct outcome *out)
 	FIELD(walk, out->result_withheld_bytes);
 	FIELD(walk, out->files_bytes);
 	FIELD(walk, out->files_crc32);
+	walk_flag(walk, &out->files_incomplete);
 }
 
 #define WALK_FLAG walk_flag

@@ -260,13 +260,37 @@ class Files(unittest.TestCase):
                          ["a\n", "".join("%d\n" % n for n in range(1, 30001)), "f\n", "z\n"])
         self.assertEqual(client.zkq("get", "--directory=again", "last", code=1).stdout, "out/a\nout/c\nout/f\nz\n")
 
+    def test_missing_files_are_reported_after_any_end(self):
+        for options, end in ((["--retries=1", "--retry-delay=1ms"], "true"), ([], "kill -9 $$"), (["--time-limit=3s"], "sleep 600")):
+            task = self.client.submit(*options, "--return=*", "--shell", "touch a; mkfifo b; " + end)
+            self.cluster.wait(lambda: "files_bytes" in self.client.zkq("show", "--json", task).stdout, 60, "it has ended")
+            self.assertIn("not all of its files were stored", self.client.zkq("get", task, code=1).stderr)
+
+    def test_local_obstacles_do_not_discard_the_other_files(self):
+        client = self.client
+        for directory in "o/m", "again/o/m", "elsewhere":
+            os.makedirs(client.path(directory))
+        done = client.zkq("run", "--return=o", "--shell", "mkdir o; touch o/a o/m o/z", code=125)
+        self.assertIn("cannot write o/m", done.stderr)
+        self.assertEqual(sorted(os.listdir(client.path("o"))), ["a", "m", "z"])
+        self.assertEqual(client.zkq("get", "--directory=again", "last", code=74).stdout, "o/a\no/z\n")
+        # A link is followed only for the files of a pattern on the command line that names it.
+        os.symlink("elsewhere", client.path("link"))
+        client.write("job.sh", "#!/bin/sh\n#ZKQ --return */script\nmkdir link; touch link/named link/script link/wild y\n")
+        client.zkq("run", "--return=link/named", "--return=l*/wild", "--return=y", "./job.sh", code=125)
+        self.assertEqual((os.listdir(client.path("elsewhere")), client.read("y")), (["named"], ""))
+        client.zkq("run", "--return=link", "--shell", "mkdir link; echo new >link/new")
+        self.assertEqual(client.read("elsewhere/new"), "new\n")
+
     def test_failed_task_replaces_no_file(self):
         client = self.client
         client.write("report", "good")
         for options, log in (([], "task.log"), (["--array=1"], "member.log")):
             done = client.zkq("run", *options, "--return=report", "--return=" + log, "--shell",
                               ": >report; echo why >%s; exit 3" % log, code=3)
-            self.assertIn("report was not replaced, because the task did not succeed; 'zkq get --directory=DIR", done.stderr)
+            task = json.loads(client.zkq("show", "--json", "last[1]" if options else "last").stdout)["items"][0]["id"]
+            self.assertIn("%s: the local file report was not replaced, because the task did not succeed; "
+                          "'zkq get --directory=DIR %s'" % (task, task), done.stderr)
             self.assertEqual((client.read("report"), client.read(log)), ("good", "why\n"))
         client.zkq("get", "--force", "last[1]", code=1)
         client.zkq("get", "--directory=failed", "last[1]")
@@ -327,7 +351,8 @@ class Files(unittest.TestCase):
         for path in ("missing/file", "fifo"):
             self.assertIn("cannot create the output file", client.zkq("run", "--stderr", path, "true", code=126).stderr)
         client.zkq("run", "--stdout", "failed.out", "--return", "none", "false", code=1)
-        self.assertIn("goes to the file " + client.path("failed.out"), client.zkq("logs", "last").stderr)
+        self.assertIn("goes to the file " + client.path("failed.out"), client.zkq("logs", "last", code=1).stderr)
+        client.zkq("logs", "--only-stderr", "last")
         self.assertTrue(client.zkq("get", "last", code=1).stderr.endswith("it has returned no files\n"))
 
     def test_later_attempts_keep_the_output_file(self):
@@ -346,7 +371,7 @@ class Files(unittest.TestCase):
         self.addCleanup(client.zkq, "cancel", service)
         self.cluster.wait(lambda: os.path.exists(client.path("service.log")) and client.read("service.log") == "1\n2\n",
                           60, "the second attempt has appended")
-        self.assertIn("goes to the file " + client.path("service.log"), client.zkq("logs", service).stderr)
+        self.assertIn("goes to the file " + client.path("service.log"), client.zkq("logs", service, code=1).stderr)
 
     def test_members_cannot_share_an_output_file(self):
         done = self.client.zkq("cron", "set", "nightly", "--at=@daily", "--array=1-2", "--stdout=%x.log", "true", code=64)
@@ -360,18 +385,19 @@ class Files(unittest.TestCase):
                                  % ((client.directory,) * 3), "--shell", 'seq 5000; echo "ERROR: disk full" >&2; exit 1')
             file = client.path("etl-%s.log" % task)
             self.assertEqual(self.cluster.result(task)["error_line"], "ERROR: disk full")
-            done = client.zkq("logs", task)
+            client.zkq("logs", "--only-stderr", task, code=1)
+            done = client.zkq("logs", task, code=1 if len(options) == 2 else 0)
             self.assertIn("goes to the file " + file, done.stderr)
             self.assertNotIn("disk full", done.stdout)
             self.cluster.wait(lambda: os.path.exists(client.path("event")), 60, "the hook has run")
             self.assertIn(file, json.loads(client.read("event")).values())
             os.unlink(client.path("event"))
         task = client.submit("-w", "--stdout=%j.log", "true")
-        self.assertIn("goes to the file " + client.path(task + ".log"), client.zkq("logs", task).stderr)
+        self.assertIn("goes to the file " + client.path(task + ".log"), client.zkq("logs", task, code=1).stderr)
         job = client.submit("--array=1", "--stdout=%A-%a.log", "sleep", "600")
         self.addCleanup(client.zkq, "cancel", job)
         self.cluster.wait(lambda: os.path.exists(client.path(job + "-1.log")), 60, "the member runs")
-        self.assertIn("goes to the file " + client.path(job + "-1.log"), client.zkq("logs", job).stderr)
+        self.assertIn("goes to the file " + client.path(job + "-1.log"), client.zkq("logs", job, code=1).stderr)
 
     def test_members_know_their_job(self):
         """The job is larger than a segment, so its id has another segment number than that of its first member."""

@@ -114,7 +114,8 @@ class Way:
         raise NotImplementedError
 
     def output(self, runs):
-        return b"".join(self.zkq("logs", "--attempt=%d" % run["attempt"], run["id"]) for run in runs)
+        code = 1 if "stdout" in self.fields else 0
+        return b"".join(self.zkq("logs", "--attempt=%d" % run["attempt"], run["id"], code=code) for run in runs)
 
     def download(self, runs):
         """Writes the returned files to the client's directory."""
@@ -135,13 +136,13 @@ class Way:
         return subprocess.Popen(self.cluster.program("zkq") + list(arguments), stdin=subprocess.DEVNULL, stdout=subprocess.PIPE,
                                 stderr=subprocess.PIPE, env=self.cluster.environment, cwd=self.directory)
 
-    def zkq(self, *arguments):
-        """Returns the standard output of a command that must succeed."""
+    def zkq(self, *arguments, code=0):
+        """Returns the standard output of a command that must exit with code."""
         process = self.spawn(*arguments)
         output, errors = process.communicate(timeout=DEADLINE_S)
         if process.returncode in (os.EX_USAGE, os.EX_DATAERR):
             raise Refused(errors.decode())
-        assert process.returncode == 0, (arguments, process.returncode, errors)
+        assert process.returncode == code, (arguments, process.returncode, errors)
         return output
 
     def arguments(self):
@@ -325,7 +326,7 @@ class Python(Way):
         return self.ended(self.task.wait(DEADLINE_S).id)
 
     def output(self, runs):
-        return self.task.output()
+        return self.task.output("stderr" if "stdout" in self.fields else "stdout")
 
     def download(self, runs):
         self.task.download(self.directory)

@@ -274,6 +274,7 @@ unpack(const char *id, FILE *archive, const struct receive_options *options, str
 	for (size_t i = 0; i < json_array_size(returns); i++)
 		patterns[i] = json_string_value(json_array_get(returns, i));
 	target.patterns = patterns;
+	target.follow_links = options->follow_links;
 	target.confined_count = (int)get_int(options->task, "script_returns", 0);
 	target.original_fd = sent_fd >= 0 ? &sent_fd : NULL;
 	tarball_unpack(fileno(archive), &target, &report);

@@ -29,7 +29,8 @@ struct receive_options {
 	 * them in the meantime.
 	 */
 	const json_t *task;
-	bool overwrite; /* replace files that have other contents, unless the task has not succeeded */
+	bool overwrite;    /* replace files that have other contents, unless the task has not succeeded */
+	bool follow_links; /* see struct tarball_target; only for patterns that the user has just given */
 };
 
 /* Writes the stream "files" or "result" of a task to file. After an error, the contents must be discarded. */

@@ -479,15 +479,19 @@ report_result(const json_t *task)
  * fails.
  */
 static int
-receive_files(const json_t *task, const json_t *ended, int code)
+receive_files(const json_t *task, json_t *ended, int code)
 {
-	const struct receive_options options = { .directory = ".", .task = task, .overwrite = true };
+	const struct receive_options options = {
+		.directory = ".", .task = task, .overwrite = true, .follow_links = true
+	};
 	json_t *names = json_array();
 
 	/* The task has ended, so there is nothing left to cancel. */
 	signal(SIGINT, SIG_DFL);
 	signal(SIGTERM, SIG_DFL);
+	json_incref(ended); /* it is part of a reply, which the next call releases */
 	const int failure = files_receive(ended, &options, names);
+	json_decref(ended);
 	const size_t count = settings.quiet ? 0 : json_array_size(names);
 	for (size_t i = 0; i < count && i < NAMES_SHOWN; i++)
 		cli_message("received %s", json_string_value(json_array_get(names, i)));
@@ -522,7 +526,7 @@ follow_task(const char *id, bool output, bool owner, const json_t *task)
 		return failure;
 	if (!output)
 		return report_result(json_array_get(json_object_get(reply, "items"), 0));
-	const json_t *ended = json_object_get(reply, "task");
+	json_t *ended = json_object_get(reply, "task");
 	const int code = check_output(reply, report_result(ended));
 	if (owner && !state.interrupted && get_int(ended, "files_bytes", 0) > 0)
 		return receive_files(task, ended, code);

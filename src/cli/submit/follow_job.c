@@ -185,7 +185,9 @@ receive_files(const json_t *member, const json_t *known)
 {
 	json_t *task = json_pack("{sO sO* sO*}", "return", json_object_get(known, "return"), "script_returns",
 	    json_object_get(known, "script_returns"), "files_base64", state.sent);
-	const struct receive_options options = { .directory = ".", .task = task, .overwrite = true };
+	const struct receive_options options = {
+		.directory = ".", .task = task, .overwrite = true, .follow_links = true
+	};
 	json_t *names = json_array(), *name;
 	size_t i;
 

@@ -119,7 +119,7 @@ fetch_files(const json_t *task)
 	json_decref(names);
 	free(directory);
 	free(prefix);
-	if (code == EXIT_OK && has_string(task, "reason_code", "ReturnFailed"))
+	if (code == EXIT_OK && get_bool(task, "files_incomplete"))
 		return cli_fail(EXIT_NO, "OutputIncomplete", TASK_ID(task), true,
 		    "%s: not all of its files were stored", TASK_ID(task));
 	return code == FILES_KEPT ? EXIT_NO : code;

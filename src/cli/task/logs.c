@@ -123,14 +123,22 @@ make_request(const char *id)
 	return request;
 }
 
-static void
-report_output_file(const char *id, const json_t *reply, const char *stream, const char *key)
+/* Reports that a stream goes to a file. That is an error if the stream is required. Returns the exit code. */
+static int
+report_output_file(const char *id, const json_t *reply, const char *stream, const char *key, bool required)
 {
 	const char *file = get_string(json_object_get(reply, "task"), key);
 
-	if (file)
-		cli_message("%s: its %s is not shown, because it goes to the file %s%s", id, stream, file,
-		    attempt ? " in the last attempt" : "");
+	if (!file)
+		return EXIT_OK;
+	char *text = xasprintf("%s: its %s is not shown, because it goes to the file %s%s", id, stream, file,
+	    attempt ? " in the last attempt" : "");
+	if (required)
+		cli_fail(EXIT_NO, "OutputIncomplete", id, true, "%s", text);
+	else
+		cli_message("%s", text);
+	free(text);
+	return required ? EXIT_NO : EXIT_OK;
 }
 
 int
@@ -147,15 +155,16 @@ logs_show(const char *id)
 		return cli_fail(EXIT_NO, "NotFound", id, true, "%s: " CLI_NO_TASK "%s", id, cli_name_hint(id));
 	if (error != ZKQ_OK)
 		return cli_report(reply);
+	int code = EXIT_OK;
 	if (!only_stderr || only_stdout)
-		report_output_file(id, reply, "stdout", "stdout_file");
+		code = report_output_file(id, reply, "stdout", "stdout_file", true);
 	if (!only_stdout || only_stderr)
-		report_output_file(id, reply, "stderr", "stderr_file");
+		code |= report_output_file(id, reply, "stderr", "stderr_file", only_stderr);
 	if (follow && !attempt)
 		follow_report_end(json_object_get(reply, "task"));
 	const json_t *problem = json_object_get(reply, "incomplete");
 	if (!problem)
-		return EXIT_OK;
+		return code;
 	return cli_fail(has_string(problem, "code", "WorkerUnreachable") ? EXIT_UNAVAILABLE : EXIT_NO,
 	    get_string(problem, "code"), id, true, "%s: %s", id, get_string(problem, "message"));
 }

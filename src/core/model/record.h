@@ -179,6 +179,7 @@ struct outcome {
 	uint32_t result_withheld_bytes; /* in place of result: the size of contents that only the worker stores */
 	uint64_t files_bytes;           /* size of the archive of returned files on the worker; 0 = none */
 	uint32_t files_crc32;
+	bool files_incomplete; /* some files could not be stored */
 };
 
 /* How an attempt ended after which the task was queued again. Stored as "failed", "timeout" and so on. */

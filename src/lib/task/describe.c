@@ -166,6 +166,8 @@ describe_outcome(json_t *task, const struct outcome *outcome)
 		put_int(task, "files_bytes", (int64_t)outcome->files_bytes);
 		put_int(task, "files_crc32", outcome->files_crc32);
 	}
+	if (outcome->files_incomplete)
+		put_bool(task, "files_incomplete", true);
 	if (outcome->result)
 		put_bytes(task, "result", outcome->result, outcome->result_len);
 	if (outcome->result_withheld_bytes)

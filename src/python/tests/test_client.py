@@ -142,6 +142,22 @@ def test_files_of_a_failed_task(client, tmp_path):
     with pytest.raises(zkq.OutputIncomplete, match="a is neither") as raised:
         client.submit("mkfifo a; echo >b", shell=True, returns="*").files()
     assert raised.value.files == {"b": b"\n"}
+    with pytest.raises(zkq.OutputIncomplete, match="not all of its files"):
+        client.submit("mkfifo a; echo >b", shell=True, returns="*", retries=1, retry_delay=0.001).files()
+
+
+def test_obstacle_does_not_discard_other_files(client, tmp_path):
+    (tmp_path / "m").mkdir()
+    with pytest.raises(IsADirectoryError):
+        client.submit(["touch", "a", "m", "z"], returns="*").download(tmp_path)
+    assert (tmp_path / "a").is_file() and (tmp_path / "z").is_file()
+
+
+def test_redirected_output(client, tmp_path):
+    task = client.run("echo 1; echo 2 >&2", shell=True, stdout=str(tmp_path / "o"))
+    with pytest.raises(zkq.OutputIncomplete, match=f"goes to the file {tmp_path}/o"):
+        task.output()
+    assert task.output("stderr") == b"2\n"
 
 
 def test_scripts_are_copied(client, tmp_path, monkeypatch):

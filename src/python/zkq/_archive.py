@@ -83,26 +83,37 @@ def extract(file: IO[bytes], directory: Path, return_spec: Json, replace: bool) 
     """Write the files of a returned archive below a directory. Each appears complete or not at all.
 
     return_spec has the task's fields "return" and "script_returns". Nothing is written if a file was not requested.
+    If a file cannot be written, its error is raised after the others are written.
     Return their paths, and the paths of the existing files with other contents that were kept because replace is false.
     """
-    paths, kept = [], []
+    paths: list[Path] = []
+    kept: list[Path] = []
+    errors = []
     for entry, content in [pair for pair in unpack(file) if _is_wanted(pair[0].name, directory, return_spec)]:
-        path = directory / entry.name
-        if not path.parent.resolve().is_relative_to(directory.resolve()):
-            raise Invalid(f"returned file {entry.name!r}: a symbolic link leads out of {directory}")
-        path.parent.mkdir(parents=True, exist_ok=True)
-        with tempfile.TemporaryDirectory(dir=path.parent, prefix=".zkq-") as temporary:
-            partial = Path(temporary, path.name)
-            partial.touch(0o777 if entry.mode & 0o100 else 0o666)
-            with partial.open("wb") as target:
-                shutil.copyfileobj(content, target)
-            if replace or not os.path.lexists(path):
-                partial.replace(path)
-            elif not (path.is_file() and filecmp.cmp(partial, path, shallow=False)):
-                kept.append(path)
-                continue
-        paths.append(path)
+        try:
+            (paths if _write(entry, content, directory, replace) else kept).append(directory / entry.name)
+        except (OSError, Invalid) as error:
+            errors.append(error)
+    if errors:
+        raise errors[0]
     return paths, kept
+
+
+def _write(entry: tarfile.TarInfo, content: IO[bytes], directory: Path, replace: bool) -> bool:
+    """Write one returned file. Return False if an existing file with other contents is kept."""
+    path = directory / entry.name
+    if not path.parent.resolve().is_relative_to(directory.resolve()):
+        raise Invalid(f"returned file {entry.name!r}: a symbolic link leads out of {directory}")
+    path.parent.mkdir(parents=True, exist_ok=True)
+    with tempfile.TemporaryDirectory(dir=path.parent, prefix=".zkq-") as temporary:
+        partial = Path(temporary, path.name)
+        partial.touch(0o777 if entry.mode & 0o100 else 0o666)
+        with partial.open("wb") as target:
+            shutil.copyfileobj(content, target)
+        if not replace and os.path.lexists(path):
+            return path.is_file() and filecmp.cmp(partial, path, shallow=False)
+        partial.replace(path)
+    return True
 
 
 def _is_wanted(name: str, directory: Path, return_spec: Json) -> bool:

@@ -136,7 +136,7 @@ class Task:
     async def output(self, stream: OutputStream = "stdout", *, wait: bool = True) -> bytes:
         """Wait until the task has ended, and return its output. With wait=False, return what it has written so far.
 
-        Raise OutputIncomplete if the worker cannot deliver all of it.
+        Raise OutputIncomplete if the worker cannot deliver all of it, or if the task writes it to a file.
         """
         _check_stream(stream)
         if wait and not self.ended:
@@ -185,8 +185,8 @@ class Task:
         return paths
 
     def _check_returned(self, files: dict[str, bytes]) -> None:
-        if self.info.get("reason_code") == "ReturnFailed":
-            error = OutputIncomplete(f"task {self.id}: {self.reason}")
+        if self.info.get("files_incomplete"):
+            error = OutputIncomplete(f"task {self.id}: not all of its files were stored: {self.reason}")
             error.id, error.code, error.files = self.id, "OutputIncomplete", files
             raise error
 
@@ -212,11 +212,15 @@ class Task:
         self.info = message.get("task", self.info)
         if "incomplete" in message:
             raise make_error({"id": self.id, **message["incomplete"]}, OutputIncomplete)
-        if stream in ("files", "result") or self.info.get("log_complete"):
-            for name in ("stdout", "stderr") if stream == "both" else (stream,):
-                if received[name] != (size := self.info["result_withheld_bytes" if name == "result" else name + "_bytes"]):
-                    text = f"received {received[name]} bytes of {name}, but the result records {size}; try again"
-                    raise make_error({"id": self.id, "code": "OutputIncomplete", "message": text}, OutputIncomplete)
+        for name in ("stdout", "stderr") if stream == "both" else (stream,):
+            size = self.info.get("result_withheld_bytes" if name == "result" else name + "_bytes")
+            if file := self.info.get(name + "_file"):
+                text = f"its {name} goes to the file {file}; read that file"
+            elif (name in ("files", "result") or self.info.get("log_complete")) and received[name] != size:
+                text = f"received {received[name]} bytes of {name}, but the result records {size}; try again"
+            else:
+                continue
+            raise make_error({"id": self.id, "code": "OutputIncomplete", "message": text}, OutputIncomplete)
 
     # ---- changes ----
 
