@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * directive.h: recognizes directives, the "#ZKQ" lines of a script. Only the zkq command applies them, and only to a
- * script that it is given as the command. Every other way to submit such a script must be refused.
+ * script that it is given as the command. Every other way to submit such a script must be refused, or get a warning
+ * if it is uncertain whether the script is executed.
  */
 #pragma once
 
@@ -26,11 +27,14 @@ enum directive_line directive_classify(const char *text);
  */
 bool directive_in_text(const char *text);
 
-/* Returns whether a word of a command names a script that has directives. */
-typedef bool directive_lookup_fn(const void *context, const char *word);
 /*
- * Searches a task (zkq-task(5)) for a script with directives that it would execute: as its program, through an
- * interpreter as in "sh job.sh", in a shell command, or from standard input. Returns a name for messages, which the
- * caller frees, or NULL if there is none.
+ * Inspects the file that a word of a command may name, and returns whether the task must be refused. executed: the word
+ * is certainly executed, as the program or through an interpreter as in "sh job.sh".
  */
-char *directive_find_script(const json_t *task, directive_lookup_fn *lookup, const void *context);
+typedef bool directive_lookup_fn(void *context, const char *word, bool executed);
+/*
+ * Calls lookup for each word of a task's command (zkq-task(5)), for each of its "items" or the first index of its
+ * "array". Stops at the word that lookup refuses, or at directives in a shell command or in the standard input of an
+ * interpreter. Returns a name of that script for messages, which the caller frees, or NULL if there is none.
+ */
+char *directive_find_script(const json_t *task, directive_lookup_fn *lookup, void *context);

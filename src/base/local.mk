@@ -7,6 +7,7 @@ libbase_a_SOURCES = \
 	%D%/directive.c %D%/directive.h \
 	%D%/duration.c %D%/duration.h \
 	%D%/exit_codes.c %D%/exit_codes.h \
+	%D%/foreign.c %D%/foreign.h \
 	%D%/help.c %D%/help.h \
 	%D%/last_id.c %D%/last_id.h \
 	%D%/log.c %D%/log.h \

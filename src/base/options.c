@@ -935,7 +935,7 @@ options_parse(const struct options *options, int argc, char **argv)
 		if (row->once && last.origins[chosen].from == FROM_OPTION)
 			return options_error(options, "option '--%s' may be given only once: --%s=%s", row->name,
 			    row->name, row->argument);
-		const char *why = parse_value(row, optarg);
+		const char *why = options->screen ? validate_value(row, optarg) : parse_value(row, optarg);
 		if (why)
 			return report_bad_argument(options, row, result, why);
 		const char *before = row->kind == OPTION_LIST && row->section ? last.origins[chosen].text : NULL;

@@ -127,7 +127,7 @@ struct options {
 	bool silent; /* options_reload() logs only errors, because another process logs the changes. */
 	/* When run as root, ignore files in root's home directory, and refuse files that other users can write. */
 	bool service;
-	/* Set if the words come from a script. Called for each option before it has any effect. */
+	/* Set if the words come from a script. Called for each option, which is then validated but not stored. */
 	option_screen_fn *screen;
 	void *screen_context;
 };

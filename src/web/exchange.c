@@ -106,6 +106,7 @@ release_exchange(struct exchange *exchange)
 		timer_free(exchange->heartbeat);
 	session_release(exchange->session, 0);
 	json_decref(exchange->parameters);
+	json_decref(exchange->warnings);
 	free(exchange->state);
 	DL_DELETE(exchanges, exchange);
 	free(exchange);

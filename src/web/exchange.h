@@ -23,6 +23,7 @@ struct exchange {
 	json_t *parameters;      /* of the path and the query, by the member names of the method */
 	struct session *session; /* set by authentication */
 	bool by_link;            /* the credential is the link key or the cookie */
+	json_t *warnings;        /* about the submitted tasks; NULL before request_prepare() */
 	bool streaming;
 	int stream_status; /* the status with which a stream begins; 200 by default */
 

@@ -383,6 +383,8 @@ follow_submitted(struct exchange *exchange, const char *id, bool existed)
 	exchange->on_free = free_run;
 	exchange_keep_alive(exchange, on_silence);
 	send_line(exchange, existed ? "submitted earlier with this idempotency key" : "submitted");
+	for (size_t i = 0; i < json_array_size(exchange->warnings); i++)
+		send_line(exchange, "warning: %s", get_string(json_array_get(exchange->warnings, i), "message"));
 	start_reporter(exchange);
 	exchange->on_item = on_followed_item;
 	exchange_call(exchange, "task.output", json_pack("{ss sb sb}", "id", id, "follow", true, "raw", true),

@@ -12,7 +12,9 @@
 #include <unistd.h>
 
 #include "base/directive.h"
+#include "base/foreign.h"
 #include "base/tarball.h"
+#include "core/util/alloc.h"
 
 #define SCRIPT_NAME "script"
 #define DIRECTIVES_REFUSED "#ZKQ lines are not supported over HTTP; use query parameters such as ?cpus=4"
@@ -32,9 +34,23 @@ check_script(const char *script)
 	return directive_in_text(script) ? "script: " DIRECTIVES_REFUSED : NULL;
 }
 
+static void
+warn_about_slurm(json_t *warnings, const char *name, const char *script)
+{
+	char *copy = xstrdup(script);
+
+	for (char *rest = copy, *line; (line = strsep(&rest, "\n"));)
+		if (directive_classify(line) == LINE_COMMAND)
+			foreign_check_variables(warnings, name, line);
+		else if (strncmp(line, "#SBATCH", strlen("#SBATCH")) == 0)
+			foreign_warn(warnings, "%s: #SBATCH lines are ignored; use query parameters such as ?cpus=4",
+			    name);
+	free(copy);
+}
+
 /* Like add_file(), returns NULL or what is wrong. */
 static const char *
-add_script(struct tarball_writer *writer, json_t *task)
+add_script(struct tarball_writer *writer, json_t *task, json_t *warnings)
 {
 	size_t len;
 	char *script = get_bytes(task, "script", &len);
@@ -47,6 +63,7 @@ add_script(struct tarball_writer *writer, json_t *task)
 		problem = "files: the name '" SCRIPT_NAME "' is used for the script";
 	if (!problem) {
 		tarball_add_program(writer, SCRIPT_NAME, script, len);
+		warn_about_slurm(warnings, SCRIPT_NAME, script);
 		json_array_extend(put_value(task, "argv", json_pack("[s]", "./" SCRIPT_NAME)), (json_t *)arguments);
 		put_bool(task, "script", true);
 		json_object_del(task, "script_base64");
@@ -65,7 +82,7 @@ is_below_file(const json_t *files, const char *path)
 	return false;
 }
 
-/* Adds the name to the set scripts if the file has directives. */
+/* Also adds the text of the file to scripts, by name. */
 static const char *
 add_file(struct tarball_writer *writer, const json_t *files, const char *path, json_t *file, json_t *scripts)
 {
@@ -83,8 +100,8 @@ add_file(struct tarball_writer *writer, const json_t *files, const char *path, j
 		problem = "files: each file must be a string, or an object with data_base64";
 	else
 		tarball_add_program(writer, name, data, len);
-	if (!problem && directive_in_text(data))
-		put_bool(scripts, path, true);
+	if (!problem)
+		json_object_set_new(scripts, path, json_string_nocheck(data));
 	free(data);
 	free(name);
 	json_decref(object);
@@ -113,7 +130,7 @@ pack_files(struct exchange *exchange, json_t *task, json_t *scripts)
 		    "files: must be an object; neither it nor the text of a script can be combined with files_base64");
 	const int fd = memfd_create("files", MFD_CLOEXEC);
 	struct tarball_writer *writer = tarball_create(fd, true, &report);
-	const char *problem = has_script ? add_script(writer, task) : NULL;
+	const char *problem = has_script ? add_script(writer, task, exchange->warnings) : NULL;
 	json_object_foreach (files, path, file)
 		problem = problem ? problem : add_file(writer, files, path, file, scripts);
 	const bool packed = tarball_finish(writer) && pread(fd, archive, report.bytes, 0) == (ssize_t)report.bytes;
@@ -128,30 +145,55 @@ pack_files(struct exchange *exchange, json_t *task, json_t *scripts)
 	return true;
 }
 
-static bool
-lookup_script(const void *scripts, const char *word)
-{
-	char *name = tarball_name_of(word);
-	const bool found = word[0] != '/' && get_bool(scripts, name);
+/* The parts of a request that concern each of its tasks. */
+struct packing {
+	struct exchange *exchange;
+	json_t *defaults; /* of the job, or NULL */
+	json_t *scripts;  /* the text of the request's files, since a member can run a file of the defaults */
+};
 
+static bool
+lookup_script(void *context, const char *word, bool executed)
+{
+	const struct packing *packing = context;
+	char *name = tarball_name_of(word);
+	const char *text = word[0] == '/' && executed ? NULL : get_string(packing->scripts, name);
+	const bool found = text && directive_in_text(text);
+
+	if (found && !executed)
+		foreign_warn(packing->exchange->warnings, "%s: " DIRECTIVES_REFUSED, name);
+	if (text && (executed || strncmp(text, "#!", 2) == 0))
+		warn_about_slurm(packing->exchange->warnings, name, text);
+	/* Many items may name one file, so keep only what the next lookup needs. */
+	if (text)
+		put_string(packing->scripts, name, found ? DIRECTIVE_MARKER : "");
 	free(name);
-	return found;
+	return found && executed;
 }
 
-/* scripts is the set of the request's files that have directives, since a member can run a file of the defaults. */
 static bool
-pack_task(struct exchange *exchange, json_t *task, json_t *scripts)
+pack_task(struct packing *packing, json_t *task)
 {
-	if (!pack_files(exchange, task, scripts))
+	struct exchange *exchange = packing->exchange;
+	json_t *word;
+	size_t i;
+
+	if (!pack_files(exchange, task, packing->scripts))
 		return false;
-	char *name = directive_find_script(task, lookup_script, scripts);
+	json_array_foreach (json_object_get(task, "argv"), i, word)
+		if (json_is_string(word))
+			foreign_check_variables(exchange->warnings, "the command", json_string_value(word));
+	json_t *complete = json_copy(task);
+	json_object_update_missing(complete, packing->defaults);
+	char *name = directive_find_script(complete, lookup_script, packing);
+	json_decref(complete);
 	const bool accepted = !name || exchange_fail(exchange, "Invalid", "%s: " DIRECTIVES_REFUSED, name);
 	free(name);
 	return accepted;
 }
 
 static bool
-pack_tasks(struct exchange *exchange, json_t *tasks, json_t *scripts)
+pack_tasks(struct packing *packing, json_t *tasks)
 {
 	json_t *task;
 	size_t i;
@@ -159,8 +201,9 @@ pack_tasks(struct exchange *exchange, json_t *tasks, json_t *scripts)
 	json_array_foreach (tasks, i, task) {
 		/* libzkq would store a string as it is, so it could name another submitter. */
 		if (!json_is_object(task))
-			return exchange_fail(exchange, "Usage", "tasks: over HTTP, each task must be an object");
-		if (!pack_task(exchange, task, scripts))
+			return exchange_fail(packing->exchange, "Usage",
+			    "tasks: over HTTP, each task must be an object");
+		if (!pack_task(packing, task))
 			return false;
 	}
 	return true;
@@ -187,12 +230,13 @@ request_prepare(struct exchange *exchange, const char *method, json_t *request)
 	if (exchange->by_link && strcmp(method, "cluster.doctor") == 0)
 		put_bool(request, "dry_run", true);
 	inherit_files(job);
-	json_t *scripts = json_object();
-	const bool packed = pack_task(exchange, json_object_get(request, "task"), scripts) &&
-	    pack_tasks(exchange, json_object_get(request, "tasks"), scripts) &&
-	    pack_task(exchange, json_object_get(job, "defaults"), scripts) &&
-	    pack_tasks(exchange, json_object_get(job, "tasks"), scripts);
-	json_decref(scripts);
+	if (!exchange->warnings)
+		exchange->warnings = json_array();
+	struct packing packing = { exchange, json_object_get(job, "defaults"), json_object() };
+	const bool packed = pack_task(&packing, json_object_get(request, "task")) &&
+	    pack_tasks(&packing, json_object_get(request, "tasks")) && pack_task(&packing, packing.defaults) &&
+	    pack_tasks(&packing, json_object_get(job, "tasks"));
+	json_decref(packing.scripts);
 	if (!packed)
 		json_decref(request);
 	return packed;

@@ -143,6 +143,9 @@ on_submitted(struct exchange *exchange, json_t *reply)
 	summarize_items(reply);
 	if (exchange_pass_error(exchange, reply))
 		return;
+	json_array_extend(exchange->warnings, json_object_get(reply, "warnings"));
+	if (json_array_size(exchange->warnings))
+		put_value(reply, "warnings", json_incref(exchange->warnings));
 	const char *id = get_string(reply, "id");
 	if (id) {
 		char *location = xasprintf("/v1/tasks/%s", id);

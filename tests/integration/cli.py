@@ -288,7 +288,7 @@ def submitting():
                               "zkq submit: k3v9q7xa2m4u: no such task, or its result was removed by retention; if this "
                               "is the name of a task, find its id with 'zkq status --all --name=k3v9q7xa2m4u'\n"),
                              (["--after-any", nowhere], 0,
-                              "zkq submit: %s: no such task, or its result was removed by retention; the dependency "
+                              "zkq submit: warning: %s: no such task, or its result was removed by retention; the dependency "
                               "is treated as ended\n" % nowhere)):
         expect("submit " + " ".join(words), run(["submit", *words, "true"], tasks=there + "|x|running||||"), code,
                out="" if code else "default.1.tok000000001\n", err=err)

@@ -175,6 +175,10 @@ class Files(unittest.TestCase):
                 ("#!/bin/sh\n#ZKQ --script x\n", 64, "cannot be used in a script")):
             client.write("job", script)
             self.assertIn(message, client.zkq("submit", "./job", code=code).stderr)
+        client.write("job", "#!/bin/sh\n#ZKQ -j 2\n")
+        job = client.zkq("submit", "--array=1-2%4", "./job").stdout.strip()
+        self.assertRegex(client.zkq("show", "--json", job).stdout, r'"max_running": ?4')
+        client.zkq("wait", job)
         for options, code, message in (
                 (["--send", "random"], 65, "64 KiB after compression; use --here"), (["--send", "missing"], 66, "No such file"),
                 (["--send", "fifo"], 66, "neither a regular file"), (["--send", "a"], 66, "circular"),

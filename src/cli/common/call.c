@@ -245,6 +245,16 @@ cli_close(void)
 /* ---- output ---- */
 
 void
+cli_print_warnings(const json_t *warnings)
+{
+	json_t *warning;
+	size_t i;
+
+	json_array_foreach (warnings, i, warning)
+		cli_message_once("warning: %s", get_string(warning, "message"));
+}
+
+void
 cli_print_json(const json_t *value)
 {
 	output_json(stdout, value);

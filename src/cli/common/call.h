@@ -44,6 +44,8 @@ void cli_close(void);
 
 /* Prints a JSON value on one line. Characters that could affect a terminal are escaped. */
 void cli_print_json(const json_t *value);
+/* Prints an array like the "warnings" in the reply of task.submit, each at most once. */
+void cli_print_warnings(const json_t *warnings);
 /* Prints a streamed item as cli_print_json() does, with the schema "zkq.METHOD.item/1". */
 void cli_print_item(const char *method, const json_t *item);
 

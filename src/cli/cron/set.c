@@ -12,6 +12,7 @@
 #include "cli/cron/cron.h"
 #include "cli/cron/dialect.h"
 #include "cli/submit/job_options.h"
+#include "cli/submit/script.h"
 #include "cli/submit/task_options.h"
 #include "core/util/alloc.h"
 #include "core/util/keywords.h"
@@ -243,6 +244,8 @@ cmd_cron_set(int argc, char **argv)
 		code = add_task(request, argv[0], command);
 	else if (code == EXIT_OK)
 		code = check_partial_change(argv[0]);
+	if (code == EXIT_OK)
+		script_note_in_place();
 	if (code == EXIT_OK)
 		code = store(argv[0], request);
 	json_decref(request);

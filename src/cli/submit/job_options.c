@@ -6,13 +6,14 @@
 
 #include "cli/submit/job_options.h"
 
-#include <regex.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include "base/exit_codes.h"
+#include "base/foreign.h"
 #include "cli/submit/files.h"
 #include "cli/submit/job_input.h"
+#include "cli/submit/script.h"
 #include "cli/submit/task_options.h"
 #include "core/util/alloc.h"
 #include "core/util/utf8.h"
@@ -184,37 +185,22 @@ warn_about_dashes(const json_t *items, const json_t *argv)
 	}
 }
 
-/* GNU parallel replaces these strings, but here the command gets them literally. */
+/* job.submit has the same check, but a schedule does not use that method, and --quiet hides its warnings. */
 static void
 warn_about_unreplaced(const json_t *defaults)
 {
-	/* {%}, {##}, {0#}, {-1}, {+/}, {..}, {/..}, {:-default}, {%suffix}, {#prefix}, {/from/to} and {= code =} */
-	static const char others[] =
-	    "(^|[^$])([{](0?%|[0#]#|-[0-9]+[./]*|[0-9]*([+][./]+|/?[.]{2,3}|(:-|[%#])[^}]+|:[0-9:]+|"
-	    "/[^}]+/[^}]*|=.*=))[}])";
-	static const char *const keys[] = { "argv", "return", "cwd", "name" };
-	regmatch_t match[3];
-	regex_t pattern;
+	json_t *warnings = json_array(), *value;
+	size_t i;
 
-	if (regcomp(&pattern, others, REG_EXTENDED) != 0)
-		out_of_memory();
-	for (size_t k = 0; k < sizeof keys / sizeof *keys; k++) {
-		const json_t *value = json_object_get(defaults, keys[k]);
+	foreign_check_template(warnings, defaults);
+	json_array_foreach (each && !input.colsep ? json_object_get(defaults, "argv") : NULL, i, value) {
+		const char *word = json_string_value(value), *column = strstr(word, "{2}");
 
-		for (size_t i = 0; i == 0 || i < json_array_size(value); i++) {
-			const char *word = json_string_value(json_is_array(value) ? json_array_get(value, i) : value);
-
-			if (word && regexec(&pattern, word, 3, match, 0) == 0)
-				cli_message_once(
-				    "warning: %.*s is not replaced, unlike in GNU parallel; see REPLACEMENT "
-				    "STRINGS in zkq-jobs(7)",
-				    (int)(match[2].rm_eo - match[2].rm_so), word + match[2].rm_so);
-			const char *column = word && each && !input.colsep ? strstr(word, "{2}") : NULL;
-			if (column && (column == word || !strchr("$])", column[-1])))
-				cli_message_once("warning: {2} is not replaced without --colsep");
-		}
+		if (column && (column == word || !strchr("$])", column[-1])))
+			foreign_warn(warnings, "{2} is not replaced without --colsep");
 	}
-	regfree(&pattern);
+	cli_print_warnings(warnings);
+	json_decref(warnings);
 }
 
 static int
@@ -283,7 +269,7 @@ job_options_make(char **operands, json_t *job)
 
 	if (code == 0)
 		code = job_options_from_command(operands, job);
-	const json_t *defaults = json_object_get(job, "defaults");
+	json_t *defaults = json_object_get(job, "defaults");
 	if (code)
 		return code;
 	json_t *tasks = put_value(job, "tasks", json_array());
@@ -294,8 +280,14 @@ job_options_make(char **operands, json_t *job)
 	else if (all_workers)
 		add_all_workers(job, tasks);
 	else
-		return each ? add_items(defaults, tasks) : add_lines(job, tasks);
-	return 0;
+		code = each ? add_items(defaults, tasks) : add_lines(job, tasks);
+	if (code || (!array && !each))
+		return code;
+	json_t *template = json_copy(defaults);
+	json_object_update(template, json_array_get(tasks, 0));
+	code = script_check_command(template, get_string(template, "cwd"));
+	json_decref(template);
+	return code;
 }
 
 int

@@ -8,19 +8,27 @@
 
 #include "cli/submit/script.h"
 
+#include <errno.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
+#include <unistd.h>
 
 #include "base/conf.h"
 #include "base/directive.h"
 #include "base/exit_codes.h"
+#include "base/foreign.h"
 #include "base/tarball.h"
+#include "cli/common/call.h"
 #include "cli/common/cli.h"
 #include "core/util/alloc.h"
 
 #define BLANK " \t\r"
 #define PEEK_BYTES (64 * 1024) /* how much of a file that is not sent is searched for directives */
+/* A word that is not certainly executed is usually data, of which a job may have a lot, so the search is bounded. */
+#define DATA_PEEK_BYTES 4096
+#define DATA_WORDS_MAX 10000
+#define REPORTED_FILES_MAX 5
 /* The scripts below these directories are installed programs, which need the files around them. */
 #define SYSTEM_DIRECTORIES "bin etc lib nix opt sbin snap usr"
 
@@ -29,30 +37,11 @@
 static void
 warn_about_variables(const char *name, const char *text)
 {
-	static const char *const equivalents[][2] = {
-		{ "SLURM_ARRAY_JOB_ID", "ZKQ_JOB_ID" },
-		{ "SLURM_ARRAY_TASK_COUNT", "ZKQ_JOB_SIZE" },
-		{ "SLURM_ARRAY_TASK_ID", "ZKQ_INDEX" },
-		{ "SLURM_CPUS_PER_TASK SLURM_CPUS_ON_NODE", "ZKQ_CPUS" },
-		{ "SLURM_JOB_ID SLURM_JOBID", "ZKQ_ID" },
-		{ "SLURM_JOB_NAME", "ZKQ_NAME" },
-		{ "SLURM_JOB_PARTITION", "ZKQ_QUEUE" },
-		{ "SLURM_SUBMIT_DIR", "PWD with --here" },
-		{ "SLURMD_NODENAME SLURM_JOB_NODELIST", "ZKQ_WORKER" },
-	};
+	json_t *warnings = json_array();
 
-	for (const char *at = text; (at = strstr(at, "SLURM")); at++) {
-		char *variable = xstrndup(at, strspn(at, "ABCDEFGHIJKLMNOPQRSTUVWXYZ_"));
-		const char *ours = "one of the variables in zkq-task(5)";
-
-		for (size_t i = 0; i < sizeof equivalents / sizeof *equivalents; i++)
-			if (has_word(equivalents[i][0], variable))
-				ours = equivalents[i][1];
-		/* A script for both systems has an expression such as ${ZKQ_INDEX:-$SLURM_ARRAY_TASK_ID}. */
-		if (strchr(variable, '_') && !strstr(text, ours))
-			cli_message_once("warning: %s: %s is not set by zkq; use %s", name, variable, ours);
-		free(variable);
-	}
+	foreign_check_variables(warnings, name, text);
+	cli_print_warnings(warnings);
+	json_decref(warnings);
 }
 
 /* text follows "#SBATCH". */
@@ -102,21 +91,125 @@ split_words(char *line, struct option_list *words)
 	return true;
 }
 
-/* Returns NULL, or why a directive must not use the option. context is the script. */
+/* The state of reading the directives of a script. */
+struct directives {
+	struct script *script;
+	json_t *overridden;       /* the set of options that yield to the command line, as NAME or NAME=KEY */
+	struct option_list words; /* the other options, as --NAME=ARGUMENT */
+	int code;                 /* the exit code after an error that screen_option() has printed */
+};
+
+/* Returns the new string NAME=KEY, where the key is the name in an argument such as "gpu=2" or "db:3". */
+static char *
+format_key(const char *name, const char *argument)
+{
+	return xasprintf("%s=%.*s", name, (int)strcspn(argument, "=:"), argument);
+}
+
+/* Adds the options that yield to this option of the command line. argument is "" if it does not matter. */
+static void
+add_overridden(json_t *overridden, const char *name, const char *argument)
+{
+	/* The option of the command line, and those that it overrides. "NAME=" stands for the same key. */
+	static const char *const conflicts[][10] = {
+		{ "affinity", "near" },
+		{ "array=%", "max-running" },
+		{ "at-most-once", "non-exclusive", "restart", "retries", "retry-on", "no-retry-on", "retry-delay",
+		    "retry-max-delay", "on-lost", "preemptible" },
+		{ "gpus", "res=gpu" },
+		{ "in", "start-at" },
+		{ "limit", "mutex=" },
+		{ "mem", "res=mem" },
+		{ "mutex", "limit=" },
+		{ "near", "affinity" },
+		{ "no-retry-on", "retry-on=" },
+		{ "no-stdin", "stdin" },
+		{ "non-exclusive", "at-most-once" },
+		{ "res=gpu", "gpus" },
+		{ "res=mem", "mem" },
+		{ "restart", "retries", "retry-on", "no-retry-on", "on-lost" },
+		{ "retries", "restart" },
+		{ "retries=0", "retry-on", "no-retry-on", "retry-delay", "retry-max-delay" },
+		{ "retry-on", "no-retry-on=" },
+		{ "rolling", "max-running" },
+		{ "start-at", "in" },
+	};
+	char *key = format_key(name, argument);
+
+	for (size_t i = 0; i < sizeof conflicts / sizeof *conflicts; i++) {
+		if (strcmp(conflicts[i][0], name) != 0 && strcmp(conflicts[i][0], key) != 0)
+			continue;
+		for (size_t k = 1; k < sizeof *conflicts / sizeof **conflicts && conflicts[i][k]; k++) {
+			const char *other = conflicts[i][k];
+			char *entry =
+			    xasprintf("%s%s", other, other[strlen(other) - 1] == '=' ? strchr(key, '=') + 1 : "");
+
+			json_object_set_new_nocheck(overridden, entry, json_true());
+			free(entry);
+		}
+	}
+	free(key);
+}
+
+/* Returns the set for directives.overridden. The command line must be what was parsed last. */
+static json_t *
+find_overridden(void)
+{
+	const struct options *options = cli_options();
+	json_t *overridden = json_object();
+
+	for (int table = 0; table < OPTION_TABLES_MAX && options->tables[table]; table++)
+		for (const struct option_row *row = options->tables[table]; row->name; row++) {
+			const struct option_list *list = row->into;
+
+			if (!options_given(row->name))
+				continue;
+			if (row->kind == OPTION_LIST) {
+				for (int i = 0; i < list->count; i++)
+					add_overridden(overridden, row->name, list->items[i]);
+				continue;
+			}
+			put_bool(overridden, row->name, true);
+			add_overridden(overridden, row->name, "");
+			if (row->kind == OPTION_NUMBER && *(int *)row->into == 0)
+				add_overridden(overridden, row->name, "0");
+			if (row->kind == OPTION_TEXT && strchr(*(const char **)row->into, '%'))
+				add_overridden(overridden, row->name, "%");
+		}
+	return overridden;
+}
+
+/* Returns NULL, or why a directive must not use the option. Collects the option unless it is overridden. */
 static const char *
 screen_option(void *context, const struct option_row *row, const char *argument)
 {
-	struct script *script = context;
+	struct directives *directives = context;
+	struct script *script = directives->script;
+	char *key = format_key(row->name, argument ? argument : "");
+	const bool overridden = get_bool(directives->overridden, row->name) || get_bool(directives->overridden, key);
 
+	free(key);
+	if (overridden && row->directive != DIRECTIVE_REFUSED)
+		return NULL;
+	option_list_add(&directives->words,
+	    xasprintf("--%s%s%s", row->name, argument ? "=" : "", argument ? argument : ""));
 	script->send_count += strcmp(row->name, "send") == 0;
 	script->return_count += strcmp(row->name, "return") == 0;
+	script->overridden_env_count += strcmp(row->name, "env") == 0 && get_bool(directives->overridden, "env-file");
 	switch (row->directive) {
 	case DIRECTIVE_REFUSED:
 		return "it does more than describe the task";
 	case DIRECTIVE_ALLOWED:
 		break;
 	case DIRECTIVE_READS:
-		return strcmp(argument, "-") == 0 ? "it reads your standard input" : tarball_check_confined(argument);
+		if (strcmp(argument, "-") == 0)
+			return "it reads your standard input";
+		if (!tarball_path_is_below(argument) || tarball_path_is_hidden(argument) || access(argument, F_OK) == 0)
+			return tarball_check_confined(argument);
+		directives->code = cli_fail(EXIT_NO_INPUT, "NoInput", NULL, false,
+		    "%s: --%s %s: %s; paths in a script are relative to your current directory", script->path,
+		    row->name, argument, strerror(errno));
+		break;
 	case DIRECTIVE_WRITES:
 		return tarball_path_is_hidden(argument) ? "the path is hidden, or outside the current directory" : NULL;
 	case DIRECTIVE_ASSIGNS:
@@ -126,26 +219,26 @@ screen_option(void *context, const struct option_row *row, const char *argument)
 }
 
 static int
-read_directive(struct script *script, int number, char *line, struct option_list *words)
+read_directive(struct directives *directives, int number, char *line)
 {
-	char *where = xasprintf("%s, line %d", script->path, number);
-	const int first = words->count;
-	const int code = split_words(line + strlen(DIRECTIVE_MARKER), words)
-	    ? cli_check_directive(where, &(struct option_list){ words->items + first, words->count - first },
-		  screen_option, script)
+	char *where = xasprintf("%s, line %d", directives->script->path, number);
+	struct option_list words = { 0 };
+	const int code = split_words(line + strlen(DIRECTIVE_MARKER), &words)
+	    ? cli_check_directive(where, &words, screen_option, directives)
 	    : cli_usage("%s: a quote is not closed", where);
 
+	option_list_free(&words);
 	free(where);
-	script->has_options = true;
-	return code;
+	directives->script->has_options = true;
+	return code ? code : directives->code;
 }
 
 /*
- * Prints the warnings about text, a copy of the script. Splits its directives in place into words, or ignores them if
- * words is NULL. Only those before the first command count, because a later line may be part of a here-document.
+ * Prints the warnings about text, a copy of the script. Reads its directives, or ignores them if
+ * directives is NULL. Only those before the first command count, because a later line may be part of a here-document.
  */
 static int
-scan_script(struct script *script, char *text, struct option_list *words)
+scan_script(const char *path, char *text, struct directives *directives)
 {
 	bool in_header = true;
 	int code = 0;
@@ -157,16 +250,16 @@ scan_script(struct script *script, char *text, struct option_list *words)
 		line += strspn(line, BLANK);
 		in_header &= kind != LINE_COMMAND;
 		if (kind == LINE_COMMAND)
-			warn_about_variables(script->path, line);
-		else if (kind == LINE_DIRECTIVE && in_header && words)
-			code = read_directive(script, number, line, words);
+			warn_about_variables(path, line);
+		else if (kind == LINE_DIRECTIVE && in_header && directives)
+			code = read_directive(directives, number, line);
 		else if (kind != LINE_COMMENT)
 			cli_message_once(
 			    "warning: %s, line %d is ignored: options must follow '#ZKQ ', and come before "
 			    "the first command",
-			    script->path, number);
+			    path, number);
 		else if (in_header && strncmp(line, "#SBATCH", strlen("#SBATCH")) == 0)
-			warn_about_sbatch(script->path, line + strlen("#SBATCH"));
+			warn_about_sbatch(path, line + strlen("#SBATCH"));
 	}
 	return code;
 }
@@ -181,16 +274,16 @@ is_regular(const char *path)
 	return stat(path, &file) == 0 && S_ISREG(file.st_mode);
 }
 
-/* Returns the start of a file in a static buffer, or "" unless it is a readable regular file. */
+/* Returns the start of a file, at most PEEK_BYTES, in a static buffer, or "" unless it is a readable regular file. */
 static const char *
-peek_file(const char *path)
+peek_file(const char *path, size_t len)
 {
 	static char text[PEEK_BYTES + 1];
 	FILE *in = is_regular(path) ? fopen(path, "re") : NULL;
 
 	if (!in)
 		return "";
-	text[fread(text, 1, PEEK_BYTES, in)] = '\0';
+	text[fread(text, 1, len, in)] = '\0';
 	fclose(in);
 	return text;
 }
@@ -198,7 +291,7 @@ peek_file(const char *path)
 static bool
 is_script(const char *path)
 {
-	return strncmp(peek_file(path), "#!", 2) == 0;
+	return strncmp(peek_file(path, 2), "#!", 2) == 0;
 }
 
 /* Returns whether a program is a local file with directives. Sets path to its place in PATH, or else to program. */
@@ -207,7 +300,7 @@ has_directives(const char *program, char path[PATH_MAX])
 {
 	if (strchr(program, '/') || !cli_in_path(program, path))
 		snprintf(path, PATH_MAX, "%s", program);
-	return directive_in_text(peek_file(path));
+	return directive_in_text(peek_file(path, PEEK_BYTES));
 }
 
 static bool
@@ -285,8 +378,7 @@ read_script(struct script *script)
 int
 script_load(const char *option, const char *program, const char *directory, struct script *script)
 {
-	static struct option_list words;
-	static char *text; /* the options keep pointing into it */
+	static struct directives directives; /* the options keep pointing to its words */
 	char found[PATH_MAX];
 	int code = 0;
 
@@ -301,9 +393,11 @@ script_load(const char *option, const char *program, const char *directory, stru
 	code = read_script(script);
 	if (code || strncmp(script->data, "#!", 2) != 0)
 		return code;
-	text = xstrdup(script->data);
-	code = scan_script(script, text, &words);
-	return code == 0 && script->has_options ? cli_prepend_options(&words) : code;
+	char *text = xstrdup(script->data);
+	directives = (struct directives){ .script = script, .overridden = find_overridden() };
+	code = scan_script(script->path, text, &directives);
+	free(text);
+	return code == 0 && script->has_options ? cli_prepend_options(&directives.words) : code;
 }
 
 /* ---- scripts whose directives cannot be applied ---- */
@@ -316,35 +410,151 @@ refuse_directives(const char *name)
 	    name);
 }
 
-/* context is the task's working directory, or NULL. */
-static bool
-lookup_word(const void *context, const char *word)
-{
-	static json_t *checked; /* the set of paths without directives; many lines repeat one program */
-	char path[PATH_MAX];
+/* The state of the search in one command. */
+struct inspection {
+	const char *directory; /* the task's working directory, or NULL */
+	const char *copy;      /* the word that runs the sent script, or NULL */
+	char *entered;         /* the directory of the last "cd", or NULL */
+	bool after_cd;         /* the previous word was "cd" */
+};
 
-	if (word[0] == '-' || strchr(word, '='))
+static char *in_place; /* the first script below the current directory that a task runs without a copy */
+
+static void
+remember_in_place(const char *path)
+{
+	char current[PATH_MAX], real[PATH_MAX];
+
+	if (in_place || !realpath(".", current) || !realpath(path, real) || is_installed(real))
+		return;
+	const size_t len = strlen(current);
+	/* A hidden directory such as .venv has installed programs. */
+	if (strncmp(real, current, len) == 0 && real[len] == '/' && !tarball_path_is_hidden(real + len))
+		in_place = xstrdup(real + len + 1);
+}
+
+void
+script_note_in_place(void)
+{
+	if (in_place && !settings.quiet)
+		cli_message_once("note: %s is not copied; it is read when a task starts, so later changes take effect",
+		    in_place);
+}
+
+/* Prints the warnings about one file. Returns whether it is executed and has directives. */
+static bool
+inspect_file(const char *path, bool executed, bool is_shared)
+{
+	static int reported;
+	const char *text = peek_file(path, executed ? PEEK_BYTES : DATA_PEEK_BYTES);
+	const bool is_text = *text && strncmp(text, "\177ELF", 4) != 0;
+
+	if (directive_in_text(text)) {
+		if (!executed && reported++ < REPORTED_FILES_MAX)
+			cli_message_once(
+			    "warning: the #ZKQ lines of %s do not apply, because it is not the command; if "
+			    "the task runs it, submit the script itself, or give its options with the task",
+			    path);
+		return executed;
+	}
+	if (executed && is_text && is_shared)
+		remember_in_place(path);
+	if ((executed || strncmp(text, "#!", 2) == 0) && (strstr(text, "#SBATCH") || strstr(text, "SLURM")) &&
+	    (path[0] != '/' || !is_installed(path)) && reported++ < REPORTED_FILES_MAX) {
+		char *copy = xstrdup(text);
+
+		scan_script(path, copy, NULL);
+		free(copy);
+	}
+	return false;
+}
+
+/* Returns the word as a new path: relative to base, and with a leading ~, $NAME or ${NAME} expanded. */
+static char *
+resolve_word(const char *base, const char *word)
+{
+	const char *rest = strchrnul(word, '/'), *start = word + strspn(word, "${");
+	char *name = xstrndup(start, strcspn(start, "}/"));
+	const char *value = NULL;
+
+	if (word[0] == '$')
+		value = strcmp(name, "PWD") == 0 ? base : getenv(name);
+	else if (word[0] == '~' && rest == word + 1)
+		value = getenv("HOME");
+	free(name);
+	if (value)
+		return xasprintf("%s%s", value, rest);
+	return strcmp(base, ".") == 0 && word[0] != '/' ? xstrdup(word) : xasprintf("%s/%s", base, word);
+}
+
+/* Returns the new path of the existing file that the word names, or NULL. */
+static char *
+locate_word(const struct inspection *inspection, const char *word, bool executed)
+{
+	const char *const bases[] = { inspection->entered, inspection->directory, "." };
+	char program[PATH_MAX];
+	const bool in_path = !strchr(word, '/') && cli_in_path(word, program);
+
+	if (in_path && executed)
+		return xstrdup(program);
+	if (word[0] == '/' && access(word, F_OK) == 0)
+		return xstrdup(word);
+	/* The word may also be the end of a path, as in "$(pwd)/job.sh". */
+	for (size_t i = 0; i < sizeof bases / sizeof *bases; i++) {
+		char *path = bases[i] ? resolve_word(bases[i], word) : NULL;
+
+		if (path && access(path, F_OK) == 0)
+			return path;
+		free(path);
+	}
+	return in_path ? xstrdup(program) : NULL;
+}
+
+static bool
+lookup_word(void *context, const char *word, bool executed)
+{
+	static json_t *checked; /* the set of words that need no second look; many lines repeat one program */
+	static int data_words;
+	struct inspection *inspection = context;
+	const char *directory = inspection->directory, *entered = inspection->entered;
+	struct stat file;
+
+	executed &= !inspection->copy;
+	if (!word[0] || word[0] == '-' || (inspection->copy && strcmp(word, inspection->copy) == 0) ||
+	    (!executed && data_words >= DATA_WORDS_MAX))
 		return false;
 	if (!checked)
 		checked = json_object();
-	char *inside = xasprintf("%s/%s", context ? (const char *)context : ".", word);
-	const bool found = !json_object_get(checked, inside) &&
-	    (has_directives(word, path) || (strcmp(path, word) == 0 && directive_in_text(peek_file(inside))));
-	if (!found)
-		json_object_set_new_nocheck(checked, inside, json_true());
-	free(inside);
-	return found;
+	char *key = xasprintf("%d %s %s %s", executed, directory ? directory : "", entered ? entered : "", word);
+	const bool is_new = inspection->after_cd || !json_object_get(checked, key);
+	char *path = is_new ? locate_word(inspection, word, executed) : NULL;
+	const bool refused = path && inspect_file(path, executed, directory || path[0] == '/');
+
+	data_words += is_new && !executed;
+	if (path && inspection->after_cd && stat(path, &file) == 0 && S_ISDIR(file.st_mode)) {
+		free(inspection->entered);
+		inspection->entered = xstrdup(path);
+	} else if (!refused) {
+		json_object_set_new_nocheck(checked, key, json_true());
+	}
+	inspection->after_cd = has_word("cd pushd", word);
+	free(path);
+	free(key);
+	return refused;
 }
 
 int
 script_check_command(const json_t *task, const char *directory)
 {
 	const json_t *argv = json_object_get(task, "argv");
-	char *name = get_bool(task, "script") ? NULL : directive_find_script(task, lookup_word, directory);
+	struct inspection inspection = { .directory = directory,
+		.copy = get_bool(task, "script") ? json_string_value(json_array_get(argv, 0)) : NULL };
+	char *name = directive_find_script(task, lookup_word, &inspection);
 	const int code = name ? refuse_directives(name) : 0;
 	const char *word;
 
 	free(name);
+	free(inspection.entered);
 	for (size_t i = 0; (word = json_string_value(json_array_get(argv, i))); i++)
 		warn_about_variables("the command", word);
 	return code;
@@ -368,7 +578,7 @@ add_script(struct script **end, char *path, int position)
 		script->name = xasprintf("zkq-script-%d/%s", position, basename(path));
 	}
 	char *text = xstrdup(script->data);
-	scan_script(script, text, NULL);
+	scan_script(path, text, NULL);
 	free(text);
 	return 0;
 }

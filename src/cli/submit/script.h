@@ -20,7 +20,8 @@ struct script {
 	bool has_options; /* the script has directives */
 	/* How many arguments of --send and of --return come from directives. They precede those of the command line. */
 	int send_count, return_count;
-	struct script *next; /* another script that is sent in the same archive, or NULL */
+	int overridden_env_count; /* how many arguments of --env come from directives, and yield to --env-file */
+	struct script *next;      /* another script that is sent in the same archive, or NULL */
 };
 
 /*
@@ -34,5 +35,10 @@ int script_load(const char *option, const char *program, const char *directory, 
  */
 int script_load_line(json_t *task, const char *directory, struct script **scripts);
 void script_free_list(struct script *scripts);
-/* Refuses a task that runs a script whose directives were not applied, and warns about variables of Slurm. */
+/*
+ * Refuses a task that runs a script whose directives were not applied. Warns if the command only names such a script,
+ * and about the remains of Slurm. The task may have "items" or "array".
+ */
 int script_check_command(const json_t *task, const char *directory);
+/* Prints a note if a checked command runs a script below the current directory that was not copied. */
+void script_note_in_place(void);

@@ -17,6 +17,7 @@
 #include "cli/submit/follow_job.h"
 #include "cli/submit/job_options.h"
 #include "cli/submit/job_preview.h"
+#include "cli/submit/script.h"
 #include "cli/submit/task_options.h"
 
 #define DRY_RUN_FORMATS "text dot"
@@ -67,11 +68,8 @@ static const struct option_row options[] = {
 void
 submit_print_warnings(const json_t *reply)
 {
-	json_t *warning;
-	size_t i;
-
-	json_array_foreach (settings.quiet ? NULL : json_object_get(reply, "warnings"), i, warning)
-		cli_message_once("%s", get_string(warning, "message"));
+	if (!settings.quiet)
+		cli_print_warnings(json_object_get(reply, "warnings"));
 }
 
 void
@@ -390,6 +388,8 @@ submit_command(char **operands, enum submit_then then, bool pass_stdin)
 		warn_about_usage(task, then);
 	if (code == 0 && then != SUBMIT_DRY && !task_options_sent_script())
 		code = check_program(operands, then);
+	if (code == 0 && (is_job || then != SUBMIT_RUN))
+		script_note_in_place();
 	if (code == 0)
 		code = (is_job ? submit_job : submit_task)(definition, then);
 	json_decref(definition);

@@ -206,6 +206,8 @@ add_line(json_t *tasks, const char *line, int64_t number)
 	struct script *script = NULL;
 	int code = script_load_line(task, NULL, &script);
 
+	script_note_in_place();
+
 	if (code == 0)
 		code = files_send(task, script, &(struct option_list){ 0 });
 	if (code == 0)

@@ -309,6 +309,21 @@ task_resolve_line_output(json_t *task, const json_t *defaults)
 	return code ? code : resolve_output_path(task, "stderr");
 }
 
+/* Moves the variables that a script sets from the list of --env to the task, so that --env-file overrides them. */
+static int
+add_script_variables(json_t *task)
+{
+	struct option_list *list = options_find(cli_options(), "env")->into;
+	int code = 0;
+
+	current_option = "env";
+	for (int i = 0; code == 0 && i < script.overridden_env_count; i++) {
+		code = add_variable(task, "env", list->items[0]);
+		memmove(list->items, list->items + 1, (size_t)--list->count * sizeof *list->items);
+	}
+	return code;
+}
+
 static int
 add_env_file(json_t *task)
 {
@@ -952,6 +967,8 @@ task_options_make(char **operands, json_t *task)
 	/* These come first, so that --env and --chdir override them. */
 	if (code == 0 && here)
 		code = add_own_environment(task);
+	if (code == 0 && env_file)
+		code = add_script_variables(task);
 	if (code == 0 && env_file)
 		code = add_env_file(task);
 	for (const struct table_pair *table = tables; table->options; table++)

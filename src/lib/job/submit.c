@@ -8,6 +8,7 @@
 
 #include <string.h>
 
+#include "base/foreign.h"
 #include "core/util/alloc.h"
 #include "lib/api/method.h"
 #include "lib/handle/connect.h"
@@ -341,6 +342,26 @@ emit_members(struct zkq_call *call, const json_t *numbered)
 	call_progress(call);
 }
 
+static void
+warn_about_templates(struct zkq_call *call, const json_t *job)
+{
+	json_t *warnings = json_array(), *task;
+	size_t i;
+
+	json_array_extend(warnings, json_object_get(call->reply, "warnings"));
+	json_array_foreach (json_object_get(job, "tasks"), i, task) {
+		if (!json_object_get(task, "items") && !json_object_get(task, "array"))
+			continue;
+		json_t *template = xcheck(json_copy(task));
+		json_object_update_missing(template, json_object_get(job, "defaults"));
+		foreign_check_template(warnings, template);
+		json_decref(template);
+	}
+	if (json_array_size(warnings))
+		put_value(call->reply, "warnings", json_incref(warnings));
+	json_decref(warnings);
+}
+
 static int
 run_submit(struct zkq_call *call, const json_t *request)
 {
@@ -353,6 +374,8 @@ run_submit(struct zkq_call *call, const json_t *request)
 	int error = job_expand_workers(call, queue, job);
 	if (error == ZKQ_OK)
 		error = job_prepare(call, job, TASK_NEW, &plan, &numbered);
+	if (error == ZKQ_OK)
+		warn_about_templates(call, json_object_get(request, "job"));
 	if (error == ZKQ_OK && get_bool(request, "members"))
 		emit_members(call, numbered);
 	if (error == ZKQ_OK && get_bool(request, "dry_run")) {

@@ -183,7 +183,12 @@ def test_directives_are_refused(client, tmp_path, monkeypatch):
                              (["./other"], {"files": {"other": text}})):
         with pytest.raises(zkq.Invalid, match="has #ZKQ lines"):
             client.submit(command, **options)
-    assert client.run(["cat", "job.sh"], send="job.sh").output() == text.encode()
+    with pytest.raises(zkq.Invalid, match="has #ZKQ lines"):
+        client.map(["bash", "{}"], ["job.sh"])
+    with pytest.warns(UserWarning, match="has #ZKQ lines"):
+        assert client.run(["cat", "job.sh"], send="job.sh").output() == text.encode()
+    with pytest.warns(UserWarning, match=r"\{-1\} is not replaced"):
+        client.map(["echo", "{-1}"], ["a"]).wait()
     (tmp_path / "job.sh").write_text("#!/bin/sh\necho $SLURM_JOB_ID\n")
     with pytest.warns(UserWarning, match="SLURM_JOB_ID"):
         client.run(["./job.sh"])

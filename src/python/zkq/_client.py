@@ -10,6 +10,7 @@ import sys
 import time
 import urllib.parse
 import uuid
+import warnings
 import weakref
 from typing import Any, AsyncGenerator, Callable, Iterable, Mapping
 
@@ -179,6 +180,9 @@ class Client:
             error.id = error.id or next((item.get("id") for item in error.items), None)
             error.key = definition.get("idempotency_key")
             raise
+        for warning in reply.get("warnings", []):
+            if warning["code"] == "NoEffect":
+                warnings.warn(warning["message"])
         return check_item(reply["items"][0]) if reply["items"] else reply
 
     # ---- finding and awaiting tasks ----

@@ -166,7 +166,7 @@ def make_task(options: Mapping[str, Any], defaults: Mapping[str, Any] | None = N
         task["array"] = _format_indexes(task["array"])
     files = _archive.collect(task.pop("send", []), task.pop("files", {}))
     text = os.fsdecode(data) if isinstance(data, (str, bytes)) else ""
-    _script.check(argv, task.get("cwd", inherited.get("cwd")), text, files)
+    _script.check(argv, task.get("items", []), task.get("cwd", inherited.get("cwd")), text, files)
     if files:
         task["files_base64"] = _archive.pack(files)
     return task

@@ -1,0 +1,94 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * foreign.c: finds syntax of Slurm and GNU parallel; see foreign.h.
+ */
+#include "config.h"
+
+#include "base/foreign.h"
+
+#include <regex.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/conf.h"
+#include "core/util/alloc.h"
+
+#define WARNINGS_MAX 20
+
+void
+foreign_warn(json_t *warnings, const char *format, ...)
+{
+	bool wanted = json_array_size(warnings) < WARNINGS_MAX;
+	json_t *warning;
+	va_list list;
+	size_t i;
+
+	va_start(list, format);
+	char *message = xvasprintf(format, list);
+	va_end(list);
+	json_array_foreach (warnings, i, warning)
+		wanted &= !has_string(warning, "message", message);
+	if (wanted) {
+		warning = add_value(warnings, json_pack("{ss}", "code", "NoEffect"));
+		put_format(warning, "message", "%s", message);
+	}
+	free(message);
+}
+
+void
+foreign_check_variables(json_t *warnings, const char *name, const char *text)
+{
+	static const char *const equivalents[][2] = {
+		{ "SLURM_ARRAY_JOB_ID", "ZKQ_JOB_ID" },
+		{ "SLURM_ARRAY_TASK_COUNT", "ZKQ_JOB_SIZE" },
+		{ "SLURM_ARRAY_TASK_ID", "ZKQ_INDEX" },
+		{ "SLURM_CPUS_PER_TASK SLURM_CPUS_ON_NODE", "ZKQ_CPUS" },
+		{ "SLURM_JOB_ID SLURM_JOBID", "ZKQ_ID" },
+		{ "SLURM_JOB_NAME", "ZKQ_NAME" },
+		{ "SLURM_JOB_PARTITION", "ZKQ_QUEUE" },
+		{ "SLURM_SUBMIT_DIR", "PWD with --here" },
+		{ "SLURMD_NODENAME SLURM_JOB_NODELIST", "ZKQ_WORKER" },
+	};
+
+	for (const char *at = text; (at = strstr(at, "SLURM")); at++) {
+		char *variable = xstrndup(at, strspn(at, "ABCDEFGHIJKLMNOPQRSTUVWXYZ_"));
+		const char *ours = "one of the variables in zkq-task(5)";
+
+		for (size_t i = 0; i < sizeof equivalents / sizeof *equivalents; i++)
+			if (has_word(equivalents[i][0], variable))
+				ours = equivalents[i][1];
+		/* A script for both systems has an expression such as ${ZKQ_INDEX:-$SLURM_ARRAY_TASK_ID}. */
+		if (strchr(variable, '_') && !strstr(text, ours))
+			foreign_warn(warnings, "%s: %s is not set by zkq; use %s", name, variable, ours);
+		free(variable);
+	}
+}
+
+void
+foreign_check_template(json_t *warnings, const json_t *task)
+{
+	/* {%}, {##}, {0#}, {-1}, {+/}, {..}, {/..}, {:-default}, {%suffix}, {#prefix}, {/from/to} and {= code =} */
+	static const char others[] =
+	    "(^|[^$])([{](0?%|[0#]#|-[0-9]+[./]*|[0-9]*([+][./]+|/?[.]{2,3}|(:-|[%#])[^}]+|:[0-9:]+|"
+	    "/[^}]+/[^}]*|=.*=))[}])";
+	static const char *const keys[] = { "argv", "return", "cwd", "name" };
+	regmatch_t match[3];
+	regex_t pattern;
+
+	if (regcomp(&pattern, others, REG_EXTENDED) != 0)
+		out_of_memory();
+	for (size_t k = 0; k < sizeof keys / sizeof *keys; k++) {
+		const json_t *value = json_object_get(task, keys[k]);
+
+		for (size_t i = 0; i == 0 || i < json_array_size(value); i++) {
+			const char *word = json_string_value(json_is_array(value) ? json_array_get(value, i) : value);
+
+			if (word && regexec(&pattern, word, 3, match, 0) == 0)
+				foreign_warn(warnings,
+				    "%.*s is not replaced, unlike in GNU parallel; see REPLACEMENT "
+				    "STRINGS in zkq-jobs(7)",
+				    (int)(match[2].rm_eo - match[2].rm_so), word + match[2].rm_so);
+		}
+	}
+	regfree(&pattern);
+}
