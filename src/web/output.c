@@ -27,8 +27,6 @@
 /* A silent task is queried after this time, and then at doubling intervals, so that short tasks cost no query. */
 #define QUERY_FIRST_MS 3000
 #define QUERY_INTERVAL_MAX_MS 30000
-/* The reasons for waiting that pass within moments, and are not worth a line. */
-#define TRANSIENT_REASONS "Cancelling Inbox NotStarted Ready Submitting TakingOver Unknown"
 
 /* Reports why a followed task waits. It outlives its exchange while a query is running. */
 struct reporter {
@@ -37,7 +35,7 @@ struct reporter {
 	struct zkq_call *query;
 	struct timer *timer;
 	int64_t interval_ms;
-	char reason[32]; /* the code that was reported last */
+	json_t *notices; /* the set of those that were sent */
 };
 
 struct download {
@@ -239,6 +237,7 @@ static void
 free_reporter(struct reporter *reporter)
 {
 	timer_free(reporter->timer);
+	json_decref(reporter->notices);
 	session_release(reporter->session, 0);
 	free(reporter);
 }
@@ -264,18 +263,17 @@ on_explained(void *context, int error, json_t *reply)
 {
 	struct reporter *reporter = context;
 	const json_t *task = json_array_get(json_object_get(reply, "items"), 0);
-	const char *remedy = get_string(task, "remedy"), *reason = remedy ? get_string(task, "reason_code") : NULL;
+	const char *notice = get_string(task, "notice");
 
 	reporter->query = NULL;
 	if (!reporter->exchange) {
 		free_reporter(reporter);
 		return;
 	}
-	if (reason && reporter->exchange->http && !has_word(TRANSIENT_REASONS, reason) &&
-	    strcmp(reason, reporter->reason) != 0)
-		send_line(reporter->exchange, "waiting (%s): %s", reason, remedy);
-	if (error == ZKQ_OK)
-		snprintf(reporter->reason, sizeof reporter->reason, "%s", reason ? reason : "");
+	if (error == ZKQ_OK && notice && reporter->exchange->http && !get_bool(reporter->notices, notice)) {
+		put_bool(reporter->notices, notice, true);
+		send_line(reporter->exchange, "%s", notice);
+	}
 	reporter->interval_ms = MIN(2 * reporter->interval_ms, QUERY_INTERVAL_MAX_MS);
 	timer_set(reporter->timer, reporter->interval_ms);
 }
@@ -302,7 +300,8 @@ start_reporter(struct exchange *exchange)
 	*reporter = (struct reporter){ .exchange = exchange,
 		.session = session_retain(exchange->session),
 		.timer = timer_new(settings.base, on_query_due, reporter),
-		.interval_ms = QUERY_FIRST_MS };
+		.interval_ms = QUERY_FIRST_MS,
+		.notices = json_object() };
 	timer_set(reporter->timer, reporter->interval_ms);
 	((struct run *)exchange->state)->reporter = reporter;
 }
@@ -333,6 +332,10 @@ on_task_end(struct exchange *exchange, json_t *reply)
 	flush_held(exchange);
 	if (output_lost)
 		send_line(exchange, "%s", get_string(incomplete, "message"));
+	if (get_bool(task, "orphans_killed"))
+		send_line(exchange,
+		    "warning: processes that outlived the main process were killed, so their work may be "
+		    "incomplete; see ORPHANED PROCESSES in zkq-guarantees(7)");
 	if (reason && code != EXIT_OK && !has_string(task, "state", reason))
 		send_line(exchange, "reason: %s", reason);
 	if (task)
@@ -373,6 +376,17 @@ on_followed_item(struct exchange *exchange, json_t *item)
 	free(data);
 }
 
+static void
+warn_of_skipped_workers(struct exchange *exchange)
+{
+	const json_t *submission = json_object_get(exchange->parameters, "submission"), *worker;
+	size_t i;
+
+	json_array_foreach (json_object_get(submission, "left_out"), i, worker)
+		send_line(exchange, "warning: skipping worker %s, which is %s", get_string(worker, "name"),
+		    get_string(worker, "reason"));
+}
+
 void
 follow_submitted(struct exchange *exchange, const char *id, bool existed)
 {
@@ -385,6 +399,7 @@ follow_submitted(struct exchange *exchange, const char *id, bool existed)
 	send_line(exchange, existed ? "submitted earlier with this idempotency key" : "submitted");
 	for (size_t i = 0; i < json_array_size(exchange->warnings); i++)
 		send_line(exchange, "warning: %s", get_string(json_array_get(exchange->warnings, i), "message"));
+	warn_of_skipped_workers(exchange);
 	start_reporter(exchange);
 	exchange->on_item = on_followed_item;
 	exchange_call(exchange, "task.output", json_pack("{ss sb sb}", "id", id, "follow", true, "raw", true),

@@ -26,6 +26,71 @@ def open_gate(cluster):
     open(cluster.folder + "/gate", "wb").close()
 
 
+class Notices(unittest.TestCase):
+    """A run says why it waits or cannot start, with --quiet and over HTTP alike."""
+
+    def follow(self, cluster, command):
+        client = stories.Daemon("client", command, cluster.environment, cluster.folder)
+        client.expected = True
+        cluster.daemons.append(client)
+        return client
+
+    def zkq(self, cluster, *arguments):
+        return self.follow(cluster, cluster.program("zkq") + list(arguments))
+
+    def post(self, cluster, web, body):
+        return self.follow(cluster, ["curl", "-sSN", "--noproxy", "*", "-H", "Authorization: Bearer " + web.token,
+                                     "-d", json.dumps(body), web.url + "/v1/queues/default/run"])
+
+    def expect(self, cluster, *cases):
+        for client, pattern in cases:
+            cluster.wait(lambda: re.search(pattern, client.log()), 90, "%s prints %s" % (client.process.args, pattern))
+            client.kill()
+
+    def test_attempts_that_cannot_start(self):
+        with serve() as (cluster, web):
+            retried, missing = {"argv": ["nosuch"], "retries": 99}, "an attempt could not start: .*nosuch.*"
+            self.expect(cluster,
+                        (self.zkq(cluster, "run", "-q", "--restart=always", "nosuch"), missing + "No such file"),
+                        (self.zkq(cluster, "run", "-q", "--retries=99", "nosuch"), missing + "No such file"),
+                        (self.zkq(cluster, "run", "-q", "--retries=99", "--array=1-2", "sh", "-c", "nosuch"), missing),
+                        (self.post(cluster, web, retried), missing), (self.post(cluster, web, {"tasks": [retried]}), missing))
+
+    def test_waits_that_do_not_end_by_themselves(self):
+        with serve(workers=2) as (cluster, web):
+            cluster.submit("--cpus=2", "--restart=always", "--where=worker==w2", "sleep", "1000")
+            cluster.wait(lambda: "RUNNING" in cluster.zkq("status").stdout, 30, "the service runs")
+            large, = cluster.submit("--cpus=99", "true")
+            blocked, = cluster.submit("--after", large, "true")
+            too_large, full = {"argv": ["true"], "cpus": 99}, "worker w2 must have enough free capacity"
+            mixed = web.submit({"tasks": [{"argv": ["sleep", "1000"]}, too_large]})["id"]
+            self.expect(cluster,
+                        (self.zkq(cluster, "run", "-q", "--all-workers", "--rolling=1", "true"), full),
+                        (self.post(cluster, web, {"tasks": [TRUE], "all_workers": True, "max_running": 1}), full),
+                        (self.post(cluster, web, {"tasks": [too_large]}), r"waiting \(NoMatch\): start a larger"),
+                        (self.zkq(cluster, "run", "-q", "--where=worker==w2", "true"), r"waiting \(NoSlot\)"),
+                        (self.zkq(cluster, "run", "-q", "--after", blocked, "true"), large + r", which is waiting \(NoMatch\)"),
+                        (self.zkq(cluster, "wait", "--progress", large), r"waiting \(NoMatch\)"),
+                        (self.zkq(cluster, "wait", "-q", mixed), r"some members are waiting \(NoMatch\)"))
+
+    def test_failing_members_beside_running_ones(self):
+        script = "[ $ZKQ_WORKER = w1 ] || { sleep 0.2; exit 1; }; mkdir $0/once || exec sleep 1000"
+        with serve(workers=2) as (cluster, _):
+            run = self.zkq(cluster, "run", "--array=1-200", "sh", "-c", script, cluster.folder)
+            self.expect(cluster, (run, r"some members are waiting \(Failing\)"))
+
+    def test_warnings_of_a_successful_run(self):
+        with serve(workers=2) as (cluster, web):
+            def run(body):
+                return web.curl("/v1/queues/default/run", "-d", json.dumps(body)).stdout
+
+            orphan, done = {"argv": ["sh", "-c", "sleep 1000 &"], "kill_grace": 0}, r".*\n(.*\n)*.*: done, exit code 0\n$"
+            for body in orphan, {"tasks": [orphan]}:
+                self.assertRegex(run(body), "warning: processes that outlived" + done)
+            self.assertEqual(cluster.zkq("worker", "drain", "w2").returncode, 0)
+            self.assertRegex(run({"tasks": [TRUE], "all_workers": True}), "warning: skipping worker w2, which is " + done)
+
+
 @stories.sanitized
 class Tasks(unittest.TestCase):
     @stories.short

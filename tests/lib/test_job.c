@@ -124,6 +124,23 @@ get(const char *suffix, const char *more, const char *paths)
 	return items_as(paths);
 }
 
+START_TEST(prefetched_member_explains_its_job)
+{
+	submit_job("'tasks':[{'argv':['true']}]");
+	const struct task_id member = member_id(1);
+
+	snprintf(ids[0], sizeof ids[0], "default.%u.%s", member.seg, member.token);
+	make_worker(NULL);
+	make("%s", "", claim_of(0, 1));
+	ck_assert_int_eq(do_op(OP_SET, "/zkq/assign/w1.abcdefgh",
+			     "{\"v\":1,\"r\":1,\"lost_after\":30,\"slots\":4,\"unstarted\":[\"7\"]}", 0),
+	    RC_OK);
+	submit_one(); /* afterwards, our server has the report */
+	ck_assert_int_eq(invoke("task.explain", "{'ids':['%s']}", job), ZKQ_OK);
+	ck_assert_pstr_eq(get_string(json_object_get(item_at(0), "next_member"), "reason_code"), "NotStarted");
+}
+END_TEST
+
 START_TEST(members_by_number)
 {
 	submit_job("'tasks':[{'argv':['echo','{}'],'array':'0-4,10-1200:10'}]");
@@ -508,10 +525,11 @@ END_TEST
 int
 main(void)
 {
-	return RUN_TESTS("job", members_by_number, a_job_is_one_item, member_of_a_large_held_job_is_held,
-	    failures_are_found_without_reading_other_results, removed_results_are_reported, wait_reports_progress,
-	    changes_go_to_the_job_or_to_its_members, retry_repeats_what_is_not_done, retry_from_the_results_of_members,
-	    retry_leaves_out_removed_workers, retry_respects_the_retry_of_a_member, forged_job_is_not_retried,
-	    forged_member_is_not_retried, import_keeps_jobs_and_their_failures, stages_have_a_character_for_each_member,
-	    stages_of_a_large_definition, a_square_of_a_large_job_has_the_worst_state);
+	return RUN_TESTS("job", prefetched_member_explains_its_job, members_by_number, a_job_is_one_item,
+	    member_of_a_large_held_job_is_held, failures_are_found_without_reading_other_results,
+	    removed_results_are_reported, wait_reports_progress, changes_go_to_the_job_or_to_its_members,
+	    retry_repeats_what_is_not_done, retry_from_the_results_of_members, retry_leaves_out_removed_workers,
+	    retry_respects_the_retry_of_a_member, forged_job_is_not_retried, forged_member_is_not_retried,
+	    import_keeps_jobs_and_their_failures, stages_have_a_character_for_each_member, stages_of_a_large_definition,
+	    a_square_of_a_large_job_has_the_worst_state);
 }

@@ -30,10 +30,8 @@
 #define MEMBERS_PER_DELAY_MS 10    /* the state of a large job is queried later, because that costs more */
 #define KILL_GRACE_MS 30000        /* the default kill grace of a task */
 #define SUBMIT_GRACE_S 2           /* how long a signal waits for the id of a task that is being submitted */
-/* The reasons for waiting that pass within moments, and are not worth a line. */
+/* The reasons for waiting that pass within moments, and are not worth a call of task.explain. */
 #define TRANSIENT_REASONS "Cancelling Inbox NotStarted Ready Submitting TakingOver"
-/* The reasons for waiting that do not end by themselves, which are printed even with --quiet. */
-#define STUCK_REASONS "ClassInvalid ClassUnknown Draining NoLeader NoMatch NoWorker QueuePaused Unhealthy Unreadable"
 
 static struct {
 	char id[ZKQ_ID_SIZE];
@@ -45,9 +43,10 @@ static struct {
 	unsigned cancel_s;                 /* how long a cancel may take */
 	bool mixed;                        /* standard output also holds the output of an earlier attempt */
 	json_t *awaited;                   /* the ids for follow_waiting() */
-	json_t *reasons;         /* the set of the reason codes that were explained since a job made progress */
-	json_t *remedies;        /* the set of the remedies that were printed */
-	int64_t reason_delay_ms; /* until the next query */
+	bool has_progress_line;            /* the caller shows its own progress, so only problems are printed */
+	json_t *reasons;                   /* the set of the situations that were explained; see needs_explanation() */
+	json_t *notices;                   /* the set of the notices that were printed */
+	int64_t reason_delay_ms;           /* until the next query */
 } state;
 
 /* ---- signals ---- */
@@ -228,61 +227,76 @@ follow_report_end(const json_t *task)
 
 /* ---- waiting ---- */
 
-static bool
-is_worth_printing(const char *reason)
-{
-	return reason && (settings.quiet ? has_word(STUCK_REASONS, reason) : !has_word(TRANSIENT_REASONS, reason));
-}
-
-static bool
-is_waiting(const json_t *task)
-{
-	if (!get_string(task, "state") || task_has_ended(task) || state.interrupted)
-		return false;
-	/* A job that has started stays in the state running, and has a reason while none of its members runs. */
-	if (json_object_get(task, "job"))
-		return get_string(task, "reason_code") != NULL;
-	return !get_string(task, "worker") && !has_string(task, "state", "running") && !bytes_shown();
-}
-
 static void
 on_explained(void *context, int error, json_t *reply)
 {
-	const json_t *task = json_array_get(json_object_get(reply, "items"), 0);
-	const json_t *next = json_object_get(task, "next_member") ? json_object_get(task, "next_member") : task;
-	const char *reason = get_string(next, "reason_code"), *remedy = get_string(next, "remedy");
-
-	if (!is_waiting(task) || !is_worth_printing(reason) || !remedy || get_bool(state.remedies, remedy))
-		return;
-	put_bool(state.remedies, remedy, true);
-	job_progress_erase();
-	cli_message("%s: waiting (%s): %s", get_string(task, "id"), reason, remedy);
-}
-
-static void read_reasons(void);
-
-/* Only a new reason is explained, because task.explain reads all queues completely. */
-static void
-on_tasks_read(void *context, int error, json_t *reply)
-{
-	bool again = error != ZKQ_OK;
 	const json_t *task;
 	size_t index;
 
 	json_array_foreach (json_object_get(reply, "items"), index, task) {
-		const char *reason = get_string(task, "reason_code");
+		const char *notice = get_string(task, "notice");
 
-		again |= is_waiting(task);
-		if (!is_waiting(task) || !reason || has_word(TRANSIENT_REASONS, reason))
+		if (!notice || state.interrupted || get_bool(state.notices, notice) ||
+		    ((settings.quiet || state.has_progress_line) && !get_bool(task, "needs_attention")))
 			continue;
-		if (json_object_get(state.reasons, reason))
-			break;
-		put_bool(state.reasons, reason, true);
-		cli_start("task.explain",
-		    json_pack("{s[s] sb sb}", "ids", get_string(task, "id"), "literal_ids", true, "brief", true), NULL,
-		    on_explained, NULL);
-		break;
+		put_bool(state.notices, notice, true);
+		job_progress_erase();
+		if (state.has_progress_line && isatty(STDERR_FILENO))
+			fputs("\r\x1b[K", stderr);
+		cli_message("%s: %s", get_string(task, "id"), notice);
 	}
+}
+
+/* Returns whether the task waits, or is likely to wait again. */
+static bool
+may_wait(const json_t *task)
+{
+	if (!get_string(task, "state") || task_has_ended(task) || state.interrupted)
+		return false;
+	return json_object_get(task, "job") || get_string(task, "reason_code") || json_object_get(task, "attempts");
+}
+
+/*
+ * task.explain reads all queues completely, so it is called only for a new reason or a new kind of failure. Members and
+ * dependencies are the exception, because task.get does not show why they wait.
+ */
+static bool
+needs_explanation(const json_t *task)
+{
+	const json_t *job = json_object_get(task, "job"), *attempts = json_object_get(task, "attempts");
+	const json_t *last = json_array_get(attempts, json_array_size(attempts) - 1);
+	const char *reason = get_string(task, "reason_code");
+	char situation[64];
+
+	if (reason && has_word(TRANSIENT_REASONS, reason) && !last)
+		return false;
+	if (job)
+		return reason || get_int(json_object_get(job, "counts"), "waiting", 0) > 0;
+	snprintf(situation, sizeof situation, "%s %d", reason ? reason : "", (int)get_int(last, "exit", -1));
+	const bool is_new = !get_bool(state.reasons, situation);
+	put_bool(state.reasons, situation, true);
+	return is_new || has_string(task, "reason_code", "Dependency");
+}
+
+static void read_reasons(void);
+
+static void
+on_tasks_read(void *context, int error, json_t *reply)
+{
+	bool again = error != ZKQ_OK;
+	json_t *ids = json_array();
+	const json_t *task;
+	size_t index;
+
+	json_array_foreach (json_object_get(reply, "items"), index, task) {
+		again |= may_wait(task);
+		if (may_wait(task) && needs_explanation(task))
+			add_string(ids, get_string(task, "id"));
+	}
+	if (json_array_size(ids))
+		cli_start("task.explain", json_pack("{sO sb sb}", "ids", ids, "literal_ids", true, "brief", true), NULL,
+		    on_explained, NULL);
+	json_decref(ids);
 	state.reason_delay_ms = MIN(2 * state.reason_delay_ms, REASON_DELAY_MAX_MS);
 	if (again)
 		cli_set_timer(state.reason_delay_ms, read_reasons);
@@ -297,14 +311,15 @@ read_reasons(void)
 }
 
 void
-follow_waiting(json_t *ids)
+follow_waiting(json_t *ids, bool has_progress_line)
 {
 	json_decref(state.awaited);
 	json_decref(state.reasons);
-	json_decref(state.remedies);
+	json_decref(state.notices);
+	state.has_progress_line = has_progress_line;
 	state.awaited = json_incref(ids);
 	state.reasons = json_object();
-	state.remedies = json_object();
+	state.notices = json_object();
 	state.reason_delay_ms = REASON_DELAY_MS;
 	if (json_array_size(ids))
 		cli_set_timer(REASON_DELAY_MS, read_reasons);
@@ -315,7 +330,6 @@ follow_job_progress(const json_t *progress)
 {
 	if (!state.awaited || get_int(json_object_get(progress, "counts"), "running", 0) > 0)
 		return;
-	json_object_clear(state.reasons);
 	state.reason_delay_ms = REASON_DELAY_MS + get_int(progress, "size", 0) / MEMBERS_PER_DELAY_MS;
 	cli_set_timer(state.reason_delay_ms, read_reasons);
 }
@@ -334,7 +348,7 @@ follow_begin(const char *id, const char *noun, bool owner, const json_t *task)
 	catch_signals(on_signal, on_alarm);
 	if (state.deferred)
 		raise(state.deferred);
-	follow_waiting(ids);
+	follow_waiting(ids, false);
 	json_decref(ids);
 }
 
@@ -389,6 +403,9 @@ on_output(void *context, json_t *item)
 	if (attempt) {
 		const bool shown = bytes_shown() > 0 && !state.service;
 
+		/* An attempt without output may have been unable to start. */
+		if (!bytes_shown())
+			cli_set_timer(0, read_reasons);
 		output_stream_end();
 		if (state.service)
 			output_stream_keep();

@@ -17,11 +17,11 @@
  */
 int follow_task(const char *id, bool output, bool owner, const json_t *task);
 /*
- * Prints why the first of these tasks or jobs has not started, if the command still waits after a few seconds, and
- * again for each new reason. With --quiet, prints only reasons that do not end by themselves, such as NoMatch. ids is
- * an array of a few complete ids; the function keeps a reference.
+ * Prints why these tasks or jobs wait or cannot start, if the command still waits after a few seconds, and again for
+ * each new reason. With --quiet or has_progress_line, prints only reasons that do not end by themselves, such as
+ * NoMatch. ids is an array of a few complete ids; the function keeps a reference.
  */
-void follow_waiting(json_t *ids);
+void follow_waiting(json_t *ids, bool has_progress_line);
 /*
  * Call with the "progress" of each item of task.wait. If no member of that job is running, the check of
  * follow_waiting() starts again, so that a job also reports why it does not continue.

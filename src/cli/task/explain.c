@@ -288,7 +288,7 @@ print_explanation(const json_t *task, bool first)
 	if (settings.verbose)
 		print_znode_paths(json_object_get(task, "paths"));
 	if (json_object_get(task, "next_member")) {
-		puts("\nThe next member:");
+		puts("\nA waiting member:");
 		print_explanation(json_object_get(task, "next_member"), true);
 	}
 }

@@ -122,8 +122,7 @@ on_item(void *context, json_t *item)
 	if (state.selected < 0) {
 		state.selected = (int)get_int(item, "selected", 0);
 		state.began_ms = cli_now();
-		if (!progress)
-			follow_waiting(json_object_get(item, "first_ids"));
+		follow_waiting(json_object_get(item, "first_ids"), progress);
 		return;
 	}
 	const bool is_progress = json_object_get(item, "progress"), is_job = json_object_get(item, "job");

@@ -8,6 +8,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/conf.h"
+#include "base/exit_codes.h"
 #include "core/model/retry.h"
 #include "core/tree/awaited.h"
 #include "core/tree/claim.h"
@@ -31,6 +33,8 @@
 #define NO_ENTRY_MESSAGE "the entry of the job was deleted, so its members cannot start; see 'zkq admin fsck'"
 /* Dependencies that were written by hand can form a cycle. */
 #define CHAIN_MAX 100000
+/* The reasons for waiting that pass within moments, and are not worth a notice. */
+#define TRANSIENT_REASONS "Cancelling Inbox NotStarted Ready Submitting TakingOver Unknown"
 
 static const struct tree *
 tree_of(const struct found_task *found)
@@ -456,7 +460,69 @@ put_loss(const struct found_task *found)
 	put_bool(found->object, "preemptible", is_preemptible(class));
 }
 
+/* ---- the notice for clients that follow a task ---- */
+
+/* Returns why the last attempt could not start, or NULL. */
+static const char *
+find_start_error(const json_t *task)
+{
+	const json_t *attempts = json_object_get(task, "attempts");
+	const json_t *last = json_array_get(attempts, json_array_size(attempts) - 1);
+	const char *code = get_string(last, "reason_code");
+	const int64_t status = get_int(last, "exit", 0);
+
+	if (code && has_word("CannotExecute SpawnFailed Unavailable", code))
+		return get_string(last, "reason");
+	return status == EXIT_NOT_FOUND || status == EXIT_NOT_EXECUTABLE ? get_string(last, "error_line") : NULL;
+}
+
+static const char *
+describe_stuck_task(struct arena *arena, const struct found_task *found)
+{
+	const struct found_task stuck = { .snapshot = found->snapshot,
+		.task = found->stuck,
+		.reason = found->stuck_reason,
+		.object = describe_live(found->stuck, found->stuck_reason) };
+	const char *text =
+	    arena_printf(arena, "waiting (%s): %s", reason_word(stuck.reason), find_remedy(arena, &stuck));
+
+	if (stuck.task != found->task && stuck.task != found->next_member)
+		text = arena_printf(arena, "waiting (Dependency): it depends on %s, which is %s",
+		    get_string(stuck.object, "id"), text);
+	else if (!get_string(found->object, "reason_code"))
+		text = arena_printf(arena, "some members are %s", text);
+	json_decref(stuck.object);
+	return text;
+}
+
+/* Adds "notice" and "needs_attention". A job with running members has no reason, and ordinary waits are omitted. */
+static void
+put_notice(const struct found_task *found)
+{
+	const json_t *member = json_object_get(found->object, "next_member"), *next = member ? member : found->object;
+	const char *reason = get_string(next, "reason_code"), *remedy = get_string(next, "remedy");
+	const char *error = find_start_error(next);
+	struct arena arena = { 0 };
+
+	if (found->stuck)
+		put_string(found->object, "notice", describe_stuck_task(&arena, found));
+	else if (error)
+		put_format(found->object, "notice", "an attempt could not start: %s", error);
+	else if (get_string(found->object, "reason_code") && reason && remedy && !has_word(TRANSIENT_REASONS, reason))
+		put_format(found->object, "notice", "waiting (%s): %s", reason, remedy);
+	put_bool(found->object, "needs_attention",
+	    found->stuck || error || has_string(next, "reason_code", "NoLeader"));
+	arena_free(&arena);
+}
+
 /* ---- the method ---- */
+
+static void
+on_member_retry(void *member, const struct zk_reply *reply)
+{
+	if (reply->rc == RC_OK && !reply->bad)
+		describe_attempts(member, reply->record.retry.attempts, reply->record.retry.attempt_count);
+}
 
 static void
 explain_live_task(const struct found_task *found)
@@ -480,7 +546,7 @@ explain_live_task(const struct found_task *found)
 
 /*
  * Explains a job. If the job as a whole waits for something, such as a hold, adds the remedy for that. Otherwise
- * explains the member that would start next.
+ * explains a waiting member.
  */
 static void
 explain_job(const struct found_task *job)
@@ -501,6 +567,11 @@ explain_job(const struct found_task *job)
 	put_time(member.object, "submitted", get_time(job->object, "submitted"));
 	put_bool(member.object, "has_leader", tree_of(job)->leader_info.present);
 	explain_live_task(&member);
+	if (member.reason != REASON_DELAYED)
+		return;
+	/* The attempts are only a detail, so an error is ignored. */
+	plan_get(&job->snapshot->call->plan, 0, 0, task_retry_node(member.task), REC_RETRY, false);
+	call_read(job->snapshot->call, on_member_retry, member.object);
 }
 
 static void
@@ -518,6 +589,8 @@ explain_task(struct zkq_call *call, const struct found_task *found, void *contex
 		add_path(paths, call->handle->root, found->node);
 		put_string_or_null(found->object, "remedy", in_inbox ? reason_remedy(found->reason) : NULL);
 	}
+	if ((found->task || in_inbox) && get_bool(call->request, "brief"))
+		put_notice(found);
 }
 
 /*

@@ -14,22 +14,28 @@
 
 #include "core/model/job.h"
 #include "core/model/retry.h"
+#include "core/tree/awaited.h"
 #include "core/tree/claim.h"
+#include "core/tree/class.h"
 #include "core/tree/condition.h"
 #include "core/tree/job.h"
 #include "core/tree/request.h"
 #include "core/tree/task.h"
 #include "core/tree/waiting.h"
+#include "core/tree/worker.h"
 #include "lib/handle/connect.h"
 #include "lib/handle/error.h"
 #include "lib/job/members.h"
 #include "lib/task/describe.h"
+#include "lib/task/position.h"
 #include "lib/task/retry_key.h"
 
 /* Tasks that are read together. This bounds the memory, and the cost of matching replies with tasks. */
 #define CHUNK_SIZE 500
 /* This many leading segments of each queue are read, to predict which tasks start next. */
 #define HEAD_SEGMENTS 4
+/* This many direct and indirect dependencies of a task are searched for one that is stuck. */
+#define DEPENDENCIES_MAX 1000
 
 struct lookup {
 	const char *text;
@@ -406,24 +412,89 @@ fetch_claim_and_hold(struct chunk *chunk, const struct lookup *lookup)
 		fetch(chunk, lookup, claim_node(task->aux.claim), REC_STARTED);
 }
 
+/* Returns whether the workers that could run the task have services, and no task that ends. */
+static bool
+waits_for_services(const struct tree *tree, const struct task *task)
+{
+	int services = 0;
+
+	for (const struct worker *worker = tree->workers; worker; worker = worker->hh.next)
+		for (const struct claim *claim = position_eligible(task, worker) ? worker->claims : NULL; claim;
+		     claim = claim->hh.next, services++)
+			if (!claim->task->class->service)
+				return false;
+	return services > 0;
+}
+
 /*
- * Returns the first member of the job that is ready to start, or else the first that is not assigned to a worker, or
- * NULL.
+ * Returns whether the task is unlikely to start unless a user acts. A hold or a start time does not count, because the
+ * user has asked for it. A task that depends on a single worker counts whenever that worker does not take it.
+ */
+static bool
+is_stuck(const struct task *task, enum reason reason)
+{
+	if (reason == REASON_NO_LEADER || reason == REASON_UNREADABLE || reason == REASON_QUEUE_PAUSED ||
+	    reason == REASON_FAILING || (reason >= REASON_CLASS_UNKNOWN && reason <= REASON_UNHEALTHY))
+		return true;
+	return reason > REASON_LIMIT && reason < REASON_RATE && condition_pins(task);
+}
+
+/*
+ * Returns the member that explains best why the job waits, or NULL. That is the first one that is stuck, or else ready
+ * to start, or else not assigned to a worker, or else prefetched.
  */
 static struct task *
-find_next_member(const struct job *job)
+find_next_member(const struct tree_snapshot *snapshot, const struct job *job)
 {
-	struct task *first = NULL;
+	struct task *ready = NULL, *unassigned = NULL, *prefetched = NULL;
 
 	for (uint32_t number = 0; number < job->block_count * MULTI_TASKS_MAX; number++) {
 		struct task *member = job_member(job, number);
 
-		if (member && waiting_state(member) == STATE_WAITING)
+		if (!member)
+			continue;
+		const enum reason reason = tree_snapshot_reason(snapshot, member);
+		if (is_stuck(member, reason))
 			return member;
-		if (member && !first && member->phase != TASK_CLAIMED)
-			first = member;
+		if (!ready && waiting_state(member) == STATE_WAITING)
+			ready = member;
+		if (!unassigned && member->phase != TASK_CLAIMED)
+			unassigned = member;
+		if (!prefetched && reason == REASON_NOT_STARTED)
+			prefetched = member;
 	}
-	return first;
+	if (ready)
+		return ready;
+	return unassigned ? unassigned : prefetched;
+}
+
+/* Sets found->stuck, by a breadth-first search of the task and its dependencies. */
+static void
+find_stuck_task(const struct tree_snapshot *snapshot, struct found_task *found)
+{
+	struct task *tasks[DEPENDENCIES_MAX] = { found->task };
+
+	for (int i = 0, count = 1; i < count; i++) {
+		struct task *const member =
+		    tasks[i]->is_job && tasks[i]->job ? find_next_member(snapshot, tasks[i]->job) : NULL;
+		struct task *const task = member ? member : tasks[i];
+		const enum reason reason = tree_snapshot_reason(snapshot, task);
+		const bool needs_room = !task->is_job && reason > REASON_LIMIT && reason < REASON_RATE;
+
+		if (is_stuck(task, reason) || (needs_room && waits_for_services(tree_snapshot_tree(snapshot), task))) {
+			found->stuck = task;
+			found->stuck_reason = reason;
+			return;
+		}
+		for (const struct condition_znode *znode = tasks[i]->conditions ? tasks[i]->conditions->znodes : NULL;
+		     znode && count < DEPENDENCIES_MAX; znode = znode->next) {
+			if (!condition_is_dependency(&znode->value))
+				continue;
+			const struct task_id id = task_id_from_text(znode->value.text);
+			tasks[count] = tree_snapshot_task(snapshot, &id);
+			count += tasks[count] != NULL;
+		}
+	}
 }
 
 /* The snapshot can be newer than the listing of the segment, so a task can be missing from it. */
@@ -443,9 +514,11 @@ find_in_snapshot(void *context)
 		else
 			lookup->place = PLACE_UNKNOWN;
 		if (chunk->inspect && found->task && found->task->is_job && found->task->job)
-			found->next_member = find_next_member(found->task->job);
+			found->next_member = find_next_member(chunk->snapshot, found->task->job);
 		if (found->next_member)
 			found->next_reason = tree_snapshot_reason(chunk->snapshot, found->next_member);
+		if (chunk->inspect && found->task && get_bool(chunk->call->request, "brief"))
+			find_stuck_task(chunk->snapshot, found);
 	}
 }
 

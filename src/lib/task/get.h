@@ -30,9 +30,12 @@ struct found_task {
 	struct task *task;  /* in the snapshot; NULL if the task has ended or is in an inbox */
 	struct node node;   /* without task: the znode of the result, or in the inbox */
 	enum reason reason; /* unless it has ended */
-	/* For a job: the member that would start next, or NULL, and why it waits. */
+	/* For a job: the member that explains best why the job waits, or NULL, and its reason. */
 	struct task *next_member;
 	enum reason next_reason;
+	/* With "brief": the task, member or dependency that is unlikely to start unless a user acts, or NULL. */
+	struct task *stuck;
+	enum reason stuck_reason;
 	struct rec_retry retry;
 	bool started;        /* the task's claim is marked as started */
 	const char *invalid; /* describes a condition or request of the task that the leader cannot handle, or NULL */

@@ -230,6 +230,17 @@ def test_array(client):
     assert job.retry().wait().size == 1
 
 
+def test_skipped_workers_are_logged(client, caplog, monkeypatch):
+    submit = type(client)._submit
+
+    async def submit_with_a_worker_down(*arguments):
+        return {**await submit(*arguments), "left_out": [{"name": "w9", "reason": "down", "reason_code": "Down"}]}
+
+    monkeypatch.setattr(type(client), "_submit", submit_with_a_worker_down)
+    client.graph([{"command": ["true"]}], all_workers=True).wait(check=True)
+    assert "skipping worker w9, which is down" in caplog.text
+
+
 def test_killed_orphans(client):
     job = client.array("[ {} = 1 ] || { sleep 600 & }", range(1, 3), shell=True, kill_grace=0).wait(check=True)
     assert job.orphans_killed

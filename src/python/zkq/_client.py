@@ -168,6 +168,8 @@ class Client:
 
     async def _submit_job(self, queue: str, job: Json) -> Job:
         reply = await self._submit("job.submit", {"queue": queue, "job": job}, job)
+        for worker in reply.get("left_out", ()):
+            log.warning("job %s: skipping worker %s, which is %s", reply["id"], worker["name"], worker["reason"])
         return Job(self, {"id": reply["id"], "state": "waiting", "job": {"size": reply["size"]}}, reply["existed"])
 
     async def _submit(self, method: str, request: Json, definition: Json) -> Json:
