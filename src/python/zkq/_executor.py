@@ -80,7 +80,8 @@ class Executor(concurrent.futures.Executor):
         self._read_files()  # reports a missing file early
         if max_workers:
             options["limits"] = {**options.get("limits", {}), f"python-{uuid.uuid4().hex[:12]}": max_workers}
-        self._pythons = [python] if python else [sys.executable, "python%d.%d" % sys.version_info[:2], "python3"]
+        default_pythons = [sys.executable, "python%d.%d" % sys.version_info[:2], "python3"]
+        self._pythons = [os.fspath(python)] if python else default_pythons
         self._template = make_task({**options, "command": self._make_command(""), "return": _runner.VALUES_FILE})
         self._max_workers, self._queue = max_workers, queue
         self._client = client or _get_default_client()
