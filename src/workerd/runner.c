@@ -555,6 +555,10 @@ report_unenforced(struct runner *runner)
 		add_unenforced(runner, "no memory controller: --mem does not limit a task as a whole");
 	if (!cgroup || !cgroup_has_controller(cgroup, "pids"))
 		add_unenforced(runner, "no pids controller: processes are limited only per user, not per task");
+	if (runner->conf.logind_failure)
+		add_unenforced(runner,
+		    arena_printf(&runner->arena, "cannot hide logind (%s): su leaves the task's cgroup",
+			runner->conf.logind_failure));
 }
 
 struct runner *

@@ -71,6 +71,7 @@ EXTRA_DIST += \
 	%D%/knownfailures.py \
 	%D%/leakcheck.py \
 	%D%/lease.py \
+	%D%/logins.py \
 	%D%/logs.py \
 	%D%/logtest.py \
 	%D%/matrix.py \

@@ -5,6 +5,7 @@ The container uses this machine's root file system under an overlay that receive
 systemd-nspawn.
 """
 import ctypes
+import glob
 import json
 import os
 import re
@@ -128,6 +129,12 @@ class Machine:
     def console(self):
         with open(self.folder + "/console", encoding="utf-8", errors="replace") as console:
             return console.read()
+
+    def start_logind(self):
+        """Makes su open a login session, as on an ordinary server, or skips the test."""
+        if not shutil.which("dbus-daemon") or not glob.glob("/lib/*/security/pam_systemd.so"):
+            raise unittest.SkipTest("dbus or libpam-systemd is missing")
+        self.run("systemctl start dbus systemd-logind systemd-user-sessions")
 
     def pid(self, unit):
         return self.run("systemctl show -P MainPID " + unit).strip()
