@@ -6,7 +6,9 @@
 
 #include "daemon/helper.h"
 
+#include <assert.h>
 #include <errno.h>
+#include <fcntl.h>
 #include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -36,6 +38,7 @@ struct helper {
 	pid_t pid;
 	struct spawn_error *error;
 	int64_t started_ms, pause_ms;
+	int liveness_pipe; /* read end; 0 = none */
 	bool leaving;
 };
 
@@ -55,9 +58,23 @@ environment_without_credential(void)
 	return list;
 }
 
+/* Returns a new write end of the pipe with this read end, or -1 with errno. */
+static int
+open_write_end(int read_end)
+{
+	char path[32];
+
+	snprintf(path, sizeof path, "/proc/self/fd/%d", read_end);
+	return open(path, O_WRONLY | O_CLOEXEC);
+}
+
 static pid_t
 helper_start(struct helper *helper, int fd)
 {
+	const int liveness = helper->liveness_pipe ? open_write_end(helper->liveness_pipe) : 0;
+
+	if (liveness < 0)
+		return -1;
 	int given_count, count = 0;
 	char **given = helper->conf.arguments(helper->conf.context, &given_count);
 	const char **environment =
@@ -75,11 +92,13 @@ helper_start(struct helper *helper, int fd)
 		.in = -1,
 		.out = -1,
 		.err = -1,
-		.pass = { fd, helper->conf.listener, helper->conf.extra },
+		.pass = { fd, helper->conf.listener, helper->conf.extra, liveness },
 		.cgroup_fd = -1,
 		.dies_with_parent = helper->conf.dies_with_parent,
 	};
 	pid_t pid = spawn(&wanted, &helper->error);
+	if (liveness)
+		close(liveness);
 	if (environment != (const char **)environ)
 		free(environment);
 	free(argv);
@@ -143,7 +162,22 @@ helper_free(struct helper *helper)
 		return;
 	timer_free(helper->timer);
 	spawn_release(helper->error);
+	if (helper->liveness_pipe)
+		close(helper->liveness_pipe);
 	free(helper);
+}
+
+int
+helper_liveness_pipe(struct helper *helper)
+{
+	int ends[2];
+
+	assert(!helper->pid && !helper->liveness_pipe && helper->conf.listener && helper->conf.extra);
+	if (pipe2(ends, O_CLOEXEC) != 0)
+		return -1;
+	close(ends[1]);
+	helper->liveness_pipe = ends[0];
+	return ends[0];
 }
 
 pid_t

@@ -16,7 +16,6 @@
 #include <string.h>
 #include <sys/socket.h>
 #include <sys/stat.h>
-#include <sys/syscall.h>
 #include <sys/time.h>
 #include <sys/un.h>
 #include <unistd.h>
@@ -27,6 +26,7 @@
 #include "core/util/alloc.h"
 #include "daemon/helper.h"
 #include "io/clock.h"
+#include "io/process.h"
 #include "io/self.h"
 #include "workerd/users.h"
 
@@ -69,7 +69,7 @@ connect_to_runner(const struct sockaddr_un *address)
 
 /* The uid of WORKER_USER if the runner is root. It is looked up only once, because the user database may be slow. */
 static uid_t allowed_uid = (uid_t)-1;
-static int peer_pidfd = -1; /* pidfd of the coordinator that attached last */
+static struct process last_peer; /* the coordinator that attached last; pid 0 = unknown */
 
 /* Root removes, creates and chowns the socket by name, so no other user may control its directory. */
 static bool
@@ -155,9 +155,8 @@ attach_accept(int listener, const char *refusal, const int sockets[ATTACH_SOCKET
 		refusal = "only root and the user " WORKER_USER " may attach";
 	if (!refusal && send_program(fd, sockets)) {
 		*peer = peer_cred.pid;
-		if (peer_pidfd >= 0)
-			close(peer_pidfd);
-		peer_pidfd = (int)syscall(SYS_pidfd_open, peer_cred.pid, 0);
+		if (!process_read(peer_cred.pid, &last_peer))
+			last_peer.pid = 0;
 		return fd;
 	}
 	if (!refusal)
@@ -172,7 +171,9 @@ attach_accept(int listener, const char *refusal, const int sockets[ATTACH_SOCKET
 bool
 attach_kill_peer(void)
 {
-	return syscall(SYS_pidfd_send_signal, peer_pidfd, SIGKILL, NULL, 0) == 0;
+	struct process now;
+
+	return process_read(last_peer.pid, &now) && now.start == last_peer.start && kill(now.pid, SIGKILL) == 0;
 }
 
 /* ---- coordinator ---- */
@@ -225,6 +226,7 @@ receive_program(int fd, int fds[PASSED_FDS], char why[WHY_SIZE])
 static void
 exec_program(int fd, const int fds[PASSED_FDS], const char *argument, char **argv)
 {
+	char path[32];
 	size_t count = 0;
 
 	while (argv[count])
@@ -241,9 +243,10 @@ exec_program(int fd, const int fds[PASSED_FDS], const char *argument, char **arg
 	int keeper = fcntl(fds[1], F_DUPFD_CLOEXEC, HELPER_EXTRA + 1);
 	int watchdog = fcntl(fds[2], F_DUPFD_CLOEXEC, HELPER_EXTRA + 1);
 	int runner = fcntl(fd, F_DUPFD_CLOEXEC, HELPER_EXTRA + 1);
+	snprintf(path, sizeof path, "/proc/self/fd/%d", program);
 	if (program >= 0 && dup2(runner, HELPER_SOCKET) >= 0 && dup2(keeper, HELPER_LISTENER) >= 0 &&
 	    (fds[2] < 0 || dup2(watchdog, HELPER_EXTRA) >= 0))
-		execveat(program, "", list, environ, AT_EMPTY_PATH);
+		execve(path, list, environ);
 	free(list);
 }
 

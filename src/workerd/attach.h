@@ -27,7 +27,7 @@ int attach_listen(const char *path, const char **why);
  */
 int attach_accept(int listener, const char *refusal, const int sockets[ATTACH_SOCKETS], pid_t *peer);
 /*
- * Sends SIGKILL to the coordinator that was accepted last, never to another process that has reused its id. Returns
+ * Sends SIGKILL to the coordinator that was accepted last, unless another process has reused its id. Returns
  * false if it has ended or is in another PID namespace.
  */
 bool attach_kill_peer(void);

@@ -12,7 +12,6 @@
 #include <stdio.h>
 #include <string.h>
 #include <sys/socket.h>
-#include <sys/syscall.h>
 #include <unistd.h>
 
 #include "base/exit_codes.h"
@@ -69,9 +68,7 @@ kill_incarnation(const char *inc)
 static char incarnations[INCARNATIONS_SIZE];
 static char *own; /* points to the last line of incarnations */
 static bool written;
-static int state;     /* descriptor of the state directory */
-static int caller_fd; /* the end of the keeper's packet socket that others send to */
-static pid_t (*get_watchdog_pid)(void);
+static int state; /* descriptor of the state directory */
 
 void
 keeper_write_incarnations(bool gone)
@@ -121,10 +118,6 @@ on_started(void *context, int fd)
 	bool sent = send(fd, own, INC_MAX, MSG_NOSIGNAL) == INC_MAX;
 	for (const char *inc = incarnations; sent && inc < own; inc += INC_MAX + 1)
 		sent = send(fd, inc, INC_MAX, MSG_NOSIGNAL) == INC_MAX;
-	/* Send the watchdog's pid, because a watchdog announces it only once, possibly to an earlier keeper. */
-	const uint64_t watchdog = (uint64_t)get_watchdog_pid();
-	if (sent && watchdog)
-		sent = send(caller_fd, &watchdog, sizeof watchdog, MSG_DONTWAIT | MSG_NOSIGNAL) == sizeof watchdog;
 	if (!sent)
 		log_warning(
 		    "runner: cannot initialize the keeper process: %s; orphaned task processes may not be killed",
@@ -132,18 +125,17 @@ on_started(void *context, int fd)
 }
 
 struct helper *
-keeper_start(struct event_base *base, int state_fd, const char *inc, const int calls[2], pid_t (*watchdog_pid)(void))
+keeper_start(struct event_base *base, int state_fd, const char *inc, int calls, int watchdog)
 {
 	state = state_fd;
-	caller_fd = calls[1];
-	get_watchdog_pid = watchdog_pid;
 	kill_earlier_incarnations(inc);
 	return helper_new(base,
 	    &(struct helper_conf){
 		.owner = "runner",
 		.argument = HELPER_KEEPER,
 		.name = "keeper",
-		.listener = calls[0],
+		.listener = calls,
+		.extra = watchdog,
 		.without_secrets = true,
 		.arguments = worker_options_arguments,
 		.started = on_started,
@@ -169,12 +161,9 @@ kill_if_listed(void *context, pid_t pid, uint64_t mark)
 	}
 }
 
-/*
- * Kills the processes with the marks that have been received, and keeps a pidfd of the current watchdog in *watchdog.
- * Returns true if the runner is to be killed.
- */
+/* Kills the processes with the marks that have been received. Returns true if the runner is to be killed. */
 static bool
-handle_requests(int calls, const char *inc, int *watchdog)
+handle_requests(int calls, const char *inc)
 {
 	struct mark_sweep sweep = { .count = 0 };
 	const int64_t until_ms = clock_boot_ms() + KILL_WAIT_MS;
@@ -183,13 +172,7 @@ handle_requests(int calls, const char *inc, int *watchdog)
 	while (sweep.count < MARKS_MAX && recv(calls, &mark, sizeof mark, MSG_DONTWAIT) == sizeof mark) {
 		if (mark == 0)
 			return true;
-		if (mark > INT32_MAX) {
-			sweep.marks[sweep.count++] = mark;
-			continue;
-		}
-		if (*watchdog >= 0)
-			close(*watchdog);
-		*watchdog = (int)syscall(SYS_pidfd_open, (pid_t)mark, 0);
+		sweep.marks[sweep.count++] = mark;
 	}
 	/* Scan again until nothing is found, because a process may have forked during the scan. */
 	for (sweep.found = sweep.count > 0; sweep.found && clock_boot_ms() < until_ms;) {
@@ -219,20 +202,19 @@ is_stopped(pid_t pid)
  * its task cannot start elsewhere until it has died.
  */
 static bool
-guard_runner(int fd, int calls, const char *own_inc)
+guard_runner(int fd, int calls, int watchdog, const char *own_inc)
 {
-	struct pollfd fds[] = { { .fd = fd, .events = POLLIN }, { .fd = calls, .events = POLLIN },
-		{ .fd = -1, .events = POLLIN } };
+	struct pollfd fds[] = { { .fd = fd, .events = POLLIN }, { .fd = calls, .events = POLLIN }, { .fd = watchdog } };
 	char left[INCARNATIONS_MAX][INC_MAX + 1];
 	int count = 0, turn = 0;
 
 	for (;;) {
 		fds[0].revents = fds[1].revents = fds[2].revents = 0;
 		poll(fds, 3, count ? RETRY_S * 1000 : -1);
-		if ((fds[1].revents & POLLIN) && handle_requests(calls, own_inc, &fds[2].fd))
+		if ((fds[1].revents & POLLIN) && handle_requests(calls, own_inc))
 			return true;
 		/* The watchdog is dead. The runner kills its tasks and replaces it, unless the runner is stopped. */
-		if (fds[2].revents && !fds[1].revents) {
+		if (fds[2].revents) {
 			if (is_stopped(getppid()))
 				return true;
 			poll(fds, 2, UNGUARDED_POLL_MS);
@@ -252,7 +234,7 @@ guard_runner(int fd, int calls, const char *own_inc)
 }
 
 int
-keeper_run(int fd, int calls)
+keeper_run(int fd, int calls, int watchdog)
 {
 	const pid_t runner = getppid();
 	char inc[INC_MAX + 1] = "";
@@ -262,7 +244,7 @@ keeper_run(int fd, int calls)
 	signal(SIGHUP, SIG_IGN);
 	if (recv(fd, inc, INC_MAX, MSG_WAITALL) != INC_MAX)
 		return EXIT_OK;
-	if (guard_runner(fd, calls, inc)) {
+	if (guard_runner(fd, calls, watchdog, inc)) {
 		/* A runner that waits in the kernel may take long to exit, but it starts nothing after SIGKILL. */
 		if (getppid() == runner)
 			kill(runner, SIGKILL);

@@ -27,11 +27,9 @@ bool keeper_sweep(const char *inc, struct process_sweep *found);
 /*
  * Called by the runner, whose incarnation is inc. Kills the processes of earlier incarnations that used the same state
  * directory, waiting up to a second for each, and starts the keeper. state_fd is the state directory, and must stay
- * open. calls is a socket pair whose end 0 is passed to keeper_run(). watchdog_pid returns the pid of the current
- * watchdog, or 0. Returns NULL with errno on failure.
+ * open. calls and watchdog are passed to keeper_run(). Returns NULL with errno on failure.
  */
-struct helper *keeper_start(struct event_base *base, int state_fd, const char *inc, const int calls[2],
-    pid_t (*watchdog_pid)(void));
+struct helper *keeper_start(struct event_base *base, int state_fd, const char *inc, int calls, int watchdog);
 /*
  * Writes the list of incarnations that may still have processes to the state directory. Does nothing unless the last
  * write failed, or the caller sets gone because the directory has been recreated.
@@ -42,10 +40,11 @@ void keeper_write_incarnations(bool gone);
  * The main function of the keeper; returns the exit code.
  *
  * On the stream socket fd, the runner sends its own incarnation and then the earlier ones whose processes survived,
- * INC_MAX characters each. On the packet socket calls, each message is a uint64_t with one of three meanings: a mark
- * (process_mark()) whose processes are to be killed, the pid of a new watchdog, or 0 from keeper_kill_runner().
+ * INC_MAX characters each. On the packet socket calls, each message is a uint64_t with one of two meanings: a mark
+ * (process_mark()) whose processes are to be killed, or 0 from keeper_kill_runner(). watchdog is a pipe that is hung
+ * up while no watchdog runs.
  */
-int keeper_run(int fd, int calls);
+int keeper_run(int fd, int calls, int watchdog);
 
 /*
  * Called by the coordinator: asks the keeper to kill the runner and all its tasks. The socket calls becomes readable

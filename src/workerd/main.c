@@ -34,7 +34,7 @@ start_worker(int argc, char **argv)
 
 	if (strcmp(role, HELPER_KEEPER) == 0) {
 		self_set_name("zkq-keeper");
-		return keeper_run(HELPER_SOCKET, HELPER_LISTENER);
+		return keeper_run(HELPER_SOCKET, HELPER_LISTENER, HELPER_EXTRA);
 	}
 	if (strcmp(role, HELPER_WATCHDOG) == 0 && argc == 3) {
 		self_set_name("zkq-watchdog");

@@ -608,10 +608,10 @@ runner_new(struct event_base *base, const struct runner_conf *conf)
 	return runner;
 }
 
-pid_t
-runner_watchdog_pid(const struct runner *runner)
+int
+runner_watchdog_pipe(const struct runner *runner)
 {
-	return watchdog_client_pid(runner->attempts.host.watchdog);
+	return watchdog_client_pipe(runner->attempts.host.watchdog);
 }
 
 void

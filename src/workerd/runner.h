@@ -61,8 +61,8 @@ struct runner *runner_new(struct event_base *base, const struct runner_conf *con
 /* Frees the runner. Task processes are not stopped; they die with this process. The loop must not run afterwards. */
 void runner_free(struct runner *runner);
 const char *runner_inc(const struct runner *runner);
-/* Returns the pid of the current watchdog, or 0 while there is none. */
-pid_t runner_watchdog_pid(const struct runner *runner);
+/* Returns the result of helper_liveness_pipe() for the watchdog. Call this once, before the loop runs. */
+int runner_watchdog_pipe(const struct runner *runner);
 const struct worker_counters *runner_counts(const struct runner *runner);
 /*
  * Attaches the coordinator at the other end of fd, and disconnects the previous one. Takes ownership of fd. Returns 0,

@@ -352,23 +352,21 @@ open_runner(const char *log_token, const char *scratch_path, const char *logind_
 	    loop_signal(loop, SIGHUP, on_reload_signal, NULL) == 0;
 }
 
-static pid_t
-get_watchdog_pid(void)
-{
-	return runner_watchdog_pid(runner);
-}
-
 /* Starts the helper processes. Returns false on failure. */
 static bool
 open_service(void)
 {
+	const int watchdog = runner_watchdog_pipe(runner);
+
+	if (watchdog < 0)
+		return false;
 	/*
 	 * Resolve the configured address now, before any process depends on the runner: a DNS lookup can take minutes.
 	 */
 	if (worker_options.http_address)
 		log_feed_listen(NULL, NULL);
 	serve_queues();
-	keeper = keeper_start(loop, directories_state(dirs), runner_inc(runner), keeper_socket, get_watchdog_pid);
+	keeper = keeper_start(loop, directories_state(dirs), runner_inc(runner), keeper_socket[0], watchdog);
 	return coordinators_begin(loop, runner, keeper_socket[1], watchdog_socket[1], read_users);
 }
 

@@ -307,9 +307,6 @@ watchdog_run(const char *inc, int runner, int coordinator, int keeper)
 
 	watchdog.inc = inc;
 	watchdog.keeper = fcntl(keeper, F_GETFD) >= 0 ? keeper : -1;
-	/* Send our pid to the keeper, which kills the tasks if this process dies while the runner cannot react. */
-	const uint64_t pid = (uint64_t)getpid();
-	send(watchdog.keeper, &pid, sizeof pid, MSG_DONTWAIT | MSG_NOSIGNAL);
 	self_set_undumpable();
 	/* Ctrl-Z in the worker's terminal must not stop the watchdog. */
 	setsid();

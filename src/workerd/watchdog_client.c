@@ -141,6 +141,12 @@ watchdog_client_poll(struct watchdog_client *client)
 	on_closed(client);
 }
 
+int
+watchdog_client_pipe(struct watchdog_client *client)
+{
+	return helper_liveness_pipe(client->helper);
+}
+
 pid_t
 watchdog_client_pid(const struct watchdog_client *client)
 {

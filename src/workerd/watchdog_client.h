@@ -35,6 +35,8 @@ bool watchdog_client_send(struct watchdog_client *client, const struct watchdog_
 bool watchdog_client_flush(struct watchdog_client *client);
 /* Call this once per second while attempts exist. It kills a watchdog that has stopped answering. */
 void watchdog_client_poll(struct watchdog_client *client);
+/* Returns the result of helper_liveness_pipe() for the watchdog. */
+int watchdog_client_pipe(struct watchdog_client *client);
 /* Returns the process id, or 0 if no watchdog is running. */
 pid_t watchdog_client_pid(const struct watchdog_client *client);
 /* Call this when that process has been reaped; status is that of wait(2). */
