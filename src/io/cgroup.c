@@ -12,6 +12,7 @@
 #include <fcntl.h>
 #include <limits.h>
 #include <linux/bpf.h>
+#include <signal.h>
 #include <stddef.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -34,6 +35,7 @@
 #define DEPTH_MAX 16         /* nesting depth up to which groups created by a task are removed */
 #define SPARES_MAX 256       /* sub-groups kept for reuse; more short tasks rarely end at once */
 #define PROCESSES_MAX "4096" /* pids.max of a task (includes threads), so that a fork bomb cannot starve other tasks */
+#define STOP_PASSES_MAX 32   /* bounds the time for which a task that keeps forking can occupy its killer */
 
 struct cgroup {
 	int fd; /* the group's directory */
@@ -41,7 +43,8 @@ struct cgroup {
 	uint64_t last_number;
 	uint64_t spares[SPARES_MAX]; /* numbers of sub-groups that can be reused */
 	int spare_count;
-	bool limits_processes; /* the groups below it have the pids controller */
+	bool has_kill, has_freeze; /* the kernel has cgroup.kill (Linux 5.14) and cgroup.freeze (5.2) */
+	bool limits_processes;     /* the groups below it have the pids controller */
 	/* ports already blocked; the kernel attaches at most 64 BPF programs to a group */
 	bool forbidden[UINT16_MAX + 1];
 };
@@ -196,16 +199,41 @@ enable_limits(const char *group)
 	enable_controllers(group);
 }
 
+static bool
+has_control(int group, const char *name)
+{
+	const int fd = openat(group, name, O_WRONLY | O_CLOEXEC);
+
+	if (fd >= 0)
+		close(fd);
+	return fd >= 0;
+}
+
 struct cgroup *
 cgroup_open(const char *name)
 {
 	struct cgroup *cgroup = xcalloc(1, sizeof *cgroup);
 
-	if (group_path(name, cgroup->path, sizeof cgroup->path) &&
-	    (cgroup->fd = open(cgroup->path, O_PATH | O_DIRECTORY | O_CLOEXEC)) >= 0)
-		return cgroup;
-	free(cgroup);
-	return NULL;
+	if (!group_path(name, cgroup->path, sizeof cgroup->path) ||
+	    (cgroup->fd = open(cgroup->path, O_PATH | O_DIRECTORY | O_CLOEXEC)) < 0) {
+		free(cgroup);
+		return NULL;
+	}
+	cgroup->has_kill = has_control(cgroup->fd, "cgroup.kill");
+	cgroup->has_freeze = has_control(cgroup->fd, "cgroup.freeze");
+	return cgroup;
+}
+
+bool
+cgroup_can_freeze(const struct cgroup *cgroup)
+{
+	return cgroup->has_freeze;
+}
+
+bool
+cgroup_can_kill_any_user(const struct cgroup *cgroup)
+{
+	return cgroup->has_kill || geteuid() == 0;
 }
 
 struct cgroup *
@@ -216,7 +244,7 @@ cgroup_new(const char *name)
 	if (!group_path(name, path, sizeof path) || mkdir(path, 0755) != 0)
 		return NULL;
 	struct cgroup *cgroup = cgroup_open(name);
-	if (!cgroup || faccessat(cgroup->fd, "cgroup.kill", W_OK, 0) != 0) {
+	if (!cgroup || !has_control(cgroup->fd, "cgroup.threads")) {
 		cgroup_free(cgroup);
 		rmdir(path);
 		return NULL;
@@ -356,8 +384,8 @@ cgroup_out_of_memory(const struct cgroup *cgroup, const char *child)
 	return count > 0;
 }
 
-/* Writes 1 or 0 to a control file. Errors are ignored, because the callers check the group's state afterwards. */
-static void
+/* Writes 1 or 0 to a control file. Returns false on failure. */
+static bool
 set_switch(int fd, const char *child, const char *name, bool on)
 {
 	char path[NAME_MAX + 32];
@@ -365,16 +393,106 @@ set_switch(int fd, const char *child, const char *name, bool on)
 	snprintf(path, sizeof path, "%s/%s", child, name);
 	int file = openat(fd, path, O_WRONLY | O_CLOEXEC);
 	if (file < 0)
-		return;
+		return false;
 	ssize_t written = write(file, on ? "1" : "0", 1);
-	(void)written;
 	close(file);
+	return written == 1;
 }
 
-void
+/* Returns true if the group and its descendants are known to have no process, or if the group no longer exists. */
+static bool
+is_empty(int fd, const char *child)
+{
+	return file_contains(fd, child, "cgroup.events", "populated 0") || errno == ENOENT || errno == ENODEV;
+}
+
+/* Opens the group name below parent for next_subgroup(). Returns NULL on failure. */
+static DIR *
+open_group(int parent, const char *name)
+{
+	const int fd = openat(parent, name, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+	DIR *group = fd >= 0 ? fdopendir(fd) : NULL;
+
+	if (!group && fd >= 0)
+		close(fd);
+	return group;
+}
+
+/* Returns the name of the next group directly below this one, or NULL. */
+static const char *
+next_subgroup(DIR *group)
+{
+	const struct dirent *entry;
+
+	while ((entry = readdir(group))) {
+		if (entry->d_type == DT_DIR && strcmp(entry->d_name, ".") != 0 && strcmp(entry->d_name, "..") != 0)
+			return entry->d_name;
+	}
+	return NULL;
+}
+
+struct signal_pass {
+	int signal;
+	uint64_t checksum; /* of the ids that were listed */
+};
+
+static void
+signal_member(void *context, pid_t thread)
+{
+	struct signal_pass *pass = context;
+
+	kill(thread, pass->signal);
+	pass->checksum += (uint64_t)thread * (uint64_t)thread;
+}
+
+/* Signals the processes of a group and its descendants. Returns a checksum that changes with the set of processes. */
+static uint64_t
+signal_tree(int parent, const char *name, int signal)
+{
+	struct signal_pass pass = { .signal = signal };
+	DIR *group = open_group(parent, name);
+
+	if (!group)
+		return 0;
+	/* Before Linux 5.2, cgroup.procs omits a process whose main thread has exited. kill(2) accepts any thread. */
+	const int members = openat(dirfd(group), "cgroup.threads", O_RDONLY | O_CLOEXEC);
+	if (members >= 0) {
+		cgroup_each(members, signal_member, &pass);
+		close(members);
+	}
+	for (const char *subgroup; (subgroup = next_subgroup(group));)
+		pass.checksum += signal_tree(dirfd(group), subgroup, signal);
+	closedir(group);
+	return pass.checksum;
+}
+
+/* Kills the processes of a group and its descendants. Returns true if none can have been missed. */
+static bool
+kill_tree(int parent, const char *name)
+{
+	uint64_t before = 0;
+
+	if (set_switch(parent, name, "cgroup.kill", true))
+		return true;
+	/*
+	 * Stop all processes first. Otherwise a script would continue when its child dies, and a fork bomb would
+	 * replace each killed process. Unlike cgroup.freeze, SIGSTOP is available on every kernel.
+	 */
+	for (int pass = 0; pass < STOP_PASSES_MAX; pass++) {
+		const uint64_t checksum = signal_tree(parent, name, SIGSTOP);
+
+		if (checksum == before)
+			break;
+		before = checksum;
+	}
+	signal_tree(parent, name, SIGKILL);
+	return is_empty(parent, name);
+}
+
+bool
 cgroup_kill(struct cgroup *cgroup, const char *child)
 {
-	set_switch(cgroup->fd, child, "cgroup.kill", true);
+	return unlinkat(cgroup->fd, child, AT_REMOVEDIR) == 0 || kill_tree(cgroup->fd, child);
 }
 
 void
@@ -421,26 +539,14 @@ cgroup_each(int members, void (*each)(void *context, pid_t pid), void *context)
 static void
 remove_tree(int parent, const char *name, int depth)
 {
-	int fd = depth < DEPTH_MAX ? openat(parent, name, O_RDONLY | O_DIRECTORY | O_CLOEXEC) : -1;
-	DIR *directory = fd >= 0 ? fdopendir(fd) : NULL;
-	const struct dirent *entry;
+	DIR *group = depth < DEPTH_MAX ? open_group(parent, name) : NULL;
 
-	while (directory && (entry = readdir(directory))) {
-		if (entry->d_type == DT_DIR && strcmp(entry->d_name, ".") != 0 && strcmp(entry->d_name, "..") != 0)
-			remove_tree(fd, entry->d_name, depth + 1);
+	if (group) {
+		for (const char *subgroup; (subgroup = next_subgroup(group));)
+			remove_tree(dirfd(group), subgroup, depth + 1);
+		closedir(group);
 	}
-	if (directory)
-		closedir(directory);
-	else if (fd >= 0)
-		close(fd);
 	unlinkat(parent, name, AT_REMOVEDIR);
-}
-
-/* Returns true if the group and its descendants are known to have no process, or if the group no longer exists. */
-static bool
-is_empty(int fd, const char *child)
-{
-	return file_contains(fd, child, "cgroup.events", "populated 0") || errno == ENOENT || errno == ENODEV;
 }
 
 bool
@@ -501,7 +607,7 @@ cgroup_sweep(const char *name)
 	int fd = open(path, O_PATH | O_DIRECTORY | O_CLOEXEC);
 	if (fd < 0)
 		return errno == ENOENT;
-	set_switch(fd, ".", "cgroup.kill", true);
+	kill_tree(fd, ".");
 	bool empty = is_empty(fd, ".");
 	close(fd);
 	if (empty)

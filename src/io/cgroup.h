@@ -18,13 +18,17 @@ void cgroup_use_process(pid_t pid);
 /* Return the limits of our own group: whole CPUs (at least 1) and bytes of memory. 0 = unlimited. */
 uint64_t cgroup_cpus(void);
 uint64_t cgroup_memory(void);
-/* Creates the group name below our own. Returns NULL if cgroup v2, delegation or cgroup.kill is not available. */
+/* Creates the group name below our own. Returns NULL if cgroup v2 or delegation is not available. */
 struct cgroup *cgroup_new(const char *name);
 /*
  * Opens the group name below our own, which another process has created with cgroup_new(). Returns NULL if it does not
  * exist.
  */
 struct cgroup *cgroup_open(const char *name);
+/* Whether cgroup_freeze() has any effect. */
+bool cgroup_can_freeze(const struct cgroup *cgroup);
+/* Whether cgroup_kill() also reaches processes that have changed their user. */
+bool cgroup_can_kill_any_user(const struct cgroup *cgroup);
 /* Whether a controller, such as "memory", is available to the sub-groups. */
 bool cgroup_has_controller(const struct cgroup *cgroup, const char *controller);
 /* Whether a process is in one of the sub-groups. */
@@ -56,8 +60,12 @@ int cgroup_create_child(struct cgroup *cgroup, const char *child);
 bool cgroup_limit(struct cgroup *cgroup, const char *child, uint64_t memory_bytes, int64_t cpus);
 /* Returns true if the OOM killer has killed a process of the sub-group. */
 bool cgroup_out_of_memory(const struct cgroup *cgroup, const char *child);
-/* Sends SIGKILL to all processes in the sub-group. */
-void cgroup_kill(struct cgroup *cgroup, const char *child);
+/*
+ * Sends SIGKILL to all processes in the sub-group and below it. An empty sub-group is removed instead, so that a child
+ * of spawn() that has yet to enter it dies too. Returns false if a process may have been missed, as on a kernel without
+ * cgroup.kill; the caller must then repeat the call later.
+ */
+bool cgroup_kill(struct cgroup *cgroup, const char *child);
 /* Starts to freeze the sub-group, or thaws it. Signals other than SIGKILL do not wake a frozen process. */
 void cgroup_freeze(struct cgroup *cgroup, const char *child, bool frozen);
 /* Whether all processes of the sub-group are frozen. A process that waits in the kernel freezes when it returns. */

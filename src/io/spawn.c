@@ -371,13 +371,19 @@ exec_in_path(const struct spawn *spawn, struct spawn_error *why)
 	}
 }
 
-/* Moves the calling process into the cgroup. Returns false on failure. */
+/* Moves the calling process into its cgroup, which may be frozen or killed already. Returns false on failure. */
 static bool
-join_cgroup(int cgroup_fd)
+join_cgroup(const struct spawn *spawn)
 {
-	int fd = openat(cgroup_fd, "cgroup.procs", O_WRONLY | O_CLOEXEC);
+	/* A frozen child would keep the sockets of a dead parent open, and so hide its death. */
+	if (spawn->dies_with_parent)
+		prctl(PR_SET_PDEATHSIG, SIGKILL, 0, 0, 0);
+	int fd = openat(spawn->cgroup_fd, "cgroup.procs", O_WRONLY | O_CLOEXEC);
 	bool joined = fd >= 0 && write(fd, "0", 1) == 1;
 
+	/* cgroup_kill() has found the group empty, and removed it. */
+	if (!joined && (errno == ENOENT || errno == ENODEV))
+		kill(getpid(), SIGKILL);
 	if (fd >= 0)
 		close(fd);
 	return joined;
@@ -450,7 +456,7 @@ run_child(const void *context, bool outside)
 	struct spawn_error *error = request->error;
 
 	error->stage = SPAWN_SETUP;
-	if (outside && !join_cgroup(spawn->cgroup_fd))
+	if (outside && !join_cgroup(spawn))
 		goto failed;
 	if (spawn->task && setsid() < 0)
 		goto failed;

@@ -128,9 +128,12 @@ create_child(struct child_start *start)
 		__asan_unpoison_memory_region(stack, sizeof stack);
 	if (start->thread->cgroup_fd >= 0) {
 		pid_t pid = clone_into_cgroup(start, stack);
-		if (pid >= 0 || (errno != ENOSYS && errno != EPERM && errno != EINVAL))
+		if (pid >= 0 || errno == EAGAIN || errno == ENOMEM)
 			return pid;
-		/* seccomp or valgrind rejected clone3. The child must join the cgroup itself, which is slower. */
+		/*
+		 * Linux before 5.7, seccomp and valgrind each reject the call with another error. The child must join
+		 * the cgroup itself, which is slower.
+		 */
 		start->outside = true;
 	}
 	return clone(child_main, stack + sizeof stack, CLONE_VM | CLONE_VFORK | SIGCHLD, start);

@@ -11,6 +11,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/prctl.h>
 #include <unistd.h>
 
 #include "base/exit_codes.h"
@@ -41,7 +42,7 @@ struct runner {
 	uint32_t r; /* the highest number with which a coordinator has registered this worker in ZooKeeper */
 	struct attempts attempts; /* also holds the lease, in host.lease */
 	struct alarm *lease_alarm;
-	char unenforced[400];    /* describes the limits that this machine cannot enforce; "" = none */
+	char unenforced[800];    /* describes the limits that this machine cannot enforce; "" = none */
 	struct channel *channel; /* to the coordinator; NULL = none attached */
 	bool greeted;            /* MSG_HELLO has been sent, so further events are sent as they occur */
 	struct arena arena;      /* for the message being handled */
@@ -551,6 +552,11 @@ report_unenforced(struct runner *runner)
 		add_unenforced(runner,
 		    "no cgroup v2: an outage kills tasks instead of pausing them, and a process that evades "
 		    "tracking can outlive its task");
+	if (cgroup && !cgroup_can_freeze(cgroup))
+		add_unenforced(runner, "no cgroup.freeze (Linux 5.2): an outage kills tasks instead of pausing them");
+	if (cgroup && !cgroup_can_kill_any_user(cgroup))
+		add_unenforced(runner,
+		    "no cgroup.kill (Linux 5.14), and the worker is not root: sudo is blocked in tasks");
 	if (!cgroup || !cgroup_has_controller(cgroup, "memory"))
 		add_unenforced(runner, "no memory controller: --mem does not limit a task as a whole");
 	if (!cgroup || !cgroup_has_controller(cgroup, "pids"))
@@ -604,6 +610,9 @@ runner_new(struct event_base *base, const struct runner_conf *conf)
 	snprintf(group, sizeof group, "zkq-%s", runner->inc);
 	if (!conf->without_cgroup)
 		runner->attempts.host.cgroup = cgroup_new(group);
+	/* Tasks must not start processes that we cannot kill. The threads that spawn them will inherit this flag. */
+	if (runner->attempts.host.cgroup && !cgroup_can_kill_any_user(runner->attempts.host.cgroup))
+		prctl(PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0);
 	report_unenforced(runner);
 	return runner;
 }

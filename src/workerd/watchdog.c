@@ -28,6 +28,7 @@
 #include "io/self.h"
 
 #define FROZEN_POLL_MS 10 /* how often a freezing cgroup is checked */
+#define KILL_AGAIN_MS 20  /* how often a cgroup is killed while cgroup_kill() may have missed a process */
 
 struct entry {
 	uint64_t n;
@@ -129,6 +130,8 @@ enforce(struct entry *entry)
 	int64_t wake_ms = deadlines_wake(&entry->deadlines, &watchdog.lease);
 	if (entry->deadlines.state == RUN_FREEZING && wake_ms > clock_boot_ms() + FROZEN_POLL_MS)
 		wake_ms = clock_boot_ms() + FROZEN_POLL_MS;
+	if (entry->deadlines.state == RUN_KILLED && entry->group[0] && !cgroup_kill(watchdog.cgroup, entry->group))
+		wake_ms = clock_boot_ms() + KILL_AGAIN_MS;
 	if (wake_ms < watchdog.alarm_ms) {
 		watchdog.alarm_ms = wake_ms;
 		alarm_set(watchdog.alarm, wake_ms);
@@ -229,7 +232,8 @@ on_order(void *context, const char *data, size_t len)
 	switch (order.kind) {
 	case WATCHDOG_STARTED:
 		entry->pid = order.pid;
-		entry->deadlines.pause_limit_ms = entry->group[0] ? order.pause_limit_ms : 0;
+		if (entry->group[0] && cgroup_can_freeze(watchdog.cgroup))
+			entry->deadlines.pause_limit_ms = order.pause_limit_ms;
 		break;
 	case WATCHDOG_REAPING:
 		entry->pid = 0;
