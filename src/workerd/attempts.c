@@ -7,6 +7,7 @@
 #include "io/timer.h"
 #include "workerd/attempts.h"
 
+#include <assert.h>
 #include <errno.h>
 #include <math.h>
 #include <signal.h>
@@ -30,6 +31,12 @@
 #define RECHECK_MAX_MS 1000
 #define POLL_MS 1000
 
+static bool
+is_killed(const struct attempt *attempt)
+{
+	return attempt->state.stop >= STOP_KILLED;
+}
+
 struct attempt *
 attempts_find(const struct attempts *attempts, uint64_t n)
 {
@@ -45,11 +52,12 @@ on_attempt_event(void *context, struct attempt *attempt, enum attempt_event even
 	struct attempts *attempts = context;
 
 	if (event == NEWS_STARTED)
-		HASH_ADD(hh_pid, attempts->running, pid, sizeof attempt->pid, attempt);
+		HASH_ADD(hh_pid, attempts->running, main.pid, sizeof attempt->main.pid, attempt);
 	else if (event == NEWS_KILLED)
 		timer_set(attempts->recheck, 0);
 	else if (event == NEWS_ENDED)
 		attempts->unended--;
+	assert(attempts->unended >= 0);
 	attempts->on_event(attempts->context, attempt, event);
 }
 
@@ -58,9 +66,10 @@ attempts_start(struct attempts *attempts, const struct message *message)
 {
 	struct attempt *attempt = attempt_new(&attempts->host, message);
 
+	assert(!attempts_find(attempts, attempt->claim.n));
 	HASH_ADD(hh, attempts->all, claim.n, sizeof attempt->claim.n, attempt);
 	attempts->unended++;
-	if (attempt->phase == ATTEMPT_ENDED) {
+	if (attempt->state.phase == ATTEMPT_ENDED) {
 		on_attempt_event(attempts, attempt, NEWS_ENDED);
 		return;
 	}
@@ -74,6 +83,7 @@ attempts_start(struct attempts *attempts, const struct message *message)
 void
 attempts_drop(struct attempts *attempts, struct attempt *attempt)
 {
+	assert(attempt->state.phase == ATTEMPT_ENDED);
 	HASH_DEL(attempts->all, attempt);
 	attempt_free(attempt);
 }
@@ -90,7 +100,7 @@ on_poll(void *context)
 	timer_set(attempts->poll, POLL_MS);
 	watchdog_client_poll(attempts->host.watchdog);
 	HASH_ITER (hh, attempts->all, attempt, next) {
-		if (attempt->phase != ATTEMPT_ENDED)
+		if (attempt->state.phase != ATTEMPT_ENDED)
 			attempt_poll(attempt);
 	}
 }
@@ -110,8 +120,10 @@ void
 attempts_fence(struct attempts *attempts)
 {
 	for (struct attempt *attempt = attempts->all; attempt; attempt = attempt->hh.next) {
-		if (!attempt->exclusive || !attempt->pid || !attempt_is_alive(attempt) || attempt->killed ||
-		    (attempt->group[0] && cgroup_is_frozen(attempts->host.cgroup, attempt->group)))
+		const struct confinement *confinement = &attempt->confinement;
+
+		if (!attempt->exclusive || !attempt_state_has_processes(&attempt->state) || is_killed(attempt) ||
+		    (confinement->group_number && cgroup_is_frozen(confinement->parent, confinement->group)))
 			continue;
 		attempt_fence(attempt, ATTEMPT_LEASE_ENDED);
 	}
@@ -125,7 +137,7 @@ on_report(void *context, const struct watchdog_message *report)
 
 	if (report->kind == WATCHDOG_RELEASED)
 		cgroup_release(attempts->host.cgroup, report->group, report->reusable);
-	else if (attempt && attempt->pid && attempt->phase != ATTEMPT_ENDED)
+	else if (attempt && attempt->main.pid && attempt->state.phase != ATTEMPT_ENDED)
 		attempt_on_report(attempt, report);
 }
 
@@ -136,20 +148,14 @@ on_watchdog_lost(void *context)
 	struct attempt *attempt, *next;
 
 	HASH_ITER (hh, attempts->all, attempt, next) {
-		if (attempt->pid && (attempt_is_alive(attempt) || attempt->awaits_reports))
+		if (attempt_state_has_processes(&attempt->state) || attempt->state.phase == ATTEMPT_CONFIRMING)
 			attempt_fence(attempt, "the watchdog that enforced its limits has died");
-		if (attempt->awaits_reports)
+		if (attempt->state.phase == ATTEMPT_CONFIRMING)
 			attempt_on_report(attempt, &(struct watchdog_message){ .kind = WATCHDOG_PONG });
 	}
 }
 
 /* ---- orphaned processes ---- */
-
-static bool
-has_processes(const struct attempt *attempt)
-{
-	return attempt->phase == ATTEMPT_RUNNING || attempt->phase == ATTEMPT_CLEARING;
-}
 
 /* Returns the attempt whose processes are tagged with mark (see process_mark()), or NULL. */
 static struct attempt *
@@ -157,7 +163,7 @@ owner_of(const struct attempts *attempts, uint64_t mark)
 {
 	struct attempt *attempt = attempts->all;
 
-	while (attempt && (attempt->mark != mark || !has_processes(attempt)))
+	while (attempt && (attempt->mark != mark || !attempt_state_has_processes(&attempt->state)))
 		attempt = attempt->hh.next;
 	return attempt;
 }
@@ -169,8 +175,8 @@ owner_of(const struct attempts *attempts, uint64_t mark)
 static bool
 may_own(const struct attempt *attempt, uid_t uid, double born)
 {
-	return has_processes(attempt) && attempt->started <= born &&
-	    (attempt->only_uid == (uid_t)-1 || attempt->only_uid == uid);
+	return attempt_state_has_processes(&attempt->state) && attempt->main.started <= born &&
+	    (attempt->main.only_uid == (uid_t)-1 || attempt->main.only_uid == uid);
 }
 
 /* Returns whether a child has exited and is about to be reaped. */
@@ -189,7 +195,7 @@ is_zombie(pid_t pid)
 static void
 kill_orphan(pid_t pid, const struct attempt *owner)
 {
-	if (kill(owner && getpgid(pid) == owner->pid ? -owner->pid : pid, SIGKILL) != 0)
+	if (kill(owner && getpgid(pid) == owner->main.pid ? -owner->main.pid : pid, SIGKILL) != 0)
 		log_error("runner: cannot kill orphaned process %d: %s", (int)pid, strerror(errno));
 }
 
@@ -218,10 +224,10 @@ check_unknown_orphan(struct attempts *attempts, pid_t pid, uint64_t mark)
 	for (attempt = attempts->running; attempt && !ours && !spared; attempt = attempt->hh_pid.next)
 		spared = may_own(attempt, uid, born);
 	DL_FOREACH (attempts->clearing, attempt) {
-		if (!may_own(attempt, uid, born) || (spared && (!attempt->fails_with_orphans || attempt->killed)))
+		if (!may_own(attempt, uid, born) || (spared && (!attempt->spec.when.on || is_killed(attempt))))
 			continue;
 		attempt->orphans++;
-		in_grace |= !attempt->killed;
+		in_grace |= !is_killed(attempt);
 	}
 	if (ours || (!in_grace && !spared))
 		kill_orphan(pid, NULL);
@@ -247,9 +253,9 @@ check_orphan(struct attempts *attempts, pid_t pid)
 	owner = owner_of(attempts, mark);
 	if (!owner) {
 		check_unknown_orphan(attempts, pid, mark);
-	} else if (owner->phase == ATTEMPT_CLEARING) {
+	} else if (owner->state.phase == ATTEMPT_CLEARING) {
 		owner->orphans++;
-		if (owner->killed)
+		if (is_killed(owner))
 			kill_orphan(pid, owner);
 	}
 }
@@ -349,8 +355,10 @@ attempts_free(struct attempts *attempts)
 	struct attempt *attempt, *next;
 
 	HASH_CLEAR(hh_pid, attempts->running);
-	HASH_ITER (hh, attempts->all, attempt, next)
-		attempts_drop(attempts, attempt);
+	HASH_ITER (hh, attempts->all, attempt, next) {
+		HASH_DEL(attempts->all, attempt);
+		attempt_free(attempt);
+	}
 	watchdog_client_free(attempts->host.watchdog);
 	timer_free(attempts->recheck);
 	timer_free(attempts->poll);

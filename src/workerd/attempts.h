@@ -20,7 +20,7 @@ struct attempts {
 	void (*helper_ended)(void *context, pid_t pid, int status);
 	/* The remaining members are read-only outside attempts.c. */
 	struct attempt *all;      /* table by claim number (hh) */
-	struct attempt *running;  /* the RUNNING attempts, by pid (hh_pid) */
+	struct attempt *running;  /* the RUNNING and PAUSED attempts, by pid (hh_pid) */
 	struct attempt *clearing; /* list of the CLEARING attempts */
 	int unended;              /* number of attempts that are not ENDED */
 	struct timer *recheck;    /* triggers the next check of the CLEARING attempts */

@@ -15,13 +15,13 @@ worker_counters_end(struct worker_counters *counts, const struct attempt *attemp
 	const struct outcome *outcome = &attempt->outcome;
 
 	counts->ended[outcome->state]++;
-	counts->self_fenced += attempt->fenced && outcome->state == STATE_LOST;
+	counts->self_fenced += attempt->state.stop == STOP_FENCED && outcome->state == STATE_LOST;
 	counts->orphan_count += (uint64_t)attempt->orphan_count;
 	counts->log_bytes += outcome->stdout_bytes + outcome->stderr_bytes;
 	counts->log_dropped_bytes += outcome->dropped_bytes;
 	if (attempt->failed_at != SPAWN_STAGES)
 		counts->not_started[attempt->failed_at]++;
-	else if (attempt->pid)
+	else if (attempt->main.pid)
 		histogram_add(&counts->run, (int64_t)(outcome->run_seconds * 1000));
 }
 

@@ -2,8 +2,12 @@
 noinst_LIBRARIES += librunner.a
 librunner_a_SOURCES = \
 	%D%/attempt.c %D%/attempt.h \
+	%D%/attempt_outcome.c %D%/attempt_outcome.h \
+	%D%/attempt_start.c %D%/attempt_start.h \
+	%D%/attempt_state.c %D%/attempt_state.h \
 	%D%/attempts.c %D%/attempts.h \
 	%D%/capacity.c %D%/capacity.h \
+	%D%/confinement.c %D%/confinement.h \
 	%D%/container.c %D%/container.h \
 	%D%/counters.c %D%/counters.h \
 	%D%/directories.c %D%/directories.h \

@@ -26,6 +26,7 @@
 #include "io/clock.h"
 #include "io/process.h"
 #include "io/spawn.h"
+#include "workerd/attempt_outcome.h"
 #include "workerd/attempts.h"
 #include "workerd/gpus.h"
 #include "workerd/secrets.h"
@@ -84,7 +85,7 @@ runner_each_log(struct runner *runner, void (*each)(void *context, const struct 
 {
 	for (struct attempt *attempt = runner->attempts.all; attempt; attempt = attempt->hh.next) {
 		struct message message = log_message(attempt, MSG_LOG_BEGIN, 0);
-		if (attempt->phase != ATTEMPT_ENDED)
+		if (attempt->state.phase != ATTEMPT_ENDED)
 			each(context, &message);
 	}
 }
@@ -117,7 +118,7 @@ static void
 send_unkillable(struct runner *runner, const struct attempt *attempt)
 {
 	send_message(runner,
-	    &(struct message){ .kind = MSG_UNKILLABLE, .unkillable = { attempt->claim.n, attempt->pid } });
+	    &(struct message){ .kind = MSG_UNKILLABLE, .unkillable = { attempt->claim.n, attempt->main.pid } });
 }
 
 /*
@@ -181,7 +182,7 @@ send_hello(struct runner *runner, const char *address)
 		if (!attempt->forgotten)
 			held[message.hello.count++] = (struct held_attempt){ .claim = attempt->claim,
 				.grant = &attempt->grant,
-				.ended = attempt->phase == ATTEMPT_ENDED,
+				.ended = attempt->state.phase == ATTEMPT_ENDED,
 				.outcome = attempt->outcome };
 	}
 	memcpy(message.hello.inc, runner->inc, sizeof message.hello.inc);
@@ -191,15 +192,15 @@ send_hello(struct runner *runner, const char *address)
 	free(held);
 	runner_send_queues(runner);
 	for (const struct attempt *attempt = runner->attempts.all; attempt; attempt = attempt->hh.next) {
-		if (!attempt_is_alive(attempt))
+		if (!attempt_state_is_alive(&attempt->state))
 			continue;
 		if ((attempt->message || attempt->outcome.paused_seconds > 0 || attempt->outcome.limit.applied ||
 			attempt->outcome.limit.refused) &&
 		    !attempt->forgotten)
 			send_progress(runner, attempt);
-		if (attempt->paused)
+		if (attempt->state.phase == ATTEMPT_PAUSED)
 			send_number(runner, MSG_PAUSED, attempt->claim.n);
-		if (attempt->unkillable)
+		if (attempt_state_is_unkillable(&attempt->state))
 			send_unkillable(runner, attempt);
 	}
 }
@@ -267,10 +268,11 @@ check_directories(const struct runner *runner)
 static void
 handle_end(struct runner *runner, struct attempt *attempt)
 {
-	if (attempt->prepared)
+	if (attempt->output != OUTPUT_NONE)
 		log_event(runner, attempt, MSG_LOG_END, 0);
 	worker_counters_end(&runner->counts, attempt);
-	if (attempt->not_started || attempt->output_lost || attempt->outcome.state == STATE_FAILED)
+	if (attempt_outcome_is_refusal(attempt) || attempt->output == OUTPUT_LOST ||
+	    attempt->outcome.state == STATE_FAILED)
 		check_directories(runner);
 	if (!attempt_delay_end(attempt))
 		report_end(runner, attempt);
@@ -344,7 +346,7 @@ forget_attempt(struct runner *runner, uint64_t n)
 
 	if (!attempt)
 		return;
-	if (attempt->phase == ATTEMPT_ENDED) {
+	if (attempt->state.phase == ATTEMPT_ENDED) {
 		attempts_drop(&runner->attempts, attempt);
 		return;
 	}

@@ -6,6 +6,7 @@
 
 #include "workerd/transfer.h"
 
+#include <assert.h>
 #include <errno.h>
 #include <fcntl.h>
 #include <glob.h>
@@ -21,13 +22,25 @@
 #include <unistd.h>
 #include <utlist.h>
 
+#include "base/exit_codes.h"
 #include "core/limits.h"
 #include "core/util/alloc.h"
+#include "io/process.h"
 #include "io/self.h"
 #include "io/spawn.h"
+#include "io/timer.h"
+#include "workerd/confinement.h"
 
 #define REPORT_FD 3
 #define ARCHIVE_FD 4
+#define EXIT_OUT_OF_MEMORY 2 /* exit code of the child */
+#define ARGUMENTS_MAX (RETURN_PATTERNS_MAX + 6)
+
+/* Timeouts are counted in polls, so that time during which the runner itself was stalled does not count. */
+#define POLL_MS 1000
+#define UNPACK_POLLS 60 /* sent files are at most 64 MiB */
+#define PACK_POLLS 600  /* returned files are at most 1 GiB, possibly on a network file system */
+#define TAIL_POLLS 10   /* the end of the output files is not worth delaying the result for */
 
 /* ---- child process ---- */
 
@@ -38,7 +51,8 @@ pack_matches(struct tarball_writer *writer, const char *pattern)
 	glob_t matches = { 0 };
 	bool found = false;
 
-	glob(pattern, 0, NULL, &matches);
+	if (glob(pattern, 0, NULL, &matches) == GLOB_NOSPACE)
+		out_of_memory();
 	for (size_t i = 0; i < matches.gl_pathc; i++) {
 		const char *path = matches.gl_pathv[i], *base = basename(path);
 
@@ -108,78 +122,57 @@ collect(char **arguments, struct transfer_report *report)
 		pack(arguments + 2, &report->archive);
 }
 
+static void
+on_out_of_memory(void)
+{
+	_exit(EXIT_OUT_OF_MEMORY);
+}
+
 void
 transfer_run(char **arguments)
 {
+	const char *kind = arguments[0] ? arguments[0] : "";
 	struct transfer_report report = { 0 };
 
 	self_set_undumpable();
+	out_of_memory_set_handler(on_out_of_memory);
 	signal(SIGXFSZ, SIG_IGN);
 	setlocale(LC_CTYPE, "C.UTF-8"); /* the client checks the names against the patterns in this locale */
-	if (arguments[0] && arguments[1])
-		collect(arguments, &report);
-	else
+	if (strcmp(kind, "unpack") == 0)
 		tarball_unpack(ARCHIVE_FD,
 		    &(struct tarball_target){ .directory_fd = open(".", O_PATH | O_DIRECTORY), .sent = true },
 		    &report.archive);
+	else if (strcmp(kind, "collect") == 0 && arguments[1] && arguments[2])
+		collect(arguments + 1, &report);
+	else
+		_exit(EXIT_USAGE);
 	_exit(pwrite(REPORT_FD, &report, sizeof report, 0) == sizeof report ? 0 : 1);
 }
 
 /* ---- runner ---- */
 
 struct transfer {
-	pid_t pid;
-	int report_fd;
+	pid_t pid; /* 0 = the child has been reaped, or could not be started; report is then valid */
+	struct confinement confinement;
 	struct spawn_error *error;
-	void (*on_done)(void *context, const struct transfer_report *report); /* NULL = aborted */
+	int report_fd;
+	struct transfer_report report;
+	struct timer *poll;
+	int polls_left;
+	transfer_callback *on_done; /* NULL = aborted, or already called */
 	void *context;
 	struct transfer *next;
 };
 
-static struct transfer *transfers; /* list of the transfers whose child has not been reaped */
+static struct transfer *transfers; /* list of the transfers that may have a process */
 
-struct transfer *
-transfer_start(const struct transfer_conf *conf)
+static void
+set_failure(struct transfer *transfer, enum tarball_status status, const char *message)
 {
-	const char *argv[RETURN_PATTERNS_MAX + 5] = { "zkq-worker", HELPER_TRANSFER };
-	const char *libraries = getenv("LD_LIBRARY_PATH");
-	struct transfer transfer = { .on_done = conf->on_done, .context = conf->context };
+	struct transfer_report *report = &transfer->report;
 
-	for (int i = 0; conf->collects && i < 2; i++)
-		argv[i + 2] = conf->output_files && conf->output_files[i] ? conf->output_files[i] : "";
-	for (int i = 0; conf->patterns && conf->patterns[i] && i < RETURN_PATTERNS_MAX; i++)
-		argv[i + 4] = conf->patterns[i];
-	transfer.report_fd = memfd_create("report", MFD_CLOEXEC);
-	if (transfer.report_fd < 0)
-		return NULL;
-	/* Pass on only LD_LIBRARY_PATH, because the rest of the runner's environment may contain a credential. */
-	char *variable = libraries ? xasprintf("LD_LIBRARY_PATH=%s", libraries) : NULL;
-	transfer.pid = spawn(
-	    &(struct spawn){
-		.program = self_program(),
-		.argv = argv,
-		.environ = (const char *[]){ variable, NULL },
-		.cwd = conf->directory,
-		.in = -1,
-		.out = transfer.report_fd, /* the task's user must not write to the runner's log */
-		.err = transfer.report_fd,
-		.pass = { transfer.report_fd, conf->archive_fd },
-		.cgroup_fd = -1,
-		.task = true,
-		.umask = conf->umask,
-		.dies_with_parent = true,
-		.identity = conf->identity,
-		.no_new_privileges = true,
-	    },
-	    &transfer.error);
-	free(variable);
-	if (transfer.pid < 0) {
-		close(transfer.report_fd);
-		return NULL;
-	}
-	transfer.next = transfers;
-	transfers = xmemdup(&transfer, sizeof transfer);
-	return transfers;
+	*report = (struct transfer_report){ .archive.status = status };
+	snprintf(report->archive.message, sizeof report->archive.message, "%.500s", message);
 }
 
 void
@@ -187,8 +180,125 @@ transfer_abort(struct transfer *transfer)
 {
 	if (!transfer)
 		return;
+	assert(transfer->on_done);
 	transfer->on_done = NULL;
-	kill(transfer->pid, SIGKILL);
+	if (transfer->pid > 0)
+		kill(transfer->pid, SIGKILL);
+	confinement_kill(&transfer->confinement);
+}
+
+/* Reports and frees a transfer if its cgroup is empty. A child that a task has taken over can leave processes there. */
+static void
+finish_if_empty(struct transfer *transfer)
+{
+	assert(transfer->pid == 0);
+	if (!confinement_remove_group(&transfer->confinement)) {
+		confinement_kill(&transfer->confinement);
+		return;
+	}
+	LL_DELETE(transfers, transfer);
+	timer_free(transfer->poll);
+	spawn_release(transfer->error);
+	if (transfer->report_fd >= 0)
+		close(transfer->report_fd);
+	if (transfer->on_done)
+		transfer->on_done(transfer->context, &transfer->report);
+	free(transfer);
+}
+
+static void
+on_poll(void *context)
+{
+	struct transfer *transfer = context;
+	transfer_callback *on_done = transfer->on_done;
+
+	timer_set(transfer->poll, POLL_MS);
+	if (on_done && --transfer->polls_left == 0) {
+		transfer_abort(transfer);
+		set_failure(transfer, TARBALL_FAILED, "the operation has timed out");
+		on_done(transfer->context, &transfer->report);
+	} else if (transfer->pid == 0) {
+		finish_if_empty(transfer);
+	}
+}
+
+/* Fills in the arguments of transfer_run(), and returns the timeout in polls. */
+static int
+build_arguments(const struct transfer_conf *conf, const char **arguments)
+{
+	if (conf->kind == TRANSFER_UNPACK) {
+		*arguments = "unpack";
+		return UNPACK_POLLS;
+	}
+	*arguments++ = "collect";
+	for (int i = 0; i < 2; i++)
+		*arguments++ = conf->output_files && conf->output_files[i] ? conf->output_files[i] : "";
+	for (int i = 0; conf->patterns && conf->patterns[i] && i < RETURN_PATTERNS_MAX; i++)
+		*arguments++ = conf->patterns[i];
+	return conf->patterns ? PACK_POLLS : TAIL_POLLS;
+}
+
+/* Returns the pid of the child, or -1 with errno. */
+static pid_t
+spawn_child(struct transfer *transfer, const struct transfer_conf *conf, const char *const *argv)
+{
+	/* Pass on only LD_LIBRARY_PATH, because the rest of the runner's environment may contain a credential. */
+	const char *libraries = getenv("LD_LIBRARY_PATH");
+	char *variable = libraries ? xasprintf("LD_LIBRARY_PATH=%s", libraries) : NULL;
+	struct spawn request = {
+		.program = self_program(),
+		.argv = argv,
+		.environ = (const char *[]){ variable, NULL },
+		.cwd = conf->directory,
+		.in = -1,
+		.out = transfer->report_fd, /* the task's user must not write to the runner's log */
+		.err = transfer->report_fd,
+		.pass = { transfer->report_fd, conf->archive_fd },
+		/* Not the attempt's mark, because the keeper may still be killing the processes that have it. */
+		.mark = process_mark(transfer->confinement.inc, 0),
+		.umask = conf->umask,
+	};
+
+	confinement_apply(&transfer->confinement, &request);
+	/* If the user may not raise its priority, the start of the command reports that. */
+	request.nice = MAX(request.nice, 0);
+#ifdef __SANITIZE_ADDRESS__
+	request.memory_max = 0; /* the sanitizer's shadow memory exceeds any RLIMIT_DATA */
+#endif
+	const pid_t pid = spawn(&request, &transfer->error);
+	const int error = errno;
+	if (request.cgroup_fd >= 0)
+		close(request.cgroup_fd);
+	free(variable);
+	errno = error;
+	return pid;
+}
+
+struct transfer *
+transfer_start(struct event_base *base, const struct transfer_conf *conf)
+{
+	const char *argv[ARGUMENTS_MAX] = { "zkq-worker", HELPER_TRANSFER };
+	struct transfer *transfer = xcalloc(1, sizeof *transfer), *aborted;
+
+	assert(conf->on_done && conf->confinement);
+	transfer->on_done = conf->on_done;
+	transfer->context = conf->context;
+	transfer->polls_left = build_arguments(conf, argv + 2);
+	transfer->confinement = *conf->confinement;
+	/* An aborted transfer of the same task keeps the cgroup until its child has died. */
+	LL_SEARCH_SCALAR(transfers, aborted, confinement.group_number, transfer->confinement.group_number);
+	if (aborted || !transfer->confinement.group_number)
+		confinement_choose_group(&transfer->confinement, false);
+	transfer->report_fd = memfd_create("report", MFD_CLOEXEC);
+	transfer->pid = transfer->report_fd >= 0 ? spawn_child(transfer, conf, argv) : -1;
+	if (transfer->pid < 0) {
+		transfer->pid = 0;
+		set_failure(transfer, TARBALL_FAILED, strerror(errno));
+	}
+	transfer->poll = timer_new(base, on_poll, transfer);
+	timer_set(transfer->poll, transfer->pid ? POLL_MS : 0);
+	LL_PREPEND(transfers, transfer);
+	return transfer;
 }
 
 static struct transfer *
@@ -196,6 +306,7 @@ find_transfer(pid_t pid)
 {
 	struct transfer *transfer;
 
+	assert(pid > 0);
 	LL_SEARCH_SCALAR(transfers, transfer, pid, pid);
 	return transfer;
 }
@@ -206,42 +317,48 @@ transfer_has_child(pid_t pid)
 	return find_transfer(pid) != NULL;
 }
 
-static void
-read_report(const struct transfer *transfer, int status, struct transfer_report *all)
+/* Returns false if the report is invalid. Other processes of the task's user could have tampered with the child. */
+static bool
+read_report(struct transfer *transfer)
 {
-	struct tarball_report *report = &all->archive;
+	struct transfer_report *report = &transfer->report;
+	const ssize_t len = pread(transfer->report_fd, report, sizeof *report, 0);
+
+	report->archive.message[sizeof report->archive.message - 1] = '\0';
+	report->out_of_memory = false;
+	return len == sizeof *report && report->tail_len <= sizeof report->tail &&
+	    report->archive.status <= TARBALL_FAILED && report->archive.bytes <= 2 * TARBALL_RETURNED_MAX;
+}
+
+static void
+explain_failure(struct transfer *transfer, int status)
+{
 	char why[SPAWN_ERROR_TEXT_SIZE];
 
-	/* Validate the report, because other processes of the task's user could have tampered with the child. */
-	if (status == 0 && pread(transfer->report_fd, all, sizeof *all, 0) == sizeof *all &&
-	    all->tail_len <= sizeof all->tail && report->status <= TARBALL_FAILED &&
-	    report->bytes <= 2 * TARBALL_RETURNED_MAX) {
-		report->message[sizeof report->message - 1] = '\0';
-		return;
+	if (transfer->confinement.memory_bytes &&
+	    (status == W_EXITCODE(EXIT_OUT_OF_MEMORY, 0) || confinement_out_of_memory(&transfer->confinement))) {
+		set_failure(transfer, TARBALL_FAILED, "that needs more memory than the task may use; raise --mem");
+		transfer->report.out_of_memory = true;
+	} else if (transfer->error->error) {
+		set_failure(transfer, TARBALL_FAILED, spawn_error_text(transfer->error, "", why));
+	} else {
+		/* A crash counts as an invalid archive, because it would recur on every worker. */
+		const bool crashed = WIFSIGNALED(status) && WTERMSIG(status) != SIGKILL;
+
+		snprintf(why, sizeof why, "the helper process ended with wait status %d", status);
+		set_failure(transfer, crashed ? TARBALL_INVALID : TARBALL_FAILED, why);
 	}
-	/* A crash counts as an invalid archive, because it would recur on every worker. */
-	const bool crashed = WIFSIGNALED(status) && WTERMSIG(status) != SIGKILL;
-	*all = (struct transfer_report){ .archive.status = crashed ? TARBALL_INVALID : TARBALL_FAILED };
-	if (transfer->error->error)
-		snprintf(report->message, sizeof report->message, "%.500s", spawn_error_text(transfer->error, "", why));
-	else
-		snprintf(report->message, sizeof report->message, "the helper process ended with wait status %d",
-		    status);
 }
 
 void
 transfer_reaped(pid_t pid, int status)
 {
 	struct transfer *transfer = find_transfer(pid);
-	struct transfer_report report;
 
 	if (!transfer)
 		return;
-	LL_DELETE(transfers, transfer);
-	read_report(transfer, status, &report);
-	spawn_release(transfer->error);
-	close(transfer->report_fd);
-	if (transfer->on_done)
-		transfer->on_done(transfer->context, &report);
-	free(transfer);
+	transfer->pid = 0;
+	if (status != 0 || !read_report(transfer))
+		explain_failure(transfer, status);
+	finish_if_empty(transfer);
 }

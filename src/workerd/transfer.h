@@ -3,8 +3,9 @@
  * transfer.h: a child process that unpacks the files sent with a task, or packs the files that it returns and
  * reads the end of its output files.
  *
- * The child runs as the task's user. So the runner never parses an archive or reads a path that a task controls, and a
- * hung file system blocks only the child. The functions and the callback run in the runner's loop.
+ * The child runs with the task's user, cgroup and limits, and gets no access key, token or secret. So the runner never
+ * parses an archive or reads a path that a task controls, and a hung file system blocks only the child. The functions
+ * and the callback run in the runner's loop.
  */
 #pragma once
 
@@ -16,33 +17,46 @@
 
 #define HELPER_TRANSFER "--transfer"
 
-struct identity;
+struct confinement;
+struct event_base;
 struct transfer;
 
 struct transfer_report {
 	struct tarball_report archive;
 	char tail[TAIL_OTHER_BYTES]; /* the end of the concatenated output files, not masked */
 	size_t tail_len;
+	bool out_of_memory; /* the child has exceeded the task's memory limit */
 };
 
+/*
+ * Receives the result of a transfer, which must not be used afterwards. TARBALL_OK together with a message means that a
+ * pattern matched no file or that files were left out, and that the archive holds the other files.
+ */
+typedef void transfer_callback(void *context, const struct transfer_report *report);
+
+enum transfer_kind {
+	TRANSFER_UNPACK,  /* unpack the archive into the directory */
+	TRANSFER_COLLECT, /* pack the files that match patterns, and read the end of output_files */
+};
+
+/* All members but the callback are used only during transfer_start(). */
 struct transfer_conf {
-	const char *directory;           /* the directory to unpack into or to pack from */
-	bool collects;                   /* use patterns and output_files instead of unpacking */
-	const char *const *patterns;     /* glob patterns of the files to pack, NULL-terminated; may be NULL */
-	const char *const *output_files; /* two paths, each of which may be NULL; NULL = none */
-	int archive_fd;                  /* the archive to write or read; the caller keeps ownership */
-	const struct identity *identity; /* the user that the child runs as; NULL = the runner's user */
+	enum transfer_kind kind;
+	const char *directory;
+	const char *const *patterns;           /* glob patterns of the files to pack, NULL-terminated; may be NULL */
+	const char *const *output_files;       /* two paths, each of which may be NULL; NULL = none */
+	int archive_fd;                        /* the archive to write or read, or -1; the caller keeps ownership */
+	const struct confinement *confinement; /* the task must have no process in its cgroup */
 	mode_t umask;
-	/*
-	 * Called when the child has exited; the transfer is freed afterwards. TARBALL_OK together with a message means
-	 * that a pattern matched no file or that files were left out, and that the archive holds the other files.
-	 */
-	void (*on_done)(void *context, const struct transfer_report *report);
+	transfer_callback *on_done;
 	void *context;
 };
 
-/* Starts the child. Returns NULL with errno on failure. */
-struct transfer *transfer_start(const struct transfer_conf *conf);
+/*
+ * Starts the child. on_done is called later from the loop: when the child and its cgroup are gone, after a timeout, or
+ * if the child cannot be started. Never returns NULL.
+ */
+struct transfer *transfer_start(struct event_base *base, const struct transfer_conf *conf);
 /* Kills the child; on_done is not called. transfer may be NULL, and must not be used again. */
 void transfer_abort(struct transfer *transfer);
 /* Returns whether pid is the child of a transfer. */
@@ -51,7 +65,7 @@ bool transfer_has_child(pid_t pid);
 void transfer_reaped(pid_t pid, int status);
 
 /*
- * The main function of the child. It has no arguments after HELPER_TRANSFER to unpack; otherwise the two output files
- * ("" = none) and the patterns.
+ * The main function of the child. The arguments after HELPER_TRANSFER are "unpack", or "collect" with the two output
+ * files ("" = none) and the patterns.
  */
 _Noreturn void transfer_run(char **arguments);

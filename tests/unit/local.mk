@@ -1,5 +1,6 @@
 # Unit tests. To add one, write test_NAME.c and add it to this list; it is linked with the default LDADD.
 UNIT_TESTS = \
+	%D%/test_attempt_state \
 	%D%/test_audit \
 	%D%/test_calendar \
 	%D%/test_capacity \

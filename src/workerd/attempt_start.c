@@ -1,0 +1,331 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * attempt_start.c: turns the definition of a task into threads and processes; see attempt_start.h.
+ */
+#include "config.h"
+
+#include "workerd/attempt_start.h"
+
+#include <assert.h>
+#include <errno.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include "base/log.h"
+#include "io/clock.h"
+#include "workerd/attempt_outcome.h"
+#include "workerd/container.h"
+#include "workerd/environment.h"
+#include "workerd/gpus.h"
+#include "workerd/secrets.h"
+#include "workerd/users.h"
+#include "workerd/watchdog_client.h"
+
+static const char *
+working_directory(const struct attempt *attempt)
+{
+	return attempt->spec.cwd ? attempt->spec.cwd : task_io_setup(attempt->io)->directory;
+}
+
+static mode_t
+umask_of(const struct task_spec *spec)
+{
+	return spec->umask ? (mode_t)strtoul(spec->umask, NULL, 8) : 022;
+}
+
+/* Finds the user that the task runs as; NULL = the runner's. Returns false after setting the outcome. */
+static bool
+find_user(struct attempt *attempt, const struct user **user)
+{
+	const char *why;
+
+	*user = NULL;
+	if (!attempt->host->users || users_get_for_queue(attempt->host->users, attempt->claim.queue, user, &why))
+		return true;
+	/* The queue cannot be served here: the leader's data is stale, or the claim was written by hand. */
+	log_warning("task %s: not started, queue %s: %s", attempt->id, attempt->claim.queue, why);
+	attempt_outcome_set(attempt, STATE_LOST, END_UNAVAILABLE);
+	return false;
+}
+
+/* ---- files ---- */
+
+bool
+attempt_start_needs_transfers(const struct task_spec *spec)
+{
+	return spec->files || spec->returns || spec->stdout_path || spec->stderr_path;
+}
+
+static void
+set_confinement(struct attempt *attempt, const struct user *user)
+{
+	struct confinement confinement = {
+		.inc = attempt->host->inc,
+		.parent = attempt->host->cgroup,
+		.memory_bytes = (uint64_t)amount_of(&attempt->grant.need.resources, MEMORY),
+		.slots = attempt->grant.need.slots,
+		.nice = attempt->spec.nice,
+	};
+
+	if (user)
+		confinement.identity = user->identity;
+	/* A transfer may outlive the attempt, so its cgroup must not be one that other tasks reuse. */
+	if (attempt_start_needs_transfers(&attempt->spec))
+		confinement_choose_group(&confinement, false);
+	/* Copy the user's groups, because a reload frees them. */
+	attempt->confinement = confinement_copy(&attempt->spec_arena, &confinement);
+}
+
+bool
+attempt_start_io(struct attempt *attempt, void (*on_event)(void *context, enum task_io_event event))
+{
+	const struct attempt_host *host = attempt->host;
+	const struct task_spec *spec = &attempt->spec;
+	struct task_io_conf conf = {
+		.logs_fd = host->logs_fd,
+		.scratch_fd = host->scratch_fd,
+		.scratch_path = host->scratch_path,
+		.inc = host->inc,
+		.needs_directory = spec->files || (spec->returns && !spec->cwd),
+		.returns_files = spec->returns != NULL,
+		.id = attempt->id,
+		.run = attempt->claim.run,
+		.service = spec->restart != NULL,
+		.on_event = on_event,
+		.context = attempt,
+	};
+
+	assert(attempt->state.phase == ATTEMPT_PREPARING && !attempt->io);
+	if (!find_user(attempt, &conf.user))
+		return false;
+	set_confinement(attempt, conf.user);
+	if (spec->secrets)
+		conf.secrets =
+		    secrets_select(users_settings(host->users, attempt->claim.queue)->secrets, spec->secrets);
+	if (spec->secrets && !conf.secrets) {
+		attempt_outcome_refuse(attempt, END_UNAVAILABLE,
+		    "one of its secrets is not configured for its queue on this worker");
+		return false;
+	}
+	attempt->io = task_io_open(host->base, &conf);
+	if (!attempt->io)
+		attempt_outcome_refuse_errno(attempt, SPAWN_SETUP, errno);
+	return attempt->io != NULL;
+}
+
+bool
+attempt_start_unpacking(struct attempt *attempt, transfer_callback *on_done)
+{
+	assert(attempt->spec.files && !attempt->transfer);
+	const int fd = spawn_input(attempt->spec.files, attempt->spec.files_len);
+	if (fd < 0) {
+		attempt_outcome_refuse_errno(attempt, SPAWN_SETUP, errno);
+		return false;
+	}
+	attempt->transfer = transfer_start(attempt->host->base,
+	    &(struct transfer_conf){
+		.kind = TRANSFER_UNPACK,
+		.directory = task_io_setup(attempt->io)->directory,
+		.archive_fd = fd,
+		.confinement = &attempt->confinement,
+		.umask = umask_of(&attempt->spec) & ~(mode_t)S_IRWXU,
+		.on_done = on_done,
+		.context = attempt,
+	    });
+	close(fd);
+	return true;
+}
+
+void
+attempt_start_packing(struct attempt *attempt, transfer_callback *on_done)
+{
+	const struct main_process *process = &attempt->main;
+	const bool interrupted = attempt->outcome.state == STATE_LOST && process->status != 0;
+	const bool reads_output = attempt->outcome.state != STATE_DONE && process->error->stage == SPAWN_EXEC &&
+	    (attempt->output_files[0] || attempt->output_files[1]);
+
+	assert(!attempt->transfer);
+	if (process->error->error || interrupted || !(attempt->spec.returns || reads_output))
+		return;
+	attempt->transfer = transfer_start(attempt->host->base,
+	    &(struct transfer_conf){
+		.kind = TRANSFER_COLLECT,
+		.directory = working_directory(attempt),
+		.patterns = attempt->spec.returns,
+		.output_files = reads_output ? attempt->output_files : NULL,
+		.archive_fd = task_io_setup(attempt->io)->archive_fd,
+		.confinement = &attempt->confinement,
+		.on_done = on_done,
+		.context = attempt,
+	    });
+}
+
+/* ---- the main process ---- */
+
+/* Adds secrets, GPUs and the container to the environment and command. Returns false after setting the outcome. */
+static bool
+apply_features(struct attempt *attempt, struct spawn *request)
+{
+	const struct task_io_setup *setup = task_io_setup(attempt->io);
+	const struct task_spec *spec = &attempt->spec;
+	struct arena *arena = &attempt->spec_arena;
+
+	if (setup->secret_error) {
+		log_error("task %s: %s", attempt->id, setup->secret_error);
+		attempt->outcome.reason =
+		    arena_printf(&attempt->arena, "worker %s %s", attempt->claim.worker, setup->secret_error);
+		attempt->outcome.has_exit = true;
+		attempt->outcome.exit_code = 126;
+		attempt_outcome_set(attempt, STATE_FAILED, END_CANNOT_EXECUTE);
+		return false;
+	}
+	if (setup->secret_variables)
+		request->environ = environment_override(arena, request->environ, setup->secret_variables);
+	if (attempt->has_gpus)
+		request->environ =
+		    environment_override(arena, request->environ, gpus_variables(arena, &attempt->grant));
+	if (!spec->image)
+		return true;
+	/*
+	 * The leader assigns such a task only to a worker with an image-command, but the configuration may have been
+	 * reloaded since.
+	 */
+	const char *image_command = users_settings(attempt->host->users, attempt->claim.queue)->image_command;
+	if (!image_command) {
+		attempt_outcome_refuse(attempt, END_UNAVAILABLE, "this worker has no image-command for its queue");
+		return false;
+	}
+	request->environ = environment_add_names(arena, request->environ, spec->env);
+	request->environ = environment_override(arena, request->environ,
+	    (const char *[]){ arena_printf(arena, "ZKQ_IMAGE=%s", spec->image), NULL });
+	request->argv = container_command(arena, image_command, spec->image, spec->argv);
+	return true;
+}
+
+static void
+choose_directory(const struct attempt *attempt, const struct user *user, struct spawn *request)
+{
+	request->cwd = working_directory(attempt);
+	if (request->cwd)
+		return;
+	if (attempt->host->work_dir[0]) {
+		request->cwd = attempt->host->work_dir;
+		request->make_cwd = !user;
+	} else {
+		request->cwd = user ? user->home : "/";
+		request->may_lack_cwd = true;
+	}
+}
+
+static void
+choose_output_files(struct attempt *attempt, struct spawn *request)
+{
+	const struct node *claim = &attempt->claim;
+	const struct task_id id = task_id_of(claim->queue, claim->seg, claim->task.token);
+
+	task_output_files(&attempt->spec_arena, &attempt->spec, &id, claim->run, request->cwd, attempt->output_files);
+	memcpy(request->output_paths, attempt->output_files, sizeof request->output_paths);
+	if (attempt->spec.restart)
+		request->existing_output = SPAWN_APPEND;
+	else if (claim->run > 1 || attempt->spec.retry_of)
+		request->existing_output = SPAWN_RENAME;
+}
+
+static void
+confine_process(struct attempt *attempt, struct spawn *request)
+{
+	struct confinement *confinement = &attempt->confinement;
+
+	if (!confinement->group_number)
+		confinement_choose_group(confinement, confinement_is_default(confinement));
+	confinement_apply(confinement, request);
+	if (request->memory_max)
+		request->environ =
+		    environment_add_memory_limit(&attempt->spec_arena, request->environ, confinement->memory_bytes);
+	attempt->main.memory_max = request->memory_max;
+	attempt->main.only_uid = request->no_new_privileges ? confinement->identity.uid : (uid_t)-1;
+}
+
+/*
+ * Starts the process. The watchdog must know the attempt first, so that no delay lets it run without deadlines. Returns
+ * false after setting the outcome.
+ */
+static bool
+spawn_watched(struct attempt *attempt, const struct spawn *request)
+{
+	struct watchdog_client *watchdog = attempt->host->watchdog;
+	struct watchdog_message order = {
+		.kind = WATCHDOG_ADD,
+		.n = attempt->claim.n,
+		.exclusive = attempt->exclusive,
+		.group = attempt->confinement.group_number,
+		.lease = attempt->host->lease,
+		.at_ms = clock_boot_ms() + 1, /* rounded up */
+		.time_limit_ms = attempt->spec.time_limit_ms,
+		.grace_ms = attempt->spec.kill_grace_ms,
+		.pause_limit_ms = attempt->spec.pause_limit_ms,
+	};
+
+	attempt->main.started = clock_boot_seconds();
+	if (!watchdog_client_send(watchdog, &order) || !watchdog_client_flush(watchdog)) {
+		attempt_outcome_refuse(attempt, END_UNAVAILABLE, "the watchdog is being restarted");
+		attempt->failed_at = SPAWN_FORK;
+	} else if ((order.pid = spawn(request, &attempt->main.error)) < 0) {
+		attempt_outcome_refuse_errno(attempt, SPAWN_FORK, errno);
+	} else {
+		attempt->main.pid = order.pid;
+		order.kind = WATCHDOG_STARTED;
+		watchdog_client_send(watchdog, &order);
+		return true;
+	}
+	watchdog_client_send(watchdog, &(struct watchdog_message){ .kind = WATCHDOG_REMOVE, .n = order.n });
+	confinement_remove_group(&attempt->confinement);
+	return false;
+}
+
+bool
+attempt_start_process(struct attempt *attempt)
+{
+	const struct task_io_setup *setup = task_io_setup(attempt->io);
+	const struct task_spec *spec = &attempt->spec;
+	const struct user *user;
+	struct spawn request = {
+		.argv = spec->argv,
+		.out = setup->fds[CAPTURE_STDOUT],
+		.err = setup->fds[CAPTURE_STDERR],
+		.mark = attempt->mark,
+		.start_by_ms = attempt->start_by_ms,
+		.umask = umask_of(spec),
+	};
+
+	assert(!attempt->main.pid && !attempt->transfer && !setup->error);
+	if (!find_user(attempt, &user))
+		return false;
+	if ((user ? user->identity.uid : 0) != attempt->confinement.identity.uid) {
+		attempt_outcome_refuse(attempt, END_UNAVAILABLE, "the user of its queue has just been changed");
+		return false;
+	}
+	/* Casting away const is safe, because the decoder has allocated argv in spec_arena. */
+	if (spec->script && spec->cwd)
+		((const char **)spec->argv)[0] =
+		    arena_printf(&attempt->spec_arena, "%s/%s", setup->directory, spec->argv[0]);
+	request.environ =
+	    environment_build(&attempt->spec_arena, &attempt->claim, &attempt->grant, spec, user, setup, &request.path);
+	if (!apply_features(attempt, &request))
+		return false;
+	request.in = spawn_input(spec->input, spec->input ? spec->input_len : 0);
+	if (request.in < 0) {
+		attempt_outcome_refuse_errno(attempt, SPAWN_SETUP, errno);
+		return false;
+	}
+	choose_directory(attempt, user, &request);
+	choose_output_files(attempt, &request);
+	confine_process(attempt, &request);
+	const bool started = spawn_watched(attempt, &request);
+	close(request.in);
+	if (request.cgroup_fd >= 0)
+		close(request.cgroup_fd);
+	return started;
+}

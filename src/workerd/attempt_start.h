@@ -1,0 +1,26 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * attempt_start.h: starts the thread, the transfers and the main process of an attempt. These functions do not change
+ * the attempt's state. Those that return false have set its outcome. They run in the runner's loop.
+ */
+#pragma once
+
+#include <stdbool.h>
+
+#include "workerd/attempt.h"
+#include "workerd/task_io.h"
+#include "workerd/transfer.h"
+
+/* Returns whether a transfer may run for the task, to unpack, pack or remove files or to read its output files. */
+bool attempt_start_needs_transfers(const struct task_spec *spec);
+/* Sets attempt->confinement and attempt->io. The context of on_event is the attempt. */
+bool attempt_start_io(struct attempt *attempt, void (*on_event)(void *context, enum task_io_event event));
+/* Sets attempt->transfer to a transfer that unpacks the sent files. The context of on_done is the attempt. */
+bool attempt_start_unpacking(struct attempt *attempt, transfer_callback *on_done);
+/* Registers the attempt with the watchdog, starts its main process, and sets attempt->main. */
+bool attempt_start_process(struct attempt *attempt);
+/*
+ * Once the outcome has been evaluated: sets attempt->transfer to a transfer that packs the returned files and, after a
+ * failure, reads the end of the output files. Leaves it NULL if neither is needed.
+ */
+void attempt_start_packing(struct attempt *attempt, transfer_callback *on_done);

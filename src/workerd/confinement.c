@@ -1,0 +1,115 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * confinement.c: applies the user, cgroup and limits of an attempt to a new process; see confinement.h.
+ */
+#include "config.h"
+
+#include "workerd/confinement.h"
+
+#include <assert.h>
+#include <errno.h>
+#include <inttypes.h>
+#include <stdio.h>
+#include <string.h>
+
+#include "base/log.h"
+#include "core/placement/resources.h"
+#include "core/util/arena.h"
+#include "io/cgroup.h"
+
+struct confinement
+confinement_copy(struct arena *arena, const struct confinement *confinement)
+{
+	struct confinement copy = *confinement;
+	const size_t bytes = (size_t)copy.identity.group_count * sizeof *copy.identity.groups;
+
+	copy.identity.groups = bytes ? memcpy(arena_alloc(arena, bytes), copy.identity.groups, bytes) : NULL;
+	return copy;
+}
+
+bool
+confinement_is_default(const struct confinement *confinement)
+{
+	return !confinement->memory_bytes && confinement->slots == UNIT && confinement->nice == 0;
+}
+
+void
+confinement_choose_group(struct confinement *confinement, bool may_reuse)
+{
+	assert(!may_reuse || confinement_is_default(confinement));
+	if (!confinement->parent)
+		return;
+	confinement->group_number = cgroup_next_number(confinement->parent, may_reuse);
+	snprintf(confinement->group, sizeof confinement->group, "%" PRIu64, confinement->group_number);
+}
+
+/* Returns a descriptor of the new cgroup, or -1. */
+static int
+create_group(struct confinement *confinement)
+{
+	if (!confinement->group_number)
+		return -1;
+	assert(confinement->parent);
+	const int fd = cgroup_create_child(confinement->parent, confinement->group);
+	/* A task can run without a cgroup. Its orphaned processes are then found by their mark (io/process.h). */
+	if (fd < 0) {
+		log_warning("runner: cannot create a cgroup for a task: %s", strerror(errno));
+		confinement->group[0] = '\0';
+		confinement->group_number = 0;
+	}
+	return fd;
+}
+
+/*
+ * The scheduler ignores niceness between cgroups, so convert it to a share of the CPUs. As within a cgroup, each step
+ * of niceness changes the share by a factor of 1.25.
+ */
+static int64_t
+compute_cpu_share(const struct confinement *confinement)
+{
+	int64_t share = confinement->slots;
+
+	for (int step = confinement->nice; step < 0; step++)
+		share = share * 5 / 4;
+	for (int step = confinement->nice; step > 0; step--)
+		share = share * 4 / 5;
+	return share;
+}
+
+void
+confinement_apply(struct confinement *confinement, struct spawn *request)
+{
+	const uint64_t memory = confinement->memory_bytes;
+
+	request->task = true;
+	request->dies_with_parent = true;
+	request->nice = confinement->nice;
+	request->identity = confinement->identity.uid != 0 ? &confinement->identity : NULL;
+	request->cgroup_fd = create_group(confinement);
+	/* A process started through sudo(8) survives the runner, and only a cgroup can find it. */
+	request->no_new_privileges = request->identity && !confinement->group_number;
+	const bool limited = confinement->group_number &&
+	    cgroup_limit(confinement->parent, confinement->group, memory, compute_cpu_share(confinement));
+	/* The address space is not limited, because runtimes such as Java reserve far more of it than they use. */
+	if (memory && !limited)
+		request->memory_max = memory + ((uint64_t)UNTOUCHED_MIB << 20);
+}
+
+void
+confinement_kill(const struct confinement *confinement)
+{
+	if (confinement->group_number)
+		cgroup_kill(confinement->parent, confinement->group);
+}
+
+bool
+confinement_out_of_memory(const struct confinement *confinement)
+{
+	return confinement->group_number && cgroup_out_of_memory(confinement->parent, confinement->group);
+}
+
+bool
+confinement_remove_group(const struct confinement *confinement)
+{
+	return !confinement->group_number || cgroup_remove(confinement->parent, confinement->group);
+}
