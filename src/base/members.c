@@ -256,3 +256,20 @@ add_string(json_t *array, const char *text)
 {
 	add_value(array, readable_string(text));
 }
+
+bool
+contains_string(const json_t *array, const char *text)
+{
+	for (size_t i = 0; i < json_array_size(array); i++)
+		if (strcmp(json_string_value(json_array_get(array, i)), text) == 0)
+			return true;
+	return false;
+}
+
+json_t *
+copy_members(json_t *to, const json_t *from, const char *names)
+{
+	for (size_t len; (len = strcspn(names, " ")) > 0; names += len + (names[len] == ' '))
+		json_object_setn(to, names, len, json_object_getn(from, names, len));
+	return to;
+}

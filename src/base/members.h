@@ -11,10 +11,17 @@
 #include <stdbool.h>
 #include <stdint.h>
 
+/* Loops over an array, which may be NULL. */
+#define EACH_ITEM(item, array) \
+	for (json_t * item, *item##_array = (array); item##_array; item##_array = NULL) \
+		for (size_t item##_index = 0; (item = json_array_get(item##_array, item##_index)); item##_index++)
+
 /* Returns a borrowed string, or NULL. */
 const char *get_string(const json_t *object, const char *key);
 /* Returns whether the member is the given string. */
 bool has_string(const json_t *object, const char *key, const char *text);
+/* Returns whether the array has the given string. */
+bool contains_string(const json_t *array, const char *text);
 /* Returns a copy of KEY or the decoded KEY_base64, with a NUL appended, or NULL. The caller frees it. */
 char *get_bytes(const json_t *object, const char *key, size_t *len);
 /*
@@ -48,6 +55,8 @@ void put_real(json_t *object, const char *key, double value);
 void put_ms(json_t *object, const char *key, int64_t ms);
 /* Writes "2026-11-20T08:41:07.123Z". Omits the member unless wall_ms is positive. */
 void put_time(json_t *object, const char *key, int64_t wall_ms);
+/* Copies the members that exist. Their names are separated by spaces. Returns to. */
+json_t *copy_members(json_t *to, const json_t *from, const char *names);
 /* Embeds JSON text. If the text is not valid JSON, it is stored as with put_bytes(). */
 void put_json(json_t *object, const char *key, const char *text, size_t len);
 

@@ -2,46 +2,22 @@
 noinst_LIBRARIES += libclient.a
 libclient_a_CFLAGS = $(AM_CFLAGS) -Wno-unused-parameter
 libclient_a_SOURCES = \
-	%D%/admin/acl_sweep.c %D%/admin/acl_sweep.h \
-	%D%/admin/export.c \
-	%D%/admin/fsck.c %D%/admin/fsck.h \
-	%D%/admin/import.c \
-	%D%/admin/inspect_queue.c \
-	%D%/admin/inspect_znode.c \
-	%D%/admin/invariants.c %D%/admin/invariants.h \
-	%D%/admin/key_change.c %D%/admin/key_change.h \
-	%D%/admin/key_daemons.c %D%/admin/key_daemons.h \
-	%D%/admin/key_root.c %D%/admin/key_root.h \
-	%D%/admin/keys.c %D%/admin/keys.h \
-	%D%/admin/refs.c %D%/admin/refs.h \
-	%D%/admin/restore.c %D%/admin/restore.h \
-	%D%/admin/single.c %D%/admin/single.h \
-	%D%/admin/tree.c %D%/admin/tree.h \
-	%D%/admin/violation.c %D%/admin/violation.h \
 	%D%/api/invoke.c \
-	%D%/api/method.h \
 	%D%/api/methods.c \
-	%D%/api/params.c \
 	%D%/api/typed.c \
-	%D%/cluster/history.c %D%/cluster/history.h \
-	%D%/cluster/limit.c \
-	%D%/cluster/ping.c \
-	%D%/cluster/queue.c %D%/cluster/queue.h \
-	%D%/cluster/queue_edit.c \
-	%D%/cluster/setting.c %D%/cluster/setting.h \
-	%D%/cluster/watch.c \
-	%D%/cluster/worker.c %D%/cluster/worker.h \
-	%D%/doctor/check_access.c \
-	%D%/doctor/check_output.c \
-	%D%/doctor/check_quotas.c \
-	%D%/doctor/check_servers.c \
-	%D%/doctor/check_tree.c \
-	%D%/doctor/checks.c \
-	%D%/doctor/doctor.c %D%/doctor/doctor.h \
-	%D%/doctor/facts.c %D%/doctor/facts.h \
-	%D%/doctor/finding.c %D%/doctor/finding.h \
-	%D%/doctor/tasks.c \
-	%D%/doctor/znodes.c \
+	%D%/diagnosis/check_access.c \
+	%D%/diagnosis/check_output.c \
+	%D%/diagnosis/check_quotas.c \
+	%D%/diagnosis/check_servers.c \
+	%D%/diagnosis/check_tree.c \
+	%D%/diagnosis/checks.c \
+	%D%/diagnosis/doctor.c %D%/diagnosis/doctor.h \
+	%D%/diagnosis/facts.c %D%/diagnosis/facts.h \
+	%D%/diagnosis/finding.c %D%/diagnosis/finding.h \
+	%D%/diagnosis/overview.c \
+	%D%/diagnosis/problems.c %D%/diagnosis/problems.h \
+	%D%/diagnosis/tasks.c \
+	%D%/diagnosis/znodes.c \
 	%D%/handle/cache.c %D%/handle/cache.h \
 	%D%/handle/call.c %D%/handle/call.h \
 	%D%/handle/connect.c %D%/handle/connect.h \
@@ -50,57 +26,80 @@ libclient_a_SOURCES = \
 	%D%/handle/error.c %D%/handle/error.h \
 	%D%/handle/handle.h \
 	%D%/handle/loop.c %D%/handle/loop.h \
+	%D%/handle/method.h \
 	%D%/handle/open.c \
+	%D%/handle/params.c \
 	%D%/handle/requests.c %D%/handle/requests.h \
 	%D%/handle/snapshot.c %D%/handle/snapshot.h \
 	%D%/handle/submission.c %D%/handle/submission.h \
-	%D%/job/graph.c %D%/job/graph.h \
-	%D%/job/members.c %D%/job/members.h \
-	%D%/job/output_files.c %D%/job/output_files.h \
-	%D%/job/retry.c %D%/job/retry.h \
-	%D%/job/submit.c %D%/job/submit.h \
-	%D%/job/workers.c %D%/job/workers.h \
-	%D%/output/fetch.c %D%/output/fetch.h \
-	%D%/output/http.c %D%/output/http.h \
-	%D%/output/items.c %D%/output/items.h \
-	%D%/output/lines.c %D%/output/lines.h \
-	%D%/output/output.c \
-	%D%/schedule/edit.c \
-	%D%/schedule/list.c %D%/schedule/list.h \
-	%D%/schedule/record.c %D%/schedule/record.h \
-	%D%/schedule/workers.c %D%/schedule/workers.h \
-	%D%/schedule/zones.c %D%/schedule/zones.h \
-	%D%/task/dependencies.c %D%/task/dependencies.h \
-	%D%/task/describe.c %D%/task/describe.h \
-	%D%/task/explain.c \
-	%D%/task/failure_index.c %D%/task/failure_index.h \
-	%D%/task/failures.c %D%/task/failures.h \
-	%D%/task/filter.c %D%/task/filter.h \
-	%D%/task/get.c %D%/task/get.h \
-	%D%/task/get_selected.c \
-	%D%/task/list.c %D%/task/list.h \
-	%D%/task/list_ended.c \
-	%D%/task/list_live.c \
-	%D%/task/overview.c %D%/task/overview.h \
-	%D%/task/position.c %D%/task/position.h \
-	%D%/task/prepare.c \
-	%D%/task/refusal_text.c %D%/task/refusal_text.h \
-	%D%/task/request.c \
-	%D%/task/resolve.c %D%/task/resolve.h \
-	%D%/task/retry.c \
-	%D%/task/retry_key.c %D%/task/retry_key.h \
-	%D%/task/retry_set.c \
-	%D%/task/retry_set.h \
-	%D%/task/select.c %D%/task/select.h \
-	%D%/task/submit.c %D%/task/submit.h \
-	%D%/task/wait.c \
-	%D%/view/job.c \
-	%D%/view/overview.c \
-	%D%/view/problems.c %D%/view/problems.h \
-	%D%/view/progress.c %D%/view/progress.h \
-	%D%/view/row.c %D%/view/row.h \
-	%D%/view/schedules.c %D%/view/schedules.h \
-	%D%/view/workers.c %D%/view/workers.h
+	%D%/methods/admin/acl_sweep.c %D%/methods/admin/acl_sweep.h \
+	%D%/methods/admin/export.c \
+	%D%/methods/admin/fsck.c %D%/methods/admin/fsck.h \
+	%D%/methods/admin/import.c \
+	%D%/methods/admin/inspect_queue.c \
+	%D%/methods/admin/inspect_znode.c \
+	%D%/methods/admin/invariants.c %D%/methods/admin/invariants.h \
+	%D%/methods/admin/key_change.c %D%/methods/admin/key_change.h \
+	%D%/methods/admin/key_daemons.c %D%/methods/admin/key_daemons.h \
+	%D%/methods/admin/key_root.c %D%/methods/admin/key_root.h \
+	%D%/methods/admin/keys.c %D%/methods/admin/keys.h \
+	%D%/methods/admin/refs.c %D%/methods/admin/refs.h \
+	%D%/methods/admin/restore.c %D%/methods/admin/restore.h \
+	%D%/methods/admin/single.c %D%/methods/admin/single.h \
+	%D%/methods/admin/tree.c %D%/methods/admin/tree.h \
+	%D%/methods/admin/violation.c %D%/methods/admin/violation.h \
+	%D%/methods/cluster/history.c %D%/methods/cluster/history.h \
+	%D%/methods/cluster/limit.c \
+	%D%/methods/cluster/ping.c \
+	%D%/methods/cluster/queue.c %D%/methods/cluster/queue.h \
+	%D%/methods/cluster/queue_edit.c \
+	%D%/methods/cluster/setting.c %D%/methods/cluster/setting.h \
+	%D%/methods/cluster/watch.c \
+	%D%/methods/cluster/worker.c %D%/methods/cluster/worker.h \
+	%D%/methods/job/graph.c %D%/methods/job/graph.h \
+	%D%/methods/job/output_files.c %D%/methods/job/output_files.h \
+	%D%/methods/job/submit.c %D%/methods/job/submit.h \
+	%D%/methods/job/workers.c %D%/methods/job/workers.h \
+	%D%/methods/output/fetch.c %D%/methods/output/fetch.h \
+	%D%/methods/output/http.c %D%/methods/output/http.h \
+	%D%/methods/output/items.c %D%/methods/output/items.h \
+	%D%/methods/output/lines.c %D%/methods/output/lines.h \
+	%D%/methods/output/output.c \
+	%D%/methods/retry/job.c %D%/methods/retry/job.h \
+	%D%/methods/retry/retry_set.c %D%/methods/retry/retry_set.h \
+	%D%/methods/retry/tasks.c \
+	%D%/methods/schedule/edit.c \
+	%D%/methods/schedule/list.c %D%/methods/schedule/list.h \
+	%D%/methods/schedule/record.c %D%/methods/schedule/record.h \
+	%D%/methods/schedule/workers.c %D%/methods/schedule/workers.h \
+	%D%/methods/schedule/zones.c %D%/methods/schedule/zones.h \
+	%D%/methods/task/dependencies.c %D%/methods/task/dependencies.h \
+	%D%/methods/task/explain.c \
+	%D%/methods/task/get_selected.c \
+	%D%/methods/task/prepare.c \
+	%D%/methods/task/request.c \
+	%D%/methods/task/submit.c %D%/methods/task/submit.h \
+	%D%/methods/task/wait.c \
+	%D%/methods/view/failures.c %D%/methods/view/failures.h \
+	%D%/methods/view/job.c \
+	%D%/methods/view/progress.c %D%/methods/view/progress.h \
+	%D%/methods/view/row.c %D%/methods/view/row.h \
+	%D%/methods/view/schedules.c %D%/methods/view/schedules.h \
+	%D%/methods/view/task_list.c %D%/methods/view/task_list.h \
+	%D%/methods/view/workers.c %D%/methods/view/workers.h \
+	%D%/reader/describe.c %D%/reader/describe.h \
+	%D%/reader/failure_index.c %D%/reader/failure_index.h \
+	%D%/reader/filter.c %D%/reader/filter.h \
+	%D%/reader/get.c %D%/reader/get.h \
+	%D%/reader/list.c %D%/reader/list.h \
+	%D%/reader/list_ended.c \
+	%D%/reader/list_live.c \
+	%D%/reader/members.c %D%/reader/members.h \
+	%D%/reader/position.c %D%/reader/position.h \
+	%D%/reader/refusal_text.c %D%/reader/refusal_text.h \
+	%D%/reader/resolve.c %D%/reader/resolve.h \
+	%D%/reader/retry_key.c %D%/reader/retry_key.h \
+	%D%/reader/select.c %D%/reader/select.h
 
 dist_doc_DATA += %D%/api/openapi.json
 EXTRA_DIST += %D%/api/console.json

@@ -162,6 +162,12 @@ acl_is_open(const struct raw_acl *acl, int count)
 /* ---- the keys of a tree ---- */
 
 bool
+acl_is_placeholder(const char *id)
+{
+	return strcmp(id + strcspn(id, ":"), PLACEHOLDER_HASH) == 0;
+}
+
+bool
 acl_same_name(const char *a, const char *b)
 {
 	const size_t len = strcspn(a, ":");

@@ -36,6 +36,8 @@ struct keys {
 	struct arena arena;
 };
 
+/* The end of the id of a placeholder; see acl_is_placeholder(). */
+#define PLACEHOLDER_HASH ":removed"
 /* All access keys, the seals of the admin keys (trust.h), and one entry for world read access. */
 #define ACL_MAX (2 * KEYS_MAX + LIMITED_KEYS_MAX + 1)
 
@@ -53,6 +55,11 @@ bool acl_has_queue_workers(const struct keys *keys);
 
 /* Sets the role and queue of key from the name of a limited key or from its id. Returns false if it is invalid. */
 bool acl_parse_name(const char *name, struct access_key *key);
+/*
+ * Returns whether the id is the placeholder of a removed QUEUE.worker key. No secret has this id. It takes the place of
+ * the key in the ACLs of assignment znodes, so that trust_worker_queue() still limits them to that queue.
+ */
+bool acl_is_placeholder(const char *id);
 /* Returns whether two names or ids of access keys have the same name. */
 bool acl_same_name(const char *a, const char *b);
 /*

@@ -2,7 +2,7 @@
 /* Tests how cluster.doctor gathers facts. tests/unit/test_checks.c tests the findings that follow from them. */
 #include "config.h"
 
-#include "lib/doctor/finding.h"
+#include "lib/diagnosis/finding.h"
 #include "tests/lib/fixture.h"
 
 #define LEADER "/zkq/candidates/0123456789abcdef0123456789abcdef-n_0000000003"

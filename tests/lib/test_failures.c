@@ -4,7 +4,7 @@
 
 #include <stdlib.h>
 
-#include "lib/task/retry_key.h"
+#include "lib/reader/retry_key.h"
 #include "tests/lib/fixture.h"
 
 #define QUEUE "/zkq/queues/default"

@@ -3,7 +3,7 @@
 #include "config.h"
 
 #include "codec/time.h"
-#include "lib/schedule/record.h"
+#include "lib/methods/schedule/record.h"
 #include "tests/lib/fixture.h"
 
 #define SCHEDULES "/zkq/queues/default/schedules"

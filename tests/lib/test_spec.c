@@ -6,8 +6,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "lib/api/method.h"
-#include "lib/task/filter.h"
+#include "lib/handle/method.h"
+#include "lib/reader/filter.h"
 #include "tests/lib/fixture.h"
 
 static json_t *spec; /* openapi.json with the additions of console.json */

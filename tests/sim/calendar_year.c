@@ -14,7 +14,7 @@
 #include <string.h>
 
 #include "core/time/calendar.h"
-#include "lib/schedule/zones.h"
+#include "lib/methods/schedule/zones.h"
 
 static void
 print_changes(const struct zone *zone)

@@ -323,7 +323,7 @@ find(const struct user *user, uint64_t serial)
 
 /* ---- jobs ---- */
 
-/* Does what lib/job/submit.c does when the previous step has its answers. */
+/* Does what lib/methods/job/submit.c does when the previous step has its answers. */
 static void
 job_step_due(void *context, void *object, uint64_t arg)
 {

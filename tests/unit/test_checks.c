@@ -5,7 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "lib/doctor/finding.h"
+#include "lib/diagnosis/finding.h"
 
 static struct arena arena;
 static struct facts facts;

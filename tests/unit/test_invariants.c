@@ -4,8 +4,8 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "lib/admin/invariants.h"
 #include "lib/handle/handle.h"
+#include "lib/methods/admin/invariants.h"
 
 #define ALL (-1)
 

@@ -6,7 +6,7 @@
 #include <string.h>
 
 #include "codec/json.h"
-#include "lib/admin/restore.h"
+#include "lib/methods/admin/restore.h"
 
 #define NAME_A "5.00000000deadbeef.-.aaaaaaaaaaaa-0000000000"
 #define FENCE "00000000000000000000000000000000"

@@ -23,7 +23,7 @@
 	X(POLICY_RANDOM, "random") X(POLICY_ROUND_ROBIN, "round-robin") X(POLICY_WEIGHTED, "weighted") \
 	X(POLICY_LEAST_LOADED, "least-loaded") X(POLICY_NEAREST, "nearest") X(POLICY_HASH, "hash") \
 	X(POLICY_PACK, "pack")
-/* The states that select tasks. The values are the bits of lib/task/filter.c. */
+/* The states that select tasks. The values are the bits of lib/reader/filter.c. */
 #define STATE_KEYWORDS(X) \
 	X(WAITING, "waiting") X(HELD, "held") X(BLOCKED, "blocked") X(DELAYED, "delayed") X(RUNNING, "running") \
 	X(STOPPING, "stopping") X(DONE, "done") X(FAILED, "failed") X(TIMEOUT, "timeout") X(CANCELLED, "cancelled") \

@@ -9,9 +9,9 @@
 
 #include "base/conf.h"
 #include "core/util/alloc.h"
-#include "lib/api/method.h"
 #include "lib/handle/cache.h"
 #include "lib/handle/connect.h"
+#include "lib/handle/method.h"
 
 /* 15 digits print a rounded decimal such as 0.1 as it was written. */
 #define DUMP_FLAGS (JSON_COMPACT | JSON_REAL_PRECISION(15))

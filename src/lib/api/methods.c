@@ -6,7 +6,7 @@
 
 #include <string.h>
 
-#include "lib/api/method.h"
+#include "lib/handle/method.h"
 
 /* clang-format off */
 #define EACH_METHOD(X) \

@@ -11,8 +11,8 @@
 
 #include "codec/path.h"
 #include "core/model/record.h"
-#include "lib/admin/key_change.h"
 #include "lib/handle/error.h"
+#include "zk/trust.h"
 #include "zk/zk.h"
 #include "zkq.h"
 
@@ -116,7 +116,7 @@ error_outdated_key_source(const struct zkq *handle, const struct keys *keys, int
 	const char *name = credential_name(&handle->credential, i, &len), *source = NULL;
 
 	for (int k = 0; k < keys->count; k++) {
-		if (!acl_same_name(keys->list[k].id, name) || key_is_placeholder(keys->list[k].id))
+		if (!acl_same_name(keys->list[k].id, name) || acl_is_placeholder(keys->list[k].id))
 			continue;
 		if (keys->list[k].ours)
 			return NULL;

@@ -1,0 +1,115 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * check_output.c: the findings about the network setup of workers: whether their output can be fetched, and whether
+ * they share a machine with a ZooKeeper server.
+ */
+#include "config.h"
+
+#include <string.h>
+#include <strings.h>
+
+#include "codec/connect.h"
+#include "lib/diagnosis/finding.h"
+
+/* Returns the host of "host:port" or "[host]:port", or "". */
+static const char *
+host_of(const struct checker *checker, const char *address)
+{
+	const char *colon = address ? strrchr(address, ':') : NULL;
+
+	if (!colon)
+		return "";
+	const int bracket = address[0] == '[' && colon > address + 1;
+	return arena_printf(checker->arena, "%.*s", (int)(colon - address) - 2 * bracket, address + bracket);
+}
+
+static bool
+is_loopback(const char *host)
+{
+	return strncmp(host, "127.", 4) == 0 || strcmp(host, "::1") == 0;
+}
+
+/* Compares host names without their domains. The name of a worker's host may end in ":<PID namespace>". */
+static bool
+is_same_host_name(const char *a, const char *b)
+{
+	const size_t len = a ? strcspn(a, ".:") : 0;
+
+	return len > 0 && b && strcspn(b, ".:") == len && strncasecmp(a, b, len) == 0 && strspn(a, "0123456789") < len;
+}
+
+/* Returns true if the worker's output can be fetched from this machine. */
+static bool
+check_output_port(const struct checker *checker, const json_t *worker)
+{
+	const char *address = get_string(worker, "log"), *error = get_string(worker, "output_error");
+
+	if (!address)
+		REPORT(checker, LEVEL_WARNING, "NoOutputPort", "worker {name}",
+		    "has no output port: zkq run and zkq logs get only the end of the output",
+		    "see its log, and correct http-address in its zkq.conf", worker);
+	else if (is_loopback(host_of(checker, address)) &&
+	    (error || !is_same_host_name(get_string(worker, "host"), checker->facts->own_host)))
+		REPORT(checker, LEVEL_WARNING, "OutputOnLoopback", "worker {name}",
+		    "advertises the loopback address {log}: its output cannot be fetched from this machine",
+		    "in its zkq.conf: [worker] http-address = 0.0.0.0; then stop and start the worker", worker);
+	else if (error)
+		REPORT(checker, LEVEL_WARNING, "OutputUnreachable", "worker {name}",
+		    "its output cannot be fetched from {log}: {output_error}",
+		    "open that port in the firewall, or set another http-address in its zkq.conf", worker);
+	else
+		return true;
+	return false;
+}
+
+void
+check_output(const struct checker *checker)
+{
+	int reachable = 0;
+
+	EACH_ITEM (worker, checker->facts->workers)
+		reachable += !has_string(worker, "state", "lost") && check_output_port(checker, worker);
+	if (reachable)
+		REPORT(checker, LEVEL_OK, "OutputOk", "output",
+		    "the output port of {workers} {workers|worker|workers} is reachable from here",
+		    .values = { NUMBER("workers", reachable) });
+}
+
+static bool
+runs_on_server(const struct checker *checker, const json_t *worker, const struct fact_server *server)
+{
+	const char *server_ip = host_of(checker, server->address), *host = get_string(worker, "host");
+	struct server_name name;
+
+	if (is_loopback(server_ip))
+		return is_same_host_name(host, checker->facts->own_host);
+	if (server_ip[0] && strcmp(server_ip, host_of(checker, get_string(worker, "log"))) == 0)
+		return true;
+	return server_name_parse(server->name, strlen(server->name), &name) && is_same_host_name(host, name.host);
+}
+
+void
+check_colocated(const struct checker *checker)
+{
+	const struct facts *facts = checker->facts;
+	const json_t *first = NULL;
+	const char *server = NULL;
+	int count = 0;
+
+	EACH_ITEM (worker, facts->workers) {
+		int k = 0;
+
+		while (k < facts->server_count && !runs_on_server(checker, worker, &facts->servers[k]))
+			k++;
+		if (k < facts->server_count && !has_string(worker, "state", "lost") && count++ == 0) {
+			first = worker;
+			server = facts->servers[k].name;
+		}
+	}
+	if (count)
+		REPORT(checker, LEVEL_NOTE, "WorkerOnServer", "worker {name}< and {others} more>",
+		    "on the machine of a ZooKeeper server ({server}), where tasks can slow the server down "
+		    "or take its ports",
+		    "run only tasks of users who may have the access key there; see SECURITY in zkq(7)", first,
+		    { TEXT("server", server), NUMBER("others", count - 1) });
+}

@@ -1,0 +1,365 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * check_tree.c: the findings about the tree, dispatchers, workers, queues and schedules.
+ */
+#include "config.h"
+
+#include <string.h>
+
+#include "lib/diagnosis/finding.h"
+
+#define INBOX_OLD_MS 60000 /* a leader moves tasks within seconds */
+
+#define ROOT(facts) TEXT("path", (facts)->root)
+#define KEY_ADVICE(facts) TEXT("key_advice", (facts)->key_advice)
+/* For the command line of a daemon. */
+#define OPTIONS "--zk {hosts}< --root {root}>"
+#define OPTION_VALUES(facts) \
+	TEXT("hosts", (facts)->hosts), TEXT("root", strcmp((facts)->root, "/zkq") != 0 ? (facts)->root : NULL)
+#define TASKS_WAIT "{waiting} {waiting|task is|tasks are} waiting"
+
+void
+check_root(const struct checker *checker)
+{
+	const struct facts *facts = checker->facts;
+
+	if (facts->root_state == ROOT_ABSENT)
+		REPORT(checker, LEVEL_ERROR, "NoTree", "{path}", "there is no zkq tree",
+		    "create it: sudo zkq admin init " OPTIONS, .values = { ROOT(facts), OPTION_VALUES(facts) });
+	else if (facts->root_state == ROOT_DENIED)
+		REPORT(checker, LEVEL_ERROR, "RootUnreadable", "{path}", "permission denied", "{key_advice}",
+		    .values = { ROOT(facts), KEY_ADVICE(facts) });
+	else if (facts->root_state == ROOT_FOREIGN)
+		REPORT(checker, LEVEL_ERROR, "RootForeign", "{path}", "exists, but is not a zkq tree",
+		    "choose another --root (ZKQ_ROOT)", .values = { ROOT(facts) });
+	else if (facts->root_state == ROOT_HALF)
+		REPORT(checker, LEVEL_ERROR, "ImportUnfinished", "{path}",
+		    "an import has not finished, so the dispatchers are waiting",
+		    "run the same import again to continue it", .values = { ROOT(facts) });
+	else if (facts->root_state == ROOT_PARTLY)
+		REPORT(checker, LEVEL_ERROR, "PartUnreadable", "{path}",
+		    "permission denied, although the root znode is readable; tasks cannot be listed",
+		    "{key_advice}; or, if zkq admin secure was interrupted, run it again",
+		    .values = { TEXT("path", facts->denied), KEY_ADVICE(facts) });
+	else if (facts->root_state == ROOT_GOOD)
+		REPORT(checker, LEVEL_OK, "RootOk", "{path}", "format {format}<, cluster {cluster}>",
+		    .values = { ROOT(facts), NUMBER("format", facts->format), TEXT("cluster", facts->cluster) });
+}
+
+void
+check_permissions(const struct checker *checker)
+{
+	const struct facts *facts = checker->facts;
+	size_t allowed = 0, full = 0;
+
+	/* check_structure() reports missing znodes. One finding is enough for a quota, which covers a whole subtree. */
+	EACH_ITEM (probe, facts->permissions) {
+		allowed += has_string(probe, "result", "allowed");
+		if (has_string(probe, "result", "quota") && full++ == 0)
+			REPORT(checker, LEVEL_ERROR, "QuotaExceeded", "{path}",
+			    "no znodes can be created: a ZooKeeper quota is exhausted",
+			    "raise it in zkCli.sh: see listquota and setquota", probe);
+		else if (has_string(probe, "result", "denied"))
+			REPORT(checker, LEVEL_WARNING, "PermissionDenied", "{path}", "you are not allowed to {action}",
+			    "if you need this permission: {key_advice}", probe, { KEY_ADVICE(facts) });
+	}
+	if (facts->limited)
+		REPORT(checker, LEVEL_NOTE, "PermissionsNotChecked", "permissions",
+		    "other queues, ACLs, the structure of the tree and the clock were not checked",
+		    "run zkq doctor with the admin key");
+	else if (facts->dry_run)
+		REPORT(checker, LEVEL_NOTE, "PermissionsNotChecked", "permissions",
+		    "permissions and clock were not checked", "run zkq doctor without --dry-run");
+	else if (allowed && allowed == json_array_size(facts->permissions))
+		REPORT(checker, LEVEL_OK, "PermissionsOk", "permissions", "all tested operations are allowed");
+}
+
+void
+check_structure(const struct checker *checker)
+{
+	int errors = 0;
+
+	EACH_ITEM (violation, checker->facts->violations) {
+		if (!has_string(violation, "level", "error"))
+			continue;
+		errors++;
+		REPORT(checker, LEVEL_ERROR, "StructureDamaged", "{path}", "{value}", "{next}", violation,
+		    { TEXT("fsck_code", get_string(violation, "code")) });
+	}
+	if (checker->facts->violations && errors == 0)
+		REPORT(checker, LEVEL_OK, "StructureOk", "structure", "all parent znodes and open segments exist");
+}
+
+void
+check_leader(const struct checker *checker)
+{
+	const struct facts *facts = checker->facts;
+	const json_t *leader = json_array_get(facts->dispatchers, 0);
+
+	if (!leader)
+		REPORT(checker, LEVEL_ERROR, "NoLeader", "dispatcher", "no leader: no tasks are started",
+		    "start one: systemctl start zkq-dispatcher, or zkq-dispatcher " OPTIONS
+		    "; if it runs: journalctl -u zkq-dispatcher",
+		    .values = { OPTION_VALUES(facts) });
+	else if (facts->stalled)
+		REPORT(checker, LEVEL_ERROR, "LeaderStalled", "dispatcher",
+		    "{name} on {host} is the leader, but has assigned nothing for {stalled_seconds}: "
+		    "{tasks} {counted_all||or more }{tasks|task|tasks} could start, {id} for example",
+		    "restart it< on {host}>: systemctl restart zkq-dispatcher; for the cause, see journalctl -u "
+		    "zkq-dispatcher",
+		    leader,
+		    { SECONDS("stalled_seconds", facts->stalled_ms), NUMBER("tasks", facts->stalled),
+			NUMBER("counted_all", facts->stalled < STALLED_MAX), TEXT("id", facts->stalled_id) });
+	else if (get_string(leader, "unreadable"))
+		REPORT(checker, LEVEL_ERROR, "LeaderCannotRead", "dispatcher",
+		    "{name} on {host} is the leader, but cannot read {unreadable}: tasks wait",
+		    "see its log; give it the access key, or repair the ACLs: zkq admin secure", leader);
+	else if (json_array_size(facts->dispatchers) == 1)
+		REPORT(checker, LEVEL_NOTE, "NoStandby", "dispatcher",
+		    "{name} on {host} is the leader, connected for {candidate_seconds}; no standby",
+		    "start a second dispatcher on another host, to take over if this one fails", leader);
+	else
+		REPORT(checker, LEVEL_OK, "LeaderOk", "dispatcher",
+		    "{name} on {host} is the leader, connected for {candidate_seconds}; {standbys} on standby", NULL,
+		    leader, { NUMBER("standbys", json_array_size(facts->dispatchers) - 1) });
+}
+
+/* Returns a queue that the worker serves and that does not exist, or NULL. */
+static const char *
+find_missing_queue(const struct facts *facts, const json_t *worker)
+{
+	EACH_ITEM (name, json_object_get(worker, "queues")) {
+		bool exists = false;
+
+		EACH_ITEM (queue, facts->queues)
+			exists |= has_string(queue, "name", json_string_value(name));
+		if (!exists)
+			return json_string_value(name);
+	}
+	return NULL;
+}
+
+static void
+check_worker(const struct checker *checker, const json_t *worker)
+{
+	const char *missing = find_missing_queue(checker->facts, worker);
+
+	if (has_string(worker, "state", "lost"))
+		REPORT(checker, LEVEL_WARNING, "WorkerLost", "worker {name}",
+		    "lost, with {claims} assigned {claims|task|tasks}",
+		    "check its host; its tasks are reassigned when its lost-after timeout expires", worker);
+	else if (has_string(worker, "state", "unhealthy"))
+		REPORT(checker, LEVEL_WARNING, "WorkerUnhealthy", "worker {name}",
+		    "unhealthy, so it takes no new tasks: {unhealthy_reason}",
+		    "check its host; it resumes automatically when it is healthy", worker);
+	else if (has_string(worker, "state", "draining"))
+		REPORT(checker, LEVEL_NOTE, "WorkerDraining", "worker {name}",
+		    "draining, {claims} {claims|task|tasks} left", "no action needed if this is intended", worker);
+	if (get_string(worker, "failing"))
+		REPORT(checker, LEVEL_WARNING, "WorkerFailing", "worker {name}",
+		    "several tasks of queue {failing} have failed there in a row",
+		    "zkq status -s failed -Q {failing} shows them; if they succeed elsewhere, this worker "
+		    "lacks something that they need",
+		    worker);
+	if (get_string(worker, "unserved"))
+		REPORT(checker, LEVEL_WARNING, "WorkerCannotServe", "worker {name}", "does not serve {unserved}",
+		    "create the user there, or configure another user in zkq.conf; see zkq-worker(8)", worker);
+	if (missing && !checker->facts->limited) /* a limited key does not see all queues */
+		REPORT(checker, LEVEL_WARNING, "WorkerQueueMissing", "worker {name}",
+		    "serves queue {queue}, which does not exist", "zkq queue create {queue}, or correct its --queues",
+		    worker, { TEXT("queue", missing) });
+}
+
+void
+check_workers(const struct checker *checker)
+{
+	int up = 0, draining = 0, unhealthy = 0;
+
+	EACH_ITEM (worker, checker->facts->workers) {
+		up += has_string(worker, "state", "up");
+		draining += has_string(worker, "state", "draining");
+		unhealthy += has_string(worker, "state", "unhealthy");
+		check_worker(checker, worker);
+	}
+	if (up)
+		REPORT(checker, LEVEL_OK, "WorkersOk", "workers", "{up} up", .values = { NUMBER("up", up) });
+	else if (draining + unhealthy)
+		REPORT(checker, LEVEL_WARNING, "NoWorkerAvailable", "workers",
+		    "no worker accepts new tasks: {draining} draining, {unhealthy} unhealthy",
+		    "start another worker, or end a drain: zkq worker resume NAME",
+		    .values = { NUMBER("draining", draining), NUMBER("unhealthy", unhealthy) });
+	else
+		REPORT(checker, LEVEL_WARNING, "NoWorker", "workers", "none is up, so no tasks can run",
+		    "on a host: systemctl start zkq-worker, or zkq-worker " OPTIONS
+		    "; if it runs: journalctl -u zkq-worker",
+		    .values = { OPTION_VALUES(checker->facts) });
+}
+
+/*
+ * Returns the first item whose member equals value or, if value is NULL, is true or a string. Sets *others to the
+ * number of further such items.
+ */
+static const json_t *
+find_first(json_t *items, const char *key, const char *value, int *others)
+{
+	const json_t *first = NULL;
+
+	*others = -1;
+	EACH_ITEM (item, items) {
+		const bool matches =
+		    value ? has_string(item, key, value) : get_bool(item, key) || get_string(item, key);
+
+		if (matches && ++*others == 0)
+			first = item;
+	}
+	return first;
+}
+
+/* The machines of a cluster are usually alike, so workers with the same limitation share one finding. */
+void
+check_enforcement(const struct checker *checker)
+{
+	EACH_ITEM (worker, checker->facts->workers) {
+		const char *limitation = get_string(worker, "unenforced");
+		int others;
+
+		if (limitation && find_first(checker->facts->workers, "unenforced", limitation, &others) == worker)
+			REPORT(checker, LEVEL_NOTE, "NotEnforced", "worker {name}< and {others} more>", "{unenforced}",
+			    "if you need this, run the worker in a delegated cgroup v2, as zkq-worker.service does; "
+			    "see zkq-worker(8)",
+			    worker, { NUMBER("others", others) });
+	}
+}
+
+void
+check_release(const struct checker *checker)
+{
+	EACH_ITEM (worker, checker->facts->workers)
+		if (get_string(worker, "version") && !has_string(worker, "version", checker->facts->version))
+			REPORT(checker, LEVEL_NOTE, "WorkerVersionDiffers", "worker {name}",
+			    "runs zkq {version}, but this client is {own_version}",
+			    "fine while upgrading; afterwards, use one version", worker,
+			    { TEXT("own_version", checker->facts->version) });
+}
+
+static void
+check_queue_workers(const struct checker *checker, const json_t *queue)
+{
+	bool served = false;
+
+	EACH_ITEM (worker, checker->facts->workers)
+		served |= contains_string(json_object_get(worker, "queues"), get_string(queue, "name"));
+	if (!served)
+		REPORT(checker, LEVEL_WARNING, "QueueUnserved", "queue {name}", TASKS_WAIT ", and no worker serves it",
+		    "in zkq.conf of a worker: [queue {name}] and user = NAME, then systemctl reload zkq-worker; or "
+		    "zkq-worker --queues {name}",
+		    queue);
+	else if (get_int(queue, "workers", 0) == 0)
+		REPORT(checker, LEVEL_WARNING, "QueueWorkersUnavailable", "queue {name}",
+		    TASKS_WAIT ", and no worker that serves it accepts new tasks", "zkq worker list shows why", queue);
+	if (served && get_int(queue, "unmatched", 0))
+		REPORT(checker, LEVEL_WARNING, "TasksMatchNoWorker", "queue {name}",
+		    "{unmatched} of {checked} waiting tasks that were checked {unmatched|needs|need} something that no "
+		    "worker has",
+		    "zkq explain {unmatched_id} shows what each worker lacks", queue);
+}
+
+static void
+check_queue(const struct checker *checker, const json_t *queue)
+{
+	const int64_t waiting = get_int(queue, "waiting", 0), max_waiting = get_int(queue, "max_waiting", 0);
+
+	if (get_string(queue, "unreadable"))
+		REPORT(checker, LEVEL_ERROR, "QueueUnreadable", "queue {name}",
+		    "not allowed to read {unreadable}, so some of its tasks may not be shown", "{key_advice}", queue,
+		    { KEY_ADVICE(checker->facts) });
+	if (get_bool(queue, "paused"))
+		REPORT(checker, LEVEL_NOTE, "QueuePaused", "queue {name}", "paused< by {paused_by}><: {paused_reason}>",
+		    "zkq queue resume {name}", queue);
+	if (get_ms(queue, "inbox_age_seconds", 0) > INBOX_OLD_MS)
+		REPORT(checker, LEVEL_WARNING, "InboxStuck", "queue {name}",
+		    "{inbox} {inbox|task|tasks} in the inbox, the oldest for {inbox_age_seconds}",
+		    "see the leader's log: it names the tasks that the leader cannot read or remove, and why", queue);
+	if (waiting)
+		check_queue_workers(checker, queue);
+	if (get_bool(queue, "full"))
+		REPORT(checker, LEVEL_WARNING, "QueueFull", "queue {name}",
+		    "full: tasks have used up their budget of the ZooKeeper servers' memory; no more are accepted",
+		    "add workers, submit smaller tasks, or raise the dispatchers' --tree-memory; see MEMORY in "
+		    "zkq(7)",
+		    queue);
+	if (max_waiting > 0 && (double)waiting > 0.9 * (double)max_waiting)
+		REPORT(checker, LEVEL_WARNING, "QueueNearlyFull", "queue {name}",
+		    "{waiting} of at most {max_waiting} tasks are waiting",
+		    "start more workers; a full queue accepts no more tasks", queue);
+	if (get_int(queue, "undelivered", 0))
+		REPORT(checker, LEVEL_WARNING, "NotificationsFailing", "queue {name}",
+		    "{undelivered} {undelivered|notification|notifications} could not be delivered yet",
+		    "zkq logs {notification} shows why", queue);
+	if (get_int(queue, "dead", 0))
+		REPORT(checker, LEVEL_NOTE, "DeadLetters", "queue {name}", "{dead} dead {dead|letter|letters}",
+		    "zkq status --failed -Q {name}, zkq show ID", queue);
+}
+
+void
+check_queues(const struct checker *checker)
+{
+	int64_t waiting = 0, running = 0;
+
+	EACH_ITEM (queue, checker->facts->queues) {
+		check_queue(checker, queue);
+		waiting += get_int(queue, "waiting", 0);
+		running += get_int(queue, "running", 0);
+	}
+	REPORT(checker, LEVEL_OK, "QueuesOk", "queues", "{queues}; " TASKS_WAIT ", {running} {running|runs|run}",
+	    .values = { NUMBER("queues", json_array_size(checker->facts->queues)), NUMBER("waiting", waiting),
+		NUMBER("running", running) });
+}
+
+void
+check_schedules(const struct checker *checker)
+{
+	static const char what[] = "schedule {name}< and {others} more>";
+	json_t *all = checker->facts->schedules;
+	const json_t *schedule;
+	int others;
+
+	if ((schedule = find_first(all, "invalid_reason", NULL, &others)))
+		REPORT(checker, LEVEL_ERROR, "ScheduleInvalid", what, "cannot be used: {invalid_reason}",
+		    "set it again: zkq cron set -Q {queue} {name} ...", schedule, { NUMBER("others", others) });
+	if ((schedule = find_first(all, "overdue", NULL, &others)))
+		REPORT(checker, LEVEL_WARNING, "ScheduleOverdue", what,
+		    "overdue: no run has succeeded within the expected time",
+		    "zkq cron show -Q {queue} {name} lists its recent runs", schedule, { NUMBER("others", others) });
+	if ((schedule = find_first(all, "other_rules", NULL, &others)))
+		REPORT(checker, LEVEL_WARNING, "ScheduleZoneRulesDiffer", what,
+		    "stores time zone rules for {zone} that differ from this machine's, and may run at the wrong hour",
+		    "update tzdata here; if the warning persists, set the schedule again: zkq cron set -Q {queue} "
+		    "{name} ...",
+		    schedule, { NUMBER("others", others) });
+	find_first(all, "paused", NULL, &others);
+	if (json_array_size(all))
+		REPORT(checker, LEVEL_OK, "SchedulesOk", "schedules", "{schedules}, {paused} of them paused",
+		    .values = { NUMBER("schedules", json_array_size(all)), NUMBER("paused", others + 1) });
+}
+
+void
+check_parents(const struct checker *checker)
+{
+	EACH_ITEM (parent, checker->facts->parents)
+		REPORT(checker, LEVEL_WARNING, "ManyChildren", "{path}", "{children} children",
+		    "Java clients fail at about 20,000; for zkCli.sh set CLIENT_JVMFLAGS=-Djute.maxbuffer=100000000",
+		    parent);
+}
+
+void
+check_foreign_znodes(const struct checker *checker)
+{
+	const struct fact_znodes *foreign = &checker->facts->foreign;
+
+	if (foreign->count)
+		REPORT(checker, LEVEL_NOTE, "ForeignZnodes", "{path}",
+		    foreign->count > 1 ? "and {others} more znodes do not belong to zkq" : "does not belong to zkq",
+		    "find out who created it, and delete what is not needed: zkq admin fsck lists them",
+		    .values = { TEXT("path", foreign->path), NUMBER("others", foreign->count - 1) });
+}

@@ -1,0 +1,112 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * facts.c: parses the responses to four-letter words. A value that is not well-formed remains UNKNOWN.
+ */
+#include "lib/diagnosis/facts.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#define KEEPER "ClickHouse Keeper version: v"
+
+/* The rest of the line that begins with key, or NULL. */
+static const char *
+line_of(const char *text, const char *key)
+{
+	size_t len = strlen(key);
+
+	for (; text && *text; text += strcspn(text, "\n"), text += *text == '\n')
+		if (strncmp(text, key, len) == 0)
+			return text + len;
+	return NULL;
+}
+
+static int64_t
+number_of(const char *text, const char *key)
+{
+	const char *value = line_of(text, key);
+	char *end;
+
+	if (!value)
+		return UNKNOWN;
+	long long number = strtoll(value, &end, 10);
+	return end == value || number < 0 ? UNKNOWN : number;
+}
+
+/* Parses a version such as "3.8.0-..., built on ...". */
+static void
+read_version(struct fact_server *server, const char *text)
+{
+	int parts[3];
+
+	if (text && sscanf(text, "%5d.%5d.%5d", &parts[0], &parts[1], &parts[2]) == 3)
+		memcpy(server->version, parts, sizeof parts);
+}
+
+void
+facts_read_srvr(struct fact_server *server, const char *text, struct arena *arena)
+{
+	const char *latency = line_of(text, "Latency min/avg/max: "), *mode = line_of(text, "Mode: ");
+
+	server->idle = strstr(text, "not currently serving requests") != NULL;
+	server->keeper = line_of(text, KEEPER) != NULL;
+	read_version(server, line_of(text, server->keeper ? KEEPER : "Zookeeper version: "));
+	if (latency && (latency = strchr(latency, '/')))
+		server->latency_avg_ms = strtod(latency + 1, NULL);
+	server->outstanding = number_of(text, "Outstanding: ");
+	if (mode)
+		server->mode = arena_printf(arena, "%.*s", (int)strcspn(mode, "\r\n"), mode);
+}
+
+void
+facts_read_conf(struct fact_server *server, const char *text)
+{
+	server->tick_ms = number_of(text, "tickTime=");
+	server->sync_limit = number_of(text, "syncLimit=");
+	server->max_connections = number_of(text, "maxClientCnxns=");
+	/* This is the directory in zoo_sample.cfg and in Debian's package. Others below /tmp were chosen on purpose. */
+	server->in_tmp = strstr(text, "dataDir=/tmp/zookeeper/") || strstr(text, "dataLogDir=/tmp/zookeeper/");
+}
+
+void
+facts_read_mntr(struct fact_server *server, const char *text)
+{
+	server->data_bytes = number_of(text, "zk_approximate_data_size\t");
+	server->slow_syncs = number_of(text, "zk_fsync_threshold_exceed_count\t");
+	server->open_files = number_of(text, "zk_open_file_descriptor_count\t");
+	server->max_files = number_of(text, "zk_max_file_descriptor_count\t");
+}
+
+/* The lines have the form "server.1=HOST:2888:3888[|HOST:2888:3888]:participant;0.0.0.0:2181". */
+const char *
+facts_read_quorum_ports(const char *config, struct arena *arena)
+{
+	const char *list = "";
+
+	for (const char *at = config; (at = line_of(at, "server.")); at += strcspn(at, "\n")) {
+		for (at += strcspn(at, "=\n"); *at == '=' || *at == '|'; at += strcspn(at, "|;\n")) {
+			const char *host = ++at;
+			const int len = (int)(*host == '[' ? strcspn(host, "]\n") : strcspn(host, ":\n"));
+			const int host_len = len + (host[len] == ']');
+			int ports[2];
+
+			if (sscanf(host + host_len, ":%5d:%5d", &ports[0], &ports[1]) == 2)
+				list = arena_printf(arena, "%s%s%.*s:%d,%.*s:%d", list, *list ? "," : "", host_len,
+				    host, ports[0], host_len, host, ports[1]);
+		}
+	}
+	return list;
+}
+
+void
+facts_free(struct facts *facts)
+{
+	json_decref(facts->keys);
+	json_decref(facts->outdated_key_files);
+	json_t *const arrays[] = { facts->dispatchers, facts->workers, facts->queues, facts->schedules,
+		facts->violations, facts->permissions, facts->clocks, facts->parents, facts->quotas };
+
+	for (size_t i = 0; i < sizeof arrays / sizeof *arrays; i++)
+		json_decref(arrays[i]);
+}

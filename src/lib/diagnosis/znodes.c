@@ -1,0 +1,521 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * znodes.c: gathers the facts that only cluster.doctor needs: ACLs, clocks, large parents, foreign znodes, and what
+ * this client may do.
+ */
+#include "config.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+#include "core/util/alloc.h"
+#include "lib/diagnosis/doctor.h"
+#include "lib/diagnosis/finding.h"
+#include "lib/handle/ensemble_clock.h"
+#include "lib/handle/error.h"
+#include "lib/methods/admin/keys.h"
+#include "zk/trust.h"
+
+#define INBOX_SAMPLES 8 /* the lowest names, which probably are the oldest tasks */
+#define PATHS_MAX 20    /* listed in one finding */
+/* The most requests for the ACLs of tasks, results, claims and other znodes whose number grows with the workload. */
+#define ACL_REQUESTS_MAX 5000
+#define PROBE_NAME "doctor-probe-"
+#define NO_QUEUE UINT64_MAX
+
+static const char *const parts[] = { "", "/queues", "/assign", "/workers", "/candidates" };
+
+static const char *
+join(struct doctor *doctor, const char *path, const char *suffix)
+{
+	return arena_printf(&doctor->call->arena, "%s%s", path, suffix);
+}
+
+static const char *
+child_path(struct doctor *doctor, const char *parent, const char *name)
+{
+	return arena_printf(&doctor->call->arena, "%s/%s", parent, name);
+}
+
+/* The context of on_reply is the doctor. */
+static void
+fetch(struct doctor *doctor, enum zk_request_kind kind, const char *path, raw_reply_fn *on_reply, uint64_t arg)
+{
+	call_send(doctor->call, &(struct raw_request){ .kind = kind, .path = path }, on_reply, doctor, arg);
+}
+
+static bool
+decode(struct doctor *doctor, const struct raw_reply *reply, enum record_kind kind, struct record *record)
+{
+	struct arena *arena = &doctor->call->arena;
+	const char *why;
+
+	return reply->rc == RC_OK &&
+	    record_decode(arena, kind, arena_copy(arena, reply->data, reply->len), reply->len, record, &why);
+}
+
+static void
+count_znode(struct doctor *doctor, struct fact_znodes *znodes, const char *path)
+{
+	if (znodes->count++ == 0)
+		znodes->path = arena_string(&doctor->call->arena, path);
+	else if (znodes->count <= PATHS_MAX)
+		znodes->more =
+		    znodes->more ? join(doctor, znodes->more, join(doctor, ", ", path)) : join(doctor, path, "");
+}
+
+/* ---- the root ---- */
+
+static void
+describe_keys(struct doctor *doctor, const struct rec_root *root)
+{
+	const struct zkq *handle = doctor->call->handle;
+	struct facts *facts = &doctor->facts;
+	struct keys keys = { 0 };
+	char mark[KEY_ID_MAX + 1];
+
+	acl_load_keys(&keys, root, handle->auth);
+	facts->limited = acl_is_limited(&keys);
+	facts->keys = json_array();
+	for (int i = 0; i < keys.count; i++) {
+		int newer = 0;
+
+		while (!acl_same_name(keys.list[newer].id, keys.list[i].id))
+			newer++;
+		if (newer < i || acl_is_placeholder(keys.list[i].id))
+			continue;
+		json_t *key = add_value(facts->keys, json_object());
+		acl_key_fingerprint(keys.list[i].id, mark, sizeof mark);
+		put_format(key, "name", "%.*s", (int)strcspn(mark, ":"), mark);
+		put_format(key, "key", "%s", mark);
+		put_string(key, "rights", keys_describe_rights(&keys.list[i], &doctor->call->arena));
+		put_bool(key, "yours", keys.list[i].ours);
+		for (int older = i + 1; older < keys.count; older++)
+			if (acl_same_name(keys.list[older].id, keys.list[i].id) &&
+			    !acl_is_placeholder(keys.list[older].id))
+				put_bool(key, "has_older", true);
+	}
+	facts->outdated_key_files = json_array();
+	for (int i = 0; i < handle->credential.count; i++) {
+		const char *source = error_outdated_key_source(handle, &keys, i);
+
+		if (source && !contains_string(facts->outdated_key_files, source))
+			add_string(facts->outdated_key_files, source);
+	}
+	facts->ignored_keys = handle->credential.left_out;
+	facts->key = get_string(json_array_get(facts->keys, 0), "key");
+	acl_free_keys(&keys);
+}
+
+static void
+on_root(void *context, uint64_t arg, const struct raw_request *request, const struct raw_reply *reply, bool repeated)
+{
+	struct doctor *doctor = context;
+	struct facts *facts = &doctor->facts;
+	struct record record;
+
+	if (reply->rc == RC_NONODE || reply->rc == RC_NOAUTH)
+		facts->root_state = reply->rc == RC_NONODE ? ROOT_ABSENT : ROOT_DENIED;
+	else if (reply->rc == RC_OK)
+		facts->root_state = ROOT_FOREIGN;
+	if (!decode(doctor, reply, REC_ROOT, &record))
+		return;
+	facts->root_state = record.root.format ? ROOT_GOOD : ROOT_HALF;
+	facts->format = record.root.format;
+	facts->cluster = record.root.cluster;
+	describe_keys(doctor, &record.root);
+}
+
+static void
+on_ensemble(void *context, uint64_t arg, const struct raw_request *request, const struct raw_reply *reply,
+    bool repeated)
+{
+	struct doctor *doctor = context;
+	struct arena *arena = &doctor->call->arena;
+
+	if (reply->rc == RC_OK)
+		doctor->quorum_ports = facts_read_quorum_ports(arena_copy(arena, reply->data, reply->len), arena);
+}
+
+int
+doctor_read_root(struct doctor *doctor)
+{
+	fetch(doctor, REQ_GET, doctor->facts.root, on_root, 0);
+	fetch(doctor, REQ_GET, "/zookeeper/config", on_ensemble, 0);
+	return call_drain(doctor->call, 0);
+}
+
+/* Records the first path whose listing is denied. If arg is not 0, also lists the children of this znode. */
+static void
+on_part(void *context, uint64_t arg, const struct raw_request *request, const struct raw_reply *reply, bool repeated)
+{
+	struct doctor *doctor = context;
+
+	if (reply->rc == RC_NOAUTH && !doctor->facts.denied)
+		doctor->facts.denied = arena_string(&doctor->call->arena, request->path);
+	for (int i = 0; arg && reply->rc == RC_OK && i < reply->child_count; i++)
+		fetch(doctor, REQ_LIST, child_path(doctor, request->path, reply->children[i]), on_part, 0);
+}
+
+int
+doctor_find_denied(struct doctor *doctor)
+{
+	struct facts *facts = &doctor->facts;
+
+	for (size_t i = 0; i < sizeof parts / sizeof *parts; i++)
+		fetch(doctor, REQ_LIST, join(doctor, facts->root, parts[i]), on_part, strcmp(parts[i], "/assign") == 0);
+	facts->root_state = ROOT_PARTLY;
+	const int error = call_drain(doctor->call, 0);
+	if (!facts->denied)
+		facts->denied = join(doctor, "a queue or a worker below ", facts->root);
+	return error;
+}
+
+/* ---- ACLs ---- */
+
+static int
+depth(const char *path)
+{
+	int count = 0;
+
+	for (; *path; path++)
+		count += *path == '/';
+	return count;
+}
+
+/*
+ * Adds the holder of an ACL entry to the queue's submitters. For an id "NAME:HASH", only the name is reported, because
+ * not every user may see hashes.
+ */
+static void
+add_submitter(struct doctor *doctor, json_t *queue, const struct raw_acl *entry)
+{
+	struct arena *arena = &doctor->call->arena;
+	const char *before = get_string(queue, "submitters");
+	const char *name = arena_printf(arena, "%.*s", (int)strcspn(entry->id, ":"), entry->id);
+
+	if (strcmp(entry->scheme, "world") == 0)
+		put_string(queue, "submitters", EVERYBODY);
+	else if (!before)
+		put_format(queue, "submitters", "key %s", name);
+	else if (strcmp(before, EVERYBODY) != 0 &&
+	    !strstr(arena_printf(arena, ",%s,", before + strlen("key ")), arena_printf(arena, ",%s,", name)))
+		put_format(queue, "submitters", "%s,%s", before, name);
+}
+
+/* arg is the index of the queue that the znode belongs to, or NO_QUEUE. */
+static void
+on_acl(void *context, uint64_t arg, const struct raw_request *request, const struct raw_reply *reply, bool repeated)
+{
+	struct doctor *doctor = context;
+	struct facts *facts = &doctor->facts;
+
+	for (int i = 0; reply->rc == RC_OK && i < reply->acl_count; i++) {
+		const struct raw_acl *entry = &reply->acl[i];
+		const bool open = !trust_checks_znodes(facts->trust) && strcmp(entry->scheme, "world") == 0 &&
+		    entry->perms & (PERM_WRITE | PERM_CREATE | PERM_DELETE | PERM_ADMIN);
+
+		if (arg != NO_QUEUE && entry->perms & PERM_CREATE)
+			add_submitter(doctor, json_array_get(facts->queues, arg), entry);
+		if (open && (!facts->open_path || depth(request->path) < depth(facts->open_path)))
+			facts->open_path = arena_string(&doctor->call->arena, request->path);
+	}
+}
+
+/* Returns whether the walk lists the children of this kind of znode however large the tree is. */
+static bool
+is_always_listed(enum node_kind kind)
+{
+	return kind == NODE_QUEUES || kind == NODE_QUEUE || kind == NODE_TASKS || kind == NODE_DONE_ALL ||
+	    kind == NODE_DEAD_ALL || kind == NODE_MOVED || kind == NODE_RETRY_ALL || kind == NODE_SCHEDULES ||
+	    kind == NODE_CURSORS || kind == NODE_REQUESTS || kind == NODE_ASSIGN;
+}
+
+static raw_reply_fn on_trust;
+
+static void
+on_acl_children(void *context, uint64_t arg, const struct raw_request *request, const struct raw_reply *reply,
+    bool repeated)
+{
+	for (int i = 0; reply->rc == RC_OK && i < reply->child_count; i++)
+		fetch(context, REQ_ACL, child_path(context, request->path, reply->children[i]), on_trust, 0);
+}
+
+/* Reads the ACLs of the children of a znode, unless that would exceed ACL_REQUESTS_MAX. */
+static void
+fetch_child_acls(struct doctor *doctor, const char *path, int children)
+{
+	if (children >= ACL_REQUESTS_MAX - doctor->acl_requests) {
+		doctor->facts.unchecked_acls += children;
+		return;
+	}
+	doctor->acl_requests += 1 + children;
+	fetch(doctor, REQ_LIST, path, on_acl_children, 0);
+}
+
+static void
+on_trust(void *context, uint64_t arg, const struct raw_request *request, const struct raw_reply *reply, bool repeated)
+{
+	struct doctor *doctor = context;
+	const struct zkq *handle = doctor->call->handle;
+	const struct zk *zk = link_zk(handle->link);
+	const char *path = request->path + strlen(handle->chroot);
+	struct node node;
+
+	if (!path_parse(doctor->facts.root, request->path, &node) || (reply->rc != RC_OK && reply->rc != RC_NOAUTH))
+		return;
+	const enum znode_trust trust = reply->rc == RC_OK ? zk_trust_znode(zk, &node, reply) : ZNODE_UNTRUSTED;
+	const bool readable =
+	    reply->rc == RC_OK && trust_admits_others(&node, PERM_READ, zk_keys(zk), handle->auth, reply);
+	const bool only_readable =
+	    readable && !trust_admits_others(&node, PERM_CHANGE, zk_keys(zk), handle->auth, reply);
+	if (trust == ZNODE_UNTRUSTED)
+		count_znode(doctor, &doctor->facts.untrusted, path);
+	else if (trust == ZNODE_AS_CREATED && node.kind == NODE_SCHEDULE && !only_readable)
+		count_znode(doctor, &doctor->facts.open_schedules, path);
+	else if (readable)
+		count_znode(doctor, &doctor->facts.exposed, path);
+	else if (trust == ZNODE_AS_CREATED)
+		count_znode(doctor, &doctor->facts.untrusted, path);
+	if (reply->rc == RC_OK && reply->stat.children > 0 && !is_always_listed(node.kind))
+		fetch_child_acls(doctor, request->path, reply->stat.children);
+}
+
+/* ---- the walk through the tree ---- */
+
+static void
+on_parent(void *context, uint64_t arg, const struct raw_request *request, const struct raw_reply *reply, bool repeated)
+{
+	struct doctor *doctor = context;
+
+	if (reply->rc != RC_OK || reply->stat.children <= CHILDREN_MANY)
+		return;
+	json_t *parent = add_value(doctor->facts.parents, json_object());
+	put_string(parent, "path", request->path);
+	put_int(parent, "children", reply->stat.children);
+}
+
+static void
+on_report(void *context, uint64_t arg, const struct raw_request *request, const struct raw_reply *reply, bool repeated)
+{
+	struct doctor *doctor = context;
+	struct record record;
+	struct node node;
+
+	if (!decode(doctor, reply, REC_REPORT, &record) || !record.report.at_wall_ms ||
+	    !path_parse(doctor->facts.root, request->path, &node))
+		return;
+	json_t *clock = add_value(doctor->facts.clocks, json_object());
+	put_string(clock, "worker", node.worker);
+	put_ms(clock, "offset_seconds", record.report.at_wall_ms + record.report.clock_ahead_ms - reply->stat.mtime_ms);
+}
+
+static bool
+is_reserved(const struct node *parent, const char *name)
+{
+	return parent->kind == NODE_ROOT &&
+	    (strcmp(name, "limits") == 0 || strcmp(name, "events") == 0 || strcmp(name, "stats") == 0);
+}
+
+static void
+on_children(void *context, uint64_t arg, const struct raw_request *request, const struct raw_reply *reply,
+    bool repeated)
+{
+	struct doctor *doctor = context;
+	struct node parent, child;
+
+	if (reply->rc != RC_OK || !path_parse(doctor->facts.root, request->path, &parent))
+		return;
+	on_parent(context, arg, request, reply, repeated);
+	for (int i = 0; i < reply->child_count; i++) {
+		const char *path = child_path(doctor, request->path, reply->children[i]);
+
+		name_parse(&parent, reply->children[i], &child);
+		if (child.kind != NODE_FOREIGN && trust_checks_znodes(doctor->facts.trust) && !doctor->facts.limited)
+			fetch(doctor, REQ_ACL, path, on_trust, 0);
+		if (is_always_listed(child.kind))
+			fetch(doctor, REQ_LIST, path, on_children, 0);
+		switch (child.kind) {
+		case NODE_FOREIGN:
+			if (!is_reserved(&parent, reply->children[i]))
+				count_znode(doctor, &doctor->facts.foreign, path);
+			break;
+		case NODE_ASSIGNMENT:
+			fetch(doctor, REQ_GET, path, on_report, 0);
+			break;
+		case NODE_INBOX:
+		case NODE_HOOKS:
+		case NODE_SEGMENT:
+		case NODE_DONE_SEG:
+		case NODE_DEAD_SEG:
+		case NODE_SHARD:
+		case NODE_RETRY_SEG:
+			fetch(doctor, REQ_EXISTS, path, on_parent, 0);
+			break;
+		default:
+			break;
+		}
+	}
+}
+
+/* ---- queues; arg is the index of the queue ---- */
+
+static void
+on_inbox_task(void *context, uint64_t arg, const struct raw_request *request, const struct raw_reply *reply,
+    bool repeated)
+{
+	json_t *queue = json_array_get(((struct doctor *)context)->facts.queues, arg);
+	const int64_t age_ms = ensemble_clock_now(((struct doctor *)context)->call->handle) - reply->stat.ctime_ms;
+
+	if (reply->rc == RC_OK && age_ms > get_ms(queue, "inbox_age_seconds", 0))
+		put_ms(queue, "inbox_age_seconds", age_ms);
+}
+
+static int
+compare_names(const void *a, const void *b)
+{
+	return strcmp(*(const char *const *)a, *(const char *const *)b);
+}
+
+static void
+on_inbox(void *context, uint64_t arg, const struct raw_request *request, const struct raw_reply *reply, bool repeated)
+{
+	const size_t count = reply->rc == RC_OK ? (size_t)reply->child_count : 0;
+
+	if (count == 0)
+		return;
+	const char **names = memcpy(xcalloc(count, sizeof *names), reply->children, count * sizeof *names);
+	qsort(names, count, sizeof *names, compare_names);
+	for (size_t i = 0; i < count && i < INBOX_SAMPLES; i++)
+		fetch(context, REQ_EXISTS, child_path(context, request->path, names[i]), on_inbox_task, arg);
+	free(names);
+}
+
+static void
+on_tail(void *context, uint64_t arg, const struct raw_request *request, const struct raw_reply *reply, bool repeated)
+{
+	struct doctor *doctor = context;
+	struct record record;
+
+	if (decode(doctor, reply, REC_TAIL, &record))
+		put_bool(json_array_get(doctor->facts.queues, arg), "full", record.tail.full);
+}
+
+static const char *
+queue_path(struct doctor *doctor, const json_t *queue, const char *suffix)
+{
+	return arena_printf(&doctor->call->arena, "%s/queues/%s%s", doctor->facts.root, get_string(queue, "name"),
+	    suffix);
+}
+
+static void
+fetch_queue(struct doctor *doctor, size_t index)
+{
+	const json_t *queue = json_array_get(doctor->facts.queues, index);
+
+	fetch(doctor, REQ_ACL, queue_path(doctor, queue, ""), on_acl, index);
+	fetch(doctor, REQ_ACL, queue_path(doctor, queue, "/tasks"), on_acl, index);
+	fetch(doctor, REQ_ACL, queue_path(doctor, queue, "/inbox"), on_acl, index);
+	fetch(doctor, REQ_GET, queue_path(doctor, queue, "/tasks"), on_tail, index);
+	if (get_int(queue, "inbox", 0))
+		fetch(doctor, REQ_LIST, queue_path(doctor, queue, "/inbox"), on_inbox, index);
+}
+
+/* ---- probes ---- */
+
+static const char *
+probe_path(struct doctor *doctor, const char *parent)
+{
+	return arena_printf(&doctor->call->arena, "%s/" PROBE_NAME "%llx", parent,
+	    (unsigned long long)doctor->call->handle->session_id);
+}
+
+static void
+on_permission(void *context, uint64_t arg, const struct raw_request *request, const struct raw_reply *reply,
+    bool repeated)
+{
+	if (reply->rc == RC_OK)
+		put_string(context, "result", "allowed");
+	else if (reply->rc == RC_NONODE)
+		put_string(context, "result", "missing");
+	else
+		put_string(context, "result", reply->rc == RC_QUOTA ? "quota" : "denied");
+}
+
+/* Tries to create a znode. The same transaction deletes it, so no client sees it. */
+static void
+probe_permission(struct doctor *doctor, const char *action, const char *parent)
+{
+	const char *path = probe_path(doctor, parent);
+	struct raw_op ops[] = { { .kind = OP_CREATE, .path = path, .acl = NODE_FOREIGN },
+		{ .kind = OP_DELETE, .path = path, .version = ANY_VERSION } };
+	json_t *probe = add_value(doctor->facts.permissions, json_object());
+
+	put_string(probe, "path", parent);
+	put_string(probe, "action", action);
+	call_send(doctor->call, &(struct raw_request){ .kind = REQ_MULTI, .ops = ops, .op_count = 2 }, on_permission,
+	    probe, 0);
+}
+
+/* Only rc and stat of the copy remain valid. */
+static void
+keep_reply(void *context, uint64_t arg, const struct raw_request *request, const struct raw_reply *reply, bool repeated)
+{
+	*(struct raw_reply *)context = *reply;
+}
+
+static int
+run_request(struct zkq_call *call, const struct raw_request *request, struct raw_reply *reply)
+{
+	call_send(call, request, keep_reply, reply, 0);
+	return call_drain(call, 0);
+}
+
+/* The server's clock is the creation time of an ephemeral znode, which is deleted at once, or with the session. */
+static int
+read_server_clock(struct doctor *doctor)
+{
+	const char *path = probe_path(doctor, doctor->facts.root);
+	struct raw_op op = { .kind = OP_CREATE, .path = path, .flags = CREATE_EPHEMERAL, .acl = NODE_FOREIGN };
+	const struct raw_request write = { .kind = REQ_MULTI, .ops = &op, .op_count = 1 };
+	const int64_t before_ms = link_wall_ms();
+	struct raw_reply reply;
+
+	int error = run_request(doctor->call, &write, &reply);
+	const int64_t after_ms = link_wall_ms();
+	if (error != ZKQ_OK || reply.rc != RC_OK)
+		return error;
+	error = run_request(doctor->call, &(struct raw_request){ .kind = REQ_EXISTS, .path = path }, &reply);
+	if (error != ZKQ_OK)
+		return error;
+	doctor->facts.clock_known = reply.rc == RC_OK;
+	doctor->facts.clock_offset_ms = (before_ms + after_ms) / 2 - reply.stat.ctime_ms;
+	doctor->facts.clock_error_ms = (after_ms - before_ms + 1) / 2;
+	op = (struct raw_op){ .kind = OP_DELETE, .path = path, .version = ANY_VERSION };
+	return run_request(doctor->call, &write, &reply);
+}
+
+int
+doctor_read_znodes(struct doctor *doctor)
+{
+	struct facts *facts = &doctor->facts;
+
+	facts->parents = json_array();
+	facts->clocks = json_array();
+	facts->permissions = json_array();
+	fetch(doctor, REQ_LIST, facts->root, on_children, 0);
+	for (size_t i = 0; i < sizeof parts / sizeof *parts; i++)
+		fetch(doctor, REQ_ACL, join(doctor, facts->root, parts[i]), on_acl, NO_QUEUE);
+	for (size_t i = 0; i < json_array_size(facts->queues); i++)
+		fetch_queue(doctor, i);
+	int error = call_drain(doctor->call, 0);
+	if (error != ZKQ_OK || facts->dry_run || facts->limited || (error = read_server_clock(doctor)) != ZKQ_OK)
+		return error;
+	probe_permission(doctor, "create parts of the tree, as a dispatcher must", facts->root);
+	probe_permission(doctor, "assign tasks, as a dispatcher must", join(doctor, facts->root, "/assign"));
+	probe_permission(doctor, "register, as a worker must", join(doctor, facts->root, "/workers"));
+	EACH_ITEM (queue, facts->queues)
+		if (!get_bool(queue, "deleting")) /* such a queue has no inbox */
+			probe_permission(doctor, "submit to it", queue_path(doctor, queue, "/inbox"));
+	return call_drain(doctor->call, 0);
+}

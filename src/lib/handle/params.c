@@ -1,0 +1,162 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * params.c: validates a request against the parameters of its method.
+ */
+#include "config.h"
+
+#include <math.h>
+#include <stdio.h>
+#include <string.h>
+
+#include "base/conf.h"
+#include "lib/handle/method.h"
+
+/* A double holds all integers up to this value. */
+#define EXACT_INTEGER_MAX 0x1p53
+
+const char *
+check_queue_name(const char *text)
+{
+	return queue_name_ok(text) ? NULL : "at most 32 of a-z, 0-9, - and _, beginning with a letter or digit";
+}
+
+const char *
+check_worker_name(const char *text)
+{
+	return worker_name_ok(text) ? NULL : "at most 64 letters, digits, - and _, beginning with a letter or digit";
+}
+
+const char *
+check_remark(const char *text)
+{
+	_Static_assert(REMARK_MAX == 256, "the message names the limit");
+	return remark_ok(text) ? NULL : "at most 256 bytes";
+}
+
+static int
+validate_string(struct zkq_call *call, const struct param *param, const json_t *value)
+{
+	const char *text = json_string_value(value);
+	/* The name of an array is a plural, but the message is about one element. */
+	const int name_len =
+	    (int)strlen(param->name) - (param->type == PARAM_STRINGS && strrchr(param->name, 0)[-1] == 's');
+
+	if (!text || strlen(text) != json_string_length(value))
+		return call_fail(call, ZKQ_EREQUEST, "%s: expected a string without NUL characters", param->name);
+	if (param->words && !has_word(param->words, text))
+		return call_fail(call, ZKQ_EREQUEST, "invalid %.*s '%.80s': expected one of: %s", name_len, param->name,
+		    text, param->words);
+	const char *expected = param->check ? param->check(text) : NULL;
+	if (expected)
+		return call_fail(call, ZKQ_EREQUEST, "invalid %.*s '%.80s': expected %s", name_len, param->name, text,
+		    expected);
+	return ZKQ_OK;
+}
+
+static int
+validate_value(struct zkq_call *call, const struct param *param, const json_t *value)
+{
+	const char *name = param->name;
+	int error = ZKQ_OK;
+
+	switch (param->type) {
+	case PARAM_ARRAY:
+	case PARAM_STRINGS:
+		if (!json_is_array(value))
+			return call_fail(call, ZKQ_EREQUEST, "%s: expected an array", name);
+		if (param->max && json_array_size(value) > (size_t)param->max)
+			return call_fail(call, ZKQ_EREQUEST, "%s: expected at most %d items", name, (int)param->max);
+		for (size_t i = 0; param->type == PARAM_STRINGS && !error && i < json_array_size(value); i++)
+			error = validate_string(call, param, json_array_get(value, i));
+		return error;
+	case PARAM_BOOLEAN:
+		return json_is_boolean(value) ? ZKQ_OK
+					      : call_fail(call, ZKQ_EREQUEST, "%s: expected true or false", name);
+	case PARAM_INTEGER: {
+		const double real = json_real_value(value);
+
+		/* In JSON Schema, and for many clients, 3.0 is an integer. */
+		if (json_is_real(value) && fabs(real) <= EXACT_INTEGER_MAX && real == (double)(int64_t)real)
+			put_int(call->request, name, (int64_t)real);
+		const int64_t number = get_int(call->request, name, INT64_MIN);
+
+		if (number >= param->min && number <= param->max)
+			return ZKQ_OK;
+		return call_fail(call, ZKQ_EREQUEST, "%s: expected an integer from %lld to %lld", name,
+		    (long long)param->min, (long long)param->max);
+	}
+	case PARAM_OBJECT:
+		return json_is_object(value) ? ZKQ_OK : call_fail(call, ZKQ_EREQUEST, "%s: expected an object", name);
+	case PARAM_SECONDS: {
+		const int64_t ms = get_ms(call->request, name, INT64_MIN);
+
+		if (ms >= param->min && (!param->max || ms <= param->max))
+			return ZKQ_OK;
+		if (!param->max)
+			return call_fail(call, ZKQ_EREQUEST, "%s: expected a number of seconds, at least %g", name,
+			    (double)param->min / 1000);
+		return call_fail(call, ZKQ_EREQUEST, "%s: expected a number of seconds from %g to %.0f", name,
+		    (double)param->min / 1000, (double)param->max / 1000);
+	}
+	case PARAM_STRING:
+		return validate_string(call, param, value);
+	case PARAM_TIME:
+		if (get_time(call->request, name) <= 0)
+			return call_fail(call, ZKQ_EREQUEST, "%s: expected a time such as 2026-11-20T08:30:00Z", name);
+	}
+	return ZKQ_OK;
+}
+
+static const struct param *
+find_param(const struct param *params, const char *name)
+{
+	static const struct param timeout = { "timeout_seconds", PARAM_SECONDS, .min = -1000 };
+
+	for (; params && params->name; params++)
+		if (strcmp(params->name, name) == 0)
+			return params;
+	return strcmp(name, timeout.name) == 0 ? &timeout : NULL;
+}
+
+static int
+reject_unknown(struct zkq_call *call, const struct param *params, const char *name)
+{
+	char known[512] = "";
+
+	for (; params && params->name; params++)
+		if (!params->console)
+			snprintf(known + strlen(known), sizeof known - strlen(known), "%s, ", params->name);
+	return call_fail(call, ZKQ_EREQUEST, "%s has no parameter '%.80s'; it accepts %stimeout_seconds",
+	    call->method->name, name, known);
+}
+
+int
+params_validate(struct zkq_call *call, const struct param *params)
+{
+	const char *name;
+	json_t *value;
+	void *next;
+
+	if (!json_is_object(call->request))
+		return call_fail(call, ZKQ_EREQUEST, "the request must be a JSON object: %s",
+		    json_is_string(call->request) ? json_string_value(call->request) : "found something else");
+	json_object_foreach_safe(call->request, next, name, value)
+	{
+		const struct param *param = find_param(params, name);
+		const char *encoded = strstr(name, "_base64");
+
+		if (!param && encoded)
+			return call_fail(call, ZKQ_EREQUEST, "%.*s: expected text in UTF-8", (int)(encoded - name),
+			    name);
+		if (!param)
+			return reject_unknown(call, params, name);
+		if (json_is_null(value) && !param->selects)
+			json_object_del(call->request, name);
+		else if (validate_value(call, param, value) != ZKQ_OK)
+			return ZKQ_EREQUEST;
+	}
+	for (; params && params->name; params++)
+		if (params->required && !json_object_get(call->request, params->name))
+			return call_fail(call, ZKQ_EREQUEST, "%s requires '%s'", call->method->name, params->name);
+	return ZKQ_OK;
+}

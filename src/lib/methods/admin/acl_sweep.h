@@ -1,0 +1,50 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * acl_sweep.h: the state of a call of admin.secure, and its passes over the tree.
+ *
+ * The functions run on the thread of the call. Unless noted, an int result is ZKQ_OK or an error.
+ */
+#pragma once
+
+#include "lib/methods/admin/key_change.h"
+#include "lib/methods/admin/single.h"
+
+#define PASSES_MAX 20 /* another client might keep changing ACLs or the root; then the sweep gives up */
+#define POLL_MS 200
+
+struct sweep {
+	struct zkq_call *call;
+	struct zkq *handle;
+	struct key_change change;
+	struct keys before, keys; /* the access keys that opened the tree, and those that are to open it */
+	struct access_key only;   /* the queue of the limited key that changes; no other queue is affected */
+	bool dry_run, rotate, revoke, force;
+	bool adopt;      /* the tree was not closed, so the caller vouches for all that it contains */
+	bool final_pass; /* old output tokens are reported as refused */
+	bool contested;  /* PASSES_MAX passes were not enough, so each znode that still needs a change is reported */
+	/* Counts of this pass: */
+	int64_t znodes;
+	int64_t foreign_znodes; /* foreign znodes; they and their descendants are not changed */
+	int64_t refused;        /* znodes that we may not change, and output tokens that were not replaced */
+	int64_t skipped;        /* znodes that we may not change, but that only cause a warning */
+	int64_t assignments;    /* assignment znodes that are limited to one queue, that of "only" */
+	json_t *old_tokens;     /* the paths of the output tokens that workers have yet to replace */
+	int64_t changed;        /* ACLs, in all passes */
+	json_t *reported;       /* has a member for the path of each finding */
+	char **paths;           /* to be processed; each is allocated */
+	int count, room;
+	int64_t progress_ms;    /* when the next progress item is due */
+	struct raw_reply reply; /* the reply to the last single request */
+};
+
+/* Unlike call_sleep(), this does not count toward the timeout of the call. */
+int acl_sweep_pause_until(struct zkq_call *call, int64_t until_ms);
+/* Emits an item about a problem. path may be NULL. */
+void acl_sweep_emit_finding(struct zkq_call *call, const char *code, const char *path, const char *message);
+/* Builds the ACL for a znode. stat is that of the znode if it is to be sealed, and otherwise NULL. */
+void acl_sweep_make_acl(const struct sweep *sweep, enum node_kind kind, const char *queue,
+    const struct znode_stat *stat, struct sealed_acl *acl);
+/* Visits every znode once, and gives it the ACL for sweep->keys. */
+int acl_sweep_run_pass(struct sweep *sweep);
+/* Waits until each connected worker has published a new output token. The others are counted as refused. */
+int acl_sweep_wait_for_tokens(struct sweep *sweep);

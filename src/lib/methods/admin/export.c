@@ -1,0 +1,94 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * export.c: admin.export, which returns the whole tree as lines of JSON.
+ */
+#include "config.h"
+
+#include "codec/dump.h"
+#include "lib/handle/method.h"
+#include "lib/methods/admin/single.h"
+#include "lib/methods/admin/tree.h"
+
+/* The line is passed as text, because an import identifies its file by a hash of the exact bytes. */
+static void
+emit_line(struct zkq_call *call, const struct dump *dump)
+{
+	struct arena arena = { 0 };
+	size_t len;
+	const char *text = dump_encode(&arena, dump, &len);
+	json_t *item = json_object();
+
+	put_bytes(item, "line", text, len);
+	arena_free(&arena);
+	call_emit(call, item);
+}
+
+/*
+ * Returns whether to leave the znode out of the export. An untrusted record must be left out, because an import creates
+ * each znode anew, which would make the record trusted.
+ */
+static bool
+is_omitted(const struct tree_node *node)
+{
+	return node->denied || (node->trust == ZNODE_UNTRUSTED && trust_is_user_record(node->node.kind));
+}
+
+static int
+emit_tree(struct zkq_call *call, const struct tree *tree)
+{
+	const struct dump head = {
+		.kind = DUMP_HEAD, .root = call->handle->root, .by = call->handle->by, .at_wall_ms = link_wall_ms()
+	};
+	struct dump end = { .kind = DUMP_END };
+	int omitted = 0;
+
+	emit_line(call, &head);
+	for (int i = 0; i < tree->count; i++) {
+		const struct tree_node *node = &tree->list[i];
+		struct dump dump = { .kind = DUMP_ZNODE,
+			.path = tree_below(tree, node),
+			.data = node->data,
+			.len = node->len,
+			.stat = node->stat,
+			.acl = node->acl,
+			.acl_count = node->acl_count };
+
+		if (call->cancelled)
+			return ZKQ_ECANCELLED;
+		if (node->forged) /* an import would believe it, and the export is complete without it */
+			continue;
+		if (is_omitted(node)) {
+			omitted++;
+			continue;
+		}
+		if (node->known && node->node.kind == NODE_LOGKEY)
+			dump.len = 0; /* an output token is a secret, and is useless after an import */
+		emit_line(call, &dump);
+		end.count++;
+	}
+	emit_line(call, &end);
+	put_int(call->reply, "znodes", end.count);
+	put_int(call->reply, "omitted", omitted);
+	return ZKQ_OK;
+}
+
+static int
+export_tree(struct zkq_call *call, const json_t *request)
+{
+	struct tree tree;
+	int error = tree_read(&tree, call, true);
+
+	if (error == ZKQ_OK)
+		error = emit_tree(call, &tree);
+	tree_free(&tree);
+	return error;
+}
+
+const struct method method_admin_export = {
+	.name = "admin.export",
+	.params = (const struct param[]){ { .name = "progress", .type = PARAM_BOOLEAN }, { 0 } },
+	.run = export_tree,
+	.reads = true,
+	.items = true,
+	.timeout_ms = TREE_TIMEOUT_MS,
+};

@@ -1,0 +1,10 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * invariants.h: checks the invariants of zkq-znodes(7) on a tree that has been read into memory. Performs no I/O.
+ */
+#pragma once
+
+#include "lib/methods/admin/violation.h"
+
+void invariants_check(const struct tree *tree, struct violation_list *broken);
+void invariants_free(struct violation_list *broken);

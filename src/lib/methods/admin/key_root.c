@@ -1,0 +1,295 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * key_root.c: writes the access keys into the root's record and ACL, and creates a new tree.
+ */
+#include "config.h"
+
+#include "lib/methods/admin/key_root.h"
+
+#include <string.h>
+#include <sys/random.h>
+
+#include "base/credential.h"
+#include "core/util/rng.h"
+#include "lib/handle/method.h"
+#include "lib/methods/cluster/queue.h"
+
+static int
+send_request(struct sweep *sweep, const struct raw_request *request)
+{
+	return send_single(sweep->call, request, &sweep->reply, NULL);
+}
+
+/* ---- the root's record ---- */
+
+int
+key_root_read(struct sweep *sweep, struct record *record)
+{
+	struct raw_request request = { .kind = REQ_GET, .path = sweep->handle->root };
+	const char *why;
+	int error = send_request(sweep, &request);
+
+	if (error != ZKQ_OK)
+		return error;
+	if (sweep->reply.rc != RC_OK)
+		return sweep->reply.rc == RC_NONODE ? ZKQ_ENOTREE : error_of_rc(sweep->reply.rc);
+	const bool good =
+	    record_decode(&sweep->call->arena, REC_ROOT, sweep->reply.data, sweep->reply.len, record, &why);
+	return good && record->root.format ? ZKQ_OK : ZKQ_ENOTREE;
+}
+
+/* Applies the change to a record of the root, and makes the result the goal of the sweep. */
+static int
+apply_change(struct sweep *sweep, struct rec_root *root, const struct znode_stat *stat)
+{
+	const char *problem = key_change_apply(&sweep->change, root, stat, &sweep->call->arena);
+
+	if (problem)
+		return call_fail(sweep->call, ZKQ_ECONFIG, "%s", problem);
+	acl_load_keys(&sweep->keys, root, sweep->handle->auth);
+	return ZKQ_OK;
+}
+
+static bool
+has_key(const struct keys *keys, const char *id)
+{
+	for (int i = 0; i < keys->count; i++)
+		if (strcmp(keys->list[i].id, id) == 0)
+			return true;
+	return false;
+}
+
+int
+key_root_count_common(const struct keys *keys, const struct keys *others)
+{
+	int count = 0;
+
+	for (int i = 0; i < keys->count; i++)
+		count += has_key(others, keys->list[i].id);
+	return count;
+}
+
+int
+key_root_write(struct sweep *sweep, bool closing)
+{
+	for (int i = 0; i < PASSES_MAX; i++) {
+		struct raw_op op = { .kind = OP_SET, .path = sweep->handle->root };
+		struct raw_request request = { .kind = REQ_MULTI, .ops = &op, .op_count = 1 };
+		struct record record;
+		int error = key_root_read(sweep, &record);
+
+		if (error != ZKQ_OK || (error = apply_change(sweep, &record.root, &sweep->reply.stat)) != ZKQ_OK)
+			return error;
+		record.root.closing = closing;
+		op.version = sweep->reply.stat.version;
+		op.data = record_encode(&sweep->call->arena, &record, &op.len);
+		if ((error = send_request(sweep, &request)) != ZKQ_OK)
+			return error;
+		if (sweep->reply.rc != RC_BADVERSION)
+			return error_of_rc(sweep->reply.rc);
+	}
+	return ZKQ_EBUSY;
+}
+
+static bool
+are_same_keys(const struct keys *a, const struct keys *b)
+{
+	return a->count == b->count && key_root_count_common(a, b) == a->count;
+}
+
+int
+key_root_refresh(struct sweep *sweep, bool *changed)
+{
+	struct keys listed = { 0 };
+	struct record record;
+	int error = key_root_read(sweep, &record);
+
+	if (error != ZKQ_OK)
+		return error;
+	acl_load_keys(&listed, &record.root, "");
+	*changed = !are_same_keys(&listed, &sweep->keys);
+	/* The record still contains our change if applying it again has no effect. */
+	if (*changed && (error = apply_change(sweep, &record.root, &sweep->reply.stat)) == ZKQ_OK &&
+	    !are_same_keys(&listed, &sweep->keys))
+		error = ZKQ_EBUSY;
+	acl_free_keys(&listed);
+	return error;
+}
+
+int
+key_root_compare_keys(struct sweep *sweep)
+{
+	const struct keys *before = &sweep->before;
+	bool known = false;
+
+	for (int i = 0; i < before->count; i++)
+		known |= before->list[i].role == ROLE_ADMIN && acl_find_key(sweep->change.admin, before->list[i].id);
+	if (!known || acl_find_key(sweep->change.admin, before->list[0].id))
+		return ZKQ_OK;
+	put_string(sweep->call->error, "hint",
+	    "copy the current key file to this machine, or use --force to revoke that key");
+	return call_fail(sweep->call, ZKQ_ECONFIG, "nothing was changed: the tree has a newer key than yours");
+}
+
+/* ---- the root's ACL ---- */
+
+static int
+send_to_root(struct sweep *sweep, enum zk_request_kind kind, const struct sealed_acl *acl)
+{
+	struct raw_request request = { .kind = kind,
+		.path = sweep->handle->root,
+		.acl = acl ? acl->entries : NULL,
+		.acl_count = acl ? acl->count : 0 };
+	int error = send_request(sweep, &request);
+
+	if (error != ZKQ_OK)
+		return error;
+	return sweep->reply.rc == RC_NONODE ? ZKQ_ENOTREE : error_of_rc(sweep->reply.rc);
+}
+
+int
+key_root_seal(struct sweep *sweep)
+{
+	struct sealed_acl acl;
+	int error = send_to_root(sweep, REQ_EXISTS, NULL);
+
+	acl_sweep_make_acl(sweep, NODE_ROOT, "", &sweep->reply.stat, &acl);
+	return error == ZKQ_OK ? send_to_root(sweep, REQ_SET_ACL, &acl) : error;
+}
+
+int
+key_root_load_admin_keys(struct sweep *sweep)
+{
+	return apply_change(sweep, &(struct rec_root){ 0 }, &(struct znode_stat){ 0 });
+}
+
+static void
+drop_revoked_keys(struct sweep *sweep, const struct rec_root *root)
+{
+	struct arena *arena = &sweep->call->arena;
+	const char *key = key_change_drop_revoked(&sweep->change, root, arena);
+	char id[KEY_ID_MAX + 1], mark[KEY_ID_MAX + 1];
+
+	for (; *key; key = strchr(key, '\n') + 1) {
+		if (!acl_key_id(key, strcspn(key, "\n"), id))
+			continue;
+		acl_key_fingerprint(id, mark, sizeof mark);
+		const char *advice = credential_is_limited(key)
+		    ? arena_printf(arena, "if it is needed, replace it with 'zkq admin key %.*s --new'",
+			  (int)strcspn(id, ":"), id)
+		    : "remove its line from the key file";
+		acl_sweep_emit_finding(sweep->call, "UnlistedKey", NULL,
+		    arena_printf(arena,
+			"key %s was not added: the %s does not list it, so it may have been revoked; %s", mark,
+			root->key_count ? "tree" : "export", advice));
+	}
+}
+
+int
+key_root_examine(struct sweep *sweep)
+{
+	const struct node root = node_plain(NODE_ROOT);
+	struct record record;
+	int error = key_root_read(sweep, &record);
+
+	if (error != ZKQ_OK || (error = send_to_root(sweep, REQ_ACL, NULL)) != ZKQ_OK)
+		return error;
+	acl_load_keys(&sweep->before, &record.root, sweep->handle->auth);
+	if (acl_is_limited(&sweep->before)) {
+		error_put_missing_key(sweep->handle, sweep->call->error, "admin");
+		return ZKQ_ENOAUTH;
+	}
+	const bool closed = trust_is_sealed(NULL, sweep->handle->auth, &sweep->reply) &&
+	    !trust_admits_others(&root, PERM_CHANGE, &sweep->keys, sweep->handle->auth, &sweep->reply);
+	if (sweep->change.name && (!closed || record.root.closing || !record.root.key_count)) {
+		put_string(sweep->call->error, "code", "NoKey");
+		return call_fail(sweep->call, ZKQ_EINVAL,
+		    "the tree at %s is not protected by an admin key; run 'zkq admin secure' first",
+		    sweep->handle->relative_root);
+	}
+	sweep->adopt = record.root.closing || (!closed && !sweep->rotate);
+	if (!record.root.key_count || (!sweep->adopt && !sweep->rotate))
+		drop_revoked_keys(sweep, &record.root);
+	/* Limited keys are trusted only if they were added by an admin key that remains. */
+	sweep->change.replace_limited =
+	    sweep->adopt || (!sweep->rotate && !key_root_count_common(&sweep->keys, &sweep->before));
+	return apply_change(sweep, &record.root, &sweep->reply.stat);
+}
+
+int
+key_root_close(struct sweep *sweep)
+{
+	int error;
+
+	if (sweep->dry_run)
+		return ZKQ_OK;
+	if (sweep->change.name)
+		return key_root_write(sweep, false);
+	/*
+	 * Mark the root record as "closing" before sealing it, or the tree would count as closed before all ACLs are
+	 * set. Other clients can still undo this first write.
+	 */
+	if (sweep->adopt && (error = key_root_write(sweep, true)) != ZKQ_OK && error != ZKQ_EBUSY)
+		return error;
+	error = key_root_seal(sweep);
+	return error == ZKQ_OK ? key_root_write(sweep, sweep->adopt) : error;
+}
+
+/* ---- a new tree ---- */
+
+/* Creates the ancestors of the root, such as a new chroot. */
+static int
+make_parents(struct sweep *sweep)
+{
+	char *path = arena_string(&sweep->call->arena, sweep->handle->root);
+	int error = ZKQ_OK;
+
+	for (char *slash = strchr(path + 1, '/'); slash && error == ZKQ_OK; slash = strchr(slash + 1, '/')) {
+		struct raw_op op = { .kind = OP_CREATE, .path = path, .acl = NODE_ROOT };
+		struct raw_request request = { .kind = REQ_MULTI, .ops = &op, .op_count = 1 };
+
+		*slash = '\0';
+		error = send_request(sweep, &request);
+		*slash = '/';
+	}
+	return error;
+}
+
+int
+key_root_make_tree(struct sweep *sweep)
+{
+	struct record record = { .kind = REC_ROOT, .root.format = TREE_FORMAT };
+	struct raw_op ops[TREE_PARTS];
+	struct raw_request request = { .kind = REQ_MULTI, .ops = ops, .op_count = TREE_PARTS };
+	struct rng rng;
+	uint64_t seed;
+	char cluster[TOKEN_LEN + 1];
+	int error = make_parents(sweep);
+
+	if (error != ZKQ_OK || getrandom(&seed, sizeof seed, 0) != sizeof seed)
+		return error != ZKQ_OK ? error : ZKQ_ESYSTEM;
+	rng_seed(&rng, seed);
+	rng_token(&rng, cluster, TOKEN_LEN);
+	record.root.cluster = cluster;
+	key_change_apply(&sweep->change, &record.root, &(struct znode_stat){ 0 }, &sweep->call->arena);
+	sweep->change.replace_limited = true; /* their seals can only be computed once the root exists */
+	for (int i = 0; i < TREE_PARTS; i++) {
+		struct node node = tree_part(i);
+		char path[PATH_BUFFER];
+		int len = path_write(sweep->handle->root, &node, false, path, sizeof path);
+
+		ops[i] = (struct raw_op){ .kind = OP_CREATE,
+			.acl = node.kind,
+			.path = len < 0 ? NULL : arena_copy(&sweep->call->arena, path, (size_t)len) };
+	}
+	ops[0].data = record_encode(&sweep->call->arena, &record, &ops[0].len);
+	error = send_request(sweep, &request);
+	if (error != ZKQ_OK)
+		return error;
+	if (sweep->reply.rc != RC_OK)
+		return sweep->reply.rc == RC_NODEEXISTS ? ZKQ_EEXIST : error_of_rc(sweep->reply.rc);
+	if ((error = key_root_seal(sweep)) != ZKQ_OK || (error = key_root_write(sweep, false)) != ZKQ_OK)
+		return error;
+	error = queue_create(sweep->call, "default");
+	return error == ZKQ_EEXIST ? ZKQ_OK : error; /* created by a dispatcher that was waiting for the tree */
+}

@@ -1,0 +1,359 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * keys.c: admin.secure, which closes the tree (restricts it to the holders of some access keys), and admin.keys.
+ *
+ * First the root is closed and sealed: its ACL gets an entry that proves that a key holder has set it (zk/trust.h).
+ * Only then is its record written, which no former client can undo: from then on all programs create znodes with ACLs
+ * for these keys. Then the ACL of every znode is changed, parents first. Once a parent is done, no client without a key
+ * can create children below it, so a later listing misses nothing. This is repeated until nothing is left to change.
+ * Last, the method waits until all workers have replaced their output tokens, the secrets for fetching task output. It
+ * may be interrupted at any point, and resumes when it is called again. Adding, revoking or removing a limited key is
+ * the same sweep, except that the root's ACL and the znodes of other queues stay as they are.
+ *
+ * key_root.c changes the root, acl_sweep.c the other znodes, and key_daemons.c checks that no daemon is locked out.
+ */
+#include "config.h"
+
+#include "lib/methods/admin/keys.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/duration.h"
+#include "lib/handle/connect.h"
+#include "lib/handle/method.h"
+#include "lib/methods/admin/key_daemons.h"
+#include "lib/methods/admin/key_root.h"
+
+int
+keys_seal_root(struct zkq_call *call)
+{
+	struct sweep sweep = { .call = call, .handle = call->handle };
+	char *end;
+
+	key_change_split(&sweep.change, call->handle->auth, &call->arena);
+	sweep.change.admin = end = arena_string(&call->arena, sweep.change.admin);
+	for (int i = 0; i < KEYS_MAX && *end; i++)
+		end = strchr(end, '\n') + 1;
+	*end = '\0';
+	int error = key_root_load_admin_keys(&sweep);
+	if (error == ZKQ_OK)
+		error = key_root_seal(&sweep);
+	acl_free_keys(&sweep.keys);
+	return error;
+}
+
+static int
+report_contested(struct sweep *sweep)
+{
+	put_string(sweep->call->error, "code", "Contested");
+	return call_fail(sweep->call, ZKQ_EBUSY,
+	    "the tree at %s is not closed: another client has changed the same access key, or keeps changing ACLs or "
+	    "the root; stop that client, and try again",
+	    sweep->handle->relative_root);
+}
+
+/*
+ * Repeats passes until nothing is left to change. Other administrators may change other keys meanwhile, so each pass
+ * uses the keys that the root lists at its start, and is repeated if they differ at its end. Concurrent sweeps thus
+ * converge on the same ACLs, and each one repairs what it has written for outdated keys.
+ *
+ * A team can recreate its own znodes with any ACL forever. The last pass therefore reports what it still had to change,
+ * and the sweep continues, unless that would declare an open tree closed.
+ */
+static int
+secure_all(struct sweep *sweep)
+{
+	bool clean = false, keys_changed;
+
+	if (sweep->dry_run)
+		return acl_sweep_run_pass(sweep);
+	sweep->contested = false;
+	for (int passes = 0;; passes += !keys_changed) {
+		const int64_t before = sweep->changed;
+		int error = key_root_refresh(sweep, &keys_changed);
+
+		if (error != ZKQ_OK || (clean && !keys_changed))
+			return error;
+		if (sweep->contested && !keys_changed)
+			return sweep->adopt ? ZKQ_EBUSY : ZKQ_OK;
+		sweep->contested = passes >= PASSES_MAX && !keys_changed;
+		if ((error = acl_sweep_run_pass(sweep)) != ZKQ_OK)
+			return error;
+		clean = sweep->changed == before;
+	}
+}
+
+static int
+finish_sweep(struct sweep *sweep)
+{
+	/* This write also makes clients drop what they have cached under the old ACLs. */
+	const int error = key_root_write(sweep, false);
+
+	sweep->contested = false;
+	return error == ZKQ_OK ? acl_sweep_wait_for_tokens(sweep) : error;
+}
+
+/* Removes the placeholder of a removed worker key, unless a znode that may have been created with that key remains. */
+static int
+drop_placeholder(struct sweep *sweep)
+{
+	if (!sweep->change.placeholder || sweep->assignments || sweep->refused || sweep->skipped)
+		return ZKQ_OK;
+	sweep->change.keep = 0;
+	const int error = key_root_write(sweep, false);
+	return error == ZKQ_OK ? secure_all(sweep) : error;
+}
+
+static int
+wait_for_sessions(struct zkq_call *call, int64_t until_ms)
+{
+	const int64_t left_ms = until_ms - link_now_ms();
+	char time[DURATION_SIZE];
+
+	if (left_ms > 0)
+		acl_sweep_emit_finding(call, "WaitingForSessions", NULL,
+		    arena_printf(&call->arena,
+			"waiting %s for all clients to notice the revocation, then checking the permissions again",
+			duration_short((left_ms + 999) / 1000 * 1000, time)));
+	return acl_sweep_pause_until(call, until_ms);
+}
+
+static int
+run_sweep(struct sweep *sweep, bool create)
+{
+	int error = create ? key_root_make_tree(sweep) : key_root_close(sweep);
+	/*
+	 * Until this time, a suspended program may still create znodes with the old keys, so a revocation sweeps again
+	 * afterwards.
+	 */
+	const int64_t settled_ms = link_now_ms() + sweep->handle->session_timeout_ms;
+
+	if (error == ZKQ_OK)
+		error = secure_all(sweep);
+	if (error == ZKQ_OK && sweep->revoke && !sweep->dry_run &&
+	    (error = wait_for_sessions(sweep->call, settled_ms)) == ZKQ_OK)
+		error = secure_all(sweep);
+	if (error == ZKQ_OK && !sweep->dry_run && (error = drop_placeholder(sweep)) == ZKQ_OK)
+		error = finish_sweep(sweep);
+	return error == ZKQ_EBUSY ? report_contested(sweep) : error;
+}
+
+/* ---- methods ---- */
+
+/* Returns the member "keys" in the arena of the call, or the keys of the handle. A secret need not be UTF-8. */
+static const char *
+requested_keys(struct zkq_call *call)
+{
+	size_t len;
+	char *bytes = get_bytes(call->request, "keys", &len);
+	const char *keys = bytes ? arena_copy(&call->arena, bytes, len) : NULL;
+
+	free(bytes);
+	if (keys)
+		return keys;
+	return get_string(call->request, "keys_base64") ? "" : call->handle->auth;
+}
+
+/* Fills in the change from the request, and checks that this client does not lock itself out. */
+static int
+read_change(struct sweep *sweep, const json_t *request)
+{
+	struct zkq_call *call = sweep->call;
+	struct key_change *change = &sweep->change, own;
+	const char *name = has_string(request, "name", "admin") ? NULL : get_string(request, "name");
+
+	change->queue = get_string(request, "queue");
+	if (change->queue && (get_string(request, "name") || !has_string(request, "mode", "remove")))
+		return call_fail(call, ZKQ_EREQUEST,
+		    "'queue' needs the mode remove, and cannot be combined with 'name'");
+	if (change->queue) /* of a queue's keys, only this one is used by daemons and needs a placeholder */
+		name = arena_printf(&call->arena, "%s.worker", change->queue);
+	key_change_split(change, requested_keys(call), &call->arena);
+	if (name) {
+		key_change_split(&own, call->handle->auth, &call->arena);
+		change->name = name;
+		change->admin = own.admin;
+		change->limited =
+		    has_string(request, "mode", "rotate") && get_string(request, "keys") ? change->limited : "";
+		acl_parse_name(name, &sweep->only);
+		change->placeholder =
+		    has_string(request, "mode", "remove") && sweep->only.role == ROLE_WORKER && sweep->only.queue[0];
+		change->keep = has_string(request, "mode", "revoke") || change->placeholder;
+		if (has_string(request, "mode", "rotate"))
+			change->keep = KEYS_MAX;
+		return sweep->rotate ? ZKQ_OK
+				     : call_fail(call, ZKQ_EREQUEST, "'name' needs the mode rotate, revoke or remove");
+	}
+	if (has_string(request, "mode", "remove"))
+		return call_fail(call, ZKQ_EREQUEST, "the admin key cannot be removed, only replaced");
+	if (!*change->admin && *change->limited)
+		return call_fail(call, ZKQ_ENOAUTH, "not allowed: this needs the access key 'admin'");
+	const int error = key_root_load_admin_keys(sweep);
+	bool presented = false;
+	for (int i = 0; i < sweep->keys.count; i++)
+		presented |= sweep->keys.list[i].ours;
+	if (error != ZKQ_OK || presented)
+		return error;
+	return call_fail(call, ZKQ_ECONFIG,
+	    "nothing was changed: this client authenticates with none of the new access keys");
+}
+
+static int
+secure_tree(struct zkq_call *call, const json_t *request)
+{
+	const bool create = has_string(request, "mode", "create"), wait = has_string(request, "mode", "revoke");
+	const bool revoke = wait || has_string(request, "mode", "remove");
+	struct sweep sweep = { .call = call,
+		.handle = call->handle,
+		.dry_run = get_bool(request, "dry_run"),
+		.force = get_bool(request, "force"),
+		.revoke = revoke,
+		.rotate = revoke || has_string(request, "mode", "rotate") };
+
+	if (create && sweep.dry_run)
+		return call_fail(call, ZKQ_EREQUEST, "'dry_run' cannot be combined with the mode 'create'");
+	const bool careful = !create && !sweep.dry_run && !sweep.force;
+	int error = read_change(&sweep, request);
+	sweep.reported = json_object();
+	sweep.old_tokens = json_array();
+	if (error == ZKQ_OK && !sweep.change.name)
+		error = call_accept_any_tree(call);
+	if (error == ZKQ_OK && !create)
+		error = key_root_examine(&sweep);
+	if (error == ZKQ_OK && careful)
+		error = key_root_compare_keys(&sweep);
+	/* Adding a key cannot lock any daemon out. */
+	const bool keeps_all =
+	    sweep.before.count && key_root_count_common(&sweep.before, &sweep.keys) == sweep.before.count;
+	if (error == ZKQ_OK && careful && !(keeps_all && has_string(request, "mode", "rotate")))
+		error = key_daemons_check(&sweep, wait);
+	if (error == ZKQ_OK)
+		error = run_sweep(&sweep, create);
+	call_restore_tree_check(call);
+	put_bool(call->reply, "dry_run", sweep.dry_run);
+	put_int(call->reply, "znodes", sweep.znodes);
+	put_int(call->reply, "changed", sweep.changed);
+	put_int(call->reply, "foreign_znodes", sweep.foreign_znodes);
+	put_int(call->reply, "refused", sweep.refused);
+	json_decref(sweep.reported);
+	json_decref(sweep.old_tokens);
+	acl_free_keys(&sweep.before);
+	acl_free_keys(&sweep.keys);
+	free(sweep.paths);
+	return error == ZKQ_OK && revoke && !sweep.refused ? key_daemons_report_lost_workers(call) : error;
+}
+
+const char *
+keys_describe_rights(const struct access_key *key, struct arena *arena)
+{
+	const char *queues = key->queue[0] ? arena_printf(arena, "queue %s", key->queue) : "all queues";
+
+	if (key->role == ROLE_ADMIN)
+		return "may do everything";
+	if (key->role == ROLE_WORKER)
+		return arena_printf(arena, "may take the tasks of %s, and write their results", queues);
+	return arena_printf(arena, "may %s the tasks of %s",
+	    key->role == ROLE_TEAM ? "submit, control and read" : "read", queues);
+}
+
+/* Returns a new item that describes one key. daemons may be NULL. */
+static json_t *
+describe_key(struct zkq_call *call, struct access_key *key, const struct daemons *daemons)
+{
+	static const char *const roles[] = { "worker", "queue", "read", "admin" };
+	const char *secrets = requested_keys(call), *found = acl_find_key(secrets, key->id);
+	const char *name = key->role == ROLE_ADMIN ? "admin" : key->id;
+	char mark[MARK_SIZE];
+	json_t *item = json_object();
+
+	acl_key_fingerprint(key->id, mark, sizeof mark);
+	put_format(item, "key", "%s", mark);
+	put_format(item, "name", "%.*s", (int)strcspn(name, ":"), name);
+	put_string(item, "role", roles[key->role]);
+	put_string_or_null(item, "queue", key->queue[0] ? key->queue : NULL);
+	put_string(item, "rights", keys_describe_rights(key, &call->arena));
+	put_bool(item, "known", found != NULL);
+	if (daemons) {
+		const struct census census =
+		    key_daemons_count(daemons, &(struct keys){ .count = 1, .list = key }, key->id);
+
+		put_int(item, "daemons_with_key", census.with_key);
+		put_int(item, "daemons_without_key", census.without_key);
+		put_format(item, "names_without_key", "%s", census.names);
+	}
+	put_bool(item, "first", found == secrets);
+	put_bool(item, "presented", key->ours);
+	return item;
+}
+
+static int
+list_keys(struct zkq_call *call, const json_t *request)
+{
+	struct sweep sweep = { .call = call, .handle = call->handle };
+	const char *name = get_string(request, "name");
+	struct daemons daemons = { 0 };
+	struct record record;
+	int error = key_root_read(&sweep, &record);
+
+	if (error == ZKQ_OK)
+		acl_load_keys(&sweep.keys, &record.root, call->handle->auth);
+	if (sweep.keys.count && get_bool(request, "daemons"))
+		error = key_daemons_read(call, &daemons);
+	for (int i = 0; error == ZKQ_OK && i < sweep.keys.count; i++) {
+		struct access_key *key = &sweep.keys.list[i];
+
+		if (acl_is_placeholder(key->id))
+			continue;
+		if (!name || acl_same_name(name, key->role == ROLE_ADMIN ? "admin" : key->id))
+			call_emit(call, describe_key(call, key, daemons.workers ? &daemons : NULL));
+	}
+	key_daemons_free(&daemons);
+	acl_free_keys(&sweep.keys);
+	return error;
+}
+
+static const char *
+check_key_name(const char *name)
+{
+	struct access_key key;
+
+	return strcmp(name, "admin") == 0 || (!strchr(name, ':') && acl_parse_name(name, &key))
+	    ? NULL
+	    : "admin, worker, read, QUEUE, QUEUE.read or QUEUE.worker";
+}
+
+const struct method method_admin_keys = {
+	.name = "admin.keys",
+	.params =
+	    (const struct param[]){
+		{ "name", PARAM_STRING, .check = check_key_name },
+		{ .name = "keys", .type = PARAM_STRING },
+		{ .name = "keys_base64", .type = PARAM_STRING },
+		{ .name = "daemons", .type = PARAM_BOOLEAN },
+		{ 0 },
+	    },
+	.run = list_keys,
+	.reads = true,
+	.items = true,
+	.timeout_ms = TREE_TIMEOUT_MS,
+};
+
+const struct method method_admin_secure = {
+	.name = "admin.secure",
+	.params =
+	    (const struct param[]){
+		{ "mode", PARAM_STRING, .words = "close create rotate revoke remove" },
+		{ "name", PARAM_STRING, .check = check_key_name },
+		{ "queue", PARAM_STRING, .check = check_queue_name },
+		{ .name = "keys", .type = PARAM_STRING },
+		{ .name = "keys_base64", .type = PARAM_STRING },
+		{ .name = "dry_run", .type = PARAM_BOOLEAN },
+		{ .name = "force", .type = PARAM_BOOLEAN },
+		{ .name = "progress", .type = PARAM_BOOLEAN },
+		{ 0 },
+	    },
+	.run = secure_tree,
+	.items = true,
+	.timeout_ms = TREE_TIMEOUT_MS,
+};

@@ -1,0 +1,265 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* history.c: the method cluster.history. */
+#include "config.h"
+
+#include "lib/methods/cluster/history.h"
+
+#include <string.h>
+
+#include "lib/handle/snapshot.h"
+
+#define MINUTE_MS 60000
+
+struct history_reader {
+	struct zkq_call *call;
+	const char *queue; /* NULL = all */
+	int64_t since_ms;  /* the start of the first step that is wanted */
+	int64_t open_ms;   /* the start of the unfinished step; 0 = unknown */
+	json_t *steps;     /* an element for each step (time interval) from since_ms on; null = not recorded */
+	json_t *queues;    /* the sums of each queue */
+	json_t *previous;  /* the sums of each queue for the step before the unfinished one */
+	/*
+	 * by queue, the counts of the unfinished step: the totals in the workers' reports, less those stored at open_ms
+	 */
+	json_t *open;
+	int64_t created_ms;    /* when the tree was created; a rate does not cover the time before that */
+	int64_t rate_since_ms; /* the start of the time that previous covers */
+	int error;
+};
+
+static bool
+is_wanted(const struct history_reader *reader, const char *queue)
+{
+	return !reader->queue || strcmp(queue, reader->queue) == 0;
+}
+
+static void
+add_to(json_t *object, const char *key, int64_t amount)
+{
+	put_int(object, key, get_int(object, key, 0) + amount);
+}
+
+static void
+add_activity(json_t *sums, const struct rec_activity *activity)
+{
+	add_to(sums, "submitted", activity->submitted);
+	add_to(sums, "done", activity->done);
+	add_to(sums, "failed", activity->failed);
+}
+
+/* Returns the object of the queue in queues, which is added if necessary. */
+static json_t *
+sums_of(json_t *queues, const char *queue)
+{
+	json_t *sums = json_object_get(queues, queue);
+
+	return sums ? sums : put_value(queues, queue, json_object());
+}
+
+static void
+take_step(struct history_reader *reader, const struct rec_step *step)
+{
+	const int64_t position = (step->start_ms - reader->since_ms) / HISTORY_STEP_MS;
+	const bool previous = step->start_ms == reader->open_ms - HISTORY_STEP_MS;
+	bool listed = false, merged = false;
+
+	/*
+	 * Skip a step that is too old, a duplicate, or written after the totals were read; the unfinished step still
+	 * includes the latter.
+	 */
+	if (step->start_ms < reader->since_ms || (reader->open_ms && step->start_ms >= reader->open_ms) ||
+	    !json_is_null(json_array_get(reader->steps, (size_t)position)))
+		return;
+	json_t *object = json_pack("{si si si si}", "submitted", 0, "done", 0, "failed", 0, "waiting", 0);
+
+	for (const struct rec_activity *each = step->queues; each != step->queues + step->queue_count; each++) {
+		merged |= strcmp(each->queue, HISTORY_OTHER_QUEUES) == 0;
+		if (!is_wanted(reader, each->queue))
+			continue;
+		listed = true;
+		add_activity(object, each);
+		add_to(object, "waiting", each->waiting);
+		add_activity(sums_of(reader->queues, each->queue), each);
+		if (previous)
+			add_activity(sums_of(reader->previous, each->queue), each);
+	}
+	if (previous)
+		reader->rate_since_ms -= HISTORY_STEP_MS;
+	put_time(object, "start", step->start_ms);
+	put_int(object, "slots", step->slots);
+	put_real(object, "slots_used", step->slots_used);
+	if (step->partial || (merged && !listed))
+		put_bool(object, "partial", true);
+	json_array_set_new(reader->steps, (size_t)position, object);
+}
+
+static void
+add_open(struct history_reader *reader, const char *queue, int64_t done, int64_t failed)
+{
+	if (is_wanted(reader, queue))
+		add_activity(sums_of(reader->open, queue), &(struct rec_activity){ .done = done, .failed = failed });
+}
+
+static void
+take_totals(struct history_reader *reader, const struct zk_reply *reply)
+{
+	const struct rec_step totals =
+	    history_totals(reply->bad ? NULL : &reply->record.history, reply->stat.version, reply->stat.ctime_ms);
+
+	reader->open_ms = reader->rate_since_ms = totals.start_ms;
+	reader->created_ms = reply->stat.ctime_ms;
+	for (int i = 0; i < totals.queue_count; i++)
+		add_open(reader, totals.queues[i].queue, -totals.queues[i].done, -totals.queues[i].failed);
+}
+
+static void
+on_reply(void *context, const struct zk_reply *reply)
+{
+	struct history_reader *reader = context;
+	const struct record *record = &reply->record;
+
+	if (reply->rc == RC_NOAUTH)
+		reader->error = ZKQ_ENOAUTH;
+	if (reply->rc == RC_NONODE && !reader->error && reply->kind == REQ_EXISTS)
+		reader->error = reply->node.kind == NODE_ROOT ? ZKQ_ENOTREE : ZKQ_ENOQUEUE;
+	if (reply->rc != RC_OK)
+		return;
+	for (int i = 0; i < reply->child_count; i++) {
+		const struct node *child = &reply->children[i];
+
+		if (child->kind == NODE_ASSIGNMENT)
+			plan_get(&reader->call->plan, 0, 0, *child, REC_REPORT, false);
+		else if (child->kind == NODE_HOUR && child->hour >= reader->since_ms / HOUR_MS)
+			plan_get(&reader->call->plan, 0, 0, *child, REC_HISTORY, false);
+	}
+	if (reply->kind == REQ_GET && reply->node.kind == NODE_HISTORY)
+		take_totals(reader, reply);
+	for (int i = 0; reply->node.kind == NODE_HOUR && !reply->bad && i < record->history.step_count; i++)
+		take_step(reader, &record->history.steps[i]);
+	for (int i = 0; reply->node.kind == NODE_ASSIGNMENT && !reply->bad && i < record->report.counts_count; i++) {
+		const struct queue_count *count = &record->report.counts[i];
+
+		add_open(reader, count->queue, history_add(0, count->done),
+		    history_add(0, count->failed - count->cancelled));
+	}
+}
+
+/* Returns the unfinished step, and adds it to the sums of the queues. */
+static json_t *
+describe_open_step(struct history_reader *reader, int64_t now_ms)
+{
+	const int64_t since_ms =
+	    reader->rate_since_ms > reader->created_ms ? reader->rate_since_ms : reader->created_ms;
+	/*
+	 * The period for the rate is rounded up to whole minutes, so that the reply does not change with every reading.
+	 */
+	const int64_t minutes = (now_ms > since_ms ? now_ms - since_ms : 0) / MINUTE_MS + 1;
+	json_t *step = json_pack("{sb si si}", "open", true, "done", 0, "failed", 0), *sums;
+	const char *queue;
+
+	put_time(step, "start", reader->open_ms);
+	json_object_foreach (reader->open, queue, sums) {
+		const int64_t done = get_int(sums, "done", 0), failed = get_int(sums, "failed", 0);
+		const struct rec_activity activity = { .done = done > 0 ? done : 0, .failed = failed > 0 ? failed : 0 };
+
+		/* A count can be negative, because the totals of the workers' reports shrink when a worker leaves. */
+		if (done < 0 || failed < 0)
+			put_bool(step, "partial", true);
+		if (!activity.done && !activity.failed)
+			continue;
+		add_activity(step, &activity);
+		add_activity(sums_of(reader->queues, queue), &activity);
+		add_activity(sums_of(reader->previous, queue), &activity);
+	}
+	json_object_del(step, "submitted");
+	json_object_foreach (reader->queues, queue, sums)
+		put_real(sums, "done_per_minute",
+		    (double)get_int(json_object_get(reader->previous, queue), "done", 0) / (double)minutes);
+	return step;
+}
+
+static void
+describe_steps(struct history_reader *reader, int64_t now_ms, json_t *reply)
+{
+	json_t *steps = put_value(reply, "steps", json_array()), *step;
+	int64_t expected_ms = 0;
+	size_t index;
+
+	json_array_foreach (reader->steps, index, step)
+		if (json_is_object(step))
+			add_value(steps, json_incref(step));
+	if (reader->open_ms >= reader->since_ms)
+		add_value(steps, describe_open_step(reader, now_ms));
+	add_activity(reply, &(struct rec_activity){ 0 });
+	json_array_foreach (steps, index, step) {
+		add_to(reply, "submitted", get_int(step, "submitted", 0));
+		add_to(reply, "done", get_int(step, "done", 0));
+		add_to(reply, "failed", get_int(step, "failed", 0));
+		if (get_bool(step, "partial") || (expected_ms && get_time(step, "start") != expected_ms))
+			put_bool(reply, "partial", true);
+		expected_ms = get_time(step, "start") + HISTORY_STEP_MS;
+	}
+	if (reader->open_ms < reader->since_ms)
+		put_bool(reply, "partial", true);
+	put_ms(reply, "step_seconds", HISTORY_STEP_MS);
+}
+
+int
+history_describe(struct zkq_call *call, const char *queue, int64_t period_ms, json_t *reply)
+{
+	const int64_t now_ms = ensemble_clock_now(call->handle), since_ms = now_ms - period_ms;
+	struct history_reader reader = { .call = call,
+		.queue = queue,
+		.since_ms = since_ms - since_ms % HISTORY_STEP_MS,
+		.steps = json_array(),
+		.queues = put_value(reply, "queues", json_object()),
+		.previous = json_object(),
+		.open = json_object() };
+
+	/* The servers' clock may be ahead of this one. */
+	for (int64_t start_ms = reader.since_ms; start_ms < now_ms + HOUR_MS; start_ms += HISTORY_STEP_MS)
+		add_value(reader.steps, json_null());
+	plan_exists(&call->plan, 0, 0, node_plain(NODE_ROOT), false);
+	if (queue)
+		plan_exists(&call->plan, 0, 0, node_of_queue(NODE_QUEUE, queue), false);
+	plan_get(&call->plan, 0, 0, node_plain(NODE_HISTORY), REC_HISTORY, false);
+	int error = call_read(call, on_reply, &reader);
+
+	if (error == ZKQ_OK) {
+		plan_list(&call->plan, 0, 0, node_plain(NODE_HISTORY), false);
+		plan_list(&call->plan, 0, 0, node_plain(NODE_ASSIGN), false);
+		error = call_read(call, on_reply, &reader);
+	}
+	describe_steps(&reader, now_ms, reply);
+	json_decref(reader.steps);
+	json_decref(reader.previous);
+	json_decref(reader.open);
+	return error != ZKQ_OK ? error : reader.error;
+}
+
+static int
+run_history(struct zkq_call *call, const json_t *request)
+{
+	struct tree_snapshot turn = { 0 };
+	/* While the cache is being filled, wait for a snapshot that reads the same reports, instead of delaying it. */
+	int error = call->paced ? ZKQ_OK : tree_snapshot_reserve(call, &turn);
+
+	if (error == ZKQ_OK)
+		error = history_describe(call, get_string(request, "queue"),
+		    get_ms(request, "period_seconds", 24 * HOUR_MS), call->reply);
+	tree_snapshot_free(&turn);
+	return error;
+}
+
+const struct method method_cluster_history = {
+	.name = "cluster.history",
+	.params =
+	    (const struct param[]){
+		{ "period_seconds", PARAM_SECONDS, .min = HISTORY_STEP_MS, .max = (HISTORY_HOURS_KEPT - 1) * HOUR_MS },
+		{ "queue", PARAM_STRING, .check = check_queue_name },
+		{ 0 },
+	    },
+	.run = run_history,
+	.reads = true,
+	.console = true,
+};

@@ -1,0 +1,289 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * queue.c: lists queues, with the numbers of their tasks, results and workers.
+ */
+#include "config.h"
+
+#include "lib/methods/cluster/queue.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+#include "core/placement/policy.h"
+#include "core/tree/demand.h"
+#include "core/tree/queue.h"
+#include "core/tree/segment.h"
+#include "core/tree/task.h"
+#include "core/tree/unreadable.h"
+#include "core/tree/waiting.h"
+#include "core/util/alloc.h"
+#include "lib/handle/connect.h"
+#include "lib/handle/method.h"
+
+struct queue_summary {
+	const struct queue *queue;
+	const struct snapshot_queue *record;
+	int64_t live, held, blocked, delayed, running, results, dead, inbox;
+	const struct task *oldest;
+	int64_t oldest_ctime_ms;
+	const struct task *next; /* the waiting or delayed task that would start first; NULL = none */
+	enum reason reason;      /* why next waits */
+};
+
+struct queue_list {
+	struct zkq_call *call;
+	const struct tree_snapshot *snapshot;
+	struct queue_summary *items;
+	size_t count;
+};
+
+/* ---- counting ---- */
+
+static bool
+is_older(const struct task *task, const struct task *other)
+{
+	if (task->segment->seg != other->segment->seg)
+		return task->segment->seg < other->segment->seg;
+	return task->seq < other->seq;
+}
+
+/* Returns whether task starts first if there is room for both. */
+static bool
+starts_before(const struct task *task, const struct task *other)
+{
+	const bool delayed = task->phase == TASK_DELAYED;
+
+	if (delayed != (other->phase == TASK_DELAYED))
+		return !delayed;
+	if (delayed)
+		return task->seen_ms < other->seen_ms;
+	return task->priority != other->priority ? task->priority > other->priority : is_older(task, other);
+}
+
+static void
+count_task(struct queue_summary *counts, const struct task *task)
+{
+	const enum task_state state = waiting_state(task);
+
+	counts->live++;
+	counts->held += state == STATE_HELD;
+	counts->blocked += state == STATE_BLOCKED;
+	counts->delayed += state == STATE_DELAYED;
+	counts->running += state == STATE_RUNNING || state == STATE_STOPPING;
+	if (!counts->oldest || is_older(task, counts->oldest))
+		counts->oldest = task;
+	if ((state == STATE_WAITING || state == STATE_DELAYED) && (!counts->next || starts_before(task, counts->next)))
+		counts->next = task;
+}
+
+/* Counts the live tasks of a queue, and plans the reads for the numbers that are not in the snapshot. */
+static void
+add_queue(struct queue_list *list, const struct queue *queue, const struct snapshot_queue *record, bool with_age)
+{
+	const uint64_t index = list->count++;
+	struct queue_summary *counts = &list->items[index];
+	struct plan *plan = &list->call->plan;
+
+	*counts = (struct queue_summary){ .queue = queue, .record = record, .reason = REASON_NONE };
+	for (const struct segment *segment = queue->segments; segment; segment = segment->hh.next)
+		for (uint32_t i = 0; i < segment->task_count; i++)
+			if (!segment->tasks[i]->is_job)
+				count_task(counts, segment->tasks[i]);
+	plan_exists(plan, 0, index, node_of_queue(NODE_INBOX, queue->name), false);
+	plan_list(plan, 0, index, node_of_queue(NODE_DONE_ALL, queue->name), false);
+	plan_list(plan, 0, index, node_of_queue(NODE_DEAD_ALL, queue->name), false);
+	if (with_age && counts->oldest)
+		plan_exists(plan, 0, index, task_node(counts->oldest), false);
+}
+
+static void
+find_reasons(void *context)
+{
+	const struct queue_list *list = context;
+
+	for (size_t i = 0; i < list->count; i++)
+		if (list->items[i].next)
+			list->items[i].reason = tree_snapshot_reason(list->snapshot, list->items[i].next);
+}
+
+static void
+on_count(void *context, const struct zk_reply *reply)
+{
+	const struct queue_list *list = context;
+	struct queue_summary *counts = &list->items[reply->arg];
+
+	if (reply->rc != RC_OK)
+		return;
+	if (reply->node.kind == NODE_INBOX)
+		counts->inbox = reply->stat.children;
+	else if (reply->node.kind == NODE_DONE_SEG)
+		counts->results += reply->stat.children;
+	else if (reply->node.kind == NODE_DEAD_SEG)
+		counts->dead += reply->stat.children;
+	else if (reply->node.kind == NODE_TASK)
+		counts->oldest_ctime_ms = reply->stat.ctime_ms;
+	for (int i = 0; i < reply->child_count; i++)
+		if (reply->children[i].kind == NODE_DONE_SEG || reply->children[i].kind == NODE_DEAD_SEG)
+			plan_exists(&list->call->plan, 0, reply->arg, reply->children[i], false);
+}
+
+/* ---- describing ---- */
+
+static void
+add_workers(json_t *item, const struct tree *tree, const struct queue *queue)
+{
+	const struct place_class any = { .queue = queue->name };
+	int64_t workers = 0, slots = 0, free_slots = 0, done = 0, failed = 0;
+
+	for (const struct worker *worker = tree->workers; worker; worker = worker->hh.next) {
+		if (worker->live != LIVE_PRESENT)
+			continue;
+		for (int i = 0; i < worker->tally_count; i++)
+			if (strcmp(worker->tallies[i].queue, queue->name) == 0) {
+				done += (int64_t)worker->tallies[i].done;
+				failed += (int64_t)worker->tallies[i].failed;
+			}
+		if (worker->draining || worker->unhealthy || place_allowed(&any, &worker->place, NULL) != REFUSAL_NONE)
+			continue;
+		workers++;
+		slots += worker->slots;
+		free_slots += worker->place.load.free > 0 ? worker->place.load.free / UNIT : 0;
+	}
+	put_int(item, "workers", workers);
+	put_int(item, "slots", slots);
+	put_int(item, "free_slots", free_slots);
+	put_int(item, "done", done);
+	put_int(item, "failed", failed);
+}
+
+static void
+add_pause(json_t *item, const struct tree *tree, const struct queue *queue, const struct snapshot_queue *record)
+{
+	put_string_or_null(item, "paused_by", record->pause.by);
+	put_string_or_null(item, "paused_reason", record->pause.reason);
+	put_time(item, "paused_at", record->paused_ms);
+	if (queue->pause_end_ms != NEVER) {
+		put_time(item, "paused_until", record->paused_ms + record->pause.for_ms);
+		put_ms(item, "paused_left_seconds", queue->pause_end_ms - tree->now_ms);
+	}
+}
+
+static json_t *
+describe_queue(const struct tree *tree, const struct queue_summary *counts)
+{
+	const struct queue *queue = counts->queue;
+	const char *config = counts->record->json;
+	const enum reason reason = !counts->next && counts->inbox ? waiting_in_inbox(tree) : counts->reason;
+	const int64_t oldest_ms = counts->oldest_ctime_ms ? clock_age(tree, counts->oldest_ctime_ms) : -1;
+	json_t *item = json_object();
+
+	put_string(item, "name", queue->name);
+	put_bool(item, "paused", queue->paused);
+	if (queue->paused)
+		add_pause(item, tree, queue, counts->record);
+	if (counts->record->conf.deleting)
+		put_bool(item, "deleting", true);
+	put_string(item, "unreadable", unreadable_part(tree, queue));
+	put_string_or_null(item, "reason", reason == REASON_READY ? NULL : reason_word(reason));
+	put_int(item, "waiting", counts->live - counts->running - counts->held);
+	put_int(item, "held", counts->held);
+	put_int(item, "blocked", counts->blocked);
+	put_int(item, "delayed", counts->delayed);
+	put_int(item, "running", counts->running);
+	put_int(item, "inbox", counts->inbox);
+	put_int(item, "results", counts->results);
+	put_int(item, "dead", counts->dead);
+	add_workers(item, tree, queue);
+	put_int(item, "slots_wanted", demand_slots(queue));
+	put_int(item, "weight", queue->round.weight);
+	put_int(item, "max_running", queue->round.limit);
+	put_int(item, "max_waiting", counts->record->conf.waiting_max);
+	put_string(item, "policy",
+	    policy_word(queue->round.policy != POLICY_UNSET ? queue->round.policy : POLICY_DEFAULT));
+	if (oldest_ms >= 0)
+		put_ms(item, "oldest_seconds", oldest_ms);
+	put_time(item, "oldest", counts->oldest_ctime_ms);
+	put_time(item, "changed", counts->record->mtime_ms);
+	if (config && *config)
+		put_json(item, "config", config, strlen(config));
+	return item;
+}
+
+static int
+compare_queues(const void *a, const void *b)
+{
+	return strcmp(((const struct queue_summary *)a)->queue->name, ((const struct queue_summary *)b)->queue->name);
+}
+
+int
+describe_queues(struct zkq_call *call, const struct tree_snapshot *snapshot, bool with_age, json_t **array)
+{
+	static const struct snapshot_queue unreadable;
+	const char *only = get_string(call->request, "queue");
+	const struct tree *tree = tree_snapshot_tree(snapshot);
+	struct queue_list list = { call, snapshot, xcalloc(HASH_COUNT(tree->queues), sizeof *list.items), 0 };
+
+	for (const struct queue *queue = tree->queues; queue; queue = queue->hh.next) {
+		const struct snapshot_queue *record;
+
+		if (!call_sees_queue(call, queue->name))
+			continue;
+		HASH_FIND_STR(snapshot->queues, queue->name, record);
+		if (!record && unreadable_part(tree, queue))
+			record = &unreadable;
+		if (record && !queue->gone && !record->conf.deleted && (!only || strcmp(queue->name, only) == 0))
+			add_queue(&list, queue, record, with_age);
+	}
+	observer_evaluate(snapshot->observer, find_reasons, &list);
+	demand_update(tree_snapshot_tree(snapshot));
+	const int error = call_read(call, on_count, &list);
+	qsort(list.items, list.count, sizeof *list.items, compare_queues);
+	*array = json_array();
+	for (size_t i = 0; error == ZKQ_OK && i < list.count; i++)
+		add_value(*array, describe_queue(tree, &list.items[i]));
+	free(list.items);
+	return error;
+}
+
+int
+queue_read_all(struct zkq_call *call, json_t **array)
+{
+	struct tree_snapshot snapshot = { .conf.segments_max = get_bool(call->request, "brief") ? 1 : 0 };
+	int error = tree_snapshot_load(call, &snapshot);
+
+	if (error == ZKQ_OK)
+		error = describe_queues(call, &snapshot, true, array);
+	else
+		*array = json_array();
+	tree_snapshot_free(&snapshot);
+	if (error != ZKQ_OK || json_array_size(*array))
+		return error;
+	if (get_string(call->request, "queue"))
+		return ZKQ_ENOQUEUE;
+	return call_is_limited(call) ? call_fail_no_visible_queue(call) : ZKQ_OK;
+}
+
+static int
+list_queues(struct zkq_call *call, const json_t *request)
+{
+	json_t *queues;
+	const int error = queue_read_all(call, &queues);
+
+	for (size_t i = 0; i < json_array_size(queues); i++)
+		call_emit(call, json_incref(json_array_get(queues, i)));
+	json_decref(queues);
+	return error;
+}
+
+const struct method method_queue_list = {
+	.name = "queue.list",
+	.params =
+	    (const struct param[]){
+		{ "brief", .type = PARAM_BOOLEAN, .console = true },
+		{ "queue", PARAM_STRING, .check = check_queue_name },
+		{ 0 },
+	    },
+	.run = list_queues,
+	.reads = true,
+	.items = true,
+};

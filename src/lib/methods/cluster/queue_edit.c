@@ -1,0 +1,595 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * queue_edit.c: creates, configures, pauses and deletes queues.
+ */
+#include "config.h"
+
+#include <string.h>
+
+#include "core/placement/policy.h"
+#include "lib/handle/connect.h"
+#include "lib/handle/method.h"
+#include "lib/methods/cluster/queue.h"
+#include "lib/methods/cluster/worker.h"
+#include "zk/acl.h"
+#include "zk/trust.h"
+
+#define PAUSE_MAX_MS (366LL * 86400000)
+#define KEEP_MIN_MS 60000
+#define KEEP_MAX_MS (3660LL * 86400000)
+#define RUNNING_MAX 1000000000
+#define DELETE_POLL_MS 100
+/* The wait for a deletion while no dispatcher runs that could carry it out. */
+#define NO_DISPATCHER_WAIT_MS 1000
+
+#define QUEUE_PARAM \
+	{ \
+		"queue", PARAM_STRING, .required = true, .check = check_queue_name \
+	}
+
+#define HOOK_PARAMS \
+	{ "on_fail", PARAM_STRING, .check = check_command }, { "on_done", PARAM_STRING, .check = check_command }, \
+	    { "on_end", PARAM_STRING, .check = check_command }, \
+	{ \
+		"notify", PARAM_STRINGS, .max = NOTIFY_MAX, .check = check_target \
+	}
+
+static const char *
+check_command(const char *text)
+{
+	return !*text || hook_command_ok(text) ? NULL : HOOK_COMMAND_PHRASE;
+}
+
+static const char *
+check_target(const char *text)
+{
+	return notify_target_ok(text) ? NULL : NOTIFY_TARGET_PHRASE;
+}
+
+/* Returns the hooks of a request in the form of queue_text_set(). */
+static struct hooks
+requested_hooks(const json_t *request)
+{
+	const json_t *targets = json_object_get(request, "notify");
+	struct hooks hooks = { .on_fail = get_string(request, "on_fail"),
+		.on_done = get_string(request, "on_done"),
+		.on_end = get_string(request, "on_end"),
+		.notify_count = targets ? (int)json_array_size(targets) : -1 };
+
+	for (int i = 0; i < hooks.notify_count; i++)
+		hooks.notify[i] = json_string_value(json_array_get(targets, (size_t)i));
+	return hooks;
+}
+
+/* The znode of a queue. */
+struct config {
+	struct arena *arena;
+	bool tree_exists;
+	enum rc rc;
+	int32_t version;
+	const char *text;
+	size_t len;
+	bool valid;
+	struct rec_queue record; /* zero unless valid */
+};
+
+static void
+on_config(void *context, const struct zk_reply *reply)
+{
+	struct config *config = context;
+	struct record record;
+	const char *why;
+
+	if (reply->node.kind == NODE_ROOT) {
+		config->tree_exists = reply->rc == RC_OK;
+		return;
+	}
+	config->rc = reply->rc;
+	if (reply->rc != RC_OK)
+		return;
+	config->version = reply->stat.version;
+	config->len = reply->record.bytes.len;
+	config->text = arena_copy(config->arena, reply->record.bytes.data, config->len);
+	config->valid = record_decode(config->arena, REC_QUEUE, config->text, config->len, &record, &why);
+	if (config->valid)
+		config->record = record.queue;
+}
+
+/* Returns ZKQ_ENOQUEUE if the queue does not exist. */
+static int
+read_config(struct zkq_call *call, const char *name, struct config *config)
+{
+	*config = (struct config){ .arena = &call->arena };
+	plan_exists(&call->plan, 0, 0, node_plain(NODE_ROOT), false);
+	plan_get(&call->plan, 0, 0, node_of_queue(NODE_QUEUE, name), REC_BYTES, false);
+	const int error = call_read(call, on_config, config);
+	if (error == ZKQ_OK && config->rc == RC_NONODE)
+		return config->tree_exists ? ZKQ_ENOQUEUE : ZKQ_ENOTREE;
+	return error != ZKQ_OK ? error : error_of_rc(config->rc);
+}
+
+/* ---- creating ---- */
+
+/* The remains of a queue with the same name, which was either deleted or partly created by hand. */
+struct remains {
+	enum rc retired_rc;
+	int32_t retired_version;
+	uint32_t first_segment;
+	bool has_part[QUEUE_PARTS];
+	bool used; /* the queue may have had tasks outside its inbox, so completing it could reuse an id */
+};
+
+static void
+on_remains(void *context, const struct zk_reply *reply)
+{
+	struct remains *remains = context;
+	const struct znode_stat *stat = &reply->stat;
+
+	if (reply->node.kind == NODE_RETIRED) {
+		remains->retired_rc = reply->rc;
+		remains->retired_version = stat->version;
+		remains->first_segment = reply->rc == RC_OK && !reply->bad ? reply->record.tail.tail : 0;
+	}
+	if (reply->rc == RC_NONODE)
+		return;
+	remains->used |= reply->node.kind == NODE_TASKS;
+	for (int i = 0; i < QUEUE_PARTS; i++) {
+		if (queue_part(reply->node.queue, i).kind != reply->node.kind)
+			continue;
+		remains->has_part[i] = true;
+		/* The pzxid of a znode that has never had a child is that of its own creation. */
+		if (reply->rc != RC_OK ||
+		    (reply->node.kind != NODE_INBOX && (stat->children || stat->pzxid != stat->czxid)))
+			remains->used = true;
+	}
+}
+
+/* Plans one transaction that creates the whole queue, so that no client sees it incomplete. */
+static void
+plan_creation(struct plan *plan, const char *name, const struct hooks *hooks, const struct config *config,
+    const struct remains *remains)
+{
+	static const enum node_kind segments[] = { NODE_SEGMENT, NODE_RETRY_SEG, NODE_DONE_SEG, NODE_DEAD_SEG };
+	const struct record defaults = { .kind = REC_QUEUE,
+		.queue = { .hooks = *hooks,
+		    .retain_age_ms = RETAIN_AGE_MS,
+		    .retain_count = RETAIN_COUNT,
+		    .retain_bytes = RETAIN_BYTES,
+		    .waiting_max = WAITING_DEFAULT_MAX } };
+	const struct record tail = { .kind = REC_TAIL, .tail.tail = remains->first_segment };
+	const struct node queue = node_of_queue(NODE_QUEUE, name);
+	struct zk_request *multi = plan_multi(plan, "create-queue", 0, 0);
+
+	if (config->rc == RC_NONODE)
+		add_create(plan, multi, queue, 0, &defaults);
+	else if (config->len == 0)
+		add_set(plan, multi, queue, config->version, &defaults);
+	else
+		add_check(plan, multi, queue, config->version);
+	add_create(plan, multi, node_of_queue(NODE_TASKS, name), 0, &tail);
+	for (int i = 0; i < QUEUE_PARTS; i++)
+		if (!remains->has_part[i])
+			add_create(plan, multi, queue_part(name, i), 0, NULL);
+	for (size_t i = 0; i < sizeof segments / sizeof *segments; i++)
+		add_create(plan, multi, node_of_segment(segments[i], name, remains->first_segment), 0, NULL);
+	if (remains->retired_rc == RC_OK)
+		add_check(plan, multi, node_of_queue(NODE_RETIRED, name), remains->retired_version);
+}
+
+static int
+read_remains(struct zkq_call *call, const char *name, const struct config *config, struct remains *remains)
+{
+	*remains = (struct remains){ .used = config->len && !config->valid };
+	if (config->rc == RC_OK) {
+		plan_sync(&call->plan, 0, 0, node_of_queue(NODE_QUEUE, name));
+		plan_exists(&call->plan, 0, 0, node_of_queue(NODE_TASKS, name), false);
+		for (int i = 0; i < QUEUE_PARTS; i++)
+			plan_exists(&call->plan, 0, 0, queue_part(name, i), false);
+	}
+	plan_get(&call->plan, 0, 0, node_of_queue(NODE_RETIRED, name), REC_TAIL, false);
+	const int error = call_read(call, on_remains, remains);
+	if (error == ZKQ_OK && remains->used)
+		return ZKQ_EEXIST;
+	return error != ZKQ_OK || remains->retired_rc == RC_NONODE ? error : error_of_rc(remains->retired_rc);
+}
+
+/* A search of the root's record for an access key of one queue. */
+struct key_search {
+	struct arena *arena;
+	const char *queue;
+	const char *found; /* the name of such a key, or NULL */
+};
+
+static void
+on_root_keys(void *context, const struct zk_reply *reply)
+{
+	struct key_search *search = context;
+	struct keys keys = { 0 };
+
+	if (reply->kind != REQ_GET || reply->rc != RC_OK)
+		return;
+	acl_read_keys(&keys, reply->record.bytes.data, reply->record.bytes.len, "");
+	for (int i = 0; i < keys.count; i++) {
+		const char *id = keys.list[i].id;
+
+		if (strcmp(keys.list[i].queue, search->queue) == 0 && !acl_is_placeholder(id))
+			search->found = arena_copy(search->arena, id, strcspn(id, ":"));
+	}
+	acl_free_keys(&keys);
+}
+
+/* Sets *key to the name of an access key that the tree lists for the queue, or to NULL. */
+static int
+find_queue_key(struct zkq_call *call, const char *name, const char **key)
+{
+	struct key_search search = { .arena = &call->arena, .queue = name };
+
+	plan_sync(&call->plan, 0, 0, node_plain(NODE_ROOT));
+	plan_get(&call->plan, 0, 0, node_plain(NODE_ROOT), REC_BYTES, false);
+	const int error = call_read(call, on_root_keys, &search);
+	*key = search.found;
+	return error;
+}
+
+/* old_key is the result of find_queue_key(). Unless it is NULL, the queue is not created. */
+static int
+create_with_hooks(struct zkq_call *call, const char *name, const struct hooks *hooks, const char *old_key)
+{
+	struct config config;
+	struct remains remains;
+	enum rc rc;
+
+	do {
+		int error = read_config(call, name, &config);
+
+		if (config.record.deleted || config.record.deleting) {
+			put_string(call->error, "code", "Deleting");
+			return call_fail(call, ZKQ_EBUSY, "%s: a queue with this name is still being deleted", name);
+		}
+		if (error == ZKQ_OK || error == ZKQ_ENOQUEUE)
+			error = read_remains(call, name, &config, &remains);
+		if (error != ZKQ_OK)
+			return error;
+		if (old_key) {
+			put_string(call->error, "code", "InUse");
+			put_format(call->error, "hint", "remove it with 'zkq admin key %s --remove'", old_key);
+			return call_fail(call, ZKQ_EBUSY,
+			    "%s: not created: the access key '%s' of an earlier queue would open it", name, old_key);
+		}
+		plan_creation(&call->plan, name, hooks, &config, &remains);
+		if ((error = call_result(call, &rc)) != ZKQ_OK)
+			return error;
+		/* Start over if a record has changed, or if our server did not know the queue yet. */
+	} while (rc == RC_BADVERSION || (rc == RC_NODEEXISTS && config.rc == RC_NONODE));
+	if (rc == RC_NODEEXISTS)
+		return ZKQ_EEXIST;
+	return rc == RC_NONODE ? ZKQ_ENOTREE : error_of_rc(rc);
+}
+
+int
+queue_create(struct zkq_call *call, const char *name)
+{
+	return create_with_hooks(call, name, &(struct hooks){ 0 }, NULL);
+}
+
+static const char *
+null_if_empty(const char *text)
+{
+	return text && *text ? text : NULL;
+}
+
+static int
+create_queue(struct zkq_call *call, const json_t *request)
+{
+	const char *name = get_string(request, "queue"), *old_key;
+	struct hooks hooks = requested_hooks(request);
+
+	hooks.on_fail = null_if_empty(hooks.on_fail);
+	hooks.on_done = null_if_empty(hooks.on_done);
+	hooks.on_end = null_if_empty(hooks.on_end);
+	/* The keys are read before the queue, so that those of a queue that was just created never count as old. */
+	int error = find_queue_key(call, name, &old_key);
+	if (error == ZKQ_OK)
+		error = create_with_hooks(call, name, &hooks, old_key);
+	put_string(call->reply, "name", name);
+	return error == ZKQ_EEXIST ? call_fail(call, error, "%s: the queue already exists", name) : error;
+}
+
+/* ---- configuring ---- */
+
+/* Returns the new text of the record, config->text if there is nothing to change, or NULL if it is not an object. */
+typedef const char *edit_fn(struct zkq_call *call, const struct config *config);
+
+/* Edits the record of the requested queue, and adds its "name" to the reply. */
+static int
+edit_config(struct zkq_call *call, edit_fn *edit)
+{
+	const char *name = get_string(call->request, "queue");
+	struct config config;
+	enum rc rc;
+
+	put_string(call->reply, "name", name);
+	do {
+		int error = read_config(call, name, &config);
+		if (error != ZKQ_OK)
+			return error;
+		const char *text = edit(call, &config);
+		if (!text)
+			return call_fail(call, ZKQ_EINVAL, "%s: its record is not a JSON object; see 'zkq admin fsck'",
+			    name);
+		if (text == config.text)
+			return ZKQ_OK;
+		add_set(&call->plan, plan_multi(&call->plan, "configure", 0, 0), node_of_queue(NODE_QUEUE, name),
+		    config.version, &(struct record){ .kind = REC_BYTES, .bytes = { text, strlen(text) } });
+		if ((error = call_result(call, &rc)) != ZKQ_OK)
+			return error;
+	} while (rc == RC_BADVERSION || rc == RC_UNKNOWN);
+	return rc == RC_NONODE ? ZKQ_ENOQUEUE : error_of_rc(rc);
+}
+
+static const char *
+edit_settings(struct zkq_call *call, const struct config *config)
+{
+	struct rec_queue settings = { .weight = (int)get_int(call->request, "weight", 0),
+		.limit = get_int(call->request, "max_running", -1),
+		.retain_age_ms = get_ms(call->request, "keep_seconds", 0),
+		.hooks = requested_hooks(call->request) };
+
+	policy_parse(get_string(call->request, "policy"), &settings.policy);
+	return queue_text_set(&call->arena, config->text, &settings, call->handle->by, link_wall_ms());
+}
+
+static int
+set_queue(struct zkq_call *call, const json_t *request)
+{
+	static const char *const members[] = { "weight", "max_running", "policy", "keep_seconds", "on_fail", "on_done",
+		"on_end", "notify" };
+	int given = 0;
+
+	put_string(call->reply, "name", get_string(request, "queue"));
+	for (size_t i = 0; i < sizeof members / sizeof *members; i++)
+		given += json_object_set(call->reply, members[i], json_object_get(request, members[i])) == 0;
+	if (!given)
+		return call_fail(call, ZKQ_EREQUEST,
+		    "nothing to change: set the weight, policy, retention, hooks or maximum of running tasks");
+	return edit_config(call, edit_settings);
+}
+
+/* ---- pausing ---- */
+
+struct pause_znode {
+	enum rc rc;
+	int32_t version;
+};
+
+static void
+on_pause_znode(void *context, const struct zk_reply *reply)
+{
+	if (reply->kind == REQ_EXISTS)
+		*(struct pause_znode *)context = (struct pause_znode){ reply->rc, reply->stat.version };
+}
+
+/* Reads the current version of a queue's pause znode, which may be missing. */
+static int
+read_pause_znode(struct zkq_call *call, struct node node, struct pause_znode *znode)
+{
+	struct config config;
+	int error = read_config(call, node.queue, &config);
+
+	if (error != ZKQ_OK || config.record.deleted)
+		return error != ZKQ_OK ? error : ZKQ_ENOQUEUE;
+	plan_sync(&call->plan, 0, 0, node);
+	plan_exists(&call->plan, 0, 0, node, false);
+	error = call_read(call, on_pause_znode, znode);
+	return error != ZKQ_OK || znode->rc == RC_NONODE ? error : error_of_rc(znode->rc);
+}
+
+/*
+ * Writes the pause znode of the requested queue, and creates it if it is missing. A NULL record ends the pause.
+ *
+ * After an unknown outcome, the write is repeated with the same version. If that conflicts, then either the first write
+ * was applied, or another client has written since this call began. Both count as success, and the newer data stays.
+ */
+static int
+write_pause(struct zkq_call *call, const struct record *record)
+{
+	const char *name = get_string(call->request, "queue");
+	const struct node node = node_of_queue(NODE_QUEUE_PAUSE, name);
+	struct pause_znode znode = { 0 };
+	enum rc rc = RC_OK;
+
+	put_string(call->reply, "name", name);
+	put_bool(call->reply, "paused", record != NULL);
+	do {
+		const bool repeated = rc == RC_UNKNOWN;
+		int error = repeated ? ZKQ_OK : read_pause_znode(call, node, &znode);
+		if (error != ZKQ_OK)
+			return error;
+		struct zk_request *multi = plan_multi(&call->plan, "pause", 0, 0);
+		if (znode.rc == RC_NONODE)
+			add_create(&call->plan, multi, node, 0, record);
+		else
+			add_set(&call->plan, multi, node, znode.version, record);
+		if ((error = call_result(call, &rc)) != ZKQ_OK)
+			return error;
+		if (repeated && (rc == RC_BADVERSION || rc == RC_NODEEXISTS))
+			return ZKQ_OK;
+	} while (rc == RC_BADVERSION || rc == RC_NONODE || rc == RC_NODEEXISTS || rc == RC_UNKNOWN);
+	return error_of_rc(rc);
+}
+
+static int
+pause_queue(struct zkq_call *call, const json_t *request)
+{
+	const struct record record = { .kind = REC_PAUSE,
+		.pause = { get_ms(request, "for_seconds", 0), call->handle->by, get_string(request, "reason") } };
+	const int error = write_pause(call, &record);
+
+	json_object_set(call->reply, "for_seconds", json_object_get(request, "for_seconds"));
+	return error;
+}
+
+static int
+resume_queue(struct zkq_call *call, const json_t *request)
+{
+	return write_pause(call, NULL);
+}
+
+/* ---- deleting ---- */
+
+static void
+count_schedules(void *context, const struct zk_reply *reply)
+{
+	for (int i = 0; reply->rc == RC_OK && i < reply->child_count; i++)
+		*(json_int_t *)context += reply->children[i].kind == NODE_SCHEDULE;
+}
+
+/* Adds "empty" and "contents" to the reply. Unless the request has "force", refuses a queue that is in use. */
+static int
+check_contents(struct zkq_call *call, const json_t *queue)
+{
+	const char *name = get_string(queue, "name");
+	const json_int_t waiting = get_int(queue, "waiting", 0) + get_int(queue, "held", 0);
+	const json_int_t running = get_int(queue, "running", 0), inbox = get_int(queue, "inbox", 0);
+	const json_int_t results = get_int(queue, "results", 0), dead = get_int(queue, "dead", 0);
+	json_int_t schedules = 0;
+
+	plan_list(&call->plan, 0, 0, node_of_queue(NODE_SCHEDULES, name), false);
+	const int error = call_read(call, count_schedules, &schedules);
+	const bool empty = waiting + running + inbox + results + dead + schedules == 0;
+	put_string(call->reply, "name", name);
+	put_bool(call->reply, "empty", empty);
+	json_t *contents = put_value(call->reply, "contents",
+	    json_pack("{sI sI sI sI sI sI}", "waiting", waiting, "running", running, "inbox", inbox, "results", results,
+		"dead", dead, "schedules", schedules));
+	const char *schedules_text = "";
+	if (schedules)
+		schedules_text = arena_printf(&call->arena, ", %lld schedule%s", schedules, schedules == 1 ? "" : "s");
+	put_format(contents, "summary",
+	    "%lld waiting, %lld running, %lld in the inbox, %lld result%s, %lld dead letter%s%s", waiting, running,
+	    inbox, results, results == 1 ? "" : "s", dead, dead == 1 ? "" : "s", schedules_text);
+	if (error != ZKQ_OK || get_bool(call->request, "force"))
+		return error;
+	if (get_string(queue, "unreadable"))
+		return call_fail(call, ZKQ_ENOAUTH, "%s: not removed: not allowed to read %s", name,
+		    get_string(queue, "unreadable"));
+	const bool is_default = strcmp(name, "default") == 0;
+	if (!is_default && (empty || get_bool(queue, "deleting")))
+		return ZKQ_OK;
+	put_string(call->error, "code", "InUse");
+	if (is_default)
+		return call_fail(call, ZKQ_EBUSY,
+		    "default: not removed without --force, because it receives the tasks that name no queue");
+	put_format(call->error, "hint", "'zkq queue remove --force %s' also removes its contents", name);
+	return call_fail(call, ZKQ_EBUSY, "%s: not removed: %s", name, get_string(contents, "summary"));
+}
+
+static const char *
+edit_deleting(struct zkq_call *call, const struct config *config)
+{
+	const bool force = get_bool(call->request, "force");
+
+	if (config->record.deleted || (config->record.deleting && (config->record.delete_force || !force)))
+		return config->text;
+	return queue_text_deleting(&call->arena, config->text, force, call->handle->by, link_wall_ms());
+}
+
+/* Returns ZKQ_ENOQUEUE when the leader has deleted the queue. */
+static int
+wait_for_deletion(struct zkq_call *call)
+{
+	struct config config;
+	json_t *dispatchers;
+	int error = describe_dispatchers(call, &dispatchers);
+
+	put_int(call->reply, "dispatchers", (int64_t)json_array_size(dispatchers));
+	if (json_array_size(dispatchers) == 0 && call->timeout_ms > NO_DISPATCHER_WAIT_MS)
+		call_set_timeout(call, NO_DISPATCHER_WAIT_MS);
+	json_decref(dispatchers);
+	while (error == ZKQ_OK && (error = call_sleep(call, DELETE_POLL_MS)) == ZKQ_OK) {
+		error = read_config(call, get_string(call->request, "queue"), &config);
+		/* A new queue has taken the name. */
+		if (error == ZKQ_OK && config.valid && !config.record.deleting && !config.record.deleted)
+			return ZKQ_ENOQUEUE;
+	}
+	return error;
+}
+
+static int
+remove_queue(struct zkq_call *call, const json_t *request)
+{
+	json_t *queues;
+	int error = queue_read_all(call, &queues);
+
+	/* The hints of the other errors would suggest steps that fail without the admin key. */
+	if ((error == ZKQ_OK || error == ZKQ_ENOQUEUE) && call_is_limited(call)) {
+		error_put_missing_key(call->handle, call->error, "admin");
+		error = ZKQ_ENOAUTH;
+	}
+	if (error == ZKQ_OK)
+		error = check_contents(call, json_array_get(queues, 0));
+	json_decref(queues);
+	put_bool(call->reply, "removed", false);
+	put_bool(call->reply, "requested", !get_bool(request, "dry_run"));
+	if (error != ZKQ_OK || get_bool(request, "dry_run"))
+		return error;
+	error = edit_config(call, edit_deleting);
+	if (error == ZKQ_OK) {
+		error = wait_for_deletion(call);
+		if (error == ZKQ_ETIMEOUT || error == ZKQ_EUNREACHABLE)
+			return ZKQ_OK;
+	}
+	put_bool(call->reply, "removed", true);
+	return error == ZKQ_ENOQUEUE ? ZKQ_OK : error;
+}
+
+const struct method method_queue_create = {
+	.name = "queue.create",
+	.params = (const struct param[]){ QUEUE_PARAM, HOOK_PARAMS, { 0 } },
+	.run = create_queue,
+};
+
+const struct method method_queue_remove = {
+	.name = "queue.remove",
+	.params =
+	    (const struct param[]){
+		QUEUE_PARAM,
+		{ .name = "force", .type = PARAM_BOOLEAN },
+		{ .name = "dry_run", .type = PARAM_BOOLEAN },
+		{ 0 },
+	    },
+	.run = remove_queue,
+};
+
+const struct method method_queue_pause = {
+	.name = "queue.pause",
+	.params =
+	    (const struct param[]){
+		QUEUE_PARAM,
+		{ "for_seconds", PARAM_SECONDS, .min = 1, .max = PAUSE_MAX_MS },
+		{ "reason", PARAM_STRING, .check = check_remark },
+		{ 0 },
+	    },
+	.run = pause_queue,
+};
+
+const struct method method_queue_resume = {
+	.name = "queue.resume",
+	.params = (const struct param[]){ QUEUE_PARAM, { 0 } },
+	.run = resume_queue,
+};
+
+const struct method method_queue_set = {
+	.name = "queue.set",
+	.params =
+	    (const struct param[]){
+		QUEUE_PARAM,
+		{ "weight", PARAM_INTEGER, .min = 1, .max = WEIGHT_MAX },
+		{ "max_running", PARAM_INTEGER, .max = RUNNING_MAX },
+		{ "policy", PARAM_STRING, .words = "random round-robin weighted least-loaded nearest hash pack" },
+		{ "keep_seconds", PARAM_SECONDS, .min = KEEP_MIN_MS, .max = KEEP_MAX_MS },
+		HOOK_PARAMS,
+		{ 0 },
+	    },
+	.run = set_queue,
+};

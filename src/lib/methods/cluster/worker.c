@@ -1,0 +1,686 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * worker.c: lists workers and dispatchers, and drains and removes workers. A drain is the znode R/drain/<worker>, which
+ * the worker watches.
+ */
+#include "config.h"
+
+#include "lib/methods/cluster/worker.h"
+
+#include <limits.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/conf.h"
+#include "core/tree/workload.h"
+#include "core/util/alloc.h"
+#include "core/util/keywords.h"
+#include "lib/handle/method.h"
+#include "lib/methods/cluster/setting.h"
+#include "lib/methods/view/workers.h"
+
+#define DEADLINE_MAX_MS (366LL * 24 * 3600 * 1000)
+#define DRAIN_POLL_MS 500
+
+/* Adds the words of a text, which may be NULL, as an array. */
+static void
+put_words(json_t *object, const char *key, const char *text)
+{
+	json_t *words = put_value(object, key, json_array());
+	char *copy = xstrdup(text), *rest = copy;
+
+	while (rest && *rest)
+		add_string(words, strsep(&rest, " "));
+	free(copy);
+}
+
+/* ---- workers ---- */
+
+static json_t *
+describe_drain(const struct rec_drain *drain, int64_t since_ms)
+{
+	json_t *object = json_object();
+
+	put_string(object, "mode", drain_mode_word(drain->mode));
+	put_string(object, "then", drain->then_exit ? "exit" : "stay");
+	if (drain->deadline_ms)
+		put_ms(object, "deadline_seconds", drain->deadline_ms);
+	put_string(object, "by", drain->by);
+	put_string(object, "reason", drain->reason);
+	if (drain->task.token[0])
+		put_format(object, "task", "%s.%u.%s", drain->task.queue, drain->task.seg, drain->task.token);
+	if (drain->after_failure)
+		put_bool(object, "after_failure", true);
+	put_time(object, "since", since_ms);
+	return object;
+}
+
+static void
+add_report(json_t *item, const struct tree *tree, const struct worker *worker, const struct snapshot_report *seen)
+{
+	const struct rec_report *report = &seen->report;
+	const int64_t age_ms = clock_age(tree, seen->mtime_ms);
+
+	for (int i = report->streak_count - 1; i >= 0; i--)
+		if (workload_blames(tree, worker, &report->streaks[i]))
+			put_string(item, "failing", report->streaks[i].queue);
+	put_string(item, "host", report->process.host);
+	put_words(item, "keys", report->keys);
+	if (report->load1 >= 0)
+		put_real(item, "load1", report->load1);
+	if (report->cpu_busy >= 0)
+		put_real(item, "cpu_busy", report->cpu_busy);
+	if (report->mem_total_bytes) {
+		put_int(item, "mem_total_bytes", (int64_t)report->mem_total_bytes);
+		put_int(item, "mem_free_bytes", (int64_t)report->mem_free_bytes);
+	}
+	if (report->disk_total_bytes)
+		put_int(item, "disk_total_bytes", (int64_t)report->disk_total_bytes);
+	if (report->disk_free_bytes)
+		put_int(item, "disk_free_bytes", (int64_t)report->disk_free_bytes);
+	put_time(item, "reported", seen->mtime_ms);
+	if (age_ms >= 0)
+		put_ms(item, "reported_seconds", age_ms);
+	if (report->lost_after_ms > 0)
+		put_ms(item, "lost_after_seconds", report->lost_after_ms);
+}
+
+static void
+add_resources(json_t *item, const struct amounts *all, const struct amounts *taken)
+{
+	json_t *resources = put_value(item, "resources", json_object());
+
+	for (int i = 0; i < all->count; i++) {
+		const struct amount *amount = &all->list[i];
+		const double unit = strcmp(amount->name, MEMORY) == 0 ? 1 : UNIT;
+		json_t *resource = put_value(resources, amount->name, json_object());
+
+		put_real(resource, "all", (double)amount->amount / unit);
+		put_real(resource, "free", (double)(amount->amount - amount_of(taken, amount->name)) / unit);
+	}
+}
+
+/* The record lists the users in the order of the queues, separated by commas. */
+static void
+add_queues(json_t *item, const struct rec_worker *record)
+{
+	json_t *queues = put_value(item, "queues", json_array());
+	json_t *users = put_value(item, "users", json_object());
+	char *copy = xstrdup(record->users), *rest = copy;
+
+	for (int i = 0; i < record->queue_count; i++) {
+		const char *user = strsep(&rest, ",");
+
+		add_string(queues, record->queues[i]);
+		put_string(users, record->queues[i], user && *user ? user : NULL);
+	}
+	free(copy);
+}
+
+/* Adds the part of a record that is also of interest while the worker is down. */
+static void
+add_identity(json_t *item, const struct rec_worker *record)
+{
+	put_string(item, "host", record->process.host);
+	put_string(item, "version", record->version);
+	add_queues(item, record);
+	json_t *labels = put_value(item, "labels", json_object());
+	for (int i = 0; i < record->labels.count; i++)
+		put_string(labels, record->labels.list[i].name, record->labels.list[i].value);
+}
+
+static void
+add_record(json_t *item, const struct snapshot_record *seen, const struct worker *worker)
+{
+	const struct rec_worker *record = &seen->record;
+
+	add_identity(item, record);
+	put_string(item, "log", record->log);
+	put_time(item, "since", seen->ctime_ms);
+	put_string(item, "unserved", record->unserved);
+	put_string(item, "features", record->features);
+	put_string(item, "unenforced", record->unenforced);
+	add_resources(item, &record->resources, &worker->place.taken);
+	if (seen->drain.at_wall_ms)
+		put_value(item, "drain", describe_drain(&seen->drain, seen->drain.at_wall_ms));
+}
+
+static json_t *
+describe_worker(const struct tree_snapshot *snapshot, const struct worker *worker)
+{
+	const struct snapshot_report *report = tree_snapshot_report(snapshot, worker);
+	const struct snapshot_record *record = tree_snapshot_record(snapshot, worker);
+	const struct policy_worker *load = &worker->place.load;
+	const char *unhealthy_reason = record ? tree_snapshot_unhealthy(snapshot, worker) : NULL;
+	const char *state = unhealthy_reason ? "unhealthy" : "up";
+	json_t *item = json_object();
+
+	if (!record || worker->draining)
+		state = record ? "draining" : "lost";
+	/*
+	 * The worker has restarted, but keeps this earlier incarnation registered because its tasks may still be
+	 * running.
+	 */
+	if (!record && worker->live == LIVE_PRESENT && worker->draining)
+		unhealthy_reason = "processes of its previous incarnation cannot be killed";
+	put_string(item, "name", worker->name);
+	put_string(item, "state", state);
+	put_string(item, "unhealthy_reason", unhealthy_reason);
+	put_int(item, "slots", record && !record->bad ? record->record.slots : worker->slots);
+	put_real(item, "slots_used", (double)(load->free > 0 ? load->slots - load->free : load->slots) / UNIT);
+	put_int(item, "running", report ? report->report.in_use : 0);
+	put_int(item, "claims", (int64_t)worker->unresolved);
+	if (report)
+		add_report(item, tree_snapshot_tree(snapshot), worker, report);
+	if (record)
+		add_record(item, record, worker);
+	return item;
+}
+
+static int
+compare_workers(const void *a, const void *b)
+{
+	return strcmp((*(const struct worker *const *)a)->key, (*(const struct worker *const *)b)->key);
+}
+
+json_t *
+describe_workers(const struct tree_snapshot *snapshot)
+{
+	const struct worker *all = tree_snapshot_tree(snapshot)->workers;
+	const struct worker **sorted = xcalloc(HASH_COUNT(all), sizeof *sorted);
+	json_t *array = json_array();
+	size_t count = 0;
+
+	/* The leader removes an incarnation that has neither a session nor claims. */
+	for (const struct worker *worker = all; worker; worker = worker->hh.next)
+		if (worker->unresolved || tree_snapshot_record(snapshot, worker))
+			sorted[count++] = worker;
+	qsort(sorted, count, sizeof *sorted, compare_workers);
+	for (size_t i = 0; i < count; i++)
+		add_value(array, describe_worker(snapshot, sorted[i]));
+	free(sorted);
+	return array;
+}
+
+int
+worker_read_all(struct zkq_call *call, json_t **array)
+{
+	struct tree_snapshot snapshot = { .conf.no_queues = true };
+	const int error = tree_snapshot_load(call, &snapshot);
+
+	*array = error == ZKQ_OK ? describe_workers(&snapshot) : json_array();
+	tree_snapshot_free(&snapshot);
+	return error;
+}
+
+struct roster_reader {
+	struct zkq_call *call;
+	roster_fn *each;
+	void *context;
+	json_t *skipped; /* a set of names whose records are not read; may be NULL */
+	enum rc rc;      /* the result of listing the children */
+};
+
+static void
+on_roster(void *context, const struct zk_reply *reply)
+{
+	struct roster_reader *reader = context;
+
+	if (reply->kind == REQ_LIST)
+		reader->rc = reply->rc;
+	for (int i = 0; reply->rc == RC_OK && i < reply->child_count; i++)
+		if (reply->children[i].kind == NODE_ROSTER_WORKER &&
+		    !get_bool(reader->skipped, reply->children[i].worker))
+			plan_get(&reader->call->plan, 0, 0, reply->children[i], REC_WORKER, false);
+	if (reply->rc == RC_OK && reply->kind == REQ_GET && !reply->bad)
+		reader->each(reader->context, reply->node.worker, &reply->record.worker,
+		    reply->stat.version > 0 ? reply->stat.mtime_ms : 0);
+}
+
+static int
+read_roster(struct roster_reader *reader)
+{
+	plan_list(&reader->call->plan, 0, 0, node_plain(NODE_ROSTER), false);
+	const int error = call_read(reader->call, on_roster, reader);
+	return error != ZKQ_OK || reader->rc == RC_NONODE ? error : error_of_rc(reader->rc);
+}
+
+int
+worker_read_roster(struct zkq_call *call, roster_fn *each, void *context)
+{
+	return read_roster(&(struct roster_reader){ .call = call, .each = each, .context = context });
+}
+
+static void
+add_down_worker(void *array, const char *name, const struct rec_worker *record, int64_t down_ms)
+{
+	json_t *item = add_value(array, json_pack("{ss ss}", "name", name, "state", "down"));
+	put_time(item, "since", down_ms);
+	add_identity(item, record);
+}
+
+int
+worker_add_down(struct zkq_call *call, json_t *array)
+{
+	struct roster_reader reader = {
+		.call = call, .each = add_down_worker, .context = array, .skipped = json_object()
+	};
+
+	for (size_t i = 0; i < json_array_size(array); i++)
+		put_bool(reader.skipped, get_string(json_array_get(array, i), "name"), true);
+	const int error = read_roster(&reader);
+	json_decref(reader.skipped);
+	return error;
+}
+
+struct listing {
+	struct zkq_call *call;
+	json_t *items;
+	enum rc rc; /* the result of listing the children */
+};
+
+static void
+on_drain(void *context, const struct zk_reply *reply)
+{
+	struct listing *workers = context;
+	bool listed = false;
+
+	if (reply->kind == REQ_LIST)
+		workers->rc = reply->rc;
+	for (int i = 0; reply->rc == RC_OK && i < reply->child_count; i++)
+		if (reply->children[i].kind == NODE_DRAIN_WORKER)
+			plan_get(&workers->call->plan, 0, 0, reply->children[i], REC_DRAIN, false);
+	if (reply->rc != RC_OK || reply->kind != REQ_GET)
+		return;
+	json_t *drain =
+	    describe_drain(reply->bad ? &(struct rec_drain){ 0 } : &reply->record.drain, reply->stat.mtime_ms);
+	for (size_t i = 0; i < json_array_size(workers->items); i++) {
+		json_t *worker = json_array_get(workers->items, i);
+
+		if (has_string(worker, "name", reply->node.worker)) {
+			put_value(worker, "drain", json_incref(drain));
+			listed = true;
+		}
+	}
+	if (!listed)
+		add_value(workers->items,
+		    json_pack("{ss ss sO}", "name", reply->node.worker, "state", "absent", "drain", drain));
+	json_decref(drain);
+}
+
+int
+worker_add_drains(struct zkq_call *call, json_t *array)
+{
+	struct listing workers = { .call = call, .items = array };
+
+	plan_list(&call->plan, 0, 0, node_plain(NODE_DRAIN), false);
+	const int error = call_read(call, on_drain, &workers);
+	return error != ZKQ_OK || workers.rc == RC_NONODE ? error : error_of_rc(workers.rc);
+}
+
+/*
+ * Like worker_read_all(), plus all drains: also those that a worker has not seen yet, and those of absent workers. With
+ * down, it includes the workers that are only remembered.
+ */
+static int
+read_workers_and_drains(struct zkq_call *call, bool down, json_t **array)
+{
+	int error = worker_read_all(call, array);
+
+	if (error == ZKQ_OK && down)
+		error = worker_add_down(call, *array);
+	return error != ZKQ_OK ? error : worker_add_drains(call, *array);
+}
+
+/* Returns ZKQ_OK if one of the workers has this name, and otherwise ZKQ_ENOENT with a hint. */
+static int
+require_worker(struct zkq_call *call, const json_t *workers, const char *name)
+{
+	struct nearest nearest = { .wanted = name };
+
+	for (size_t i = 0; i < json_array_size(workers); i++) {
+		if (has_string(json_array_get(workers, i), "name", name))
+			return ZKQ_OK;
+		nearest_consider(&nearest, get_string(json_array_get(workers, i), "name"));
+	}
+	if (nearest.name[0])
+		put_format(call->error, "hint", "did you mean '%s'?", nearest.name);
+	else
+		put_string(call->error, "hint", "see 'zkq worker list'");
+	return call_fail(call, ZKQ_ENOENT, "%s: no such worker", name);
+}
+
+static int
+list_workers(struct zkq_call *call, const json_t *request)
+{
+	const char *name = get_string(request, "worker");
+	const bool brief = get_bool(request, "brief");
+	json_t *workers;
+
+	if (brief ? name != NULL : get_string(request, "by") != NULL)
+		return call_fail(call, ZKQ_EREQUEST,
+		    brief ? "worker: cannot be combined with brief" : "by: requires brief");
+	int error = read_workers_and_drains(call, name || brief || get_bool(request, "all"), &workers);
+	if (error == ZKQ_OK && name)
+		error = require_worker(call, workers, name);
+	if (error == ZKQ_OK && brief)
+		workers_describe_brief(workers, get_string(request, "by"), call->reply);
+	for (size_t i = 0; error == ZKQ_OK && !brief && i < json_array_size(workers); i++)
+		if (!name || has_string(json_array_get(workers, i), "name", name))
+			call_emit(call, json_incref(json_array_get(workers, i)));
+	json_decref(workers);
+	return error;
+}
+
+/* ---- draining ---- */
+
+static bool
+has_session(const json_t *worker)
+{
+	return !has_string(worker, "state", "lost") && !has_string(worker, "state", "absent") &&
+	    !has_string(worker, "state", "down");
+}
+
+static bool
+is_registered(const json_t *workers, const char *name)
+{
+	for (size_t i = 0; i < json_array_size(workers); i++)
+		if (has_string(json_array_get(workers, i), "name", name) && has_session(json_array_get(workers, i)))
+			return true;
+	return false;
+}
+
+/* Stores the drain of one worker, or removes it if record is NULL, and emits the item. */
+static int
+store_drain(struct zkq_call *call, const json_t *workers, const char *name, const struct record *record)
+{
+	const int error = call_outcome(call, setting_store(call, node_of_worker(NODE_DRAIN_WORKER, name), record));
+	const bool registered = is_registered(workers, name);
+
+	if (error != ZKQ_OK && error != ZKQ_ENOENT)
+		return call_fail(call, error, "%s: %s", name, zkq_strerror(error));
+	json_t *item = json_pack("{ss sb sb}", "name", name, "drained", record != NULL, "registered", registered);
+	if (error == ZKQ_ENOENT)
+		put_value(item, "error",
+		    json_pack("{ss ss sb}", "code", "NotDrained", "message", "is not drained", "retry_safe", true));
+	call_emit(call, item);
+	return ZKQ_OK;
+}
+
+/* Applies a drain, or NULL to resume, to the workers of the request. */
+static int
+store_drains(struct zkq_call *call, const struct record *record)
+{
+	const json_t *names = json_object_get(call->request, "workers");
+	json_t *workers;
+
+	if (json_array_size(names) == 0)
+		return call_fail(call, ZKQ_EREQUEST, "workers: expected at least one name");
+	int error = read_workers_and_drains(call, true, &workers);
+	/* An unknown name is probably mistyped, and its drain would go unnoticed. */
+	const bool must_exist = record && !get_bool(call->request, "absent");
+	for (size_t i = 0; error == ZKQ_OK && must_exist && i < json_array_size(names); i++)
+		error = require_worker(call, workers, json_string_value(json_array_get(names, i)));
+	for (size_t i = 0; error == ZKQ_OK && i < json_array_size(names); i++)
+		error = store_drain(call, workers, json_string_value(json_array_get(names, i)), record);
+	json_decref(workers);
+	return error;
+}
+
+/* Returns the names, separated by commas, of the requested workers that have not finished draining, or NULL. */
+static char *
+find_unfinished(const json_t *request, const json_t *workers)
+{
+	const json_t *names = json_object_get(request, "workers");
+	char *list = NULL;
+
+	for (size_t i = 0; i < json_array_size(names); i++) {
+		const char *name = json_string_value(json_array_get(names, i));
+		bool busy = false;
+
+		for (size_t k = 0; k < json_array_size(workers); k++) {
+			const json_t *worker = json_array_get(workers, k);
+			/* A worker can get tasks until it has reported that it drains. */
+			const bool stopped =
+			    has_string(worker, "state", "draining") && !has_string(request, "then", "exit");
+
+			if (has_string(worker, "name", name))
+				busy |= get_int(worker, "claims", 0) > 0 || (has_session(worker) && !stopped);
+		}
+		if (busy) {
+			char *longer = list ? xasprintf("%s, %s", list, name) : xstrdup(name);
+
+			free(list);
+			list = longer;
+		}
+	}
+	return list;
+}
+
+static int
+wait_until_drained(struct zkq_call *call)
+{
+	int error = ZKQ_OK;
+
+	call_set_timeout(call, get_ms(call->request, "timeout_seconds", -1));
+	while (error == ZKQ_OK) {
+		json_t *workers;
+
+		error = worker_read_all(call, &workers);
+		char *unfinished = find_unfinished(call->request, workers);
+		json_decref(workers);
+		if (!unfinished)
+			break;
+		call_fail(call, ZKQ_ETIMEOUT, "%s: has not finished in time; the drain continues", unfinished);
+		free(unfinished);
+		error = call_sleep(call, DRAIN_POLL_MS);
+	}
+	if (error == ZKQ_ETIMEOUT || error == ZKQ_EUNREACHABLE)
+		return ZKQ_ETIMEOUT;
+	json_object_clear(call->error);
+	return error;
+}
+
+static int
+drain_workers(struct zkq_call *call, const json_t *request)
+{
+	struct record record = { .kind = REC_DRAIN,
+		.drain = { .deadline_ms = get_ms(request, "deadline_seconds", 0),
+		    .then_exit = has_string(request, "then", "exit"),
+		    .reason = get_string(request, "reason"),
+		    .by = call->handle->by,
+		    .at_wall_ms = link_wall_ms() } };
+
+	drain_mode_parse(get_string(request, "mode"), &record.drain.mode);
+	const int error = store_drains(call, &record);
+	return error == ZKQ_OK && get_bool(request, "wait") ? wait_until_drained(call) : error;
+}
+
+static int
+resume_workers(struct zkq_call *call, const json_t *request)
+{
+	return store_drains(call, NULL);
+}
+
+/* ---- removing ---- */
+
+static int
+remove_worker(struct zkq_call *call, const char *name)
+{
+	int error = call_outcome(call, setting_store(call, node_of_worker(NODE_DRAIN_WORKER, name), NULL));
+
+	if (error == ZKQ_OK || error == ZKQ_ENOENT)
+		error = call_outcome(call, setting_store(call, node_of_worker(NODE_ROSTER_WORKER, name), NULL));
+	if (error != ZKQ_OK && error != ZKQ_ENOENT)
+		return call_fail(call, error, "%s: %s", name, zkq_strerror(error));
+	call_emit(call, json_pack("{ss sb}", "name", name, "removed", true));
+	return ZKQ_OK;
+}
+
+static int
+remove_workers(struct zkq_call *call, const json_t *request)
+{
+	const json_t *names = json_object_get(request, "workers");
+	json_t *workers;
+
+	if (json_array_size(names) == 0)
+		return call_fail(call, ZKQ_EREQUEST, "workers: expected at least one name");
+	int error = read_workers_and_drains(call, true, &workers);
+	for (size_t i = 0; error == ZKQ_OK && i < json_array_size(names); i++) {
+		const char *name = json_string_value(json_array_get(names, i));
+
+		error = require_worker(call, workers, name);
+		if (is_registered(workers, name))
+			error = call_fail(call, ZKQ_EBUSY,
+			    "%s: the worker is running; stop it first: zkq worker drain --then=exit --wait %s", name,
+			    name);
+	}
+	for (size_t i = 0; error == ZKQ_OK && i < json_array_size(names); i++)
+		error = remove_worker(call, json_string_value(json_array_get(names, i)));
+	json_decref(workers);
+	return error;
+}
+
+/* ---- dispatchers ---- */
+
+static unsigned long
+sequence_of(const struct node *candidate)
+{
+	const char *digits = candidate->kind == NODE_CANDIDATE ? strrchr(candidate->text, '_') : NULL;
+
+	return digits ? strtoul(digits + 1, NULL, 10) : ULONG_MAX;
+}
+
+static int
+compare_candidates(const void *a, const void *b)
+{
+	return (sequence_of(a) > sequence_of(b)) - (sequence_of(a) < sequence_of(b));
+}
+
+static json_t *
+describe_candidate(const struct zk_reply *reply)
+{
+	const struct rec_candidate record = reply->bad ? (struct rec_candidate){ 0 } : reply->record.candidate;
+	json_t *item = json_object();
+
+	put_string(item, "name", record.name ? record.name : reply->node.text);
+	put_bool(item, "is_leader", false);
+	put_string(item, "host", record.host);
+	put_string(item, "http", record.http);
+	put_time(item, "since", reply->stat.ctime_ms);
+	put_words(item, "keys", record.keys);
+	for (int i = record.known_count - 1; i >= 0; i--)
+		if (record.known[i].kind == KNOWN_UNREADABLE)
+			put_string(item, "unreadable", record.known[i].text);
+	return item;
+}
+
+/* Until all replies are in, items has a null for each candidate, in the order of the election. */
+static void
+on_candidate(void *context, const struct zk_reply *reply)
+{
+	struct listing *dispatchers = context;
+
+	if (reply->kind == REQ_LIST)
+		dispatchers->rc = reply->rc;
+	if (reply->rc == RC_OK && reply->kind == REQ_GET)
+		json_array_set_new(dispatchers->items, reply->arg, describe_candidate(reply));
+	if (reply->rc != RC_OK || reply->child_count == 0)
+		return;
+	const size_t count = (size_t)reply->child_count;
+	struct node *sorted = memcpy(xcalloc(count, sizeof *sorted), reply->children, count * sizeof *sorted);
+	qsort(sorted, count, sizeof *sorted, compare_candidates);
+	for (size_t i = 0; i < count && sequence_of(&sorted[i]) != ULONG_MAX; i++) {
+		plan_get(&dispatchers->call->plan, 0, i, sorted[i], REC_CANDIDATE, false);
+		add_value(dispatchers->items, json_null());
+	}
+	free(sorted);
+}
+
+int
+describe_dispatchers(struct zkq_call *call, json_t **array)
+{
+	struct listing dispatchers = { .call = call, .items = json_array() };
+
+	plan_list(&call->plan, 0, 0, node_plain(NODE_CANDIDATES), false);
+	const int error = call_read(call, on_candidate, &dispatchers);
+	*array = dispatchers.items;
+	for (size_t i = json_array_size(*array); i-- > 0;)
+		if (error != ZKQ_OK || json_is_null(json_array_get(*array, i)))
+			json_array_remove(*array, i);
+	if (json_array_size(*array))
+		put_bool(json_array_get(*array, 0), "is_leader", true);
+	if (error != ZKQ_OK || dispatchers.rc == RC_OK)
+		return error;
+	return dispatchers.rc == RC_NOAUTH ? ZKQ_ENOAUTH : ZKQ_ENOTREE;
+}
+
+static int
+list_dispatchers(struct zkq_call *call, const json_t *request)
+{
+	json_t *dispatchers;
+	const int error = describe_dispatchers(call, &dispatchers);
+
+	for (size_t i = 0; i < json_array_size(dispatchers); i++)
+		call_emit(call, json_incref(json_array_get(dispatchers, i)));
+	json_decref(dispatchers);
+	return error;
+}
+
+const struct method method_dispatcher_list = {
+	.name = "dispatcher.list",
+	.run = list_dispatchers,
+	.reads = true,
+	.items = true,
+};
+
+const struct method method_worker_drain = {
+	.name = "worker.drain",
+	.params =
+	    (const struct param[]){
+		{ "workers", PARAM_STRINGS, .required = true, .check = check_worker_name },
+		{ "mode", PARAM_STRING, .words = "finish requeue kill" },
+		{ "deadline_seconds", PARAM_SECONDS, .min = 1, .max = DEADLINE_MAX_MS },
+		{ "then", PARAM_STRING, .words = DRAIN_THEN_WORDS },
+		{ "reason", PARAM_STRING, .check = check_remark },
+		{ .name = "absent", .type = PARAM_BOOLEAN },
+		{ .name = "wait", .type = PARAM_BOOLEAN },
+		{ 0 },
+	    },
+	.run = drain_workers,
+	.items = true,
+};
+
+const struct method method_worker_list = {
+	.name = "worker.list",
+	.params =
+	    (const struct param[]){
+		{ .name = "all", .type = PARAM_BOOLEAN },
+		{ .name = "brief", .type = PARAM_BOOLEAN, .console = true },
+		{ .name = "by", .type = PARAM_STRING, .console = true },
+		{ "worker", PARAM_STRING, .check = check_worker_name },
+		{ 0 },
+	    },
+	.run = list_workers,
+	.reads = true,
+	.items = true,
+};
+
+static const struct param names_params[] = {
+	{ "workers", PARAM_STRINGS, .required = true, .check = check_worker_name },
+	{ 0 },
+};
+
+const struct method method_worker_remove = {
+	.name = "worker.remove",
+	.params = names_params,
+	.run = remove_workers,
+	.items = true,
+};
+
+const struct method method_worker_resume = {
+	.name = "worker.resume",
+	.params = names_params,
+	.run = resume_workers,
+	.items = true,
+};

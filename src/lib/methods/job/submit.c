@@ -1,0 +1,406 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * submit.c: the method job.submit.
+ */
+#include "config.h"
+
+#include "lib/methods/job/submit.h"
+
+#include <string.h>
+
+#include "base/foreign.h"
+#include "core/util/alloc.h"
+#include "lib/handle/connect.h"
+#include "lib/handle/method.h"
+#include "lib/methods/job/graph.h"
+#include "lib/methods/job/output_files.h"
+#include "lib/methods/job/workers.h"
+#include "lib/methods/task/dependencies.h"
+#include "lib/reader/describe.h"
+
+/*
+ * A job is written in parts, of which this many are passed to the submitter at once. If one is refused, the rest of
+ * them are sent in vain.
+ */
+#define PARTS_TOGETHER 64
+
+/* ---- validating ---- */
+
+static const char *const job_members[] = { "name", "max_running", "max_fails", "after", "after_any", "after_fail",
+	"start_at", "start_in", "start_by", "hold", "idempotency_key", "on_fail", "on_done", "on_end", "notify",
+	"retry_of", "removed_workers", "by", "at", "schedule", "scheduled_time", "missed", "stages", "shared" };
+
+static int
+check_members(struct zkq_call *call, json_t *job)
+{
+	const size_t count = sizeof job_members / sizeof *job_members;
+	const json_t *value;
+	const char *key;
+
+	json_object_foreach (job, key, value) {
+		size_t i = 0;
+
+		while (i < count && strcmp(job_members[i], key) != 0)
+			i++;
+		if (i == count)
+			return call_fail(call, ZKQ_EINVAL, "%s: not a member of a job; see zkq-api(7)", key);
+	}
+	return ZKQ_OK;
+}
+
+/* Validates a task, and returns it in its canonical form with its priority and hold, or NULL after setting *error. */
+static json_t *
+normalize_task(struct zkq_call *call, const json_t *task, enum task_source source, int *error)
+{
+	static const char *const kept[] = { "priority", "hold", "idempotency_key" };
+	struct submit_task prepared;
+
+	*error = submit_prepare(call, task, source, &prepared);
+	if (*error != ZKQ_OK)
+		return NULL;
+	json_t *normal = xcheck(json_loadb(prepared.text, prepared.len, 0, NULL));
+	for (size_t i = 0; i < sizeof kept / sizeof *kept; i++)
+		if (json_object_get(task, kept[i]))
+			json_object_set(normal, kept[i], json_object_get(task, kept[i]));
+	return normal;
+}
+
+/* Sets "index" in the error to the position, in the request, of the task that this stage was made from. */
+static void
+blame_stage(struct zkq_call *call, const json_t *job, size_t index)
+{
+	const json_t *stage = json_array_get(json_object_get(job, "stages"), index);
+
+	if (stage)
+		put_int(call->error, "index", get_int(stage, "index", (int64_t)index));
+}
+
+/*
+ * Normalizes the task of the stage at index. An index beyond the stages means the job's entry, the task that represents
+ * the job as a whole.
+ */
+static int
+normalize_stage(struct zkq_call *call, json_t *job, size_t index, const json_t *task, enum task_source source)
+{
+	json_t *stages = json_object_get(job, "stages"), *stage = json_array_get(stages, index);
+	int error;
+
+	if (stage && get_string(task, "idempotency_key"))
+		return call_fail(call, ZKQ_EINVAL,
+		    "idempotency_key: a job is accepted as a whole, so give the key to the job and not to its tasks");
+	json_t *normal = normalize_task(call, task, stage || source == TASK_TEMPLATE ? source : TASK_NEW, &error);
+	if (normal && stage) {
+		json_array_set_new(stages, index, stage = xcheck(json_copy(stage)));
+		put_value(stage, "task", normal);
+	} else if (normal) {
+		json_object_del(normal, "noop");
+		json_object_del(normal, "v");
+		json_object_del(normal, "priority"); /* normalizing a template has added the priority */
+		json_object_update_new(job, normal);
+	}
+	return error;
+}
+
+static int
+normalize_job(struct zkq_call *call, json_t *job, enum task_source source)
+{
+	json_t *stages = put_value(job, "stages", xcheck(json_copy(json_object_get(job, "stages"))));
+	json_t *tasks = json_array(), *found = json_object(), *stage;
+	size_t i;
+
+	json_array_foreach (stages, i, stage)
+		add_value(tasks,
+		    json_object_get(stage, "task") ? json_incref(json_object_get(stage, "task")) : json_null());
+	add_value(tasks, job_entry_of(job));
+	int error = source == TASK_NEW ? dependencies_find(call, tasks, found) : ZKQ_OK;
+	for (i = 0; error == ZKQ_OK && i < json_array_size(tasks); i++) {
+		error = dependencies_expand(call, tasks, i, found);
+		if (error == ZKQ_OK)
+			error = normalize_stage(call, job, i, json_array_get(tasks, i), source);
+		if (error != ZKQ_OK)
+			blame_stage(call, job, i);
+	}
+	json_decref(tasks);
+	json_decref(found);
+	return error;
+}
+
+/* A job with a service ends only when it is cancelled, which runs no hook. Sets *index to the stage of the service. */
+static const char *
+check_hooks(const json_t *job, int *index)
+{
+	const json_t *stages = json_object_get(job, "stages");
+
+	if (!get_string(job, "on_fail") && !get_string(job, "on_done") && !get_string(job, "on_end") &&
+	    !json_object_get(job, "notify"))
+		return NULL;
+	for (*index = 0; *index < (int)json_array_size(stages); ++*index)
+		if (get_string(json_object_get(json_array_get(stages, (size_t)*index), "task"), "restart"))
+			return "restart: a service never ends, so the hooks of its job would not run; "
+			       "omit one of the two";
+	return NULL;
+}
+
+static int
+compile_job(struct zkq_call *call, json_t *job, struct job_plan *plan)
+{
+	const json_t *first = json_object_get(json_array_get(json_object_get(job, "stages"), 0), "task");
+	int index;
+
+	if (!get_string(job, "name"))
+		put_string(job, "name", get_string(first, "name"));
+	const char *why = job_compile(&call->arena, job, link_wall_ms(), plan, &index);
+	if (!why)
+		why = job_check_output_files(call, json_object_get(job, "stages"), &index);
+	if (!why)
+		why = check_hooks(job, &index);
+	if (!why)
+		return ZKQ_OK;
+	blame_stage(call, job, (size_t)index);
+	return submit_reject(call, why);
+}
+
+int
+job_prepare(struct zkq_call *call, const json_t *given, enum task_source source, struct job_plan *plan,
+    json_t **numbered)
+{
+	json_t *job = xcheck(json_copy((json_t *)given));
+	int error = json_object_get(job, "stages") ? ZKQ_OK : graph_number(call, job);
+
+	if (error == ZKQ_OK && !json_is_array(json_object_get(job, "stages")))
+		error = call_fail(call, ZKQ_EINVAL, "stages: must be an array");
+	if (error == ZKQ_OK)
+		error = check_members(call, job);
+	if (error == ZKQ_OK)
+		error = normalize_job(call, job, source);
+	if (error == ZKQ_OK)
+		error = compile_job(call, job, plan);
+	if (numbered)
+		*numbered = job;
+	else
+		json_decref(job);
+	call_progress(call);
+	return error;
+}
+
+/* ---- submitting ---- */
+
+struct job_submission {
+	struct zkq_call *call;
+	const char *queue;
+	const struct job_plan *plan;
+	struct task_id id; /* the token once the job is begun, and the rest once it is accepted */
+	uint32_t *part_segs;
+	bool existed;
+	const char *conflict; /* the idempotency key belongs to a different job */
+};
+
+static void
+on_key_read(void *context, const struct zk_reply *reply)
+{
+	struct job_submission *job = context;
+	const struct rec_key *key = reply->bad ? NULL : &reply->record.key;
+
+	if (reply->rc != RC_OK)
+		return;
+	job->conflict = key_conflict(&job->call->arena, job->queue, key, job->plan->entry.key, job->plan->fingerprint);
+	job->existed = !job->conflict;
+	if (!key_is_stored(key, job->plan->entry.key))
+		return;
+	const struct task_id owner = task_id_of(job->queue, key->seg, key->token);
+	if (job->existed)
+		job->id = owner;
+	else
+		put_id(job->call->error, "existing_id", &owner);
+}
+
+/*
+ * Checks whether the job's idempotency key is already in use. The transaction that accepts the job checks it again;
+ * this read only avoids sending the members, for which the queue may have no room.
+ */
+static int
+read_key(struct job_submission *job)
+{
+	struct zkq_call *call = job->call;
+
+	if (!job->plan->entry.key)
+		return ZKQ_OK;
+	plan_get(&call->plan, 0, 0, node_of_hash(NODE_KEY, job->queue, job->plan->entry.idempotency_hash), REC_KEY,
+	    false);
+	const int error = call_read(call, on_key_read, job);
+	if (error != ZKQ_OK || !job->conflict)
+		return error;
+	return call_fail(call, error_of_refusal(&(struct answer){ .code = REFUSED_KEY }), "queue %s: %s", job->queue,
+	    job->conflict);
+}
+
+/*
+ * Submits count steps of one kind of the job protocol, such as JOB_PART or JOB_COMMIT. first is the index of the first
+ * part.
+ */
+static int
+run_steps(struct job_submission *job, enum job_step_kind kind, int first, int count)
+{
+	struct submit_task tasks[PARTS_TOGETHER];
+	int errors[PARTS_TOGETHER], error = ZKQ_OK;
+
+	for (int i = 0; i < count; i++)
+		tasks[i] = submit_job_step(kind, job->plan, job->id.token, first + i, job->part_segs);
+	json_t *items = submit_tasks(job->call, job->queue, tasks, count, errors);
+	for (int i = 0; error == ZKQ_OK && i < count; i++) {
+		const json_t *item = json_array_get(items, (size_t)i);
+		struct task_id id;
+
+		if (errors[i] == ZKQ_EUNKNOWN && kind != JOB_COMMIT) {
+			error = call_check(job->call) == ZKQ_ECANCELLED ? ZKQ_ECANCELLED : ZKQ_EUNREACHABLE;
+		} else if (errors[i] != ZKQ_OK) {
+			error = submit_fail(job->call, item, errors[i]);
+		} else if (id_parse(get_string(item, "id"), &id) && kind == JOB_PART) {
+			job->part_segs[first + i] = id.seg;
+		} else {
+			job->id = id;
+			job->existed = get_bool(item, "existed");
+		}
+	}
+	json_decref(items);
+	return error;
+}
+
+static int
+create_job(struct job_submission *job)
+{
+	const int parts = job->plan->part_count;
+	int error = run_steps(job, JOB_BEGIN, 0, 1);
+
+	if (error != ZKQ_OK)
+		return error;
+	const struct task_id begun = job->id;
+	for (int first = 0; error == ZKQ_OK && first < parts; first += PARTS_TOGETHER)
+		error =
+		    run_steps(job, JOB_PART, first, parts - first < PARTS_TOGETHER ? parts - first : PARTS_TOGETHER);
+	if (error == ZKQ_OK)
+		error = run_steps(job, JOB_COMMIT, 0, 1);
+	if (error != ZKQ_OK || job->existed) {
+		struct submission submission;
+
+		submission_start(job->call, &submission,
+		    (struct call){ .kind = CALL_ABANDON, .ids = { .ids = &begun, .count = 1 } }, NULL, NULL);
+		submission_stop(&submission);
+	}
+	return error;
+}
+
+int
+job_submit(struct zkq_call *call, const char *queue, const struct job_plan *plan, json_t *reply)
+{
+	struct job_submission job = { .call = call, .queue = queue, .plan = plan };
+	char id[ID_MAX + 1];
+
+	job.part_segs = arena_alloc(&call->arena, (size_t)plan->part_count * sizeof *job.part_segs);
+	int error = call_connect(call);
+	if (error == ZKQ_OK)
+		error = read_key(&job);
+	if (error == ZKQ_OK && !job.existed)
+		error = create_job(&job);
+	if (error == ZKQ_EFULL)
+		return call_fail(call, error,
+		    "queue %s has no room for a job of %d tasks, and none of them was accepted; try again later, or "
+		    "raise the queue's waiting_max and the dispatchers' --tree-memory",
+		    queue, plan->size);
+	if (error != ZKQ_OK)
+		return error;
+	id_write(&job.id, id);
+	put_string(reply, "id", id);
+	put_int(reply, "size", plan->size);
+	put_bool(reply, "existed", job.existed);
+	return ZKQ_OK;
+}
+
+/* ---- the method ---- */
+
+static void
+emit_member(void *call, uint32_t number, const struct rec_task *task, const char *item)
+{
+	json_t *member = json_object();
+
+	put_int(member, "member", number);
+	if (item)
+		put_bytes(member, "item", item, strlen(item));
+	put_string(member, "command", task->command);
+	put_json(member, "task", task->text, task->len);
+	call_emit(call, member);
+}
+
+static void
+emit_members(struct zkq_call *call, const json_t *numbered)
+{
+	json_t *stage;
+	size_t i;
+
+	json_array_foreach (json_object_get(numbered, "stages"), i, stage)
+		job_stage_visit(stage, emit_member, call);
+	call_progress(call);
+}
+
+static void
+warn_about_templates(struct zkq_call *call, const json_t *job)
+{
+	json_t *warnings = json_array(), *task;
+	size_t i;
+
+	json_array_extend(warnings, json_object_get(call->reply, "warnings"));
+	json_array_foreach (json_object_get(job, "tasks"), i, task) {
+		if (!json_object_get(task, "items") && !json_object_get(task, "array"))
+			continue;
+		json_t *template = xcheck(json_copy(task));
+		json_object_update_missing(template, json_object_get(job, "defaults"));
+		foreign_check_template(warnings, template);
+		json_decref(template);
+	}
+	if (json_array_size(warnings))
+		put_value(call->reply, "warnings", json_incref(warnings));
+	json_decref(warnings);
+}
+
+static int
+run_submit(struct zkq_call *call, const json_t *request)
+{
+	const char *queue = get_string(request, "queue") ? get_string(request, "queue") : "default";
+	json_t *job = xcheck(json_copy(json_object_get(request, "job"))), *numbered = NULL;
+	struct job_plan plan;
+
+	if (get_bool(request, "hold"))
+		put_bool(job, "hold", true);
+	int error = job_expand_workers(call, queue, job);
+	if (error == ZKQ_OK)
+		error = job_prepare(call, job, TASK_NEW, &plan, &numbered);
+	if (error == ZKQ_OK)
+		warn_about_templates(call, json_object_get(request, "job"));
+	if (error == ZKQ_OK && get_bool(request, "members"))
+		emit_members(call, numbered);
+	if (error == ZKQ_OK && get_bool(request, "dry_run")) {
+		put_int(call->reply, "size", plan.size);
+		put_value(call->reply, "job", json_incref(numbered));
+	} else if (error == ZKQ_OK) {
+		error = job_submit(call, queue, &plan, call->reply);
+	}
+	json_decref(numbered);
+	json_decref(job);
+	return error;
+}
+
+const struct method method_job_submit = {
+	.name = "job.submit",
+	.params =
+	    (const struct param[]){
+		{ "queue", PARAM_STRING, .check = check_queue_name },
+		{ "job", PARAM_OBJECT, .required = true },
+		{ "hold", .type = PARAM_BOOLEAN },
+		{ "dry_run", .type = PARAM_BOOLEAN },
+		{ "members", .type = PARAM_BOOLEAN },
+		{ 0 },
+	    },
+	.run = run_submit,
+	.items = true,
+	.offline = true,
+};

@@ -1,0 +1,22 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * submit.h: validates and submits jobs from within a method. zkq-api(7) describes a job under job.submit.
+ */
+#pragma once
+
+#include "core/model/job.h"
+#include "lib/methods/task/submit.h"
+
+/*
+ * Validates a job, which has either "tasks" or "stages", and compiles it. For TASK_NEW, it also looks up the tasks
+ * that the job depends on, which blocks; TASK_STORED is for stages that come from results. If numbered is not NULL, it
+ * receives a new reference to the job in its numbered form, also after an error. The plan is in the arena of the call.
+ * Returns ZKQ_OK, or an error after setting the "message" and possibly the "index" and the "field" of call->error.
+ */
+int job_prepare(struct zkq_call *call, const json_t *job, enum task_source source, struct job_plan *plan,
+    json_t **numbered);
+/*
+ * Submits a prepared job, and blocks until it has an outcome. On success, adds "id", "size" and "existed" to reply.
+ * After ZKQ_EUNKNOWN, call->error has the "id" that the job would have. After any other error, no member ever runs.
+ */
+int job_submit(struct zkq_call *call, const char *queue, const struct job_plan *plan, json_t *reply);

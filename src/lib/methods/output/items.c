@@ -1,0 +1,107 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * items.c: splits output into items at character boundaries.
+ */
+#include "config.h"
+
+#include "lib/methods/output/items.h"
+
+#include <stdlib.h>
+#include <string.h>
+#include <zlib.h>
+
+#include "base/terminal.h"
+#include "core/util/alloc.h"
+#include "core/util/utf8.h"
+
+/* Limits the items for one chunk, because an item costs far more than a line. */
+#define RUNS_MAX 16
+
+const char *const output_stream_names[2] = { "stdout", "stderr" };
+
+static void
+emit(struct output_items *items, int stream, const char *data, size_t size)
+{
+	if (size == 0)
+		return;
+	json_t *item = json_object();
+	put_string(item, "stream", items->file ? items->file : output_stream_names[stream]);
+	put_bytes(item, "data", data, size);
+	call_emit(items->call, item);
+}
+
+/*
+ * Emits each run of lines that are UTF-8, and each run of lines that are not, as one item. After RUNS_MAX runs, the
+ * rest is one item.
+ */
+static void
+emit_runs(struct output_items *items, int stream, const char *data, size_t size)
+{
+	const char *run = data, *const end = data + size;
+	bool run_is_text = true;
+	int runs = 0;
+
+	for (const char *line = data, *next; line < end && runs < RUNS_MAX; line = next) {
+		const char *newline = memchr(line, '\n', (size_t)(end - line));
+
+		next = newline ? newline + 1 : end;
+		if (utf8_ok(line, (size_t)(next - line)) == run_is_text)
+			continue;
+		emit(items, stream, run, (size_t)(line - run));
+		run = line;
+		runs++;
+		run_is_text = !run_is_text;
+	}
+	emit(items, stream, run, (size_t)(end - run));
+}
+
+/* Returns how many bytes at the end are the start of a character. */
+static size_t
+incomplete_length(const char *data, size_t size)
+{
+	unsigned character;
+	bool cut = false;
+
+	for (size_t len = 1; len < UTF8_SIZE_MAX && len <= size; len++)
+		if (terminal_decode(data + size - len, len, &character, &cut) == 0 && cut)
+			return len;
+	return 0;
+}
+
+void
+output_items_add(struct output_items *items, int stream, const char *data, size_t size)
+{
+	const size_t skipped = items->skip < size ? (size_t)items->skip : size;
+
+	if (items->file)
+		items->crc32 = (uint32_t)crc32_z(items->crc32, (const Bytef *)data, size);
+	items->skip -= skipped;
+	data += skipped;
+	size -= skipped;
+	if (items->lines) {
+		output_lines_add(items->lines, stream, items->prefix, data, size);
+		return;
+	}
+	if (items->raw) {
+		emit(items, stream, data, size);
+		return;
+	}
+	const size_t total = items->held_len[stream] + size;
+	char *text = xmalloc(total);
+
+	memcpy(text, items->held[stream], items->held_len[stream]);
+	memcpy(text + items->held_len[stream], data, size);
+	const size_t held = items->held_len[stream] = incomplete_length(text, total);
+	memcpy(items->held[stream], text + total - held, held);
+	emit_runs(items, stream, text, total - held);
+	free(text);
+}
+
+void
+output_items_flush(struct output_items *items)
+{
+	for (int i = 0; i < 2; i++) {
+		emit(items, i, items->held[i], items->held_len[i]);
+		items->held_len[i] = 0;
+	}
+}

@@ -1,0 +1,30 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * items.h: turns the output of a task into the items of task.output. By default, an item never ends within a
+ * character, and only lines that are not UTF-8 are encoded in base64, unless such lines are frequent.
+ */
+#pragma once
+
+#include "lib/methods/output/lines.h"
+
+#define UTF8_SIZE_MAX 4
+
+extern const char *const output_stream_names[2];
+
+struct output_items {
+	struct zkq_call *call;
+	const char *file;           /* "files" or "result" for these streams, which require raw; else NULL */
+	uint32_t crc32;             /* the checksum of that file */
+	bool raw;                   /* emit each piece as it is, without looking at its characters */
+	struct output_lines *lines; /* if not NULL, the items are numbered lines */
+	size_t prefix;              /* with lines: the length of the timestamp before each line of the data */
+	uint64_t skip;              /* bytes that are still to be left out */
+	/* For each stream, the start of a character whose rest has not arrived yet. */
+	char held[2][UTF8_SIZE_MAX];
+	size_t held_len[2];
+};
+
+/* stream is 0 for standard output and 1 for standard error. */
+void output_items_add(struct output_items *items, int stream, const char *data, size_t size);
+/* Emits the bytes that are held back. Call it when the output of an attempt ends. */
+void output_items_flush(struct output_items *items);

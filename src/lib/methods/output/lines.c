@@ -1,0 +1,85 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* lines.c: splits output into numbered lines. */
+#include "config.h"
+
+#include "lib/methods/output/lines.h"
+
+#include <string.h>
+
+#include "core/util/utf8.h"
+
+static bool
+is_wanted(const struct output_lines *lines, const struct open_line *line)
+{
+	return line->number && line->number >= lines->first && line->number <= lines->last;
+}
+
+static json_t *
+describe_line(const struct open_line *line, int stream, bool ended)
+{
+	json_t *object =
+	    json_pack("{sI ss}", "number", (json_int_t)line->number, "stream", stream ? "stderr" : "stdout");
+	char text[3 * LINE_TEXT_MAX + 1]; /* a replacement character takes three bytes */
+
+	/* The prefix is a time and a space, or begins with a dash if the time is unknown. */
+	if (line->prefix_len && line->prefix[0] != '-' && line->prefix[line->prefix_len - 1] == ' ')
+		put_format(object, "time", "%.*s", (int)line->prefix_len - 1, line->prefix);
+	utf8_copy(line->text, line->len, text, sizeof text);
+	put_string(object, "text", text);
+	if (line->truncated)
+		put_bool(object, "truncated", true);
+	if (!ended)
+		put_bool(object, "partial", true);
+	return object;
+}
+
+/* Progress bars rewrite their line after a carriage return. Only the last version is kept, as on a terminal. */
+static void
+extend_line(struct open_line *line, size_t prefix, const char *data, size_t size)
+{
+	for (size_t i = 0; i < size; i++) {
+		if (line->prefix_len < prefix && line->prefix_len < sizeof line->prefix) {
+			line->prefix[line->prefix_len++] = data[i];
+			continue;
+		}
+		if (line->returned && data[i] != '\r')
+			line->len = line->truncated = 0;
+		line->returned = data[i] == '\r';
+		if (!line->returned && line->len < sizeof line->text)
+			line->text[line->len++] = data[i];
+		else if (!line->returned)
+			line->truncated = true;
+	}
+}
+
+void
+output_lines_add(struct output_lines *lines, int stream, size_t prefix, const char *data, size_t size)
+{
+	struct open_line *line = &lines->open[stream];
+	json_t *batch = json_array();
+
+	for (const char *const end = data + size; data < end;) {
+		const char *newline = memchr(data, '\n', (size_t)(end - data));
+
+		if (!line->number) {
+			line->number = ++lines->count;
+			line->prefix_len = line->len = line->truncated = line->returned = 0;
+		}
+		if (is_wanted(lines, line)) {
+			extend_line(line, prefix, data, (size_t)((newline ? newline : end) - data));
+			add_value(batch, describe_line(line, stream, newline != NULL));
+		}
+		if (newline)
+			line->number = 0;
+		data = newline ? newline + 1 : end;
+	}
+	if (json_array_size(batch))
+		call_emit(lines->call, json_pack("{si sO}", "attempt", lines->attempt, "lines", batch));
+	json_decref(batch);
+}
+
+bool
+output_lines_complete(const struct output_lines *lines)
+{
+	return lines->count >= lines->last && !is_wanted(lines, &lines->open[0]) && !is_wanted(lines, &lines->open[1]);
+}

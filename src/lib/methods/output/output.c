@@ -1,0 +1,877 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * output.c: the method task.output.
+ *
+ * An attempt writes its output to the disk of its worker, which serves it over HTTP. The result contains only the tail,
+ * which is used if the worker cannot be reached, or if it holds the whole output.
+ *
+ * The connection is read once per turn of the event loop, and the items are delivered before the next turn. A slow
+ * consumer therefore slows the download, and no more than one read is buffered.
+ */
+#include "config.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "core/model/retry.h"
+#include "core/util/alloc.h"
+#include "lib/handle/method.h"
+#include "lib/handle/submission.h"
+#include "lib/methods/output/fetch.h"
+#include "lib/reader/describe.h"
+#include "lib/reader/get.h"
+#include "lib/reader/members.h"
+#include "lib/reader/resolve.h"
+
+#define PAUSE_MIN_MS 25        /* most short tasks have ended by then, so their claim is never searched for */
+#define SEARCH_PAUSE_MS 2000   /* the longest pause between searches for the claim, which cost a listing per worker */
+#define GET_PAUSE_MS 1000      /* the longest pause between reads of the task */
+#define RECONNECT_PAUSE_MS 250 /* the longest pause between requests to a worker that answers */
+#define SILENCE_MS 3000        /* after this much silence, check whether the attempt still runs */
+#define FINAL_SILENCE_MS 5000  /* after this much silence, give up if no new output is expected */
+#define NUMBER_MAX 1000000
+#define ENOUGH_LINES 1 /* not an error of zkq.h: the wanted lines have been delivered */
+
+enum source {
+	SOURCE_NONE,    /* no output was found */
+	SOURCE_WORKER,  /* all of the output, from the worker or the result */
+	SOURCE_PARTIAL, /* the download could not be completed */
+	SOURCE_TAIL,    /* only the tail in the result */
+	SOURCE_ALTERED, /* nothing, because only the tail remains, and get_exact_tail() refuses it */
+	SOURCE_DROPPED, /* all that the worker has stored, but it dropped some */
+};
+
+struct claim_place {
+	char worker[WORKER_NAME_MAX + 1];
+	int attempt; /* 0 = no worker has the task */
+};
+
+struct output {
+	struct zkq_call *call;
+	struct task_id id;
+	struct fetch_options options;
+	int wanted_attempt; /* 0 = the last one, or with follow all of them */
+	bool may_restart;   /* the task may be a service */
+	struct fetch fetch;
+	struct output_items items;
+	struct claim_place claim;
+	json_t *task; /* owned; NULL until it has been read or has ended */
+	bool final;   /* no output is expected beyond what the worker has now */
+	int missed;   /* earlier attempts whose worker could not be reached */
+	int error;    /* ends the method */
+};
+
+static bool
+follows_all_attempts(const struct output *output)
+{
+	return output->options.follow && !output->wanted_attempt;
+}
+
+static int
+last_attempt(const struct output *output)
+{
+	return (int)get_int(output->task, "attempt", 0);
+}
+
+static bool
+has_ended(const struct output *output)
+{
+	return json_object_get(output->task, "dead") != NULL;
+}
+
+static uint64_t
+stream_size(const struct output *output, int stream)
+{
+	return (uint64_t)get_int(output->task, stream ? "stderr_bytes" : "stdout_bytes", 0);
+}
+
+static int64_t
+dropped_bytes(const struct output *output)
+{
+	return get_int(output->task, "dropped_bytes", 0);
+}
+
+static void
+set_error(struct output *output, int error)
+{
+	if (output->error == ZKQ_OK)
+		output->error = error;
+}
+
+static void
+read_task(struct output *output)
+{
+	json_decref(output->task);
+	set_error(output, get_task(output->call, output->options.id, &output->task));
+}
+
+/* ---- downloading an attempt ---- */
+
+static void
+on_claims(void *context, const struct zk_reply *reply)
+{
+	struct output *output = context;
+	const struct task_id *id = &output->id;
+
+	for (int i = 0; reply->rc == RC_OK && i < reply->child_count; i++) {
+		const struct node *child = &reply->children[i];
+
+		if (child->kind == NODE_ASSIGNMENT)
+			plan_list(&output->call->plan, 0, 0, *child, false);
+		for (int place = 0; child->kind == NODE_CLAIM && place < claim_count(child); place++) {
+			const struct node claim = claim_at(child, place);
+
+			/*
+			 * A claim range still names tasks that have left its worker, so the claim with the highest
+			 * attempt counts.
+			 */
+			if (claim.seg != id->seg || (int)claim.run <= output->claim.attempt ||
+			    strcmp(claim.task.token, id->token) != 0 || strcmp(claim.queue, id->queue) != 0)
+				continue;
+			memcpy(output->claim.worker, claim.worker, sizeof claim.worker);
+			output->claim.attempt = (int)claim.run;
+		}
+	}
+}
+
+/* Updates output->claim. Returns whether it is for another attempt than the one that is being read. */
+static bool
+find_new_claim(struct output *output)
+{
+	output->claim.attempt = 0;
+	plan_list(&output->call->plan, 0, 0, node_plain(NODE_ASSIGN), false);
+	set_error(output, call_read(output->call, on_claims, output));
+	return output->claim.attempt && output->claim.attempt != output->fetch.attempt;
+}
+
+static void
+select_attempt(struct output *output, const char *worker, int attempt)
+{
+	struct output_lines *lines = output->items.lines;
+	struct fetch *fetch = &output->fetch;
+
+	if (fetch->attempt == attempt && strcmp(fetch->worker, worker) == 0)
+		return;
+	output_items_flush(&output->items);
+	if (follows_all_attempts(output) && attempt > 1 && attempt != fetch->attempt)
+		call_emit(output->call, json_pack("{si}", "attempt", attempt));
+	/*
+	 * The options "lines" and "from" apply only to the first attempt that is read; later attempts are delivered in
+	 * full.
+	 */
+	if (fetch->reached)
+		output->items.skip = output->options.lines = 0;
+	else if (fetch->attempt && fetch->attempt != attempt)
+		output->missed++;
+	if (lines && lines->attempt && lines->attempt != attempt)
+		*lines = (struct output_lines){ .call = output->call, .first = 1, .last = INT64_MAX };
+	if (lines)
+		lines->attempt = attempt;
+	*fetch = (struct fetch){ .options = &output->options, .items = &output->items, .attempt = attempt };
+	snprintf(fetch->worker, sizeof fetch->worker, "%s", worker);
+	fetch_expect_more(fetch);
+}
+
+static bool
+is_superseded(const struct output *output)
+{
+	return follows_all_attempts(output) && output->final && last_attempt(output) != output->fetch.attempt;
+}
+
+/* Makes one request, and reads the response until it ends, breaks or is obsolete. Returns fetch_is_complete(). */
+static bool
+download(struct output *output)
+{
+	struct fetch *fetch = &output->fetch;
+
+	set_error(output, fetch_open(output->call, fetch));
+	int64_t last_reply_ms = link_now_ms();
+	while (output->error == ZKQ_OK && http_open_now(&fetch->http) && !is_superseded(output)) {
+		struct pollfd ready = { .fd = fetch->http.fd, .events = http_events(&fetch->http) };
+		const int64_t until_ms = last_reply_ms + (output->final ? FINAL_SILENCE_MS : SILENCE_MS);
+
+		set_error(output, call_poll(output->call, &ready, 1, until_ms));
+		if (ready.revents)
+			fetch_receive(fetch);
+		else if (link_now_ms() < until_ms)
+			continue;
+		else if (output->final || find_new_claim(output))
+			break;
+		else if (output->wanted_attempt && !output->claim.attempt)
+			output->final = true; /* the worker may have died without closing the connection */
+		last_reply_ms = link_now_ms();
+		if (output->items.lines && output_lines_complete(output->items.lines))
+			set_error(output, ENOUGH_LINES);
+	}
+	fetch_close(fetch);
+	return fetch_is_complete(fetch);
+}
+
+static void
+on_workers(void *context, const struct zk_reply *reply)
+{
+	for (int i = 0; reply->rc == RC_OK && i < reply->child_count; i++)
+		if (reply->children[i].kind == NODE_WORKER)
+			add_string(context, reply->children[i].worker);
+}
+
+static bool
+has_delivered(const struct output *output, int attempt)
+{
+	return output->fetch.attempt == attempt && output->fetch.delivered;
+}
+
+/* The tree does not record every earlier attempt, so all workers are asked. */
+static bool
+download_from_any_worker(struct output *output, int attempt)
+{
+	json_t *names = json_array();
+	bool complete = false;
+
+	plan_list(&output->call->plan, 0, 0, node_plain(NODE_WORKERS), false);
+	set_error(output, call_read(output->call, on_workers, names));
+	for (size_t i = 0; i < json_array_size(names) && !output->error && !complete && !has_delivered(output, attempt);
+	     i++) {
+		select_attempt(output, json_string_value(json_array_get(names, i)), attempt);
+		complete = download(output);
+	}
+	json_decref(names);
+	return complete;
+}
+
+/* Delivers the rest of an attempt whose sizes no result records. worker is NULL if it is unknown. */
+static enum source
+read_attempt(struct output *output, const char *worker, int attempt)
+{
+	bool complete;
+
+	if (worker)
+		select_attempt(output, worker, attempt);
+	if (worker || has_delivered(output, attempt))
+		complete = fetch_is_complete(&output->fetch) || download(output);
+	else
+		complete = download_from_any_worker(output, attempt);
+	if (complete)
+		return SOURCE_WORKER;
+	return has_delivered(output, attempt) ? SOURCE_PARTIAL : SOURCE_NONE;
+}
+
+/* ---- the last attempt of a task that has ended ---- */
+
+/* Returns the offset of the last lines of text; 0 lines means all. */
+static size_t
+find_last_lines(const char *text, size_t len, int lines)
+{
+	for (size_t i = len; lines && i > 0; i--)
+		if (text[i - 1] == '\n' && i < len && --lines == 0)
+			return i;
+	return 0;
+}
+
+/* The tail does not separate the streams, so a mix of both counts as standard output. */
+static void
+deliver_tail(struct output *output, const char *tail, size_t len)
+{
+	const size_t start = find_last_lines(tail, len, output->options.lines);
+	const uint64_t before = stream_size(output, 0) + stream_size(output, 1) - len;
+
+	for (int i = 0; i < 2; i++)
+		if (stream_size(output, i) && !output->options.wanted[i])
+			return;
+	output->items.skip -= before < output->items.skip ? before : output->items.skip;
+	output->items.prefix = 0;
+	if (len)
+		output_items_add(&output->items, stream_size(output, 0) ? 0 : 1, tail + start, len - start);
+}
+
+/* Completes a broken download from the tail, if that reaches back far enough and has only one stream. */
+static bool
+deliver_rest(struct output *output, const char *tail, size_t len)
+{
+	const int i = stream_size(output, 0) ? 0 : 1;
+	const struct fetch_stream *stream = &output->fetch.streams[i];
+	const uint64_t missing = stream_size(output, i) - stream->offset;
+
+	if (stream_size(output, 1 - i) || output->options.timestamps || dropped_bytes(output) || !tail ||
+	    !stream->positioned || stream->offset > stream_size(output, i) || missing > len)
+		return false;
+	if (!stream->complete)
+		output_items_add(&output->items, i, tail + len - missing, (size_t)missing);
+	return true;
+}
+
+/*
+ * Lets the sizes in the result decide whether the streams are complete. A response may have ended early: the log server
+ * can find the files of an attempt before it learns that the attempt is running, and a file may have been changed.
+ */
+static bool
+check_sizes(struct output *output)
+{
+	struct fetch *fetch = &output->fetch;
+
+	for (int i = 0; i < 2 && !dropped_bytes(output); i++)
+		fetch->streams[i].complete =
+		    !output->options.wanted[i] || fetch->streams[i].offset == stream_size(output, i);
+	return fetch_is_complete(fetch);
+}
+
+/* tail is NULL if the result has none that may be delivered. */
+static enum source
+deliver_last_attempt(struct output *output, const char *tail, size_t len)
+{
+	struct fetch *fetch = &output->fetch;
+	const uint64_t sizes[2] = { stream_size(output, 0), stream_size(output, 1) };
+	const bool *wanted = output->options.wanted;
+
+	if (!fetch->delivered && !output->options.timestamps && sizes[0] + sizes[1] == len && !(sizes[0] && sizes[1])) {
+		deliver_tail(output, tail, len);
+		return SOURCE_WORKER;
+	}
+	const bool complete = check_sizes(output) || (download(output) && check_sizes(output));
+	if (output->error != ZKQ_OK || (complete && !dropped_bytes(output)))
+		return SOURCE_WORKER;
+	if (fetch->delivered && complete)
+		return SOURCE_DROPPED;
+	if (fetch->delivered)
+		return deliver_rest(output, tail, len) ? SOURCE_WORKER : SOURCE_PARTIAL;
+	deliver_tail(output, tail, len);
+	if (!(wanted[0] && sizes[0]) && !(wanted[1] && sizes[1]))
+		return SOURCE_WORKER;
+	return tail ? SOURCE_TAIL : SOURCE_ALTERED;
+}
+
+/* The sizes are 0, whatever the attempt wrote, if it was lost with its worker or storing its output has timed out. */
+static bool
+has_unknown_sizes(const struct output *output)
+{
+	return !get_bool(output->task, "log_complete") && !stream_size(output, 0) && !stream_size(output, 1);
+}
+
+static enum source
+read_last_attempt(struct output *output)
+{
+	const char *worker = get_string(output->task, "worker");
+	size_t len;
+
+	/* A task that ends while it waits for a retry has no worker. */
+	if (!worker || has_unknown_sizes(output)) {
+		const enum source source = read_attempt(output, worker, last_attempt(output));
+		const bool exited = get_int(output->task, "exit", -1) >= 0 || get_int(output->task, "signal", 0);
+
+		return worker && exited ? SOURCE_PARTIAL : source;
+	}
+	select_attempt(output, worker, last_attempt(output));
+	char *tail = get_exact_tail(output->task, &len);
+	const enum source source = deliver_last_attempt(output, tail, len);
+	free(tail);
+	return source;
+}
+
+/* ---- the output so far ---- */
+
+static enum source
+read_present(struct output *output)
+{
+	read_task(output);
+	const int attempt = output->wanted_attempt ? output->wanted_attempt : last_attempt(output);
+	const char *worker = attempt == last_attempt(output) ? get_string(output->task, "worker") : NULL;
+
+	output->final = true;
+	if (output->error != ZKQ_OK || attempt == 0 || attempt > last_attempt(output))
+		return SOURCE_NONE;
+	if (worker && has_ended(output))
+		return read_last_attempt(output);
+	return read_attempt(output, worker, attempt);
+}
+
+/* ---- following ---- */
+
+static int64_t
+back_off(int64_t pause_ms, int64_t max_ms)
+{
+	return pause_ms * 2 < max_ms ? pause_ms * 2 : max_ms;
+}
+
+/* Waits for the wanted attempt to start, and delivers its output until it is over. */
+static void
+follow_one_attempt(struct output *output)
+{
+	for (int64_t pause_ms = PAUSE_MIN_MS; output->error == ZKQ_OK; pause_ms = back_off(pause_ms, GET_PAUSE_MS)) {
+		read_task(output);
+		const char *worker = get_string(output->task, "worker");
+
+		if (output->error != ZKQ_OK || has_ended(output) || last_attempt(output) > output->wanted_attempt)
+			return;
+		if (last_attempt(output) == output->wanted_attempt) {
+			if (!worker)
+				return;
+			select_attempt(output, worker, output->wanted_attempt);
+			output->final = false;
+			if (download(output))
+				pause_ms = PAUSE_MIN_MS;
+			/* A response can end before the attempt does; see deliver_last_attempt(). */
+			fetch_expect_more(&output->fetch);
+		}
+		set_error(output, call_sleep(output->call, pause_ms));
+	}
+}
+
+static void
+on_result(void *context, const struct answer *answer)
+{
+	struct output *output = context;
+
+	output->final = true;
+	if (answer->kind == ANSWER_RESULT)
+		output->task = describe_result(&output->id, &answer->result, answer->dead);
+	else
+		set_error(output, answer->kind == ANSWER_REFUSED ? error_of_refusal(answer) : ZKQ_ENOENT);
+}
+
+/* Returns whether the task is still live after the pause. */
+static bool
+pause_while_live(struct output *output, int64_t pause_ms)
+{
+	const int64_t until_ms = link_now_ms() + pause_ms;
+
+	while (output->error == ZKQ_OK && !output->final && link_now_ms() < until_ms)
+		set_error(output, call_wait(output->call, until_ms));
+	return output->error == ZKQ_OK && !output->final;
+}
+
+static uint64_t
+bytes_fetched(const struct fetch *fetch)
+{
+	return fetch->streams[0].offset + fetch->streams[1].offset;
+}
+
+static void
+on_retry(void *context, const struct zk_reply *reply)
+{
+	if (reply->rc == RC_OK && !reply->bad)
+		*(struct history **)context = history_new(&reply->record.retry);
+}
+
+/*
+ * The attempts of a service in a crash loop are too short to be found by their claims, so this takes them from the
+ * retry record. Of those that ended before the call, only the last one is delivered.
+ */
+static void
+deliver_missed_restarts(struct output *output)
+{
+	const struct task_id *id = &output->id;
+	struct history *history = NULL;
+
+	plan_get(&output->call->plan, 0, 0, node_of_token(NODE_RETRY, id->queue, id->seg, id->token), REC_RETRY, false);
+	set_error(output, call_read(output->call, on_retry, &history));
+	const struct rec_retry *retry = history_of(history);
+	const uint32_t first = output->fetch.attempt ? (uint32_t)output->fetch.attempt + 1 : retry->runs;
+	for (int i = 0; retry->backoff && i < retry->attempt_count && output->error == ZKQ_OK; i++) {
+		const struct rec_attempt *attempt = &retry->attempts[i];
+
+		/* The attempt that the caller has found by its claim may have ended since. */
+		if (output->claim.attempt && attempt->number >= (uint32_t)output->claim.attempt)
+			break;
+		if (attempt->number >= first && attempt->worker && attempt->end != ATTEMPT_LOST)
+			read_attempt(output, attempt->worker, (int)attempt->number);
+	}
+	retry_history_free(history);
+}
+
+/* Delivers the output of one attempt after another, until the result arrives. */
+static void
+follow_claims(struct output *output)
+{
+	struct fetch *fetch = &output->fetch;
+	int64_t pause_ms = PAUSE_MIN_MS, search_ms = 0;
+
+	while (pause_while_live(output, pause_ms)) {
+		if (!output->claim.attempt || link_now_ms() >= search_ms) {
+			find_new_claim(output);
+			search_ms = link_now_ms() + SEARCH_PAUSE_MS;
+		}
+		const bool skipped = fetch->attempt && output->claim.attempt > fetch->attempt + 1;
+		if (output->may_restart && (skipped || !output->claim.attempt))
+			deliver_missed_restarts(output);
+		if (output->error != ZKQ_OK || output->final)
+			return;
+		if (output->claim.attempt && output->claim.attempt != fetch->attempt) {
+			select_attempt(output, output->claim.worker, output->claim.attempt);
+			pause_ms = PAUSE_MIN_MS;
+		}
+		if (!output->claim.attempt || fetch_is_complete(fetch)) {
+			output->claim.attempt = 0;
+			pause_ms = back_off(pause_ms, SEARCH_PAUSE_MS);
+			continue;
+		}
+		const uint64_t before = bytes_fetched(fetch);
+		if (download(output) || bytes_fetched(fetch) != before)
+			pause_ms = PAUSE_MIN_MS;
+		else
+			pause_ms = back_off(pause_ms, fetch->address[0] ? RECONNECT_PAUSE_MS : SEARCH_PAUSE_MS);
+		/*
+		 * If the worker cannot be reached, search for the claim again: the task may have moved to another
+		 * worker.
+		 */
+		if (!fetch->address[0])
+			output->claim.attempt = 0;
+	}
+}
+
+static enum source
+follow_all_attempts(struct output *output)
+{
+	struct submission waiting;
+
+	submission_start(output->call, &waiting,
+	    (struct call){ .kind = CALL_WAIT, .ids = { .ids = &output->id, .count = 1 } }, on_result, output);
+	follow_claims(output);
+	submission_stop(&waiting);
+	const enum source source = last_attempt(output) ? read_last_attempt(output) : SOURCE_NONE;
+	put_int(output->call->reply, "missed_attempts", output->missed);
+	return source;
+}
+
+/* ---- the reply ---- */
+
+static void __attribute__((format(printf, 3, 4))) put_problem(json_t *reply, const char *code, const char *format, ...)
+{
+	json_t *problem = put_value(reply, "incomplete", json_object());
+	va_list list;
+
+	va_start(list, format);
+	char *message = xvasprintf(format, list);
+	va_end(list);
+	put_string(problem, "code", code);
+	put_format(problem, "message", "%s", message);
+	free(message);
+}
+
+static bool
+is_worker_busy(const struct output *output)
+{
+	return output->fetch.http.status == 503;
+}
+
+static const char *
+describe_busy_worker(const struct output *output)
+{
+	return arena_printf(&output->call->arena,
+	    "worker %s is serving too many downloads or cannot open the file; try again later", output->fetch.worker);
+}
+
+/* Returns why the worker did not deliver everything. */
+static const char *
+describe_loss(const struct output *output, enum source source)
+{
+	struct arena *arena = &output->call->arena;
+	const char *worker = get_string(output->task, "worker");
+	const int64_t dropped = dropped_bytes(output);
+
+	if (source == SOURCE_DROPPED || (uint64_t)dropped >= stream_size(output, 0) + stream_size(output, 1))
+		return arena_printf(arena, "worker %s dropped %" PRId64 " bytes of the output because %s", worker,
+		    dropped, get_string(output->task, "dropped_reason"));
+	if (is_worker_busy(output))
+		return describe_busy_worker(output);
+	return arena_printf(arena, "worker %s cannot be reached, or does not have its output any more%s", worker,
+	    dropped ? arena_printf(arena, "; %" PRId64 " bytes had already been dropped by the worker", dropped) : "");
+}
+
+static void
+explain_no_output(const struct output *output, json_t *reply)
+{
+	const int wanted = output->wanted_attempt, last = last_attempt(output);
+
+	if (json_object_get(output->task, "job"))
+		put_problem(reply, "NotFound", "it is a job, and only its members have output");
+	else if (wanted > last && has_ended(output) && last > 0)
+		put_problem(reply, "NotFound", "there was no attempt %d: it ended with attempt %d", wanted, last);
+	else if (wanted > last && !has_ended(output))
+		put_problem(reply, "NotFound", "there is no attempt %d yet", wanted);
+	else if (last == 0 && has_ended(output))
+		put_problem(reply, "NotFound", "it never started, so there is no output");
+	else if (last == 0)
+		put_problem(reply, "NotStarted", "it has not started yet; zkq logs -f %s waits for it",
+		    output->options.id);
+	else if (is_worker_busy(output))
+		put_problem(reply, "WorkerUnreachable", "%s", describe_busy_worker(output));
+	else if ((wanted && wanted < last) || !get_string(output->task, "worker"))
+		put_problem(reply, "NotFound", "no reachable worker has the output of attempt %d",
+		    wanted ? wanted : last);
+	else if (has_ended(output))
+		put_problem(reply, "NotFound",
+		    "its output is unavailable: the result contains none, and worker %s cannot be reached "
+		    "or does not have it",
+		    get_string(output->task, "worker"));
+	else
+		put_problem(reply, "WorkerUnreachable", "its worker %s cannot be reached from here",
+		    get_string(output->task, "worker"));
+}
+
+static void
+explain_source(const struct output *output, enum source source, json_t *reply)
+{
+	const bool mixed = stream_size(output, 0) && stream_size(output, 1);
+	const char *id = output->options.id;
+
+	if (source == SOURCE_NONE)
+		explain_no_output(output, reply);
+	else if (source == SOURCE_PARTIAL && has_ended(output) && has_unknown_sizes(output))
+		put_problem(reply, "OutputIncomplete",
+		    "its worker did not confirm that it has stored all of the output");
+	else if (source == SOURCE_PARTIAL)
+		put_problem(reply, "OutputIncomplete", "some output could not be fetched from its worker");
+	else if (source == SOURCE_ALTERED && get_bool(output->task, "tail_masked"))
+		put_problem(reply, "OutputIncomplete",
+		    "%s; zkq show %s shows the end of the output, with secrets masked", describe_loss(output, source),
+		    id);
+	else if (source == SOURCE_DROPPED || source == SOURCE_ALTERED)
+		put_problem(reply, "OutputIncomplete", "%s; zkq show %s shows the end of the output",
+		    describe_loss(output, source), id);
+	else if (source == SOURCE_TAIL && mixed && output->options.wanted[0] != output->options.wanted[1])
+		put_problem(reply, "NotFound",
+		    "%s; only the end of the output is stored, with both streams mixed; zkq logs %s shows it",
+		    describe_loss(output, source), id);
+	else if (source == SOURCE_TAIL)
+		put_problem(reply, "OutputIncomplete", "%s; showing only the stored end of the output%s%s",
+		    describe_loss(output, source), mixed ? ", with both streams mixed" : "",
+		    output->options.timestamps ? ", without timestamps" : "");
+}
+
+/*
+ * Adds the names of the output files to a task that has a definition. A live task lacks them, and the result of a
+ * lost member has names without the id of its job.
+ */
+static void
+name_output_files(const struct output *output)
+{
+	json_t *definition = json_object_get(output->task, "task");
+	struct job_info job = { 0 };
+	const char *names[2];
+
+	if (!last_attempt(output) || (!get_string(definition, "stdout") && !get_string(definition, "stderr")))
+		return;
+	definition = xcheck(json_copy(definition));
+	if (token_is_member(output->id.token, NULL, NULL) &&
+	    job_read_of_member(output->call, &output->id, &job) == ZKQ_OK)
+		put_string(definition, "job_id", job.name);
+	char *json = xcheck(json_dumps(definition, JSON_COMPACT));
+	task_output_names(&output->call->arena, json, &output->id, (uint32_t)last_attempt(output), names);
+	put_string(output->task, "stdout_file", names[0]);
+	put_string(output->task, "stderr_file", names[1]);
+	free(json);
+	json_decref(definition);
+	job_info_free(&job);
+}
+
+/* ---- returned files and result data ---- */
+
+/* Downloads output->items.file from the worker of an ended task. Returns whether it has the expected size. */
+static bool
+download_file(struct output *output, const char *worker, uint64_t size)
+{
+	struct fetch *fetch = &output->fetch;
+	uint64_t before;
+
+	output->final = true;
+	select_attempt(output, worker, last_attempt(output));
+	do
+		before = bytes_fetched(fetch);
+	while (!download(output) && output->error == ZKQ_OK && bytes_fetched(fetch) > before);
+	return bytes_fetched(fetch) == size;
+}
+
+/* Withheld data has no checksum, because a short secret could be recovered from one. */
+static enum source
+read_result_data(struct output *output, json_t *reply)
+{
+	const uint64_t size = (uint64_t)get_int(output->task, "result_withheld_bytes", 0);
+	const char *worker = get_string(output->task, "worker");
+	size_t len;
+	char *data = get_bytes(output->task, "result", &len);
+
+	if (data)
+		output_items_add(&output->items, 0, data, len);
+	free(data);
+	if (len || (size && worker && download_file(output, worker, size)))
+		return SOURCE_WORKER;
+	if (size && worker)
+		put_problem(reply, "WorkerUnreachable",
+		    "its result data contains part of a secret, so it is stored only on worker %s, which cannot be "
+		    "reached or does not have it any more",
+		    worker);
+	else
+		put_problem(reply, "NotFound", "it wrote nothing to $ZKQ_RESULT_FILE");
+	return output->fetch.delivered ? SOURCE_PARTIAL : SOURCE_NONE;
+}
+
+/* The result has the size and checksum of the archive, so nothing but the whole archive counts. */
+static enum source
+read_archive(struct output *output, json_t *reply)
+{
+	const uint64_t size = (uint64_t)get_int(output->task, "files_bytes", 0);
+	const char *worker = get_string(output->task, "worker");
+	const struct fetch *fetch = &output->fetch;
+
+	if (size == 0 || !worker) {
+		const bool requested = json_object_get(json_object_get(output->task, "task"), "return") != NULL;
+
+		put_problem(reply, "NotFound", "it has returned no files%s",
+		    requested ? "" : "; --return names the files to keep");
+		return SOURCE_NONE;
+	}
+	if (download_file(output, worker, size) && output->items.crc32 == get_int(output->task, "files_crc32", 0))
+		return SOURCE_WORKER;
+	if (fetch_is_complete(fetch))
+		put_problem(reply, "OutputIncomplete", "its files are missing or damaged on worker %s", worker);
+	else if (is_worker_busy(output))
+		put_problem(reply, "WorkerUnreachable", "%s", describe_busy_worker(output));
+	else if (fetch->http.status == 404)
+		put_problem(reply, "NotFound", "worker %s does not have its files any more", worker);
+	else
+		put_problem(reply, "WorkerUnreachable",
+		    "its files are on worker %s, which has stopped or cannot be reached; start it or check it with "
+		    "'zkq doctor', then run 'zkq get %s'",
+		    worker, output->options.id);
+	return fetch->delivered ? SOURCE_PARTIAL : SOURCE_NONE;
+}
+
+static enum source
+read_file(struct output *output, json_t *reply)
+{
+	read_task(output);
+	if (output->error != ZKQ_OK)
+		return SOURCE_NONE;
+	if (!has_ended(output)) {
+		put_problem(reply, "NotFound", "it has not ended yet");
+		return SOURCE_NONE;
+	}
+	return strcmp(output->items.file, "files") == 0 ? read_archive(output, reply) : read_result_data(output, reply);
+}
+
+/* ---- numbered lines ---- */
+
+/* The number of a line depends on all output before it, so the last lines are found by reading the output twice. */
+static void
+choose_lines(struct output *output, const json_t *request)
+{
+	struct output_lines *lines = arena_alloc(&output->call->arena, sizeof *lines);
+	const int64_t first = get_int(request, "first_line", 0), count = output->options.lines;
+
+	output->options.lines = 0;
+	output->items.lines = lines;
+	*lines = (struct output_lines){ .call = output->call, .first = INT64_MAX, .last = INT64_MAX };
+	if (count && !first) {
+		struct output counter = *output;
+
+		counter.options.follow = counter.options.timestamps = false;
+		read_present(&counter);
+		json_decref(counter.task);
+		set_error(output, counter.error);
+	}
+	output->options.timestamps = true;
+	*lines = (struct output_lines){ .call = output->call,
+		.attempt = lines->attempt,
+		.first = first ? first : lines->count - count + 1,
+		.last = first && count ? first + count - 1 : INT64_MAX };
+}
+
+/* ---- the method ---- */
+
+static int
+get_output(struct zkq_call *call, const json_t *request)
+{
+	static const char *const source_words[] = { [SOURCE_NONE] = "none",
+		[SOURCE_WORKER] = "worker",
+		[SOURCE_PARTIAL] = "partial",
+		[SOURCE_TAIL] = "tail",
+		[SOURCE_ALTERED] = "none",
+		[SOURCE_DROPPED] = "dropped" };
+	const bool is_file = has_string(request, "stream", "files") || has_string(request, "stream", "result");
+	struct output output = { .call = call,
+		.options = { .id = get_string(request, "id"),
+		    .wanted = { !has_string(request, "stream", "stderr"),
+			!is_file && !has_string(request, "stream", "stdout") },
+		    .follow = get_bool(request, "follow"),
+		    .timestamps = get_bool(request, "timestamps"),
+		    .lines = (int)get_int(request, "lines", 0) },
+		.wanted_attempt = (int)get_int(request, "attempt", 0),
+		.may_restart = !json_is_false(json_object_get(request, "service")),
+		.items = { .call = call,
+		    .file = is_file ? get_string(request, "stream") : NULL,
+		    .raw = is_file || get_bool(request, "raw"),
+		    .skip = (uint64_t)get_int(request, "from", 0) } };
+	const bool numbered = get_bool(request, "numbered");
+	enum source source = SOURCE_NONE;
+	char complete_id[ID_MAX + 1];
+
+	if (numbered && (is_file || output.items.skip))
+		return call_fail(call, ZKQ_EINVAL,
+		    "numbered: cannot be combined with from or the stream files or result");
+	if (is_file &&
+	    (output.options.follow || output.options.timestamps || output.options.lines || output.wanted_attempt))
+		return call_fail(call, ZKQ_EINVAL,
+		    "stream: %s cannot be combined with attempt, follow, lines or timestamps", output.items.file);
+	if (output.items.skip && (output.options.timestamps || output.options.lines))
+		return call_fail(call, ZKQ_EINVAL, "from: cannot be combined with lines or timestamps");
+	if (json_object_get(request, "first_line") && !numbered)
+		return call_fail(call, ZKQ_EINVAL, "first_line: requires numbered");
+	/* The timeout applies to the whole call. */
+	call->polling = true;
+	output.error = resolve_prefix(call, output.options.id, &output.id);
+	if (output.error == ZKQ_OK) {
+		id_write(&output.id, complete_id);
+		output.options.id = complete_id;
+	}
+	if (output.error == ZKQ_OK && numbered)
+		choose_lines(&output, request);
+	if (output.error == ZKQ_OK && output.options.follow && output.wanted_attempt)
+		follow_one_attempt(&output);
+	if (output.error == ZKQ_OK && is_file)
+		source = read_file(&output, call->reply);
+	else if (output.error == ZKQ_OK)
+		source = follows_all_attempts(&output) ? follow_all_attempts(&output) : read_present(&output);
+	output_items_flush(&output.items);
+	if (output.error == ENOUGH_LINES) {
+		output.error = ZKQ_OK;
+		source = SOURCE_WORKER;
+	}
+	if (output.error == ZKQ_ENOENT)
+		call_fail(call, ZKQ_ENOENT, "%s: " NO_TASK_MESSAGE, output.options.id);
+	if (output.error == ZKQ_OK) {
+		put_string(call->reply, "source", source_words[source]);
+		if (!is_file)
+			explain_source(&output, source, call->reply);
+		name_output_files(&output);
+		if (output.task)
+			put_value(call->reply, "task", json_incref(output.task));
+	}
+	put_string(call->error, "id", output.options.id);
+	json_decref(output.task);
+	return output.error;
+}
+
+const struct method method_task_output = {
+	.name = "task.output",
+	.params =
+	    (const struct param[]){
+		{ "id", PARAM_STRING, .required = true },
+		{ "attempt", PARAM_INTEGER, .min = 1, .max = INT32_MAX },
+		{ "first_line", PARAM_INTEGER, .min = 1, .max = INT32_MAX, .console = true },
+		{ "follow", .type = PARAM_BOOLEAN },
+		{ "from", PARAM_INTEGER, .min = 0, .max = INT64_MAX },
+		{ "lines", PARAM_INTEGER, .min = 1, .max = NUMBER_MAX },
+		{ "numbered", .type = PARAM_BOOLEAN, .console = true },
+		{ "raw", .type = PARAM_BOOLEAN },
+		{ "service", .type = PARAM_BOOLEAN },
+		{ "stream", PARAM_STRING, .words = "stdout stderr files result" },
+		{ "timestamps", .type = PARAM_BOOLEAN },
+		{ 0 },
+	    },
+	.run = get_output,
+	.reads = true,
+	.items = true,
+	.timeout_ms = -1,
+};

@@ -1,0 +1,326 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * retry_set.c: reads the results, retry keys and classes of the tasks in a retry.
+ */
+#include "config.h"
+
+#include "lib/methods/retry/retry_set.h"
+
+#include <assert.h>
+#include <string.h>
+
+#include "codec/hash.h"
+#include "codec/signature.h"
+#include "lib/reader/retry_key.h"
+
+/* Tasks that are read together. Finding their distinct segments takes quadratic time. */
+#define SLICE_MAX 1000
+
+/* ---- the set ---- */
+
+struct retry_task *
+retry_set_find(const struct retry_set *set, const struct task_id *id)
+{
+	char name[ID_MAX + 1];
+	struct retry_task *task;
+
+	id_write(id, name);
+	HASH_FIND_STR(set->tasks, name, task);
+	return task;
+}
+
+struct retry_task *
+retry_set_add(struct retry_set *set, const struct task_id *id)
+{
+	struct retry_task *task = retry_set_find(set, id);
+
+	if (task)
+		return task;
+	task = arena_alloc(&set->call->arena, sizeof *task);
+	task->id = *id;
+	id_write(id, task->name);
+	HASH_ADD_STR(set->tasks, name, task);
+	return task;
+}
+
+/* ---- signing keys ---- */
+
+#define NO_SIGNING_KEY_MESSAGE \
+	"its stored definition cannot be verified, because the queue's signing-key znode cannot be read; try again, " \
+	"then see the log of the leading dispatcher"
+
+struct signing_key {
+	struct signing_key *next;
+	const char *queue;
+	char key[SIGNING_KEY_LEN + 1];
+	bool denied;
+};
+
+static struct signing_key *
+find_signing_key(const struct retry_set *set, const char *queue)
+{
+	struct signing_key *key = set->keys;
+
+	while (key && strcmp(key->queue, queue) != 0)
+		key = key->next;
+	return key;
+}
+
+const char *
+retry_set_signing_key(const struct retry_set *set, const char *queue)
+{
+	return find_signing_key(set, queue)->key;
+}
+
+/* Requests the signing key of the task's queue, unless that has been done. */
+static void
+fetch_signing_key(struct retry_set *set, const struct retry_task *task)
+{
+	if (find_signing_key(set, task->id.queue))
+		return;
+	struct signing_key *key = arena_alloc(&set->call->arena, sizeof *key);
+	*key = (struct signing_key){ .next = set->keys, .queue = task->id.queue };
+	set->keys = key;
+	plan_get(&set->call->plan, 0, 0, node_of_queue(NODE_SIGNING_KEY, key->queue), REC_BYTES, false);
+}
+
+/* ---- decoding ---- */
+
+static void
+refuse(struct retry_task *task, int error, const char *why)
+{
+	task->error = error;
+	task->why = why;
+}
+
+static void
+decode_result(const struct retry_set *set, struct retry_task *task, const char *json, size_t len)
+{
+	struct arena *arena = &set->call->arena;
+	const struct signing_key *key = find_signing_key(set, task->id.queue);
+	struct record record;
+	struct task_spec spec;
+	const char *why;
+
+	task->result.outcome.state = STATES;
+	if (!record_decode(arena, REC_RESULT, json, len, &record, &why)) {
+		refuse(task, ZKQ_EINVAL, "its record cannot be read");
+		return;
+	}
+	task->result = record.result;
+	task->result.id = task->id; /* not the id that the writer of the record claims */
+	if (!task->result.task) {
+		refuse(task, ZKQ_EINVAL,
+		    task->result.outcome.state == STATE_DONE
+			? "it succeeded, and the definitions of successful tasks are not kept; submit it again"
+			: "its result does not contain the task's definition; submit it again");
+		return;
+	}
+	if (!task_decode(arena, task->result.task, strlen(task->result.task), &spec, &why)) {
+		refuse(task, ZKQ_EINVAL, arena_printf(arena, "its task is not valid: %s", why));
+		return;
+	}
+	const bool verified = signature_verify_task(key->key, &task->id, task->result.task);
+
+	if (!verified && !task->allow_unsigned) {
+		if (key->denied)
+			refuse(task, ZKQ_ENOAUTH, NULL);
+		else
+			refuse(task, ZKQ_EINVAL, key->key[0] ? UNSIGNED_MESSAGE : NO_SIGNING_KEY_MESSAGE);
+		return;
+	}
+	task->result.task = task_text_of_result(arena, &task->result);
+	if (task->result.priority < 0)
+		task->result.priority = spec.priority >= 0 ? spec.priority : PRIORITY_DEFAULT;
+	task->error = ZKQ_OK;
+	task->when = spec.when;
+	task->has_needs = spec.needs || spec.needs_any || spec.final;
+	task->submitted_ms = spec.at_wall_ms;
+	task->key_hash = affinity_hash(spec.affinity);
+	task->class_text = class_text_of(arena, &spec);
+	task->class_hash = text_hash(task->class_text, strlen(task->class_text));
+	/*
+	 * The class is normally derived from the task. If the stored hash differs, as for a task created by hand, the
+	 * class is read from the tree. The signature does not cover the stored hash, so a signed task never uses it.
+	 */
+	if (!verified && task->result.class_hash && task->result.class_hash != task->class_hash) {
+		task->class_hash = task->result.class_hash;
+		task->class_text = NULL;
+	}
+}
+
+/* ---- reading ---- */
+
+struct slice {
+	struct retry_set *set;
+	struct zkq_call *call;
+	struct retry_task *tasks[SLICE_MAX];
+	int count;
+};
+
+static void
+on_key(void *context, const struct zk_reply *reply)
+{
+	const struct slice *slice = context;
+	struct retry_task *task = slice->tasks[reply->arg];
+
+	if (reply->node.kind == NODE_SIGNING_KEY) {
+		struct signing_key *key = find_signing_key(slice->set, reply->node.queue);
+
+		assert(key); /* added by fetch_signing_key() */
+		reply_signing_key(reply, key->key);
+		key->denied = reply->rc == RC_NOAUTH;
+	} else if (reply->kind != REQ_SYNC) {
+		task->retried_as = retry_key_read(reply, &task->id);
+	}
+}
+
+/*
+ * Reads the idempotency keys that record earlier retries. This comes first, because a submit that is refused for its
+ * key costs a write and delays the next one.
+ */
+static int
+read_keys(struct slice *slice)
+{
+	plan_sync(&slice->call->plan, 0, 0, node_plain(NODE_ROOT));
+	for (int i = 0; i < slice->count; i++) {
+		fetch_signing_key(slice->set, slice->tasks[i]);
+		retry_key_fetch(&slice->call->plan, (uint64_t)i, &slice->tasks[i]->id);
+	}
+	return call_read(slice->call, on_key, slice);
+}
+
+static bool
+is_missing(const struct retry_task *task)
+{
+	return !task->ended && !task->live && (task->again || !task->retried_as.token[0]);
+}
+
+static void
+on_record(void *context, const struct zk_reply *reply)
+{
+	struct slice *slice = context;
+	struct arena *arena = &slice->call->arena;
+	struct retry_task *task = slice->tasks[reply->arg];
+	const size_t len = reply->record.bytes.len;
+
+	if (reply->rc == RC_NOAUTH)
+		task->error = ZKQ_ENOAUTH;
+	if (reply->rc != RC_OK)
+		return;
+	task->ended = true;
+	task->dead = reply->node.kind == NODE_DEAD;
+	decode_result(slice->set, task, arena_copy(arena, reply->record.bytes.data, len), len);
+}
+
+/* Reads the dead letter before the result, because a discarded task moves in that direction. */
+static int
+read_records(struct slice *slice)
+{
+	struct plan *plan = &slice->call->plan;
+
+	for (int i = 0; i < slice->count; i++) {
+		const struct task_id *id = &slice->tasks[i]->id;
+
+		if (!is_missing(slice->tasks[i]))
+			continue;
+		plan_get(plan, 0, (uint64_t)i, node_of_token(NODE_DEAD, id->queue, id->seg, id->token), REC_BYTES,
+		    false);
+		plan_get(plan, 0, (uint64_t)i, node_of_token(NODE_RESULT, id->queue, id->seg, id->token), REC_BYTES,
+		    false);
+	}
+	return call_read(slice->call, on_record, slice);
+}
+
+static bool
+is_missing_in(const struct retry_task *task, const char *queue, uint32_t seg)
+{
+	return is_missing(task) && task->id.seg == seg && strcmp(task->id.queue, queue) == 0;
+}
+
+static void
+on_segment(void *context, const struct zk_reply *reply)
+{
+	struct slice *slice = context;
+
+	for (int i = 0; i < slice->count; i++) {
+		struct retry_task *task = slice->tasks[i];
+
+		if (!is_missing_in(task, reply->node.queue, reply->node.seg))
+			continue;
+		if (reply->rc == RC_NOAUTH)
+			task->error = ZKQ_ENOAUTH;
+		for (int k = 0; reply->rc == RC_OK && k < reply->child_count; k++)
+			task->live |= reply->children[k].kind == NODE_TASK &&
+			    strcmp(reply->children[k].task.token, task->id.token) == 0;
+		if (task->live)
+			refuse(task, ZKQ_EBUSY, "it has not ended");
+	}
+}
+
+static int
+read_segments(struct slice *slice)
+{
+	for (int i = 0; i < slice->count; i++) {
+		const struct task_id *id = &slice->tasks[i]->id;
+		int first = 0;
+
+		if (!is_missing(slice->tasks[i]))
+			continue;
+		while (!is_missing_in(slice->tasks[first], id->queue, id->seg))
+			first++;
+		if (first == i)
+			plan_list(&slice->call->plan, 0, 0, node_of_segment(NODE_SEGMENT, id->queue, id->seg), false);
+	}
+	return call_read(slice->call, on_segment, slice);
+}
+
+static void
+on_class(void *context, const struct zk_reply *reply)
+{
+	struct slice *slice = context;
+	struct retry_task *task = slice->tasks[reply->arg];
+
+	if (reply->rc == RC_OK && !reply->bad && reply->record.class.hash_matches)
+		task->class_text = arena_string(&slice->call->arena, reply->record.class.text);
+	else
+		refuse(task, ZKQ_EINVAL, "the class record with its requirements no longer exists; submit it again");
+}
+
+static int
+read_classes(struct slice *slice)
+{
+	for (int i = 0; i < slice->count; i++) {
+		const struct retry_task *task = slice->tasks[i];
+
+		if (task->error == ZKQ_OK && !task->class_text)
+			plan_get(&slice->call->plan, 0, (uint64_t)i,
+			    node_of_hash(NODE_CLASS, task->id.queue, task->class_hash), REC_CLASS, false);
+	}
+	return call_read(slice->call, on_class, slice);
+}
+
+int
+retry_set_read(struct retry_set *set)
+{
+	/* Records are read twice, because a task may end between the first read and the listing. */
+	static int (*const steps[])(struct slice *) = { read_keys, read_records, read_segments, read_records,
+		read_classes };
+	int error = ZKQ_OK;
+
+	for (struct retry_task *task = set->tasks; task && error == ZKQ_OK;) {
+		struct slice slice = { .set = set, .call = set->call };
+
+		for (; task && slice.count < SLICE_MAX; task = task->hh.next) {
+			if (task->read)
+				continue;
+			task->read = true;
+			task->live = false;
+			refuse(task, ZKQ_ENOENT, NULL);
+			slice.tasks[slice.count++] = task;
+		}
+		for (size_t i = 0; slice.count && error == ZKQ_OK && i < sizeof steps / sizeof *steps; i++)
+			error = steps[i](&slice);
+	}
+	return error;
+}

@@ -1,0 +1,602 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * edit.c: the methods that set, pause, resume, run and remove a schedule.
+ */
+#include "config.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/conf.h"
+#include "core/util/alloc.h"
+#include "lib/methods/cluster/worker.h"
+#include "lib/methods/job/submit.h"
+#include "lib/methods/schedule/list.h"
+#include "lib/methods/schedule/record.h"
+#include "lib/methods/schedule/workers.h"
+#include "lib/methods/task/submit.h"
+
+#define REMOVAL_POLL_MS 100
+
+struct edit {
+	struct zkq_call *call;
+	const char *queue, *name;
+	json_t *before; /* the item of schedule.list at the start; NULL = there is none */
+	/* for a partial change: the comparable_record() that it is based on, to detect a concurrent change; or NULL */
+	const char *base;
+
+	/* Set by read_schedule(): */
+	enum rc queue_rc, parent_rc, record_rc;
+	bool closing;     /* the queue is being deleted */
+	int count;        /* schedules of the queue */
+	const char *text; /* the record; NULL = there is none */
+	size_t len;
+	int32_t version;
+	bool unprotected; /* as in struct zk_reply */
+
+	/* Set by write_znode(): */
+	enum rc written;
+	struct op_name refused;
+	bool maybe_written; /* the outcome of a transaction was unknown */
+};
+
+static void
+on_reply(void *context, const struct zk_reply *reply)
+{
+	struct edit *edit = context;
+
+	if (reply->kind == REQ_MULTI) {
+		edit->written = reply->rc;
+		edit->refused = reply->refused;
+		edit->maybe_written |= reply->rc == RC_UNKNOWN;
+	} else if (reply->node.kind == NODE_QUEUE) {
+		edit->queue_rc = reply->rc;
+		edit->closing =
+		    reply->rc == RC_OK && !reply->bad && (reply->record.queue.deleting || reply->record.queue.deleted);
+	} else if (reply->node.kind == NODE_SCHEDULES) {
+		edit->parent_rc = reply->rc;
+		edit->count = 0;
+		for (int i = 0; reply->rc == RC_OK && i < reply->child_count; i++)
+			edit->count += reply->children[i].kind == NODE_SCHEDULE;
+	} else {
+		edit->record_rc = reply->rc;
+		edit->version = reply->stat.version;
+		edit->len = reply->rc == RC_OK ? reply->record.bytes.len : 0;
+		edit->text =
+		    reply->rc == RC_OK ? arena_copy(&edit->call->arena, reply->record.bytes.data, edit->len) : NULL;
+		/* A limited key cannot trust a schedule whose data and ACL have both been changed (zk/trust.c). */
+		edit->unprotected = reply->unprotected || reply->stat.acl_version > 0;
+		/* An untrusted record can be replaced or removed, but its data must not be used. */
+		if (reply->rc == RC_UNTRUSTED) {
+			edit->text = "";
+			edit->version = ANY_VERSION;
+		}
+	}
+}
+
+static int
+read_schedule(struct edit *edit)
+{
+	struct plan *plan = &edit->call->plan;
+
+	plan_get(plan, 0, 0, node_of_queue(NODE_QUEUE, edit->queue), REC_QUEUE, false);
+	plan_list(plan, 0, 0, node_of_queue(NODE_SCHEDULES, edit->queue), false);
+	plan_get(plan, 0, 0, node_schedule(NODE_SCHEDULE, edit->queue, edit->name), REC_BYTES, false);
+	const int error = call_read(edit->call, on_reply, edit);
+	if (error != ZKQ_OK)
+		return error;
+	if (edit->queue_rc == RC_NONODE || edit->closing)
+		return ZKQ_ENOQUEUE;
+	if (edit->queue_rc == RC_UNTRUSTED || edit->parent_rc == RC_UNTRUSTED)
+		return ZKQ_EUNTRUSTED;
+	return edit->text || edit->record_rc == RC_NONODE ? ZKQ_OK : error_of_rc(edit->record_rc);
+}
+
+/* Writes one znode of the schedule. The parent is set too, because the leader watches only that. */
+static int
+write_znode(struct edit *edit, enum op_kind op, enum node_kind kind, int32_t version, const struct record *record)
+{
+	const struct node parent = node_of_queue(NODE_SCHEDULES, edit->queue);
+	const struct node node = node_schedule(kind, edit->queue, edit->name);
+	struct plan *plan = &edit->call->plan;
+	struct zk_request *multi = plan_multi(plan, "set-schedule", 0, 0);
+
+	if (edit->parent_rc == RC_NONODE)
+		add_create(plan, multi, parent, 0, NULL);
+	else
+		add_set(plan, multi, parent, ANY_VERSION, NULL);
+	if (kind != NODE_SCHEDULE)
+		add_check(plan, multi, node_schedule(NODE_SCHEDULE, edit->queue, edit->name), ANY_VERSION);
+	if (op == OP_SET && kind == NODE_SCHEDULE && edit->unprotected) {
+		add_delete(plan, multi, node, version);
+		op = OP_CREATE;
+	}
+	if (op == OP_CREATE)
+		add_create(plan, multi, node, 0, record);
+	else if (op == OP_SET)
+		add_set(plan, multi, node, version, record);
+	else
+		add_delete(plan, multi, node, version);
+	return call_read(edit->call, on_reply, edit);
+}
+
+/* Returns whether another client was faster, or the outcome of the transaction is unknown. */
+static bool
+must_read_again(const struct edit *edit)
+{
+	const enum rc rc = edit->written;
+
+	return rc == RC_UNKNOWN || rc == RC_BADVERSION || rc == RC_NODEEXISTS || rc == RC_NONODE;
+}
+
+/* Finds the schedule of the request. Without a queue, its name must be unique among all queues. */
+static int
+find_schedule(struct edit *edit)
+{
+	json_t *found;
+	int error =
+	    describe_schedules(edit->call, (struct schedule_query){ .queue = edit->queue, .name = edit->name }, &found);
+
+	edit->before = json_incref(json_array_get(found, 0));
+	if (json_array_size(found) > 1)
+		error = call_fail(edit->call, ZKQ_EREQUEST,
+		    "%s: the queues %s and %s both have a schedule with this name; specify the queue", edit->name,
+		    get_string(edit->before, "queue"), get_string(json_array_get(found, 1), "queue"));
+	if (edit->before)
+		edit->queue = get_string(edit->before, "queue");
+	json_decref(found);
+	return error;
+}
+
+/* Returns whether a dispatcher is the leader. If the dispatchers cannot be read, assumes that one is. */
+static bool
+has_leader(struct zkq_call *call)
+{
+	json_t *dispatchers;
+	const bool leads =
+	    describe_dispatchers(call, &dispatchers) != ZKQ_OK || get_bool(json_array_get(dispatchers, 0), "is_leader");
+
+	json_decref(dispatchers);
+	return leads;
+}
+
+static int
+run_edit(struct zkq_call *call, int (*change)(struct edit *edit), bool must_exist)
+{
+	struct edit edit = {
+		.call = call, .queue = get_string(call->request, "queue"), .name = get_string(call->request, "name")
+	};
+	int error = find_schedule(&edit);
+
+	put_string(call->reply, "name", edit.name);
+	put_string(call->reply, "queue", edit.queue);
+	if (error == ZKQ_OK)
+		put_bool(call->reply, "has_leader", has_leader(call));
+	if (error == ZKQ_OK)
+		error = must_exist && !edit.before ? ZKQ_ENOENT : change(&edit);
+	json_decref(edit.before);
+	if (get_string(call->error, "message") || error == ZKQ_OK || error == ZKQ_ENOQUEUE)
+		return error;
+	if (error == ZKQ_ENOENT)
+		return fail_no_schedule(call, edit.name);
+	/* The write has neither failed nor been confirmed. */
+	if (error == ZKQ_ETIMEOUT || error == ZKQ_EUNREACHABLE)
+		return call->wrote ? ZKQ_EUNKNOWN : ZKQ_EUNREACHABLE;
+	return error == ZKQ_ENOAUTH ? call_fail(call, error, "%s: %s", edit.name, zkq_strerror(error)) : error;
+}
+
+/* ---- schedule.set ---- */
+
+/* Returns the record without its author and time, or NULL if it is invalid or marked as removed. */
+static const char *
+comparable_record(struct arena *arena, const char *text, size_t len)
+{
+	struct record record;
+	const char *why;
+
+	if (!record_decode(arena, REC_SCHEDULE, text, len, &record, &why) || record.schedule.removed)
+		return NULL;
+	record.schedule.by = NULL;
+	record.schedule.at_wall_ms = 0;
+	return record_encode(arena, &record, &len);
+}
+
+static int
+store_record(struct edit *edit, const char *text, bool *changed)
+{
+	const struct record record = { .kind = REC_BYTES, .bytes = { text, strlen(text) } };
+	struct arena *arena = &edit->call->arena;
+	const char *wanted = comparable_record(arena, text, strlen(text));
+
+	for (;;) {
+		int error = read_schedule(edit);
+		if (error != ZKQ_OK)
+			return error;
+		const char *old = edit->text ? comparable_record(arena, edit->text, edit->len) : NULL;
+		const bool same = old && strcmp(old, wanted) == 0 && !edit->unprotected;
+		*changed = !same || edit->maybe_written;
+		if (!same && edit->base && (!old || strcmp(old, edit->base) != 0))
+			return call_fail(edit->call, ZKQ_EBUSY,
+			    "another client has just changed the schedule %s; check it and try again", edit->name);
+		if (!edit->text && edit->count >= SCHEDULES_MAX)
+			return call_fail(edit->call, ZKQ_ESIZE,
+			    "the queue %s has the maximum of %d schedules; remove some, or use another queue",
+			    edit->queue, SCHEDULES_MAX);
+		if (same || get_bool(edit->call->request, "dry_run"))
+			return ZKQ_OK;
+		error = write_znode(edit, edit->text ? OP_SET : OP_CREATE, NODE_SCHEDULE, edit->version, &record);
+		if (error != ZKQ_OK || !must_read_again(edit))
+			return error != ZKQ_OK ? error : error_of_rc(edit->written);
+	}
+}
+
+/* Completes a request without a task from the existing schedule. */
+static int
+inherit_settings(struct edit *edit)
+{
+	static const char *const members[] = { "times", "zone", "overlap", "catch_up", "start_within_seconds" };
+	struct zkq_call *call = edit->call;
+	struct record record;
+	const char *why;
+
+	if (!edit->before || get_bool(edit->before, "removed"))
+		return call_fail(call, ZKQ_EREQUEST,
+		    "a command is missing: there is no schedule %s yet, and a new one needs a task or job", edit->name);
+	const int error = read_schedule(edit);
+	if (error != ZKQ_OK || !edit->text)
+		return error != ZKQ_OK ? error : ZKQ_ENOENT;
+	if (!record_decode(&call->arena, REC_SCHEDULE, edit->text, edit->len, &record, &why))
+		return call_fail(call, ZKQ_EINVAL, "%s: invalid schedule (%s); set it with a command", edit->name, why);
+	edit->base = comparable_record(&call->arena, edit->text, edit->len);
+	if (record.schedule.job)
+		put_json(call->request, "job", record.schedule.job_text, strlen(record.schedule.job_text));
+	else
+		put_bytes(call->request, "task", record.schedule.task.text, record.schedule.task.len);
+	for (size_t i = 0; i < sizeof members / sizeof *members; i++)
+		if (!json_object_get(call->request, members[i]))
+			json_object_set(call->request, members[i], json_object_get(edit->before, members[i]));
+	return ZKQ_OK;
+}
+
+static bool
+differs(const json_t *old, const json_t *new, const char *key)
+{
+	const json_t *one = json_object_get(old, key), *other = json_object_get(new, key);
+
+	return (one || other) && !json_equal(one, other);
+}
+
+/* Appends a value to the array of its field. The fields of a job's tasks have one value for each stage. */
+static void
+add_field(json_t *fields, const char *key, json_t *value)
+{
+	if (!value)
+		return;
+	if (!json_object_get(fields, key))
+		put_value(fields, key, json_array());
+	json_array_append(json_object_get(fields, key), value);
+}
+
+/* Adds the members of a task or job that a user can set. */
+static void
+add_fields(json_t *fields, json_t *object)
+{
+	const char *key;
+	json_t *value;
+
+	json_object_foreach (object, key, value) {
+		if (has_word("v stages shared schedule job_files job_size script script_returns", key))
+			continue;
+		char *name = xstrdup(key), *encoding = strstr(name, "_base64");
+		if (encoding)
+			*encoding = '\0';
+		add_field(fields, name, value);
+		free(name);
+	}
+}
+
+/* Returns a new object with the fields of a schedule's record and those of its task or job. */
+static json_t *
+list_fields(const json_t *record)
+{
+	static const char *const members[][2] = { { "times", "times" }, { "zone", "zone" }, { "zone", "rule" },
+		{ "zone", "exceptions" }, { "overlap", "overlap" }, { "catch_up", "catch_up" },
+		{ "start_within", "start_within" } };
+	json_t *fields = json_object(), *job = json_object_get(record, "job"), *stage;
+	size_t i;
+
+	for (i = 0; i < sizeof members / sizeof *members; i++)
+		add_field(fields, members[i][0], json_object_get(record, members[i][1]));
+	add_fields(fields, json_object_get(record, "task"));
+	add_fields(fields, job);
+	add_fields(fields, json_object_get(job, "shared"));
+	json_array_foreach (json_object_get(job, "stages"), i, stage) {
+		json_t *layout = json_copy(stage);
+
+		json_object_del(layout, "task");
+		add_field(fields, "members", layout);
+		json_decref(layout);
+		add_fields(fields, json_object_get(stage, "task"));
+	}
+	return fields;
+}
+
+static void
+put_changed_fields(json_t *reply, const json_t *old_record, const json_t *new_record)
+{
+	json_t *old = list_fields(old_record), *new = list_fields(new_record), *value;
+	json_t *changes = put_value(reply, "changes", json_array());
+	json_t *removed = put_value(reply, "removed_fields", json_array());
+	const char *key;
+
+	json_object_foreach (new, key, value)
+		if (differs(old, new, key))
+			add_string(changes, key);
+	json_object_foreach (old, key, value)
+		if (!json_object_get(new, key))
+			add_string(removed, key);
+	json_decref(old);
+	json_decref(new);
+}
+
+static void
+describe_changes(json_t *reply, const json_t *before)
+{
+	const json_t *old = json_object_get(before, "schedule"), *new = json_object_get(reply, "schedule");
+	const int64_t next_ms = get_time(before, "next");
+
+	put_changed_fields(reply, old, new);
+	put_bool(reply, "paused", get_bool(before, "paused"));
+	/* Changing the times restarts the schedule, so runs that were due but have no task yet are dropped. */
+	if (next_ms && next_ms <= link_wall_ms() && (differs(old, new, "times") || differs(old, new, "zone"))) {
+		put_string(reply, "dropped_since", get_string(before, "next"));
+		put_string(reply, "dropped_zone", get_string(before, "zone"));
+	}
+}
+
+static bool
+has_command(const json_t *request)
+{
+	return json_object_get(request, "task") || json_object_get(request, "job");
+}
+
+static int
+set_schedule(struct edit *edit)
+{
+	struct zkq_call *call = edit->call;
+	const bool existed = edit->before && !get_bool(edit->before, "removed");
+	const char *text;
+	bool changed = false;
+	int error = has_command(call->request) ? ZKQ_OK : inherit_settings(edit);
+
+	if (error == ZKQ_OK)
+		error = schedule_encode(call, call->request, &text);
+	if (error == ZKQ_OK)
+		error = store_record(edit, text, &changed);
+	if (error == ZKQ_OK && get_bool(call->request, "check_workers"))
+		put_string(call->reply, "no_worker", schedule_check_workers(call, edit->queue, text));
+	put_bool(call->reply, "changed", changed);
+	put_bool(call->reply, "existed", existed);
+	if (existed)
+		describe_changes(call->reply, edit->before);
+	return error;
+}
+
+static int
+run_set(struct zkq_call *call, const json_t *request)
+{
+	if (has_command(request) && !json_object_get(request, "queue"))
+		put_string(call->request, "queue", "default");
+	return run_edit(call, set_schedule, false);
+}
+
+/* ---- schedule.pause and schedule.resume ---- */
+
+/* A NULL remark ends the pause. */
+static int
+write_pause(struct edit *edit, const struct record *remark)
+{
+	enum op_kind op = remark ? OP_CREATE : OP_DELETE;
+
+	for (;;) {
+		int error = read_schedule(edit);
+		if (error != ZKQ_OK || !edit->text)
+			return error != ZKQ_OK ? error : ZKQ_ENOENT;
+		error = write_znode(edit, op, NODE_SCHEDULE_PAUSE, ANY_VERSION, remark);
+		if (error != ZKQ_OK || !must_read_again(edit))
+			return error != ZKQ_OK ? error : error_of_rc(edit->written);
+		if (edit->refused.node != NODE_SCHEDULE_PAUSE)
+			continue;
+		if (!remark)
+			return ZKQ_OK;
+		op = edit->written == RC_NODEEXISTS ? OP_SET : OP_CREATE;
+	}
+}
+
+static int
+pause_schedule(struct edit *edit)
+{
+	const struct record remark = { .kind = REC_REMARK,
+		.remark = { edit->call->handle->by, get_string(edit->call->request, "reason"), link_wall_ms() } };
+
+	return write_pause(edit, &remark);
+}
+
+static int
+resume_schedule(struct edit *edit)
+{
+	const int error = write_pause(edit, NULL);
+
+	put_bool(edit->call->reply, "changed", edit->written == RC_OK || edit->maybe_written);
+	return error;
+}
+
+static int
+run_pause(struct zkq_call *call, const json_t *request)
+{
+	return run_edit(call, pause_schedule, true);
+}
+
+static int
+run_resume(struct zkq_call *call, const json_t *request)
+{
+	return run_edit(call, resume_schedule, true);
+}
+
+/* ---- schedule.run ---- */
+
+static int
+submit_job_run(struct edit *edit, const char *text)
+{
+	json_t *job = json_loads(text, 0, NULL), *run = json_pack("{ss}", "schedule", edit->name);
+	struct job_plan plan;
+
+	put_time(run, "scheduled_time", link_wall_ms() / 1000 * 1000);
+	json_object_update(job, run);
+	json_object_update_missing(run, json_object_get(job, "shared"));
+	put_value(job, "shared", run);
+	const int error = job_prepare(edit->call, job, TASK_STORED, &plan, NULL);
+	json_decref(job);
+	return error == ZKQ_OK ? job_submit(edit->call, edit->queue, &plan, edit->call->reply) : error;
+}
+
+static int
+submit_run(struct edit *edit)
+{
+	struct zkq_call *call = edit->call;
+	struct record record, task = { .kind = REC_TASK };
+	struct submit_task prepared;
+	const char *why = get_string(edit->before, "invalid_reason");
+	size_t len;
+	int error = read_schedule(edit);
+
+	if (error != ZKQ_OK || !edit->text)
+		return error != ZKQ_OK ? error : ZKQ_ENOENT;
+	if (why || !record_decode(&call->arena, REC_SCHEDULE, edit->text, edit->len, &record, &why))
+		return call_fail(call, ZKQ_EINVAL, "%s: invalid schedule: %s", edit->name, why);
+	if (record.schedule.removed)
+		return ZKQ_ENOENT;
+	if (record.schedule.job)
+		return submit_job_run(edit, record.schedule.job_text);
+	task.task = record.schedule.task;
+	task.task.schedule = edit->name;
+	task.task.scheduled_ms = link_wall_ms();
+	json_t *text = json_string_nocheck(record_encode(&call->arena, &task, &len));
+	error = submit_prepare(call, text, TASK_STORED, &prepared);
+	json_decref(text);
+	if (error != ZKQ_OK)
+		return error;
+	json_t *items = submit_tasks(call, edit->queue, &prepared, 1, &error);
+	put_string(call->reply, "id", get_string(json_array_get(items, 0), "id"));
+	if (error != ZKQ_OK)
+		submit_fail(call, json_array_get(items, 0), error);
+	json_decref(items);
+	return error;
+}
+
+static int
+run_run(struct zkq_call *call, const json_t *request)
+{
+	return run_edit(call, submit_run, true);
+}
+
+/* ---- schedule.remove ---- */
+
+static bool
+is_marked_removed(struct edit *edit, struct record *record)
+{
+	static const char noop[] = "{\"v\":1,\"noop\":true}";
+	const char *why;
+
+	/* The leader removes only a valid record, so an invalid one is replaced. */
+	if (!record_decode(&edit->call->arena, REC_SCHEDULE, edit->text, edit->len, record, &why))
+		*record = (struct record){ .kind = REC_SCHEDULE,
+			.schedule.times = "@yearly",
+			.schedule.task = { .text = noop, .len = sizeof noop - 1 } };
+	return record->schedule.removed;
+}
+
+static int
+mark_removed(struct edit *edit)
+{
+	struct record record;
+
+	for (;;) {
+		int error = read_schedule(edit);
+		if (error != ZKQ_OK)
+			return error;
+		if (!edit->text)
+			return edit->maybe_written ? ZKQ_OK : ZKQ_ENOENT;
+		if (is_marked_removed(edit, &record))
+			return ZKQ_OK;
+		record.schedule.removed = true;
+		record.schedule.by = edit->call->handle->by;
+		record.schedule.at_wall_ms = link_wall_ms();
+		error = write_znode(edit, OP_SET, NODE_SCHEDULE, edit->version, &record);
+		if (error != ZKQ_OK || !must_read_again(edit))
+			return error != ZKQ_OK ? error : error_of_rc(edit->written);
+	}
+}
+
+/* Marks the schedule, and waits until the leader has deleted it, if there is a leader. */
+static int
+remove_schedule(struct edit *edit)
+{
+	struct record record;
+	int error = mark_removed(edit);
+
+	if (error != ZKQ_OK || !get_bool(edit->call->reply, "has_leader"))
+		return error;
+	do {
+		error = call_sleep(edit->call, REMOVAL_POLL_MS);
+		if (error == ZKQ_OK)
+			error = read_schedule(edit);
+	} while (error == ZKQ_OK && edit->text && is_marked_removed(edit, &record));
+	if (error != ZKQ_ETIMEOUT && error != ZKQ_EUNREACHABLE)
+		return error;
+	put_bool(edit->call->error, "retry_safe", true);
+	put_string(edit->call->error, "hint", "'zkq cron list' shows whether it has been removed");
+	return call_fail(edit->call, ZKQ_ETIMEOUT,
+	    "%s: the schedule creates no more tasks, but no dispatcher removed it within the timeout", edit->name);
+}
+
+static int
+run_remove(struct zkq_call *call, const json_t *request)
+{
+	return run_edit(call, remove_schedule, true);
+}
+
+static const struct param name_params[] = {
+	{ "name", PARAM_STRING, .required = true, .check = check_worker_name },
+	{ "queue", PARAM_STRING, .check = check_queue_name },
+	{ 0 },
+};
+
+const struct method method_schedule_pause = {
+	.name = "schedule.pause",
+	.params =
+	    (const struct param[]){
+		{ "name", PARAM_STRING, .required = true, .check = check_worker_name },
+		{ "queue", PARAM_STRING, .check = check_queue_name },
+		{ "reason", PARAM_STRING, .check = check_remark },
+		{ 0 },
+	    },
+	.run = run_pause,
+};
+
+const struct method method_schedule_remove = { .name = "schedule.remove", .params = name_params, .run = run_remove };
+const struct method method_schedule_resume = { .name = "schedule.resume", .params = name_params, .run = run_resume };
+const struct method method_schedule_run = { .name = "schedule.run", .params = name_params, .run = run_run };
+
+const struct method method_schedule_set = {
+	.name = "schedule.set",
+	.params =
+	    (const struct param[]){
+		SCHEDULE_PARAMS,
+		{ "check_workers", .type = PARAM_BOOLEAN },
+		{ "dry_run", .type = PARAM_BOOLEAN },
+		{ "queue", PARAM_STRING, .check = check_queue_name },
+		{ 0 },
+	    },
+	.run = run_set,
+};

@@ -1,0 +1,375 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * record.c: validates and encodes schedules, and implements the method schedule.check.
+ */
+#include "config.h"
+
+#include "lib/methods/schedule/record.h"
+
+#include <stdlib.h>
+#include <string.h>
+#include <strings.h>
+#include <time.h>
+
+#include "core/util/alloc.h"
+#include "lib/methods/job/output_files.h"
+#include "lib/methods/job/submit.h"
+#include "lib/methods/schedule/zones.h"
+#include "lib/methods/task/submit.h"
+
+#define UPCOMING_SHOWN 3
+
+/* ---- times ---- */
+
+/* Formats a local time with strftime(). local_s is in seconds since 1970, with the zone's UTC offset already added. */
+static const char *
+format_local(int64_t local_s, const char *format, char text[64])
+{
+	const time_t seconds = (time_t)local_s;
+	struct tm tm = { 0 };
+
+	gmtime_r(&seconds, &tm);
+	strftime(text, 64, format, &tm);
+	return text;
+}
+
+static int64_t
+local_seconds(const struct zone *zone, int64_t at_s)
+{
+	return at_s + zone_at(zone, at_s).offset_s;
+}
+
+void
+put_zoned_time(json_t *object, const char *key, int64_t wall_ms, const struct zone *zone)
+{
+	const int minutes = zone && wall_ms > 0 ? zone_at(zone, wall_ms / 1000).offset_s / 60 : 0;
+	char text[64];
+
+	if (minutes == 0)
+		put_time(object, key, wall_ms);
+	else
+		put_format(object, key, "%s.%03d%c%02d:%02d",
+		    format_local(wall_ms / 1000 + minutes * 60, "%FT%T", text), (int)(wall_ms % 1000),
+		    minutes < 0 ? '-' : '+', abs(minutes) / 60, abs(minutes) % 60);
+}
+
+/* Returns the first local time after after_s and up to at_s that matches but is skipped by a clock change, or 0. */
+static int64_t
+find_skipped_time(const struct calendar *calendar, int64_t after_s, int64_t at_s)
+{
+	const struct zone *zone = &calendar->zone;
+
+	for (int64_t change_s = zone_at(zone, after_s).until_s; change_s <= at_s;
+	     change_s = zone_at(zone, change_s).until_s) {
+		const int64_t meant_s = cron_expr_next(&calendar->times, local_seconds(zone, change_s - 1) + 1);
+
+		if (meant_s < local_seconds(zone, change_s))
+			return meant_s;
+	}
+	return 0;
+}
+
+static bool
+occurs_twice(const struct zone *zone, int64_t at_s)
+{
+	const struct zone_period period = zone_at(zone, at_s);
+	const int64_t shown_s = local_seconds(zone, at_s);
+
+	return (period.until_s != INT64_MAX && local_seconds(zone, period.until_s) <= shown_s) ||
+	    (period.from_s != INT64_MIN && local_seconds(zone, period.from_s - 1) >= shown_s);
+}
+
+/* Explains what daylight saving time does to the run at at_s, or to the times between after_s and it. */
+static void
+put_clock_change(json_t *run, const struct calendar *calendar, int64_t after_s, int64_t at_s)
+{
+	const int64_t skipped_s = find_skipped_time(calendar, after_s, at_s);
+	const int64_t shown_s = local_seconds(&calendar->zone, at_s);
+	const bool each = calendar->times.each;
+	char minute[64], day[64], instead[64];
+
+	format_local(skipped_s ? skipped_s : shown_s, "%H:%M", minute);
+	format_local(skipped_s ? skipped_s : shown_s, "%-d %B", day);
+	if (skipped_s) {
+		put_string(run, "code", each ? "TimeSkipped" : "TimeMoved");
+		put_format(run, "note", "%s does not exist on %s: %s", minute, day,
+		    each ? "skipped" : format_local(shown_s, "runs at %H:%M", instead));
+	} else if (occurs_twice(&calendar->zone, at_s)) {
+		put_string(run, "code", "TimeRepeated");
+		put_format(run, "note", "%s occurs twice on %s: runs %s", minute, day,
+		    each ? "both times" : "the first time");
+	}
+}
+
+void
+put_upcoming(json_t *object, const struct calendar *calendar, int64_t after_ms, int count)
+{
+	json_t *runs = put_value(object, "upcoming", json_array());
+
+	for (int64_t after_s = after_ms / 1000; count > 0; count--) {
+		const int64_t at_s = calendar_next(&calendar->times, &calendar->zone, after_s);
+
+		if (at_s == CALENDAR_NEVER)
+			return;
+		json_t *run = add_value(runs, json_object());
+		put_zoned_time(run, "at", at_s * 1000, &calendar->zone);
+		if (!calendar->times.every_s)
+			put_clock_change(run, calendar, after_s, at_s);
+		after_s = at_s;
+	}
+}
+
+/* ---- the record ---- */
+
+static int
+reject(struct zkq_call *call, const char *field, const char *problem)
+{
+	put_string(call->error, "field", field);
+	return call_fail(call, ZKQ_EINVAL, "%s: %s", field, problem);
+}
+
+/* Returns what the user probably means by an unknown time zone: a phrase that starts with "; ", or "". */
+static const char *
+suggest_zone(struct arena *arena, const char *name)
+{
+	const bool prefixed = strncasecmp(name, "GMT", 3) == 0 || strncasecmp(name, "UTC", 3) == 0;
+	const char *offset = prefixed ? name + 3 : name;
+	char *end;
+	const long hours = strtol(offset, &end, 10);
+
+	if ((*offset == '+' || *offset == '-') && hours && hours >= -12 && hours <= 14 &&
+	    (!*end || strcmp(end, ":00") == 0))
+		return arena_printf(arena, "; %ld hours %s UTC all year is Etc/GMT%+ld, with the sign inverted",
+		    labs(hours), hours > 0 ? "ahead of" : "behind", -hours);
+	if (strstr(name, "Beijing") || strstr(name, "Peking"))
+		return "; the zone of Beijing is Asia/Shanghai";
+	if (strcmp(name, "CST") == 0)
+		return "; CST can mean Asia/Shanghai or America/Chicago";
+	return "";
+}
+
+/* Copies the rules of the zone into the record. A NULL name means the zone of this machine. */
+static int
+encode_zone(struct zkq_call *call, const char *name, struct rec_schedule *record)
+{
+	struct arena *arena = &call->arena;
+	char local[ZONE_NAME_MAX + 1];
+	struct zone zone;
+
+	if (!name && !zones_local(local))
+		return reject(call, "zone",
+		    "required, because /etc/localtime is a copy and does not name this machine's zone");
+	record->zone = arena_string(arena, name ? name : local);
+	const char *problem = zones_read(record->zone, &zone);
+	if (problem)
+		return reject(call, "zone",
+		    arena_printf(arena, "'%s' %s%s", record->zone, problem, suggest_zone(arena, record->zone)));
+	struct rec_exception *exceptions = arena_alloc(arena, sizeof *exceptions * (size_t)zone.exception_count);
+	for (int i = 0; i < zone.exception_count; i++) {
+		const struct zone_exception *one = &zone.exceptions[i];
+
+		exceptions[i] = (struct rec_exception){ one->from_s * 1000, one->until_s * 1000, one->offset_s };
+	}
+	record->rule = arena_string(arena, zone.rule);
+	record->exceptions = exceptions;
+	record->exception_count = zone.exception_count;
+	return ZKQ_OK;
+}
+
+static int
+encode_times(struct zkq_call *call, const json_t *request, struct rec_schedule *record, struct calendar *calendar)
+{
+	char why[CRON_EXPR_WHY_SIZE];
+
+	record->times = get_string(request, "times");
+	if (!record->times)
+		return reject(call, "times", "missing");
+	const int error = encode_zone(call, get_string(request, "zone"), record);
+	if (error != ZKQ_OK)
+		return error;
+	calendar->times.no_such_date = false;
+	if (!schedule_calendar(record, get_string(request, "name"), &calendar->times, &calendar->zone, why)) {
+		if (calendar->times.no_such_date)
+			put_string(call->error, "code", "NoSuchDate");
+		return reject(call, "times", why);
+	}
+	if (calendar_next(&calendar->times, &calendar->zone, link_wall_ms() / 1000) == CALENDAR_NEVER)
+		return reject(call, "times", "never match any date");
+	return ZKQ_OK;
+}
+
+static int
+reject_service(struct zkq_call *call)
+{
+	return reject(call, "restart", "a service never ends, so a schedule cannot run it; submit it once instead");
+}
+
+static bool
+has_start_condition(const struct condition *conditions, int count)
+{
+	for (int i = 0; i < count; i++)
+		if (conditions[i].kind == CONDITION_HOLD || conditions[i].time_ms ||
+		    condition_is_dependency(&conditions[i]))
+			return true;
+	return false;
+}
+
+/* Rejects what cannot be repeated for each run. field is the member of the request that it came from. */
+static int
+check_repeatable(struct zkq_call *call, const char *field, const char *key, bool has_start_rule)
+{
+	if (key)
+		return reject(call, "idempotency_key",
+		    "not possible for a schedule, which creates a task for each run");
+	if (has_start_rule)
+		return reject(call, field,
+		    "the schedule decides when its tasks start (see start_within): "
+		    "omit hold, start_at, start_in, start_by and after");
+	return ZKQ_OK;
+}
+
+static int
+check_output_files(struct zkq_call *call, const struct rec_schedule *record, const char *task_text)
+{
+	const char *why =
+	    record->overlap == OVERLAP_ALLOW ? job_check_overlapping_output(&call->arena, task_text) : NULL;
+
+	return why ? submit_reject(call, why) : ZKQ_OK;
+}
+
+static int
+check_job(struct zkq_call *call, const struct job_plan *plan)
+{
+	bool has_start_rule = has_start_condition(plan->conditions, plan->condition_count);
+
+	if (!job_fits_transaction(plan))
+		return call_fail(call, ZKQ_ESIZE,
+		    "a job of %d tasks is too large for a schedule, which can start at most %d, and fewer if they "
+		    "are large or have dependencies; let each task process several items",
+		    plan->size, SCHEDULE_JOB_MAX);
+	for (const struct job_part *part = plan->parts; part < plan->parts + plan->part_count; part++)
+		for (int i = 0; i < part->member_count; i++)
+			has_start_rule |= has_start_condition(part->members[i].stage->conditions,
+			    part->members[i].stage->condition_count);
+	return check_repeatable(call, "job", plan->entry.key, has_start_rule);
+}
+
+/* The members get the name of the schedule and the time of the run from the shared fields of their job. */
+static int
+prepare_stages(struct zkq_call *call, const char *name, json_t *numbered)
+{
+	json_t *shared = json_pack("{ss}", "schedule", name), *stage;
+	size_t i;
+
+	json_object_update_missing(shared, json_object_get(numbered, "shared"));
+	put_value(numbered, "shared", shared);
+	json_array_foreach (json_object_get(numbered, "stages"), i, stage) {
+		if (get_string(json_object_get(stage, "task"), "restart"))
+			return reject_service(call);
+		put_bool(json_object_get(stage, "task"), "job_files", true);
+		put_string(json_object_get(stage, "task"), "schedule", name); /* for lists and results */
+	}
+	return ZKQ_OK;
+}
+
+static int
+encode_job(struct zkq_call *call, const json_t *request, struct rec_schedule *record)
+{
+	json_t *job = json_object_get(request, "job"), *numbered;
+	struct job_plan plan;
+
+	if (json_object_get(request, "task"))
+		return reject(call, "job", "a schedule starts either a task or a job");
+	if (json_object_get(job, "all_workers"))
+		return reject(call, "all_workers",
+		    "not possible for a schedule, because workers added later would be left out");
+	if (!json_object_get(job, "name"))
+		put_string(job, "name", get_string(request, "name"));
+	int error = job_prepare(call, job, TASK_TEMPLATE, &plan, &numbered);
+	if (error == ZKQ_OK)
+		error = prepare_stages(call, get_string(request, "name"), numbered);
+	if (error == ZKQ_OK)
+		error = job_prepare(call, numbered, TASK_TEMPLATE, &plan, NULL);
+	if (error == ZKQ_OK)
+		error = check_job(call, &plan);
+	const json_t *stages = json_object_get(numbered, "stages");
+	for (size_t i = 0; error == ZKQ_OK && i < json_array_size(stages); i++) {
+		char *task = xcheck(json_dumps(json_object_get(json_array_get(stages, i), "task"), JSON_COMPACT));
+
+		error = check_output_files(call, record, task);
+		free(task);
+	}
+	char *text = xcheck(json_dumps(numbered, JSON_COMPACT | JSON_SORT_KEYS));
+	record->job_text = arena_string(&call->arena, text);
+	free(text);
+	json_decref(numbered);
+	return error;
+}
+
+static int
+encode_task(struct zkq_call *call, const json_t *request, struct rec_schedule *record)
+{
+	json_t *task = json_object_get(request, "task");
+	struct submit_task prepared;
+
+	if (!task)
+		return reject(call, "task", "missing");
+	if (json_is_object(task) && !json_object_get(task, "name"))
+		put_string(task, "name", get_string(request, "name"));
+	/* A string is the stored task of an existing schedule. */
+	int error = submit_prepare(call, task, json_is_string(task) ? TASK_STORED : TASK_TEMPLATE, &prepared);
+	if (error == ZKQ_OK)
+		error = check_output_files(call, record, prepared.text);
+	if (error != ZKQ_OK)
+		return error;
+	if (get_string(task, "restart"))
+		return reject_service(call);
+	record->task = (struct rec_task){ .text = prepared.text, .len = prepared.len };
+	return check_repeatable(call, "task", prepared.key,
+	    has_start_condition(prepared.conditions, prepared.condition_count));
+}
+
+int
+schedule_encode(struct zkq_call *call, const json_t *request, const char **text)
+{
+	struct record record = { .kind = REC_SCHEDULE,
+		.schedule = { .start_within_ms = get_ms(request, "start_within_seconds", 0),
+		    .by = call->handle->by,
+		    .at_wall_ms = link_wall_ms() } };
+	struct calendar calendar;
+	size_t len;
+
+	for (int i = 0; i < OVERLAPS; i++)
+		if (has_string(request, "overlap", overlap_word((enum overlap)i)))
+			record.schedule.overlap = (enum overlap)i;
+	for (int i = 0; i < CATCH_UPS; i++)
+		if (has_string(request, "catch_up", catch_up_word((enum catch_up)i)))
+			record.schedule.catch_up = (enum catch_up)i;
+	int error = encode_times(call, request, &record.schedule, &calendar);
+	if (error == ZKQ_OK)
+		error = (json_object_get(request, "job") ? encode_job : encode_task)(call, request, &record.schedule);
+	if (error != ZKQ_OK)
+		return error;
+	*text = record_encode(&call->arena, &record, &len);
+	put_string(call->reply, "name", get_string(request, "name"));
+	put_string(call->reply, "zone", record.schedule.zone);
+	put_upcoming(call->reply, &calendar, link_wall_ms(), UPCOMING_SHOWN);
+	put_json(call->reply, "schedule", *text, len);
+	return ZKQ_OK;
+}
+
+static int
+run_check(struct zkq_call *call, const json_t *request)
+{
+	const char *text;
+
+	return schedule_encode(call, request, &text);
+}
+
+const struct method method_schedule_check = {
+	.name = "schedule.check",
+	.params = (const struct param[]){ SCHEDULE_PARAMS, { 0 } },
+	.run = run_check,
+	.reads = true,
+	.offline = true,
+};

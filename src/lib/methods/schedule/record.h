@@ -1,0 +1,37 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * record.h: builds the record of a schedule from a request, and computes its times.
+ */
+#pragma once
+
+#include "core/time/schedule.h"
+#include "lib/handle/method.h"
+
+/* The members of a request that define a schedule. */
+/* clang-format off */
+#define SCHEDULE_PARAMS \
+	{ "catch_up", PARAM_STRING, .words = "last all none" }, \
+	{ "job", .type = PARAM_OBJECT }, \
+	{ "name", PARAM_STRING, .required = true, .check = check_worker_name }, \
+	{ "overlap", PARAM_STRING, .words = "skip allow queue replace" }, \
+	{ "start_within_seconds", .type = PARAM_SECONDS }, \
+	{ "task", .type = PARAM_OBJECT }, \
+	{ "times", .type = PARAM_STRING }, \
+	{ "zone", .type = PARAM_STRING }
+/* clang-format on */
+
+/* The parsed times and time zone of a schedule. */
+struct calendar {
+	struct cron_expr times;
+	struct zone zone;
+};
+
+/*
+ * Validates a request with SCHEDULE_PARAMS and returns the JSON of the record in *text, in the arena of the call. Adds
+ * "name", "zone", "upcoming" and "schedule" to call->reply. Returns ZKQ_OK, ZKQ_EINVAL or ZKQ_ESIZE.
+ */
+int schedule_encode(struct zkq_call *call, const json_t *request, const char **text);
+/* Adds a time with the UTC offset that the zone has then. zone may be NULL. Omits the member unless wall_ms > 0. */
+void put_zoned_time(json_t *object, const char *key, int64_t wall_ms, const struct zone *zone);
+/* Adds "upcoming", the first count runs after after_ms. */
+void put_upcoming(json_t *object, const struct calendar *calendar, int64_t after_ms, int count);

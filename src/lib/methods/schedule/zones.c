@@ -1,0 +1,88 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * zones.c: reads time zones from the system's zoneinfo database.
+ */
+#include "lib/methods/schedule/zones.h"
+
+#include <errno.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <unistd.h>
+
+#include "codec/zone_file.h"
+
+#define FILE_MAX (32 * 1024) /* the largest zone files in Debian have 4 kB */
+#define YEAR_S (366 * 24 * 3600)
+
+/*
+ * Returns whether name can be a zone. Names with a dot are rejected, which excludes both ".." and the files in zoneinfo
+ * that are not zones.
+ */
+static bool
+is_valid_name(const char *name)
+{
+	static const char allowed[] = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789_+-/";
+	const size_t len = strlen(name);
+
+	return len > 0 && len <= ZONE_NAME_MAX && strspn(name, allowed) == len && name[0] != '/' &&
+	    name[len - 1] != '/';
+}
+
+const char *
+zones_read(const char *name, struct zone *zone)
+{
+	static const char unknown[] =
+	    "is not a time zone known to this machine; use a name from /usr/share/zoneinfo (package tzdata), such "
+	    "as Europe/Berlin or UTC";
+	const char *directory = getenv("TZDIR");
+	unsigned char bytes[FILE_MAX];
+	char path[4096];
+
+	if (!is_valid_name(name) ||
+	    snprintf(path, sizeof path, "%s/%s", directory && *directory ? directory : "/usr/share/zoneinfo", name) >=
+		(int)sizeof path)
+		return unknown;
+	FILE *file = fopen(path, "re");
+	if (!file)
+		return errno == ENOENT || errno == ENOTDIR ? unknown : "has a zone file that cannot be opened";
+	const size_t len = fread(bytes, 1, sizeof bytes, file);
+	const bool is_directory = ferror(file) && errno == EISDIR;
+	fclose(file);
+	return is_directory ? unknown : zone_file_read(bytes, len, zone);
+}
+
+bool
+zones_local(char name[ZONE_NAME_MAX + 1])
+{
+	static const char directory[] = "/zoneinfo/";
+	char path[4096];
+	const ssize_t len = readlink("/etc/localtime", path, sizeof path - 1);
+
+	strcpy(name, "UTC");
+	if (len < 0)
+		return errno == ENOENT;
+	path[len] = '\0';
+	const char *found = strstr(path, directory);
+	if (!found || !is_valid_name(found + strlen(directory)))
+		return false;
+	strcpy(name, found + strlen(directory));
+	return true;
+}
+
+bool
+zones_differ(const char *name, const struct zone *zone, int64_t now_s)
+{
+	struct zone here;
+
+	if (zones_read(name, &here))
+		return false;
+	for (int64_t at_s = now_s; at_s < now_s + YEAR_S;) {
+		const struct zone_period one = zone_at(zone, at_s), other = zone_at(&here, at_s);
+
+		if (one.offset_s != other.offset_s)
+			return true;
+		at_s = one.until_s < other.until_s ? one.until_s : other.until_s;
+	}
+	return false;
+}

@@ -1,0 +1,232 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * dependencies.c: looks up and expands the dependencies of new tasks.
+ */
+#include "config.h"
+
+#include "lib/methods/task/dependencies.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+#include "core/util/alloc.h"
+#include "lib/handle/connect.h"
+#include "lib/handle/error.h"
+#include "lib/handle/requests.h"
+#include "lib/reader/get.h"
+#include "lib/reader/resolve.h"
+
+#define KINDS (sizeof kinds / sizeof *kinds)
+
+static const struct kind {
+	const char *field;
+	const char *shell_operator; /* the shell operator with the same meaning */
+	bool may_be_gone;           /* a task that is gone has ended, but its outcome is unknown */
+} kinds[] = {
+	{ "after", " &&", false },
+	{ "after_any", ";", true },
+	{ "after_fail", " ||", false },
+};
+
+/* Returns the task as a new object that may be changed, or NULL if it certainly has no valid dependencies. */
+static json_t *
+copy_as_object(json_t *task)
+{
+	const char *text = json_string_value(task);
+
+	if (!text)
+		return json_copy(task);
+	return strstr(text, "\"after") ? json_loadb(text, json_string_length(task), JSON_REJECT_DUPLICATES, NULL)
+				       : NULL;
+}
+
+/* ---- looking ids up ---- */
+
+/* Adds the complete id of a dependency to found, with the value false, and also maps text to it if that differs. */
+static int
+add_dependency(struct zkq_call *call, const char *text, json_t *found)
+{
+	char complete[ID_MAX + 1];
+	struct task_id id;
+
+	if (!text || json_object_get(found, text))
+		return ZKQ_OK;
+	const bool of_member = strchr(text, '[') != NULL;
+	int error = of_member ? call_connect(call) : ZKQ_OK;
+
+	if (error == ZKQ_OK)
+		error = resolve_one(call, text, &id);
+	if (error == ZKQ_ENOENT && of_member)
+		return call_fail(call, error, "%s: not one member of a known job", text);
+	if (error != ZKQ_OK)
+		return error == ZKQ_ENOENT ? ZKQ_OK : error;
+	id_write(&id, complete);
+	put_string(found, text, complete);
+	put_bool(found, complete, false);
+	return ZKQ_OK;
+}
+
+static void
+plan_listings(struct zkq_call *call, json_t *found)
+{
+	/* A task moves through these parents only in this order, so listing them in the same order cannot miss it. */
+	static const enum node_kind parents[] = { NODE_SEGMENT, NODE_DEAD_SEG, NODE_DONE_SEG };
+	json_t *segments = json_object();
+	const json_t *unused;
+	const char *text;
+	struct task_id id;
+
+	plan_sync(&call->plan, 0, 0, node_plain(NODE_ROOT));
+	json_object_foreach (found, text, unused) {
+		if (!id_parse(text, &id))
+			continue;
+		const size_t len = (size_t)(strrchr(text, '.') - text);
+
+		for (size_t i = 0; i < sizeof parents / sizeof *parents && !json_object_getn(segments, text, len); i++)
+			plan_list(&call->plan, 0, 0, node_of_segment(parents[i], id.queue, id.seg), false);
+		json_object_setn_new(segments, text, len, json_true());
+	}
+	json_decref(segments);
+}
+
+struct lookup {
+	json_t *found;
+	int error;
+};
+
+static void
+on_listing(void *context, const struct zk_reply *reply)
+{
+	struct lookup *lookup = context;
+
+	if (reply->rc != RC_OK && reply->rc != RC_NONODE)
+		lookup->error = error_of_rc(reply->rc);
+	for (int i = 0; reply->rc == RC_OK && i < reply->child_count; i++) {
+		const struct node *child = &reply->children[i];
+		struct task_id id = { .seg = reply->node.seg };
+		char text[ID_MAX + 1];
+
+		if (child->kind != NODE_TASK && child->kind != NODE_RESULT && child->kind != NODE_DEAD)
+			continue;
+		memcpy(id.queue, reply->node.queue, sizeof id.queue);
+		memcpy(id.token, child->task.token, sizeof id.token);
+		id_write(&id, text);
+		if (json_object_get(lookup->found, text))
+			put_bool(lookup->found, text, true);
+	}
+}
+
+int
+dependencies_find(struct zkq_call *call, const json_t *tasks, json_t *found)
+{
+	struct lookup lookup = { .found = found };
+	json_t *task, *id;
+	int error = ZKQ_OK;
+	size_t i, k;
+
+	json_array_foreach (tasks, i, task) {
+		json_t *object = copy_as_object(task);
+
+		for (const struct kind *kind = kinds; kind < kinds + KINDS; kind++)
+			json_array_foreach (json_object_get(object, kind->field), k, id)
+				if (error == ZKQ_OK)
+					error = add_dependency(call, json_string_value(id), found);
+		json_decref(object);
+	}
+	if (error != ZKQ_OK || json_object_size(found) == 0)
+		return error;
+	error = call_connect(call);
+	if (error == ZKQ_OK)
+		plan_listings(call, found);
+	if (error == ZKQ_OK)
+		error = call_read(call, on_listing, &lookup);
+	return error != ZKQ_OK ? error : lookup.error;
+}
+
+/* ---- expanding ---- */
+
+static int
+reject_too_many(struct zkq_call *call, const struct kind *kind, const char *last)
+{
+	struct task_id id;
+	const bool are_members = last && id_parse(last, &id) && token_is_member(id.token, NULL, NULL);
+
+	put_format(call->error, "hint", "%s, or use 'zkq wait ID...%s zkq submit ...'",
+	    are_members ? "wait for their whole job" : "submit them as one job and wait for that",
+	    kind->shell_operator);
+	return call_fail(call, ZKQ_EINVAL, "%s: a task can wait for at most %d others", kind->field, AFTER_MAX);
+}
+
+static void
+warn_gone(struct zkq_call *call, size_t index, const char *id)
+{
+	json_t *warnings = json_object_get(call->reply, "warnings");
+	json_t *warning =
+	    add_value(warnings ? warnings : put_value(call->reply, "warnings", json_array()), json_object());
+
+	put_string(warning, "code", "DependencyGone");
+	put_format(warning, "message", "%s: " NO_TASK_MESSAGE "; the dependency is treated as ended", id);
+	put_int(warning, "index", (int64_t)index);
+	put_string(warning, "id", id);
+}
+
+/*
+ * Replaces the ids in one dependency field of the task, such as "after", by complete ids, and adds their number to
+ * *total. Fails if there are too many, or if a required task does not exist.
+ */
+static int
+expand_member(struct zkq_call *call, json_t *task, size_t index, const struct kind *kind, const json_t *found,
+    size_t *total)
+{
+	json_t *given = json_object_get(task, kind->field), *id;
+	int error = ZKQ_OK;
+	size_t i;
+
+	if (json_array_size(given) == 0)
+		return ZKQ_OK;
+	json_incref(given);
+	json_t *expanded = put_value(task, kind->field, json_array());
+	json_array_foreach (given, i, id) {
+		const char *text = json_string_value(id);
+		const char *complete = text && get_string(found, text) ? get_string(found, text) : text;
+		const bool gone = complete && json_is_false(json_object_get(found, complete));
+
+		add_value(expanded, complete ? json_string(complete) : json_incref(id));
+		if (*total + json_array_size(expanded) > AFTER_MAX) {
+			error = reject_too_many(call, kind, complete);
+			break;
+		}
+		if (gone && !kind->may_be_gone) {
+			put_string(call->error, "id", text);
+			error = call_fail(call, ZKQ_ENOENT, "%s: %s: " NO_TASK_MESSAGE, kind->field, text);
+			break;
+		}
+		if (gone)
+			warn_gone(call, index, text);
+	}
+	*total += json_array_size(expanded);
+	json_decref(given);
+	return error;
+}
+
+int
+dependencies_expand(struct zkq_call *call, json_t *tasks, size_t index, const json_t *found)
+{
+	json_t *given = json_array_get(tasks, index);
+	json_t *task = json_object_size(found) ? copy_as_object(given) : NULL;
+	size_t total = 0;
+	int error = ZKQ_OK;
+
+	for (const struct kind *kind = kinds; error == ZKQ_OK && kind < kinds + KINDS; kind++)
+		error = expand_member(call, task, index, kind, found, &total);
+	if (total && json_is_string(given)) {
+		char *text = xcheck(json_dumps(task, JSON_COMPACT | JSON_REAL_PRECISION(15)));
+
+		json_array_set_new(tasks, index, json_string(text));
+		free(text);
+	} else if (total) {
+		json_array_set(tasks, index, task);
+	}
+	json_decref(task);
+	return error;
+}

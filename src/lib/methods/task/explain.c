@@ -1,0 +1,634 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * explain.c: the method task.explain. The reason of a task comes from the leader's own placement round, which the
+ * snapshot runs. This file adds the details: the position in the queue, the limits, and the answer of each worker.
+ */
+#include "config.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/conf.h"
+#include "base/exit_codes.h"
+#include "core/model/retry.h"
+#include "core/tree/awaited.h"
+#include "core/tree/claim.h"
+#include "core/tree/class.h"
+#include "core/tree/condition.h"
+#include "core/tree/job.h"
+#include "core/tree/match.h"
+#include "core/tree/queue.h"
+#include "core/tree/request.h"
+#include "core/tree/segment.h"
+#include "core/tree/task.h"
+#include "core/tree/unreadable.h"
+#include "core/tree/waiting.h"
+#include "lib/reader/describe.h"
+#include "lib/reader/members.h"
+#include "lib/reader/position.h"
+#include "lib/reader/refusal_text.h"
+#include "lib/reader/select.h"
+
+#define PATHS_MAX 8
+#define NO_ENTRY_MESSAGE "the entry of the job was deleted, so its members cannot start; see 'zkq admin fsck'"
+/* Dependencies that were written by hand can form a cycle. */
+#define CHAIN_MAX 100000
+/* The reasons for waiting that pass within moments, and are not worth a notice. */
+#define TRANSIENT_REASONS "Cancelling Inbox NotStarted Ready Submitting TakingOver Unknown"
+
+static const struct tree *
+tree_of(const struct found_task *found)
+{
+	return tree_snapshot_tree(found->snapshot);
+}
+
+/* ---- znodes ---- */
+
+static void
+add_path(json_t *paths, const char *root, struct node node)
+{
+	char path[PATH_BUFFER];
+
+	if (json_array_size(paths) < PATHS_MAX && path_write(root, &node, false, path, sizeof path) > 0)
+		add_string(paths, path);
+}
+
+static void
+add_live_paths(json_t *paths, const char *root, const struct found_task *found)
+{
+	const struct task *task = found->task;
+	const char *queue = task->segment->queue->name;
+	char batch[TOKEN_MAX + 1];
+
+	add_path(paths, root, task_node(task));
+	if (!task->whole && token_is_batch(task->token, batch, NULL))
+		add_path(paths, root, node_batch(queue, task->segment->seg, batch));
+	if (task->is_job)
+		add_path(paths, root, node_job(NODE_JOB, queue, task->token));
+	if (task->phase == TASK_CLAIMED)
+		add_path(paths, root, claim_node(task->aux.claim));
+	if (found->retry.runs > 0)
+		add_path(paths, root, task_retry_node(task));
+	add_path(paths, root, node_of_hash(NODE_CLASS, queue, task->class->hash));
+	for (const struct condition_znode *znode = task->conditions ? task->conditions->znodes : NULL; znode;
+	     znode = znode->next)
+		add_path(paths, root, condition_node(task->conditions, znode));
+	for (const struct request_item *item = task->requests; item; item = item->later)
+		if (!item->request->own)
+			add_path(paths, root, request_node(item->request));
+}
+
+/* ---- workers ---- */
+
+struct worker_list {
+	const struct worker **items;
+	int count;
+};
+
+static int
+compare_workers(const void *a, const void *b)
+{
+	return strcmp((*(const struct worker *const *)a)->key, (*(const struct worker *const *)b)->key);
+}
+
+static struct worker_list
+sort_workers(struct arena *arena, const struct tree *tree)
+{
+	struct worker_list list = { .items = arena_alloc(arena, HASH_COUNT(tree->workers) * sizeof *list.items) };
+
+	for (const struct worker *worker = tree->workers; worker; worker = worker->hh.next)
+		list.items[list.count++] = worker;
+	qsort(list.items, (size_t)list.count, sizeof *list.items, compare_workers);
+	return list;
+}
+
+static const char *
+describe_drain(struct arena *arena, const struct rec_drain *drain)
+{
+	if (!drain->by)
+		return drain->reason;
+	return arena_printf(arena, "%s%sby %s", drain->reason ? drain->reason : "", drain->reason ? ", " : "",
+	    drain->by);
+}
+
+/* Adds "reason", and the details of the refusal. */
+static void
+put_refusal(json_t *object, struct arena *arena, const struct found_task *found, const struct worker *worker,
+    enum refusal refusal, const char *resource)
+{
+	static const char *const mismatches[REFUSALS] = { [REFUSAL_QUEUE] = "queue",
+		[REFUSAL_NOT_ON] = "not_on",
+		[REFUSAL_WHERE] = "where",
+		[REFUSAL_FEATURE] = "feature",
+		[REFUSAL_TOO_SMALL] = "too_small" };
+	const struct snapshot_record *record = tree_snapshot_record(found->snapshot, worker);
+	const char *text = refusal_text(arena, &worker->place, &found->task->class->round.place, refusal, resource);
+
+	if (refusal == REFUSAL_DRAINING && record) {
+		text = describe_drain(arena, &record->drain);
+		put_time(object, "since", record->drain.at_wall_ms);
+	} else if (refusal == REFUSAL_UNHEALTHY) {
+		text = tree_snapshot_unhealthy(found->snapshot, worker);
+	} else if (refusal == REFUSAL_QUEUE && record && record->record.unserved) {
+		text = arena_printf(arena, "%s; not %s", text ? text : "queue", record->record.unserved);
+	}
+	put_string_or_null(object, "reason", refusal == REFUSAL_NONE ? NULL : refusal_word(refusal));
+	put_string(object, "mismatch", mismatches[refusal]);
+	put_string(object, "detail", text);
+}
+
+static json_t *
+describe_candidate(struct arena *arena, const struct found_task *found, const struct worker *worker)
+{
+	const struct task *task = found->task;
+	const struct place_kind kind = task_kind(task);
+	const char *to = condition_bound_worker(task), *resource = NULL;
+	/* The record of a lost worker disappeared with its session. */
+	const enum refusal refusal =
+	    worker->place.lost ? REFUSAL_LOST : place_refusal(&kind, &worker->place, false, &resource);
+	/*
+	 * For a task that is to move to another worker, report that as the reason. A mismatch or a lost worker takes
+	 * precedence, because it would also prevent a move to this worker.
+	 */
+	const bool moved = to && strcmp(worker->name, to) != 0 && (refusal == REFUSAL_NONE || refusal > REFUSAL_LOST);
+	const bool pinned_elsewhere = to && strcmp(worker->name, to) != 0 && condition_pins(task);
+	json_t *object = json_object();
+
+	put_string(object, "worker", worker->name);
+	if (pinned_elsewhere) {
+		put_string(object, "reason", refusal_word(REFUSAL_NOT_ON));
+		put_string(object, "mismatch", "on");
+		put_format(object, "detail", "on: the task runs only on %s", to);
+	} else if (moved) {
+		put_string(object, "reason", "Moved");
+		put_format(object, "detail", "the task is being moved to %s", to);
+	} else {
+		put_refusal(object, arena, found, worker, refusal, resource);
+	}
+	put_int(object, "slots", worker->slots);
+	put_int(object, "running", worker->in_use);
+	put_int(object, "claims", worker->unresolved);
+	put_bool(object, "next", refusal == REFUSAL_NONE && !moved);
+	return object;
+}
+
+static void
+put_workers(struct arena *arena, const struct found_task *found)
+{
+	const struct worker_list workers = sort_workers(arena, tree_of(found));
+	json_t *array = put_value(found->object, "workers", json_array());
+
+	/* A lost worker without claims is of no interest. */
+	for (int i = 0; i < workers.count; i++)
+		if (!workers.items[i]->place.lost || workers.items[i]->unresolved)
+			add_value(array, describe_candidate(arena, found, workers.items[i]));
+}
+
+/* ---- limits ---- */
+
+static int64_t
+limit_max(const struct found_task *found, const struct limit *limit)
+{
+	const struct snapshot_limit *set;
+
+	HASH_FIND_STR(found->snapshot->limits, limit->name, set);
+	return set ? set->max : limit->max;
+}
+
+static int64_t
+limit_claims(const struct found_task *found, const char *name)
+{
+	const struct queue *own = found->task->segment->queue;
+	const struct snapshot_limit *shared;
+	int64_t claims = 0;
+
+	HASH_FIND_STR(found->snapshot->limits, name, shared);
+	for (const struct queue *queue = tree_of(found)->queues; queue; queue = queue->hh.next)
+		for (const struct class *class = queue->classes; class; class = class->hh.next)
+			for (int i = 0; i < class->round.place.placing.limit_count; i++)
+				if ((shared || queue == own) &&
+				    strcmp(class->round.place.placing.limits[i].name, name) == 0)
+					claims += class->round.claims;
+	return claims;
+}
+
+static void
+add_limit(json_t *limits, const char *name, int64_t running, int64_t max)
+{
+	json_t *limit = add_value(limits, json_object());
+
+	put_string_or_null(limit, "name", name);
+	put_int(limit, "running", running);
+	put_int(limit, "max", max);
+}
+
+static void
+put_limits(const struct found_task *found)
+{
+	const struct round_queue *queue = &found->task->segment->queue->round;
+	const struct placing *placing = &found->task->class->round.place.placing;
+	json_t *limits = put_value(found->object, "limits", json_array());
+
+	if (queue->limit > 0)
+		add_limit(limits, NULL, queue->claims, queue->limit);
+	for (const struct limit *limit = placing->limits; limit < placing->limits + placing->limit_count; limit++)
+		add_limit(limits, limit->name, limit_claims(found, limit->name), limit_max(found, limit));
+}
+
+/* ---- remedies ---- */
+
+static const char *
+limit_remedy(struct arena *arena, const struct found_task *found)
+{
+	const struct placing *placing = &found->task->class->round.place.placing;
+
+	for (const struct limit *limit = placing->limits; limit < placing->limits + placing->limit_count; limit++)
+		if (limit_max(found, limit) == 0)
+			return arena_printf(arena,
+			    "the limit %s is 0, so no task that uses it can start; raise it: zkq limit set %s N",
+			    limit->name, limit->name);
+	return reason_remedy(REASON_LIMIT);
+}
+
+static const char *
+move_remedy(struct arena *arena, const struct found_task *found, const char *to)
+{
+	const struct worker *worker = match_worker(tree_of(found), to);
+	const struct snapshot_record *record = worker ? tree_snapshot_record(found->snapshot, worker) : NULL;
+	const bool operator_drains = record && record->drain.at_wall_ms && !record->drain.task.token[0];
+	const char *change = "must have enough free capacity";
+
+	if (!worker)
+		change = "must start";
+	else if (found->reason == REASON_DRAINING)
+		change = "must be resumed (zkq worker resume)";
+	else if (found->reason == REASON_UNHEALTHY)
+		change = "must become healthy (see zkq worker list)";
+	if (found->reason >= REASON_DRAINING && found->reason != REASON_UNHEALTHY && !operator_drains &&
+	    condition_find(found->task->conditions, CONDITION_DRAIN))
+		return arena_printf(arena,
+		    "worker %s must be drained for this task and finish its other tasks: zkq worker show %s", to, to);
+	if (condition_pins(found->task))
+		return arena_printf(arena, "worker %s %s; the task cannot run elsewhere", to, change);
+	return arena_printf(arena, "worker %s %s; or let the task run elsewhere: zkq migrate --anywhere %s", to, change,
+	    get_string(found->object, "id"));
+}
+
+/* Returns NULL for a member of a job that is blocked only by its job or by other members. */
+static const struct condition *
+first_dependency(const struct task *blocked)
+{
+	const struct condition_znode *znode = blocked->conditions ? blocked->conditions->znodes : NULL;
+
+	while (znode && !condition_is_dependency(&znode->value))
+		znode = znode->next;
+	return znode ? &znode->value : NULL;
+}
+
+/* Names the first dependency and, if that is blocked too, the task at the end of the chain. */
+static const char *
+dependency_remedy(struct arena *arena, const struct found_task *found)
+{
+	const struct condition *const first = first_dependency(found->task), *last = first;
+	const struct task *other = found->task;
+	const char *needed = "end", *state = "has ended, but there is no leader";
+
+	if (!first)
+		return "the members that it waits for, or the dependencies of its job, must end";
+	for (int i = 0;
+	     i < CHAIN_MAX && other && (i == 0 || waiting_state(other) == STATE_BLOCKED) && first_dependency(other);
+	     i++) {
+		last = first_dependency(other);
+		const struct task_id id = task_id_from_text(last->text);
+		other = tree_snapshot_task(found->snapshot, &id);
+	}
+	if (first->kind != CONDITION_AFTER_ANY)
+		needed = first->kind == CONDITION_AFTER ? "end as done" : "end, and one after-fail task must fail";
+	if (other)
+		state = arena_printf(arena, "is %s", task_state_word(waiting_state(other)));
+	else if (tree_of(found)->leader_info.present)
+		state = "has ended, and the leader is about to read its result";
+	return arena_printf(arena, "%s must %s; %s %s", first->text, needed,
+	    last == first ? "it" : arena_printf(arena, "it is itself blocked, ultimately by %s, which", last->text),
+	    state);
+}
+
+static const char *
+mismatch_remedy(struct arena *arena, const struct found_task *found)
+{
+	const struct worker_list workers = sort_workers(arena, tree_of(found));
+	struct place_worker *places = arena_alloc(arena, (size_t)workers.count * sizeof *places);
+
+	for (int i = 0; i < workers.count; i++)
+		places[i] = workers.items[i]->place;
+	return refusal_text_remedy(arena, places, workers.count, &found->task->class->round.place);
+}
+
+static const char *
+find_remedy(struct arena *arena, const struct found_task *found)
+{
+	const enum reason reason = found->reason;
+	const char *to = condition_bound_worker(found->task);
+	const struct task *entry = found->task->job ? found->task->job->entry : NULL;
+	char job_id[ID_MAX + 1] = "";
+
+	if (!entry && found->task->job && found->task->job->status == JOB_ACCEPTED &&
+	    found->task->phase != TASK_CLAIMED)
+		return NO_ENTRY_MESSAGE;
+	if (entry) {
+		const struct task_id id = task_id_of(entry->segment->queue->name, entry->segment->seg, entry->token);
+
+		id_write(&id, job_id);
+	}
+	if (entry && reason == REASON_JOB_LIMIT)
+		return arena_printf(arena, "another member of its job must end; or raise the limit: zkq update -j N %s",
+		    job_id);
+	if (entry && reason == REASON_HELD && !found->invalid && condition_holds(entry))
+		return arena_printf(arena, "the job must be released: zkq release %s", job_id);
+	if (reason == REASON_HELD && found->invalid)
+		return arena_printf(arena, "delete that znode, or upgrade the dispatchers: %s", found->invalid);
+	if (entry && entry != found->task && reason == REASON_HELD)
+		return arena_printf(arena, "%s '%s[%u]'", reason_remedy(reason), job_id, found->task->number);
+	/* These two remedies end in a command that needs an argument. */
+	if (reason == REASON_HELD || reason == REASON_QUEUE_PAUSED)
+		return arena_printf(arena, "%s %s", reason_remedy(reason),
+		    get_string(found->object, reason == REASON_HELD ? "id" : "queue"));
+	if (reason == REASON_DEPENDENCY)
+		return dependency_remedy(arena, found);
+	if (reason == REASON_UNREADABLE && unreadable_of_task(tree_of(found), found->task))
+		return arena_printf(arena, "the leader must be able to read %s; see its log",
+		    unreadable_of_task(tree_of(found), found->task));
+	if (reason == REASON_UNKNOWN)
+		return tree_of(found)->denied ? "unknown: your access keys do not cover the whole tree; see zkq doctor"
+					      : "unknown: ZooKeeper has not answered all requests; try again";
+	if (reason == REASON_LIMIT)
+		return limit_remedy(arena, found);
+	if (to && reason >= REASON_NO_WORKER && reason < REASON_READY)
+		return move_remedy(arena, found, to);
+	return reason == REASON_NO_MATCH ? mismatch_remedy(arena, found) : reason_remedy(reason);
+}
+
+/* ---- a waiting task ---- */
+
+static void
+put_position(const struct found_task *found)
+{
+	const struct task *task = found->task;
+	const struct position position = position_of(tree_of(found), task);
+	const bool may_starve = task->suspect || !place_may_prefetch(&task->class->round.place);
+
+	put_int(found->object, "higher", position.higher);
+	put_int(found->object, "before", position.before);
+	put_int(found->object, "behind", position.behind);
+	put_int(found->object, "in_other_queues", position.in_other_queues);
+	put_int(found->object, "total_weight", position.total_weight);
+	/*
+	 * Report when a worker will start to keep room free for this task. The conditions mirror
+	 * core/placement/round.c.
+	 */
+	if (position.fits && may_starve && found->reason > REASON_LIMIT && found->reason != REASON_SPREAD)
+		put_time(found->object, "reserve_at",
+		    get_time(found->object, "submitted") + (task->suspect ? 0 : RESERVE_AFTER_MS));
+}
+
+static void
+put_policy(const struct found_task *found)
+{
+	const struct round_queue *queue = &found->task->segment->queue->round;
+	const struct placing *placing = &found->task->class->round.place.placing;
+	const enum policy policy = placing->policy != POLICY_UNSET ? placing->policy : queue->policy;
+
+	put_string(found->object, "policy", policy_word(policy != POLICY_UNSET ? policy : POLICY_DEFAULT));
+	put_int(found->object, "weight", queue->weight);
+	put_string(found->object, "group", placing->group[0] ? placing->group : NULL);
+}
+
+static bool
+is_preemptible(const struct class *class)
+{
+	return class->round.known && class_is_preemptible(&class->round.place.placing, class->mode);
+}
+
+/* Counts the running tasks that core/leader/preempt.c may stop to make room for the task. */
+static void
+put_preemptible(const struct found_task *found)
+{
+	const struct task *task = found->task;
+	const bool needs_room = found->reason > REASON_LIMIT && found->reason < REASON_READY && !task->suspect;
+	int count = 0;
+
+	for (const struct worker *worker = tree_of(found)->workers; needs_room && worker; worker = worker->hh.next)
+		for (const struct claim *claim = position_eligible(task, worker) ? worker->claims : NULL; claim;
+		     claim = claim->hh.next)
+			count += is_preemptible(claim->task->class) && claim->task->priority < task->priority;
+	put_int(found->object, "preemptible_tasks", count);
+	if (count)
+		put_time(found->object, "preempt_at", get_time(found->object, "submitted") + PREEMPT_AFTER_MS);
+}
+
+/* ---- a running task ---- */
+
+/* The leader applies loss_outcome() first, and then the pending requests about the task. */
+static enum task_state
+state_if_lost(const struct found_task *found)
+{
+	const struct class *class = found->task->class;
+	const struct rec_class rules = { .mode = class->mode,
+		.on_lost = class->on_lost,
+		.crash_limit = class->crash_limit,
+		.service = class->service };
+	const enum loss_action fate =
+	    loss_outcome(class->phase == CLASS_KNOWN ? &rules : NULL, &found->retry, found->started);
+
+	if (fate == FATE_LOST || fate == FATE_DEAD)
+		return fate == FATE_LOST ? STATE_LOST : STATE_DEAD;
+	if (waiting_state(found->task) == STATE_STOPPING)
+		return STATE_CANCELLED;
+	return fate == FATE_HOLD || json_object_get(found->object, "held") ? STATE_HELD : STATE_WAITING;
+}
+
+static void
+put_loss(const struct found_task *found)
+{
+	const struct class *class = found->task->class;
+	const int64_t lost_after_ms = found->task->aux.claim->worker->lost_after_ms;
+
+	if (lost_after_ms > 0)
+		put_ms(found->object, "lost_after_seconds", lost_after_ms);
+	put_string(found->object, "if_lost", task_state_word(state_if_lost(found)));
+	put_bool(found->object, "lost_at_once", class->phase == CLASS_KNOWN && class->mode == MODE_OVERLAP);
+	put_bool(found->object, "preemptible", is_preemptible(class));
+}
+
+/* ---- the notice for clients that follow a task ---- */
+
+/* Returns why the last attempt could not start, or NULL. */
+static const char *
+find_start_error(const json_t *task)
+{
+	const json_t *attempts = json_object_get(task, "attempts");
+	const json_t *last = json_array_get(attempts, json_array_size(attempts) - 1);
+	const char *code = get_string(last, "reason_code");
+	const int64_t status = get_int(last, "exit", 0);
+
+	if (code && has_word("CannotExecute SpawnFailed Unavailable", code))
+		return get_string(last, "reason");
+	return status == EXIT_NOT_FOUND || status == EXIT_NOT_EXECUTABLE ? get_string(last, "error_line") : NULL;
+}
+
+static const char *
+describe_stuck_task(struct arena *arena, const struct found_task *found)
+{
+	const struct found_task stuck = { .snapshot = found->snapshot,
+		.task = found->stuck,
+		.reason = found->stuck_reason,
+		.object = describe_live(found->stuck, found->stuck_reason) };
+	const char *text =
+	    arena_printf(arena, "waiting (%s): %s", reason_word(stuck.reason), find_remedy(arena, &stuck));
+
+	if (stuck.task != found->task && stuck.task != found->next_member)
+		text = arena_printf(arena, "waiting (Dependency): it depends on %s, which is %s",
+		    get_string(stuck.object, "id"), text);
+	else if (!get_string(found->object, "reason_code"))
+		text = arena_printf(arena, "some members are %s", text);
+	json_decref(stuck.object);
+	return text;
+}
+
+/* Adds "notice" and "needs_attention". A job with running members has no reason, and ordinary waits are omitted. */
+static void
+put_notice(const struct found_task *found)
+{
+	const json_t *member = json_object_get(found->object, "next_member"), *next = member ? member : found->object;
+	const char *reason = get_string(next, "reason_code"), *remedy = get_string(next, "remedy");
+	const char *error = find_start_error(next);
+	struct arena arena = { 0 };
+
+	if (found->stuck)
+		put_string(found->object, "notice", describe_stuck_task(&arena, found));
+	else if (error)
+		put_format(found->object, "notice", "an attempt could not start: %s", error);
+	else if (get_string(found->object, "reason_code") && reason && remedy && !has_word(TRANSIENT_REASONS, reason))
+		put_format(found->object, "notice", "waiting (%s): %s", reason, remedy);
+	put_bool(found->object, "needs_attention",
+	    found->stuck || error || has_string(next, "reason_code", "NoLeader"));
+	arena_free(&arena);
+}
+
+/* ---- the method ---- */
+
+static void
+on_member_retry(void *member, const struct zk_reply *reply)
+{
+	if (reply->rc == RC_OK && !reply->bad)
+		describe_attempts(member, reply->record.retry.attempts, reply->record.retry.attempt_count);
+}
+
+static void
+explain_live_task(const struct found_task *found)
+{
+	struct arena arena = { 0 };
+
+	put_string_or_null(found->object, "remedy", find_remedy(&arena, found));
+	round_count_spread(&tree_snapshot_tree(found->snapshot)->round, &found->task->class->round);
+	if (!get_bool(found->snapshot->call->request, "brief"))
+		put_workers(&arena, found);
+	if (found->task->phase == TASK_CLAIMED) {
+		put_loss(found);
+	} else if (waiting_state(found->task) == STATE_WAITING && found->task->phase != TASK_GATED) {
+		put_position(found);
+		put_limits(found);
+		put_policy(found);
+		put_preemptible(found);
+	}
+	arena_free(&arena);
+}
+
+/*
+ * Explains a job. If the job as a whole waits for something, such as a hold, adds the remedy for that. Otherwise
+ * explains a waiting member.
+ */
+static void
+explain_job(const struct found_task *job)
+{
+	struct found_task member = { .snapshot = job->snapshot, .task = job->next_member, .reason = job->next_reason };
+	const enum task_state state = waiting_state(job->task);
+	struct arena arena = { 0 };
+
+	if ((state != STATE_WAITING && state != STATE_RUNNING) || job->reason == REASON_CANCELLING) {
+		put_string_or_null(job->object, "remedy", find_remedy(&arena, job));
+		member.task = NULL;
+	}
+	arena_free(&arena);
+	if (!member.task)
+		return;
+	member.object = put_value(job->object, "next_member", describe_live(member.task, member.reason));
+	put_string(member.object, "job_id", get_string(job->object, "id"));
+	put_time(member.object, "submitted", get_time(job->object, "submitted"));
+	put_bool(member.object, "has_leader", tree_of(job)->leader_info.present);
+	explain_live_task(&member);
+	if (member.reason != REASON_DELAYED)
+		return;
+	/* The attempts are only a detail, so an error is ignored. */
+	plan_get(&job->snapshot->call->plan, 0, 0, task_retry_node(member.task), REC_RETRY, false);
+	call_read(job->snapshot->call, on_member_retry, member.object);
+}
+
+static void
+explain_task(struct zkq_call *call, const struct found_task *found, void *context)
+{
+	json_t *paths = put_value(found->object, "paths", json_array());
+	const bool in_inbox = found->node.kind == NODE_INBOX_TASK;
+
+	if (found->task || in_inbox)
+		put_bool(found->object, "has_leader", tree_of(found)->leader_info.present);
+	if (found->task) {
+		add_live_paths(paths, call->handle->root, found);
+		(found->task->is_job ? explain_job : explain_live_task)(found);
+	} else {
+		add_path(paths, call->handle->root, found->node);
+		put_string_or_null(found->object, "remedy", in_inbox ? reason_remedy(found->reason) : NULL);
+	}
+	if ((found->task || in_inbox) && get_bool(call->request, "brief"))
+		put_notice(found);
+}
+
+/*
+ * Emits an item. A live job whose entry in tasks/ was deleted is not found as a task, so it gets a more specific error
+ * message.
+ */
+static void
+emit_explanation(void *call, json_t *task)
+{
+	json_t *error = json_object_get(task, "error");
+	struct job_info job = { 0 };
+	struct task_id id;
+
+	if (has_string(error, "message", NO_TASK_MESSAGE) && id_parse(get_string(task, "id"), &id) &&
+	    job_read(call, &id, &job) == ZKQ_OK && !job.summary)
+		put_string(error, "message", NO_ENTRY_MESSAGE);
+	job_info_free(&job);
+	emit_task(call, task);
+}
+
+static int
+explain_page(void *call, const struct selection *page)
+{
+	return select_read_page(call, page, explain_task, emit_explanation, call);
+}
+
+static int
+explain_selected(struct zkq_call *call, const json_t *request)
+{
+	const struct filter filter = filter_parse(request, SELECT_LIVE);
+
+	return select_tasks(call, &filter, explain_page, call);
+}
+
+const struct method method_task_explain = {
+	.name = "task.explain",
+	.params = (const struct param[]){ SELECTOR_PARAMS, { "brief", .type = PARAM_BOOLEAN }, { 0 } },
+	.run = explain_selected,
+	.reads = true,
+	.items = true,
+};

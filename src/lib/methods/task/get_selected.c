@@ -1,0 +1,79 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * get_selected.c: the methods task.get and task.select.
+ */
+#include "config.h"
+
+#include "lib/reader/get.h"
+#include "lib/reader/members.h"
+#include "lib/reader/select.h"
+
+static void
+keep_command(void *job, int index, json_t *member)
+{
+	put_string(job, "first_command", get_string(member, "command"));
+}
+
+/* The entry of a job has no command. That of its first member is left out if it cannot be read. */
+static void
+emit_with_command(void *call, json_t *task)
+{
+	json_t *object = json_object_get(task, "job");
+	struct job_info job = { 0 };
+	struct task_id id;
+	char text[ID_MAX + 1];
+
+	if (object && id_parse(get_string(task, "id"), &id) && job_read(call, &id, &job) == ZKQ_OK &&
+	    job.data.part_count && job_member_id(&job, job.data.parts[0].first, &id)) {
+		id_write(&id, text);
+		get_tasks(call, &(const char *){ text }, 1, keep_command, object);
+	}
+	job_info_free(&job);
+	emit_task(call, task);
+}
+
+static int
+emit_page(void *call, const struct selection *page)
+{
+	return select_read_page(call, page, NULL, emit_with_command, call);
+}
+
+static int
+get_selected(struct zkq_call *call, const json_t *request)
+{
+	const struct filter filter = filter_parse(request, SELECT_ALL);
+
+	/* With ids, the conditions are applied to complete objects, which need not be read again. */
+	if (json_object_get(request, "ids"))
+		return select_objects(call, &filter, false, emit_with_command, call);
+	return select_tasks(call, &filter, emit_page, call);
+}
+
+const struct method method_task_get = {
+	.name = "task.get",
+	.params = (const struct param[]){ SELECTOR_PARAMS, { 0 } },
+	.run = get_selected,
+	.reads = true,
+	.items = true,
+};
+
+static int
+run_select(struct zkq_call *call, const json_t *request)
+{
+	const struct filter filter = filter_parse(request, filter_scope(request, SELECT_LIVE));
+
+	return select_objects(call, &filter, true, emit_task, call);
+}
+
+const struct method method_task_select = {
+	.name = "task.select",
+	.params =
+	    (const struct param[]){
+		SELECTOR_PARAMS,
+		{ "scope", PARAM_STRING, .words = SCOPE_WORDS },
+		{ 0 },
+	    },
+	.run = run_select,
+	.reads = true,
+	.items = true,
+};

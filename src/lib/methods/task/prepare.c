@@ -1,0 +1,238 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * prepare.c: validates a task before it is submitted, and derives what the submitter needs to know about it.
+ *
+ * The codec rejects tasks that cannot run. This file also rejects tasks that could run but are almost certainly
+ * mistakes; such tasks do no harm in the tree.
+ */
+#include "config.h"
+
+#include <ctype.h>
+#include <fnmatch.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "codec/hash.h"
+#include "core/util/alloc.h"
+#include "lib/methods/task/submit.h"
+
+/* No program starts with less memory, so a smaller amount was meant in another unit. */
+#define MEMORY_MIN_BYTES (1 << 20)
+
+int
+submit_reject(struct zkq_call *call, const char *why)
+{
+	const size_t len = strspn(why, "abcdefghijklmnopqrstuvwxyz0123456789_");
+
+	if (len && why[len] == ':')
+		put_bytes(call->error, "field", why, len);
+	return call_fail(call, ZKQ_EINVAL, "%s", why);
+}
+
+static bool
+can_retry(const struct retry_policy *policy)
+{
+	const struct end_set *on = &policy->on, *not_on = &policy->not_on;
+
+	for (size_t i = 0; i < sizeof on->exits / sizeof *on->exits; i++)
+		if (on->exits[i] & ~not_on->exits[i])
+			return true;
+	return !on->given || on->signals & ~not_on->signals || (on->timeout && !not_on->timeout);
+}
+
+/* Returns whether the task waits for a failure among tasks that must all succeed. */
+static bool
+awaits_impossible_failure(const struct submit_task *task)
+{
+	int failures = 0, impossible = 0;
+
+	for (int i = 0; i < task->condition_count; i++) {
+		struct condition success = task->conditions[i];
+
+		if (success.kind != CONDITION_AFTER_FAIL)
+			continue;
+		failures++;
+		success.kind = CONDITION_AFTER;
+		for (int k = 0; k < task->condition_count; k++)
+			impossible += condition_same(&success, &task->conditions[k]);
+	}
+	return failures && impossible == failures;
+}
+
+static const char *
+skip_dot_slash(const char *path)
+{
+	while (strncmp(path, "./", 2) == 0)
+		path += 2;
+	return path;
+}
+
+static bool
+is_returned(const struct task_spec *spec, const char *path)
+{
+	if (strncmp(path, "../", 3) == 0 || strstr(path, "/../"))
+		return false;
+	for (const char *const *each = spec->returns; each && *each; each++) {
+		const char *pattern = skip_dot_slash(*each);
+
+		if (!*pattern || strcmp(pattern, ".") == 0 ||
+		    fnmatch(pattern, skip_dot_slash(path), FNM_PATHNAME | FNM_PERIOD | FNM_LEADING_DIR) == 0)
+			return true;
+	}
+	return false;
+}
+
+const char *
+submit_check_scratch_output(struct arena *arena, const struct task_spec *spec)
+{
+	const struct task_id id = task_id_of("default", 0, "aaaaaaaaaaaa"); /* the task has no id yet */
+	const char *const paths[2] = { spec->stdout_path, spec->stderr_path };
+	const char *files[2];
+
+	if (spec->cwd || (!spec->returns && !spec->files && !spec->job_files))
+		return NULL;
+	task_output_files(arena, spec, &id, 1, NULL, files);
+	/* In the template of a member, the path may begin with an item that is absolute. */
+	for (int i = 0; i < 2; i++)
+		if (paths[i] && paths[i][0] != '/' && !is_returned(spec, files[i]) &&
+		    (spec->has_index || paths[i][0] != '{' || isalpha((unsigned char)paths[i][1])))
+			return "a relative output file would be removed with the task's scratch directory; "
+			       "use an absolute path, or return the file";
+	return NULL;
+}
+
+static const char *
+find_mistake(struct arena *arena, const struct task_spec *spec, const struct submit_task *task)
+{
+	const int64_t memory = amount_of(&spec->placing.need.resources, MEMORY);
+
+	if (spec->warn_signal && spec->time_limit_ms && spec->warn_before_ms >= spec->time_limit_ms)
+		return arena_printf(arena, "warn_before: %g s must be shorter than the time limit of %g s",
+		    (double)spec->warn_before_ms / 1000, (double)spec->time_limit_ms / 1000);
+	if (memory > 0 && memory < MEMORY_MIN_BYTES)
+		return arena_printf(arena,
+		    "resources: mem: %lld bytes is too little; the unit is bytes, and the minimum is 1048576",
+		    (long long)memory);
+	if (!can_retry(&spec->policy))
+		return "no_retry_on: excludes everything in retry_on, so nothing would ever be retried";
+	if (awaits_impossible_failure(task))
+		return "after_fail: a task cannot both succeed (after) and fail; "
+		       "to wait for any outcome, use after_any";
+	return submit_check_scratch_output(arena, spec);
+}
+
+/*
+ * Returns the size of the task's JSON without its standard input and sent files, which have size limits of their own.
+ * Returns len unchanged if it is within the limit anyway.
+ */
+static size_t
+size_without_input(struct arena *arena, struct task_spec spec, size_t len)
+{
+	if (len <= PAYLOAD_DEFAULT_MAX || (!spec.input && !spec.files))
+		return len;
+	spec.input = spec.files = NULL;
+	task_encode(arena, &spec, &len);
+	return len;
+}
+
+/* Formats a task in its canonical form, without the defaults that decoding has filled in. */
+static void
+normalize(struct zkq_call *call, const json_t *task, enum task_source source, struct task_spec spec,
+    struct submit_task *prepared)
+{
+	const struct {
+		const char *key;
+		int64_t *ms;
+	} durations[] = {
+		{ "kill_grace", &spec.kill_grace_ms },
+		{ "pause_limit", &spec.pause_limit_ms },
+		{ "retry_delay", &spec.policy.delay_ms },
+		{ "retry_max_delay", &spec.policy.max_delay_ms },
+		{ "warn_before", &spec.warn_before_ms },
+	};
+
+	for (size_t i = 0; i < sizeof durations / sizeof *durations; i++)
+		*durations[i].ms = get_ms(task, durations[i].key, -1);
+	if (!get_string(task, "policy"))
+		spec.placing.policy = POLICY_UNSET;
+	spec.name = task_label(&spec);
+	spec.by = source == TASK_NEW ? call->handle->by : NULL;
+	spec.at_wall_ms = source == TASK_NEW ? link_wall_ms() : 0;
+	/* The priority of a task is in the name of its znode, where an update can change it. */
+	if (source == TASK_NEW)
+		spec.priority = -1;
+	prepared->text = task_encode(&call->arena, &spec, &prepared->len);
+}
+
+static void
+copy_text(struct arena *arena, const json_t *task, struct submit_task *prepared)
+{
+	char *dumped = json_is_string(task) ? NULL : json_dumps(task, JSON_COMPACT | JSON_ENCODE_ANY);
+	const char *source = dumped ? dumped : json_string_value(task);
+
+	prepared->len = dumped ? strlen(dumped) : json_string_length(task);
+	char *text = arena_copy(arena, source, prepared->len);
+	for (char *at = text; (at = strpbrk(at, "\r\n"));)
+		*at = ' ';
+	prepared->text = text;
+	free(dumped);
+}
+
+/* Adds the member "by" to the text of a valid task that names no submitter. */
+static void
+add_submitter(struct zkq_call *call, struct submit_task *prepared)
+{
+	/* The text may have the member with the value null, and escapes may hide its name. */
+	const bool must_parse = strstr(prepared->text, "\"by\"") || strstr(prepared->text, "\\u00");
+	json_t *task = must_parse ? json_loadb(prepared->text, prepared->len, JSON_ALLOW_NUL, NULL) : NULL;
+	const bool replace = json_object_get(task, "by") != NULL;
+	json_t *object = replace ? json_incref(task) : json_object();
+
+	put_format(object, "by", "%s", call->handle->by);
+	char *dumped = xcheck(json_dumps(object, JSON_COMPACT));
+	const int members_len = (int)(strrchr(prepared->text, '}') - prepared->text);
+
+	prepared->text = replace ? arena_string(&call->arena, dumped)
+				 : arena_printf(&call->arena, "%.*s,%s", members_len, prepared->text, dumped + 1);
+	prepared->len = strlen(prepared->text);
+	free(dumped);
+	json_decref(object);
+	json_decref(task);
+}
+
+int
+submit_prepare(struct zkq_call *call, const json_t *task, enum task_source source, struct submit_task *prepared)
+{
+	struct arena *arena = &call->arena;
+	struct task_spec spec;
+	const char *why;
+
+	*prepared = (struct submit_task){ 0 };
+	copy_text(arena, task, prepared);
+	if (prepared->len > PAYLOAD_HARD_MAX)
+		return call_fail(call, ZKQ_ESIZE, "larger than 512 KiB");
+	if (!(source == TASK_STORED ? task_decode : task_decode_strict)(arena, prepared->text, prepared->len, &spec,
+		&why))
+		return submit_reject(call, why);
+	if (source != TASK_STORED && json_is_object(task))
+		normalize(call, task, source, spec, prepared);
+	const size_t size = size_without_input(arena, spec, prepared->len);
+	if (size > PAYLOAD_DEFAULT_MAX && source != TASK_STORED)
+		return call_fail(call, ZKQ_ESIZE,
+		    "%zu bytes of JSON: at most 65536 are allowed, not counting standard input and sent files", size);
+	if (source == TASK_NEW && json_is_string(task) && !spec.by)
+		add_submitter(call, prepared);
+	prepared->condition_count = start_rule_conditions(arena, &spec.when, link_wall_ms(), &prepared->conditions);
+	if (source != TASK_STORED && (why = find_mistake(arena, &spec, prepared)))
+		return submit_reject(call, why);
+	prepared->priority = spec.priority;
+	prepared->class_text = class_text_of(arena, &spec);
+	prepared->class_hash = text_hash(prepared->class_text, strlen(prepared->class_text));
+	prepared->key_hash = affinity_hash(spec.affinity);
+	prepared->key = spec.key;
+	if (spec.key) {
+		prepared->idempotency_hash = text_hash(spec.key, strlen(spec.key));
+		prepared->fingerprint = task_fingerprint(arena, &spec);
+	}
+	return ZKQ_OK;
+}

@@ -1,0 +1,253 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * submit.c: the method task.submit.
+ */
+#include "config.h"
+
+#include "lib/methods/task/submit.h"
+
+#include <string.h>
+
+#include "base/duration.h"
+#include "lib/handle/connect.h"
+#include "lib/handle/method.h"
+#include "lib/methods/task/dependencies.h"
+#include "lib/reader/describe.h"
+#include "lib/reader/get.h"
+
+struct outcomes {
+	struct zkq_call *call;
+	const char *queue;
+	const struct submit_task *tasks;
+	json_t *items; /* null until the task is answered */
+	int *errors;
+};
+
+static void
+describe_unknown(const struct outcomes *outcomes, const struct answer *answer, json_t *error)
+{
+	char waited[DURATION_SIZE];
+	const int stopped = call_check(outcomes->call);
+
+	if (stopped == ZKQ_ETIMEOUT || stopped == ZKQ_EUNREACHABLE)
+		put_format(error, "message", "outcome unknown: no answer in %s",
+		    duration_exact(outcomes->call->timeout_ms, waited));
+	else if (answer->text)
+		put_format(error, "message", "outcome unknown: %s", answer->text);
+	put_bool(error, "retry_safe", outcomes->tasks[answer->index].key != NULL);
+}
+
+static void
+on_answer(void *context, const struct answer *answer)
+{
+	const struct outcomes *outcomes = context;
+	json_t *item = json_object();
+	int error = ZKQ_OK;
+
+	json_array_set_new(outcomes->items, (size_t)answer->index, item);
+	if (answer->kind == ANSWER_REFUSED) {
+		const int stopped = call_check(outcomes->call);
+
+		error = error_of_refusal(answer);
+		if (error == ZKQ_EUNREACHABLE && stopped != ZKQ_OK && stopped != ZKQ_ETIMEOUT)
+			error = stopped;
+	} else {
+		put_id(item, "id", &answer->task_id);
+		error = answer->kind == ANSWER_UNKNOWN ? ZKQ_EUNKNOWN : ZKQ_OK;
+	}
+	outcomes->errors[answer->index] = error;
+	if (error == ZKQ_OK) {
+		put_bool(item, "existed", answer->kind == ANSWER_EXISTS);
+		return;
+	}
+	json_t *object = put_value(item, "error", error_object(outcomes->call->handle, error));
+	if (answer->code == REFUSED_KEY)
+		put_id(object, "existing_id", &answer->task_id);
+	if (error == ZKQ_EUNKNOWN)
+		describe_unknown(outcomes, answer, object);
+	else if (answer->text)
+		put_format(object, "message", "queue %s: %s", outcomes->queue, answer->text);
+	else if (error == ZKQ_EFULL)
+		put_format(object, "message", "queue %s is full; try again later", outcomes->queue);
+}
+
+json_t *
+submit_tasks(struct zkq_call *call, const char *queue, const struct submit_task *tasks, int count, int *errors)
+{
+	const struct call work = { .kind = CALL_SUBMIT,
+		.submit = { .queue = queue,
+		    .tasks = tasks,
+		    .count = count,
+		    .batch = true,
+		    .by = call->handle->by,
+		    .at_wall_ms = link_wall_ms() } };
+	json_t *items = json_array();
+	struct outcomes outcomes = { call, queue, tasks, items, errors };
+	struct submission submission = { 0 };
+	int error = call_check(call);
+
+	for (int i = 0; i < count; i++)
+		add_value(items, json_null());
+	if (error == ZKQ_OK)
+		submission_start(call, &submission, work, on_answer, &outcomes);
+	while (error == ZKQ_OK && submission.unanswered)
+		error = call_wait(call, NEVER);
+	/*
+	 * Stopping produces final answers. They must not restart the timeout, because describe_unknown() must still see
+	 * that it has expired.
+	 */
+	const bool polling = call->polling;
+	call->polling = true;
+	submission_stop(&submission);
+	call->polling = polling;
+	/* If the submission was never started, the tasks have no answers, so give them the error of the call. */
+	for (int i = 0; i < count; i++) {
+		if (!json_is_null(json_array_get(items, (size_t)i)))
+			continue;
+		errors[i] = error == ZKQ_ETIMEOUT ? ZKQ_EUNREACHABLE : error;
+		json_array_set_new(items, (size_t)i, error_item(call->handle, NULL, errors[i], NULL));
+	}
+	return items;
+}
+
+int
+submit_fail(struct zkq_call *call, const json_t *item, int error)
+{
+	json_t *object = json_object_get(item, "error");
+
+	/* Without a message, the error reply suggests a queue with a similar name. */
+	if (error != ZKQ_ENOQUEUE || !has_string(object, "message", zkq_strerror(error)))
+		json_object_update(call->error, object);
+	put_string(call->error, "id", get_string(item, "id"));
+	return error;
+}
+
+/* ---- the method ---- */
+
+/* Adds a hold as the first condition, unless the task has one. */
+static void
+add_hold(struct arena *arena, struct submit_task *task)
+{
+	if (task->condition_count && task->conditions[0].kind == CONDITION_HOLD)
+		return;
+	struct condition *conditions = arena_alloc(arena, (size_t)(task->condition_count + 1) * sizeof *conditions);
+	conditions[0].kind = CONDITION_HOLD;
+	memcpy(conditions + 1, task->conditions, (size_t)task->condition_count++ * sizeof *conditions);
+	task->conditions = conditions;
+}
+
+static int
+prepare_all(struct zkq_call *call, struct submit_task *prepared)
+{
+	json_t *tasks = json_copy(json_object_get(call->request, "tasks")), *found = json_object();
+	int error = dependencies_find(call, tasks, found);
+
+	for (size_t i = 0; error == ZKQ_OK && i < json_array_size(tasks); i++) {
+		error = dependencies_expand(call, tasks, i, found);
+		if (error == ZKQ_OK)
+			error = submit_prepare(call, json_array_get(tasks, i), TASK_NEW, &prepared[i]);
+		if (error != ZKQ_OK)
+			put_int(call->error, "index", (int64_t)i);
+		else if (get_bool(call->request, "hold"))
+			add_hold(&call->arena, &prepared[i]);
+	}
+	json_decref(tasks);
+	json_decref(found);
+	return error;
+}
+
+static void
+emit_dry_run(struct zkq_call *call, const json_t *tasks, const struct submit_task *prepared)
+{
+	for (size_t i = 0; i < json_array_size(tasks); i++) {
+		json_t *item = json_object();
+
+		put_int(item, "index", (int64_t)i);
+		if (json_is_object(json_array_get(tasks, i)))
+			put_json(item, "task", prepared[i].text, prepared[i].len);
+		call_emit(call, item);
+	}
+}
+
+static void
+describe_earlier(void *context, int index, json_t *task)
+{
+	json_t *item = json_array_get(context, (size_t)index);
+
+	put_string(item, "state", get_string(task, "state"));
+	/* Only a task that has ended has this member. */
+	if (json_object_get(task, "dead") && !has_string(task, "state", "done"))
+		put_value(item, "result", json_incref(task));
+}
+
+/* A repeated idempotency key may stand for a task that has failed since. If this fails, the states are omitted. */
+static void
+read_earlier_tasks(struct zkq_call *call, const json_t *items)
+{
+	const char **ids = arena_alloc(&call->arena, json_array_size(items) * sizeof *ids);
+	json_t *existing = json_array(), *item;
+	size_t i;
+
+	json_array_foreach (items, i, item) {
+		if (!get_bool(item, "existed"))
+			continue;
+		ids[json_array_size(existing)] = get_string(item, "id");
+		json_array_append(existing, item);
+	}
+	if (json_array_size(existing))
+		get_tasks(call, ids, (int)json_array_size(existing), describe_earlier, existing);
+	json_decref(existing);
+}
+
+static int
+run_submit(struct zkq_call *call, const json_t *request)
+{
+	const json_t *tasks = json_object_get(request, "tasks");
+	const char *queue = get_string(request, "queue");
+	const int count = (int)json_array_size(tasks);
+	struct submit_task *prepared = arena_alloc(&call->arena, (size_t)count * sizeof *prepared);
+	int *errors = arena_alloc(&call->arena, (size_t)count * sizeof *errors);
+	const bool dry_run = get_bool(request, "dry_run");
+	bool all_alike = true;
+
+	int error = prepare_all(call, prepared);
+	if (error == ZKQ_OK && dry_run)
+		emit_dry_run(call, tasks, prepared);
+	if (error != ZKQ_OK || dry_run || count == 0)
+		return error;
+	call_progress(call);
+	error = call_connect(call);
+	if (error != ZKQ_OK)
+		return error;
+	json_t *items = submit_tasks(call, queue ? queue : "default", prepared, count, errors);
+	read_earlier_tasks(call, items);
+	for (int i = 0; i < count; i++) {
+		json_t *item = json_array_get(items, (size_t)i);
+
+		all_alike &= errors[i] == errors[0];
+		put_int(item, "index", i);
+		call_emit(call, json_incref(item));
+	}
+	if (all_alike && errors[0] != ZKQ_OK)
+		error = submit_fail(call, json_array_get(items, 0), errors[0]);
+	/* The idempotency key of the first task does not protect the others. */
+	if (error == ZKQ_EUNKNOWN && count > 1)
+		put_bool(call->error, "retry_safe", false);
+	json_decref(items);
+	return error;
+}
+
+const struct method method_task_submit = {
+	.name = "task.submit",
+	.params =
+	    (const struct param[]){
+		{ "queue", PARAM_STRING, .check = check_queue_name },
+		{ "tasks", PARAM_ARRAY, .required = true },
+		{ "hold", .type = PARAM_BOOLEAN },
+		{ "dry_run", .type = PARAM_BOOLEAN },
+		{ 0 },
+	    },
+	.run = run_submit,
+	.items = true,
+	.offline = true,
+};

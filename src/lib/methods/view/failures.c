@@ -1,0 +1,416 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* failures.c: the method failure.list. */
+#include "config.h"
+
+#include "lib/methods/view/failures.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <uthash.h>
+
+#include "core/model/error_line.h"
+#include "core/util/utf8.h"
+#include "lib/methods/view/row.h"
+#include "lib/reader/failure_index.h"
+#include "lib/reader/members.h"
+#include "lib/reader/retry_key.h"
+
+/* These limits keep the reply below 100 kB. */
+#define GROUPS_SHOWN 20
+#define NAMES_SHOWN 5
+#define OUTPUT_LINES 5
+#define OUTPUT_BYTES 600
+#define HISTOGRAM_STEPS 48 /* in a period; the histogram has one more, because the steps are aligned */
+/* This many failed attempts, all on one worker, point to that worker once one of the tasks succeeds on another. */
+#define DRAIN_FAILURES_MIN 3
+
+struct group {
+	UT_hash_handle hh;
+	struct failure last; /* the strings are in the arena of the call */
+	bool lines_differ, jobs_differ, done_elsewhere;
+	int64_t count, done, live, first_ms;
+	json_t *names, *workers, *schedules; /* sets */
+	int histogram[HISTOGRAM_STEPS + 1];
+};
+
+struct grouping {
+	struct zkq_call *call;
+	const char *queue;                    /* NULL = all */
+	int64_t period_ms, start_ms, step_ms; /* start_ms and step_ms are those of the histograms */
+	struct group *groups[2];              /* by FAILURE_FINAL and FAILURE_ATTEMPT: a hash by error hash */
+	json_t *job_ids;                      /* by job_lookup_key() */
+	json_t *jobs_with_skipped;            /* a set of ids */
+	/* the set of existing idempotency keys; wanted is the set of the parent znodes to list. See key_name(). */
+	json_t *keys;
+	json_t *wanted;
+};
+
+/* ---- tasks that were retried by hand ---- */
+
+/*
+ * Formats "QUEUE.HASH", the name of an idempotency key in the sets of struct grouping. A hash that has only its top
+ * byte names the parent znode of such keys.
+ */
+static const char *
+key_name(const char *queue, uint64_t hash, char name[ID_MAX + 1])
+{
+	snprintf(name, ID_MAX + 1, "%s.%llx", queue, (unsigned long long)hash);
+	return name;
+}
+
+static uint64_t
+retry_hash(const struct task_id *id)
+{
+	char key[RETRY_KEY_SIZE];
+
+	return retry_key_write(id, key);
+}
+
+static void
+want_key(void *context, const struct failure *failure)
+{
+	struct grouping *grouping = context;
+	char name[ID_MAX + 1];
+
+	if (failure->kind == FAILURE_ATTEMPT)
+		return;
+	job_lookup_key(&failure->id, name);
+	if (failure->kind == FAILURE_JOB)
+		put_id(grouping->job_ids, name, &failure->id);
+	if (failure->has_skipped)
+		put_bool(grouping->jobs_with_skipped, get_string(grouping->job_ids, name), true);
+	if (!get_bool(grouping->wanted, failure->id.queue))
+		plan_list(&grouping->call->plan, 0, 0, node_of_queue(NODE_KEYS, failure->id.queue), false);
+	put_bool(grouping->wanted, failure->id.queue, true);
+	put_bool(grouping->wanted, key_name(failure->id.queue, retry_hash(&failure->id) >> 56 << 56, name), true);
+}
+
+/* Listing the parents of the keys costs at most 257 requests for a queue, however many tasks have failed. */
+static void
+on_keys(void *context, const struct zk_reply *reply)
+{
+	struct grouping *grouping = context;
+	char name[ID_MAX + 1];
+
+	for (int i = 0; reply->rc == RC_OK && i < reply->child_count; i++) {
+		const struct node *child = &reply->children[i];
+
+		key_name(child->queue, child->hash, name);
+		if (child->kind == NODE_KEY)
+			put_bool(grouping->keys, name, true);
+		else if (child->kind == NODE_KEY_DIR && get_bool(grouping->wanted, name))
+			plan_list(&grouping->call->plan, 0, 0, *child, false);
+	}
+}
+
+/* Returns the id of the ended job that the task is a member of, or NULL. */
+static const char *
+job_id_of(const struct grouping *grouping, const struct task_id *id)
+{
+	char key[ID_MAX + 1];
+
+	return token_is_member(id->token, NULL, NULL) ? get_string(grouping->job_ids, job_lookup_key(id, key)) : NULL;
+}
+
+static bool
+was_retried(const struct grouping *grouping, const struct task_id *id)
+{
+	const char *job_id = job_id_of(grouping, id);
+	char name[ID_MAX + 1];
+	struct task_id job;
+
+	if (job_id && id_parse(job_id, &job) && get_bool(grouping->keys, key_name(job.queue, retry_hash(&job), name)))
+		return true;
+	return get_bool(grouping->keys, key_name(id->queue, retry_hash(id), name));
+}
+
+/* ---- groups ---- */
+
+static void
+add_to_set(json_t *set, const char *text)
+{
+	if (text)
+		put_bool(set, text, true);
+}
+
+static void
+add_to_group(void *context, const struct failure *failure)
+{
+	struct grouping *grouping = context;
+	struct arena *arena = &grouping->call->arena;
+	const int64_t ended_ms = failure->attempt.ended_wall_ms;
+	const int64_t step = (ended_ms - grouping->start_ms) / grouping->step_ms;
+	struct group *group;
+
+	if (failure->kind == FAILURE_JOB || (failure->kind == FAILURE_FINAL && was_retried(grouping, &failure->id)))
+		return;
+	HASH_FIND_STR(grouping->groups[failure->kind], failure->hash, group);
+	if (!group) {
+		group = arena_alloc(arena, sizeof *group);
+		*group = (struct group){ .last = *failure,
+			.first_ms = ended_ms,
+			.names = json_object(),
+			.workers = json_object(),
+			.schedules = json_object() };
+		HASH_ADD_STR(grouping->groups[failure->kind], last.hash, group);
+	}
+	group->lines_differ |= strcmp(group->last.line, failure->line) != 0;
+	group->jobs_differ |= !job_is_same(&group->last.id, &failure->id);
+	if (ended_ms >= group->last.attempt.ended_wall_ms)
+		group->last = *failure;
+	if (ended_ms < group->first_ms)
+		group->first_ms = ended_ms;
+	group->count++;
+	group->done_elsewhere |= failure->done_elsewhere;
+	group->done += failure->task_state == STATE_DONE;
+	group->live += failure->task_state == STATE_WAITING;
+	group->histogram[step < HISTOGRAM_STEPS ? step : HISTOGRAM_STEPS]++;
+	add_to_set(group->names, failure->name);
+	add_to_set(group->workers, failure->attempt.worker);
+	add_to_set(group->schedules, failure->schedule);
+}
+
+static int
+compare_groups(const struct group *one, const struct group *other)
+{
+	if (one->count != other->count)
+		return one->count > other->count ? -1 : 1;
+	return strcmp(one->last.hash, other->last.hash);
+}
+
+static void
+describe_set(json_t *object, const char *key, const char *count_key, json_t *set)
+{
+	json_t *shown = put_value(object, key, json_array()), *value;
+	const char *text;
+
+	json_object_foreach (set, text, value)
+		if (json_array_size(shown) < NAMES_SHOWN)
+			add_string(shown, text);
+	put_int(object, count_key, (int64_t)json_object_size(set));
+}
+
+static json_t *
+describe_last(const struct grouping *grouping, const struct failure *last)
+{
+	json_t *object = describe_attempt(&last->attempt);
+
+	put_id(object, "id", &last->id);
+	put_string(object, "job_id", job_id_of(grouping, &last->id));
+	describe_member(object, &last->id);
+	put_string(object, "name", last->name);
+	put_string(object, "queue", last->id.queue);
+	put_string(object, "error_line", last->line);
+	if (last->kind == FAILURE_FINAL)
+		put_string(object, "state", task_state_word(last->task_state));
+	return object;
+}
+
+/* Members that are retried alone leave the rest of their job skipped, so such a job is retried as a whole. */
+static void
+propose_retry(const struct grouping *grouping, const struct group *group, json_t *object)
+{
+	const char *hash = group->last.hash, *job_id = job_id_of(grouping, &group->last.id);
+	const bool hours = grouping->period_ms % HOUR_MS == 0;
+	char period[32];
+
+	if (job_id && !group->jobs_differ && get_bool(grouping->jobs_with_skipped, job_id)) {
+		PUT_COMMAND(object, "zkq", "retry", job_id);
+		put_action(object, "task.retry", json_pack("{s[s]}", "ids", job_id), 0);
+		return;
+	}
+	json_t *request = json_pack("{ss ss*}", "error", hash, "queue", grouping->queue);
+
+	snprintf(period, sizeof period, "%lld%s", (long long)(grouping->period_ms / (hours ? HOUR_MS : 1000)),
+	    hours ? "h" : "s");
+	put_time(request, "since", group->first_ms);
+	PUT_COMMAND(object, "zkq", "retry", "--error", hash, "--since", period, grouping->queue ? "--queue" : NULL,
+	    grouping->queue);
+	put_action(object, "task.retry", request, group->count);
+}
+
+static void
+propose_drain(const struct group *group, json_t *object)
+{
+	const char *worker = group->last.attempt.worker, *reason = "tasks fail here";
+	/* A limited key can write any text as the name, including an option of the command. */
+	const bool one_worker = worker && worker_name_ok(worker) && json_object_size(group->workers) == 1;
+
+	if (!one_worker || group->count < DRAIN_FAILURES_MIN || !group->done_elsewhere ||
+	    group->last.attempt.end == ATTEMPT_LOST)
+		return;
+	PUT_COMMAND(object, "zkq", "worker", "drain", "--reason", reason, worker);
+	put_action(object, "worker.drain", json_pack("{s[s] ss}", "workers", worker, "reason", reason), 0);
+}
+
+static json_t *
+describe_group(const struct grouping *grouping, const struct group *group)
+{
+	json_t *object = json_object(), *histogram = json_array();
+	char pattern[ERROR_PATTERN_SIZE];
+
+	error_line_pattern(group->last.line, pattern);
+	put_string(object, "error_hash", group->last.hash);
+	put_string(object, "title", group->lines_differ ? pattern : group->last.line);
+	put_int(object, "count", group->count);
+	put_time(object, "first", group->first_ms);
+	describe_set(object, "names", "name_count", group->names);
+	describe_set(object, "workers", "worker_count", group->workers);
+	describe_set(object, "schedules", "schedule_count", group->schedules);
+	for (int i = 0; i <= HISTOGRAM_STEPS; i++)
+		add_value(histogram, json_integer(group->histogram[i]));
+	put_value(object, "histogram", histogram);
+	put_value(object, "last", describe_last(grouping, &group->last));
+	if (group->last.kind == FAILURE_ATTEMPT) {
+		put_int(object, "done", group->done);
+		put_int(object, "live", group->live);
+		propose_drain(group, object);
+	} else {
+		propose_retry(grouping, group, object);
+	}
+	return object;
+}
+
+/* Adds the largest groups of one kind and their totals to the reply, and frees all groups of that kind. */
+static void
+describe_groups(struct grouping *grouping, enum failure_kind kind, json_t *reply)
+{
+	const bool final = kind == FAILURE_FINAL;
+	json_t *shown = put_value(reply, final ? "groups" : "retried", json_array());
+	int64_t total = 0;
+
+	HASH_SORT(grouping->groups[kind], compare_groups);
+	for (struct group *group = grouping->groups[kind]; group; group = group->hh.next) {
+		if (json_array_size(shown) < GROUPS_SHOWN)
+			add_value(shown, describe_group(grouping, group));
+		total += group->count;
+		json_decref(group->names);
+		json_decref(group->workers);
+		json_decref(group->schedules);
+	}
+	put_int(reply, final ? "tasks" : "retried_attempts", total);
+	put_int(reply, final ? "causes" : "retried_causes", HASH_COUNT(grouping->groups[kind]));
+	HASH_CLEAR(hh, grouping->groups[kind]);
+}
+
+/* ---- the end of the output ---- */
+
+static void
+on_last_result(void *groups, const struct zk_reply *reply)
+{
+	const struct outcome *outcome = &reply->record.result.outcome;
+	char text[OUTPUT_BYTES + 1];
+
+	if (reply->rc != RC_OK || reply->bad || !outcome->tail_len)
+		return;
+	size_t start = outcome->tail_len - 1;
+
+	for (int lines = 0; start > 0 && outcome->tail_len - start < OUTPUT_BYTES; start--)
+		if (outcome->tail[start - 1] == '\n' && ++lines == OUTPUT_LINES)
+			break;
+	utf8_copy(outcome->tail + start, outcome->tail_len - start, text, sizeof text);
+	put_string(json_object_get(json_array_get(groups, reply->arg), "last"), "output", text);
+}
+
+static int
+read_outputs(struct zkq_call *call, json_t *groups)
+{
+	struct task_id id;
+
+	for (size_t i = 0; i < json_array_size(groups); i++) {
+		const json_t *last = json_object_get(json_array_get(groups, i), "last");
+
+		if (id_parse(get_string(last, "id"), &id))
+			plan_get(&call->plan, 0, i,
+			    node_of_token(has_string(last, "state", "dead") ? NODE_DEAD : NODE_RESULT, id.queue, id.seg,
+				id.token),
+			    REC_RESULT, false);
+	}
+	return call_read(call, on_last_result, groups);
+}
+
+/* ---- the method ---- */
+
+int
+failures_describe(struct zkq_call *call, const char *queue, int64_t period_ms, json_t *reply)
+{
+	struct failure_scan scan = { .call = call,
+		.queue = queue,
+		.since_ms = ensemble_clock_now(call->handle) - period_ms,
+		.budget = failure_scan_budget(call) };
+	const int64_t step_ms = period_ms / HISTOGRAM_STEPS;
+	struct grouping grouping = { .call = call,
+		.queue = queue,
+		.period_ms = period_ms,
+		.start_ms = scan.since_ms - scan.since_ms % step_ms,
+		.step_ms = step_ms,
+		.job_ids = json_object(),
+		.jobs_with_skipped = json_object(),
+		.keys = json_object(),
+		.wanted = json_object() };
+	int error = failure_scan_run(&scan);
+
+	if (error == ZKQ_OK) {
+		failure_scan_each(&scan, want_key, &grouping);
+		error = call_read(call, on_keys, &grouping);
+	}
+	if (error == ZKQ_OK)
+		failure_scan_each(&scan, add_to_group, &grouping);
+	describe_groups(&grouping, FAILURE_FINAL, reply);
+	describe_groups(&grouping, FAILURE_ATTEMPT, reply);
+	put_int(reply, "examined", scan.examined);
+	put_int(reply, "unexamined", scan.unexamined);
+	put_int(reply, "retried_unexamined", scan.unexamined + scan.unexamined_attempts);
+	put_time(reply, "histogram_start", grouping.start_ms);
+	put_ms(reply, "histogram_step_seconds", step_ms);
+	/* The next round of a watch continues the scan. */
+	call->watch_fired |= scan.budget == 0;
+	json_decref(grouping.job_ids);
+	json_decref(grouping.jobs_with_skipped);
+	json_decref(grouping.keys);
+	json_decref(grouping.wanted);
+	free(scan.live);
+	return error == ZKQ_OK ? read_outputs(call, json_object_get(reply, "groups")) : error;
+}
+
+int
+failures_load_with_snapshot(struct zkq_call *call, json_t *failures, struct tree_snapshot *snapshot)
+{
+	/*
+	 * The scan usually takes longest, so the snapshot is newer if it comes afterwards. A call that fills the cache
+	 * starts with the snapshot, though. After a scan, every second listing of the snapshot would be cached, and
+	 * would have to wait for the reply to the one before it, which costs one round trip for each segment.
+	 */
+	const bool snapshot_first = call->cached && !call->paced;
+	int error = snapshot_first ? tree_snapshot_load(call, snapshot) : ZKQ_OK;
+
+	if (error != ZKQ_OK)
+		return error;
+	error = failures_describe(call, NULL, FAILURES_PERIOD_MS, failures);
+	if (error == ZKQ_ENOAUTH)
+		json_object_clear(failures);
+	else if (error != ZKQ_OK)
+		return error;
+	return snapshot_first ? ZKQ_OK : tree_snapshot_load(call, snapshot);
+}
+
+static int
+list_failures(struct zkq_call *call, const json_t *request)
+{
+	return failures_describe(call, get_string(request, "queue"), get_ms(request, "period_seconds", 24 * HOUR_MS),
+	    call->reply);
+}
+
+const struct method method_failure_list = {
+	.name = "failure.list",
+	.params =
+	    (const struct param[]){
+		{ "period_seconds", PARAM_SECONDS, .min = 60000, .max = RETAIN_DEAD_AGE_MS },
+		{ "queue", PARAM_STRING, .check = check_queue_name },
+		{ 0 },
+	    },
+	.run = list_failures,
+	.reads = true,
+	.console = true,
+};

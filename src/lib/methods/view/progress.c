@@ -1,0 +1,102 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * progress.c: describes the stages of a job, and estimates its end.
+ */
+#include "config.h"
+
+#include "lib/methods/view/progress.h"
+
+#include "core/model/numbers.h"
+#include "lib/methods/view/row.h"
+
+/* The expected end is rounded up to this, so that it does not change with every member. */
+#define END_STEP_MS 60000
+
+json_t *
+job_stages(const struct job_info *job)
+{
+	const char *text = job->data.outline ? job->data.outline : job->data.stages;
+	json_t *stages = text ? json_loads(text, 0, NULL) : NULL;
+	int64_t size = 0;
+
+	EACH_ITEM (stage, stages)
+		size += get_string(stage, "numbers") ? numbers_count(get_string(stage, "numbers")) : INT32_MAX;
+	if (stages && size == job->size)
+		return stages;
+	json_decref(stages);
+	return json_array();
+}
+
+static const char *
+find_kind(const struct job_info *job)
+{
+	json_t *stages = job_stages(job);
+	const char *kind = "array";
+
+	EACH_ITEM (stage, stages) {
+		const json_t *task = json_object_get(stage, "task");
+
+		if (get_string(task, "needs") || get_string(task, "needs_any") || get_bool(task, "final")) {
+			kind = "graph";
+			break;
+		}
+		if (get_string(task, "on"))
+			kind = "rolling";
+	}
+	json_decref(stages);
+	return kind;
+}
+
+/* Returns how many members, or whether a single task, are in one of the states, which end with NULL. */
+static int64_t
+count_states(const json_t *task, const char *const *states)
+{
+	const json_t *counts = json_object_get(json_object_get(task, "job"), "counts");
+	int64_t count = 0;
+
+	for (; *states; states++)
+		count += counts ? get_int(counts, *states, 0) : has_string(task, "state", *states);
+	return count;
+}
+
+static void
+keep_change_time(void *context, const struct zk_reply *reply)
+{
+	*(int64_t *)context = reply->stat.mtime_ms;
+}
+
+int
+put_progress(struct zkq_call *call, json_t *row, const json_t *task, struct job_info *job)
+{
+	const int64_t done = count_states(task, (const char *[]){ "done", NULL });
+	const int64_t skipped = count_states(task, (const char *[]){ "cancelled", "skipped", "discarded", NULL });
+	const int64_t failed =
+	    count_states(task, (const char *[]){ "failed", "timeout", "lost", "dead", "expired", NULL });
+	const int64_t running = count_states(task, (const char *[]){ "running", "stopping", NULL });
+	const int64_t size = get_int(json_object_get(task, "job"), "size", 1), started_ms = get_time(task, "started");
+	const bool is_job = json_object_get(task, "job") != NULL;
+	int64_t changed_ms = 0;
+	struct task_id id;
+
+	job_info_free(job);
+	int error = is_job && id_parse(get_string(task, "id"), &id) ? job_read(call, &id, job) : ZKQ_OK;
+	put_string(row, "kind", is_job ? find_kind(job) : "task");
+	put_int(row, "size", size);
+	put_int(row, "done", done);
+	put_int(row, "skipped", skipped);
+	put_int(row, "failed", failed);
+	put_int(row, "running", running);
+	if (error != ZKQ_OK || !is_job || job->summary || !running || done + failed == 0)
+		return error;
+	/*
+	 * Extrapolate from the rate up to the last change of the job's record. At that moment, the running members
+	 * count as half done, except for the newest, which had just started.
+	 */
+	plan_exists(&call->plan, 0, 0, node_job(NODE_JOB, id.queue, id.token), false);
+	error = call_read(call, keep_change_time, &changed_ms);
+	const double share = ((double)(done + failed) + (double)(running - 1) / 2) / (double)(size - skipped);
+	const int64_t end_ms = started_ms + (int64_t)((double)(changed_ms - started_ms) / share);
+	if (started_ms && end_ms > ensemble_clock_now(call->handle))
+		put_time(row, "expected_end", end_ms - end_ms % END_STEP_MS + END_STEP_MS);
+	return error;
+}

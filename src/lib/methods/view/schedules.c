@@ -1,0 +1,461 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * schedules.c: evaluates the runs of schedules, and implements the method schedule.list. The cursor of a schedule names
+ * the tasks of its last runs; the snapshot has those that are live, and the others have results.
+ */
+#include "config.h"
+
+#include "lib/methods/view/schedules.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/param.h>
+
+#include "core/tree/claim.h"
+#include "core/tree/job.h"
+#include "core/tree/waiting.h"
+#include "lib/methods/schedule/list.h"
+#include "lib/methods/view/failures.h"
+#include "lib/methods/view/row.h"
+#include "lib/reader/describe.h"
+#include "lib/reader/failure_index.h"
+
+#define UPCOMING_MAX 10000
+#define PAGE_SCHEDULES 100
+/* A page ends early after this many runs, each of which costs a read and up to 80 bytes. */
+#define PAGE_RUNS 1000
+/* The runs of the last day are shown, but at least this many. */
+#define RUNS_SHOWN_MIN 14
+/* A run this recent that has neither a task nor a result was created after the snapshot was taken. */
+#define NEW_RUN_MS 60000
+
+struct evaluation {
+	struct zkq_call *call;
+	const struct tree_snapshot *snapshot;
+	json_t *schedules;
+	bool all_runs; /* otherwise only the runs since the last one that has ended without failing */
+};
+
+/* ---- runs: the elements of "last", the newest first ---- */
+
+static json_t *
+run_at(const json_t *schedule, size_t index)
+{
+	return json_array_get(json_object_get(schedule, "last"), index);
+}
+
+static bool
+has_runs(json_t *schedules)
+{
+	EACH_ITEM (schedule, schedules)
+		if (run_at(schedule, 0))
+			return true;
+	return false;
+}
+
+static bool
+is_missed(const json_t *run)
+{
+	return has_string(run, "state", "missed") || has_string(run, "state", "expired");
+}
+
+static bool
+is_failed(const json_t *run)
+{
+	return has_string(run, "state", "failed") || has_string(run, "state", "timeout") ||
+	    has_string(run, "state", "lost") || has_string(run, "state", "dead");
+}
+
+/* Finds the state of runs from the index on. Unless all runs are wanted, it stops at the first that needs a read. */
+static void
+plan_runs(const struct evaluation *evaluation, size_t position, size_t index)
+{
+	const json_t *schedule = json_array_get(evaluation->schedules, position);
+	struct plan *plan = &evaluation->call->plan;
+	struct task_id id;
+
+	for (json_t *run; (run = run_at(schedule, index)); index++) {
+		const uint64_t arg = position * RUNS_KEPT + index;
+		const bool has_task = get_string(run, "id") && id_parse(get_string(run, "id"), &id);
+		const struct task *task = has_task ? tree_snapshot_task(evaluation->snapshot, &id) : NULL;
+		const bool skipped = has_string(run, "reason_code", "Overlap") ||
+		    has_string(run, "reason_code", "Paused") || has_string(run, "reason_code", "ClockSetBack");
+
+		if (get_string(run, "state"))
+			continue;
+		if (task)
+			put_string(run, "state", task_state_word(waiting_state(task)));
+		else if (has_task)
+			put_string(run, "state", "unknown");
+		else
+			put_string(run, "state", skipped ? "skipped" : "missed");
+		if (task && task->is_job && task->job)
+			put_time(run, "started", task->job->started_ms);
+		if (task && task->phase == TASK_CLAIMED && evaluation->all_runs)
+			plan_exists(plan, 0, arg, claim_node(task->aux.claim), false);
+		if (task || !has_task)
+			continue;
+		plan_get(plan, 0, arg, node_of_token(NODE_RESULT, id.queue, id.seg, id.token), REC_RESULT, false);
+		if (!evaluation->all_runs)
+			return;
+	}
+}
+
+static void
+on_run(void *context, const struct zk_reply *reply)
+{
+	const struct evaluation *evaluation = context;
+	const size_t position = reply->arg / RUNS_KEPT, index = reply->arg % RUNS_KEPT;
+	json_t *run = run_at(json_array_get(evaluation->schedules, position), index);
+	struct node dead = reply->node;
+
+	dead.kind = NODE_DEAD;
+	if (reply->rc == RC_NONODE && reply->node.kind == NODE_RESULT)
+		plan_get(&evaluation->call->plan, 0, reply->arg, dead, REC_RESULT, false);
+	if (reply->rc == RC_NONODE && reply->node.kind == NODE_DEAD &&
+	    get_time(run, "at") > ensemble_clock_now(evaluation->call->handle) - NEW_RUN_MS) {
+		put_string(run, "state", "waiting");
+		plan_runs(evaluation, position, index + 1);
+	}
+	if (reply->rc != RC_OK || reply->bad)
+		return;
+	if (reply->node.kind == NODE_CLAIM) {
+		put_time(run, "started", reply->stat.ctime_ms);
+		return;
+	}
+	json_t *result =
+	    describe_result(&reply->record.result.id, &reply->record.result, reply->node.kind == NODE_DEAD);
+	copy_members(run, result, "state started ended exit reason error_line");
+	json_decref(result);
+	if (is_failed(run) && !evaluation->all_runs)
+		plan_runs(evaluation, position, index + 1);
+}
+
+static int
+read_runs(struct evaluation *evaluation)
+{
+	for (size_t i = 0; i < json_array_size(evaluation->schedules); i++)
+		plan_runs(evaluation, i, 0);
+	return call_read(evaluation->call, on_run, evaluation);
+}
+
+/* Adds to each schedule why its newest live task waits. */
+static void
+find_reasons(void *context)
+{
+	const struct evaluation *evaluation = context;
+	struct task_id id;
+
+	EACH_ITEM (schedule, evaluation->schedules)
+		EACH_ITEM (run, json_object_get(schedule, "last")) {
+			if (!get_string(run, "id") || !id_parse(get_string(run, "id"), &id))
+				continue;
+			const struct task *task = tree_snapshot_task(evaluation->snapshot, &id);
+			if (task)
+				put_string(schedule, "reason",
+				    reason_word(tree_snapshot_reason(evaluation->snapshot, task)));
+			put_bool(schedule, "live", task != NULL);
+			break;
+		}
+}
+
+/* ---- problems ---- */
+
+/* Returns the schedule's queue if a command needs it because the name is ambiguous, and otherwise NULL. */
+static const char *
+queue_option(json_t *schedules, const json_t *schedule)
+{
+	EACH_ITEM (other, schedules)
+		if (other != schedule && has_string(other, "name", get_string(schedule, "name")))
+			return get_string(schedule, "queue");
+	return NULL;
+}
+
+void
+put_schedule_step(json_t *row, json_t *schedules, const json_t *schedule, const char *verb, bool changes)
+{
+	const char *queue = queue_option(schedules, schedule);
+	char method[32];
+
+	snprintf(method, sizeof method, "schedule.%s", verb);
+	PUT_COMMAND(row, "zkq", "cron", verb, get_string(schedule, "name"), queue ? "-Q" : NULL, queue);
+	if (changes)
+		put_action(row, method, copy_members(json_object(), schedule, "name queue"), 0);
+}
+
+/* The result of a job has no error line, but those of its members have. */
+static const char *
+find_error(struct arena *arena, const json_t *failures, const char *name, const json_t *run)
+{
+	EACH_ITEM (group, json_object_get(failures, "groups"))
+		if (!get_string(run, "error_line") && contains_string(json_object_get(group, "schedules"), name))
+			return describe_failure(arena, json_object_get(group, "last"), NULL);
+	return describe_failure(arena, run, NULL);
+}
+
+/*
+ * Returns a new problem row for a schedule's failed runs. index is that of the newest one. Failures before success_ms,
+ * the time of the last success, are ignored.
+ */
+static json_t *
+describe_failures(const struct evaluation *evaluation, const json_t *schedule, size_t index, int64_t success_ms,
+    const json_t *failures)
+{
+	struct arena *arena = &evaluation->call->arena;
+	const char *name = get_string(schedule, "name"), *queue = queue_option(evaluation->schedules, schedule);
+	const char *error = find_error(arena, failures, name, run_at(schedule, index));
+	int64_t count = 0, since_ms = 0;
+
+	for (const json_t *run; (run = run_at(schedule, index)); index++) {
+		if (is_failed(run) ? get_time(run, "ended") <= success_ms : get_string(run, "id") != NULL && count)
+			break;
+		count += is_failed(run);
+		since_ms = is_failed(run) ? get_time(run, "at") : since_ms;
+	}
+	json_t *row = count > 1 ? problem_new(PROBLEM_ALWAYS_FAILS, "schedule", name, since_ms,
+				      "%s (%lld runs in a row)", error, (long long)count)
+				: problem_new(PROBLEM_SCHEDULE_FAILED, "schedule", name, since_ms, "%s", error);
+	json_t *request = json_pack("{ss ss}", "schedule", name, "queue", get_string(schedule, "queue"));
+	/* Limit the proposed retry by time, so that the failures of an earlier incident do not run again. */
+	put_time(request, "since", since_ms);
+	PUT_COMMAND(row, "zkq", "retry", "--failed", "--schedule", name, "--since",
+	    arena_printf(arena, "%lldh",
+		(long long)((ensemble_clock_now(evaluation->call->handle) - since_ms) / HOUR_MS + 1)),
+	    queue ? "-Q" : NULL, queue);
+	put_action(row, "task.retry", request, count);
+	return row;
+}
+
+/* Returns the index of the newest run that was missed or has ended. The run may not exist. */
+static size_t
+find_outcome(const json_t *schedule)
+{
+	size_t index = 0;
+
+	for (const json_t *run; (run = run_at(schedule, index)); index++)
+		if (is_missed(run) || get_time(run, "ended") || has_string(run, "state", "unknown"))
+			break;
+	return index;
+}
+
+/* Returns a new row, or NULL. */
+static json_t *
+find_problem(const struct evaluation *evaluation, const json_t *schedule, const json_t *failures)
+{
+	const char *name = get_string(schedule, "name"), *verb = "show";
+	const size_t index = find_outcome(schedule);
+	const json_t *run = run_at(schedule, index);
+	const int64_t success_ms = failure_last_success(evaluation->call->handle, get_string(schedule, "queue"), name);
+	const int64_t paused_ms = get_time(schedule, "paused_at");
+	const bool live = get_bool(schedule, "live");
+	json_t *row = NULL;
+
+	if (get_bool(schedule, "paused")) {
+		verb = "resume";
+		if (get_time(run_at(schedule, 0), "at") > paused_ms ||
+		    ensemble_clock_now(evaluation->call->handle) > paused_ms + FORGOTTEN_MS)
+			row = problem_new(PROBLEM_SCHEDULE_PAUSED, "schedule", name, paused_ms,
+			    "%s; its runs are skipped", describe_pause(&evaluation->call->arena, schedule));
+	} else if (get_string(schedule, "invalid_reason")) {
+		row = problem_new(PROBLEM_SCHEDULE_INVALID, "schedule", name, get_time(schedule, "set"),
+		    "%s; set it again with zkq cron set", get_string(schedule, "invalid_reason"));
+	} else if (is_failed(run) && get_time(run, "ended") > success_ms) {
+		row = describe_failures(evaluation, schedule, index, success_ms, failures);
+		put_string(row, "id", get_string(run, "id"));
+		return row;
+	} else if (is_missed(run) && get_time(run, "at") > success_ms && !live) {
+		const char *why = get_string(run, get_string(run, "detail") ? "detail" : "reason");
+
+		verb = "run";
+		row = problem_new(PROBLEM_SCHEDULE_MISSED, "schedule", name, get_time(run, "at"),
+		    "The run did not start: %s", why ? why : "its start deadline had passed");
+	} else if (get_bool(schedule, "overdue") && get_time(run_at(schedule, 0), "at") > success_ms &&
+	    !has_string(schedule, "reason", "NoMatch") && !has_string(schedule, "reason", "QueuePaused")) {
+		row = problem_new(PROBLEM_SCHEDULE_OVERDUE, "schedule", name, get_time(schedule, "last_done"), "%s",
+		    live ? "Its last run has not ended in time" : "No run has succeeded in time");
+	}
+	if (row)
+		put_schedule_step(row, evaluation->schedules, schedule, verb, strcmp(verb, "show") != 0);
+	return row;
+}
+
+/*
+ * If the last run of a schedule failed or was missed more than FAILURES_PERIOD_MS ago, scans the results back to that
+ * time, because a run started by hand may have succeeded since.
+ */
+static int
+scan_older_results(struct zkq_call *call, json_t *schedules)
+{
+	struct failure_scan scan = { .call = call, .since_ms = NEVER, .budget = failure_scan_budget(call) };
+
+	EACH_ITEM (schedule, schedules) {
+		const json_t *run = run_at(schedule, find_outcome(schedule));
+
+		if ((is_failed(run) || is_missed(run)) && !get_bool(schedule, "paused"))
+			scan.since_ms = MIN(scan.since_ms, get_time(run, "at"));
+	}
+	const int error =
+	    scan.since_ms < ensemble_clock_now(call->handle) - FAILURES_PERIOD_MS ? failure_scan_run(&scan) : ZKQ_OK;
+	call->watch_fired |= scan.budget == 0;
+	free(scan.live);
+	return error == ZKQ_ENOAUTH ? ZKQ_OK : error;
+}
+
+int
+schedules_evaluate(struct zkq_call *call, const struct tree_snapshot *snapshot, json_t *schedules,
+    const json_t *failures)
+{
+	struct evaluation evaluation = { call, snapshot, schedules, false };
+	int error = read_runs(&evaluation);
+
+	if (error == ZKQ_OK)
+		error = scan_older_results(call, schedules);
+	if (has_runs(schedules))
+		observer_evaluate(snapshot->observer, find_reasons, &evaluation);
+	EACH_ITEM (schedule, schedules) {
+		json_t *row =
+		    error || get_bool(schedule, "removed") ? NULL : find_problem(&evaluation, schedule, failures);
+
+		if (row)
+			put_value(schedule, "problem", copy_members(row, schedule, "queue"));
+	}
+	return error;
+}
+
+/* ---- the method ---- */
+
+/* Returns the seconds from the due time of a run to one of its times, or NULL. */
+static json_t *
+seconds_after_due(const json_t *run, const char *key)
+{
+	return get_time(run, key) ? json_integer((get_time(run, key) - get_time(run, "at")) / 1000) : NULL;
+}
+
+static json_t *
+describe_brief(const json_t *schedule)
+{
+	json_t *item = copy_members(json_object(), schedule,
+	    "name queue times zone paused size next upcoming_series problem reason");
+	json_t *runs = put_value(item, "runs", json_array()), *durations = json_array();
+
+	EACH_ITEM (run, json_object_get(schedule, "last")) {
+		json_array_insert_new(runs, 0,
+		    json_pack("[Io?o?ss?]", (json_int_t)(get_time(run, "at") / 1000), seconds_after_due(run, "started"),
+			seconds_after_due(run, "ended"), get_string(run, "state"),
+			get_string(run, get_string(run, "id") ? "id" : "reason_code")));
+		if (has_string(run, "state", "done") && get_time(run, "started"))
+			put_int(add_value(durations, json_object()), "ms",
+			    get_time(run, "ended") - get_time(run, "started"));
+	}
+	sort_rows(durations, "ms");
+	if (json_array_size(durations))
+		put_ms(item, "usual_seconds",
+		    get_int(json_array_get(durations, json_array_size(durations) / 2), "ms", 0));
+	json_decref(durations);
+	return copy_members(item, run_at(schedule, 0),
+	    get_int(run_at(schedule, 0), "exit", 0) ? "exit detail" : "detail");
+}
+
+/* Returns a new array with the requested page, without the runs that are too old. */
+static json_t *
+take_page(struct zkq_call *call, json_t *schedules)
+{
+	const size_t count = (size_t)get_int(call->request, "count", PAGE_SCHEDULES);
+	size_t next = (size_t)get_int(call->request, "offset", 0), total_runs = 0;
+	json_t *page = json_array();
+	int64_t attention = 0;
+
+	/* Problems come first, then the schedules with a live task, then the others by their next run. */
+	EACH_ITEM (schedule, schedules) {
+		const int64_t severity = get_int(json_object_get(schedule, "problem"), "severity", 0);
+		const int64_t next_ms = get_time(schedule, "next");
+
+		attention += severity > 0;
+		if (severity || get_bool(schedule, "live"))
+			put_int(schedule, "rank", severity);
+		else
+			put_int(schedule, "rank", next_ms ? -next_ms : INT64_MIN);
+	}
+	sort_rows(schedules, "rank");
+	for (; next < json_array_size(schedules) && json_array_size(page) < count && total_runs < PAGE_RUNS; next++) {
+		json_t *schedule = add_value(page, json_incref(json_array_get(schedules, next)));
+		json_t *runs = json_object_get(schedule, "last");
+
+		for (size_t size; (size = json_array_size(runs)) > RUNS_SHOWN_MIN &&
+		     get_time(json_array_get(runs, size - 1), "at") < ensemble_clock_now(call->handle) - 24 * HOUR_MS;)
+			json_array_remove(runs, size - 1);
+		total_runs += json_array_size(runs);
+	}
+	put_int(call->reply, "total", (int64_t)json_array_size(schedules));
+	put_int(call->reply, "attention", attention);
+	if (next < json_array_size(schedules))
+		put_int(call->reply, "next_offset", (int64_t)next);
+	return page;
+}
+
+static int
+emit_brief(struct zkq_call *call, json_t *schedules)
+{
+	struct tree_snapshot snapshot = { 0 };
+	json_t *failures = json_object();
+	/* On a large cluster this reading is nearly all of the work, and only runs need it. */
+	int error = has_runs(schedules) ? failures_load_with_snapshot(call, failures, &snapshot) : ZKQ_OK;
+
+	if (error == ZKQ_OK)
+		error = schedules_evaluate(call, &snapshot, schedules, failures);
+	struct evaluation page = { call, &snapshot, take_page(call, schedules), true };
+	if (error == ZKQ_OK)
+		error = read_runs(&page);
+	for (size_t i = 0; error == ZKQ_OK && i < json_array_size(page.schedules); i++)
+		call_emit(call, describe_brief(json_array_get(page.schedules, i)));
+	json_decref(page.schedules);
+	json_decref(failures);
+	tree_snapshot_free(&snapshot);
+	return error;
+}
+
+static int
+run_list(struct zkq_call *call, const json_t *request)
+{
+	const bool brief = get_bool(request, "brief");
+	const struct schedule_query query = {
+		.queue = get_string(request, "queue"),
+		.name = get_string(request, "name"),
+		.upcoming = (int)get_int(request, "upcoming", 0),
+		.history = brief ? RUNS_KEPT : (int)get_int(request, "history", 1),
+		.no_states = brief,
+		.upcoming_series = brief,
+	};
+	json_t *items;
+
+	if (!brief && (get_int(request, "count", 0) || get_int(request, "offset", 0)))
+		return call_fail(call, ZKQ_EREQUEST, "count and offset: require brief");
+	int error = describe_schedules(call, query, &items);
+	if (error == ZKQ_OK && query.name && json_array_size(items) == 0)
+		error = fail_no_schedule(call, query.name);
+	if (error == ZKQ_OK && brief)
+		error = emit_brief(call, items);
+	for (size_t i = 0; !brief && i < json_array_size(items); i++)
+		call_emit(call, json_incref(json_array_get(items, i)));
+	json_decref(items);
+	return error;
+}
+
+const struct method method_schedule_list = {
+	.name = "schedule.list",
+	.params =
+	    (const struct param[]){
+		{ "brief", .type = PARAM_BOOLEAN, .console = true },
+		{ "count", PARAM_INTEGER, .min = 1, .max = PAGE_SCHEDULES, .console = true },
+		{ "history", PARAM_INTEGER, .max = RUNS_KEPT },
+		{ "name", PARAM_STRING, .check = check_worker_name },
+		{ "offset", PARAM_INTEGER, .max = INT32_MAX, .console = true },
+		{ "queue", PARAM_STRING, .check = check_queue_name },
+		{ "upcoming", PARAM_INTEGER, .max = UPCOMING_MAX },
+		{ 0 },
+	    },
+	.run = run_list,
+	.reads = true,
+	.items = true,
+};

@@ -1,0 +1,228 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * task_list.c: the method task.list and its summary.
+ */
+#include "config.h"
+
+#include "lib/methods/view/task_list.h"
+
+#include "lib/methods/cluster/queue.h"
+#include "lib/methods/cluster/worker.h"
+#include "lib/methods/schedule/list.h"
+#include "lib/reader/list.h"
+#include "lib/reader/select.h"
+
+/* The scope "recent" adds the failures of this period to the live tasks. */
+#define RECENT_MS 3600000
+/* The maximum number of recent failures shown if the request has a count. */
+#define RECENT_SHOWN 10
+/* Recent failures are searched for among this many of the newest results, because each costs a read. */
+#define RECENT_SAMPLE 5000
+
+static void
+add_to(json_t *summary, const char *key, int64_t amount)
+{
+	put_int(summary, key, get_int(summary, key, 0) + amount);
+}
+
+static void
+summarize_dispatchers(json_t *summary, const json_t *dispatchers)
+{
+	const json_t *first = json_array_get(dispatchers, 0);
+	const char *name = get_string(first, "name");
+
+	if (get_bool(first, "is_leader"))
+		put_string(summary, "leader", name ? name : "?");
+	else
+		put_string_or_null(summary, "leader", NULL);
+	put_int(summary, "dispatchers", (int64_t)json_array_size(dispatchers));
+}
+
+static void
+summarize_workers(json_t *summary, const json_t *workers, const char *selected)
+{
+	int64_t draining = 0, lost = 0;
+	bool known = false;
+
+	for (size_t i = 0; i < json_array_size(workers); i++) {
+		const json_t *worker = json_array_get(workers, i);
+
+		known |= selected && has_string(worker, "name", selected);
+		draining += has_string(worker, "state", "draining");
+		lost += has_string(worker, "state", "lost");
+	}
+	put_int(summary, "workers", (int64_t)json_array_size(workers) - lost);
+	put_int(summary, "workers_draining", draining);
+	put_int(summary, "workers_lost", lost);
+	if (selected)
+		put_bool(summary, "worker_known", known);
+}
+
+static void
+summarize_queues(json_t *summary, const json_t *queues)
+{
+	static const char *const counts[] = { "waiting", "blocked", "delayed", "held", "running", "results", "dead",
+		"inbox" };
+	json_t *unreadable = put_value(summary, "unreadable", json_object());
+
+	for (size_t k = 0; k < sizeof counts / sizeof *counts; k++)
+		put_int(summary, counts[k], 0);
+	for (size_t i = 0; i < json_array_size(queues); i++) {
+		const json_t *queue = json_array_get(queues, i);
+
+		put_string(unreadable, get_string(queue, "name"), get_string(queue, "unreadable"));
+		for (size_t k = 0; k < sizeof counts / sizeof *counts; k++)
+			add_to(summary, counts[k], get_int(queue, counts[k], 0));
+	}
+}
+
+static void
+summarize_schedules(json_t *summary, const json_t *schedules)
+{
+	for (size_t i = 0; i < json_array_size(schedules); i++) {
+		const json_t *schedule = json_array_get(schedules, i);
+		const int64_t next_ms = get_time(schedule, "next"), first_ms = get_time(summary, "next_run");
+		const bool paused = get_bool(schedule, "paused");
+
+		add_to(summary, "schedules", 1);
+		add_to(summary, "schedules_paused", paused);
+		if (json_object_get(schedule, "overdue"))
+			add_to(summary, "schedules_overdue",
+			    get_bool(schedule, "overdue") || (get_string(schedule, "invalid_reason") && !paused));
+		if (next_ms && (!first_ms || next_ms < first_ms)) {
+			put_time(summary, "next_run", next_ms);
+			put_string(summary, "next_schedule", get_string(schedule, "name"));
+		}
+	}
+}
+
+void
+summarize_parts(json_t *summary, const struct cluster_parts *parts, const char *worker)
+{
+	summarize_schedules(summary, parts->schedules);
+	summarize_dispatchers(summary, parts->dispatchers);
+	summarize_workers(summary, parts->workers, worker);
+	summarize_queues(summary, parts->queues);
+}
+
+void
+cluster_parts_free(struct cluster_parts *parts)
+{
+	json_decref(parts->dispatchers);
+	json_decref(parts->workers);
+	json_decref(parts->queues);
+	json_decref(parts->schedules);
+}
+
+/* Uses the snapshot of the list, so that the counts are of the same moment as the tasks. */
+static int
+summarize(struct task_list *list)
+{
+	struct cluster_parts parts = { .workers = describe_workers(&list->snapshot) };
+	const struct schedule_query query = {
+		.queue = list->filter.queue,
+		.most = SCHEDULES_READ,
+		.tree = tree_snapshot_tree(&list->snapshot),
+	};
+	int error = describe_queues(list->call, &list->snapshot, false, &parts.queues);
+
+	if (error == ZKQ_OK)
+		error = describe_dispatchers(list->call, &parts.dispatchers);
+	/* A user who may not read the schedules still gets the rest. */
+	if (error == ZKQ_OK && list->sample && !list->filter.worker)
+		describe_schedules(list->call, query, &parts.schedules);
+	summarize_parts(list->call->reply, &parts, list->filter.worker);
+	cluster_parts_free(&parts);
+	return error;
+}
+
+struct page {
+	struct zkq_call *call;
+	int64_t skip; /* the number of tasks still to be skipped for the request's offset */
+};
+
+static void
+emit_fields(void *context, json_t *task)
+{
+	struct page *page = context;
+	struct zkq_call *call = page->call;
+
+	if (page->skip-- > 0)
+		return;
+	json_t *fields = json_object_get(call->request, "fields"), *field;
+	json_t *item = json_is_array(fields) && !json_object_get(task, "error") ? json_object() : json_incref(task);
+	size_t i;
+
+	json_array_foreach (item == task ? NULL : fields, i, field)
+		json_object_set(item, json_string_value(field), json_object_get(task, json_string_value(field)));
+	call_emit(call, item);
+}
+
+static int
+run_list(struct zkq_call *call, const json_t *request)
+{
+	struct page page = { call, get_int(request, "offset", 0) };
+	struct task_list list = {
+		.call = call,
+		.filter = filter_parse(request, filter_scope(request, SELECT_LIVE)),
+		.each = emit_fields,
+		.context = &page,
+		.max = get_int(request, "count", 0) ? get_int(request, "count", 0) + page.skip : 0,
+		.max_examined = get_int(request, "max_examined", 0),
+		.brief = get_bool(request, "brief"),
+		.newest_first = get_bool(request, "newest_first"),
+		.all_counts = get_bool(request, "summary"),
+	};
+
+	list.filter.max_members = list.filter.given ? 0 : list.max;
+	if (json_object_get(request, "ids"))
+		return select_objects(call, &list.filter, list.brief, list.each, list.context);
+	if (has_string(request, "scope", "recent")) {
+		filter_add_failures(&list.filter, ensemble_clock_now(call->handle) - RECENT_MS);
+		list.newest_first = true;
+		list.max_ended = list.max ? RECENT_SHOWN : 0;
+		list.sample = RECENT_SAMPLE;
+	}
+	list.unreadable = json_object();
+	int error = list_tasks(&list);
+	put_int(call->reply, "matching", list.matching);
+	if (list.max_examined) {
+		put_int(call->reply, "examined", list.examined + list.examined_live);
+		put_int(call->reply, "unexamined", list.unexamined);
+	}
+	if (list.sample) {
+		put_int(call->reply, "failed_last_hour", list.matching_ended);
+		put_int(call->reply, "results_examined", list.examined);
+		put_bool(call->reply, "failed_all_seen", !list.partial);
+	}
+	if (error == ZKQ_OK && list.all_counts)
+		error = summarize(&list);
+	if (list.all_counts)
+		json_object_update_missing(json_object_get(call->reply, "unreadable"), list.unreadable);
+	else if (json_object_size(list.unreadable))
+		put_value(call->reply, "unreadable", json_incref(list.unreadable));
+	json_decref(list.unreadable);
+	tree_snapshot_free(&list.snapshot);
+	return error;
+}
+
+const struct method method_task_list = {
+	.name = "task.list",
+	.params =
+	    (const struct param[]){
+		SELECTOR_PARAMS,
+		{ "brief", .type = PARAM_BOOLEAN },
+		{ "count", .type = PARAM_INTEGER, .max = INT32_MAX },
+		{ "fields", .type = PARAM_STRINGS, .console = true },
+		{ "id_prefix", .type = PARAM_STRING, .console = true },
+		{ "max_examined", PARAM_INTEGER, .max = INT32_MAX, .console = true },
+		{ "newest_first", .type = PARAM_BOOLEAN },
+		{ "offset", PARAM_INTEGER, .max = INT32_MAX, .console = true },
+		{ "scope", .type = PARAM_STRING, .words = SCOPE_WORDS " recent" },
+		{ "summary", .type = PARAM_BOOLEAN },
+		{ 0 },
+	    },
+	.run = run_list,
+	.reads = true,
+	.items = true,
+};

@@ -1,0 +1,399 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * describe.c: converts tasks, results and attempts to JSON.
+ */
+#include "config.h"
+
+#include "lib/reader/describe.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "codec/hash.h"
+#include "codec/json.h"
+#include "core/model/error_line.h"
+#include "core/tree/claim.h"
+#include "core/tree/condition.h"
+#include "core/tree/queue.h"
+#include "core/tree/segment.h"
+#include "core/tree/task.h"
+#include "core/tree/waiting.h"
+#include "core/tree/worker.h"
+#include "core/util/alloc.h"
+
+/* The most that a worker stores of one stream. */
+#define STORED_BYTES_MAX (UINT64_C(65) * 1024 * 1024)
+
+void
+put_id(json_t *object, const char *key, const struct task_id *id)
+{
+	char text[ID_MAX + 1];
+
+	if (!id->token[0])
+		return;
+	id_write(id, text);
+	put_string(object, key, text);
+}
+
+const char *
+error_hash(const char *line, char hash[ERROR_HASH_SIZE])
+{
+	char pattern[ERROR_PATTERN_SIZE];
+
+	error_line_pattern(line, pattern);
+	snprintf(hash, ERROR_HASH_SIZE, "%06x", (unsigned)(text_hash(pattern, strlen(pattern)) & 0xffffff));
+	return hash;
+}
+
+static void
+describe_error(json_t *object, const char *line)
+{
+	char hash[ERROR_HASH_SIZE];
+
+	put_string(object, "error_line", line);
+	put_string(object, "error_hash", line ? error_hash(line, hash) : NULL);
+}
+
+bool
+describe_member(json_t *task, const struct task_id *id)
+{
+	uint32_t number;
+
+	if (!token_is_member(id->token, NULL, &number))
+		return false;
+	put_int(task, "member", number);
+	return true;
+}
+
+json_t *
+describe_task(const struct task_id *id, const char *state)
+{
+	json_t *task = json_object();
+
+	put_id(task, "id", id);
+	put_string(task, "queue", id->queue);
+	put_string(task, "state", state);
+	put_value(task, "reason", json_null());
+	describe_member(task, id);
+	return task;
+}
+
+json_t *
+describe_progress(const struct rec_job *job)
+{
+	static const enum task_state states[] = { STATE_RUNNING, STATE_DONE, STATE_FAILED, STATE_TIMEOUT, STATE_LOST,
+		STATE_DEAD, STATE_EXPIRED, STATE_CANCELLED, STATE_SKIPPED };
+	json_t *progress = json_pack("{si}", "size", job->size), *counts = put_value(progress, "counts", json_object());
+	int waiting = job->size;
+
+	for (size_t i = 0; i < sizeof states / sizeof *states; i++) {
+		put_int(counts, task_state_word(states[i]), job->counts[states[i]]);
+		waiting -= job->counts[states[i]];
+	}
+	put_int(counts, "waiting", waiting > 0 ? waiting : 0);
+	put_time(progress, "started", job->started_ms);
+	return progress;
+}
+
+void
+describe_live_job(json_t *task, const struct rec_job *job)
+{
+	const bool cancelling = has_string(task, "reason", reason_word(REASON_CANCELLING));
+
+	json_object_update_new(json_object_get(task, "job"), describe_progress(job));
+	put_time(task, "started", job->started_ms);
+	if (!job->started_ms || !has_string(task, "state", "waiting"))
+		return;
+	put_string(task, "state", task_state_word(cancelling ? STATE_STOPPING : STATE_RUNNING));
+	if (job->counts[STATE_RUNNING] && !cancelling) {
+		put_value(task, "reason", json_null());
+		json_object_del(task, "reason_code");
+	}
+}
+
+static void
+describe_ended_job(json_t *task, const struct rec_job *job)
+{
+	json_t *object = put_value(task, "job", describe_progress(job));
+	json_t *members = job->has_members ? put_value(object, "members", json_object()) : NULL;
+
+	if (job->max_running > 0)
+		put_int(object, "max_running", job->max_running);
+	if (job->max_fails >= 0)
+		put_int(object, "max_fails", job->max_fails);
+	for (unsigned state = 0; members && state < STATES; state++)
+		put_string(members, task_state_word(state), job->members[state]);
+	put_time(task, "started", job->started_ms);
+	if (job->started_ms && get_time(task, "ended") > job->started_ms)
+		put_ms(task, "run_seconds", get_time(task, "ended") - job->started_ms);
+}
+
+void
+describe_limit_change(json_t *task, const struct limit_change *limit)
+{
+	if (limit->applied)
+		put_ms(task, "time_limit_seconds", limit->time_limit_ms);
+	if (limit->refused)
+		put_bool(task, "time_limit_refused", true);
+}
+
+static void
+describe_outcome(json_t *task, const struct outcome *outcome)
+{
+	put_value(task, "exit", outcome->has_exit ? json_integer(outcome->exit_code) : json_null());
+	put_value(task, "signal", outcome->signal > 0 ? json_integer(outcome->signal) : json_null());
+	put_real(task, "run_seconds", outcome->run_seconds);
+	put_real(task, "cpu_seconds", outcome->cpu_seconds);
+	if (outcome->paused_seconds > 0)
+		put_real(task, "paused_seconds", outcome->paused_seconds);
+	if (outcome->orphans_killed)
+		put_bool(task, "orphans_killed", true);
+	describe_limit_change(task, &outcome->limit);
+	put_int(task, "max_rss_bytes", (int64_t)outcome->max_rss_bytes);
+	put_int(task, "stdout_bytes", (int64_t)outcome->stdout_bytes);
+	put_int(task, "stderr_bytes", (int64_t)outcome->stderr_bytes);
+	put_int(task, "dropped_bytes", (int64_t)outcome->dropped_bytes);
+	if (outcome->dropped_bytes)
+		put_string(task, "dropped_reason",
+		    outcome->stdout_bytes > STORED_BYTES_MAX || outcome->stderr_bytes > STORED_BYTES_MAX
+			? "workers keep only the first 64 MiB and the last 1 MiB of a stream"
+			: "the worker's disk was full or failed");
+	put_bool(task, "log_complete", outcome->log_complete);
+	if (outcome->tail_masked)
+		put_bool(task, "tail_masked", true);
+	if (outcome->files_bytes) {
+		put_int(task, "files_bytes", (int64_t)outcome->files_bytes);
+		put_int(task, "files_crc32", outcome->files_crc32);
+	}
+	if (outcome->files_incomplete)
+		put_bool(task, "files_incomplete", true);
+	if (outcome->result)
+		put_bytes(task, "result", outcome->result, outcome->result_len);
+	if (outcome->result_withheld_bytes)
+		put_int(task, "result_withheld_bytes", outcome->result_withheld_bytes);
+	if (outcome->tail)
+		put_bytes(task, "tail", outcome->tail, outcome->tail_len);
+}
+
+/* Adds "item" from the definition of a member: its input item, or else its index in an array. */
+static void
+describe_item(json_t *task)
+{
+	const json_t *definition = json_object_get(task, "task");
+	size_t len;
+	char *item = get_bytes(definition, "item", &len);
+
+	if (item)
+		put_bytes(task, "item", item, len);
+	else if (json_is_integer(json_object_get(definition, "index")))
+		put_format(task, "item", "%lld", (long long)get_int(definition, "index", 0));
+	free(item);
+}
+
+/* Adds the patterns against which clients check the returned files. */
+static void
+describe_return_spec(json_t *task, const struct rec_result *result)
+{
+	const json_t *definition = json_object_get(task, "task");
+
+	if (result->return_spec)
+		put_json(task, "return_spec", result->return_spec, strlen(result->return_spec));
+	else if (result->outcome.files_bytes)
+		put_value(task, "return_spec",
+		    json_pack("{sO* sO*}", "return", json_object_get(definition, "return"), "script_returns",
+			json_object_get(definition, "script_returns")));
+}
+
+json_t *
+describe_result(const struct task_id *id, const struct rec_result *result, bool dead)
+{
+	const struct outcome *outcome = &result->outcome;
+	json_t *task = describe_task(id, task_state_word(outcome->state));
+	struct arena arena = { 0 };
+	char fence[33];
+
+	put_string(task, "name", result->name);
+	put_string(task, "reason", end_reason_text(outcome->reason_code, outcome->reason));
+	put_string(task, "reason_code", end_reason_code(outcome->reason_code));
+	describe_error(task, result_error_line(&arena, result));
+	arena_free(&arena);
+	put_string(task, "worker", result->worker);
+	if (result->attempt > 0)
+		put_int(task, "attempt", result->attempt);
+	/* A task that ended while it waited has no fencing token. */
+	if (result->fence.leader || result->fence.counter) {
+		fence_write(result->fence, fence);
+		put_string(task, "fence", fence);
+	}
+	put_time(task, "submitted", result->submitted_wall_ms);
+	put_time(task, "started", outcome->started_wall_ms);
+	put_time(task, "ended", outcome->ended_wall_ms ? outcome->ended_wall_ms : result->at_wall_ms);
+	put_bool(task, "dead", dead);
+	put_string(task, "command", result->command);
+	put_string(task, "message", result->message);
+	put_string(task, "cancelled_by", result->cancelled_by);
+	put_string(task, "stdout_file", result->output_files[0]);
+	put_string(task, "stderr_file", result->output_files[1]);
+	describe_outcome(task, outcome);
+	if (result->job)
+		describe_ended_job(task, result->job);
+	if (result->task)
+		put_json(task, "task", result->task, strlen(result->task));
+	json_object_del(json_object_get(task, "task"), "sig");
+	put_string(task, "item", result->item);
+	describe_item(task);
+	describe_return_spec(task, result);
+	put_string(task, "hook_of", result->hook_of);
+	put_string(task, "schedule",
+	    result->schedule ? result->schedule : get_string(json_object_get(task, "task"), "schedule"));
+	put_string(task, "submitter",
+	    result->submitter ? result->submitter : get_string(json_object_get(task, "task"), "by"));
+	return task;
+}
+
+json_t *
+describe_unreadable(const struct task_id *id, bool dead)
+{
+	json_t *task = describe_task(id, dead ? "dead" : "unknown");
+
+	put_string(task, "reason", "unreadable");
+	put_string(task, "reason_code", reason_word(REASON_UNREADABLE));
+	put_bool(task, "dead", dead);
+	return task;
+}
+
+/* Adds the ids that the task still waits for, separated by commas. */
+static void
+put_dependencies(json_t *object, const char *key, const struct task *task, enum condition_kind kind)
+{
+	for (const struct condition_znode *znode = task->conditions ? task->conditions->znodes : NULL; znode;
+	     znode = znode->next) {
+		const char *earlier = get_string(object, key);
+
+		if (znode->value.kind == kind)
+			put_format(object, key, "%s%s%s", earlier ? earlier : "", earlier ? "," : "",
+			    znode->value.text);
+	}
+}
+
+static void
+put_job_limit(json_t *job, const char *key, const struct task *entry, enum condition_kind kind)
+{
+	const struct condition *limit = condition_find(entry->conditions, kind);
+
+	if (limit)
+		put_int(job, key, strtol(limit->text, NULL, 10));
+}
+
+json_t *
+describe_live(const struct task *task, enum reason reason)
+{
+	const struct task_id id = task_id_of(task->segment->queue->name, task->segment->seg, task->token);
+	json_t *object = describe_task(&id, task_state_word(waiting_state(task)));
+	char fence[33];
+
+	put_string(object, "reason", reason_word(reason));
+	put_string(object, "reason_code", reason_word(reason));
+	if (task->is_job) {
+		json_t *job = put_value(object, "job", json_object());
+
+		put_job_limit(job, "max_running", task, CONDITION_MAX_RUNNING);
+		put_job_limit(job, "max_fails", task, CONDITION_MAX_FAILS);
+	} else {
+		put_int(object, "priority", task->priority);
+	}
+	put_dependencies(object, "needs", task, CONDITION_NEEDS);
+	put_dependencies(object, "needs_any", task, CONDITION_NEEDS_ANY);
+	put_dependencies(object, "after", task, CONDITION_AFTER);
+	put_dependencies(object, "after_any", task, CONDITION_AFTER_ANY);
+	put_dependencies(object, "after_fail", task, CONDITION_AFTER_FAIL);
+	if (task->phase != TASK_CLAIMED) {
+		put_time(object, "start_by", condition_start_by_ms(task));
+		return object;
+	}
+	put_string(object, "worker", task->aux.claim->worker->name);
+	put_int(object, "attempt", task->aux.claim->run);
+	fence_write(task->aux.claim->fence, fence);
+	put_string(object, "fence", fence);
+	return object;
+}
+
+void
+describe_definition(json_t *task, const char *json, size_t len, int64_t created_ms)
+{
+	struct arena arena = { 0 };
+	struct task_spec spec;
+	const char *why;
+
+	if (json)
+		put_json(task, "task", json, len);
+	json_object_del(json_object_get(task, "task"), "sig");
+	const json_t *definition = json_object_get(task, "task");
+	const char *name = get_string(definition, "name");
+	const json_t *words = json_object_get(definition, "argv");
+	const char **plain = arena_alloc(&arena, (json_array_size(words) + 1) * sizeof *plain);
+	const char *const *argv = plain;
+	const int64_t submitted_ms = get_time(definition, "at");
+
+	for (size_t i = 0; i <= json_array_size(words); i++)
+		plain[i] = json_string_value(json_array_get(words, i));
+	if (json_object_get(definition, "argv_base64")) {
+		char *text = xcheck(json_dumps(definition, JSON_COMPACT));
+
+		if (task_decode(&arena, text, strlen(text), &spec, &why))
+			argv = spec.argv;
+		free(text);
+	}
+	const char *program = argv ? argv[0] : NULL;
+	const char *slash = program ? strrchr(program, '/') : NULL;
+	if (!name)
+		name = slash && slash[1] ? slash + 1 : program;
+	put_string(task, "name", name);
+	put_string(task, "command", task_command(&arena, argv));
+	describe_item(task);
+	put_string(task, "submitter", get_string(definition, "by"));
+	put_string(task, "schedule", get_string(definition, "schedule"));
+	/* An updated task is in a newer znode, but its definition still has the time of submission. */
+	put_time(task, "submitted", submitted_ms && submitted_ms < created_ms ? submitted_ms : created_ms);
+	arena_free(&arena);
+}
+
+json_t *
+describe_attempt(const struct rec_attempt *attempt)
+{
+	json_t *object = json_object();
+
+	put_int(object, "attempt", attempt->number);
+	put_string(object, "state", attempt_end_word(attempt->end));
+	if (attempt->has_exit)
+		put_int(object, "exit", attempt->exit_code);
+	if (attempt->signal)
+		put_int(object, "signal", attempt->signal);
+	put_string(object, "reason", attempt->reason);
+	put_string(object, "reason_code", end_reason_code(attempt->reason_code));
+	describe_error(object, attempt_error_line(attempt));
+	put_string(object, "worker", attempt->worker);
+	put_time(object, "started", attempt->started_wall_ms);
+	put_time(object, "ended", attempt->ended_wall_ms);
+	put_real(object, "run_seconds", attempt->run_seconds);
+	if (attempt->paused_seconds > 0)
+		put_real(object, "paused_seconds", attempt->paused_seconds);
+	if (attempt->orphans_killed)
+		put_bool(object, "orphans_killed", true);
+	return object;
+}
+
+void
+describe_attempts(json_t *task, const struct rec_attempt *attempts, int count)
+{
+	if (count == 0)
+		return;
+	json_t *list = put_value(task, "attempts", json_array());
+	for (int i = 0; i < count; i++)
+		add_value(list, describe_attempt(&attempts[i]));
+	/* If there are many attempts, only the first and the last ones are stored. */
+	const int64_t missing = (int64_t)attempts[count - 1].number - attempts[0].number + 1 - count;
+	if (missing > 0)
+		put_int(task, "attempts_missing", missing);
+}

@@ -1,0 +1,265 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * filter.c: parses the conditions of a selector, and matches tasks against them.
+ */
+#include "config.h"
+
+#include "lib/reader/filter.h"
+
+#include <fnmatch.h>
+#include <string.h>
+#include <strings.h>
+
+#include "core/util/keywords.h"
+
+enum {
+	WAITING = 1 << 0,
+	HELD = 1 << 1,
+	BLOCKED = 1 << 2,
+	DELAYED = 1 << 3,
+	RUNNING = 1 << 4,
+	STOPPING = 1 << 5,
+	DONE = 1 << 6,
+	FAILED = 1 << 7,
+	TIMEOUT = 1 << 8,
+	CANCELLED = 1 << 9,
+	EXPIRED = 1 << 10,
+	SKIPPED = 1 << 11,
+	LOST = 1 << 12,
+	DEAD = 1 << 13,
+	DISCARDED = 1 << 14,
+	UNREADABLE = 1 << 15, /* a result that cannot be decoded */
+	RUNNING_JOB = 1 << 16,
+
+	ANY_WAITING = WAITING | HELD | BLOCKED | DELAYED,
+	ANY_LIVE = ANY_WAITING | RUNNING | STOPPING | RUNNING_JOB,
+	ANY_FAILURE = FAILED | TIMEOUT | EXPIRED | LOST | DEAD | UNREADABLE,
+	ANY_STATE = (RUNNING_JOB << 1) - 1,
+	NEVER_OF_JOB = TIMEOUT | LOST | DEAD | DISCARDED,
+};
+
+#define STATE_ROW(states, word) { word, states },
+
+/* clang-format off */
+static const struct {
+	const char *word;
+	unsigned states;
+} words[] = {
+	STATE_KEYWORDS(STATE_ROW)
+	{ "unknown", UNREADABLE },
+	/* The names that other schedulers use. */
+	{ "pending", ANY_WAITING },
+	{ "queued", ANY_WAITING },
+	{ "completed", DONE },
+	{ "succeeded", DONE },
+	{ "canceled", CANCELLED },
+};
+/* clang-format on */
+
+static unsigned
+parse_state(const char *word)
+{
+	for (size_t i = 0; word && i < sizeof words / sizeof *words; i++)
+		if (strcasecmp(words[i].word, word) == 0)
+			return words[i].states;
+	return 0;
+}
+
+const char *
+check_state(const char *text)
+{
+	if (parse_state(text))
+		return NULL;
+	return "waiting, held, blocked, delayed, running, stopping, done, failed, timeout, cancelled, expired, "
+	       "skipped, lost, dead or discarded";
+}
+
+const char *
+check_error_hash(const char *text)
+{
+	const size_t len = strlen(text);
+
+	if (len >= 4 && len <= 6 && strspn(text, "0123456789abcdef") == len)
+		return NULL;
+	return "4 to 6 hexadecimal digits of an error hash, as zkq show prints it";
+}
+
+static const struct {
+	const char *word;
+	unsigned states;
+} scopes[] = {
+	[SELECT_WAITING] = { "waiting", ANY_WAITING },
+	[SELECT_LIVE] = { "live", ANY_LIVE },
+	[SELECT_ALL] = { "all", ANY_STATE },
+	[SELECT_FAILED] = { "failed", ANY_FAILURE },
+	[SELECT_DEAD] = { "dead", DEAD },
+};
+
+enum select_scope
+filter_scope(const json_t *request, enum select_scope absent)
+{
+	for (size_t i = 0; i < sizeof scopes / sizeof *scopes; i++)
+		if (has_string(request, "scope", scopes[i].word))
+			return (enum select_scope)i;
+	return absent;
+}
+
+struct filter
+filter_parse(const json_t *request, enum select_scope scope)
+{
+	const json_t *states = json_object_get(request, "states");
+	struct filter filter = {
+		.queue = get_string(request, "queue"),
+		.name = get_string(request, "name"),
+		.worker = get_string(request, "worker"),
+		.submitter = get_string(request, "submitter"),
+		.schedule = get_string(request, "schedule"),
+		.error = get_string(request, "error"),
+		.id_prefix = get_string(request, "id_prefix"),
+		.since_ms = get_time(request, "since"),
+		.until_ms = get_time(request, "until"),
+	};
+
+	for (size_t i = 0; i < json_array_size(states); i++)
+		filter.states |= parse_state(json_string_value(json_array_get(states, i)));
+	filter.member_states = states ? filter.states : scopes[scope].states;
+	if (!states)
+		filter.states = json_object_get(request, "ids") ? ANY_STATE : scopes[scope].states;
+	/* A condition that a job as a whole can never meet, such as a worker, selects the members of jobs instead. */
+	filter.members = get_bool(request, "members") || filter.worker || filter.error ||
+	    !(filter.member_states & ~(unsigned)NEVER_OF_JOB);
+	filter.since_submitted = scope == SELECT_WAITING || scope == SELECT_LIVE || !filter_allows_ended(&filter);
+	filter.given = states || filter.queue || filter.name || filter.worker || filter.submitter || filter.since_ms ||
+	    filter.until_ms || filter.schedule || filter.error;
+	return filter;
+}
+
+void
+filter_narrow_scope(struct filter *filter, const json_t *request, const char *const *states)
+{
+	if (!*states || json_object_get(request, "states"))
+		return;
+	for (filter->member_states = 0; *states; states++)
+		filter->member_states |= strcmp(*states, RUNNING_JOB_STATE) == 0 ? RUNNING_JOB : parse_state(*states);
+	if (!json_object_get(request, "ids"))
+		filter->states = filter->member_states;
+}
+
+void
+filter_add_failures(struct filter *filter, int64_t since_ms)
+{
+	filter->states |= ANY_FAILURE;
+	filter->since_ms = since_ms;
+	filter->since_submitted = false;
+}
+
+bool
+filter_allows_state(const struct filter *filter, const char *state)
+{
+	return filter->states == ANY_STATE || filter->states & parse_state(state);
+}
+
+bool
+filter_allows_waiting(const struct filter *filter)
+{
+	return filter->states & ANY_WAITING;
+}
+
+bool
+filter_allows_live(const struct filter *filter)
+{
+	return filter->states & ANY_LIVE;
+}
+
+bool
+filter_allows_ended(const struct filter *filter)
+{
+	return filter->states & ~(unsigned)ANY_LIVE;
+}
+
+bool
+filter_allows_id(const struct filter *filter, const char *queue, uint32_t seg, const char *token)
+{
+	char id[ID_MAX + 1];
+
+	if (!filter->id_prefix)
+		return true;
+	snprintf(id, sizeof id, "%s.%u.%s", queue, (unsigned)seg, token ? token : "");
+	return strncmp(id, filter->id_prefix, strlen(filter->id_prefix)) == 0 ||
+	    (!token && strncmp(id, filter->id_prefix, strlen(id)) == 0);
+}
+
+bool
+filter_allows_all_results(const struct filter *filter)
+{
+	return filter->states == ANY_STATE && !filter->members && !filter->not_retried && !filter->since_ms &&
+	    !filter->id_prefix && !filter_needs_definition(filter);
+}
+
+bool
+filter_allows_only(const struct filter *filter, const char *state)
+{
+	return filter->states == parse_state(state);
+}
+
+bool
+filter_needs_definition(const struct filter *filter)
+{
+	return filter->name || filter->submitter || filter->schedule || filter->error || filter->until_ms ||
+	    (filter->since_ms && filter->since_submitted);
+}
+
+/* "anna" matches "anna@desk3". */
+static bool
+matches_submitter(const char *wanted, const json_t *task)
+{
+	const char *by = get_string(task, "submitter");
+	const size_t len = strlen(wanted);
+
+	return by && strncmp(by, wanted, len) == 0 && (by[len] == '\0' || by[len] == '@');
+}
+
+/* The time of a task is that of its end, or of its submission while it is live. */
+static bool
+matches_time(const struct filter *filter, const json_t *task)
+{
+	const bool live = parse_state(get_string(task, "state")) & ANY_LIVE;
+	const int64_t time_ms = get_time(task, live ? "submitted" : "ended");
+
+	if (filter->until_ms && (time_ms >= filter->until_ms || (live && !time_ms)))
+		return false;
+	return time_ms >= filter->since_ms || (live && !filter->since_submitted);
+}
+
+static bool
+matches_state(const struct filter *filter, const json_t *task)
+{
+	if (filter->states & RUNNING_JOB && json_object_get(task, "job") && has_string(task, "state", "running"))
+		return true;
+	return filter_allows_state(filter, get_string(task, "state"));
+}
+
+bool
+filter_matches(const struct filter *filter, const json_t *task)
+{
+	const char *name = get_string(task, "name"), *hash = get_string(task, "error_hash");
+
+	if (!matches_state(filter, task))
+		return false;
+	if ((filter->members && json_object_get(task, "job")) ||
+	    (filter->not_retried && get_string(task, "retried_as")))
+		return false;
+	if (filter->queue && !has_string(task, "queue", filter->queue))
+		return false;
+	if (filter->worker && !has_string(task, "worker", filter->worker))
+		return false;
+	if (filter->schedule && !has_string(task, "schedule", filter->schedule))
+		return false;
+	if (filter->error && (!hash || strncmp(hash, filter->error, strlen(filter->error)) != 0))
+		return false;
+	if (filter->name && fnmatch(filter->name, name ? name : "", 0) != 0)
+		return false;
+	if (filter->submitter && !matches_submitter(filter->submitter, task))
+		return false;
+	return !(filter->since_ms || filter->until_ms) || matches_time(filter, task);
+}

@@ -1,0 +1,76 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * filter.h: the conditions of a selector. All methods that take many tasks share them; see zkq-api(7).
+ */
+#pragma once
+
+#include "lib/handle/method.h"
+
+/* The members of a request that select tasks. */
+/* clang-format off */
+#define SELECTOR_PARAMS \
+	{ "error", PARAM_STRING, .check = check_error_hash, .selects = true }, \
+	{ "ids", PARAM_STRINGS, .selects = true }, \
+	{ "literal_ids", .type = PARAM_BOOLEAN }, \
+	{ "members", .type = PARAM_BOOLEAN }, \
+	{ "name", PARAM_STRING, .selects = true }, \
+	{ "queue", PARAM_STRING, .check = check_queue_name, .selects = true }, \
+	{ "schedule", PARAM_STRING, .selects = true }, \
+	{ "since", PARAM_TIME, .selects = true }, \
+	{ "states", PARAM_STRINGS, .check = check_state, .selects = true }, \
+	{ "submitter", PARAM_STRING, .selects = true }, \
+	{ "until", PARAM_TIME, .selects = true }, \
+	{ "worker", PARAM_STRING, .check = check_worker_name, .selects = true }
+/* clang-format on */
+
+/* The tasks that a selector without ids and states applies to. */
+enum select_scope {
+	SELECT_WAITING, /* the tasks that no worker has */
+	SELECT_LIVE,
+	SELECT_ALL,
+	SELECT_FAILED,
+	SELECT_DEAD,
+};
+#define SCOPE_WORDS "waiting live all failed dead"
+
+/* A state for filter_narrow_scope(): a job that is running. Unlike a running task, it can be held. */
+#define RUNNING_JOB_STATE "running job"
+
+struct filter {
+	const char *queue, *name, *worker, *submitter; /* borrowed from the request; NULL = any */
+	const char *schedule, *error;                  /* also borrowed; error is a prefix of an error hash */
+	const char *id_prefix;                         /* also borrowed; only lists without ids apply it */
+	int64_t since_ms, until_ms;                    /* 0 = no bound */
+	bool since_submitted;                          /* since_ms applies to live tasks too */
+	unsigned states;                               /* a bit for each allowed state */
+	unsigned member_states; /* the allowed states of the members that a job's id stands for */
+	bool members;           /* select the members of jobs in place of the jobs */
+	int64_t max_members;    /* if not 0, an id stands for at most this many members */
+	bool not_retried;       /* leave out tasks that were retried */
+	bool given;             /* the request has a condition */
+};
+
+const char *check_state(const char *text);
+const char *check_error_hash(const char *text);
+/* Returns the scope that the member "scope" of a request names, or absent. */
+enum select_scope filter_scope(const json_t *request, enum select_scope absent);
+/* Reads the conditions of a validated request. The scope limits the states unless the request has ids or states. */
+struct filter filter_parse(const json_t *request, enum select_scope scope);
+/* Replaces the states of the scope by a NULL-terminated array of states, unless the request has states itself. */
+void filter_narrow_scope(struct filter *filter, const json_t *request, const char *const *states);
+/* Extends a filter for live tasks to the failures since the given time. */
+void filter_add_failures(struct filter *filter, int64_t since_ms);
+bool filter_allows_state(const struct filter *filter, const char *state);
+/* Returns whether the filter allows a state of a task that no worker has. */
+bool filter_allows_waiting(const struct filter *filter);
+bool filter_allows_live(const struct filter *filter);
+bool filter_allows_ended(const struct filter *filter);
+/* Returns whether id_prefix allows the task with this token or, if token is NULL, some task of the segment. */
+bool filter_allows_id(const struct filter *filter, const char *queue, uint32_t seg, const char *token);
+/* Returns whether every result of the selected queues matches. */
+bool filter_allows_all_results(const struct filter *filter);
+/* Returns whether the state is the only one that the filter allows. */
+bool filter_allows_only(const struct filter *filter, const char *state);
+/* Returns whether the filter needs the definitions of live tasks, which cost a read each. */
+bool filter_needs_definition(const struct filter *filter);
+bool filter_matches(const struct filter *filter, const json_t *task);

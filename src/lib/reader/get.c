@@ -1,0 +1,769 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * get.c: reads the current state of tasks.
+ *
+ * A task moves from an inbox to a segment, and from there to its result or dead letter. The reads follow the same
+ * order, so that they cannot miss it. A task can still be absent if our server lags, or if it moves while its details
+ * are read. Such tasks are looked up a second time, after a sync.
+ */
+#include "config.h"
+
+#include "lib/reader/get.h"
+
+#include <string.h>
+
+#include "core/model/job.h"
+#include "core/model/retry.h"
+#include "core/tree/awaited.h"
+#include "core/tree/claim.h"
+#include "core/tree/class.h"
+#include "core/tree/condition.h"
+#include "core/tree/job.h"
+#include "core/tree/request.h"
+#include "core/tree/task.h"
+#include "core/tree/waiting.h"
+#include "core/tree/worker.h"
+#include "lib/handle/connect.h"
+#include "lib/handle/error.h"
+#include "lib/reader/describe.h"
+#include "lib/reader/members.h"
+#include "lib/reader/position.h"
+#include "lib/reader/retry_key.h"
+
+/* Tasks that are read together. This bounds the memory, and the cost of matching replies with tasks. */
+#define CHUNK_SIZE 500
+/* This many leading segments of each queue are read, to predict which tasks start next. */
+#define HEAD_SEGMENTS 4
+/* This many direct and indirect dependencies of a task are searched for one that is stuck. */
+#define DEPENDENCIES_MAX 1000
+
+struct lookup {
+	const char *text;
+	struct task_id id;                    /* the token is empty while only a name in an inbox is known */
+	char inbox_queue[QUEUE_NAME_MAX + 1]; /* the queue in which that name was found */
+	enum {
+		PLACE_UNKNOWN,
+		PLACE_INBOX,
+		PLACE_SEGMENT,
+		PLACE_RESULT,
+		PLACE_FINAL, /* found.object is complete */
+	} place;
+	struct found_task found;
+	struct task_name name;
+	const char *definition;
+	size_t definition_len;
+	int64_t created_ms;
+	int64_t delayed_until_ms; /* by its retry record */
+	struct rec_remark hold;
+	const struct rec_job *job; /* set for the entry of a job, and for the first member of each job in the chunk */
+};
+
+struct chunk {
+	struct zkq_call *call;
+	struct lookup *lookups;
+	int count;
+	struct arena arena;
+	struct tree_snapshot *snapshot;
+	inspect_fn *inspect;
+	void *context;
+	bool denied;
+};
+
+#define EACH_LOOKUP(lookup, chunk) \
+	for (struct lookup *lookup = (chunk)->lookups; lookup < (chunk)->lookups + (chunk)->count; lookup++)
+
+static bool
+is_in_segment(const struct lookup *lookup, const char *queue, uint32_t seg)
+{
+	return lookup->id.seg == seg && strcmp(lookup->id.queue, queue) == 0;
+}
+
+static bool
+any_in_place(const struct chunk *chunk, unsigned place)
+{
+	EACH_LOOKUP (lookup, chunk)
+		if (lookup->place == place)
+			return true;
+	return false;
+}
+
+static void
+fetch(struct chunk *chunk, const struct lookup *lookup, struct node node, enum record_kind kind)
+{
+	plan_get(&chunk->call->plan, 0, (uint64_t)(lookup - chunk->lookups), node, kind, false);
+}
+
+static void
+keep_definition(struct chunk *chunk, struct lookup *lookup, const char *json, size_t len)
+{
+	lookup->definition = arena_copy(&chunk->arena, json, len);
+	lookup->definition_len = len;
+}
+
+/* ---- inboxes ---- */
+
+static bool
+needs_inbox(const struct lookup *lookup)
+{
+	const size_t len = strlen(lookup->text);
+
+	return lookup->place == PLACE_UNKNOWN && !lookup->id.token[0] && len > 0 && len <= INBOX_NAME_MAX &&
+	    !strpbrk(lookup->text, "./");
+}
+
+static void
+search_inbox(struct chunk *chunk, const char *queue)
+{
+	EACH_LOOKUP (lookup, chunk) {
+		const char *name = lookup->text;
+
+		if (!needs_inbox(lookup))
+			continue;
+		fetch(chunk, lookup, node_of_text(NODE_INBOX_TASK, queue, 0, name), REC_BYTES);
+		fetch(chunk, lookup, node_of_text(NODE_MOVED_TASK, queue, node_shard_of(name), name), REC_MOVED);
+	}
+}
+
+/* Each inbox has its own sequence numbers, so the same name is likely to occur in several queues. */
+static void
+reject_ambiguous_name(struct chunk *chunk, struct lookup *lookup, const char *queue)
+{
+	const char *message = arena_printf(&chunk->arena,
+	    "the queues %s and %s both have an inbox task with this name; use its id from 'zkq status -Q QUEUE'",
+	    lookup->inbox_queue, queue);
+
+	lookup->found.object = error_item(chunk->call->handle, lookup->text, ZKQ_ENOENT, message);
+	lookup->place = PLACE_FINAL;
+}
+
+static void
+on_inbox(void *context, const struct zk_reply *reply)
+{
+	struct chunk *chunk = context;
+	struct lookup *lookup = &chunk->lookups[reply->arg];
+	const struct record *record = &reply->record;
+
+	chunk->denied |= reply->rc == RC_NOAUTH;
+	if (reply->rc != RC_OK || reply->bad)
+		return;
+	for (int i = 0; i < reply->child_count; i++)
+		if (reply->children[i].kind == NODE_QUEUE && call_sees_queue(chunk->call, reply->children[i].queue))
+			search_inbox(chunk, reply->children[i].queue);
+	if (reply->node.kind == NODE_QUEUES || lookup->place == PLACE_FINAL)
+		return;
+	if (lookup->inbox_queue[0] && strcmp(lookup->inbox_queue, reply->node.queue) != 0) {
+		reject_ambiguous_name(chunk, lookup, reply->node.queue);
+	} else if (reply->node.kind == NODE_MOVED_TASK) {
+		*lookup = (struct lookup){ .text = lookup->text,
+			.id = task_id_of(record->moved.queue, record->moved.seg, record->moved.token) };
+	} else if (reply->node.kind == NODE_INBOX_TASK && !lookup->id.token[0]) {
+		lookup->place = PLACE_INBOX;
+		lookup->found.node = node_of_text(NODE_INBOX_TASK, reply->node.queue, 0, lookup->text);
+		lookup->created_ms = reply->stat.ctime_ms;
+		keep_definition(chunk, lookup, record->bytes.data, record->bytes.len);
+	}
+	strcpy(lookup->inbox_queue, reply->node.queue);
+}
+
+static int
+read_inboxes(struct chunk *chunk)
+{
+	EACH_LOOKUP (lookup, chunk)
+		if (needs_inbox(lookup) && chunk->call->plan.count == 0)
+			plan_list(&chunk->call->plan, 0, 0, node_plain(NODE_QUEUES), false);
+	return call_read(chunk->call, on_inbox, chunk);
+}
+
+static void
+describe_inbox_task(struct chunk *chunk, struct lookup *lookup)
+{
+	json_t *object = lookup->found.object = json_object();
+
+	lookup->found.reason = waiting_in_inbox(tree_snapshot_tree(chunk->snapshot));
+	put_string(object, "id", lookup->text);
+	put_string(object, "queue", lookup->found.node.queue);
+	put_string(object, "state", "waiting");
+	put_string(object, "reason", reason_word(lookup->found.reason));
+	put_string(object, "reason_code", reason_word(lookup->found.reason));
+	describe_definition(object, lookup->definition, lookup->definition_len, lookup->created_ms);
+}
+
+/* ---- segments and results ---- */
+
+static bool
+needs_segment(const struct lookup *lookup)
+{
+	return lookup->place == PLACE_UNKNOWN && lookup->id.token[0];
+}
+
+static void
+keep_names(struct chunk *chunk, const struct zk_reply *reply)
+{
+	EACH_LOOKUP (lookup, chunk) {
+		if (!needs_segment(lookup) || !is_in_segment(lookup, reply->node.queue, reply->node.seg))
+			continue;
+		for (int i = 0; i < reply->child_count; i++) {
+			const struct node *child = &reply->children[i];
+
+			if (child->kind == NODE_TASK && strcmp(child->task.token, lookup->id.token) == 0) {
+				lookup->place = PLACE_SEGMENT;
+				lookup->name = child->task;
+			}
+		}
+	}
+}
+
+static void
+keep_result(struct chunk *chunk, struct lookup *lookup, const struct zk_reply *reply)
+{
+	const struct rec_result *result = &reply->record.result;
+	const bool dead = reply->node.kind == NODE_DEAD;
+
+	/* A dead letter can be discarded between the two reads. */
+	json_decref(lookup->found.object);
+	lookup->place = PLACE_RESULT;
+	lookup->found.node = reply->node;
+	if (reply->bad) {
+		lookup->found.object = describe_unreadable(&lookup->id, dead);
+		return;
+	}
+	lookup->found.object = describe_result(&lookup->id, result, dead);
+	describe_attempts(lookup->found.object, result->attempts, result->attempt_count);
+	/* Only a result that contains its task can have been retried. */
+	if (result->task)
+		retry_key_fetch(&chunk->call->plan, reply->arg, &lookup->id);
+}
+
+static void
+on_place(void *context, const struct zk_reply *reply)
+{
+	struct chunk *chunk = context;
+	struct lookup *lookup = &chunk->lookups[reply->arg];
+
+	chunk->denied |= reply->rc == RC_NOAUTH;
+	if (reply->rc != RC_OK)
+		return;
+	if (reply->node.kind == NODE_SEGMENT) {
+		keep_names(chunk, reply);
+	} else if (reply->node.kind == NODE_KEY) {
+		const struct task_id successor = retry_key_read(reply, &lookup->id);
+
+		put_id(lookup->found.object, "retried_as", &successor);
+	} else {
+		keep_result(chunk, lookup, reply);
+	}
+}
+
+static bool
+is_first_of_segment(const struct chunk *chunk, const struct lookup *lookup)
+{
+	for (const struct lookup *other = chunk->lookups; other < lookup; other++)
+		if (needs_segment(other) && is_in_segment(other, lookup->id.queue, lookup->id.seg))
+			return false;
+	return true;
+}
+
+static int
+read_places(struct chunk *chunk)
+{
+	EACH_LOOKUP (lookup, chunk) {
+		const struct task_id *id = &lookup->id;
+
+		if (!needs_segment(lookup))
+			continue;
+		if (is_first_of_segment(chunk, lookup))
+			plan_list(&chunk->call->plan, 0, 0, node_of_segment(NODE_SEGMENT, id->queue, id->seg), false);
+		fetch(chunk, lookup, node_of_token(NODE_DEAD, id->queue, id->seg, id->token), REC_RESULT);
+		fetch(chunk, lookup, node_of_token(NODE_RESULT, id->queue, id->seg, id->token), REC_RESULT);
+	}
+	return call_read(chunk->call, on_place, chunk);
+}
+
+/* ---- live tasks ---- */
+
+static bool
+is_in_batch(const struct lookup *lookup, const struct node *batch, uint32_t *index)
+{
+	char token[TOKEN_MAX + 1];
+
+	return lookup->place == PLACE_SEGMENT && is_in_segment(lookup, batch->queue, batch->seg) &&
+	    token_is_batch(lookup->id.token, token, index) && strcmp(token, batch->batch) == 0;
+}
+
+static void
+fetch_batch(struct chunk *chunk, const struct lookup *lookup, struct node batch)
+{
+	for (const struct lookup *other = chunk->lookups; other < lookup; other++)
+		if (is_in_batch(other, &batch, NULL))
+			return;
+	fetch(chunk, lookup, batch, REC_BATCH);
+}
+
+/* A definition in the task's own znode takes precedence, whichever reply comes first. */
+static void
+keep_batch(struct chunk *chunk, const struct node *node, const struct rec_batch *batch)
+{
+	uint32_t index;
+
+	EACH_LOOKUP (lookup, chunk)
+		if (!lookup->definition && is_in_batch(lookup, node, &index) && index < (uint32_t)batch->count &&
+		    batch->tasks[index].text)
+			keep_definition(chunk, lookup, batch->tasks[index].text, batch->tasks[index].len);
+}
+
+static void
+keep_retry(struct chunk *chunk, struct lookup *lookup, const struct rec_retry *retry, int64_t written_ms)
+{
+	retry_copy(&chunk->arena, retry, &lookup->found.retry);
+	if (retry->delay_ms > 0 && written_ms + retry->delay_ms > ensemble_clock_now(chunk->call->handle))
+		lookup->delayed_until_ms = written_ms + retry->delay_ms;
+	if (retry->hold)
+		lookup->hold.at_wall_ms = written_ms;
+}
+
+static void
+on_definition(void *context, const struct zk_reply *reply)
+{
+	struct chunk *chunk = context;
+	struct lookup *lookup = &chunk->lookups[reply->arg];
+	const struct record *record = &reply->record;
+
+	chunk->denied |= reply->rc == RC_NOAUTH;
+	if (reply->rc == RC_NONODE && reply->node.kind == NODE_TASK)
+		lookup->place = PLACE_UNKNOWN;
+	if (reply->rc != RC_OK || reply->bad)
+		return;
+	if (reply->node.kind == NODE_BATCH) {
+		keep_batch(chunk, &reply->node, &record->batch);
+	} else if (reply->node.kind == NODE_JOB) {
+		lookup->job = job_record_copy(&chunk->arena, &record->job);
+	} else if (reply->node.kind == NODE_RETRY) {
+		keep_retry(chunk, lookup, &record->retry, reply->stat.mtime_ms);
+	} else {
+		lookup->created_ms = reply->stat.ctime_ms;
+		if (record->bytes.len)
+			keep_definition(chunk, lookup, record->bytes.data, record->bytes.len);
+	}
+}
+
+/*
+ * Returns whether the task is a member of a job, and the first live task of that job in the chunk. Stores the job's
+ * token in job.
+ */
+static bool
+is_first_of_job(const struct chunk *chunk, const struct lookup *lookup, char job[TOKEN_LEN + 1])
+{
+	if (!token_is_member(lookup->id.token, job, NULL))
+		return false;
+	for (const struct lookup *other = chunk->lookups; other < lookup; other++)
+		if (other->place == PLACE_SEGMENT && job_is_same(&other->id, &lookup->id))
+			return false;
+	return true;
+}
+
+static int
+read_definitions(struct chunk *chunk)
+{
+	EACH_LOOKUP (lookup, chunk) {
+		const struct task_id *id = &lookup->id;
+		char batch[TOKEN_MAX + 1], job[TOKEN_LEN + 1];
+
+		if (lookup->place != PLACE_SEGMENT)
+			continue;
+		if (lookup->name.job || is_first_of_job(chunk, lookup, job))
+			fetch(chunk, lookup, node_job(NODE_JOB, id->queue, lookup->name.job ? id->token : job),
+			    REC_JOB);
+		fetch(chunk, lookup, node_task(id->queue, id->seg, &lookup->name), REC_BYTES);
+		if (token_is_batch(id->token, batch, NULL))
+			fetch_batch(chunk, lookup, node_batch(id->queue, id->seg, batch));
+		fetch(chunk, lookup, node_of_token(NODE_RETRY, id->queue, id->seg, id->token), REC_RETRY);
+	}
+	return call_read(chunk->call, on_definition, chunk);
+}
+
+static bool
+wants_segment(const void *context, const char *queue, uint32_t seg)
+{
+	const struct chunk *chunk = context;
+
+	EACH_LOOKUP (lookup, chunk) {
+		if (lookup->place == PLACE_SEGMENT && is_in_segment(lookup, queue, seg))
+			return true;
+		/* A member is held or blocked if the entry of its job is. */
+		if (lookup->job && lookup->job->id.seg == seg && strcmp(lookup->id.queue, queue) == 0)
+			return true;
+	}
+	return false;
+}
+
+static void
+fetch_claim_and_hold(struct chunk *chunk, const struct lookup *lookup)
+{
+	const struct task *task = lookup->found.task;
+	const struct task_id *id = &lookup->id;
+	/* An unknown condition outlasts a hold, because it stays when an operator releases the task. */
+	const struct condition *hold = condition_find(task->conditions, CONDITION_UNKNOWN);
+
+	if (!hold)
+		hold = condition_find(task->conditions, CONDITION_HOLD);
+	if (hold)
+		fetch(chunk, lookup, node_condition(id->queue, id->seg, id->token, *hold), REC_REMARK);
+	if (task->phase == TASK_CLAIMED)
+		fetch(chunk, lookup, claim_node(task->aux.claim), REC_STARTED);
+}
+
+/* Returns whether the workers that could run the task have services, and no task that ends. */
+static bool
+waits_for_services(const struct tree *tree, const struct task *task)
+{
+	int services = 0;
+
+	for (const struct worker *worker = tree->workers; worker; worker = worker->hh.next)
+		for (const struct claim *claim = position_eligible(task, worker) ? worker->claims : NULL; claim;
+		     claim = claim->hh.next, services++)
+			if (!claim->task->class->service)
+				return false;
+	return services > 0;
+}
+
+/*
+ * Returns whether the task is unlikely to start unless a user acts. A hold or a start time does not count, because the
+ * user has asked for it. A task that depends on a single worker counts whenever that worker does not take it.
+ */
+static bool
+is_stuck(const struct task *task, enum reason reason)
+{
+	if (reason == REASON_NO_LEADER || reason == REASON_UNREADABLE || reason == REASON_QUEUE_PAUSED ||
+	    reason == REASON_FAILING || (reason >= REASON_CLASS_UNKNOWN && reason <= REASON_UNHEALTHY))
+		return true;
+	return reason > REASON_LIMIT && reason < REASON_RATE && condition_pins(task);
+}
+
+/*
+ * Returns the member that explains best why the job waits, or NULL. That is the first one that is stuck, or else ready
+ * to start, or else not assigned to a worker, or else prefetched.
+ */
+static struct task *
+find_next_member(const struct tree_snapshot *snapshot, const struct job *job)
+{
+	struct task *ready = NULL, *unassigned = NULL, *prefetched = NULL;
+
+	for (uint32_t number = 0; number < job->block_count * MULTI_TASKS_MAX; number++) {
+		struct task *member = job_member(job, number);
+
+		if (!member)
+			continue;
+		const enum reason reason = tree_snapshot_reason(snapshot, member);
+		if (is_stuck(member, reason))
+			return member;
+		if (!ready && waiting_state(member) == STATE_WAITING)
+			ready = member;
+		if (!unassigned && member->phase != TASK_CLAIMED)
+			unassigned = member;
+		if (!prefetched && reason == REASON_NOT_STARTED)
+			prefetched = member;
+	}
+	if (ready)
+		return ready;
+	return unassigned ? unassigned : prefetched;
+}
+
+/* Sets found->stuck, by a breadth-first search of the task and its dependencies. */
+static void
+find_stuck_task(const struct tree_snapshot *snapshot, struct found_task *found)
+{
+	struct task *tasks[DEPENDENCIES_MAX] = { found->task };
+
+	for (int i = 0, count = 1; i < count; i++) {
+		struct task *const member =
+		    tasks[i]->is_job && tasks[i]->job ? find_next_member(snapshot, tasks[i]->job) : NULL;
+		struct task *const task = member ? member : tasks[i];
+		const enum reason reason = tree_snapshot_reason(snapshot, task);
+		const bool needs_room = !task->is_job && reason > REASON_LIMIT && reason < REASON_RATE;
+
+		if (is_stuck(task, reason) || (needs_room && waits_for_services(tree_snapshot_tree(snapshot), task))) {
+			found->stuck = task;
+			found->stuck_reason = reason;
+			return;
+		}
+		for (const struct condition_znode *znode = tasks[i]->conditions ? tasks[i]->conditions->znodes : NULL;
+		     znode && count < DEPENDENCIES_MAX; znode = znode->next) {
+			if (!condition_is_dependency(&znode->value))
+				continue;
+			const struct task_id id = task_id_from_text(znode->value.text);
+			tasks[count] = tree_snapshot_task(snapshot, &id);
+			count += tasks[count] != NULL;
+		}
+	}
+}
+
+/* The snapshot can be newer than the listing of the segment, so a task can be missing from it. */
+static void
+find_in_snapshot(void *context)
+{
+	struct chunk *chunk = context;
+
+	EACH_LOOKUP (lookup, chunk) {
+		struct found_task *found = &lookup->found;
+
+		if (lookup->place != PLACE_SEGMENT)
+			continue;
+		found->task = tree_snapshot_task(chunk->snapshot, &lookup->id);
+		if (found->task)
+			found->reason = tree_snapshot_reason(chunk->snapshot, found->task);
+		else
+			lookup->place = PLACE_UNKNOWN;
+		if (chunk->inspect && found->task && found->task->is_job && found->task->job)
+			found->next_member = find_next_member(chunk->snapshot, found->task->job);
+		if (found->next_member)
+			found->next_reason = tree_snapshot_reason(chunk->snapshot, found->next_member);
+		if (chunk->inspect && found->task && get_bool(chunk->call->request, "brief"))
+			find_stuck_task(chunk->snapshot, found);
+	}
+}
+
+static void
+on_claim_or_hold(void *context, const struct zk_reply *reply)
+{
+	struct chunk *chunk = context;
+	struct lookup *lookup = &chunk->lookups[reply->arg];
+	const struct record *record = &reply->record;
+
+	if (reply->rc != RC_OK)
+		return;
+	if (reply->node.kind == NODE_CLAIM) {
+		put_time(lookup->found.object, "claimed", reply->stat.ctime_ms);
+		lookup->found.started = reply->stat.version > 0;
+	} else {
+		lookup->hold.at_wall_ms = reply->stat.ctime_ms;
+	}
+	if (record->kind == REC_STARTED) {
+		put_string(lookup->found.object, "message", record->started.message);
+		describe_limit_change(lookup->found.object, &record->started.limit);
+		if (record->started.paused_seconds > 0)
+			put_real(lookup->found.object, "paused_seconds", record->started.paused_seconds);
+	} else if (record->kind == REC_REMARK) {
+		lookup->hold.by = arena_string(&chunk->arena, record->remark.by);
+		lookup->hold.reason = arena_string(&chunk->arena, record->remark.reason);
+	}
+}
+
+/* Returns whether the snapshot has every live task of the chunk, and the entries of their jobs. */
+static bool
+snapshot_has_tasks(const struct chunk *chunk)
+{
+	EACH_LOOKUP (lookup, chunk) {
+		if (lookup->place != PLACE_SEGMENT)
+			continue;
+		if (!tree_snapshot_task(chunk->snapshot, &lookup->id) ||
+		    (lookup->job && !tree_snapshot_task(chunk->snapshot, &lookup->job->id)))
+			return false;
+	}
+	return true;
+}
+
+static int
+read_cluster(struct chunk *chunk)
+{
+	const bool live = any_in_place(chunk, PLACE_SEGMENT);
+
+	if (!live && !any_in_place(chunk, PLACE_INBOX))
+		return ZKQ_OK;
+	/* A snapshot is expensive, so that of an earlier chunk or round is used again if possible. */
+	if (chunk->snapshot->observer && !snapshot_has_tasks(chunk))
+		tree_snapshot_free(chunk->snapshot);
+	/*
+	 * Why a task in an inbox waits depends only on the leader, so the queues are read only for tasks in segments.
+	 */
+	chunk->snapshot->conf = (struct observer_conf){ .no_queues = !live,
+		.segments_max = chunk->inspect ? 0 : HEAD_SEGMENTS,
+		.wants = wants_segment,
+		.context = chunk };
+	const int error = chunk->snapshot->observer ? ZKQ_OK : tree_snapshot_load(chunk->call, chunk->snapshot);
+	if (error != ZKQ_OK)
+		return error;
+	observer_evaluate(chunk->snapshot->observer, find_in_snapshot, chunk);
+	/*
+	 * Describe the tasks only after the evaluation, during which those that would start next appear to be claimed.
+	 */
+	EACH_LOOKUP (lookup, chunk) {
+		if (lookup->place != PLACE_SEGMENT)
+			continue;
+		lookup->found.object = describe_live(lookup->found.task, lookup->found.reason);
+		fetch_claim_and_hold(chunk, lookup);
+	}
+	return call_read(chunk->call, on_claim_or_hold, chunk);
+}
+
+/*
+ * Adds "held" and "to". They follow from the conditions of the task, and from the requests that the leader has not
+ * applied yet, of which the latest counts.
+ */
+static void
+describe_requests(struct chunk *chunk, struct lookup *lookup)
+{
+	struct found_task *found = &lookup->found;
+	const struct task *task = found->task;
+	const struct condition *unknown = condition_find(task->conditions, CONDITION_UNKNOWN);
+	const bool is_held = waiting_state(task) == STATE_HELD;
+	bool held = is_held || found->retry.hold || condition_find(task->conditions, CONDITION_HOLD);
+	struct rec_remark hold = lookup->hold, invalid = lookup->hold;
+	const char *to = condition_bound_worker(task);
+
+	if (unknown)
+		found->invalid = arena_printf(&chunk->arena, "unknown condition \"%s\"", unknown->text);
+	for (const struct request_item *item = task->requests; item; item = item->later) {
+		const struct rec_request *wanted = &item->request->wanted;
+		const struct rec_remark remark = {
+			.by = wanted->by, .reason = wanted->reason, .at_wall_ms = item->request->ctime_ms
+		};
+
+		if (wanted->invalid) {
+			invalid = remark;
+			found->invalid = arena_printf(&chunk->arena, "a request is not valid: %s", wanted->invalid);
+		}
+		if (wanted->hold >= 0 && !item->request->own) {
+			held = wanted->hold || is_held;
+			hold = remark;
+		}
+		if (wanted->worker)
+			to = *wanted->worker ? wanted->worker : NULL;
+	}
+	put_string(found->object, "to", condition_pins(task) ? NULL : to);
+	if (found->invalid) {
+		hold = invalid;
+		hold.reason = found->invalid;
+	} else if (!held) {
+		return;
+	}
+	json_t *object = put_value(found->object, "held", json_object());
+	put_string(object, "by", hold.by);
+	put_string(object, "reason", hold.reason);
+	put_time(object, "since", hold.at_wall_ms);
+}
+
+static void
+describe_live_task(struct chunk *chunk, struct lookup *lookup)
+{
+	const struct found_task *found = &lookup->found;
+
+	describe_requests(chunk, lookup);
+	describe_attempts(found->object, found->retry.attempts, found->retry.attempt_count);
+	describe_definition(found->object, lookup->definition, lookup->definition_len, lookup->created_ms);
+	if (lookup->job && lookup->name.job)
+		describe_live_job(found->object, lookup->job);
+	if (found->task->phase == TASK_CLAIMED)
+		return;
+	if (found->retry.runs > 0)
+		put_int(found->object, "attempt", found->retry.runs);
+	put_time(found->object, "delayed_until",
+	    lookup->delayed_until_ms ? lookup->delayed_until_ms
+				     : condition_start_ms(tree_snapshot_tree(chunk->snapshot), found->task));
+}
+
+/* ---- rounds ---- */
+
+static void
+complete(struct chunk *chunk, struct lookup *lookup)
+{
+	if (lookup->place == PLACE_FINAL)
+		return;
+	if (lookup->place == PLACE_UNKNOWN) {
+		*lookup = (struct lookup){ .text = lookup->text, .id = lookup->id };
+		return;
+	}
+	if (lookup->place == PLACE_INBOX)
+		describe_inbox_task(chunk, lookup);
+	else if (lookup->place == PLACE_SEGMENT)
+		describe_live_task(chunk, lookup);
+	lookup->found.snapshot = chunk->snapshot;
+	if (chunk->inspect)
+		chunk->inspect(chunk->call, &lookup->found, chunk->context);
+	lookup->place = PLACE_FINAL;
+}
+
+static int
+run_round(struct chunk *chunk)
+{
+	static int (*const steps[])(struct chunk *) = { read_inboxes, read_places, read_definitions, read_cluster };
+	int error = ZKQ_OK;
+
+	for (size_t i = 0; error == ZKQ_OK && i < sizeof steps / sizeof *steps; i++)
+		error = steps[i](chunk);
+	EACH_LOOKUP (lookup, chunk)
+		if (error == ZKQ_OK)
+			complete(chunk, lookup);
+	/* A task that was not found may be in a part of the tree that we cannot read. */
+	return error == ZKQ_OK && chunk->denied && any_in_place(chunk, PLACE_UNKNOWN) ? ZKQ_ENOAUTH : error;
+}
+
+static int
+read_chunk(struct chunk *chunk)
+{
+	enum rc rc;
+	int error = run_round(chunk);
+
+	if (error != ZKQ_OK || !any_in_place(chunk, PLACE_UNKNOWN))
+		return error;
+	plan_sync(&chunk->call->plan, 0, 0, node_plain(NODE_ROOT));
+	plan_list(&chunk->call->plan, 0, 0, node_plain(NODE_QUEUES), false);
+	error = call_result(chunk->call, &rc);
+	if (error == ZKQ_OK && (rc == RC_NOAUTH || rc == RC_NONODE))
+		return rc == RC_NOAUTH ? ZKQ_ENOAUTH : ZKQ_ENOTREE;
+	return error == ZKQ_OK ? run_round(chunk) : error;
+}
+
+int
+inspect_tasks(struct zkq_call *call, const char *const *ids, int count, inspect_fn *inspect, task_fn *each,
+    void *context)
+{
+	struct tree_snapshot snapshot = { 0 };
+	int error = ZKQ_OK;
+
+	for (int first = 0; error == ZKQ_OK && first < count; first += CHUNK_SIZE) {
+		const int size = count - first < CHUNK_SIZE ? count - first : CHUNK_SIZE;
+		struct chunk chunk = {
+			.call = call, .count = size, .snapshot = &snapshot, .inspect = inspect, .context = context
+		};
+
+		chunk.lookups = arena_alloc(&chunk.arena, (size_t)size * sizeof *chunk.lookups);
+		for (int i = 0; i < size; i++) {
+			chunk.lookups[i].text = ids[first + i];
+			if (!id_parse(ids[first + i], &chunk.lookups[i].id))
+				chunk.lookups[i].id = (struct task_id){ 0 };
+		}
+		error = read_chunk(&chunk);
+		for (int i = 0; i < size; i++) {
+			json_t *task = chunk.lookups[i].found.object;
+
+			if (!task)
+				task = error_item(call->handle, ids[first + i], ZKQ_ENOENT, NO_TASK_MESSAGE);
+			if (error == ZKQ_OK)
+				each(context, first + i, task);
+			json_decref(task);
+		}
+		arena_free(&chunk.arena);
+	}
+	tree_snapshot_free(&snapshot);
+	return error;
+}
+
+int
+get_tasks(struct zkq_call *call, const char *const *ids, int count, task_fn *each, void *context)
+{
+	return inspect_tasks(call, ids, count, NULL, each, context);
+}
+
+static void
+keep_task(void *context, int index, json_t *task)
+{
+	*(json_t **)context = json_object_get(task, "error") ? NULL : json_incref(task);
+}
+
+int
+get_task(struct zkq_call *call, const char *id, json_t **task)
+{
+	*task = NULL;
+	const int error = get_tasks(call, &id, 1, keep_task, task);
+	return error == ZKQ_OK && !*task ? call_fail(call, ZKQ_ENOENT, "%s: " NO_TASK_MESSAGE, id) : error;
+}

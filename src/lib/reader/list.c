@@ -1,0 +1,126 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * list.c: combines the live and the ended tasks of a list.
+ */
+#include "config.h"
+
+#include "lib/reader/list.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+#include "core/tree/queue.h"
+#include "core/util/alloc.h"
+#include "lib/handle/connect.h"
+#include "lib/reader/members.h"
+
+/*
+ * The most jobs whose ids are looked up, because an ended job costs a request for each later segment. Members of
+ * further jobs are listed without "job_id".
+ */
+#define JOBS_NAMED_MAX 100
+
+static bool
+needs_live_tasks(const struct task_list *list)
+{
+	return filter_allows_live(&list->filter) || list->all_counts;
+}
+
+/*
+ * Returns whether to read a segment. For unselected queues, the first one is enough to predict which workers will be
+ * busy.
+ */
+static bool
+wants_segment(const void *context, const char *queue, uint32_t seg)
+{
+	const struct task_list *list = context;
+
+	return needs_live_tasks(list) && (!list->filter.queue || strcmp(queue, list->filter.queue) == 0) &&
+	    (list->all_counts || filter_allows_id(&list->filter, queue, seg, NULL));
+}
+
+static int
+compare_names(const void *a, const void *b)
+{
+	return strcmp((*(const struct queue *const *)a)->name, (*(const struct queue *const *)b)->name);
+}
+
+static int
+find_queues(const struct task_list *list, const struct queue **queues)
+{
+	const char *only = list->filter.queue;
+	bool denied = false;
+	size_t count = 0;
+
+	for (const struct queue *queue = tree_snapshot_tree(&list->snapshot)->queues; queue; queue = queue->hh.next) {
+		if (queue->gone || (only && strcmp(queue->name, only) != 0))
+			continue;
+		/* Omit the queues that cannot be read, unless that is all of them. */
+		if (queue->broken == RC_NOAUTH || !call_sees_queue(list->call, queue->name))
+			denied = true;
+		else
+			queues[count++] = queue;
+	}
+	qsort(queues, count, sizeof *queues, compare_names);
+	if (denied && count == 0 && !(only && !call_sees_queue(list->call, only))) /* see explain_missing_queue() */
+		return ZKQ_ENOAUTH;
+	return only && count == 0 ? ZKQ_ENOQUEUE : ZKQ_OK;
+}
+
+/* Wraps the caller's callback, in order to add "job_id" to the members of jobs. */
+struct job_namer {
+	struct zkq_call *call;
+	listed_fn *each;
+	void *context;
+	json_t *job_ids; /* by job_lookup_key(); null if the job was not found */
+};
+
+static void
+add_job_id(void *context, json_t *task)
+{
+	const struct job_namer *namer = context;
+	char key[ID_MAX + 1] = "";
+	struct job_info job = { 0 };
+	struct task_id id;
+
+	if (json_object_get(task, "member") && id_parse(get_string(task, "id"), &id) &&
+	    !json_object_get(namer->job_ids, job_lookup_key(&id, key)) &&
+	    json_object_size(namer->job_ids) < JOBS_NAMED_MAX) {
+		const bool found = job_read_of_member(namer->call, &id, &job) == ZKQ_OK;
+
+		put_value(namer->job_ids, key, found ? json_string(job.name) : json_null());
+		job_info_free(&job);
+	}
+	put_string(task, "job_id", get_string(namer->job_ids, key));
+	namer->each(namer->context, task);
+}
+
+int
+list_tasks(struct task_list *list)
+{
+	if (list->filter.queue || list->filter.id_prefix || !needs_live_tasks(list))
+		list->snapshot.conf =
+		    (struct observer_conf){ .segments_max = 1, .wants = wants_segment, .context = list };
+	int error = tree_snapshot_load(list->call, &list->snapshot);
+	if (error != ZKQ_OK)
+		return error;
+	const struct queue **queues =
+	    xcalloc(HASH_COUNT(tree_snapshot_tree(&list->snapshot)->queues) + 1, sizeof *queues);
+	/* A task that ends during the listing must not appear twice. */
+	list->live_ids = filter_allows_ended(&list->filter) && !list->sample ? json_object() : NULL;
+	struct job_namer namer = { list->call, list->each, list->context, json_object() };
+
+	list->each = add_job_id;
+	list->context = &namer;
+	error = find_queues(list, queues);
+	if (error == ZKQ_OK && filter_allows_live(&list->filter))
+		error = list_live_tasks(list, queues);
+	if (error == ZKQ_OK && filter_allows_ended(&list->filter))
+		error = list_ended_tasks(list, queues);
+	json_decref(list->live_ids);
+	list->each = namer.each;
+	list->context = namer.context;
+	json_decref(namer.job_ids);
+	free(queues);
+	return error;
+}

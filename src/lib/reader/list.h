@@ -1,0 +1,52 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * list.h: lists the tasks that match a filter: live ones in the order in which they start, and then results.
+ */
+#pragma once
+
+#include "lib/handle/snapshot.h"
+#include "lib/reader/filter.h"
+
+/* The task is borrowed. The function may block, for example to send requests. */
+typedef void listed_fn(void *context, json_t *task);
+
+struct task_list {
+	/* Set by the caller: */
+	struct zkq_call *call;
+	struct filter filter;
+	listed_fn *each;
+	void *context;
+	int64_t max;          /* the most tasks to pass on; 0 = no limit */
+	int64_t max_ended;    /* if not 0, the limit for results, which then do not count towards max */
+	bool brief;           /* omit the members of live tasks that cost a read */
+	bool newest_first;    /* the order of results; implied by a limit */
+	bool all_counts;      /* read all segments of the selected queues, even if no live task can match */
+	int64_t max_examined; /* if not 0, read only about this many definitions, and as many results */
+	int sample;           /* if not 0, examine only about this many of the newest results */
+	json_t *unreadable;   /* if not NULL, receives for each queue the first znode with results that was denied */
+
+	/* Results: */
+	struct tree_snapshot snapshot;
+	int64_t listed, listed_ended;
+	int64_t matching;       /* including those beyond the limits, as far as they were examined */
+	int64_t matching_ended; /* the results among them */
+	int64_t examined;       /* results that were read */
+	int64_t examined_live;  /* definitions that were read for the filter */
+	int64_t unexamined;     /* tasks that max_examined has left out */
+	bool partial;           /* results that might match were not read */
+
+	json_t *live_ids; /* private: the set of live tasks that matched */
+};
+
+/* Returns ZKQ_ENOQUEUE, or an error of tree_snapshot_load(). In any case, call tree_snapshot_free() afterwards. */
+int list_tasks(struct task_list *list);
+/*
+ * Appends to array the objects of some tasks of list->snapshot, which the caller has loaded, in the given order. Of the
+ * list, only call and snapshot count. Returns an error of call_read().
+ */
+int list_given_tasks(struct task_list *list, const struct task *const *tasks, int count, json_t *array);
+
+/* For list.c. queues is a NULL-terminated array. */
+struct queue;
+int list_live_tasks(struct task_list *list, const struct queue *const *queues);
+int list_ended_tasks(struct task_list *list, const struct queue *const *queues);

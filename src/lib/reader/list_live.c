@@ -1,0 +1,323 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * list_live.c: the live tasks of a list. The snapshot has their states and reasons; definitions and times are read for
+ * a page of tasks at a time.
+ */
+#include "config.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "core/tree/claim.h"
+#include "core/tree/queue.h"
+#include "core/tree/segment.h"
+#include "core/tree/task.h"
+#include "core/tree/waiting.h"
+#include "core/util/alloc.h"
+#include "core/util/array.h"
+#include "lib/reader/describe.h"
+#include "lib/reader/list.h"
+
+/* Bounds the memory for definitions. */
+#define PAGE_TASKS 1000
+
+struct candidate {
+	const struct task *task;
+	enum reason reason;
+	json_t *object; /* while it is in the page */
+};
+
+struct candidates {
+	struct task_list *list;
+	struct candidate *items;
+	int count, room;
+	int certain; /* how many of them match for certain, unless the filter needs definitions */
+	int page_end;
+};
+
+static bool
+may_match(const struct filter *filter, const struct task *task)
+{
+	if (!filter_allows_id(filter, task->segment->queue->name, task->segment->seg, task->token))
+		return false;
+	/* The state of a job depends on its record, which has not been read yet. */
+	if (task->is_job)
+		return !filter->members;
+	if (!filter->members && token_is_member(task->token, NULL, NULL))
+		return false;
+	if (filter->worker &&
+	    (task->phase != TASK_CLAIMED || strcmp(task->aux.claim->worker->name, filter->worker) != 0))
+		return false;
+	return filter_allows_state(filter, task_state_word(waiting_state(task)));
+}
+
+static int
+compare_segments(const void *a, const void *b)
+{
+	const struct segment *one = *(const struct segment *const *)a, *other = *(const struct segment *const *)b;
+
+	return (one->seg > other->seg) - (one->seg < other->seg);
+}
+
+/* Counts a task that may match, and keeps it unless it is certainly beyond the limit. */
+static void
+add_candidate(struct candidates *candidates, const struct task *task)
+{
+	struct task_list *list = candidates->list;
+
+	if (list->max_examined && filter_needs_definition(&list->filter) && !task->is_job) {
+		if (list->examined_live == list->max_examined) {
+			list->unexamined++;
+			return;
+		}
+		list->examined_live++;
+	}
+	list->matching++;
+	if (list->max && candidates->certain >= list->max && !filter_needs_definition(&list->filter) && !task->is_job)
+		return;
+	candidates->certain += !task->is_job;
+	struct candidate *added = array_add(&candidates->items, &candidates->count, &candidates->room, sizeof *added);
+	added->task = task;
+}
+
+/* Visits the tasks in the order in which they start: by priority, segment and sequence number. */
+static void
+add_queue(struct candidates *candidates, const struct queue *queue)
+{
+	const struct segment **segments = xcalloc(HASH_COUNT(queue->segments), sizeof *segments);
+	size_t count = 0;
+
+	for (const struct segment *segment = queue->segments; segment; segment = segment->hh.next)
+		segments[count++] = segment;
+	qsort(segments, count, sizeof *segments, compare_segments);
+	for (int priority = PRIORITY_MAX; priority >= PRIORITY_MIN; priority--)
+		for (size_t i = 0; i < count; i++)
+			for (uint32_t k = 0; k < segments[i]->task_count; k++) {
+				const struct task *task = segments[i]->tasks[k];
+
+				if (task->priority == priority && may_match(&candidates->list->filter, task))
+					add_candidate(candidates, task);
+			}
+	free(segments);
+}
+
+static int
+compare_newest_first(const void *a, const void *b)
+{
+	const struct segment *one = *(const struct segment *const *)a, *other = *(const struct segment *const *)b;
+	const uint32_t one_age = one->queue->tail_seg - one->seg, other_age = other->queue->tail_seg - other->seg;
+
+	return (one_age > other_age) - (one_age < other_age);
+}
+
+/* Visits the newest tasks of every queue first, so that a long queue does not fill a limited list. */
+static void
+add_newest_first(struct candidates *candidates, const struct queue *const *queues)
+{
+	const struct segment **segments = NULL;
+	int count = 0, room = 0;
+
+	for (; *queues; queues++)
+		for (const struct segment *segment = (*queues)->segments; segment; segment = segment->hh.next)
+			*(const struct segment **)array_add(&segments, &count, &room, sizeof *segments) = segment;
+	if (count)
+		qsort(segments, (size_t)count, sizeof *segments, compare_newest_first);
+	for (int i = 0; i < count; i++)
+		for (uint32_t k = segments[i]->task_count; k-- > 0;)
+			if (may_match(&candidates->list->filter, segments[i]->tasks[k]))
+				add_candidate(candidates, segments[i]->tasks[k]);
+	free(segments);
+}
+
+static void
+find_reasons(void *context)
+{
+	struct candidates *candidates = context;
+
+	for (int i = 0; i < candidates->count; i++)
+		candidates->items[i].reason =
+		    tree_snapshot_reason(&candidates->list->snapshot, candidates->items[i].task);
+}
+
+/* ---- definitions and claims ---- */
+
+/* Returns whether the definition is in the znode of a batch. If so, sets its token and the index of the task. */
+static bool
+is_in_batch(const struct task *task, char batch[TOKEN_MAX + 1], uint32_t *index)
+{
+	return !task->whole && token_is_batch(task->token, batch, index);
+}
+
+/* A batch is parsed as plain JSON, because a list does not need validated tasks. The block of a job is decoded. */
+static void
+take_batch(struct candidates *candidates, int first, const struct zk_reply *reply)
+{
+	const struct record *record = &reply->record;
+	json_t *definitions =
+	    record->kind == REC_BYTES ? json_loadb(record->bytes.data, record->bytes.len, JSON_ALLOW_NUL, NULL) : NULL;
+	char batch[TOKEN_MAX + 1];
+	uint32_t index;
+
+	for (int i = first; i < candidates->page_end; i++) {
+		const struct candidate *candidate = &candidates->items[i];
+
+		if (candidate->task->segment != candidates->items[first].task->segment ||
+		    !is_in_batch(candidate->task, batch, &index) || strcmp(batch, reply->node.batch) != 0)
+			continue;
+		if (record->kind == REC_BATCH && index < (uint32_t)record->batch.count) {
+			describe_definition(candidate->object, record->batch.tasks[index].text,
+			    record->batch.tasks[index].len, reply->stat.ctime_ms);
+		} else if (index < json_array_size(definitions)) {
+			put_value(candidate->object, "task", json_incref(json_array_get(definitions, index)));
+			describe_definition(candidate->object, NULL, 0, reply->stat.ctime_ms);
+		}
+	}
+	json_decref(definitions);
+}
+
+static void
+on_details(void *context, const struct zk_reply *reply)
+{
+	struct candidates *candidates = context;
+	json_t *object = candidates->items[reply->arg].object;
+
+	if (reply->rc != RC_OK)
+		return; /* the task has ended */
+	if (reply->node.kind == NODE_CLAIM) {
+		put_time(object, "claimed", reply->stat.ctime_ms);
+		put_string(object, "message", reply->bad ? NULL : reply->record.started.message);
+	} else if (reply->node.kind == NODE_JOB && !reply->bad) {
+		describe_live_job(object, &reply->record.job);
+	} else if (reply->node.kind == NODE_BATCH && !reply->bad) {
+		take_batch(candidates, (int)reply->arg, reply);
+	} else if (reply->node.kind == NODE_TASK && reply->record.bytes.len) {
+		describe_definition(object, reply->record.bytes.data, reply->record.bytes.len, reply->stat.ctime_ms);
+	}
+}
+
+static int
+read_details(struct candidates *candidates, int first)
+{
+	struct zkq_call *call = candidates->list->call;
+	const bool brief = candidates->list->brief && !filter_needs_definition(&candidates->list->filter);
+	json_t *batches = json_object(); /* a set: each batch is read once */
+	char batch[TOKEN_MAX + 1], key[ID_MAX + 1];
+
+	for (int i = first; i < candidates->page_end; i++) {
+		const struct task *task = candidates->items[i].task;
+
+		if (task->is_job)
+			plan_get(&call->plan, 0, (uint64_t)i,
+			    node_job(NODE_JOB, task->segment->queue->name, task->token), REC_JOB, false);
+		if (brief)
+			continue;
+		if (task->phase == TASK_CLAIMED)
+			plan_get(&call->plan, 0, (uint64_t)i, claim_node(task->aux.claim), REC_STARTED, false);
+		if (!is_in_batch(task, batch, NULL)) {
+			plan_get(&call->plan, 0, (uint64_t)i, task_node(task), REC_BYTES, false);
+			continue;
+		}
+		snprintf(key, sizeof key, "%s.%u.%s", task->segment->queue->name, task->segment->seg, batch);
+		if (!json_object_get(batches, key)) {
+			put_bool(batches, key, true);
+			plan_get(&call->plan, 0, (uint64_t)i,
+			    node_batch(task->segment->queue->name, task->segment->seg, batch),
+			    token_is_member(task->token, NULL, NULL) ? REC_BATCH : REC_BYTES, false);
+		}
+	}
+	json_decref(batches);
+	return call_read(call, on_details, candidates);
+}
+
+static json_t *
+describe_candidate(const struct tree_snapshot *snapshot, const struct candidate *candidate)
+{
+	const struct task *task = candidate->task;
+	json_t *object = describe_live(task, candidate->reason);
+
+	put_time(object, "delayed_until", tree_snapshot_delayed_until(snapshot, task));
+	if (task->phase != TASK_CLAIMED && task->runs)
+		put_int(object, "attempt", task->runs);
+	return object;
+}
+
+static void
+deliver(struct task_list *list, json_t *task)
+{
+	if (!filter_matches(&list->filter, task)) {
+		list->matching--;
+		return;
+	}
+	if (list->live_ids)
+		put_bool(list->live_ids, get_string(task, "id"), true);
+	if (list->max && list->listed >= list->max)
+		return;
+	list->listed++;
+	list->each(list->context, task);
+}
+
+static int
+list_page(struct candidates *candidates, int first)
+{
+	struct task_list *list = candidates->list;
+	struct candidate *items = candidates->items;
+	int error = list->call->cancelled ? ZKQ_ECANCELLED : ZKQ_OK;
+
+	candidates->page_end = candidates->count - first > PAGE_TASKS ? first + PAGE_TASKS : candidates->count;
+	for (int i = first; i < candidates->page_end; i++)
+		items[i].object = describe_candidate(&list->snapshot, &items[i]);
+	if (error == ZKQ_OK)
+		error = read_details(candidates, first);
+	for (int i = first; i < candidates->page_end; i++) {
+		if (error == ZKQ_OK)
+			deliver(list, items[i].object);
+		json_decref(items[i].object);
+	}
+	return error;
+}
+
+static int
+list_candidates(struct candidates *candidates)
+{
+	int error = ZKQ_OK;
+
+	if (candidates->count)
+		observer_evaluate(candidates->list->snapshot.observer, find_reasons, candidates);
+	for (int first = 0; error == ZKQ_OK && first < candidates->count; first += PAGE_TASKS)
+		error = list_page(candidates, first);
+	free(candidates->items);
+	return error;
+}
+
+int
+list_live_tasks(struct task_list *list, const struct queue *const *queues)
+{
+	struct candidates candidates = { .list = list };
+
+	if (list->filter.id_prefix)
+		add_newest_first(&candidates, queues);
+	else
+		for (; *queues; queues++)
+			add_queue(&candidates, *queues);
+	return list_candidates(&candidates);
+}
+
+static void
+append_task(void *array, json_t *task)
+{
+	add_value(array, json_incref(task));
+}
+
+int
+list_given_tasks(struct task_list *list, const struct task *const *tasks, int count, json_t *array)
+{
+	struct candidates candidates = { .list = list };
+
+	list->filter = filter_parse(NULL, SELECT_ALL);
+	list->each = append_task;
+	list->context = array;
+	for (int i = 0; i < count; i++)
+		add_candidate(&candidates, tasks[i]);
+	return list_candidates(&candidates);
+}

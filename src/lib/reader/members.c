@@ -1,0 +1,363 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * members.c: looks up jobs, and enumerates their members from listings.
+ */
+#include "config.h"
+
+#include "lib/reader/members.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "core/model/job.h"
+#include "core/model/numbers.h"
+#include "core/util/alloc.h"
+#include "core/util/array.h"
+
+/* ---- the job ---- */
+
+const char *
+job_lookup_key(const struct task_id *id, char key[ID_MAX + 1])
+{
+	snprintf(key, ID_MAX + 1, "%s.%.*s", id->queue, TOKEN_LEN, id->token);
+	return key;
+}
+
+bool
+job_is_same(const struct task_id *one, const struct task_id *other)
+{
+	return strncmp(one->token, other->token, TOKEN_LEN) == 0 && strcmp(one->queue, other->queue) == 0;
+}
+
+struct job_lookup {
+	struct zkq_call *call;
+	struct job_info *job;
+	struct task_id id;
+	bool has_record, has_data, denied;
+};
+
+static void
+on_job_reply(void *context, const struct zk_reply *reply)
+{
+	struct job_lookup *lookup = context;
+	struct job_info *job = lookup->job;
+	const struct record *record = &reply->record;
+
+	lookup->denied |= reply->rc == RC_NOAUTH;
+	if (reply->kind == REQ_SYNC || reply->rc != RC_OK || reply->bad)
+		return;
+	/*
+	 * Look for the job's result only in this and later segments: the job's entry in tasks/ is created after all its
+	 * members.
+	 */
+	for (const struct node *child = reply->children; child && child < reply->children + reply->child_count; child++)
+		if (child->kind == NODE_DONE_SEG && child->seg >= lookup->id.seg)
+			plan_get(&lookup->call->plan, 0, 0,
+			    node_of_token(NODE_RESULT, child->queue, child->seg, lookup->id.token), REC_RESULT, false);
+	if (reply->node.kind == NODE_JOB && reply->stat.version > 0) {
+		lookup->has_record = true;
+		job->id = record->job.id;
+		job->size = record->job.size;
+	} else if (reply->node.kind == NODE_JOB_DATA) {
+		lookup->has_data = true;
+		job->data = job_data_copy(&job->arena, &record->job_data);
+	} else if (reply->node.kind == NODE_RESULT && record->result.job) {
+		job->summary = job_record_copy(&job->arena, record->result.job);
+		job->id = record->result.id;
+		job->size = job->summary->size;
+		job->data = job->summary->data;
+	}
+}
+
+static bool
+is_found(const struct job_lookup *lookup)
+{
+	return lookup->job->summary || (lookup->has_record && lookup->has_data);
+}
+
+/*
+ * Finds a live or ended job. Its records in jobs/ are read before its result, so a job that ends meanwhile is not
+ * missed.
+ */
+static int
+look_up_job(struct job_lookup *lookup, bool segment_known)
+{
+	struct plan *plan = &lookup->call->plan;
+	const struct task_id *id = &lookup->id;
+
+	job_info_free(lookup->job);
+	if (strlen(id->token) != TOKEN_LEN)
+		return ZKQ_ENOENT;
+	plan_sync(plan, 0, 0, node_plain(NODE_ROOT));
+	plan_get(plan, 0, 0, node_job(NODE_JOB, id->queue, id->token), REC_JOB, false);
+	plan_get(plan, 0, 0, node_job(NODE_JOB_DATA, id->queue, id->token), REC_JOB_DATA, false);
+	int error = call_read(lookup->call, on_job_reply, lookup);
+
+	if (error == ZKQ_OK && !is_found(lookup)) {
+		if (segment_known)
+			plan_get(plan, 0, 0, node_of_token(NODE_RESULT, id->queue, id->seg, id->token), REC_RESULT,
+			    false);
+		else
+			plan_list(plan, 0, 0, node_of_queue(NODE_DONE_ALL, id->queue), false);
+		error = call_read(lookup->call, on_job_reply, lookup);
+	}
+	if (error == ZKQ_OK && (!is_found(lookup) || (segment_known && lookup->job->id.seg != id->seg)))
+		error = lookup->denied ? ZKQ_ENOAUTH : ZKQ_ENOENT;
+	if (error == ZKQ_OK)
+		id_write(&lookup->job->id, lookup->job->name);
+	else
+		job_info_free(lookup->job);
+	return error;
+}
+
+int
+job_read(struct zkq_call *call, const struct task_id *id, struct job_info *job)
+{
+	return look_up_job(&(struct job_lookup){ .call = call, .job = job, .id = *id }, true);
+}
+
+int
+job_read_of_member(struct zkq_call *call, const struct task_id *member, struct job_info *job)
+{
+	struct job_lookup lookup = { .call = call, .job = job, .id = *member };
+
+	lookup.id.token[TOKEN_LEN] = '\0';
+	return look_up_job(&lookup, false);
+}
+
+void
+job_info_free(struct job_info *job)
+{
+	arena_free(&job->arena);
+	*job = (struct job_info){ 0 };
+}
+
+bool
+job_member_id(const struct job_info *job, uint32_t number, struct task_id *id)
+{
+	if (number > MEMBER_NUMBER_MAX || job->data.part_count == 0)
+		return false;
+	*id = task_id_of(job->id.queue, job_segment_of(&job->data, number), "");
+	token_of_member(job->id.token, number, id->token);
+	return true;
+}
+
+uint8_t *
+job_member_states(const struct job_info *job)
+{
+	uint8_t *states = xcalloc(MEMBER_NUMBER_MAX + 1, sizeof *states);
+	uint32_t number;
+
+	for (unsigned state = 0; job->summary && state < STATES; state++)
+		for (struct numbers numbers = { .rest = job->summary->members[state] };
+		     numbers.rest && numbers_next(&numbers, &number);)
+			states[number] = (uint8_t)state;
+	return states;
+}
+
+/* ---- the members ---- */
+
+/* A member that was found in a listing, and the kind of znode that it has. */
+struct sighting {
+	uint32_t number;
+	enum node_kind kind; /* NODE_TASK, NODE_DEAD or NODE_RESULT */
+};
+
+struct scan {
+	struct zkq_call *call;
+	struct member_search *search;
+	struct numbers wanted;
+	uint32_t next;     /* the lowest wanted number that has not been passed; UINT32_MAX = none */
+	uint8_t *states;   /* as of job_member_states(), and from marks; STATE_RUNNING if a claim names the member */
+	int seen;          /* how many wanted members the listings have shown */
+	bool only_claimed; /* the filter allows no waiting member */
+	/* For the current segment: */
+	struct sighting *sightings;
+	int count, room;
+	bool states_known; /* states has every member that has ended in another state than done */
+	bool removing;     /* retention has begun to remove its results */
+	bool denied;
+};
+
+static bool
+is_of_job(const struct scan *scan, const struct node *node, uint32_t *number)
+{
+	const struct task_id *job = &scan->search->job->id;
+
+	return token_is_member(node->task.token, NULL, number) &&
+	    strncmp(node->task.token, job->token, TOKEN_LEN) == 0 && strcmp(node->queue, job->queue) == 0;
+}
+
+static void
+on_claims(void *context, const struct zk_reply *reply)
+{
+	struct scan *scan = context;
+	uint32_t number;
+
+	/* Any member may run on a worker whose claims are unreadable, so fail as tree_snapshot_load() does. */
+	scan->denied |= reply->rc == RC_NOAUTH;
+	for (int i = 0; reply->rc == RC_OK && i < reply->child_count; i++) {
+		const struct node *child = &reply->children[i];
+
+		if (child->kind == NODE_ASSIGNMENT)
+			plan_list(&scan->call->plan, 0, 0, *child, false);
+		for (int place = 0; child->kind == NODE_CLAIM && place < claim_count(child); place++) {
+			const struct node claim = claim_at(child, place);
+
+			if (is_of_job(scan, &claim, &number))
+				scan->states[number] = STATE_RUNNING;
+		}
+	}
+}
+
+static void
+on_listing(void *context, const struct zk_reply *reply)
+{
+	struct scan *scan = context;
+	uint32_t number;
+
+	scan->denied |= reply->rc == RC_NOAUTH;
+	if (reply->node.kind == NODE_JOB)
+		scan->states_known = reply->rc == RC_OK;
+	if (reply->node.kind == NODE_DONE_SEG)
+		scan->removing = reply->rc != RC_OK || reply->stat.version >= 2;
+	for (int i = 0; reply->rc == RC_OK && i < reply->child_count; i++) {
+		const struct node *child = &reply->children[i];
+
+		if (!is_of_job(scan, child, &number))
+			continue;
+		if (child->kind == NODE_TASK || child->kind == NODE_DEAD || child->kind == NODE_RESULT)
+			*(struct sighting *)array_add(&scan->sightings, &scan->count, &scan->room,
+			    sizeof *scan->sightings) = (struct sighting){ number, child->kind };
+		if (child->kind != NODE_MARK || child->state == MARK_ORPHANS)
+			continue;
+		for (; number <= child->last && number <= MEMBER_NUMBER_MAX; number++)
+			scan->states[number] = (uint8_t)child->state;
+	}
+}
+
+/*
+ * Lists the live tasks, dead letters and results of a segment, as far as the filter needs them. That is the order in
+ * which a member moves, so the listings cannot miss it. The end marks, which name the unsuccessful members, are removed
+ * only after the job has ended, so they are complete if its record still exists afterwards.
+ */
+static int
+list_segment(struct scan *scan, uint32_t seg)
+{
+	const struct job_info *job = scan->search->job;
+	const struct filter *filter = scan->search->filter;
+	const bool ended = filter_allows_ended(filter);
+	struct plan *plan = &scan->call->plan;
+
+	scan->count = 0;
+	scan->states_known = job->summary && job->summary->has_members;
+	if (!job->summary && filter_allows_live(filter))
+		plan_list(plan, 0, 0, node_of_segment(NODE_SEGMENT, job->id.queue, seg), false);
+	if (ended)
+		plan_list(plan, 0, 0, node_of_segment(NODE_DEAD_SEG, job->id.queue, seg), false);
+	if (ended && !filter_allows_only(filter, "dead"))
+		plan_list(plan, 0, 0, node_of_segment(NODE_DONE_SEG, job->id.queue, seg), false);
+	if (ended && !job->summary) {
+		plan_list(plan, 0, 0, node_of_segment(NODE_RETRY_SEG, job->id.queue, seg), false);
+		plan_exists(plan, 0, 0, node_job(NODE_JOB, job->id.queue, job->id.token), false);
+	}
+	const int error = call_read(scan->call, on_listing, scan);
+
+	return error == ZKQ_OK && scan->denied ? ZKQ_ENOAUTH : error;
+}
+
+/* Returns whether the result of a member, if it has one, may match the filter. */
+static bool
+result_may_match(const struct scan *scan, uint32_t number)
+{
+	const enum task_state state = scan->states[number] > STATE_DONE ? scan->states[number] : STATE_DONE;
+
+	/* A member that ended as a dead letter may have been discarded since, so its result can have another state. */
+	return !scan->states_known || state == STATE_DEAD ||
+	    filter_allows_state(scan->search->filter, task_state_word(state));
+}
+
+static bool
+may_match(const struct scan *scan, const struct sighting *sighting)
+{
+	if (sighting->kind == NODE_TASK)
+		return !scan->only_claimed || scan->states[sighting->number] == STATE_RUNNING;
+	return result_may_match(scan, sighting->number);
+}
+
+static int
+compare_sightings(const void *a, const void *b)
+{
+	const struct sighting *one = a, *other = b;
+
+	return (one->number > other->number) - (one->number < other->number);
+}
+
+static void
+advance(struct scan *scan)
+{
+	if (!numbers_next(&scan->wanted, &scan->next))
+		scan->next = UINT32_MAX;
+}
+
+/* Passes on the wanted members of the listed segment, whose numbers are below end. */
+static int
+pass_members(struct scan *scan, uint32_t end)
+{
+	struct member_search *search = scan->search;
+	struct task_id id;
+	int error = ZKQ_OK, at = 0;
+
+	if (scan->count)
+		qsort(scan->sightings, (size_t)scan->count, sizeof *scan->sightings, compare_sightings);
+	for (; error == ZKQ_OK && scan->next < end && (at < scan->count || scan->removing); advance(scan)) {
+		bool seen = false, matches = false;
+
+		for (; at < scan->count && scan->sightings[at].number <= scan->next; at++) {
+			seen = scan->sightings[at].number == scan->next;
+			matches |= seen && may_match(scan, &scan->sightings[at]);
+		}
+		if (matches && job_member_id(search->job, scan->next, &id))
+			error = search->each(search->context, &id);
+		scan->seen += seen;
+		search->removed |= !seen && scan->removing && result_may_match(scan, scan->next);
+	}
+	return error;
+}
+
+int
+job_members(struct zkq_call *call, struct member_search *search)
+{
+	const struct rec_job_data *data = &search->job->data;
+	struct scan scan = { .call = call,
+		.search = search,
+		.wanted.rest = search->numbers ? search->numbers : "0-9999999",
+		.states = job_member_states(search->job),
+		.only_claimed = !filter_allows_waiting(search->filter) };
+
+	if (scan.only_claimed && filter_allows_live(search->filter) && !search->job->summary)
+		plan_list(&call->plan, 0, 0, node_plain(NODE_ASSIGN), false);
+	int error = call_read(call, on_claims, &scan);
+
+	advance(&scan);
+	for (int i = 0; error == ZKQ_OK && i < data->part_count; i++) {
+		const uint32_t end = i + 1 < data->part_count ? data->parts[i + 1].first : UINT32_MAX;
+
+		while (scan.next < data->parts[i].first)
+			advance(&scan);
+		if (scan.next < end)
+			error = list_segment(&scan, data->parts[i].seg);
+		if (scan.next < end && error == ZKQ_OK)
+			error = pass_members(&scan, end);
+	}
+	/*
+	 * The job's member numbers are not stored, but if as many members were found as the job has, retention has
+	 * removed none.
+	 */
+	if (scan.seen == search->job->size)
+		search->removed = false;
+	free(scan.states);
+	free(scan.sightings);
+	return error;
+}

@@ -1,0 +1,62 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * members.h: reads a job, whether it is live or has ended, and finds its members.
+ */
+#pragma once
+
+#include "lib/reader/filter.h"
+
+#define NO_JOB_MESSAGE "no such job, or its result was removed by retention"
+
+/*
+ * Writes "<queue>.<token of the job>" for the id of a job or of a member, and returns key. The token alone does not
+ * identify a job, because a client chooses its tokens and can copy one from another queue.
+ */
+const char *job_lookup_key(const struct task_id *id, char key[ID_MAX + 1]);
+/* Returns whether two ids, each of a job or of a member, belong to the same job. */
+bool job_is_same(const struct task_id *one, const struct task_id *other);
+
+/* A zeroed struct holds no job. */
+struct job_info {
+	struct task_id id;
+	char name[ID_MAX + 1]; /* the id as text; "" = no job */
+	int size;
+	struct rec_job_data data;
+	const struct rec_job *summary; /* from its result; NULL while it is live */
+	struct arena arena;
+};
+
+/*
+ * Replaces *job by the job with this id. Returns ZKQ_ENOENT if there is none, or an error of call_read(); *job is then
+ * empty.
+ */
+int job_read(struct zkq_call *call, const struct task_id *id, struct job_info *job);
+/* Like job_read(), for the job of a member. The member's id does not contain the segment of the job. */
+int job_read_of_member(struct zkq_call *call, const struct task_id *member, struct job_info *job);
+void job_info_free(struct job_info *job);
+/* Sets *id to the id that the member with this number has if it exists. Returns false if it cannot exist. */
+bool job_member_id(const struct job_info *job, uint32_t number, struct task_id *id);
+/*
+ * Returns a new array with an element for each member number: the state (enum task_state) that the result of the job
+ * lists for it, or 0. The caller frees it.
+ */
+uint8_t *job_member_states(const struct job_info *job);
+
+/* Not an error of zkq.h: a callback returns it to end a search early. */
+#define MEMBERS_STOP 1
+
+struct member_search {
+	const struct job_info *job;
+	const char *numbers;         /* valid for numbers_count(); NULL = all */
+	const struct filter *filter; /* only its states are used */
+	/* The function may block. Unless it returns ZKQ_OK, the search ends with that result. */
+	int (*each)(void *context, const struct task_id *id);
+	void *context;
+	bool removed; /* result: retention may have removed members that would have been found */
+};
+
+/*
+ * Calls search->each for the members that may match, in ascending order. It reads only listings, of one segment at a
+ * time, so the caller must check the states if they matter.
+ */
+int job_members(struct zkq_call *call, struct member_search *search);

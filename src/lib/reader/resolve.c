@@ -1,0 +1,403 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * resolve.c: resolves id prefixes and members of jobs to complete task ids.
+ *
+ * The names of live tasks, results and dead letters contain the tokens, so listings of segments are enough to resolve
+ * ids. Live tasks are listed first: a task that ends meanwhile is then seen twice, and never missed.
+ */
+#include "config.h"
+
+#include "lib/reader/resolve.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+#include "core/model/numbers.h"
+#include "core/util/alloc.h"
+
+#define TOKEN_CHARACTERS "abcdefghijklmnopqrstuvwxyz0123456789_"
+/* A shorter word is more likely a mistake than a prefix. */
+#define BARE_PREFIX_MIN 4
+/* The newest segments of each queue that are searched for a token: about 250,000 tasks, and as many results. */
+#define SEGMENTS_MAX 500
+#define CANDIDATES_SHOWN 5
+
+static void
+plan_segment(struct plan *plan, const struct task_id *id)
+{
+	plan_list(plan, 0, 0, node_of_segment(NODE_SEGMENT, id->queue, id->seg), false);
+	plan_list(plan, 0, 0, node_of_segment(NODE_DONE_SEG, id->queue, id->seg), false);
+	plan_list(plan, 0, 0, node_of_segment(NODE_DEAD_SEG, id->queue, id->seg), false);
+}
+
+static bool
+names_task(const struct node *node)
+{
+	return node->kind == NODE_TASK || node->kind == NODE_RESULT || node->kind == NODE_DEAD;
+}
+
+/* ---- prefixes ---- */
+
+struct search {
+	struct zkq_call *call;
+	struct task_id prefix; /* an empty queue name means any queue and segment */
+	json_t *matches;       /* a set of ids */
+	enum rc queues_rc;
+};
+
+/* Accepts "TOKEN" and "QUEUE.SEGMENT.TOKEN" with an incomplete token. */
+static bool
+parse_prefix(const char *text, struct task_id *prefix)
+{
+	const char *dot = strrchr(text, '.'), *token = dot ? dot + 1 : text;
+	const size_t len = strlen(token);
+	char complete[ID_MAX + 1];
+
+	*prefix = (struct task_id){ 0 };
+	if (len == 0 || len > TOKEN_MAX || strspn(token, TOKEN_CHARACTERS) != len)
+		return false;
+	if (!dot && len < BARE_PREFIX_MIN)
+		return false;
+	if (dot && len >= TOKEN_LEN)
+		return false;
+	/* Any complete token serves to validate the rest of the id. */
+	if (dot &&
+	    (snprintf(complete, sizeof complete, "%.*s.000000000000", (int)(dot - text), text) > ID_MAX ||
+		!id_parse(complete, prefix)))
+		return false;
+	memcpy(prefix->token, token, len + 1);
+	return true;
+}
+
+static void
+match_task(struct search *search, const struct node *node)
+{
+	const struct task_id id = task_id_of(node->queue, node->seg, node->task.token);
+	const size_t len = strlen(search->prefix.token);
+	char text[ID_MAX + 1];
+
+	/* The number at the end of a token must be complete: x1 may be gone, and must not select x10. */
+	if (strncmp(id.token, search->prefix.token, len) != 0 || (len > TOKEN_LEN && id.token[len]))
+		return;
+	/* The token of a member begins with that of its job, which is what a prefix means. */
+	if (len <= TOKEN_LEN && token_is_member(id.token, NULL, NULL))
+		return;
+	id_write(&id, text);
+	put_bool(search->matches, text, true);
+}
+
+static int
+compare_newest_first(const void *a, const void *b)
+{
+	const struct node *one = a, *other = b;
+
+	return (one->seg < other->seg) - (one->seg > other->seg);
+}
+
+/* Descends from the list of queues to the tasks. */
+static void
+on_search_reply(void *context, const struct zk_reply *reply)
+{
+	struct search *search = context;
+	struct plan *plan = &search->call->plan;
+	int count = 0;
+
+	if (reply->node.kind == NODE_QUEUES)
+		search->queues_rc = reply->rc;
+	if (reply->rc != RC_OK)
+		return;
+	struct node *segments = xcalloc((size_t)reply->child_count, sizeof *segments);
+	for (int i = 0; i < reply->child_count; i++) {
+		const struct node *child = &reply->children[i];
+
+		if (child->kind == NODE_QUEUE && !search->prefix.queue[0]) {
+			plan_list(plan, 0, 0, node_of_queue(NODE_TASKS, child->queue), false);
+			plan_list(plan, 0, 0, node_of_queue(NODE_DONE_ALL, child->queue), false);
+			plan_list(plan, 0, 0, node_of_queue(NODE_DEAD_ALL, child->queue), false);
+		} else if (child->kind == NODE_SEGMENT || child->kind == NODE_DONE_SEG ||
+		    child->kind == NODE_DEAD_SEG) {
+			segments[count++] = *child;
+		} else if (names_task(child)) {
+			match_task(search, child);
+		}
+	}
+	qsort(segments, (size_t)count, sizeof *segments, compare_newest_first);
+	for (int i = 0; i < count && i < SEGMENTS_MAX; i++)
+		plan_list(plan, 0, 0, segments[i], false);
+	free(segments);
+}
+
+static int
+search_prefix(struct search *search)
+{
+	struct plan *plan = &search->call->plan;
+
+	plan_list(plan, 0, 0, node_plain(NODE_QUEUES), false);
+	if (search->prefix.queue[0])
+		plan_segment(plan, &search->prefix);
+	const int error = call_read(search->call, on_search_reply, search);
+	if (error != ZKQ_OK || search->queues_rc == RC_OK)
+		return error;
+	return search->queues_rc == RC_NOAUTH ? ZKQ_ENOAUTH : ZKQ_ENOTREE;
+}
+
+static int
+fail_ambiguous(struct zkq_call *call, const char *text, json_t *matches)
+{
+	const char *names = "", *id;
+	const json_t *unused;
+	int shown = 0;
+
+	json_object_foreach (matches, id, unused)
+		if (shown++ < CANDIDATES_SHOWN)
+			names = arena_printf(&call->arena, "%s%s%s", names, *names ? ", " : "", id);
+	put_string(call->error, "id", text);
+	return call_fail(call, ZKQ_EAMBIGUOUS, "%s: %d ids have this prefix: %s%s; use a longer prefix", text, shown,
+	    names, shown > CANDIDATES_SHOWN ? " ..." : "");
+}
+
+/* Appends the id to the array ids, completed if it is a unique prefix. */
+static int
+complete_id(struct zkq_call *call, const char *text, json_t *ids)
+{
+	struct search search = { .call = call };
+
+	if (get_bool(call->request, "literal_ids") || !parse_prefix(text, &search.prefix)) {
+		add_string(ids, text);
+		return ZKQ_OK;
+	}
+	search.matches = json_object();
+	int error = search_prefix(&search);
+
+	/* The task may have been submitted through another server a moment ago. */
+	if (error == ZKQ_OK && json_object_size(search.matches) == 0) {
+		plan_sync(&call->plan, 0, 0, node_plain(NODE_ROOT));
+		error = search_prefix(&search);
+	}
+	if (error == ZKQ_OK && json_object_size(search.matches) > 1)
+		error = fail_ambiguous(call, text, search.matches);
+	const char *match = json_object_iter_key(json_object_iter(search.matches));
+
+	add_string(ids, match ? match : text);
+	json_decref(search.matches);
+	return error;
+}
+
+/* Appends an element to ids for each string of given: its part before any bracket, completed. */
+static int
+complete_ids(struct zkq_call *call, const json_t *given, json_t *ids)
+{
+	const char *previous = NULL;
+	int error = ZKQ_OK;
+
+	for (size_t i = 0; error == ZKQ_OK && i < json_array_size(given); i++) {
+		const char *text = json_string_value(json_array_get(given, i));
+		const size_t len = strcspn(text, "[");
+		char *stem = xasprintf("%.*s", (int)len, text);
+
+		/* A list of members repeats their job, which is searched only once. */
+		if (previous && strncmp(text, previous, len + 1) == 0)
+			json_array_append(ids, json_array_get(ids, i - 1));
+		else
+			error = complete_id(call, stem, ids);
+		previous = text;
+		free(stem);
+	}
+	return error;
+}
+
+/* ---- jobs ---- */
+
+struct resolver {
+	struct zkq_call *call;
+	const struct filter *filter;
+	selected_fn *each;
+	void *context;
+	json_t *job_ids;     /* the set of the ids without brackets that stand for members */
+	struct job_info job; /* the one that was read last */
+	bool implied;        /* the job's id was given without brackets */
+	int64_t members;     /* the number of members found for the current id */
+};
+
+static void
+on_job_probe(void *context, const struct zk_reply *reply)
+{
+	const struct resolver *resolver = context;
+
+	if (reply->kind == REQ_SYNC || reply->rc != RC_OK)
+		return;
+	if (reply->node.kind == NODE_JOB || (!reply->bad && reply->record.result.job))
+		put_bool(resolver->job_ids, (const char *)(uintptr_t)reply->arg, true);
+}
+
+/* The id of a job looks like that of a task that was submitted alone, so only the tree distinguishes them. */
+static int
+find_jobs(struct resolver *resolver, const json_t *given, const json_t *ids)
+{
+	const struct filter members = { .states = resolver->filter->member_states };
+	struct plan *plan = &resolver->call->plan;
+	struct task_id id;
+
+	for (size_t i = 0; i < json_array_size(ids); i++) {
+		const char *text = json_string_value(json_array_get(ids, i));
+
+		if (!id_parse(text, &id) || strlen(id.token) != TOKEN_LEN ||
+		    strchr(json_string_value(json_array_get(given, i)), '['))
+			continue;
+		if (plan->count == 0)
+			plan_sync(plan, 0, 0, node_plain(NODE_ROOT));
+		plan_exists(plan, 0, (uintptr_t)text, node_job(NODE_JOB, id.queue, id.token), false);
+		if (filter_allows_ended(&members))
+			plan_get(plan, 0, (uintptr_t)text, node_of_token(NODE_RESULT, id.queue, id.seg, id.token),
+			    REC_RESULT, false);
+	}
+	return call_read(resolver->call, on_job_probe, resolver);
+}
+
+static int
+pass_problem(const struct resolver *resolver, const char *text, const char *problem)
+{
+	return resolver->each(resolver->context, &(struct selected){ .text = text, .problem = problem });
+}
+
+static int
+pass_member(void *context, const struct task_id *id)
+{
+	struct resolver *resolver = context;
+	char text[ID_MAX + 1];
+
+	if (++resolver->members > resolver->filter->max_members && resolver->filter->max_members) {
+		put_bool(resolver->call->reply, "truncated", true);
+		return MEMBERS_STOP;
+	}
+	id_write(id, text);
+	return resolver->each(resolver->context,
+	    &(struct selected){
+		.text = text, .id = *id, .valid = true, .job_id = resolver->job.name, .implied = resolver->implied });
+}
+
+/* numbers is as for job_members(), and text is the id as the request has it. */
+static int
+pass_members(struct resolver *resolver, const char *text, const char *numbers)
+{
+	struct filter filter = *resolver->filter;
+	struct member_search search = {
+		.job = &resolver->job, .numbers = numbers, .filter = &filter, .each = pass_member, .context = resolver
+	};
+
+	if (resolver->implied)
+		filter.states = filter.member_states;
+	resolver->members = 0;
+	const int error = job_members(resolver->call, &search);
+
+	if (error != ZKQ_OK)
+		return error == MEMBERS_STOP ? ZKQ_OK : error;
+	if (search.removed)
+		return pass_problem(resolver, text, "the results of some of these members were removed by retention");
+	/* If the request has conditions, it is no error that nothing meets them. */
+	if (resolver->members || filter.given)
+		return ZKQ_OK;
+	return pass_problem(resolver, text,
+	    numbers ? "the job has no such members" : "the job has no members in a state that allows this operation");
+}
+
+/* Reads the number of "[17]". Returns false for any other text. */
+static bool
+parse_single(const char *brackets, uint32_t *number)
+{
+	const size_t digits = strspn(brackets + 1, "0123456789");
+
+	*number = (uint32_t)strtoul(brackets + 1, NULL, 10);
+	return digits > 0 && digits < 10 && strcmp(brackets + 1 + digits, "]") == 0;
+}
+
+/* text is the id as the request has it, and job_id the complete id of its job. */
+static int
+resolve_members(struct resolver *resolver, const char *text, const char *job_id)
+{
+	const char *brackets = strchr(text, '[');
+	struct job_info *job = &resolver->job;
+	struct task_id id;
+	uint32_t number;
+
+	if (strcmp(job->name, job_id) != 0) {
+		const int error = id_parse(job_id, &id) ? job_read(resolver->call, &id, job) : ZKQ_ENOENT;
+
+		if (error != ZKQ_OK)
+			return error == ZKQ_ENOENT ? pass_problem(resolver, text, NO_JOB_MESSAGE) : error;
+	}
+	resolver->implied = !brackets;
+	resolver->members = 0;
+	if (!brackets || strcmp(brackets, "[*]") == 0)
+		return pass_members(resolver, text, NULL);
+	if (parse_single(brackets, &number))
+		return job_member_id(job, number, &id) ? pass_member(resolver, &id)
+						       : pass_problem(resolver, text, "the job has no such member");
+	const size_t len = strlen(brackets) - 1;
+	char *numbers = xasprintf("%.*s", len ? (int)len - 1 : 0, brackets + 1);
+	const int error = brackets[len] == ']' && numbers_count(numbers) > 0
+	    ? pass_members(resolver, text, numbers)
+	    : pass_problem(resolver, text, "invalid members; expected [17], ascending ranges such as [1-3,7], or [*]");
+
+	free(numbers);
+	return error;
+}
+
+int
+resolve_ids(struct zkq_call *call, const struct filter *filter, selected_fn *each, void *context)
+{
+	struct resolver resolver = { call, filter, each, context, .job_ids = json_object() };
+	const json_t *given = json_object_get(call->request, "ids");
+	json_t *ids = json_array();
+	int error = complete_ids(call, given, ids);
+
+	if (error == ZKQ_OK && filter->members)
+		error = find_jobs(&resolver, given, ids);
+	for (size_t i = 0; error == ZKQ_OK && i < json_array_size(ids); i++) {
+		const char *text = json_string_value(json_array_get(given, i));
+		struct selected task = { .text = json_string_value(json_array_get(ids, i)) };
+
+		task.valid = id_parse(task.text, &task.id);
+		if (strchr(text, '[') || json_object_get(resolver.job_ids, task.text))
+			error = resolve_members(&resolver, text, task.text);
+		else
+			error = each(context, &task);
+	}
+	job_info_free(&resolver.job);
+	json_decref(resolver.job_ids);
+	json_decref(ids);
+	return error;
+}
+
+int
+resolve_one(struct zkq_call *call, const char *text, struct task_id *id)
+{
+	const char *brackets = strchr(text, '[');
+	struct job_info job = { 0 };
+	uint32_t number;
+
+	if (!id_parse(arena_copy(&call->arena, text, strcspn(text, "[")), id))
+		return ZKQ_ENOENT;
+	if (!brackets)
+		return ZKQ_OK;
+	int error = parse_single(brackets, &number) ? job_read(call, id, &job) : ZKQ_ENOENT;
+
+	if (error == ZKQ_OK && !job_member_id(&job, number, id))
+		error = ZKQ_ENOENT;
+	job_info_free(&job);
+	return error;
+}
+
+int
+resolve_prefix(struct zkq_call *call, const char *text, struct task_id *id)
+{
+	const size_t len = strcspn(text, "[");
+	json_t *ids = json_array();
+	int error = complete_id(call, arena_copy(&call->arena, text, len), ids);
+
+	if (error == ZKQ_OK)
+		error = resolve_one(call,
+		    arena_printf(&call->arena, "%s%s", json_string_value(json_array_get(ids, 0)), text + len), id);
+	json_decref(ids);
+	return error;
+}

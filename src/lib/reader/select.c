@@ -1,0 +1,181 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * select.c: applies selectors, and implements the method task.select.
+ */
+#include "config.h"
+
+#include "lib/reader/select.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+#include "core/util/alloc.h"
+#include "core/util/array.h"
+#include "lib/reader/describe.h"
+#include "lib/reader/list.h"
+
+/* ---- pages ---- */
+
+struct pager {
+	page_fn *each;
+	void *context;
+	struct selection page;
+	struct arena arena; /* holds the strings of the page */
+	int room, members;
+	int error;
+};
+
+static void
+flush_page(struct pager *pager, bool more)
+{
+	pager->page.more = more;
+	if (pager->error == ZKQ_OK)
+		pager->error = pager->each(pager->context, &pager->page);
+	pager->page.count = pager->members = 0;
+	arena_reset(&pager->arena);
+}
+
+static int
+add_to_page(void *context, const struct selected *task)
+{
+	struct pager *pager = context;
+
+	if (pager->members == PAGE_MEMBERS)
+		flush_page(pager, true);
+	struct selected *copy = array_add(&pager->page.tasks, &pager->page.count, &pager->room, sizeof *copy);
+
+	*copy = *task;
+	copy->text = arena_string(&pager->arena, task->text);
+	copy->job_id = arena_string(&pager->arena, task->job_id);
+	copy->problem = arena_string(&pager->arena, task->problem);
+	pager->members += task->valid && token_is_member(task->id.token, NULL, NULL);
+	return pager->error;
+}
+
+/* Passes on the last page, unless the search has ended with an error. Returns the first error. */
+static int
+close_pager(struct pager *pager, int error)
+{
+	if (pager->error == ZKQ_OK)
+		pager->error = error;
+	flush_page(pager, false);
+	free(pager->page.tasks);
+	arena_free(&pager->arena);
+	return pager->error;
+}
+
+void
+describe_selected(json_t *item, const struct selected *task)
+{
+	if (task->valid)
+		describe_member(item, &task->id);
+	put_string(item, "job_id", task->job_id);
+}
+
+struct page_reader {
+	const struct selection *page;
+	listed_fn *each;
+	void *context;
+};
+
+static void
+on_page_task(void *context, int index, json_t *task)
+{
+	const struct page_reader *reader = context;
+	const struct selected *selected = &reader->page->tasks[index];
+
+	describe_selected(task, selected);
+	if (selected->problem) {
+		put_string(task, "id", selected->text);
+		put_string(json_object_get(task, "error"), "message", selected->problem);
+	} else if (selected->job_id && json_object_get(task, "error")) {
+		put_string(json_object_get(task, "error"), "message", NO_MEMBER_MESSAGE);
+	}
+	reader->each(reader->context, task);
+}
+
+int
+select_read_page(struct zkq_call *call, const struct selection *page, inspect_fn *inspect, listed_fn *each,
+    void *context)
+{
+	const char **texts = xcalloc((size_t)page->count, sizeof *texts);
+
+	/* An id with a problem must not be looked up: it may be that of a job whose members were meant. */
+	for (int i = 0; i < page->count; i++)
+		texts[i] = page->tasks[i].problem ? "" : page->tasks[i].text;
+	const int error = inspect_tasks(call, texts, page->count, inspect, on_page_task,
+	    &(struct page_reader){ page, each, context });
+
+	free(texts);
+	return error;
+}
+
+/* ---- conditions ---- */
+
+struct matcher {
+	struct zkq_call *call;
+	const struct filter *filter;
+	listed_fn *each;
+	void *context;
+};
+
+static void
+pass_matching(void *context, json_t *task)
+{
+	const struct matcher *matcher = context;
+
+	if (json_object_get(task, "error") || filter_matches(matcher->filter, task))
+		matcher->each(matcher->context, task);
+}
+
+static int
+match_page(void *context, const struct selection *page)
+{
+	const struct matcher *matcher = context;
+
+	return select_read_page(matcher->call, page, NULL, pass_matching, context);
+}
+
+int
+select_objects(struct zkq_call *call, const struct filter *filter, bool brief, listed_fn *each, void *context)
+{
+	struct task_list list = { .call = call, .filter = *filter, .brief = brief, .each = each, .context = context };
+	struct pager pager = { .each = match_page, .context = &(struct matcher){ call, filter, each, context } };
+
+	if (json_object_get(call->request, "ids"))
+		return close_pager(&pager, resolve_ids(call, filter, add_to_page, &pager));
+	const int error = list_tasks(&list);
+
+	tree_snapshot_free(&list.snapshot);
+	return error;
+}
+
+static void
+add_object_to_page(void *pager, json_t *object)
+{
+	struct selected task = { .text = get_string(object, "id"), .job_id = get_string(object, "job_id") };
+	const char *message = get_string(json_object_get(object, "error"), "message");
+
+	if (message && strcmp(message, NO_TASK_MESSAGE) != 0)
+		task.problem = message;
+	task.valid = !task.problem && id_parse(task.text, &task.id);
+	add_to_page(pager, &task);
+}
+
+int
+select_tasks(struct zkq_call *call, const struct filter *filter, page_fn *each, void *context)
+{
+	struct pager pager = { .each = each, .context = context };
+
+	if (filter->given)
+		return close_pager(&pager, select_objects(call, filter, true, add_object_to_page, &pager));
+	if (json_object_get(call->request, "ids"))
+		return close_pager(&pager, resolve_ids(call, filter, add_to_page, &pager));
+	return call_fail(call, ZKQ_EREQUEST, "select tasks with ids, or with a condition such as queue or name");
+}
+
+void
+emit_task(void *context, json_t *task)
+{
+	call_emit(context, json_incref(task));
+}

@@ -1,0 +1,40 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * select.h: finds the tasks that the selector of a request names (SELECTOR_PARAMS).
+ */
+#pragma once
+
+#include "lib/reader/get.h"
+#include "lib/reader/resolve.h"
+
+/* A job may have millions of members, so they are handled in pages of this size. Other tasks do not count. */
+#define PAGE_MEMBERS 10000
+
+/* One page of the selected tasks. */
+struct selection {
+	struct selected *tasks;
+	int count;
+	bool more; /* another page follows */
+};
+
+/* The page is borrowed. The function may block. An error that it returns ends the selection. */
+typedef int page_fn(void *context, const struct selection *page);
+
+/*
+ * Resolves the ids of call->request and applies the filter. Without ids, lists the tasks that match it. A request that
+ * has neither ids nor conditions is invalid (ZKQ_EREQUEST). If nothing matches, the only page is empty.
+ */
+int select_tasks(struct zkq_call *call, const struct filter *filter, page_fn *each, void *context);
+/* Like inspect_tasks() for a page, but adds what describe_selected() does. */
+int select_read_page(struct zkq_call *call, const struct selection *page, inspect_fn *inspect,
+    void (*each)(void *context, json_t *task), void *context);
+/* Adds "member" and "job_id" to an item about the task, as far as they are known. */
+void describe_selected(json_t *item, const struct selected *task);
+/*
+ * Applies a filter to the ids of call->request, or else to all tasks, and passes on the task objects, borrowed and in
+ * order. An id that names no task gives an error_item(). With brief, members that would cost a read may be missing.
+ */
+int select_objects(struct zkq_call *call, const struct filter *filter, bool brief,
+    void (*each)(void *context, json_t *task), void *context);
+/* A callback for select_objects() that passes the task to call_emit(). Its context is the call. */
+void emit_task(void *context, json_t *task);
