@@ -86,6 +86,28 @@ arena_printf(struct arena *arena, const char *format, ...)
 	return text;
 }
 
+struct arena_mark
+arena_mark(const struct arena *arena)
+{
+	return (struct arena_mark){ arena->blocks, arena->blocks ? arena->blocks->used : 0 };
+}
+
+void
+arena_release(struct arena *arena, struct arena_mark mark)
+{
+	while (arena->blocks != mark.block) {
+		struct arena_block *block = arena->blocks;
+
+		assert(block);
+		arena->blocks = block->next;
+		free(block);
+	}
+	if (mark.block) {
+		assert(mark.used <= mark.block->used);
+		mark.block->used = mark.used;
+	}
+}
+
 void
 arena_reset(struct arena *arena)
 {
@@ -108,9 +130,5 @@ arena_reset(struct arena *arena)
 void
 arena_free(struct arena *arena)
 {
-	for (struct arena_block *block = arena->blocks, *next; block; block = next) {
-		next = block->next;
-		free(block);
-	}
-	arena->blocks = NULL;
+	arena_release(arena, (struct arena_mark){ 0 });
 }

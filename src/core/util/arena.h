@@ -15,6 +15,12 @@ struct arena {
 	struct arena_block *blocks; /* newest first */
 };
 
+/* A position in an arena. */
+struct arena_mark {
+	struct arena_block *block;
+	size_t used;
+};
+
 /* Returns zeroed memory, aligned for any type and valid until arena_reset() or arena_free(). Never fails. */
 void *arena_alloc(struct arena *arena, size_t size);
 /* Copies len bytes of data and appends a NUL. data may be NULL when len is 0. */
@@ -22,6 +28,9 @@ char *arena_copy(struct arena *arena, const void *data, size_t len);
 /* Copies a string into the arena. Returns NULL if string is NULL. */
 char *arena_string(struct arena *arena, const char *string);
 char *arena_printf(struct arena *arena, const char *format, ...) __attribute__((format(printf, 2, 3)));
+struct arena_mark arena_mark(const struct arena *arena);
+/* Invalidates the allocations and the marks that were made after this mark. */
+void arena_release(struct arena *arena, struct arena_mark mark);
 /* Invalidates all allocations, but keeps one block for reuse. */
 void arena_reset(struct arena *arena);
 /* Frees everything; the arena is empty and usable afterwards. */

@@ -22,14 +22,6 @@
  */
 #define UNPACED_MS 2000
 
-static void
-consider_queues(void *context, const struct zk_reply *reply)
-{
-	for (int i = 0; reply->rc == RC_OK && i < reply->child_count; i++)
-		if (reply->children[i].kind == NODE_QUEUE)
-			nearest_consider(context, reply->children[i].queue);
-}
-
 /* Returns the error to report: a queue also seems to be missing if the handle has no access key for it. */
 static int
 explain_missing_queue(struct zkq_call *call)
@@ -38,8 +30,11 @@ explain_missing_queue(struct zkq_call *call)
 	struct nearest nearest = { .wanted = queue ? queue : "default" };
 
 	call_set_timeout(call, HINT_TIMEOUT_MS);
-	plan_list(&call->plan, 0, 0, node_plain(NODE_QUEUES), false);
-	call_read(call, consider_queues, &nearest);
+	const struct zk_reply *queues = call_list(call, node_plain(NODE_QUEUES));
+	call_await(call);
+	for (int i = 0; i < queues->child_count; i++)
+		if (queues->children[i].kind == NODE_QUEUE)
+			nearest_consider(&nearest, queues->children[i].queue);
 	if (strcmp(nearest.name, nearest.wanted) == 0 && !call_sees_queue(call, nearest.wanted)) {
 		error_put_missing_key(call->handle, call->error, nearest.wanted);
 		return call_fail(call, ZKQ_ENOAUTH, "%s: not allowed", nearest.wanted);

@@ -26,6 +26,8 @@
 #define PACED_REQUESTS_MAX 16
 /* Decoding this many bytes from the cache takes a few milliseconds. Then the event loop gets a turn. */
 #define REPLAY_SLICE_BYTES 100000
+/* In call->plan, marks a read whose arg points to the reply to fill in. */
+#define TAG_VALUE UINT32_MAX
 
 /* A request belongs to the handle, because its reply may arrive after its call has ended. */
 struct outstanding {
@@ -278,6 +280,74 @@ issue(struct zkq_call *call, const struct zk_request *request, reply_fn *on_repl
 	return call_wait(call, link_now_ms());
 }
 
+/* Copies a reply into the arena of the call, to the place that new_value() has reserved. */
+static void
+on_value(void *context, const struct zk_reply *reply)
+{
+	struct zkq_call *call = context;
+	struct zk_reply *value = (struct zk_reply *)(uintptr_t)reply->arg;
+	const struct wire_pending pending = {
+		.kind = REQ_GET, .record_kind = value->record.kind, .node = value->node, .sent_ms = reply->sent_ms
+	};
+	struct node *children = arena_alloc(&call->arena, (size_t)reply->child_count * sizeof *children);
+
+	assert(value->rc == RC_NOTSENT);
+	if (reply->kind == REQ_GET)
+		wire_reply(&call->arena, call->handle->root, &pending, reply->raw, link_now_ms(), value);
+	else
+		*value = *reply;
+	/* Names are not parsed again, because the link has marked the forged claims among them. */
+	for (int i = 0; i < reply->child_count; i++) {
+		children[i] = reply->children[i];
+		children[i].text = arena_string(&call->arena, children[i].text);
+	}
+	value->node = pending.node;
+	value->children = children;
+	value->only_queue = arena_string(&call->arena, reply->only_queue);
+	value->unprotected = reply->unprotected;
+	value->raw = NULL;
+}
+
+static struct zk_reply *
+new_value(struct zkq_call *call, struct node node)
+{
+	struct zk_reply *value = arena_alloc(&call->arena, sizeof *value);
+
+	value->rc = RC_NOTSENT;
+	value->node = node;
+	value->node.text = arena_string(&call->arena, node.text);
+	return value;
+}
+
+const struct zk_reply *
+call_get(struct zkq_call *call, struct node node, enum record_kind kind)
+{
+	struct zk_reply *value = new_value(call, node);
+
+	/* The link would decode the record into its own memory, so that is left to on_value(). */
+	value->record.kind = kind;
+	plan_get(&call->plan, TAG_VALUE, (uintptr_t)value, node, REC_BYTES, false);
+	return value;
+}
+
+const struct zk_reply *
+call_list(struct zkq_call *call, struct node node)
+{
+	const struct zk_reply *value = new_value(call, node);
+
+	plan_list(&call->plan, TAG_VALUE, (uintptr_t)value, node, false);
+	return value;
+}
+
+const struct zk_reply *
+call_exists(struct zkq_call *call, struct node node)
+{
+	const struct zk_reply *value = new_value(call, node);
+
+	plan_exists(&call->plan, TAG_VALUE, (uintptr_t)value, node, false);
+	return value;
+}
+
 int
 call_read(struct zkq_call *call, reply_fn *on_reply, void *context)
 {
@@ -290,9 +360,16 @@ call_read(struct zkq_call *call, reply_fn *on_reply, void *context)
 		call->unsent = 0;
 		for (int i = 0; i < round.count; i++)
 			call->unsent += round.effects[i].kind == FX_REQUEST;
-		for (int i = 0; error == ZKQ_OK && i < round.count; i++)
-			if (round.effects[i].kind == FX_REQUEST)
-				error = issue(call, &round.effects[i].request, on_reply, context);
+		for (int i = 0; error == ZKQ_OK && i < round.count; i++) {
+			const struct zk_request *request = &round.effects[i].request;
+
+			if (round.effects[i].kind != FX_REQUEST)
+				continue;
+			if (request->tag == TAG_VALUE)
+				error = issue(call, request, on_value, call);
+			else
+				error = issue(call, request, on_reply, context);
+		}
 		if (error == ZKQ_OK)
 			error = call_drain(call, 0);
 		else
@@ -313,6 +390,14 @@ call_result(struct zkq_call *call, enum rc *rc)
 {
 	*rc = RC_NOTSENT;
 	return call_read(call, keep_result, rc);
+}
+
+int
+call_await(struct zkq_call *call)
+{
+	enum rc ignored;
+
+	return call_result(call, &ignored);
 }
 
 void

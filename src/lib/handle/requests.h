@@ -14,14 +14,25 @@
 #define REQUESTS_MAX 1000
 
 /*
+ * These add a read to call->plan, and return its reply, which the next call_await() or call_read() fills in. Until
+ * then, and possibly after an error, its rc is RC_NOTSENT and it is empty. The reply is allocated in call->arena, so a
+ * loop without a bound needs arena_release(). Its member raw is NULL.
+ */
+const struct zk_reply *call_get(struct zkq_call *call, struct node node, enum record_kind kind);
+const struct zk_reply *call_list(struct zkq_call *call, struct node node);
+const struct zk_reply *call_exists(struct zkq_call *call, struct node node);
+/* Sends the requests of call->plan, and blocks until all have a reply. The plan is empty afterwards. */
+int call_await(struct zkq_call *call);
+
+/*
  * The reply has the tag and arg of its request, and is valid until the function returns. Its rc is never RC_NOTSENT.
  * RC_UNKNOWN occurs only for transactions. The function may add requests to call->plan.
  */
 typedef void reply_fn(void *context, const struct zk_reply *reply);
 
 /*
- * Sends the requests that were added to call->plan with plan_get(), plan_list(), plan_multi() and so on, any number of
- * them, and then those that on_reply adds. Blocks until all have a reply. After an error, the plan is empty and
+ * Like call_await(), for scans whose replies are too many to keep. Passes on the replies to the requests that were
+ * added with plan_get(), plan_list(), plan_multi() and so on, and then sends those that on_reply adds. After an error,
  * on_reply is not called any more.
  */
 int call_read(struct zkq_call *call, reply_fn *on_reply, void *context);
