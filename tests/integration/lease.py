@@ -214,6 +214,9 @@ class Lease(unittest.TestCase):
             beats = len(ledger.lines())
             worker.expected = True
             worker.signal(signal.SIGTERM)
+            cluster.wait(lambda: "draining; waiting for" in worker.log(), 20, "the worker drains")
+            self.assertTrue(stories.processes_in(worker.work_dir))
+            worker.signal(signal.SIGTERM)
             cluster.wait(lambda: not stories.processes_in(worker.work_dir), 20, "its processes are gone")
             self.assertEqual(len(ledger.lines()), beats)
             proxy.forward()

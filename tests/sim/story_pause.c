@@ -170,33 +170,78 @@ START_TEST(cancelled_while_paused)
 }
 END_TEST
 
+/* _i: the kind of drain, none of which lets the task finish. */
 START_TEST(drained_while_paused)
 {
+	static const char *const drains[] = { "{\"v\":1,\"mode\":\"requeue\"}", "{\"v\":1,\"mode\":\"kill\"}",
+		"{\"v\":1,\"deadline\":1.0}" };
+
 	conf.workers = 2;
 	struct story *story = start_task("\"retries\":0");
 
 	pause_by_partition(story, 32 * SECOND_US);
-	person_make(story_cluster(story), SIM_ROOT "/drain/w1", "{\"v\":1}");
+	person_make(story_cluster(story), SIM_ROOT "/drain/w1", drains[_i]);
 	story_until(story, "w2: starts t1");
 	expect_end(story, 1, 0, "done");
 }
 END_TEST
 
-/* A shutdown does not wait for ZooKeeper or for the pause limit. _i: whether it begins before the pause. */
+/* _i: whether the drain begins before the pause. */
+START_TEST(drain_lets_a_paused_task_finish)
+{
+	struct story *story = start_task("\"mode\":\"at-most-once\"");
+
+	if (!_i)
+		pause_by_partition(story, 32 * SECOND_US);
+	person_make(story_cluster(story), SIM_ROOT "/drain/w1", "{\"v\":1}");
+	story_run_ms(story, 1000);
+	if (_i)
+		pause_by_outage(story, 5 * MINUTE_US);
+	story_until(story, "w1: resumes t1");
+	expect_end(story, 1, 1, "done");
+}
+END_TEST
+
+/* _i: bit 0 = the shutdown begins before the pause, bit 1 = the worker's session expires. */
+START_TEST(shutdown_lets_a_paused_task_finish)
+{
+	struct story *story = start_task("\"mode\":\"at-most-once\"");
+	struct actor *w1 = story_actor(story, "w1");
+	int64_t end_us = now_us(story) + 5 * MINUTE_US;
+
+	worker_set_drain_deadline(actor_worker(w1), -1);
+	if (_i & 1)
+		actor_stop(w1);
+	pause_by_outage(story, 5 * MINUTE_US);
+	if (!(_i & 1))
+		actor_stop(w1);
+	story_run_ms(story, (end_us - now_us(story)) / 1000);
+	if (_i & 2)
+		client_expire(actor_client(w1));
+	story_until(story, "w1: resumes t1");
+	story_run_ms(story, RUN_TIME_US / 1000);
+	ck_assert(!actor_up(w1));
+	expect_end(story, 1, 1, "done");
+}
+END_TEST
+
+/* A shutdown stops waiting for ZooKeeper. _i: 0 = at the drain deadline, 1 = at the pause limit, 2 = at a signal. */
 START_TEST(stopped_while_paused)
 {
 	conf.workers = 2;
+	if (_i == 1)
+		conf.pause_limit_ms = 60000;
 	struct story *story = start_task("\"retries\":0");
 	struct actor *w1 = story_actor(story, "w1");
 
-	if (_i) {
-		worker_set_drain_deadline(actor_worker(w1), -1);
-		actor_stop(w1);
-	}
+	worker_set_drain_deadline(actor_worker(w1), _i == 0 ? 60000 : -1);
 	pause_by_outage(story, 5 * MINUTE_US);
-	if (!_i)
+	actor_stop(w1);
+	story_run_ms(story, 59000);
+	ck_assert_int_eq(attempts_on_w1(story), 1);
+	if (_i == 2)
 		actor_stop(w1);
-	story_run_ms(story, 500);
+	story_run_ms(story, 2000);
 	ck_assert_int_eq(attempts_on_w1(story), 0);
 	story_run_ms(story, 15000);
 	ck_assert(!actor_up(w1));
@@ -272,8 +317,10 @@ story_pause(void)
 	tcase_add_test(tcase, late_thaw_is_refused);
 	tcase_add_test(tcase, refused_thaw_is_repeated);
 	tcase_add_loop_test(tcase, cancelled_while_paused, 0, 2);
-	tcase_add_test(tcase, drained_while_paused);
-	tcase_add_loop_test(tcase, stopped_while_paused, 0, 2);
+	tcase_add_loop_test(tcase, drained_while_paused, 0, 3);
+	tcase_add_loop_test(tcase, drain_lets_a_paused_task_finish, 0, 2);
+	tcase_add_loop_test(tcase, shutdown_lets_a_paused_task_finish, 0, 4);
+	tcase_add_loop_test(tcase, stopped_while_paused, 0, 3);
 	tcase_add_test(tcase, pause_limit_kills);
 	tcase_add_test(tcase, coordinator_restarts_while_paused);
 	tcase_add_loop_test(tcase, pause_does_not_count_towards_the_time_limit, 0, 2);

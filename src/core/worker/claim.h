@@ -87,7 +87,7 @@ struct claim {
 	bool adopted;              /* the attempt was already running when this coordinator process started */
 	bool in_runner;            /* the runner holds the attempt, so FX_FORGET is needed at the end */
 	bool marked;               /* the claim's znode records that the task has started */
-	bool paused;               /* the watchdog has frozen its processes; pause_drive() resumes or kills them */
+	bool paused;               /* the watchdog has frozen its processes; pause_drive() resumes them */
 	bool killed;               /* FX_KILL has been sent */
 	bool returning;            /* the attempt is being killed in order to return the task */
 	struct grant *grant;       /* the granted resources while MARKING, RUNNING or DOOMED; otherwise NULL */
@@ -203,7 +203,7 @@ void start_marked(struct worker *worker, const struct zk_reply *reply);
 
 /* ---- pause.c ---- */
 void pause_begin(struct worker *worker, uint64_t n); /* handles EV_RUNNER_PAUSED */
-/* Thaws the paused attempts once their claims are confirmed, or kills them if the worker drains. */
+/* Thaws the paused attempts once their claims are confirmed. */
 void pause_drive(struct worker *worker);
 
 /* ---- progress.c ---- */

@@ -4,7 +4,7 @@
  *
  * A renewed lease is not enough, because a registration also commits after the leader has revoked the claims. Only a
  * listing of the worker's assignment znode shows that a claim still exists. listing.c has already killed the attempts
- * whose claim is missing from that listing or has an order to stop.
+ * whose claim is missing from that listing or has an order to stop, and drain.c those that a drain does not let finish.
  */
 #include <assert.h>
 
@@ -47,26 +47,16 @@ thaw_attempt(struct worker *worker, struct claim *claim)
 	struct effect *effect = plan_effect(worker->plan, FX_THAW);
 
 	assert(claim->state == CLAIM_RUNNING && !claim->killed);
-	assert(worker->connected && worker->reg.state == REG_DONE && !claim_all_drained(worker));
+	assert(worker->connected && worker->reg.state == REG_DONE);
 	effect->thaw.n = claim->node.n;
 	effect->thaw.lease = worker->listing.lease;
 	PLAN_DEBUG(worker->plan, "task %s: its claim is confirmed; resuming it", claim_id(worker, claim));
 }
 
-static void
-drain_attempt(struct worker *worker, struct claim *claim)
-{
-	assert(worker->draining);
-	plan_note(worker->plan, NOTICE, "task %s: killing it because it is paused and the worker is draining",
-	    claim_id(worker, claim));
-	claim_kill(worker, claim, END_DRAINED, STATE_LOST, 0);
-	claim->returning = true;
-}
-
 void
 pause_drive(struct worker *worker)
 {
-	if (!worker->claims.any_paused || (!claim_all_drained(worker) && !confirm_claims(worker)))
+	if (!worker->claims.any_paused || !confirm_claims(worker))
 		return;
 	worker->claims.any_paused = false;
 	for (int i = 0; i < worker->claims.count; i++) {
@@ -74,11 +64,7 @@ pause_drive(struct worker *worker)
 		bool paused = claim->paused;
 
 		claim->paused = false;
-		if (!paused || claim->state != CLAIM_RUNNING || claim->killed)
-			continue;
-		if (claim_all_drained(worker))
-			drain_attempt(worker, claim);
-		else
+		if (paused && claim->state == CLAIM_RUNNING && !claim->killed)
 			thaw_attempt(worker, claim);
 	}
 }

@@ -287,9 +287,9 @@ drive_all(struct worker *worker)
 		return;
 	}
 	drain_idle_drive(worker);
-	pause_drive(worker);
 	if (!drain_drive(worker) || worker->exited)
 		return;
+	pause_drive(worker); /* after drain_drive(), so that an attempt is not resumed only to be stopped */
 	if (worker->connected) {
 		register_drive(worker);
 		if (worker->exited || worker->reg.state > REG_DONE)
