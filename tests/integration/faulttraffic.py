@@ -21,6 +21,9 @@ PROCESS_MAX_S = 60      # a command that takes longer hangs
 OK, NOTHING, UNKNOWN = 0, 69, 75
 # Much output in a line without end; and a process that outlives its parent.
 WAYS = {"loud": 'head -c 3000000 /dev/zero; exec "$@"', "leaves": 'setsid -f sleep 300 < /dev/null > /dev/null 2>&1; exec "$@"'}
+# On a machine with logind, su would move the command into a login session if the worker did not prevent that.
+SU = ["su", "-s", "/bin/sh", "-c", 'exec "$@"', "--", "root", "sh"]
+USES_SU = os.geteuid() == 0 and os.path.isdir("/run/systemd/system")
 
 # What some tasks ask of their worker, and where they may run; placementcheck.py judges whether they got it.
 REQUESTS = ({"cpus": 2}, {"cpus": 0.5}, {"resources": {"licence": 1}}, {"cpus": 2, "resources": {"licence": 0.5}},
@@ -81,10 +84,14 @@ class Traffic:
 
     # ---- tasks ----
 
+    def draw_effect(self, rng):
+        """Returns the command that writes to the ledger, without its duration and exit code."""
+        return SU + self.effect if USES_SU and rng.random() < 0.4 else self.effect
+
     def process(self, rng, code):
         """A command that writes to the ledger."""
         seconds = rng.uniform(3, 5) if rng.random() < 0.04 else rng.choice([0, 0, 0, 0.05, 0.1, 0.2, rng.uniform(0.3, 2)])
-        return self.effect + ["%.3f" % seconds, code]
+        return self.draw_effect(rng) + ["%.3f" % seconds, code]
 
     def draw(self, rng, n, i, processes):
         """(the task, what the history says of it)."""
@@ -143,7 +150,7 @@ class Traffic:
             n = self.history.number()
             says = [{"name": "%d-%d" % (n, i), "noop": False, "exit": 0} for i in range(self.long_ones)]
             self.history.tell(who, "submit", "invoke", n, door="batch", queue="default", tasks=says)
-            lines = [json.dumps({"argv": self.effect + ["%.1f" % LONG_S, "0"], "name": say["name"], "priority": 9}) for say in says]
+            lines = [json.dumps({"argv": self.draw_effect(rng) + ["%.1f" % LONG_S, "0"], "name": say["name"], "priority": 9}) for say in says]
             self.answer_of_submit(who, n, self.zkq("submit", "--stream=-", text="\n".join(lines) + "\n"), len(says))
 
     def singles(self, who, rng):
@@ -212,7 +219,7 @@ class Traffic:
             held = rng.random() < 0.5
             say = {"name": "%d-0" % n, "noop": False, "exit": 0, **({"held": True} if held else {})}
             self.history.tell(who, "submit", "invoke", n, door="single", queue="default", tasks=[say])
-            done = self.zkq("submit", "--name=" + say["name"], *(["--hold"] if held else []), "--", *self.effect,
+            done = self.zkq("submit", "--name=" + say["name"], *(["--hold"] if held else []), "--", *self.draw_effect(rng),
                             "%.3f" % (0.1 if held else rng.uniform(1, 6)), "0")
             self.answer_of_submit(who, n, done, 1)
             if done.returncode != OK:

@@ -9,6 +9,7 @@ import glob
 import json
 import os
 import re
+import shlex
 import shutil
 import signal
 import subprocess
@@ -41,8 +42,10 @@ systemctl daemon-reload
 class Machine:
     """A systemd of its own, without a network but loopback."""
 
-    def __init__(self, share=None):
-        """share: a directory to mount at /opt/share. The machine then uses the host's network, to reach its servers."""
+    def __init__(self, share=None, writable=()):
+        """share: a directory to mount at /opt/share. The machine then uses the host's network, to reach its servers.
+        writable: files and directories that the machine shares with the host, under the same paths."""
+        self.writable = {path: "/opt/writable/%d" % number for number, path in enumerate(writable)}
         self.isolation = "--bind-ro=%s:/opt/share" % share if share else "--private-network"
 
     def __enter__(self):
@@ -64,7 +67,8 @@ class Machine:
             self.process = subprocess.Popen(
                 # Nobody else sees the mount: it is this machine's own root, and might be taken for a folder that can be removed.
                 ["unshare", "-m", "sh", "-c", 'mount --bind / "$0" && exec "$@"', self.root, "systemd-nspawn", "-q", "--register=no", "--keep-unit", self.isolation, "--volatile=overlay", "-D", self.root,
-                 "--bind-ro=%s:/opt/build" % OPTIONS.build, "--bind-ro=%s:/opt/source" % SOURCE, "--boot", "systemd.unit=basic.target"],
+                 "--bind-ro=%s:/opt/build" % OPTIONS.build, "--bind-ro=%s:/opt/source" % SOURCE,
+                 *("--bind=%s:%s" % pair for pair in self.writable.items()), "--boot", "systemd.unit=basic.target"],
                 stdin=subprocess.DEVNULL, stdout=console, stderr=console, preexec_fn=self.join)
         try:
             wait_until(lambda: self.first() or self.process.poll() is not None, 20, "the container has started")
@@ -77,6 +81,10 @@ class Machine:
             why = self.console()[-300:]
             self.__exit__(None, None, None)
             raise unittest.SkipTest("no container can be started here: " + why)
+        # These may be below /tmp, so they are put in place only after the boot has emptied that directory.
+        for path, source in self.writable.items():
+            create = "mkdir -p" if os.path.isdir(path) else "install -D /dev/null"
+            self.run("[ -e {0} ] || {1} {0}; mount --bind {2} {0}".format(shlex.quote(path), create, source))
         return self
 
     def __exit__(self, kind, value, trace):
