@@ -13,6 +13,7 @@
 #include <string.h>
 #include <sys/stat.h>
 #include <sys/statvfs.h>
+#include <sys/syscall.h>
 #include <unistd.h>
 
 #define INODES_MIN 10 /* fewer free inodes count as a full disk; the output of one task needs five */
@@ -50,6 +51,13 @@ directory_open_below(int fd, const char *name)
 	if (mkdirat(fd, name, 0700) != 0 && errno != EEXIST)
 		return -1;
 	return openat(fd, name, O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC);
+}
+
+bool
+directory_can_access(int fd, const char *name, int mode)
+{
+	/* glibc's faccessat() tries faccessat2(2) first, and fails if a seccomp filter refuses that with EPERM. */
+	return syscall(SYS_faccessat, fd, name, mode) == 0;
 }
 
 int

@@ -4,6 +4,7 @@
  */
 #pragma once
 
+#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 #include <sys/types.h>
@@ -17,6 +18,8 @@ int directory_open(const char *path);
  * link, and fails with EINVAL if name contains a slash or begins with a dot. Returns a descriptor, or -1 with errno.
  */
 int directory_open_below(int fd, const char *name);
+/* Like access(2) for the file name below fd. Returns false with errno if mode is not granted. */
+bool directory_can_access(int fd, const char *name, int mode);
 /* Ownership for a file that root creates on behalf of a user. The group gets read access; gid 0 = only root's group. */
 struct owner {
 	uid_t uid;

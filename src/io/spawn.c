@@ -6,6 +6,7 @@
 
 #include "io/spawn.h"
 
+#include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
 #include <limits.h>
@@ -221,6 +222,35 @@ reset_signals(void)
 	sigprocmask(SIG_SETMASK, &none, NULL);
 }
 
+/* Closes all descriptors from first on. Returns false with errno on failure. */
+static bool
+close_from(int first)
+{
+	struct dirent64 entries[8];
+	long len;
+
+#ifdef SYS_close_range
+	if (syscall(SYS_close_range, first, ~0u, 0) == 0)
+		return true;
+#endif
+	/* The call is missing before Linux 5.9, and seccomp may refuse it. opendir() would allocate memory. */
+	close(first); /* makes room in a full descriptor table */
+	const int list = open("/proc/self/fd", O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+	if (list < 0)
+		return false;
+	while ((len = syscall(SYS_getdents64, list, entries, sizeof entries)) > 0) {
+		for (long at = 0; at < len;) {
+			const struct dirent64 *entry = (const void *)((const char *)entries + at);
+			const int fd = atoi(entry->d_name);
+
+			if (fd >= first && fd != list)
+				close(fd);
+			at += entry->d_reclen;
+		}
+	}
+	return len == 0 && close(list) == 0;
+}
+
 /*
  * Installs the child's standard and passed descriptors and closes all others. The sources of descriptors 0 to 2 must
  * not be among those targets.
@@ -246,7 +276,7 @@ place_descriptors(const struct spawn *spawn)
 		if (dup2(moved[i], next) < 0)
 			return false;
 	}
-	return close_range((unsigned)next, ~0u, 0) == 0;
+	return close_from(next);
 }
 
 static bool

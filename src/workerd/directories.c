@@ -225,8 +225,8 @@ check_state_directory(struct directories *dirs)
 		return false;
 	int state = directory_open(path), logs = state >= 0 ? directory_open_below(state, "logs") : -1;
 	/* A full disk is not an error here: it is reported as low free space, and old output is removed. */
-	bool done = logs >= 0 && faccessat(state, ".", W_OK | X_OK, 0) == 0 &&
-	    faccessat(logs, ".", W_OK | X_OK, 0) == 0 && (!dirs->test_write || try_write(logs) || errno == ENOSPC) &&
+	bool done = logs >= 0 && directory_can_access(state, ".", W_OK | X_OK) &&
+	    directory_can_access(logs, ".", W_OK | X_OK) && (!dirs->test_write || try_write(logs) || errno == ENOSPC) &&
 	    (geteuid() != 0 || open_to_tasks(state, logs));
 
 	if (state >= 0 && logs < 0 && errno == ENOTDIR)
@@ -234,7 +234,7 @@ check_state_directory(struct directories *dirs)
 	else if (!done)
 		fail_with_errno(dirs, "state", path);
 	/* If the lock file has been removed, another worker may have locked the directory, so lock it again. */
-	bool ours = done && is_same_directory(state, dirs->state_fd) && faccessat(state, "lock", F_OK, 0) == 0;
+	bool ours = done && is_same_directory(state, dirs->state_fd) && directory_can_access(state, "lock", F_OK);
 	done = done && (ours || lock_directory(dirs, state));
 	if (done && !(ours && is_same_directory(logs, dirs->logs_fd))) {
 		dirs->renewed = true;
@@ -304,7 +304,7 @@ check_work_directory(struct directories *dirs)
 	if (geteuid() == 0 && !make_work_directory_as_root(dirs))
 		return;
 	int fd = geteuid() == 0 ? open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC) : directory_open(path);
-	if (fd < 0 || faccessat(fd, ".", X_OK, 0) != 0 || !probe_work_directory(dirs, fd))
+	if (fd < 0 || !directory_can_access(fd, ".", X_OK) || !probe_work_directory(dirs, fd))
 		fail_with_errno(dirs, "work", path);
 	if (fd >= 0)
 		close(fd);

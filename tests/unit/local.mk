@@ -103,7 +103,7 @@ EXTRA_DIST += %D%/support.h
 %C%_test_log_cleanup_LDFLAGS = -Wl,--wrap=fdopendir
 %C%_test_log_server_LDFLAGS = -Wl,--wrap=__pread_chk,--wrap=inotify_add_watch \
 	-Wl,--wrap=inotify_init1,--wrap=openat,--wrap=pread
-%C%_test_spawn_LDFLAGS = -Wl,--wrap=chdir,--wrap=clone,--wrap=close_range,--wrap=dup2 \
+%C%_test_spawn_LDFLAGS = -Wl,--wrap=chdir,--wrap=clone,--wrap=dup2 \
 	-Wl,--wrap=execve,--wrap=fcntl,--wrap=memfd_create,--wrap=open,--wrap=prctl,--wrap=setrlimit \
 	-Wl,--wrap=setsid,--wrap=syscall,--wrap=write
 %C%_test_thread_call_LDFLAGS = -Wl,--wrap=pthread_create

@@ -100,13 +100,6 @@ __wrap_fcntl(int fd, int command, int arg)
 {
 	return fails(FCNTL) ? -1 : __real_fcntl(fd, command, arg);
 }
-int __real_close_range(unsigned from, unsigned to, int flags);
-int __wrap_close_range(unsigned from, unsigned to, int flags);
-int
-__wrap_close_range(unsigned from, unsigned to, int flags)
-{
-	return fails(CLOSE_RANGE) ? -1 : __real_close_range(from, to, flags);
-}
 int __real_setrlimit(int what, const struct rlimit *limit);
 int __wrap_setrlimit(int what, const struct rlimit *limit);
 int
@@ -160,6 +153,9 @@ __wrap_syscall(long what, long a, long b, long c, long d, long e, long f)
 {
 	bool identity = what == SYS_setgroups || what == SYS_setresgid || what == SYS_setresuid || what == SYS_capset;
 
+	/* Closing the descriptors fails only if the fallback does too. */
+	if ((what == SYS_close_range && failing == CLOSE_RANGE) || (what == SYS_getdents64 && fails(CLOSE_RANGE)))
+		return -1;
 	return identity && fails(IDENTITY) ? -1 : __real_syscall(what, a, b, c, d, e, f);
 }
 
