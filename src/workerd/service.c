@@ -35,6 +35,7 @@
 #include "daemon/http_process.h"
 #include "daemon/options.h"
 #include "daemon/service_manager.h"
+#include "io/kernel.h"
 #include "io/logind.h"
 #include "io/loop.h"
 #include "io/self.h"
@@ -277,6 +278,18 @@ on_reload_signal(void *context)
 
 /* ---- startup ---- */
 
+/* Returns false after logging an error if a system call that has no fallback is unavailable. */
+static bool
+check_kernel(void)
+{
+	const char *missing = kernel_find_missing_call();
+
+	if (missing)
+		log_error("worker %s: the required system call %s fails: %s; see KERNEL REQUIREMENTS in zkq-worker(8)",
+		    worker_options.name, missing, strerror(errno));
+	return !missing;
+}
+
 /*
  * Logs the security consequences of the configured users. Returns false if the worker runs as root and no queue names a
  * user, because tasks must never run as root by default.
@@ -376,6 +389,8 @@ service_run(void)
 	char log_token[33], scratch[sizeof worker_options.state_dir + 8], scratch_path[PATH_MAX];
 	int code = EXIT_SYSTEM;
 
+	if (!check_kernel())
+		return EXIT_SYSTEM;
 	self_set_undumpable();
 	signal(SIGPIPE, SIG_IGN);
 	signal(SIGXFSZ, SIG_IGN); /* treat the file size limit like a full disk */
