@@ -12,14 +12,19 @@
 #include <fcntl.h>
 #include <limits.h>
 #include <linux/bpf.h>
+#include <linux/magic.h>
+#include <sched.h>
 #include <signal.h>
 #include <stddef.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/mount.h>
 #include <sys/param.h>
 #include <sys/stat.h>
 #include <sys/syscall.h>
+#include <sys/vfs.h>
+#include <sys/wait.h>
 #include <unistd.h>
 
 #include "core/util/alloc.h"
@@ -29,6 +34,12 @@
  * cgroup v2 forbids processes in a group whose children have controllers, so our own processes move to this leaf group.
  */
 #define LEAF "/zkq-runner"
+/*
+ * Where root mounts the hierarchy if the system has not. All workers of a machine share this mount, and it outlives
+ * them, so it is not in a directory that systemd or an operator removes with a worker.
+ */
+#define RUNTIME_DIRECTORY "/run/zkq-worker"
+#define OWN_MOUNT RUNTIME_DIRECTORY "/cgroup"
 
 #define DEFAULT_WEIGHT 100   /* cpu.weight of a new group */
 #define WEIGHT_MAX 10000     /* the kernel's limit for cpu.weight */
@@ -52,6 +63,7 @@ struct cgroup {
 static char proc_file[32] = "/proc/self/cgroup";
 /* cached path of our own group; still needed after the process of cgroup_use_process() has died */
 static char cached_group[PATH_MAX];
+static char failure[320]; /* see cgroup_failure() */
 
 void
 cgroup_use_process(pid_t pid)
@@ -60,33 +72,102 @@ cgroup_use_process(pid_t pid)
 		snprintf(proc_file, sizeof proc_file, "/proc/%d/cgroup", (int)pid);
 }
 
+/* Decodes the octal escapes of mountinfo in place. The names of systemd's groups often contain a backslash. */
+static void
+unescape_path(char *path)
+{
+	for (char *at = path; (at = strchr(at, '\\')); at++) {
+		unsigned code;
+
+		if (strlen(at) < 4 || sscanf(at + 1, "%3o", &code) != 1)
+			continue;
+		*at = (char)code;
+		memmove(at + 1, at + 4, strlen(at + 4) + 1);
+	}
+}
+
+enum mount_state {
+	MOUNT_NONE,
+	MOUNT_HIDDEN, /* covered by another mount, or not accessible */
+	MOUNT_FOUND
+};
+
+/* Finds the first accessible mount of the hierarchy, and the group that is at its top. */
+static enum mount_state
+find_mount(char directory[PATH_MAX], char top[PATH_MAX])
+{
+	FILE *file = fopen("/proc/self/mountinfo", "re");
+	enum mount_state state = MOUNT_NONE;
+	char line[PATH_MAX + 256];
+	struct statfs system;
+
+	if (!file)
+		return MOUNT_HIDDEN;
+	while (state != MOUNT_FOUND && fgets(line, sizeof line, file)) {
+		if (!strstr(line, " - cgroup2 ") || sscanf(line, "%*s %*s %*s %4095s %4095s", top, directory) != 2)
+			continue;
+		unescape_path(top);
+		unescape_path(directory);
+		state = statfs(directory, &system) == 0 && system.f_type == CGROUP2_SUPER_MAGIC ? MOUNT_FOUND
+												: MOUNT_HIDDEN;
+	}
+	fclose(file);
+	return state;
+}
+
+/* Creates a directory that the unprivileged coordinator can enter, whatever our umask is. */
+static bool
+make_public_directory(const char *path)
+{
+	return mkdir(path, 0755) == 0 ? chmod(path, 0755) == 0 : errno == EEXIST;
+}
+
+/*
+ * Mounts the hierarchy at OWN_MOUNT. Returns 0 or an errno value.
+ *
+ * A mount from the initial cgroup namespace would reset options such as nsdelegate for the whole machine, so a child in
+ * a new namespace makes it. Such a mount also shows nothing above our own group.
+ */
+static int
+mount_hierarchy(void)
+{
+	const pid_t pid = fork();
+	int status;
+
+	if (pid == 0) {
+		const bool mounted = unshare(CLONE_NEWCGROUP) == 0 && make_public_directory(RUNTIME_DIRECTORY) &&
+		    make_public_directory(OWN_MOUNT) &&
+		    mount("cgroup2", OWN_MOUNT, "cgroup2", MS_NOSUID | MS_NODEV | MS_NOEXEC, NULL) == 0;
+
+		/* EBUSY: another worker has just mounted it. */
+		_exit(mounted || errno == EBUSY ? 0 : errno);
+	}
+	if (pid < 0 || TEMP_FAILURE_RETRY(waitpid(pid, &status, 0)) < 0)
+		return errno;
+	return WIFEXITED(status) ? WEXITSTATUS(status) : EPERM; /* a seccomp filter may kill the child */
+}
+
 /* Writes the directory of our own group to path. Returns false if there is no cgroup v2 hierarchy. */
 static bool
 own_group(char *path, size_t size)
 {
-	char line[PATH_MAX + 256], mount[PATH_MAX] = "";
+	char line[PATH_MAX + 256], directory[PATH_MAX], top[PATH_MAX];
 	char *group = cached_group;
-	FILE *file = fopen("/proc/self/mountinfo", "re");
+	FILE *file = *group ? NULL : fopen(proc_file, "re");
 
-	if (!file)
-		return false;
-	while (!*mount && fgets(line, sizeof line, file)) {
-		char *type = strstr(line, " - cgroup2 ");
-		if (type)
-			sscanf(line, "%*s %*s %*s %*s %4095s", mount);
-	}
-	fclose(file);
-	file = *group ? NULL : fopen(proc_file, "re");
 	while (file && !*group && fgets(line, sizeof line, file))
 		sscanf(line, "0::%4095[^\n]", group);
 	if (file)
 		fclose(file);
-	if (!*mount || !*group)
+	if (!*group || find_mount(directory, top) != MOUNT_FOUND)
 		return false;
 	char *leaf = strrchr(group, '/');
 	if (leaf && strcmp(leaf, LEAF) == 0)
 		*leaf = '\0';
-	int len = snprintf(path, size, "%s%s", mount, strcmp(group, "/") == 0 ? "" : group);
+	const size_t top_len = strlen(top);
+	if (strncmp(group, top, top_len) == 0 && (group[top_len] == '/' || group[top_len] == '\0'))
+		group += top_len;
+	int len = snprintf(path, size, "%s%s", directory, strcmp(group, "/") == 0 ? "" : group);
 	return len > 0 && (size_t)len < size;
 }
 
@@ -239,19 +320,41 @@ cgroup_can_kill_any_user(const struct cgroup *cgroup)
 struct cgroup *
 cgroup_new(const char *name)
 {
-	char path[PATH_MAX];
+	char path[PATH_MAX], top[PATH_MAX];
+	/* A mount that is read-only or hidden is a decision of the administrator, which a new mount would override. */
+	const int error = geteuid() == 0 && find_mount(path, top) == MOUNT_NONE ? mount_hierarchy() : 0;
 
-	if (!group_path(name, path, sizeof path) || mkdir(path, 0755) != 0)
-		return NULL;
-	struct cgroup *cgroup = cgroup_open(name);
-	if (!cgroup || !has_control(cgroup->fd, "cgroup.threads")) {
-		cgroup_free(cgroup);
-		rmdir(path);
+	if (error) {
+		snprintf(failure, sizeof failure,
+		    "no cgroup v2 is mounted, and mounting it at " OWN_MOUNT " failed (%s)", strerror(error));
 		return NULL;
 	}
-	enable_limits(path);
+	if (!group_path(name, path, sizeof path)) {
+		snprintf(failure, sizeof failure, "no cgroup v2 is mounted where the worker can access it");
+		return NULL;
+	}
+	struct cgroup *cgroup = mkdir(path, 0755) == 0 ? cgroup_open(name) : NULL;
+	if (!cgroup) {
+		*strrchr(path, '/') = '\0';
+		snprintf(failure, sizeof failure, "no cgroup can be created in %.200s (%s)", path, strerror(errno));
+		return NULL;
+	}
+	if (!has_control(cgroup->fd, "cgroup.threads")) {
+		snprintf(failure, sizeof failure, "no cgroup.threads (Linux 4.14)");
+		cgroup_free(cgroup);
+		return NULL;
+	}
+	/* On a system that does not use this hierarchy, enabling a controller would take it away from cgroup v1. */
+	if (strncmp(path, OWN_MOUNT "/", strlen(OWN_MOUNT "/")) != 0)
+		enable_limits(path);
 	cgroup->limits_processes = cgroup_has_controller(cgroup, "pids");
 	return cgroup;
+}
+
+const char *
+cgroup_failure(void)
+{
+	return failure;
 }
 
 /*

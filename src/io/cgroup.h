@@ -18,8 +18,13 @@ void cgroup_use_process(pid_t pid);
 /* Return the limits of our own group: whole CPUs (at least 1) and bytes of memory. 0 = unlimited. */
 uint64_t cgroup_cpus(void);
 uint64_t cgroup_memory(void);
-/* Creates the group name below our own. Returns NULL if cgroup v2 or delegation is not available. */
+/*
+ * Creates the group name below our own. If cgroup v2 is not mounted at all, root first mounts it, without controllers.
+ * Returns NULL on failure.
+ */
 struct cgroup *cgroup_new(const char *name);
+/* Returns a static phrase that explains why cgroup_new() has last failed. */
+const char *cgroup_failure(void);
 /*
  * Opens the group name below our own, which another process has created with cgroup_new(). Returns NULL if it does not
  * exist.

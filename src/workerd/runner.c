@@ -550,19 +550,27 @@ report_unenforced(struct runner *runner)
 {
 	const struct cgroup *cgroup = runner->attempts.host.cgroup;
 
-	if (!cgroup)
-		add_unenforced(runner,
-		    "no cgroup v2: an outage kills tasks instead of pausing them, and a process that evades "
-		    "tracking can outlive its task");
+	if (!cgroup) {
+		char *text = xasprintf("%s: an outage kills tasks instead of pausing them, %sand a process that evades "
+				       "tracking can outlive its task",
+		    runner->conf.without_cgroup ? "cgroups are disabled" : cgroup_failure(),
+		    geteuid() == 0 ? "sudo is blocked in tasks, " : "");
+
+		add_unenforced(runner, text);
+		free(text);
+	}
+	if (process_others_hidden())
+		add_unenforced(runner, "/proc hides the processes of other users: sudo is blocked in tasks");
 	if (cgroup && !cgroup_can_freeze(cgroup))
 		add_unenforced(runner, "no cgroup.freeze (Linux 5.2): an outage kills tasks instead of pausing them");
 	if (cgroup && !cgroup_can_kill_any_user(cgroup))
 		add_unenforced(runner,
 		    "no cgroup.kill (Linux 5.14), and the worker is not root: sudo is blocked in tasks");
 	if (!cgroup || !cgroup_has_controller(cgroup, "memory"))
-		add_unenforced(runner, "no memory controller: --mem does not limit a task as a whole");
+		add_unenforced(runner, "no memory controller is delegated: --mem does not limit a task as a whole");
 	if (!cgroup || !cgroup_has_controller(cgroup, "pids"))
-		add_unenforced(runner, "no pids controller: processes are limited only per user, not per task");
+		add_unenforced(runner,
+		    "no pids controller is delegated: processes are limited only per user, not per task");
 	if (runner->conf.logind_failure)
 		add_unenforced(runner,
 		    arena_printf(&runner->arena, "cannot hide logind (%s): su leaves the task's cgroup",
@@ -597,9 +605,6 @@ runner_new(struct event_base *base, const struct runner_conf *conf)
 	bool known = process_boot_id(runner->boot);
 	if (!known && errno == ENXIO)
 		log_error("runner: /proc belongs to another PID namespace; mount it again (mount -t proc proc /proc)");
-	if (process_others_hidden())
-		log_info("runner: /proc hides the processes of other users: in tasks, set-user-ID programs run as this "
-			 "user");
 	if (!process_can_mark())
 		log_error("runner: the hard limit of file locks (ulimit -H -x) must be unlimited, because the worker "
 			  "uses it to identify task processes");
