@@ -4,11 +4,17 @@
  */
 #include "io/loop.h"
 
+#include <errno.h>
 #include <event2/event.h>
+#include <setjmp.h>
 #include <signal.h>
 #include <stdlib.h>
+#include <sys/eventfd.h>
+#include <unistd.h>
 
 #include "core/util/alloc.h"
+
+#define LOOP_DESCRIPTORS 4 /* libevent opens an epoll instance, a timer and a pipe for signals */
 
 /* A callback registered by loop_signal() or loop_readable(). loop_free() releases it. */
 static struct watcher {
@@ -21,11 +27,12 @@ static struct watcher {
 } * watchers;
 
 static void (*log_callback)(bool fatal, const char *text);
+static _Thread_local jmp_buf *recovery; /* set while this thread is in create_base() */
 
 static void
 on_libevent_log(int severity, const char *text)
 {
-	log_callback(severity == EVENT_LOG_ERR, text);
+	log_callback(severity == EVENT_LOG_ERR && !recovery, text);
 }
 
 void
@@ -35,16 +42,61 @@ loop_set_log_callback(void (*on_message)(bool fatal, const char *text))
 	event_set_log_callback(on_libevent_log);
 }
 
+/* Returns false with errno unless the descriptors of a loop can be opened now. */
+static bool
+has_free_descriptors(void)
+{
+	int fds[LOOP_DESCRIPTORS], count = 0;
+
+	while (count < LOOP_DESCRIPTORS && (fds[count] = eventfd(0, EFD_CLOEXEC)) >= 0)
+		count++;
+	for (int i = 0; i < count; i++)
+		close(fds[i]);
+	return count == LOOP_DESCRIPTORS;
+}
+
+static void
+on_libevent_fatal(int code)
+{
+	(void)code;
+	if (recovery)
+		longjmp(*recovery, 1);
+	abort();
+}
+
+/*
+ * libevent exits the process if it cannot create its pipe for signals. Jumping out of it leaks the unfinished loop, so
+ * this is only the last resort, for when another thread takes the descriptors that has_free_descriptors() has found.
+ */
+static struct event_base *
+create_base(const struct event_config *config)
+{
+	struct event_base *volatile base = NULL;
+	jmp_buf here;
+
+	recovery = &here;
+	event_set_fatal_callback(on_libevent_fatal);
+	if (setjmp(here) == 0)
+		base = event_base_new_with_config(config);
+	else
+		errno = EMFILE;
+	event_set_fatal_callback(NULL);
+	recovery = NULL;
+	return base;
+}
+
 struct event_base *
 loop_new(void)
 {
+	if (!has_free_descriptors())
+		return NULL;
 	/* Disable the time cache and use the precise clock, so that no timer fires early. */
 	struct event_config *config = event_config_new();
 	struct event_base *base = NULL;
 
 	if (config && event_config_set_flag(config, EVENT_BASE_FLAG_NO_CACHE_TIME) == 0 &&
 	    event_config_set_flag(config, EVENT_BASE_FLAG_PRECISE_TIMER) == 0)
-		base = event_base_new_with_config(config);
+		base = create_base(config);
 	if (config)
 		event_config_free(config);
 	return base;

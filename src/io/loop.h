@@ -14,7 +14,7 @@ struct event_base; /* libevent's event loop */
  * when the callback returns.
  */
 void loop_set_log_callback(void (*on_message)(bool fatal, const char *text));
-/* Creates an event loop with precise timers. Returns NULL on failure. */
+/* Creates an event loop with precise timers. Returns NULL with errno on failure. Call it from one thread only. */
 struct event_base *loop_new(void);
 void loop_free(struct event_base *base);
 /* Runs the loop until loop_stop(). Returns 0, or -1 on a system error. */
