@@ -34,6 +34,7 @@ struct worker_conf {
 	const char *name;                 /* worker name; copied, like all strings in this struct */
 	struct process_id process;        /* the coordinator process */
 	int slots;                        /* > 0; a running task takes one slot, unless it asks for another amount */
+	int tasks_max;                    /* limit on running tasks, however small their share of a slot is; 0 = none */
 	const struct resource *resources; /* other resources; at most RESOURCES_MAX, with unique names */
 	int resource_count;
 	struct labels labels;

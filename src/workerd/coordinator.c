@@ -16,6 +16,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 #include <sys/socket.h>
 #include <unistd.h>
 
@@ -67,6 +68,12 @@
 #define FLUSH_MS 5000    /* timeout for sending to the runner, which normally reads within microseconds */
 #define SWEEP_PAUSE_MS 5 /* interval between scans for the processes of an earlier incarnation */
 #define SWEEP_WARN_PASSES 200
+/*
+ * The descriptors that the runner needs. A task has up to 17 for its I/O thread, pipes and files, and a few more while
+ * it starts or stops. The runner itself has about 30, and more while it checks directories or restarts a helper.
+ */
+#define DESCRIPTORS_PER_TASK 20
+#define DESCRIPTORS_RESERVED 64
 
 struct coordinator {
 	struct driver driver;           /* feeds events to the state machine and executes its plans */
@@ -85,6 +92,8 @@ struct coordinator {
 	char boot[BOOT_ID_SIZE];
 	char inc[INC_MAX + 1]; /* the runner's incarnation; "" = not yet known */
 	pid_t runner;
+	int slots;         /* the configured number, or fewer if the runner lacks descriptors */
+	int tasks_max;     /* the number of tasks for which the runner has descriptors; 0 = not yet known */
 	bool address_sent; /* MSG_ATTACH was sent again, with the local address of the ZooKeeper connection */
 	/*
 	 * connected: a ZooKeeper session is connected. fresh_due: the state machine has not received the EV_CONNECTED
@@ -621,7 +630,7 @@ collect_metrics(const struct coordinator *c, struct snapshot *snapshot)
 	metrics_value(metrics, METRIC_WORKER_UP, view.registered);
 	metrics_value(metrics, METRIC_WORKER_DRAINING, view.draining);
 	metrics_value(metrics, METRIC_WORKER_UNHEALTHY, view.unhealthy_reason || view.disk_full);
-	metrics_value(metrics, METRIC_WORKER_SLOTS, worker_options.slots);
+	metrics_value(metrics, METRIC_WORKER_SLOTS, c->slots);
 	metrics_value(metrics, METRIC_WORKER_USED, view.running);
 	metrics_histogram(metrics, METRIC_WAIT, &view.wait, NULL);
 	metrics_value(metrics, METRIC_DISK_FREE, (double)c->disk.free_bytes);
@@ -741,7 +750,8 @@ create_worker(struct coordinator *c, const struct message *hello)
 	struct process process = { 0 };
 	struct worker_conf conf = {
 		.name = c->name,
-		.slots = options->slots,
+		.slots = c->slots,
+		.tasks_max = c->tasks_max,
 		.resources = options->capacity.resources,
 		.resource_count = options->capacity.resource_count,
 		.labels = options->capacity.labels,
@@ -834,6 +844,21 @@ restrict_to_key(const struct coordinator *c, struct ev_queues *queues)
 	queues->users = only[0] ? user : NULL;
 }
 
+/* Offers no more than the runner can run with its descriptors. */
+static void
+limit_slots(struct coordinator *c, int open_files_max)
+{
+	c->tasks_max = MAX(1, (open_files_max - DESCRIPTORS_RESERVED) / DESCRIPTORS_PER_TASK);
+	const int needed = DESCRIPTORS_RESERVED + c->slots * DESCRIPTORS_PER_TASK;
+
+	if (open_files_max >= needed)
+		return;
+	log_warning("worker %s: offering %d of %d slots, because the runner is limited to %d file descriptors; raise "
+		    "its limit on open files (ulimit -n, LimitNOFILE) to %d",
+	    c->name, c->tasks_max, c->slots, open_files_max, needed);
+	c->slots = c->tasks_max;
+}
+
 static void
 handle_hello(struct coordinator *c, const struct message *message)
 {
@@ -848,6 +873,8 @@ handle_hello(struct coordinator *c, const struct message *message)
 	}
 	c->runner = (pid_t)message->hello.process.pid;
 	c->disk = message->hello.disk;
+	if (!c->tasks_max)
+		limit_slots(c, message->hello.open_files_max);
 	/*
 	 * Use the runner's boot id. Both processes always run in the same boot, but some sandboxes show the machine's
 	 * boot id to one of them and the container's to the other.
@@ -1141,6 +1168,7 @@ coordinator_run(int fd)
 		    errno == ENOENT ? "no such user; create it with useradd -r " WORKER_USER : strerror(errno));
 	snprintf(c->name, sizeof c->name, "%s", worker_options.name);
 	c->drain_deadline_ms = worker_options.drain_deadline_ms;
+	c->slots = worker_options.slots;
 	if (!open_all(c, fd)) {
 		log_error("worker: cannot start the coordinator: out of system resources; check the limits on open "
 			  "files and memory");

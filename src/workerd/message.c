@@ -300,6 +300,7 @@ walk_hello(struct walk *walk, struct message *message)
 	walk_string(walk, &message->hello.unenforced);
 	FIELD(walk, message->hello.disk.free_bytes);
 	FIELD(walk, message->hello.disk.total_bytes);
+	FIELD(walk, message->hello.open_files_max);
 	FIELD(walk, message->hello.gpus);
 	walk_string(walk, &message->hello.given_gpus);
 	walk_flag(walk, &message->hello.stopping);

@@ -104,6 +104,7 @@ struct message {
 			const char *log_token;  /* the seed for trust_output_secret() */
 			const char *unenforced; /* describes the limits that this machine cannot enforce */
 			struct disk_space disk; /* space for task output, as in MSG_DISK_FREE */
+			int open_files_max;     /* the runner's limit on descriptors */
 			int gpus;               /* number of GPUs detected by gpus_count() */
 			const char *given_gpus; /* the result of gpus_given() */
 			bool stopping;          /* a stop was requested before this coordinator attached */

@@ -25,6 +25,7 @@
 #include "io/channel.h"
 #include "io/clock.h"
 #include "io/process.h"
+#include "io/self.h"
 #include "io/spawn.h"
 #include "workerd/attempt_outcome.h"
 #include "workerd/attempts.h"
@@ -40,7 +41,8 @@ struct runner {
 	char inc[INC_MAX + 1];
 	char boot[BOOT_ID_SIZE];
 	uint64_t start;
-	uint32_t r; /* the highest number with which a coordinator has registered this worker in ZooKeeper */
+	int open_files_max; /* as raised by spawn_init() */
+	uint32_t r;         /* the highest number with which a coordinator has registered this worker in ZooKeeper */
 	struct attempts attempts; /* also holds the lease, in host.lease */
 	struct alarm *lease_alarm;
 	char unenforced[800];    /* describes the limits that this machine cannot enforce; "" = none */
@@ -172,6 +174,7 @@ send_hello(struct runner *runner, const char *address)
 		    .log_token = conf->log_token,
 		    .unenforced = runner->unenforced[0] ? runner->unenforced : NULL,
 		    .disk = runner->disk,
+		    .open_files_max = runner->open_files_max,
 		    .gpus = gpus,
 		    .given_gpus = gpus_given(&arena, gpus),
 		    .stopping = runner->stopping,
@@ -614,6 +617,7 @@ runner_new(struct event_base *base, const struct runner_conf *conf)
 		return NULL;
 	}
 	runner->start = self.start;
+	runner->open_files_max = self_max_open_files();
 	snprintf(group, sizeof group, "zkq-%s", runner->inc);
 	if (!conf->without_cgroup)
 		runner->attempts.host.cgroup = cgroup_new(group);

@@ -199,10 +199,20 @@ grant_new(struct worker *worker, struct claim *claim, const struct need *need)
 	claim->grant = xcalloc(1, sizeof *claim->grant);
 	claim->grant->need = *need;
 	worker->capacity.taken.slots += need->slots;
+	worker->capacity.tasks += need->slots > 0;
 	/* Attempts from before a restart of the coordinator may use more kinds of resources than the table holds. */
 	if (!need_take(need, &worker->capacity.taken.resources))
 		out_of_memory();
 	return claim->grant;
+}
+
+bool
+capacity_is_full(const struct worker *worker)
+{
+	const struct capacity *capacity = &worker->capacity;
+
+	return capacity->taken.slots >= (int64_t)worker->self.slots * UNIT ||
+	    (capacity->tasks_max && capacity->tasks >= capacity->tasks_max);
 }
 
 void
@@ -246,6 +256,7 @@ capacity_release(struct worker *worker, struct claim *claim)
 	if (!grant)
 		return;
 	worker->capacity.taken.slots -= grant->need.slots;
+	worker->capacity.tasks -= grant->need.slots > 0;
 	assert(worker->capacity.taken.slots >= 0);
 	need_release(&grant->need, &worker->capacity.taken.resources);
 	for (int i = 0; i < grant->need.resources.count; i++) {

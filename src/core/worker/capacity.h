@@ -20,13 +20,16 @@ struct stock {
 };
 
 struct capacity {
-	struct need taken; /* the slots and resources that are granted to claims */
+	struct need taken;    /* the slots and resources that are granted to claims */
+	int tasks, tasks_max; /* claims that are granted any part of a slot, and their limit; 0 = none */
 	struct stock stocks[RESOURCES_MAX];
 	int stock_count;
 };
 
 void capacity_init(struct worker *worker, const struct worker_conf *conf);
 void capacity_clear(struct worker *worker);
+/* Returns whether all slots are taken, or the worker runs as many tasks as it can. */
+bool capacity_is_full(const struct worker *worker);
 /* Returns whether need would fit on the worker if it were idle. */
 bool capacity_suffices(const struct worker *worker, const struct need *need);
 /* Returns whether need fits in addition to taken, which is worker->capacity.taken plus any reservations. */

@@ -47,12 +47,6 @@ report_is_streaming(const struct worker *worker)
 	return worker->report.successes >= STREAM_MIN && worker->report.run_seconds_mean < TINY_TASK_SECONDS;
 }
 
-static bool
-is_full(const struct worker *worker)
-{
-	return worker->capacity.taken.slots >= (int64_t)worker->self.slots * UNIT;
-}
-
 /*
  * Returns the mean run time of tasks. While long tasks occupy all slots, the mean does not predict the next free slot,
  * so it is raised to at least PREFETCH_WORK_MS.
@@ -61,7 +55,7 @@ static double
 expected_run_seconds(const struct worker *worker)
 {
 	const double mean = worker->report.run_seconds_mean, least = PREFETCH_WORK_MS / 1000.0;
-	const bool stalled = is_full(worker) && worker->now_ms >= worker->report.started_ms + PREFETCH_WORK_MS;
+	const bool stalled = capacity_is_full(worker) && worker->now_ms >= worker->report.started_ms + PREFETCH_WORK_MS;
 
 	return stalled && mean > 0 && mean < least ? least : mean;
 }
@@ -301,7 +295,7 @@ report_due(struct worker *worker)
 	 */
 	if (renew_due_ms(worker) == NEVER && step_due(worker, reported->at_ms + IDLE_PAUSE_MS))
 		return true;
-	if (now.prefetch && is_full(worker))
+	if (now.prefetch && capacity_is_full(worker))
 		plan_wake(worker->plan, worker->report.started_ms + PREFETCH_WORK_MS); /* see expected_run_seconds() */
 	if (worker->starting.late_ms && !report_servers_ms(worker))
 		return true;

@@ -249,7 +249,7 @@ start_drive(struct worker *worker)
 		return;
 	worker->starting.round++;
 	while (worker->claims.in_state[CLAIM_READY] && taken.slots < (int64_t)worker->self.slots * UNIT &&
-	    health_may_start(worker) && (claim = next_start(worker, &from))) {
+	    !capacity_is_full(worker) && health_may_start(worker) && (claim = next_start(worker, &from))) {
 		const struct need *need = need_of(claim);
 
 		if (may_be_late(worker, claim)) {

@@ -32,6 +32,7 @@ init_worker(struct worker *worker, const struct worker_conf *conf)
 	self->labels = conf->labels;
 	self->weight = conf->weight;
 	capacity_init(worker, conf);
+	worker->capacity.tasks_max = conf->tasks_max;
 	if (conf->queues)
 		register_queues(worker, conf->queues, conf->queue_count, NULL, NULL, NULL);
 	worker_set_keys(worker, conf->keys);
