@@ -11,8 +11,13 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
+#include <unistd.h>
 
+#include "io/clock.h"
 #include "io/directory.h"
+
+#define CPU_INTERVAL_MIN_MS 1000 /* the kernel counts in ticks of 10 ms, so a shorter interval gives mostly noise */
 
 static uint64_t
 meminfo(const char *text, const char *field)
@@ -41,21 +46,27 @@ read_ticks(unsigned long long *all, unsigned long long *idle)
 	return true;
 }
 
+/* Returns the busy fraction of all CPUs in the last completed interval, or -1 if there is none yet. */
 static double
-cpu_busy(void)
+measure_cpu(void)
 {
 	static unsigned long long all_before, idle_before;
+	static int64_t next_ms;
+	static double busy = -1;
 	unsigned long long all, idle;
-	double busy = -1;
 
-	if (!read_ticks(&all, &idle))
-		return -1;
-	/* The kernel's idle count (through iowait) can decrease slightly between reads. */
-	if (all_before && all > all_before)
-		busy = idle < idle_before ? 1 : 1 - (double)(idle - idle_before) / (double)(all - all_before);
+	if (clock_boot_ms() < next_ms || !read_ticks(&all, &idle))
+		return busy;
+	if (all_before && all > all_before) {
+		/* The kernel's idle count (through iowait) can decrease slightly between reads. */
+		const double idle_ticks = idle > idle_before ? (double)(idle - idle_before) : 0;
+
+		busy = MAX(0, 1 - idle_ticks / (double)(all - all_before));
+	}
 	all_before = all;
 	idle_before = idle;
-	return busy < 0 && busy > -1 ? 0 : busy;
+	next_ms = clock_boot_ms() + CPU_INTERVAL_MIN_MS;
+	return busy;
 }
 
 void
@@ -65,11 +76,16 @@ machine_load(struct machine_load *load)
 
 	memset(load, 0, sizeof *load);
 	load->load1 = load->run_queue = -1;
-	load->cpu_busy = cpu_busy();
+	load->cpu_busy = measure_cpu();
 	if (directory_read(AT_FDCWD, "/proc/loadavg", text, sizeof text) > 0) {
 		load->load1 = strtod(text, NULL);
 		if (sscanf(text, "%*s %*s %*s %d/", &load->run_queue) == 1 && load->run_queue > 0)
 			load->run_queue--;
+	}
+	if (load->cpu_busy < 0 && load->load1 >= 0) {
+		const long cpus = sysconf(_SC_NPROCESSORS_ONLN);
+
+		load->cpu_busy = MIN(1, load->load1 / (double)MAX(1, cpus));
 	}
 	if (directory_read(AT_FDCWD, "/proc/meminfo", text, sizeof text) > 0) {
 		load->mem_total_bytes = meminfo(text, "MemTotal:");

@@ -27,6 +27,7 @@ UNIT_TESTS = \
 	%D%/test_log_cleanup \
 	%D%/test_log_server \
 	%D%/test_loop \
+	%D%/test_machine \
 	%D%/test_mailbox \
 	%D%/test_message \
 	%D%/test_metrics \
