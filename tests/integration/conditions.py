@@ -48,23 +48,29 @@ def use_private_mounts():
     subprocess.run(["mount", "--make-rprivate", "/"], check=True)
 
 
-def can_create_cgroup():
-    """Returns whether this process can create a version 2 cgroup below its own."""
+def cgroup_mounts():
+    """Returns the directories at which cgroup2 is mounted."""
     with open("/proc/mounts", encoding="utf-8") as file:
-        mounts = [fields[1] for fields in map(str.split, file) if fields[2] == "cgroup2"]
+        return [fields[1] for fields in map(str.split, file) if fields[2] == "cgroup2"]
+
+
+def can_create_cgroup(control="cgroup.procs"):
+    """Returns whether this process can create a version 2 cgroup below its own, and that has this control file."""
     with open("/proc/self/cgroup", encoding="utf-8") as file:
         own = [line[3:].strip() for line in file if line.startswith("0::")]
     try:
-        os.rmdir(tempfile.mkdtemp(prefix="zkq-probe-", dir=mounts[0] + own[0]))
+        group = tempfile.mkdtemp(prefix="zkq-probe-", dir=cgroup_mounts()[0] + own[0])
     except (IndexError, OSError):
         return False
-    return True
+    has_control = control in os.listdir(group) and control not in os.environ.get("ZKQ_TEST_HIDDEN_FILES", "")
+    os.rmdir(group)
+    return has_control
 
 
 def require_pausing():
     """Skips the test unless a worker that this process starts can pause its tasks."""
-    if not can_create_cgroup():
-        raise unittest.SkipTest("needs permission to create cgroups (version 2)")
+    if not can_create_cgroup("cgroup.freeze"):
+        raise unittest.SkipTest("needs permission to create cgroups (version 2), and cgroup.freeze")
 
 
 def require_other_users(uid):

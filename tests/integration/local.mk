@@ -56,6 +56,7 @@ EXTRA_DIST += \
 	%D%/gpus.py \
 	%D%/guarantees.py \
 	%D%/guest.py \
+	%D%/hide_files.c \
 	%D%/history.py \
 	%D%/holds.py \
 	%D%/hooks.py \
@@ -66,6 +67,7 @@ EXTRA_DIST += \
 	%D%/httpspec.py \
 	%D%/images.py \
 	%D%/jobids.py \
+	%D%/kernel.py \
 	%D%/keys.py \
 	%D%/kills.py \
 	%D%/knownfailures.py \
@@ -77,6 +79,7 @@ EXTRA_DIST += \
 	%D%/matrix.py \
 	%D%/monitoring.py \
 	%D%/notify.py \
+	%D%/oldkernel.py \
 	%D%/orphans.py \
 	%D%/outage.py \
 	%D%/packages.py \

@@ -99,7 +99,7 @@ class Outage(unittest.TestCase):
     def test_long_outage_of_three_servers(self):
         """With the default timeouts, a task survives as its first attempt, although its time limit is shorter than the outage."""
         result = self.outage(3, MINUTES_S, "--time-limit=%ds" % (MINUTES_S - 60), session_s=10, lost_after_s=30)
-        if conditions.can_create_cgroup():
+        if conditions.can_create_cgroup("cgroup.freeze"):
             self.assertEqual(result["attempt"], 1)
             self.assertGreater(result["paused_seconds"], MINUTES_S - 30)
             self.assertLess(result["run_seconds"], MINUTES_S - 60)
