@@ -13,6 +13,7 @@
 #include "codec/wire.h"
 #include "core/util/alloc.h"
 #include "lib/handle/cache.h"
+#include "lib/handle/error.h"
 #include "zk/request.h"
 
 /* The delay before a request is sent again on a connection that appears to work. */
@@ -398,6 +399,42 @@ call_await(struct zkq_call *call)
 	enum rc ignored;
 
 	return call_result(call, &ignored);
+}
+
+int
+call_await_optional(struct zkq_call *call, const struct zk_reply *reply)
+{
+	const int error = call_await(call);
+
+	return error != ZKQ_OK || reply->rc == RC_NONODE ? error : error_of_rc(reply->rc);
+}
+
+const struct zk_reply **
+call_get_children(struct zkq_call *call, const struct zk_reply *listing, enum node_kind child, enum record_kind kind)
+{
+	const struct zk_reply **replies =
+	    arena_alloc(&call->arena, ((size_t)listing->child_count + 1) * sizeof *replies);
+	int count = 0;
+
+	EACH_CHILD (node, listing, child)
+		replies[count++] = call_get(call, *node, kind);
+	return replies;
+}
+
+int
+count_children(const struct zk_reply *listing, enum node_kind kind)
+{
+	int count = 0;
+
+	EACH_CHILD (child, listing, kind)
+		count++;
+	return count;
+}
+
+bool
+has_record(const struct zk_reply *reply)
+{
+	return reply->rc == RC_OK && !reply->bad;
 }
 
 void

@@ -23,6 +23,20 @@ const struct zk_reply *call_list(struct zkq_call *call, struct node node);
 const struct zk_reply *call_exists(struct zkq_call *call, struct node node);
 /* Sends the requests of call->plan, and blocks until all have a reply. The plan is empty afterwards. */
 int call_await(struct zkq_call *call);
+/* Like call_await(), but also returns the error of one reply. It is not an error if that znode is missing. */
+int call_await_optional(struct zkq_call *call, const struct zk_reply *reply);
+/* Calls call_get() for the children of one kind in a listing. Returns the replies as an array that ends with NULL. */
+const struct zk_reply **call_get_children(struct zkq_call *call, const struct zk_reply *listing, enum node_kind child,
+    enum record_kind kind);
+int count_children(const struct zk_reply *listing, enum node_kind kind);
+/* Returns whether a read has delivered a valid record. */
+bool has_record(const struct zk_reply *reply);
+
+/* Loops over the children of one kind. A listing that has failed has none. */
+#define EACH_CHILD(child, listing, wanted) \
+	for (const struct node *child = (listing)->children; \
+	     child && child < (listing)->children + (listing)->child_count; child++) \
+		if (child->kind == (wanted))
 
 /*
  * The reply has the tag and arg of its request, and is valid until the function returns. Its rc is never RC_NOTSENT.

@@ -2,16 +2,14 @@
 /* history.c: the method cluster.history. */
 #include "config.h"
 
-#include "lib/methods/cluster/history.h"
-
 #include <string.h>
 
+#include "lib/handle/method.h"
 #include "lib/handle/snapshot.h"
 
 #define MINUTE_MS 60000
 
 struct history_reader {
-	struct zkq_call *call;
 	const char *queue; /* NULL = all */
 	int64_t since_ms;  /* the start of the first step that is wanted */
 	int64_t open_ms;   /* the start of the unfinished step; 0 = unknown */
@@ -24,7 +22,7 @@ struct history_reader {
 	json_t *open;
 	int64_t created_ms;    /* when the tree was created; a rate does not cover the time before that */
 	int64_t rate_since_ms; /* the start of the time that previous covers */
-	int error;
+	bool denied;
 };
 
 static bool
@@ -112,36 +110,52 @@ take_totals(struct history_reader *reader, const struct zk_reply *reply)
 		add_open(reader, totals.queues[i].queue, -totals.queues[i].done, -totals.queues[i].failed);
 }
 
+/* Takes the record of an hour, or the report of a worker. */
 static void
-on_reply(void *context, const struct zk_reply *reply)
+on_record(void *context, const struct zk_reply *reply)
 {
 	struct history_reader *reader = context;
 	const struct record *record = &reply->record;
 
-	if (reply->rc == RC_NOAUTH)
-		reader->error = ZKQ_ENOAUTH;
-	if (reply->rc == RC_NONODE && !reader->error && reply->kind == REQ_EXISTS)
-		reader->error = reply->node.kind == NODE_ROOT ? ZKQ_ENOTREE : ZKQ_ENOQUEUE;
-	if (reply->rc != RC_OK)
+	reader->denied |= reply->rc == RC_NOAUTH;
+	if (!has_record(reply))
 		return;
-	for (int i = 0; i < reply->child_count; i++) {
-		const struct node *child = &reply->children[i];
-
-		if (child->kind == NODE_ASSIGNMENT)
-			plan_get(&reader->call->plan, 0, 0, *child, REC_REPORT, false);
-		else if (child->kind == NODE_HOUR && child->hour >= reader->since_ms / HOUR_MS)
-			plan_get(&reader->call->plan, 0, 0, *child, REC_HISTORY, false);
-	}
-	if (reply->kind == REQ_GET && reply->node.kind == NODE_HISTORY)
-		take_totals(reader, reply);
-	for (int i = 0; reply->node.kind == NODE_HOUR && !reply->bad && i < record->history.step_count; i++)
+	for (int i = 0; record->kind == REC_HISTORY && i < record->history.step_count; i++)
 		take_step(reader, &record->history.steps[i]);
-	for (int i = 0; reply->node.kind == NODE_ASSIGNMENT && !reply->bad && i < record->report.counts_count; i++) {
+	for (int i = 0; record->kind == REC_REPORT && i < record->report.counts_count; i++) {
 		const struct queue_count *count = &record->report.counts[i];
 
 		add_open(reader, count->queue, history_add(0, count->done),
 		    history_add(0, count->failed - count->cancelled));
 	}
+}
+
+static int
+read_history(struct zkq_call *call, struct history_reader *reader)
+{
+	const struct zk_reply *root = call_exists(call, node_plain(NODE_ROOT));
+	const struct zk_reply *queue =
+	    reader->queue ? call_exists(call, node_of_queue(NODE_QUEUE, reader->queue)) : root;
+	const struct zk_reply *totals = call_get(call, node_plain(NODE_HISTORY), REC_HISTORY);
+	const struct zk_reply *hours = call_list(call, node_plain(NODE_HISTORY));
+	const struct zk_reply *workers = call_list(call, node_plain(NODE_ASSIGN));
+	int error = call_await(call);
+
+	if (error != ZKQ_OK)
+		return error;
+	if (queue->rc == RC_NOAUTH || totals->rc == RC_NOAUTH || workers->rc == RC_NOAUTH)
+		return ZKQ_ENOAUTH;
+	if (queue->rc == RC_NONODE)
+		return root->rc == RC_NONODE ? ZKQ_ENOTREE : ZKQ_ENOQUEUE;
+	if (totals->rc == RC_OK)
+		take_totals(reader, totals);
+	EACH_CHILD (child, hours, NODE_HOUR)
+		if (child->hour >= reader->since_ms / HOUR_MS)
+			plan_get(&call->plan, 0, 0, *child, REC_HISTORY, false);
+	EACH_CHILD (child, workers, NODE_ASSIGNMENT)
+		plan_get(&call->plan, 0, 0, *child, REC_REPORT, false);
+	error = call_read(call, on_record, reader);
+	return error == ZKQ_OK && reader->denied ? ZKQ_ENOAUTH : error;
 }
 
 /* Returns the unfinished step, and adds it to the sums of the queues. */
@@ -204,12 +218,11 @@ describe_steps(struct history_reader *reader, int64_t now_ms, json_t *reply)
 	put_ms(reply, "step_seconds", HISTORY_STEP_MS);
 }
 
-int
-history_describe(struct zkq_call *call, const char *queue, int64_t period_ms, json_t *reply)
+static int
+describe_history(struct zkq_call *call, const char *queue, int64_t period_ms, json_t *reply)
 {
 	const int64_t now_ms = ensemble_clock_now(call->handle), since_ms = now_ms - period_ms;
-	struct history_reader reader = { .call = call,
-		.queue = queue,
+	struct history_reader reader = { .queue = queue,
 		.since_ms = since_ms - since_ms % HISTORY_STEP_MS,
 		.steps = json_array(),
 		.queues = put_value(reply, "queues", json_object()),
@@ -219,22 +232,12 @@ history_describe(struct zkq_call *call, const char *queue, int64_t period_ms, js
 	/* The servers' clock may be ahead of this one. */
 	for (int64_t start_ms = reader.since_ms; start_ms < now_ms + HOUR_MS; start_ms += HISTORY_STEP_MS)
 		add_value(reader.steps, json_null());
-	plan_exists(&call->plan, 0, 0, node_plain(NODE_ROOT), false);
-	if (queue)
-		plan_exists(&call->plan, 0, 0, node_of_queue(NODE_QUEUE, queue), false);
-	plan_get(&call->plan, 0, 0, node_plain(NODE_HISTORY), REC_HISTORY, false);
-	int error = call_read(call, on_reply, &reader);
-
-	if (error == ZKQ_OK) {
-		plan_list(&call->plan, 0, 0, node_plain(NODE_HISTORY), false);
-		plan_list(&call->plan, 0, 0, node_plain(NODE_ASSIGN), false);
-		error = call_read(call, on_reply, &reader);
-	}
+	const int error = read_history(call, &reader);
 	describe_steps(&reader, now_ms, reply);
 	json_decref(reader.steps);
 	json_decref(reader.previous);
 	json_decref(reader.open);
-	return error != ZKQ_OK ? error : reader.error;
+	return error;
 }
 
 static int
@@ -245,7 +248,7 @@ run_history(struct zkq_call *call, const json_t *request)
 	int error = call->paced ? ZKQ_OK : tree_snapshot_reserve(call, &turn);
 
 	if (error == ZKQ_OK)
-		error = history_describe(call, get_string(request, "queue"),
+		error = describe_history(call, get_string(request, "queue"),
 		    get_ms(request, "period_seconds", 24 * HOUR_MS), call->reply);
 	tree_snapshot_free(&turn);
 	return error;

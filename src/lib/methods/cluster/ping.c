@@ -23,24 +23,8 @@ set_not_ready(json_t *reply, const char *reason, const char *message)
 	put_format(reply, "message", "%s", message);
 }
 
-struct ping {
-	bool tree, denied;
-	int queues;
-};
-
 static void
-on_reply(void *context, const struct zk_reply *reply)
-{
-	struct ping *ping = context;
-
-	ping->denied |= reply->rc == RC_NOAUTH;
-	ping->tree |= reply->rc == RC_OK && reply->kind == REQ_EXISTS;
-	if (reply->rc == RC_OK && reply->kind == REQ_LIST)
-		ping->queues = reply->child_count;
-}
-
-static void
-describe_cluster(struct zkq_call *call, const struct ping *ping, const json_t *dispatchers)
+describe_cluster(struct zkq_call *call, bool has_tree, int queues, const json_t *dispatchers)
 {
 	static const char *const stale[] = { "reason", "message", "leader_host", "candidate_since" };
 	const json_t *leader = json_array_get(dispatchers, 0);
@@ -53,17 +37,17 @@ describe_cluster(struct zkq_call *call, const struct ping *ping, const json_t *d
 	put_string_or_null(reply, "server",
 	    zk_server(link_zk(call->handle->link), server, sizeof server) ? server : NULL);
 	put_ms(reply, "session_timeout_seconds", call->handle->session_timeout_ms);
-	put_bool(reply, "tree", ping->tree);
-	put_int(reply, "queues", ping->queues);
+	put_bool(reply, "tree", has_tree);
+	put_int(reply, "queues", queues);
 	put_int(reply, "candidates", (int64_t)json_array_size(dispatchers));
 	put_string_or_null(reply, "leader", get_string(leader, "name"));
 	put_string(reply, "leader_host", get_string(leader, "host"));
 	put_string(reply, "candidate_since", get_string(leader, "since"));
-	if (!ping->tree)
+	if (!has_tree)
 		set_not_ready(reply, "NoTree", "there is no zkq tree; create it with 'zkq admin init'");
 	else if (!leader)
 		set_not_ready(reply, "NoLeader", "no dispatcher is the leader; start zkq-dispatcher");
-	else if (!ping->queues)
+	else if (!queues)
 		set_not_ready(reply, "NoQueue",
 		    "there is no queue yet; the leader creates the first one, and 'zkq queue create' adds others");
 }
@@ -72,22 +56,23 @@ static int
 ping_once(struct zkq_call *call)
 {
 	const double sent_ms = loop_precise_ms();
-	struct ping ping = { 0 };
 	json_t *dispatchers;
 
 	/* The sync goes to the leader of the ensemble and back. */
 	plan_sync(&call->plan, 0, 0, node_plain(NODE_ROOT));
-	plan_exists(&call->plan, 0, 0, node_plain(NODE_ROOT), false);
-	plan_list(&call->plan, 0, 0, node_plain(NODE_QUEUES), false);
-	int error = call_read(call, on_reply, &ping);
-	if (error != ZKQ_OK || ping.denied)
-		return error != ZKQ_OK ? error : ZKQ_ENOAUTH;
+	const struct zk_reply *root = call_exists(call, node_plain(NODE_ROOT));
+	const struct zk_reply *queues = call_list(call, node_plain(NODE_QUEUES));
+	int error = call_await(call);
+	if (error != ZKQ_OK)
+		return error;
+	if (root->rc == RC_NOAUTH || queues->rc == RC_NOAUTH)
+		return ZKQ_ENOAUTH;
 	put_real(call->reply, "round_trip_ms", loop_precise_ms() - sent_ms);
 	error = describe_dispatchers(call, &dispatchers);
 	if (error == ZKQ_ENOTREE)
 		error = ZKQ_OK;
 	if (error == ZKQ_OK)
-		describe_cluster(call, &ping, dispatchers);
+		describe_cluster(call, root->rc == RC_OK, queues->child_count, dispatchers);
 	json_decref(dispatchers);
 	return error;
 }
@@ -103,6 +88,8 @@ wait_until_ready(struct zkq_call *call, int64_t wait_ms)
 	const char *reported = "";
 
 	for (;;) {
+		const struct arena_mark mark = arena_mark(&call->arena);
+
 		call_set_timeout(call, end_ms > link_now_ms() ? end_ms - link_now_ms() : 0);
 		int error = call->handle->connected ? ping_once(call) : ZKQ_EUNREACHABLE;
 		if (error != ZKQ_OK && error != ZKQ_EUNREACHABLE && error != ZKQ_ETIMEOUT)
@@ -113,12 +100,12 @@ wait_until_ready(struct zkq_call *call, int64_t wait_ms)
 		 */
 		if (error == ZKQ_EUNREACHABLE || !json_object_get(call->reply, "ready"))
 			set_not_ready(call->reply, zkq_error_code(error), call_connection_state(call));
+		arena_release(&call->arena, mark);
 		if (get_bool(call->reply, "ready") || link_now_ms() >= end_ms)
 			return ZKQ_OK;
 		if (link_now_ms() - began_ms >= QUIET_MS && !has_string(call->reply, "message", reported)) {
 			reported = arena_string(&call->arena, get_string(call->reply, "message"));
-			call_emit(call,
-			    json_pack("{ss ss}", "reason", get_string(call->reply, "reason"), "message", reported));
+			call_emit(call, copy_members(json_object(), call->reply, "reason message"));
 		}
 		call_set_timeout(call, -1);
 		error = call_wait(call, link_now_ms() + POLL_MS < end_ms ? link_now_ms() + POLL_MS : end_ms);

@@ -12,7 +12,6 @@
 #include "lib/methods/cluster/queue.h"
 #include "lib/methods/cluster/worker.h"
 #include "zk/acl.h"
-#include "zk/trust.h"
 
 #define PAUSE_MAX_MS (366LL * 86400000)
 #define KEEP_MIN_MS 60000
@@ -63,90 +62,44 @@ requested_hooks(const json_t *request)
 
 /* The znode of a queue. */
 struct config {
-	struct arena *arena;
-	bool tree_exists;
-	enum rc rc;
-	int32_t version;
+	const struct zk_reply *znode; /* as bytes */
 	const char *text;
-	size_t len;
 	bool valid;
 	struct rec_queue record; /* zero unless valid */
 };
-
-static void
-on_config(void *context, const struct zk_reply *reply)
-{
-	struct config *config = context;
-	struct record record;
-	const char *why;
-
-	if (reply->node.kind == NODE_ROOT) {
-		config->tree_exists = reply->rc == RC_OK;
-		return;
-	}
-	config->rc = reply->rc;
-	if (reply->rc != RC_OK)
-		return;
-	config->version = reply->stat.version;
-	config->len = reply->record.bytes.len;
-	config->text = arena_copy(config->arena, reply->record.bytes.data, config->len);
-	config->valid = record_decode(config->arena, REC_QUEUE, config->text, config->len, &record, &why);
-	if (config->valid)
-		config->record = record.queue;
-}
 
 /* Returns ZKQ_ENOQUEUE if the queue does not exist. */
 static int
 read_config(struct zkq_call *call, const char *name, struct config *config)
 {
-	*config = (struct config){ .arena = &call->arena };
-	plan_exists(&call->plan, 0, 0, node_plain(NODE_ROOT), false);
-	plan_get(&call->plan, 0, 0, node_of_queue(NODE_QUEUE, name), REC_BYTES, false);
-	const int error = call_read(call, on_config, config);
-	if (error == ZKQ_OK && config->rc == RC_NONODE)
-		return config->tree_exists ? ZKQ_ENOQUEUE : ZKQ_ENOTREE;
-	return error != ZKQ_OK ? error : error_of_rc(config->rc);
+	const struct zk_reply *root = call_exists(call, node_plain(NODE_ROOT));
+	const struct zk_reply *znode = call_get(call, node_of_queue(NODE_QUEUE, name), REC_BYTES);
+	const int error = call_await_optional(call, znode);
+	struct record record;
+	const char *why;
+
+	*config = (struct config){ .znode = znode, .text = znode->record.bytes.data };
+	if (error != ZKQ_OK)
+		return error;
+	if (znode->rc == RC_NONODE)
+		return root->rc == RC_OK ? ZKQ_ENOQUEUE : ZKQ_ENOTREE;
+	config->valid = record_decode(&call->arena, REC_QUEUE, config->text, znode->record.bytes.len, &record, &why);
+	if (config->valid)
+		config->record = record.queue;
+	return ZKQ_OK;
 }
 
 /* ---- creating ---- */
 
 /* The remains of a queue with the same name, which was either deleted or partly created by hand. */
 struct remains {
-	enum rc retired_rc;
-	int32_t retired_version;
-	uint32_t first_segment;
-	bool has_part[QUEUE_PARTS];
-	bool used; /* the queue may have had tasks outside its inbox, so completing it could reuse an id */
+	const struct zk_reply *retired;
+	const struct zk_reply *parts[QUEUE_PARTS]; /* NULL if the queue has no znode */
 };
-
-static void
-on_remains(void *context, const struct zk_reply *reply)
-{
-	struct remains *remains = context;
-	const struct znode_stat *stat = &reply->stat;
-
-	if (reply->node.kind == NODE_RETIRED) {
-		remains->retired_rc = reply->rc;
-		remains->retired_version = stat->version;
-		remains->first_segment = reply->rc == RC_OK && !reply->bad ? reply->record.tail.tail : 0;
-	}
-	if (reply->rc == RC_NONODE)
-		return;
-	remains->used |= reply->node.kind == NODE_TASKS;
-	for (int i = 0; i < QUEUE_PARTS; i++) {
-		if (queue_part(reply->node.queue, i).kind != reply->node.kind)
-			continue;
-		remains->has_part[i] = true;
-		/* The pzxid of a znode that has never had a child is that of its own creation. */
-		if (reply->rc != RC_OK ||
-		    (reply->node.kind != NODE_INBOX && (stat->children || stat->pzxid != stat->czxid)))
-			remains->used = true;
-	}
-}
 
 /* Plans one transaction that creates the whole queue, so that no client sees it incomplete. */
 static void
-plan_creation(struct plan *plan, const char *name, const struct hooks *hooks, const struct config *config,
+plan_creation(struct plan *plan, const char *name, const struct hooks *hooks, const struct zk_reply *config,
     const struct remains *remains)
 {
 	static const enum node_kind segments[] = { NODE_SEGMENT, NODE_RETRY_SEG, NODE_DONE_SEG, NODE_DEAD_SEG };
@@ -156,78 +109,81 @@ plan_creation(struct plan *plan, const char *name, const struct hooks *hooks, co
 		    .retain_count = RETAIN_COUNT,
 		    .retain_bytes = RETAIN_BYTES,
 		    .waiting_max = WAITING_DEFAULT_MAX } };
-	const struct record tail = { .kind = REC_TAIL, .tail.tail = remains->first_segment };
+	const struct zk_reply *retired = remains->retired;
+	const uint32_t first_segment = has_record(retired) ? retired->record.tail.tail : 0;
+	const struct record tail = { .kind = REC_TAIL, .tail.tail = first_segment };
 	const struct node queue = node_of_queue(NODE_QUEUE, name);
 	struct zk_request *multi = plan_multi(plan, "create-queue", 0, 0);
 
 	if (config->rc == RC_NONODE)
 		add_create(plan, multi, queue, 0, &defaults);
-	else if (config->len == 0)
-		add_set(plan, multi, queue, config->version, &defaults);
+	else if (config->record.bytes.len == 0)
+		add_set(plan, multi, queue, config->stat.version, &defaults);
 	else
-		add_check(plan, multi, queue, config->version);
+		add_check(plan, multi, queue, config->stat.version);
 	add_create(plan, multi, node_of_queue(NODE_TASKS, name), 0, &tail);
 	for (int i = 0; i < QUEUE_PARTS; i++)
-		if (!remains->has_part[i])
+		if (!remains->parts[i] || remains->parts[i]->rc == RC_NONODE)
 			add_create(plan, multi, queue_part(name, i), 0, NULL);
 	for (size_t i = 0; i < sizeof segments / sizeof *segments; i++)
-		add_create(plan, multi, node_of_segment(segments[i], name, remains->first_segment), 0, NULL);
-	if (remains->retired_rc == RC_OK)
-		add_check(plan, multi, node_of_queue(NODE_RETIRED, name), remains->retired_version);
+		add_create(plan, multi, node_of_segment(segments[i], name, first_segment), 0, NULL);
+	if (retired->rc == RC_OK)
+		add_check(plan, multi, retired->node, retired->stat.version);
 }
 
+static bool
+was_used(const struct zk_reply *part)
+{
+	if (part->rc != RC_OK)
+		return part->rc != RC_NONODE;
+	/* The pzxid of a znode that has never had a child is that of its own creation. */
+	return part->node.kind != NODE_INBOX && (part->stat.children || part->stat.pzxid != part->stat.czxid);
+}
+
+/* Returns ZKQ_EEXIST if the queue may have had tasks outside its inbox, because completing it could reuse an id. */
 static int
 read_remains(struct zkq_call *call, const char *name, const struct config *config, struct remains *remains)
 {
-	*remains = (struct remains){ .used = config->len && !config->valid };
-	if (config->rc == RC_OK) {
+	const struct zk_reply *tasks = NULL;
+
+	*remains = (struct remains){ 0 };
+	if (config->znode->rc == RC_OK) {
 		plan_sync(&call->plan, 0, 0, node_of_queue(NODE_QUEUE, name));
-		plan_exists(&call->plan, 0, 0, node_of_queue(NODE_TASKS, name), false);
+		tasks = call_exists(call, node_of_queue(NODE_TASKS, name));
 		for (int i = 0; i < QUEUE_PARTS; i++)
-			plan_exists(&call->plan, 0, 0, queue_part(name, i), false);
+			remains->parts[i] = call_exists(call, queue_part(name, i));
 	}
-	plan_get(&call->plan, 0, 0, node_of_queue(NODE_RETIRED, name), REC_TAIL, false);
-	const int error = call_read(call, on_remains, remains);
-	if (error == ZKQ_OK && remains->used)
+	remains->retired = call_get(call, node_of_queue(NODE_RETIRED, name), REC_TAIL);
+	const int error = call_await(call);
+	if (error != ZKQ_OK)
+		return error;
+	bool used = (tasks && tasks->rc != RC_NONODE) || (config->znode->record.bytes.len && !config->valid);
+	for (int i = 0; tasks && i < QUEUE_PARTS; i++)
+		used |= was_used(remains->parts[i]);
+	if (used)
 		return ZKQ_EEXIST;
-	return error != ZKQ_OK || remains->retired_rc == RC_NONODE ? error : error_of_rc(remains->retired_rc);
-}
-
-/* A search of the root's record for an access key of one queue. */
-struct key_search {
-	struct arena *arena;
-	const char *queue;
-	const char *found; /* the name of such a key, or NULL */
-};
-
-static void
-on_root_keys(void *context, const struct zk_reply *reply)
-{
-	struct key_search *search = context;
-	struct keys keys = { 0 };
-
-	if (reply->kind != REQ_GET || reply->rc != RC_OK)
-		return;
-	acl_read_keys(&keys, reply->record.bytes.data, reply->record.bytes.len, "");
-	for (int i = 0; i < keys.count; i++) {
-		const char *id = keys.list[i].id;
-
-		if (strcmp(keys.list[i].queue, search->queue) == 0 && !acl_is_placeholder(id))
-			search->found = arena_copy(search->arena, id, strcspn(id, ":"));
-	}
-	acl_free_keys(&keys);
+	return remains->retired->rc == RC_NONODE ? ZKQ_OK : error_of_rc(remains->retired->rc);
 }
 
 /* Sets *key to the name of an access key that the tree lists for the queue, or to NULL. */
 static int
 find_queue_key(struct zkq_call *call, const char *name, const char **key)
 {
-	struct key_search search = { .arena = &call->arena, .queue = name };
+	struct keys keys = { 0 };
 
 	plan_sync(&call->plan, 0, 0, node_plain(NODE_ROOT));
-	plan_get(&call->plan, 0, 0, node_plain(NODE_ROOT), REC_BYTES, false);
-	const int error = call_read(call, on_root_keys, &search);
-	*key = search.found;
+	const struct zk_reply *root = call_get(call, node_plain(NODE_ROOT), REC_ROOT);
+	const int error = call_await(call);
+	*key = NULL;
+	if (has_record(root))
+		acl_load_keys(&keys, &root->record.root, "");
+	for (int i = 0; i < keys.count; i++) {
+		const char *id = keys.list[i].id;
+
+		if (strcmp(keys.list[i].queue, name) == 0 && !acl_is_placeholder(id))
+			*key = arena_copy(&call->arena, id, strcspn(id, ":"));
+	}
+	acl_free_keys(&keys);
 	return error;
 }
 
@@ -256,11 +212,11 @@ create_with_hooks(struct zkq_call *call, const char *name, const struct hooks *h
 			return call_fail(call, ZKQ_EBUSY,
 			    "%s: not created: the access key '%s' of an earlier queue would open it", name, old_key);
 		}
-		plan_creation(&call->plan, name, hooks, &config, &remains);
+		plan_creation(&call->plan, name, hooks, config.znode, &remains);
 		if ((error = call_result(call, &rc)) != ZKQ_OK)
 			return error;
 		/* Start over if a record has changed, or if our server did not know the queue yet. */
-	} while (rc == RC_BADVERSION || (rc == RC_NODEEXISTS && config.rc == RC_NONODE));
+	} while (rc == RC_BADVERSION || (rc == RC_NODEEXISTS && config.znode->rc == RC_NONODE));
 	if (rc == RC_NODEEXISTS)
 		return ZKQ_EEXIST;
 	return rc == RC_NONODE ? ZKQ_ENOTREE : error_of_rc(rc);
@@ -320,7 +276,7 @@ edit_config(struct zkq_call *call, edit_fn *edit)
 		if (text == config.text)
 			return ZKQ_OK;
 		add_set(&call->plan, plan_multi(&call->plan, "configure", 0, 0), node_of_queue(NODE_QUEUE, name),
-		    config.version, &(struct record){ .kind = REC_BYTES, .bytes = { text, strlen(text) } });
+		    config.znode->stat.version, &(struct record){ .kind = REC_BYTES, .bytes = { text, strlen(text) } });
 		if ((error = call_result(call, &rc)) != ZKQ_OK)
 			return error;
 	} while (rc == RC_BADVERSION || rc == RC_UNKNOWN);
@@ -342,14 +298,11 @@ edit_settings(struct zkq_call *call, const struct config *config)
 static int
 set_queue(struct zkq_call *call, const json_t *request)
 {
-	static const char *const members[] = { "weight", "max_running", "policy", "keep_seconds", "on_fail", "on_done",
-		"on_end", "notify" };
-	int given = 0;
-
 	put_string(call->reply, "name", get_string(request, "queue"));
-	for (size_t i = 0; i < sizeof members / sizeof *members; i++)
-		given += json_object_set(call->reply, members[i], json_object_get(request, members[i])) == 0;
-	if (!given)
+	const size_t before = json_object_size(call->reply);
+
+	copy_members(call->reply, request, "weight max_running policy keep_seconds on_fail on_done on_end notify");
+	if (json_object_size(call->reply) == before)
 		return call_fail(call, ZKQ_EREQUEST,
 		    "nothing to change: set the weight, policy, retention, hooks or maximum of running tasks");
 	return edit_config(call, edit_settings);
@@ -357,21 +310,9 @@ set_queue(struct zkq_call *call, const json_t *request)
 
 /* ---- pausing ---- */
 
-struct pause_znode {
-	enum rc rc;
-	int32_t version;
-};
-
-static void
-on_pause_znode(void *context, const struct zk_reply *reply)
-{
-	if (reply->kind == REQ_EXISTS)
-		*(struct pause_znode *)context = (struct pause_znode){ reply->rc, reply->stat.version };
-}
-
 /* Reads the current version of a queue's pause znode, which may be missing. */
 static int
-read_pause_znode(struct zkq_call *call, struct node node, struct pause_znode *znode)
+read_pause_znode(struct zkq_call *call, struct node node, const struct zk_reply **znode)
 {
 	struct config config;
 	int error = read_config(call, node.queue, &config);
@@ -379,9 +320,8 @@ read_pause_znode(struct zkq_call *call, struct node node, struct pause_znode *zn
 	if (error != ZKQ_OK || config.record.deleted)
 		return error != ZKQ_OK ? error : ZKQ_ENOQUEUE;
 	plan_sync(&call->plan, 0, 0, node);
-	plan_exists(&call->plan, 0, 0, node, false);
-	error = call_read(call, on_pause_znode, znode);
-	return error != ZKQ_OK || znode->rc == RC_NONODE ? error : error_of_rc(znode->rc);
+	*znode = call_exists(call, node);
+	return call_await_optional(call, *znode);
 }
 
 /*
@@ -395,7 +335,7 @@ write_pause(struct zkq_call *call, const struct record *record)
 {
 	const char *name = get_string(call->request, "queue");
 	const struct node node = node_of_queue(NODE_QUEUE_PAUSE, name);
-	struct pause_znode znode = { 0 };
+	const struct zk_reply *znode = NULL;
 	enum rc rc = RC_OK;
 
 	put_string(call->reply, "name", name);
@@ -406,10 +346,10 @@ write_pause(struct zkq_call *call, const struct record *record)
 		if (error != ZKQ_OK)
 			return error;
 		struct zk_request *multi = plan_multi(&call->plan, "pause", 0, 0);
-		if (znode.rc == RC_NONODE)
+		if (znode->rc == RC_NONODE)
 			add_create(&call->plan, multi, node, 0, record);
 		else
-			add_set(&call->plan, multi, node, znode.version, record);
+			add_set(&call->plan, multi, node, znode->stat.version, record);
 		if ((error = call_result(call, &rc)) != ZKQ_OK)
 			return error;
 		if (repeated && (rc == RC_BADVERSION || rc == RC_NODEEXISTS))
@@ -437,13 +377,6 @@ resume_queue(struct zkq_call *call, const json_t *request)
 
 /* ---- deleting ---- */
 
-static void
-count_schedules(void *context, const struct zk_reply *reply)
-{
-	for (int i = 0; reply->rc == RC_OK && i < reply->child_count; i++)
-		*(json_int_t *)context += reply->children[i].kind == NODE_SCHEDULE;
-}
-
 /* Adds "empty" and "contents" to the reply. Unless the request has "force", refuses a queue that is in use. */
 static int
 check_contents(struct zkq_call *call, const json_t *queue)
@@ -452,10 +385,10 @@ check_contents(struct zkq_call *call, const json_t *queue)
 	const json_int_t waiting = get_int(queue, "waiting", 0) + get_int(queue, "held", 0);
 	const json_int_t running = get_int(queue, "running", 0), inbox = get_int(queue, "inbox", 0);
 	const json_int_t results = get_int(queue, "results", 0), dead = get_int(queue, "dead", 0);
-	json_int_t schedules = 0;
+	const struct zk_reply *names = call_list(call, node_of_queue(NODE_SCHEDULES, name));
 
-	plan_list(&call->plan, 0, 0, node_of_queue(NODE_SCHEDULES, name), false);
-	const int error = call_read(call, count_schedules, &schedules);
+	const int error = call_await(call);
+	const json_int_t schedules = count_children(names, NODE_SCHEDULE);
 	const bool empty = waiting + running + inbox + results + dead + schedules == 0;
 	put_string(call->reply, "name", name);
 	put_bool(call->reply, "empty", empty);
@@ -506,7 +439,9 @@ wait_for_deletion(struct zkq_call *call)
 	if (json_array_size(dispatchers) == 0 && call->timeout_ms > NO_DISPATCHER_WAIT_MS)
 		call_set_timeout(call, NO_DISPATCHER_WAIT_MS);
 	json_decref(dispatchers);
+	const struct arena_mark mark = arena_mark(&call->arena);
 	while (error == ZKQ_OK && (error = call_sleep(call, DELETE_POLL_MS)) == ZKQ_OK) {
+		arena_release(&call->arena, mark);
 		error = read_config(call, get_string(call->request, "queue"), &config);
 		/* A new queue has taken the name. */
 		if (error == ZKQ_OK && config.valid && !config.record.deleting && !config.record.deleted)

@@ -7,6 +7,7 @@
 
 #include "lib/methods/cluster/worker.h"
 
+#include <assert.h>
 #include <limits.h>
 #include <stdlib.h>
 #include <string.h>
@@ -213,109 +214,78 @@ worker_read_all(struct zkq_call *call, json_t **array)
 	return error;
 }
 
-struct roster_reader {
-	struct zkq_call *call;
-	roster_fn *each;
-	void *context;
-	json_t *skipped; /* a set of names whose records are not read; may be NULL */
-	enum rc rc;      /* the result of listing the children */
-};
-
-static void
-on_roster(void *context, const struct zk_reply *reply)
-{
-	struct roster_reader *reader = context;
-
-	if (reply->kind == REQ_LIST)
-		reader->rc = reply->rc;
-	for (int i = 0; reply->rc == RC_OK && i < reply->child_count; i++)
-		if (reply->children[i].kind == NODE_ROSTER_WORKER &&
-		    !get_bool(reader->skipped, reply->children[i].worker))
-			plan_get(&reader->call->plan, 0, 0, reply->children[i], REC_WORKER, false);
-	if (reply->rc == RC_OK && reply->kind == REQ_GET && !reply->bad)
-		reader->each(reader->context, reply->node.worker, &reply->record.worker,
-		    reply->stat.version > 0 ? reply->stat.mtime_ms : 0);
-}
-
-static int
-read_roster(struct roster_reader *reader)
-{
-	plan_list(&reader->call->plan, 0, 0, node_plain(NODE_ROSTER), false);
-	const int error = call_read(reader->call, on_roster, reader);
-	return error != ZKQ_OK || reader->rc == RC_NONODE ? error : error_of_rc(reader->rc);
-}
-
 int
-worker_read_roster(struct zkq_call *call, roster_fn *each, void *context)
+worker_read_roster(struct zkq_call *call, const json_t *skipped, reply_fn *each, void *context)
 {
-	return read_roster(&(struct roster_reader){ .call = call, .each = each, .context = context });
+	const struct zk_reply *roster = call_list(call, node_plain(NODE_ROSTER));
+	const int error = call_await_optional(call, roster);
+
+	if (error != ZKQ_OK)
+		return error;
+	EACH_CHILD (child, roster, NODE_ROSTER_WORKER)
+		if (!get_bool(skipped, child->worker))
+			plan_get(&call->plan, 0, 0, *child, REC_WORKER, false);
+	return call_read(call, each, context);
+}
+
+int64_t
+worker_down_ms(const struct zk_reply *entry)
+{
+	assert(entry->node.kind == NODE_ROSTER_WORKER);
+	return entry->stat.version > 0 ? entry->stat.mtime_ms : 0;
 }
 
 static void
-add_down_worker(void *array, const char *name, const struct rec_worker *record, int64_t down_ms)
+add_down_worker(void *array, const struct zk_reply *entry)
 {
-	json_t *item = add_value(array, json_pack("{ss ss}", "name", name, "state", "down"));
-	put_time(item, "since", down_ms);
-	add_identity(item, record);
+	if (!has_record(entry))
+		return;
+	json_t *item = add_value(array, json_pack("{ss ss}", "name", entry->node.worker, "state", "down"));
+	put_time(item, "since", worker_down_ms(entry));
+	add_identity(item, &entry->record.worker);
 }
 
 int
 worker_add_down(struct zkq_call *call, json_t *array)
 {
-	struct roster_reader reader = {
-		.call = call, .each = add_down_worker, .context = array, .skipped = json_object()
-	};
+	json_auto_t *listed = json_object();
 
-	for (size_t i = 0; i < json_array_size(array); i++)
-		put_bool(reader.skipped, get_string(json_array_get(array, i), "name"), true);
-	const int error = read_roster(&reader);
-	json_decref(reader.skipped);
-	return error;
+	EACH_ITEM (worker, array)
+		put_bool(listed, get_string(worker, "name"), true);
+	return worker_read_roster(call, listed, add_down_worker, array);
 }
 
-struct listing {
-	struct zkq_call *call;
-	json_t *items;
-	enum rc rc; /* the result of listing the children */
-};
-
 static void
-on_drain(void *context, const struct zk_reply *reply)
+add_drain(json_t *workers, const struct zk_reply *reply)
 {
-	struct listing *workers = context;
+	json_auto_t *drain =
+	    describe_drain(reply->bad ? &(struct rec_drain){ 0 } : &reply->record.drain, reply->stat.mtime_ms);
 	bool listed = false;
 
-	if (reply->kind == REQ_LIST)
-		workers->rc = reply->rc;
-	for (int i = 0; reply->rc == RC_OK && i < reply->child_count; i++)
-		if (reply->children[i].kind == NODE_DRAIN_WORKER)
-			plan_get(&workers->call->plan, 0, 0, reply->children[i], REC_DRAIN, false);
-	if (reply->rc != RC_OK || reply->kind != REQ_GET)
-		return;
-	json_t *drain =
-	    describe_drain(reply->bad ? &(struct rec_drain){ 0 } : &reply->record.drain, reply->stat.mtime_ms);
-	for (size_t i = 0; i < json_array_size(workers->items); i++) {
-		json_t *worker = json_array_get(workers->items, i);
-
+	EACH_ITEM (worker, workers)
 		if (has_string(worker, "name", reply->node.worker)) {
 			put_value(worker, "drain", json_incref(drain));
 			listed = true;
 		}
-	}
 	if (!listed)
-		add_value(workers->items,
+		add_value(workers,
 		    json_pack("{ss ss sO}", "name", reply->node.worker, "state", "absent", "drain", drain));
-	json_decref(drain);
 }
 
 int
 worker_add_drains(struct zkq_call *call, json_t *array)
 {
-	struct listing workers = { .call = call, .items = array };
+	const struct zk_reply *names = call_list(call, node_plain(NODE_DRAIN));
+	int error = call_await_optional(call, names);
 
-	plan_list(&call->plan, 0, 0, node_plain(NODE_DRAIN), false);
-	const int error = call_read(call, on_drain, &workers);
-	return error != ZKQ_OK || workers.rc == RC_NONODE ? error : error_of_rc(workers.rc);
+	if (error != ZKQ_OK)
+		return error;
+	const struct zk_reply **drains = call_get_children(call, names, NODE_DRAIN_WORKER, REC_DRAIN);
+	error = call_await(call);
+	for (; *drains; drains++)
+		if ((*drains)->rc == RC_OK)
+			add_drain(array, *drains);
+	return error;
 }
 
 /*
@@ -543,10 +513,12 @@ remove_workers(struct zkq_call *call, const json_t *request)
 
 /* ---- dispatchers ---- */
 
+/* candidate points to an element of the result of call_get_children(). */
 static unsigned long
-sequence_of(const struct node *candidate)
+sequence_of(const void *candidate)
 {
-	const char *digits = candidate->kind == NODE_CANDIDATE ? strrchr(candidate->text, '_') : NULL;
+	const struct zk_reply *const *reply = candidate;
+	const char *digits = strrchr((*reply)->node.text, '_');
 
 	return digits ? strtoul(digits + 1, NULL, 10) : ULONG_MAX;
 }
@@ -558,13 +530,13 @@ compare_candidates(const void *a, const void *b)
 }
 
 static json_t *
-describe_candidate(const struct zk_reply *reply)
+describe_candidate(const struct zk_reply *reply, bool is_leader)
 {
 	const struct rec_candidate record = reply->bad ? (struct rec_candidate){ 0 } : reply->record.candidate;
 	json_t *item = json_object();
 
 	put_string(item, "name", record.name ? record.name : reply->node.text);
-	put_bool(item, "is_leader", false);
+	put_bool(item, "is_leader", is_leader);
 	put_string(item, "host", record.host);
 	put_string(item, "http", record.http);
 	put_time(item, "since", reply->stat.ctime_ms);
@@ -575,44 +547,24 @@ describe_candidate(const struct zk_reply *reply)
 	return item;
 }
 
-/* Until all replies are in, items has a null for each candidate, in the order of the election. */
-static void
-on_candidate(void *context, const struct zk_reply *reply)
-{
-	struct listing *dispatchers = context;
-
-	if (reply->kind == REQ_LIST)
-		dispatchers->rc = reply->rc;
-	if (reply->rc == RC_OK && reply->kind == REQ_GET)
-		json_array_set_new(dispatchers->items, reply->arg, describe_candidate(reply));
-	if (reply->rc != RC_OK || reply->child_count == 0)
-		return;
-	const size_t count = (size_t)reply->child_count;
-	struct node *sorted = memcpy(xcalloc(count, sizeof *sorted), reply->children, count * sizeof *sorted);
-	qsort(sorted, count, sizeof *sorted, compare_candidates);
-	for (size_t i = 0; i < count && sequence_of(&sorted[i]) != ULONG_MAX; i++) {
-		plan_get(&dispatchers->call->plan, 0, i, sorted[i], REC_CANDIDATE, false);
-		add_value(dispatchers->items, json_null());
-	}
-	free(sorted);
-}
-
 int
 describe_dispatchers(struct zkq_call *call, json_t **array)
 {
-	struct listing dispatchers = { .call = call, .items = json_array() };
+	const struct zk_reply *names = call_list(call, node_plain(NODE_CANDIDATES));
+	int error = call_await(call);
 
-	plan_list(&call->plan, 0, 0, node_plain(NODE_CANDIDATES), false);
-	const int error = call_read(call, on_candidate, &dispatchers);
-	*array = dispatchers.items;
-	for (size_t i = json_array_size(*array); i-- > 0;)
-		if (error != ZKQ_OK || json_is_null(json_array_get(*array, i)))
-			json_array_remove(*array, i);
-	if (json_array_size(*array))
-		put_bool(json_array_get(*array, 0), "is_leader", true);
-	if (error != ZKQ_OK || dispatchers.rc == RC_OK)
+	*array = json_array();
+	if (error != ZKQ_OK)
 		return error;
-	return dispatchers.rc == RC_NOAUTH ? ZKQ_ENOAUTH : ZKQ_ENOTREE;
+	if (names->rc != RC_OK)
+		return names->rc == RC_NOAUTH ? ZKQ_ENOAUTH : ZKQ_ENOTREE;
+	const struct zk_reply **candidates = call_get_children(call, names, NODE_CANDIDATE, REC_CANDIDATE);
+	error = call_await(call);
+	qsort(candidates, (size_t)count_children(names, NODE_CANDIDATE), sizeof *candidates, compare_candidates);
+	for (; error == ZKQ_OK && *candidates && sequence_of(candidates) != ULONG_MAX; candidates++)
+		if ((*candidates)->rc == RC_OK)
+			add_value(*array, describe_candidate(*candidates, json_array_size(*array) == 0));
+	return error;
 }
 
 static int

@@ -14,10 +14,13 @@ int worker_read_all(struct zkq_call *call, json_t **array);
 int worker_add_drains(struct zkq_call *call, json_t *array);
 /* Adds the workers that are down to such an array. Returns an error of call_read(). */
 int worker_add_down(struct zkq_call *call, json_t *array);
-/* The arguments are valid during the call. down_ms: when a leader found the worker gone; 0 = none has yet. */
-typedef void roster_fn(void *context, const char *name, const struct rec_worker *record, int64_t down_ms);
-/* Calls each for every worker that the leader remembers, running or not. Returns an error of call_read(). */
-int worker_read_roster(struct zkq_call *call, roster_fn *each, void *context);
+/*
+ * Reads the record of every worker that the leader remembers, running or not, except for the names in the set skipped,
+ * which may be NULL. Returns an error of call_await_optional().
+ */
+int worker_read_roster(struct zkq_call *call, const json_t *skipped, reply_fn *each, void *context);
+/* Returns when a leader found the worker of such a reply gone; 0 = none has yet. */
+int64_t worker_down_ms(const struct zk_reply *entry);
 /*
  * Reads the dispatchers, the leader first. *array is always a new array, and is empty after an error. Returns an error
  * of call_read(), ZKQ_ENOTREE or ZKQ_ENOAUTH.

@@ -192,27 +192,7 @@ struct job_submission {
 	struct task_id id; /* the token once the job is begun, and the rest once it is accepted */
 	uint32_t *part_segs;
 	bool existed;
-	const char *conflict; /* the idempotency key belongs to a different job */
 };
-
-static void
-on_key_read(void *context, const struct zk_reply *reply)
-{
-	struct job_submission *job = context;
-	const struct rec_key *key = reply->bad ? NULL : &reply->record.key;
-
-	if (reply->rc != RC_OK)
-		return;
-	job->conflict = key_conflict(&job->call->arena, job->queue, key, job->plan->entry.key, job->plan->fingerprint);
-	job->existed = !job->conflict;
-	if (!key_is_stored(key, job->plan->entry.key))
-		return;
-	const struct task_id owner = task_id_of(job->queue, key->seg, key->token);
-	if (job->existed)
-		job->id = owner;
-	else
-		put_id(job->call->error, "existing_id", &owner);
-}
 
 /*
  * Checks whether the job's idempotency key is already in use. The transaction that accepts the job checks it again;
@@ -222,16 +202,26 @@ static int
 read_key(struct job_submission *job)
 {
 	struct zkq_call *call = job->call;
+	const char *wanted = job->plan->entry.key;
 
-	if (!job->plan->entry.key)
+	if (!wanted)
 		return ZKQ_OK;
-	plan_get(&call->plan, 0, 0, node_of_hash(NODE_KEY, job->queue, job->plan->entry.idempotency_hash), REC_KEY,
-	    false);
-	const int error = call_read(call, on_key_read, job);
-	if (error != ZKQ_OK || !job->conflict)
+	const struct zk_reply *znode =
+	    call_get(call, node_of_hash(NODE_KEY, job->queue, job->plan->entry.idempotency_hash), REC_KEY);
+	const int error = call_await(call);
+	if (error != ZKQ_OK || znode->rc != RC_OK)
 		return error;
+	const struct rec_key *key = znode->bad ? NULL : &znode->record.key;
+	const char *conflict = key_conflict(&call->arena, job->queue, key, wanted, job->plan->fingerprint);
+	if (key_is_stored(key, wanted))
+		job->id = task_id_of(job->queue, key->seg, key->token);
+	job->existed = !conflict;
+	if (job->existed)
+		return ZKQ_OK;
+	if (job->id.token[0])
+		put_id(call->error, "existing_id", &job->id);
 	return call_fail(call, error_of_refusal(&(struct answer){ .code = REFUSED_KEY }), "queue %s: %s", job->queue,
-	    job->conflict);
+	    conflict);
 }
 
 /*

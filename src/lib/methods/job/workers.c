@@ -138,19 +138,20 @@ add_running(struct selection *selection, const struct worker *worker, const stru
 }
 
 static void
-add_remembered(void *context, const char *name, const struct rec_worker *record, int64_t down_ms)
+add_remembered(void *context, const struct zk_reply *entry)
 {
+	const char *name = entry->node.worker;
 	struct selection *selection = context;
 	struct labels labels;
 
-	if (match_worker(tree_snapshot_tree(&selection->snapshot), name))
+	if (!has_record(entry) || match_worker(tree_snapshot_tree(&selection->snapshot), name))
 		return;
-	labels_of(name, record, &labels);
+	labels_of(name, &entry->record.worker, &labels);
 	json_t *item = select_worker(selection, name, &labels);
 	if (!item)
 		return;
 	leave_out(item, "Down", "down");
-	put_time(item, "since", down_ms);
+	put_time(item, "since", worker_down_ms(entry));
 }
 
 static int
@@ -169,7 +170,7 @@ find_workers(struct selection *selection)
 		if (record && worker == match_worker(tree, worker->name))
 			add_running(selection, worker, &record->drain);
 	}
-	return worker_read_roster(selection->call, add_remembered, selection);
+	return worker_read_roster(selection->call, NULL, add_remembered, selection);
 }
 
 /* node9 comes before node10. */

@@ -28,19 +28,25 @@ fetch_is_complete(const struct fetch *fetch)
 
 /* ---- the request ---- */
 
-static void
-on_address(void *context, const struct zk_reply *reply)
+static int
+read_address(struct zkq_call *call, struct fetch *fetch)
 {
-	struct fetch *fetch = context;
-	json_t *record =
-	    reply->rc == RC_OK ? json_loadb(reply->record.bytes.data, reply->record.bytes.len, 0, NULL) : NULL;
+	const struct arena_mark mark = arena_mark(&call->arena);
+	struct task_id id;
+
+	id_parse(fetch->options->id, &id);
+	const struct zk_reply *znode = call_get(call, node_logkey(id.queue, fetch->worker), REC_BYTES);
+	const int error = call_await(call);
+	json_auto_t *record = json_loadb(znode->record.bytes.data, znode->record.bytes.len, 0, NULL);
 	const char *token = get_string(record, "token"), *address = get_string(record, "log");
 
+	fetch->token[0] = '\0';
 	if (token && strspn(token, TOKEN_CHARACTERS) == strlen(token))
 		snprintf(fetch->token, sizeof fetch->token, "%s", token);
 	if (address)
 		snprintf(fetch->address, sizeof fetch->address, "%s", address);
-	json_decref(record);
+	arena_release(&call->arena, mark);
+	return error;
 }
 
 static void
@@ -69,14 +75,8 @@ send_request(struct fetch *fetch)
 int
 fetch_open(struct zkq_call *call, struct fetch *fetch)
 {
-	if (!fetch->address[0]) {
-		struct task_id id;
+	const int error = fetch->address[0] ? ZKQ_OK : read_address(call, fetch);
 
-		fetch->token[0] = '\0';
-		id_parse(fetch->options->id, &id);
-		plan_get(&call->plan, 0, 0, node_logkey(id.queue, fetch->worker), REC_BYTES, false);
-	}
-	const int error = call_read(call, on_address, fetch);
 	if (error == ZKQ_OK && fetch->address[0])
 		send_request(fetch);
 	return error;

@@ -15,7 +15,6 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "core/model/retry.h"
 #include "core/util/alloc.h"
 #include "lib/handle/method.h"
 #include "lib/handle/submission.h"
@@ -103,8 +102,11 @@ set_error(struct output *output, int error)
 static void
 read_task(struct output *output)
 {
+	const struct arena_mark mark = arena_mark(&output->call->arena);
+
 	json_decref(output->task);
 	set_error(output, get_task(output->call, output->options.id, &output->task));
+	arena_release(&output->call->arena, mark);
 }
 
 /* ---- downloading an attempt ---- */
@@ -209,14 +211,6 @@ download(struct output *output)
 	return fetch_is_complete(fetch);
 }
 
-static void
-on_workers(void *context, const struct zk_reply *reply)
-{
-	for (int i = 0; reply->rc == RC_OK && i < reply->child_count; i++)
-		if (reply->children[i].kind == NODE_WORKER)
-			add_string(context, reply->children[i].worker);
-}
-
 static bool
 has_delivered(const struct output *output, int attempt)
 {
@@ -227,18 +221,17 @@ has_delivered(const struct output *output, int attempt)
 static bool
 download_from_any_worker(struct output *output, int attempt)
 {
-	json_t *names = json_array();
-	bool complete = false;
+	const struct zk_reply *workers = call_list(output->call, node_plain(NODE_WORKERS));
 
-	plan_list(&output->call->plan, 0, 0, node_plain(NODE_WORKERS), false);
-	set_error(output, call_read(output->call, on_workers, names));
-	for (size_t i = 0; i < json_array_size(names) && !output->error && !complete && !has_delivered(output, attempt);
-	     i++) {
-		select_attempt(output, json_string_value(json_array_get(names, i)), attempt);
-		complete = download(output);
+	set_error(output, call_await(output->call));
+	EACH_CHILD (child, workers, NODE_WORKER) {
+		if (output->error != ZKQ_OK || has_delivered(output, attempt))
+			break;
+		select_attempt(output, child->worker, attempt);
+		if (download(output))
+			return true;
 	}
-	json_decref(names);
-	return complete;
+	return false;
 }
 
 /* Delivers the rest of an attempt whose sizes no result records. worker is NULL if it is unknown. */
@@ -447,13 +440,6 @@ bytes_fetched(const struct fetch *fetch)
 	return fetch->streams[0].offset + fetch->streams[1].offset;
 }
 
-static void
-on_retry(void *context, const struct zk_reply *reply)
-{
-	if (reply->rc == RC_OK && !reply->bad)
-		*(struct history **)context = history_new(&reply->record.retry);
-}
-
 /*
  * The attempts of a service in a crash loop are too short to be found by their claims, so this takes them from the
  * retry record. Of those that ended before the call, only the last one is delivered.
@@ -462,11 +448,12 @@ static void
 deliver_missed_restarts(struct output *output)
 {
 	const struct task_id *id = &output->id;
-	struct history *history = NULL;
+	const struct arena_mark mark = arena_mark(&output->call->arena);
+	const struct zk_reply *znode =
+	    call_get(output->call, node_of_token(NODE_RETRY, id->queue, id->seg, id->token), REC_RETRY);
 
-	plan_get(&output->call->plan, 0, 0, node_of_token(NODE_RETRY, id->queue, id->seg, id->token), REC_RETRY, false);
-	set_error(output, call_read(output->call, on_retry, &history));
-	const struct rec_retry *retry = history_of(history);
+	set_error(output, call_await(output->call));
+	const struct rec_retry *retry = has_record(znode) ? &znode->record.retry : &(struct rec_retry){ 0 };
 	const uint32_t first = output->fetch.attempt ? (uint32_t)output->fetch.attempt + 1 : retry->runs;
 	for (int i = 0; retry->backoff && i < retry->attempt_count && output->error == ZKQ_OK; i++) {
 		const struct rec_attempt *attempt = &retry->attempts[i];
@@ -477,7 +464,7 @@ deliver_missed_restarts(struct output *output)
 		if (attempt->number >= first && attempt->worker && attempt->end != ATTEMPT_LOST)
 			read_attempt(output, attempt->worker, (int)attempt->number);
 	}
-	retry_history_free(history);
+	arena_release(&output->call->arena, mark);
 }
 
 /* Delivers the output of one attempt after another, until the result arrives. */

@@ -26,10 +26,8 @@ struct edit {
 	const char *base;
 
 	/* Set by read_schedule(): */
-	enum rc queue_rc, parent_rc, record_rc;
-	bool closing;     /* the queue is being deleted */
-	int count;        /* schedules of the queue */
-	const char *text; /* the record; NULL = there is none */
+	const struct zk_reply *parent; /* the listing of the schedules of the queue */
+	const char *text;              /* the record; NULL = there is none */
 	size_t len;
 	int32_t version;
 	bool unprotected; /* as in struct zk_reply */
@@ -41,67 +39,63 @@ struct edit {
 };
 
 static void
-on_reply(void *context, const struct zk_reply *reply)
+on_written(void *context, const struct zk_reply *reply)
 {
 	struct edit *edit = context;
 
-	if (reply->kind == REQ_MULTI) {
-		edit->written = reply->rc;
-		edit->refused = reply->refused;
-		edit->maybe_written |= reply->rc == RC_UNKNOWN;
-	} else if (reply->node.kind == NODE_QUEUE) {
-		edit->queue_rc = reply->rc;
-		edit->closing =
-		    reply->rc == RC_OK && !reply->bad && (reply->record.queue.deleting || reply->record.queue.deleted);
-	} else if (reply->node.kind == NODE_SCHEDULES) {
-		edit->parent_rc = reply->rc;
-		edit->count = 0;
-		for (int i = 0; reply->rc == RC_OK && i < reply->child_count; i++)
-			edit->count += reply->children[i].kind == NODE_SCHEDULE;
-	} else {
-		edit->record_rc = reply->rc;
-		edit->version = reply->stat.version;
-		edit->len = reply->rc == RC_OK ? reply->record.bytes.len : 0;
-		edit->text =
-		    reply->rc == RC_OK ? arena_copy(&edit->call->arena, reply->record.bytes.data, edit->len) : NULL;
-		/* A limited key cannot trust a schedule whose data and ACL have both been changed (zk/trust.c). */
-		edit->unprotected = reply->unprotected || reply->stat.acl_version > 0;
-		/* An untrusted record can be replaced or removed, but its data must not be used. */
-		if (reply->rc == RC_UNTRUSTED) {
-			edit->text = "";
-			edit->version = ANY_VERSION;
-		}
-	}
+	edit->written = reply->rc;
+	edit->refused = reply->refused;
+	edit->maybe_written |= reply->rc == RC_UNKNOWN;
 }
 
 static int
 read_schedule(struct edit *edit)
 {
-	struct plan *plan = &edit->call->plan;
+	struct zkq_call *call = edit->call;
+	const struct zk_reply *queue = call_get(call, node_of_queue(NODE_QUEUE, edit->queue), REC_QUEUE);
 
-	plan_get(plan, 0, 0, node_of_queue(NODE_QUEUE, edit->queue), REC_QUEUE, false);
-	plan_list(plan, 0, 0, node_of_queue(NODE_SCHEDULES, edit->queue), false);
-	plan_get(plan, 0, 0, node_schedule(NODE_SCHEDULE, edit->queue, edit->name), REC_BYTES, false);
-	const int error = call_read(edit->call, on_reply, edit);
+	edit->parent = call_list(call, node_of_queue(NODE_SCHEDULES, edit->queue));
+	const struct zk_reply *znode = call_get(call, node_schedule(NODE_SCHEDULE, edit->queue, edit->name), REC_BYTES);
+	const int error = call_await(call);
 	if (error != ZKQ_OK)
 		return error;
-	if (edit->queue_rc == RC_NONODE || edit->closing)
+	if (queue->rc == RC_NONODE ||
+	    (has_record(queue) && (queue->record.queue.deleting || queue->record.queue.deleted)))
 		return ZKQ_ENOQUEUE;
-	if (edit->queue_rc == RC_UNTRUSTED || edit->parent_rc == RC_UNTRUSTED)
+	if (queue->rc == RC_UNTRUSTED || edit->parent->rc == RC_UNTRUSTED)
 		return ZKQ_EUNTRUSTED;
-	return edit->text || edit->record_rc == RC_NONODE ? ZKQ_OK : error_of_rc(edit->record_rc);
+	edit->text = znode->record.bytes.data;
+	edit->len = znode->record.bytes.len;
+	edit->version = znode->stat.version;
+	/* A limited key cannot trust a schedule whose data and ACL have both been changed (zk/trust.c). */
+	edit->unprotected = znode->unprotected || znode->stat.acl_version > 0;
+	/* An untrusted record can be replaced or removed, but its data must not be used. */
+	if (znode->rc == RC_UNTRUSTED) {
+		edit->text = "";
+		edit->version = ANY_VERSION;
+	}
+	return edit->text || znode->rc == RC_NONODE ? ZKQ_OK : error_of_rc(znode->rc);
+}
+
+/* Like read_schedule(), but returns ZKQ_ENOENT if there is no record. */
+static int
+read_existing(struct edit *edit)
+{
+	const int error = read_schedule(edit);
+
+	return error == ZKQ_OK && !edit->text ? ZKQ_ENOENT : error;
 }
 
 /* Writes one znode of the schedule. The parent is set too, because the leader watches only that. */
 static int
 write_znode(struct edit *edit, enum op_kind op, enum node_kind kind, int32_t version, const struct record *record)
 {
-	const struct node parent = node_of_queue(NODE_SCHEDULES, edit->queue);
+	const struct node parent = edit->parent->node;
 	const struct node node = node_schedule(kind, edit->queue, edit->name);
 	struct plan *plan = &edit->call->plan;
 	struct zk_request *multi = plan_multi(plan, "set-schedule", 0, 0);
 
-	if (edit->parent_rc == RC_NONODE)
+	if (edit->parent->rc == RC_NONODE)
 		add_create(plan, multi, parent, 0, NULL);
 	else
 		add_set(plan, multi, parent, ANY_VERSION, NULL);
@@ -117,7 +111,7 @@ write_znode(struct edit *edit, enum op_kind op, enum node_kind kind, int32_t ver
 		add_set(plan, multi, node, version, record);
 	else
 		add_delete(plan, multi, node, version);
-	return call_read(edit->call, on_reply, edit);
+	return call_read(edit->call, on_written, edit);
 }
 
 /* Returns whether another client was faster, or the outcome of the transaction is unknown. */
@@ -218,7 +212,7 @@ store_record(struct edit *edit, const char *text, bool *changed)
 		if (!same && edit->base && (!old || strcmp(old, edit->base) != 0))
 			return call_fail(edit->call, ZKQ_EBUSY,
 			    "another client has just changed the schedule %s; check it and try again", edit->name);
-		if (!edit->text && edit->count >= SCHEDULES_MAX)
+		if (!edit->text && count_children(edit->parent, NODE_SCHEDULE) >= SCHEDULES_MAX)
 			return call_fail(edit->call, ZKQ_ESIZE,
 			    "the queue %s has the maximum of %d schedules; remove some, or use another queue",
 			    edit->queue, SCHEDULES_MAX);
@@ -234,7 +228,6 @@ store_record(struct edit *edit, const char *text, bool *changed)
 static int
 inherit_settings(struct edit *edit)
 {
-	static const char *const members[] = { "times", "zone", "overlap", "catch_up", "start_within_seconds" };
 	struct zkq_call *call = edit->call;
 	struct record record;
 	const char *why;
@@ -242,9 +235,9 @@ inherit_settings(struct edit *edit)
 	if (!edit->before || get_bool(edit->before, "removed"))
 		return call_fail(call, ZKQ_EREQUEST,
 		    "a command is missing: there is no schedule %s yet, and a new one needs a task or job", edit->name);
-	const int error = read_schedule(edit);
-	if (error != ZKQ_OK || !edit->text)
-		return error != ZKQ_OK ? error : ZKQ_ENOENT;
+	const int error = read_existing(edit);
+	if (error != ZKQ_OK)
+		return error;
 	if (!record_decode(&call->arena, REC_SCHEDULE, edit->text, edit->len, &record, &why))
 		return call_fail(call, ZKQ_EINVAL, "%s: invalid schedule (%s); set it with a command", edit->name, why);
 	edit->base = comparable_record(&call->arena, edit->text, edit->len);
@@ -252,9 +245,8 @@ inherit_settings(struct edit *edit)
 		put_json(call->request, "job", record.schedule.job_text, strlen(record.schedule.job_text));
 	else
 		put_bytes(call->request, "task", record.schedule.task.text, record.schedule.task.len);
-	for (size_t i = 0; i < sizeof members / sizeof *members; i++)
-		if (!json_object_get(call->request, members[i]))
-			json_object_set(call->request, members[i], json_object_get(edit->before, members[i]));
+	json_object_update_missing_new(call->request,
+	    copy_members(json_object(), edit->before, "times zone overlap catch_up start_within_seconds"));
 	return ZKQ_OK;
 }
 
@@ -399,9 +391,9 @@ write_pause(struct edit *edit, const struct record *remark)
 	enum op_kind op = remark ? OP_CREATE : OP_DELETE;
 
 	for (;;) {
-		int error = read_schedule(edit);
-		if (error != ZKQ_OK || !edit->text)
-			return error != ZKQ_OK ? error : ZKQ_ENOENT;
+		int error = read_existing(edit);
+		if (error != ZKQ_OK)
+			return error;
 		error = write_znode(edit, op, NODE_SCHEDULE_PAUSE, ANY_VERSION, remark);
 		if (error != ZKQ_OK || !must_read_again(edit))
 			return error != ZKQ_OK ? error : error_of_rc(edit->written);
@@ -468,10 +460,10 @@ submit_run(struct edit *edit)
 	struct submit_task prepared;
 	const char *why = get_string(edit->before, "invalid_reason");
 	size_t len;
-	int error = read_schedule(edit);
+	int error = read_existing(edit);
 
-	if (error != ZKQ_OK || !edit->text)
-		return error != ZKQ_OK ? error : ZKQ_ENOENT;
+	if (error != ZKQ_OK)
+		return error;
 	if (why || !record_decode(&call->arena, REC_SCHEDULE, edit->text, edit->len, &record, &why))
 		return call_fail(call, ZKQ_EINVAL, "%s: invalid schedule: %s", edit->name, why);
 	if (record.schedule.removed)
@@ -547,7 +539,9 @@ remove_schedule(struct edit *edit)
 
 	if (error != ZKQ_OK || !get_bool(edit->call->reply, "has_leader"))
 		return error;
+	const struct arena_mark mark = arena_mark(&edit->call->arena);
 	do {
+		arena_release(&edit->call->arena, mark);
 		error = call_sleep(edit->call, REMOVAL_POLL_MS);
 		if (error == ZKQ_OK)
 			error = read_schedule(edit);

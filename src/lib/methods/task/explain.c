@@ -518,13 +518,6 @@ put_notice(const struct found_task *found)
 /* ---- the method ---- */
 
 static void
-on_member_retry(void *member, const struct zk_reply *reply)
-{
-	if (reply->rc == RC_OK && !reply->bad)
-		describe_attempts(member, reply->record.retry.attempts, reply->record.retry.attempt_count);
-}
-
-static void
 explain_live_task(const struct found_task *found)
 {
 	struct arena arena = { 0 };
@@ -570,8 +563,10 @@ explain_job(const struct found_task *job)
 	if (member.reason != REASON_DELAYED)
 		return;
 	/* The attempts are only a detail, so an error is ignored. */
-	plan_get(&job->snapshot->call->plan, 0, 0, task_retry_node(member.task), REC_RETRY, false);
-	call_read(job->snapshot->call, on_member_retry, member.object);
+	const struct zk_reply *retry = call_get(job->snapshot->call, task_retry_node(member.task), REC_RETRY);
+	call_await(job->snapshot->call);
+	if (has_record(retry))
+		describe_attempts(member.object, retry->record.retry.attempts, retry->record.retry.attempt_count);
 }
 
 static void

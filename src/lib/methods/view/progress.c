@@ -59,12 +59,6 @@ count_states(const json_t *task, const char *const *states)
 	return count;
 }
 
-static void
-keep_change_time(void *context, const struct zk_reply *reply)
-{
-	*(int64_t *)context = reply->stat.mtime_ms;
-}
-
 int
 put_progress(struct zkq_call *call, json_t *row, const json_t *task, struct job_info *job)
 {
@@ -75,7 +69,6 @@ put_progress(struct zkq_call *call, json_t *row, const json_t *task, struct job_
 	const int64_t running = count_states(task, (const char *[]){ "running", "stopping", NULL });
 	const int64_t size = get_int(json_object_get(task, "job"), "size", 1), started_ms = get_time(task, "started");
 	const bool is_job = json_object_get(task, "job") != NULL;
-	int64_t changed_ms = 0;
 	struct task_id id;
 
 	job_info_free(job);
@@ -92,10 +85,10 @@ put_progress(struct zkq_call *call, json_t *row, const json_t *task, struct job_
 	 * Extrapolate from the rate up to the last change of the job's record. At that moment, the running members
 	 * count as half done, except for the newest, which had just started.
 	 */
-	plan_exists(&call->plan, 0, 0, node_job(NODE_JOB, id.queue, id.token), false);
-	error = call_read(call, keep_change_time, &changed_ms);
+	const struct zk_reply *record = call_exists(call, node_job(NODE_JOB, id.queue, id.token));
+	error = call_await(call);
 	const double share = ((double)(done + failed) + (double)(running - 1) / 2) / (double)(size - skipped);
-	const int64_t end_ms = started_ms + (int64_t)((double)(changed_ms - started_ms) / share);
+	const int64_t end_ms = started_ms + (int64_t)((double)(record->stat.mtime_ms - started_ms) / share);
 	if (started_ms && end_ms > ensemble_clock_now(call->handle))
 		put_time(row, "expected_end", end_ms - end_ms % END_STEP_MS + END_STEP_MS);
 	return error;
