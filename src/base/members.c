@@ -12,6 +12,7 @@
 #include <string.h>
 #include <time.h>
 
+#include "base/conf.h"
 #include "core/util/alloc.h"
 
 #define KEY_SIZE 64
@@ -22,6 +23,22 @@ const char *
 get_string(const json_t *object, const char *key)
 {
 	return json_string_value(json_object_get(object, key));
+}
+
+const char *
+get_string_or(const json_t *object, const char *key, const char *absent)
+{
+	const char *value = get_string(object, key);
+
+	return value ? value : absent;
+}
+
+bool
+has_any(const json_t *object, const char *key, const char *words)
+{
+	const char *value = get_string(object, key);
+
+	return value && has_word(words, value);
 }
 
 bool
@@ -201,6 +218,20 @@ void
 put_int(json_t *object, const char *key, int64_t value)
 {
 	put_value(object, key, json_integer(value));
+}
+
+void
+add_int(json_t *object, const char *key, int64_t amount)
+{
+	put_int(object, key, get_int(object, key, 0) + amount);
+}
+
+json_t *
+ensure_object(json_t *object, const char *key)
+{
+	json_t *member = json_object_get(object, key);
+
+	return member ? member : put_value(object, key, json_object());
 }
 
 void

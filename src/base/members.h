@@ -11,15 +11,18 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-/* Loops over an array, which may be NULL. */
+/* Loops over an array, which may be NULL. Declares the borrowed element item, and its position item_index. */
 #define EACH_ITEM(item, array) \
-	for (json_t * item, *item##_array = (array); item##_array; item##_array = NULL) \
+	for (json_t * item, *item##_array = (json_t *)(array); item##_array; item##_array = NULL) \
 		for (size_t item##_index = 0; (item = json_array_get(item##_array, item##_index)); item##_index++)
 
 /* Returns a borrowed string, or NULL. */
 const char *get_string(const json_t *object, const char *key);
+const char *get_string_or(const json_t *object, const char *key, const char *absent);
 /* Returns whether the member is the given string. */
 bool has_string(const json_t *object, const char *key, const char *text);
+/* Returns whether the member is one of the words, which are separated by spaces. */
+bool has_any(const json_t *object, const char *key, const char *words);
 /* Returns whether the array has the given string. */
 bool contains_string(const json_t *array, const char *text);
 /* Returns a copy of KEY or the decoded KEY_base64, with a NUL appended, or NULL. The caller frees it. */
@@ -49,6 +52,10 @@ void put_format(json_t *object, const char *key, const char *format, ...) __attr
 void put_bytes(json_t *object, const char *key, const char *data, size_t len);
 void put_bool(json_t *object, const char *key, bool value);
 void put_int(json_t *object, const char *key, int64_t value);
+/* Adds to an integer member, which counts as 0 if it is absent. */
+void add_int(json_t *object, const char *key, int64_t amount);
+/* Returns a borrowed member. If it is absent, it is first set to an empty object. */
+json_t *ensure_object(json_t *object, const char *key);
 /* Rounds to three decimal places. A value that is not finite becomes null. */
 void put_real(json_t *object, const char *key, double value);
 /* Writes milliseconds as a number of seconds. */

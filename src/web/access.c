@@ -149,9 +149,8 @@ serve_session(struct exchange *exchange)
 		return;
 	if (strcmp(method, "DELETE") == 0)
 		set_cookie(exchange, "");
-	json_t *reply = json_pack("{ss sb}", "schema", "zkq.session/1", "allow_actions", settings.allow_actions);
+	json_auto_t *reply = json_pack("{ss sb}", "schema", "zkq.session/1", "allow_actions", settings.allow_actions);
 	exchange_reply(exchange, 200, reply);
-	json_decref(reply);
 }
 
 /* ---- sessions ---- */
@@ -262,7 +261,7 @@ find_owner(const json_t *key)
 {
 	if (has_string(key, "role", "admin"))
 		return NULL;
-	return get_string(key, "queue") ? get_string(key, "queue") : get_string(key, "name");
+	return get_string_or(key, "queue", get_string(key, "name"));
 }
 
 static void

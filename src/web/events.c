@@ -85,13 +85,12 @@ update_subscription(struct subscription *subscription, bool may_patch)
 	size_t len = 0;
 
 	if (watch->reply != subscription->sent && (may_patch || !subscription->sent || watch->end)) {
-		json_t *patch = subscription->sent ? patch_create(subscription->sent, watch->reply) : NULL;
+		json_auto_t *patch = subscription->sent ? patch_create(subscription->sent, watch->reply) : NULL;
 
 		if (!patch)
 			send_watch_event(subscription, "reply", "reply", watch->reply);
 		else if (json_array_size(patch))
 			len = send_watch_event(subscription, "patch", "patch", patch);
-		json_decref(patch);
 		json_decref(subscription->sent);
 		subscription->sent = json_incref(watch->reply);
 	}
@@ -276,8 +275,8 @@ prepare_watch(const struct exchange *exchange, struct session *session, const ch
 static bool
 is_valid_list(const json_t *list)
 {
-	for (size_t i = 0; i < json_array_size(list); i++) {
-		const json_t *wanted = json_array_get(list, i), *request = json_object_get(wanted, "request");
+	EACH_ITEM (wanted, list) {
+		const json_t *request = json_object_get(wanted, "request");
 		const char *method = get_string(wanted, "method");
 
 		if (!method || !spec_serves_method(method) ||
@@ -303,7 +302,8 @@ void
 serve_events(struct exchange *exchange)
 {
 	const char *text = get_string(exchange->parameters, "watch");
-	json_t *list = json_loads(text ? text : "[{\"method\":\"cluster.overview\"}]", JSON_REJECT_DUPLICATES, NULL);
+	json_auto_t *list =
+	    json_loads(text ? text : "[{\"method\":\"cluster.overview\"}]", JSON_REJECT_DUPLICATES, NULL);
 	struct viewer *viewer;
 
 	if (!is_valid_list(list)) {
@@ -323,8 +323,7 @@ serve_events(struct exchange *exchange)
 		exchange->on_free = free_viewer;
 		exchange->on_ready = on_ready;
 		send_status(viewer, 0);
-		for (size_t i = 0; i < json_array_size(list); i++)
-			subscribe(viewer, json_array_get(list, i));
+		EACH_ITEM (item, list)
+			subscribe(viewer, item);
 	}
-	json_decref(list);
 }

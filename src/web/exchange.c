@@ -71,7 +71,7 @@ make_error(const char *code, const char *message)
 char *
 format_http_error(int status, const char *why)
 {
-	json_t *reply = make_error(status == 405 ? "MethodNotAllowed" : "Usage", why);
+	json_auto_t *reply = make_error(status == 405 ? "MethodNotAllowed" : "Usage", why);
 	json_t *error = json_object_get(reply, "error");
 	char size[SIZE_TEXT];
 
@@ -81,9 +81,8 @@ format_http_error(int status, const char *why)
 		    "the request body is larger than %s (--max-body); invalid chunked encoding also causes this error",
 		    size_short(settings.max_body, size));
 	}
-	char *text = format_json(reply);
-	json_decref(reply);
-	return text;
+
+	return format_json(reply);
 }
 
 /* ---- lifetime ---- */
@@ -179,9 +178,8 @@ exchange_call(struct exchange *exchange, const char *method, json_t *request, ex
 	    session_call(exchange->session, method, request, exchange->on_item ? on_item : NULL, on_reply, exchange);
 	if (exchange->call)
 		return;
-	json_t *reply = make_error("Overloaded", "the server is out of memory");
+	json_auto_t *reply = make_error("Overloaded", "the server is out of memory");
 	next_step(exchange, reply);
-	json_decref(reply);
 }
 
 void
@@ -252,12 +250,11 @@ exchange_pass_error(struct exchange *exchange, const json_t *object)
 
 	if (!error)
 		return false;
-	json_t *reply = json_pack("{ss sO sO*}", "schema", "zkq.error/1", "error", error, "items",
+	json_auto_t *reply = json_pack("{ss sO sO*}", "schema", "zkq.error/1", "error", error, "items",
 	    json_object_get(object, "items"));
 	if (has_string(error, "code", "ReadOnly"))
 		put_string(error, "hint", "restart zkq web with --allow-actions, or use an access key");
 	exchange_reply(exchange, reply_status(reply), reply);
-	json_decref(reply);
 	return true;
 }
 
@@ -269,11 +266,10 @@ exchange_fail(struct exchange *exchange, const char *code, const char *format, .
 	va_start(list, format);
 	char *message = xvasprintf(format, list);
 	va_end(list);
-	json_t *reply = make_error(code, message);
+	json_auto_t *reply = make_error(code, message);
 	if (strcmp(code, "Overloaded") == 0)
 		put_bool(json_object_get(reply, "error"), "retry_safe", true);
 	exchange_pass_error(exchange, reply);
-	json_decref(reply);
 	free(message);
 	return false;
 }

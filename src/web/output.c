@@ -379,10 +379,9 @@ on_followed_item(struct exchange *exchange, json_t *item)
 static void
 warn_of_skipped_workers(struct exchange *exchange)
 {
-	const json_t *submission = json_object_get(exchange->parameters, "submission"), *worker;
-	size_t i;
+	const json_t *submission = json_object_get(exchange->parameters, "submission");
 
-	json_array_foreach (json_object_get(submission, "left_out"), i, worker)
+	EACH_ITEM (worker, json_object_get(submission, "left_out"))
 		send_line(exchange, "warning: skipping worker %s, which is %s", get_string(worker, "name"),
 		    get_string(worker, "reason"));
 }
@@ -397,8 +396,8 @@ follow_submitted(struct exchange *exchange, const char *id, bool existed)
 	exchange->on_free = free_run;
 	exchange_keep_alive(exchange, on_silence);
 	send_line(exchange, existed ? "submitted earlier with this idempotency key" : "submitted");
-	for (size_t i = 0; i < json_array_size(exchange->warnings); i++)
-		send_line(exchange, "warning: %s", get_string(json_array_get(exchange->warnings, i), "message"));
+	EACH_ITEM (warning, exchange->warnings)
+		send_line(exchange, "warning: %s", get_string(warning, "message"));
 	warn_of_skipped_workers(exchange);
 	start_reporter(exchange);
 	exchange->on_item = on_followed_item;

@@ -168,7 +168,7 @@ serve_overview(struct exchange *exchange)
 	static const char *const modules[] = { "overview.js", "problems.js" };
 	const uint64_t version = find_version();
 	struct session *session = access_viewer_session(exchange);
-	json_t *events = session ? prepare_watch(exchange, session, "cluster.overview") : NULL;
+	json_auto_t *events = session ? prepare_watch(exchange, session, "cluster.overview") : NULL;
 
 	session_release(session, 0);
 	for (size_t i = 0; i < sizeof modules / sizeof *modules; i++) {
@@ -178,7 +178,6 @@ serve_overview(struct exchange *exchange)
 		free(link);
 	}
 	send_index(exchange, events);
-	json_decref(events);
 }
 
 /* A tab that was opened before an upgrade asks for an old version. It gets the current file, but must not cache it. */
@@ -230,17 +229,17 @@ print_command(FILE *out, const json_t *words)
 {
 	static const char unquoted[] = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789-_=.,:/@+";
 
-	for (size_t i = 0; i < json_array_size(words); i++) {
-		const char *word = json_string_value(json_array_get(words, i));
+	EACH_ITEM (item, words) {
+		const char *word = json_string_value(item);
 		const char *quote = *word && !word[strspn(word, unquoted)] ? "" : "'";
 
-		fprintf(out, "%s%s", i ? " " : "      $ ", quote);
+		fprintf(out, "%s%s", item_index ? " " : "      $ ", quote);
 		for (size_t len; *word; word += len + (word[len] != '\0')) {
 			len = strcspn(word, "'");
 			terminal_write(out, word, len, false);
 			fputs(word[len] ? "'\\''" : "", out);
 		}
-		fprintf(out, "%s%s", quote, i + 1 == json_array_size(words) ? "\n" : "");
+		fprintf(out, "%s%s", quote, item_index + 1 == json_array_size(words) ? "\n" : "");
 	}
 }
 
@@ -249,9 +248,9 @@ print_section(FILE *out, const char *title, const char *template, const json_t *
 {
 	if (json_array_size(rows))
 		fprintf(out, "\n%s\n", title);
-	for (size_t i = 0; i < json_array_size(rows); i++) {
-		print_template(out, template, json_array_get(rows, i));
-		print_command(out, json_object_get(json_array_get(rows, i), "command"));
+	EACH_ITEM (row, rows) {
+		print_template(out, template, row);
+		print_command(out, json_object_get(row, "command"));
 	}
 	if (more > 0)
 		fprintf(out, "  and %lld more\n", (long long)more);

@@ -105,7 +105,7 @@ diff_values(json_t *patch, const char *path, json_t *from, json_t *to)
 {
 	if (json_equal(from, to))
 		return;
-	json_t *changes = json_array();
+	json_auto_t *changes = json_array();
 	if (json_is_object(from) && json_is_object(to))
 		diff_objects(changes, path, from, to);
 	if (json_is_array(from) && json_is_array(to))
@@ -115,7 +115,6 @@ diff_values(json_t *patch, const char *path, json_t *from, json_t *to)
 		json_array_extend(patch, changes);
 	else
 		add_operation(patch, "replace", path, to);
-	json_decref(changes);
 }
 
 json_t *

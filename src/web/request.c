@@ -86,7 +86,7 @@ is_below_file(const json_t *files, const char *path)
 static const char *
 add_file(struct tarball_writer *writer, const json_t *files, const char *path, json_t *file, json_t *scripts)
 {
-	json_t *object = json_is_string(file) ? json_pack("{sO}", "data", file) : json_incref(file);
+	json_auto_t *object = json_is_string(file) ? json_pack("{sO}", "data", file) : json_incref(file);
 	char *name = tarball_name_of(path);
 	const char *problem = NULL;
 	size_t len;
@@ -104,7 +104,6 @@ add_file(struct tarball_writer *writer, const json_t *files, const char *path, j
 		json_object_set_new(scripts, path, json_string_nocheck(data));
 	free(data);
 	free(name);
-	json_decref(object);
 	return problem;
 }
 
@@ -175,18 +174,15 @@ static bool
 pack_task(struct packing *packing, json_t *task)
 {
 	struct exchange *exchange = packing->exchange;
-	json_t *word;
-	size_t i;
 
 	if (!pack_files(exchange, task, packing->scripts))
 		return false;
-	json_array_foreach (json_object_get(task, "argv"), i, word)
+	EACH_ITEM (word, json_object_get(task, "argv"))
 		if (json_is_string(word))
 			foreign_check_variables(exchange->warnings, "the command", json_string_value(word));
-	json_t *complete = json_copy(task);
+	json_auto_t *complete = json_copy(task);
 	json_object_update_missing(complete, packing->defaults);
 	char *name = directive_find_script(complete, lookup_script, packing);
-	json_decref(complete);
 	const bool accepted = !name || exchange_fail(exchange, "Invalid", "%s: " DIRECTIVES_REFUSED, name);
 	free(name);
 	return accepted;
@@ -195,10 +191,7 @@ pack_task(struct packing *packing, json_t *task)
 static bool
 pack_tasks(struct packing *packing, json_t *tasks)
 {
-	json_t *task;
-	size_t i;
-
-	json_array_foreach (tasks, i, task) {
+	EACH_ITEM (task, tasks) {
 		/* libzkq would store a string as it is, so it could name another submitter. */
 		if (!json_is_object(task))
 			return exchange_fail(packing->exchange, "Usage",
@@ -213,10 +206,9 @@ pack_tasks(struct packing *packing, json_t *tasks)
 static void
 inherit_files(const json_t *job)
 {
-	json_t *files = json_object_get(json_object_get(job, "defaults"), "files"), *task;
-	size_t i;
+	json_t *files = json_object_get(json_object_get(job, "defaults"), "files");
 
-	json_array_foreach (json_object_get(job, "tasks"), i, task)
+	EACH_ITEM (task, json_object_get(job, "tasks"))
 		if (files && !json_object_get(task, "files") &&
 		    (get_string(task, "script") || get_string(task, "script_base64")))
 			json_object_set(task, "files", files);

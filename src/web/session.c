@@ -101,8 +101,8 @@ on_keys_checked(void *context, int error, json_t *reply)
 	const json_t *keys = json_object_get(reply, "items");
 	bool revoked = error == ZKQ_ENOAUTH || error == ZKQ_EFOREIGN || json_array_size(keys) > 0;
 
-	for (size_t i = 0; i < json_array_size(keys); i++)
-		if (get_bool(json_array_get(keys, i), "presented"))
+	EACH_ITEM (key, keys)
+		if (get_bool(key, "presented"))
 			revoked = false;
 	if (revoked) {
 		session->retired = true;
@@ -293,8 +293,7 @@ session_check_reply(struct session *session, const json_t *reply)
 {
 	const json_t *error = json_object_get(reply, "error");
 
-	session->retired |= has_string(error, "code", "NotAllowed") || has_string(error, "code", "ForeignTree") ||
-	    has_string(error, "code", "OtherFormat") || has_string(error, "code", "SaslRequired");
+	session->retired |= has_any(error, "code", "NotAllowed ForeignTree OtherFormat SaslRequired");
 }
 
 struct zkq_call *

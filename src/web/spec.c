@@ -102,8 +102,8 @@ find_parameter(const json_t *operation, const char *name)
 {
 	const json_t *parameters = json_object_get(operation, "parameters");
 
-	for (size_t i = 0; i < json_array_size(parameters); i++) {
-		const json_t *parameter = dereference(json_array_get(parameters, i));
+	EACH_ITEM (item, parameters) {
+		const json_t *parameter = dereference(item);
 
 		if (has_string(parameter, "in", "query") && has_string(parameter, "name", name))
 			return parameter;
@@ -154,7 +154,7 @@ convert_value(const json_t *schema, const char *text, const char **expected)
 	int64_t ms;
 	uint64_t bytes;
 
-	if (has_string(schema, "type", "integer") || has_string(schema, "type", "number"))
+	if (has_any(schema, "type", "integer number"))
 		return convert_number(schema, text, expected);
 	if (has_string(schema, "type", "boolean")) {
 		*expected = "1, true, 0 or false";

@@ -62,14 +62,13 @@ complete_definitions(const struct exchange *exchange, json_t *definitions)
 	const char *key = http_request_header(exchange->http, "Idempotency-Key"), *name;
 	const json_t *parameters = exchange->parameters;
 	const bool waits = json_object_get(parameters, "wait"), follows = get_bool(parameters, "follow");
-	json_t *definition, *value;
-	size_t i;
+	json_t *value;
 
 	if (waits && get_bool(parameters, "dry_run"))
 		return "wait cannot be combined with dry_run";
 	if ((waits || follows) && json_array_size(definitions) > 1)
 		return "only one task can be awaited; submit several tasks as a job";
-	json_array_foreach (definitions, i, definition) {
+	EACH_ITEM (definition, definitions) {
 		json_object_foreach (exchange->parameters, name, value) {
 			json_t *given = json_object_get(definition, name);
 
@@ -87,7 +86,7 @@ complete_definitions(const struct exchange *exchange, json_t *definitions)
 		/* The first line has the key itself, so it does not matter how many lines follow. */
 		if (key &&
 		    json_object_set_new(definition, "idempotency_key",
-			i ? json_sprintf("%s/%zu", key, i) : json_string(key)))
+			definition_index ? json_sprintf("%s/%zu", key, definition_index) : json_string(key)))
 			return "Idempotency-Key: expected UTF-8 text";
 	}
 	return NULL;
@@ -116,21 +115,20 @@ static void
 summarize_items(json_t *reply)
 {
 	const json_t *items = json_object_get(reply, "items");
-	json_t *item;
-	size_t i;
 
-	json_array_foreach (items, i, item) {
+	EACH_ITEM (item, items) {
 		json_t *error = json_object_get(item, "error");
 
 		if (error && !json_object_get(reply, "error")) {
 			error = put_value(reply, "error", json_copy(error));
-			put_int(error, "index", (int64_t)i);
+			put_int(error, "index", (int64_t)item_index);
 			put_string(error, "id", get_string(item, "id"));
 			/* Other tasks may have been accepted. */
 			put_bool(error, "retry_safe", false);
 		}
 		if (json_object_get(item, "existed"))
-			put_bool(reply, "existed", get_bool(item, "existed") && (i == 0 || get_bool(reply, "existed")));
+			put_bool(reply, "existed",
+			    get_bool(item, "existed") && (item_index == 0 || get_bool(reply, "existed")));
 	}
 	if (json_array_size(items) == 1)
 		put_string(reply, "id", get_string(json_array_get(items, 0), "id"));

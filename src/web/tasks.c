@@ -108,15 +108,13 @@ static void
 on_page(struct exchange *exchange, json_t *reply)
 {
 	const struct page *page = exchange->state;
-	json_t *task;
-	size_t i;
 
 	if (exchange_pass_error(exchange, reply))
 		return;
 	json_t *body =
 	    json_pack("{ss sO s[]}", "schema", "zkq.task.page/1", "time", json_object_get(reply, "time"), "items");
 	/* A result may have been removed since it was selected. */
-	json_array_foreach (json_object_get(reply, "items"), i, task)
+	EACH_ITEM (task, json_object_get(reply, "items"))
 		if (!json_object_get(task, "error"))
 			json_array_append(json_object_get(body, "items"), task);
 	if (json_array_size(page->ids) > page->size)

@@ -157,8 +157,8 @@ fetch_keys(const struct key_file *file, const char *name, bool daemons, json_t *
 static bool
 any_key_is(const json_t *keys, const char *member)
 {
-	for (size_t i = 0; i < json_array_size(keys); i++)
-		if (get_bool(json_array_get(keys, i), member))
+	EACH_ITEM (key, keys)
+		if (get_bool(key, member))
 			return true;
 	return false;
 }
@@ -438,12 +438,11 @@ has_only_own_keys(const struct key_file *file)
 static void
 list_keys(const json_t *keys, const struct key_file *file)
 {
-	for (size_t i = 0; i < json_array_size(keys); i++) {
-		const json_t *key = json_array_get(keys, i);
+	EACH_ITEM (key, keys) {
 		const long long shown = get_int(key, "daemons_with_key", 0);
 
 		admin_key_print("%-24s  %s", get_string(key, "key"), get_string(key, "rights"));
-		if (shown || has_string(key, "role", "admin") || has_string(key, "role", "worker"))
+		if (shown || has_any(key, "role", "admin worker"))
 			admin_key_print("; presented by %lld daemon%s", shown, shown == 1 ? "" : "s");
 		if (*get_string(key, "names_without_key"))
 			admin_key_print(", not by %s", get_string(key, "names_without_key"));
@@ -637,7 +636,7 @@ static int
 manage_keys(struct key_file *file, const char *name)
 {
 	const bool changes = new_key || revoke_old || remove_key;
-	json_t *keys = NULL;
+	json_auto_t *keys = NULL;
 	bool has_admin;
 	int code = require_admin(changes, &has_admin);
 
@@ -659,7 +658,6 @@ manage_keys(struct key_file *file, const char *name)
 		code = revoke_old ? revoke_other_keys(keys, file) : remove_keys(keys, file);
 	else if (!code)
 		list_keys(keys, file);
-	json_decref(keys);
 	key_file_free(file);
 	return code;
 }
@@ -694,8 +692,8 @@ key_create(const char *name, const char *group)
 static bool
 lists_queue(const json_t *keys, const char *queue)
 {
-	for (size_t i = 0; i < json_array_size(keys); i++)
-		if (has_string(json_array_get(keys, i), "queue", queue))
+	EACH_ITEM (key, keys)
+		if (has_string(key, "queue", queue))
 			return true;
 	return false;
 }

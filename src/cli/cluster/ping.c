@@ -2,6 +2,7 @@
 /* zkq ping: checks whether the cluster answers and a dispatcher leads. */
 #include "config.h"
 
+#include <sys/param.h>
 #include <unistd.h>
 
 #include "base/duration.h"
@@ -35,13 +36,13 @@ print_status(const json_t *reply)
 	if (count == 0)
 		return;
 	fputs("leader ", stdout);
-	terminal_print(get_string(reply, "leader") ? get_string(reply, "leader") : "?");
+	terminal_print(get_string_or(reply, "leader", "?"));
 	if (host) {
 		fputs(" on ", stdout);
 		terminal_print(host);
 	}
-	printf(", connected for %s; %lld dispatcher%s\n", duration_short(age_ms > 0 ? age_ms : 0, time),
-	    (long long)count, count == 1 ? "" : "s");
+	printf(", connected for %s; %lld dispatcher%s\n", duration_short(MAX(age_ms, 0), time), (long long)count,
+	    count == 1 ? "" : "s");
 	if (wait_ms && isatty(STDOUT_FILENO))
 		puts("Next: zkq run -- uname -a");
 }

@@ -86,8 +86,8 @@ change_workers(const char *method, json_t *request, char **names)
 		add_string(workers, *names++);
 	const int error = cli_try(method, request, settings.json ? NULL : on_worker, &code, &reply);
 	const json_t *items = json_object_get(reply, "items");
-	for (size_t i = 0; i < json_array_size(items); i++)
-		on_worker(&code, json_array_get(items, i));
+	EACH_ITEM (item, items)
+		on_worker(&code, item);
 	json_t *object = json_object_get(reply, "error");
 	if (error == ZKQ_ENOENT && get_string(object, "hint") && strcmp(method, "worker.drain") == 0)
 		put_format(object, "hint", "%s (for one that will start later, use --absent)",

@@ -126,7 +126,7 @@ format_note(const json_t *worker, json_t *cells)
 static bool
 is_stopped(const json_t *worker)
 {
-	return has_string(worker, "state", "absent") || has_string(worker, "state", "down");
+	return has_any(worker, "state", "absent down");
 }
 
 static void

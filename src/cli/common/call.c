@@ -72,7 +72,7 @@ const char *
 cli_hint_separator(const json_t *error)
 {
 	/* The message of these errors is only a heading, which the hint completes. */
-	return has_string(error, "code", "NoTree") || has_string(error, "code", "NotAllowed") ? ": " : "; ";
+	return has_any(error, "code", "NoTree NotAllowed") ? ": " : "; ";
 }
 
 int
@@ -121,9 +121,8 @@ cli_start(const char *method, json_t *request, zkq_json_item_fn *on_item, zkq_js
 		message = "cannot create a thread";
 	if (call)
 		return call;
-	json_t *reply = cli_error_reply(zkq_error_code(error), NULL, true, message);
+	json_auto_t *reply = cli_error_reply(zkq_error_code(error), NULL, true, message);
 	on_reply(context, error, reply);
-	json_decref(reply);
 	return NULL;
 }
 
@@ -247,10 +246,7 @@ cli_close(void)
 void
 cli_print_warnings(const json_t *warnings)
 {
-	json_t *warning;
-	size_t i;
-
-	json_array_foreach (warnings, i, warning)
+	EACH_ITEM (warning, warnings)
 		cli_message_once("warning: %s", get_string(warning, "message"));
 }
 
@@ -264,12 +260,11 @@ cli_print_json(const json_t *value)
 void
 cli_print_item(const char *method, const json_t *item)
 {
-	json_t *line = json_object();
+	json_auto_t *line = json_object();
 
 	put_format(line, "schema", "zkq.%s.item/1", method);
 	json_object_update(line, (json_t *)item);
 	cli_print_json(line);
-	json_decref(line);
 }
 
 void
@@ -363,7 +358,7 @@ cli_table_add(struct table *table, const struct item_table *layout, const json_t
 {
 	char numbers[COLUMNS_MAX][NUMBER_SIZE];
 	const char *texts[COLUMNS_MAX];
-	json_t *cells = json_object();
+	json_auto_t *cells = json_object();
 
 	assert(layout->count <= COLUMNS_MAX);
 	if (layout->format)
@@ -377,7 +372,6 @@ cli_table_add(struct table *table, const struct item_table *layout, const json_t
 	for (int i = 0; get_int(cells, "color", 0) && i < layout->count; i++)
 		if (strcmp(layout->columns[i].field, "state") == 0)
 			table_color(table, i, (int)get_int(cells, "color", 0));
-	json_decref(cells);
 }
 
 int

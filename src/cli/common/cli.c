@@ -259,12 +259,11 @@ cli_error_reply(const char *code, const char *id, bool retry_safe, const char *m
 static void
 print_error(int code, const char *word, const char *id, bool retry_safe, const char *text)
 {
-	json_t *reply = cli_error_reply(word, id, retry_safe, text);
+	json_auto_t *reply = cli_error_reply(word, id, retry_safe, text);
 
 	put_int(json_object_get(reply, "error"), "exit", code);
 	if (settings.json)
 		cli_print_json(reply);
-	json_decref(reply);
 }
 
 int
@@ -511,7 +510,7 @@ add_setting(void *context, const struct option_row *row, const char *text, const
 static void
 print_json_configuration(const struct credential *keys)
 {
-	json_t *reply = json_object();
+	json_auto_t *reply = json_object();
 
 	put_string(reply, "schema", "zkq.config/1");
 	options_each(&parsed, add_setting, put_value(reply, "items", json_array()));
@@ -525,7 +524,6 @@ print_json_configuration(const struct credential *keys)
 		put_string(key, "from", keys->from[i]);
 	}
 	cli_print_json(reply);
-	json_decref(reply);
 }
 
 int
@@ -538,10 +536,9 @@ cli_check_configuration(void)
 	const int error = cli_open_handle(&handle);
 
 	if (error != ZKQ_OK) {
-		json_t *reply = cli_error_reply(zkq_error_code(error), NULL, true, zkq_last_error());
+		json_auto_t *reply = cli_error_reply(zkq_error_code(error), NULL, true, zkq_last_error());
 		const int code = cli_report(reply);
 
-		json_decref(reply);
 		return code;
 	}
 	zkq_close(handle);

@@ -86,11 +86,8 @@ print_shell_word(const char *word)
 static void
 print_command(const json_t *argv)
 {
-	const json_t *word;
-	size_t index;
-
-	json_array_foreach (argv, index, word) {
-		fputs(index ? " " : "", stdout);
+	EACH_ITEM (word, argv) {
+		fputs(word_index ? " " : "", stdout);
 		if (json_is_string(word))
 			print_shell_word(json_string_value(word));
 		else
@@ -163,13 +160,12 @@ task_print_definition(const json_t *definition)
 			print_value(value);
 		puts(json_is_number(value) ? row->unit : "");
 	}
-	json_t *sent = files_list_sent(definition);
+	json_auto_t *sent = files_list_sent(definition);
 	if (json_array_size(sent)) {
 		printf("%-*s", LABEL_WIDTH, "Sends");
 		print_value(sent);
 		putchar('\n');
 	}
-	json_decref(sent);
 }
 
 /* ---- jobs ---- */

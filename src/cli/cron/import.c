@@ -307,9 +307,9 @@ is_claimed(const char *name)
 static bool
 schedule_exists(const char *name)
 {
-	for (size_t i = 0; i < json_array_size(schedules); i++)
-		if (has_string(json_array_get(schedules, i), "name", name))
-			return !get_bool(json_array_get(schedules, i), "removed");
+	EACH_ITEM (schedule, schedules)
+		if (has_string(schedule, "name", name))
+			return !get_bool(schedule, "removed");
 	return false;
 }
 
@@ -321,8 +321,7 @@ find_closest(const struct cron_line *line, enum schedule_match *best)
 	char differences[COMPARE_TEXT];
 
 	*best = MATCH_NONE;
-	for (size_t i = 0; i < json_array_size(schedules); i++) {
-		const json_t *schedule = json_array_get(schedules, i);
+	EACH_ITEM (schedule, schedules) {
 		const char *name = get_string(schedule, "name");
 
 		if (get_bool(schedule, "removed") || (line->entry.named && !is_name_variant(name, line->entry.name)))
@@ -402,7 +401,7 @@ add_result(const struct cron_line *line)
 	else
 		put_string(item, "change", "unchanged");
 	put_format(item, "times", "%s", line->entry.times);
-	put_string(item, "zone", get_string(record, "zone") ? get_string(record, "zone") : "UTC");
+	put_string(item, "zone", get_string_or(record, "zone", "UTC"));
 	put_format(item, "command", "%s", line->entry.command);
 	put_value(item, "schedule", json_incref(record));
 }
@@ -522,7 +521,7 @@ static void
 print_results(struct table *table, bool succeeded)
 {
 	static const struct item_table layout = { columns, COLUMNS, NULL, NULL };
-	json_t *reply = json_pack("{ss sO}", "schema", "zkq.cron.import/1", "items", results);
+	json_auto_t *reply = json_pack("{ss sO}", "schema", "zkq.cron.import/1", "items", results);
 
 	put_time(reply, "time", cli_wall());
 	if (settings.json && succeeded)
@@ -530,7 +529,6 @@ print_results(struct table *table, bool succeeded)
 	for (size_t i = 0; !settings.json && i < json_array_size(results); i++)
 		cli_table_add(table, &layout, json_array_get(results, i));
 	cli_table_print(table);
-	json_decref(reply);
 }
 
 static int

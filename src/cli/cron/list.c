@@ -148,10 +148,8 @@ print_upcoming(const json_t *runs)
 {
 	char there[CRON_TEXT], here[CRON_TEXT];
 
-	for (size_t i = 0; i < json_array_size(runs); i++) {
-		const json_t *run = json_array_get(runs, i);
-
-		printf("%-10s%s", i == 0 ? "Next" : "", cron_clock(get_string(run, "at"), there));
+	EACH_ITEM (run, runs) {
+		printf("%-10s%s", run_index == 0 ? "Next" : "", cron_clock(get_string(run, "at"), there));
 		if (strcmp(there, cron_clock_here(get_time(run, "at"), here)) != 0)
 			printf("  (here: %s)", here);
 		print_if("  ", get_string(run, "note"));
@@ -164,11 +162,10 @@ print_history(const json_t *runs)
 {
 	char text[CRON_TEXT];
 
-	for (size_t i = 0; i < json_array_size(runs); i++) {
-		const json_t *run = json_array_get(runs, i);
+	EACH_ITEM (run, runs) {
 		const char *id = get_string(run, "id");
 
-		printf("%-10s%s", i == 0 ? "Last" : "", cron_clock(get_string(run, "at"), text) ? text : "-");
+		printf("%-10s%s", run_index == 0 ? "Last" : "", cron_clock(get_string(run, "at"), text) ? text : "-");
 		print_if("  ", id ? id : "no task");
 		if (id)
 			print_if("  ", get_string(run, "state") ? task_state_title(run, text) : "(no result is kept)");
@@ -180,9 +177,6 @@ print_history(const json_t *runs)
 static void
 print_job(const json_t *job, int64_t size)
 {
-	json_t *stage;
-	size_t i;
-
 	if (!job)
 		return;
 	printf("Job       %lld task%s", (long long)size, size == 1 ? "" : "s");
@@ -194,7 +188,7 @@ print_job(const json_t *job, int64_t size)
 	}
 	putchar('\n');
 	task_print_definition(job);
-	json_array_foreach (json_object_get(job, "stages"), i, stage) {
+	EACH_ITEM (stage, json_object_get(job, "stages")) {
 		const json_t *task = json_object_get(stage, "task");
 
 		print_if("Members   ", get_string(stage, "numbers"));

@@ -81,10 +81,10 @@ report_error(json_t *reply)
 static void
 print_fields(FILE *out, const char *prefix, const json_t *fields)
 {
-	for (size_t i = 0; i < json_array_size(fields); i++) {
-		const char *field = json_string_value(json_array_get(fields, i));
+	EACH_ITEM (item, fields) {
+		const char *field = json_string_value(item);
 
-		fprintf(out, "%s%s", i ? ", " : prefix, strcmp(field, "argv") == 0 ? "command" : field);
+		fprintf(out, "%s%s", item_index ? ", " : prefix, strcmp(field, "argv") == 0 ? "command" : field);
 	}
 }
 
@@ -104,8 +104,8 @@ print_outcome(const char *name, const json_t *reply)
 	print_fields(out, ": ", json_object_get(reply, "changes"));
 	print_fields(out, "; removed: ", json_object_get(reply, "removed_fields"));
 	fprintf(out, "; next in %s", get_string(reply, "zone"));
-	for (size_t i = 0; i < json_array_size(runs); i++)
-		fprintf(out, "%s%s", i ? ", " : ": ", cron_clock(get_string(json_array_get(runs, i), "at"), time));
+	EACH_ITEM (run, runs)
+		fprintf(out, "%s%s", run_index ? ", " : ": ", cron_clock(get_string(run, "at"), time));
 	fclose(out);
 	cli_message("%s: %s", name, text);
 	free(text);
@@ -238,7 +238,7 @@ cmd_cron_set(int argc, char **argv)
 	if (code != EXIT_OK)
 		return code;
 	cron_queue = options_given("queue") ? task_options_queue() : NULL;
-	json_t *request = cron_request(argv[0]);
+	json_auto_t *request = cron_request(argv[0]);
 	code = add_times(request);
 	if (code == EXIT_OK && (command[0] || options_given("shell") || options_given("script") || job_options_used()))
 		code = add_task(request, argv[0], command);
@@ -248,7 +248,6 @@ cmd_cron_set(int argc, char **argv)
 		script_note_in_place();
 	if (code == EXIT_OK)
 		code = store(argv[0], request);
-	json_decref(request);
 	return code;
 }
 

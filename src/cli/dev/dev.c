@@ -472,9 +472,9 @@ is_ready(void)
 		return true;
 	snprintf(dev.leader, sizeof dev.leader, "%s", get_string(reply, "leader"));
 	const json_t *workers = query("worker.list", &reply) ? json_object_get(reply, "items") : NULL;
-	for (size_t i = 0; i < json_array_size(workers); i++) {
-		up += has_string(json_array_get(workers, i), "state", "up");
-		slots = (int)get_int(json_array_get(workers, i), "slots", slots);
+	EACH_ITEM (worker, workers) {
+		up += has_string(worker, "state", "up");
+		slots = (int)get_int(worker, "slots", slots);
 	}
 	return up >= worker_count;
 }

@@ -180,7 +180,7 @@ post_json(const char *url, const char *id, FILE *body)
 static int
 send_to_webhook(const char *url, const char *id, char *subject, char *body, json_t *events)
 {
-	json_t *message = json_pack("{ss sO}", "id", id, "events", events);
+	json_auto_t *message = json_pack("{ss sO}", "id", id, "events", events);
 	FILE *file = dry_run ? stdout : open_memory_file();
 
 	disarm_markup(subject);
@@ -188,7 +188,6 @@ send_to_webhook(const char *url, const char *id, char *subject, char *body, json
 	put_format(message, "text", "%s\n```\n%s```", subject, body);
 	json_dumpf(message, file, JSON_COMPACT | JSON_REAL_PRECISION(15));
 	fputc('\n', file);
-	json_decref(message);
 	if (dry_run)
 		return EXIT_OK;
 	const int code = post_json(url, id, file);
@@ -265,13 +264,12 @@ cmd_notify(int argc, char **argv)
 	if (!test && isatty(STDIN_FILENO))
 		return cli_usage("events are expected on standard input; --test sends a test message");
 	char *target = xstrdup(argv[0]);
-	json_t *events = test ? json_pack("[{ss ss}]", "event", "test", "name", "test") : json_array();
+	json_auto_t *events = test ? json_pack("[{ss ss}]", "event", "test", "name", "test") : json_array();
 
 	memset(argv[0], '*', strlen(target)); /* hides the URL from ps(1) */
 	int code = test ? EXIT_OK : read_events(events);
 	if (code == EXIT_OK)
 		code = deliver(target, strncmp(target, "mailto:", 7) == 0 ? target + 7 : NULL, events);
-	json_decref(events);
 	free(target);
 	return code;
 }

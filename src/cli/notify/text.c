@@ -43,26 +43,20 @@ static void __attribute__((format(printf, 2, 3))) print_line(FILE *out, const ch
 }
 
 static const char *
-member_or(const json_t *event, const char *key, const char *absent)
-{
-	return get_string(event, key) ? get_string(event, key) : absent;
-}
-
-static const char *
 name_of(const json_t *event)
 {
-	return member_or(event, "schedule", member_or(event, "name", member_or(event, "id", "-")));
+	return get_string_or(event, "schedule", get_string_or(event, "name", get_string_or(event, "id", "-")));
 }
 
 /* Returns what has happened, such as "failed: exit 2". A digest groups the events that have the same text. */
 static char *
 describe_event(const json_t *event)
 {
-	const char *state = member_or(event, "state", "ended");
+	const char *state = get_string_or(event, "state", "ended");
 	char outcome[TASK_TEXT_SIZE];
 
 	if (has_string(event, "event", "missed"))
-		return xasprintf("missed its scheduled time: %s", member_or(event, "reason", "unknown reason"));
+		return xasprintf("missed its scheduled time: %s", get_string_or(event, "reason", "unknown reason"));
 	if (has_string(event, "event", "recovered"))
 		return xstrdup("has recovered");
 	if (has_string(event, "event", "test"))
@@ -95,9 +89,9 @@ notification_subject(const json_t *events)
 {
 	const json_t *first = json_array_get(events, 0);
 	char *what = describe_event(first);
-	char *text = is_digest(events)
-	    ? xasprintf("zkq: %lld notifications from queue %s", count_events(events), member_or(first, "queue", "-"))
-	    : xasprintf("zkq: %s %s", name_of(first), what);
+	char *text = is_digest(events) ? xasprintf("zkq: %lld notifications from queue %s", count_events(events),
+					     get_string_or(first, "queue", "-"))
+				       : xasprintf("zkq: %s %s", name_of(first), what);
 	char *subject = sanitize(text, strlen(text));
 
 	free(text);
@@ -130,7 +124,7 @@ print_output(FILE *out, const char *heading, const json_t *event, int lines)
 static void
 print_next_steps(FILE *out, const json_t *event)
 {
-	const char *id = get_string(event, "id"), *queue = member_or(event, "queue", "default");
+	const char *id = get_string(event, "id"), *queue = get_string_or(event, "queue", "default");
 
 	if (id && has_string(event, "state", "expired") && !get_string(event, "worker")) {
 		fputs("The task never started. Probably the suitable workers were down or busy,\n"
@@ -177,10 +171,9 @@ print_event(FILE *out, const json_t *event)
 static json_t *
 group_events(const json_t *events)
 {
-	json_t *groups = json_object(), *event;
-	size_t index;
+	json_t *groups = json_object();
 
-	json_array_foreach (events, index, event) {
+	EACH_ITEM (event, events) {
 		char *text = describe_event(event), *what = sanitize(text, strlen(text)); /* a key must be UTF-8 */
 
 		if (!has_string(event, "event", "omitted"))
@@ -209,10 +202,10 @@ print_digest(FILE *out, const json_t *events)
 		print_line(out, "%zu x %s", count, what);
 		for (size_t i = 0; i < count && i < DIGEST_EXAMPLES; i++) {
 			const json_t *event = json_array_get(group, i);
-			const char *file = member_or(event, "stderr_file", member_or(event, "stdout_file", ""));
+			const char *file = get_string_or(event, "stderr_file", get_string_or(event, "stdout_file", ""));
 
-			print_line(out, "  %s  %s  %s%s%s", name_of(event), member_or(event, "id", ""),
-			    member_or(event, "worker", ""), *file ? "  " : "", file);
+			print_line(out, "  %s  %s  %s%s%s", name_of(event), get_string_or(event, "id", ""),
+			    get_string_or(event, "worker", ""), *file ? "  " : "", file);
 		}
 		if (count > DIGEST_EXAMPLES)
 			print_line(out, "  and %zu more", count - DIGEST_EXAMPLES);
@@ -224,7 +217,7 @@ print_digest(FILE *out, const json_t *events)
 	if (left > 0)
 		fprintf(out, "%lld more are not listed.\n\n", left);
 	print_line(out, "All failures: zkq status --failed -Q %s",
-	    member_or(json_array_get(events, 0), "queue", "default"));
+	    get_string_or(json_array_get(events, 0), "queue", "default"));
 	json_decref(groups);
 }
 

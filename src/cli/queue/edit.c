@@ -237,13 +237,12 @@ try_remove(const char *queue, bool dry_run, json_t **reply)
 static void
 print_already_removed(const char *queue)
 {
-	json_t *reply = json_pack("{ss ss sb s{si si si si si si ss} sb sb}", "schema", "zkq.queue.remove/1", "name",
-	    queue, "empty", true, "contents", "waiting", 0, "running", 0, "inbox", 0, "results", 0, "dead", 0,
+	json_auto_t *reply = json_pack("{ss ss sb s{si si si si si si ss} sb sb}", "schema", "zkq.queue.remove/1",
+	    "name", queue, "empty", true, "contents", "waiting", 0, "running", 0, "inbox", 0, "results", 0, "dead", 0,
 	    "schedules", 0, "summary", "already removed", "removed", true, "requested", true);
 
 	put_time(reply, "time", cli_wall());
 	cli_print_json(reply);
-	json_decref(reply);
 }
 
 /* If the queue does not exist, an earlier run may have removed it, but not its access keys. */

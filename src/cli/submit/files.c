@@ -271,8 +271,8 @@ unpack(const char *id, FILE *archive, const struct receive_options *options, str
 	const int sent_fd = open_sent(options->task);
 	struct tarball_report report = { 0 };
 
-	for (size_t i = 0; i < json_array_size(returns); i++)
-		patterns[i] = json_string_value(json_array_get(returns, i));
+	EACH_ITEM (item, returns)
+		patterns[item_index] = json_string_value(item);
 	target.patterns = patterns;
 	target.follow_links = options->follow_links;
 	target.confined_count = (int)get_int(options->task, "script_returns", 0);

@@ -215,7 +215,7 @@ follow_report_end(const json_t *task)
 	const bool has_code = get_string(task, "reason_code") != NULL;
 	const bool with_output = !has_code && was_not_executed(task) && !bytes_shown();
 	/* Neither the output nor the exit code shows that zkq has stopped the command. */
-	const bool stopped = !has_string(task, "state", "done") && !has_string(task, "state", "failed");
+	const bool stopped = !has_any(task, "state", "done failed");
 	const bool essential =
 	    with_output || (has_code && follow_must_explain(task)) || (stopped && state.owner && !state.interrupted);
 	const bool unusual = task_exit_code(task) == EXIT_ZKQ_ERROR || get_int(task, "signal", 0) ||
@@ -230,10 +230,7 @@ follow_report_end(const json_t *task)
 static void
 on_explained(void *context, int error, json_t *reply)
 {
-	const json_t *task;
-	size_t index;
-
-	json_array_foreach (json_object_get(reply, "items"), index, task) {
+	EACH_ITEM (task, json_object_get(reply, "items")) {
 		const char *notice = get_string(task, "notice");
 
 		if (!notice || state.interrupted || get_bool(state.notices, notice) ||
@@ -284,11 +281,9 @@ static void
 on_tasks_read(void *context, int error, json_t *reply)
 {
 	bool again = error != ZKQ_OK;
-	json_t *ids = json_array();
-	const json_t *task;
-	size_t index;
+	json_auto_t *ids = json_array();
 
-	json_array_foreach (json_object_get(reply, "items"), index, task) {
+	EACH_ITEM (task, json_object_get(reply, "items")) {
 		again |= may_wait(task);
 		if (may_wait(task) && needs_explanation(task))
 			add_string(ids, get_string(task, "id"));
@@ -296,7 +291,6 @@ on_tasks_read(void *context, int error, json_t *reply)
 	if (json_array_size(ids))
 		cli_start("task.explain", json_pack("{sO sb sb}", "ids", ids, "literal_ids", true, "brief", true), NULL,
 		    on_explained, NULL);
-	json_decref(ids);
 	state.reason_delay_ms = MIN(2 * state.reason_delay_ms, REASON_DELAY_MAX_MS);
 	if (again)
 		cli_set_timer(state.reason_delay_ms, read_reasons);
@@ -338,7 +332,7 @@ void
 follow_begin(const char *id, const char *noun, bool owner, const json_t *task)
 {
 	const int64_t cancel_s = (get_ms(task, "kill_grace", KILL_GRACE_MS) + settings.timeout_ms) / 1000 + 1;
-	json_t *ids = json_pack("[s]", id);
+	json_auto_t *ids = json_pack("[s]", id);
 
 	snprintf(state.id, sizeof state.id, "%s", id);
 	state.noun = noun;
@@ -349,7 +343,6 @@ follow_begin(const char *id, const char *noun, bool owner, const json_t *task)
 	if (state.deferred)
 		raise(state.deferred);
 	follow_waiting(ids, false);
-	json_decref(ids);
 }
 
 /* Cancelling mirrors a local command, which would die of SIGPIPE at this point, as yes(1) does in "yes | head". */
@@ -501,7 +494,7 @@ receive_files(const json_t *task, json_t *ended, int code)
 	const struct receive_options options = {
 		.directory = ".", .task = task, .overwrite = true, .follow_links = true
 	};
-	json_t *names = json_array();
+	json_auto_t *names = json_array();
 
 	/* The task has ended, so there is nothing left to cancel. */
 	signal(SIGINT, SIG_DFL);
@@ -514,7 +507,6 @@ receive_files(const json_t *task, json_t *ended, int code)
 		cli_message("received %s", json_string_value(json_array_get(names, i)));
 	if (count > NAMES_SHOWN)
 		cli_message("received %zu files in total", count);
-	json_decref(names);
 	return failure && failure != FILES_KEPT ? EXIT_ZKQ_ERROR : code;
 }
 

@@ -51,10 +51,8 @@ bool
 follow_job_needs_members(const json_t *job, const struct follow_options *options)
 {
 	bool returns = json_object_get(json_object_get(job, "defaults"), "return");
-	json_t *task;
-	size_t i;
 
-	json_array_foreach (json_object_get(job, "tasks"), i, task)
+	EACH_ITEM (task, json_object_get(job, "tasks"))
 		returns |= json_object_get(task, "return") != NULL;
 	return options->tag || options->keep_order || (options->owner && returns);
 }
@@ -183,19 +181,17 @@ show_output(const json_t *member, const char *tag)
 static void
 receive_files(const json_t *member, const json_t *known)
 {
-	json_t *task = json_pack("{sO sO* sO*}", "return", json_object_get(known, "return"), "script_returns",
+	json_auto_t *task = json_pack("{sO sO* sO*}", "return", json_object_get(known, "return"), "script_returns",
 	    json_object_get(known, "script_returns"), "files_base64", state.sent);
 	const struct receive_options options = {
 		.directory = ".", .task = task, .overwrite = true, .follow_links = true
 	};
-	json_t *names = json_array(), *name;
-	size_t i;
+	json_auto_t *names = json_array();
 
 	job_progress_erase();
 	const int failure = files_receive(member, &options, names);
 	state.incomplete += failure && failure != FILES_KEPT;
-	json_decref(task);
-	json_array_foreach (names, i, name) {
+	EACH_ITEM (name, names) {
 		const char *path = json_string_value(name);
 
 		/* Invalid UTF-8 appears as question marks, so such names cannot be compared. */
@@ -208,7 +204,6 @@ receive_files(const json_t *member, const json_t *known)
 		}
 		put_bool(state.received, path, true);
 	}
-	json_decref(names);
 }
 
 /* Shows one member, and returns false if none is ready. */

@@ -206,7 +206,7 @@ warn_about_unreplaced(const json_t *defaults)
 static int
 add_items(const json_t *defaults, json_t *tasks)
 {
-	json_t *items = json_array();
+	json_auto_t *items = json_array();
 	const int code = job_input_read(&input, items);
 
 	if (code == 0 && json_array_size(items)) {
@@ -214,7 +214,6 @@ add_items(const json_t *defaults, json_t *tasks)
 		files_warn_if_unsent(defaults, (char *[]){ (char *)json_string_value(json_array_get(items, 0)), NULL });
 		warn_about_dashes(items, json_object_get(defaults, "argv"));
 	}
-	json_decref(items);
 	return code;
 }
 
@@ -283,10 +282,9 @@ job_options_make(char **operands, json_t *job)
 		code = each ? add_items(defaults, tasks) : add_lines(job, tasks);
 	if (code || (!array && !each))
 		return code;
-	json_t *template = json_copy(defaults);
+	json_auto_t *template = json_copy(defaults);
 	json_object_update(template, json_array_get(tasks, 0));
 	code = script_check_command(template, get_string(template, "cwd"));
-	json_decref(template);
 	return code;
 }
 
@@ -310,11 +308,10 @@ job_options_report(json_t *reply)
 void
 job_options_warn_left_out(const json_t *reply)
 {
-	json_t *groups = json_object(), *worker, *names;
+	json_t *groups = json_object(), *names;
 	const char *reason;
-	size_t i;
 
-	json_array_foreach (json_object_get(reply, "left_out"), i, worker) {
+	EACH_ITEM (worker, json_object_get(reply, "left_out")) {
 		reason = get_string(worker, "reason");
 		const char *before = get_string(groups, reason);
 

@@ -71,23 +71,17 @@ print_node(const json_t *task, const char *node)
 static void
 print_edges(const json_t *task, const char *node, const char *key, const char *attributes)
 {
-	json_t *source;
-	size_t i;
-
-	json_array_foreach (json_object_get(task, key), i, source)
+	EACH_ITEM (source, json_object_get(task, key))
 		printf("\t\"%s\" -> \"%s\"%s;\n", json_string_value(source), node, attributes);
 }
 
 void
 job_preview_dot(const json_t *job)
 {
-	json_t *task;
-	size_t i;
-
 	puts("digraph job {\n\trankdir=LR;\n\tnode [shape=box];");
-	json_array_foreach (json_object_get(job, "tasks"), i, task) {
+	EACH_ITEM (task, json_object_get(job, "tasks")) {
 		const char *label = get_string(task, "label");
-		char *node = label ? xstrdup(label) : xasprintf("task %zu", i + 1);
+		char *node = label ? xstrdup(label) : xasprintf("task %zu", task_index + 1);
 
 		print_node(task, node);
 		print_edges(task, node, "after", "");

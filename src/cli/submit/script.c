@@ -37,11 +37,10 @@
 static void
 warn_about_variables(const char *name, const char *text)
 {
-	json_t *warnings = json_array();
+	json_auto_t *warnings = json_array();
 
 	foreign_check_variables(warnings, name, text);
 	cli_print_warnings(warnings);
-	json_decref(warnings);
 }
 
 /* text follows "#SBATCH". */

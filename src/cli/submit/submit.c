@@ -97,13 +97,12 @@ submit_warn_if_failed(const json_t *item)
 static void
 warn_about_workers(const char *id, const json_t *task)
 {
-	const char *reason = get_string(task, "reason") ? get_string(task, "reason") : "";
+	const char *reason = get_string_or(task, "reason", "");
 	const char *remedy = get_string(task, "remedy");
-	json_t *worker, *example = NULL;
-	size_t i;
+	json_t *example = NULL;
 
-	json_array_foreach (json_object_get(task, "workers"), i, worker) {
-		if (!has_string(worker, "reason", "NoMatch") && !has_string(worker, "reason", "WorkerLost")) {
+	EACH_ITEM (worker, json_object_get(task, "workers")) {
+		if (!has_any(worker, "reason", "NoMatch WorkerLost")) {
 			if (has_word("NoLeader QueuePaused Draining", reason) && remedy)
 				cli_message("warning: %s cannot start yet (%s): %s", id, reason, remedy);
 			return;
@@ -142,11 +141,10 @@ submit_warn_if_stuck(const char *id)
 static bool
 lists_name(const char *method, const char *name)
 {
-	json_t *reply, *item;
-	size_t i;
+	json_t *reply;
 
 	cli_try(method, NULL, NULL, NULL, &reply);
-	json_array_foreach (json_object_get(reply, "items"), i, item)
+	EACH_ITEM (item, json_object_get(reply, "items"))
 		if (has_string(item, "name", name))
 			return true;
 	return false;
@@ -310,10 +308,9 @@ warn_if_job_failed(const char *id)
 
 	cli_try("task.get", json_pack("{s[s] sb}", "ids", id, "literal_ids", true), NULL, NULL, &reply);
 	json_t *job = json_array_get(json_object_get(reply, "items"), 0);
-	json_t *item = json_pack("{ss sb ss* sO*}", "id", id, "existed", true, "state", get_string(job, "state"),
+	json_auto_t *item = json_pack("{ss sb ss* sO*}", "id", id, "existed", true, "state", get_string(job, "state"),
 	    "result", task_has_ended(job) && !has_string(job, "state", "done") ? job : NULL);
 	submit_warn_if_failed(item);
-	json_decref(item);
 }
 
 static int
@@ -378,7 +375,7 @@ int
 submit_command(char **operands, enum submit_then then, bool pass_stdin)
 {
 	const bool is_job = job_options_used() != NULL;
-	json_t *definition = json_object();
+	json_auto_t *definition = json_object();
 	int code = (is_job ? job_options_make : task_options_make)(operands, definition);
 	json_t *task = is_job ? json_object_get(definition, "defaults") : definition;
 
@@ -392,7 +389,6 @@ submit_command(char **operands, enum submit_then then, bool pass_stdin)
 		script_note_in_place();
 	if (code == 0)
 		code = (is_job ? submit_job : submit_task)(definition, then);
-	json_decref(definition);
 	return code;
 }
 

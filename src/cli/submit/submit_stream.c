@@ -201,7 +201,7 @@ check_output_file(const json_t *task, const char *field, int64_t number)
 static int
 add_line(json_t *tasks, const char *line, int64_t number)
 {
-	json_t *task = json_loads(line, JSON_REJECT_DUPLICATES, NULL);
+	json_auto_t *task = json_loads(line, JSON_REJECT_DUPLICATES, NULL);
 	const bool redirects = get_string(task, "stdout") || get_string(task, "stderr");
 	struct script *script = NULL;
 	int code = script_load_line(task, NULL, &script);
@@ -218,7 +218,6 @@ add_line(json_t *tasks, const char *line, int64_t number)
 	if (code == 0)
 		add_value(tasks, script || redirects ? json_incref(task) : json_string_nocheck(line));
 	script_free_list(script);
-	json_decref(task);
 	return code;
 }
 

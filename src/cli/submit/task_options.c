@@ -267,19 +267,18 @@ task_options_add_software(json_t *defaults, json_t *tasks)
 {
 	bool has_image = false;
 	const char *name;
-	json_t *task, *value;
-	size_t i;
+	json_t *value;
 
 	if (!software_variables || get_string(defaults, "image"))
 		return;
 	json_t *env = ensure_member(defaults, "env", json_object);
 	json_object_foreach (env, name, value)
 		json_object_del(software_variables, name);
-	json_array_foreach (tasks, i, task)
+	EACH_ITEM (task, tasks)
 		has_image |= get_string(task, "image") != NULL;
 	if (!has_image)
 		json_object_update(env, software_variables);
-	json_array_foreach (tasks, i, task)
+	EACH_ITEM (task, tasks)
 		if (has_image && !get_string(task, "image"))
 			json_object_update_missing(ensure_member(task, "env", json_object), software_variables);
 }
@@ -571,13 +570,12 @@ add_time(json_t *task, const char *key, const char *text)
 static int
 add_selected(json_t *ids, json_t *request)
 {
-	json_t *reply, *item;
-	size_t i;
+	json_t *reply;
 	const int code = cli_call("task.select", json_incref(request), &reply);
 
 	if (code)
 		return code;
-	json_array_foreach (json_object_get(reply, "items"), i, item) {
+	EACH_ITEM (item, json_object_get(reply, "items")) {
 		const char *id = get_string(item, "id");
 
 		if (json_object_get(item, "error"))
@@ -847,8 +845,6 @@ static int
 check_combinations(const json_t *task)
 {
 	const int64_t by_ms = get_time(task, "start_by");
-	json_t *retried, *excluded;
-	size_t i, k;
 
 	if (non_exclusive && at_most_once)
 		return cli_usage("--non-exclusive and --at-most-once exclude each other: use one of them");
@@ -856,8 +852,8 @@ check_combinations(const json_t *task)
 		return cli_usage("--start-at and --in both set the start time: use one of them");
 	if (by_ms && options_given("in") && by_ms <= cli_wall() + get_ms(task, "start_in", 0))
 		return cli_usage("option '--start-by': must not be before the start time set by --in");
-	json_array_foreach (json_object_get(task, "retry_on"), i, retried)
-		json_array_foreach (json_object_get(task, "no_retry_on"), k, excluded)
+	EACH_ITEM (retried, json_object_get(task, "retry_on"))
+		EACH_ITEM (excluded, json_object_get(task, "no_retry_on"))
 			if (json_equal(retried, excluded))
 				return cli_usage(
 				    "--retry-on and --no-retry-on both list '%s'; remove it from one of them",

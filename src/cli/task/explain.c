@@ -66,7 +66,7 @@ print_position(const json_t *task)
 	const long long before = count_of(task, "before"), behind = count_of(task, "behind");
 
 	fputs("Position  ", stdout);
-	if (has_string(task, "reason", "NoMatch") || has_string(task, "reason", "NoWorker")) {
+	if (has_any(task, "reason", "NoMatch NoWorker")) {
 		puts("irrelevant: no available worker can run it");
 		return;
 	}
@@ -86,14 +86,12 @@ print_position(const json_t *task)
 static bool
 print_limits(const json_t *limits)
 {
-	const json_t *limit;
 	bool reached = false;
-	size_t index;
 
-	json_array_foreach (limits, index, limit) {
+	EACH_ITEM (limit, limits) {
 		const char *name = get_string(limit, "name");
 
-		print_labelled(index ? "" : "Limits", "%s", name ? name : "its queue");
+		print_labelled(limit_index ? "" : "Limits", "%s", name ? name : "its queue");
 		printf("  %lld of %lld running\n", count_of(limit, "running"), count_of(limit, "max"));
 		reached |= count_of(limit, "running") >= count_of(limit, "max");
 	}
@@ -114,16 +112,14 @@ print_policy(const json_t *task)
 static void
 print_workers(const json_t *workers, const char *room)
 {
-	const json_t *worker;
-	size_t index;
-
 	if (json_array_size(workers) == 0)
 		puts("Workers   none is registered");
-	json_array_foreach (workers, index, worker) {
+	EACH_ITEM (worker, workers) {
 		const char *reason = get_string(worker, "reason");
 		const long long slots = count_of(worker, "slots"), claims = count_of(worker, "claims");
 
-		print_labelled(index ? "" : "Workers", "%s  %s", get_string(worker, "worker"), reason ? reason : room);
+		print_labelled(worker_index ? "" : "Workers", "%s  %s", get_string(worker, "worker"),
+		    reason ? reason : room);
 		print_optional("  ", get_string(worker, "detail"));
 		print_age(", since ", worker, "since");
 		printf("  (%lld slot%s, %lld claim%s)\n", slots, plural(slots), claims, plural(claims));
@@ -261,11 +257,8 @@ print_live(const json_t *task)
 static void
 print_znode_paths(const json_t *paths)
 {
-	const json_t *path;
-	size_t index;
-
-	json_array_foreach (paths, index, path) {
-		print_labelled(index ? "" : "Znodes", "%s", json_string_value(path));
+	EACH_ITEM (path, paths) {
+		print_labelled(path_index ? "" : "Znodes", "%s", json_string_value(path));
 		putchar('\n');
 	}
 }

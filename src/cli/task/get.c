@@ -96,8 +96,7 @@ fetch_files(const json_t *task)
 	char *prefix = state.many ? xasprintf("%lld/", (long long)get_int(task, "member", 0)) : xstrdup("");
 	char *directory = xasprintf("%s%s%s", receive.directory, state.many ? "/" : "", prefix);
 	struct receive_options own = receive;
-	json_t *names = json_array(), *name;
-	size_t i;
+	json_auto_t *names = json_array();
 
 	own.directory = directory;
 	own.task = json_object_get(task, "return_spec");
@@ -105,8 +104,8 @@ fetch_files(const json_t *task)
 		mkdir(receive.directory, 0777); /* if this fails, so does the next step */
 	const int code = files_receive(task, &own, names);
 
-	json_array_foreach (names, i, name) {
-		json_t *item = json_pack("{so}", "file", json_sprintf("%s%s", prefix, json_string_value(name)));
+	EACH_ITEM (name, names) {
+		json_auto_t *item = json_pack("{so}", "file", json_sprintf("%s%s", prefix, json_string_value(name)));
 
 		if (settings.json) {
 			cli_print_item("task.output", item);
@@ -114,9 +113,7 @@ fetch_files(const json_t *task)
 			terminal_print(get_string(item, "file"));
 			putchar('\n');
 		}
-		json_decref(item);
 	}
-	json_decref(names);
 	free(directory);
 	free(prefix);
 	if (code == EXIT_OK && get_bool(task, "files_incomplete"))
@@ -141,12 +138,11 @@ get_from(const json_t *task)
 		    *task_outcome(task, outcome) ? ", " : "", outcome);
 	if (!result)
 		return fetch_files(task);
-	json_t *copy = xcheck(json_deep_copy(task));
+	json_auto_t *copy = xcheck(json_deep_copy(task));
 	int code = json_object_get(task, "result_withheld_bytes") ? fetch_withheld_result(copy) : EXIT_OK;
 
 	if (code == EXIT_OK)
 		code = print_result(copy);
-	json_decref(copy);
 	return code;
 }
 
@@ -191,7 +187,7 @@ cmd_get(int argc, char **argv)
 		return cli_usage("%s",
 		    argc ? "name one task or job at a time, and its directory with --directory"
 			 : "a task id is missing");
-	json_t *request = json_pack("{sb}", "members", true);
+	json_auto_t *request = json_pack("{sb}", "members", true);
 	int code = selector_request(argv, request);
 	const json_t *ids = json_object_get(request, "ids");
 
@@ -207,7 +203,6 @@ cmd_get(int argc, char **argv)
 		state.many = !brackets || strpbrk(brackets, "*,-");
 		code = selector_each("task.get", json_incref(request), get_from_selected, &state.selected);
 	}
-	json_decref(request);
 	return code == EXIT_OK && state.many ? report_members(argv[0]) : code;
 }
 

@@ -67,7 +67,7 @@ static struct {
 static void
 print_heading(const json_t *task)
 {
-	json_t *heading = json_pack("{ss}", "id", get_string(task, "id"));
+	json_auto_t *heading = json_pack("{ss}", "id", get_string(task, "id"));
 	const char *name = get_string(task, "job_id") ? get_string(task, "name") : NULL,
 		   *item = get_string(task, "item");
 
@@ -82,7 +82,6 @@ print_heading(const json_t *task)
 		free(label);
 	}
 	fflush(stdout);
-	json_decref(heading);
 }
 
 static void
@@ -198,7 +197,7 @@ logs_run(int argc, char **argv)
 {
 	if (argc == 0 && !selector_has_filter())
 		return selector_missing();
-	json_t *request = json_pack("{ss}", "scope", "all");
+	json_auto_t *request = json_pack("{ss}", "scope", "all");
 
 	if (argc == 0 && !choice.states)
 		choice.states = STARTED_STATES;
@@ -207,7 +206,6 @@ logs_run(int argc, char **argv)
 
 	if (code == EXIT_OK)
 		code = selector_each("task.select", json_incref(request), show_selected, &state.selected);
-	json_decref(request);
 	if (code != EXIT_OK)
 		return code;
 	if (state.waiting)

@@ -141,7 +141,7 @@ static int
 cmd_results(int argc, char **argv)
 {
 	struct printer printer = { 0 };
-	json_t *request = json_object();
+	json_auto_t *request = json_object();
 
 	choice.members = true;
 	int code = argc > 0 || selector_has_filter() ? selector_request(argv, request) : selector_missing();
@@ -152,7 +152,6 @@ cmd_results(int argc, char **argv)
 		code = print_results(&printer, request);
 	cli_table_print(printer.table);
 	json_decref(printer.reply);
-	json_decref(request);
 	return code;
 }
 

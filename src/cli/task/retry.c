@@ -137,10 +137,9 @@ print_summary(void)
 static int
 wait_for_new_tasks(int code)
 {
-	json_t *ids = json_array(), *pair;
-	size_t i;
+	json_t *ids = json_array();
 
-	json_array_foreach (state.created, i, pair)
+	EACH_ITEM (pair, state.created)
 		json_array_append(ids, json_array_get(pair, 1));
 	/* As in zkq wait, a signal ends the command, and the tasks continue. */
 	cli_catch_signals(SIG_DFL);

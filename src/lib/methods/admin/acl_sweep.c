@@ -410,8 +410,8 @@ acl_sweep_wait_for_tokens(struct sweep *sweep)
 		if ((error = acl_sweep_pause_until(sweep->call, link_now_ms() + POLL_MS)) != ZKQ_OK)
 			return error;
 		sweep->final_pass = link_now_ms() >= deadline_ms;
-		for (size_t i = 0; i < json_array_size(sweep->old_tokens); i++)
-			add_path(sweep, xstrdup(json_string_value(json_array_get(sweep->old_tokens, i))));
+		EACH_ITEM (old_token, sweep->old_tokens)
+			add_path(sweep, xstrdup(json_string_value(old_token)));
 		error = process_paths(sweep);
 		sweep->znodes = znodes;
 		sweep->foreign_znodes = foreign_znodes;

@@ -82,13 +82,13 @@ read_lines(struct import *import, const json_t *lines)
 {
 	uint64_t hash = 0;
 
-	for (size_t i = 0; i < json_array_size(lines); i++) {
-		const char *line = json_string_value(json_array_get(lines, i));
+	EACH_ITEM (item, lines) {
+		const char *line = json_string_value(item);
 		const size_t len = strlen(line);
-		const char *why = take_line(import, line, len, i == 0);
+		const char *why = take_line(import, line, len, item_index == 0);
 
 		if (why)
-			return call_fail(import->call, ZKQ_EINVAL, "line %zu: %s", i + 1, why);
+			return call_fail(import->call, ZKQ_EINVAL, "line %zu: %s", item_index + 1, why);
 		hash = hash * 31 + text_hash(line, len);
 	}
 	import->hash = arena_printf(import->arena, "%016" PRIx64, hash);

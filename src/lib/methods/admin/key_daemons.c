@@ -59,8 +59,8 @@ presents_key(const json_t *daemon, const struct keys *keys)
 		 * Daemons separate key fingerprints by spaces, so only the last word of a name with spaces is compared.
 		 */
 		const char *word = strrchr(mark, ' ') ? strrchr(mark, ' ') + 1 : mark;
-		for (size_t k = 0; k < json_array_size(marks); k++)
-			if (strcmp(json_string_value(json_array_get(marks, k)), word) == 0)
+		EACH_ITEM (item, marks)
+			if (strcmp(json_string_value(item), word) == 0)
 				return true;
 	}
 	return false;
@@ -71,8 +71,8 @@ presents_name(const json_t *daemon, const char *name)
 {
 	const json_t *marks = json_object_get(daemon, "keys");
 
-	for (size_t i = 0; i < json_array_size(marks); i++)
-		if (acl_same_name(json_string_value(json_array_get(marks, i)), name))
+	EACH_ITEM (mark, marks)
+		if (acl_same_name(json_string_value(mark), name))
 			return true;
 	return false;
 }
@@ -80,8 +80,7 @@ presents_name(const json_t *daemon, const char *name)
 static void
 count_daemons(struct census *census, const char *kind, const json_t *daemons, const struct keys *keys)
 {
-	for (size_t i = 0; i < json_array_size(daemons); i++) {
-		const json_t *daemon = json_array_get(daemons, i);
+	EACH_ITEM (daemon, daemons) {
 		const size_t used = strlen(census->names);
 
 		if (has_string(daemon, "state", "lost"))
@@ -141,9 +140,7 @@ key_daemons_report_lost_workers(struct zkq_call *call)
 	const int error = read_workers(call, &workers);
 	int lost = 0;
 
-	for (size_t i = 0; i < json_array_size(workers); i++) {
-		const json_t *worker = json_array_get(workers, i);
-
+	EACH_ITEM (worker, workers) {
 		if (!has_string(worker, "state", "lost"))
 			continue;
 		lost++;

@@ -3,6 +3,7 @@
 #include "config.h"
 
 #include <string.h>
+#include <sys/param.h>
 
 #include "lib/handle/method.h"
 #include "lib/handle/snapshot.h"
@@ -32,26 +33,11 @@ is_wanted(const struct history_reader *reader, const char *queue)
 }
 
 static void
-add_to(json_t *object, const char *key, int64_t amount)
-{
-	put_int(object, key, get_int(object, key, 0) + amount);
-}
-
-static void
 add_activity(json_t *sums, const struct rec_activity *activity)
 {
-	add_to(sums, "submitted", activity->submitted);
-	add_to(sums, "done", activity->done);
-	add_to(sums, "failed", activity->failed);
-}
-
-/* Returns the object of the queue in queues, which is added if necessary. */
-static json_t *
-sums_of(json_t *queues, const char *queue)
-{
-	json_t *sums = json_object_get(queues, queue);
-
-	return sums ? sums : put_value(queues, queue, json_object());
+	add_int(sums, "submitted", activity->submitted);
+	add_int(sums, "done", activity->done);
+	add_int(sums, "failed", activity->failed);
 }
 
 static void
@@ -76,10 +62,10 @@ take_step(struct history_reader *reader, const struct rec_step *step)
 			continue;
 		listed = true;
 		add_activity(object, each);
-		add_to(object, "waiting", each->waiting);
-		add_activity(sums_of(reader->queues, each->queue), each);
+		add_int(object, "waiting", each->waiting);
+		add_activity(ensure_object(reader->queues, each->queue), each);
 		if (previous)
-			add_activity(sums_of(reader->previous, each->queue), each);
+			add_activity(ensure_object(reader->previous, each->queue), each);
 	}
 	if (previous)
 		reader->rate_since_ms -= HISTORY_STEP_MS;
@@ -95,7 +81,8 @@ static void
 add_open(struct history_reader *reader, const char *queue, int64_t done, int64_t failed)
 {
 	if (is_wanted(reader, queue))
-		add_activity(sums_of(reader->open, queue), &(struct rec_activity){ .done = done, .failed = failed });
+		add_activity(ensure_object(reader->open, queue),
+		    &(struct rec_activity){ .done = done, .failed = failed });
 }
 
 static void
@@ -162,19 +149,18 @@ read_history(struct zkq_call *call, struct history_reader *reader)
 static json_t *
 describe_open_step(struct history_reader *reader, int64_t now_ms)
 {
-	const int64_t since_ms =
-	    reader->rate_since_ms > reader->created_ms ? reader->rate_since_ms : reader->created_ms;
+	const int64_t since_ms = MAX(reader->rate_since_ms, reader->created_ms);
 	/*
 	 * The period for the rate is rounded up to whole minutes, so that the reply does not change with every reading.
 	 */
-	const int64_t minutes = (now_ms > since_ms ? now_ms - since_ms : 0) / MINUTE_MS + 1;
+	const int64_t minutes = MAX(now_ms - since_ms, 0) / MINUTE_MS + 1;
 	json_t *step = json_pack("{sb si si}", "open", true, "done", 0, "failed", 0), *sums;
 	const char *queue;
 
 	put_time(step, "start", reader->open_ms);
 	json_object_foreach (reader->open, queue, sums) {
 		const int64_t done = get_int(sums, "done", 0), failed = get_int(sums, "failed", 0);
-		const struct rec_activity activity = { .done = done > 0 ? done : 0, .failed = failed > 0 ? failed : 0 };
+		const struct rec_activity activity = { .done = MAX(done, 0), .failed = MAX(failed, 0) };
 
 		/* A count can be negative, because the totals of the workers' reports shrink when a worker leaves. */
 		if (done < 0 || failed < 0)
@@ -182,8 +168,8 @@ describe_open_step(struct history_reader *reader, int64_t now_ms)
 		if (!activity.done && !activity.failed)
 			continue;
 		add_activity(step, &activity);
-		add_activity(sums_of(reader->queues, queue), &activity);
-		add_activity(sums_of(reader->previous, queue), &activity);
+		add_activity(ensure_object(reader->queues, queue), &activity);
+		add_activity(ensure_object(reader->previous, queue), &activity);
 	}
 	json_object_del(step, "submitted");
 	json_object_foreach (reader->queues, queue, sums)
@@ -195,20 +181,19 @@ describe_open_step(struct history_reader *reader, int64_t now_ms)
 static void
 describe_steps(struct history_reader *reader, int64_t now_ms, json_t *reply)
 {
-	json_t *steps = put_value(reply, "steps", json_array()), *step;
+	json_t *steps = put_value(reply, "steps", json_array());
 	int64_t expected_ms = 0;
-	size_t index;
 
-	json_array_foreach (reader->steps, index, step)
+	EACH_ITEM (step, reader->steps)
 		if (json_is_object(step))
 			add_value(steps, json_incref(step));
 	if (reader->open_ms >= reader->since_ms)
 		add_value(steps, describe_open_step(reader, now_ms));
 	add_activity(reply, &(struct rec_activity){ 0 });
-	json_array_foreach (steps, index, step) {
-		add_to(reply, "submitted", get_int(step, "submitted", 0));
-		add_to(reply, "done", get_int(step, "done", 0));
-		add_to(reply, "failed", get_int(step, "failed", 0));
+	EACH_ITEM (step, steps) {
+		add_int(reply, "submitted", get_int(step, "submitted", 0));
+		add_int(reply, "done", get_int(step, "done", 0));
+		add_int(reply, "failed", get_int(step, "failed", 0));
 		if (get_bool(step, "partial") || (expected_ms && get_time(step, "start") != expected_ms))
 			put_bool(reply, "partial", true);
 		expected_ms = get_time(step, "start") + HISTORY_STEP_MS;

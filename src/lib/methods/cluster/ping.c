@@ -5,6 +5,7 @@
 #include "config.h"
 
 #include <string.h>
+#include <sys/param.h>
 
 #include "lib/handle/connect.h"
 #include "lib/handle/loop.h"
@@ -90,7 +91,7 @@ wait_until_ready(struct zkq_call *call, int64_t wait_ms)
 	for (;;) {
 		const struct arena_mark mark = arena_mark(&call->arena);
 
-		call_set_timeout(call, end_ms > link_now_ms() ? end_ms - link_now_ms() : 0);
+		call_set_timeout(call, MAX(end_ms - link_now_ms(), 0));
 		int error = call->handle->connected ? ping_once(call) : ZKQ_EUNREACHABLE;
 		if (error != ZKQ_OK && error != ZKQ_EUNREACHABLE && error != ZKQ_ETIMEOUT)
 			return error;
@@ -108,7 +109,7 @@ wait_until_ready(struct zkq_call *call, int64_t wait_ms)
 			call_emit(call, copy_members(json_object(), call->reply, "reason message"));
 		}
 		call_set_timeout(call, -1);
-		error = call_wait(call, link_now_ms() + POLL_MS < end_ms ? link_now_ms() + POLL_MS : end_ms);
+		error = call_wait(call, MIN(link_now_ms() + POLL_MS, end_ms));
 		if (error != ZKQ_OK)
 			return error;
 	}

@@ -269,8 +269,8 @@ list_queues(struct zkq_call *call, const json_t *request)
 	json_t *queues;
 	const int error = queue_read_all(call, &queues);
 
-	for (size_t i = 0; i < json_array_size(queues); i++)
-		call_emit(call, json_incref(json_array_get(queues, i)));
+	EACH_ITEM (queue, queues)
+		call_emit(call, json_incref(queue));
 	json_decref(queues);
 	return error;
 }

@@ -89,12 +89,11 @@ static int
 start_round(struct watch *watch)
 {
 	struct zkq_call *call = watch->call;
-	json_t *given = json_object_get(call->request, "request"), *member;
+	json_t *given = json_object_get(call->request, "request");
 	json_t *request = json_is_object(given) ? json_copy(given) : json_object();
-	size_t i;
 
 	watch->round_ms = link_now_ms();
-	json_array_foreach (json_object_get(call->request, "sliding"), i, member)
+	EACH_ITEM (member, json_object_get(call->request, "sliding"))
 		if (get_time(given, json_string_value(member)))
 			put_time(request, json_string_value(member),
 			    get_time(given, json_string_value(member)) + watch->round_ms - watch->started_ms);

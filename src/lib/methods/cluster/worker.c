@@ -308,10 +308,10 @@ require_worker(struct zkq_call *call, const json_t *workers, const char *name)
 {
 	struct nearest nearest = { .wanted = name };
 
-	for (size_t i = 0; i < json_array_size(workers); i++) {
-		if (has_string(json_array_get(workers, i), "name", name))
+	EACH_ITEM (worker, workers) {
+		if (has_string(worker, "name", name))
 			return ZKQ_OK;
-		nearest_consider(&nearest, get_string(json_array_get(workers, i), "name"));
+		nearest_consider(&nearest, get_string(worker, "name"));
 	}
 	if (nearest.name[0])
 		put_format(call->error, "hint", "did you mean '%s'?", nearest.name);
@@ -347,15 +347,14 @@ list_workers(struct zkq_call *call, const json_t *request)
 static bool
 has_session(const json_t *worker)
 {
-	return !has_string(worker, "state", "lost") && !has_string(worker, "state", "absent") &&
-	    !has_string(worker, "state", "down");
+	return !has_any(worker, "state", "lost absent down");
 }
 
 static bool
 is_registered(const json_t *workers, const char *name)
 {
-	for (size_t i = 0; i < json_array_size(workers); i++)
-		if (has_string(json_array_get(workers, i), "name", name) && has_session(json_array_get(workers, i)))
+	EACH_ITEM (worker, workers)
+		if (has_string(worker, "name", name) && has_session(worker))
 			return true;
 	return false;
 }
@@ -404,12 +403,11 @@ find_unfinished(const json_t *request, const json_t *workers)
 	const json_t *names = json_object_get(request, "workers");
 	char *list = NULL;
 
-	for (size_t i = 0; i < json_array_size(names); i++) {
-		const char *name = json_string_value(json_array_get(names, i));
+	EACH_ITEM (item, names) {
+		const char *name = json_string_value(item);
 		bool busy = false;
 
-		for (size_t k = 0; k < json_array_size(workers); k++) {
-			const json_t *worker = json_array_get(workers, k);
+		EACH_ITEM (worker, workers) {
 			/* A worker can get tasks until it has reported that it drains. */
 			const bool stopped =
 			    has_string(worker, "state", "draining") && !has_string(request, "then", "exit");
@@ -573,8 +571,8 @@ list_dispatchers(struct zkq_call *call, const json_t *request)
 	json_t *dispatchers;
 	const int error = describe_dispatchers(call, &dispatchers);
 
-	for (size_t i = 0; i < json_array_size(dispatchers); i++)
-		call_emit(call, json_incref(json_array_get(dispatchers, i)));
+	EACH_ITEM (dispatcher, dispatchers)
+		call_emit(call, json_incref(dispatcher));
 	json_decref(dispatchers);
 	return error;
 }

@@ -9,6 +9,7 @@
 #include <inttypes.h>
 #include <stdio.h>
 #include <string.h>
+#include <sys/param.h>
 
 /* The token is sent in a header, so it must not contain anything else. */
 #define TOKEN_CHARACTERS "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789._~+/=-"
@@ -144,7 +145,7 @@ read_frames(struct fetch *fetch, const char *data, size_t size)
 
 	for (size_t used; size > 0; data += used, size -= used) {
 		if (fetch->frame_left) {
-			used = fetch->frame_left < size ? fetch->frame_left : size;
+			used = MIN(fetch->frame_left, size);
 			fetch->frame_left -= used;
 			deliver(fetch, data, used);
 			continue;

@@ -56,7 +56,7 @@ void
 output_lines_add(struct output_lines *lines, int stream, size_t prefix, const char *data, size_t size)
 {
 	struct open_line *line = &lines->open[stream];
-	json_t *batch = json_array();
+	json_auto_t *batch = json_array();
 
 	for (const char *const end = data + size; data < end;) {
 		const char *newline = memchr(data, '\n', (size_t)(end - data));
@@ -75,7 +75,6 @@ output_lines_add(struct output_lines *lines, int stream, size_t prefix, const ch
 	}
 	if (json_array_size(batch))
 		call_emit(lines->call, json_pack("{si sO}", "attempt", lines->attempt, "lines", batch));
-	json_decref(batch);
 }
 
 bool

@@ -14,6 +14,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "core/util/alloc.h"
 #include "lib/handle/method.h"
@@ -273,7 +274,7 @@ deliver_tail(struct output *output, const char *tail, size_t len)
 	for (int i = 0; i < 2; i++)
 		if (stream_size(output, i) && !output->options.wanted[i])
 			return;
-	output->items.skip -= before < output->items.skip ? before : output->items.skip;
+	output->items.skip -= MIN(before, output->items.skip);
 	output->items.prefix = 0;
 	if (len)
 		output_items_add(&output->items, stream_size(output, 0) ? 0 : 1, tail + start, len - start);
@@ -384,7 +385,7 @@ read_present(struct output *output)
 static int64_t
 back_off(int64_t pause_ms, int64_t max_ms)
 {
-	return pause_ms * 2 < max_ms ? pause_ms * 2 : max_ms;
+	return MIN(pause_ms * 2, max_ms);
 }
 
 /* Waits for the wanted attempt to start, and delivers its output until it is over. */
@@ -776,7 +777,7 @@ get_output(struct zkq_call *call, const json_t *request)
 		[SOURCE_TAIL] = "tail",
 		[SOURCE_ALTERED] = "none",
 		[SOURCE_DROPPED] = "dropped" };
-	const bool is_file = has_string(request, "stream", "files") || has_string(request, "stream", "result");
+	const bool is_file = has_any(request, "stream", "files result");
 	struct output output = { .call = call,
 		.options = { .id = get_string(request, "id"),
 		    .wanted = { !has_string(request, "stream", "stderr"),

@@ -303,11 +303,10 @@ list_fields(const json_t *record)
 	add_fields(fields, job);
 	add_fields(fields, json_object_get(job, "shared"));
 	json_array_foreach (json_object_get(job, "stages"), i, stage) {
-		json_t *layout = json_copy(stage);
+		json_auto_t *layout = json_copy(stage);
 
 		json_object_del(layout, "task");
 		add_field(fields, "members", layout);
-		json_decref(layout);
 		add_fields(fields, json_object_get(stage, "task"));
 	}
 	return fields;
@@ -473,16 +472,14 @@ submit_run(struct edit *edit)
 	task.task = record.schedule.task;
 	task.task.schedule = edit->name;
 	task.task.scheduled_ms = link_wall_ms();
-	json_t *text = json_string_nocheck(record_encode(&call->arena, &task, &len));
+	json_auto_t *text = json_string_nocheck(record_encode(&call->arena, &task, &len));
 	error = submit_prepare(call, text, TASK_STORED, &prepared);
-	json_decref(text);
 	if (error != ZKQ_OK)
 		return error;
-	json_t *items = submit_tasks(call, edit->queue, &prepared, 1, &error);
+	json_auto_t *items = submit_tasks(call, edit->queue, &prepared, 1, &error);
 	put_string(call->reply, "id", get_string(json_array_get(items, 0), "id"));
 	if (error != ZKQ_OK)
 		submit_fail(call, json_array_get(items, 0), error);
-	json_decref(items);
 	return error;
 }
 

@@ -8,6 +8,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 #include <unistd.h>
 
 #include "codec/zone_file.h"
@@ -82,7 +83,7 @@ zones_differ(const char *name, const struct zone *zone, int64_t now_s)
 
 		if (one.offset_s != other.offset_s)
 			return true;
-		at_s = one.until_s < other.until_s ? one.until_s : other.until_s;
+		at_s = MIN(one.until_s, other.until_s);
 	}
 	return false;
 }

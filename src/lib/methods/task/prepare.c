@@ -184,9 +184,9 @@ add_submitter(struct zkq_call *call, struct submit_task *prepared)
 {
 	/* The text may have the member with the value null, and escapes may hide its name. */
 	const bool must_parse = strstr(prepared->text, "\"by\"") || strstr(prepared->text, "\\u00");
-	json_t *task = must_parse ? json_loadb(prepared->text, prepared->len, JSON_ALLOW_NUL, NULL) : NULL;
+	json_auto_t *task = must_parse ? json_loadb(prepared->text, prepared->len, JSON_ALLOW_NUL, NULL) : NULL;
 	const bool replace = json_object_get(task, "by") != NULL;
-	json_t *object = replace ? json_incref(task) : json_object();
+	json_auto_t *object = replace ? json_incref(task) : json_object();
 
 	put_format(object, "by", "%s", call->handle->by);
 	char *dumped = xcheck(json_dumps(object, JSON_COMPACT));
@@ -196,8 +196,6 @@ add_submitter(struct zkq_call *call, struct submit_task *prepared)
 				 : arena_printf(&call->arena, "%.*s,%s", members_len, prepared->text, dumped + 1);
 	prepared->len = strlen(prepared->text);
 	free(dumped);
-	json_decref(object);
-	json_decref(task);
 }
 
 int

@@ -139,7 +139,7 @@ add_hold(struct arena *arena, struct submit_task *task)
 static int
 prepare_all(struct zkq_call *call, struct submit_task *prepared)
 {
-	json_t *tasks = json_copy(json_object_get(call->request, "tasks")), *found = json_object();
+	json_auto_t *tasks = json_copy(json_object_get(call->request, "tasks")), *found = json_object();
 	int error = dependencies_find(call, tasks, found);
 
 	for (size_t i = 0; error == ZKQ_OK && i < json_array_size(tasks); i++) {
@@ -151,20 +151,18 @@ prepare_all(struct zkq_call *call, struct submit_task *prepared)
 		else if (get_bool(call->request, "hold"))
 			add_hold(&call->arena, &prepared[i]);
 	}
-	json_decref(tasks);
-	json_decref(found);
 	return error;
 }
 
 static void
 emit_dry_run(struct zkq_call *call, const json_t *tasks, const struct submit_task *prepared)
 {
-	for (size_t i = 0; i < json_array_size(tasks); i++) {
+	EACH_ITEM (task, tasks) {
 		json_t *item = json_object();
 
-		put_int(item, "index", (int64_t)i);
-		if (json_is_object(json_array_get(tasks, i)))
-			put_json(item, "task", prepared[i].text, prepared[i].len);
+		put_int(item, "index", (int64_t)task_index);
+		if (json_is_object(task))
+			put_json(item, "task", prepared[task_index].text, prepared[task_index].len);
 		call_emit(call, item);
 	}
 }
@@ -185,10 +183,9 @@ static void
 read_earlier_tasks(struct zkq_call *call, const json_t *items)
 {
 	const char **ids = arena_alloc(&call->arena, json_array_size(items) * sizeof *ids);
-	json_t *existing = json_array(), *item;
-	size_t i;
+	json_t *existing = json_array();
 
-	json_array_foreach (items, i, item) {
+	EACH_ITEM (item, items) {
 		if (!get_bool(item, "existed"))
 			continue;
 		ids[json_array_size(existing)] = get_string(item, "id");
@@ -219,7 +216,7 @@ run_submit(struct zkq_call *call, const json_t *request)
 	error = call_connect(call);
 	if (error != ZKQ_OK)
 		return error;
-	json_t *items = submit_tasks(call, queue ? queue : "default", prepared, count, errors);
+	json_auto_t *items = submit_tasks(call, queue ? queue : "default", prepared, count, errors);
 	read_earlier_tasks(call, items);
 	for (int i = 0; i < count; i++) {
 		json_t *item = json_array_get(items, (size_t)i);
@@ -233,7 +230,6 @@ run_submit(struct zkq_call *call, const json_t *request)
 	/* The idempotency key of the first task does not protect the others. */
 	if (error == ZKQ_EUNKNOWN && count > 1)
 		put_bool(call->error, "retry_safe", false);
-	json_decref(items);
 	return error;
 }
 

@@ -129,7 +129,7 @@ extend_stage(json_t *stage, const json_t *given)
 	struct number_range range;
 
 	put_format(stage, "numbers", "%s%s%s", earlier ? earlier : "", earlier ? "," : "", numbers);
-	put_int(stage, "size", get_int(stage, "size", 0) + numbers_count(numbers));
+	add_int(stage, "size", numbers_count(numbers));
 	while (*numbers && numbers_read(&numbers, &range))
 		put_int(stage, "last", range.last);
 	if (json_object_get(stage, "workers"))

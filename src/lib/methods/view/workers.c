@@ -6,6 +6,8 @@
 
 #include "lib/methods/view/workers.h"
 
+#include <sys/param.h>
+
 #include "lib/methods/view/row.h"
 
 /* With 1,000 workers, these limits keep the reply below 100 kB. */
@@ -25,7 +27,7 @@ put_worker_step(json_t *row, const json_t *worker)
 	} else if (drain) {
 		PUT_COMMAND(row, "zkq", "worker", "resume", name);
 		put_action(row, "worker.resume", json_pack("{s[s]}", "workers", name), 0);
-	} else if (has_string(worker, "state", "unhealthy") || has_string(worker, "state", "up")) {
+	} else if (has_any(worker, "state", "unhealthy up")) {
 		PUT_COMMAND(row, "zkq", "worker", "drain", "--reason", "repair", name);
 		put_action(row, "worker.drain", json_pack("{s[s] ss}", "workers", name, "reason", "repair"), 0);
 	} else {
@@ -48,7 +50,7 @@ choose_label(json_t *workers, json_t *reply)
 		json_object_foreach (json_object_get(worker, "labels"), name, value) {
 			values = json_object_get(counts, name);
 			values = values ? values : put_value(counts, name, json_object());
-			put_int(values, json_string_value(value), get_int(values, json_string_value(value), 0) + 1);
+			add_int(values, json_string_value(value), 1);
 		}
 	json_object_foreach (counts, name, values) {
 		int64_t largest = 0, unlabeled = (int64_t)json_array_size(workers);
@@ -58,7 +60,7 @@ choose_label(json_t *workers, json_t *reply)
 			largest = json_integer_value(value) > largest ? json_integer_value(value) : largest;
 			unlabeled -= json_integer_value(value);
 		}
-		const int64_t size = largest > unlabeled ? largest : unlabeled;
+		const int64_t size = MAX(largest, unlabeled);
 		if (largest > 1 && size < smallest && json_object_size(values) <= GROUPS_MAX) {
 			smallest = size;
 			best = json_string_value(added);
@@ -120,7 +122,7 @@ workers_describe_brief(json_t *workers, const char *by, json_t *reply)
 	by = by ? by : best;
 	EACH_ITEM (worker, workers) {
 		const char *value = by ? get_string(json_object_get(worker, "labels"), by) : NULL;
-		const bool faulty = has_string(worker, "state", "lost") || has_string(worker, "state", "unhealthy");
+		const bool faulty = has_any(worker, "state", "lost unhealthy");
 		json_t *group = json_object_get(members, value ? value : "");
 
 		if (!group) {
