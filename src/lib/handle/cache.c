@@ -6,6 +6,7 @@
 
 #include "lib/handle/cache.h"
 
+#include <assert.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/param.h>
@@ -29,8 +30,11 @@
 struct cache_entry {
 	UT_hash_handle hh;
 	struct cache_entry *prev, *next; /* cache.constants, if it has no watch */
-	bool constant;
-	bool pending; /* the cache has sent this request by itself, and has no reply yet */
+	enum {
+		ENTRY_WATCHED,
+		ENTRY_CONSTANT,
+		ENTRY_PENDING, /* the cache has sent this request by itself, and has no reply yet */
+	} state;
 	bool unprotected;
 	bool probed; /* cache_probe() checks its ACL version */
 	struct znode_stat stat;
@@ -112,10 +116,12 @@ drop_entry(struct cache *cache, struct cache_entry *entry)
 	if (!entry)
 		return;
 	HASH_DEL(cache->entries, entry);
-	if (entry->constant) {
+	if (entry->state == ENTRY_CONSTANT) {
 		DL_DELETE(cache->constants, entry);
+		assert(cache->constant_bytes >= sizeof *entry + entry->len);
 		cache->constant_bytes -= sizeof *entry + entry->len;
 	} else {
+		assert(cache->watch_bytes >= strlen(entry->key));
 		cache->watch_bytes -= strlen(entry->key);
 	}
 	free(entry->data);
@@ -132,7 +138,7 @@ add_entry(struct zkq *handle, enum zk_request_kind kind, char *key, struct cache
 	*entry = contents;
 	strcpy(entry->key, key);
 	HASH_ADD_STR(cache->entries, key, entry);
-	if (entry->constant) {
+	if (entry->state == ENTRY_CONSTANT) {
 		DL_APPEND(cache->constants, entry);
 		cache->constant_bytes += sizeof *entry + entry->len;
 	} else {
@@ -150,7 +156,7 @@ is_absent(const struct zkq *handle, char *key)
 		*slash = '\0';
 		const struct cache_entry *parent = find_entry(handle, REQ_LIST, key);
 
-		if (parent && !parent->pending)
+		if (parent && parent->state != ENTRY_PENDING)
 			return !memmem(parent->data, parent->len, slash, strlen(slash + 1) + 2);
 	}
 	return false;
@@ -166,11 +172,11 @@ cache_lookup(struct zkq *handle, const struct zk_request *request, struct arena 
 		return false;
 	struct cache_entry *entry = find_entry(handle, stored_kind(request->kind, request->node.kind), key);
 	*reply = (struct cached_reply){ .raw.rc = RC_NONODE };
-	if (!entry || entry->pending)
+	if (!entry || entry->state == ENTRY_PENDING)
 		return is_absent(handle, key);
 	*reply = (struct cached_reply){ { .stat = entry->stat, .data = entry->data, .len = entry->len },
 		entry->unprotected };
-	if (entry->constant) {
+	if (entry->state == ENTRY_CONSTANT) {
 		DL_DELETE(handle->cache.constants, entry);
 		DL_APPEND(handle->cache.constants, entry);
 	}
@@ -219,7 +225,7 @@ watch_path(struct zkq *handle, enum zk_request_kind kind, char *key)
 	if (find_entry(handle, kind, key) || !path_parse(handle->root, key + 1, &request.node) ||
 	    !cache_prepare(handle, &request))
 		return;
-	add_entry(handle, kind, key, (struct cache_entry){ .pending = true });
+	add_entry(handle, kind, key, (struct cache_entry){ .state = ENTRY_PENDING });
 	send_request(handle, request);
 }
 
@@ -248,7 +254,7 @@ void
 cache_store(struct zkq *handle, const struct zk_reply *reply)
 {
 	struct cache *cache = &handle->cache;
-	struct cache_entry entry = { .constant = is_constant(reply->node.kind),
+	struct cache_entry entry = { .state = is_constant(reply->node.kind) ? ENTRY_CONSTANT : ENTRY_WATCHED,
 		.unprotected = reply->unprotected,
 		.probed = is_probed(reply->node.kind),
 		.stat = reply->stat };
@@ -272,7 +278,7 @@ cache_store(struct zkq *handle, const struct zk_reply *reply)
 		return;
 	/* The data may have changed between the listing and the request that has set the data watch. */
 	struct cache_entry *listing = find_entry(handle, REQ_LIST, key);
-	if (listing && !listing->pending && listing->stat.mzxid != reply->stat.mzxid)
+	if (listing && listing->state != ENTRY_PENDING && listing->stat.mzxid != reply->stat.mzxid)
 		drop_entry(cache, listing);
 	watch_path(handle, REQ_GET, key);
 }

@@ -6,6 +6,7 @@
 
 #include "lib/methods/admin/acl_sweep.h"
 
+#include <assert.h>
 #include <fnmatch.h>
 #include <stdlib.h>
 #include <string.h>
@@ -88,13 +89,14 @@ report_znode(struct sweep *sweep, const char *code, const char *path, const char
 static bool
 leaves_incomplete(const struct sweep *sweep, const char *path)
 {
-	if (!sweep->rotate || is_above(sweep, path))
+	if (sweep->mode < SWEEP_ROTATE || is_above(sweep, path))
 		return true;
 	const char *relative = path + strlen(sweep->handle->root);
 	if (fnmatch("/assign/*", relative, 0) == 0 || fnmatch("/workers/*", relative, 0) == 0)
 		return false;
 	return fnmatch("/queues/*/*/*", relative, 0) != 0 ||
-	    (sweep->revoke && sweep->only.queue[0] && (sweep->only.role == ROLE_TEAM || sweep->change.queue));
+	    (sweep->mode >= SWEEP_REVOKE && sweep->only.queue[0] &&
+		(sweep->only.role == ROLE_TEAM || sweep->change.queue));
 }
 
 static void
@@ -124,7 +126,7 @@ count_change(struct sweep *sweep, const char *path)
 	struct node node;
 
 	sweep->changed++;
-	if (!sweep->contested)
+	if (sweep->pass != PASS_CONTESTED)
 		return;
 	if (path_parse(sweep->handle->root, path, &node) && node.queue[0])
 		problem = arena_printf(&sweep->call->arena,
@@ -146,7 +148,7 @@ report_old_token(struct sweep *sweep, const char *path, const struct node *node)
 	    "holder of a worker key has forged this znode",
 	    node->worker, node->queue);
 
-	if (sweep->force || (sweep->change.name && !sweep->revoke)) {
+	if (sweep->force || (sweep->change.name && sweep->mode < SWEEP_REVOKE)) {
 		report_skipped(sweep, path, problem);
 	} else {
 		sweep->refused++;
@@ -185,7 +187,7 @@ deserves_seal(const struct sweep *sweep, const struct node *node, const struct r
 
 	if (!trust_is_guarded(kind))
 		return kind == NODE_ROOT;
-	if (sweep->adopt || (!record && !sweep->rotate))
+	if (sweep->adopt || (!record && sweep->mode < SWEEP_ROTATE))
 		return true;
 	return !trust_admits_others(node, PERM_CHANGE, &sweep->keys, auth, reply) &&
 	    (reply->stat.acl_version == 0 || trust_is_sealed(NULL, auth, reply) ||
@@ -197,6 +199,7 @@ set_acl(struct sweep *sweep, const char *path, const struct sealed_acl *acl, boo
 {
 	struct raw_request set = { .kind = REQ_SET_ACL, .path = path, .acl = acl->entries, .acl_count = acl->count };
 
+	assert(!sweep->dry_run && acl->count > 0);
 	call_send(sweep->call, &set, on_reply, sweep, has_children);
 }
 
@@ -281,9 +284,9 @@ take_acl(struct sweep *sweep, const char *path, const struct raw_reply *reply)
 		 * The worker is replacing this znode. A change of its ACL might reach the new one, which would then
 		 * look like an old one permanently.
 		 */
-		if (!sweep->final_pass && !sweep->dry_run)
+		if (sweep->pass != PASS_FINAL && !sweep->dry_run)
 			return;
-		if (sweep->final_pass)
+		if (sweep->pass == PASS_FINAL)
 			report_old_token(sweep, path, &node);
 	}
 	const bool seal = (!created_closed || node.kind == NODE_ROOT) && deserves_seal(sweep, &node, reply);
@@ -391,6 +394,7 @@ process_paths(struct sweep *sweep)
 int
 acl_sweep_run_pass(struct sweep *sweep)
 {
+	assert(sweep->count == 0);
 	sweep->znodes = sweep->foreign_znodes = sweep->refused = sweep->skipped = sweep->assignments = 0;
 	for (const char *root = sweep->handle->root, *slash = root; slash;) {
 		slash = strchr(slash + 1, '/');
@@ -406,10 +410,11 @@ acl_sweep_wait_for_tokens(struct sweep *sweep)
 		      foreign_znodes = sweep->foreign_znodes;
 	int error = ZKQ_OK;
 
-	while (error == ZKQ_OK && json_array_size(sweep->old_tokens) && !sweep->final_pass) {
+	while (error == ZKQ_OK && json_array_size(sweep->old_tokens) && sweep->pass != PASS_FINAL) {
 		if ((error = acl_sweep_pause_until(sweep->call, link_now_ms() + POLL_MS)) != ZKQ_OK)
 			return error;
-		sweep->final_pass = link_now_ms() >= deadline_ms;
+		if (link_now_ms() >= deadline_ms)
+			sweep->pass = PASS_FINAL;
 		EACH_ITEM (old_token, sweep->old_tokens)
 			add_path(sweep, xstrdup(json_string_value(old_token)));
 		error = process_paths(sweep);

@@ -12,16 +12,30 @@
 #define PASSES_MAX 20 /* another client might keep changing ACLs or the root; then the sweep gives up */
 #define POLL_MS 200
 
+enum sweep_mode {
+	SWEEP_CLOSE,
+	SWEEP_CREATE,
+	SWEEP_ROTATE, /* from here on, the tree is expected to be closed, and one of its keys changes */
+	SWEEP_REVOKE, /* from here on, a key loses its access */
+	SWEEP_REMOVE,
+};
+
+enum sweep_pass {
+	PASS_ORDINARY,
+	PASS_CONTESTED, /* PASSES_MAX passes were not enough, so each znode that still needs a change is reported */
+	PASS_FINAL,     /* old output tokens are reported as refused */
+};
+
 struct sweep {
 	struct zkq_call *call;
 	struct zkq *handle;
 	struct key_change change;
 	struct keys before, keys; /* the access keys that opened the tree, and those that are to open it */
 	struct access_key only;   /* the queue of the limited key that changes; no other queue is affected */
-	bool dry_run, rotate, revoke, force;
-	bool adopt;      /* the tree was not closed, so the caller vouches for all that it contains */
-	bool final_pass; /* old output tokens are reported as refused */
-	bool contested;  /* PASSES_MAX passes were not enough, so each znode that still needs a change is reported */
+	enum sweep_mode mode;
+	enum sweep_pass pass;
+	bool dry_run, force;
+	bool adopt; /* the tree was not closed, so the caller vouches for all that it contains */
 	/* Counts of this pass: */
 	int64_t znodes;
 	int64_t foreign_znodes; /* foreign znodes; they and their descendants are not changed */

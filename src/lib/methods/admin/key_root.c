@@ -6,6 +6,7 @@
 
 #include "lib/methods/admin/key_root.h"
 
+#include <assert.h>
 #include <string.h>
 #include <sys/random.h>
 
@@ -72,6 +73,7 @@ key_root_count_common(const struct keys *keys, const struct keys *others)
 int
 key_root_write(struct sweep *sweep, bool closing)
 {
+	assert(!sweep->dry_run);
 	for (int i = 0; i < PASSES_MAX; i++) {
 		struct raw_op op = { .kind = OP_SET, .path = sweep->handle->root };
 		struct raw_request request = { .kind = REQ_MULTI, .ops = &op, .op_count = 1 };
@@ -207,12 +209,12 @@ key_root_examine(struct sweep *sweep)
 		    "the tree at %s is not protected by an admin key; run 'zkq admin secure' first",
 		    sweep->handle->relative_root);
 	}
-	sweep->adopt = record.root.closing || (!closed && !sweep->rotate);
-	if (!record.root.key_count || (!sweep->adopt && !sweep->rotate))
+	sweep->adopt = record.root.closing || (!closed && sweep->mode < SWEEP_ROTATE);
+	if (!record.root.key_count || (!sweep->adopt && sweep->mode < SWEEP_ROTATE))
 		drop_revoked_keys(sweep, &record.root);
 	/* Limited keys are trusted only if they were added by an admin key that remains. */
 	sweep->change.replace_limited =
-	    sweep->adopt || (!sweep->rotate && !key_root_count_common(&sweep->keys, &sweep->before));
+	    sweep->adopt || (sweep->mode < SWEEP_ROTATE && !key_root_count_common(&sweep->keys, &sweep->before));
 	return apply_change(sweep, &record.root, &sweep->reply.stat);
 }
 

@@ -68,16 +68,16 @@ secure_all(struct sweep *sweep)
 
 	if (sweep->dry_run)
 		return acl_sweep_run_pass(sweep);
-	sweep->contested = false;
+	sweep->pass = PASS_ORDINARY;
 	for (int passes = 0;; passes += !keys_changed) {
 		const int64_t before = sweep->changed;
 		int error = key_root_refresh(sweep, &keys_changed);
 
 		if (error != ZKQ_OK || (clean && !keys_changed))
 			return error;
-		if (sweep->contested && !keys_changed)
+		if (sweep->pass == PASS_CONTESTED && !keys_changed)
 			return sweep->adopt ? ZKQ_EBUSY : ZKQ_OK;
-		sweep->contested = passes >= PASSES_MAX && !keys_changed;
+		sweep->pass = passes >= PASSES_MAX && !keys_changed ? PASS_CONTESTED : PASS_ORDINARY;
 		if ((error = acl_sweep_run_pass(sweep)) != ZKQ_OK)
 			return error;
 		clean = sweep->changed == before;
@@ -90,7 +90,7 @@ finish_sweep(struct sweep *sweep)
 	/* This write also makes clients drop what they have cached under the old ACLs. */
 	const int error = key_root_write(sweep, false);
 
-	sweep->contested = false;
+	sweep->pass = PASS_ORDINARY;
 	return error == ZKQ_OK ? acl_sweep_wait_for_tokens(sweep) : error;
 }
 
@@ -120,9 +120,9 @@ wait_for_sessions(struct zkq_call *call, int64_t until_ms)
 }
 
 static int
-run_sweep(struct sweep *sweep, bool create)
+run_sweep(struct sweep *sweep)
 {
-	int error = create ? key_root_make_tree(sweep) : key_root_close(sweep);
+	int error = sweep->mode == SWEEP_CREATE ? key_root_make_tree(sweep) : key_root_close(sweep);
 	/*
 	 * Until this time, a suspended program may still create znodes with the old keys, so a revocation sweeps again
 	 * afterwards.
@@ -131,7 +131,7 @@ run_sweep(struct sweep *sweep, bool create)
 
 	if (error == ZKQ_OK)
 		error = secure_all(sweep);
-	if (error == ZKQ_OK && sweep->revoke && !sweep->dry_run &&
+	if (error == ZKQ_OK && sweep->mode >= SWEEP_REVOKE && !sweep->dry_run &&
 	    (error = wait_for_sessions(sweep->call, settled_ms)) == ZKQ_OK)
 		error = secure_all(sweep);
 	if (error == ZKQ_OK && !sweep->dry_run && (error = drop_placeholder(sweep)) == ZKQ_OK)
@@ -155,6 +155,17 @@ requested_keys(struct zkq_call *call)
 	return get_string(call->request, "keys_base64") ? "" : call->handle->auth;
 }
 
+static enum sweep_mode
+requested_mode(const json_t *request)
+{
+	static const char *const words[] = { "close", "create", "rotate", "revoke", "remove" };
+	enum sweep_mode mode = SWEEP_REMOVE;
+
+	while (mode != SWEEP_CLOSE && !has_string(request, "mode", words[mode]))
+		mode--;
+	return mode;
+}
+
 /* Fills in the change from the request, and checks that this client does not lock itself out. */
 static int
 read_change(struct sweep *sweep, const json_t *request)
@@ -164,7 +175,7 @@ read_change(struct sweep *sweep, const json_t *request)
 	const char *name = has_string(request, "name", "admin") ? NULL : get_string(request, "name");
 
 	change->queue = get_string(request, "queue");
-	if (change->queue && (get_string(request, "name") || !has_string(request, "mode", "remove")))
+	if (change->queue && (get_string(request, "name") || sweep->mode != SWEEP_REMOVE))
 		return call_fail(call, ZKQ_EREQUEST,
 		    "'queue' needs the mode remove, and cannot be combined with 'name'");
 	if (change->queue) /* of a queue's keys, only this one is used by daemons and needs a placeholder */
@@ -174,18 +185,18 @@ read_change(struct sweep *sweep, const json_t *request)
 		key_change_split(&own, call->handle->auth, &call->arena);
 		change->name = name;
 		change->admin = own.admin;
-		change->limited =
-		    has_string(request, "mode", "rotate") && get_string(request, "keys") ? change->limited : "";
+		change->limited = sweep->mode == SWEEP_ROTATE && get_string(request, "keys") ? change->limited : "";
 		acl_parse_name(name, &sweep->only);
 		change->placeholder =
-		    has_string(request, "mode", "remove") && sweep->only.role == ROLE_WORKER && sweep->only.queue[0];
-		change->keep = has_string(request, "mode", "revoke") || change->placeholder;
-		if (has_string(request, "mode", "rotate"))
+		    sweep->mode == SWEEP_REMOVE && sweep->only.role == ROLE_WORKER && sweep->only.queue[0];
+		change->keep = sweep->mode == SWEEP_REVOKE || change->placeholder;
+		if (sweep->mode == SWEEP_ROTATE)
 			change->keep = KEYS_MAX;
-		return sweep->rotate ? ZKQ_OK
-				     : call_fail(call, ZKQ_EREQUEST, "'name' needs the mode rotate, revoke or remove");
+		return sweep->mode >= SWEEP_ROTATE
+		    ? ZKQ_OK
+		    : call_fail(call, ZKQ_EREQUEST, "'name' needs the mode rotate, revoke or remove");
 	}
-	if (has_string(request, "mode", "remove"))
+	if (sweep->mode == SWEEP_REMOVE)
 		return call_fail(call, ZKQ_EREQUEST, "the admin key cannot be removed, only replaced");
 	if (!*change->admin && *change->limited)
 		return call_fail(call, ZKQ_ENOAUTH, "not allowed: this needs the access key 'admin'");
@@ -202,14 +213,13 @@ read_change(struct sweep *sweep, const json_t *request)
 static int
 secure_tree(struct zkq_call *call, const json_t *request)
 {
-	const bool create = has_string(request, "mode", "create"), wait = has_string(request, "mode", "revoke");
-	const bool revoke = wait || has_string(request, "mode", "remove");
+	const enum sweep_mode mode = requested_mode(request);
+	const bool create = mode == SWEEP_CREATE;
 	struct sweep sweep = { .call = call,
 		.handle = call->handle,
 		.dry_run = get_bool(request, "dry_run"),
 		.force = get_bool(request, "force"),
-		.revoke = revoke,
-		.rotate = revoke || has_string(request, "mode", "rotate") };
+		.mode = mode };
 
 	if (create && sweep.dry_run)
 		return call_fail(call, ZKQ_EREQUEST, "'dry_run' cannot be combined with the mode 'create'");
@@ -226,10 +236,10 @@ secure_tree(struct zkq_call *call, const json_t *request)
 	/* Adding a key cannot lock any daemon out. */
 	const bool keeps_all =
 	    sweep.before.count && key_root_count_common(&sweep.before, &sweep.keys) == sweep.before.count;
-	if (error == ZKQ_OK && careful && !(keeps_all && has_string(request, "mode", "rotate")))
-		error = key_daemons_check(&sweep, wait);
+	if (error == ZKQ_OK && careful && !(keeps_all && mode == SWEEP_ROTATE))
+		error = key_daemons_check(&sweep, mode == SWEEP_REVOKE);
 	if (error == ZKQ_OK)
-		error = run_sweep(&sweep, create);
+		error = run_sweep(&sweep);
 	call_restore_tree_check(call);
 	put_bool(call->reply, "dry_run", sweep.dry_run);
 	put_int(call->reply, "znodes", sweep.znodes);
@@ -241,7 +251,8 @@ secure_tree(struct zkq_call *call, const json_t *request)
 	acl_free_keys(&sweep.before);
 	acl_free_keys(&sweep.keys);
 	free(sweep.paths);
-	return error == ZKQ_OK && revoke && !sweep.refused ? key_daemons_report_lost_workers(call) : error;
+	return error == ZKQ_OK && mode >= SWEEP_REVOKE && !sweep.refused ? key_daemons_report_lost_workers(call)
+									 : error;
 }
 
 const char *
