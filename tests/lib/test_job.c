@@ -522,14 +522,56 @@ START_TEST(a_square_of_a_large_job_has_the_worst_state)
 }
 END_TEST
 
+static void
+make_drained_worker(const char *name, const char *tag)
+{
+	static const char *const queues[] = { "default" };
+	const struct node worker = node_of_worker(NODE_WORKER, name), drain = node_of_worker(NODE_DRAIN_WORKER, name);
+	const struct node assignment = node_assignment(name, "abcdefgh");
+
+	make_record(&worker,
+	    &(struct record){ .kind = REC_WORKER,
+		.worker = { .inc = "abcdefgh",
+		    .r = 1,
+		    .slots = 1,
+		    .queues = queues,
+		    .queue_count = 1,
+		    .process = { .host = name, .boot = "b", .pid = 1 } } });
+	make_record(&assignment,
+	    &(struct record){ .kind = REC_REPORT,
+		.report = { .lost_after_ms = 30000,
+		    .r = 1,
+		    .slots = 1,
+		    .draining = true,
+		    .process = { .host = name, .boot = "b", .pid = 1 } } });
+	make("/zkq/assign/%s.abcdefgh/live-1", "", name);
+	make_record(&drain,
+	    &(struct record){
+		.kind = REC_DRAIN, .drain = { .tag = tag, .task = task_id_of("default", 0, "aaaaaaaaaaaa") } });
+}
+
+START_TEST(rolling_run_takes_over_only_its_own_drains)
+{
+	const char *request = "{'dry_run':true,'job':{'all_workers':true,'drained':true,'tasks':[{'argv':['true']}]}}";
+
+	make_worker(NULL);
+	ck_assert_int_eq(invoke("job.submit", "%s", request), ZKQ_OK);
+	const json_t *stage = json_array_get(json_object_get(json_object_get(reply, "job"), "stages"), 0);
+	make_drained_worker("w2", get_string(json_object_get(stage, "task"), "drain"));
+	make_drained_worker("w3", "0123456789abcdef");
+	ck_assert_int_eq(invoke("job.submit", "%s", request), ZKQ_OK);
+	ck_assert_str_eq(members_of(json_object_get(reply, "left_out"), "name reason_code"), "w3:Draining");
+}
+END_TEST
+
 int
 main(void)
 {
-	return RUN_TESTS("job", prefetched_member_explains_its_job, members_by_number, a_job_is_one_item,
-	    member_of_a_large_held_job_is_held, failures_are_found_without_reading_other_results,
-	    removed_results_are_reported, wait_reports_progress, changes_go_to_the_job_or_to_its_members,
-	    retry_repeats_what_is_not_done, retry_from_the_results_of_members, retry_leaves_out_removed_workers,
-	    retry_respects_the_retry_of_a_member, forged_job_is_not_retried, forged_member_is_not_retried,
-	    import_keeps_jobs_and_their_failures, stages_have_a_character_for_each_member, stages_of_a_large_definition,
-	    a_square_of_a_large_job_has_the_worst_state);
+	return RUN_TESTS("job", rolling_run_takes_over_only_its_own_drains, prefetched_member_explains_its_job,
+	    members_by_number, a_job_is_one_item, member_of_a_large_held_job_is_held,
+	    failures_are_found_without_reading_other_results, removed_results_are_reported, wait_reports_progress,
+	    changes_go_to_the_job_or_to_its_members, retry_repeats_what_is_not_done, retry_from_the_results_of_members,
+	    retry_leaves_out_removed_workers, retry_respects_the_retry_of_a_member, forged_job_is_not_retried,
+	    forged_member_is_not_retried, import_keeps_jobs_and_their_failures, stages_have_a_character_for_each_member,
+	    stages_of_a_large_definition, a_square_of_a_large_job_has_the_worst_state);
 }

@@ -77,7 +77,7 @@ keep_pause(struct tree_snapshot *snapshot, const struct zk_reply *reply)
 }
 
 static void
-keep_worker(struct tree_snapshot *snapshot, const struct zk_reply *reply, const char *json)
+keep_worker(struct tree_snapshot *snapshot, const struct zk_reply *reply)
 {
 	struct snapshot_record *record;
 
@@ -87,7 +87,6 @@ keep_worker(struct tree_snapshot *snapshot, const struct zk_reply *reply, const 
 		memcpy(record->name, reply->node.worker, sizeof record->name);
 		HASH_ADD_STR(snapshot->records, name, record);
 	}
-	record->json = json;
 	record->bad = reply->bad;
 	record->ctime_ms = reply->stat.ctime_ms;
 	if (!reply->bad)
@@ -123,7 +122,7 @@ decode_raw(struct tree_snapshot *snapshot, struct zk_reply *reply)
 
 	reply->bad = !record_decode(&snapshot->arena, kind, json, len, &reply->record, &why);
 	if (kind == REC_WORKER)
-		keep_worker(snapshot, reply, json);
+		keep_worker(snapshot, reply);
 	else if (kind == REC_QUEUE)
 		keep_queue(snapshot, reply, json);
 	else
@@ -158,6 +157,8 @@ on_drain(void *context, const struct zk_reply *reply)
 	record->drain = reply->record.drain;
 	record->drain.at_wall_ms = reply->stat.mtime_ms;
 	record->drain.by = arena_string(&snapshot->arena, reply->record.drain.by);
+	record->drain.tag = arena_string(&snapshot->arena, reply->record.drain.tag);
+	record->drain.key_queue = arena_string(&snapshot->arena, reply->record.drain.key_queue);
 	record->drain.reason = arena_string(&snapshot->arena, reply->record.drain.reason);
 }
 

@@ -24,7 +24,6 @@ struct snapshot_record {
 	UT_hash_handle hh;
 	struct rec_worker record;
 	bool bad;
-	const char *json;
 	int64_t ctime_ms;
 	struct rec_drain drain; /* the drain that an operator has requested; zero = none */
 };
