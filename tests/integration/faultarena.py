@@ -255,7 +255,9 @@ class Arena(stories.Cluster):
         """A machine that has started anew has another boot id; only its worker sees it."""
         if name not in self.boots:
             return []
-        return ["unshare", "-m", "sh", "-c", 'mount --bind "$1" /proc/sys/kernel/random/boot_id && shift && exec "$@"', "sh", self.boots[name]]
+        # systemd-nspawn covers the boot id with a deleted file, on which nothing can be mounted.
+        return ["unshare", "-m", "sh", "-c", 'umount "$0" 2>/dev/null; mount --bind "$1" "$0" && shift && exec "$@"',
+                "/proc/sys/kernel/random/boot_id", self.boots[name]]
 
     def start(self, name):
         """Starts the daemon of that name unless it runs."""
