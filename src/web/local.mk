@@ -5,6 +5,7 @@ zkq_web_SOURCES = \
 	%D%/events.c \
 	%D%/exchange.c %D%/exchange.h \
 	%D%/handlers.h \
+	%D%/layout.c %D%/layout.h \
 	%D%/link_key.c %D%/link_key.h \
 	%D%/main.c \
 	%D%/methods.c \

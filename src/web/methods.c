@@ -11,6 +11,7 @@
 #include "base/conf.h"
 #include "core/util/alloc.h"
 #include "web/handlers.h"
+#include "web/layout.h"
 #include "web/request.h"
 #include "web/routes.h"
 #include "web/spec.h"
@@ -117,6 +118,15 @@ on_method_reply(struct exchange *exchange, json_t *reply)
 	}
 }
 
+static void
+on_page_reply(struct exchange *exchange, json_t *reply)
+{
+	if (exchange_pass_error(exchange, reply))
+		return;
+	json_auto_t *page = layout_apply(get_string(exchange->parameters, "method"), exchange->parameters, reply);
+	exchange_reply(exchange, 200, page);
+}
+
 /* An ignored key would let a retry submit twice. Returns false after ending the exchange. */
 static bool
 refuse_idempotency_header(struct exchange *exchange, const char *method)
@@ -137,6 +147,11 @@ serve_method(struct exchange *exchange)
 
 	if (!request || !request_prepare(exchange, method, request))
 		return;
+	copy_members(exchange->parameters, request, "brief by");
+	if (layout_prepare(method, request)) {
+		exchange_call(exchange, method, request, on_page_reply);
+		return;
+	}
 	const char *accepted = http_request_header(exchange->http, "Accept");
 	if (accepted && strstr(accepted, JSON_LINES)) {
 		stream_method(exchange, method, request);

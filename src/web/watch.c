@@ -12,6 +12,7 @@
 #include "core/util/alloc.h"
 #include "io/clock.h"
 #include "io/timer.h"
+#include "web/layout.h"
 #include "web/settings.h"
 
 /* A watch outlives its last viewer by this long, so that a reload of the page needs no new reading. */
@@ -61,7 +62,8 @@ on_item(void *context, json_t *item)
 	}
 	if (reply) {
 		json_decref(watch->reply);
-		watch->reply = json_incref(reply);
+		watch->reply = layout_apply(get_string(watch->request, "method"),
+		    json_object_get(watch->request, "request"), reply);
 	}
 	if (reply || watch->disconnected != was_disconnected)
 		watch->on_change();
@@ -88,10 +90,11 @@ static void
 start_call(void *context)
 {
 	struct watch *watch = context;
+	json_t *request = json_deep_copy(watch->request);
 
+	layout_prepare(get_string(request, "method"), json_object_get(request, "request"));
 	watch->has_answered = false;
-	watch->call =
-	    session_call(watch->session, "cluster.watch", json_deep_copy(watch->request), on_item, on_reply, watch);
+	watch->call = session_call(watch->session, "cluster.watch", request, on_item, on_reply, watch);
 	if (!watch->call)
 		timer_set(watch->retry, RETRY_MS);
 }

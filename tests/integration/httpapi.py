@@ -358,6 +358,16 @@ class Tasks(unittest.TestCase):
             self.assertEqual(len(web("POST", "/v1/task.list", {"states": ["held"]})["items"]), 5)
             self.assertRegex(web("GET", "/plain").body.decode(), r"Leader: d1\..*\n.* 5 held")
 
+    def test_layouts_of_the_console(self):
+        with serve() as (_, web):
+            views = ("worker.list", {"brief": True, "by": "zone"}), ("job.get", {"id": web.submit({"argv": ["true"], "hold": True})["id"]})
+            events = Events(web, *views)
+            events.until(lambda: len(events.replies) == 2)
+            for replies in events.replies, [web("POST", "/v1/" + method, request) for method, request in views]:
+                self.assertEqual((replies[0]["by"], replies[0]["available"], replies[0]["items"]), ("zone", 1, []))
+                self.assertEqual((replies[1]["per_square"], replies[1]["stages"][0]["states"]), (1, "h"))
+            web("POST", "/v1/job.get", {"id": "nothing"}, status=404)
+
     def test_events(self):
         with serve("--max-viewers=2") as (cluster, web):
             task = web.submit(gated(cluster, "echo early", "echo late"))["id"]

@@ -65,7 +65,7 @@ class Views(unittest.TestCase):
                               ("publish", [3, 4])])
             self.assertEqual(call("job.get", id=office.ids["hbase-compact"])["stages"][0]["workers"], ["hb05", "hb06"])
             self.assertEqual(call("schedule.list", brief=True)["attention"], 2)
-            self.assertEqual(call("worker.list", brief=True)["by"], "role")
+            self.assertIn("hb07", [item["name"] for item in call("worker.list", brief=True)["items"] if "command" in item])
             for code, _ in PROBLEMS[1:]:
                 self.fix(cluster, call, code)
 

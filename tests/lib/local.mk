@@ -30,6 +30,7 @@ TESTS += $(LIBRARY_TESTS)
 %C%_test_doctor_LDADD = %D%/libfixture.a $(LDADD)
 %C%_test_failures_LDADD = %D%/libfixture.a $(LDADD)
 %C%_test_get_LDADD = %D%/libfixture.a $(LDADD)
+%C%_test_job_SOURCES = %D%/test_job.c src/web/layout.c
 %C%_test_job_LDADD = %D%/libfixture.a $(LDADD)
 %C%_test_limit_LDADD = %D%/libfixture.a $(LDADD)
 %C%_test_list_LDADD = %D%/libfixture.a $(LDADD)
@@ -40,6 +41,7 @@ TESTS += $(LIBRARY_TESTS)
 %C%_test_spec_LDADD = %D%/libfixture.a $(LDADD)
 %C%_test_submit_LDADD = %D%/libfixture.a $(LDADD)
 %C%_test_typed_LDADD = %D%/libfixture.a $(LDADD)
+%C%_test_view_SOURCES = %D%/test_view.c src/web/layout.c
 %C%_test_view_LDADD = %D%/libfixture.a $(LDADD)
 %C%_test_watch_LDADD = %D%/libfixture.a $(LDADD)
 endif

@@ -7,6 +7,7 @@
 #include "core/model/job.h"
 #include "core/model/numbers.h"
 #include "tests/lib/fixture.h"
+#include "web/layout.h"
 
 #define QUEUE "/zkq/queues/default"
 #define check_contains(text, part) ck_assert_msg(strstr(text, part), "'%s' is not in '%s'", part, text)
@@ -456,6 +457,8 @@ static const char *
 get_stages(const char *more, const char *paths)
 {
 	ck_assert_int_eq(invoke("job.get", "{'id':'%s'%s}", job, more), ZKQ_OK);
+	json_auto_t *plain = reply;
+	reply = layout_apply("job.get", NULL, plain);
 	return members_of(json_object_get(reply, "stages"), paths);
 }
 
@@ -503,6 +506,21 @@ START_TEST(stages_of_a_large_definition)
 	json_decref(request);
 	free(answer);
 	free(text);
+}
+END_TEST
+
+START_TEST(timeline_has_the_mean_of_the_running_members)
+{
+	json_auto_t *plain = json_pack("{s[{ss s[{si si si} {si si}]}]}", "stages", "states", "ddr", "samples",
+	    "start_ms", 1000, "end_ms", 2500, "weight", 2, "start_ms", 2500, "weight", 1);
+	json_auto_t *expected = json_pack("[{ss s[fff]}]", "states", "ddr", "at_once", 2.0, 1.5, 1.0);
+
+	put_time(plain, "timeline_start", 1000);
+	put_time(plain, "timeline_end", 3000);
+	json_auto_t *before = json_deep_copy(plain), *page = layout_apply("job.get", NULL, plain);
+	ck_assert(json_equal(json_object_get(page, "stages"), expected));
+	/* cluster.watch compares the reply with the next one. */
+	ck_assert(json_equal(plain, before));
 }
 END_TEST
 
@@ -573,5 +591,6 @@ main(void)
 	    changes_go_to_the_job_or_to_its_members, retry_repeats_what_is_not_done, retry_from_the_results_of_members,
 	    retry_leaves_out_removed_workers, retry_respects_the_retry_of_a_member, forged_job_is_not_retried,
 	    forged_member_is_not_retried, import_keeps_jobs_and_their_failures, stages_have_a_character_for_each_member,
-	    stages_of_a_large_definition, a_square_of_a_large_job_has_the_worst_state);
+	    stages_of_a_large_definition, a_square_of_a_large_job_has_the_worst_state,
+	    timeline_has_the_mean_of_the_running_members);
 }

@@ -87,7 +87,11 @@ compare_method(const struct method *method)
 	json_t *request = descend(operation, "requestBody content application/json schema", " ");
 	json_t *members = json_object_get(request, "properties");
 	size_t count = 1; /* timeout_seconds */
+	const char *name;
+	json_t *member;
 
+	json_object_foreach (members, name, member)
+		count += get_bool(member, "x-web");
 	ck_assert_msg(has_string(operation, "operationId", method->name), "openapi.json lacks %s", method->name);
 	for (const struct param *param = method->params; param && param->name; param++, count++) {
 		ck_assert_msg(has_string(dereference(json_object_get(members, param->name)), "type",

@@ -5,6 +5,7 @@
 #include <stdlib.h>
 
 #include "tests/lib/fixture.h"
+#include "web/layout.h"
 
 #define QUEUE "/zkq/queues/default"
 #define MINUTE_MS 60000
@@ -266,13 +267,25 @@ START_TEST(brief_workers)
 	worker_has.labels = (struct labels){ .list = { { "zone", "eu" } }, .count = 1 };
 	make_worker(NULL);
 	ck_assert_int_eq(invoke("worker.drain", "{'workers':['w9'],'absent':true,'reason':'new'}"), ZKQ_OK);
-	ck_assert_int_eq(invoke("worker.list", "{'brief':true,'by':'zone'}"), ZKQ_OK);
+	ck_assert_int_eq(invoke("worker.list", "{'brief':true}"), ZKQ_OK);
+	json_auto_t *plain = reply, *request = json_pack("{sb ss}", "brief", true, "by", "zone");
+	reply = layout_apply("worker.list", request, plain);
 	ck_assert_str_eq(members_of(json_object_get(reply, "groups"), "value"), "eu ");
 	ck_assert_ptr_nonnull(strstr(text_of(first_of("groups")), "[['w1','up',4,"));
 	ck_assert_str_eq(members_of(json_object_get(reply, "unavailable"), "name reason action.method"),
 	    "w9:new:worker.resume");
 	ck_assert_int_eq(get_int(reply, "available", 0), 1);
-	ck_assert_int_eq(invoke("worker.list", "{'by':'zone'}"), ZKQ_EREQUEST);
+
+	/* By default, the label that splits the workers most evenly forms the groups. */
+	json_t *workers = put_value(plain, "items", json_array());
+	for (int i = 0; i < 30; i++)
+		add_value(workers,
+		    json_pack("{ss ss s{ss ss}}", "name", "w", "state", "down", "labels", "os", i ? "linux" : "bsd",
+			"role", i % 2 ? "db" : "web"));
+	ck_assert(layout_prepare("worker.list", request));
+	json_auto_t *page = layout_apply("worker.list", request, plain);
+	ck_assert_str_eq(get_string(page, "by"), "role");
+	ck_assert_int_eq(get_int(page, "unavailable_more", 0), 5);
 }
 END_TEST
 

@@ -88,7 +88,7 @@ EXTRA_DIST += %D%/support.h
 	tests/bench/workload.h src/core/placement/place.c src/core/placement/policy.c src/core/placement/round.c
 %C%_test_round_CFLAGS = $(AM_CFLAGS) -finstrument-functions
 %C%_test_runner_SOURCES = %D%/test_runner.c %D%/test_runner_files.c
-%C%_test_web_watch_SOURCES = %D%/test_web_watch.c src/web/watch.c
+%C%_test_web_watch_SOURCES = %D%/test_web_watch.c src/web/layout.c src/web/watch.c
 
 # The zkq.conf of an installation on this machine must not affect the test.
 %C%_test_conf_CPPFLAGS = $(AM_CPPFLAGS) -USYSCONFDIR -DSYSCONFDIR='"/nonexistent"'

@@ -63,7 +63,7 @@ on_change(void)
 static struct watch *
 start_watch(void)
 {
-	json_t *request = json_object();
+	json_t *request = json_pack("{ss}", "method", "queue.list");
 
 	settings.base = event_base_new();
 	struct watch *watch = watch_acquire(NULL, request, on_change);

@@ -18,7 +18,6 @@
 #include "core/util/keywords.h"
 #include "lib/handle/method.h"
 #include "lib/methods/cluster/setting.h"
-#include "lib/methods/view/workers.h"
 
 #define DEADLINE_MAX_MS (366LL * 24 * 3600 * 1000)
 #define DRAIN_POLL_MS 500
@@ -288,12 +287,8 @@ worker_add_drains(struct zkq_call *call, json_t *array)
 	return error;
 }
 
-/*
- * Like worker_read_all(), plus all drains: also those that a worker has not seen yet, and those of absent workers. With
- * down, it includes the workers that are only remembered.
- */
-static int
-read_workers_and_drains(struct zkq_call *call, bool down, json_t **array)
+int
+worker_read_known(struct zkq_call *call, bool down, json_t **array)
 {
 	int error = worker_read_all(call, array);
 
@@ -302,9 +297,8 @@ read_workers_and_drains(struct zkq_call *call, bool down, json_t **array)
 	return error != ZKQ_OK ? error : worker_add_drains(call, *array);
 }
 
-/* Returns ZKQ_OK if one of the workers has this name, and otherwise ZKQ_ENOENT with a hint. */
-static int
-require_worker(struct zkq_call *call, const json_t *workers, const char *name)
+int
+worker_require(struct zkq_call *call, const json_t *workers, const char *name)
 {
 	struct nearest nearest = { .wanted = name };
 
@@ -318,28 +312,6 @@ require_worker(struct zkq_call *call, const json_t *workers, const char *name)
 	else
 		put_string(call->error, "hint", "see 'zkq worker list'");
 	return call_fail(call, ZKQ_ENOENT, "%s: no such worker", name);
-}
-
-static int
-list_workers(struct zkq_call *call, const json_t *request)
-{
-	const char *name = get_string(request, "worker");
-	const bool brief = get_bool(request, "brief");
-	json_t *workers;
-
-	if (brief ? name != NULL : get_string(request, "by") != NULL)
-		return call_fail(call, ZKQ_EREQUEST,
-		    brief ? "worker: cannot be combined with brief" : "by: requires brief");
-	int error = read_workers_and_drains(call, name || brief || get_bool(request, "all"), &workers);
-	if (error == ZKQ_OK && name)
-		error = require_worker(call, workers, name);
-	if (error == ZKQ_OK && brief)
-		workers_describe_brief(workers, get_string(request, "by"), call->reply);
-	for (size_t i = 0; error == ZKQ_OK && !brief && i < json_array_size(workers); i++)
-		if (!name || has_string(json_array_get(workers, i), "name", name))
-			call_emit(call, json_incref(json_array_get(workers, i)));
-	json_decref(workers);
-	return error;
 }
 
 /* ---- draining ---- */
@@ -385,11 +357,11 @@ store_drains(struct zkq_call *call, const struct record *record)
 
 	if (json_array_size(names) == 0)
 		return call_fail(call, ZKQ_EREQUEST, "workers: expected at least one name");
-	int error = read_workers_and_drains(call, true, &workers);
+	int error = worker_read_known(call, true, &workers);
 	/* An unknown name is probably mistyped, and its drain would go unnoticed. */
 	const bool must_exist = record && !get_bool(call->request, "absent");
 	for (size_t i = 0; error == ZKQ_OK && must_exist && i < json_array_size(names); i++)
-		error = require_worker(call, workers, json_string_value(json_array_get(names, i)));
+		error = worker_require(call, workers, json_string_value(json_array_get(names, i)));
 	for (size_t i = 0; error == ZKQ_OK && i < json_array_size(names); i++)
 		error = store_drain(call, workers, json_string_value(json_array_get(names, i)), record);
 	json_decref(workers);
@@ -493,11 +465,11 @@ remove_workers(struct zkq_call *call, const json_t *request)
 
 	if (json_array_size(names) == 0)
 		return call_fail(call, ZKQ_EREQUEST, "workers: expected at least one name");
-	int error = read_workers_and_drains(call, true, &workers);
+	int error = worker_read_known(call, true, &workers);
 	for (size_t i = 0; error == ZKQ_OK && i < json_array_size(names); i++) {
 		const char *name = json_string_value(json_array_get(names, i));
 
-		error = require_worker(call, workers, name);
+		error = worker_require(call, workers, name);
 		if (is_registered(workers, name))
 			error = call_fail(call, ZKQ_EBUSY,
 			    "%s: the worker is running; stop it first: zkq worker drain --then=exit --wait %s", name,
@@ -598,21 +570,6 @@ const struct method method_worker_drain = {
 		{ 0 },
 	    },
 	.run = drain_workers,
-	.items = true,
-};
-
-const struct method method_worker_list = {
-	.name = "worker.list",
-	.params =
-	    (const struct param[]){
-		{ .name = "all", .type = PARAM_BOOLEAN },
-		{ .name = "brief", .type = PARAM_BOOLEAN, .console = true },
-		{ .name = "by", .type = PARAM_STRING, .console = true },
-		{ "worker", PARAM_STRING, .check = check_worker_name },
-		{ 0 },
-	    },
-	.run = list_workers,
-	.reads = true,
 	.items = true,
 };
 

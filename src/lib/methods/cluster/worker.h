@@ -10,6 +10,13 @@
 json_t *describe_workers(const struct tree_snapshot *snapshot);
 /* Like describe_workers(), with a snapshot of its own. *array is always a new array, and is empty after an error. */
 int worker_read_all(struct zkq_call *call, json_t **array);
+/*
+ * Like worker_read_all(), plus all drains: also those that a worker has not seen yet, and those of absent workers. With
+ * down, it includes the workers that are only remembered.
+ */
+int worker_read_known(struct zkq_call *call, bool down, json_t **array);
+/* Returns ZKQ_OK if one of the workers has this name, and otherwise ZKQ_ENOENT with a hint. */
+int worker_require(struct zkq_call *call, const json_t *workers, const char *name);
 /* Adds all drains to such an array, and the workers that have only a drain. Returns an error of call_read(). */
 int worker_add_drains(struct zkq_call *call, json_t *array);
 /* Adds the workers that are down to such an array. Returns an error of call_read(). */

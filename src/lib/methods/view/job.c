@@ -19,25 +19,16 @@
 #include "lib/reader/get.h"
 #include "lib/reader/resolve.h"
 
-/*
- * The console shows members as colored squares. A browser draws this many within 50 ms; beyond that, members share a
- * square.
- */
-#define SQUARES_MAX 6000
 /* The number of members whose times are read. At the rate limit of cluster.watch, that takes two seconds. */
 #define SAMPLE_SIZE 1000
 /* Besides the sample, the first running members of a stage are read, because they have run for longest. */
 #define OLDEST_RUNNING 20
-/* These limits keep the reply below 100 kB. */
+/* These limits bound the reads for the samples and the notable members. */
 #define STAGES_MAX 100
-#define TIMELINE_STAGES_MAX 24
-#define TIMELINE_STEPS_MAX 120
 #define NOTABLE_MAX 7 /* the maximum for each kind of notable member */
 /* A member is slow if it takes this many times the median of its stage, and at least this long. */
 #define SLOW_FACTOR 10
 #define SLOW_MIN_MS 10000
-/* The characters for the states of members, the worst last. See api/console.json. */
-#define STATE_MARKS "dc?whrWRf"
 #define TASK_MEMBERS \
 	"id member name queue state reason reason_code submitter schedule submitted claimed started ended " \
 	"delayed_until worker attempt exit signal run_seconds error_line message retried_as orphans_killed job"
@@ -181,6 +172,7 @@ find_stages(struct job_view *view, const char *job_name)
 
 /* ---- members ---- */
 
+/* A job can have a million members, so each state is encoded as one character; see api/console.json. */
 static char
 mark_of(enum task_state state, bool retried)
 {
@@ -303,7 +295,7 @@ examine_stage(struct job_view *view, json_t *stage, int index)
 
 /* Narrows "numbers" and "workers" to the requested range. Returns how many members are left. */
 static int64_t
-narrow_stage(struct job_view *view, json_t *stage)
+narrow_stage(const struct job_view *view, json_t *stage)
 {
 	const int64_t first = get_int(view->call->request, "first", 0);
 	const int64_t last = get_int(view->call->request, "last", MEMBER_NUMBER_MAX);
@@ -336,19 +328,13 @@ narrow_stage(struct job_view *view, json_t *stage)
 }
 
 static void
-put_states(const struct job_view *view, json_t *stage, int64_t per_square)
+put_states(const struct job_view *view, json_t *stage)
 {
-	char *states = xcalloc(SQUARES_MAX + 1, 1);
-	int64_t position = 0;
+	char *states = xcalloc((size_t)narrow_stage(view, stage) + 1, 1), *next = states;
 	uint32_t number;
 
-	for (struct numbers numbers = { .rest = get_string(stage, "numbers") }; numbers_next(&numbers, &number);) {
-		const char mark = look_up_member(view, number, NULL);
-		char *square = &states[position++ / per_square];
-
-		if (!*square || strchr(STATE_MARKS, mark) > strchr(STATE_MARKS, *square))
-			*square = mark;
-	}
+	for (struct numbers numbers = { .rest = get_string(stage, "numbers") }; numbers_next(&numbers, &number);)
+		*next++ = look_up_member(view, number, NULL);
 	put_string(stage, "states", states);
 	free(states);
 }
@@ -404,12 +390,17 @@ static void
 put_times(struct job_view *view, json_t *stage, int index)
 {
 	int64_t started_ms = NEVER, ended_ms = 0, median_ms = -1;
+	json_t *samples = put_value(stage, "samples", json_array());
 	int done = 0, seen = 0;
 
 	EACH_SAMPLE (sample, view, index) {
 		started_ms = MIN(started_ms, sample->start_ms);
 		ended_ms = MAX(ended_ms, sample->end_ms);
 		done += sample->done;
+		json_t *times = add_value(samples, json_pack("{si}", "weight", sample->weight));
+		put_int(times, "start_ms", sample->start_ms);
+		if (sample->end_ms)
+			put_int(times, "end_ms", sample->end_ms);
 	}
 	EACH_SAMPLE (sample, view, index)
 		if (sample->done && seen++ == done / 2)
@@ -447,7 +438,7 @@ put_expected_times(const struct job_view *view, int64_t from_ms)
 static void
 put_timeline(struct job_view *view)
 {
-	int64_t start_ms = NEVER, end_ms = 0, step_ms = 1000;
+	int64_t start_ms = NEVER, end_ms = 0;
 
 	for (int i = 0; i < view->sample_count; i++)
 		if (view->samples[i].start_ms) {
@@ -457,25 +448,8 @@ put_timeline(struct job_view *view)
 	put_expected_times(view, end_ms);
 	if (!end_ms)
 		return;
-	while (end_ms - start_ms >= step_ms * TIMELINE_STEPS_MAX)
-		step_ms *= 2;
 	put_time(view->call->reply, "timeline_start", start_ms);
-	put_ms(view->call->reply, "timeline_step_seconds", step_ms);
-	for (int index = 0; index < TIMELINE_STAGES_MAX && index < (int)json_array_size(view->stages); index++) {
-		json_t *steps = put_value(json_array_get(view->stages, (size_t)index), "at_once", json_array());
-
-		for (int64_t from_ms = start_ms; from_ms <= end_ms; from_ms += step_ms) {
-			const int64_t to_ms = MIN(from_ms + step_ms, end_ms + 1);
-			int64_t busy_ms = 0;
-
-			EACH_SAMPLE (sample, view, index)
-				busy_ms += sample->weight *
-				    MAX(0,
-					MIN(to_ms, sample->end_ms ? sample->end_ms : NEVER) -
-					    MAX(from_ms, sample->start_ms));
-			add_value(steps, json_real((double)(busy_ms * 10 / (to_ms - from_ms)) / 10));
-		}
-	}
+	put_time(view->call->reply, "timeline_end", end_ms);
 }
 
 /* ---- the method ---- */
@@ -484,16 +458,11 @@ static int
 describe_members(struct job_view *view, const json_t *task)
 {
 	int error = find_stages(view, get_string(task, "name"));
-	int64_t shown = 0;
 
 	EACH_ITEM (stage, view->stages) {
 		examine_stage(view, stage, (int)stage_index);
-		shown += narrow_stage(view, stage);
+		put_states(view, stage);
 	}
-	const int64_t per_square = MAX(1, howmany(shown, SQUARES_MAX));
-	put_int(view->call->reply, "per_square", per_square);
-	EACH_ITEM (stage, view->stages)
-		put_states(view, stage, per_square);
 	if (error == ZKQ_OK)
 		error = call_read(view->call, on_sample, view);
 	if (view->sample_count)
@@ -517,7 +486,6 @@ describe_single_task(struct job_view *view, const json_t *task)
 	put_format(stage, "states", "%c", state < STATES ? mark_of(state, retried) : '?');
 	copy_members(stage, task, "name started ended");
 	copy_members(stage, view->call->reply, "size done skipped failed running");
-	put_int(view->call->reply, "per_square", 1);
 	put_int(view->call->reply, "stages_more", 0);
 }
 

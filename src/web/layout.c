@@ -1,0 +1,233 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * layout.c: the squares and the timeline of a job, and the groups of workers.
+ */
+#include "config.h"
+
+#include "web/layout.h"
+
+#include <assert.h>
+#include <string.h>
+#include <sys/param.h>
+
+#include "core/util/alloc.h"
+
+/*
+ * The console shows members as colored squares. A browser draws this many within 50 ms; beyond that, members share a
+ * square.
+ */
+#define SQUARES_MAX 6000
+/* A square shows the state of its members that comes last here. */
+#define STATES_BY_URGENCY "dc?whrWRf"
+/* These limits keep the reply below 100 kB. */
+#define TIMELINE_STAGES_MAX 24
+#define TIMELINE_STEPS_MAX 120
+#define UNAVAILABLE_MAX 25
+/* A label with more values than this, such as a host name, is not chosen for the groups. */
+#define GROUPS_MAX 12
+
+/* ---- job.get ---- */
+
+static void
+put_squares(json_t *stage, size_t per_square)
+{
+	const char *states = get_string(stage, "states");
+	char squares[SQUARES_MAX + 1] = "";
+
+	assert(strlen(states) <= per_square * SQUARES_MAX);
+	for (size_t i = 0; states[i]; i++) {
+		char *square = &squares[i / per_square];
+
+		if (!*square || strchr(STATES_BY_URGENCY, states[i]) > strchr(STATES_BY_URGENCY, *square))
+			*square = states[i];
+	}
+	put_string(stage, "states", squares);
+}
+
+/* Adds the mean number of running members in each step. end_ms is exclusive. */
+static void
+put_concurrency(json_t *stage, int64_t start_ms, int64_t end_ms, int64_t step_ms)
+{
+	json_t *steps = put_value(stage, "at_once", json_array());
+
+	for (int64_t from_ms = start_ms; from_ms < end_ms; from_ms += step_ms) {
+		const int64_t to_ms = MIN(from_ms + step_ms, end_ms);
+		int64_t busy_ms = 0;
+
+		EACH_ITEM (sample, json_object_get(stage, "samples")) {
+			const int64_t began_ms = get_int(sample, "start_ms", 0),
+				      ended_ms = get_int(sample, "end_ms", end_ms);
+
+			if (began_ms < to_ms && ended_ms > from_ms)
+				busy_ms +=
+				    get_int(sample, "weight", 0) * (MIN(to_ms, ended_ms) - MAX(from_ms, began_ms));
+		}
+		add_value(steps, json_real((double)(busy_ms * 10 / (to_ms - from_ms)) / 10));
+	}
+}
+
+static void
+lay_out_job(const json_t *stages, json_t *page)
+{
+	const int64_t start_ms = get_time(page, "timeline_start"), end_ms = get_time(page, "timeline_end") + 1;
+	json_t *copies = put_value(page, "stages", json_array());
+	int64_t step_ms = 1000;
+	size_t members = 0;
+
+	EACH_ITEM (stage, stages)
+		members += strlen(get_string(stage, "states"));
+	const size_t per_square = MAX(1, howmany(members, SQUARES_MAX));
+	while (end_ms - start_ms > step_ms * TIMELINE_STEPS_MAX)
+		step_ms *= 2;
+	put_int(page, "per_square", (int64_t)per_square);
+	put_ms(page, "timeline_step_seconds", step_ms);
+	EACH_ITEM (stage, stages) {
+		json_t *copy = add_value(copies, json_copy(stage));
+
+		put_squares(copy, per_square);
+		if (start_ms && stage_index < TIMELINE_STAGES_MAX)
+			put_concurrency(copy, start_ms, end_ms, step_ms);
+		json_object_del(copy, "samples");
+	}
+}
+
+/* ---- worker.list ---- */
+
+/*
+ * Adds the names of all labels to the reply, and returns the label that splits the workers most evenly (its largest
+ * group is the smallest), or NULL.
+ */
+static const char *
+choose_label(json_t *workers, json_t *reply)
+{
+	json_t *counts = json_object(), *names = put_value(reply, "labels", json_array()), *values, *value;
+	int64_t smallest = (int64_t)json_array_size(workers);
+	const char *name, *text, *best = NULL;
+
+	EACH_ITEM (worker, workers)
+		json_object_foreach (json_object_get(worker, "labels"), name, value)
+			add_int(ensure_object(counts, name), json_string_value(value), 1);
+	json_object_foreach (counts, name, values) {
+		int64_t largest = 0, unlabeled = (int64_t)json_array_size(workers);
+		const json_t *added = add_value(names, json_string(name));
+
+		json_object_foreach (values, text, value) {
+			largest = MAX(largest, json_integer_value(value));
+			unlabeled -= json_integer_value(value);
+		}
+		const int64_t size = MAX(largest, unlabeled);
+		if (largest > 1 && size < smallest && json_object_size(values) <= GROUPS_MAX) {
+			smallest = size;
+			best = json_string_value(added);
+		}
+	}
+	json_decref(counts);
+	return best;
+}
+
+/* Returns the part of a resource that is in use, in percent, or -1 if that is unknown. */
+static int
+percent_used(const json_t *worker, const char *total_key, const char *free_key)
+{
+	const double total = get_real(worker, total_key);
+
+	return total > 0 ? (int)(100.5 - 100 * get_real(worker, free_key) / total) : -1;
+}
+
+static json_t *
+describe_tile(const json_t *worker)
+{
+	static const char *const resources[] = { "cpu", "mem", "disk" };
+	const int percent[] = { json_object_get(worker, "cpu_busy") ? (int)(get_real(worker, "cpu_busy") * 100 + 0.5)
+								    : -1,
+		percent_used(worker, "mem_total_bytes", "mem_free_bytes"),
+		percent_used(worker, "disk_total_bytes", "disk_free_bytes") };
+	int fullest = percent[1] > percent[0];
+
+	if (percent[2] > percent[fullest])
+		fullest = 2;
+	return json_pack("[ssIf s?o?]", get_string(worker, "name"), get_string(worker, "state"),
+	    (json_int_t)get_int(worker, "slots", 0), get_real(worker, "slots_used"),
+	    percent[fullest] < 0 ? NULL : resources[fullest],
+	    percent[fullest] < 0 ? NULL : json_integer(percent[fullest]));
+}
+
+static json_t *
+describe_unavailable(const json_t *worker)
+{
+	json_t *row = copy_members(json_object(), worker, "name state claims unhealthy_reason command action");
+
+	if (has_string(worker, "state", "down"))
+		copy_members(row, worker, "since");
+	return copy_members(row, json_object_get(worker, "drain"), "by reason since");
+}
+
+static void
+lay_out_workers(json_t *workers, const char *by, json_t *reply)
+{
+	const char *best = choose_label(workers, reply);
+	json_t *groups = put_value(reply, "groups", json_array());
+	json_t *unavailable = put_value(reply, "unavailable", json_array());
+	json_auto_t *members = json_object(), *intended = json_array();
+	int64_t claims = 0, slots = 0;
+	double used = 0;
+
+	by = by ? by : best;
+	EACH_ITEM (worker, workers) {
+		const char *value = by ? get_string_or(json_object_get(worker, "labels"), by, "") : "";
+		const bool faulty = has_any(worker, "state", "lost unhealthy");
+		json_t *group = json_object_get(members, value);
+
+		if (!group) {
+			group = put_value(members, value, json_array());
+			add_value(groups, json_pack("{ss sO}", "value", value, "workers", group));
+		}
+		add_value(group, describe_tile(worker));
+		if (!has_string(worker, "state", "up"))
+			add_value(faulty ? unavailable : intended, describe_unavailable(worker));
+		claims += get_int(worker, "claims", 0);
+		slots += get_int(worker, "slots", 0);
+		used += get_real(worker, "slots_used");
+	}
+	json_array_extend(unavailable, intended);
+	put_string(reply, "by", by);
+	put_int(reply, "workers", (int64_t)json_array_size(workers));
+	put_int(reply, "available", (int64_t)(json_array_size(workers) - json_array_size(unavailable)));
+	put_int(reply, "claims", claims);
+	put_int(reply, "slots", slots);
+	put_real(reply, "slots_used", used);
+	put_value(reply, "items", json_array());
+	put_int(reply, "unavailable_more", 0);
+	while (json_array_remove(unavailable, UNAVAILABLE_MAX) == 0)
+		add_int(reply, "unavailable_more", 1);
+}
+
+/* ---- the interface ---- */
+
+static bool
+has_layout(const char *method, const json_t *request)
+{
+	return strcmp(method, "job.get") == 0 || (strcmp(method, "worker.list") == 0 && get_bool(request, "brief"));
+}
+
+bool
+layout_prepare(const char *method, json_t *request)
+{
+	if (!has_layout(method, request))
+		return false;
+	json_object_del(request, "by");
+	return true;
+}
+
+json_t *
+layout_apply(const char *method, const json_t *request, json_t *reply)
+{
+	if (!has_layout(method, request))
+		return json_incref(reply);
+	json_t *page = xcheck(json_copy(reply));
+	if (strcmp(method, "job.get") == 0)
+		lay_out_job(json_object_get(reply, "stages"), page);
+	else
+		lay_out_workers(json_object_get(reply, "items"), get_string(request, "by"), page);
+	return page;
+}
