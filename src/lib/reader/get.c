@@ -36,6 +36,8 @@
 #define HEAD_SEGMENTS 4
 /* This many direct and indirect dependencies of a task are searched for one that is stuck. */
 #define DEPENDENCIES_MAX 1000
+/* Lookups of a task that moves while it is read. It does so only when it ends or its priority changes. */
+#define ROUNDS_MAX 5
 
 struct lookup {
 	const char *text;
@@ -67,6 +69,7 @@ struct chunk {
 	inspect_fn *inspect;
 	void *context;
 	bool denied;
+	bool moved; /* in this round, a task was found in its segment, but then ended or was renamed */
 };
 
 #define EACH_LOOKUP(lookup, chunk) \
@@ -669,6 +672,7 @@ complete(struct chunk *chunk, struct lookup *lookup)
 	if (lookup->place == PLACE_FINAL)
 		return;
 	if (lookup->place == PLACE_UNKNOWN) {
+		chunk->moved |= lookup->name.token[0];
 		*lookup = (struct lookup){ .text = lookup->text, .id = lookup->id };
 		return;
 	}
@@ -710,7 +714,11 @@ read_chunk(struct chunk *chunk)
 	error = call_result(chunk->call, &rc);
 	if (error == ZKQ_OK && (rc == RC_NOAUTH || rc == RC_NONODE))
 		return rc == RC_NOAUTH ? ZKQ_ENOAUTH : ZKQ_ENOTREE;
-	return error == ZKQ_OK ? run_round(chunk) : error;
+	for (int round = 0; error == ZKQ_OK && round < ROUNDS_MAX && (round == 0 || chunk->moved); round++) {
+		chunk->moved = false;
+		error = run_round(chunk);
+	}
+	return error;
 }
 
 int
