@@ -282,6 +282,8 @@ finish_reading(struct submitter *s, struct submit_queue *queue, const struct cor
 		queue->sync = true; /* the server may be lagging, so retry after a sync */
 	else if (!checked_existence && error == TAIL_ERROR_NO_TASKS)
 		check_queue_exists(s, queue, plan);
+	else if (error == TAIL_ERROR_NO_TASKS && queue->was_missing)
+		queue->was_missing = false; /* the queue has been created meanwhile, so read the tail again */
 	else
 		refuse_for(queue, error);
 }
@@ -356,6 +358,7 @@ on_config_reply(struct submit_queue *queue, const struct zk_reply *reply)
 {
 	const struct rec_queue *config = &reply->record.queue;
 
+	queue->was_missing |= reply->rc == RC_NONODE;
 	if (reply->rc != RC_OK || reply->bad)
 		return;
 	if (config->deleting || config->deleted)

@@ -37,6 +37,7 @@ struct submit_queue {
 	enum tail_state state; /* in READING, MISSING and ROLLING, requests with the id "series" are in flight */
 	uint64_t series;
 	int left;              /* number of those requests that have no reply yet */
+	bool was_missing;      /* a read has not found the queue's znode */
 	enum tail_error error; /* most significant error in the replies so far */
 	bool sync;             /* sync before the next read, because the server may be lagging */
 
