@@ -160,7 +160,12 @@ run_edit(struct zkq_call *call, int (*change)(struct edit *edit), bool must_exis
 	struct edit edit = {
 		.call = call, .queue = get_string(call->request, "queue"), .name = get_string(call->request, "name")
 	};
-	int error = find_schedule(&edit);
+
+	/* A lagging server could hide the schedule, or make a change appear to be unnecessary. */
+	plan_sync(&call->plan, 0, 0, node_plain(NODE_ROOT));
+	int error = call_await(call);
+	if (error == ZKQ_OK)
+		error = find_schedule(&edit);
 
 	put_string(call->reply, "name", edit.name);
 	put_string(call->reply, "queue", edit.queue);
@@ -230,6 +235,7 @@ inherit_settings(struct edit *edit)
 {
 	struct zkq_call *call = edit->call;
 	struct record record;
+	json_auto_t *settings = json_object();
 	const char *why;
 
 	if (!edit->before || get_bool(edit->before, "removed"))
@@ -240,13 +246,17 @@ inherit_settings(struct edit *edit)
 		return error;
 	if (!record_decode(&call->arena, REC_SCHEDULE, edit->text, edit->len, &record, &why))
 		return call_fail(call, ZKQ_EINVAL, "%s: invalid schedule (%s); set it with a command", edit->name, why);
+	if (record.schedule.removed)
+		return ZKQ_ENOENT;
+	/* All settings must come from the record that store_record() compares, and edit->before may be older. */
+	describe_schedule_settings(settings, &record.schedule);
 	edit->base = comparable_record(&call->arena, edit->text, edit->len);
 	if (record.schedule.job)
 		put_json(call->request, "job", record.schedule.job_text, strlen(record.schedule.job_text));
 	else
 		put_bytes(call->request, "task", record.schedule.task.text, record.schedule.task.len);
 	json_object_update_missing_new(call->request,
-	    copy_members(json_object(), edit->before, "times zone overlap catch_up start_within_seconds"));
+	    copy_members(json_object(), settings, "times zone overlap catch_up start_within_seconds"));
 	return ZKQ_OK;
 }
 

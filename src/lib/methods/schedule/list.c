@@ -199,8 +199,8 @@ read_znodes(struct reading *reading)
 
 /* ---- items ---- */
 
-static void
-describe_settings(json_t *item, const struct rec_schedule *record)
+void
+describe_schedule_settings(json_t *item, const struct rec_schedule *record)
 {
 	put_string(item, "times", record->times);
 	put_string(item, "zone", record->zone ? record->zone : "UTC");
@@ -285,7 +285,7 @@ describe_schedule(struct reading *reading, json_t *item, const struct schedule_z
 
 	if (!problem &&
 	    record_decode(&reading->arena, REC_SCHEDULE, schedule->text, schedule->len, &record, &problem)) {
-		describe_settings(item, &record.schedule);
+		describe_schedule_settings(item, &record.schedule);
 		problem =
 		    schedule_calendar(&record.schedule, schedule->node.schedule, &calendar.times, &calendar.zone, why)
 		    ? NULL

@@ -25,3 +25,5 @@ struct schedule_query {
 int describe_schedules(struct zkq_call *call, struct schedule_query query, json_t **array);
 /* Sets the error for a schedule that does not exist, with a hint at a similar name. Returns ZKQ_ENOENT. */
 int fail_no_schedule(struct zkq_call *call, const char *name);
+/* Adds the settings of a record to an item of schedule.list. */
+void describe_schedule_settings(json_t *item, const struct rec_schedule *record);
