@@ -50,6 +50,7 @@ struct job_plan {
 	int part_count;
 	const char *shared, *stages, *outline; /* as in struct rec_job_data */
 	uint64_t fingerprint;                  /* as in struct rec_key */
+	const char *lock;                      /* as in struct submit_task */
 };
 
 /*

@@ -19,6 +19,12 @@ submitter_new(uint64_t seed)
 }
 
 void
+submitter_new_token(struct submitter *s, char token[TOKEN_LEN + 1])
+{
+	rng_token(&s->rng, token, TOKEN_LEN);
+}
+
+void
 submitter_free(struct submitter *s)
 {
 	if (!s)
@@ -41,6 +47,9 @@ dispatch_call(struct submitter *s, const struct core_event *event, struct plan *
 		break;
 	case CALL_WAIT:
 		wait_call(s, event);
+		break;
+	case CALL_UNLOCK:
+		abandon_lock(s, call->ids.ids->queue, call->ids.ids->token);
 		break;
 	case CALL_ABANDON:
 		abandon_job(s, call->ids.ids->queue, call->ids.ids->token);

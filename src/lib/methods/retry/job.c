@@ -278,7 +278,7 @@ read_members(struct rebuild *rebuild)
 	}
 	const struct filter filter = filter_parse(selector, SELECT_ALL);
 	struct member_search search = {
-		.job = &rebuild->job, .filter = &filter, .each = add_to_slice, .context = rebuild
+		.job = &rebuild->job, .filter = &filter, .with_removed = true, .each = add_to_slice, .context = rebuild
 	};
 	const int error = job_members(rebuild->call, &search);
 
@@ -411,6 +411,7 @@ submit_stages(const struct rebuild *rebuild, json_t *reply)
 
 	if (error == ZKQ_OK)
 		error = job_prepare(rebuild->call, job, TASK_STORED, &plan, NULL);
+	plan.lock = rebuild->retry->lock;
 	put_string(reply, "removed_workers", get_string(job, "removed_workers"));
 	json_decref(job);
 	return error == ZKQ_OK ? job_submit(rebuild->call, rebuild->job.id.queue, &plan, reply) : error;

@@ -11,6 +11,7 @@ struct job_retry {
 	const char *entry;        /* the JSON of the task that stands for the new job */
 	const char *key;          /* the idempotency key of the new job, or NULL */
 	const char *signing_key;  /* the key with which the stored tasks are verified; NULL = accept unsigned ones */
+	const char *lock;         /* as in struct submit_task */
 	bool hold;
 	bool no_deps; /* members lose their dependencies on tasks outside the job, their start times and their holds */
 };

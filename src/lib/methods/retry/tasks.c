@@ -36,7 +36,6 @@
 #define WAVE_MAX 250
 /* The interval at which the leader is checked for having skipped the dependent tasks, and a lock is tried. */
 #define POLL_INTERVAL_MS 100
-#define LOCK_TOKEN "retry0000000" /* see "lock-retry" in PROTOCOL.md */
 
 enum dependency_kind {
 	AFTER,
@@ -48,8 +47,8 @@ enum dependency_kind {
 struct retry {
 	struct retry_set set;
 	bool no_deps;
-	bool locked;     /* by lock_jobs() */
-	const char *why; /* details of the error that ends the call, or NULL */
+	char lock[TOKEN_LEN + 1]; /* the token with which lock_jobs() holds the lock, or "" */
+	const char *why;          /* details of the error that ends the call, or NULL */
 	struct selection named;
 	int reported; /* named tasks whose items have been emitted */
 	/* the tasks with an outcome that the request did not name, in the order of their outcomes */
@@ -204,47 +203,64 @@ detach_member(struct retry *retry, struct retry_task *task)
 	return task->result.task ? NULL : "its sent files were removed together with its job: submit it again";
 }
 
+static void
+unlock_jobs(struct retry *retry, const char *queue)
+{
+	const struct task_id holder = task_id_of(queue, 0, retry->lock);
+	struct submission submission;
+
+	submission_start(retry->set.call, &submission,
+	    (struct call){ .kind = CALL_UNLOCK, .ids = { .ids = &holder, .count = 1 } }, NULL, NULL);
+	submission_stop(&submission);
+	retry->lock[0] = '\0';
+}
+
+/* Each attempt has a new token, so that a delayed request cannot restore a lock that was lost. */
+static int
+try_lock(struct retry *retry, const char *queue, enum rc *rc)
+{
+	struct zkq_call *call = retry->set.call;
+	struct zk_request *multi = plan_multi(&call->plan, "lock-retry", 0, 0);
+
+	submitter_new_token(call->handle->submitter, retry->lock);
+	add_create(&call->plan, multi, node_job(NODE_JOB, queue, RETRY_LOCK_TOKEN), CREATE_EPHEMERAL, NULL);
+	add_create(&call->plan, multi, node_job(NODE_JOB, queue, retry->lock), CREATE_EPHEMERAL, NULL);
+	const int error = call_result(call, rc);
+
+	if (error != ZKQ_OK || *rc == RC_UNKNOWN)
+		unlock_jobs(retry, queue);
+	else if (*rc != RC_OK)
+		retry->lock[0] = '\0';
+	return error;
+}
+
 /*
  * Takes the queue's lock for retries of jobs and their members. A job and a member have different retry keys, and the
  * retry of each reads the key of the other before it writes its own. The lock keeps two clients from doing that at the
- * same time. It is an ephemeral znode that looks like a job that is being submitted.
+ * same time. See "lock-retry" in PROTOCOL.md.
  */
 static int
 lock_jobs(struct retry *retry, const char *queue)
 {
 	struct zkq_call *call = retry->set.call;
 	const int64_t deadline_ms = call->deadline_ms;
-	enum rc rc = RC_NODEEXISTS;
+	enum rc rc;
 	int error = ZKQ_OK;
 
-	while (error == ZKQ_OK && rc == RC_NODEEXISTS) {
-		add_create(&call->plan, plan_multi(&call->plan, "lock-retry", 0, 0),
-		    node_job(NODE_JOB, queue, LOCK_TOKEN), CREATE_EPHEMERAL, NULL);
+	while (error == ZKQ_OK) {
 		/* Each attempt gets the whole timeout, so that the wait ends with an answer about the lock. */
 		call_progress(call);
-		error = call_result(call, &rc);
-		retry->locked = rc != RC_NODEEXISTS; /* if the reply is lost, the lock may be ours */
-		if (error == ZKQ_OK && !retry->locked)
-			error = link_now_ms() < deadline_ms ? call_sleep(call, POLL_INTERVAL_MS) : ZKQ_ETIMEOUT;
+		error = try_lock(retry, queue, &rc);
+		if (error != ZKQ_OK || (rc != RC_NODEEXISTS && rc != RC_UNKNOWN))
+			break;
+		error = link_now_ms() < deadline_ms ? call_sleep(call, POLL_INTERVAL_MS) : ZKQ_ETIMEOUT;
 	}
 	call->polling = false;
 	retry->member.token[0] = '\0'; /* the job's retry key must be read again */
-	if (error != ZKQ_OK || rc == RC_UNKNOWN)
+	if (error != ZKQ_OK)
 		retry->why =
 		    "another retry of a job in this queue is in progress, or ZooKeeper did not answer; try again";
-	return error == ZKQ_OK && rc == RC_UNKNOWN ? ZKQ_ETIMEOUT : error;
-}
-
-static void
-unlock_jobs(struct retry *retry, const char *queue)
-{
-	const struct task_id lock = task_id_of(queue, 0, LOCK_TOKEN);
-	struct submission submission;
-
-	submission_start(retry->set.call, &submission,
-	    (struct call){ .kind = CALL_ABANDON, .ids = { .ids = &lock, .count = 1 } }, NULL, NULL);
-	submission_stop(&submission);
-	retry->locked = false;
+	return error;
 }
 
 /*
@@ -255,7 +271,7 @@ static int
 prepare_job_task(struct retry *retry, struct retry_task *task)
 {
 	const bool is_member = token_is_member(task->id.token, NULL, NULL);
-	int error = (is_member || task->result.job) && !retry->locked ? lock_jobs(retry, task->id.queue) : ZKQ_OK;
+	int error = (is_member || task->result.job) && !retry->lock[0] ? lock_jobs(retry, task->id.queue) : ZKQ_OK;
 
 	if (error == ZKQ_OK && is_member)
 		error = read_job(retry, task);
@@ -656,6 +672,7 @@ make_task(struct retry *retry, struct retry_task *task, struct arena *arena, str
 		.class_text = task->class_text,
 		.class_hash = task->class_hash,
 		.key_hash = task->key_hash,
+		.lock = retry->lock[0] ? retry->lock : NULL,
 		.letter = task->dead ? &task->result : NULL };
 	to->text = task_text_for_retry(arena, task->result.task, strlen(task->result.task), task->name, &when,
 	    retry->set.call->handle->by, link_wall_ms(), &to->len);
@@ -703,6 +720,7 @@ submit_job(struct retry *retry, struct retry_task *task, const struct submit_tas
 	const struct job_retry job = { .id = &task->id,
 		.entry = entry->text,
 		.key = entry->key,
+		.lock = entry->lock,
 		.signing_key = task->allow_unsigned ? NULL : retry_set_signing_key(&retry->set, task->id.queue),
 		.hold = entry->condition_count && entry->conditions[0].kind == CONDITION_HOLD,
 		.no_deps = retry->no_deps };
@@ -742,7 +760,7 @@ submit_wave(struct retry *retry, struct wave *wave)
 	}
 	if (error == ZKQ_OK)
 		error = submission_run(call, work, on_submitted, wave);
-	if (retry->locked)
+	if (retry->lock[0])
 		unlock_jobs(retry, work.submit.queue);
 	arena_free(&arena);
 	return error;
