@@ -266,7 +266,7 @@ actor_event(struct actor *actor, struct core_event *event)
 {
 	struct cluster *cluster = actor->cluster;
 
-	if (!actor->up || actor->exiting || actor->kind == ACTOR_PERSON)
+	if (!actor->up || actor->exiting || !actor->step)
 		return;
 	if (actor->stepping)
 		abort();
@@ -408,7 +408,11 @@ begin(struct actor *actor)
 		actor->state = need(submitter_new(seed));
 		actor->step = step_submitter;
 	}
-	actor->client = client_new(cluster->ensemble, &actor_callbacks, actor, cluster->conf.session_timeout_ms);
+	if (actor->program)
+		actor->on_start(actor);
+	else
+		actor->client =
+		    client_new(cluster->ensemble, &actor_callbacks, actor, cluster->conf.session_timeout_ms);
 	cluster_say(cluster, "%s: starts", actor->name);
 	actor_event(actor, &tick);
 	if (actor->kind == ACTOR_WORKER && actor->up) {
@@ -434,6 +438,8 @@ actor_finish(struct actor *actor)
 		worker_free(actor->state);
 	else if (actor->kind == ACTOR_SUBMITTER)
 		submitter_free(actor->state);
+	else if (actor->program)
+		actor->on_finish(actor);
 	actor->state = NULL;
 	actor->client = NULL;
 	if (actor->user)

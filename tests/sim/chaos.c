@@ -7,6 +7,7 @@
 #include <string.h>
 
 #include "core/time/schedule_run.h"
+#include "library/library.h"
 
 #define SCAN_EVERY_US (20 * SECOND_US)
 #define LOOK_EVERY_US SECOND_US
@@ -16,6 +17,7 @@
 #define DRAIN_FACTOR 3
 #define INSTANT_REQUESTS 12 /* from one late instant to the next: to settle it, and to assign, start and end its task */
 #define TASK_COST_US 50000  /* besides its own time */
+#define LIBRARY_PERCENT 85  /* of the actions in a run with libzkq */
 
 /* ---- chance ---- */
 
@@ -143,7 +145,11 @@ work_due(void *context, void *object, uint64_t arg)
 	chaos->work = arg + 1;
 	chaos->work_us += pick(&rng, 0, 2 * chaos->swarm.work_gap_us);
 	agenda_at(&chaos->cluster->agenda, chaos->work_us, work_due, chaos, NULL, arg + 1);
-	if (choice_has(&chaos->conf->narrow.work, arg))
+	if (!choice_has(&chaos->conf->narrow.work, arg))
+		return;
+	if (chaos->library && odds(&rng, LIBRARY_PERCENT))
+		library_act(chaos->library, &rng);
+	else
 		work_do(chaos, &rng);
 }
 
@@ -168,7 +174,7 @@ run_and_look(struct chaos *chaos, int64_t until_us)
 {
 	struct cluster *cluster = chaos->cluster;
 
-	while (cluster->agenda.now_us + LOOK_EVERY_US < until_us)
+	while (!chaos->library && cluster->agenda.now_us + LOOK_EVERY_US < until_us)
 		if (!cluster_run(cluster, cluster->agenda.now_us + LOOK_EVERY_US) ||
 		    !truth_check(cluster, &chaos->looks))
 			return false;
@@ -261,9 +267,9 @@ drain(struct chaos *chaos)
 		if (chaos->swarm.children)
 			person_tidy(cluster);
 		person_release_all(cluster);
-		if (chaos->swarm.needs)
+		if (chaos->swarm.needs || chaos->library)
 			person_move_none(cluster); /* some are for workers that are not what they ask for */
-		if (chaos->swarm.weights[WORK_SCHEDULE])
+		if (chaos->swarm.weights[WORK_SCHEDULE] || chaos->library)
 			person_end_schedules(cluster);
 		if (chaos->swarm.weights[WORK_PAUSE]) {
 			person_pause(cluster, ""); /* until it arrives */
@@ -271,7 +277,7 @@ drain(struct chaos *chaos)
 		}
 		if (!cluster_run(cluster, cluster->agenda.now_us + 5 * SECOND_US))
 			return true;
-		if (cluster_drained(cluster, NULL))
+		if (cluster_drained(cluster, NULL) && (!chaos->library || library_is_idle(chaos->library, NULL)))
 			return true;
 	}
 	return false;
@@ -298,6 +304,8 @@ judge(struct chaos *chaos, bool drained, struct chaos_result *result)
 		snprintf(result->why, sizeof result->why, "%s", stuck);
 		if (!chaos->conf->quiet) {
 			cluster_drained(cluster, stdout);
+			if (chaos->library)
+				library_is_idle(chaos->library, stdout);
 			cluster_print(cluster, stdout);
 		}
 	}
@@ -316,6 +324,8 @@ chaos_run(const struct chaos_conf *conf, struct chaos_result *result)
 	struct cluster *cluster = chaos.cluster = cluster_new(&chaos.swarm.conf);
 	cluster->on_commit = on_commit;
 	cluster->commit_context = &chaos;
+	if (conf->mode == SWARM_LIBRARY)
+		chaos.library = library_new(&chaos);
 	bool drained = true;
 	if (rage(&chaos)) {
 		heal(&chaos);
@@ -336,4 +346,5 @@ chaos_run(const struct chaos_conf *conf, struct chaos_result *result)
 	result->looks = chaos.looks;
 	result->swarm = chaos.swarm;
 	cluster_free(cluster);
+	library_free(chaos.library);
 }

@@ -16,6 +16,7 @@
 struct chaos {
 	const struct chaos_conf *conf;
 	struct cluster *cluster;
+	struct library *library; /* NULL unless the mode is SWARM_LIBRARY */
 	struct swarm swarm;
 	uint64_t faults, work;     /* numbers of the next ones */
 	int64_t fault_us, work_us; /* when these are due */

@@ -98,6 +98,16 @@ add_actor(struct cluster *cluster, enum actor_kind kind, char letter, int number
 	cluster->actors[cluster->actor_count++] = actor;
 }
 
+struct actor *
+cluster_add_program(struct cluster *cluster, int number)
+{
+	struct actor *person = cluster->actors[--cluster->actor_count];
+
+	add_actor(cluster, ACTOR_PROGRAM, 'a', number);
+	cluster->actors[cluster->actor_count++] = person;
+	return cluster->actors[cluster->actor_count - 2];
+}
+
 struct cluster *
 cluster_new(const struct cluster_conf *conf)
 {

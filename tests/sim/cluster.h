@@ -58,6 +58,7 @@ enum actor_kind {
 	ACTOR_DISPATCHER,
 	ACTOR_WORKER,
 	ACTOR_SUBMITTER,
+	ACTOR_PROGRAM, /* uses the real libzkq; see library/program.h */
 	ACTOR_PERSON
 };
 
@@ -73,7 +74,7 @@ struct cluster {
 	struct agenda agenda;
 	struct ensemble *ensemble;
 	struct invariant *invariant;
-	struct actor *actors[ACTORS_MAX]; /* dispatchers, workers, submitters, then the person */
+	struct actor *actors[ACTORS_MAX]; /* dispatchers, workers, submitters, programs, then the person */
 	int actor_count;
 	int64_t next_pid;
 	uint64_t next_serial;
@@ -82,6 +83,8 @@ struct cluster {
 	/* after each multi of an actor that was applied; may be NULL */
 	void (*on_commit)(void *context, struct actor *actor);
 	void *commit_context;
+	txn_fn *on_txn; /* after each transaction that was applied; may be NULL */
+	void *txn_context;
 	bool healed; /* since cluster_heal() */
 	/*
 	 * Before each request of an actor but the person: what shall become of it. May be NULL. actor: NULL = who only

@@ -73,11 +73,16 @@ struct actor {
 	int probe_next;
 	struct runner *runner;
 	struct user *user;
+	/* A program has no step function, and creates its own clients. */
+	struct program *program;
+	void (*on_start)(struct actor *actor), (*on_finish)(struct actor *actor);
 };
 
 /* ---- cluster.c ---- */
 
 void *need(void *memory); /* aborts when there is none */
+/* Adds the actor "a<number>", which is not started yet. */
+struct actor *cluster_add_program(struct cluster *cluster, int number);
 
 /* ---- actor.c ---- */
 

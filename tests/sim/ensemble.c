@@ -245,6 +245,17 @@ ensemble_zxid(const struct ensemble *ensemble)
 }
 
 int64_t
+ensemble_common_zxid(const struct ensemble *ensemble)
+{
+	int64_t zxid = ensemble->zxid;
+
+	for (int i = 1; i < ensemble->conf.servers; i++)
+		if (ensemble->servers[i].applied < zxid)
+			zxid = ensemble->servers[i].applied;
+	return zxid;
+}
+
+int64_t
 ensemble_time_ms(const struct ensemble *ensemble)
 {
 	return ensemble_true_ms(ensemble) + ensemble->clock_ms;

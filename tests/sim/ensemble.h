@@ -93,6 +93,8 @@ void ensemble_peek(const struct ensemble *ensemble, const struct raw_request *re
 /* How many znodes differ between the servers' copies; 0 once all have caught up. For tests of the ensemble itself. */
 int ensemble_copies_differ(const struct ensemble *ensemble);
 int64_t ensemble_zxid(const struct ensemble *ensemble);
+/* The newest transaction that every server has applied. */
+int64_t ensemble_common_zxid(const struct ensemble *ensemble);
 int64_t ensemble_time_ms(const struct ensemble *ensemble); /* the servers' clock */
 /* The true time, which no process knows: what the servers' clock shows until it jumps. */
 int64_t ensemble_true_ms(const struct ensemble *ensemble);

@@ -308,7 +308,7 @@ fault_do(struct chaos *chaos, struct rng *rng, enum fault fault)
 		of_workers(chaos, rng, fault);
 		break;
 	case FAULT_KILL_SUBMITTER: {
-		struct actor *actor = any(chaos, rng, ACTOR_SUBMITTER);
+		struct actor *actor = any(chaos, rng, chaos->library ? ACTOR_PROGRAM : ACTOR_SUBMITTER);
 
 		actor_kill(actor);
 		start_later(chaos, rng, actor);

@@ -446,7 +446,7 @@ batch_created(struct invariant *invariant, const struct node *node, const struct
 	uint64_t serial = next_serial(&at), next;
 
 	snprintf(batch->key, sizeof batch->key, "%s.%u.%s", node->queue, node->seg, node->batch);
-	if (token_is_member(node->batch, NULL, NULL))
+	if (blob && (!serial || token_is_member(node->batch, NULL, NULL)))
 		block_created(batch, blob);
 	for (; serial && !token_is_member(node->batch, NULL, NULL); serial = next) {
 		from = at;

@@ -42,6 +42,21 @@ check_LIBRARIES += %D%/libsim.a
 # libcore.a comes last and supplies only what codec needs and the simulator does not.
 SIM_LIBS = %D%/libsim.a %D%/libensemble.a libcodec.a %D%/libsim.a libcodec.a libcore.a
 
+# Programs that use libzkq. session.c takes the place of two members of libzk.a.
+check_LIBRARIES += %D%/libprograms.a
+%C%_libprograms_a_SOURCES = \
+	%D%/library/library.c %D%/library/library.h \
+	%D%/library/parts.h \
+	%D%/library/program.c %D%/library/program.h \
+	%D%/library/reads.c \
+	%D%/library/requests.c \
+	%D%/library/retry.c \
+	%D%/library/schedules.c \
+	%D%/library/session.c \
+	%D%/library/submit.c \
+	%D%/library/tasks.c
+%C%_libprograms_a_CFLAGS = $(AM_CFLAGS) -Wno-unused-parameter
+
 check_PROGRAMS += %D%/calendar_year %D%/replies %D%/run
 %C%_replies_SOURCES = \
 	%D%/replies.c %D%/replies.h \
@@ -54,7 +69,8 @@ check_PROGRAMS += %D%/calendar_year %D%/replies %D%/run
 	%D%/campaign.c %D%/campaign.h \
 	%D%/run.c \
 	%D%/shrink.c %D%/shrink.h
-%C%_run_LDADD = $(SIM_LIBS) -lm
+%C%_run_LDADD = %D%/libprograms.a libclient.a libzk.a libbase.a $(SIM_LIBS) -lm
+%C%_run_LDFLAGS = $(AM_LDFLAGS) -Wl,-u,library_new,-u,session_open,--wrap=clock_gettime,--wrap=getrandom
 
 if HAVE_CHECK
 check_PROGRAMS += %D%/test_ensemble %D%/test_stories

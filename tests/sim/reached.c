@@ -156,6 +156,7 @@ refused(struct cluster *cluster, const struct txn *txn, const struct actor *acto
 		else if (op->kind == OP_SET && (node.kind == NODE_SEGMENT || node.kind == NODE_TASKS))
 			reached(cluster, REACHED_ROLL_CONTESTED);
 		break;
+	case ACTOR_PROGRAM:
 	case ACTOR_PERSON:
 		break;
 	}

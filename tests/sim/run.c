@@ -59,14 +59,14 @@ static void
 usage(void)
 {
 	fprintf(stderr,
-	    "usage: run [-cdv] [--shrink] [PART ...] -s SEED\n"
-	    "       run [-cd] [-t SECONDS] [--first SEED] -n COUNT\n"
+	    "usage: run [-cdlv] [--shrink] [PART ...] -s SEED\n"
+	    "       run [-cdl] [-t SECONDS] [--first SEED] -n COUNT\n"
 	    "       run [--jobs N] [--first SEED] [--resume FILE] --hours N\n"
 	    "-s runs one seed; -n runs that many fresh ones (-t: but no longer than this) and stops at the first "
 	    "failure;\n"
 	    "with --first, -n runs consecutive seeds instead of fresh ones;\n"
 	    "--hours runs dense ones for so many hours and says what was reached; FILE keeps what is done.\n"
-	    "-c no faults, order of first starts is demanded; -d dense: as of --hours; -v trace.\n"
+	    "-c no faults, order of first starts is demanded; -d dense: as of --hours; -l with libzkq; -v trace.\n"
 	    "--shrink makes a failing run small. PART is what it prints: --servers, --dispatchers, --workers, "
 	    "--submitters,\n"
 	    "--batch, --end=SECONDS, --without=KIND,... of faults, and --faults, --strikes, --losses, "
@@ -190,13 +190,16 @@ parse(struct options *options, int argc, char **argv)
 {
 	int option;
 
-	while ((option = getopt_long(argc, argv, "cdvs:n:t:", long_options, NULL)) != -1) {
+	while ((option = getopt_long(argc, argv, "cdlvs:n:t:", long_options, NULL)) != -1) {
 		switch (option) {
 		case 'c':
 			options->conf.mode = SWARM_CALM;
 			break;
 		case 'd':
 			options->conf.mode = SWARM_DENSE;
+			break;
+		case 'l':
+			options->conf.mode = SWARM_LIBRARY;
 			break;
 		case 'v':
 			options->conf.verbose = true;

@@ -252,17 +252,22 @@ shrink(struct chaos_conf *conf, struct chaos_result *result, double seconds)
 	return runs;
 }
 
+static const struct {
+	const char *option, *kind;
+} modes[] = {
+	[SWARM_ANY] = { "", "random" },
+	[SWARM_CALM] = { "-c ", "calm" },
+	[SWARM_DENSE] = { "-d ", "dense" },
+	[SWARM_LIBRARY] = { "-l ", "library" },
+};
+
 static void
 print_again(const char *word, const struct chaos_conf *conf)
 {
 	static char parts[65536];
 
 	narrow_print(&conf->narrow, parts, sizeof parts);
-	printf("%s: tests/sim/run %s-v -s %" PRIu64 "%s\n", word,
-	    conf->mode == SWARM_CALM        ? "-c "
-		: conf->mode == SWARM_DENSE ? "-d "
-					    : "",
-	    conf->seed, parts);
+	printf("%s: tests/sim/run %s-v -s %" PRIu64 "%s\n", word, modes[conf->mode].option, conf->seed, parts);
 }
 
 void
@@ -282,7 +287,7 @@ shrink_report(struct chaos_conf *conf, struct chaos_result *result, double secon
 void
 print_regression_seed(const struct chaos_conf *conf, const struct chaos_result *result)
 {
-	const char *kind = conf->mode == SWARM_CALM ? "calm" : conf->mode == SWARM_DENSE ? "dense" : "random";
+	const char *kind = modes[conf->mode].kind;
 	int len = (int)strcspn(result->why, "\n");
 
 	printf("add to tests/sim/seeds: %s %" PRIu64 "  # %.*s\n", kind, conf->seed, len < 90 ? len : 90, result->why);

@@ -332,6 +332,23 @@ make_dense(struct swarm *swarm)
 	    all;
 }
 
+/* Short tasks that often fail, so that there is much to retry. The checks of replies assume that the queue stays. */
+static void
+make_library(struct swarm *swarm)
+{
+	struct cluster_conf *conf = &swarm->conf;
+
+	conf->fail_ppm = 400000;
+	conf->long_ppm = 0;
+	if (conf->task_max_us > 3 * SECOND_US)
+		conf->task_max_us = 3 * SECOND_US;
+	swarm->end_us = draw(30, 90) * SECOND_US;
+	swarm->work_gap_us = swarm->end_us / draw(50, 150);
+	swarm->batch_max = 3;
+	swarm->tasks_max = 20;
+	swarm->weights[WORK_DELETE_QUEUE] = swarm->weights[WORK_CREATE_QUEUE] = 0;
+}
+
 static int
 at_most(int drawn, int most)
 {
@@ -385,5 +402,7 @@ swarm_draw(uint64_t seed, enum swarm_mode mode, const struct narrow *narrow, str
 		swarm->weights[WORK_SUBMIT_AFTER] = 25;
 	draw_pauses(&swarm->conf);
 	swarm->jobs = !calm && one_in(3);
+	if (mode == SWARM_LIBRARY)
+		make_library(swarm);
 	narrow_down(swarm, narrow);
 }

@@ -70,9 +70,10 @@ enum work {
 const char *work_word(enum work work);
 
 enum swarm_mode {
-	SWARM_ANY,   /* short runs of every size */
-	SWARM_CALM,  /* no faults: first starts must be in order */
-	SWARM_DENSE, /* at least DENSE_* of each, for an hour's worth of tasks and faults in every hour */
+	SWARM_ANY,     /* short runs of every size */
+	SWARM_CALM,    /* no faults: first starts must be in order */
+	SWARM_DENSE,   /* at least DENSE_* of each, for an hour's worth of tasks and faults in every hour */
+	SWARM_LIBRARY, /* most actions are calls of the real libzkq */
 };
 
 /* What a simulated hour must hold to count as one. */

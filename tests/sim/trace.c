@@ -180,6 +180,10 @@ spell(struct cluster *cluster, const struct change *change, char *line, size_t s
 	case NODE_FAILED:
 		snprintf(to, size, " %c%s", sign, strrchr(change->path, '/') + 1);
 		break;
+	case NODE_JOB:
+		if (change->owner && cluster->on_txn) /* only in runs with libzkq */
+			snprintf(to, size, " %cjob %s", sign, strrchr(change->path, '/') + 1);
+		break;
 	case NODE_HOOK:
 		snprintf(to, size, " %chook", sign);
 		break;
@@ -203,10 +207,14 @@ trace_txn(void *context, const struct txn *txn)
 
 	reached_txn(cluster, txn, actor);
 	invariant_txn(cluster->invariant, txn, actor && actor->kind == ACTOR_DISPATCHER);
-	instants_txn(cluster->invariant, ensemble_tree(cluster->ensemble), SIM_ROOT, txn,
-	    invariant_has_jumped(cluster->invariant));
+	/* Manual runs and retries have the name of a schedule, but do not move its cursor. */
+	if (!actor || actor->kind != ACTOR_PROGRAM)
+		instants_txn(cluster->invariant, ensemble_tree(cluster->ensemble), SIM_ROOT, txn,
+		    invariant_has_jumped(cluster->invariant));
 	hooks_txn(cluster->invariant, ensemble_tree(cluster->ensemble), SIM_ROOT, txn);
 	signatures_txn(cluster->invariant, ensemble_tree(cluster->ensemble), SIM_ROOT, txn);
+	if (txn->rc == RC_OK && cluster->on_txn)
+		cluster->on_txn(cluster->txn_context, txn);
 	if (actor && txn->rc == RC_OK && cluster->on_commit)
 		cluster->on_commit(cluster->commit_context, actor);
 	if (!cluster->on_line && !cluster->conf.verbose)

@@ -1,0 +1,109 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * The methods that read tasks while these move through the tree. The rules:
+ *
+ *     - task.get and task.wait find every task whose result is not removed, and report how it has ended.
+ *     - task.list has no task twice, and omits none that matched during the whole call.
+ */
+#include <string.h>
+
+#include "parts.h"
+
+/* Only the object of a task that has ended has this member. */
+static bool
+shows_end(const json_t *item)
+{
+	return json_object_get(item, "dead");
+}
+
+static void
+check_end(const struct operation *operation, const struct known_task *task, const json_t *item)
+{
+	const bool was_dead = task->dead.changed_zxid != 0;
+
+	if (!shows_end(item) || (task->end && has_string(item, "state", task_state_word(task->end))) ||
+	    (was_dead && (has_string(item, "state", "dead") || has_string(item, "state", "discarded"))))
+		return;
+	VIOLATION(operation->library, "L%d (%s) reports task %s as %s, but it is %s", operation->number,
+	    operation->method, task->id, get_string(item, "state"), task_state_word(task->end));
+}
+
+static void
+check_get(struct operation *operation, int error, const json_t *reply)
+{
+	const json_t *id = json_array_get(json_object_get(operation->request, "ids"), 0);
+	const json_t *item = json_array_get(json_object_get(reply, "items"), 0);
+	const struct known_task *task = tasks_find(operation->library, json_string_value(id));
+
+	if ((error == ZKQ_ENOENT || has_error(item, ZKQ_ENOENT)) && !tasks_is_removed(task))
+		VIOLATION(operation->library, "L%d (%s) does not find task %s", operation->number, operation->method,
+		    task->id);
+	if (error != ZKQ_OK || json_object_get(item, "error"))
+		return;
+	check_end(operation, task, item);
+	if (!shows_end(item) && task->end && task->ended_zxid <= operation->common_zxid)
+		VIOLATION(operation->library, "L%d (%s) misses the end of task %s", operation->number,
+		    operation->method, task->id);
+}
+
+void
+act_get(struct library *library, struct program *program, struct rng *rng)
+{
+	const struct known_task *task = tasks_pick(library, rng, NULL);
+	const char *method = odds(rng, 50) ? "task.get" : "task.wait";
+
+	if (task)
+		operation_start(library, program, rng, method, make_json("{'ids':['%s']}", task->id), check_get);
+}
+
+static bool
+must_be_listed(const struct operation *operation, const struct known_task *task)
+{
+	if (!task->is_own || task->job || task->accepted_zxid > operation->common_zxid || tasks_is_removed(task))
+		return false;
+	if (!json_object_get(operation->request, "states"))
+		return true;
+	return task->end == STATE_FAILED && task->ended_zxid <= operation->common_zxid && !task->dead.changed_zxid;
+}
+
+static void
+check_list(struct operation *operation, int error, const json_t *reply)
+{
+	struct library *library = operation->library;
+	json_t *listed = json_object(), *item;
+	size_t i;
+
+	json_array_foreach (json_object_get(reply, "items"), i, item) {
+		const struct known_task *task = tasks_find(library, get_string(item, "id"));
+
+		if (!task)
+			continue;
+		if (get_bool(listed, task->id))
+			VIOLATION(library, "L%d lists task %s twice", operation->number, task->id);
+		put_bool(listed, task->id, true);
+		check_end(operation, task, item);
+	}
+	EACH_KNOWN_TASK (library, task)
+		if (error == ZKQ_OK && must_be_listed(operation, task) && !get_bool(listed, task->id))
+			VIOLATION(library, "L%d does not list task %s", operation->number, task->id);
+	json_decref(listed);
+}
+
+void
+act_list(struct library *library, struct program *program, struct rng *rng)
+{
+	json_t *request = make_json("{'count':100000,%s}", odds(rng, 50) ? "'states':['failed']" : "'scope':'all'");
+
+	operation_start(library, program, rng, "task.list", request, check_list);
+}
+
+/* The replies of these methods are not checked. They must end, without a failed assertion or a memory error. */
+void
+act_view(struct library *library, struct program *program, struct rng *rng)
+{
+	static const char *const methods[] = { "cluster.overview", "failure.list", "queue.list", "schedule.list",
+		"worker.list" };
+	const char *method = methods[rng_below(rng, sizeof methods / sizeof *methods)];
+
+	operation_start(library, program, rng, method, json_object(), NULL);
+}
