@@ -16,6 +16,9 @@
 #include <sys/syscall.h>
 #include <unistd.h>
 
+#include "io/random.h"
+
+#define REMOVAL_DEPTH_MAX 32 /* directories that are open at once during a removal */
 #define INODES_MIN 10 /* fewer free inodes count as a full disk; the output of one task needs five */
 
 int
@@ -199,4 +202,71 @@ directory_write(int fd, const char *name, const char *text)
 	unlinkat(fd, temporary, 0);
 	errno = error;
 	return -1;
+}
+
+DIR *
+directory_list(int parent, const char *name)
+{
+	const int fd = openat(parent, name, O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC);
+	DIR *directory = fd >= 0 ? fdopendir(fd) : NULL;
+
+	if (fd >= 0 && !directory)
+		close(fd);
+	return directory;
+}
+
+/* One pass of directory_remove_contents(). */
+struct removal_pass {
+	int top;       /* the directory that is being emptied */
+	bool progress; /* an entry was removed or moved */
+	bool complete; /* no entry was left */
+};
+
+/* A subtree that is too deep is moved to the top directory, where the next pass finds it. */
+static void
+remove_contents(struct removal_pass *pass, int parent, const char *name, int depth)
+{
+	char moved[16];
+
+	/* This fails for the directory of another user, which may be writable all the same. */
+	if (geteuid() != 0)
+		(void)!fchmodat(parent, name, 0700, 0);
+	if (depth == REMOVAL_DEPTH_MAX) {
+		random_word(moved, sizeof moved - 1);
+		pass->progress |= renameat(parent, name, pass->top, moved) == 0;
+		return;
+	}
+	DIR *directory = directory_list(parent, name);
+	if (!directory) {
+		pass->complete = false;
+		return;
+	}
+	const int fd = dirfd(directory);
+	if (depth == 0)
+		pass->top = fd;
+	for (const struct dirent *entry; (entry = readdir(directory));) {
+		if (strcmp(entry->d_name, ".") == 0 || strcmp(entry->d_name, "..") == 0)
+			continue;
+		bool removed = unlinkat(fd, entry->d_name, 0) == 0 || unlinkat(fd, entry->d_name, AT_REMOVEDIR) == 0;
+		/* A mount point fails with EBUSY instead, and is skipped. */
+		if (!removed && (errno == ENOTEMPTY || errno == EEXIST)) {
+			remove_contents(pass, fd, entry->d_name, depth + 1);
+			removed = unlinkat(fd, entry->d_name, AT_REMOVEDIR) == 0;
+		}
+		pass->progress |= removed;
+		pass->complete &= removed;
+	}
+	closedir(directory);
+}
+
+bool
+directory_remove_contents(const char *path)
+{
+	struct removal_pass pass;
+
+	do {
+		pass = (struct removal_pass){ .complete = true };
+		remove_contents(&pass, AT_FDCWD, path, 0);
+	} while (pass.progress);
+	return pass.complete;
 }

@@ -4,6 +4,7 @@
  */
 #pragma once
 
+#include <dirent.h>
 #include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
@@ -54,3 +55,10 @@ void directory_space(int fd, struct directory_space *space);
 int directory_read(int fd, const char *name, char *buffer, size_t size);
 /* Atomically replaces the file name below fd with text, without fsync. Returns 0, or -1 with errno. */
 int directory_write(int fd, const char *name, const char *text);
+/* Opens the directory name below parent for readdir(3), without following a link. Returns NULL with errno. */
+DIR *directory_list(int parent, const char *name);
+/*
+ * Removes everything below the directory path, at any depth, as far as this process is permitted to. Does not follow
+ * symbolic links or enter mount points. Returns whether the directory is empty.
+ */
+bool directory_remove_contents(const char *path);

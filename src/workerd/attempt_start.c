@@ -87,7 +87,7 @@ attempt_start_io(struct attempt *attempt, void (*on_event)(void *context, enum t
 		.logs_fd = host->logs_fd,
 		.scratch_fd = host->scratch_fd,
 		.scratch_path = host->scratch_path,
-		.inc = host->inc,
+		.confinement = &attempt->confinement,
 		.needs_directory = spec->files || (spec->returns && !spec->cwd),
 		.returns_files = spec->returns != NULL,
 		.id = attempt->id,

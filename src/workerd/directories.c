@@ -59,6 +59,7 @@ struct directories {
 	struct directory_space space;
 	char problem[DIRECTORY_PROBLEM_SIZE];
 	/* Owned by the cleaner thread while a cleanup runs. */
+	struct scratch_removal *stale;
 	struct log_cleanup old;
 	struct arena names;
 	const char **list;
@@ -378,7 +379,7 @@ clean_logs(void *context)
 {
 	struct directories *dirs = context;
 
-	scratch_remove_stale(dirs->scratch_fd, dirs->inc);
+	dirs->stale = scratch_remove_stale(dirs->scratch_fd, dirs->inc);
 	log_cleanup_run(&dirs->old);
 }
 
@@ -422,6 +423,7 @@ on_cleaned(void *context)
 
 	dirs->cleaning = false;
 	dirs->cleaned_ms = clock_boot_ms();
+	dirs->conf.stale(dirs->conf.context, dirs->stale);
 	if (!dirs->old.removed)
 		return;
 	dirs->conf.removed(dirs->conf.context, dirs->old.removed, dirs->old.removed_bytes);

@@ -13,6 +13,7 @@
 struct event_base;
 struct directories;
 struct owner;
+struct scratch_removal;
 
 struct directories_conf {
 	const char *state_dir, *work_dir; /* borrowed; work_dir is "" if there is no work directory */
@@ -30,6 +31,8 @@ struct directories_conf {
 	void (*seen)(void *context, const char *problem, uint64_t free_bytes, uint64_t total_bytes);
 	void (*renewed)(void *context); /* the state directory was recreated, and its contents are lost */
 	void (*removed)(void *context, uint64_t tasks, uint64_t bytes); /* old output has been removed */
+	void (*stale)(void *context,
+	    struct scratch_removal *removal); /* receives the result of scratch_remove_stale() */
 	/* Called before old output is removed. It must call directories_keep() for the output of each running task. */
 	void (*running)(void *context);
 };

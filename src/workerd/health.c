@@ -103,6 +103,13 @@ on_removed(void *context, uint64_t tasks, uint64_t bytes)
 }
 
 static void
+on_stale(void *context, struct scratch_removal *removal)
+{
+	(void)context;
+	runner_remove_stale(runner, removal);
+}
+
+static void
 keep_log(void *context, const struct message *message)
 {
 	(void)context;
@@ -198,6 +205,7 @@ worker_health_open(void)
 		.seen = on_directories_checked,
 		.renewed = on_renewed,
 		.removed = on_removed,
+		.stale = on_stale,
 		.running = keep_running,
 	    },
 	    &problem);

@@ -30,11 +30,13 @@
 #include "workerd/attempt_outcome.h"
 #include "workerd/attempts.h"
 #include "workerd/gpus.h"
+#include "workerd/scratch.h"
 #include "workerd/secrets.h"
 #include "workerd/users.h"
 #include "workerd/watchdog_client.h"
 
-#define UNREAD_WAIT_MS 5 /* delay that lets the loop read pending lease renewals */
+#define STALE_REMOVAL_BYTES (256 << 20) /* memory limit for removing files whose task is no longer known */
+#define UNREAD_WAIT_MS 5                /* delay that lets the loop read pending lease renewals */
 
 struct runner {
 	struct runner_conf conf;
@@ -90,6 +92,16 @@ runner_each_log(struct runner *runner, void (*each)(void *context, const struct 
 		if (attempt->state.phase != ATTEMPT_ENDED)
 			each(context, &message);
 	}
+}
+
+void
+runner_remove_stale(struct runner *runner, struct scratch_removal *removal)
+{
+	const struct attempt_host *host = &runner->attempts.host;
+
+	scratch_start_removal(removal, host->base, host->scratch_path,
+	    &(struct confinement){
+		.inc = host->inc, .parent = host->cgroup, .memory_bytes = STALE_REMOVAL_BYTES, .slots = UNIT });
 }
 
 /* ---- messages to the coordinator ---- */

@@ -6,9 +6,12 @@
 
 #include "workerd/scratch.h"
 
-#include <dirent.h>
+#include <assert.h>
 #include <errno.h>
 #include <fcntl.h>
+#include <inttypes.h>
+#include <limits.h>
+#include <stdatomic.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -17,11 +20,21 @@
 
 #include "base/log.h"
 #include "core/util/alloc.h"
-#include "io/random.h"
+#include "core/util/arena.h"
+#include "io/directory.h"
 #include "io/thread_call.h"
+#include "workerd/confinement.h"
+#include "workerd/transfer.h"
 
-#define DEPTH_MAX 32 /* directories that are open at once during a removal */
+#define UNREMOVED "unremoved-" /* prefix for the name of a directory whose removal has failed */
 #define THREAD_STACK (256 * 1024)
+
+const char *
+scratch_name(struct arena *arena, const struct confinement *owner, uint64_t number, const char *suffix)
+{
+	return arena_printf(arena, "%s-%" PRIu64 "_%u_%u%s", owner->inc, number, owner->identity.uid,
+	    owner->identity.gid, suffix);
+}
 
 /* ---- files ---- */
 
@@ -71,95 +84,146 @@ scratch_create_directory(int scratch_fd, const char *name, uid_t uid, gid_t gid)
 	return mkdirat(scratch_fd, name, 0700) == 0 && fchownat(scratch_fd, name, uid, gid, AT_SYMLINK_NOFOLLOW) == 0;
 }
 
-/* Returns NULL if name is not a directory. Symbolic links are never followed, because a task may have planted them. */
-static DIR *
-open_directory(int parent, const char *name)
-{
-	const int fd = openat(parent, name, O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC);
-	DIR *directory = fd >= 0 ? fdopendir(fd) : NULL;
+/* A directory that is not empty. */
+struct scratch_removal {
+	int scratch_fd;
+	char name[NAME_MAX + 1];
+	/* The directory is stale. Such directories form a list, and are removed one at a time, as their owners. */
+	bool stale;
+	struct identity owner;
+	struct scratch_removal *next;
+	/* The arguments of scratch_start_removal(), for the next directory. */
+	struct event_base *base;
+	const char *scratch_path;
+	struct confinement confinement;
+};
 
-	if (fd >= 0 && !directory)
-		close(fd);
-	return directory;
+static atomic_int stale_count; /* removals of stale directories that have not ended */
+
+/* Renames a directory that cannot be removed, so that scratch_remove_stale() tries again. */
+static void
+postpone_removal(int scratch_fd, const char *name)
+{
+	char later[NAME_MAX + sizeof UNREMOVED];
+
+	if (strncmp(name, UNREMOVED, strlen(UNREMOVED)) == 0)
+		return;
+	snprintf(later, sizeof later, UNREMOVED "%s", name);
+	log_warning("runner: the task's user cannot remove scratch/%s from the state directory; if it contains a mount "
+		    "or the files of other users, remove it as root",
+	    renameat(scratch_fd, name, scratch_fd, later) == 0 ? later : name);
 }
 
-/*
- * Removes an entry with everything below it, as far as possible. A subtree that is too deep is moved to the directory
- * top instead, where a later call finds it. Returns whether anything was removed or moved.
- */
-static bool
-remove_entry(int parent, const char *name, int top, int depth)
+struct scratch_removal *
+scratch_remove_directory(int scratch_fd, const char *name)
 {
-	char moved[16];
-	bool progress = false;
-
-	if (unlinkat(parent, name, 0) == 0 || unlinkat(parent, name, AT_REMOVEDIR) == 0)
-		return true;
-	/* Removing a mount point fails with EBUSY. Skip it, because its contents do not belong to the task. */
-	if (errno != ENOTEMPTY && errno != EEXIST)
-		return false;
-	if (geteuid() != 0 && fchmodat(parent, name, 0700, 0) != 0)
-		return false;
-	if (depth == DEPTH_MAX) {
-		random_word(moved, sizeof moved - 1);
-		return renameat(parent, name, top, moved) == 0;
+	if (unlinkat(scratch_fd, name, AT_REMOVEDIR) == 0 || errno == ENOENT)
+		return NULL;
+	if (errno != ENOTEMPTY && errno != EEXIST) {
+		postpone_removal(scratch_fd, name);
+		return NULL;
 	}
-	DIR *directory = open_directory(parent, name);
+	struct scratch_removal *removal = xcalloc(1, sizeof *removal);
+	removal->scratch_fd = scratch_fd;
+	snprintf(removal->name, sizeof removal->name, "%s", name);
+	return removal;
+}
+
+/* Names that do not have the form "<incarnation>-...", such as lost+found, are not ours. */
+static bool
+is_stale(const char *name, const char *inc)
+{
+	return strncmp(name, UNREMOVED, strlen(UNREMOVED)) == 0 ||
+	    (strcspn(name, "-") == strlen(inc) && strncmp(name, inc, strlen(inc)) != 0);
+}
+
+/* Reads the owner from a name of scratch_name(). A task could forge the result of stat(2) with a FUSE mount. */
+static bool
+parse_owner(const char *name, struct identity *owner)
+{
+	const char *ids = strchr(name, '_');
+
+	return geteuid() != 0 || (ids && sscanf(ids, "_%u_%u", &owner->uid, &owner->gid) == 2);
+}
+
+struct scratch_removal *
+scratch_remove_stale(int scratch_fd, const char *inc)
+{
+	DIR *directory = stale_count == 0 ? directory_list(scratch_fd, ".") : NULL;
+	struct scratch_removal *list = NULL;
+
 	if (!directory)
-		return false;
-	const int fd = dirfd(directory);
-	for (const struct dirent *entry; (entry = readdir(directory));)
-		if (strcmp(entry->d_name, ".") != 0 && strcmp(entry->d_name, "..") != 0)
-			progress |= remove_entry(fd, entry->d_name, depth == 0 ? fd : top, depth + 1);
+		return NULL;
+	for (const struct dirent *entry; (entry = readdir(directory));) {
+		if (!is_stale(entry->d_name, inc) || unlinkat(scratch_fd, entry->d_name, 0) == 0)
+			continue;
+		struct scratch_removal *removal = scratch_remove_directory(scratch_fd, entry->d_name);
+		if (!removal || !parse_owner(removal->name, &removal->owner)) {
+			free(removal);
+			continue;
+		}
+		removal->stale = true;
+		removal->next = list;
+		list = removal;
+		stale_count++;
+	}
 	closedir(directory);
-	return unlinkat(parent, name, AT_REMOVEDIR) == 0 || progress;
+	return list;
 }
 
 static void
-remove_tree(int scratch_fd, const char *name)
+free_removal(struct scratch_removal *removal)
 {
-	while (remove_entry(scratch_fd, name, -1, 0))
-		continue;
-	if (faccessat(scratch_fd, name, F_OK, AT_SYMLINK_NOFOLLOW) == 0)
-		log_warning("runner: cannot remove scratch/%s from the state directory", name);
+	stale_count -= removal->stale;
+	free(removal);
 }
 
-struct removal {
-	int scratch_fd;
-	char *name;
-};
-
+/* Runs in a thread. Only the runner may remove the directory itself. */
 static void *
-run_removal(void *context)
+remove_emptied(void *context)
 {
-	struct removal *removal = context;
+	struct scratch_removal *removal = context;
 
-	remove_tree(removal->scratch_fd, removal->name);
-	free(removal->name);
-	free(removal);
+	if (unlinkat(removal->scratch_fd, removal->name, AT_REMOVEDIR) != 0 && errno != ENOENT)
+		postpone_removal(removal->scratch_fd, removal->name);
+	free_removal(removal);
 	return NULL;
 }
 
-void
-scratch_remove_directory(int scratch_fd, const char *name)
+static void
+on_emptied(void *context, const struct transfer_report *report)
 {
-	struct removal *removal = xmalloc(sizeof *removal);
+	struct scratch_removal *removal = context;
 
-	*removal = (struct removal){ .scratch_fd = scratch_fd, .name = xstrdup(name) };
-	if (!thread_start(run_removal, removal, THREAD_STACK))
-		run_removal(removal);
+	(void)report;
+	scratch_start_removal(removal->next, removal->base, removal->scratch_path, &removal->confinement);
+	if (thread_start(remove_emptied, removal, THREAD_STACK))
+		return;
+	log_warning("runner: cannot remove scratch/%s before the next start: %s", removal->name, strerror(errno));
+	free_removal(removal);
 }
 
 void
-scratch_remove_stale(int scratch_fd, const char *inc)
+scratch_start_removal(struct scratch_removal *removal, struct event_base *base, const char *scratch_path,
+    const struct confinement *confinement)
 {
-	DIR *directory = open_directory(scratch_fd, ".");
-
-	if (!directory)
+	if (!removal)
 		return;
-	/* Only remove names of the form "<incarnation>-...", and leave others, such as lost+found, alone. */
-	for (const struct dirent *entry; (entry = readdir(directory));)
-		if (strcspn(entry->d_name, "-") == strlen(inc) && strncmp(entry->d_name, inc, strlen(inc)) != 0)
-			remove_tree(scratch_fd, entry->d_name);
-	closedir(directory);
+	assert(removal->stale || !removal->next);
+	removal->base = base;
+	removal->scratch_path = scratch_path;
+	removal->confinement = *confinement;
+	if (removal->stale)
+		removal->confinement.identity = removal->owner;
+	char *path = xasprintf("%s/%s", scratch_path, removal->name);
+	transfer_start(base,
+	    &(struct transfer_conf){
+		.kind = TRANSFER_REMOVE,
+		.directory = path,
+		.archive_fd = -1,
+		.confinement = &removal->confinement,
+		.on_done = on_emptied,
+		.context = removal,
+	    });
+	free(path);
 }

@@ -8,7 +8,6 @@
 
 #include <assert.h>
 #include <errno.h>
-#include <inttypes.h>
 #include <stdatomic.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -25,6 +24,7 @@
 #include "io/loop.h"
 #include "io/thread_call.h"
 #include "io/timer.h"
+#include "workerd/confinement.h"
 #include "workerd/progress.h"
 #include "workerd/scratch.h"
 #include "workerd/secrets.h"
@@ -51,11 +51,13 @@ struct task_io {
 	struct doorbell to_thread, to_loop;
 	/* Owned by the loop. */
 	struct task_io *next_idle;
+	struct event_base *runner_base;
 	bool finishing;
 	char *message;
 	/* Written by the loop before REQUEST_OPEN. The thread does not use the callback. */
 	struct task_io_conf conf;
 	char id[ID_MAX + 1];
+	struct confinement confinement; /* in arena */
 	struct owner owner_copy;
 	const struct owner *owner;
 	uid_t uid; /* owner of the files and pipes; (uid_t)-1 = the runner's user */
@@ -73,11 +75,12 @@ struct task_io {
 	char result_file[RESULT_FILE_BYTES + 1];
 	ssize_t result_file_len;
 	bool result_withheld;
-	char *_Atomic new_message; /* ownership passes to the loop; "" = the message was removed */
+	struct scratch_removal *removal; /* of a scratch directory that is not empty */
+	char *_Atomic new_message;       /* ownership passes to the loop; "" = the message was removed */
 	/* Owned by the thread. */
 	struct event_base *base;
 	struct timer *poll;
-	struct arena arena;
+	struct arena arena; /* reset by the loop before REQUEST_OPEN */
 	struct capture *capture;
 	struct progress progress;
 	const char *result_name, *directory_name; /* in the directory scratch_fd; NULL = none */
@@ -146,6 +149,21 @@ path_of(struct task_io *io, const char *name)
 	return arena_printf(&io->arena, "%s/%s", io->conf.scratch_path, name);
 }
 
+/* Creates or reuses the message file and the result file. Returns false if either is unusable. */
+static bool
+prepare_small_files(struct task_io *io)
+{
+	const int fd = io->conf.scratch_fd;
+	const char *message = scratch_name(&io->arena, &io->confinement, io->number, ".message");
+	const char *result = scratch_name(&io->arena, &io->confinement, io->number, ".result");
+
+	io->result_name = scratch_prepare_file(fd, result, io->uid) ? result : NULL;
+	io->setup.result_file = path_of(io, result);
+	const bool usable = io->result_name && progress_begin(&io->progress, fd, message, io->uid);
+	io->setup.message_file = usable ? path_of(io, message) : NOWHERE;
+	return usable;
+}
+
 /*
  * Creates the message file, the result file and, if needed, the scratch directory. Returns false with errno only if the
  * directory cannot be created: a task can do without its message file, and notices a missing result file itself.
@@ -153,18 +171,16 @@ path_of(struct task_io *io, const char *name)
 static bool
 open_scratch(struct task_io *io)
 {
-	const int fd = io->conf.scratch_fd;
-	const char *message = arena_printf(&io->arena, "%s-%" PRIu64 ".message", io->conf.inc, io->number);
-	const char *result = arena_printf(&io->arena, "%s-%" PRIu64 ".result", io->conf.inc, io->number);
-
-	io->setup.message_file = progress_begin(&io->progress, fd, message, io->uid) ? path_of(io, message) : NOWHERE;
-	io->result_name = scratch_prepare_file(fd, result, io->uid) ? result : NULL;
-	io->setup.result_file = path_of(io, result);
+	/* An earlier task may have left a mount on one of the files, so change their names. */
+	if (!prepare_small_files(io)) {
+		io->number = io->task_number;
+		prepare_small_files(io);
+	}
 	if (!io->conf.needs_directory)
 		return true;
-	io->directory_name = arena_printf(&io->arena, "%s-%" PRIu64, io->conf.inc, io->task_number);
+	io->directory_name = scratch_name(&io->arena, &io->confinement, io->task_number, "");
 	io->setup.directory = path_of(io, io->directory_name);
-	return scratch_create_directory(fd, io->directory_name, io->uid, io->gid);
+	return scratch_create_directory(io->conf.scratch_fd, io->directory_name, io->uid, io->gid);
 }
 
 /* Stores result data that contains part of a secret next to the output, because it must not reach ZooKeeper. */
@@ -192,8 +208,7 @@ close_scratch(struct task_io *io)
 	io->result_file_len =
 	    io->result_name ? scratch_take_file(fd, io->result_name, io->result_file, sizeof io->result_file) : 0;
 	withhold_secret_result(io);
-	if (io->directory_name)
-		scratch_remove_directory(fd, io->directory_name);
+	io->removal = io->directory_name ? scratch_remove_directory(fd, io->directory_name) : NULL;
 	io->result_name = io->directory_name = NULL;
 }
 
@@ -300,7 +315,6 @@ on_request(void *context, int fd)
 
 	(void)fd;
 	if (requests & 1u << REQUEST_OPEN) {
-		arena_reset(&io->arena);
 		io->setup = (struct task_io_setup){ .archive_fd = -1 };
 		read_secrets(io);
 		if (!open_files(io))
@@ -343,6 +357,7 @@ on_events(void *context, int fd)
 	}
 	if (!(events & 1u << TASK_IO_FINISHED))
 		return;
+	scratch_start_removal(io->removal, io->runner_base, io->conf.scratch_path, &io->confinement);
 	free(io->message);
 	io->message = NULL;
 	io->next_idle = idle;
@@ -389,6 +404,9 @@ task_io_open(struct event_base *base, const struct task_io_conf *conf)
 	io->finishing = false;
 	io->file_tail_len = 0;
 	io->conf = *conf;
+	io->runner_base = base;
+	arena_reset(&io->arena);
+	io->confinement = confinement_copy(&io->arena, conf->confinement);
 	snprintf(io->id, sizeof io->id, "%s", conf->id);
 	if (conf->user)
 		io->owner_copy = conf->user->owner;

@@ -15,6 +15,7 @@
 
 #include "io/capture.h"
 
+struct confinement;
 struct event_base;
 struct secrets;
 struct task_io;
@@ -33,13 +34,13 @@ enum task_io_event {
 struct task_io_conf {
 	int logs_fd; /* descriptor of the output directory, or -1 */
 	int scratch_fd;
-	/* path of the scratch directory, and the runner's incarnation; never freed by the caller */
-	const char *scratch_path, *inc;
-	bool needs_directory; /* create a scratch directory, and remove it at the end */
-	bool returns_files;   /* create the archive file for the files that the task returns */
-	const char *id;       /* the task's id; copied */
-	uint32_t run;         /* the attempt number */
-	bool service;         /* the task is a service: keep only the output of its last RESTART_LOGS_KEPT attempts */
+	const char *scratch_path;              /* path of the scratch directory; never freed by the caller */
+	const struct confinement *confinement; /* the task's; copied */
+	bool needs_directory;                  /* create a scratch directory, and remove it at the end */
+	bool returns_files;                    /* create the archive file for the files that the task returns */
+	const char *id;                        /* the task's id; copied */
+	uint32_t run;                          /* the attempt number */
+	bool service; /* the task is a service: keep only the output of its last RESTART_LOGS_KEPT attempts */
 	const struct user *user; /* the owner of the files and pipes; copied. NULL = the runner's user */
 	/* The secrets to read and mask, or NULL. task_io_open() takes ownership, even if it fails. */
 	struct secrets *secrets;

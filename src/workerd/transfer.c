@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * transfer.c: the child process that packs or unpacks a task's files, and its control; see transfer.h.
+ * transfer.c: the child process that unpacks, packs or removes a task's files, and its control; see transfer.h.
  */
 #include "config.h"
 
@@ -25,6 +25,7 @@
 #include "base/exit_codes.h"
 #include "core/limits.h"
 #include "core/util/alloc.h"
+#include "io/directory.h"
 #include "io/process.h"
 #include "io/self.h"
 #include "io/spawn.h"
@@ -38,9 +39,10 @@
 
 /* Timeouts are counted in polls, so that time during which the runner itself was stalled does not count. */
 #define POLL_MS 1000
-#define UNPACK_POLLS 60 /* sent files are at most 64 MiB */
-#define PACK_POLLS 600  /* returned files are at most 1 GiB, possibly on a network file system */
-#define TAIL_POLLS 10   /* the end of the output files is not worth delaying the result for */
+#define UNPACK_POLLS 60  /* sent files are at most 64 MiB */
+#define PACK_POLLS 600   /* returned files are at most 1 GiB, possibly on a network file system */
+#define REMOVE_POLLS 600 /* a later removal continues where this one stops */
+#define TAIL_POLLS 10    /* the end of the output files is not worth delaying the result for */
 
 /* ---- child process ---- */
 
@@ -123,6 +125,16 @@ collect(char **arguments, struct transfer_report *report)
 }
 
 static void
+remove_files(const char *directory)
+{
+	if (directory_remove_contents(directory) || geteuid() == 0)
+		return;
+	/* A rootless container can leave files that belong to the subordinate ids of the task's user (subuid(5)). */
+	execlp("unshare", "unshare", "--map-root-user", "--map-auto", "rm", "-rf", "--one-file-system", directory,
+	    (char *)NULL);
+}
+
+static void
 on_out_of_memory(void)
 {
 	_exit(EXIT_OUT_OF_MEMORY);
@@ -144,6 +156,8 @@ transfer_run(char **arguments)
 		    &report.archive);
 	else if (strcmp(kind, "collect") == 0 && arguments[1] && arguments[2])
 		collect(arguments + 1, &report);
+	else if (strcmp(kind, "remove") == 0 && arguments[1])
+		remove_files(arguments[1]);
 	else
 		_exit(EXIT_USAGE);
 	_exit(pwrite(REPORT_FD, &report, sizeof report, 0) == sizeof report ? 0 : 1);
@@ -230,6 +244,11 @@ build_arguments(const struct transfer_conf *conf, const char **arguments)
 		*arguments = "unpack";
 		return UNPACK_POLLS;
 	}
+	if (conf->kind == TRANSFER_REMOVE) {
+		*arguments++ = "remove";
+		*arguments = conf->directory;
+		return REMOVE_POLLS;
+	}
 	*arguments++ = "collect";
 	for (int i = 0; i < 2; i++)
 		*arguments++ = conf->output_files && conf->output_files[i] ? conf->output_files[i] : "";
@@ -249,7 +268,8 @@ spawn_child(struct transfer *transfer, const struct transfer_conf *conf, const c
 		.program = self_program(),
 		.argv = argv,
 		.environ = (const char *[]){ variable, NULL },
-		.cwd = conf->directory,
+		/* A task may have made its scratch directory inaccessible. */
+		.cwd = conf->kind == TRANSFER_REMOVE ? "/" : conf->directory,
 		.in = -1,
 		.out = transfer->report_fd, /* the task's user must not write to the runner's log */
 		.err = transfer->report_fd,

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * transfer.h: a child process that unpacks the files sent with a task, or packs the files that it returns and
- * reads the end of its output files.
+ * transfer.h: a child process that unpacks the files sent with a task, packs the files that it returns and reads the
+ * end of its output files, or empties its scratch directory.
  *
  * The child runs with the task's user, cgroup and limits, and gets no access key, token or secret. So the runner never
  * parses an archive or reads a path that a task controls, and a hung file system blocks only the child. The functions
@@ -37,6 +37,7 @@ typedef void transfer_callback(void *context, const struct transfer_report *repo
 enum transfer_kind {
 	TRANSFER_UNPACK,  /* unpack the archive into the directory */
 	TRANSFER_COLLECT, /* pack the files that match patterns, and read the end of output_files */
+	TRANSFER_REMOVE,  /* remove the contents of the directory; the report does not show whether all are gone */
 };
 
 /* All members but the callback are used only during transfer_start(). */
@@ -65,7 +66,7 @@ bool transfer_has_child(pid_t pid);
 void transfer_reaped(pid_t pid, int status);
 
 /*
- * The main function of the child. The arguments after HELPER_TRANSFER are "unpack", or "collect" with the two output
- * files ("" = none) and the patterns.
+ * The main function of the child. The arguments after HELPER_TRANSFER are "unpack", "remove" with a directory, or
+ * "collect" with the two output files ("" = none) and the patterns.
  */
 _Noreturn void transfer_run(char **arguments);

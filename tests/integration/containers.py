@@ -242,6 +242,11 @@ class PodmanFixture(Fixture):
 class Podman(PodmanFixture, Runtime, unittest.TestCase):
     uid = 54100
 
+    def test_files_of_subordinate_ids_are_removed(self):
+        done = self.run_task(self.image, "--script=-", text="#!/bin/sh -e\nmkdir d; : >d/f; busybox chown -R 5:5 d\n")
+        self.assertEqual(done.returncode, 0, done.stderr)
+        self.cluster.wait(lambda: not glob.glob(self.cluster.folder + "/state/scratch/*/"), 60, "the directory is removed")
+
     def check_cleanup(self):
         task, = self.cluster.submit(self.image, "true")
         self.assertNotIn("orphans_killed", self.cluster.result(task, 60))

@@ -1,11 +1,13 @@
 # SPDX-License-Identifier: Apache-2.0
 """Scripts, sent and returned files, result files and output files."""
 import base64
+import contextlib
 import glob
 import io
 import json
 import os
 import random
+import signal
 import subprocess
 import tarfile
 import unittest
@@ -427,6 +429,71 @@ class Files(unittest.TestCase):
                 self.client.write("job.sh", "#!/bin/sh\necho fine >out")
                 self.client.zkq("run", "--return", "out", "./job.sh")
             self.assertEqual(self.cluster.result(stuck)["state"], "done")
+
+
+class Confinement(unittest.TestCase):
+    """The processes that handle the files of a task have no more rights than the task."""
+
+    # The pattern matches billions of paths, so packing continues until it is stopped.
+    ENDLESS = ["--return", "/".join("*" * 14), "--shell", "for i in 1 2 3 4 5 6; do ln -s . %s$i; done; " % ("x" * 200) +
+               'cat /proc/self/cgroup >"$ZKQ_RESULT_FILE"']
+
+    @classmethod
+    def setUpClass(cls):
+        conditions.require_other_users(users.ANNA)
+        conditions.require_mounts()
+        cls.cluster = users.Machine().__enter__()
+        cls.addClassCleanup(cls.cluster.__exit__, None, None, None)
+        cls.client = Client(cls.cluster, "client")
+        cls.client.zkq("admin", "init")
+        cls.client.zkq("queue", "create", "studio")
+        cls.cluster.dispatcher("d1")
+        cls.worker = cls.cluster.worker("w1", 1)
+        cls.cluster.ready(1)
+
+    def find_transfer(self):
+        for path in glob.glob("/proc/%d/task/*/children" % self.worker.pid):
+            with contextlib.suppress(OSError):
+                for pid in self.client.read(path).split():
+                    if "--transfer\0collect" in self.client.read("/proc/%s/cmdline" % pid):
+                        os.kill(int(pid), signal.SIGSTOP)
+                        return "/proc/%s/" % pid
+        return None
+
+    def test_packing_is_confined(self):
+        task = self.client.submit("--nice=7", *self.ENDLESS)
+        process = self.cluster.wait(self.find_transfer, 60, "the files are being packed")
+        cgroup, status, stat, environment = [self.client.read(process + name) for name in ("cgroup", "status", "stat", "environ")]
+        self.client.zkq("cancel", task)
+        self.assertEqual(self.cluster.result(task)["state"], "cancelled")
+        self.assertEqual(cgroup, self.cluster.zkq("get", "--result", task).stdout)
+        self.assertIn("Uid:" + "\t%d" % users.BERT * 4, status)
+        self.assertEqual(stat.split()[18], "7")
+        self.assertNotIn(users.SECRET, environment)
+
+    def test_packing_has_the_memory_limit(self):
+        self.assertRegex(self.client.zkq("run", "--mem=16M", *self.ENDLESS, code=125).stderr, "cannot return .* raise --mem")
+
+    def test_removal_has_the_rights_of_the_user(self):
+        self.client.write("public/project/private/data", "")
+        for name in ("public", "public/project"):
+            os.chmod(self.client.path(name), 0o777)
+        script = "#!/bin/sh -e\nmkdir -p own/closed; mv %s .; chmod 0 own/closed own .\n" % self.client.path("public/project")
+        self.client.zkq("run", "--script=-", text=script)
+        left, = self.cluster.wait(lambda: glob.glob(self.worker.state_dir + "/scratch/unremoved-*"), 60, "the removal ends")
+        self.assertEqual((os.listdir(left), os.listdir(left + "/project/private")), (["project"], ["data"]))
+        # The next worker tries again, also as the task's user.
+        self.client.write(left + "/removable", "")
+        self.worker.crash()
+        type(self).worker = self.cluster.worker("w1", 1)
+        self.cluster.wait(lambda: not os.path.exists(left + "/removable"), 60, "the removal is repeated")
+        self.client.zkq("run", "true")
+        self.assertEqual(os.listdir(left + "/project/private"), ["data"])
+
+    def test_users_share_no_path(self):
+        command = ["--shell", "echo $ZKQ_RESULT_FILE $ZKQ_MESSAGE_FILE"]
+        paths = [set(self.client.zkq("run", "-Q", queue, *command).stdout.split()) for queue in ("default", "studio")]
+        self.assertEqual(len(paths[0] | paths[1]), 4)
 
 
 class Isolated(users.Machine):

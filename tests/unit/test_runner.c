@@ -592,7 +592,8 @@ START_TEST(task_environment)
 	snprintf(expected, sizeof expected,
 	    "ZKQ_ATTEMPT=1\nZKQ_CPUS=2.5\nZKQ_FENCE=0000000000000001%016x\nZKQ_ID=default.4.%s\n"
 	    "ZKQ_INC=%s\nZKQ_INSTANT=2026-12-24T01:30:00Z\nZKQ_MARK=%llu\nZKQ_MEM=1073741824\nZKQ_MESSAGE_FILE=%s/"
-	    "%s-1.message\nZKQ_MISSED=2\nZKQ_NAME=label\nZKQ_QUEUE=default\nZKQ_RESULT_FILE=%s/%s-1.result\n"
+	    "%s-1_0_0.message\nZKQ_MISSED=2\n"
+	    "ZKQ_NAME=label\nZKQ_QUEUE=default\nZKQ_RESULT_FILE=%s/%s-1_0_0.result\n"
 	    "ZKQ_RES_GPU=0,2\nZKQ_RES_LICENCE=0.25\nZKQ_SCHEDULE=nightly\nZKQ_WORKER=w1\n",
 	    1, message.start.claim.task.token, own_inc,
 	    (unsigned long long)process_mark(own_inc, message.start.claim.n), dir, own_inc, dir, own_inc);
