@@ -19,7 +19,7 @@
 #include "io/random.h"
 
 #define REMOVAL_DEPTH_MAX 32 /* directories that are open at once during a removal */
-#define INODES_MIN 10 /* fewer free inodes count as a full disk; the output of one task needs five */
+#define INODES_MIN 10        /* fewer free inodes count as a full disk; the output of one task needs five */
 
 int
 directory_open(const char *path)

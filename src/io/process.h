@@ -20,7 +20,10 @@ struct process {
 	uint64_t start; /* start time in clock ticks since boot; unique together with the boot id and pid */
 };
 
-/* Reads /proc/PID/stat. Returns false on failure, which means that the process has exited or is hidden from us. */
+/*
+ * Reads /proc/PID/stat. Returns false on failure, which means that the process has exited or is hidden from us. This
+ * blocks while the process hangs in execve(2), so use process_inspect() for processes that are not zkq's own.
+ */
 bool process_read(pid_t pid, struct process *process);
 /* Returns the effective user of a process, or (uid_t)-1 if it cannot be seen. */
 uid_t process_user(pid_t pid);
@@ -54,17 +57,36 @@ uint64_t process_mark(const char *incarnation, uint64_t number);
 bool process_mark_matches(uint64_t mark, const char *incarnation);
 /* Returns true if our hard RLIMIT_LOCKS is unlimited, which is required to set marks. */
 bool process_can_mark(void);
+
+/* The result of process_inspect() for one process. */
+struct process_facts {
+	pid_t pid;
+	enum {
+		FACTS_PENDING, /* the process could not be inspected yet; try again soon */
+		FACTS_KNOWN,
+		FACTS_GONE /* the process has exited, or is hidden from us */
+	} state;
+	uint64_t mark; /* 0 = none */
+	double born;   /* an upper bound on its start time, in clock_boot_seconds() */
+};
+
 /*
- * Reads the mark of a process; an unmarked process yields a value that is not a valid mark. Returns false with errno on
- * failure. Reading the environment needs 300 KiB of stack, and blocks while the process holds its address space lock.
+ * Fills in the facts of count processes, whose pids the caller has set. May be called from any thread.
+ *
+ * The files of a process in /proc block for as long as that process waits for a hung mount in mmap(2) or execve(2).
+ * This function waits for such files for about 0.1 s in total. A blocked process is PENDING for half a second, and
+ * then KNOWN with the facts that could be read.
  */
-bool process_read_mark(pid_t pid, uint64_t *mark);
+void process_inspect(struct process_facts *list, int count);
 /* Returns true if /proc hides the processes of other users. Tasks must then be prevented from changing their user. */
 bool process_others_hidden(void);
-/* Calls each for every live process marked with the incarnation. Returns false if the scan was incomplete. */
+/*
+ * Calls each for every live process marked with the incarnation. Waits like process_inspect(). Returns false if the
+ * scan was incomplete.
+ */
 bool process_each(const char *incarnation, void (*each)(void *context, pid_t pid, uint64_t mark), void *context);
 /*
- * Sends the signal number to pid if the process still has this mark, so that a reused pid is never signaled. Returns 0,
+ * Sends the signal number to pid if the process still has this mark, so that a reused pid is not signaled. Returns 0,
  * or -1 with errno (ESRCH if the process has another mark).
  */
 int process_signal(pid_t pid, uint64_t mark, int number);
@@ -74,13 +96,14 @@ uint64_t process_pipe(pid_t pid, int fd);
 int process_open_pipe(pid_t pid, int fd);
 
 struct process_sweep {
-	int found;   /* live processes of the incarnation; an incomplete scan counts as one */
-	int refused; /* how many of the processes found could not be killed */
+	int found;     /* live processes of the incarnation */
+	int refused;   /* how many of the processes found could not be killed */
+	bool complete; /* all processes of the machine were inspected */
 };
 
 /*
  * Scans the process table once and sends SIGKILL to every process marked with the incarnation. They may fork during the
- * scan, so the caller must repeat this until none is found.
+ * scan, so the caller must repeat this until a complete scan finds none.
  */
 struct process_sweep process_sweep(const char *incarnation);
 

@@ -9,7 +9,6 @@
 
 #include <assert.h>
 #include <errno.h>
-#include <math.h>
 #include <signal.h>
 #include <stdlib.h>
 #include <sys/prctl.h>
@@ -208,76 +207,98 @@ kill_orphan(pid_t pid, const struct attempt *owner)
  * grace is over. Otherwise a rolling run would continue, and its daemons would be killed later.
  */
 static void
-check_unknown_orphan(struct attempts *attempts, pid_t pid, uint64_t mark)
+check_unknown_orphan(struct attempts *attempts, const struct process_facts *orphan)
 {
-	const bool ours = process_mark_matches(mark, attempts->host.inc);
-	const uid_t uid = process_user(pid);
-	struct process process;
+	const bool ours = process_mark_matches(orphan->mark, attempts->host.inc);
+	const uid_t uid = process_user(orphan->pid);
 	struct attempt *attempt;
 	bool in_grace = false, spared = false;
 
 	/* As pid 1 of a container, the runner also inherits processes that belong to no task. */
 	if (!ours && getpid() == 1)
 		return;
-	double born =
-	    process_read(pid, &process) ? (double)(process.start + 1) / (double)sysconf(_SC_CLK_TCK) : HUGE_VAL;
 	for (attempt = attempts->running; attempt && !ours && !spared; attempt = attempt->hh_pid.next)
-		spared = may_own(attempt, uid, born);
+		spared = may_own(attempt, uid, orphan->born);
 	DL_FOREACH (attempts->clearing, attempt) {
-		if (!may_own(attempt, uid, born) || (spared && (!attempt->spec.when.on || is_killed(attempt))))
+		if (!may_own(attempt, uid, orphan->born) || (spared && (!attempt->spec.when.on || is_killed(attempt))))
 			continue;
 		attempt->orphans++;
 		in_grace |= !is_killed(attempt);
 	}
 	if (ours || (!in_grace && !spared))
-		kill_orphan(pid, NULL);
+		kill_orphan(orphan->pid, NULL);
 }
 
-/*
- * Examines a child of the runner, which as a subreaper inherits every process whose parent has exited. An orphaned
- * process is counted for its attempt if that is CLEARING, and is killed if the attempt has been killed. Processes in a
- * task's cgroup are skipped: the cgroup accounts for them, and their mark is not trusted.
- */
+/* Counts an orphaned process for its attempt if that is CLEARING, and kills it if the attempt has been killed. */
 static void
-check_orphan(struct attempts *attempts, pid_t pid)
+check_orphan(struct attempts *attempts, const struct process_facts *orphan)
 {
-	struct attempt *owner;
-	uint64_t mark = 0;
+	struct attempt *owner = owner_of(attempts, orphan->mark);
 
-	HASH_FIND(hh_pid, attempts->running, &pid, sizeof pid, owner);
-	if (owner || pid == watchdog_client_pid(attempts->host.watchdog) ||
-	    attempts->is_helper(attempts->context, pid) || transfer_has_child(pid) || is_zombie(pid) ||
-	    (attempts->host.cgroup && cgroup_contains(attempts->host.cgroup, pid)))
-		return;
-	process_read_mark(pid, &mark);
-	owner = owner_of(attempts, mark);
 	if (!owner) {
-		check_unknown_orphan(attempts, pid, mark);
+		check_unknown_orphan(attempts, orphan);
 	} else if (owner->state.phase == ATTEMPT_CLEARING) {
 		owner->orphans++;
 		if (is_killed(owner))
-			kill_orphan(pid, owner);
+			kill_orphan(orphan->pid, owner);
 	}
+}
+
+/*
+ * Returns whether a child of the runner, which as a subreaper inherits every process whose parent has exited, needs
+ * check_orphan(). Processes in a task's cgroup do not: the cgroup accounts for them, and their mark is not trusted.
+ */
+static bool
+is_loose_orphan(const struct attempts *attempts, pid_t pid)
+{
+	const struct attempt *attempt;
+
+	HASH_FIND(hh_pid, attempts->running, &pid, sizeof pid, attempt);
+	if (attempt || pid == watchdog_client_pid(attempts->host.watchdog) ||
+	    attempts->is_helper(attempts->context, pid) || transfer_has_child(pid) || is_zombie(pid))
+		return false;
+	return !attempts->host.cgroup || !cgroup_contains(attempts->host.cgroup, pid);
+}
+
+/* Sets the number of orphans of each CLEARING attempt. Returns false if a process could not be inspected yet. */
+static bool
+count_orphans(struct attempts *attempts)
+{
+	static pid_t pids[ORPHANS_MAX];
+	static struct process_facts orphans[ORPHANS_MAX];
+	const int children = process_children(pids, ORPHANS_MAX);
+	struct attempt *attempt;
+	bool complete = true;
+	int count = 0;
+
+	DL_FOREACH (attempts->clearing, attempt)
+		attempt->orphans = 0;
+	for (int i = 0; i < children && i < ORPHANS_MAX; i++) {
+		if (is_loose_orphan(attempts, pids[i]))
+			orphans[count++].pid = pids[i];
+	}
+	process_inspect(orphans, count);
+	for (int i = 0; i < count; i++) {
+		if (orphans[i].state == FACTS_PENDING)
+			complete = false;
+		else
+			check_orphan(attempts, &orphans[i]);
+	}
+	return complete;
 }
 
 /* Finishes the CLEARING attempts that have no process left. No attempt waits for the processes of another. */
 static void
 on_recheck(void *context)
 {
-	static pid_t pids[ORPHANS_MAX];
 	struct attempts *attempts = context;
 	struct attempt *attempt, *next;
 
-	if (!attempts->clearing)
-		return;
-	DL_FOREACH (attempts->clearing, attempt)
-		attempt->orphans = 0;
-	int count = process_children(pids, ORPHANS_MAX);
-	for (int i = 0; i < count && i < ORPHANS_MAX; i++)
-		check_orphan(attempts, pids[i]);
-	DL_FOREACH_SAFE (attempts->clearing, attempt, next) {
-		if (attempt_clear(attempt))
-			DL_DELETE(attempts->clearing, attempt);
+	if (attempts->clearing && count_orphans(attempts)) {
+		DL_FOREACH_SAFE (attempts->clearing, attempt, next) {
+			if (attempt_clear(attempt))
+				DL_DELETE(attempts->clearing, attempt);
+		}
 	}
 	if (!attempts->clearing)
 		return;

@@ -43,7 +43,7 @@ keeper_sweep(const char *inc, struct process_sweep *found)
 	snprintf(group, sizeof group, "zkq-%s", inc);
 	bool gone = cgroup_sweep(group);
 	*found = process_sweep(inc);
-	return gone && found->found == 0;
+	return gone && found->complete && found->found == 0;
 }
 
 /* Kills all processes of an incarnation, for up to KILL_WAIT_MS. Returns whether they are all gone. */
@@ -177,7 +177,8 @@ handle_requests(int calls, const char *inc)
 	/* Scan again until nothing is found, because a process may have forked during the scan. */
 	for (sweep.found = sweep.count > 0; sweep.found && clock_boot_ms() < until_ms;) {
 		sweep.found = false;
-		process_each(inc, kill_if_listed, &sweep);
+		if (!process_each(inc, kill_if_listed, &sweep))
+			sweep.found = true;
 		if (sweep.found)
 			usleep(5000);
 	}

@@ -15,6 +15,7 @@
 #include <string.h>
 #include <sys/mount.h>
 #include <sys/resource.h>
+#include <sys/stat.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
@@ -253,6 +254,53 @@ START_TEST(finds_orphaned_processes)
 }
 END_TEST
 
+#define BLOCKED_COUNT 25 /* more than one scan waits for */
+
+static const char *const blocking_files[] = { "environ", "stat" };
+static const char *blocking_file;
+
+/* Opening a FIFO without a writer blocks, as the files of a process that waits for a hung mount do. */
+static int
+sweep_past_blocked_processes(void)
+{
+	pid_t pids[BLOCKED_COUNT + 1];
+	struct process_sweep sweep;
+	char path[64];
+	int found = 0, killed = 0;
+
+	if (unshare(CLONE_NEWNS) != 0 || mount("none", "/", "", MS_REC | MS_PRIVATE, "") != 0 ||
+	    mount("tmpfs", "/tmp", "tmpfs", 0, "") != 0 || mkfifo("/tmp/fifo", 0600) != 0)
+		return SKIPPED;
+	for (int i = 0; i <= BLOCKED_COUNT; i++) {
+		pids[i] = left_behind("/bin/sleep", (char *[]){ NULL }, i == BLOCKED_COUNT, false);
+		snprintf(path, sizeof path, "/proc/%d/%s", (int)pids[i], blocking_file);
+		ck_assert_int_eq(mount("/tmp/fifo", path, "", MS_BIND, ""), 0);
+	}
+	do {
+		sweep = process_sweep(life);
+		found += sweep.found;
+	} while (!sweep.complete);
+	for (int i = 0; i <= BLOCKED_COUNT; i++) {
+		int status;
+
+		kill(pids[i], SIGTERM);
+		killed += waitpid(pids[i], &status, 0) > 0 && status == SIGKILL;
+	}
+	return found > 0 && killed == 1 ? 0 : 1;
+}
+
+START_TEST(blocked_processes_do_not_stop_a_sweep)
+{
+	random_word(life, sizeof life - 1);
+	blocking_file = blocking_files[_i];
+	const int result = in_child(sweep_past_blocked_processes);
+	if (result == SKIPPED)
+		print_skipped("blocked_processes_do_not_stop_a_sweep", "needs CAP_SYS_ADMIN");
+	else
+		ck_assert_int_eq(result, 0);
+}
+END_TEST
+
 int
 main(void)
 {
@@ -265,6 +313,8 @@ main(void)
 	tcase_add_test(tcase, invisible_process_is_not_gone);
 	tcase_add_test(tcase, container_has_its_own_boot_id);
 	tcase_add_test(tcase, finds_orphaned_processes);
+	tcase_add_loop_test(tcase, blocked_processes_do_not_stop_a_sweep, 0, 2);
+	tcase_set_timeout(tcase, 60);
 	suite_add_tcase(suite, tcase);
 	srunner_run_all(runner, CK_NORMAL);
 	int failed = srunner_ntests_failed(runner);
