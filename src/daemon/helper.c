@@ -92,7 +92,7 @@ helper_start(struct helper *helper, int fd)
 		.in = -1,
 		.out = -1,
 		.err = -1,
-		.pass = { fd, helper->conf.listener, helper->conf.extra, liveness },
+		.pass = { fd, helper->conf.listener, liveness ? liveness : helper->conf.extra },
 		.cgroup_fd = -1,
 		.dies_with_parent = helper->conf.dies_with_parent,
 	};
@@ -172,7 +172,7 @@ helper_liveness_pipe(struct helper *helper)
 {
 	int ends[2];
 
-	assert(!helper->pid && !helper->liveness_pipe && helper->conf.listener && helper->conf.extra);
+	assert(!helper->pid && !helper->liveness_pipe && helper->conf.listener && !helper->conf.extra);
 	if (pipe2(ends, O_CLOEXEC) != 0)
 		return -1;
 	close(ends[1]);

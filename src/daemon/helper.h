@@ -38,7 +38,7 @@ void helper_free(struct helper *helper);
 /*
  * Returns the read end of a pipe that is hung up whenever the helper is not running, or -1 with errno. It lets another
  * process watch the helper across restarts. The supervisor owns it. Call this once, before the loop runs, and only for
- * a helper with both a listener and an extra descriptor.
+ * a helper with a listener and no extra descriptor.
  */
 int helper_liveness_pipe(struct helper *helper);
 pid_t helper_pid(const struct helper *helper); /* 0 = not running */

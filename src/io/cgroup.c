@@ -379,14 +379,15 @@ cgroup_has_controller(const struct cgroup *cgroup, const char *controller)
 	return file_contains(cgroup->fd, ".", "cgroup.subtree_control", controller);
 }
 
-bool
-cgroup_contains(const struct cgroup *cgroup, pid_t pid)
+uint64_t
+cgroup_number_of(const char *name, pid_t pid)
 {
-	char directory[32], part[NAME_MAX + 3];
+	char path[32], part[NAME_MAX + 3], content[2 * PATH_MAX];
 
-	snprintf(directory, sizeof directory, "/proc/%d", (int)pid);
-	snprintf(part, sizeof part, "%s/", strrchr(cgroup->path, '/'));
-	return file_contains(AT_FDCWD, directory, "cgroup", part);
+	snprintf(path, sizeof path, "/proc/%d/cgroup", (int)pid);
+	snprintf(part, sizeof part, "/%s/", name);
+	const char *found = directory_read(AT_FDCWD, path, content, sizeof content) > 0 ? strstr(content, part) : NULL;
+	return found ? strtoull(found + strlen(part), NULL, 10) : 0;
 }
 
 /* Attaches a BPF program that makes bind(2) to port fail in the group and below. kind selects IPv4 or IPv6. */

@@ -36,8 +36,8 @@ bool cgroup_can_freeze(const struct cgroup *cgroup);
 bool cgroup_can_kill_any_user(const struct cgroup *cgroup);
 /* Whether a controller, such as "memory", is available to the sub-groups. */
 bool cgroup_has_controller(const struct cgroup *cgroup, const char *controller);
-/* Whether a process is in one of the sub-groups. */
-bool cgroup_contains(const struct cgroup *cgroup, pid_t pid);
+/* Returns the number of the sub-group of the group name that contains a process, or 0. Any thread may call this. */
+uint64_t cgroup_number_of(const char *name, pid_t pid);
 /* Removes the group and its sub-groups if they are empty, and frees cgroup, which may be NULL. */
 void cgroup_free(struct cgroup *cgroup);
 /* Prevents processes in the sub-groups from binding to a port. Returns false and sets errno on failure. */

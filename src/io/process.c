@@ -16,6 +16,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 #include <sys/resource.h>
 #include <sys/stat.h>
 #include <sys/syscall.h>
@@ -155,11 +156,10 @@ children_by_scan(pid_t *pids, int max)
 	return count;
 }
 
-int
-process_children(pid_t *pids, int max)
+/* Parses an open "children" file. */
+static int
+read_children(int fd, pid_t *pids, int max)
 {
-	static int fd = -1; /* kept open, because it is read after every task */
-	static pid_t owner;
 	char text[64 * 1024];
 	int count = 0;
 	off_t offset = 0;
@@ -167,16 +167,6 @@ process_children(pid_t *pids, int max)
 	long number = 0;
 	bool digits = false;
 
-	if (owner != getpid()) {
-		char path[64];
-		if (fd >= 0)
-			close(fd);
-		owner = getpid();
-		snprintf(path, sizeof path, "/proc/self/task/%d/children", (int)owner);
-		fd = open(path, O_RDONLY | O_CLOEXEC);
-	}
-	if (fd < 0)
-		return children_by_scan(pids, max);
 	while ((got = pread(fd, text, sizeof text, offset)) > 0) {
 		offset += got;
 		for (ssize_t i = 0; i < got; i++) {
@@ -193,6 +183,77 @@ process_children(pid_t *pids, int max)
 		}
 	}
 	return count;
+}
+
+static int
+open_children(pid_t thread)
+{
+	char path[64];
+
+	snprintf(path, sizeof path, "/proc/%d/task/%d/children", (int)thread, (int)thread);
+	return open(path, O_RDONLY | O_CLOEXEC);
+}
+
+int
+process_children(pid_t *pids, int max)
+{
+	static int fd = -1; /* kept open, because it is read after every task */
+	static pid_t owner;
+
+	if (owner != getpid()) {
+		if (fd >= 0)
+			close(fd);
+		owner = getpid();
+		fd = open_children(owner);
+	}
+	return fd >= 0 ? read_children(fd, pids, max) : children_by_scan(pids, max);
+}
+
+int
+process_thread_children(pid_t thread, pid_t *pids, int max)
+{
+	const int fd = open_children(thread);
+
+	if (fd < 0)
+		return -1;
+	const int count = read_children(fd, pids, max);
+	close(fd);
+	return count;
+}
+
+int
+process_children_of(pid_t pid, pid_t *pids, int max)
+{
+	char path[32];
+	int count = 0;
+	pid_t thread;
+
+	snprintf(path, sizeof path, "/proc/%d/task", (int)pid);
+	DIR *threads = opendir(path);
+	if (!threads)
+		return 0;
+	for (const struct dirent *entry; (entry = readdir(threads));) {
+		if (!is_numeric(entry->d_name, &thread))
+			continue;
+		const int stored = MIN(count, max);
+		const int more = process_thread_children(thread, pids + stored, max - stored);
+		count += MAX(more, 0);
+	}
+	closedir(threads);
+	return count;
+}
+
+pid_t
+process_live_parent(pid_t pid)
+{
+	static const char name[] = "\nPPid:\t";
+	char path[32], text[8192];
+
+	snprintf(path, sizeof path, "/proc/%d/status", (int)pid);
+	const char *parent = directory_read(AT_FDCWD, path, text, sizeof text) > 0 ? strstr(text, name) : NULL;
+	if (!parent || (strstr(text, "\nState:\tZ") && strstr(text, "\nThreads:\t1\n")))
+		return 0;
+	return (pid_t)atoi(parent + strlen(name));
 }
 
 /* ---- marks ---- */
@@ -247,6 +308,18 @@ static bool
 is_mark(uint64_t value)
 {
 	return value / MARK_BIT == 1;
+}
+
+void
+process_restore_mark(pid_t pid, uint64_t mark)
+{
+	struct rlimit limit;
+
+	assert(pid > 0 && is_mark(mark));
+	if (prlimit(pid, RLIMIT_LOCKS, NULL, &limit) != 0 || is_mark(limit.rlim_cur))
+		return;
+	limit.rlim_cur = mark;
+	prlimit(pid, RLIMIT_LOCKS, &limit, NULL);
 }
 
 /* Returns whether an errno value reports a shortage in this process, and so proves nothing about another. */
@@ -468,8 +541,9 @@ process_each(const char *incarnation, void (*each)(void *context, pid_t pid, uin
 	return complete;
 }
 
-int
-process_signal(pid_t pid, uint64_t mark, int number)
+/* Signals a process if it still has this mark. Returns 0, or -1 with errno. */
+static int
+signal_if_marked(pid_t pid, uint64_t mark, int number)
 {
 	struct process_facts facts = { .pid = pid };
 
@@ -521,7 +595,7 @@ static void
 sweep_one(void *context, pid_t pid, uint64_t mark)
 {
 	struct process_sweep *sweep = context;
-	bool refused = process_signal(pid, mark, SIGKILL) != 0;
+	bool refused = signal_if_marked(pid, mark, SIGKILL) != 0;
 
 	/* A process that has just exited counts too, because it may have forked since it was listed. */
 	sweep->found++;

@@ -43,6 +43,12 @@ bool process_gone(pid_t pid, uint64_t start);
 
 /* Stores up to max pids of the children of this process's main thread, including zombies. Returns the total number. */
 int process_children(pid_t *pids, int max);
+/* The same for any thread. Returns -1 if it is gone or hidden, or if the kernel lacks CONFIG_PROC_CHILDREN. */
+int process_thread_children(pid_t thread, pid_t *pids, int max);
+/* The same for all threads of a process. Threads whose children cannot be listed count as having none. */
+int process_children_of(pid_t pid, pid_t *pids, int max);
+/* Returns the parent of a process, or 0 if the process has ended or is hidden. Unlike process_read(), never blocks. */
+pid_t process_live_parent(pid_t pid);
 
 /*
  * A mark identifies all processes of a task, even if they change their session, parent, user or environment. It is
@@ -57,6 +63,8 @@ uint64_t process_mark(const char *incarnation, uint64_t number);
 bool process_mark_matches(uint64_t mark, const char *incarnation);
 /* Returns true if our hard RLIMIT_LOCKS is unlimited, which is required to set marks. */
 bool process_can_mark(void);
+/* Sets the limit of a process to mark, unless it is a mark already. For other users this needs CAP_SYS_RESOURCE. */
+void process_restore_mark(pid_t pid, uint64_t mark);
 
 /* The result of process_inspect() for one process. */
 struct process_facts {
@@ -85,11 +93,6 @@ bool process_others_hidden(void);
  * scan was incomplete.
  */
 bool process_each(const char *incarnation, void (*each)(void *context, pid_t pid, uint64_t mark), void *context);
-/*
- * Sends the signal number to pid if the process still has this mark, so that a reused pid is not signaled. Returns 0,
- * or -1 with errno (ESRCH if the process has another mark).
- */
-int process_signal(pid_t pid, uint64_t mark, int number);
 /* Returns the inode number of the pipe at descriptor fd of process pid, or 0 if it is not a pipe or not accessible. */
 uint64_t process_pipe(pid_t pid, int fd);
 /* Opens the pipe at descriptor fd of process pid for reading. Returns a descriptor, or -1 with errno. */

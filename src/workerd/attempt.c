@@ -9,6 +9,7 @@
 #include <assert.h>
 #include <errno.h>
 #include <signal.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/param.h>
@@ -50,6 +51,31 @@ start_timer(struct attempt *attempt, void (*on_due)(void *context), int64_t dela
 	assert(!attempt->timer);
 	attempt->timer = timer_new(attempt->host->base, on_due, attempt);
 	timer_set(attempt->timer, delay_ms);
+}
+
+struct process_family
+attempt_family(const struct attempt *attempt)
+{
+	struct process_family family = {
+		.runner = getpid(),
+		.main = attempt_state_has_main(&attempt->state) ? attempt->main.pid : 0,
+		.only_uid = attempt->main.only_uid,
+		.mark = attempt->mark,
+		.group = attempt->confinement.group_number,
+		.started = attempt->main.started,
+	};
+
+	assert(attempt_state_has_processes(&attempt->state));
+	snprintf(family.inc, sizeof family.inc, "%s", attempt->host->inc);
+	return family;
+}
+
+static struct strays
+find_strays(const struct attempt *attempt, enum stray_scope scope)
+{
+	const struct process_family family = attempt_family(attempt);
+
+	return strays_find(&family, scope);
 }
 
 /* ---- the warning signal ---- */
@@ -152,8 +178,11 @@ kill_processes(struct attempt *attempt, enum stop_level level)
 		return;
 	if (escalated)
 		schedule_kill(attempt, 0);
+	/* Search first, because the death of its parent can leave a process unidentified. */
+	const struct strays strays = find_strays(attempt, level == STOP_FENCED ? STRAYS_POSSIBLE : STRAYS_CERTAIN);
 	signal_group(attempt, SIGKILL);
 	confinement_kill(&attempt->confinement);
+	strays_kill(strays);
 	if (attempt->state.phase == ATTEMPT_CLEARING)
 		notify_host(attempt, NEWS_KILLED);
 }
@@ -179,7 +208,6 @@ static void
 terminate_processes(struct attempt *attempt, int64_t grace_ms)
 {
 	const struct confinement *confinement = &attempt->confinement;
-	const bool has_main = attempt_state_has_main(&attempt->state);
 
 	begin_grace(attempt, grace_ms);
 	if (!attempt_state_escalate(&attempt->state, STOP_TERMINATED))
@@ -188,14 +216,12 @@ terminate_processes(struct attempt *attempt, int64_t grace_ms)
 	 * A container runtime forwards the signal. Signaling every process would deliver it several times, and would
 	 * end the helpers that provide the container's file system during the grace period.
 	 */
-	if (attempt->spec.image && has_main) {
+	if (attempt->spec.image && attempt_state_has_main(&attempt->state)) {
 		attempt_send_signal(attempt, SIGTERM);
 		return;
 	}
 	struct termination_conf conf = {
-		.inc = attempt->host->inc,
-		.mark = attempt->mark,
-		.group = has_main ? attempt->main.pid : 0,
+		.family = attempt_family(attempt),
 		.members =
 		    confinement->group_number ? cgroup_open_members(confinement->parent, confinement->group) : -1,
 	};
@@ -628,6 +654,35 @@ attempt_fence(struct attempt *attempt, const char *why)
 	kill_processes(attempt, STOP_FENCED);
 }
 
+/* stray is a process that has prevented a pause, or 0. */
+static void
+fence_for_lease(struct attempt *attempt, pid_t stray)
+{
+	if (stray && attempt->state.stop < STOP_KILLED)
+		log_warning("task %s: cannot be paused, because process %d is outside its cgroup", attempt->id,
+		    (int)stray);
+	attempt_fence(attempt, "the lease expired because ZooKeeper did not respond in time");
+}
+
+void
+attempt_enforce_lease(struct attempt *attempt)
+{
+	const struct confinement *confinement = &attempt->confinement;
+
+	if (!attempt->exclusive || !attempt_state_has_processes(&attempt->state) || attempt->state.stop >= STOP_KILLED)
+		return;
+	if (!confinement->group_number || !cgroup_is_frozen(confinement->parent, confinement->group)) {
+		fence_for_lease(attempt, 0);
+	} else if (attempt->state.phase != ATTEMPT_PAUSED) {
+		/* The watchdog's report is in transit, or the watchdog has stopped before completing the pause. */
+		const struct strays strays = find_strays(attempt, STRAYS_POSSIBLE);
+
+		if (strays.count > 0 || !strays.complete)
+			fence_for_lease(attempt, strays.count > 0 ? strays.pids[0] : 0);
+		free(strays.pids);
+	}
+}
+
 /* ---- the watchdog ---- */
 
 static bool
@@ -711,7 +766,7 @@ handle_kill(struct attempt *attempt, const struct watchdog_message *report)
 	else if (attempt->state.phase == ATTEMPT_PAUSED)
 		attempt_fence(attempt, "paused for longer than --pause-limit");
 	else
-		attempt_fence(attempt, ATTEMPT_LEASE_ENDED);
+		fence_for_lease(attempt, report->pid);
 }
 
 void
@@ -774,6 +829,9 @@ attempt_poll(struct attempt *attempt)
 		check_blocked_start(attempt);
 	const enum attempt_action action = attempt_state_poll(&attempt->state);
 	switch (action) {
+	case ACTION_RESTORE_MARKS:
+		free(find_strays(attempt, STRAYS_CERTAIN).pids);
+		break;
 	case ACTION_CHECK_DISK:
 		notify_host(attempt, NEWS_SLOW_DISK);
 		break;

@@ -25,6 +25,7 @@
 #include "workerd/attempt_state.h"
 #include "workerd/confinement.h"
 #include "workerd/message.h"
+#include "workerd/strays.h"
 #include "workerd/watchdog.h"
 
 struct attempt;
@@ -152,6 +153,8 @@ struct attempt {
  */
 struct attempt *attempt_new(const struct attempt_host *host, const struct message *message);
 void attempt_free(struct attempt *attempt);
+/* Returns the identification of the processes of an attempt that is RUNNING, PAUSED or CLEARING. */
+struct process_family attempt_family(const struct attempt *attempt);
 /*
  * Sends SIGTERM to all processes of the attempt, and SIGKILL grace_ms later (< 0 = the task's own grace period, 0 =
  * immediately). state and reason become the outcome. A paused attempt is killed immediately. An attempt that has
@@ -181,7 +184,8 @@ void attempt_send_signal(struct attempt *attempt, int number);
  * END_LEASE_EXPIRED, unless it has already exited or is being stopped.
  */
 void attempt_fence(struct attempt *attempt, const char *why);
-#define ATTEMPT_LEASE_ENDED "the lease expired because ZooKeeper did not respond in time"
+/* Call this when the lease has expired. Fences an exclusive attempt unless all its processes are frozen or killed. */
+void attempt_enforce_lease(struct attempt *attempt);
 /*
  * Asks the watchdog to resume an attempt that it froze because the lease was expiring. lease is the one that was held
  * when the attempt's claim was confirmed; the watchdog refuses if it is about to end (deadlines_thaw()).

@@ -261,6 +261,7 @@ spawn_watched(struct attempt *attempt, const struct spawn *request)
 		.n = attempt->claim.n,
 		.exclusive = attempt->exclusive,
 		.group = attempt->confinement.group_number,
+		.only_uid = attempt->main.only_uid,
 		.lease = attempt->host->lease,
 		.at_ms = clock_boot_ms() + 1, /* rounded up */
 		.time_limit_ms = attempt->spec.time_limit_ms,

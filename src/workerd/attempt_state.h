@@ -72,6 +72,7 @@ enum attempt_action {
 	ACTION_ABORT_PACKING,     /* kill the transfer, and finish without the returned files */
 	ACTION_TERMINATE_GROUP,   /* signal the process group if the thread that sends SIGTERM has not done so */
 	ACTION_REPORT_UNKILLABLE, /* a process has survived SIGKILL for a minute */
+	ACTION_RESTORE_MARKS,     /* mark stray processes (strays.h), so that they are found even if the runner dies */
 	ACTION_CHECK_DISK,        /* a file operation is slow, so check the state directory */
 	ACTION_ABANDON_OUTPUT,    /* end the attempt without the rest of its output */
 };

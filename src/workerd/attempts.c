@@ -118,14 +118,8 @@ attempts_kill(struct attempts *attempts, enum end_reason reason)
 void
 attempts_fence(struct attempts *attempts)
 {
-	for (struct attempt *attempt = attempts->all; attempt; attempt = attempt->hh.next) {
-		const struct confinement *confinement = &attempt->confinement;
-
-		if (!attempt->exclusive || !attempt_state_has_processes(&attempt->state) || is_killed(attempt) ||
-		    (confinement->group_number && cgroup_is_frozen(confinement->parent, confinement->group)))
-			continue;
-		attempt_fence(attempt, ATTEMPT_LEASE_ENDED);
-	}
+	for (struct attempt *attempt = attempts->all; attempt; attempt = attempt->hh.next)
+		attempt_enforce_lease(attempt);
 }
 
 static void
@@ -167,15 +161,12 @@ owner_of(const struct attempts *attempts, uint64_t mark)
 	return attempt;
 }
 
-/*
- * Returns whether a process can descend from the attempt, given its user and an upper bound on its start time (born, in
- * clock_boot_seconds()).
- */
 static bool
-may_own(const struct attempt *attempt, uid_t uid, double born)
+may_own(const struct attempt *attempt, const struct process_facts *orphan)
 {
-	return attempt_state_has_processes(&attempt->state) && attempt->main.started <= born &&
-	    (attempt->main.only_uid == (uid_t)-1 || attempt->main.only_uid == uid);
+	const struct process_family family = attempt_family(attempt);
+
+	return strays_may_own(&family, orphan);
 }
 
 /* Returns whether a child has exited and is about to be reaped. */
@@ -201,7 +192,7 @@ kill_orphan(pid_t pid, const struct attempt *owner)
 /*
  * Handles an orphaned process whose mark (see process_mark()) matches no attempt: it has changed its mark, or the
  * health command started it. The process is counted in the orphans of every attempt that it may descend from, and is
- * killed when none of these attempts may run any longer.
+ * killed when none of these attempts may run any longer, or when one of them is fenced.
  *
  * While the process is spared for a running attempt, it counts only for attempts that fail with orphans, until their
  * grace is over. Otherwise a rolling run would continue, and its daemons would be killed later.
@@ -210,22 +201,23 @@ static void
 check_unknown_orphan(struct attempts *attempts, const struct process_facts *orphan)
 {
 	const bool ours = process_mark_matches(orphan->mark, attempts->host.inc);
-	const uid_t uid = process_user(orphan->pid);
 	struct attempt *attempt;
-	bool in_grace = false, spared = false;
+	bool in_grace = false, spared = false, fenced = false;
 
 	/* As pid 1 of a container, the runner also inherits processes that belong to no task. */
 	if (!ours && getpid() == 1)
 		return;
-	for (attempt = attempts->running; attempt && !ours && !spared; attempt = attempt->hh_pid.next)
-		spared = may_own(attempt, uid, orphan->born);
+	DL_FOREACH (attempts->clearing, attempt)
+		fenced |= attempt->state.stop == STOP_FENCED && may_own(attempt, orphan);
+	for (attempt = attempts->running; attempt && !ours && !fenced && !spared; attempt = attempt->hh_pid.next)
+		spared = may_own(attempt, orphan);
 	DL_FOREACH (attempts->clearing, attempt) {
-		if (!may_own(attempt, uid, orphan->born) || (spared && (!attempt->spec.when.on || is_killed(attempt))))
+		if (!may_own(attempt, orphan) || (spared && (!attempt->spec.when.on || is_killed(attempt))))
 			continue;
 		attempt->orphans++;
 		in_grace |= !is_killed(attempt);
 	}
-	if (ours || (!in_grace && !spared))
+	if (ours || fenced || (!in_grace && !spared))
 		kill_orphan(orphan->pid, NULL);
 }
 
@@ -257,7 +249,7 @@ is_loose_orphan(const struct attempts *attempts, pid_t pid)
 	if (attempt || pid == watchdog_client_pid(attempts->host.watchdog) ||
 	    attempts->is_helper(attempts->context, pid) || transfer_has_child(pid) || is_zombie(pid))
 		return false;
-	return !attempts->host.cgroup || !cgroup_contains(attempts->host.cgroup, pid);
+	return !attempts->host.cgroup || !strays_group_of(attempts->host.inc, pid);
 }
 
 /* Sets the number of orphans of each CLEARING attempt. Returns false if a process could not be inspected yet. */
@@ -360,7 +352,6 @@ attempts_begin(struct attempts *attempts)
 	    &(struct watchdog_client_conf){
 		.inc = attempts->host.inc,
 		.coordinator_fd = attempts->coordinator_fd,
-		.keeper_fd = attempts->keeper_fd,
 		.context = attempts,
 		.on_report = on_report,
 		.on_lost = on_watchdog_lost,

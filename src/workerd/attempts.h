@@ -13,7 +13,7 @@
 
 struct attempts {
 	struct attempt_host host;
-	int coordinator_fd, keeper_fd; /* sockets that are passed to the watchdog; see watchdog_client.h */
+	int coordinator_fd; /* a socket that is passed to the watchdog; see watchdog_client.h */
 	void *context;
 	void (*on_event)(void *context, struct attempt *attempt, enum attempt_event event);
 	bool (*is_helper)(void *context, pid_t pid); /* returns whether the child is a helper process, not a task */

@@ -25,7 +25,6 @@
 
 #define RUNNER_ENDS_MS 1000   /* how long to wait for the runner to exit after its socket has closed */
 #define RETRY_S 1             /* retry interval while processes survive SIGKILL */
-#define MARKS_MAX 1024        /* maximum number of marks that one scan of /proc searches for */
 #define UNGUARDED_POLL_MS 100 /* interval between checks of the runner while there is no watchdog */
 #define INCARNATIONS_MAX 64
 #define INCARNATIONS_SIZE 4096
@@ -144,47 +143,6 @@ keeper_start(struct event_base *base, int state_fd, const char *inc, int calls, 
 
 /* ---- keeper process ---- */
 
-struct mark_sweep {
-	uint64_t marks[MARKS_MAX];
-	int count;
-	bool found;
-};
-
-static void
-kill_if_listed(void *context, pid_t pid, uint64_t mark)
-{
-	struct mark_sweep *sweep = context;
-
-	for (int i = 0; i < sweep->count; i++) {
-		if (sweep->marks[i] == mark && process_signal(pid, mark, SIGKILL) == 0)
-			sweep->found = true;
-	}
-}
-
-/* Kills the processes with the marks that have been received. Returns true if the runner is to be killed. */
-static bool
-handle_requests(int calls, const char *inc)
-{
-	struct mark_sweep sweep = { .count = 0 };
-	const int64_t until_ms = clock_boot_ms() + KILL_WAIT_MS;
-	uint64_t mark;
-
-	while (sweep.count < MARKS_MAX && recv(calls, &mark, sizeof mark, MSG_DONTWAIT) == sizeof mark) {
-		if (mark == 0)
-			return true;
-		sweep.marks[sweep.count++] = mark;
-	}
-	/* Scan again until nothing is found, because a process may have forked during the scan. */
-	for (sweep.found = sweep.count > 0; sweep.found && clock_boot_ms() < until_ms;) {
-		sweep.found = false;
-		if (!process_each(inc, kill_if_listed, &sweep))
-			sweep.found = true;
-		if (sweep.found)
-			usleep(5000);
-	}
-	return false;
-}
-
 /*
  * Returns whether the process is stopped by a signal. A stop by a tracer does not count: strace(1) causes many, and a
  * leak checker causes one after the watchdog has exited.
@@ -203,16 +161,16 @@ is_stopped(pid_t pid)
  * its task cannot start elsewhere until it has died.
  */
 static bool
-guard_runner(int fd, int calls, int watchdog, const char *own_inc)
+guard_runner(int fd, int calls, int watchdog)
 {
 	struct pollfd fds[] = { { .fd = fd, .events = POLLIN }, { .fd = calls, .events = POLLIN }, { .fd = watchdog } };
-	char left[INCARNATIONS_MAX][INC_MAX + 1];
+	char left[INCARNATIONS_MAX][INC_MAX + 1], request;
 	int count = 0, turn = 0;
 
 	for (;;) {
 		fds[0].revents = fds[1].revents = fds[2].revents = 0;
 		poll(fds, 3, count ? RETRY_S * 1000 : -1);
-		if ((fds[1].revents & POLLIN) && handle_requests(calls, own_inc))
+		if ((fds[1].revents & POLLIN) && recv(calls, &request, sizeof request, MSG_DONTWAIT) > 0)
 			return true;
 		/* The watchdog is dead. The runner kills its tasks and replaces it, unless the runner is stopped. */
 		if (fds[2].revents) {
@@ -245,7 +203,7 @@ keeper_run(int fd, int calls, int watchdog)
 	signal(SIGHUP, SIG_IGN);
 	if (recv(fd, inc, INC_MAX, MSG_WAITALL) != INC_MAX)
 		return EXIT_OK;
-	if (guard_runner(fd, calls, watchdog, inc)) {
+	if (guard_runner(fd, calls, watchdog)) {
 		/* A runner that waits in the kernel may take long to exit, but it starts nothing after SIGKILL. */
 		if (getppid() == runner)
 			kill(runner, SIGKILL);
@@ -268,7 +226,5 @@ keeper_run(int fd, int calls, int watchdog)
 void
 keeper_kill_runner(int calls)
 {
-	const uint64_t none = 0;
-
-	send(calls, &none, sizeof none, MSG_DONTWAIT | MSG_NOSIGNAL);
+	send(calls, "", 1, MSG_DONTWAIT | MSG_NOSIGNAL);
 }

@@ -5,7 +5,7 @@
  *
  * The keeper is a helper process that cleans up after earlier incarnations, and after the current one when its runner
  * dies. It keeps the runner's privileges, which the coordinator and the HTTP process give up. It also kills a hung
- * runner at the request of the coordinator, and scans /proc for the watchdog.
+ * runner at the request of the coordinator.
  */
 #pragma once
 
@@ -40,9 +40,8 @@ void keeper_write_incarnations(bool gone);
  * The main function of the keeper; returns the exit code.
  *
  * On the stream socket fd, the runner sends its own incarnation and then the earlier ones whose processes survived,
- * INC_MAX characters each. On the packet socket calls, each message is a uint64_t with one of two meanings: a mark
- * (process_mark()) whose processes are to be killed, or 0 from keeper_kill_runner(). watchdog is a pipe that is hung
- * up while no watchdog runs.
+ * INC_MAX characters each. The packet socket calls receives the request of keeper_kill_runner(). watchdog is a pipe
+ * that is hung up while no watchdog runs.
  */
 int keeper_run(int fd, int calls, int watchdog);
 

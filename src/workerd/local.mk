@@ -20,6 +20,7 @@ librunner_a_SOURCES = \
 	%D%/runner.c %D%/runner.h \
 	%D%/scratch.c %D%/scratch.h \
 	%D%/secrets.c %D%/secrets.h \
+	%D%/strays.c %D%/strays.h \
 	%D%/task_io.c %D%/task_io.h \
 	%D%/terminate.c %D%/terminate.h \
 	%D%/transfer.c %D%/transfer.h \

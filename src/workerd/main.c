@@ -38,7 +38,7 @@ start_worker(int argc, char **argv)
 	}
 	if (strcmp(role, HELPER_WATCHDOG) == 0 && argc == 3) {
 		self_set_name("zkq-watchdog");
-		return watchdog_run(argv[2], HELPER_SOCKET, HELPER_LISTENER, HELPER_EXTRA);
+		return watchdog_run(argv[2], HELPER_SOCKET, HELPER_LISTENER);
 	}
 	if (strcmp(role, HELPER_USERS) == 0)
 		return users_print(argc - 2, argv + 2);

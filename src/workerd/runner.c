@@ -611,7 +611,6 @@ runner_new(struct event_base *base, const struct runner_conf *conf)
 		    .work_dir = conf->work_dir,
 		    .users = conf->users },
 		.coordinator_fd = conf->coordinator_fd,
-		.keeper_fd = conf->keeper_fd,
 		.context = runner,
 		.on_event = on_attempt_event,
 		.is_helper = is_helper,

@@ -351,7 +351,6 @@ open_runner(const char *log_token, const char *scratch_path, const char *logind_
 	    socketpair(AF_UNIX, SOCK_SEQPACKET | SOCK_CLOEXEC, 0, watchdog_socket) != 0)
 		return false;
 	conf.coordinator_fd = watchdog_socket[0];
-	conf.keeper_fd = keeper_socket[1];
 	if (!(loop = loop_new()))
 		return false;
 	conf.users = users = users_new(loop, on_users, NULL);

@@ -9,11 +9,9 @@
 #include <semaphore.h>
 #include <signal.h>
 #include <stdatomic.h>
-#include <stdio.h>
 #include <stdlib.h>
 #include <unistd.h>
 
-#include "codec/path.h"
 #include "core/util/alloc.h"
 #include "io/cgroup.h"
 #include "io/process.h"
@@ -25,11 +23,9 @@
 
 struct termination {
 	struct termination_conf conf;
-	char inc[INC_MAX + 1];
 	atomic_bool group_done; /* the signal to the process group has been sent or cancelled */
 	sem_t ended;
 	/* Owned by the thread. */
-	void (*visit)(void *context, pid_t pid);
 	uint64_t numbers[PIPES_MAX];
 	int fds[PIPES_MAX], count;
 };
@@ -73,27 +69,30 @@ terminate_process(void *context, pid_t pid)
 {
 	const struct termination *termination = context;
 
-	if (getpgid(pid) != termination->conf.group)
+	if (getpgid(pid) != termination->conf.family.main)
 		send_sigterm(pid);
 }
 
-static void
-on_marked_process(void *context, pid_t pid, uint64_t mark)
+static struct strays
+find_strays(const struct termination *termination)
 {
-	struct termination *termination = context;
+	struct process_family family = termination->conf.family;
 
-	if (mark == termination->conf.mark)
-		termination->visit(termination, pid);
+	/* If this thread has been blocked, the pid may have been reused. */
+	if (termination->group_done)
+		family.main = 0;
+	return strays_find(&family, STRAYS_CERTAIN);
 }
 
+/* Visits the members of the cgroup and the strays, and frees their list. */
 static void
-visit_processes(struct termination *termination, void (*visit)(void *context, pid_t pid))
+visit_processes(struct termination *termination, struct strays strays, void (*visit)(void *context, pid_t pid))
 {
-	termination->visit = visit;
 	if (termination->conf.members >= 0)
 		cgroup_each(termination->conf.members, visit, termination);
-	else
-		process_each(termination->inc, on_marked_process, termination);
+	for (int i = 0; i < strays.count; i++)
+		visit(termination, strays.pids[i]);
+	free(strays.pids);
 }
 
 static void
@@ -111,16 +110,18 @@ static void *
 run_thread(void *context)
 {
 	struct termination *termination = context;
-	const pid_t group = termination->conf.group;
+	const pid_t group = termination->conf.family.main;
 
-	visit_processes(termination, hold_pipes);
+	visit_processes(termination, find_strays(termination), hold_pipes);
+	/* Search before the first signal, because the death of its parent can leave a process unidentified. */
+	const struct strays strays = find_strays(termination);
 	/*
 	 * Signal the group with one call, so that a process that is forking cannot escape. A new child may not have
 	 * created its group yet.
 	 */
 	if (group && termination_cancel_group(termination) && send_sigterm(-group) != 0)
 		send_sigterm(group);
-	visit_processes(termination, terminate_process);
+	visit_processes(termination, strays, terminate_process);
 	while (sem_wait(&termination->ended) != 0)
 		;
 	free_termination(termination);
@@ -133,7 +134,6 @@ termination_start(const struct termination_conf *conf)
 	struct termination *termination = xcalloc(1, sizeof *termination);
 
 	termination->conf = *conf;
-	snprintf(termination->inc, sizeof termination->inc, "%s", conf->inc);
 	sem_init(&termination->ended, 0, 0);
 	if (thread_start(run_thread, termination, THREAD_STACK))
 		return termination;

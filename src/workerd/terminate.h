@@ -4,7 +4,7 @@
  *
  * When a process that reads from a pipe exits, the writers would die of SIGPIPE instead of saving their work. So the
  * pipes between the processes are opened first, and kept open until the attempt has ended. Opening and closing a pipe
- * and scanning /proc can block, so a thread does this. The functions run in the runner's loop.
+ * can block, so a thread does this. The functions run in the runner's loop.
  */
 #pragma once
 
@@ -13,13 +13,12 @@
 #include <sys/types.h>
 
 #include "io/capture.h"
+#include "workerd/strays.h"
 
 struct termination;
 
 struct termination_conf {
-	const char *inc; /* the runner's incarnation; copied */
-	uint64_t mark;   /* the mark of the attempt's processes (io/process.h) */
-	pid_t group;     /* process group of the main process; 0 = the main process has been reaped */
+	struct process_family family;
 	int members; /* the cgroup's process list, from cgroup_open_members(); the thread closes it. -1 = no cgroup */
 	/*
 	 * Inode numbers (process_pipe()) of the stdout and stderr pipes. The runner reads those, so they need not be

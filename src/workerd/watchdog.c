@@ -6,6 +6,7 @@
 
 #include "workerd/watchdog.h"
 
+#include <assert.h>
 #include <fcntl.h>
 #include <signal.h>
 #include <stdio.h>
@@ -26,14 +27,19 @@
 #include "io/loop.h"
 #include "io/process.h"
 #include "io/self.h"
+#include "io/timer.h"
+#include "workerd/strays.h"
 
-#define FROZEN_POLL_MS 10 /* how often a freezing cgroup is checked */
-#define KILL_AGAIN_MS 20  /* how often a cgroup is killed while cgroup_kill() may have missed a process */
+#define VERIFY_MS 10   /* interval between checks that a freeze or a kill has reached all processes */
+#define QUIET_PASSES 2 /* one search can miss a process whose parent is exiting */
 
 struct entry {
 	uint64_t n;
 	char group[24]; /* name of its cgroup; "" = none */
-	pid_t pid;      /* pid and process group of the main process; 0 = not known, or no longer valid */
+	struct process_family family;
+	pid_t stray; /* a process outside the cgroup, which prevents a pause; 0 = none */
+	enum stray_scope kill_scope;
+	int quiet_passes; /* RUN_KILLED: consecutive checks that have found nothing left to kill */
 	struct deadlines deadlines;
 	UT_hash_handle hh;
 };
@@ -48,9 +54,10 @@ static struct {
 	const char *inc;
 	struct cgroup *cgroup; /* the parent of the attempts' cgroups; NULL = none */
 	struct channel *runner;
-	int keeper;
+	pid_t runner_pid;
 	struct lease lease;
 	struct entry *entries;
+	struct timer *verify;
 	struct alarm *alarm;
 	int64_t alarm_ms; /* no deadline is earlier than this */
 	bool running;     /* startup has succeeded */
@@ -58,21 +65,16 @@ static struct {
 
 /* ---- actions ---- */
 
+/* Kills the processes that need no search. The main process comes first, so that it cannot exit with success. */
 static void
 kill_processes(const struct entry *entry)
 {
-	if (entry->group[0]) {
+	const pid_t pid = entry->family.main;
+
+	if (pid > 0 && (!entry->group[0] || strays_include_main(&entry->family)) && kill(-pid, SIGKILL) != 0)
+		kill(pid, SIGKILL);
+	if (entry->group[0])
 		cgroup_kill(watchdog.cgroup, entry->group);
-		return;
-	}
-	if (entry->pid > 0 && kill(-entry->pid, SIGKILL) != 0)
-		kill(entry->pid, SIGKILL);
-	/*
-	 * Processes that have left the process group can be found only by a scan of /proc. That can block, so ask the
-	 * keeper to do it; see keeper_run().
-	 */
-	uint64_t mark = process_mark(watchdog.inc, entry->n);
-	send(watchdog.keeper, &mark, sizeof mark, MSG_DONTWAIT | MSG_NOSIGNAL);
 }
 
 /* Kills all attempts and exits, because nothing would enforce their deadlines without the watchdog. */
@@ -96,42 +98,39 @@ report(const struct entry *entry, enum watchdog_kind kind)
 	send_report(&(struct watchdog_message){
 	    .kind = kind,
 	    .n = entry->n,
+	    .pid = entry->stray,
 	    .at_ms = entry->deadlines.timeout_at_ms,
 	    .paused_ms = entry->deadlines.paused_ms,
 	});
 }
 
-static enum deadline_action
-next_action(struct entry *entry)
-{
-	bool frozen = entry->deadlines.state == RUN_FREEZING && cgroup_is_frozen(watchdog.cgroup, entry->group);
-
-	return deadlines_next(&entry->deadlines, &watchdog.lease, clock_boot_ms(), frozen);
-}
-
-/* Executes the actions that are due for one attempt, and sets the alarm earlier if its next deadline requires that. */
+/*
+ * Executes the actions that are due for one attempt, and sets the alarm earlier if its next deadline requires that.
+ * frozen means that all its processes are known to be frozen.
+ */
 static void
-enforce(struct entry *entry)
+enforce(struct entry *entry, bool frozen)
 {
 	enum deadline_action action;
 
-	while ((action = next_action(entry)) != DEADLINE_NONE) {
+	while ((action = deadlines_next(&entry->deadlines, &watchdog.lease, clock_boot_ms(), frozen)) !=
+	    DEADLINE_NONE) {
 		if (action == DEADLINE_TIMEOUT) {
 			report(entry, WATCHDOG_TIMEOUT);
 		} else if (action == DEADLINE_FREEZE) {
+			assert(entry->group[0]);
 			cgroup_freeze(watchdog.cgroup, entry->group, true);
+			timer_set(watchdog.verify, 0);
 		} else if (action == DEADLINE_PAUSED) {
 			report(entry, WATCHDOG_PAUSED);
 		} else {
+			entry->kill_scope = action == DEADLINE_KILL_LEASE ? STRAYS_POSSIBLE : STRAYS_CERTAIN;
 			kill_processes(entry);
+			timer_set(watchdog.verify, 0);
 			report(entry, action == DEADLINE_KILL ? WATCHDOG_KILLED : WATCHDOG_FENCED);
 		}
 	}
 	int64_t wake_ms = deadlines_wake(&entry->deadlines, &watchdog.lease);
-	if (entry->deadlines.state == RUN_FREEZING && wake_ms > clock_boot_ms() + FROZEN_POLL_MS)
-		wake_ms = clock_boot_ms() + FROZEN_POLL_MS;
-	if (entry->deadlines.state == RUN_KILLED && entry->group[0] && !cgroup_kill(watchdog.cgroup, entry->group))
-		wake_ms = clock_boot_ms() + KILL_AGAIN_MS;
 	if (wake_ms < watchdog.alarm_ms) {
 		watchdog.alarm_ms = wake_ms;
 		alarm_set(watchdog.alarm, wake_ms);
@@ -144,7 +143,60 @@ on_alarm(void *context)
 	(void)context;
 	watchdog.alarm_ms = INT64_MAX;
 	for (struct entry *entry = watchdog.entries; entry; entry = entry->hh.next)
-		enforce(entry);
+		enforce(entry, false);
+}
+
+/*
+ * Completes a pause once the cgroup is frozen and no process is outside it. An attempt with a stray process stays
+ * FREEZING, so it is killed when the lease ends. Returns false if the check must be repeated.
+ */
+static bool
+verify_freeze(struct entry *entry)
+{
+	if (entry->stray)
+		return true;
+	if (!cgroup_is_frozen(watchdog.cgroup, entry->group))
+		return false;
+	const struct strays strays = strays_find(&entry->family, STRAYS_POSSIBLE);
+	if (strays.count > 0)
+		entry->stray = strays.pids[0];
+	else if (strays.complete)
+		enforce(entry, true);
+	free(strays.pids);
+	return strays.complete;
+}
+
+/* Kills the processes that kill_processes() has missed. Returns false if the check must be repeated. */
+static bool
+verify_kill(struct entry *entry)
+{
+	if (entry->quiet_passes == QUIET_PASSES)
+		return true;
+	const bool killed = !entry->group[0] || cgroup_kill(watchdog.cgroup, entry->group);
+	if (strays_kill(strays_find(&entry->family, entry->kill_scope)) && killed)
+		entry->quiet_passes++;
+	else
+		entry->quiet_passes = 0;
+	return false;
+}
+
+static void
+on_verify(void *context)
+{
+	bool done = true;
+
+	(void)context;
+	for (struct entry *entry = watchdog.entries; entry; entry = entry->hh.next) {
+		if (entry->deadlines.state == RUN_FREEZING)
+			done &= verify_freeze(entry);
+		else if (entry->deadlines.state == RUN_KILLED)
+			done &= verify_kill(entry);
+		/* A search takes time, which must not delay the deadlines of the other attempts. */
+		if (clock_boot_ms() >= watchdog.alarm_ms)
+			on_alarm(NULL);
+	}
+	if (!done)
+		timer_set(watchdog.verify, VERIFY_MS);
 }
 
 static void
@@ -176,6 +228,14 @@ add_entry(const struct watchdog_message *order)
 		exit_killing_all(EXIT_SYSTEM);
 	renew_lease(&order->lease);
 	entry->n = order->n;
+	entry->family = (struct process_family){
+		.runner = watchdog.runner_pid,
+		.only_uid = order->only_uid,
+		.mark = process_mark(watchdog.inc, order->n),
+		.group = order->group,
+		.started = (double)(order->at_ms - 1) / 1000, /* at_ms is rounded up */
+	};
+	snprintf(entry->family.inc, sizeof entry->family.inc, "%s", watchdog.inc);
 	if (order->group)
 		snprintf(entry->group, sizeof entry->group, "%llu", (unsigned long long)order->group);
 	entry->deadlines = deadlines_new(order->exclusive);
@@ -231,12 +291,12 @@ on_order(void *context, const char *data, size_t len)
 		return; /* the attempt belonged to an earlier watchdog, and the runner has killed it */
 	switch (order.kind) {
 	case WATCHDOG_STARTED:
-		entry->pid = order.pid;
+		entry->family.main = order.pid;
 		if (entry->group[0] && cgroup_can_freeze(watchdog.cgroup))
 			entry->deadlines.pause_limit_ms = order.pause_limit_ms;
 		break;
 	case WATCHDOG_REAPING:
-		entry->pid = 0;
+		entry->family.main = 0;
 		break;
 	case WATCHDOG_STOP:
 		deadlines_stop(&entry->deadlines, order.at_ms);
@@ -248,6 +308,9 @@ on_order(void *context, const char *data, size_t len)
 		set_limit(entry, &order);
 		break;
 	case WATCHDOG_REMOVE:
+		/* A runner that has not read the report of the kill yet has spared unidentified orphans. */
+		if (entry->deadlines.state == RUN_KILLED)
+			verify_kill(entry);
 		if (order.group)
 			send_report(&(struct watchdog_message){ .kind = WATCHDOG_RELEASED,
 			    .group = order.group,
@@ -258,7 +321,7 @@ on_order(void *context, const char *data, size_t len)
 	default:
 		break;
 	}
-	enforce(entry);
+	enforce(entry, false);
 }
 
 static void
@@ -303,14 +366,14 @@ on_out_of_memory(void)
 }
 
 int
-watchdog_run(const char *inc, int runner, int coordinator, int keeper)
+watchdog_run(const char *inc, int runner, int coordinator)
 {
 	static const struct channel_callbacks callbacks = { .frame = on_order, .closed = on_runner_closed };
 	const bool has_coordinator = fcntl(coordinator, F_GETFD) >= 0;
 	char group[32];
 
 	watchdog.inc = inc;
-	watchdog.keeper = fcntl(keeper, F_GETFD) >= 0 ? keeper : -1;
+	watchdog.runner_pid = getppid();
 	self_set_undumpable();
 	/* Ctrl-Z in the worker's terminal must not stop the watchdog. */
 	setsid();
@@ -324,7 +387,8 @@ watchdog_run(const char *inc, int runner, int coordinator, int keeper)
 	snprintf(group, sizeof group, "zkq-%s", inc);
 	watchdog.cgroup = cgroup_open(group);
 	struct event_base *base = loop_new();
-	watchdog.running = base && (watchdog.alarm = alarm_new(base, on_alarm, NULL)) &&
+	watchdog.running = base && (watchdog.verify = timer_new(base, on_verify, NULL)) &&
+	    (watchdog.alarm = alarm_new(base, on_alarm, NULL)) &&
 	    (watchdog.runner = channel_new(base, runner, &callbacks, NULL)) &&
 	    (!has_coordinator || loop_readable(base, coordinator, on_lease, NULL) == 0);
 	if (watchdog.running)

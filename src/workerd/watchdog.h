@@ -3,10 +3,10 @@
  * watchdog.h: the process that enforces the lease, time limits, kill graces and pause limits of all attempts, by the
  * rules of core/model/deadlines.h. Only this process freezes and thaws attempts.
  *
- * The watchdog must never wait for a task or a disk. It uses only its sockets, cgroup files and signals. It reports
- * what it did to the runner, which writes the log, and it leaves scans of /proc to the keeper.
+ * The watchdog must never wait for a task or a disk. It uses only its sockets, cgroup files, signals and the bounded
+ * search of strays.h. It reports what it did to the runner, which writes the log.
  *
- *     coordinator ──lease, ping──▶ watchdog ──marks of attempts without a cgroup──▶ keeper
+ *     coordinator ──lease, ping──▶ watchdog
  *                                   ▲    │
  *                            orders │    ▼ reports
  *                                   runner
@@ -26,7 +26,7 @@
 
 enum watchdog_kind {
 	/* Orders from the runner about attempt n. Each comment lists the members that are used. */
-	WATCHDOG_ADD,     /* the attempt starts at at_ms: exclusive, group, lease, time_limit_ms, grace_ms */
+	WATCHDOG_ADD,     /* it starts at at_ms: exclusive, group, only_uid, lease, time_limit_ms, grace_ms */
 	WATCHDOG_STARTED, /* the main process exists: pid, pause_limit_ms */
 	WATCHDOG_REAPING, /* the main process has ended and is about to be reaped, so its pid must not be signaled */
 	WATCHDOG_STOP,    /* kill the attempt at at_ms, or at once if it is paused */
@@ -42,7 +42,7 @@ enum watchdog_kind {
 	WATCHDOG_LIMIT_SET,     /* time_limit_ms is in effect; at_ms as for WATCHDOG_RESUMED */
 	WATCHDOG_LIMIT_REFUSED, /* the limit was not changed, because the attempt is already being stopped */
 	WATCHDOG_KILLED,        /* killed after its grace period, or stopped while paused: paused_ms */
-	WATCHDOG_FENCED,        /* the attempt was killed because the lease expired: paused_ms */
+	WATCHDOG_FENCED,        /* the attempt was killed because the lease expired: paused_ms; pid, see below */
 	/*
 	 * The watchdog will not touch the cgroup group again. reusable is set if it never froze or killed that cgroup,
 	 * so that another task can use it.
@@ -54,10 +54,11 @@ enum watchdog_kind {
 /* A message between the runner and the watchdog; it has no padding. Times are on the boot-time clock. */
 struct watchdog_message {
 	enum watchdog_kind kind;
-	pid_t pid;
+	pid_t pid;      /* the main process; for WATCHDOG_FENCED, a stray process that prevented a pause, or 0 */
 	uint64_t n;     /* claim number of the attempt */
 	uint64_t group; /* number of its cgroup; 0 = none */
-	int exclusive, reusable;
+	uid_t only_uid; /* see struct process_family */
+	int16_t exclusive, reusable;
 	struct lease lease;
 	int64_t at_ms;
 	int64_t time_limit_ms, grace_ms, pause_limit_ms;
@@ -66,9 +67,9 @@ struct watchdog_message {
 
 /*
  * Runs the watchdog of the incarnation inc until the runner hangs up, and returns the exit code. runner: a stream
- * socket. coordinator and keeper: packet sockets; they may be closed descriptors, as in tests.
+ * socket. coordinator: a packet socket; it may be a closed descriptor, as in tests.
  */
-int watchdog_run(const char *inc, int runner, int coordinator, int keeper);
+int watchdog_run(const char *inc, int runner, int coordinator);
 
 /* For the coordinator: sends a renewed lease, which the watchdog acknowledges with one byte if ping is set. */
 void watchdog_send_lease(int fd, const struct lease *lease, bool ping);

@@ -93,7 +93,6 @@ watchdog_client_new(struct event_base *base, const struct watchdog_client_conf *
 		.argument = HELPER_WATCHDOG,
 		.name = "watchdog",
 		.listener = conf->coordinator_fd,
-		.extra = conf->keeper_fd,
 		.without_secrets = true,
 		.context = client,
 		.arguments = build_arguments,

@@ -14,8 +14,8 @@ struct event_base;
 struct watchdog_client;
 
 struct watchdog_client_conf {
-	const char *inc;               /* the runner's incarnation; borrowed */
-	int coordinator_fd, keeper_fd; /* passed on to each watchdog process; 0 = none */
+	const char *inc;    /* the runner's incarnation; borrowed */
+	int coordinator_fd; /* passed on to each watchdog process; 0 = none */
 	void *context;
 	void (*on_report)(void *context, const struct watchdog_message *report);
 	/*

@@ -389,7 +389,9 @@ start_before(const struct message *message, int64_t deadline_ms)
 	stop.kill.n = message->start.claim.n;
 	stop.kill.state = STATE_CANCELLED;
 	send_message(&stop);
-	expect(MSG_ENDED);
+	while ((kind = next_message().kind) == MSG_PAUSED)
+		continue;
+	ck_assert_int_eq(kind, MSG_ENDED);
 	return 0;
 }
 
@@ -1599,6 +1601,94 @@ START_TEST(killed_while_paused)
 }
 END_TEST
 
+/* ---- processes outside their cgroup ---- */
+
+/* Shell code that leaves the cgroup, as pam_systemd does, and loses both marks, as "su -l" does. */
+#define LEAVE_CGROUP \
+	"echo 0 >$(findmnt -nf -t cgroup2 -o TARGET)$(sed -n 's/^0:://p' /proc/$PPID/cgroup)/cgroup.procs; "
+#define LOSE_MARKS "setsid env -i prlimit --locks=unlimited "
+#define STUBBORN "sh -c 'trap \"echo $$ >term\" TERM; echo $$ >ready; while :; do sleep 0.05; done'"
+
+static const char *const stray_scripts[] = {
+	LEAVE_CGROUP "exec " STUBBORN, "(" LEAVE_CGROUP LOSE_MARKS STUBBORN "); exit 0",
+	"(" LEAVE_CGROUP "setsid -f " STUBBORN "); sleep 1000",
+	"( (" LEAVE_CGROUP "exec " LOSE_MARKS STUBBORN ") & wait) & sleep 1000",
+	"(" LEAVE_CGROUP LOSE_MARKS STUBBORN " &); sleep 1000", /* unidentified */
+};
+#define STRAY_SCRIPTS ((int)(sizeof stray_scripts / sizeof *stray_scripts))
+
+/* Starts a task that an unidentified orphan could also belong to. Returns the pid of its own stray process. */
+static pid_t
+start_bystander(void)
+{
+	const struct message message = task(stray_scripts[2]);
+
+	return start_before(&message, clock_boot_ms() + DEADLINE_MS);
+}
+
+START_TEST(cancel_reaches_strays)
+{
+	const pid_t bystander = start_bystander();
+	struct message message = task(stray_scripts[_i]);
+
+	message.start.spec.kill_grace_ms = 10 * DEADLINE_MS;
+	const pid_t stray = start_before(&message, clock_boot_ms() + DEADLINE_MS);
+	cancel(&message);
+	ck_assert_int_eq(pid_in("term"), stray);
+	send_message(&(struct message){
+	    .kind = MSG_KILL, .kill = { .n = message.start.claim.n, .state = STATE_CANCELLED } });
+	ck_assert_int_eq(expect(MSG_ENDED).ended.outcome.state, STATE_CANCELLED);
+	ck_assert(!runs(stray) && runs(bystander));
+}
+END_TEST
+
+/* A task with a stray process is killed instead of paused, even while the runner is stopped. */
+START_TEST(lease_reaches_strays)
+{
+	const pid_t bystander = start_bystander();
+	struct message message = task(stray_scripts[_i]);
+	pid_t stray = 0;
+
+	message.start.exclusive = true;
+	message.start.spec.pause_limit_ms = PAUSE_LIMIT_MS;
+	for (int64_t lease_ms = 4 * FIRST_TIMER_MS; !stray; lease_ms = longer_timer(lease_ms)) {
+		const int64_t freeze_at_ms = renew_lease(lease_ms) - lease_ms / 2;
+
+		message.start.claim.n = next_n++;
+		stray = start_before(&message, freeze_at_ms);
+	}
+	stop_process(runner_pid);
+	wait_gone(stray);
+	kill(runner_pid, SIGCONT);
+	ck_assert_int_eq(expect(MSG_ENDED).ended.outcome.reason_code, END_LEASE_EXPIRED);
+	ck_assert(runs(bystander));
+}
+END_TEST
+
+START_TEST(stray_of_another_task_prevents_no_pause)
+{
+	struct message message = task(TICKS);
+
+	start_bystander();
+	start_and_pause(&message, PAUSE_LIMIT_MS);
+}
+END_TEST
+
+/* The keeper can find only marked processes. */
+START_TEST(lost_mark_is_restored)
+{
+	const struct message message = task(stray_scripts[1]);
+	const int64_t deadline_ms = clock_boot_ms() + DEADLINE_MS;
+	struct process_facts stray = { .pid = start_before(&message, deadline_ms) };
+
+	while (stray.mark != process_mark(own_inc, message.start.claim.n)) {
+		ck_assert_msg(clock_boot_ms() < deadline_ms, "the process has no mark");
+		poll(NULL, 0, 10);
+		process_inspect(&stray, 1);
+	}
+}
+END_TEST
+
 /* A restarted coordinator recovers the incarnation, the registration and the attempts from the runner. */
 START_TEST(reattach)
 {
@@ -1776,7 +1866,7 @@ main(int argc, char **argv)
 	if (argc > 1 && strcmp(argv[1], HELPER_USERS) == 0)
 		return users_print(argc - 2, argv + 2);
 	if (argc == 3 && strcmp(argv[1], HELPER_WATCHDOG) == 0)
-		return watchdog_run(argv[2], HELPER_SOCKET, HELPER_LISTENER, HELPER_EXTRA);
+		return watchdog_run(argv[2], HELPER_SOCKET, HELPER_LISTENER);
 	if (argc > 1 && strcmp(argv[1], BLOCK_PIPE) == 0)
 		return block_pipe(argc > 2);
 	Suite *suite = suite_create("runner");
@@ -1835,11 +1925,20 @@ main(int argc, char **argv)
 		tcase_add_test(both, watchdog_hangs);
 	}
 	if (can_make_cgroup()) {
+		for (int i = 0; i < 2; i++) {
+			TCase *strays = i ? add_case(suite, "strays without cgroup", setup_without_cgroup)
+					  : add_case(suite, "strays", setup);
+
+			tcase_add_loop_test(strays, cancel_reaches_strays, 0, STRAY_SCRIPTS - 1);
+			tcase_add_loop_test(strays, lease_reaches_strays, 0, STRAY_SCRIPTS);
+			tcase_add_test(strays, lost_mark_is_restored);
+		}
+		tcase_add_test(pausing, stray_of_another_task_prevents_no_pause);
 		tcase_add_test(pausing, cgroup_reuse);
 		tcase_add_test(pausing, pause_and_thaw);
 		tcase_add_loop_test(pausing, killed_while_paused, 0, 2);
 	} else {
-		print_skipped("cgroup_reuse, pause_and_thaw, killed_while_paused", "needs a writable cgroup v2");
+		print_skipped("the cases pausing and strays", "needs a writable cgroup v2");
 	}
 	if (can_switch_user())
 		tcase_add_test(others, malicious_coordinator);

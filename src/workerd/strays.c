@@ -1,0 +1,172 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * strays.c: searches the descendants of the runner for processes outside their cgroup; see strays.h.
+ */
+#include "config.h"
+
+#include "workerd/strays.h"
+
+#include <assert.h>
+#include <signal.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <sys/param.h>
+
+#include "core/util/alloc.h"
+#include "core/util/array.h"
+#include "io/cgroup.h"
+
+#define PROCESSES_MAX 8192 /* bounds the time that a fork bomb can cost; twice the limit of a task's cgroup */
+
+struct search {
+	const struct process_family *family;
+	struct strays found;
+	pid_t *queue; /* the processes that have been visited, followed by those to visit */
+	int visited, queued;
+};
+
+uint64_t
+strays_group_of(const char *inc, pid_t pid)
+{
+	char parent[32];
+
+	snprintf(parent, sizeof parent, "zkq-%s", inc);
+	return cgroup_number_of(parent, pid);
+}
+
+static bool
+is_stray(const struct process_family *family, pid_t pid)
+{
+	return strays_group_of(family->inc, pid) == 0 && process_live_parent(pid) > 0;
+}
+
+static bool
+has_main(const struct process_family *family)
+{
+	if (family->main <= 0 || process_live_parent(family->main) != family->runner)
+		return false;
+	const uint64_t group = strays_group_of(family->inc, family->main);
+	return group == 0 || group == family->group;
+}
+
+bool
+strays_include_main(const struct process_family *family)
+{
+	return has_main(family) && is_stray(family, family->main);
+}
+
+bool
+strays_may_own(const struct process_family *family, const struct process_facts *orphan)
+{
+	return family->started <= orphan->born &&
+	    (family->only_uid == (uid_t)-1 || family->only_uid == process_user(orphan->pid));
+}
+
+static void
+visit_process(struct search *search, pid_t pid, enum stray_scope certainty)
+{
+	struct strays *found = &search->found;
+	const int room = PROCESSES_MAX - search->queued;
+	const int children = process_children_of(pid, search->queue + search->queued, room);
+
+	search->queued += MIN(children, room);
+	found->complete &= children <= room;
+	if (!is_stray(search->family, pid))
+		return;
+	*(pid_t *)array_add(&found->pids, &found->count, &found->room, sizeof pid) = pid;
+	if (certainty == STRAYS_CERTAIN)
+		process_restore_mark(pid, search->family->mark);
+}
+
+static void
+search_tree(struct search *search, pid_t root, enum stray_scope certainty)
+{
+	/* The root may have been visited before its parent exited, and must not get a signal twice. */
+	for (int i = 0; i < search->visited; i++) {
+		if (search->queue[i] == root)
+			return;
+	}
+	if (search->queued < PROCESSES_MAX)
+		search->queue[search->queued++] = root;
+	else
+		search->found.complete = false;
+	while (search->visited < search->queued)
+		visit_process(search, search->queue[search->visited++], certainty);
+}
+
+static void
+search_orphan(struct search *search, const struct process_facts *orphan, enum stray_scope scope)
+{
+	const struct process_family *family = search->family;
+	/* As pid 1 of a container, the runner also adopts processes that belong to no task. */
+	const bool unidentified = !process_mark_matches(orphan->mark, family->inc) && family->runner != 1;
+
+	if (orphan->state == FACTS_PENDING)
+		search->found.complete = false;
+	else if (orphan->mark == family->mark)
+		search_tree(search, orphan->pid, STRAYS_CERTAIN);
+	else if (scope == STRAYS_POSSIBLE && unidentified && strays_may_own(family, orphan))
+		search_tree(search, orphan->pid, STRAYS_POSSIBLE);
+}
+
+static void
+search_orphans(struct search *search, const pid_t *pids, int count, enum stray_scope scope)
+{
+	struct process_facts *outside = xcalloc((size_t)count + 1, sizeof *outside);
+	int outside_count = 0;
+
+	for (int i = 0; i < count; i++) {
+		const uint64_t group = strays_group_of(search->family->inc, pids[i]);
+
+		if (group == 0)
+			outside[outside_count++].pid = pids[i];
+		else if (group == search->family->group)
+			search_tree(search, pids[i], STRAYS_CERTAIN);
+	}
+	process_inspect(outside, outside_count);
+	for (int i = 0; i < outside_count; i++)
+		search_orphan(search, &outside[i], scope);
+	free(outside);
+}
+
+static void
+on_marked_process(void *context, pid_t pid, uint64_t mark)
+{
+	struct search *search = context;
+
+	if (mark == search->family->mark)
+		search_tree(search, pid, STRAYS_CERTAIN);
+}
+
+struct strays
+strays_find(const struct process_family *family, enum stray_scope scope)
+{
+	struct search search = { .family = family, .found.complete = true };
+	pid_t *orphans = xmalloc(PROCESSES_MAX * sizeof *orphans);
+
+	assert(family->runner > 0 && process_mark_matches(family->mark, family->inc));
+	search.queue = xmalloc(PROCESSES_MAX * sizeof *search.queue);
+	/* List the orphans last, so that a process whose parent exits during the search is not missed. */
+	if (has_main(family))
+		search_tree(&search, family->main, STRAYS_CERTAIN);
+	/* Orphans go to the runner's main thread, whereas other threads start its helpers and tasks (io/vfork.h). */
+	const int count = process_thread_children(family->runner, orphans, PROCESSES_MAX);
+	if (count >= 0 && count <= PROCESSES_MAX)
+		search_orphans(&search, orphans, count, scope);
+	else if (!process_each(family->inc, on_marked_process, &search))
+		search.found.complete = false;
+	free(orphans);
+	free(search.queue);
+	return search.found;
+}
+
+bool
+strays_kill(struct strays strays)
+{
+	for (int i = 0; i < strays.count; i++) {
+		assert(strays.pids[i] > 1);
+		kill(strays.pids[i], SIGKILL);
+	}
+	free(strays.pids);
+	return strays.count == 0 && strays.complete;
+}
