@@ -19,6 +19,7 @@ libio_a_SOURCES = \
 	%D%/pipes.c %D%/pipes.h \
 	%D%/poller.c %D%/poller.h \
 	%D%/process.c %D%/process.h \
+	%D%/process_mark.c %D%/process_mark.h \
 	%D%/random.c %D%/random.h \
 	%D%/sandbox.c %D%/sandbox.h \
 	%D%/self.c %D%/self.h \

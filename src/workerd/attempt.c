@@ -22,6 +22,7 @@
 #include "io/cgroup.h"
 #include "io/clock.h"
 #include "io/process.h"
+#include "io/process_mark.h"
 #include "io/timer.h"
 #include "workerd/attempt_outcome.h"
 #include "workerd/attempt_start.h"

@@ -118,7 +118,7 @@ struct attempt {
 
 	/* Processes */
 	struct confinement confinement;
-	uint64_t mark; /* identifies all processes of the attempt; see io/process.h */
+	uint64_t mark; /* identifies all processes of the attempt; see io/process_mark.h */
 	struct main_process main;
 	struct warning warning;
 	struct termination *termination; /* the thread that sends SIGTERM; NULL if none was needed or could start */

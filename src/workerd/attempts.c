@@ -21,6 +21,7 @@
 #include "io/cgroup.h"
 #include "io/loop.h"
 #include "io/process.h"
+#include "io/process_mark.h"
 #include "workerd/transfer.h"
 #include "workerd/watchdog_client.h"
 

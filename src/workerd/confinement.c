@@ -51,7 +51,7 @@ create_group(struct confinement *confinement)
 		return -1;
 	assert(confinement->parent);
 	const int fd = cgroup_create_child(confinement->parent, confinement->group);
-	/* A task can run without a cgroup. Its orphaned processes are then found by their mark (io/process.h). */
+	/* A task can run without a cgroup. Its orphaned processes are then found by their mark (io/process_mark.h). */
 	if (fd < 0) {
 		log_warning("runner: cannot create a cgroup for a task: %s", strerror(errno));
 		confinement->group[0] = '\0';

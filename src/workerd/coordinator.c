@@ -40,6 +40,7 @@
 #include "io/loop.h"
 #include "io/machine.h"
 #include "io/process.h"
+#include "io/process_mark.h"
 #include "io/random.h"
 #include "io/self.h"
 #include "io/timer.h"

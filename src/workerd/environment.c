@@ -13,7 +13,7 @@
 #include <unistd.h>
 
 #include "codec/path.h"
-#include "io/process.h"
+#include "io/process_mark.h"
 #include "workerd/task_io.h"
 #include "workerd/users.h"
 

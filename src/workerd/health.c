@@ -16,7 +16,7 @@
 #include "base/log.h"
 #include "daemon/http_process.h"
 #include "io/directory.h"
-#include "io/process.h"
+#include "io/process_mark.h"
 #include "io/self.h"
 #include "workerd/directories.h"
 #include "workerd/health_command.h"

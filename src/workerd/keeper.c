@@ -21,6 +21,7 @@
 #include "io/cgroup.h"
 #include "io/clock.h"
 #include "io/directory.h"
+#include "io/process.h"
 #include "workerd/options.h"
 
 #define RUNNER_ENDS_MS 1000   /* how long to wait for the runner to exit after its socket has closed */

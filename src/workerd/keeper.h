@@ -11,7 +11,7 @@
 
 #include <stdbool.h>
 
-#include "io/process.h"
+#include "io/process_mark.h"
 
 struct event_base;
 struct helper;

@@ -25,6 +25,7 @@
 #include "io/channel.h"
 #include "io/clock.h"
 #include "io/process.h"
+#include "io/process_mark.h"
 #include "io/self.h"
 #include "io/spawn.h"
 #include "workerd/attempt_outcome.h"

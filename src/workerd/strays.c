@@ -15,6 +15,7 @@
 #include "core/util/alloc.h"
 #include "core/util/array.h"
 #include "io/cgroup.h"
+#include "io/process.h"
 
 #define PROCESSES_MAX 8192 /* bounds the time that a fork bomb can cost; twice the limit of a task's cgroup */
 

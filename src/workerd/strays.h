@@ -5,7 +5,7 @@
  * no cgroup, all its processes are strays.
  *
  * The runner is a subreaper, so each process descends from the main process or from an orphan that the runner has
- * adopted. An orphan belongs to the attempt whose cgroup or mark (io/process.h) it has. If it has neither, it is
+ * adopted. An orphan belongs to the attempt whose cgroup or mark (io/process_mark.h) it has. If it has neither, it is
  * unidentified, and may belong to any attempt that started before it.
  *
  * The functions may be called from any thread of the runner or the watchdog. They wait like process_inspect().
@@ -17,7 +17,7 @@
 #include <sys/types.h>
 
 #include "codec/path.h"
-#include "io/process.h"
+#include "io/process_mark.h"
 
 /* Identifies the processes of one attempt. */
 struct process_family {

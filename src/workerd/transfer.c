@@ -26,7 +26,7 @@
 #include "core/limits.h"
 #include "core/util/alloc.h"
 #include "io/directory.h"
-#include "io/process.h"
+#include "io/process_mark.h"
 #include "io/self.h"
 #include "io/spawn.h"
 #include "io/timer.h"

@@ -25,7 +25,7 @@
 #include "io/channel.h"
 #include "io/clock.h"
 #include "io/loop.h"
-#include "io/process.h"
+#include "io/process_mark.h"
 #include "io/self.h"
 #include "io/timer.h"
 #include "workerd/strays.h"

@@ -20,6 +20,7 @@
 #include <unistd.h>
 
 #include "io/process.h"
+#include "io/process_mark.h"
 #include "io/random.h"
 #include "support.h"
 

@@ -29,6 +29,7 @@
 #include "io/directory.h"
 #include "io/loop.h"
 #include "io/process.h"
+#include "io/process_mark.h"
 #include "support.h"
 #include "workerd/message.h"
 #include "workerd/runner.h"
