@@ -186,6 +186,7 @@ is_zombie(pid_t pid)
 static void
 kill_orphan(pid_t pid, const struct attempt *owner)
 {
+	assert(pid > 1 && (!owner || owner->main.pid > 1));
 	if (kill(owner && getpgid(pid) == owner->main.pid ? -owner->main.pid : pid, SIGKILL) != 0)
 		log_error("runner: cannot kill orphaned process %d: %s", (int)pid, strerror(errno));
 }

@@ -7,6 +7,7 @@
 #include "io/timer.h"
 #include "workerd/coordinators.h"
 
+#include <assert.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <unistd.h>
@@ -120,6 +121,7 @@ free_own_coordinator(void)
 static void
 stop_own_coordinator(void)
 {
+	assert(own);
 	dismissed = true;
 	helper_disable_restart(own);
 	helper_kill(own);
@@ -200,6 +202,7 @@ bool
 coordinators_begin(struct event_base *base, struct runner *owner, int keeper_fd, int watchdog_fd,
     void (*attached)(void))
 {
+	assert(!runner && keeper_fd > 0 && watchdog_fd > 0);
 	loop = base;
 	runner = owner;
 	sockets[0] = keeper_fd;
@@ -253,6 +256,7 @@ coordinators_pid(void)
 void
 coordinators_ended(int status)
 {
+	assert(own);
 	helper_ended(own, status);
 	if (dismissed)
 		free_own_coordinator();

@@ -6,6 +6,8 @@
 
 #include "workerd/counters.h"
 
+#include <assert.h>
+
 #include "daemon/metrics.h"
 #include "workerd/attempt.h"
 
@@ -14,6 +16,7 @@ worker_counters_end(struct worker_counters *counts, const struct attempt *attemp
 {
 	const struct outcome *outcome = &attempt->outcome;
 
+	assert(attempt->state.phase == ATTEMPT_ENDED);
 	counts->ended[outcome->state]++;
 	counts->self_fenced += attempt->state.stop == STOP_FENCED && outcome->state == STATE_LOST;
 	counts->orphan_count += (uint64_t)attempt->orphan_count;

@@ -7,6 +7,7 @@
 #include "io/timer.h"
 #include "workerd/directories.h"
 
+#include <assert.h>
 #include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
@@ -389,6 +390,7 @@ directories_keep(struct directories *dirs, const char *name)
 	struct log_cleanup *old = &dirs->old;
 	const char **place = array_add(&dirs->list, &old->in_use_count, &dirs->list_capacity, sizeof *place);
 
+	assert(!dirs->cleaning);
 	old->in_use = dirs->list;
 	*place = arena_string(&dirs->names, name);
 }
@@ -421,6 +423,7 @@ on_cleaned(void *context)
 {
 	struct directories *dirs = context;
 
+	assert(dirs->cleaning);
 	dirs->cleaning = false;
 	dirs->cleaned_ms = clock_boot_ms();
 	dirs->conf.stale(dirs->conf.context, dirs->stale);
@@ -437,6 +440,7 @@ on_checked(void *context)
 {
 	struct directories *dirs = context;
 
+	assert(dirs->checking);
 	dirs->checking = false;
 	dirs->checked_ms = clock_boot_ms();
 	timer_stop(dirs->timer);

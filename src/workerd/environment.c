@@ -6,6 +6,7 @@
 
 #include "workerd/environment.h"
 
+#include <assert.h>
 #include <limits.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -43,6 +44,7 @@ set_variable(const char **list, size_t fixed, size_t *count, const char *entry)
 {
 	size_t name_len = strcspn(entry, "=");
 
+	assert(fixed <= *count);
 	for (size_t i = 0; i < *count; i++) {
 		if (strncmp(list[i], entry, name_len + 1) != 0)
 			continue;
@@ -127,6 +129,7 @@ environment_build(struct arena *arena, const struct node *claim, const struct gr
 	}
 	for (int i = 0; i < grant->need.resources.count; i++)
 		list[count++] = format_resource(arena, &grant->need.resources.list[i], grant->units[i]);
+	assert(count <= OWN_COUNT);
 	size_t fixed = count;
 	for (size_t i = 0; i < INHERITED_COUNT; i++) {
 		const char *value =

@@ -7,6 +7,7 @@
 #include "io/timer.h"
 #include "workerd/health_command.h"
 
+#include <assert.h>
 #include <errno.h>
 #include <fcntl.h>
 #include <signal.h>
@@ -70,6 +71,7 @@ evaluate_exit(struct health_command *checker, int status)
 	ssize_t len = read(checker->output, output, OUTPUT_MAX);
 	char text[LINE_MAX_BYTES];
 
+	assert(checker->error);
 	output[len > 0 ? len : 0] = '\0';
 	if (checker->timed_out) {
 		snprintf(text, sizeof text, "timed out after %d s", TIMEOUT_MS / 1000);
@@ -109,6 +111,7 @@ start_command(struct health_command *checker)
 		.dies_with_parent = true };
 	int ends[2];
 
+	assert(!checker->pid);
 	snprintf(path_entry, sizeof path_entry, "PATH=%s",
 	    path ? path : "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin");
 	snprintf(home_entry, sizeof home_entry, "HOME=%s", home ? home : "/");

@@ -6,6 +6,7 @@
 
 #include "workerd/keeper.h"
 
+#include <assert.h>
 #include <errno.h>
 #include <poll.h>
 #include <signal.h>
@@ -40,6 +41,7 @@ keeper_sweep(const char *inc, struct process_sweep *found)
 {
 	char group[32];
 
+	assert(inc[0]);
 	snprintf(group, sizeof group, "zkq-%s", inc);
 	bool gone = cgroup_sweep(group);
 	*found = process_sweep(inc);
@@ -90,6 +92,7 @@ kill_earlier_incarnations(const char *our_inc)
 {
 	char before[INCARNATIONS_SIZE] = "", *rest = before, *inc;
 
+	assert(strlen(our_inc) == INC_MAX);
 	own = incarnations;
 	directory_read(state, "lives", before, sizeof before);
 	while ((inc = strsep(&rest, "\n"))) {

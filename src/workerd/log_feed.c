@@ -6,6 +6,7 @@
 
 #include "workerd/log_feed.h"
 
+#include <assert.h>
 #include <stdbool.h>
 #include <stdio.h>
 #include <string.h>
@@ -38,6 +39,7 @@ static bool listen_failed; /* listening has failed, and is not retried */
 void
 log_feed_begin(struct event_base *base, struct runner *owner)
 {
+	assert(!runner);
 	loop = base;
 	runner = owner;
 }

@@ -6,6 +6,7 @@
 
 #include "workerd/progress.h"
 
+#include <assert.h>
 #include <errno.h>
 #include <fcntl.h>
 #include <stdlib.h>
@@ -29,6 +30,7 @@ progress_begin(struct progress *progress, int scratch_fd, const char *name, uid_
 	const int flags = O_RDWR | O_NOFOLLOW | O_NONBLOCK | O_CLOEXEC;
 	const int fd = scratch_prepare_file(scratch_fd, name, uid) ? openat(scratch_fd, name, flags) : -1;
 
+	assert(!progress->fd && !progress->text);
 	if (fd < 0)
 		return false;
 	progress->name = name;

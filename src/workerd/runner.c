@@ -7,6 +7,7 @@
 #include "io/random.h"
 #include "workerd/runner.h"
 
+#include <assert.h>
 #include <errno.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -267,6 +268,7 @@ finish_if_idle(struct runner *runner)
 static void
 report_end(struct runner *runner, struct attempt *attempt)
 {
+	assert(attempt->state.phase == ATTEMPT_ENDED);
 	if (attempt->forgotten)
 		attempts_drop(&runner->attempts, attempt);
 	else
@@ -509,6 +511,7 @@ runner_attach(struct runner *runner, int fd)
 {
 	static const struct channel_callbacks callbacks = { .frame = on_frame, .closed = on_closed };
 
+	assert(fd >= 0);
 	channel_free(runner->channel);
 	runner->greeted = false;
 	runner->channel = channel_new(runner->attempts.host.base, fd, &callbacks, runner);

@@ -6,6 +6,7 @@
 
 #include "workerd/secrets.h"
 
+#include <assert.h>
 #include <errno.h>
 #include <fcntl.h>
 #include <stdio.h>
@@ -148,6 +149,7 @@ secrets_read(struct secrets *secrets)
 	struct arena *arena = &secrets->arena;
 	char value[VALUE_MAX + 1], why[WHY_SIZE];
 
+	assert(secrets->count <= SECRETS_MAX && !secrets->variables[0]);
 	for (int i = 0; i < secrets->count; i++) {
 		const char *error = read_value(secrets->paths[i], value, why);
 

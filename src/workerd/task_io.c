@@ -218,6 +218,7 @@ open_files(struct task_io *io)
 {
 	char prefix[16];
 
+	assert(!io->capture && !io->directory_name);
 	if (io->conf.service && io->conf.run > RESTART_LOGS_KEPT)
 		log_cleanup_attempts(io->conf.logs_fd, io->id, io->conf.run - RESTART_LOGS_KEPT);
 	snprintf(prefix, sizeof prefix, "%u", io->conf.run);
@@ -254,6 +255,7 @@ append_tail(struct task_io *io, const char *data, size_t len)
 {
 	const size_t kept = MIN(io->result.tail_len, sizeof io->tail - len);
 
+	assert(len <= sizeof io->tail);
 	if (len == 0)
 		return;
 	memmove(io->tail, io->tail + io->result.tail_len - kept, kept);
@@ -458,12 +460,14 @@ task_io_finish(struct task_io *io)
 const struct capture_result *
 task_io_result(const struct task_io *io)
 {
+	assert(io->finishing);
 	return &io->result;
 }
 
 ssize_t
 task_io_result_file(const struct task_io *io, const char **data)
 {
+	assert(io->finishing);
 	*data = io->result_withheld ? NULL : io->result_file;
 	return io->result_file_len;
 }

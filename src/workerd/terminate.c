@@ -6,6 +6,7 @@
 
 #include "workerd/terminate.h"
 
+#include <assert.h>
 #include <semaphore.h>
 #include <signal.h>
 #include <stdatomic.h>
@@ -61,6 +62,7 @@ hold_pipes(void *context, pid_t pid)
 static int
 send_sigterm(pid_t target)
 {
+	assert(abs(target) > 1);
 	return kill(target, SIGTERM) == 0 ? kill(target, SIGCONT) : -1;
 }
 

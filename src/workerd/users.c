@@ -7,6 +7,7 @@
 #include "io/timer.h"
 #include "workerd/users.h"
 
+#include <assert.h>
 #include <errno.h>
 #include <grp.h>
 #include <pwd.h>
@@ -192,6 +193,7 @@ start_lookup(struct users *users)
 	const char *argv[QUEUES_MAX + 4] = { "zkq-users", HELPER_USERS };
 	int count = 2;
 
+	assert(!users->pid && users->entry_count <= QUEUES_MAX + 1);
 	users->again = false;
 	for (int i = 0; i < users->entry_count; i++)
 		argv[count++] = users->entries[i].name;
@@ -251,6 +253,7 @@ on_timer(void *context)
 void
 users_ended(struct users *users, int status)
 {
+	assert(users->pid > 0);
 	if (status != 0 || !parse_all_users(users))
 		log_warning("worker: user lookup (getpwnam) failed; using the cached result");
 	users->guarded = spawn_guards_memory();
@@ -299,6 +302,7 @@ validate_user(struct users *users, const struct served *served, const struct use
 	struct user_entry *entry = served->user ? find_entry(users, served->user) : NULL;
 	char *why = users->why;
 
+	assert(entry || !served->user);
 	*user = NULL;
 	why[0] = '\0';
 	if (!served->user && root)
@@ -423,6 +427,7 @@ users_serve(struct users *users, const struct served *list, int count)
 {
 	bool named = false;
 
+	assert(count >= 0 && count <= QUEUES_MAX);
 	free_served(users);
 	/* Users that are no longer configured stay in the table, and are still looked up, until the table is full. */
 	if (users->entry_count + count >= QUEUES_MAX)

@@ -153,6 +153,7 @@ on_alarm(void *context)
 static bool
 verify_freeze(struct entry *entry)
 {
+	assert(entry->deadlines.state == RUN_FREEZING);
 	if (entry->stray)
 		return true;
 	if (!cgroup_is_frozen(watchdog.cgroup, entry->group))
@@ -170,6 +171,7 @@ verify_freeze(struct entry *entry)
 static bool
 verify_kill(struct entry *entry)
 {
+	assert(entry->deadlines.state == RUN_KILLED);
 	if (entry->quiet_passes == QUIET_PASSES)
 		return true;
 	const bool killed = !entry->group[0] || cgroup_kill(watchdog.cgroup, entry->group);

@@ -6,6 +6,7 @@
 
 #include "workerd/watchdog_client.h"
 
+#include <assert.h>
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
@@ -64,6 +65,7 @@ on_started(void *context, int fd)
 	static const struct channel_callbacks callbacks = { .frame = on_frame, .closed = on_closed };
 	struct watchdog_client *client = context;
 
+	assert(!client->channel);
 	client->silent_polls = 0;
 	client->channel = channel_new(client->base, fd, &callbacks, client);
 }
@@ -114,6 +116,7 @@ watchdog_client_free(struct watchdog_client *client)
 bool
 watchdog_client_send(struct watchdog_client *client, const struct watchdog_message *order)
 {
+	assert(order->kind <= WATCHDOG_PING);
 	if (!client->channel)
 		return false;
 	if (channel_send(client->channel, (const char *)order, sizeof *order) != 0)
