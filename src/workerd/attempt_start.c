@@ -233,19 +233,24 @@ choose_output_files(struct attempt *attempt, struct spawn *request)
 		request->existing_output = SPAWN_RENAME;
 }
 
-static void
+/* Returns false after setting the outcome. */
+static bool
 confine_process(struct attempt *attempt, struct spawn *request)
 {
 	struct confinement *confinement = &attempt->confinement;
 
 	if (!confinement->group_number)
 		confinement_choose_group(confinement, confinement_is_default(confinement));
-	confinement_apply(confinement, request);
+	if (!confinement_apply(confinement, request)) {
+		attempt_outcome_refuse_errno(attempt, SPAWN_SETUP, errno);
+		return false;
+	}
 	if (request->memory_max)
 		request->environ =
 		    environment_add_memory_limit(&attempt->spec_arena, request->environ, confinement->memory_bytes);
 	attempt->main.memory_max = request->memory_max;
 	attempt->main.only_uid = request->no_new_privileges ? confinement->identity.uid : (uid_t)-1;
+	return true;
 }
 
 /*
@@ -282,7 +287,6 @@ spawn_watched(struct attempt *attempt, const struct spawn *request)
 		return true;
 	}
 	watchdog_client_send(watchdog, &(struct watchdog_message){ .kind = WATCHDOG_REMOVE, .n = order.n });
-	confinement_remove_group(&attempt->confinement);
 	return false;
 }
 
@@ -323,10 +327,11 @@ attempt_start_process(struct attempt *attempt)
 	}
 	choose_directory(attempt, user, &request);
 	choose_output_files(attempt, &request);
-	confine_process(attempt, &request);
-	const bool started = spawn_watched(attempt, &request);
+	const bool started = confine_process(attempt, &request) && spawn_watched(attempt, &request);
 	close(request.in);
 	if (request.cgroup_fd >= 0)
 		close(request.cgroup_fd);
+	if (!started)
+		confinement_remove_group(&attempt->confinement);
 	return started;
 }

@@ -43,21 +43,24 @@ confinement_choose_group(struct confinement *confinement, bool may_reuse)
 	snprintf(confinement->group, sizeof confinement->group, "%" PRIu64, confinement->group_number);
 }
 
-/* Returns a descriptor of the new cgroup, or -1. */
-static int
-create_group(struct confinement *confinement)
+/* Sets *fd to a descriptor of the new cgroup, or to -1. Returns false with errno after a temporary shortage. */
+static bool
+create_group(struct confinement *confinement, int *fd)
 {
+	*fd = -1;
 	if (!confinement->group_number)
-		return -1;
+		return true;
 	assert(confinement->parent);
-	const int fd = cgroup_create_child(confinement->parent, confinement->group);
-	/* A task can run without a cgroup. Its orphaned processes are then found by their mark (io/process_mark.h). */
-	if (fd < 0) {
-		log_warning("runner: cannot create a cgroup for a task: %s", strerror(errno));
-		confinement->group[0] = '\0';
-		confinement->group_number = 0;
-	}
-	return fd;
+	*fd = cgroup_create_child(confinement->parent, confinement->group);
+	if (*fd >= 0)
+		return true;
+	if (errno == EMFILE || errno == ENFILE || errno == ENOMEM)
+		return false;
+	/* A task can run without a cgroup. Its processes are then found as strays (strays.h). */
+	log_warning("runner: cannot create a cgroup for a task: %s", strerror(errno));
+	confinement->group[0] = '\0';
+	confinement->group_number = 0;
+	return true;
 }
 
 /*
@@ -76,7 +79,7 @@ compute_cpu_share(const struct confinement *confinement)
 	return share;
 }
 
-void
+bool
 confinement_apply(struct confinement *confinement, struct spawn *request)
 {
 	const uint64_t memory = confinement->memory_bytes;
@@ -85,7 +88,8 @@ confinement_apply(struct confinement *confinement, struct spawn *request)
 	request->dies_with_parent = true;
 	request->nice = confinement->nice;
 	request->identity = confinement->identity.uid != 0 ? &confinement->identity : NULL;
-	request->cgroup_fd = create_group(confinement);
+	if (!create_group(confinement, &request->cgroup_fd))
+		return false;
 	/* A process started through sudo(8) survives the runner, and only a cgroup can find it. */
 	request->no_new_privileges = request->identity && !confinement->group_number;
 	const bool limited = confinement->group_number &&
@@ -93,6 +97,7 @@ confinement_apply(struct confinement *confinement, struct spawn *request)
 	/* The address space is not limited, because runtimes such as Java reserve far more of it than they use. */
 	if (memory && !limited)
 		request->memory_max = memory + ((uint64_t)UNTOUCHED_MIB << 20);
+	return true;
 }
 
 void

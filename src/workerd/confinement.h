@@ -41,11 +41,14 @@ bool confinement_is_default(const struct confinement *confinement);
 /* Chooses the name of the cgroup, if cgroups are available. See cgroup_next_number() for may_reuse. */
 void confinement_choose_group(struct confinement *confinement, bool may_reuse);
 /*
- * Creates the chosen cgroup, and sets the members of request that confine a child. If the cgroup cannot be created,
- * logs a warning and clears its name. The caller closes request->cgroup_fd unless it is -1. request->memory_max is not
- * 0 if the memory of each process is limited because that of the cgroup cannot be.
+ * Creates the chosen cgroup, and sets the members of request that confine a child. The caller closes
+ * request->cgroup_fd unless it is -1. request->memory_max is not 0 if the memory of each process is limited because
+ * that of the cgroup cannot be.
+ *
+ * Returns false with errno if descriptors or memory are short. If the cgroup cannot be created for another reason, logs
+ * a warning, clears its name and returns true.
  */
-void confinement_apply(struct confinement *confinement, struct spawn *request);
+bool confinement_apply(struct confinement *confinement, struct spawn *request);
 /* Sends SIGKILL to the processes in the cgroup, if there is one. */
 void confinement_kill(const struct confinement *confinement);
 /* Returns whether the kernel's OOM killer has killed a process in the cgroup. */

@@ -158,7 +158,8 @@ scratch_remove_stale(int scratch_fd, const char *inc)
 		if (!is_stale(entry->d_name, inc) || unlinkat(scratch_fd, entry->d_name, 0) == 0)
 			continue;
 		struct scratch_removal *removal = scratch_remove_directory(scratch_fd, entry->d_name);
-		if (!removal || !parse_owner(removal->name, &removal->owner)) {
+		if (!removal || !parse_owner(removal->name, &removal->owner) ||
+		    (removal->owner.uid != 0 && !spawn_guards_memory())) {
 			free(removal);
 			continue;
 		}

@@ -279,13 +279,13 @@ spawn_child(struct transfer *transfer, const struct transfer_conf *conf, const c
 		.umask = conf->umask,
 	};
 
-	confinement_apply(&transfer->confinement, &request);
+	const bool confined = confinement_apply(&transfer->confinement, &request);
 	/* If the user may not raise its priority, the start of the command reports that. */
 	request.nice = MAX(request.nice, 0);
 #ifdef __SANITIZE_ADDRESS__
 	request.memory_max = 0; /* the sanitizer's shadow memory exceeds any RLIMIT_DATA */
 #endif
-	const pid_t pid = spawn(&request, &transfer->error);
+	const pid_t pid = confined ? spawn(&request, &transfer->error) : -1;
 	const int error = errno;
 	if (request.cgroup_fd >= 0)
 		close(request.cgroup_fd);
