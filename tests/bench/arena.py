@@ -152,6 +152,19 @@ class Arena(stories.Cluster):
     def workers(self):
         return [daemon for daemon in self.daemons if isinstance(daemon, stories.Worker)]
 
+    def grow(self, many):
+        """Starts workers of one slot until there are many, a few at a time. They get the idle scheduling policy, so that they
+        do not delay the server and the dispatcher on the same machine."""
+        there, stories.OPTIONS.wrap = len(self.workers()), "chrt --idle 0"
+        try:
+            while there < many:
+                for _ in range(min(many - there, STEP)):
+                    there += 1
+                    self.worker("w%d" % there, 1)
+                self.ready(there, 15)
+        finally:
+            stories.OPTIONS.wrap = ""
+
     def finished(self, worker):
         """How many tasks it has ended, by its metrics."""
         address = self.record("%s/workers/%s" % (self.root, worker.name))["log"]

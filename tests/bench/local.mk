@@ -14,4 +14,5 @@ EXTRA_DIST += \
 	%D%/parts.py \
 	%D%/peers.py \
 	%D%/run \
-	%D%/timings.py
+	%D%/timings.py \
+	%D%/wide.py

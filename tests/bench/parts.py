@@ -17,7 +17,8 @@ import time
 import arrays
 import large
 import timings
-from arena import NOOP, STEP, Arena, order, processor_share, read_line, resident, stories, wait_until
+import wide
+from arena import NOOP, Arena, order, processor_share, read_line, resident, stories, wait_until
 
 DEPTHS = 1000, 10000, 100000, 1000000     # so many tasks wait
 WIDTHS = 1, 10, 100, 1000                # so many workers serve
@@ -234,20 +235,6 @@ def restart(table, quick):
     table.add("a server's heap for each task", heaps, "bytes")
 
 
-def grow(arena, many):
-    """Starts workers until there are so many, some at a time: to start costs one more than minutes of being idle. They run when nothing
-    else wants to: all that serves them is on this machine, too."""
-    there, stories.OPTIONS.wrap = len(arena.workers()), "chrt --idle 0"
-    try:
-        while there < many:
-            for _ in range(min(many - there, STEP)):
-                there += 1
-                arena.worker("w%d" % there, 1)
-            arena.ready(there, 15)
-    finally:
-        stories.OPTIONS.wrap = ""
-
-
 def rolling_run(arena, many):
     """Runs a command on each worker in turn, and kills the leader half-way. Returns the seconds, the number of workers that were
     reached in their order and one at a time, and the seconds for the same on all workers at once."""
@@ -270,7 +257,7 @@ def width(table, quick):
     with Arena(workers=0) as arena:
         try:
             for many in steps:
-                grow(arena, many)
+                arena.grow(many)
                 # Three for each are enough to see that all are served; as long as it lasts, most of a thousand want a processor.
                 rates[many] = arena.load("tasks", 10000 if many <= 100 else 3 * many, *BATCHES, NOOP, 0)["rate"]
                 served[many] = sum(arena.finished(worker) > 0 for worker in arena.workers())
@@ -330,7 +317,7 @@ def profile(table, quick):
 
 
 PARTS = {"throughput": throughput, "ensemble": ensemble, "processes": processes, "latency": latency, "neighbour": neighbour, "depth": depth,
-         "restart": restart, "failover": large.failover, "schedules": large.schedules, "width": width,
+         "restart": restart, "failover": large.failover, "schedules": large.schedules, "width": width, "wide": wide.wide,
          "array": arrays.array, "million": arrays.million, "console": timings.console, "timings": timings.timings,
          "peers": peers, "profile": profile}
 ASKED_FOR = {"profile"}     # not in --all
