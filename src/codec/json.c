@@ -5,6 +5,7 @@
  */
 #include "codec/json.h"
 
+#include <assert.h>
 #include <jansson.h>
 #include <string.h>
 
@@ -406,6 +407,16 @@ record_tree_format(struct arena *arena, const char *data, size_t len)
 }
 
 bool
+batch_decode(struct arena *arena, const char *data, size_t len, int first, int count, struct rec_batch *batch,
+    const char **why)
+{
+	assert(first >= 0 && count > 0 && first + count <= MULTI_TASKS_MAX);
+	if (len > 0 && data[0] == '{')
+		return decode_block(arena, data, len, first, count, batch, why);
+	return decode_task_array(arena, data, len, first, count, batch, why);
+}
+
+bool
 record_decode(struct arena *arena, enum record_kind kind, const char *data, size_t len, struct record *record,
     const char **why)
 {
@@ -423,7 +434,7 @@ record_decode(struct arena *arena, enum record_kind kind, const char *data, size
 		decode_task(arena, data, len, &record->task);
 		return true;
 	case REC_BATCH:
-		return (len && data[0] == '{' ? decode_block : decode_batch)(arena, data, len, &record->batch, why);
+		return batch_decode(arena, data, len, 0, MULTI_TASKS_MAX, &record->batch, why);
 	case REC_REQUEST:
 		return decode_request(arena, data, len, record, why);
 	case REC_STARTED:

@@ -30,6 +30,14 @@ const char *record_encode(struct arena *arena, const struct record *record, size
 bool record_decode(struct arena *arena, enum record_kind kind, const char *data, size_t len, struct record *record,
     const char **why);
 
+/*
+ * Decodes only the tasks at positions first to first + count - 1 of a REC_BATCH, which must be below MULTI_TASKS_MAX.
+ * batch->tasks, in arena, begins with the task at first, and has fewer than count tasks if the batch ends earlier. The
+ * other tasks are not validated. Returns false if the data is invalid, with the reason in *why.
+ */
+bool batch_decode(struct arena *arena, const char *data, size_t len, int first, int count, struct rec_batch *batch,
+    const char **why);
+
 /* Returns the "format" field of a root record, even of one that record_decode() rejects, or 0 if there is none. */
 int record_tree_format(struct arena *arena, const char *data, size_t len);
 

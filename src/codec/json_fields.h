@@ -297,13 +297,15 @@ void decode_task(struct arena *arena, const char *data, size_t len, struct rec_t
 const char *encode_changed_task(struct arena *arena, const struct rec_task *task, size_t *len);
 /* Returns the JSON, in arena, of a task that runs a hook command or sends a notification. */
 const char *encode_hook_task(struct arena *arena, const struct hook_task *task, size_t *len);
-/* Decodes a JSON array of tasks into *batch, in arena. Returns false with the reason in *why if it is malformed. */
-bool decode_batch(struct arena *arena, const char *data, size_t len, struct rec_batch *batch, const char **why);
+/* Implements batch_decode() for a JSON array of tasks. */
+bool decode_task_array(struct arena *arena, const char *data, size_t len, int first, int count, struct rec_batch *batch,
+    const char **why);
 /*
- * Decodes a block, the znode that stores the templates for a range of a job's members, and expands it into one task per
- * member. Positions that the block does not define are marked invalid. Returns false with the reason in *why.
+ * Implements batch_decode() for a block, the znode that stores the templates for a range of a job's members, by
+ * expanding it into one task per member. Positions that the block does not define are marked invalid.
  */
-bool decode_block(struct arena *arena, const char *data, size_t len, struct rec_batch *batch, const char **why);
+bool decode_block(struct arena *arena, const char *data, size_t len, int first, int count, struct rec_batch *batch,
+    const char **why);
 /*
  * Returns a block with the signatures of its members added, in arena, and sets *signed_len. id has the queue, segment
  * and token of the block. An invalid block is returned unchanged.

@@ -265,6 +265,7 @@ job_stage_visit(json_t *object, job_member_fn *visit, void *context)
 /* A block whose members are expanded, either to decode them or to sign them. */
 struct expansion {
 	struct arena *arena;
+	int first, count;                   /* the positions in texts that are filled */
 	const json_t *signatures;           /* the block's field "sigs", or NULL */
 	const char *texts[MULTI_TASKS_MAX]; /* by member number, modulo the size of a block; NULL = no such member */
 };
@@ -282,9 +283,13 @@ expand_stage(struct expansion *block, json_t *object)
 	if (stage.first / MULTI_TASKS_MAX != stage.last / MULTI_TASKS_MAX)
 		return "numbers: must all belong to one block";
 	for (uint32_t position = 0; numbers_next(&numbers, &number); position++) {
+		const int index = (int)(number % MULTI_TASKS_MAX);
+
+		if (index < block->first || index >= block->first + block->count)
+			continue;
 		const char *text = member_text(block->arena, &stage, position, number, &why);
-		const char *signature = json_string_value(json_array_get(block->signatures, number % MULTI_TASKS_MAX));
-		const char **slot = &block->texts[number % MULTI_TASKS_MAX];
+		const char *signature = json_string_value(json_array_get(block->signatures, (size_t)index));
+		const char **slot = &block->texts[index];
 
 		if (!text || *slot)
 			return text ? "numbers: a member is in two stages" : why;
@@ -314,17 +319,21 @@ expand_block(struct expansion *block, const char *data, size_t len)
 }
 
 bool
-decode_block(struct arena *arena, const char *data, size_t len, struct rec_batch *batch, const char **why)
+decode_block(struct arena *arena, const char *data, size_t len, int first, int count, struct rec_batch *batch,
+    const char **why)
 {
-	struct expansion block = { .arena = arena };
+	struct expansion block = { .arena = arena, .first = first, .count = count };
 
-	*batch = (struct rec_batch){ arena_alloc(arena, MULTI_TASKS_MAX * sizeof *batch->tasks), MULTI_TASKS_MAX };
+	*batch = (struct rec_batch){ arena_alloc(arena, (size_t)count * sizeof *batch->tasks), count };
 	*why = expand_block(&block, data, len);
-	for (int i = 0; i < MULTI_TASKS_MAX; i++)
-		if (block.texts[i])
-			decode_task(arena, block.texts[i], strlen(block.texts[i]), &batch->tasks[i]);
+	for (int i = 0; i < count; i++) {
+		const char *text = block.texts[first + i];
+
+		if (text)
+			decode_task(arena, text, strlen(text), &batch->tasks[i]);
 		else
 			batch->tasks[i].invalid = "the task is missing from its block";
+	}
 	return !*why;
 }
 
@@ -333,7 +342,7 @@ sign_block(struct arena *arena, const char *key, const struct task_id *id, const
     size_t *signed_len)
 {
 	struct arena scratch = { 0 };
-	struct expansion block = { .arena = &scratch };
+	struct expansion block = { .arena = &scratch, .count = MULTI_TASKS_MAX };
 	struct text text = { .arena = arena };
 	struct task_id member = *id;
 	const char *signatures[MULTI_TASKS_MAX];

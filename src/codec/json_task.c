@@ -1089,24 +1089,55 @@ task_text_for_retry(struct arena *arena, const char *text, size_t len, const cha
 
 /* ---- batches ---- */
 
+/*
+ * Returns the comma or bracket that follows an element of a JSON array, or the end of the text. The element is not
+ * validated, which makes this many times faster than parsing it.
+ */
+static const char *
+skip_element(const char *at)
+{
+	bool in_string = false;
+
+	for (int depth = 0; *at; at++) {
+		if (in_string && at[0] == '\\' && at[1])
+			at++;
+		else if (*at == '"')
+			in_string = !in_string;
+		else if (in_string)
+			continue;
+		else if (depth == 0 && (*at == ',' || *at == ']'))
+			break;
+		else if (*at == '[' || *at == '{')
+			depth++;
+		else if (*at == ']' || *at == '}')
+			depth--;
+	}
+	return at;
+}
+
 /* The elements are parsed one by one, so that each task keeps its original text. */
 bool
-decode_batch(struct arena *arena, const char *data, size_t len, struct rec_batch *batch, const char **why)
+decode_task_array(struct arena *arena, const char *data, size_t len, int first, int count, struct rec_batch *batch,
+    const char **why)
 {
 	const char *text = arena_copy(arena, data, len), *end = text + len, *at = skip_space(text);
 	bool more = *at == '[' && *skip_space(at + 1) != ']';
 
-	*batch = (struct rec_batch){ .tasks = arena_alloc(arena, MULTI_TASKS_MAX * sizeof *batch->tasks) };
+	*batch = (struct rec_batch){ .tasks = arena_alloc(arena, (size_t)count * sizeof *batch->tasks) };
 	*why = "not a JSON array";
 	if (*at != '[' || strlen(text) != len)
 		return false;
 	if (!more)
 		at = skip_space(at + 1);
-	for (; more; more = *at == ',') {
+	for (int position = 0; more; more = *at == ',', position++) {
 		at = skip_space(at + 1);
-		if (batch->count == MULTI_TASKS_MAX) {
+		if (position == MULTI_TASKS_MAX) {
 			*why = "more than 250 tasks";
 			return false;
+		}
+		if (position < first || position >= first + count) {
+			at = skip_element(at);
+			continue;
 		}
 		size_t length;
 		json_t *parsed = value_parse(at, (size_t)(end - at), &length);

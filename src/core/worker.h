@@ -54,6 +54,7 @@ struct worker_conf {
 	const char *log;     /* address of the HTTP process, may be NULL */
 	/* computes the bearer token for the output of a queue's tasks, of at most LOG_TOKEN_MAX characters; pure */
 	void (*derive_token)(const char *secret, const char *queue, char *token);
+	batch_decode_fn *decode_batch;
 	const char *version;
 	/* human-readable list of task restrictions that the worker cannot enforce; NULL = none */
 	const char *unenforced;

@@ -763,6 +763,7 @@ create_worker(struct coordinator *c, const struct message *hello)
 		.idle_exit_ms = options->idle_exit_ms,
 		.log = hello->hello.log,
 		.derive_token = trust_output_token,
+		.decode_batch = batch_decode,
 		.version = PACKAGE_VERSION,
 		.unenforced = hello->hello.unenforced,
 		.seed = random_number(),

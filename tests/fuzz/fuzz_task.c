@@ -90,11 +90,17 @@ batch(struct arena *arena, const char *text, size_t size)
 	struct record record, again;
 	const char *why;
 	size_t len;
+	struct rec_batch second;
+	const bool second_ok = batch_decode(arena, text, size, 1, 1, &second, &why);
 
 	if (!record_decode(arena, REC_BATCH, text, size, &record, &why)) {
 		MUST(why && *why);
 		return;
 	}
+	/* A worker decodes only its own task, and must find the same text as a client that decodes all of them. */
+	MUST(second_ok && second.count == (record.batch.count > 1));
+	if (second.count && record.batch.tasks[1].text)
+		MUST(strcmp(second.tasks[0].text, record.batch.tasks[1].text) == 0);
 	/* The block of a job is expanded, and never written again. */
 	for (int i = 0; *text == '{' && i < MULTI_TASKS_MAX; i++)
 		MUST(record.batch.tasks[i].text || record.batch.tasks[i].invalid);

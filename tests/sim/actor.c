@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* A simulated process (an actor): its lifecycle, clocks and steps, and the faults that can affect it. */
 #include "cluster_parts.h"
+#include "codec/json.h"
 #include "needs.h"
 
 #include <stdlib.h>
@@ -395,6 +396,7 @@ begin(struct actor *actor)
 			.idle_exit_ms = cluster->conf.idle_exit_ms,
 			.log = "127.0.0.1:1",
 			.derive_token = derive_token,
+			.decode_batch = batch_decode,
 			.version = "0",
 			.seed = seed };
 

@@ -1432,6 +1432,15 @@ START_TEST(batches)
 		EQ(record.batch.tasks[i].text, tasks[i].text);
 	ck_assert(!record.batch.tasks[0].invalid && record.batch.tasks[1].noop);
 	ck_assert_ptr_nonnull(record.batch.tasks[2].invalid);
+	size_t len;
+	const char *text = record_encode(&arena, &batch, &len);
+	for (int i = 0; i < 3; i++) {
+		ck_assert(batch_decode(&arena, text, len, i, 1, &record.batch, &why) && record.batch.count == 1);
+		EQ(record.batch.tasks[0].text, tasks[i].text);
+	}
+	ck_assert(batch_decode(&arena, text, len, 3, 1, &record.batch, &why) && record.batch.count == 0);
+	while (len-- > 0)
+		ck_assert(!batch_decode(&arena, text, len, 1, 1, &record.batch, &why));
 	const char *spaced = " [ {\"noop\":true} ,\n {\"noop\" : true }\t] ";
 	ck_assert(record_decode(&arena, REC_BATCH, spaced, strlen(spaced), &record, &why));
 	EQ(record.batch.tasks[1].text, "{\"noop\" : true }");

@@ -55,14 +55,14 @@ spec_of(const struct job_part *part, const struct job_member *member)
 {
 	const char *text = member->text, *why;
 	struct task_spec spec;
-	struct record block;
+	struct rec_batch block;
 
 	for (int i = 0; !text && i < part->block_count; i++) {
 		if (member->number - part->blocks[i].first >= MULTI_TASKS_MAX)
 			continue;
-		ck_assert(record_decode(&arena, REC_BATCH, part->blocks[i].text, strlen(part->blocks[i].text), &block,
-		    &why));
-		text = block.batch.tasks[member->number % MULTI_TASKS_MAX].text;
+		ck_assert(batch_decode(&arena, part->blocks[i].text, strlen(part->blocks[i].text),
+		    (int)(member->number % MULTI_TASKS_MAX), 1, &block, &why));
+		text = block.tasks[0].text;
 	}
 	ck_assert(text && task_decode(&arena, text, strlen(text), &spec, &why));
 	return spec;

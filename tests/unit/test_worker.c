@@ -274,6 +274,33 @@ answer_class(enum class_mode mode)
 	answer_record(NODE_CLASS, &record, 0, 0);
 }
 
+static const struct rec_batch *stored_batch;
+static int decode_calls, decoded_tasks;
+
+static bool
+decode_batch(struct arena *arena, const char *data, size_t len, int first, int count, struct rec_batch *batch,
+    const char **why)
+{
+	const int left = stored_batch->count - first;
+
+	(void)arena;
+	ck_assert_mem_eq(data, "batch", len);
+	*batch = (struct rec_batch){ stored_batch->tasks + first, left < count ? left : count };
+	*why = NULL;
+	decode_calls++;
+	decoded_tasks += batch->count;
+	return true;
+}
+
+/* Answers the read of a batch, which must stay valid as long as the worker gets claims for it. */
+static void
+answer_batch(const struct rec_batch *batch)
+{
+	stored_batch = batch;
+	decode_calls = decoded_tasks = 0;
+	answer_record(NODE_BATCH, &(struct record){ .kind = REC_BYTES, .bytes = { "batch", 5 } }, 0, 0);
+}
+
 static bool health_command;
 
 static void
@@ -295,6 +322,7 @@ make_worker(void)
 		.drain_deadline_ms = 60000,
 		.version = "0.9.0",
 		.seed = 1,
+		.decode_batch = decode_batch,
 		.health_command = health_command };
 
 	now = 1000;
@@ -1062,7 +1090,7 @@ START_TEST(batch_is_read_once)
 	answer_class(MODE_EXCLUSIVE);
 	record.batch.tasks = tasks;
 	record.batch.count = 2;
-	answer_record(NODE_BATCH, &record, 0, 0);
+	answer_batch(&record.batch);
 	int starts = 0;
 	for (int i = 0; i < plan->count; i++)
 		if (plan->effects[i].kind == FX_START) {
@@ -1078,6 +1106,31 @@ START_TEST(batch_is_read_once)
 	answer_record(NODE_TASK, &record, 0, 0);
 	struct pending dead = take(REQ_MULTI, NODE_DEAD);
 	ck_assert_str_eq(op_of(&dead.request, OP_CREATE, NODE_DEAD)->record->result.outcome.reason, "invalid: empty");
+}
+END_TEST
+
+START_TEST(only_claimed_tasks_are_decoded)
+{
+	struct rec_task tasks[100] = {
+		[7] = { .text = "{\"n\":7}", .len = 7 }, [50] = { .text = "{\"n\":50}", .len = 8 }
+	};
+	const struct rec_batch batch = { tasks, 100 };
+
+	register_first();
+	const struct node children[] = { live(1), claim(1, "aaaaaaaaaaaax7", 5, 1), claim(2, "aaaaaaaaaaaax50", 5, 1),
+		claim(3, "aaaaaaaaaaaax51", 5, 1) };
+	folder_changed();
+	answer_list(NODE_ASSIGNMENT, children, 2);
+	answer_class(MODE_EXCLUSIVE);
+	answer_batch(&batch);
+	ck_assert_str_eq(effect(FX_START)->start.task, tasks[7].text);
+	ck_assert_int_eq(decoded_tasks, 1);
+	/* Later claims are decoded together, from the cached data. */
+	folder_changed();
+	answer_list(NODE_ASSIGNMENT, children, 4);
+	ck_assert_str_eq(effect(FX_START)->start.task, tasks[50].text);
+	ck_assert_int_eq(decoded_tasks, 3);
+	ck_assert_int_eq(decode_calls, 2);
 }
 END_TEST
 
@@ -1111,7 +1164,7 @@ START_TEST(no_ops_take_no_slot)
 	folder_changed();
 	answer_list(NODE_ASSIGNMENT, children, 7);
 	answer_class(MODE_EXCLUSIVE);
-	answer_record(NODE_BATCH, &record, 0, 0);
+	answer_batch(&record.batch);
 	ck_assert_int_eq(count_effects(FX_START), 6);
 	for (uint64_t n = 2; n <= 6; n++) {
 		struct core_event event = { .kind = EV_RUNNER_ENDED, .more = n < 6 };
@@ -1154,7 +1207,7 @@ run_five(void)
 	folder_changed();
 	answer_list(NODE_ASSIGNMENT, children, 2);
 	answer_class(MODE_EXCLUSIVE);
-	answer_record(NODE_BATCH, &record, 0, 0);
+	answer_batch(&record.batch);
 	ck_assert_int_eq(count_effects(FX_START), 5);
 }
 
@@ -2761,7 +2814,7 @@ long_story(void)
 	record = (struct record){ .kind = REC_BATCH };
 	record.batch.tasks = tasks;
 	record.batch.count = 1;
-	answer_record(NODE_BATCH, &record, 0, 0);
+	answer_batch(&record.batch);
 	record = (struct record){ .kind = REC_REMARK, .remark = { .by = "anna", .reason = "typo" } };
 	answer_record(NODE_ORDER, &record, 0, 0);
 	answer(REQ_MULTI, NODE_RESULT, RC_OK);
@@ -2807,6 +2860,7 @@ main(void)
 	tcase_add_test(tests, gaps_are_returned);
 	tcase_add_test(tests, gap_between_leaders);
 	tcase_add_test(tests, batch_is_read_once);
+	tcase_add_test(tests, only_claimed_tasks_are_decoded);
 	tcase_add_test(tests, no_ops_take_no_slot);
 	tcase_add_test(tests, range_claim_is_deleted_with_its_last_task);
 	tcase_add_test(tests, range_claim_is_split);

@@ -116,6 +116,12 @@ struct rec_batch {
 	int count;
 };
 
+struct arena;
+
+/* The type of batch_decode() in codec/json.h, a pure function that decodes a part of a batch. */
+typedef bool batch_decode_fn(struct arena *arena, const char *data, size_t len, int first, int count,
+    struct rec_batch *batch, const char **why);
+
 /* States of a task. The writer of a result chooses its znode, below done/ or dead/. */
 enum task_state {
 	STATE_WAITING,

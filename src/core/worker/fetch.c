@@ -62,7 +62,7 @@ check_complete(struct worker *worker, struct claim *claim)
 	if (lacks_shared(claim))
 		return;
 	const char *invalid = payload_of(claim)->invalid;
-	if (payload_of(claim)->job_files && (claim->shared->gone || claim->shared->count == 0))
+	if (payload_of(claim)->job_files && !claim->shared->data)
 		invalid = "the script and files of its job cannot be read";
 	if (invalid) {
 		struct outcome outcome = { .state = STATE_DEAD, .reason_code = END_INVALID, .log_complete = true };
@@ -162,7 +162,7 @@ static void
 take_item(struct worker *worker, struct claim *claim)
 {
 	assert(claim->payload == READ_PENDING && claim->batch && claim->batch->reading == READ_COMPLETE);
-	if (payload_of(claim) == &claim->own) {
+	if (!payload_decode(worker, claim)) {
 		/* The batch is missing or too short. The task's own znode may hold the payload, so read that. */
 		payload_drop(worker, claim);
 		claim->whole_task = true;
@@ -196,7 +196,7 @@ read_payload(struct worker *worker, struct claim *claim)
 		batch->reading = READ_PENDING;
 		worker->reading.busy++;
 		plan_get(worker->plan, TAG_BATCH, batch->id, node_batch(batch->queue, batch->seg, batch->token),
-		    REC_BATCH, false);
+		    REC_BYTES, false);
 	}
 }
 
@@ -206,14 +206,16 @@ keep_batch(struct batch *batch, const struct zk_reply *reply)
 	const enum record_kind kind = reply->rc == RC_OK && !reply->bad ? reply->record.kind : REC_NONE;
 	const char *shared = kind == REC_JOB_DATA ? reply->record.job_data.shared : NULL;
 
-	batch->gone = kind != REC_BATCH && kind != REC_JOB_DATA;
+	batch->gone = kind != REC_BYTES && kind != REC_JOB_DATA;
 	if (kind == REC_JOB_DATA)
 		batch->job_seg = reply->record.job_data.seg;
-	if (shared)
-		payload_keep_batch(batch,
-		    &(struct rec_batch){ &(struct rec_task){ .text = shared, .len = strlen(shared) }, 1 });
-	else if (kind == REC_BATCH)
-		payload_keep_batch(batch, &reply->record.batch);
+	if (shared) {
+		batch->len = strlen(shared);
+		batch->data = arena_string(&batch->arena, shared);
+	} else if (kind == REC_BYTES) {
+		batch->len = reply->record.bytes.len;
+		batch->data = arena_copy(&batch->arena, reply->record.bytes.data, batch->len);
+	}
 }
 
 static void

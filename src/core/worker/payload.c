@@ -13,16 +13,24 @@
 
 #define IDLE_BATCHES_MAX 4 /* unreferenced batches that stay cached, because a batch is often assigned in parts */
 
+/* Stands in batch.items for a task that the batch does not contain. */
+static const struct payload absent;
+
+/* Returns the position of the claim's task in its batch, or -1 if it has no valid one. token may be NULL. */
+static int
+find_position(const struct claim *claim, char token[TOKEN_MAX + 1])
+{
+	uint32_t index;
+
+	return token_is_batch(claim->node.task.token, token, &index) && index < MULTI_TASKS_MAX ? (int)index : -1;
+}
+
 const struct payload *
 payload_of(const struct claim *claim)
 {
-	const struct batch *batch = claim->batch;
-	uint32_t index;
+	const int position = claim->batch ? find_position(claim, NULL) : -1;
 
-	if (batch && batch->reading == READ_COMPLETE && !batch->gone &&
-	    token_is_batch(claim->node.task.token, NULL, &index) && index < (uint32_t)batch->count)
-		return &batch->items[index];
-	return &claim->own;
+	return position >= 0 && claim->batch->items[position] ? claim->batch->items[position] : &claim->own;
 }
 
 void
@@ -143,39 +151,78 @@ payload_text(struct worker *worker, const struct claim *claim, size_t *len)
 	/* task_decode() takes the fields that the task lacks from job_shared. */
 	const char *text = arena_printf(&worker->plan->arena, "%.*s,\"job_id\":\"%s.%u.%s\",\"job_shared\":%s}",
 	    (int)payload->len - 1, payload->text, job->queue, job->job_seg, job->token,
-	    payload->job_files && job->count ? job->items[0].text : "{}");
+	    payload->job_files && job->data ? job->data : "{}");
 	*len = strlen(text);
 	return text;
 }
 
-void
-payload_keep_batch(struct batch *batch, const struct rec_batch *record)
+static const struct payload *
+copy_task(struct arena *arena, const struct rec_task *task)
 {
-	struct arena *arena = &batch->arena;
+	struct payload *payload = arena_alloc(arena, sizeof *payload);
+	const size_t len = task->text ? task->len : 0;
 
-	assert(batch->reading == READ_COMPLETE && !batch->items);
-	batch->items = arena_alloc(arena, (size_t)(record->count + 1) * sizeof *batch->items);
-	batch->count = record->count;
-	for (int i = 0; i < batch->count; i++) {
-		const struct rec_task *task = &record->tasks[i];
-		size_t len = task->text ? task->len : 0;
+	*payload = (struct payload){ .text = arena_copy(arena, task->text, len),
+		.len = len,
+		.name = arena_string(arena, task->name),
+		.submitter = arena_string(arena, task->submitter),
+		.command = arena_string(arena, task->command),
+		.item = arena_string(arena, task->item),
+		.return_spec = arena_string(arena, task->return_spec),
+		.invalid = arena_string(arena, task->invalid),
+		.workload = task->workload,
+		.noop = task->noop,
+		.job_files = task->job_files,
+		.redirects = task->redirects,
+		.hooks = hooks_copy(arena, task->hooks),
+		.start_by_ms = task->when.by_ms,
+		.policy = task->policy ? (void *)arena_copy(arena, task->policy, sizeof *task->policy) : NULL };
+	return payload;
+}
 
-		batch->items[i] = (struct payload){ .text = arena_copy(arena, task->text, len),
-			.len = len,
-			.name = arena_string(arena, task->name),
-			.submitter = arena_string(arena, task->submitter),
-			.command = arena_string(arena, task->command),
-			.item = arena_string(arena, task->item),
-			.return_spec = arena_string(arena, task->return_spec),
-			.invalid = arena_string(arena, task->invalid),
-			.workload = task->workload,
-			.noop = task->noop,
-			.job_files = task->job_files,
-			.redirects = task->redirects,
-			.hooks = hooks_copy(arena, task->hooks),
-			.start_by_ms = task->when.by_ms,
-			.policy = task->policy ? (void *)arena_copy(arena, task->policy, sizeof *task->policy) : NULL };
+/*
+ * Decodes the part of the batch that the worker's claims still need, which includes the task at position. In a large
+ * cluster a worker gets only one or two tasks of a batch, and decoding all of them would cost more than running those.
+ */
+static void
+decode_claimed_tasks(struct worker *worker, struct batch *batch, int position)
+{
+	int first = position, last = position;
+	struct rec_batch part;
+	const char *why;
+
+	for (int i = 0; i < worker->claims.count; i++) {
+		const struct claim *claim = worker->claims.list[i];
+		char token[TOKEN_MAX + 1];
+		const int other = claim->payload == READ_COMPLETE ? -1 : find_position(claim, token);
+
+		if (other < 0 || batch->items[other] || strcmp(token, batch->token) != 0)
+			continue;
+		first = other < first ? other : first;
+		last = other > last ? other : last;
 	}
+	const int count = last - first + 1;
+	struct arena scratch = { 0 };
+	if (!worker->batches.decode(&scratch, batch->data, batch->len, first, count, &part, &why))
+		part.count = 0;
+	for (int i = 0; i < count; i++)
+		if (!batch->items[first + i])
+			batch->items[first + i] = i < part.count ? copy_task(&batch->arena, &part.tasks[i]) : &absent;
+	arena_free(&scratch);
+}
+
+bool
+payload_decode(struct worker *worker, const struct claim *claim)
+{
+	struct batch *batch = claim->batch;
+	const int position = find_position(claim, NULL);
+
+	assert(batch && batch->reading == READ_COMPLETE);
+	if (batch->gone || position < 0)
+		return false;
+	if (!batch->items[position])
+		decode_claimed_tasks(worker, batch, position);
+	return batch->items[position] != &absent;
 }
 
 /* ---- cleanup ---- */

@@ -5,6 +5,7 @@
  */
 #pragma once
 
+#include "core/limits.h"
 #include "core/model/plan.h"
 #include "core/model/retry.h"
 
@@ -41,8 +42,9 @@ struct batch {
 	bool gone;
 	uint32_t job_seg; /* for the shared fields of a job: the segment in the job's id */
 	int refs;         /* number of claims that refer to the batch */
-	struct payload *items;
-	int count;
+	const char *data; /* the undecoded batch, or the JSON of the shared fields; NULL = none */
+	size_t len;
+	const struct payload *items[MULTI_TASKS_MAX]; /* by position in the batch; NULL = not decoded yet */
 	struct arena arena;
 };
 
@@ -73,7 +75,11 @@ struct batch *payload_batch(struct worker *worker, struct claim *claim, const ch
 struct batch *payload_shared(struct worker *worker, struct claim *claim, const char *job);
 /* Returns the complete JSON of the task, in the arena of the plan if it is a member of a job. */
 const char *payload_text(struct worker *worker, const struct claim *claim, size_t *len);
-void payload_keep_batch(struct batch *batch, const struct rec_batch *record);
+/*
+ * Decodes the claim's task from its batch, which must have been read. Returns false if the batch is missing, invalid or
+ * too short.
+ */
+bool payload_decode(struct worker *worker, const struct claim *claim);
 void payload_trim(struct worker *worker); /* frees unreferenced batches, except for a few recent ones */
 void payload_free(struct worker *worker);
 

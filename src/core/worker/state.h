@@ -115,6 +115,7 @@ struct worker {
 		struct batch **list; /* ordered by last use, most recent last */
 		int count, room;
 		uint64_t ids;
+		batch_decode_fn *decode;
 	} batches;
 	struct {
 		struct cached_class **list;

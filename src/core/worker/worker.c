@@ -50,6 +50,7 @@ init_worker(struct worker *worker, const struct worker_conf *conf)
 	worker->report.reported.load.load1 = -1;
 	worker->recovery.wanted = true;
 	worker->log_tokens.derive = conf->derive_token;
+	worker->batches.decode = conf->decode_batch;
 }
 
 struct worker *
