@@ -122,6 +122,9 @@ count_unstarted(const struct worker *worker)
 {
 	int count = 0;
 
+	/* Skip the scan if possible, because it runs in every step and there can be thousands of claims. */
+	if (capacity_is_full(worker))
+		return worker->claims.in_state[CLAIM_READY];
 	for (int i = 0; worker->claims.in_state[CLAIM_READY] && i < worker->claims.count; i++)
 		count += waits_for_capacity(worker, worker->claims.list[i]);
 	return count;
