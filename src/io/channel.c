@@ -18,13 +18,16 @@
 #include "core/util/alloc.h"
 #include "io/clock.h"
 #include "io/loop.h"
+#include "io/timer.h"
 
 #define READ_MAX (256 * 1024) /* bytes per loop iteration, so that other events are not starved */
+#define LATER_MS 50 /* see channel_send_later(); longer than a task for which a wake-up is a noticeable cost */
 
 struct channel {
 	int fd;
 	struct event *readable, *writable;
 	struct evbuffer *in, *out;
+	struct timer *later; /* sends the frames of channel_send_later() if no other frame follows */
 	const struct channel_callbacks *callbacks;
 	void *context;
 	bool writing;        /* on_writable() is scheduled */
@@ -44,6 +47,7 @@ channel_destroy(struct channel *channel)
 		evbuffer_free(channel->in);
 	if (channel->out)
 		evbuffer_free(channel->out);
+	timer_free(channel->later);
 	close(channel->fd);
 	free(channel);
 }
@@ -127,6 +131,19 @@ on_writable(evutil_socket_t fd, short what, void *context)
 	channel->writing = channel->waiting = rest;
 }
 
+/* Defers the write to the end of this loop iteration, which batches frames and saves a poll for writability. */
+static void
+schedule_write(void *context)
+{
+	struct channel *channel = context;
+
+	timer_stop(channel->later);
+	if (channel->writing || channel->is_closed || channel->freed)
+		return;
+	event_active(channel->writable, EV_WRITE, 0);
+	channel->writing = true;
+}
+
 struct channel *
 channel_new(struct event_base *base, int fd, const struct channel_callbacks *callbacks, void *context)
 {
@@ -137,6 +154,7 @@ channel_new(struct event_base *base, int fd, const struct channel_callbacks *cal
 	channel->context = context;
 	channel->in = xcheck(evbuffer_new());
 	channel->out = xcheck(evbuffer_new());
+	channel->later = timer_new(base, schedule_write, channel);
 	channel->readable = xcheck(event_new(base, fd, EV_READ | EV_PERSIST, on_readable, channel));
 	channel->writable = xcheck(event_new(base, fd, EV_WRITE | EV_PERSIST, on_writable, channel));
 	if (evutil_make_socket_nonblocking(fd) != 0 || event_add(channel->readable, NULL) != 0) {
@@ -160,8 +178,8 @@ channel_free(struct channel *channel)
 	event_del(channel->writable);
 }
 
-int
-channel_send(struct channel *channel, const char *data, size_t len)
+static int
+queue_frame(struct channel *channel, const char *data, size_t len)
 {
 	uint32_t prefix = (uint32_t)len;
 
@@ -171,11 +189,23 @@ channel_send(struct channel *channel, const char *data, size_t len)
 		return -1;
 	evbuffer_add(channel->out, &prefix, sizeof prefix);
 	evbuffer_add(channel->out, data, len);
-	/* Defer the write to the end of this loop iteration, which batches frames and saves a poll for writability. */
-	if (!channel->writing)
-		event_active(channel->writable, EV_WRITE, 0);
-	channel->writing = true;
 	return 0;
+}
+
+int
+channel_send(struct channel *channel, const char *data, size_t len)
+{
+	schedule_write(channel);
+	return queue_frame(channel, data, len);
+}
+
+int
+channel_send_later(struct channel *channel, const char *data, size_t len)
+{
+	/* Frames that are already queued have a write scheduled, which must not be postponed. */
+	if (channel_queued(channel) == 0)
+		timer_set(channel->later, LATER_MS);
+	return queue_frame(channel, data, len);
 }
 
 int

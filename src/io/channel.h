@@ -31,6 +31,11 @@ struct channel *channel_new(struct event_base *base, int fd, const struct channe
 void channel_free(struct channel *channel);
 /* Queues a frame for the event loop to send. Returns 0, or -1 if out of memory or the frame is too long. */
 int channel_send(struct channel *channel, const char *data, size_t len);
+/*
+ * Like channel_send(), but the frame waits for the next one that is sent or flushed, or at most 50 ms. This saves the
+ * peer a wake-up. The order of the frames is preserved.
+ */
+int channel_send_later(struct channel *channel, const char *data, size_t len);
 /* Sends all queued frames, blocking for at most timeout_ms. Returns 0 if everything was sent, otherwise -1. */
 int channel_flush(struct channel *channel, int timeout_ms);
 /* Returns the number of bytes queued but not yet sent. */

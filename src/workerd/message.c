@@ -545,8 +545,14 @@ int
 message_send(struct channel *channel, const struct message *message)
 {
 	struct walk walk = { 0 };
-	int done = write_all(&walk, message) ? channel_send(channel, walk.data, walk.len) : -1;
+	int done;
 
+	if (!write_all(&walk, message))
+		done = -1;
+	else if (message->kind == MSG_STARTED) /* no decision waits for it, and MSG_ENDED often follows at once */
+		done = channel_send_later(channel, walk.data, walk.len);
+	else
+		done = channel_send(channel, walk.data, walk.len);
 	free(walk.data);
 	return done;
 }

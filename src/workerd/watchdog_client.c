@@ -119,7 +119,12 @@ watchdog_client_send(struct watchdog_client *client, const struct watchdog_messa
 	assert(order->kind <= WATCHDOG_PING);
 	if (!client->channel)
 		return false;
-	if (channel_send(client->channel, (const char *)order, sizeof *order) != 0)
+	/*
+	 * The release of a cgroup can travel with the next task's WATCHDOG_ADD. Until the watchdog has answered, the
+	 * cgroup stays empty, so a deadline that it still enforces affects no process.
+	 */
+	const bool can_wait = order->kind == WATCHDOG_REMOVE && order->group;
+	if ((can_wait ? channel_send_later : channel_send)(client->channel, (const char *)order, sizeof *order) != 0)
 		out_of_memory();
 	return true;
 }

@@ -193,6 +193,31 @@ START_TEST(no_memory_for_incoming_data)
 }
 END_TEST
 
+/* A delayed frame leaves in order with the next frame (0), with a flush (1), or by itself (2). */
+START_TEST(delayed_frame_is_sent)
+{
+	int ends[2];
+
+	ck_assert_int_eq(socketpair(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0, ends), 0);
+	struct channel *from = channel_new(base, ends[0], &callbacks, NULL);
+	struct channel *to = channel_new(base, ends[1], &callbacks, NULL);
+	frames = 0;
+	expected[0] = 7;
+	expected[1] = 8;
+	ck_assert_int_eq(channel_send_later(from, (const char *)&expected[0], sizeof(int)), 0);
+	ck_assert_int_eq(event_base_get_num_events(base, EVENT_BASE_COUNT_ACTIVE), 0);
+	if (_i == 0)
+		ck_assert_int_eq(channel_send(from, (const char *)&expected[1], sizeof(int)), 0);
+	if (_i == 1)
+		ck_assert(channel_flush(from, 10000) == 0 && channel_has_input(to));
+	while (frames == 0)
+		event_base_loop(base, EVLOOP_ONCE);
+	ck_assert_int_eq(frames, _i == 0 ? 2 : 1);
+	channel_free(from);
+	channel_free(to);
+}
+END_TEST
+
 int
 main(void)
 {
@@ -205,6 +230,7 @@ main(void)
 	suite_add_tcase(suite, tcase);
 	tcase_set_timeout(tcase, 30);
 	tcase_add_loop_test(tcase, survives_failure_of_every_call, 0, 2);
+	tcase_add_loop_test(tcase, delayed_frame_is_sent, 0, 3);
 	tcase_add_test_raise_signal(tcase, failed_poll_registration_is_fatal, SIGABRT);
 	tcase_add_test_raise_signal(tcase, no_memory_for_incoming_data, SIGABRT);
 	srunner_run_all(runner, CK_NORMAL);
