@@ -114,7 +114,8 @@ current_values(const struct worker *worker)
 static bool
 waits_for_capacity(const struct worker *worker, const struct claim *claim)
 {
-	return claim->state == CLAIM_READY && !capacity_fits(worker, &claim->class->need, &worker->capacity.taken);
+	return claim->state == CLAIM_READY &&
+	    (capacity_is_full(worker) || !capacity_fits(worker, &claim->class->need, &worker->capacity.taken));
 }
 
 static int
