@@ -6,10 +6,12 @@
 
 #include "daemon/driver.h"
 
+#include <stdlib.h>
 #include <string.h>
 
 #include "base/exit_codes.h"
 #include "base/log.h"
+#include "core/util/array.h"
 #include "daemon/core_log.h"
 #include "daemon/options.h"
 #include "io/alarm.h"
@@ -24,9 +26,10 @@
 void
 driver_defer_event(struct driver *driver, const struct core_event *event)
 {
-	if (driver->answer_count == ANSWERS_MAX)
-		return;
-	driver->answers[driver->answer_count++] = *event;
+	struct core_event *copy =
+	    array_add(&driver->deferred, &driver->deferred_count, &driver->deferred_room, sizeof *copy);
+
+	*copy = *event;
 	timer_set(driver->defer_timer, 0);
 }
 
@@ -95,11 +98,13 @@ deliver_deferred_events(void *context)
 {
 	struct driver *driver = context;
 
-	while (driver->answer_count > 0) {
-		struct core_event event = driver->answers[0];
-		memmove(driver->answers, driver->answers + 1, (size_t)--driver->answer_count * sizeof event);
+	for (int i = 0; i < driver->deferred_count; i++) {
+		/* The step may defer further events, which moves the array. */
+		struct core_event event = driver->deferred[i];
+
 		driver_step(driver, &event);
 	}
+	driver->deferred_count = 0;
 }
 
 static int
@@ -197,6 +202,7 @@ driver_close(struct driver *driver)
 	poller_free(driver->poller);
 	alarm_free(driver->alarm);
 	timer_free(driver->defer_timer);
+	free(driver->deferred);
 	plan_free(&driver->plan);
 }
 

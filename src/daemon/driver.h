@@ -13,8 +13,6 @@
 #include "daemon/connectivity.h"
 #include "zk/trust.h"
 
-#define ANSWERS_MAX 64 /* capacity of the deferred event queue; one step produces only a few */
-
 struct event_base;
 
 struct driver_conf {
@@ -40,9 +38,9 @@ struct driver {
 	struct poller *poller;
 	struct alarm *alarm;
 	struct plan plan;
-	struct timer *defer_timer; /* fires to deliver the deferred events in answers */
-	struct core_event answers[ANSWERS_MAX];
-	int answer_count;
+	struct timer *defer_timer;   /* fires to deliver the deferred events */
+	struct core_event *deferred; /* see driver_defer_event(); the oldest first */
+	int deferred_count, deferred_room;
 	/*
 	 * The step function has postponed its decisions, because the last event announced another one
 	 * (core_event.more).
@@ -70,7 +68,7 @@ void driver_end(struct driver *driver, int exit_code);
 void driver_step(struct driver *driver, struct core_event *event);
 /*
  * Copies event and passes it to driver_step() later, from the event loop. Use this for the results of effects while a
- * plan is being executed. If ANSWERS_MAX events are already queued, the event is dropped.
+ * plan is being executed. The events keep their order.
  */
 void driver_defer_event(struct driver *driver, const struct core_event *event);
 /*
