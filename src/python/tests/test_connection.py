@@ -270,3 +270,20 @@ def test_https_verifies_the_certificate(cluster, tmp_path, monkeypatch):
             zkq.Client(f"https://127.0.0.1:{port}").call("cluster.ping")
         monkeypatch.setenv("SSL_CERT_FILE", str(tmp_path / "tls.crt"))
         assert zkq.Client(f"https://127.0.0.1:{port}").submit(["echo", "a"]).wait().output() == b"a\n"
+
+
+def test_reader_may_stop_waiting_during_a_delivery():
+    call = zkq._transport.Call("task.list", {})
+
+    class Wake:
+        """Does what the reader's thread does when its wait ends, at the worst moment."""
+
+        def __bool__(self):
+            call._wake = None
+            return True
+
+        def __call__(self):
+            pass
+
+    call._wake = Wake()
+    call.put({})

@@ -51,9 +51,10 @@ class Call:
             self.set_paused(True)
             self._paused = True
         self._messages.put(message)
-        if self._wake:
+        wake = self._wake  # the reader's thread may reset it at any moment
+        if wake:
             with contextlib.suppress(RuntimeError):  # the reader's event loop may be closed
-                self._wake()
+                wake()
 
     def fail(self, code: str, message: str) -> None:
         """Deliver an error as the reply."""
