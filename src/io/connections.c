@@ -18,6 +18,7 @@
 
 #include "core/util/alloc.h"
 #include "io/clock.h"
+#include "io/http_framing.h"
 #include "io/share.h"
 
 #define SWEEP_S 1
@@ -40,6 +41,8 @@ struct connection {
 	enum connection_state state;
 	int64_t since_ms;
 	int requests;
+	const struct evbuffer *input, *output; /* only for comparison, because evhttp may have freed them */
+	struct http_framing framing;
 	char owner[SHARE_OWNER_SIZE];   /* valid in the state HELD */
 	struct connection *prev, *next; /* links in the list of all connections in this state, oldest first */
 };
@@ -89,6 +92,18 @@ find_connection(struct connections *c, int fd)
 	return found;
 }
 
+static struct connection *
+find_by_buffer(struct connections *c, const struct evbuffer *buffer)
+{
+	struct connection *connection;
+
+	for (int i = 0; i < STATES; i++)
+		DL_FOREACH (c->lists[i], connection)
+			if (connection->input == buffer || connection->output == buffer)
+				return connection;
+	return NULL;
+}
+
 static bool
 is_connected(const struct connection *connection)
 {
@@ -124,17 +139,23 @@ make_room(struct connections *c)
 }
 
 static void
-add_connection(struct connections *c, int fd)
+add_connection(struct connections *c, struct bufferevent *buffer)
 {
-	struct connection *connection = find_connection(c, fd);
+	const struct evbuffer *input = bufferevent_get_input(buffer), *output = bufferevent_get_output(buffer);
+	const int fd = bufferevent_getfd(buffer);
+	struct connection *connection;
 	struct stat stat;
 
-	if (connection)
-		forget_connection(c, connection); /* its descriptor has been reused */
+	/* A connection whose descriptor or memory has been reused is closed. */
+	while ((connection = find_connection(c, fd)) || (connection = find_by_buffer(c, input)) ||
+	    (connection = find_by_buffer(c, output)))
+		forget_connection(c, connection);
 	if (fd < 0 || fstat(fd, &stat) != 0)
 		return;
 	connection = xcalloc(1, sizeof *connection);
 	connection->fd = fd;
+	connection->input = input;
+	connection->output = output;
 	connection->inode = stat.st_ino;
 	enter_state(c, connection, IDLE);
 	make_room(c);
@@ -151,7 +172,7 @@ add_newest(struct connections *c)
 
 	if (!c->newest)
 		return;
-	add_connection(c, bufferevent_getfd(c->newest));
+	add_connection(c, c->newest);
 	c->newest = NULL;
 	if (!evtimer_pending(c->sweep, NULL))
 		evtimer_add(c->sweep, &pause);
@@ -265,6 +286,14 @@ connections_accepted(struct connections *c, struct bufferevent *buffer)
 	if (++c->accepted >= ACCEPTS_MAX)
 		evconnlistener_disable(c->listener);
 	event_active(c->end_of_turn, EV_TIMEOUT, 0);
+}
+
+struct http_framing *
+connections_framing(struct connections *c, const struct evbuffer *buffer)
+{
+	struct connection *connection = find_by_buffer(c, buffer);
+
+	return connection ? &connection->framing : NULL;
 }
 
 int

@@ -15,8 +15,10 @@
 
 struct bufferevent;
 struct connections;
+struct evbuffer;
 struct evconnlistener;
 struct event_base;
+struct http_framing;
 
 /* Limits the connections that listener accepts to max. The listener is borrowed. */
 struct connections *connections_new(struct event_base *base, struct evconnlistener *listener, int max);
@@ -27,6 +29,11 @@ void connections_free(struct connections *connections);
  * returned.
  */
 void connections_accepted(struct connections *connections, struct bufferevent *buffer);
+/*
+ * Returns the framing state of the connection that has this input or output buffer, or NULL if it has been dropped. The
+ * pointer is valid until the caller returns to the event loop.
+ */
+struct http_framing *connections_framing(struct connections *connections, const struct evbuffer *buffer);
 /* Reports a request on fd. Returns the number of requests on that connection, including this one. */
 int connections_request_seen(struct connections *connections, int fd);
 /*

@@ -6,6 +6,7 @@
 
 #include "io/http.h"
 
+#include <assert.h>
 #include <event2/buffer.h>
 #include <event2/bufferevent.h>
 #include <event2/event.h>
@@ -23,6 +24,7 @@
 
 #include "core/util/alloc.h"
 #include "io/connections.h"
+#include "io/http_framing.h"
 
 #define PLAIN "text/plain; charset=utf-8"
 #define ERROR_PAGE_END "</BODY></HTML>\n" /* the end of the error pages that evhttp generates */
@@ -73,6 +75,23 @@ on_input(struct evbuffer *input, const struct evbuffer_cb_info *change, void *bu
 		close_soon(buffer);
 }
 
+/* Runs before evhttp sees the new bytes. */
+static void
+on_input_added(struct evbuffer *input, const struct evbuffer_cb_info *change, void *context)
+{
+	const struct http_server *server = context;
+	struct http_framing *framing = change->n_added ? connections_framing(server->connections, input) : NULL;
+	struct evbuffer_iovec piece;
+	struct evbuffer_ptr position;
+
+	for (size_t left = change->n_added; framing && left > 0; left -= piece.iov_len) {
+		evbuffer_ptr_set(input, &position, evbuffer_get_length(input) - left, EVBUFFER_PTR_SET);
+		evbuffer_peek(input, 1, &position, &piece, 1);
+		assert(piece.iov_len > 0 && piece.iov_len <= left);
+		http_framing_scan(framing, piece.iov_base, piece.iov_len);
+	}
+}
+
 /*
  * evhttp answers malformed and oversized requests itself, with an HTML page, and has no hook to change that. This
  * callback watches the output of a connection while it has no request, and replaces such a page before it is sent.
@@ -84,9 +103,13 @@ on_early_output(struct evbuffer *output, const struct evbuffer_cb_info *change, 
 
 	if (!change->n_added || evbuffer_search(output, ERROR_PAGE_END, strlen(ERROR_PAGE_END), NULL).pos < 0)
 		return;
-	const int code =
-	    evbuffer_search(output, "<TITLE>413", 10, NULL).pos < 0 ? HTTP_BADREQUEST : HTTP_ENTITYTOOLARGE;
-	char *body = server->conf.format_error(code, "malformed HTTP request, or its headers are too long");
+	const struct http_framing *framing = connections_framing(server->connections, output);
+	const char *problem = framing ? framing->problem : NULL;
+	/* evhttp also reports an invalid chunk as too large. */
+	const bool too_large = !problem && evbuffer_search(output, "<TITLE>413", 10, NULL).pos >= 0;
+	const int code = too_large ? HTTP_ENTITYTOOLARGE : HTTP_BADREQUEST;
+	char *body =
+	    server->conf.format_error(code, problem ? problem : "malformed HTTP request, or its headers are too long");
 
 	/* The start of the buffer is frozen so that only the bufferevent can remove data. */
 	evbuffer_unfreeze(output, 1);
@@ -113,6 +136,7 @@ on_connection(struct event_base *base, void *context)
 	    xcheck(conf->new_buffer ? conf->new_buffer(base) : bufferevent_socket_new(base, -1, BEV_OPT_CLOSE_ON_FREE));
 
 	xcheck(evbuffer_add_cb(bufferevent_get_input(buffer), on_input, buffer));
+	xcheck(evbuffer_add_cb(bufferevent_get_input(buffer), on_input_added, server));
 	/* evhttp leaves a body in the input buffer until it is complete. */
 	bufferevent_setwatermark(buffer, EV_READ, 0, 2 * conf->headers_max + conf->body_max);
 	watch_early_output(server, buffer);
@@ -179,13 +203,15 @@ has_ambiguous_length(const struct http_request *request)
 	const char *encoding = http_request_header(request, "Transfer-Encoding");
 
 	return count_header(request, "Transfer-Encoding") + count_header(request, "Content-Length") > 1 ||
-	    (encoding && strcasecmp(encoding, "chunked") != 0);
+	    (encoding && (strcasecmp(encoding, "chunked") != 0 || !http_has_chunks(request)));
 }
 
-/* Returns NULL, or the reason for refusing the request. */
+/* Returns NULL, or the reason for refusing the request. number counts the requests of its connection, from 1. */
 static const char *
-find_problem(const struct http_request *request, int *code)
+find_problem(const struct http_request *request, int number, int *code)
 {
+	const struct http_framing *framing =
+	    connections_framing(request->server->connections, bufferevent_get_input(buffer_of(request->request)));
 	const char *method = http_method(request);
 	const bool reads = strcmp(method, "GET") == 0, may_write = request->server->conf.body_max > 0;
 	const int hosts = count_header(request, "Host");
@@ -198,7 +224,9 @@ find_problem(const struct http_request *request, int *code)
 	if (reads && has_body(request))
 		return "GET and HEAD requests must not have a body";
 	if (has_ambiguous_length(request))
-		return "a request needs either one Content-Length header or Transfer-Encoding: chunked";
+		return "a request needs either one Content-Length header or, in HTTP/1.1, Transfer-Encoding: chunked";
+	if (!framing || number > framing->valid_requests)
+		return framing && framing->problem ? framing->problem : "malformed HTTP request";
 	if (hosts > 1 || (hosts == 0 && http_has_chunks(request)))
 		return "HTTP/1.1 requires exactly one Host header";
 	return NULL;
@@ -268,7 +296,7 @@ on_request(struct evhttp_request *raw, void *context)
 	request->request = raw;
 	request->fd = fd_of(raw);
 	evbuffer_remove_cb(bufferevent_get_output(buffer_of(raw)), on_early_output, server);
-	const char *problem = find_problem(request, &code);
+	const char *problem = find_problem(request, requests, &code);
 	if (!problem && !read_uri(request))
 		problem = "invalid path or query";
 	if (problem) {

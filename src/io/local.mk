@@ -10,6 +10,7 @@ libio_a_SOURCES = \
 	%D%/directory.c %D%/directory.h \
 	%D%/file_watch.c %D%/file_watch.h \
 	%D%/http.c %D%/http.h \
+	%D%/http_framing.c %D%/http_framing.h \
 	%D%/kernel.c %D%/kernel.h \
 	%D%/listener.c %D%/listener.h \
 	%D%/log_cleanup.c %D%/log_cleanup.h \

@@ -77,8 +77,7 @@ format_http_error(int status, const char *why)
 
 	if (status == 413) {
 		put_string(error, "code", "TooLarge");
-		put_format(error, "message",
-		    "the request body is larger than %s (--max-body); invalid chunked encoding also causes this error",
+		put_format(error, "message", "the request body is larger than %s (--max-body)",
 		    size_short(settings.max_body, size));
 	}
 

@@ -261,6 +261,34 @@ class Limits(unittest.TestCase):
             self.assertEqual(web.submit(TRUE, status=429, token=KEY + " digest:new:session").code, "QueueFull")
             web("POST", "/v1/tasks/%s/release" % task, {"timeout_seconds": 3}, 202)
 
+    def test_ambiguous_framing(self):
+        start = b"POST /v1/limit.list HTTP/1.1\r\nHost: localhost\r\n"
+        credential = b"Authorization: Bearer %s\r\n" % KEY.encode()
+        head = start + credential
+        good, last = head + b"Content-Length: 2 \r\n\r\n{}", head + b"Connection: close\r\nContent-Length: 0\r\n\r\n"
+        chunked = b"Transfer-Encoding: chunked\r\n\r\n"
+        invalid = [head + line + b"\r\n\r\n{}" for line in (
+            b"Content-Length : 2", b"Content-Length: +2", b"Content-Length: 2\0", b"Content-Length:\r\n 2", b"Content-Length: 0 2",
+            b"Content-Length: 2\nX: y", b"Content-Length: \v2", b"Transfer-Encoding : chunked", b": 2")]
+        invalid += [head + chunked + body + b"\r\n\r\n" for body in (
+            b"0x0", b"+0", b" 0", b"0 0", b"zz", b"\r\n0", b"2\r\n{}0", b"2\r\n{}\n0", b"2;a\n{}\r\n0", b"0\r\nX : y")]
+        invalid.append(head.replace(b"1.1", b"1.0") + b"Connection: keep-alive\r\n" + chunked + b"0\r\n\r\n")
+
+        with serve(workers=0) as (_, web):
+            def statuses(*pieces):
+                with socket.create_connection(("127.0.0.1", web.port), 60) as sock:
+                    sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+                    for piece in pieces:
+                        sock.sendall(piece)
+                    return list(map(int, re.findall(rb"HTTP/1\.. (\d+) ", b"".join(iter(lambda: sock.recv(65536), b"")))))
+
+            for request in invalid:
+                self.assertEqual(statuses(good + request + last), [200, 400], request)
+            extended = head + chunked + b'1;a="b;c"\r\n{\r\n0A\t; d\r\n}         \r\n0;e\r\nContent-Length: 9\r\n\r\n' + last
+            self.assertEqual(statuses(extended), [200, 200])
+            self.assertEqual(statuses(*(bytes([byte]) for byte in extended)), [200, 200])
+            self.assertEqual(statuses(start + chunked + b"0\r\n" + credential + b"\r\n" + last), [401, 200])
+
     def test_clients_that_disconnect(self):
         with serve() as (cluster, plain):
             options, context = make_certificate(cluster.folder)
