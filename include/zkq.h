@@ -143,8 +143,9 @@ typedef void zkq_reply_fn(void *context, int error, const char *reply);
  * schema "zkq.error/1". This includes invalid requests. If call is not NULL, *call identifies the call until on_reply
  * returns.
  *
- * Returns ZKQ_OK, ZKQ_ESYSTEM if no stack can be allocated, or ZKQ_ECANCELLED during zkq_close(). After an error, no
- * callback runs.
+ * Calls start in their order. Those that cannot start yet are queued, and can be cancelled or time out like any other.
+ *
+ * Returns ZKQ_OK, or ZKQ_ECANCELLED during zkq_close(). After an error, no callback runs.
  */
 int zkq_call(struct zkq *handle, const char *method, const char *request, zkq_item_fn *on_item, zkq_reply_fn *on_reply,
     void *context, struct zkq_call **call);

@@ -177,7 +177,7 @@ exchange_call(struct exchange *exchange, const char *method, json_t *request, ex
 	    session_call(exchange->session, method, request, exchange->on_item ? on_item : NULL, on_reply, exchange);
 	if (exchange->call)
 		return;
-	json_auto_t *reply = make_error("Overloaded", "the server is out of memory");
+	json_auto_t *reply = make_error("Overloaded", "zkq web is stopping");
 	next_step(exchange, reply);
 }
 

@@ -4,13 +4,16 @@
 
 #include <pthread.h>
 #include <signal.h>
+#include <stdlib.h>
 
 #include "tests/lib/fixture.h"
 
 #define CONCURRENT_CALLS 200
+#define BURST_CALLS 40000 /* more stacks with a guard than a process can map */
+#define QUEUED_CALLS 2000
 
 struct seen {
-	int items, replies, error;
+	int items, replies, error, successes;
 	bool has_items;
 };
 
@@ -28,6 +31,7 @@ count_reply(void *context, int error, const char *text)
 
 	seen->replies++;
 	seen->error = error;
+	seen->successes += error == ZKQ_OK;
 	seen->has_items = strstr(text, "\"items\"") != NULL;
 }
 
@@ -112,6 +116,68 @@ START_TEST(calls_run_concurrently)
 	ck_assert_int_lt(link_now_ms() - began_ms, 2 * CONCURRENT_CALLS);
 	ck_assert_int_eq(invoke("limit.list", "{}"), ZKQ_OK);
 	ck_assert_uint_eq(item_count(), CONCURRENT_CALLS);
+}
+END_TEST
+
+/* Returns the last of the calls. */
+static struct zkq_call *
+start_calls(int count, const char *method, const char *request, struct seen *seen)
+{
+	struct zkq_call *call = NULL;
+	int errors = 0;
+
+	for (int i = 0; i < count; i++)
+		errors += zkq_call(handle, method, request, NULL, count_reply, seen, &call) != ZKQ_OK;
+	ck_assert_int_eq(errors, 0);
+	return call;
+}
+
+START_TEST(burst_is_queued_without_timing_out)
+{
+	struct seen seen = { 0 };
+
+	submit_one();
+	const int64_t began_ms = link_now_ms();
+	start_calls(BURST_CALLS, "limit.list", "{\"timeout_seconds\":0.05}", &seen);
+	while (seen.replies < BURST_CALLS)
+		zkq_dispatch(handle);
+	ck_assert_int_eq(seen.successes, BURST_CALLS);
+	ck_assert_int_gt(link_now_ms() - began_ms, 50);
+}
+END_TEST
+
+START_TEST(waits_do_not_block_the_queue)
+{
+	const int count = getenv("ZKQ_TEST_ALL") ? BURST_CALLS : 2 * QUEUED_CALLS;
+	struct seen seen = { 0 };
+	char request[128];
+
+	submit_one();
+	snprintf(request, sizeof request, "{\"ids\":[\"%s\"]}", id);
+	start_calls(count, "task.wait", request, &seen);
+	submit_one();
+	finish(id, STATE_DONE, 0, "", 1, false);
+	ck_assert_int_eq(invoke("task.wait", "{'ids':['%s']}", id), ZKQ_OK);
+	ck_assert_int_eq(seen.replies, 0);
+	zkq_interrupt(handle);
+	zkq_dispatch(handle);
+	ck_assert_int_eq(seen.replies, count);
+}
+END_TEST
+
+START_TEST(queued_calls_can_end)
+{
+	struct seen seen = { 0 };
+
+	cut_off();
+	struct zkq_call *last = start_calls(QUEUED_CALLS, "limit.list", "{\"timeout_seconds\":600}", &seen);
+	ck_assert_int_eq(invoke("limit.set", "{'name':'db','max':1,'timeout_seconds':0.1}"), ZKQ_EUNREACHABLE);
+	zkq_call_cancel(last);
+	zkq_dispatch(handle);
+	ck_assert(seen.replies == 1 && seen.error == ZKQ_ECANCELLED);
+	zkq_close(handle);
+	handle = NULL;
+	ck_assert(seen.replies == QUEUED_CALLS && seen.error == ZKQ_ECANCELLED);
 }
 END_TEST
 
@@ -291,6 +357,7 @@ int
 main(void)
 {
 	return RUN_TESTS("call", invalid_requests, items_are_streamed_or_collected, calls_run_concurrently,
+	    burst_is_queued_without_timing_out, waits_do_not_block_the_queue, queued_calls_can_end,
 	    other_calls_do_not_use_up_the_timeout, unusual_values_keep_their_meaning, cancel_ends_one_call,
 	    call_continues_on_another_thread, interrupt_is_not_permanent, close_ends_all_calls,
 	    unreachable_means_nothing_was_sent, lost_reply_is_an_unknown_outcome,

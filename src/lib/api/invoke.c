@@ -73,12 +73,12 @@ static int
 run_method(struct zkq_call *call)
 {
 	const struct method *method = call->method;
-	call->reads = method->reads;
+
 	if (call->handle->flags & ZKQ_READ_ONLY && !method->reads) {
 		put_string(call->error, "code", "ReadOnly");
 		return call_fail(call, ZKQ_ENOAUTH, "%s: not allowed with read-only access", method->name);
 	}
-	int error = call->cancelled ? ZKQ_ECANCELLED : params_validate(call, method->params);
+	int error = call->failure ? call->failure : params_validate(call, method->params);
 	if (error != ZKQ_OK)
 		return error;
 	const int64_t requested_ms = get_ms(call->request, "timeout_seconds", 0);
@@ -121,12 +121,31 @@ run_call(struct zkq_call *call)
 	return error;
 }
 
+/* Returns how long the call may stay in a queue that does not advance, or NEVER. */
+static int64_t
+find_queue_timeout(const struct zkq_call *call)
+{
+	int64_t timeout_ms = get_ms(call->request, "timeout_seconds", 0);
+
+	if (!timeout_ms && call->method && call->handle->ever_connected)
+		timeout_ms = call->method->timeout_ms;
+	if (!timeout_ms)
+		timeout_ms = call->handle->timeout_ms;
+	return timeout_ms < 0 ? NEVER : timeout_ms;
+}
+
 int
 zkq_call_json(struct zkq *handle, const char *method, struct json_t *request, zkq_json_item_fn *on_item,
     zkq_json_reply_fn *on_reply, void *context, struct zkq_call **started)
 {
-	struct zkq_call *call = xcalloc(1, sizeof *call);
+	struct zkq_call *call = handle->closing ? NULL : xcalloc(1, sizeof *call);
 
+	if (started)
+		*started = call;
+	if (!call) {
+		json_decref(request);
+		return ZKQ_ECANCELLED;
+	}
 	call->handle = handle;
 	call->method = method_find(method ? method : "");
 	call->run = run_call;
@@ -134,18 +153,13 @@ zkq_call_json(struct zkq *handle, const char *method, struct json_t *request, zk
 	call->on_item = on_item;
 	call->on_reply = on_reply;
 	call->context = context;
-	const int error = handle->closing ? ZKQ_ECANCELLED : call_start(call);
-	if (started)
-		*started = error == ZKQ_OK ? call : NULL;
-	if (error != ZKQ_OK) {
-		free(call);
-		json_decref(request);
-		return error;
-	}
 	call->request = request ? request : json_object();
 	call->reply = json_object();
 	call->error = json_object();
 	call->items = json_array();
+	call->reads = call->method && call->method->reads;
+	call->timeout_ms = find_queue_timeout(call);
+	call_start(call);
 	if (!call->method)
 		call_fail(call, ZKQ_EREQUEST, "unknown method '%.80s'; see zkq-api(7)", method ? method : "");
 	return ZKQ_OK;

@@ -23,6 +23,8 @@
 #define IDLE_EXECUTORS_MAX 256
 /* Short compared with the reading that call_wait_turn() waits for. */
 #define TURN_POLL_MS 10
+/* This many busy calls saturate the connection. Further ones are queued, which takes far less memory. */
+#define BUSY_CALLS_MAX REQUESTS_IN_FLIGHT_MAX
 
 /* A coroutine that runs one call after another. */
 struct executor {
@@ -243,7 +245,7 @@ take_idle_executor(struct zkq *handle)
 	return executor;
 }
 
-/* Returns NULL if there is no memory for a stack. */
+/* Returns NULL if there is no stack available. */
 static struct executor *
 create_executor(void)
 {
@@ -267,16 +269,72 @@ calls_trim(struct zkq *handle, int keep)
 	}
 }
 
-int
+void
 call_start(struct zkq_call *call)
 {
-	call->executor = call->handle->idle_executors ? take_idle_executor(call->handle) : create_executor();
-	if (!call->executor)
-		return ZKQ_ESYSTEM;
-	call->executor->call = call;
+	call->state = CALL_QUEUED;
 	call->woken = true;
 	DL_APPEND(call->handle->running, call);
-	return ZKQ_OK;
+}
+
+/* What one pass of calls_run() has seen so far. Queued calls come last in it. */
+struct pass {
+	int64_t now_ms;
+	int busy, started;
+	bool advanced; /* a call has made progress, so the queue is not stuck */
+	bool out_of_stacks;
+};
+
+/*
+ * A call that waits for a task or for its caller is not busy. It must not keep others in the queue, because it may be
+ * waiting for the effect of one of them.
+ */
+static bool
+is_busy(const struct zkq_call *call)
+{
+	if (call->state == CALL_QUEUED || call->state == CALL_FINISHED || call->paused)
+		return false;
+	return call->outstanding || !call->handle->ever_connected || (!call->polling && call->timeout_ms != NEVER);
+}
+
+static void
+fail_queued(struct zkq_call *call, int error)
+{
+	call->failure = error;
+	call->result = call->run(call);
+	call->state = CALL_FINISHED;
+}
+
+/* Gives a queued call a coroutine, ends it, or leaves it in the queue. */
+static void
+advance_queued(struct zkq_call *call, struct pass *pass)
+{
+	struct zkq *handle = call->handle;
+	const bool has_turn = pass->busy < BUSY_CALLS_MAX && !pass->out_of_stacks;
+
+	if (pass->advanced || !call->deadline_ms)
+		call->deadline_ms = call->timeout_ms == NEVER ? NEVER : pass->now_ms + call->timeout_ms;
+	call->wake_ms = call->deadline_ms;
+	call->woken = has_turn;
+	if (call->cancelled || handle->closing) {
+		fail_queued(call, ZKQ_ECANCELLED);
+	} else if (pass->now_ms >= call->deadline_ms) {
+		fail_queued(call, handle->connected && call->reads ? ZKQ_ETIMEOUT : ZKQ_EUNREACHABLE);
+	} else if (has_turn && pass->started++ < BUSY_CALLS_MAX) {
+		call->executor = handle->idle_executors ? take_idle_executor(handle) : create_executor();
+		if (call->executor) {
+			call->executor->call = call;
+			call->state = CALL_WAITING;
+		} else if (pass->busy) {
+			pass->out_of_stacks = true;
+			call->woken = false;
+		} else {
+			fail_queued(call,
+			    call_fail(call, ZKQ_ESYSTEM,
+				"no stack is available, because too many calls are waiting; "
+				"pass many tasks to one call instead"));
+		}
+	}
 }
 
 static void
@@ -311,8 +369,10 @@ resume(struct zkq_call *call)
 static void
 finish(struct zkq_call *call)
 {
-	LL_PREPEND(call->handle->idle_executors, call->executor);
-	call->handle->idle_count++;
+	if (call->executor) {
+		LL_PREPEND(call->handle->idle_executors, call->executor);
+		call->handle->idle_count++;
+	}
 	if (call->on_reply)
 		call->on_reply(call->context, call->result, call->reply);
 	DL_DELETE(call->handle->running, call);
@@ -337,7 +397,7 @@ wake_polling_calls(struct zkq *handle)
 void
 calls_run(struct zkq *handle)
 {
-	const int64_t now_ms = link_now_ms();
+	struct pass pass = { .now_ms = link_now_ms(), .advanced = handle->answered };
 	struct zkq_call *call, *next;
 
 	if (handle->polling_calls)
@@ -350,8 +410,12 @@ calls_run(struct zkq *handle)
 		 */
 		if (handle->answered && call->draining && !call->polling)
 			call_progress(call);
-		if (call->woken || now_ms >= call->wake_ms)
+		if (call->state == CALL_QUEUED)
+			advance_queued(call, &pass);
+		if (call->executor && (call->woken || pass.now_ms >= call->wake_ms))
 			resume(call);
+		pass.busy += is_busy(call);
+		pass.advanced |= call->state == CALL_FINISHED && call->result == ZKQ_OK;
 		if (call->state == CALL_FINISHED)
 			finish(call);
 	}

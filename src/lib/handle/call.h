@@ -61,8 +61,10 @@ struct zkq_call {
 	void *context;
 	json_t *items; /* emitted items that were not delivered to the caller yet */
 	bool paused;   /* by zkq_call_pause() */
+	int failure;   /* if not 0, the call must end with this error */
 	int result;
 	enum {
+		CALL_QUEUED, /* it has no coroutine yet; see call_start() */
 		CALL_WAITING,
 		CALL_RUNNING,
 		CALL_FLUSHING, /* paused only to deliver items */
@@ -109,8 +111,12 @@ void call_blocking(struct zkq_call *call, void (*function)(void *context), void 
 
 /* ---- for the event loop ---- */
 
-/* Starts call->run at the next calls_run(), which frees the call after on_reply. Returns ZKQ_OK or ZKQ_ESYSTEM. */
-int call_start(struct zkq_call *call);
+/*
+ * Queues the call. calls_run() starts call->run once few enough calls are busy, and frees the call after on_reply.
+ * If the call is cancelled first, or the queue does not advance for call->timeout_ms, call->run is called with
+ * call->failure set, and must not block.
+ */
+void call_start(struct zkq_call *call);
 /* Resumes the calls that can continue, and runs the caller's callbacks. */
 void calls_run(struct zkq *handle);
 /* Frees the stacks that ended calls have left for reuse, except for keep of them. */

@@ -7,10 +7,13 @@
 #include "lib/handle/coroutine.h"
 
 #include <signal.h>
+#include <stdatomic.h>
 #include <stdbool.h>
 #include <stdint.h>
 #include <stdlib.h>
 #include <sys/mman.h>
+#include <sys/param.h>
+#include <sys/resource.h>
 #include <ucontext.h>
 
 #include "core/util/alloc.h"
@@ -19,6 +22,13 @@
 #define STACK_SIZE (1024 * 1024)
 /* The lowest part of the stack is inaccessible, so that an overflow crashes. A multiple of every page size. */
 #define GUARD_SIZE (64 * 1024)
+/*
+ * A process has about 65,000 mappings (vm.max_map_count), and a stack with a guard takes two. Stacks beyond this number
+ * have their guard only while they run, which is slower but lets the kernel merge adjacent ones into one mapping.
+ */
+#define GUARDED_STACKS_MAX 2048
+/* Even if every second one of these stacks is freed, the rest leave mappings for malloc() and threads. */
+#define STACKS_MAX 100000
 
 /* The following functions exist only in builds with a sanitizer, which must be notified of every stack switch. */
 extern void __sanitizer_start_switch_fiber(void **saved, const void *stack, size_t size) __attribute__((weak));
@@ -43,7 +53,10 @@ struct coroutine {
 	struct side own, caller;
 	void (*function)(void *context);
 	void *context;
+	bool always_guarded;
 };
+
+static atomic_uint stack_count; /* of the whole process */
 
 static void
 finish_switch(const struct side *current, struct side *previous)
@@ -96,18 +109,33 @@ prepare_registers(struct coroutine *coroutine, void *stack)
 	    (unsigned)(uintptr_t)coroutine);
 }
 
+/* Returns NULL if another stack would leave too little for the rest of the process. */
+static void *
+map_stack(void)
+{
+	struct rlimit space = { .rlim_cur = RLIM_INFINITY };
+
+	getrlimit(RLIMIT_AS, &space);
+	if (stack_count >= MIN(STACKS_MAX, space.rlim_cur / 4 / STACK_SIZE))
+		return NULL;
+	void *stack = mmap(NULL, STACK_SIZE, PROT_READ | PROT_WRITE,
+	    MAP_PRIVATE | MAP_ANONYMOUS | MAP_NORESERVE | MAP_STACK, -1, 0);
+	if (stack == MAP_FAILED)
+		return NULL;
+	/* Huge pages would make all of a merged mapping resident. */
+	madvise(stack, STACK_SIZE, MADV_NOHUGEPAGE);
+	return stack;
+}
+
 struct coroutine *
 coroutine_new(void (*function)(void *context), void *context)
 {
-	void *stack = mmap(NULL, STACK_SIZE, PROT_READ | PROT_WRITE, MAP_PRIVATE | MAP_ANONYMOUS | MAP_STACK, -1, 0);
+	void *stack = map_stack();
 
-	if (stack == MAP_FAILED)
+	if (!stack)
 		return NULL;
-	if (mprotect(stack, GUARD_SIZE, PROT_NONE) != 0) {
-		munmap(stack, STACK_SIZE);
-		return NULL;
-	}
 	struct coroutine *coroutine = xcalloc(1, sizeof *coroutine);
+	coroutine->always_guarded = stack_count++ < GUARDED_STACKS_MAX && mprotect(stack, GUARD_SIZE, PROT_NONE) == 0;
 	coroutine->function = function;
 	coroutine->context = context;
 	coroutine->own.stack = stack;
@@ -133,13 +161,20 @@ coroutine_free(struct coroutine *coroutine)
 	if (__asan_unpoison_memory_region)
 		__asan_unpoison_memory_region(stack, STACK_SIZE);
 	munmap(stack, STACK_SIZE);
+	stack_count--;
 	free(coroutine);
 }
 
 void
 coroutine_resume(struct coroutine *coroutine)
 {
+	void *guard = (void *)coroutine->own.stack;
+
+	if (!coroutine->always_guarded)
+		mprotect(guard, GUARD_SIZE, PROT_NONE);
 	switch_sides(&coroutine->caller, &coroutine->own);
+	if (!coroutine->always_guarded)
+		mprotect(guard, GUARD_SIZE, PROT_READ | PROT_WRITE);
 }
 
 void

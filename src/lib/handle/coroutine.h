@@ -9,7 +9,7 @@
 
 struct coroutine;
 
-/* The first coroutine_resume() calls function, which must never return. Returns NULL if there is no memory. */
+/* The first coroutine_resume() calls function, which must never return. Returns NULL if no stack is available. */
 struct coroutine *coroutine_new(void (*function)(void *context), void *context);
 /* Must not be called by the coroutine itself. Its function is not unwound. */
 void coroutine_free(struct coroutine *coroutine);

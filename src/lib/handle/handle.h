@@ -48,7 +48,7 @@ struct zkq {
 	bool dispatching; /* zkq_dispatch() or zkq_close() is running */
 	bool closing;
 	atomic_bool cancel_requested;    /* by zkq_interrupt() */
-	struct zkq_call *running;        /* the running calls, in the order of their start */
+	struct zkq_call *running;        /* the running and queued calls, in the order of their start */
 	int polling_calls;               /* calls in call_poll() */
 	struct executor *idle_executors; /* coroutines of ended calls, kept for reuse */
 	int idle_count;

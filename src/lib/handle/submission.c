@@ -14,6 +14,7 @@ deliver_answer(struct zkq *handle, const struct answer *answer)
 	HASH_FIND(hh, handle->submissions, &answer->call_id, sizeof answer->call_id, submission);
 	if (!submission)
 		return;
+	handle->answered |= submission->call->state != CALL_RUNNING; /* otherwise it is not from ZooKeeper */
 	submission->unanswered--;
 	if (!submission->call->polling)
 		call_progress(submission->call);
