@@ -100,7 +100,8 @@ struct zkq_options {
 	void (*on_open_tree)(const char *root);
 	const char *kerberos_service; /* the servers' service name or principal; "" = no Kerberos; default: zkq.conf */
 	const char *kerberos_keytab;  /* default: zkq.conf, the ticket cache */
-	void *reserved[6];            /* must be zero */
+	size_t call_memory; /* bytes to which one request may expand, see zkq(3); default: all physical memory */
+	void *reserved[5];  /* must be zero */
 };
 
 /*
@@ -118,7 +119,7 @@ int zkq_fd(const struct zkq *handle);
  * no limit. The value changes with every dispatch, and with every call that is started or cancelled.
  */
 int zkq_timeout(const struct zkq *handle);
-/* Does the pending work and runs callbacks. Does not block. */
+/* Does pending work and runs callbacks. Does not block; a long computation continues at the next dispatch. */
 void zkq_dispatch(struct zkq *handle);
 /*
  * Cancels all calls that are running at the next dispatch, including a synchronous one. The handle remains usable. This
@@ -161,8 +162,8 @@ int zkq_call_sync(struct zkq *handle, const char *method, const char *request, i
  */
 void zkq_call_cancel(struct zkq_call *call);
 /*
- * Flow control for task.output: while paused is not 0, the call reads no more data from the worker. Items that it has
- * read already are still delivered. call may be NULL.
+ * Flow control: while paused is not 0, the call starts no more work and does not time out. Items for the work that it
+ * has started are still delivered. call may be NULL.
  */
 void zkq_call_pause(struct zkq_call *call, int paused);
 

@@ -304,3 +304,25 @@ copy_members(json_t *to, const json_t *from, const char *names)
 		json_object_setn(to, names, len, json_object_getn(from, names, len));
 	return to;
 }
+
+size_t
+estimate_memory(const json_t *value)
+{
+	/* The allocations of Jansson on a 64-bit system, rounded. */
+	enum {
+		CONTAINER_BYTES = 224,
+		SCALAR_BYTES = 80,
+		KEY_BYTES = 80
+	};
+	size_t bytes = CONTAINER_BYTES;
+	const json_t *member;
+	const char *key;
+
+	if (!json_is_object(value) && !json_is_array(value))
+		return SCALAR_BYTES + json_string_length(value);
+	for (size_t i = 0; i < json_array_size(value); i++)
+		bytes += estimate_memory(json_array_get(value, i));
+	json_object_foreach ((json_t *)value, key, member)
+		bytes += KEY_BYTES + strlen(key) + estimate_memory(member);
+	return bytes;
+}

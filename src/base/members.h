@@ -71,3 +71,6 @@ void put_json(json_t *object, const char *key, const char *text, size_t len);
 json_t *add_value(json_t *array, json_t *value);
 /* Appends a string to an array. Bytes that are not UTF-8 are replaced by question marks. */
 void add_string(json_t *array, const char *text);
+
+/* Estimates the bytes of memory that a deep copy of the value would take. value may be NULL. */
+size_t estimate_memory(const json_t *value);

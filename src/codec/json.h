@@ -160,19 +160,21 @@ uint64_t task_fingerprint(struct arena *arena, const struct task_spec *spec);
 struct job_plan;
 struct json_t;
 
+/* Called after each member of a job. Returns whether to continue. */
+typedef bool job_proceed_fn(void *context);
 /*
  * Compiles a job into *plan: splits it into parts that each fit into one transaction, allocating in arena. job must be
  * in its numbered form (zkq-api(7)), a list of stages that each have a task template and the numbers of the members
  * created from it. submitted_ms is the time from which "start_in" counts. Returns NULL on success, or an error message;
- * *index is then the position of the invalid stage, or -1.
+ * *index is then the position of the invalid stage, or -1. proceed may be NULL.
  */
 const char *job_compile(struct arena *arena, struct json_t *job, int64_t submitted_ms, struct job_plan *plan,
-    int *index);
+    int *index, job_proceed_fn *proceed, void *context);
 /*
  * Receives one member of a job. item is its input item, with the columns joined by spaces, or NULL. The arguments are
- * valid only during the call.
+ * valid only during the call. Returns whether to continue.
  */
-typedef void job_member_fn(void *context, uint32_t number, const struct rec_task *task, const char *item);
+typedef bool job_member_fn(void *context, uint32_t number, const struct rec_task *task, const char *item);
 /* Calls visit for each member of a stage that job_compile() has accepted, in the order of their numbers. */
 void job_stage_visit(struct json_t *stage, job_member_fn *visit, void *context);
 /* Receives one member of a job, and returns whether to continue. scratch is reset after the call. */

@@ -71,7 +71,8 @@ read_job(struct reader *reader, struct rec_schedule *schedule, json_t *job)
 
 		size += numbers ? numbers_count(numbers) : 0;
 	}
-	const char *why = size > SCHEDULE_JOB_MAX ? "too many tasks" : job_compile(reader->arena, job, 0, plan, &index);
+	const char *why =
+	    size > SCHEDULE_JOB_MAX ? "too many tasks" : job_compile(reader->arena, job, 0, plan, &index, NULL, NULL);
 	if (why || !job_fits_transaction(plan)) {
 		reader_fail(reader, "job", why ? why : "too large");
 		return;

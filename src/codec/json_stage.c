@@ -252,8 +252,9 @@ job_stage_visit(json_t *object, job_member_fn *visit, void *context)
 		if (!text)
 			break;
 		decode_task(&scratch, text, strlen(text), &task);
-		visit(context, number, &task,
-		    stage.items ? join_columns(&scratch, json_array_get(stage.items, position)) : NULL);
+		if (!visit(context, number, &task,
+			stage.items ? join_columns(&scratch, json_array_get(stage.items, position)) : NULL))
+			break;
 		arena_reset(&scratch);
 	}
 	arena_free(&scratch);
@@ -373,6 +374,8 @@ sign_block(struct arena *arena, const char *key, const struct task_id *id, const
 struct compiler {
 	struct arena *arena;  /* memory for the result */
 	struct arena scratch; /* temporary memory, reset after each member */
+	job_proceed_fn *proceed;
+	void *context;
 	int64_t submitted_ms;
 	uint64_t fingerprint;
 	bool has_shared;
@@ -551,7 +554,7 @@ add_member(struct compiler *c, const struct stage *stage, const struct job_stage
 	c->unit_creates += 1 + common->condition_count;
 	c->members[c->member_count++] = member;
 	arena_reset(&c->scratch);
-	return NULL;
+	return !c->proceed || c->proceed(c->context) ? NULL : "interrupted";
 }
 
 /* ---- conditions ---- */
@@ -779,9 +782,15 @@ make_entry(struct compiler *c, json_t *job, struct job_plan *plan)
 }
 
 const char *
-job_compile(struct arena *arena, json_t *job, int64_t submitted_ms, struct job_plan *plan, int *index)
+job_compile(struct arena *arena, json_t *job, int64_t submitted_ms, struct job_plan *plan, int *index,
+    job_proceed_fn *proceed, void *context)
 {
-	struct compiler c = { .arena = arena, .submitted_ms = submitted_ms, .block = -1, .items.arena = arena };
+	struct compiler c = { .arena = arena,
+		.proceed = proceed,
+		.context = context,
+		.submitted_ms = submitted_ms,
+		.block = -1,
+		.items.arena = arena };
 	const json_t *stages = json_object_get(job, "stages");
 
 	c.has_shared = json_object_size(json_object_get(job, "shared")) > 0;

@@ -11,6 +11,7 @@
 #include <signal.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 #include <sys/resource.h>
 #include <sys/socket.h>
 #include <sys/stat.h>
@@ -34,6 +35,9 @@
 #define DEFAULT_PORT "8642"
 /* Browsers send the cookies of all other services on the same host, and the query of /v1/events contains JSON. */
 #define HEADERS_MAX 32768
+/* The memory for one request. It holds an array of a million tasks, or a body full of ordinary ones. */
+#define EXPANDED_MIN (256 << 20)
+#define EXPANDED_PER_BYTE 64
 /* Probes find clients that have vanished during a long poll, and keep NAT entries alive while a task is silent. */
 #define KEEPALIVE_S 60
 /* After a signal, the requests in progress have this long to send their last line or error. */
@@ -432,6 +436,7 @@ run_server(int argc, char **argv)
 	notify_open();
 	gethostname(settings.host, sizeof settings.host - 1);
 	settings.user = user ? xstrdup(user->pw_name) : xasprintf("%u", geteuid());
+	settings.max_expanded = MIN(MAX(EXPANDED_MIN, EXPANDED_PER_BYTE * settings.max_body), SIZE_MAX);
 	settings.data_directory = find_data_directory();
 	if (!settings.print_link && !load_files())
 		return EXIT_CONFIG;

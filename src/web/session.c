@@ -229,6 +229,7 @@ session_open(const struct identity *identity, const char **why)
 		.auth = identity->keys,
 		.auth_file = identity->keys ? NULL : settings.auth_file,
 		.by = identity->by,
+		.call_memory = settings.max_expanded,
 		.flags = identity->flags | ZKQ_FAIL_FAST };
 	struct session *session = session_find(identity);
 	struct zkq *handle;

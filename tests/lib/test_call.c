@@ -181,6 +181,72 @@ START_TEST(queued_calls_can_end)
 }
 END_TEST
 
+#define LARGE_DRY_RUN \
+	"{\"dry_run\":true,\"members\":true,\"job\":{\"tasks\":[{\"array\":\"1-100000\",\"argv\":[\"true\"]}]}}"
+
+static void
+limit_memory(size_t bytes)
+{
+	zkq_close(handle);
+	ck_assert_int_eq(
+	    zkq_open(&(struct zkq_options){ .hosts = "sim", .config = "/dev/null", .auth = "", .call_memory = bytes },
+		&handle),
+	    ZKQ_OK);
+}
+
+/* Returns the call, paused after its first items. */
+static struct zkq_call *
+start_large_dry_run(struct seen *seen)
+{
+	struct zkq_call *call;
+
+	zkq_call(handle, "job.submit", LARGE_DRY_RUN, count_item, count_reply, seen, &call);
+	zkq_dispatch(handle);
+	ck_assert(seen->items > 0 && !seen->replies);
+	zkq_call_pause(call, true);
+	return call;
+}
+
+START_TEST(long_computation_can_be_paused_and_cancelled)
+{
+	struct seen seen = { 0 };
+	struct zkq_call *call = start_large_dry_run(&seen);
+	const int batch = seen.items;
+
+	agenda_run(&agenda, agenda.now_us + 60000000); /* longer than its timeout */
+	ck_assert_int_eq(invoke("limit.list", "{}"), ZKQ_OK);
+	ck_assert_int_eq(seen.items, batch);
+	zkq_call_pause(call, false);
+	zkq_dispatch(handle);
+	zkq_call_pause(call, true);
+	zkq_call_cancel(call);
+	zkq_dispatch(handle);
+	ck_assert_int_eq(seen.error, ZKQ_ECANCELLED);
+	ck_assert_int_eq(seen.items, 2 * batch);
+}
+END_TEST
+
+START_TEST(memory_of_calls_is_limited)
+{
+	struct seen first = { 0 }, second = { 0 };
+
+	limit_memory(10 << 20);
+	ck_assert_int_eq(invoke("job.submit", LARGE_DRY_RUN), ZKQ_ESIZE);
+	ck_assert_uint_eq(item_count(), 0);
+	struct zkq_call *call = start_large_dry_run(&first);
+	start_large_dry_run(&second);
+	ck_assert_int_eq(invoke("job.submit", LARGE_DRY_RUN), ZKQ_ESYSTEM);
+	ck_assert_str_eq(error_member("code"), "Overloaded");
+	submit_one();
+	zkq_call_cancel(call);
+	ck_assert_int_eq(invoke("job.submit", LARGE_DRY_RUN), ZKQ_ESIZE);
+	limit_memory(100000);
+	for (int i = 0; i < 300; i++)
+		make("/zkq/limits/l%d", "{\"v\":1,\"max\":1}", i);
+	ck_assert_int_eq(invoke("limit.list", "{}"), ZKQ_ESIZE);
+}
+END_TEST
+
 static void
 block_for_two_seconds(void *context, int error, const char *text)
 {
@@ -358,6 +424,7 @@ main(void)
 {
 	return RUN_TESTS("call", invalid_requests, items_are_streamed_or_collected, calls_run_concurrently,
 	    burst_is_queued_without_timing_out, waits_do_not_block_the_queue, queued_calls_can_end,
+	    long_computation_can_be_paused_and_cancelled, memory_of_calls_is_limited,
 	    other_calls_do_not_use_up_the_timeout, unusual_values_keep_their_meaning, cancel_ends_one_call,
 	    call_continues_on_another_thread, interrupt_is_not_permanent, close_ends_all_calls,
 	    unreachable_means_nothing_was_sent, lost_reply_is_an_unknown_outcome,

@@ -412,8 +412,8 @@ user_submit_job(struct actor *actor, const char *text)
 	json_object_set_new(numbered, "name", json_string(name));
 	json_array_foreach (json_object_get(numbered, "stages"), i, stage)
 		user->cluster->next_serial += name_members(stage, user->cluster->next_serial + 1);
-	const char *why =
-	    job_compile(&job->arena, numbered, ensemble_time_ms(user->cluster->ensemble), &job->plan, &index);
+	const char *why = job_compile(&job->arena, numbered, ensemble_time_ms(user->cluster->ensemble), &job->plan,
+	    &index, NULL, NULL);
 	json_decref(numbered);
 	if (why) {
 		fprintf(stderr, "%s: %s\n", quoted, why);

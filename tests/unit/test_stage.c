@@ -34,7 +34,7 @@ compile(const char *text)
 		*at = '"';
 	json_t *json = json_loads(quoted, 0, NULL);
 	ck_assert_ptr_nonnull(json);
-	const char *why = job_compile(&arena, json, 0, &job, &blamed);
+	const char *why = job_compile(&arena, json, 0, &job, &blamed, NULL, NULL);
 	json_decref(json);
 	return why;
 }

@@ -33,13 +33,16 @@ void *
 arena_alloc(struct arena *arena, size_t size)
 {
 	struct arena_block *block = arena->blocks;
+	/* A large request gets its own block from calloc(), whose pages cost nothing until they are used. */
+	const bool is_large = size > ARENA_BLOCK_SIZE;
 
 	if (size > SIZE_MAX / 2)
 		out_of_memory();
 	if (!block || block->size - block->used < size) {
-		size_t capacity = size > ARENA_BLOCK_SIZE ? size : ARENA_BLOCK_SIZE;
+		size_t capacity = is_large ? size : ARENA_BLOCK_SIZE;
 
-		block = xmalloc(sizeof *block + capacity);
+		block = is_large ? xcalloc(1, sizeof *block + capacity) : xmalloc(sizeof *block + capacity);
+		arena->bytes += capacity;
 		block->size = capacity;
 		block->used = 0;
 		block->next = arena->blocks;
@@ -49,7 +52,7 @@ arena_alloc(struct arena *arena, size_t size)
 	void *memory = (char *)block->data + block->used;
 	size_t aligned = (size + ALIGNMENT - 1) / ALIGNMENT * ALIGNMENT;
 	block->used = aligned < block->size - block->used ? block->used + aligned : block->size;
-	return memset(memory, 0, size);
+	return is_large ? memory : memset(memory, 0, size);
 }
 
 char *
@@ -100,6 +103,7 @@ arena_release(struct arena *arena, struct arena_mark mark)
 
 		assert(block);
 		arena->blocks = block->next;
+		arena->bytes -= block->size;
 		free(block);
 	}
 	if (mark.block) {
@@ -124,7 +128,7 @@ arena_reset(struct arena *arena)
 		keep->next = NULL;
 		keep->used = 0;
 	}
-	arena->blocks = keep;
+	*arena = (struct arena){ keep, keep ? keep->size : 0 };
 }
 
 void

@@ -13,6 +13,7 @@ struct arena_block;
 /* A zero-initialized struct is a valid empty arena. */
 struct arena {
 	struct arena_block *blocks; /* newest first */
+	size_t bytes;               /* the capacity of all blocks */
 };
 
 /* A position in an arena. */

@@ -88,7 +88,12 @@ run_method(struct zkq_call *call)
 	 * explicitly.
 	 */
 	call_set_timeout(call, requested_ms ? requested_ms : call->handle->timeout_ms);
-	error = method->offline ? ZKQ_OK : call_connect(call);
+	call->json_bytes = estimate_memory(call->request);
+	call_check_memory(call);
+	/* The method decides what to do about other errors, such as a refused tree. */
+	error = call->failure;
+	if (error == ZKQ_OK && !method->offline)
+		error = call_connect(call);
 	if (error != ZKQ_OK)
 		return error;
 	call_set_timeout(call, timeout_ms ? timeout_ms : call->handle->timeout_ms);
@@ -107,6 +112,10 @@ run_call(struct zkq_call *call)
 {
 	int error = call->method ? call_outcome(call, run_method(call)) : ZKQ_EREQUEST;
 
+	if (call->failure)
+		error = call->failure;
+	if (call->failure && !call->on_item && (call->reads || get_bool(call->request, "dry_run")))
+		json_array_clear(call->items);
 	call_discard(call);
 	call_restore_tree_check(call);
 	if (error == ZKQ_ENOQUEUE && !get_string(call->error, "message"))

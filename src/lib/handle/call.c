@@ -10,6 +10,7 @@
 #include <pthread.h>
 #include <stdlib.h>
 #include <sys/epoll.h>
+#include <sys/param.h>
 #include <utlist.h>
 
 #include "core/util/alloc.h"
@@ -25,6 +26,12 @@
 #define TURN_POLL_MS 10
 /* This many busy calls saturate the connection. Further ones are queued, which takes far less memory. */
 #define BUSY_CALLS_MAX REQUESTS_IN_FLIGHT_MAX
+/* Long compared with a turn of the event loop, but a hundred calls that compute still leave it responsive. */
+#define SLICE_MS 2
+/* In relation to zkq_options.call_memory: */
+#define SMALL_CALL_DIVISOR 32 /* up to this part, a call runs however much memory the others have */
+#define WATCHED_DIVISOR 8     /* a reply of cluster.watch is kept, compared and formatted again and again */
+#define POOL_FACTOR 2         /* for all other calls together, so that one of them cannot exclude the rest */
 
 /* A coroutine that runs one call after another. */
 struct executor {
@@ -32,6 +39,8 @@ struct executor {
 	struct coroutine *coroutine;
 	struct zkq_call *call;
 };
+
+static atomic_size_t pool_used; /* the sum of pooled_bytes in this process */
 
 /* ---- in the coroutine of the call ---- */
 
@@ -56,12 +65,65 @@ run_calls(void *context)
 	}
 }
 
+/* Sets call->failure if the call has grown beyond a limit. */
+static void
+account_memory(struct zkq_call *call)
+{
+	const uint64_t bytes = call->arena.bytes + call->json_bytes, unit = call->handle->call_memory;
+	const uint64_t most = call->watched ? unit / WATCHED_DIVISOR : unit;
+
+	if (call->failure || bytes <= unit / SMALL_CALL_DIVISOR)
+		return;
+	if (bytes > most) {
+		call->failure = call_fail(call, ZKQ_ESIZE,
+		    "the request expands to more than %llu MiB; split it, or use fewer or smaller tasks",
+		    (unsigned long long)(most >> 20));
+	} else if (bytes > call->pooled_bytes && (pool_used - call->pooled_bytes + bytes) / POOL_FACTOR > unit) {
+		put_string(call->error, "code", "Overloaded");
+		call->failure =
+		    call_fail(call, ZKQ_ESYSTEM, "too many large requests are in progress; try again later");
+	} else {
+		pool_used += bytes - call->pooled_bytes;
+		call->pooled_bytes = bytes;
+	}
+}
+
+int
+call_yield(struct zkq_call *call)
+{
+	const int64_t now_ms = link_now_ms();
+	const bool must_flush = call->on_item && json_array_size(call->items) >= ITEMS_BUFFERED_MAX;
+
+	if (must_flush || now_ms - call->resumed_ms >= SLICE_MS) {
+		const int64_t left_ms = call->deadline_ms - call->resumed_ms;
+
+		call->woken = true;
+		yield(call, CALL_WAITING);
+		call->woken = true; /* a call_wake() in the meantime was meant for the next call_wait() */
+		if (call->deadline_ms != NEVER)
+			call->deadline_ms = call->resumed_ms + left_ms;
+	}
+	return call_check(call);
+}
+
+int
+call_check_memory(struct zkq_call *call)
+{
+	account_memory(call);
+	return call_yield(call);
+}
+
 void
 call_emit(struct zkq_call *call, json_t *item)
 {
 	add_value(call->items, item);
-	if (call->on_item && call->state == CALL_RUNNING && json_array_size(call->items) >= ITEMS_BUFFERED_MAX)
-		yield(call, CALL_FLUSHING);
+	if (!call->on_item)
+		call->json_bytes += estimate_memory(item);
+	/* A change is not abandoned halfway because of the size of its report. */
+	if (call->reads)
+		account_memory(call);
+	if (call->state == CALL_RUNNING && !call->outstanding && !call->listeners)
+		call_yield(call);
 }
 
 int
@@ -99,6 +161,9 @@ zkq_call_pause(struct zkq_call *call, int paused)
 	if (!call || call->paused == (paused != 0))
 		return;
 	call->paused = paused;
+	if (!paused && call->state != CALL_QUEUED && call->deadline_ms != NEVER)
+		call->deadline_ms = MIN(call->deadline_ms - call->paused_ms, call->timeout_ms) + link_now_ms();
+	call->paused_ms = link_now_ms();
 	call_wake(call);
 }
 
@@ -120,6 +185,8 @@ call_check(const struct zkq_call *call)
 {
 	const struct zkq *handle = call->handle;
 
+	if (call->failure)
+		return call->failure;
 	if (handle->broken)
 		return handle->broken;
 	if (call->cancelled || handle->closing)
@@ -177,8 +244,6 @@ call_poll(struct zkq_call *call, struct pollfd *fds, int count, int64_t until_ms
 	struct zkq *handle = call->handle;
 	int error = ZKQ_OK;
 
-	while (error == ZKQ_OK && call->paused)
-		error = call_wait(call, NEVER);
 	_Static_assert(POLLIN == EPOLLIN && POLLOUT == EPOLLOUT, "poll and epoll use the same bits");
 	for (int i = 0; i < count; i++) {
 		struct epoll_event event = { .events = (uint32_t)fds[i].events, .data.ptr = call };
@@ -351,19 +416,27 @@ deliver_items(struct zkq_call *call)
 		call->deadline_ms += link_now_ms() - began_ms;
 }
 
+/* A call with a snapshot from the cache continues in spite of a pause, because other calls wait for it. */
+static bool
+is_suspended(const struct zkq_call *call)
+{
+	return call->paused && !call->snapshots && !call->cancelled && !call->handle->closing;
+}
+
 static void
 resume(struct zkq_call *call)
 {
-	const int64_t began_ms = call->watched ? link_now_ms() : 0;
-
 	call->woken = false;
-	do {
-		call->state = CALL_RUNNING;
-		coroutine_resume(call->executor->coroutine);
-		deliver_items(call);
-	} while (call->state == CALL_FLUSHING);
-	if (began_ms)
-		call->busy_ms += link_now_ms() - began_ms;
+	if (call->state == CALL_WAITING && is_suspended(call)) {
+		call->wake_ms = NEVER;
+		return;
+	}
+	call->resumed_ms = link_now_ms();
+	call->state = CALL_RUNNING;
+	coroutine_resume(call->executor->coroutine);
+	deliver_items(call);
+	if (call->watched)
+		call->busy_ms += link_now_ms() - call->resumed_ms;
 }
 
 static void
@@ -380,6 +453,7 @@ finish(struct zkq_call *call)
 	json_decref(call->reply);
 	json_decref(call->error);
 	json_decref(call->items);
+	pool_used -= call->pooled_bytes;
 	free(call);
 }
 
@@ -415,7 +489,7 @@ calls_run(struct zkq *handle)
 		if (call->executor && (call->woken || pass.now_ms >= call->wake_ms))
 			resume(call);
 		pass.busy += is_busy(call);
-		pass.advanced |= call->state == CALL_FINISHED && call->result == ZKQ_OK;
+		pass.advanced |= call->state == CALL_FINISHED ? call->result == ZKQ_OK : call->executor && call->woken;
 		if (call->state == CALL_FINISHED)
 			finish(call);
 	}

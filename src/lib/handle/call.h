@@ -18,15 +18,19 @@
 #include "base/members.h"
 #include "lib/handle/handle.h"
 
+/* For json_bytes: the state and the item that a method keeps for each task or id in its request. */
+#define ITEM_MEMORY_BYTES 1024
+
 struct zkq_call {
 	/* For methods: */
 	struct zkq *handle;
-	json_t *request;    /* validated against the parameters of the method */
-	json_t *reply;      /* the method adds its members */
-	json_t *error;      /* members of the error object, if the method fails: "message", "hint", "id" ... */
-	struct arena arena; /* freed when the call ends */
-	struct plan plan;   /* the requests that call_read() sends next */
-	int outstanding;    /* requests without a reply */
+	json_t *request;     /* validated against the parameters of the method */
+	json_t *reply;       /* the method adds its members */
+	json_t *error;       /* members of the error object, if the method fails: "message", "hint", "id" ... */
+	struct arena arena;  /* freed when the call ends */
+	uint64_t json_bytes; /* memory outside the arena that grows with the request; see call_check_memory() */
+	struct plan plan;    /* the requests that call_read() sends next */
+	int outstanding;     /* requests without a reply */
 	/* the caller has cancelled the call; a method may clear this in order to clean up in ZooKeeper */
 	bool cancelled;
 	int64_t timeout_ms;  /* the longest time without progress; NEVER = no limit */
@@ -51,8 +55,11 @@ struct zkq_call {
 	    zkq_json_reply_fn *on_reply, void *context, struct zkq_call **started);
 
 	/* Private: */
-	int snapshots;         /* with cached: the number of snapshots that the call holds */
-	size_t replayed_bytes; /* bytes read from the cache since the call last let other calls run */
+	int snapshots; /* with cached: the number of snapshots that the call holds */
+	int listeners; /* submissions and reads from the cache that are passing answers to the method's callbacks */
+	int64_t resumed_ms;    /* when its current time slice began */
+	uint64_t pooled_bytes; /* its part of the memory that large calls share */
+	int64_t paused_ms;     /* with paused: since when */
 	struct zkq_call *prev, *next;
 	const struct method *method;
 	int (*run)(struct zkq_call *call);
@@ -67,7 +74,6 @@ struct zkq_call {
 		CALL_QUEUED, /* it has no coroutine yet; see call_start() */
 		CALL_WAITING,
 		CALL_RUNNING,
-		CALL_FLUSHING, /* paused only to deliver items */
 		CALL_DETACHED, /* in call_blocking() */
 		CALL_FINISHED,
 	} state;
@@ -78,7 +84,10 @@ struct zkq_call {
 	struct executor *executor;
 };
 
-/* Adds an item to the reply, or streams it to the caller. Takes ownership. May be used in callbacks. */
+/*
+ * Adds an item to the reply, or streams it to the caller. Takes ownership. May be used in callbacks. If no callback of
+ * the method is pending, other calls may run meanwhile, as in call_yield().
+ */
 void call_emit(struct zkq_call *call, json_t *item);
 /* Sets the message of the error object, and returns error. Without it, the message is that of zkq_strerror(). */
 int call_fail(struct zkq_call *call, int error, const char *format, ...) __attribute__((format(printf, 3, 4)));
@@ -89,6 +98,16 @@ int call_fail(struct zkq_call *call, int error, const char *format, ...) __attri
  */
 int call_wait(struct zkq_call *call, int64_t until_ms);
 void call_wake(struct zkq_call *call);
+/*
+ * Lets the event loop run if the call has used up its time slice, and returns call_check(). Computing does not use up
+ * the timeout.
+ */
+int call_yield(struct zkq_call *call);
+/*
+ * Compares call->arena and call->json_bytes with the limits of zkq_options.call_memory, and then acts as call_yield().
+ * Use it in every loop that expands a request, before anything is written.
+ */
+int call_check_memory(struct zkq_call *call);
 /* Blocks for ms milliseconds between two polls. From then on, only call_progress() restarts the timeout. */
 int call_sleep(struct zkq_call *call, int64_t ms);
 /* Waits briefly for another call of the handle. While there is a connection, this does not use up the timeout. */

@@ -27,6 +27,7 @@ struct zkq {
 	/* the author that this handle writes into records, such as "anna@desk3" */
 	char *by;
 	int flags;                /* as in struct zkq_options */
+	uint64_t call_memory;     /* likewise, but never 0 */
 	int64_t timeout_ms;       /* the default for calls */
 	int requested_timeout_ms; /* the session timeout to ask for */
 	void (*on_open_tree)(const char *root);

@@ -239,6 +239,9 @@ zkq_open(const struct zkq_options *given, struct zkq **opened)
 	handle->by = options.by ? xstrdup(options.by) : default_by();
 	handle->requested_timeout_ms = options.session_timeout_ms ? options.session_timeout_ms : SESSION_TIMEOUT_MS;
 	handle->flags = options.flags;
+	handle->call_memory = options.call_memory;
+	if (!handle->call_memory)
+		handle->call_memory = (uint64_t)sysconf(_SC_PHYS_PAGES) * (uint64_t)sysconf(_SC_PAGESIZE);
 	handle->on_open_tree = options.on_open_tree;
 	int error = configure(handle, &options);
 	if (error == ZKQ_OK)

@@ -25,8 +25,6 @@
  * of other calls.
  */
 #define PACED_REQUESTS_MAX 16
-/* Decoding this many bytes from the cache takes a few milliseconds. Then the event loop gets a turn. */
-#define REPLAY_SLICE_BYTES 100000
 /* In call->plan, marks a read whose arg points to the reply to fill in. */
 #define TAG_VALUE UINT32_MAX
 
@@ -270,15 +268,13 @@ issue(struct zkq_call *call, const struct zk_request *request, reply_fn *on_repl
 		enqueue(call, (struct outstanding){ .typed = request, .on_reply = on_reply, .context = context });
 		return call->outstanding >= most ? call_drain(call, most / 2) : ZKQ_OK;
 	}
+	call->listeners++;
 	deliver_raw(call->handle, request, &cached, on_reply, context);
+	call->listeners--;
 	arena_free(&arena);
 	if (!call->polling)
 		call_progress(call);
-	call->replayed_bytes += sizeof *request + cached.raw.len;
-	if (call->replayed_bytes < REPLAY_SLICE_BYTES)
-		return ZKQ_OK;
-	call->replayed_bytes = 0;
-	return call_wait(call, link_now_ms());
+	return call_yield(call);
 }
 
 /* Copies a reply into the arena of the call, to the place that new_value() has reserved. */

@@ -71,6 +71,7 @@ submission_start(struct zkq_call *call, struct submission *submission, struct ca
 		.on_answer = on_answer,
 		.context = context,
 		.id = work.id };
+	call->listeners++;
 	HASH_ADD(hh, call->handle->submissions, id, sizeof submission->id, submission);
 	if (submission->unanswered)
 		pass_work(call->handle, &work);
@@ -84,6 +85,7 @@ submission_stop(struct submission *submission)
 	if (submission->unanswered)
 		pass_work(submission->call->handle, &(struct call){ .kind = CALL_FORGET, .id = submission->id });
 	HASH_DEL(submission->call->handle->submissions, submission);
+	submission->call->listeners--;
 	submission->call = NULL;
 }
 

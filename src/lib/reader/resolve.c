@@ -188,7 +188,9 @@ static int
 complete_ids(struct zkq_call *call, const json_t *given, json_t *ids)
 {
 	const char *previous = NULL;
-	int error = ZKQ_OK;
+
+	call->json_bytes += json_array_size(given) * ITEM_MEMORY_BYTES;
+	int error = call_check_memory(call);
 
 	for (size_t i = 0; error == ZKQ_OK && i < json_array_size(given); i++) {
 		const char *text = json_string_value(json_array_get(given, i));
@@ -362,6 +364,8 @@ resolve_ids(struct zkq_call *call, const struct filter *filter, selected_fn *eac
 			error = resolve_members(&resolver, text, task.text);
 		else
 			error = each(context, &task);
+		if (error == ZKQ_OK)
+			error = call_yield(call);
 	}
 	job_info_free(&resolver.job);
 	json_decref(resolver.job_ids);

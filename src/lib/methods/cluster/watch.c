@@ -58,6 +58,7 @@ deliver(struct watch *watch, json_t *reply)
 	put_time(item, "as_of", time_ms - (link_now_ms() - watch->as_of_ms));
 	if (reply) {
 		json_decref(watch->reply);
+		watch->call->json_bytes = estimate_memory(reply);
 		watch->reply = json_incref(put_value(item, "reply", json_incref(reply)));
 	}
 	add_value(watch->call->items, item);
@@ -131,8 +132,7 @@ advance(struct watch *watch)
 	if (!watch->round && !call->watch_fired && handle->last_reply_ms - watch->as_of_ms >= CONFIRM_MS)
 		deliver(watch, NULL);
 	call->watch_fired |= link_now_ms() >= watch->earliest_ms + REFRESH_MS && !watch->round;
-	const int error = call_wait(call, wanted ? watch->earliest_ms : link_now_ms() + CONFIRM_MS / 2);
-	return error != ZKQ_OK ? error : watch->error;
+	return call_wait(call, wanted ? watch->earliest_ms : link_now_ms() + CONFIRM_MS / 2);
 }
 
 static int
@@ -148,8 +148,8 @@ run_watch(struct zkq_call *call, const json_t *request)
 	if (error == ZKQ_OK && !can_follow(watch.round->method))
 		error = call_fail(call, ZKQ_EREQUEST,
 		    "method: expected a read-only method that does not wait, such as task.list");
-	while (error == ZKQ_OK)
-		error = advance(&watch);
+	while (error == ZKQ_OK && (error = call_check_memory(call)) == ZKQ_OK)
+		error = watch.error ? watch.error : advance(&watch);
 	call->handle->watch_count--;
 	if (watch.round)
 		watch.round->on_reply = NULL;

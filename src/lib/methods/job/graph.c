@@ -297,7 +297,8 @@ add_stage(struct graph *graph, struct vertex *vertex)
 	}
 	if (items)
 		put_value(stage, "items", json_incref(items));
-	return ZKQ_OK;
+	graph->call->json_bytes += estimate_memory(stage);
+	return call_check_memory(graph->call);
 }
 
 /* ---- the order ---- */

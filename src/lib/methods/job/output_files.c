@@ -19,9 +19,10 @@
 #include "lib/methods/task/submit.h"
 
 #define JOB_TOKEN "aaaaaaaaaaaa" /* the job has no id yet, and any id gives the same collisions */
+#define WRITER_BYTES 128         /* the memory for one member of path_check.writers */
 
 struct path_check {
-	struct arena *arena;
+	struct zkq_call *call;
 	json_t *writers; /* the member number for the hash of each path; the paths themselves could take gigabytes */
 	char *current;   /* the current directory, or NULL */
 	const char *why;
@@ -42,8 +43,9 @@ check_path(struct path_check *check, const char *field, uint32_t number, const c
 	snprintf(hash, sizeof hash, "%" PRIx64, text_hash(path, strlen(path)));
 	const int64_t writer = get_int(check->writers, hash, number);
 	put_int(check->writers, hash, writer);
+	check->call->json_bytes += WRITER_BYTES;
 	if (writer != number && !output_path_is_device(path))
-		check->why = arena_printf(check->arena,
+		check->why = arena_printf(&check->call->arena,
 		    "%s: members %" PRId64 " and %" PRIu32 " would overwrite the same file, %s; put {id} into its name",
 		    field, writer, number, path);
 	free(path);
@@ -63,15 +65,15 @@ on_member(void *context, struct arena *scratch, uint32_t number, const struct ta
 		if (files[i] && !is_private(spec, files[i]))
 			check_path(check, i ? "stderr" : "stdout", number, files[i]);
 	}
+	if (!check->why && call_check_memory(check->call) != ZKQ_OK)
+		check->why = "interrupted";
 	return !check->why;
 }
 
 const char *
 job_check_output_files(struct zkq_call *call, const json_t *stages, int *index)
 {
-	struct path_check check = {
-		.arena = &call->arena, .writers = json_object(), .current = get_current_dir_name()
-	};
+	struct path_check check = { .call = call, .writers = json_object(), .current = get_current_dir_name() };
 
 	for (size_t i = 0; !check.why && i < json_array_size(stages); i++) {
 		json_t *stage = json_array_get(stages, i);

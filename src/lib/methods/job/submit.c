@@ -141,6 +141,12 @@ check_hooks(const json_t *job, int *index)
 	return NULL;
 }
 
+static bool
+may_proceed(void *call)
+{
+	return call_check_memory(call) == ZKQ_OK;
+}
+
 static int
 compile_job(struct zkq_call *call, json_t *job, struct job_plan *plan)
 {
@@ -149,13 +155,14 @@ compile_job(struct zkq_call *call, json_t *job, struct job_plan *plan)
 
 	if (!get_string(job, "name"))
 		put_string(job, "name", get_string(first, "name"));
-	const char *why = job_compile(&call->arena, job, link_wall_ms(), plan, &index);
+	const char *why = job_compile(&call->arena, job, link_wall_ms(), plan, &index, may_proceed, call);
 	if (!why)
 		why = job_check_output_files(call, json_object_get(job, "stages"), &index);
 	if (!why)
 		why = check_hooks(job, &index);
-	if (!why)
-		return ZKQ_OK;
+	const int error = call_check_memory(call);
+	if (error != ZKQ_OK || !why)
+		return error;
 	blame_stage(call, job, (size_t)index);
 	return submit_reject(call, why);
 }
@@ -308,7 +315,7 @@ job_submit(struct zkq_call *call, const char *queue, const struct job_plan *plan
 
 /* ---- the method ---- */
 
-static void
+static bool
 emit_member(void *call, uint32_t number, const struct rec_task *task, const char *item)
 {
 	json_t *member = json_object();
@@ -319,17 +326,20 @@ emit_member(void *call, uint32_t number, const struct rec_task *task, const char
 	put_string(member, "command", task->command);
 	put_json(member, "task", task->text, task->len);
 	call_emit(call, member);
+	return may_proceed(call);
 }
 
-static void
+static int
 emit_members(struct zkq_call *call, const json_t *numbered)
 {
-	json_t *stage;
-	size_t i;
+	const json_t *stages = json_object_get(numbered, "stages");
+	int error = ZKQ_OK;
 
-	json_array_foreach (json_object_get(numbered, "stages"), i, stage)
-		job_stage_visit(stage, emit_member, call);
-	call_progress(call);
+	for (size_t i = 0; error == ZKQ_OK && i < json_array_size(stages); i++) {
+		job_stage_visit(json_array_get(stages, i), emit_member, call);
+		error = call_check(call);
+	}
+	return error;
 }
 
 static void
@@ -342,6 +352,8 @@ warn_about_templates(struct zkq_call *call, const json_t *job)
 	json_array_foreach (json_object_get(job, "tasks"), i, task) {
 		if (!json_object_get(task, "items") && !json_object_get(task, "array"))
 			continue;
+		if (call_yield(call) != ZKQ_OK)
+			break;
 		json_t *template = xcheck(json_copy(task));
 		json_object_update_missing(template, json_object_get(job, "defaults"));
 		foreign_check_template(warnings, template);
@@ -367,7 +379,7 @@ run_submit(struct zkq_call *call, const json_t *request)
 	if (error == ZKQ_OK)
 		warn_about_templates(call, json_object_get(request, "job"));
 	if (error == ZKQ_OK && get_bool(request, "members"))
-		emit_members(call, numbered);
+		error = emit_members(call, numbered);
 	if (error == ZKQ_OK && get_bool(request, "dry_run")) {
 		put_int(call->reply, "size", plan.size);
 		put_value(call->reply, "job", json_incref(numbered));

@@ -321,6 +321,8 @@ retry_set_read(struct retry_set *set)
 		}
 		for (size_t i = 0; slice.count && error == ZKQ_OK && i < sizeof steps / sizeof *steps; i++)
 			error = steps[i](&slice);
+		if (error == ZKQ_OK)
+			error = call_check_memory(set->call);
 	}
 	return error;
 }

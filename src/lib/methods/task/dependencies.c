@@ -132,9 +132,13 @@ dependencies_find(struct zkq_call *call, const json_t *tasks, json_t *found)
 				if (error == ZKQ_OK)
 					error = add_dependency(call, json_string_value(id), found);
 		json_decref(object);
+		if (error == ZKQ_OK)
+			error = call_check_memory(call);
+		if (error != ZKQ_OK)
+			return error;
 	}
-	if (error != ZKQ_OK || json_object_size(found) == 0)
-		return error;
+	if (json_object_size(found) == 0)
+		return ZKQ_OK;
 	error = call_connect(call);
 	if (error == ZKQ_OK)
 		plan_listings(call, found);
@@ -168,6 +172,7 @@ warn_gone(struct zkq_call *call, size_t index, const char *id)
 	put_format(warning, "message", "%s: " NO_TASK_MESSAGE "; the dependency is treated as ended", id);
 	put_int(warning, "index", (int64_t)index);
 	put_string(warning, "id", id);
+	call->json_bytes += estimate_memory(warning);
 }
 
 /*

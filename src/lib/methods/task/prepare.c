@@ -206,6 +206,9 @@ submit_prepare(struct zkq_call *call, const json_t *task, enum task_source sourc
 	const char *why;
 
 	*prepared = (struct submit_task){ 0 };
+	const int error = call_check_memory(call);
+	if (error != ZKQ_OK)
+		return error;
 	copy_text(arena, task, prepared);
 	if (prepared->len > PAYLOAD_HARD_MAX)
 		return call_fail(call, ZKQ_ESIZE, "larger than 512 KiB");

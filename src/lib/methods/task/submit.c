@@ -207,6 +207,7 @@ run_submit(struct zkq_call *call, const json_t *request)
 	const bool dry_run = get_bool(request, "dry_run");
 	bool all_alike = true;
 
+	call->json_bytes += (uint64_t)count * ITEM_MEMORY_BYTES;
 	int error = prepare_all(call, prepared);
 	if (error == ZKQ_OK && dry_run)
 		emit_dry_run(call, tasks, prepared);
