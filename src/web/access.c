@@ -27,6 +27,8 @@
 /* A submitter has at most 256 bytes. */
 #define BY_SIZE 257
 #define KEY_NAME_MAX 64
+/* Holds any link key. An unauthenticated client must not keep the JSON parser busy. */
+#define SIGN_IN_BYTES_MAX 8192
 
 /* An access key that has no session and must be compared with the keys of the tree first. */
 struct key_check {
@@ -122,10 +124,13 @@ set_cookie(const struct exchange *exchange, const char *value)
 static bool
 sign_in(struct exchange *exchange)
 {
-	json_t *body = exchange_json_body(exchange);
+	size_t len;
+	const char *text = http_body(exchange->http, &len);
+	json_t *body = len <= SIGN_IN_BYTES_MAX ? json_loadb(text, len, JSON_REJECT_DUPLICATES, NULL) : NULL;
 
-	if (!body)
-		return false;
+	if (len && !body)
+		return exchange_fail(exchange, "Usage", "the request body must be a JSON object of at most %d bytes",
+		    SIGN_IN_BYTES_MAX);
 	link_key_refresh();
 	const bool given = get_string(body, "key"), valid = given && link_key_matches(get_string(body, "key"));
 	json_decref(body);

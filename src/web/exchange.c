@@ -273,25 +273,6 @@ exchange_fail(struct exchange *exchange, const char *code, const char *format, .
 	return false;
 }
 
-json_t *
-exchange_json_body(struct exchange *exchange)
-{
-	size_t len;
-	const char *body = http_body(exchange->http, &len);
-	json_error_t error;
-	json_t *object = len ? json_loadb(body, len, JSON_ALLOW_NUL | JSON_REJECT_DUPLICATES, &error) : json_object();
-
-	if (json_is_object(object))
-		return object;
-	if (object)
-		exchange_fail(exchange, "Usage", "the request body must be a JSON object");
-	else
-		exchange_fail(exchange, "Usage", "the request body is not valid JSON: line %d, column %d: %s",
-		    error.line, error.column, error.text);
-	json_decref(object);
-	return NULL;
-}
-
 bool
 exchange_stream(struct exchange *exchange, const char *type)
 {

@@ -2,7 +2,7 @@
 /*
  * exchange.h: one HTTP request, from its arrival to the end of its response.
  *
- * A handler is a chain of steps. Each step either starts one call with exchange_call(), which names the next step, or
+ * A handler is a chain of steps. Each step either uses exchange_call() or draft_start(), which name the next step, or
  * ends the exchange with one of the functions that say so. If the client disconnects, the running call is cancelled and
  * no further step runs.
  */
@@ -23,7 +23,7 @@ struct exchange {
 	json_t *parameters;      /* of the path and the query, by the member names of the method */
 	struct session *session; /* set by authentication */
 	bool by_link;            /* the credential is the link key or the cookie */
-	json_t *warnings;        /* about the submitted tasks; NULL before request_prepare() */
+	json_t *warnings;        /* about the submitted tasks; NULL until the draft is done */
 	bool streaming;
 	int stream_status; /* the status with which a stream begins; 200 by default */
 
@@ -63,8 +63,6 @@ bool exchange_fail(struct exchange *exchange, const char *code, const char *form
     __attribute__((format(printf, 3, 4)));
 /* If object, a reply or an item, has the member "error", replies with it, ends the exchange and returns true. */
 bool exchange_pass_error(struct exchange *exchange, const json_t *object);
-/* Returns the body as a new JSON object; an empty body counts as {}. Ends the exchange and returns NULL if invalid. */
-json_t *exchange_json_body(struct exchange *exchange);
 
 /* Begins a stream unless that has happened. For a HEAD request, ends the exchange and returns false. */
 bool exchange_stream(struct exchange *exchange, const char *type);

@@ -4,6 +4,7 @@
  */
 #include "config.h"
 
+#include <errno.h>
 #include <limits.h>
 #include <netinet/in.h>
 #include <netinet/tcp.h>
@@ -25,6 +26,7 @@
 #include "core/util/alloc.h"
 #include "io/listener.h"
 #include "io/loop.h"
+#include "web/draft.h"
 #include "web/exchange.h"
 #include "web/link_key.h"
 #include "web/routes.h"
@@ -386,6 +388,10 @@ serve(int fd, const char *key)
 
 	tune_listener(fd);
 	settings.base = xcheck(loop_new());
+	if (!drafts_open()) {
+		log_error("cannot create a pipe: %s", strerror(errno));
+		return EXIT_SYSTEM;
+	}
 	struct http_server *server = xcheck(http_server_new(settings.base, fd, &conf, routes_on_request, NULL));
 	http_server_on_answer(server, on_answer);
 	sessions_on_revoked(exchange_break_streams);

@@ -20,6 +20,21 @@
 #define ITEMS_BYTES_MAX (32 << 20)
 #define JSON_LINES "application/x-ndjson"
 
+/* An empty body counts as {}. */
+static bool
+parse_body(struct draft *draft)
+{
+	json_error_t error;
+
+	draft->request = draft->body_len
+	    ? json_loadb(draft->body, draft->body_len, JSON_ALLOW_NUL | JSON_REJECT_DUPLICATES, &error)
+	    : json_object();
+	if (!draft->request)
+		return draft_fail(draft, "Usage", "the request body is not valid JSON: line %d, column %d: %s",
+		    error.line, error.column, error.text);
+	return json_is_object(draft->request) || draft_fail(draft, "Usage", "the request body must be a JSON object");
+}
+
 /* ---- POST /v1/METHOD as JSON lines ---- */
 
 static void
@@ -127,26 +142,23 @@ on_page_reply(struct exchange *exchange, json_t *reply)
 	exchange_reply(exchange, 200, page);
 }
 
-/* An ignored key would let a retry submit twice. Returns false after ending the exchange. */
 static bool
-refuse_idempotency_header(struct exchange *exchange, const char *method)
+build_method_request(struct draft *draft)
 {
-	if (!has_word("task.submit job.submit schedule.run", method) ||
-	    !http_request_header(exchange->http, "Idempotency-Key"))
-		return true;
-	return exchange_fail(exchange, "Usage",
-	    "only /v1/queues/QUEUE/tasks and /run support Idempotency-Key; a task or job can also have "
-	    "idempotency_key");
+	draft->method = get_string(draft->parameters, "method");
+	/* An ignored key would let a retry submit twice. */
+	if (draft->idempotency_key && has_word("task.submit job.submit schedule.run", draft->method))
+		return draft_fail(draft, "Usage",
+		    "only /v1/queues/QUEUE/tasks and /run support Idempotency-Key; a task or job can also have "
+		    "idempotency_key");
+	return parse_body(draft) && request_prepare(draft);
 }
 
-void
-serve_method(struct exchange *exchange)
+static void
+call_method(struct exchange *exchange, const char *method, json_t *request, exchange_step_fn *next_step)
 {
-	const char *method = get_string(exchange->parameters, "method");
-	json_t *request = refuse_idempotency_header(exchange, method) ? exchange_json_body(exchange) : NULL;
-
-	if (!request || !request_prepare(exchange, method, request))
-		return;
+	if (exchange->by_link && strcmp(method, "cluster.doctor") == 0)
+		put_bool(request, "dry_run", true);
 	copy_members(exchange->parameters, request, "brief by");
 	if (layout_prepare(method, request)) {
 		exchange_call(exchange, method, request, on_page_reply);
@@ -162,7 +174,13 @@ serve_method(struct exchange *exchange)
 	collector->has_items = spec_has_items(method);
 	exchange->on_free = free_collector;
 	exchange->on_item = collect_item;
-	exchange_call(exchange, method, request, on_method_reply);
+	exchange_call(exchange, method, request, next_step);
+}
+
+void
+serve_method(struct exchange *exchange)
+{
+	draft_start(exchange, build_method_request, call_method, on_method_reply);
 }
 
 /* ---- resources ---- */
@@ -175,27 +193,25 @@ rename_to_list(json_t *parameters, const char *name, const char *list_name)
 	json_object_del(parameters, name);
 }
 
-static void
-call_route_method(struct exchange *exchange, exchange_step_fn *next_step)
+static bool
+build_resource_request(struct draft *draft)
 {
-	const char *method = exchange->route->method, *name;
-	json_t *request = exchange_json_body(exchange), *value;
+	const char *name;
+	json_t *value;
 
-	if (!request)
-		return;
-	rename_to_list(exchange->parameters, "id", "ids");
-	if (has_word("worker.drain worker.resume", method))
-		rename_to_list(exchange->parameters, "worker", "workers");
-	json_object_foreach (exchange->parameters, name, value) {
-		if (json_object_get(request, name) && !json_equal(json_object_get(request, name), value)) {
-			json_decref(request);
-			exchange_fail(exchange, "Usage", "%s: the body contradicts the URL", name);
-			return;
-		}
-		put_value(request, name, json_incref(value));
+	if (!parse_body(draft))
+		return false;
+	rename_to_list(draft->parameters, "id", "ids");
+	if (has_word("worker.drain worker.resume", draft->method))
+		rename_to_list(draft->parameters, "worker", "workers");
+	json_object_foreach (draft->parameters, name, value) {
+		const json_t *given = json_object_get(draft->request, name);
+
+		if (given && !json_equal(given, value))
+			return draft_fail(draft, "Usage", "%s: the body contradicts the URL", name);
+		put_value(draft->request, name, json_incref(value));
 	}
-	if (request_prepare(exchange, method, request))
-		exchange_call(exchange, method, request, next_step);
+	return request_prepare(draft);
 }
 
 static void
@@ -212,7 +228,7 @@ on_call_reply(struct exchange *exchange, json_t *reply)
 void
 serve_call(struct exchange *exchange)
 {
-	call_route_method(exchange, on_call_reply);
+	draft_start(exchange, build_resource_request, exchange_call, on_call_reply);
 }
 
 /* The id of a job can stand for many members, so all items count. */
@@ -236,7 +252,7 @@ on_action_reply(struct exchange *exchange, json_t *reply)
 void
 serve_action(struct exchange *exchange)
 {
-	call_route_method(exchange, on_action_reply);
+	draft_start(exchange, build_resource_request, exchange_call, on_action_reply);
 }
 
 void
@@ -258,5 +274,5 @@ reply_with_item(struct exchange *exchange, json_t *reply)
 void
 serve_item(struct exchange *exchange)
 {
-	call_route_method(exchange, reply_with_item);
+	draft_start(exchange, build_resource_request, exchange_call, reply_with_item);
 }

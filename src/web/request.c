@@ -6,6 +6,7 @@
 
 #include "web/request.h"
 
+#include <limits.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/mman.h>
@@ -94,6 +95,8 @@ add_file(struct tarball_writer *writer, const json_t *files, const char *path, j
 
 	if (!tarball_path_is_below(path) || !*name || strcmp(name, path) != 0)
 		problem = "files: each name must be a relative path without '.' and '..'";
+	else if (strlen(path) >= PATH_MAX)
+		problem = "files: a name is longer than a path can be";
 	else if (is_below_file(files, path))
 		problem = "files: a name is used for both a file and a directory";
 	else if (!data)
@@ -107,16 +110,16 @@ add_file(struct tarball_writer *writer, const json_t *files, const char *path, j
 	return problem;
 }
 
-/* Returns false after ending the exchange. task may be NULL or invalid, which libzkq reports. */
+/* Returns false after draft_fail(). task may be NULL or invalid, which libzkq reports. */
 static bool
-pack_files(struct exchange *exchange, json_t *task, json_t *scripts)
+pack_files(struct draft *draft, json_t *task, json_t *scripts)
 {
 	static const char *const codes[] = { [TARBALL_OK] = "System",
 		[TARBALL_INVALID] = "Invalid",
 		[TARBALL_EXISTS] = "Invalid",
 		[TARBALL_TOO_LARGE] = "TooLarge",
 		[TARBALL_FAILED] = "System" };
-	static char archive[TARBALL_SENT_MAX];
+	char archive[TARBALL_SENT_MAX];
 	const bool has_script = get_string(task, "script") || get_string(task, "script_base64");
 	json_t *files = json_object_get(task, "files"), *file;
 	struct tarball_report report = { 0 };
@@ -125,28 +128,27 @@ pack_files(struct exchange *exchange, json_t *task, json_t *scripts)
 	if (!has_script && !files)
 		return true;
 	if ((files && !json_is_object(files)) || json_object_get(task, "files_base64"))
-		return exchange_fail(exchange, "Invalid",
+		return draft_fail(draft, "Invalid",
 		    "files: must be an object; neither it nor the text of a script can be combined with files_base64");
 	const int fd = memfd_create("files", MFD_CLOEXEC);
 	struct tarball_writer *writer = tarball_create(fd, true, &report);
-	const char *problem = has_script ? add_script(writer, task, exchange->warnings) : NULL;
+	const char *problem = has_script ? add_script(writer, task, draft->warnings) : NULL;
 	json_object_foreach (files, path, file)
 		problem = problem ? problem : add_file(writer, files, path, file, scripts);
 	const bool packed = tarball_finish(writer) && pread(fd, archive, report.bytes, 0) == (ssize_t)report.bytes;
 	close(fd);
 	if (problem)
-		return exchange_fail(exchange, "Invalid", "%s", problem);
+		return draft_fail(draft, "Invalid", "%s", problem);
 	if (!packed)
-		return exchange_fail(exchange, codes[report.status], "cannot send the script and files: %s",
-		    report.message);
+		return draft_fail(draft, codes[report.status], "cannot send the script and files: %s", report.message);
 	json_object_del(task, "files");
 	put_bytes(task, "files", archive, report.bytes); /* gzip data is never UTF-8, so this sets files_base64 */
-	return true;
+	return draft_charge(draft, report.bytes);
 }
 
 /* The parts of a request that concern each of its tasks. */
 struct packing {
-	struct exchange *exchange;
+	struct draft *draft;
 	json_t *defaults; /* of the job, or NULL */
 	json_t *scripts;  /* the text of the request's files, since a member can run a file of the defaults */
 };
@@ -160,9 +162,9 @@ lookup_script(void *context, const char *word, bool executed)
 	const bool found = text && directive_in_text(text);
 
 	if (found && !executed)
-		foreign_warn(packing->exchange->warnings, "%s: " DIRECTIVES_REFUSED, name);
+		foreign_warn(packing->draft->warnings, "%s: " DIRECTIVES_REFUSED, name);
 	if (text && (executed || strncmp(text, "#!", 2) == 0))
-		warn_about_slurm(packing->exchange->warnings, name, text);
+		warn_about_slurm(packing->draft->warnings, name, text);
 	/* Many items may name one file, so keep only what the next lookup needs. */
 	if (text)
 		put_string(packing->scripts, name, found ? DIRECTIVE_MARKER : "");
@@ -173,17 +175,17 @@ lookup_script(void *context, const char *word, bool executed)
 static bool
 pack_task(struct packing *packing, json_t *task)
 {
-	struct exchange *exchange = packing->exchange;
+	struct draft *draft = packing->draft;
 
-	if (!pack_files(exchange, task, packing->scripts))
+	if (!draft_charge(draft, 0) || !pack_files(draft, task, packing->scripts))
 		return false;
 	EACH_ITEM (word, json_object_get(task, "argv"))
 		if (json_is_string(word))
-			foreign_check_variables(exchange->warnings, "the command", json_string_value(word));
+			foreign_check_variables(draft->warnings, "the command", json_string_value(word));
 	json_auto_t *complete = json_copy(task);
 	json_object_update_missing(complete, packing->defaults);
 	char *name = directive_find_script(complete, lookup_script, packing);
-	const bool accepted = !name || exchange_fail(exchange, "Invalid", "%s: " DIRECTIVES_REFUSED, name);
+	const bool accepted = !name || draft_fail(draft, "Invalid", "%s: " DIRECTIVES_REFUSED, name);
 	free(name);
 	return accepted;
 }
@@ -194,8 +196,7 @@ pack_tasks(struct packing *packing, json_t *tasks)
 	EACH_ITEM (task, tasks) {
 		/* libzkq would store a string as it is, so it could name another submitter. */
 		if (!json_is_object(task))
-			return exchange_fail(packing->exchange, "Usage",
-			    "tasks: over HTTP, each task must be an object");
+			return draft_fail(packing->draft, "Usage", "tasks: over HTTP, each task must be an object");
 		if (!pack_task(packing, task))
 			return false;
 	}
@@ -215,21 +216,15 @@ inherit_files(const json_t *job)
 }
 
 bool
-request_prepare(struct exchange *exchange, const char *method, json_t *request)
+request_prepare(struct draft *draft)
 {
-	const json_t *job = json_object_get(request, "job");
+	const json_t *request = draft->request, *job = json_object_get(request, "job");
 
-	if (exchange->by_link && strcmp(method, "cluster.doctor") == 0)
-		put_bool(request, "dry_run", true);
 	inherit_files(job);
-	if (!exchange->warnings)
-		exchange->warnings = json_array();
-	struct packing packing = { exchange, json_object_get(job, "defaults"), json_object() };
+	struct packing packing = { draft, json_object_get(job, "defaults"), json_object() };
 	const bool packed = pack_task(&packing, json_object_get(request, "task")) &&
 	    pack_tasks(&packing, json_object_get(request, "tasks")) && pack_task(&packing, packing.defaults) &&
 	    pack_tasks(&packing, json_object_get(job, "tasks"));
 	json_decref(packing.scripts);
-	if (!packed)
-		json_decref(request);
 	return packed;
 }

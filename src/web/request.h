@@ -4,10 +4,10 @@
  */
 #pragma once
 
-#include "web/exchange.h"
+#include "web/draft.h"
 
 /*
- * Packs the scripts and files of the tasks in a request, and applies the restrictions of HTTP clients. Returns false
- * after ending the exchange and releasing the request.
+ * Packs the scripts and files of the tasks in draft->request, and applies the restrictions of HTTP clients. Runs in the
+ * thread of the draft. Returns false after draft_fail().
  */
-bool request_prepare(struct exchange *exchange, const char *method, json_t *request);
+bool request_prepare(struct draft *draft);

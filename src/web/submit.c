@@ -15,12 +15,13 @@
 /* The parameters that control the request. All others are fields of the task. */
 #define CONTROL_PARAMETERS "queue dry_run wait follow"
 
-/* Returns the definitions in the body as a new array, or NULL after ending the exchange. */
+/* Returns the definitions in the body as a new array, or NULL after draft_fail(). */
 static json_t *
-read_definitions(struct exchange *exchange)
+read_definitions(struct draft *draft)
 {
-	size_t len, offset = 0;
-	const char *body = http_body(exchange->http, &len);
+	const char *body = draft->body;
+	const size_t len = draft->body_len;
+	size_t offset = 0;
 	json_t *definitions = json_array();
 	json_error_t error;
 
@@ -29,7 +30,7 @@ read_definitions(struct exchange *exchange)
 		return definitions;
 	}
 	if (len == 0 || (len >= 3 && memcmp(body, "\xef\xbb\xbf", 3) == 0)) {
-		exchange_fail(exchange, "Usage",
+		draft_fail(draft, "Usage",
 		    len ? "the body begins with a byte order mark; save it as UTF-8 without BOM"
 			: "the body is empty; with curl, check that the file after --data-binary @ exists");
 		json_decref(definitions);
@@ -40,7 +41,7 @@ read_definitions(struct exchange *exchange)
 		    JSON_ALLOW_NUL | JSON_REJECT_DUPLICATES | JSON_DISABLE_EOF_CHECK, &error);
 
 		if (!json_is_object(definition)) {
-			exchange_fail(exchange, "Usage",
+			draft_fail(draft, "Usage",
 			    "the body must be a script that begins with #!, or JSON objects; object %zu: %s",
 			    json_array_size(definitions) + 1, definition ? "found an array" : error.text);
 			json_decref(definition);
@@ -55,21 +56,24 @@ read_definitions(struct exchange *exchange)
 	return definitions;
 }
 
-/* Applies the query and the Idempotency-Key header. Returns NULL, or what is wrong. */
-static const char *
-complete_definitions(const struct exchange *exchange, json_t *definitions)
+/* Applies the query and the Idempotency-Key header. Returns false after draft_fail(). */
+static bool
+complete_definitions(struct draft *draft, json_t *definitions)
 {
-	const char *key = http_request_header(exchange->http, "Idempotency-Key"), *name;
-	const json_t *parameters = exchange->parameters;
+	const char *key = draft->idempotency_key, *name;
+	const json_t *parameters = draft->parameters;
 	const bool waits = json_object_get(parameters, "wait"), follows = get_bool(parameters, "follow");
+	const size_t added_bytes = estimate_memory(parameters) + (key ? strlen(key) : 0);
 	json_t *value;
 
 	if (waits && get_bool(parameters, "dry_run"))
-		return "wait cannot be combined with dry_run";
+		return draft_fail(draft, "Usage", "wait cannot be combined with dry_run");
 	if ((waits || follows) && json_array_size(definitions) > 1)
-		return "only one task can be awaited; submit several tasks as a job";
+		return draft_fail(draft, "Usage", "only one task can be awaited; submit several tasks as a job");
 	EACH_ITEM (definition, definitions) {
-		json_object_foreach (exchange->parameters, name, value) {
+		if (!draft_charge(draft, added_bytes))
+			return false;
+		json_object_foreach (draft->parameters, name, value) {
 			json_t *given = json_object_get(definition, name);
 
 			if (json_is_object(value) && json_is_object(given))
@@ -82,14 +86,15 @@ complete_definitions(const struct exchange *exchange, json_t *definitions)
 				put_value(definition, name, json_deep_copy(value));
 		}
 		if (key && json_object_get(definition, "idempotency_key"))
-			return "use either the header Idempotency-Key or the member idempotency_key";
+			return draft_fail(draft, "Usage",
+			    "use either the header Idempotency-Key or the member idempotency_key");
 		/* The first line has the key itself, so it does not matter how many lines follow. */
 		if (key &&
 		    json_object_set_new(definition, "idempotency_key",
 			definition_index ? json_sprintf("%s/%zu", key, definition_index) : json_string(key)))
-			return "Idempotency-Key: expected UTF-8 text";
+			return draft_fail(draft, "Usage", "Idempotency-Key: expected UTF-8 text");
 	}
-	return NULL;
+	return true;
 }
 
 /* The response is kept in the parameters while the task is awaited. */
@@ -164,28 +169,29 @@ on_submitted(struct exchange *exchange, json_t *reply)
 		send_submission(exchange);
 }
 
+static bool
+build_submission(struct draft *draft)
+{
+	json_t *definitions = read_definitions(draft);
+
+	if (!definitions)
+		return false;
+	json_t *first = json_array_get(definitions, 0);
+	const size_t count = json_array_size(definitions);
+	const bool is_job = count == 1 && (json_object_get(first, "tasks") || json_object_get(first, "stages"));
+
+	draft->method = is_job ? "job.submit" : "task.submit";
+	draft->request = json_pack("{sO sb sO}", "queue", json_object_get(draft->parameters, "queue"), "dry_run",
+	    get_bool(draft->parameters, "dry_run"), is_job ? "job" : "tasks", is_job ? first : definitions);
+	const bool completed = complete_definitions(draft, definitions);
+	json_decref(definitions);
+	return completed && request_prepare(draft);
+}
+
 void
 serve_submit(struct exchange *exchange)
 {
-	json_t *definitions = read_definitions(exchange);
-
-	if (!definitions)
-		return;
-	json_t *first = json_array_get(definitions, 0);
-	const bool is_job =
-	    json_array_size(definitions) == 1 && (json_object_get(first, "tasks") || json_object_get(first, "stages"));
-	const char *method = is_job ? "job.submit" : "task.submit";
-	const char *problem = complete_definitions(exchange, definitions);
-	json_t *request = json_pack("{sO sb sO}", "queue", json_object_get(exchange->parameters, "queue"), "dry_run",
-	    get_bool(exchange->parameters, "dry_run"), is_job ? "job" : "tasks", is_job ? first : definitions);
-
-	json_decref(definitions);
-	if (problem) {
-		json_decref(request);
-		exchange_fail(exchange, "Usage", "%s", problem);
-	} else if (request_prepare(exchange, method, request)) {
-		exchange_call(exchange, method, request, on_submitted);
-	}
+	draft_start(exchange, build_submission, exchange_call, on_submitted);
 }
 
 void
