@@ -95,6 +95,18 @@ get_int(const json_t *object, const char *key, int64_t absent)
 	return json_is_integer(value) ? json_integer_value(value) : absent;
 }
 
+long long
+get_count(const json_t *object, const char *key)
+{
+	return get_int(object, key, 0);
+}
+
+json_t *
+get_element(const json_t *object, const char *key, size_t index)
+{
+	return json_array_get(json_object_get(object, key), index);
+}
+
 double
 get_real(const json_t *object, const char *key)
 {
@@ -146,6 +158,17 @@ put_value(json_t *object, const char *key, json_t *value)
 	return value;
 }
 
+json_t *
+encode_base64(const char *data, size_t len)
+{
+	char *text = xcalloc(1, BASE64_ENCODE_RAW_LENGTH(len) + 1);
+
+	base64_encode_raw(text, len, (const uint8_t *)data);
+	json_t *value = json_string_nocheck(text);
+	free(text);
+	return value;
+}
+
 void
 put_bytes(json_t *object, const char *key, const char *data, size_t len)
 {
@@ -156,11 +179,8 @@ put_bytes(json_t *object, const char *key, const char *data, size_t len)
 		put_value(object, key, text);
 		return;
 	}
-	char *encoded = xcalloc(1, BASE64_ENCODE_RAW_LENGTH(len) + 1);
-	base64_encode_raw(encoded, len, (const uint8_t *)data);
 	snprintf(encoded_key, sizeof encoded_key, "%s_base64", key);
-	put_value(object, encoded_key, json_string_nocheck(encoded));
-	free(encoded);
+	put_value(object, encoded_key, encode_base64(data, len));
 }
 
 void
@@ -234,6 +254,14 @@ ensure_object(json_t *object, const char *key)
 	return member ? member : put_value(object, key, json_object());
 }
 
+json_t *
+ensure_array(json_t *object, const char *key)
+{
+	json_t *member = json_object_get(object, key);
+
+	return member ? member : put_value(object, key, json_array());
+}
+
 void
 put_real(json_t *object, const char *key, double value)
 {
@@ -291,8 +319,8 @@ add_string(json_t *array, const char *text)
 bool
 contains_string(const json_t *array, const char *text)
 {
-	for (size_t i = 0; i < json_array_size(array); i++)
-		if (strcmp(json_string_value(json_array_get(array, i)), text) == 0)
+	EACH_ITEM (item, array)
+		if (json_is_string(item) && strcmp(json_string_value(item), text) == 0)
 			return true;
 	return false;
 }

@@ -34,6 +34,10 @@ char *get_bytes(const json_t *object, const char *key, size_t *len);
 char *get_exact_tail(const json_t *task, size_t *len);
 bool get_bool(const json_t *object, const char *key);
 int64_t get_int(const json_t *object, const char *key, int64_t absent);
+/* Returns an integer member in the type that printf() and json_pack() take, or 0 if it is absent. */
+long long get_count(const json_t *object, const char *key);
+/* Returns a borrowed element of an array member, or NULL. */
+json_t *get_element(const json_t *object, const char *key, size_t index);
 /* Returns a number member, or 0 if it is absent. */
 double get_real(const json_t *object, const char *key);
 /* Reads a number of seconds and returns milliseconds. */
@@ -48,14 +52,17 @@ void put_string(json_t *object, const char *key, const char *text);
 void put_string_or_null(json_t *object, const char *key, const char *text);
 /* Sets a member to a printf-formatted message. If it is not valid UTF-8, non-ASCII bytes become question marks. */
 void put_format(json_t *object, const char *key, const char *format, ...) __attribute__((format(printf, 3, 4)));
+/* Returns a new string. */
+json_t *encode_base64(const char *data, size_t len);
 /* Sets KEY to len bytes as a string, or KEY_base64 if they are not valid UTF-8. */
 void put_bytes(json_t *object, const char *key, const char *data, size_t len);
 void put_bool(json_t *object, const char *key, bool value);
 void put_int(json_t *object, const char *key, int64_t value);
 /* Adds to an integer member, which counts as 0 if it is absent. */
 void add_int(json_t *object, const char *key, int64_t amount);
-/* Returns a borrowed member. If it is absent, it is first set to an empty object. */
+/* These return a borrowed member. If it is absent, it is first set to an empty object or array. */
 json_t *ensure_object(json_t *object, const char *key);
+json_t *ensure_array(json_t *object, const char *key);
 /* Rounds to three decimal places. A value that is not finite becomes null. */
 void put_real(json_t *object, const char *key, double value);
 /* Writes milliseconds as a number of seconds. */

@@ -16,6 +16,7 @@
 #include "base/exit_codes.h"
 #include "base/members.h"
 #include "base/output.h"
+#include "base/words.h"
 #include "cli/common/cli.h"
 #include "cli/common/output_stream.h"
 #include "core/util/alloc.h"
@@ -304,7 +305,7 @@ report_unknown_command(const char *word, const char *next, bool group)
 static bool
 asks_for_help(const char *word)
 {
-	return strcmp(word, "--help") == 0 || strcmp(word, "-h") == 0;
+	return has_word("--help -h", word);
 }
 
 /* A bare group such as "zkq queue" runs its list command. On a terminal, also mention the other subcommands. */
@@ -410,7 +411,7 @@ run_help(int argc, char **argv)
 static bool
 starts_check(const char *word)
 {
-	return strncmp(word, "--c", 3) == 0 || strncmp(word, "-c", 2) == 0;
+	return has_prefix(word, "--c") || has_prefix(word, "-c");
 }
 
 /* Offers the subcommands of a group, or the first words of all commands if group is NULL. */
@@ -493,7 +494,7 @@ dispatch_command(int argc, char **argv)
 		print_help(stderr);
 		return EXIT_USAGE;
 	}
-	if (strcmp(argv[0], "--version") == 0 || strcmp(argv[0], "-V") == 0) {
+	if (has_word("--version -V", argv[0])) {
 		printf("zkq (zkq) %s\nLicence: Apache-2.0\n", zkq_version());
 		return EXIT_OK;
 	}

@@ -60,7 +60,7 @@ put_concurrency(json_t *stage, int64_t start_ms, int64_t end_ms, int64_t step_ms
 
 			if (began_ms < to_ms && ended_ms > from_ms)
 				busy_ms +=
-				    get_int(sample, "weight", 0) * (MIN(to_ms, ended_ms) - MAX(from_ms, began_ms));
+				    get_count(sample, "weight") * (MIN(to_ms, ended_ms) - MAX(from_ms, began_ms));
 		}
 		add_value(steps, json_real((double)(busy_ms * 10 / (to_ms - from_ms)) / 10));
 	}
@@ -147,7 +147,7 @@ describe_tile(const json_t *worker)
 	if (percent[2] > percent[fullest])
 		fullest = 2;
 	return json_pack("[ssIf s?o?]", get_string(worker, "name"), get_string(worker, "state"),
-	    (json_int_t)get_int(worker, "slots", 0), get_real(worker, "slots_used"),
+	    get_count(worker, "slots"), get_real(worker, "slots_used"),
 	    percent[fullest] < 0 ? NULL : resources[fullest],
 	    percent[fullest] < 0 ? NULL : json_integer(percent[fullest]));
 }
@@ -185,8 +185,8 @@ lay_out_workers(json_t *workers, const char *by, json_t *reply)
 		add_value(group, describe_tile(worker));
 		if (!has_string(worker, "state", "up"))
 			add_value(faulty ? unavailable : intended, describe_unavailable(worker));
-		claims += get_int(worker, "claims", 0);
-		slots += get_int(worker, "slots", 0);
+		claims += get_count(worker, "claims");
+		slots += get_count(worker, "slots");
 		used += get_real(worker, "slots_used");
 	}
 	json_array_extend(unavailable, intended);

@@ -112,7 +112,7 @@ find_length(const json_t *request, const json_t *task)
 	const int64_t attempt = get_int(task, "attempt", 0);
 
 	if (has_string(request, "stream", "files"))
-		return get_int(task, "files_bytes", 0);
+		return get_count(task, "files_bytes");
 	if (has_string(request, "stream", "result")) {
 		size_t len;
 
@@ -120,10 +120,10 @@ find_length(const json_t *request, const json_t *task)
 		return MAX(get_int(task, "result_withheld_bytes", (int64_t)len) - get_int(request, "from", 0), 0);
 	}
 	if (!get_string(task, "ended") || get_int(request, "attempt", attempt) != attempt ||
-	    get_int(request, "lines", 0) || get_bool(request, "timestamps"))
+	    get_count(request, "lines") || get_bool(request, "timestamps"))
 		return 0;
-	const int64_t out = has_string(request, "stream", "stderr") ? 0 : get_int(task, "stdout_bytes", 0);
-	const int64_t err = has_string(request, "stream", "stdout") ? 0 : get_int(task, "stderr_bytes", 0);
+	const int64_t out = has_string(request, "stream", "stderr") ? 0 : get_count(task, "stdout_bytes");
+	const int64_t err = has_string(request, "stream", "stdout") ? 0 : get_count(task, "stderr_bytes");
 	return MAX(out + err - get_int(request, "from", 0), 0);
 }
 
@@ -136,7 +136,7 @@ on_task_read(struct exchange *exchange, json_t *reply)
 	if (exchange_pass_error(exchange, reply))
 		return;
 	json_t *request = json_copy(exchange->parameters);
-	download->length = find_length(request, json_array_get(json_object_get(reply, "items"), 0));
+	download->length = find_length(request, get_element(reply, "items", 0));
 	put_bool(request, "raw", true);
 	if (download->length)
 		json_object_del(request, "follow"); /* the task has ended */
@@ -262,7 +262,7 @@ static void
 on_explained(void *context, int error, json_t *reply)
 {
 	struct reporter *reporter = context;
-	const json_t *task = json_array_get(json_object_get(reply, "items"), 0);
+	const json_t *task = get_element(reply, "items", 0);
 	const char *notice = get_string(task, "notice");
 
 	reporter->query = NULL;

@@ -14,6 +14,7 @@
 #include <unistd.h>
 
 #include "base/terminal.h"
+#include "base/words.h"
 #include "core/util/alloc.h"
 #include "web/access.h"
 #include "web/handlers.h"
@@ -227,20 +228,15 @@ print_template(FILE *out, const char *template, const json_t *object)
 static void
 print_command(FILE *out, const json_t *words)
 {
-	static const char unquoted[] = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789-_=.,:/@+";
+	EACH_ITEM (word, words) {
+		char *quoted = shell_quote(json_string_value(word));
 
-	EACH_ITEM (item, words) {
-		const char *word = json_string_value(item);
-		const char *quote = *word && !word[strspn(word, unquoted)] ? "" : "'";
-
-		fprintf(out, "%s%s", item_index ? " " : "      $ ", quote);
-		for (size_t len; *word; word += len + (word[len] != '\0')) {
-			len = strcspn(word, "'");
-			terminal_write(out, word, len, false);
-			fputs(word[len] ? "'\\''" : "", out);
-		}
-		fprintf(out, "%s%s", quote, item_index + 1 == json_array_size(words) ? "\n" : "");
+		fputs(word_index ? " " : "      $ ", out);
+		terminal_write(out, quoted, strlen(quoted), false);
+		free(quoted);
 	}
+	if (json_array_size(words))
+		putc('\n', out);
 }
 
 static void
@@ -260,7 +256,7 @@ static void
 on_overview(struct exchange *exchange, json_t *reply)
 {
 	const json_t *summary = json_object_get(reply, "summary"), *problems = json_object_get(reply, "problems");
-	const int64_t count = get_int(summary, "problems", 0);
+	const int64_t count = get_count(summary, "problems");
 	char *text;
 	size_t len;
 
@@ -275,18 +271,18 @@ on_overview(struct exchange *exchange, json_t *reply)
 	    "Leader: {leader}. Workers: {workers}. Slots in use: {slots_used} of {slots}.\n"
 	    "Tasks: {running} running, {waiting} waiting, {held} held, {failed} failed in the last 24 hours.\n",
 	    summary);
-	if (get_int(summary, "failed_unexamined", 0) > 0)
+	if (get_count(summary, "failed_unexamined") > 0)
 		print_template(out, "More may have failed: {failed_unexamined} results have not been checked.\n",
 		    summary);
 	print_section(out, "Problems", "  {level}: {title}\n      {detail}\n", problems,
 	    count - (int64_t)json_array_size(problems));
 	print_section(out, "Running", "  {name} ({id}): {done} of {size} done, {running} running, {failed} failed\n",
-	    json_object_get(reply, "running"), get_int(reply, "running_more", 0));
+	    json_object_get(reply, "running"), get_count(reply, "running_more"));
 	print_section(out, "Waiting", "  {reason}: {count}, for example {id}\n", json_object_get(reply, "waiting"), 0);
 	print_section(out, "Queues", "  {name}: {waiting} waiting, {running} running, {dead} dead\n",
-	    json_object_get(reply, "queues"), get_int(reply, "queues_more", 0));
+	    json_object_get(reply, "queues"), get_count(reply, "queues_more"));
 	print_section(out, "Manual settings", "  {code} {subject} (by: {by}, since: {since}, reason: {reason})\n",
-	    json_object_get(reply, "manual"), get_int(reply, "manual_more", 0));
+	    json_object_get(reply, "manual"), get_count(reply, "manual_more"));
 	if (fclose(out) != 0)
 		out_of_memory();
 	exchange_reply_as(exchange, 200, "text/plain; charset=utf-8", text, len);

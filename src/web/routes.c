@@ -8,6 +8,7 @@
 
 #include <string.h>
 
+#include "base/words.h"
 #include "web/access.h"
 #include "web/handlers.h"
 #include "web/spec.h"
@@ -117,7 +118,7 @@ find_route(struct exchange *exchange)
 static void
 on_granted(struct exchange *exchange)
 {
-	const bool in_api = strncmp(exchange->route->path, API "/", strlen(API "/")) == 0;
+	const bool in_api = has_prefix(exchange->route->path, API "/");
 
 	/* Only authenticated clients may hold connections, so that others cannot use them up. */
 	if (!http_hold(exchange->http, session_owner(exchange->session)))

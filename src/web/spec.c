@@ -182,12 +182,6 @@ convert_value(const json_t *schema, const char *text, const char **expected)
 	return json_string(text);
 }
 
-static json_t *
-ensure_member(json_t *object, const char *key, json_t *(*create)(void))
-{
-	return json_object_get(object, key) ? json_object_get(object, key) : put_value(object, key, create());
-}
-
 /* Returns NULL, or a description of valid text. */
 static const char *
 add_parameter(json_t *request, const json_t *parameter, const char *text)
@@ -208,11 +202,10 @@ add_parameter(json_t *request, const json_t *parameter, const char *text)
 		value = convert_value(items ? items : schema, text, &expected);
 	if (!value)
 		return expected;
-	if (pairs &&
-	    json_object_setn_new(ensure_member(request, member, json_object), text, (size_t)(equals - text), value))
+	if (pairs && json_object_setn_new(ensure_object(request, member), text, (size_t)(equals - text), value))
 		return "UTF-8 text";
 	if (items && !pairs)
-		add_value(ensure_member(request, member, json_array), value);
+		add_value(ensure_array(request, member), value);
 	if (!items)
 		put_value(request, member, value);
 	return NULL;

@@ -61,13 +61,13 @@ export_to(FILE *out)
 	if (sink.error || fflush(out) != 0) /* main() reports an error of standard output */
 		return out == stdout ? EXIT_OK : cli_fail_file(EXIT_IO, "write", file);
 	if (!settings.quiet)
-		cli_message("%lld znodes", (long long)get_int(reply, "znodes", 0));
-	if (!get_int(reply, "omitted", 0))
+		cli_message("%lld znodes", get_count(reply, "znodes"));
+	if (!get_count(reply, "omitted"))
 		return EXIT_OK;
 	cli_message(
 	    "%lld could not be read and are missing: they need another access key (--auth-file), or are not trusted"
 	    " (see 'zkq admin fsck')",
-	    (long long)get_int(reply, "omitted", 0));
+	    get_count(reply, "omitted"));
 	return EXIT_NO;
 }
 

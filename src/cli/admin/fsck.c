@@ -8,6 +8,7 @@
 #include <string.h>
 
 #include "base/exit_codes.h"
+#include "base/words.h"
 #include "cli/admin/progress.h"
 
 static const char *unwanted;
@@ -33,7 +34,7 @@ print_remedy(const char *next)
 {
 	static const char own[] = "zkq admin fsck ", any[] = "zkq ";
 	char tree[CLI_DAEMON_OPTIONS];
-	bool first = strncmp(next, own, strlen(own)) == 0, last = !first && strncmp(next, any, strlen(any)) == 0;
+	bool first = has_prefix(next, own), last = !first && has_prefix(next, any);
 
 	if (first)
 		printf("%s%s ", own, cli_daemon_options(tree));
@@ -57,22 +58,17 @@ print_finding(void *context, json_t *item)
 	putchar('\n');
 }
 
-static long long
-count(const json_t *reply, const char *key)
-{
-	return get_int(reply, key, 0);
-}
-
 static void
 print_summary(const json_t *reply)
 {
-	const long long errors = count(reply, "errors"), notes = count(reply, "notes");
+	const long long errors = get_count(reply, "errors"), notes = get_count(reply, "notes");
 
-	printf("%lld znodes, %lld live tasks, %lld claims, %lld results, %lld dead letters: ", count(reply, "znodes"),
-	    count(reply, "tasks"), count(reply, "claims"), count(reply, "results"), count(reply, "dead"));
-	if (count(reply, "repaired"))
-		printf("%lld repaired, ", count(reply, "repaired"));
-	printf("%lld error%s, %lld note%s\n", errors, errors == 1 ? "" : "s", notes, notes == 1 ? "" : "s");
+	printf("%lld znodes, %lld live tasks, %lld claims, %lld results, %lld dead letters: ",
+	    get_count(reply, "znodes"), get_count(reply, "tasks"), get_count(reply, "claims"),
+	    get_count(reply, "results"), get_count(reply, "dead"));
+	if (get_count(reply, "repaired"))
+		printf("%lld repaired, ", get_count(reply, "repaired"));
+	printf("%lld error%s, %lld note%s\n", errors, plural(errors), notes, plural(notes));
 }
 
 static int
@@ -91,13 +87,13 @@ cmd_admin_fsck(int argc, char **argv)
 		cli_print_json(reply);
 	else if (!settings.quiet)
 		print_summary(reply);
-	if (count(reply, "unrepaired"))
+	if (get_count(reply, "unrepaired"))
 		cli_message(
 		    "%lld of the requested repairs failed; check the ACLs of the znodes that are still reported",
-		    count(reply, "unrepaired"));
-	else if (unwanted && !count(reply, "deleted"))
+		    get_count(reply, "unrepaired"));
+	else if (unwanted && !get_count(reply, "deleted"))
 		cli_message("%s: nothing was deleted: fsck found no irreparable znode at or below this path", unwanted);
-	else if (!count(reply, "errors"))
+	else if (!get_count(reply, "errors"))
 		return EXIT_OK;
 	return EXIT_NO;
 }

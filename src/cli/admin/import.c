@@ -56,19 +56,18 @@ read_lines(FILE *in, const char *name, json_t *lines)
 static void
 print_count(const json_t *reply, const char *key, const char *text)
 {
-	if (get_int(reply, key, 0))
-		printf("%lld %s\n", (long long)get_int(reply, key, 0), text);
+	if (get_count(reply, key))
+		printf("%lld %s\n", get_count(reply, key), text);
 }
 
 static void
 print_summary(const json_t *reply)
 {
-	const long long tasks = get_int(reply, "tasks", 0);
+	const long long tasks = get_count(reply, "tasks");
 
 	printf("%lld znodes created: %lld %s, %lld in inboxes, %lld results, %lld dead letters\n",
-	    (long long)get_int(reply, "created", 0), tasks, tasks == 1 ? "task waiting" : "tasks waiting",
-	    (long long)get_int(reply, "inbox", 0), (long long)get_int(reply, "results", 0),
-	    (long long)get_int(reply, "dead", 0));
+	    get_count(reply, "created"), tasks, tasks == 1 ? "task waiting" : "tasks waiting",
+	    get_count(reply, "inbox"), get_count(reply, "results"), get_count(reply, "dead"));
 	print_count(reply, "existed", "already existed");
 	print_count(reply, "claimed", "of the tasks had been assigned to a worker; they will run again from the start");
 	print_count(reply, "lost", "at-most-once tasks had already started; they end as lost");

@@ -32,6 +32,7 @@
 
 #include "base/conf.h"
 #include "base/exit_codes.h"
+#include "base/words.h"
 #include "cli/admin/conf_file.h"
 #include "cli/admin/key.h"
 #include "cli/admin/key_file.h"
@@ -341,7 +342,7 @@ const struct command command_admin_init = {
 static void
 print_sweep(const json_t *reply, double seconds)
 {
-	const long long znodes = get_int(reply, "znodes", 0), changed = get_int(reply, "changed", 0);
+	const long long znodes = get_count(reply, "znodes"), changed = get_count(reply, "changed");
 
 	if (settings.json)
 		cli_print_json(reply);
@@ -349,10 +350,10 @@ print_sweep(const json_t *reply, double seconds)
 	    changed, znodes, seconds);
 	if (znodes > 1000)
 		admin_key_print(", %.0f/s", (double)(changed ? changed : znodes) / seconds);
-	if (get_int(reply, "foreign_znodes", 0))
-		admin_key_print(", %lld foreign", (long long)get_int(reply, "foreign_znodes", 0));
-	if (get_int(reply, "refused", 0))
-		admin_key_print(", %lld refused", (long long)get_int(reply, "refused", 0));
+	if (get_count(reply, "foreign_znodes"))
+		admin_key_print(", %lld foreign", get_count(reply, "foreign_znodes"));
+	if (get_count(reply, "refused"))
+		admin_key_print(", %lld refused", get_count(reply, "refused"));
 	admin_key_print("\n");
 }
 
@@ -367,13 +368,13 @@ secure_and_report(json_t *request)
 		return cli_report(reply);
 	if (!silent)
 		print_sweep(reply, (double)(cli_now() - began_ms) / 1000);
-	if (get_int(reply, "refused", 0)) {
+	if (get_count(reply, "refused")) {
 		cli_message(
 		    "the tree at %s is not completely closed: fix the problems above, and run this command again",
 		    settings.root);
 		return EXIT_NO;
 	}
-	if (!get_int(reply, "lost_workers", 0) || force)
+	if (!get_count(reply, "lost_workers") || force)
 		return EXIT_OK;
 	return cli_fail(EXIT_TEMPORARY, "WorkerLost", NULL, true,
 	    "the old key is not completely revoked: reconnect or stop these workers, and run this command again; or "
@@ -439,11 +440,11 @@ static void
 list_keys(const json_t *keys, const struct key_file *file)
 {
 	EACH_ITEM (key, keys) {
-		const long long shown = get_int(key, "daemons_with_key", 0);
+		const long long shown = get_count(key, "daemons_with_key");
 
 		admin_key_print("%-24s  %s", get_string(key, "key"), get_string(key, "rights"));
 		if (shown || has_any(key, "role", "admin worker"))
-			admin_key_print("; presented by %lld daemon%s", shown, shown == 1 ? "" : "s");
+			admin_key_print("; presented by %lld daemon%s", shown, plural(shown));
 		if (*get_string(key, "names_without_key"))
 			admin_key_print(", not by %s", get_string(key, "names_without_key"));
 		if (has_string(key, "name", file->name) && !get_bool(key, "known") && file->credential.count)
@@ -708,7 +709,7 @@ revoke_queue_keys(const char *queue, bool needed)
 	put_bool(request, "force", true);
 	put_bool(request, "dry_run", true);
 	int code = needed ? EXIT_OK : cli_call("admin.secure", json_copy(request), &reply);
-	if (code || (!needed && !get_int(reply, "changed", 0))) {
+	if (code || (!needed && !get_count(reply, "changed"))) {
 		json_decref(request);
 		return code;
 	}
@@ -798,11 +799,12 @@ cmd_admin_key(int argc, char **argv)
 	if (file_option && !*file_option)
 		return cli_usage("--file needs the path of a key file");
 	const int code = key_file_check_group(group_option);
-	return code ? code
-		    : manage_keys(&(struct key_file){ .name = argc ? argv[0] : "admin",
-				      .group = group_option,
-				      .path = xstrdup(file_option) },
-			  argv[0]);
+	if (code)
+		return code;
+	return manage_keys(&(struct key_file){ .name = argc ? argv[0] : "admin",
+			       .group = group_option,
+			       .path = xstrdup(file_option) },
+	    argv[0]);
 }
 
 const struct option_hint key_hints[] = { { "group", "--unix-group sets who may read the key file" }, { 0 } };

@@ -21,6 +21,7 @@
 #include "base/exit_codes.h"
 #include "base/options.h"
 #include "base/trusted_path.h"
+#include "base/words.h"
 #include "cli/common/cli.h"
 #include "core/util/alloc.h"
 
@@ -124,7 +125,7 @@ key_file_has_other_key(const struct key_file *file)
 	bool foreign = false;
 
 	for (const char *key = file->credential.keys; *key; key += strcspn(key, "\n"), key += *key == '\n')
-		foreign |= strncmp(key, prefix, strlen(prefix)) != 0;
+		foreign |= !has_prefix(key, prefix);
 	free(prefix);
 	return foreign;
 }
@@ -268,7 +269,8 @@ open_directory(const struct key_file *file)
 int
 key_file_write(struct key_file *file, bool new_key, int keep)
 {
-	const struct group *group = file->group || geteuid() == 0 ? getgrnam(file->group ? file->group : GROUP) : NULL;
+	const char *group_name = file->group ? file->group : GROUP;
+	const struct group *group = file->group || geteuid() == 0 ? getgrnam(group_name) : NULL;
 	bool there = file->credential.count > 0;
 	int code = there ? key_file_check_contents(file) : make_directory(file->path);
 

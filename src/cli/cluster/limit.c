@@ -53,8 +53,7 @@ cmd_limit_set(int argc, char **argv)
 	const long long max = strtoll(argv[1], NULL, 10);
 	if (!argv[1][0] || strspn(argv[1], "0123456789") != strlen(argv[1]) || max > LIMIT_VALUE_MAX)
 		return cli_usage("'%s': must be a number from 0 to %d", argv[1], LIMIT_VALUE_MAX);
-	json_t *request = json_object();
-	put_string(request, "name", argv[0]);
+	json_t *request = cli_request("name", argv[0]);
 	put_int(request, "max", max);
 	return cli_change("limit.set", request, "%s: at most %lld at once; running tasks continue", argv[0], max);
 }
@@ -62,9 +61,7 @@ cmd_limit_set(int argc, char **argv)
 static int
 cmd_limit_remove(int argc, char **argv)
 {
-	json_t *request = json_object();
-
-	put_string(request, "name", argv[0]);
+	json_t *request = cli_request("name", argv[0]);
 	return cli_change("limit.remove", request, "%s: removed; the maximums given with --limit apply again", argv[0]);
 }
 

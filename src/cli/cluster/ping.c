@@ -7,6 +7,7 @@
 
 #include "base/duration.h"
 #include "base/exit_codes.h"
+#include "base/words.h"
 #include "cli/common/call.h"
 
 static int64_t wait_ms; /* 0 = do not wait */
@@ -28,7 +29,7 @@ static void
 print_status(const json_t *reply)
 {
 	const char *server = get_string(reply, "server"), *host = get_string(reply, "leader_host");
-	const int64_t age_ms = cli_wall() - get_time(reply, "candidate_since"), count = get_int(reply, "candidates", 0);
+	const int64_t age_ms = cli_wall() - get_time(reply, "candidate_since"), count = get_count(reply, "candidates");
 	char time[DURATION_SIZE];
 
 	printf("ZooKeeper %s: %.1f ms, session timeout %s\n", server ? server : settings.zk,
@@ -42,7 +43,7 @@ print_status(const json_t *reply)
 		terminal_print(host);
 	}
 	printf(", connected for %s; %lld dispatcher%s\n", duration_short(MAX(age_ms, 0), time), (long long)count,
-	    count == 1 ? "" : "s");
+	    plural(count));
 	if (wait_ms && isatty(STDOUT_FILENO))
 		puts("Next: zkq run -- uname -a");
 }

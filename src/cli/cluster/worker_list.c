@@ -98,7 +98,7 @@ format_note(const json_t *worker, json_t *cells)
 	const json_t *drain = json_object_get(worker, "drain");
 	const char *unhealthy_reason = get_string(worker, "unhealthy_reason"), *by = get_string(drain, "by"),
 		   *why = get_string(drain, "reason");
-	const int64_t claims = get_int(worker, "claims", 0), lost_after_ms = get_ms(worker, "lost_after_seconds", 0);
+	const int64_t claims = get_count(worker, "claims"), lost_after_ms = get_ms(worker, "lost_after_seconds", 0);
 	const bool lost = has_string(worker, "state", "lost");
 	char time[32];
 
@@ -132,7 +132,7 @@ is_stopped(const json_t *worker)
 static void
 format_worker(const json_t *worker, json_t *cells)
 {
-	const int64_t memory = get_int(worker, "mem_total_bytes", 0), disk = get_int(worker, "disk_free_bytes", 0);
+	const int64_t memory = get_count(worker, "mem_total_bytes"), disk = get_count(worker, "disk_free_bytes");
 	char text[32];
 
 	format_resources(worker, cells);
@@ -169,7 +169,7 @@ cmd_worker_list(int argc, char **argv)
 }
 
 static void
-print_worker(json_t *worker)
+print_worker(const json_t *worker)
 {
 	static const char *const lines[][2] = { { "Worker", "name" }, { "State", "state" }, { "Note", "note" },
 		{ "Host", "host" }, { "Version", "version" }, { "Since", "since" }, { "Queues", "queues" },
@@ -185,8 +185,8 @@ print_worker(json_t *worker)
 		put_string(cells, "since", cli_format_time(get_time(worker, "since"), text[0]));
 	if (get_string(cells, "mem"))
 		put_format(cells, "mem", "%s of %s free",
-		    size_short((uint64_t)get_int(worker, "mem_free_bytes", 0), text[0]),
-		    size_short((uint64_t)get_int(worker, "mem_total_bytes", 0), text[1]));
+		    size_short((uint64_t)get_count(worker, "mem_free_bytes"), text[0]),
+		    size_short((uint64_t)get_count(worker, "mem_total_bytes"), text[1]));
 	if (get_string(cells, "disk"))
 		append(cells, "disk", " ", "free");
 	if (get_string(cells, "reported"))
@@ -197,9 +197,8 @@ print_worker(json_t *worker)
 		put_format(cells, "claims", "%.0f assigned, %.0f running; see 'zkq status -W %s'",
 		    get_real(worker, "claims"), get_real(worker, "running"), get_string(worker, "name"));
 	}
-	json_object_update_missing(cells, worker);
 	for (size_t i = 0; i < sizeof lines / sizeof *lines; i++) {
-		const char *value = get_string(cells, lines[i][1]);
+		const char *value = get_string_or(cells, lines[i][1], get_string(worker, lines[i][1]));
 
 		if (!value || !*value)
 			continue;
@@ -213,20 +212,8 @@ print_worker(json_t *worker)
 static int
 cmd_worker_show(int argc, char **argv)
 {
-	json_t *request = json_object(), *reply;
-
-	put_string(request, "worker", argv[0]);
-	const int code = cli_call("worker.list", request, &reply);
-	const json_t *items = json_object_get(reply, "items");
-	if (code == EXIT_OK && settings.json)
-		cli_print_json(reply);
 	/* A lost incarnation can be listed beside the current one. */
-	for (size_t i = 0; !settings.json && i < json_array_size(items); i++) {
-		if (i > 0)
-			putchar('\n');
-		print_worker(json_array_get(items, i));
-	}
-	return code;
+	return cli_show("worker.list", cli_request("worker", argv[0]), print_worker);
 }
 
 const struct command command_worker_show = {

@@ -14,6 +14,7 @@
 #include "base/conf.h"
 #include "base/exit_codes.h"
 #include "base/output.h"
+#include "base/words.h"
 #include "core/util/alloc.h"
 
 #define COLUMNS_MAX 32
@@ -314,7 +315,7 @@ cli_table_new(const struct table_column *columns, int count, struct table **tabl
 	table_free(*table);
 	*table = NULL;
 	for (int i = 0; i < count; i++)
-		snprintf(names + strlen(names), sizeof names - strlen(names), "%s%s", i ? ", " : "", columns[i].field);
+		append_format(names, sizeof names, ", ", "%s", columns[i].field);
 	return cli_usage("option '--output': no field '%.*s'; the fields are: %s", len, unknown, names);
 }
 
@@ -394,4 +395,31 @@ cli_list(const char *method, json_t *request, const struct item_table *layout)
 		cli_table_add(table, layout, json_array_get(items, i));
 	cli_table_print(table);
 	return code;
+}
+
+int
+cli_show(const char *method, json_t *request, void (*print)(const json_t *item))
+{
+	json_t *reply;
+	const int code = cli_call(method, request, &reply);
+
+	if (code == EXIT_OK && settings.json)
+		cli_print_json(reply);
+	if (code != EXIT_OK || settings.json)
+		return code;
+	EACH_ITEM (item, json_object_get(reply, "items")) {
+		if (item_index > 0)
+			putchar('\n');
+		print(item);
+	}
+	return EXIT_OK;
+}
+
+json_t *
+cli_request(const char *key, const char *text)
+{
+	json_t *request = json_object();
+
+	put_string(request, key, text);
+	return request;
 }

@@ -78,3 +78,7 @@ void cli_table_limit(struct table *table);
 void cli_table_add(struct table *table, const struct item_table *layout, const json_t *item);
 /* A complete command: runs a method, and prints its items as a table, or its reply with --json. */
 int cli_list(const char *method, json_t *request, const struct item_table *layout);
+/* Like cli_list(), but prints each item as a paragraph. */
+int cli_show(const char *method, json_t *request, void (*print)(const json_t *item));
+/* Returns a new request with one string member, which is omitted if text is NULL. */
+json_t *cli_request(const char *key, const char *text);

@@ -11,12 +11,10 @@
 
 #include "base/duration.h"
 #include "base/exit_codes.h"
+#include "base/words.h"
 #include "cli/common/selector.h"
 #include "cli/submit/files.h"
 #include "core/util/alloc.h"
-
-/* Characters that need no quotes in a shell. */
-#define UNQUOTED "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789_-./=:,@%+"
 
 void
 print_labelled(const char *label, const char *format, ...)
@@ -70,17 +68,10 @@ print_value(const json_t *value)
 static void
 print_shell_word(const char *word)
 {
-	if (*word && strspn(word, UNQUOTED) == strlen(word)) {
-		fputs(word, stdout);
-		return;
-	}
-	putchar('\'');
-	for (const char *quote; (quote = strchr(word, '\'')); word = quote + 1) {
-		terminal_write(stdout, word, (size_t)(quote - word), false);
-		fputs("'\\''", stdout);
-	}
-	terminal_print(word);
-	putchar('\'');
+	char *quoted = shell_quote(word);
+
+	terminal_print(quoted);
+	free(quoted);
 }
 
 static void

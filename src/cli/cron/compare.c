@@ -11,6 +11,7 @@
 
 #include "base/conf.h"
 #include "base/options.h"
+#include "base/words.h"
 #include "cli/cron/shell_line.h"
 
 #define KEY_SIZE 256
@@ -64,13 +65,11 @@ is_option_given(const char *key)
 static void
 compare_member(struct comparison *result, const char *key, const json_t *existing, const json_t *wanted)
 {
-	const size_t used = strlen(result->differences);
-
 	if (is_same_member(existing, wanted, key) || (is_default(existing, key) && is_default(wanted, key)))
 		return;
 	result->lost |= !is_default(existing, key);
 	result->missing |= !is_default(wanted, key) || is_option_given(key);
-	snprintf(result->differences + used, COMPARE_TEXT - used, "%s%s", used ? ", " : "", key);
+	append_format(result->differences, COMPARE_TEXT, ", ", "%s", key);
 }
 
 /* Compares the members of two objects, except those in 'ignored', a space-separated list of names. */

@@ -14,6 +14,7 @@
 #include <strings.h>
 
 #include "base/conf.h"
+#include "base/words.h"
 #include "cli/cron/dialect.h"
 #include "cli/cron/shell_line.h"
 #include "core/util/alloc.h"
@@ -360,7 +361,7 @@ adapt_background(struct crontab *table, char *command, struct crontab_entry *ent
 static enum crontab_kind
 parse_entry(struct crontab *table, char *line, struct crontab_entry *entry)
 {
-	const bool every = strncmp(line, "@every", 6) == 0 && line[6] && strchr(BLANK, line[6]);
+	const bool every = has_prefix(line, "@every") && line[6] && strchr(BLANK, line[6]);
 	const int time_fields = *line == '@' ? 1 : 5;
 	char *command = keep_first_words(line, every ? 2 : time_fields);
 
@@ -396,7 +397,7 @@ crontab_parse_line(struct crontab *table, const char *text, struct crontab_entry
 	char *value;
 
 	table->notes.count = 0;
-	if (strncmp(text, BYTE_ORDER_MARK, strlen(BYTE_ORDER_MARK)) == 0)
+	if (has_prefix(text, BYTE_ORDER_MARK))
 		text += strlen(BYTE_ORDER_MARK);
 	char *line = crontab_keep(table, xstrdup(text + strspn(text, BLANK)));
 	if (*line == '#' || !*line) {

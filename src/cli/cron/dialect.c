@@ -12,6 +12,8 @@
 #include <string.h>
 #include <strings.h>
 
+#include "base/conf.h"
+#include "base/words.h"
 #include "core/util/alloc.h"
 
 #define BLANK " \t"
@@ -40,9 +42,9 @@ is_last_weekday(const char *text, size_t len)
 bool
 dialect_is_time_field(const char *word, size_t len)
 {
-	if (len > 2 && strncmp(word, "H(", 2) == 0)
+	if (len > 2 && has_prefix(word, "H("))
 		return true;
-	if (len > 2 && strncmp(word, "~/", 2) == 0 && !isdigit((unsigned char)word[2]))
+	if (len > 2 && has_prefix(word, "~/") && !isdigit((unsigned char)word[2]))
 		return false; /* a path such as ~/mon */
 	for (size_t at = 0; at <= len;) {
 		const bool may_be_empty = word[at] == '~' || (at > 0 && word[at - 1] == '~');
@@ -65,7 +67,7 @@ dialect_is_time_field(const char *word, size_t len)
 static bool
 is_any(const char *field)
 {
-	return strcmp(field, "*") == 0 || strcmp(field, "?") == 0;
+	return has_word("* ?", field);
 }
 
 /*
@@ -100,7 +102,7 @@ advise_five_fields(char **fields, const char *year, const char *problem, bool ma
 				 "dialects\" in zkq-cron(1)",
 		    problem, fields[2], fields[3], fields[4]);
 	for (int i = 0; i < 5; i++)
-		if (is_any(fields[i]) || (i < 2 && strncmp(fields[i], "0/", 2) == 0))
+		if (is_any(fields[i]) || (i < 2 && has_prefix(fields[i], "0/")))
 			fields[i][0] = '*';
 	snprintf(first, sizeof first, "%s %s %s %s", fields[0], fields[1], fields[2], fields[3]);
 	if (*fields[2] != '*' && *fields[4] != '*')
@@ -131,7 +133,7 @@ advise_long_expression(char **words, int count, bool aws)
 		return advise_five_fields(words, words[5], "the last of these fields is the year, as in AWS", false);
 	for (int i = 1; i < count; i++)
 		each_minute &= is_any(words[i]);
-	if (each_minute && (is_any(words[0]) || strncmp(words[0], "*/", 2) == 0 || strncmp(words[0], "0/", 2) == 0))
+	if (each_minute && (is_any(words[0]) || has_prefix(words[0], "*/") || has_prefix(words[0], "0/")))
 		return xasprintf("the first of these fields is seconds, as in Quartz and Spring: write '@every %ss'",
 		    words[0][1] ? words[0] + 2 : "1");
 	return advise_five_fields(words + 1, count > 6 ? words[6] : NULL,
@@ -196,9 +198,9 @@ parse_date(char *word, struct calendar_event *event)
 
 	if (!day || strspn(word, DIGITS "*-~,./") != strlen(word))
 		return false;
-	if (strncmp(word, "*-", 2) != 0)
+	if (!has_prefix(word, "*-"))
 		event->problem = "a year field is not supported; to run a task once, use zkq submit --start-at";
-	if (*day == '~' && strcmp(day, "~1") != 0 && strcmp(day, "~01") != 0)
+	if (*day == '~' && !has_word("~1 ~01", day))
 		event->problem = "days counted from the end of the month are not supported, except for the last day";
 	else if (*day == '~')
 		strcpy(day + 1, "L");
@@ -314,7 +316,7 @@ translate_words(char **words, int count, bool aws, char **advice)
 				  "'sun 00:00'");
 	else if (count == 2 && strcmp(words[0], "every") == 0)
 		return xasprintf("@every %s", words[1]);
-	else if (count == 2 && strncmp(words[0], "rate(", 5) == 0)
+	else if (count == 2 && has_prefix(words[0], "rate("))
 		*advice =
 		    xasprintf("instead of this AWS rate expression, write '@every %s%c'", words[0] + 5, *words[1]);
 	else if (count > 5 && *words[0] != '@')
@@ -332,16 +334,16 @@ dialect_translate(const char *text, char **advice)
 	int count = 0;
 
 	*advice = NULL;
-	if (strncmp(start, "CRON_TZ=", 8) == 0 || strncmp(start, "TZ=", 3) == 0) {
+	if (has_prefix(start, "CRON_TZ=") || has_prefix(start, "TZ=")) {
 		const char *zone = strchr(start, '=') + 1, *end = zone + strcspn(zone, BLANK);
 
 		*advice = xasprintf("the time zone has its own option: write --tz=%.*s --at='%s'", (int)(end - zone),
 		    zone, end + strspn(end, BLANK));
 		return NULL;
 	}
-	if (strncmp(start, "OnCalendar=", 11) == 0)
+	if (has_prefix(start, "OnCalendar="))
 		start += 11;
-	const bool aws = strncmp(start, "cron(", 5) == 0;
+	const bool aws = has_prefix(start, "cron(");
 	if (aws)
 		snprintf(copy, sizeof copy, "%.*s", (int)strcspn(start + 5, ")"), start + 5);
 	else

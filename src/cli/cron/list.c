@@ -228,20 +228,11 @@ print_schedule(const json_t *schedule)
 static int
 cmd_cron_show(int argc, char **argv)
 {
-	json_t *request = cron_request(argv[0]), *reply;
+	json_t *request = cron_request(argv[0]);
 
 	put_int(request, "upcoming", upcoming);
 	put_int(request, "history", CRON_HISTORY);
-	const int code = cli_call("schedule.list", request, &reply);
-	const json_t *items = json_object_get(reply, "items");
-	if (code == EXIT_OK && settings.json)
-		cli_print_json(reply);
-	for (size_t i = 0; code == EXIT_OK && !settings.json && i < json_array_size(items); i++) {
-		if (i > 0)
-			putchar('\n');
-		print_schedule(json_array_get(items, i));
-	}
-	return code;
+	return cli_show("schedule.list", request, print_schedule);
 }
 
 const struct command command_cron_list = {

@@ -9,6 +9,7 @@
 
 #include "base/duration.h"
 #include "base/exit_codes.h"
+#include "base/words.h"
 #include "cli/cron/cron.h"
 #include "cli/cron/dialect.h"
 #include "cli/submit/job_options.h"
@@ -121,7 +122,7 @@ print_warnings(const char *name, const json_t *reply)
 		cli_message("warning: with a command, the whole schedule %s is replaced; to keep the removed settings, "
 			    "repeat the command with their options",
 		    name);
-	if (strncmp(used, "Etc/GMT", 7) == 0 && (used[7] == '+' || used[7] == '-') && used[8] != '0')
+	if (has_prefix(used, "Etc/GMT") && (used[7] == '+' || used[7] == '-') && used[8] != '0')
 		cli_message("%s: %s is %s hours %s UTC: the sign in these zone names is inverted", name, used, used + 8,
 		    used[7] == '+' ? "behind" : "ahead of");
 	if (cron_clock(get_string(reply, "dropped_since"), time))

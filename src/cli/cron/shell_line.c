@@ -12,6 +12,7 @@
 
 #include "base/conf.h"
 #include "base/options.h"
+#include "base/words.h"
 
 #define BLANK " \t"
 #define SEPARATORS BLANK "();&|!<>'\"`"
@@ -90,7 +91,7 @@ shell_line_subject(const char *command, size_t *len)
 		} else if (has_word(LAUNCHERS, word.program)) {
 			fallback = word;
 			skip_operand = strcmp(word.program, "flock") == 0; /* the lock file */
-		} else if (word.len == 2 && strncmp(word.start, "-u", 2) == 0) {
+		} else if (word.len == 2 && has_prefix(word.start, "-u")) {
 			skip_operand = fallback.len && has_word("sudo runuser", fallback.program);
 		} else if (may_be_program(&word) && !has_word(KEYWORDS, word.program)) {
 			if (!skip_operand) {

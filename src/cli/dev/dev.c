@@ -25,6 +25,7 @@
 #include <unistd.h>
 
 #include "base/exit_codes.h"
+#include "base/words.h"
 #include "cli/common/call.h"
 #include "cli/dev/children.h"
 #include "core/util/alloc.h"
@@ -150,7 +151,7 @@ remove_stale_directories(const char *tmp)
 	char lock[PATH_MAX + 8];
 
 	while (listing && (entry = readdir(listing))) {
-		if (strncmp(entry->d_name, DIRECTORY_PREFIX, strlen(DIRECTORY_PREFIX)) != 0 ||
+		if (!has_prefix(entry->d_name, DIRECTORY_PREFIX) ||
 		    (size_t)snprintf(dev.directory, sizeof dev.directory, "%s/%s", tmp, entry->d_name) >=
 			sizeof dev.directory)
 			continue;
@@ -529,7 +530,7 @@ print_introduction(void)
 		printf("; ");
 		print_names("worker", "workers", 'w', worker_count, NULL);
 		if (slots > 0)
-			printf(", %d slot%s%s", slots, slots == 1 ? "" : "s", worker_count > 1 ? " each" : "");
+			printf(", %d slot%s%s", slots, plural(slots), worker_count > 1 ? " each" : "");
 	}
 	if (dev.in_memory)
 		printf("\n         %s is on tmpfs, so ZooKeeper runs with forceSync=no", dev.directory);

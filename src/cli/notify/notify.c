@@ -17,6 +17,7 @@
 
 #include "base/exit_codes.h"
 #include "base/members.h"
+#include "base/words.h"
 #include "cli/common/cli.h"
 #include "cli/notify/text.h"
 #include "core/util/alloc.h"
@@ -206,7 +207,7 @@ is_valid_target(const char *target, const char *address)
 			return false;
 	if (address)
 		return !strchr("-|/@", *address);
-	return strncmp(target, "https://", 8) == 0 || strncmp(target, "http://", 7) == 0;
+	return has_prefix(target, "https://") || has_prefix(target, "http://");
 }
 
 /* Returns 0, or the exit code after printing an error. */
@@ -257,7 +258,7 @@ cmd_notify(int argc, char **argv)
 {
 	if (argc != 1)
 		return cli_usage("expected one target: mailto:ADDRESS or https://URL");
-	if (!is_valid_target(argv[0], strncmp(argv[0], "mailto:", 7) == 0 ? argv[0] + 7 : NULL))
+	if (!is_valid_target(argv[0], has_prefix(argv[0], "mailto:") ? argv[0] + 7 : NULL))
 		return cli_usage(
 		    "'%s' is not a target: expected mailto:ADDRESS with one address, or an http:// or https:// URL",
 		    argv[0]);
@@ -269,7 +270,7 @@ cmd_notify(int argc, char **argv)
 	memset(argv[0], '*', strlen(target)); /* hides the URL from ps(1) */
 	int code = test ? EXIT_OK : read_events(events);
 	if (code == EXIT_OK)
-		code = deliver(target, strncmp(target, "mailto:", 7) == 0 ? target + 7 : NULL, events);
+		code = deliver(target, has_prefix(target, "mailto:") ? target + 7 : NULL, events);
 	free(target);
 	return code;
 }

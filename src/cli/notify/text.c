@@ -73,7 +73,7 @@ static long long
 count_events(const json_t *events)
 {
 	const json_t *last = json_array_get(events, json_array_size(events) - 1);
-	const int64_t omitted = has_string(last, "event", "omitted") ? get_int(last, "count", 0) : -1;
+	const int64_t omitted = has_string(last, "event", "omitted") ? get_count(last, "count") : -1;
 
 	return (long long)json_array_size(events) + (omitted >= 0 && omitted < INT64_MAX / 2 ? omitted - 1 : 0);
 }
@@ -158,9 +158,9 @@ print_event(FILE *out, const json_t *event)
 		if (get_string(event, rows[i][1]))
 			print_line(out, "%-11s%s", rows[i][0], get_string(event, rows[i][1]));
 	if (get_int(event, "attempt", 0) > 1)
-		print_line(out, "Attempts   %lld", (long long)get_int(event, "attempt", 0));
-	if (get_int(event, "missed", 0) > 0)
-		print_line(out, "Missed     %lld", (long long)get_int(event, "missed", 0));
+		print_line(out, "Attempts   %lld", get_count(event, "attempt"));
+	if (get_count(event, "missed") > 0)
+		print_line(out, "Missed     %lld", get_count(event, "missed"));
 	print_output(out, "\nLast lines of output:\n", event, OUTPUT_LINES);
 	fputc('\n', out);
 	print_next_steps(out, event);

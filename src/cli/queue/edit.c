@@ -112,20 +112,11 @@ static const struct option_hint remove_hints[] = {
 	{ 0 },
 };
 
-static json_t *
-new_request(const char *queue)
-{
-	json_t *request = json_object();
-
-	put_string(request, "queue", queue);
-	return request;
-}
-
 /* An empty argument removes a hook. */
 static json_t *
 new_request_with_hooks(const char *queue)
 {
-	json_t *request = new_request(queue);
+	json_t *request = cli_request("queue", queue);
 	json_t *notify = targets.count ? put_value(request, "notify", json_array()) : NULL;
 
 	put_string(request, "on_fail", on_fail);
@@ -178,7 +169,7 @@ cmd_queue_create(int argc, char **argv)
 static int
 cmd_queue_pause(int argc, char **argv)
 {
-	json_t *request = new_request(argv[0]);
+	json_t *request = cli_request("queue", argv[0]);
 	char time[DURATION_SIZE];
 
 	put_string(request, "reason", reason);
@@ -191,7 +182,7 @@ cmd_queue_pause(int argc, char **argv)
 static int
 cmd_queue_resume(int argc, char **argv)
 {
-	return cli_change("queue.resume", new_request(argv[0]), "%s: resumed; " TAKES_EFFECT, argv[0]);
+	return cli_change("queue.resume", cli_request("queue", argv[0]), "%s: resumed; " TAKES_EFFECT, argv[0]);
 }
 
 static int
@@ -227,7 +218,7 @@ cmd_queue_set(int argc, char **argv)
 static int
 try_remove(const char *queue, bool dry_run, json_t **reply)
 {
-	json_t *request = new_request(queue);
+	json_t *request = cli_request("queue", queue);
 
 	put_bool(request, "force", force);
 	put_bool(request, "dry_run", dry_run);
@@ -283,7 +274,7 @@ cmd_queue_remove(int argc, char **argv)
 	else if (!settings.quiet)
 		cli_message("%s: removal requested: the queue accepts no more tasks, and will be removed when %s",
 		    argv[0],
-		    get_int(reply, "dispatchers", 0)
+		    get_count(reply, "dispatchers")
 			? "its last task has ended and no task of another queue needs its results"
 			: "a dispatcher is running again");
 	return get_bool(reply, "removed") ? key_remove_of_queue(argv[0]) : EXIT_TEMPORARY;

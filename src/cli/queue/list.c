@@ -9,6 +9,7 @@
 
 #include "base/duration.h"
 #include "base/exit_codes.h"
+#include "base/words.h"
 #include "cli/common/task_view.h"
 #include "core/util/alloc.h"
 
@@ -33,12 +34,6 @@ static const struct table_column columns[] = {
 	{ .title = "MAX RUN", .field = "max_running", .right = true, .extra = true },
 	{ .title = "POLICY", .field = "policy", .extra = true },
 };
-
-static long long
-count_of(const json_t *queue, const char *key)
-{
-	return get_int(queue, key, 0);
-}
 
 static const char *
 state_of(const json_t *queue)
@@ -74,15 +69,15 @@ format_queue(const json_t *queue, json_t *cells)
 
 	put_string(cells, "state", state_of(queue));
 	put_int(cells, "color", get_bool(queue, "paused") ? 33 : 0);
-	put_format(cells, "slots", "%lld/%lld", count_of(queue, "slots") - count_of(queue, "free_slots"),
-	    count_of(queue, "slots"));
+	put_format(cells, "slots", "%lld/%lld", get_count(queue, "slots") - get_count(queue, "free_slots"),
+	    get_count(queue, "slots"));
 	if (json_object_get(queue, "oldest_seconds"))
 		put_string(cells, "oldest", duration_age(get_ms(queue, "oldest_seconds", 0), time));
-	if (count_of(queue, "max_running") == 0)
+	if (get_count(queue, "max_running") == 0)
 		put_value(cells, "max_running", json_null());
 	if (get_string(queue, "unreadable"))
 		put_format(cells, "note", "not allowed to read %s", get_string(queue, "unreadable"));
-	else if (!get_bool(queue, "paused") && reason && count_of(queue, "waiting") + count_of(queue, "inbox") > 0)
+	else if (!get_bool(queue, "paused") && reason && get_count(queue, "waiting") + get_count(queue, "inbox") > 0)
 		put_format(cells, "note", "(%s)", reason);
 	else
 		format_pause(queue, cells);
@@ -131,7 +126,7 @@ print_settings(json_t *config)
 static void
 print_queue(const json_t *queue)
 {
-	const long long results = count_of(queue, "results"), dead = count_of(queue, "dead");
+	const long long results = get_count(queue, "results"), dead = get_count(queue, "dead");
 	char time[DURATION_SIZE], until[32];
 
 	printf("%-10s%s\n%-10s%s", "Queue", get_string(queue, "name"), "State", state_of(queue));
@@ -140,23 +135,22 @@ print_queue(const json_t *queue)
 	if (get_time(queue, "paused_until"))
 		printf("\n%-10s%s (%s left)", "Until", cli_format_time(get_time(queue, "paused_until"), until),
 		    duration_short(get_ms(queue, "paused_left_seconds", 0), time));
-	printf("\n%-10s%lld waiting", "Tasks", count_of(queue, "waiting"));
-	if (count_of(queue, "held"))
-		printf(", %lld held", count_of(queue, "held"));
-	printf(", %lld running, %lld in the inbox\n", count_of(queue, "running"), count_of(queue, "inbox"));
+	printf("\n%-10s%lld waiting", "Tasks", get_count(queue, "waiting"));
+	if (get_count(queue, "held"))
+		printf(", %lld held", get_count(queue, "held"));
+	printf(", %lld running, %lld in the inbox\n", get_count(queue, "running"), get_count(queue, "inbox"));
 	print_between("          and possibly more: not allowed to read ", get_string(queue, "unreadable"), "\n");
 	if (json_object_get(queue, "oldest_seconds"))
 		printf("%-10s%s\n", "Oldest", duration_age(get_ms(queue, "oldest_seconds", 0), time));
-	printf("%-10s%lld with %lld slots, %lld free", "Workers", count_of(queue, "workers"), count_of(queue, "slots"),
-	    count_of(queue, "free_slots"));
-	if (count_of(queue, "slots_wanted"))
-		printf(", %lld more wanted", count_of(queue, "slots_wanted"));
+	printf("%-10s%lld with %lld slots, %lld free", "Workers", get_count(queue, "workers"),
+	    get_count(queue, "slots"), get_count(queue, "free_slots"));
+	if (get_count(queue, "slots_wanted"))
+		printf(", %lld more wanted", get_count(queue, "slots_wanted"));
 	print_between(": ", get_bool(queue, "paused") ? NULL : get_string(queue, "reason"), "");
-	printf("\n%-10s%lld result%s, %lld dead letter%s\n", "Ended", results, results == 1 ? "" : "s", dead,
-	    dead == 1 ? "" : "s");
-	printf("%-10sweight %lld, ", "Shares", count_of(queue, "weight"));
-	if (count_of(queue, "max_running"))
-		printf("at most %lld at once, ", count_of(queue, "max_running"));
+	printf("\n%-10s%lld result%s, %lld dead letter%s\n", "Ended", results, plural(results), dead, plural(dead));
+	printf("%-10sweight %lld, ", "Shares", get_count(queue, "weight"));
+	if (get_count(queue, "max_running"))
+		printf("at most %lld at once, ", get_count(queue, "max_running"));
 	puts(get_string(queue, "policy"));
 	print_between("Settings  ", get_string(queue, "config"), "\n"); /* a string if it is not valid JSON */
 	print_settings(json_object_get(queue, "config"));
@@ -165,15 +159,7 @@ print_queue(const json_t *queue)
 static int
 cmd_queue_show(int argc, char **argv)
 {
-	json_t *request = json_object(), *reply;
-
-	put_string(request, "queue", argv[0]);
-	const int code = cli_call("queue.list", request, &reply);
-	if (code == EXIT_OK && settings.json)
-		cli_print_json(reply);
-	else if (code == EXIT_OK)
-		print_queue(json_array_get(json_object_get(reply, "items"), 0));
-	return code;
+	return cli_show("queue.list", cli_request("queue", argv[0]), print_queue);
 }
 
 const struct command command_queue_list = {

@@ -17,6 +17,7 @@
 
 #include "base/exit_codes.h"
 #include "base/tarball.h"
+#include "base/words.h"
 #include "core/util/alloc.h"
 
 #define ELF_MAGIC "\177ELF"
@@ -49,13 +50,13 @@ check_script(const struct script *script)
 {
 	const size_t line_len = strcspn(script->data, "\n");
 
-	if (strncmp(script->data, ELF_MAGIC, strlen(ELF_MAGIC)) == 0)
+	if (has_prefix(script->data, ELF_MAGIC))
 		return 0;
-	if (strncmp(script->data, BYTE_ORDER_MARK, strlen(BYTE_ORDER_MARK)) == 0)
+	if (has_prefix(script->data, BYTE_ORDER_MARK))
 		return cli_fail(EXIT_DATA, "Invalid", NULL, false,
 		    "%s: it begins with a byte order mark, which hides the #! line; save it as UTF-8 without BOM",
 		    script->path);
-	if (strncmp(script->data, "#!", 2) != 0)
+	if (!has_prefix(script->data, "#!"))
 		return cli_fail(EXIT_DATA, "Invalid", NULL, false,
 		    "%s: the first line must name an interpreter, as in #!/bin/sh or #!/usr/bin/env python3",
 		    script->path);
@@ -275,7 +276,7 @@ unpack(const char *id, FILE *archive, const struct receive_options *options, str
 		patterns[item_index] = json_string_value(item);
 	target.patterns = patterns;
 	target.follow_links = options->follow_links;
-	target.confined_count = (int)get_int(options->task, "script_returns", 0);
+	target.confined_count = (int)get_count(options->task, "script_returns");
 	target.original_fd = sent_fd >= 0 ? &sent_fd : NULL;
 	tarball_unpack(fileno(archive), &target, &report);
 	if (sent_fd >= 0)

@@ -268,7 +268,7 @@ needs_explanation(const json_t *task)
 	if (reason && has_word(TRANSIENT_REASONS, reason) && !last)
 		return false;
 	if (job)
-		return reason || get_int(json_object_get(job, "counts"), "waiting", 0) > 0;
+		return reason || get_count(json_object_get(job, "counts"), "waiting") > 0;
 	snprintf(situation, sizeof situation, "%s %d", reason ? reason : "", (int)get_int(last, "exit", -1));
 	const bool is_new = !get_bool(state.reasons, situation);
 	put_bool(state.reasons, situation, true);
@@ -322,9 +322,9 @@ follow_waiting(json_t *ids, bool has_progress_line)
 void
 follow_job_progress(const json_t *progress)
 {
-	if (!state.awaited || get_int(json_object_get(progress, "counts"), "running", 0) > 0)
+	if (!state.awaited || get_count(json_object_get(progress, "counts"), "running") > 0)
 		return;
-	state.reason_delay_ms = REASON_DELAY_MS + get_int(progress, "size", 0) / MEMBERS_PER_DELAY_MS;
+	state.reason_delay_ms = REASON_DELAY_MS + get_count(progress, "size") / MEMBERS_PER_DELAY_MS;
 	cli_set_timer(state.reason_delay_ms, read_reasons);
 }
 
@@ -416,9 +416,8 @@ static char *
 find_missing_output(const json_t *reply)
 {
 	const json_t *task = json_object_get(reply, "task");
-	const uint64_t out = (uint64_t)get_int(task, "stdout_bytes", 0),
-		       err = (uint64_t)get_int(task, "stderr_bytes", 0);
-	const int64_t dropped = get_int(task, "dropped_bytes", 0);
+	const uint64_t out = (uint64_t)get_count(task, "stdout_bytes"), err = (uint64_t)get_count(task, "stderr_bytes");
+	const int64_t dropped = get_count(task, "dropped_bytes");
 	const char *worker = get_string(task, "worker");
 	/* Each stream is compared separately, because the tail in a result mixes the two. */
 	const bool missing = output_stream_shown(0) < out || output_stream_shown(1) < err;
@@ -459,7 +458,7 @@ check_output(const json_t *reply, int code)
 		    "%s: standard output also holds the output of an earlier attempt; 'zkq logs %s' prints only the "
 		    "last attempt, and 'zkq wait %s' returns its exit status",
 		    id, id, id);
-	else if (get_int(reply, "missed_attempts", 0) > 0)
+	else if (get_count(reply, "missed_attempts") > 0)
 		cli_message("%s: some output could not be fetched from the worker of an earlier attempt", id);
 	free(missing);
 	return code;
@@ -534,10 +533,10 @@ follow_task(const char *id, bool output, bool owner, const json_t *task)
 	if (failure)
 		return failure;
 	if (!output)
-		return report_result(json_array_get(json_object_get(reply, "items"), 0));
+		return report_result(get_element(reply, "items", 0));
 	json_t *ended = json_object_get(reply, "task");
 	const int code = check_output(reply, report_result(ended));
-	if (owner && !state.interrupted && get_int(ended, "files_bytes", 0) > 0)
+	if (owner && !state.interrupted && get_count(ended, "files_bytes") > 0)
 		return receive_files(task, ended, code);
 	return code;
 }

@@ -13,6 +13,7 @@
 
 #include "base/exit_codes.h"
 #include "base/output.h"
+#include "base/words.h"
 #include "cli/common/number.h"
 #include "cli/common/output_stream.h"
 #include "cli/submit/files.h"
@@ -60,7 +61,7 @@ follow_job_needs_members(const json_t *job, const struct follow_options *options
 static const char *
 format_number(const json_t *member, char text[NUMBER_SIZE])
 {
-	snprintf(text, NUMBER_SIZE, "%lld", (long long)get_int(member, "member", 0));
+	snprintf(text, NUMBER_SIZE, "%lld", get_count(member, "member"));
 	return text;
 }
 
@@ -83,7 +84,7 @@ follow_job_add_member(void *context, json_t *member)
 	    json_pack("{sO* sO*}", "return", json_object_get(task, "return"), "script_returns",
 		json_object_get(task, "script_returns")));
 	if (label && !item && json_object_get(task, "index"))
-		put_format(known, "tag", "%s[%lld]", tag, (long long)get_int(task, "index", 0));
+		put_format(known, "tag", "%s[%lld]", tag, get_count(task, "index"));
 	else
 		put_format(known, "tag", "%s", tag);
 	free(tag);
@@ -136,7 +137,7 @@ report_incomplete(const json_t *member, const json_t *problem)
 {
 	job_progress_erase();
 	if (++state.incomplete <= WARNINGS_SHOWN)
-		cli_message("%s[%lld]: the output is incomplete: %s", state.id, (long long)get_int(member, "member", 0),
+		cli_message("%s[%lld]: the output is incomplete: %s", state.id, get_count(member, "member"),
 		    get_string(problem, "message"));
 }
 
@@ -156,7 +157,7 @@ fetch_output(const json_t *member, struct shown *shown)
 static void
 show_output(const json_t *member, const char *tag)
 {
-	const size_t out = (size_t)get_int(member, "stdout_bytes", 0), err = (size_t)get_int(member, "stderr_bytes", 0);
+	const size_t out = (size_t)get_count(member, "stdout_bytes"), err = (size_t)get_count(member, "stderr_bytes");
 	struct shown shown = { .number = get_int(member, "member", 0), .tag = settings.json ? NULL : tag };
 	size_t len;
 	char *tail = get_exact_tail(member, &len);
@@ -226,7 +227,7 @@ show_next_member(void)
 	const json_t *known = json_object_get(state.members, json_object_iter_key(entry));
 	if (!output_broken())
 		show_output(member, state.options->tag ? get_string(known, "tag") : NULL);
-	if (state.options->owner && get_int(member, "files_bytes", 0) > 0 && json_object_get(known, "return"))
+	if (state.options->owner && get_count(member, "files_bytes") > 0 && json_object_get(known, "return"))
 		receive_files(member, known);
 	if (settings.json)
 		cli_print_item("task.wait", member);
@@ -297,7 +298,7 @@ report_job(void)
 	if (!state.options->output)
 		follow_warn_of_orphans(state.job); /* otherwise each member had its own warning */
 	if (files && !settings.quiet)
-		cli_message("received %zu file%s", files, files == 1 ? "" : "s");
+		cli_message("received %zu file%s", files, plural(files));
 	const int code = job_report_end(state.job,
 	    !settings.quiet && (state.has_bar || settings.verbose || !has_string(state.job, "state", "done")));
 	if (follow_interrupted() && has_string(state.job, "state", "cancelled"))

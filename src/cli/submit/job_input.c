@@ -12,6 +12,7 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "base/conf.h"
 #include "base/exit_codes.h"
 #include "cli/submit/task_options.h"
 #include "core/util/alloc.h"
@@ -28,7 +29,7 @@ struct reading {
 bool
 job_input_is_stdin(const char *path)
 {
-	return path && (strcmp(path, "-") == 0 || strcmp(path, "/dev/stdin") == 0);
+	return path && has_word("- /dev/stdin", path);
 }
 
 static int
@@ -84,7 +85,7 @@ encode_item(const char *text, size_t len)
 {
 	json_t *item = json_stringn(text, len);
 
-	return item ? item : json_pack("{so}", "base64", task_encode_base64(text, len));
+	return item ? item : json_pack("{so}", "base64", encode_base64(text, len));
 }
 
 static json_t *

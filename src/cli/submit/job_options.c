@@ -11,6 +11,7 @@
 
 #include "base/exit_codes.h"
 #include "base/foreign.h"
+#include "base/words.h"
 #include "cli/submit/files.h"
 #include "cli/submit/job_input.h"
 #include "cli/submit/script.h"
@@ -234,7 +235,7 @@ add_lines(json_t *job, json_t *tasks)
 {
 	const char *base = basename(input.path);
 
-	if (!get_string(job, "name") && !job_input_is_stdin(input.path) && strncmp(input.path, "/dev/", 5) != 0 &&
+	if (!get_string(job, "name") && !job_input_is_stdin(input.path) && !has_prefix(input.path, "/dev/") &&
 	    strlen(base) <= NAME_BYTES_MAX && utf8_printable(base))
 		put_string(job, "name", base);
 	/* An invalid option must not be reported as an error in the first line. */

@@ -29,7 +29,7 @@ job_preview_member(void *context, json_t *member)
 		cli_print_item("job.submit", member);
 		return;
 	}
-	printf("[%lld]", (long long)get_int(member, "member", 0));
+	printf("[%lld]", get_count(member, "member"));
 	print_field(" ", task, "label");
 	print_field(" on ", task, "on");
 	print_field(" after ", task, "needs");
@@ -53,7 +53,7 @@ print_escaped(const char *text)
 static void
 print_node(const json_t *task, const char *node)
 {
-	const char *program = json_string_value(json_array_get(json_object_get(task, "argv"), 0));
+	const char *program = json_string_value(get_element(task, "argv", 0));
 	const char *title = get_string(task, get_string(task, "label") ? "label" : "name");
 
 	printf("\t\"%s\" [label=\"", node);

@@ -19,6 +19,7 @@
 #include "base/exit_codes.h"
 #include "base/foreign.h"
 #include "base/tarball.h"
+#include "base/words.h"
 #include "cli/common/call.h"
 #include "cli/common/cli.h"
 #include "core/util/alloc.h"
@@ -257,7 +258,7 @@ scan_script(const char *path, char *text, struct directives *directives)
 			    "warning: %s, line %d is ignored: options must follow '#ZKQ ', and come before "
 			    "the first command",
 			    path, number);
-		else if (in_header && strncmp(line, "#SBATCH", strlen("#SBATCH")) == 0)
+		else if (in_header && has_prefix(line, "#SBATCH"))
 			warn_about_sbatch(path, line + strlen("#SBATCH"));
 	}
 	return code;
@@ -290,7 +291,7 @@ peek_file(const char *path, size_t len)
 static bool
 is_script(const char *path)
 {
-	return strncmp(peek_file(path, 2), "#!", 2) == 0;
+	return has_prefix(peek_file(path, 2), "#!");
 }
 
 /* Returns whether a program is a local file with directives. Sets path to its place in PATH, or else to program. */
@@ -390,7 +391,7 @@ script_load(const char *option, const char *program, const char *directory, stru
 	if (code || !script->path)
 		return code;
 	code = read_script(script);
-	if (code || strncmp(script->data, "#!", 2) != 0)
+	if (code || !has_prefix(script->data, "#!"))
 		return code;
 	char *text = xstrdup(script->data);
 	directives = (struct directives){ .script = script, .overridden = find_overridden() };
@@ -458,7 +459,7 @@ inspect_file(const char *path, bool executed, bool is_shared)
 	}
 	if (executed && is_text && is_shared)
 		remember_in_place(path);
-	if ((executed || strncmp(text, "#!", 2) == 0) && (strstr(text, "#SBATCH") || strstr(text, "SLURM")) &&
+	if ((executed || has_prefix(text, "#!")) && (strstr(text, "#SBATCH") || strstr(text, "SLURM")) &&
 	    (path[0] != '/' || !is_installed(path)) && reported++ < REPORTED_FILES_MAX) {
 		char *copy = xstrdup(text);
 

@@ -11,6 +11,7 @@
 #include "base/duration.h"
 #include "base/exit_codes.h"
 #include "base/last_id.h"
+#include "base/words.h"
 #include "cli/common/number.h"
 #include "cli/common/task_view.h"
 #include "cli/submit/follow.h"
@@ -130,7 +131,7 @@ submit_warn_if_stuck(const char *id)
 	json_t *request = json_pack("{s[s] sb}", "ids", id, "literal_ids", true);
 	put_ms(request, "timeout_seconds", EXPLAIN_MS);
 	cli_try("task.explain", request, NULL, NULL, &reply);
-	const json_t *task = json_array_get(json_object_get(reply, "items"), 0);
+	const json_t *task = get_element(reply, "items", 0);
 	if (json_object_get(task, "next_member"))
 		task = json_object_get(task, "next_member");
 	if (json_is_array(json_object_get(task, "workers")) && !task_has_ended(task) && !get_string(task, "worker"))
@@ -289,7 +290,7 @@ submit_task(json_t *task, enum submit_then then)
 	if (cli_try("task.submit", request, NULL, NULL, &reply) != ZKQ_OK)
 		return report_failure(task, reply, task_options_report);
 	submit_print_warnings(reply);
-	const json_t *item = json_array_get(json_object_get(reply, "items"), 0);
+	const json_t *item = get_element(reply, "items", 0);
 	if (then == SUBMIT_DRY) {
 		cli_print_json(settings.json ? reply : json_object_get(item, "task"));
 		return EXIT_OK;
@@ -307,7 +308,7 @@ warn_if_job_failed(const char *id)
 	json_t *reply;
 
 	cli_try("task.get", json_pack("{s[s] sb}", "ids", id, "literal_ids", true), NULL, NULL, &reply);
-	json_t *job = json_array_get(json_object_get(reply, "items"), 0);
+	json_t *job = get_element(reply, "items", 0);
 	json_auto_t *item = json_pack("{ss sb ss* sO*}", "id", id, "existed", true, "state", get_string(job, "state"),
 	    "result", task_has_ended(job) && !has_string(job, "state", "done") ? job : NULL);
 	submit_warn_if_failed(item);
@@ -329,9 +330,9 @@ preview_job(json_t *job)
 	if (dot)
 		job_preview_dot(job);
 	fflush(stdout);
-	const int64_t size = get_int(reply, "size", 0);
+	const int64_t size = get_count(reply, "size");
 	if (!settings.quiet)
-		cli_message("a job of %s task%s; nothing was sent", number_grouped(size, number), size == 1 ? "" : "s");
+		cli_message("a job of %s task%s; nothing was sent", number_grouped(size, number), plural(size));
 	return EXIT_OK;
 }
 
@@ -415,7 +416,7 @@ has_wait_option(char **argv)
 		option = true;
 		if (strspn(word + 1, "wfqv") == strlen(word + 1) && strpbrk(word, "wf"))
 			return true;
-		if (strcmp(word, "--wait") == 0 || strcmp(word, "--follow") == 0)
+		if (has_word("--wait --follow", word))
 			return true;
 	}
 	return false;

@@ -8,7 +8,6 @@
 
 #include <errno.h>
 #include <fcntl.h>
-#include <nettle/base64.h>
 #include <poll.h>
 #include <stdlib.h>
 #include <string.h>
@@ -20,6 +19,7 @@
 #include "base/exit_codes.h"
 #include "base/size.h"
 #include "base/timestamp.h"
+#include "base/words.h"
 #include "cli/common/line_reader.h"
 #include "cli/common/selector.h"
 #include "cli/common/task_view.h"
@@ -73,20 +73,11 @@ set_text(json_t *task, const char *key, const char *text)
 	return set_member(task, key, strlen(key), json_string(text));
 }
 
-/* Returns the member, after creating it if necessary. */
-static json_t *
-ensure_member(json_t *task, const char *key, json_t *create(void))
-{
-	json_t *member = json_object_get(task, key);
-
-	return member ? member : put_value(task, key, create());
-}
-
 /* Adds a number to an object in the task, under the name that is the first len bytes of text. */
 static int
 add_named_number(json_t *task, const char *key, const char *text, size_t len, double number)
 {
-	json_t *object = ensure_member(task, key, json_object);
+	json_t *object = ensure_object(task, key);
 
 	/* A repeated name is an error, unless a script has options: the command line may override those. */
 	if (json_object_getn(object, text, len) && !script.has_options)
@@ -135,17 +126,6 @@ parse_number(const char *text, double *number)
 
 /* ---- the command and its environment ---- */
 
-json_t *
-task_encode_base64(const char *data, size_t len)
-{
-	char *text = xcalloc(1, BASE64_ENCODE_RAW_LENGTH(len) + 1);
-
-	base64_encode_raw(text, len, (const uint8_t *)data);
-	json_t *value = json_string(text);
-	free(text);
-	return value;
-}
-
 void
 task_set_command(json_t *task, const char *const *argv)
 {
@@ -154,7 +134,7 @@ task_set_command(json_t *task, const char *const *argv)
 
 	for (; *argv; argv++) {
 		is_utf8 &= json_array_append_new(plain, json_string(*argv)) == 0;
-		add_value(encoded, task_encode_base64(*argv, strlen(*argv)));
+		add_value(encoded, encode_base64(*argv, strlen(*argv)));
 	}
 	put_value(task, is_utf8 ? "argv" : "argv_base64", is_utf8 ? plain : encoded);
 	json_object_del(task, is_utf8 ? "argv_base64" : "argv");
@@ -167,7 +147,7 @@ task_set_input(json_t *task, const char *data, size_t len)
 	json_t *text = memchr(data, '\0', len) ? NULL : json_stringn(data, len);
 
 	json_object_del(task, text ? "stdin_base64" : "stdin");
-	put_value(task, text ? "stdin" : "stdin_base64", text ? text : task_encode_base64(data, len));
+	put_value(task, text ? "stdin" : "stdin_base64", text ? text : encode_base64(data, len));
 }
 
 /* "." and ".." refer to the current directory, as on a shared file system. Other relative paths are ambiguous. */
@@ -211,7 +191,7 @@ add_variable(json_t *task, const char *key, const char *text)
 	const char *value = text[len] ? text + len + 1 : getenv(text);
 	if (!value)
 		return cli_usage("option '--env': %s is not in your environment", text);
-	return set_member(ensure_member(task, key, json_object), text, len, json_string(value));
+	return set_member(ensure_object(task, key), text, len, json_string(value));
 }
 
 static void
@@ -222,8 +202,8 @@ warn_about_functions(void)
 
 	for (char **entry = environ; *entry; entry++)
 		if (strncmp(*entry, FUNCTION_PREFIX, len) == 0)
-			snprintf(names + strlen(names), sizeof names - strlen(names), " %.*s",
-			    (int)strcspn(*entry + len, "%(="), *entry + len);
+			append_format(names, sizeof names, "", " %.*s", (int)strcspn(*entry + len, "%(="),
+			    *entry + len);
 	if (names[0])
 		cli_message("warning: --here does not pass exported shell functions:%s; if the task needs one, define "
 			    "it in the script, or read the login profile with '#!/bin/bash -l'",
@@ -251,11 +231,10 @@ add_own_environment(json_t *task)
 	for (char **entry = environ; *entry; entry++) {
 		char *name = xstrndup(*entry, strcspn(*entry, "="));
 		const char *value = *entry + strlen(name);
-		json_t *target =
-		    has_word(software, name) ? software_variables : ensure_member(task, "env", json_object);
+		json_t *target = has_word(software, name) ? software_variables : ensure_object(task, "env");
 
-		if (*value && is_variable(name) && !has_word(own, name) && strncmp(name, "ZKQ_", 4) != 0 &&
-		    strncmp(name, "SSH_", 4) != 0 && json_object_set_new(target, name, json_string(value + 1)) != 0)
+		if (*value && is_variable(name) && !has_word(own, name) && !has_prefix(name, "ZKQ_") &&
+		    !has_prefix(name, "SSH_") && json_object_set_new(target, name, json_string(value + 1)) != 0)
 			cli_message("warning: the variable %s is not passed, because it is not UTF-8", name);
 		free(name);
 	}
@@ -271,7 +250,7 @@ task_options_add_software(json_t *defaults, json_t *tasks)
 
 	if (!software_variables || get_string(defaults, "image"))
 		return;
-	json_t *env = ensure_member(defaults, "env", json_object);
+	json_t *env = ensure_object(defaults, "env");
 	json_object_foreach (env, name, value)
 		json_object_del(software_variables, name);
 	EACH_ITEM (task, tasks)
@@ -280,7 +259,7 @@ task_options_add_software(json_t *defaults, json_t *tasks)
 		json_object_update(env, software_variables);
 	EACH_ITEM (task, tasks)
 		if (has_image && !get_string(task, "image"))
-			json_object_update_missing(ensure_member(task, "env", json_object), software_variables);
+			json_object_update_missing(ensure_object(task, "env"), software_variables);
 }
 
 /* Without a working directory, a relative path can only mean the current directory. */
@@ -474,9 +453,7 @@ add_warning(json_t *task, const char *key, const char *text)
 static int
 add_word(json_t *task, const char *key, const char *text)
 {
-	return json_array_append_new(ensure_member(task, key, json_array), json_string(text))
-	    ? reject(text, "not UTF-8")
-	    : 0;
+	return json_array_append_new(ensure_array(task, key), json_string(text)) ? reject(text, "not UTF-8") : 0;
 }
 
 static int
@@ -590,10 +567,10 @@ add_selected(json_t *ids, json_t *request)
 static int
 add_dependency(json_t *task, const char *key, const char *text)
 {
-	json_t *ids = ensure_member(task, key, json_array), *request = json_object();
+	json_t *ids = ensure_array(task, key), *request = json_object();
 	int code = strcmp(text, "-") == 0 ? reject(text, "must be a task id")
 					  : selector_request((char *[]){ (char *)text, NULL }, request);
-	const char *id = json_string_value(json_array_get(json_object_get(request, "ids"), 0));
+	const char *id = json_string_value(get_element(request, "ids", 0));
 	const char *dot = code == 0 ? strrchr(id, '.') : NULL;
 
 	if (dot && strlen(dot + 1) >= TOKEN_LENGTH && !strchr(id, '['))

@@ -42,8 +42,6 @@ int task_options_make(char **operands, json_t *task);
 void task_options_add_software(json_t *defaults, json_t *tasks);
 /* Resolves the relative output files of a line of --file or --stream like those of --stdout. defaults may be NULL. */
 int task_resolve_line_output(json_t *task, const json_t *defaults);
-/* Returns a new JSON string with the data in base64. */
-json_t *task_encode_base64(const char *data, size_t len);
 /* Sets the command of a task. argv is NULL-terminated, and may hold any bytes. */
 void task_set_command(json_t *task, const char *const *argv);
 void task_set_input(json_t *task, const char *data, size_t len);

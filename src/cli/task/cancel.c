@@ -7,6 +7,7 @@
 #include <unistd.h>
 
 #include "base/exit_codes.h"
+#include "base/words.h"
 #include "cli/common/request.h"
 #include "cli/common/task_view.h"
 
@@ -56,7 +57,7 @@ static int
 confirm_cancel(int count, int running)
 {
 	if (cli_confirm("%s %d task%s (%d running) of %s? Use --dry-run to list them.",
-		signal_name ? "Signal" : "Cancel", count, count == 1 ? "" : "s", running,
+		signal_name ? "Signal" : "Cancel", count, plural(count), running,
 		choice.user ? choice.user : "any user"))
 		return EXIT_OK;
 	return cli_fail(EXIT_NO, "NotConfirmed", NULL, true, "no task was %s", signal_name ? "signalled" : "cancelled");

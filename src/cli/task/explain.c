@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "base/duration.h"
+#include "base/words.h"
 #include "cli/common/selector.h"
 #include "cli/common/task_detail.h"
 
@@ -12,18 +13,6 @@ static const struct option_row options[] = {
 	SELECTOR_ROWS,
 	{ 0 },
 };
-
-static long long
-count_of(const json_t *object, const char *key)
-{
-	return (long long)get_int(object, key, 0);
-}
-
-static const char *
-plural(long long count)
-{
-	return count == 1 ? "" : "s";
-}
 
 /* Returns the ending of a present-tense verb whose subject is count tasks: "s" or "". */
 static const char *
@@ -57,13 +46,13 @@ time_until(const json_t *task, const char *key, char buffer[DURATION_SIZE])
 static bool
 is_first(const json_t *task)
 {
-	return count_of(task, "higher") == 0 && count_of(task, "before") == 0;
+	return get_count(task, "higher") == 0 && get_count(task, "before") == 0;
 }
 
 static void
 print_position(const json_t *task)
 {
-	const long long before = count_of(task, "before"), behind = count_of(task, "behind");
+	const long long before = get_count(task, "before"), behind = get_count(task, "behind");
 
 	fputs("Position  ", stdout);
 	if (has_any(task, "reason", "NoMatch NoWorker")) {
@@ -75,7 +64,7 @@ print_position(const json_t *task)
 	else if (get_string(task, "to"))
 		printf("%lld other task%s for that worker come%s first", before, plural(before), verb_ending(before));
 	else
-		printf("%lld of higher priority and %lld of the same%s come first", count_of(task, "higher"), before,
+		printf("%lld of higher priority and %lld of the same%s come first", get_count(task, "higher"), before,
 		    get_string(task, "group") ? " group" : "");
 	if (behind > 0)
 		printf(", %lld come%s after it", behind, verb_ending(behind));
@@ -92,8 +81,8 @@ print_limits(const json_t *limits)
 		const char *name = get_string(limit, "name");
 
 		print_labelled(limit_index ? "" : "Limits", "%s", name ? name : "its queue");
-		printf("  %lld of %lld running\n", count_of(limit, "running"), count_of(limit, "max"));
-		reached |= count_of(limit, "running") >= count_of(limit, "max");
+		printf("  %lld of %lld running\n", get_count(limit, "running"), get_count(limit, "max"));
+		reached |= get_count(limit, "running") >= get_count(limit, "max");
 	}
 	return reached;
 }
@@ -102,8 +91,8 @@ static void
 print_policy(const json_t *task)
 {
 	print_labelled("Policy", "%s", get_string(task, "policy"));
-	if (count_of(task, "weight") > 1)
-		printf(", its queue has weight %lld", count_of(task, "weight"));
+	if (get_count(task, "weight") > 1)
+		printf(", its queue has weight %lld", get_count(task, "weight"));
 	print_optional(", alternating with groups other than ", get_string(task, "group"));
 	putchar('\n');
 }
@@ -116,7 +105,7 @@ print_workers(const json_t *workers, const char *room)
 		puts("Workers   none is registered");
 	EACH_ITEM (worker, workers) {
 		const char *reason = get_string(worker, "reason");
-		const long long slots = count_of(worker, "slots"), claims = count_of(worker, "claims");
+		const long long slots = get_count(worker, "slots"), claims = get_count(worker, "claims");
 
 		print_labelled(worker_index ? "" : "Workers", "%s  %s", get_string(worker, "worker"),
 		    reason ? reason : room);
@@ -129,7 +118,7 @@ print_workers(const json_t *workers, const char *room)
 static void
 print_room(const json_t *task)
 {
-	const long long preemptible = count_of(task, "preemptible_tasks");
+	const long long preemptible = get_count(task, "preemptible_tasks");
 	char left[DURATION_SIZE];
 
 	if (time_until(task, "reserve_at", left))
@@ -147,14 +136,14 @@ print_room(const json_t *task)
 static void
 print_waiting(const json_t *task)
 {
-	const long long in_other_queues = count_of(task, "in_other_queues");
+	const long long in_other_queues = get_count(task, "in_other_queues");
 	const char *room = is_first(task) ? "would be chosen" : "has free capacity, but other tasks come first";
 
 	print_position(task);
 	if (in_other_queues > 0)
 		printf("Shares    %lld of its priority wait%s in other queues: its own queue gets %lld of %lld slots\n",
-		    in_other_queues, verb_ending(in_other_queues), count_of(task, "weight"),
-		    count_of(task, "total_weight"));
+		    in_other_queues, verb_ending(in_other_queues), get_count(task, "weight"),
+		    get_count(task, "total_weight"));
 	const bool reached = print_limits(json_object_get(task, "limits"));
 	/* Do not claim that other tasks get the free room first: they may be waiting for the same concurrency limit. */
 	if (has_string(task, "reason", "Limit") || (reached && !has_string(task, "reason", "Ready")))
@@ -204,7 +193,7 @@ print_heading(const json_t *task)
 	if (get_string(task, "worker")) {
 		print_optional("  on ", get_string(task, "worker"));
 		print_age(" since ", task, "claimed");
-		printf("  attempt %lld", count_of(task, "attempt"));
+		printf("  attempt %lld", get_count(task, "attempt"));
 		if (settings.verbose)
 			print_optional("  fence ", get_string(task, "fence"));
 	} else {
@@ -222,7 +211,7 @@ print_last_end(const json_t *task)
 
 	if (!last)
 		return;
-	print_labelled("Last end", "attempt %lld", count_of(last, "attempt"));
+	print_labelled("Last end", "attempt %lld", get_count(last, "attempt"));
 	print_optional(" on ", get_string(last, "worker"));
 	print_optional(": ", task_outcome(last, outcome));
 	putchar('\n');

@@ -93,7 +93,7 @@ static int
 fetch_files(const json_t *task)
 {
 	/* Members usually return files of the same names, so each gets a directory. */
-	char *prefix = state.many ? xasprintf("%lld/", (long long)get_int(task, "member", 0)) : xstrdup("");
+	char *prefix = state.many ? xasprintf("%lld/", get_count(task, "member")) : xstrdup("");
 	char *directory = xasprintf("%s%s%s", receive.directory, state.many ? "/" : "", prefix);
 	struct receive_options own = receive;
 	json_auto_t *names = json_array();

@@ -39,10 +39,7 @@ explain_missing_queue(struct zkq_call *call)
 		error_put_missing_key(call->handle, call->error, nearest.wanted);
 		return call_fail(call, ZKQ_ENOAUTH, "%s: not allowed", nearest.wanted);
 	}
-	if (nearest.name[0])
-		put_format(call->error, "hint", "did you mean '%s'?", nearest.name);
-	else
-		put_string(call->error, "hint", "see 'zkq queue list'");
+	error_put_suggestion(call->error, &nearest, "queue");
 	return call_fail(call, ZKQ_ENOQUEUE, "%s: no such queue", nearest.wanted);
 }
 

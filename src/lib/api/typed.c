@@ -4,7 +4,6 @@
  */
 #include "config.h"
 
-#include <nettle/base64.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -15,7 +14,7 @@
 static int
 call_for_item(struct zkq *handle, const char *method, json_t *request, int timeout_ms, json_t **item)
 {
-	const char *id = json_string_value(json_array_get(json_object_get(request, "ids"), 0));
+	const char *id = json_string_value(get_element(request, "ids", 0));
 	const char *members = id ? strchr(id, '[') : NULL;
 	json_t *reply;
 
@@ -28,7 +27,7 @@ call_for_item(struct zkq *handle, const char *method, json_t *request, int timeo
 	}
 	const int error = call_sync(handle, method, request, timeout_ms, &reply);
 
-	*item = json_incref(json_array_get(json_object_get(reply, "items"), 0));
+	*item = json_incref(get_element(reply, "items", 0));
 	json_decref(reply);
 	const json_t *failure = json_object_get(*item, "error");
 	if (failure)
@@ -44,20 +43,6 @@ request_for(const char *id)
 	add_string(put_value(request, "ids", json_array()), id ? id : "");
 	put_bool(request, "literal_ids", true);
 	return request;
-}
-
-/*
- * Adds the task's standard input, always in base64. put_bytes() would keep text with NUL as a string, which is valid in
- * a reply but not in a task.
- */
-static void
-put_input(json_t *object, const void *input, size_t size)
-{
-	char *encoded = xcalloc(1, BASE64_ENCODE_RAW_LENGTH(size) + 1);
-
-	base64_encode_raw(encoded, size, input);
-	put_string(object, "stdin_base64", encoded);
-	free(encoded);
 }
 
 static bool
@@ -89,8 +74,9 @@ describe_command(json_t *object, const struct zkq_task *task)
 		return "name, cwd or idempotency_key: expected text in UTF-8";
 	if (task->input_size && !task->input)
 		return "input: must not be NULL unless input_size is 0";
+	/* put_bytes() would keep text with NUL as a string, which is valid in a reply but not in a task. */
 	if (task->input_size)
-		put_input(object, task->input, task->input_size);
+		put_value(object, "stdin_base64", encode_base64(task->input, task->input_size));
 	if (task->priority)
 		put_int(object, "priority", task->priority == ZKQ_PRIORITY_LOWEST ? 0 : task->priority);
 	if (task->retries)

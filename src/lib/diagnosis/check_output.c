@@ -8,6 +8,7 @@
 #include <string.h>
 #include <strings.h>
 
+#include "base/words.h"
 #include "codec/connect.h"
 #include "lib/diagnosis/finding.h"
 
@@ -26,7 +27,7 @@ host_of(const struct checker *checker, const char *address)
 static bool
 is_loopback(const char *host)
 {
-	return strncmp(host, "127.", 4) == 0 || strcmp(host, "::1") == 0;
+	return has_prefix(host, "127.") || strcmp(host, "::1") == 0;
 }
 
 /* Compares host names without their domains. The name of a worker's host may end in ":<PID namespace>". */

@@ -9,6 +9,7 @@
 #include <string.h>
 #include <sys/stat.h>
 
+#include "base/words.h"
 #include "codec/path.h"
 #include "core/model/record.h"
 #include "lib/handle/error.h"
@@ -219,9 +220,18 @@ error_put_missing_key(const struct zkq *handle, json_t *error, const char *name)
 	for (int i = 0; i < keys->count; i++)
 		if (keys->list[i].ours &&
 		    !(i && keys->list[i - 1].ours && acl_same_name(keys->list[i - 1].id, keys->list[i].id)))
-			snprintf(own + strlen(own), sizeof own - strlen(own), "%s%.*s", *own ? ", " : "",
-			    (int)strcspn(keys->list[i].id, ":"), keys->list[i].id);
+			append_format(own, sizeof own, ", ", "%.*s", (int)strcspn(keys->list[i].id, ":"),
+			    keys->list[i].id);
 	put_format(error, "hint", "this needs the access key '%s', and you have only: %s", name, own);
+}
+
+void
+error_put_suggestion(json_t *error, const struct nearest *nearest, const char *noun)
+{
+	if (nearest->name[0])
+		put_format(error, "hint", "did you mean '%s'?", nearest->name);
+	else
+		put_format(error, "hint", "see 'zkq %s list'", noun);
 }
 
 json_t *
@@ -294,8 +304,6 @@ error_of_refusal(const struct answer *answer)
 		return ZKQ_ENOTREE;
 	case REFUSED_NOLETTER:
 		return ZKQ_ENOENT;
-	case REFUSED_PINNED:
-		return ZKQ_EINVAL;
 	case REFUSED_KEY:
 	case REFUSED_KEY_HASH:
 		return ZKQ_EKEYREUSED;

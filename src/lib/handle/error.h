@@ -31,3 +31,5 @@ int error_of_rc(enum rc rc);
 const char *error_outdated_key_source(const struct zkq *handle, const struct keys *keys, int i);
 /* Adds the hint for ZKQ_ENOAUTH to an error object. name is the access key that the operation needs. */
 void error_put_missing_key(const struct zkq *handle, json_t *error, const char *name);
+/* Adds the hint for an unknown name: the nearest name if there is one, or else the command "zkq NOUN list". */
+void error_put_suggestion(json_t *error, const struct nearest *nearest, const char *noun);

@@ -9,6 +9,7 @@
 #include <string.h>
 
 #include "base/conf.h"
+#include "base/words.h"
 #include "lib/handle/method.h"
 
 /* A double holds all integers up to this value. */
@@ -125,7 +126,7 @@ reject_unknown(struct zkq_call *call, const struct param *params, const char *na
 
 	for (; params && params->name; params++)
 		if (!params->console)
-			snprintf(known + strlen(known), sizeof known - strlen(known), "%s, ", params->name);
+			append_format(known, sizeof known, "", "%s, ", params->name);
 	return call_fail(call, ZKQ_EREQUEST, "%s has no parameter '%.80s'; it accepts %stimeout_seconds",
 	    call->method->name, name, known);
 }

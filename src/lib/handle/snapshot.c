@@ -152,7 +152,7 @@ on_drain(void *context, const struct zk_reply *reply)
 	struct snapshot_record *record;
 
 	HASH_FIND_STR(snapshot->records, reply->node.worker, record);
-	if (!record || reply->rc != RC_OK || reply->bad)
+	if (!record || !has_record(reply))
 		return;
 	record->drain = reply->record.drain;
 	record->drain.at_wall_ms = reply->stat.mtime_ms;
@@ -191,7 +191,7 @@ on_observed(void *context, const struct zk_reply *reply)
 
 	if (reply->rc == RC_OK && reply->kind == REQ_GET && reply->record.kind == REC_BYTES)
 		decode_raw(snapshot, &event.reply);
-	else if (reply->rc == RC_OK && !reply->bad && reply->node.kind == NODE_LIMIT)
+	else if (has_record(reply) && reply->node.kind == NODE_LIMIT)
 		keep_limit(snapshot, reply);
 	else if (reply->rc == RC_OK && reply->node.kind == NODE_QUEUE_PAUSE)
 		keep_pause(snapshot, reply);

@@ -10,6 +10,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/words.h"
 #include "lib/handle/method.h"
 #include "lib/methods/admin/invariants.h"
 #include "lib/methods/admin/single.h"
@@ -98,27 +99,12 @@ printable_path(const struct fsck *fsck, const struct violation *one)
 	return one->path + strlen(fsck->call->handle->chroot);
 }
 
-static const char *
-shell_quote(struct arena *arena, const char *path)
-{
-	if (!path[strspn(path, "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789/._-:=+,")])
-		return path;
-	char *text = arena_alloc(arena, 4 * strlen(path) + 3), *to = text;
-	*to++ = '\'';
-	for (; *path; path++) {
-		if (*path == '\'')
-			to = stpcpy(to, "'\\'");
-		*to++ = *path;
-	}
-	*to = '\'';
-	return text;
-}
-
 static json_t *
 describe(struct fsck *fsck, const struct violation *one, bool repaired)
 {
 	const struct violation_type *type = &violation_types[one->code];
 	const char *path = printable_path(fsck, one), *level = type->note ? "note" : "error";
+	char *quoted = shell_quote(path);
 	json_t *item = json_object();
 
 	put_string(item, "level", repaired ? "repaired" : level);
@@ -129,12 +115,12 @@ describe(struct fsck *fsck, const struct violation *one, bool repaired)
 	if (repaired || !one->op_count)
 		put_format(item, "next", "%s", one->advice);
 	else if (one->destructive)
-		put_format(item, "next", "zkq admin fsck --delete=%s: %s", shell_quote(&fsck->broken.arena, path),
-		    one->advice);
+		put_format(item, "next", "zkq admin fsck --delete=%s: %s", quoted, one->advice);
 	else
 		put_format(item, "next", "zkq admin fsck --repair: %s", one->advice);
 	if (one->op_count)
 		put_string(item, "remedy", one->destructive ? "delete" : "repair");
+	free(quoted);
 	return item;
 }
 

@@ -9,6 +9,7 @@
 #include <string.h>
 
 #include "base/credential.h"
+#include "base/words.h"
 
 void
 key_change_split(struct key_change *change, const char *keys, struct arena *arena)
@@ -34,7 +35,7 @@ is_listed(const struct rec_root *root, const char *text)
 		if (strcmp(root->keys[i], id) == 0)
 			return true;
 	for (int i = 0; i < root->limited_count; i++)
-		if (strcspn(root->limited[i], " ") == strlen(id) && strncmp(root->limited[i], id, strlen(id)) == 0)
+		if (strcspn(root->limited[i], " ") == strlen(id) && has_prefix(root->limited[i], id))
 			return true;
 	return false;
 }

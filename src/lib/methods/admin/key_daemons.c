@@ -9,12 +9,13 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "base/words.h"
 #include "lib/handle/method.h"
 #include "lib/methods/cluster/queue.h"
 #include "lib/methods/cluster/worker.h"
 
 /*
- * Like worker_read_all(), but omits the assignment znodes that cannot be read. Every worker key can create such a
+ * Describes the workers, but omits the assignment znodes that cannot be read. Every worker key can create such a
  * znode, which must not block a revocation. The sweep reports it.
  */
 static int
@@ -34,8 +35,10 @@ read_workers(struct zkq_call *call, json_t **array)
 int
 key_daemons_read(struct zkq_call *call, struct daemons *daemons)
 {
+	const struct arena_mark mark = arena_mark(&call->arena);
 	const int error = describe_dispatchers(call, &daemons->dispatchers);
 
+	arena_release(&call->arena, mark); /* key_daemons_check() polls */
 	daemons->workers = NULL;
 	return error == ZKQ_OK ? read_workers(call, &daemons->workers) : error;
 }
@@ -59,9 +62,8 @@ presents_key(const json_t *daemon, const struct keys *keys)
 		 * Daemons separate key fingerprints by spaces, so only the last word of a name with spaces is compared.
 		 */
 		const char *word = strrchr(mark, ' ') ? strrchr(mark, ' ') + 1 : mark;
-		EACH_ITEM (item, marks)
-			if (strcmp(json_string_value(item), word) == 0)
-				return true;
+		if (contains_string(marks, word))
+			return true;
 	}
 	return false;
 }
@@ -81,15 +83,15 @@ static void
 count_daemons(struct census *census, const char *kind, const json_t *daemons, const struct keys *keys)
 {
 	EACH_ITEM (daemon, daemons) {
-		const size_t used = strlen(census->names);
-
 		if (has_string(daemon, "state", "lost"))
 			continue;
-		if (presents_key(daemon, keys))
+		if (presents_key(daemon, keys)) {
 			census->with_key++;
-		else if (!census->name || presents_name(daemon, census->name))
-			snprintf(census->names + used, sizeof census->names - used, "%s%s %s",
-			    census->without_key++ ? ", " : "", kind, get_string(daemon, "name"));
+		} else if (!census->name || presents_name(daemon, census->name)) {
+			census->without_key++;
+			append_format(census->names, sizeof census->names, ", ", "%s %s", kind,
+			    get_string(daemon, "name"));
+		}
 	}
 }
 
@@ -104,11 +106,11 @@ key_daemons_count(const struct daemons *daemons, const struct keys *keys, const 
 }
 
 int
-key_daemons_check(struct sweep *sweep, bool wait)
+key_daemons_check(struct sweep *sweep)
 {
 	struct zkq_call *call = sweep->call;
 	const int64_t began_ms = link_now_ms();
-	const char *remedy = has_string(call->request, "mode", "remove")
+	const char *remedy = sweep->mode == SWEEP_REMOVE
 	    ? "stop these workers or restart them with another access key"
 	    : "copy the key file there and reload these daemons (systemctl reload)";
 
@@ -120,7 +122,7 @@ key_daemons_check(struct sweep *sweep, bool wait)
 		key_daemons_free(&daemons);
 		if (error != ZKQ_OK || !census.without_key)
 			return error;
-		if (!wait || link_now_ms() - began_ms >= call->timeout_ms) {
+		if (sweep->mode != SWEEP_REVOKE || link_now_ms() - began_ms >= call->timeout_ms) {
 			put_string(call->error, "code", "NotShown");
 			put_format(call->error, "hint", "%s, or use --force", remedy);
 			return call_fail(call, ZKQ_EBUSY, "nothing was changed: this would lock out %s", census.names);

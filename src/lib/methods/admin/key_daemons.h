@@ -27,7 +27,7 @@ int key_daemons_read(struct zkq_call *call, struct daemons *daemons);
 void key_daemons_free(struct daemons *daemons);
 /* Counts the daemons that do and do not present one of the keys. name may be NULL; see struct census. */
 struct census key_daemons_count(const struct daemons *daemons, const struct keys *keys, const char *name);
-/* Fails unless all daemons present one of the new keys. If wait is true, they have until the timeout to do so. */
-int key_daemons_check(struct sweep *sweep, bool wait);
+/* Fails unless all daemons present one of the new keys. With SWEEP_REVOKE, they have until the timeout to do so. */
+int key_daemons_check(struct sweep *sweep);
 /* A worker without a session has not seen the new keys, so it has not replaced its output token. */
 int key_daemons_report_lost_workers(struct zkq_call *call);

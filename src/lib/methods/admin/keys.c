@@ -237,7 +237,7 @@ secure_tree(struct zkq_call *call, const json_t *request)
 	const bool keeps_all =
 	    sweep.before.count && key_root_count_common(&sweep.before, &sweep.keys) == sweep.before.count;
 	if (error == ZKQ_OK && careful && !(keeps_all && mode == SWEEP_ROTATE))
-		error = key_daemons_check(&sweep, mode == SWEEP_REVOKE);
+		error = key_daemons_check(&sweep);
 	if (error == ZKQ_OK)
 		error = run_sweep(&sweep);
 	call_restore_tree_check(call);

@@ -159,7 +159,7 @@ describe_open_step(struct history_reader *reader, int64_t now_ms)
 
 	put_time(step, "start", reader->open_ms);
 	json_object_foreach (reader->open, queue, sums) {
-		const int64_t done = get_int(sums, "done", 0), failed = get_int(sums, "failed", 0);
+		const int64_t done = get_count(sums, "done"), failed = get_count(sums, "failed");
 		const struct rec_activity activity = { .done = MAX(done, 0), .failed = MAX(failed, 0) };
 
 		/* A count can be negative, because the totals of the workers' reports shrink when a worker leaves. */
@@ -174,7 +174,7 @@ describe_open_step(struct history_reader *reader, int64_t now_ms)
 	json_object_del(step, "submitted");
 	json_object_foreach (reader->queues, queue, sums)
 		put_real(sums, "done_per_minute",
-		    (double)get_int(json_object_get(reader->previous, queue), "done", 0) / (double)minutes);
+		    (double)get_count(json_object_get(reader->previous, queue), "done") / (double)minutes);
 	return step;
 }
 
@@ -191,9 +191,9 @@ describe_steps(struct history_reader *reader, int64_t now_ms, json_t *reply)
 		add_value(steps, describe_open_step(reader, now_ms));
 	add_activity(reply, &(struct rec_activity){ 0 });
 	EACH_ITEM (step, steps) {
-		add_int(reply, "submitted", get_int(step, "submitted", 0));
-		add_int(reply, "done", get_int(step, "done", 0));
-		add_int(reply, "failed", get_int(step, "failed", 0));
+		add_int(reply, "submitted", get_count(step, "submitted"));
+		add_int(reply, "done", get_count(step, "done"));
+		add_int(reply, "failed", get_count(step, "failed"));
 		if (get_bool(step, "partial") || (expected_ms && get_time(step, "start") != expected_ms))
 			put_bool(reply, "partial", true);
 		expected_ms = get_time(step, "start") + HISTORY_STEP_MS;

@@ -183,27 +183,35 @@ compare_workers(const void *a, const void *b)
 	return strcmp((*(const struct worker *const *)a)->key, (*(const struct worker *const *)b)->key);
 }
 
+const struct worker **
+worker_sort(struct arena *arena, const struct tree *tree)
+{
+	const struct worker **sorted = arena_alloc(arena, (HASH_COUNT(tree->workers) + 1) * sizeof *sorted);
+	size_t count = 0;
+
+	for (const struct worker *worker = tree->workers; worker; worker = worker->hh.next)
+		sorted[count++] = worker;
+	qsort(sorted, count, sizeof *sorted, compare_workers);
+	return sorted;
+}
+
 json_t *
 describe_workers(const struct tree_snapshot *snapshot)
 {
-	const struct worker *all = tree_snapshot_tree(snapshot)->workers;
-	const struct worker **sorted = xcalloc(HASH_COUNT(all), sizeof *sorted);
+	struct arena arena = { 0 };
+	const struct worker **sorted = worker_sort(&arena, tree_snapshot_tree(snapshot));
 	json_t *array = json_array();
-	size_t count = 0;
 
 	/* The leader removes an incarnation that has neither a session nor claims. */
-	for (const struct worker *worker = all; worker; worker = worker->hh.next)
-		if (worker->unresolved || tree_snapshot_record(snapshot, worker))
-			sorted[count++] = worker;
-	qsort(sorted, count, sizeof *sorted, compare_workers);
-	for (size_t i = 0; i < count; i++)
-		add_value(array, describe_worker(snapshot, sorted[i]));
-	free(sorted);
+	for (int i = 0; sorted[i]; i++)
+		if (sorted[i]->unresolved || tree_snapshot_record(snapshot, sorted[i]))
+			add_value(array, describe_worker(snapshot, sorted[i]));
+	arena_free(&arena);
 	return array;
 }
 
-int
-worker_read_all(struct zkq_call *call, json_t **array)
+static int
+read_workers(struct zkq_call *call, json_t **array)
 {
 	struct tree_snapshot snapshot = { .conf.no_queues = true };
 	const int error = tree_snapshot_load(call, &snapshot);
@@ -290,7 +298,7 @@ worker_add_drains(struct zkq_call *call, json_t *array)
 int
 worker_read_known(struct zkq_call *call, bool down, json_t **array)
 {
-	int error = worker_read_all(call, array);
+	int error = read_workers(call, array);
 
 	if (error == ZKQ_OK && down)
 		error = worker_add_down(call, *array);
@@ -307,10 +315,7 @@ worker_require(struct zkq_call *call, const json_t *workers, const char *name)
 			return ZKQ_OK;
 		nearest_consider(&nearest, get_string(worker, "name"));
 	}
-	if (nearest.name[0])
-		put_format(call->error, "hint", "did you mean '%s'?", nearest.name);
-	else
-		put_string(call->error, "hint", "see 'zkq worker list'");
+	error_put_suggestion(call->error, &nearest, "worker");
 	return call_fail(call, ZKQ_ENOENT, "%s: no such worker", name);
 }
 
@@ -406,7 +411,7 @@ wait_until_drained(struct zkq_call *call)
 	while (error == ZKQ_OK) {
 		json_t *workers;
 
-		error = worker_read_all(call, &workers);
+		error = read_workers(call, &workers);
 		char *unfinished = find_unfinished(call->request, workers);
 		json_decref(workers);
 		if (!unfinished)

@@ -84,7 +84,7 @@ prepare_task(struct selection *selection, const char *queue, const json_t *job, 
 		selection->tag = arena_printf(&call->arena, "%016llx", (unsigned long long)hash);
 	put_string(task, "drain", selection->tag);
 	put_string(task, "on_lost", "fail");
-	if (!get_int(job, "max_running", 0))
+	if (!get_count(job, "max_running"))
 		return ZKQ_OK;
 	put_string(task, "mode", "at-most-once");
 	return check_single_attempt(call, &spec);

@@ -6,6 +6,7 @@
 
 #include "lib/methods/output/http.h"
 
+#include <assert.h>
 #include <errno.h>
 #include <netdb.h>
 #include <poll.h>
@@ -109,6 +110,7 @@ http_events(const struct http *http)
 static void
 send_some(struct http *http)
 {
+	assert(http->state == HTTP_SENDING && http->request);
 	const char *rest = http->request + http->request_sent;
 	const ssize_t sent = send(http->fd, rest, strlen(rest), MSG_NOSIGNAL);
 
@@ -196,14 +198,15 @@ chunk_line(struct http *http)
 {
 	char *end;
 
-	if (http->chunk_part == 0) {
+	assert(http->framing == HTTP_CHUNKED && http->chunk_part != CHUNK_DATA);
+	if (http->chunk_part == CHUNK_SIZE) {
 		http->left = strtoull(http->head, &end, 16);
 		if (end == http->head)
 			finish_request(http, HTTP_BROKEN);
 		else
-			http->chunk_part = http->left ? 1 : 3;
-	} else if (http->chunk_part == 2) {
-		http->chunk_part = 0;
+			http->chunk_part = http->left ? CHUNK_DATA : CHUNK_TRAILER;
+	} else if (http->chunk_part == CHUNK_END) {
+		http->chunk_part = CHUNK_SIZE;
 	} else if (!http->head[0]) {
 		finish_request(http, HTTP_END);
 	}
@@ -213,7 +216,7 @@ static void
 take_body(struct http *http, const char *data, size_t size, http_data_fn *give, void *context)
 {
 	while (size && http->state == HTTP_BODY) {
-		if (http->framing == HTTP_CHUNKED && http->chunk_part != 1) {
+		if (http->framing == HTTP_CHUNKED && http->chunk_part != CHUNK_DATA) {
 			if (take_line(http, *data))
 				chunk_line(http);
 			data++;
@@ -230,7 +233,7 @@ take_body(struct http *http, const char *data, size_t size, http_data_fn *give, 
 		if (!http->left && http->framing == HTTP_LENGTH)
 			finish_request(http, HTTP_END);
 		else if (!http->left)
-			http->chunk_part = 2;
+			http->chunk_part = CHUNK_END;
 	}
 }
 

@@ -33,8 +33,13 @@ struct http {
 	char head[4096]; /* the status line and the headers; later, the line with the size of a chunk */
 	size_t head_len;
 	enum http_framing framing;
-	uint64_t left;  /* bytes of the body or of the chunk */
-	int chunk_part; /* 0 = size line, 1 = data, 2 = line ending after the data, 3 = trailer */
+	uint64_t left; /* bytes of the body or of the chunk */
+	enum {
+		CHUNK_SIZE,
+		CHUNK_DATA,
+		CHUNK_END, /* the line ending after the data */
+		CHUNK_TRAILER,
+	} chunk_part;
 	/* The headers of the log server; see workerd/log_server.c. */
 	bool from_known;
 	uint64_t from[2]; /* the offsets at which the body starts; the second is that of standard error in frames */

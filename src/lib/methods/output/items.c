@@ -6,11 +6,11 @@
 
 #include "lib/methods/output/items.h"
 
+#include <assert.h>
 #include <stdlib.h>
 #include <string.h>
 #include <zlib.h>
 
-#include "base/terminal.h"
 #include "core/util/alloc.h"
 #include "core/util/utf8.h"
 
@@ -59,11 +59,8 @@ emit_runs(struct output_items *items, int stream, const char *data, size_t size)
 static size_t
 incomplete_length(const char *data, size_t size)
 {
-	unsigned character;
-	bool cut = false;
-
 	for (size_t len = 1; len < UTF8_SIZE_MAX && len <= size; len++)
-		if (terminal_decode(data + size - len, len, &character, &cut) == 0 && cut)
+		if (utf8_is_incomplete(data + size - len, len))
 			return len;
 	return 0;
 }
@@ -73,6 +70,7 @@ output_items_add(struct output_items *items, int stream, const char *data, size_
 {
 	const size_t skipped = items->skip < size ? (size_t)items->skip : size;
 
+	assert(stream == 0 || stream == 1);
 	if (items->file)
 		items->crc32 = (uint32_t)crc32_z(items->crc32, (const Bytef *)data, size);
 	items->skip -= skipped;

@@ -84,13 +84,13 @@ has_ended(const struct output *output)
 static uint64_t
 stream_size(const struct output *output, int stream)
 {
-	return (uint64_t)get_int(output->task, stream ? "stderr_bytes" : "stdout_bytes", 0);
+	return (uint64_t)get_count(output->task, stream ? "stderr_bytes" : "stdout_bytes");
 }
 
 static int64_t
 dropped_bytes(const struct output *output)
 {
-	return get_int(output->task, "dropped_bytes", 0);
+	return get_count(output->task, "dropped_bytes");
 }
 
 static void
@@ -118,7 +118,7 @@ on_claims(void *context, const struct zk_reply *reply)
 	struct output *output = context;
 	const struct task_id *id = &output->id;
 
-	for (int i = 0; reply->rc == RC_OK && i < reply->child_count; i++) {
+	for (int i = 0; i < reply->child_count; i++) {
 		const struct node *child = &reply->children[i];
 
 		if (child->kind == NODE_ASSIGNMENT)
@@ -675,7 +675,7 @@ download_file(struct output *output, const char *worker, uint64_t size)
 static enum source
 read_result_data(struct output *output, json_t *reply)
 {
-	const uint64_t size = (uint64_t)get_int(output->task, "result_withheld_bytes", 0);
+	const uint64_t size = (uint64_t)get_count(output->task, "result_withheld_bytes");
 	const char *worker = get_string(output->task, "worker");
 	size_t len;
 	char *data = get_bytes(output->task, "result", &len);
@@ -699,7 +699,7 @@ read_result_data(struct output *output, json_t *reply)
 static enum source
 read_archive(struct output *output, json_t *reply)
 {
-	const uint64_t size = (uint64_t)get_int(output->task, "files_bytes", 0);
+	const uint64_t size = (uint64_t)get_count(output->task, "files_bytes");
 	const char *worker = get_string(output->task, "worker");
 	const struct fetch *fetch = &output->fetch;
 
@@ -784,7 +784,7 @@ get_output(struct zkq_call *call, const json_t *request)
 			!is_file && !has_string(request, "stream", "stdout") },
 		    .follow = get_bool(request, "follow"),
 		    .timestamps = get_bool(request, "timestamps"),
-		    .lines = (int)get_int(request, "lines", 0) },
+		    .lines = (int)get_count(request, "lines") },
 		.wanted_attempt = (int)get_int(request, "attempt", 0),
 		.may_restart = !json_is_false(json_object_get(request, "service")),
 		.items = { .call = call,

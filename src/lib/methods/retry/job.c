@@ -172,7 +172,7 @@ on_member_reply(void *context, const struct zk_reply *reply)
 	if (reply->rc == RC_OK && reply->node.kind == NODE_DEAD)
 		*(struct task_id *)array_add(&rebuild->dead_letters, &rebuild->dead_count, &rebuild->dead_room,
 		    sizeof member->id) = member->id;
-	if (reply->rc != RC_OK || reply->bad || !result->task || member->task || !rebuild->from_results)
+	if (!has_record(reply) || !result->task || member->task || !rebuild->from_results)
 		return;
 	struct arena arena = { 0 };
 	const char *key = rebuild->retry->signing_key;
@@ -293,7 +293,7 @@ on_workers_listed(void *names, const struct zk_reply *reply)
 {
 	if (reply->rc != RC_OK)
 		put_bool(names, UNLISTED, true);
-	for (int i = 0; reply->rc == RC_OK && i < reply->child_count; i++)
+	for (int i = 0; i < reply->child_count; i++)
 		put_bool(names, reply->children[i].worker, true);
 }
 

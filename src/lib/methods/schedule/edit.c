@@ -272,11 +272,8 @@ differs(const json_t *old, const json_t *new, const char *key)
 static void
 add_field(json_t *fields, const char *key, json_t *value)
 {
-	if (!value)
-		return;
-	if (!json_object_get(fields, key))
-		put_value(fields, key, json_array());
-	json_array_append(json_object_get(fields, key), value);
+	if (value)
+		json_array_append(ensure_array(fields, key), value);
 }
 
 /* Adds the members of a task or job that a user can set. */

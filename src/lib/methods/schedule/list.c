@@ -399,9 +399,6 @@ fail_no_schedule(struct zkq_call *call, const char *name)
 		if (strcmp(reading.schedules[i].node.schedule, name) != 0)
 			nearest_consider(&nearest, reading.schedules[i].node.schedule);
 	free(reading.schedules);
-	if (nearest.name[0])
-		put_format(call->error, "hint", "did you mean '%s'?", nearest.name);
-	else
-		put_string(call->error, "hint", "see 'zkq cron list'");
+	error_put_suggestion(call->error, &nearest, "cron");
 	return call_fail(call, ZKQ_ENOENT, "%s: no such schedule", name);
 }

@@ -23,6 +23,7 @@
 #include "core/tree/task.h"
 #include "core/tree/unreadable.h"
 #include "core/tree/waiting.h"
+#include "lib/methods/cluster/worker.h"
 #include "lib/reader/describe.h"
 #include "lib/reader/members.h"
 #include "lib/reader/position.h"
@@ -79,28 +80,6 @@ add_live_paths(json_t *paths, const char *root, const struct found_task *found)
 }
 
 /* ---- workers ---- */
-
-struct worker_list {
-	const struct worker **items;
-	int count;
-};
-
-static int
-compare_workers(const void *a, const void *b)
-{
-	return strcmp((*(const struct worker *const *)a)->key, (*(const struct worker *const *)b)->key);
-}
-
-static struct worker_list
-sort_workers(struct arena *arena, const struct tree *tree)
-{
-	struct worker_list list = { .items = arena_alloc(arena, HASH_COUNT(tree->workers) * sizeof *list.items) };
-
-	for (const struct worker *worker = tree->workers; worker; worker = worker->hh.next)
-		list.items[list.count++] = worker;
-	qsort(list.items, (size_t)list.count, sizeof *list.items, compare_workers);
-	return list;
-}
 
 static const char *
 describe_drain(struct arena *arena, const struct rec_drain *drain)
@@ -175,13 +154,13 @@ describe_candidate(struct arena *arena, const struct found_task *found, const st
 static void
 put_workers(struct arena *arena, const struct found_task *found)
 {
-	const struct worker_list workers = sort_workers(arena, tree_of(found));
+	const struct worker **workers = worker_sort(arena, tree_of(found));
 	json_t *array = put_value(found->object, "workers", json_array());
 
 	/* A lost worker without claims is of no interest. */
-	for (int i = 0; i < workers.count; i++)
-		if (!workers.items[i]->place.lost || workers.items[i]->unresolved)
-			add_value(array, describe_candidate(arena, found, workers.items[i]));
+	for (int i = 0; workers[i]; i++)
+		if (!workers[i]->place.lost || workers[i]->unresolved)
+			add_value(array, describe_candidate(arena, found, workers[i]));
 }
 
 /* ---- limits ---- */
@@ -316,12 +295,13 @@ dependency_remedy(struct arena *arena, const struct found_task *found)
 static const char *
 mismatch_remedy(struct arena *arena, const struct found_task *found)
 {
-	const struct worker_list workers = sort_workers(arena, tree_of(found));
-	struct place_worker *places = arena_alloc(arena, (size_t)workers.count * sizeof *places);
+	const struct worker **workers = worker_sort(arena, tree_of(found));
+	const int count = (int)HASH_COUNT(tree_of(found)->workers);
+	struct place_worker *places = arena_alloc(arena, (size_t)count * sizeof *places);
 
-	for (int i = 0; i < workers.count; i++)
-		places[i] = workers.items[i]->place;
-	return refusal_text_remedy(arena, places, workers.count, &found->task->class->round.place);
+	for (int i = 0; i < count; i++)
+		places[i] = workers[i]->place;
+	return refusal_text_remedy(arena, places, count, &found->task->class->round.place);
 }
 
 static const char *

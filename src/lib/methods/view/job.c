@@ -244,7 +244,7 @@ plan_sample(struct job_view *view, int stage, uint32_t number, int weight)
 static int64_t
 count_ended(const json_t *part)
 {
-	return get_int(part, "done", 0) + get_int(part, "skipped", 0) + get_int(part, "failed", 0);
+	return get_count(part, "done") + get_count(part, "skipped") + get_count(part, "failed");
 }
 
 /*
@@ -255,8 +255,8 @@ static int
 sample_weight(const struct job_view *view, const json_t *stage)
 {
 	const json_t *reply = view->call->reply;
-	const int64_t started = count_ended(reply) + get_int(reply, "running", 0);
-	const int64_t size = get_int(stage, "size", 0);
+	const int64_t started = count_ended(reply) + get_count(reply, "running");
+	const int64_t size = get_count(stage, "size");
 	int weight = 1;
 
 	while (started > weight * SAMPLE_SIZE && size * (int64_t)json_array_size(view->stages) > weight * SAMPLE_SIZE)
@@ -348,7 +348,7 @@ on_sample(void *context, const struct zk_reply *reply)
 	struct sample *sample = &view->samples[reply->arg];
 	const struct rec_result *result = &reply->record.result;
 
-	if (reply->rc != RC_OK || reply->bad)
+	if (!has_record(reply))
 		return;
 	if (reply->node.kind == NODE_CLAIM) {
 		sample->start_ms = reply->stat.ctime_ms;
@@ -409,7 +409,7 @@ put_times(struct job_view *view, json_t *stage, int index)
 		if (median_ms >= 0 && duration_ms(view, sample) > MAX(SLOW_FACTOR * median_ms, SLOW_MIN_MS))
 			add_notable(view, NOTABLE_SLOW, index, sample->number);
 	put_time(stage, "started", started_ms == NEVER ? 0 : started_ms);
-	if (count_ended(stage) == get_int(stage, "size", 0))
+	if (count_ended(stage) == get_count(stage, "size"))
 		put_time(stage, "ended", ended_ms);
 }
 
@@ -422,9 +422,9 @@ put_expected_times(const struct job_view *view, int64_t from_ms)
 	int64_t total = 0, before = 0;
 
 	EACH_ITEM (stage, view->stages)
-		total += get_int(stage, "size", 0) - count_ended(stage);
+		total += get_count(stage, "size") - count_ended(stage);
 	EACH_ITEM (stage, from_ms && end_ms > from_ms ? view->stages : NULL) {
-		const int64_t left = get_int(stage, "size", 0) - count_ended(stage);
+		const int64_t left = get_count(stage, "size") - count_ended(stage);
 
 		if (left && !get_time(stage, "started"))
 			put_time(stage, "expected_start", from_ms + (end_ms - from_ms) * before / total);

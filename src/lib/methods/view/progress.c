@@ -47,26 +47,27 @@ find_kind(const struct job_info *job)
 	return kind;
 }
 
-/* Returns how many members, or whether a single task, are in one of the states, which end with NULL. */
+/* Returns how many members, or whether a single task, are in one of the states, which are separated by spaces. */
 static int64_t
-count_states(const json_t *task, const char *const *states)
+count_states(const json_t *task, const char *states)
 {
-	const json_t *counts = json_object_get(json_object_get(task, "job"), "counts");
-	int64_t count = 0;
+	json_t *counts = json_object_get(json_object_get(task, "job"), "counts"), *count;
+	const char *state;
+	int64_t total = 0;
 
-	for (; *states; states++)
-		count += counts ? get_int(counts, *states, 0) : has_string(task, "state", *states);
-	return count;
+	json_object_foreach (counts, state, count)
+		if (has_word(states, state))
+			total += json_integer_value(count);
+	return counts ? total : has_any(task, "state", states);
 }
 
 int
 put_progress(struct zkq_call *call, json_t *row, const json_t *task, struct job_info *job)
 {
-	const int64_t done = count_states(task, (const char *[]){ "done", NULL });
-	const int64_t skipped = count_states(task, (const char *[]){ "cancelled", "skipped", "discarded", NULL });
-	const int64_t failed =
-	    count_states(task, (const char *[]){ "failed", "timeout", "lost", "dead", "expired", NULL });
-	const int64_t running = count_states(task, (const char *[]){ "running", "stopping", NULL });
+	const int64_t done = count_states(task, "done");
+	const int64_t skipped = count_states(task, "cancelled skipped discarded");
+	const int64_t failed = count_states(task, "failed timeout lost dead expired");
+	const int64_t running = count_states(task, "running stopping");
 	const int64_t size = get_int(json_object_get(task, "job"), "size", 1), started_ms = get_time(task, "started");
 	const bool is_job = json_object_get(task, "job") != NULL;
 	struct task_id id;

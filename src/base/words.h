@@ -1,0 +1,17 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * words.h: tests, joins and quotes the words of messages and commands. All functions are thread-safe.
+ */
+#pragma once
+
+#include <stdbool.h>
+#include <stddef.h>
+
+bool has_prefix(const char *text, const char *prefix);
+/* Returns "s" unless count is 1. */
+const char *plural(long long count);
+/* Appends to the string in a buffer of size bytes, after the separator unless the string is empty. May truncate. */
+void append_format(char *buffer, size_t size, const char *separator, const char *format, ...)
+    __attribute__((format(printf, 4, 5)));
+/* Returns the word as a shell needs it, with quotes only if necessary. The caller frees it. */
+char *shell_quote(const char *word);
