@@ -233,6 +233,27 @@ write_mark(struct out *out, const struct node *node)
 	out_add(out, ".%s", mark_word(node->state));
 }
 
+/* Returns the last part of the name of a result label, or NULL if there is no such label. */
+static const char *
+label_word(uint32_t state)
+{
+	if (state == LABEL_RECOVERED)
+		return "recovered";
+	if (state == LABEL_DISMISSED)
+		return "dismissed";
+	return state > STATE_DONE && state < STATE_DISCARDED ? task_state_word(state) : NULL;
+}
+
+static void
+write_label(struct out *out, const struct node *node)
+{
+	const char *word = label_word(node->state);
+
+	write_token(out, node);
+	out_word(out, ".");
+	out_text(out, word != NULL, word);
+}
+
 static void
 write_text(struct out *out, const struct node *node)
 {
@@ -324,6 +345,8 @@ schedule_suffix(enum node_kind kind)
 {
 	if (kind == NODE_SCHEDULE_PAUSE)
 		return ".paused";
+	if (kind == NODE_SCHEDULE_RUNS)
+		return ".runs";
 	return kind == NODE_FAILED ? ".failed" : "";
 }
 
@@ -679,6 +702,22 @@ read_mark(struct in in, struct node *node)
 }
 
 static bool
+read_label(struct in in, struct node *node)
+{
+	struct in token;
+
+	if (!in_until(&in, '.', &token) || !in_token(token, node->task.token))
+		return false;
+	for (node->state = 0; node->state <= LABEL_DISMISSED; node->state++) {
+		const char *word = label_word(node->state);
+
+		if (word && in_is(in, word))
+			return true;
+	}
+	return false;
+}
+
+static bool
 read_condition(struct in in, struct node *node)
 {
 	const int words = sizeof condition_words / sizeof *condition_words;
@@ -828,6 +867,7 @@ static const struct {
 	[NODE_DONE_ALL] = { NODE_QUEUE, "done", NULL, NULL },
 	[NODE_DONE_SEG] = { SEGMENTS_BELOW(NODE_DONE_ALL) },
 	[NODE_RESULT] = { TOKENS_BELOW(NODE_DONE_SEG) },
+	[NODE_LABEL] = { NODE_DONE_SEG, NULL, write_label, read_label },
 	[NODE_DEAD_ALL] = { NODE_QUEUE, "dead", NULL, NULL },
 	[NODE_DEAD_SEG] = { SEGMENTS_BELOW(NODE_DEAD_ALL) },
 	[NODE_DEAD] = { TOKENS_BELOW(NODE_DEAD_SEG) },
@@ -842,6 +882,7 @@ static const struct {
 	[NODE_SCHEDULES] = { NODE_QUEUE, "schedules", NULL, NULL },
 	[NODE_SCHEDULE] = { NODE_SCHEDULES, NULL, write_schedule, read_schedule },
 	[NODE_SCHEDULE_PAUSE] = { NODE_SCHEDULES, NULL, write_schedule, read_schedule },
+	[NODE_SCHEDULE_RUNS] = { NODE_SCHEDULES, NULL, write_schedule, read_schedule },
 	[NODE_CURSORS] = { NODE_QUEUE, "cursors", NULL, NULL },
 	[NODE_CURSOR] = { NODE_CURSORS, NULL, write_schedule, read_schedule },
 	[NODE_SIGNING_KEY] = { NODE_QUEUE, "signing-key", NULL, NULL },

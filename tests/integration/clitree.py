@@ -59,6 +59,14 @@ def signed(task_id, task, key=SIGNING_KEY):
     return {**task, "sig": hmac.new(key, ("task\0%s\0%s" % (task_id, text)).encode(), "sha256").hexdigest()[:32]}
 
 
+def with_labels(znodes):
+    """Returns the znodes together with the labels that the results among them need."""
+    labels = {"%s.%s" % (path, record["state"]): b"" for path, record in znodes.items()
+              if "/done/" in path and isinstance(record, dict)
+              and record.get("state") in ("failed", "timeout", "lost", "expired", "skipped")}
+    return {**znodes, **labels}
+
+
 def worker_znodes(name, slots=4, live=True, report=None, **record):
     parent = "/zkq/assign/%s.aaaaaaaa" % name
     process = {"host": "node07", "boot": "b/1/2", "pid": 7, "start": 1, "r": 1, "slots": slots}
@@ -137,7 +145,7 @@ def tree_znodes(tasks=TASKS, leaders=0, workers=True, lost=False, queue=None, ta
             znodes = {kept: data for kept, data in znodes.items() if not (kept + "/").startswith(path + "/")}
         else:
             znodes[path] = record
-    return znodes
+    return with_labels(znodes)
 
 
 class Tree:

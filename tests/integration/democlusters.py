@@ -70,7 +70,7 @@ def json_lines(tasks):
 
 def create_znodes(cluster, znodes):
     """Creates the znodes of a dictionary of paths and records, in its order and in few transactions."""
-    items = list(znodes.items())
+    items = list(clitree.with_labels(znodes).items())
     for start in range(0, len(items), 500):
         transaction = cluster.client.transaction()
         for path, record in items[start:start + 500]:
@@ -78,6 +78,35 @@ def create_znodes(cluster, znodes):
             transaction.create(path, clitree.encode(record), ephemeral=ephemeral)
         if errors := {type(result) for result in transaction.commit() if isinstance(result, Exception)}:
             raise AssertionError("cannot create the znodes: %r" % errors)
+
+
+def plant_results(cluster, queues, count, failed):
+    """Creates new queues whose deleted segments have count results, of which evenly spread ones have failed.
+
+    The tasks are named task-0, task-1 and so on in the order of their ends. Stop the dispatchers first.
+    """
+    size, task = 500, {"v": 1, "argv": ["./convert"]}
+    batches = range(0, count, size)
+    tail = len(batches) // len(queues) + 1
+    for queue in queues:
+        path = "%s/queues/%s" % (ROOT, queue)
+        parts = "classes cursors dead done hooks inbox jobs keys logkeys moved pause requests retry schedules".split()
+        create_znodes(cluster, {
+            path: {}, **{path + "/" + name: b"" for name in parts}, path + "/signing-key": clitree.SIGNING_KEY,
+            path + "/tasks": {"v": 2, "tail": tail},
+            **{"%s/%s/%d" % (path, name, tail): b"" for name in ("tasks", "done", "dead", "retry")}})
+    for index, first in enumerate(batches):
+        queue, segment, now = queues[index % len(queues)], index // len(queues), clitree.now()
+        parent, results = "%s/queues/%s/done/%d" % (ROOT, queue, segment), {}
+        for number in range(first, min(first + size, count)):
+            task_id = "%s.%d.r%011d" % (queue, segment, number)
+            result = results["%s/r%011d" % (parent, number)] = {
+                "id": task_id, "name": "task-%d" % number, "state": "done", "exit": 0, "attempt": 1, "worker": "w1",
+                "run_seconds": 0.0, "started": now, "ended": now, "at": now, "log_complete": True}
+            if number * failed % count < failed:
+                result.update(state="failed", exit=2, tail="error: no such table\n", task=clitree.signed(task_id, task))
+        create_znodes(cluster, {parent: b"", **results})
+        cluster.client.set(parent, clitree.encode({"v": 1, "count": len(results), "bytes": 300 * len(results)}))
 
 
 def start_web(cluster, *options, port=0, name="web", **environment):

@@ -153,7 +153,7 @@ class Judge:
                 match = tasklog.TASK.match(name) if place == "tasks" else None
                 if match and not job_of(match[4]):
                     self.note_name("%s.%s.%s" % (queue, seg, match[4]), op.data, batches)
-                elif place in ("done", "dead"):
+                elif place in ("done", "dead") and "." not in name:
                     self.note_result("%s.%s.%s" % (queue, seg, name), op.data, record)
 
     def note_name(self, one, data, batches):

@@ -385,8 +385,9 @@ class Cluster:
 
     def ended(self, queue="default"):
         """How many results and dead letters there are."""
-        return sum(self.size("%s/queues/%s/%s/%s" % (self.root, queue, place, seg)) for place in ("done", "dead")
-                   for seg in self.children("%s/queues/%s/%s" % (self.root, queue, place)))
+        return sum("." not in name for place in ("done", "dead")    # A name with a dot is a label.
+                   for seg in self.children("%s/queues/%s/%s" % (self.root, queue, place))
+                   for name in self.children("%s/queues/%s/%s/%s" % (self.root, queue, place, seg)))
 
     def live(self, queue="default"):
         """Names of all live tasks."""

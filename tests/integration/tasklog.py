@@ -94,7 +94,7 @@ class TaskLog:
                 task.created_ms = task.created_ms or record.wall_ms
                 task.created_zxid = task.created_zxid or record.zxid
                 return task
-            case "queues", queue, "done" | "dead", seg, token if op.kind == CREATE:
+            case "queues", queue, "done" | "dead", seg, token if op.kind == CREATE and "." not in token:
                 task = self.task(queue, seg, token)
                 task.state, task.ended_ms = state_of(op.data), record.wall_ms
         return None

@@ -1322,6 +1322,26 @@ look_at_waits(struct invariant *invariant, struct itask *task)
 	}
 }
 
+/* Lists find a failure only by its label. */
+static void
+check_label(struct invariant *invariant, const struct node *result, const struct itask *task, const struct blob *blob)
+{
+	const struct task_id id = task_id_of(result->queue, result->seg, result->task.token);
+	struct arena arena = { 0 };
+	struct record record;
+	const char *why;
+
+	if (record_decode(&arena, REC_RESULT, blob->data, strlen(blob->data), &record, &why)) {
+		const enum task_state state = record.result.outcome.state;
+		const struct node label = node_label(&id, state);
+
+		if (state != STATE_DONE && state != STATE_CANCELLED && state != STATE_DISCARDED &&
+		    !find_node(invariant, &label))
+			invariant_break(invariant, "the result of %s has no label", task->key);
+	}
+	arena_free(&arena);
+}
+
 static void
 look_at_change(struct invariant *invariant, const struct change *change, const struct txn *txn, int *inbox_gone,
     int *inbox_kept)
@@ -1365,6 +1385,8 @@ look_at_change(struct invariant *invariant, const struct change *change, const s
 			task->ended_done = strstr(change->blob->data, "\"state\":\"done\"");
 			task->ended_skipped = strstr(change->blob->data, "\"state\":\"skipped\"");
 			task->ended_failed = !task->ended_done && !task->ended_skipped && !task->ended_cancelled;
+			if (!task->ended_done)
+				check_label(invariant, &node, task, change->blob);
 			job_task_ended(invariant, task, change->blob);
 		} else if (delete) {
 			task->in_done = false;
@@ -1373,6 +1395,13 @@ look_at_change(struct invariant *invariant, const struct change *change, const s
 				invariant_break(invariant, "the result of %s is removed from an unmarked folder",
 				    task->key);
 		}
+		break;
+	case NODE_LABEL:
+		node.kind = NODE_RESULT;
+		if (create && !find_node(invariant, &node))
+			invariant_break(invariant, "the label %s is created without a result", change->path);
+		if (delete &&!tells_of_retention(invariant, &node))
+			invariant_break(invariant, "the label %s is removed before retention has begun", change->path);
 		break;
 	case NODE_DEAD:
 		task = task_touch(invariant, &node);

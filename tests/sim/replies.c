@@ -154,6 +154,7 @@ node_word(enum node_kind kind)
 		[NODE_DONE_ALL] = "results",
 		[NODE_DONE_SEG] = "done-seg",
 		[NODE_RESULT] = "result",
+		[NODE_LABEL] = "label",
 		[NODE_DEAD_ALL] = "deads",
 		[NODE_DEAD_SEG] = "dead-seg",
 		[NODE_DEAD] = "dead",
@@ -178,6 +179,7 @@ node_word(enum node_kind kind)
 		[NODE_CURSORS] = "cursors",
 		[NODE_CURSOR] = "cursor",
 		[NODE_SCHEDULE_PAUSE] = "schedule-pause",
+		[NODE_SCHEDULE_RUNS] = "schedule-runs",
 	};
 
 	return words[kind] ? words[kind] : "?";

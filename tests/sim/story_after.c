@@ -80,7 +80,10 @@ START_TEST(dependency_does_not_exist)
 	ck_assert_str_eq(user_knows(story_actor(story, "s1"), 1), starts ? "done" : "skipped");
 	const struct znode *results =
 	    tree_find(ensemble_tree(story_cluster(story)->ensemble), SIM_ROOT "/queues/default/done/0");
-	ck_assert(starts || strstr(results->children->blob->data, "is gone"));
+	const struct znode *result = results->children;
+	if (strchr(result->name, '.')) /* its label */
+		result = result->next;
+	ck_assert(starts || strstr(result->blob->data, "is gone"));
 	story_end(story);
 }
 END_TEST

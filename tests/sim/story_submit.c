@@ -312,6 +312,28 @@ START_TEST(burst_does_not_remove_older_history)
 }
 END_TEST
 
+/* Labels do not count as results, and do not keep their parent from being removed. */
+START_TEST(labels_are_removed_with_their_results)
+{
+	story_conf(&conf);
+	conf.segment_size = 2;
+	conf.fail_ppm = 1000000;
+	struct story *story = story_begin(&conf);
+	struct cluster *cluster = story_cluster(story);
+
+	person_configure(cluster, "default", "{\"v\":1,\"retain_count\":9}");
+	for (int i = 0; i < 9; i++) {
+		user_submit(story_actor(story, "s1"), 1, false, PRIORITY_DEFAULT, CLASS_EXCLUSIVE);
+		story_run_ms(story, 1000);
+	}
+	story_run_ms(story, 30000);
+	ck_assert_int_eq(story_count(story, "leader: -done default/0"), 0);
+	person_configure(cluster, "default", "{\"v\":1,\"retain_count\":1}");
+	story_until(story, "leader: -done default/0");
+	story_end(story);
+}
+END_TEST
+
 /* Three inbox tasks have the same key. The second repeats the first in other words, and the third differs. */
 START_TEST(inbox_tasks_with_one_key)
 {
@@ -357,6 +379,7 @@ story_submit(void)
 	tcase_add_test(tcase, segment_rolls_under_a_stale_submitter);
 	tcase_add_test(tcase, import_into_a_segment_with_stamped_results);
 	tcase_add_test(tcase, burst_does_not_remove_older_history);
+	tcase_add_test(tcase, labels_are_removed_with_their_results);
 	tcase_add_test(tcase, two_submitters_roll_at_once);
 	tcase_add_test(tcase, submit_reply_lost);
 	tcase_add_test(tcase, submit_request_lost);

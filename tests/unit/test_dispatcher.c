@@ -1340,9 +1340,10 @@ START_TEST(test_dependencies)
 		const char *end, *left, *results;
 	} rows[] = {
 		{ "done", "c.aaaaaaaaaaa5.after.default.0.aaaaaaaaaaa2 c.aaaaaaaaaaa7.after.default.0.aaaaaaaaaaa5 ",
-		    "aaaaaaaaaaa1 aaaaaaaaaaa3 aaaaaaaaaaa6 " },
+		    "aaaaaaaaaaa1 aaaaaaaaaaa3 aaaaaaaaaaa3.skipped aaaaaaaaaaa6 aaaaaaaaaaa6.skipped " },
 		{ "failed", "c.aaaaaaaaaaa6.after.default.0.aaaaaaaaaaa3 ",
-		    "aaaaaaaaaaa1 aaaaaaaaaaa2 aaaaaaaaaaa5 aaaaaaaaaaa7 " },
+		    "aaaaaaaaaaa1 aaaaaaaaaaa2 aaaaaaaaaaa2.skipped aaaaaaaaaaa5 aaaaaaaaaaa5.skipped "
+		    "aaaaaaaaaaa7 aaaaaaaaaaa7.skipped " },
 	};
 	const bool led = _i < 2;
 
@@ -1423,7 +1424,7 @@ START_TEST(test_many_conditions)
 	}
 	d1 = driver_new("d1");
 	run_ms(120000);
-	ck_assert_int_eq(strlen(children(QUEUE "/done/0")), 60 * (TOKEN_LEN + 1));
+	ck_assert_int_eq(strlen(children(QUEUE "/done/0")), 60 * (2 * (TOKEN_LEN + 1) + strlen(".skipped")));
 	ck_assert_str_eq(conditions(), "");
 }
 END_TEST
@@ -1525,7 +1526,7 @@ START_TEST(test_after_with_other_conditions)
 	run_ms(200);
 	ends("aaaaaaaaaaa1", "done");
 	ck_assert_str_eq(conditions(), "c.aaaaaaaaaaa3.hold ");
-	ck_assert_str_eq(children(QUEUE "/done/0"), "aaaaaaaaaaa1 aaaaaaaaaaa2 aaaaaaaaaaa5 ");
+	ck_assert_str_eq(children(QUEUE "/done/0"), "aaaaaaaaaaa1 aaaaaaaaaaa2 aaaaaaaaaaa2.skipped aaaaaaaaaaa5 ");
 	ck_assert_ptr_null(strstr(notes, "cannot"));
 }
 END_TEST
@@ -1609,7 +1610,7 @@ START_TEST(test_after_deleted_queue)
 	d1 = driver_new("d2");
 	run_ms(20000);
 	ck_assert_str_eq(children(ROOT "/queues"), "default ");
-	ck_assert_str_eq(children(QUEUE "/done/0"), "aaaaaaaaaaa2 ");
+	ck_assert_str_eq(children(QUEUE "/done/0"), "aaaaaaaaaaa2 aaaaaaaaaaa2.skipped ");
 	ck_assert_str_eq(conditions(), "c.aaaaaaaaaaa4.hold ");
 }
 END_TEST
@@ -1882,20 +1883,22 @@ START_TEST(test_end_without_a_request)
 	ask("{\"hold\":true}", "0.aaaaaaaaaaa1");
 	leader_ends("aaaaaaaaaaa1", STATE_SKIPPED, "default.0.x has failed");
 	ck_assert_str_eq(conditions(), "");
-	ck_assert_str_eq(children(QUEUE "/done/0"), "aaaaaaaaaaa1 ");
+	ck_assert_str_eq(children(QUEUE "/done/0"), "aaaaaaaaaaa1 aaaaaaaaaaa1.skipped ");
 	const char *result = data_of(QUEUE "/done/0/aaaaaaaaaaa1");
 	ck_assert_msg(strstr(result, "\"state\":\"skipped\"") &&
 		strstr(result, "\"reason_code\":\"DependencyNotMet\",\"reason\":\"default.0.x has failed\"") &&
 		strstr(result, "\"argv\""),
 	    "%s", result);
 	leader_ends("aaaaaaaaaaa2", STATE_EXPIRED, NULL);
-	ck_assert_str_eq(children(QUEUE "/done/0"), "aaaaaaaaaaa1 aaaaaaaaaaa2 ");
+	ck_assert_str_eq(children(QUEUE "/done/0"),
+	    "aaaaaaaaaaa1 aaaaaaaaaaa1.skipped aaaaaaaaaaa2 aaaaaaaaaaa2.expired ");
 	register_worker(4, 0);
 	run_ms(500);
 	leader_ends("aaaaaaaaaaa3", STATE_SKIPPED, NULL);
 	look(d1);
 	ck_assert_int_eq(view.claimed, 1);
-	ck_assert_str_eq(children(QUEUE "/done/0"), "aaaaaaaaaaa1 aaaaaaaaaaa2 ");
+	ck_assert_str_eq(children(QUEUE "/done/0"),
+	    "aaaaaaaaaaa1 aaaaaaaaaaa1.skipped aaaaaaaaaaa2 aaaaaaaaaaa2.expired ");
 	ck_assert_uint_eq(queue_of(d1).counts.skipped, 1);
 	ck_assert_uint_eq(queue_of(d1).counts.expired, 1);
 }
@@ -1986,7 +1989,8 @@ START_TEST(test_start_deadline)
 	run_ms(8000);
 	ck_assert_str_eq(children(QUEUE "/done/0"), "");
 	run_ms(3000);
-	ck_assert_str_eq(children(QUEUE "/done/0"), "aaaaaaaaaaa1 aaaaaaaaaaa2 aaaaaaaaaaa3 ");
+	ck_assert_str_eq(children(QUEUE "/done/0"),
+	    "aaaaaaaaaaa1 aaaaaaaaaaa1.expired aaaaaaaaaaa2 aaaaaaaaaaa2.expired aaaaaaaaaaa3 aaaaaaaaaaa3.expired ");
 	const char *result = data_of(QUEUE "/done/0/aaaaaaaaaaa1");
 	ck_assert_msg(strstr(result, "\"state\":\"expired\"") &&
 		strstr(result, "\"reason_code\":\"StartDeadline\",\"reason\":\"not started by 2"),
@@ -2003,7 +2007,9 @@ START_TEST(test_start_deadline)
 	client_expire(d1->client);
 	run_ms(60000);
 	ck_assert_int_eq(claimed(), 1);
-	ck_assert_str_eq(children(QUEUE "/done/0"), "aaaaaaaaaaa1 aaaaaaaaaaa2 aaaaaaaaaaa3 aaaaaaaaaaa5 ");
+	ck_assert_str_eq(children(QUEUE "/done/0"),
+	    "aaaaaaaaaaa1 aaaaaaaaaaa1.expired aaaaaaaaaaa2 aaaaaaaaaaa2.expired "
+	    "aaaaaaaaaaa3 aaaaaaaaaaa3.expired aaaaaaaaaaa5 aaaaaaaaaaa5.expired ");
 }
 END_TEST
 

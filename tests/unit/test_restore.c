@@ -110,6 +110,18 @@ START_TEST(segments)
 }
 END_TEST
 
+START_TEST(labels_follow_from_results)
+{
+	add("queues/default/done/2/aaaaaaaaaaaa", "{\"id\":\"default.2.aaaaaaaaaaaa\",\"state\":\"failed\"}", 0);
+	add("queues/default/done/2/aaaaaaaaaaaa.dismissed", NULL, 0);
+	add("queues/default/done/2/bbbbbbbbbbbb.failed", NULL, 0);
+	make();
+	ck_assert_ptr_nonnull(made("queues/default/done/2/aaaaaaaaaaaa.failed"));
+	ck_assert_ptr_nonnull(made("queues/default/done/2/aaaaaaaaaaaa.dismissed"));
+	ck_assert_ptr_null(made("queues/default/done/2/bbbbbbbbbbbb.failed"));
+}
+END_TEST
+
 START_TEST(segment_stamped_during_export)
 {
 	add("queues/default/tasks/2/" NAME_A, "{}", 0);
@@ -405,6 +417,7 @@ main(void)
 
 	tcase_add_checked_fixture(cases, setup, teardown);
 	tcase_add_test(cases, segments);
+	tcase_add_test(cases, labels_follow_from_results);
 	tcase_add_test(cases, segment_stamped_during_export);
 	tcase_add_test(cases, segment_created_during_export);
 	tcase_add_test(cases, task_in_two_places);

@@ -386,20 +386,23 @@ on_stamp_read(struct tree *tree, struct read *read, const struct zk_reply *reply
 
 	assert(old->stamp == read && !old->read);
 	assert(retention->reading > 0);
-	if (reply->rc == RC_OK) {
+	const struct segment *segment = lingering_segment(old->queue, old->seg);
+
+	/* If the segment has changed since the request, the next pass sends the other kind of request. */
+	old->live = reply->rc == RC_OK && segment && reply->kind == REQ_LIST;
+	if (old->live || (reply->rc == RC_OK && !segment && reply->kind == REQ_GET)) {
 		old->version = reply->stat.version;
-		old->removing = reply->bad ? old->version > 1 : reply->record.stamp.removing;
 		old->zxid = reply->stat.mzxid;
 		old->time_ms = reply->stat.mtime_ms;
-		old->count = reply->bad ? 0 : reply->record.stamp.count;
-		old->bytes = reply->bad ? 0 : reply->record.stamp.bytes;
-		const struct segment *segment = lingering_segment(old->queue, old->seg);
-		old->live = segment != NULL;
 		old->quiet = (segment ? d->wall_ms : reply->stat.mtime_ms) - reply->stat.ctime_ms >= QUIET_SPAN_MS;
 		if (segment) {
 			old->removing = false;
-			old->count = reply->stat.children;
+			old->count = reply_count_children(reply, NODE_RESULT);
 			old->tasks = segment->task_count;
+		} else {
+			old->removing = reply->bad ? old->version > 1 : reply->record.stamp.removing;
+			old->count = reply->bad ? 0 : reply->record.stamp.count;
+			old->bytes = reply->bad ? 0 : reply->record.stamp.bytes;
 		}
 	} else {
 		old->version = 0;
@@ -417,12 +420,13 @@ want_stamp(struct dispatcher *d, struct retention *retention, struct old_results
 		return; /* a read is pending */
 	if (old->read && (old->live ? lingering_segment(old->queue, old->seg) != NULL : old->version > 0))
 		return; /* the data of done/<seg> is already known */
-	if (!old->stamp)
-		old->stamp =
-		    read_new(d->tree, REQ_GET, node_of_segment(NODE_DONE_SEG, retention->queue->name, old->seg),
-			REC_STAMP, false, on_stamp_read, old);
-	if (!old->stamp)
-		return;
+	/* A live segment has no totals yet, and only a listing distinguishes its results from their labels. */
+	const bool live = lingering_segment(old->queue, old->seg) != NULL;
+
+	read_free(d->tree, old->stamp);
+	old->stamp = read_new(d->tree, live ? REQ_LIST : REQ_GET,
+	    node_of_segment(NODE_DONE_SEG, retention->queue->name, old->seg), live ? REC_NONE : REC_STAMP, false,
+	    on_stamp_read, old);
 	old->stamp->late = true; /* low priority: there may be many segments, and a new leader has more urgent reads */
 	old->read = false;
 	retention->reading++;

@@ -51,6 +51,7 @@ struct schedule {
 	struct schedule *prev, *next; /* schedules.due */
 	struct queue *queue;
 	bool listed, paused;  /* whether the last listing showed the schedule, and its pause znode */
+	bool has_manual_runs; /* whether it showed schedules/<name>.runs */
 	bool logged;          /* the current problem has been logged */
 	struct task_id waits; /* the next run is delayed until this task ends, without further reads; token "" = none */
 	int64_t waits_until_ms; /* the end of that wait: the next scheduled time, on the servers' clock */
@@ -543,6 +544,8 @@ remove_schedule(struct dispatcher *d, struct schedule *schedule, int32_t version
 		txn_delete(txn, node_schedule(NODE_CURSOR, queue, schedule->name), ANY_VERSION);
 	if (schedule->paused)
 		txn_delete(txn, node_schedule(NODE_SCHEDULE_PAUSE, queue, schedule->name), ANY_VERSION);
+	if (schedule->has_manual_runs)
+		txn_delete(txn, node_schedule(NODE_SCHEDULE_RUNS, queue, schedule->name), ANY_VERSION);
 	hook_clear_failure(d, txn, schedule->queue, schedule->name);
 	schedule->check = CHECK_SENT;
 }
@@ -779,7 +782,7 @@ on_schedules_listed(struct tree *tree, struct read *read, const struct zk_reply 
 		return;
 	}
 	HASH_ITER (hh, schedules->all, schedule, next)
-		schedule->listed = schedule->paused = false;
+		schedule->listed = schedule->paused = schedule->has_manual_runs = false;
 	for (int i = 0; i < reply->child_count; i++) {
 		if (reply->children[i].kind != NODE_SCHEDULE)
 			continue;
@@ -789,11 +792,11 @@ on_schedules_listed(struct tree *tree, struct read *read, const struct zk_reply 
 		schedule->listed = true;
 	}
 	for (int i = 0; i < reply->child_count; i++) {
-		if (reply->children[i].kind != NODE_SCHEDULE_PAUSE)
-			continue;
 		HASH_FIND_STR(schedules->all, reply->children[i].schedule, schedule);
-		if (schedule)
-			schedule->paused = true;
+		if (!schedule)
+			continue;
+		schedule->paused |= reply->children[i].kind == NODE_SCHEDULE_PAUSE;
+		schedule->has_manual_runs |= reply->children[i].kind == NODE_SCHEDULE_RUNS;
 	}
 	HASH_ITER (hh, schedules->all, schedule, next) {
 		schedule->paused_ms = schedule->paused ? schedule->paused_ms : 0;

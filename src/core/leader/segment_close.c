@@ -305,6 +305,7 @@ close_segment(struct dispatcher *d, struct segment *segment)
 	stamp.stamp.results_intact = closing->done_version > 0;
 	if (closing->samples_ok)
 		stamp.stamp.bytes = closing->sample_bytes * closing->result_count / closing->samples_ok;
+	stamp.stamp.bytes += closing->label_count * ZNODE_BYTES;
 	if (!closing->retry_missing)
 		txn_delete(txn, segment_dir(segment, NODE_RETRY_SEG), ANY_VERSION);
 	if (!closing->dead_missing && !closing->keep_dead)
@@ -349,12 +350,13 @@ on_results_listed(struct tree *tree, struct read *read, const struct zk_reply *r
 	int count = reply->rc == RC_OK ? reply->child_count : 0;
 	closing->done_missing = reply->rc == RC_NONODE;
 	closing->done_version = reply->stat.version;
-	closing->result_count = count;
+	closing->result_count = reply_count_children(reply, NODE_RESULT);
+	closing->label_count = reply_count_children(reply, NODE_LABEL);
 	closing->sample_bytes = 0;
 	segment_forget_samples(tree, segment);
-	int stride = count > SAMPLES_MAX ? count / SAMPLES_MAX : 1;
-	for (int i = 0; i < count && closing->sample_count < SAMPLES_MAX; i += stride) {
-		if (reply->children[i].kind != NODE_RESULT)
+	const int64_t stride = closing->result_count > SAMPLES_MAX ? closing->result_count / SAMPLES_MAX : 1;
+	for (int i = 0, results = 0; i < count && closing->sample_count < SAMPLES_MAX; i++) {
+		if (reply->children[i].kind != NODE_RESULT || results++ % stride != 0)
 			continue;
 		struct read *sample =
 		    read_new(tree, REQ_EXISTS, reply->children[i], REC_NONE, false, on_sampled, segment);

@@ -7,6 +7,7 @@
 
 #include <assert.h>
 #include <stdlib.h>
+#include <string.h>
 
 #include "core/leader/txn.h"
 #include "core/tree/read.h"
@@ -153,6 +154,17 @@ delete_all(struct dispatcher *d, struct sweep *sweep, const struct node *nodes, 
 	}
 }
 
+/* Returns whether the result that a label belongs to is selected or gone. Results precede labels in the reads. */
+static bool
+is_label_unused(const struct sweep *sweep, const struct node *label)
+{
+	assert(sweep->turn == 0);
+	for (int i = 0; sweep->reads[i]->node.kind == NODE_RESULT; i++)
+		if (strcmp(sweep->reads[i]->node.task.token, label->task.token) == 0)
+			return sweep->selected[i];
+	return true;
+}
+
 static void
 on_child_read(struct tree *tree, struct read *read, const struct zk_reply *reply)
 {
@@ -167,9 +179,12 @@ on_child_read(struct tree *tree, struct read *read, const struct zk_reply *reply
 	if (--sweep->left)
 		return;
 	struct node *nodes = arena_alloc(&d->plan->arena, (size_t)sweep->read_count * sizeof *nodes);
-	for (int i = 0; i < sweep->read_count; i++)
-		if (sweep->selected[i])
-			nodes[selected++] = sweep->reads[i]->node;
+	for (int i = 0; i < sweep->read_count; i++) {
+		const struct node *node = &sweep->reads[i]->node;
+
+		if (node->kind == NODE_LABEL ? is_label_unused(sweep, node) : sweep->selected[i])
+			nodes[selected++] = *node;
+	}
 	sweep->selected_count = selected;
 	delete_all(d, sweep, nodes, selected, selected == sweep->total);
 }
@@ -208,7 +223,11 @@ on_listed(struct tree *tree, struct read *read, const struct zk_reply *reply)
 	}
 	struct node *nodes = arena_alloc(&d->plan->arena, ((size_t)reply->child_count + 1) * sizeof *nodes);
 	for (int i = 0; i < reply->child_count; i++)
-		if (reply->children[i].kind != NODE_FOREIGN)
+		if (reply->children[i].kind != NODE_FOREIGN && reply->children[i].kind != NODE_LABEL)
+			nodes[count++] = reply->children[i];
+	/* Labels are deleted last, because a failure without its label is missing from lists. */
+	for (int i = 0; i < reply->child_count; i++)
+		if (reply->children[i].kind == NODE_LABEL)
 			nodes[count++] = reply->children[i];
 	sweep->total = count;
 	sweep->foreign = reply->child_count - count;

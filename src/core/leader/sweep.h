@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * sweep.h: deletes the children of a znode in batches, either all of them or those that a test selects, and then the
- * znode itself if it is empty.
+ * znode itself if it is empty. The labels of a result are deleted with it, whatever the test returns for them.
  */
 #pragma once
 

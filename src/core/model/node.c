@@ -237,6 +237,15 @@ node_of_token(enum node_kind kind, const char *queue, uint32_t seg, const char *
 }
 
 struct node
+node_label(const struct task_id *id, uint32_t state)
+{
+	struct node node = node_of_token(NODE_LABEL, id->queue, id->seg, id->token);
+
+	node.state = state;
+	return node;
+}
+
+struct node
 node_condition(const char *queue, uint32_t seg, const char *token, struct condition condition)
 {
 	struct node node = node_of_token(NODE_CONDITION, queue, seg, token);

@@ -50,6 +50,7 @@ enum node_kind {
 	NODE_DONE_ALL,   /* R/queues/<queue>/done */
 	NODE_DONE_SEG,   /* .../done/<seg> */
 	NODE_RESULT,     /* .../done/<seg>/<token> */
+	NODE_LABEL,      /* .../done/<seg>/<token>.<state>: shows in a listing that a result has a failure */
 	NODE_DEAD_ALL,   /* R/queues/<queue>/dead */
 	NODE_DEAD_SEG,   /* .../dead/<seg> */
 	NODE_DEAD,       /* .../dead/<seg>/<token> */
@@ -64,6 +65,7 @@ enum node_kind {
 	NODE_SCHEDULES,  /* R/queues/<queue>/schedules */
 	NODE_SCHEDULE,   /* .../schedules/<schedule> */
 	NODE_SCHEDULE_PAUSE, /* .../schedules/<schedule>.paused: exists while the schedule is paused */
+	NODE_SCHEDULE_RUNS,  /* .../schedules/<schedule>.runs: its manual runs and retries */
 	NODE_CURSORS,        /* R/queues/<queue>/cursors: apart from schedules/, where a team may delete znodes */
 	NODE_CURSOR,         /* .../cursors/<schedule>: the leader's progress through the schedule */
 	NODE_HOOKS,          /* R/queues/<queue>/hooks */
@@ -165,18 +167,18 @@ struct node {
 	char queue[QUEUE_NAME_MAX + 1];
 	union {
 		char worker[WORKER_NAME_MAX + 1];
-		char schedule[SCHEDULE_NAME_MAX + 1]; /* SCHEDULE CURSOR SCHEDULE_PAUSE FAILED */
+		char schedule[SCHEDULE_NAME_MAX + 1]; /* SCHEDULE CURSOR SCHEDULE_PAUSE SCHEDULE_RUNS FAILED */
 	};
 	char inc[INC_MAX + 1];
 	char batch[TOKEN_MAX + 1]; /* NODE_BATCH */
 	/*
 	 * NODE_TASK, NODE_TASK_CHILD, NODE_CLAIM: the task's name. Only task.token is set for CONDITION RETRY RESULT
-	 * DEAD MARK JOB REQUEST HOOK.
+	 * LABEL DEAD MARK JOB REQUEST HOOK.
 	 */
 	struct task_name task;
 	union {
 		uint32_t r;     /* NODE_LIVE: registration number, from 1 */
-		uint32_t state; /* NODE_MARK: enum task_state, or MARK_ORPHANS */
+		uint32_t state; /* NODE_MARK: enum task_state, or MARK_ORPHANS; NODE_LABEL: see result_label() */
 		uint32_t hour;  /* NODE_HOUR: since 1970 */
 	};
 	union {
@@ -240,9 +242,10 @@ struct node node_of_segment(enum node_kind kind, const char *queue, uint32_t seg
 struct node node_task(const char *queue, uint32_t seg, const struct task_name *task);
 /* Returns a node that is identified by a task id: RETRY RESULT DEAD REQUEST HOOK. */
 struct node node_of_token(enum node_kind kind, const char *queue, uint32_t seg, const char *token);
+struct node node_label(const struct task_id *id, uint32_t state);
 struct node node_condition(const char *queue, uint32_t seg, const char *token, struct condition condition);
 struct node node_hold(const char *queue, uint32_t seg, const char *token); /* CONDITION_HOLD */
-/* Returns a node that belongs to a schedule: SCHEDULE CURSOR SCHEDULE_PAUSE FAILED. */
+/* Returns a node that belongs to a schedule: SCHEDULE CURSOR SCHEDULE_PAUSE SCHEDULE_RUNS FAILED. */
 struct node node_schedule(enum node_kind kind, const char *queue, const char *schedule);
 struct node node_batch(const char *queue, uint32_t seg, const char *batch);
 struct node node_job(enum node_kind kind, const char *queue, const char *token); /* JOB JOB_DATA */

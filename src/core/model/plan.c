@@ -287,6 +287,16 @@ multi_outcome(const struct zk_reply *reply)
 	return reply->refused.node == NODE_FOREIGN ? MULTI_NOT_APPLIED : MULTI_REFUSED;
 }
 
+int
+reply_count_children(const struct zk_reply *reply, enum node_kind kind)
+{
+	int count = 0;
+
+	for (int i = 0; reply->rc == RC_OK && i < reply->child_count; i++)
+		count += reply->children[i].kind == kind;
+	return count;
+}
+
 bool
 reply_refused(const struct zk_reply *reply, enum op_kind op, enum node_kind node, enum rc rc)
 {

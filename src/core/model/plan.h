@@ -174,6 +174,9 @@ enum multi_outcome multi_outcome(const struct zk_reply *reply);
  */
 bool reply_refused(const struct zk_reply *reply, enum op_kind op, enum node_kind node, enum rc rc);
 
+/* Returns how many children of this kind a listing has; 0 if it has failed. */
+int reply_count_children(const struct zk_reply *reply, enum node_kind kind);
+
 /* Copies the key from the reply to a GET of NODE_SIGNING_KEY as REC_BYTES. Sets it to "" if there is no valid key. */
 void reply_signing_key(const struct zk_reply *reply, char key[SIGNING_KEY_LEN + 1]);
 

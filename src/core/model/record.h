@@ -144,6 +144,10 @@ enum task_state {
 
 /* In place of the state in a NODE_MARK: orphaned processes of the members were killed, however the members ended. */
 #define MARK_ORPHANS STATES
+/* In place of the state in a NODE_LABEL: */
+#define LABEL_NONE 0
+#define LABEL_RECOVERED (STATES + 1) /* the task is done or cancelled, but earlier attempts have failed */
+#define LABEL_DISMISSED (STATES + 2) /* a second label, by which a user has acknowledged the failure */
 
 /* Returns the name of a state as it is stored in records, such as "waiting" or "done". */
 const char *task_state_word(enum task_state state);

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * task_end.c: the operations that write a task's result, its end mark and its hook record.
+ * task_end.c: the operations that write a task's result, its label, its end mark and its hook record.
  */
 #include "core/model/task_end.h"
 
@@ -74,6 +74,22 @@ add_hook_record(struct plan *plan, struct zk_request *multi, const struct task_e
 	add_create(plan, multi, node_of_token(NODE_HOOK, result->queue, result->seg, result->token), 0, &record);
 }
 
+uint32_t
+result_label(const struct rec_result *result)
+{
+	const enum task_state state = result->outcome.state;
+
+	if (state < STATE_DONE || state >= STATE_DISCARDED)
+		return LABEL_NONE;
+	/* A cancelled job may have failed members. */
+	if (state != STATE_DONE && (state != STATE_CANCELLED || result->job))
+		return state;
+	for (int i = 0; i < result->attempt_count; i++)
+		if (attempt_error_line(&result->attempts[i]))
+			return LABEL_RECOVERED;
+	return LABEL_NONE;
+}
+
 void
 add_task_end(struct plan *plan, struct zk_request *multi, const struct task_ending *end)
 {
@@ -94,6 +110,7 @@ add_task_end(struct plan *plan, struct zk_request *multi, const struct task_endi
 	const struct task_id *id = &record.result.id;
 	struct outcome *outcome = &record.result.outcome;
 	const enum node_kind kind = outcome->state == STATE_DEAD ? NODE_DEAD : NODE_RESULT;
+	const uint32_t label = result_label(end->result);
 	uint32_t number;
 
 	assert(outcome->state >= STATE_DONE && outcome->state < STATES);
@@ -110,6 +127,8 @@ add_task_end(struct plan *plan, struct zk_request *multi, const struct task_endi
 		if (outcome->orphans_killed)
 			add_mark(plan, multi, id, number, MARK_ORPHANS);
 	}
+	if (label != LABEL_NONE)
+		add_create(plan, multi, node_label(id, label), 0, NULL);
 	if (end->task_hooks || end->queue_hooks)
 		add_hook_record(plan, multi, end, &record.result);
 }

@@ -26,9 +26,15 @@ struct task_ending {
 };
 
 /*
+ * Returns the label that belongs next to a result: its state, LABEL_RECOVERED or LABEL_NONE. A result without the label
+ * of a state is done, cancelled or discarded. See "Result labels" in PROTOCOL.md.
+ */
+uint32_t result_label(const struct rec_result *result);
+
+/*
  * Appends to multi the deletion of the source and of the retry record, and the creation of the result: below dead/ for
- * STATE_DEAD, otherwise below done/. The deletion of the source fails if the task has ended already, so a task gets
- * only one result. If a hook fires, it also appends the creation of the hook record. The caller adds the checks that
- * entitle it to end the task, and deletes the claim if there is one.
+ * STATE_DEAD, otherwise below done/ and with its label. The deletion of the source fails if the task has ended already,
+ * so a task gets only one result. If a hook fires, it also appends the creation of the hook record. The caller adds the
+ * checks that entitle it to end the task, and deletes the claim if there is one.
  */
 void add_task_end(struct plan *plan, struct zk_request *multi, const struct task_ending *end);

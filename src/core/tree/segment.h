@@ -35,7 +35,7 @@ struct closing {
 	struct read *results;
 	struct read *samples[SAMPLES_MAX];
 	int sample_count, samples_left, samples_ok;
-	int64_t sample_bytes, result_count;
+	int64_t sample_bytes, result_count, label_count;
 	/* After a failure, the earliest time for the next deletion. */
 	int64_t at_ms;
 	int64_t batches_at_ms; /* deadline for deleting unused batches; 0 = there are none */

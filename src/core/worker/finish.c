@@ -83,7 +83,7 @@ estimate_size(const struct claim *claim, size_t *data)
 		*data += encoded_size(payload_of(claim)->command, strlen(payload_of(claim)->command));
 	if (payload_of(claim)->submitter)
 		*data += encoded_size(payload_of(claim)->submitter, strlen(payload_of(claim)->submitter));
-	return size + PATH_BYTES + RESULT_BYTES + *data;
+	return size + 2 * PATH_BYTES + RESULT_BYTES + *data;
 }
 
 /*

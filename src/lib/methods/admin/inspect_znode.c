@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "codec/wire.h"
+#include "core/model/task_end.h"
 #include "lib/methods/admin/violation.h"
 
 static bool
@@ -231,6 +232,20 @@ add_unknown(const struct inspection *state, const struct tree_node *node, const 
 }
 
 static void
+check_label(const struct inspection *state, const struct tree_node *node, const struct rec_result *result)
+{
+	const struct node label = node_label(&result->id, result_label(result));
+
+	if (label.state == LABEL_NONE || violation_find(state, label.queue, label.seg, label.task.token, NODE_LABEL))
+		return;
+	struct violation *one = violation_add(state, VIOLATION_MISSING_ZNODE, violation_path(state, label),
+	    "is missing, so lists of failures omit the task", "create it");
+
+	violation_check(one, node);
+	violation_create(state, one, label, NULL);
+}
+
+static void
 check_record(const struct inspection *state, const struct tree_node *node)
 {
 	struct arena arena = { 0 };
@@ -259,6 +274,8 @@ check_record(const struct inspection *state, const struct tree_node *node)
 		repair_record(state,
 		    violation_add(state, VIOLATION_INVALID_RECORD, node->path, "has the id of another task or job", ""),
 		    node);
+	else if (node->node.kind == NODE_RESULT)
+		check_label(state, node, &record.result);
 	else if (kind == REC_REQUEST && record.request.invalid)
 		add_unknown(state, node, record.request.invalid);
 	else if (kind == REC_CLASS && record.class.hash != node->node.hash)

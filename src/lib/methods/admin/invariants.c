@@ -25,7 +25,7 @@ is_of_deleted_queue(const struct inspection *state, const struct node *node)
 /* All znodes about one task. */
 struct group {
 	const struct ref *of;
-	const struct tree_node *task, *result, *dead, *retry, *about, *claim, *second;
+	const struct tree_node *task, *result, *label, *dead, *retry, *about, *claim, *second;
 };
 
 /* Returns whether the request lists its tasks. If it does, its name is not the token of a task. */
@@ -60,6 +60,9 @@ group_of(const struct inspection *state, int first, int *next)
 			break;
 		case NODE_RESULT:
 			group.result = node;
+			break;
+		case NODE_LABEL:
+			group.label = node;
 			break;
 		case NODE_DEAD:
 			group.dead = node;
@@ -118,6 +121,9 @@ check_places(const struct inspection *state, const struct group *group)
 	if (group->result && group->dead)
 		violation_add_destructive(state, VIOLATION_RESULT_AND_DEAD_LETTER, group->dead,
 		    "the task also has a result", "delete the dead letter, and keep the result");
+	if (group->label && group->task && !end)
+		violation_add_destructive(state, VIOLATION_LIVE_AND_ENDED, group->label,
+		    "labels the result of a task that is live, which may keep the task from ending", "delete it");
 	if (!group->task || !end)
 		return;
 	struct violation *one = violation_add(state, VIOLATION_LIVE_AND_ENDED, group->task->path,

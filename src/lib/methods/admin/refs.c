@@ -9,6 +9,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "core/model/record.h"
 #include "core/util/array.h"
 
 static int
@@ -56,6 +57,10 @@ refs_add(struct refs *refs, const struct node *node, int index)
 	case NODE_RETRY:
 	case NODE_CONDITION:
 	case NODE_REQUEST:
+		break;
+	case NODE_LABEL:
+		if (node->state == LABEL_DISMISSED)
+			return;
 		break;
 	case NODE_JOB:
 	case NODE_JOB_DATA:

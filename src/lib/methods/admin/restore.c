@@ -555,6 +555,21 @@ emit_foreign_znode(struct restore *restore, int index)
 	restore->counts.foreign_znodes++;
 }
 
+/* A label follows from its result, so that the two agree even if the export has seen only one of them. */
+static void
+emit_label(struct restore *restore, int index)
+{
+	const struct node *node = &restore->nodes[index];
+	const struct task_id id = task_id_of(node->queue, node->seg, node->task.token);
+	struct arena arena = { 0 };
+	struct record record;
+
+	if (dump_record(&arena, &restore->znodes[index], REC_RESULT, &record) &&
+	    result_label(&record.result) != LABEL_NONE)
+		emit_node(restore, node_label(&id, result_label(&record.result)), NULL);
+	arena_free(&arena);
+}
+
 static void
 emit_one(struct restore *restore, int index)
 {
@@ -615,8 +630,14 @@ emit_one(struct restore *restore, int index)
 	case NODE_MOVED_TASK:
 		emit_moved(restore, index);
 		break;
+	case NODE_LABEL:
+		if (node->state == LABEL_DISMISSED &&
+		    refs_find(&restore->refs, node->queue, node->seg, node->task.token, NODE_RESULT))
+			emit_same(restore, index, 0);
+		break;
 	case NODE_RESULT:
 		restore->counts.results++;
+		emit_label(restore, index);
 		emit_same(restore, index, 0);
 		emit_mark_of_result(restore, index);
 		break;

@@ -117,14 +117,14 @@ on_count(void *context, const struct zk_reply *reply)
 	if (reply->node.kind == NODE_INBOX)
 		counts->inbox = reply->stat.children;
 	else if (reply->node.kind == NODE_DONE_SEG)
-		counts->results += reply->stat.children;
+		counts->results += reply_count_children(reply, NODE_RESULT);
 	else if (reply->node.kind == NODE_DEAD_SEG)
 		counts->dead += reply->stat.children;
 	else if (reply->node.kind == NODE_TASK)
 		counts->oldest_ctime_ms = reply->stat.ctime_ms;
 	for (int i = 0; i < reply->child_count; i++)
 		if (reply->children[i].kind == NODE_DONE_SEG || reply->children[i].kind == NODE_DEAD_SEG)
-			plan_exists(&list->call->plan, 0, reply->arg, reply->children[i], false);
+			plan_list(&list->call->plan, 0, reply->arg, reply->children[i], false);
 }
 
 /* ---- describing ---- */

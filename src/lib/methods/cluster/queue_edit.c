@@ -388,7 +388,7 @@ check_contents(struct zkq_call *call, const json_t *queue)
 	const struct zk_reply *names = call_list(call, node_of_queue(NODE_SCHEDULES, name));
 
 	const int error = call_await(call);
-	const json_int_t schedules = count_children(names, NODE_SCHEDULE);
+	const json_int_t schedules = reply_count_children(names, NODE_SCHEDULE);
 	const bool empty = waiting + running + inbox + results + dead + schedules == 0;
 	put_string(call->reply, "name", name);
 	put_bool(call->reply, "empty", empty);

@@ -535,7 +535,7 @@ describe_dispatchers(struct zkq_call *call, json_t **array)
 		return names->rc == RC_NOAUTH ? ZKQ_ENOAUTH : ZKQ_ENOTREE;
 	const struct zk_reply **candidates = call_get_children(call, names, NODE_CANDIDATE, REC_CANDIDATE);
 	error = call_await(call);
-	qsort(candidates, (size_t)count_children(names, NODE_CANDIDATE), sizeof *candidates, compare_candidates);
+	qsort(candidates, (size_t)reply_count_children(names, NODE_CANDIDATE), sizeof *candidates, compare_candidates);
 	for (; error == ZKQ_OK && *candidates && sequence_of(candidates) != ULONG_MAX; candidates++)
 		if ((*candidates)->rc == RC_OK)
 			add_value(*array, describe_candidate(*candidates, json_array_size(*array) == 0));
