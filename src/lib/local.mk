@@ -76,6 +76,7 @@ libclient_a_SOURCES = \
 	%D%/methods/task/dependencies.c %D%/methods/task/dependencies.h \
 	%D%/methods/task/explain.c \
 	%D%/methods/task/get_selected.c \
+	%D%/methods/task/manual_runs.c %D%/methods/task/manual_runs.h \
 	%D%/methods/task/prepare.c \
 	%D%/methods/task/request.c \
 	%D%/methods/task/submit.c %D%/methods/task/submit.h \
@@ -92,12 +93,13 @@ libclient_a_SOURCES = \
 	%D%/reader/filter.c %D%/reader/filter.h \
 	%D%/reader/get.c %D%/reader/get.h \
 	%D%/reader/list.c %D%/reader/list.h \
-	%D%/reader/list_ended.c \
 	%D%/reader/list_live.c \
+	%D%/reader/locate.c %D%/reader/locate.h \
 	%D%/reader/members.c %D%/reader/members.h \
 	%D%/reader/position.c %D%/reader/position.h \
 	%D%/reader/refusal_text.c %D%/reader/refusal_text.h \
 	%D%/reader/resolve.c %D%/reader/resolve.h \
+	%D%/reader/results.c %D%/reader/results.h \
 	%D%/reader/retry_key.c %D%/reader/retry_key.h \
 	%D%/reader/select.c %D%/reader/select.h
 

@@ -799,15 +799,14 @@ def listing():
            out_has=", 10 failed in the last hour, ")
     crowd = "\n".join("default.%d.d%011d|x|done|0|||" % (i, i) for i in range(1, 41))
     failed = crowd.replace("done|0", "failed|1")
-    expect("status: not all was looked at", run(["status"], leaders=1, recent=True, tasks=failed), 0,
-           out_has=", at least 32 failed in the last hour (32 results examined), ")
+    expect("status: failures in many segments", run(["status"], leaders=1, recent=True, tasks=failed), 0,
+           out_has=", 40 failed in the last hour, ")
     tree = Tree(CLUSTER, leaders=1, recent=True, tasks=crowd + "\ndefault.1.hhhhhhhhhhhh|run|running||||")
-    expect("status: not all was looked at, nothing found", run(["status"], tree=tree), 0,
-           out_has=", no failure among 32 of the newest results, ")
     for segment in (2, 39):     # Neither the number of its segment nor an old live task may hide the newest failure.
         result = dict(tree.record(QUEUE + "/done/1/d00000000001"), id="default.%d.nnnnnnnnnnnn" % segment,
                       state="failed", exit=1)
         CLUSTER.client.create("%s%s/done/%d/nnnnnnnnnnnn" % (tree.chroot, QUEUE, segment), json.dumps(result).encode())
+        CLUSTER.client.create("%s%s/done/%d/nnnnnnnnnnnn.failed" % (tree.chroot, QUEUE, segment))
         tree.tokens.add("nnnnnnnnnnnn")
         expect("status: the newest failure", run(["status"], tree=tree), 0, out_has=result["id"])
     many = "\n".join("default.1.f%011d|x|failed|1|||" % i for i in range(14))
@@ -823,7 +822,7 @@ def listing():
         if run(arguments, tasks=many).stdout.count(b"default.1.w") != 60:
             failures.append("%s: not all 60" % arguments)
     answer = json.loads(run(["status", "--json"], recent=True, tasks=failed).stdout)
-    if (answer["failed_last_hour"], answer["failed_all_seen"]) != (32, False):
+    if (answer["failed_last_hour"], answer["unexamined"]) != (40, 0):
         failures.append("status --json: counts failures as %r" % answer)
     expect("status: rows only", run(["status", "--no-header", "-o", "id"], leaders=1), 0, err="",
            out="default.1.hhhhhhhhhhhh\ndefault.1.iiiiiiiiiiii\n")

@@ -9,6 +9,7 @@
 #include <stdarg.h>
 #include <stdlib.h>
 
+#include "core/model/task_end.h"
 #include "core/util/alloc.h"
 
 struct zkq *handle;
@@ -93,6 +94,12 @@ make_record(const struct node *node, const struct record *record)
 	ck_assert_int_gt(path_write("/zkq", node, false, path, sizeof path), 0);
 	ck_assert_int_eq(do_op(OP_CREATE, path, record_encode(&arena, record, &len), 0), RC_OK);
 	arena_free(&arena);
+	if (node->kind == NODE_RESULT && record->kind == REC_RESULT && result_label(&record->result) != LABEL_NONE) {
+		const struct task_id task = task_id_of(node->queue, node->seg, node->task.token);
+		const struct node label = node_label(&task, result_label(&record->result));
+
+		make_record(&label, &(struct record){ .kind = REC_NONE });
+	}
 }
 
 void

@@ -76,6 +76,7 @@ extern bool kept_as_is; /* finish() does not sign kept_task */
 /* Creates a znode. format and the arguments after data give its path. */
 void make(const char *format, const char *data, ...) __attribute__((format(printf, 1, 3)));
 enum rc do_op(enum op_kind kind, const char *path, const char *data, int flags);
+/* A result also gets its label. */
 void make_record(const struct node *node, const struct record *record);
 void make_queue(const char *queue, const char *settings);
 void make_tree(void);

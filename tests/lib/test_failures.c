@@ -53,7 +53,7 @@ START_TEST(groups_the_failures_of_the_period)
 	make(QUEUE "/done/0/aaaaaaaaaaa7", "no JSON");
 	ck_assert_str_eq(list_groups("groups", "title count last.output"),
 	    "error…:2:2\n3\n4\n5\nerror2\n fatal4:1:fatal4\n");
-	ck_assert_int_eq(get_int(reply, "examined", 0), 7);
+	ck_assert_int_eq(get_int(reply, "examined", 0), 4);
 	ck_assert_int_eq(invoke("failure.list", "{'period_seconds':100000}"), ZKQ_OK);
 	ck_assert_int_eq(get_int(reply, "tasks", 0), 4);
 	ck_assert_int_eq(invoke("failure.list", "{'queue':'other'}"), ZKQ_ENOQUEUE);
@@ -62,6 +62,7 @@ START_TEST(groups_the_failures_of_the_period)
 	put_result(9, "aaaaaaaaaaa8", STATE_FAILED, "invalid\n", 0);
 	ck_assert_str_eq(list_groups("groups", "count"), "2 1 1");
 	ck_assert_int_eq(do_op(OP_DELETE, QUEUE "/done/9/aaaaaaaaaaa8", NULL, 0), RC_OK);
+	ck_assert_int_eq(do_op(OP_DELETE, QUEUE "/done/9/aaaaaaaaaaa8.failed", NULL, 0), RC_OK);
 	ck_assert_int_eq(do_op(OP_DELETE, QUEUE "/done/9", NULL, 0), RC_OK);
 	ck_assert_str_eq(list_groups("groups", "count"), "2 1");
 }
@@ -155,7 +156,7 @@ watch_failures(json_t *replies)
 	handle = NULL;
 }
 
-START_TEST(a_watch_reads_marked_members_first_and_reports_what_is_left)
+START_TEST(a_watch_reads_no_successes)
 {
 	json_t *replies = json_array();
 	char token[TOKEN_MAX + 1];
@@ -163,12 +164,9 @@ START_TEST(a_watch_reads_marked_members_first_and_reports_what_is_left)
 	for (uint32_t i = 0; i < 2500; i++) {
 		token_of_member(JOB, i, token);
 		put_result(0, token, i % 1000 == 7 ? STATE_FAILED : STATE_DONE, "error\n", 0);
-		if (i % 1000 == 7)
-			make(QUEUE "/retry/0/e.%s.failed", "", token);
 	}
 	watch_failures(replies);
-	ck_assert_str_eq(members_of(replies, "tasks examined unexamined retried_unexamined"),
-	    "3:100:0:2400 3:1100:0:1400 3:2100:0:400 3:2500:0:0");
+	ck_assert_str_eq(members_of(replies, "tasks examined unexamined retried_unexamined"), "3:3:0:0");
 	json_decref(replies);
 }
 END_TEST
@@ -180,7 +178,7 @@ START_TEST(concurrent_watches_request_each_result_once)
 
 	for (int i = 0; i < 3000; i++) {
 		snprintf(token, sizeof token, "%012d", i);
-		put_result(0, token, STATE_DONE, "", 0);
+		put_result(0, token, STATE_FAILED, "", 0);
 	}
 	reads_sent = 0;
 	zkq_call(handle, "cluster.watch", "{\"method\":\"cluster.overview\"}", NULL, NULL, NULL, NULL);
@@ -203,10 +201,10 @@ START_TEST(a_busy_queue_does_not_hide_the_failures_of_a_small_one)
 		.kind = REC_RESULT, .result = { .id = task_id_of("small", 0, JOB), .outcome.state = STATE_FAILED } });
 	for (int i = 0; i < 1500; i++) {
 		snprintf(token, sizeof token, "%012d", i);
-		put_result(0, token, STATE_DONE, "", 0);
+		put_result(0, token, STATE_FAILED, "error\n", 0);
 	}
 	watch_failures(replies);
-	ck_assert_str_eq(members_of(replies, "tasks unexamined"), "1:1401 1:401 1:0");
+	ck_assert_str_eq(members_of(replies, "causes unexamined"), "2:501 2:0");
 	json_decref(replies);
 }
 END_TEST
@@ -273,6 +271,6 @@ main(void)
 	return RUN_TESTS("failures", groups_the_failures_of_the_period,
 	    a_closed_segment_is_read_once_but_retries_are_noticed,
 	    attempts_that_succeed_elsewhere_point_to_their_worker, an_invalid_worker_name_is_not_proposed_for_a_drain,
-	    a_watch_reads_marked_members_first_and_reports_what_is_left, concurrent_watches_request_each_result_once,
+	    a_watch_reads_no_successes, concurrent_watches_request_each_result_once,
 	    a_busy_queue_does_not_hide_the_failures_of_a_small_one, history_omits_unknown_steps_and_adds_the_open_one);
 }

@@ -166,34 +166,126 @@ make_result(const char *queue, uint32_t seg, int number, enum task_state state)
 {
 	struct record record = { .kind = REC_RESULT,
 		.result = { .priority = -1, .outcome = { .state = state, .ended_wall_ms = link_wall_ms() } } };
-	char token[TOKEN_MAX + 1];
+	char token[TOKEN_MAX + 1], name[16];
 
+	snprintf(name, sizeof name, "%d", number);
+	record.result.name = name;
 	snprintf(token, sizeof token, "%012d", number);
 	record.result.id = task_id_of(queue, seg, token);
 	const struct node node = node_of_token(NODE_RESULT, queue, seg, token);
 	make_record(&node, &record);
 }
 
-START_TEST(recent_failures_are_sampled)
+START_TEST(failures_are_found_without_reading_successes)
 {
 	make_queue("render", "{\"v\":1}");
 	for (int i = 0; i < 15; i++)
 		make_result("render", 0, i, STATE_FAILED);
-	ck_assert_int_eq(invoke("task.list", "{'scope':'recent','count':50}"), ZKQ_OK);
+	for (int i = 100; i < 1400; i++)
+		make_result("render", 0, i, STATE_DONE);
+	reads_sent = 0;
+	ck_assert_int_eq(invoke("task.list", "{'scope':'recent','count':50,'summary':true}"), ZKQ_OK);
 	ck_assert_uint_eq(item_count(), 10);
 	ck_assert_int_eq(get_int(reply, "failed_last_hour", 0), 15);
-	ck_assert(get_bool(reply, "failed_all_seen"));
-
-	/* A busy queue does not hide the failures of another. */
-	for (int i = 0; i < 5100; i++)
-		make_result("default", 0, i, STATE_DONE);
-	ck_assert_int_eq(invoke("task.list", "{'scope':'recent'}"), ZKQ_OK);
-	ck_assert_uint_eq(item_count(), 15);
-	ck_assert_int_eq(get_int(reply, "results_examined", 0), 5000);
-	ck_assert(!get_bool(reply, "failed_all_seen"));
+	ck_assert_int_eq(get_int(reply, "unexamined", -1), 0);
+	ck_assert_int_eq(get_int(reply, "results", 0), 1315);
 	ck_assert_int_eq(invoke("task.list", "{'scope':'failed','count':1}"), ZKQ_OK);
 	ck_assert_uint_eq(item_count(), 1);
 	ck_assert_int_eq(get_int(reply, "matching", 0), 15);
+	ck_assert_int_lt(reads_sent, 200);
+}
+END_TEST
+
+#define HISTORY 1500
+
+/* Results 0 to HISTORY - 1 end in this order, in two queues. The last one is a straggler of the oldest segment. */
+static void
+make_history(void)
+{
+	make_queue("render", "{\"v\":1}");
+	for (int i = 0; i < HISTORY; i++) {
+		const char *queue = i % 2 ? "render" : "default";
+
+		if (i >= 150 && i % 150 < 2)
+			make("/zkq/queues/%s/done/%d", "", queue, i / 150);
+		agenda_run(&agenda, agenda.now_us + 2000);
+		make_result(queue, i == HISTORY - 1 ? 0 : (uint32_t)i / 150, i, STATE_DONE);
+	}
+	reads_sent = 0;
+}
+
+START_TEST(results_are_newest_first_across_queues)
+{
+	make_history();
+	ck_assert_str_eq(list_names("{'scope':'all','count':4}"), "1499 1498 1497 1496");
+	ck_assert_int_eq(get_int(reply, "matching", 0), HISTORY);
+	ck_assert_int_lt(reads_sent, HISTORY / 3);
+	ck_assert_int_eq(invoke("task.list", "{'scope':'all'}"), ZKQ_OK);
+	ck_assert_uint_eq(item_count(), HISTORY);
+	for (int i = 0; i < HISTORY; i++)
+		ck_assert_int_eq(atoi(get_string(item_at((size_t)i), "name")), HISTORY - 1 - i);
+	reads_sent = 0;
+	ck_assert_int_eq(invoke("task.list", "{'scope':'all','since':'%s'}", get_string(item_at(199), "ended")),
+	    ZKQ_OK);
+	ck_assert_uint_eq(item_count(), 200);
+	ck_assert_int_lt(reads_sent, HISTORY / 2);
+	ck_assert_str_eq(list_names("{'scope':'all','count':2,'newest_first':false}"), "0 2");
+}
+END_TEST
+
+START_TEST(search_by_name_is_complete_or_reports_the_rest)
+{
+	make_history();
+	ck_assert_str_eq(list_names("{'scope':'all','name':'14*','count':1}"), "1499");
+	ck_assert_int_gt(get_int(reply, "unexamined", 0), HISTORY / 2);
+	ck_assert_str_eq(list_names("{'scope':'all','name':'0'}"), "0");
+	ck_assert_int_eq(get_int(reply, "unexamined", -1), 0);
+}
+END_TEST
+
+static void
+keep_reply(void *replies, json_t *item)
+{
+	json_array_append(replies, json_object_get(item, "reply"));
+}
+
+START_TEST(watch_continues_a_search)
+{
+	json_auto_t *replies = json_array();
+	json_t *request = json_pack("{ss s{ss ss si}}", "method", "task.list", "request", "scope", "all", "name", "0",
+	    "max_examined", 500);
+
+	make_history();
+	ck_assert_int_eq(zkq_call_json(handle, "cluster.watch", request, keep_reply, NULL, replies, NULL), ZKQ_OK);
+	for (const int64_t until_ms = link_now_ms() + 10000; link_now_ms() < until_ms;)
+		zkq_dispatch(handle);
+	zkq_close(handle);
+	handle = NULL;
+	ck_assert_str_eq(members_of(replies, "matching unexamined"), "0:1000 0:500 1:0");
+}
+END_TEST
+
+START_TEST(retry_reads_no_results_of_other_queues)
+{
+	make_queue("render", "{\"v\":1}");
+	for (int i = 0; i < 300; i++)
+		make_result("render", 0, i, STATE_SKIPPED);
+	kept_task = "{\"v\":1,\"argv\":[\"x\"]}";
+	submit_one();
+	finish(id, STATE_FAILED, 1, "", 1, false);
+	reads_sent = 0;
+	ck_assert_int_eq(invoke("task.retry", "{'ids':['%s']}", id), ZKQ_OK);
+	ck_assert_ptr_nonnull(get_string(item_at(0), "retried_as"));
+	ck_assert_int_lt(reads_sent, 100);
+}
+END_TEST
+
+START_TEST(fsck_restores_a_missing_label)
+{
+	make_result("default", 0, 7, STATE_FAILED);
+	ck_assert_int_eq(do_op(OP_DELETE, "/zkq/queues/default/done/0/000000000007.failed", NULL, 0), RC_OK);
+	ck_assert_int_eq(invoke("admin.fsck", "{'repair':true}"), ZKQ_OK);
+	ck_assert_str_eq(list_names("{'scope':'failed'}"), "7");
 }
 END_TEST
 
@@ -223,6 +315,8 @@ int
 main(void)
 {
 	return RUN_TESTS("list", id_prefixes, prefix_of_a_task_from_another_server, task_that_ends_is_listed_once,
-	    selector_filters, time_bounds, ended_task_with_a_remaining_claim, recent_failures_are_sampled,
-	    summary_reads_the_tree_once);
+	    selector_filters, time_bounds, ended_task_with_a_remaining_claim,
+	    failures_are_found_without_reading_successes, results_are_newest_first_across_queues,
+	    search_by_name_is_complete_or_reports_the_rest, watch_continues_a_search,
+	    retry_reads_no_results_of_other_queues, fsck_restores_a_missing_label, summary_reads_the_tree_once);
 }

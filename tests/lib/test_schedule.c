@@ -213,6 +213,22 @@ START_TEST(manual_run)
 }
 END_TEST
 
+START_TEST(history_has_manual_runs_and_retries)
+{
+	ck_assert_int_eq(set_schedule("nightly", "@yearly"), ZKQ_OK);
+	ck_assert_int_eq(change("schedule.run"), ZKQ_OK);
+	strcpy(id, get_string(reply, "id"));
+	kept_task = "{\"v\":1,\"argv\":[\"x\"],\"schedule\":\"nightly\"}";
+	finish(id, STATE_FAILED, 1, "", 1, false);
+	ck_assert_int_eq(invoke("task.retry", "{'ids':['%s']}", id), ZKQ_OK);
+	finish(get_string(item_at(0), "retried_as"), STATE_DONE, 0, "", 1, false);
+	ck_assert_int_eq(invoke("task.retry", "{'ids':['%s']}", id), ZKQ_OK); /* adds nothing */
+	ck_assert_int_eq(invoke("schedule.list", "{'history':10}"), ZKQ_OK);
+	ck_assert_str_eq(members_of(json_object_get(item_at(0), "last"), "trigger state"), "retry:done manual:failed");
+	ck_assert_int_gt(get_time(item_at(0), "last_done"), 0);
+}
+END_TEST
+
 START_TEST(cursor_of_the_leader)
 {
 	char cursor[300], at[25];
@@ -328,6 +344,6 @@ int
 main(void)
 {
 	return RUN_TESTS("schedule", invalid_schedules, daylight_saving_time, set_and_pause, concurrent_change,
-	    name_in_two_queues, removal, manual_run, cursor_of_the_leader, success_that_the_leader_has_not_recorded,
-	    overdue_schedule, full_queue, lost_replies);
+	    name_in_two_queues, removal, manual_run, history_has_manual_runs_and_retries, cursor_of_the_leader,
+	    success_that_the_leader_has_not_recorded, overdue_schedule, full_queue, lost_replies);
 }

@@ -201,7 +201,8 @@ START_TEST(schedules_are_judged_by_their_last_runs)
 		make_schedule("import", cases[i].runs);
 		ck_assert_str_eq(rows("problems", "code action.count"), cases[i].problem);
 		/* A retry, or a run by hand, is not in the cursor. */
-		make_result(999, "import", STATE_DONE, 0);
+		ck_assert_int_eq(invoke("schedule.run", "{'name':'import'}"), ZKQ_OK);
+		finish(get_string(reply, "id"), STATE_DONE, 0, "", 1, false);
 		ck_assert_str_eq(problems(), "");
 	}
 }
@@ -215,10 +216,7 @@ START_TEST(tasks_of_one_name_keep_failing)
 	make_result(3, NULL, STATE_FAILED, 7);
 	ck_assert_str_eq(problems(), "");
 	make_result(4, NULL, STATE_FAILED, 6);
-	ck_assert_str_eq(rows("problems", "title detail"),
-	    "import keeps failing:exit 2: no such table (3 tasks in a row)");
-	make_result(5, NULL, STATE_DONE, 5);
-	ck_assert_str_eq(problems(), "");
+	ck_assert_str_eq(rows("problems", "title detail"), "import keeps failing:exit 2: no such table (3 tasks)");
 }
 END_TEST
 

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * progress.c: draws the progress line of the admin commands.
+ * progress.c: draws the progress line of commands that read many znodes.
  */
 #include "config.h"
 
@@ -23,7 +23,10 @@ progress_show(const json_t *item)
 	if (drawn)
 		fputs("\r\033[K", stderr);
 	drawn = progress != NULL;
-	if (progress)
+	if (json_object_get(progress, "total"))
+		fprintf(stderr, "%lld of %lld results searched", (long long)get_int(progress, "znodes", 0),
+		    (long long)get_int(progress, "total", 0));
+	else if (progress)
 		fprintf(stderr, "%lld znodes read", (long long)get_int(progress, "znodes", 0));
 	if (json_object_get(progress, "changed"))
 		fprintf(stderr, ", %lld changed", (long long)get_int(progress, "changed", 0));

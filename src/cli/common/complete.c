@@ -84,7 +84,7 @@ on_task_name(void *prefix, json_t *task)
 static json_t *
 new_task_request(const struct command *command, const char *id_prefix)
 {
-	json_t *request = json_pack("{ss sb}", "scope", "all", "newest_first", true);
+	json_t *request = json_pack("{ss}", "scope", "all");
 
 	put_string(request, "id_prefix", id_prefix);
 	choice.states = command->states;

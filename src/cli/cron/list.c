@@ -170,6 +170,7 @@ print_history(const json_t *runs)
 		if (id)
 			print_if("  ", get_string(run, "state") ? task_state_title(run, text) : "(no result is kept)");
 		print_if(": ", get_string(run, "detail"));
+		print_if(", ", get_string(run, "trigger"));
 		putchar('\n');
 	}
 }

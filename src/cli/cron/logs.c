@@ -14,10 +14,7 @@
 #include "cli/cron/cron.h"
 #include "core/util/alloc.h"
 
-#define RECENT_TASKS 200 /* the number of results searched for a task created by zkq cron run */
-
 struct latest_run {
-	const char *schedule, *task_name;
 	char id[ZKQ_ID_SIZE]; /* "" = none was found */
 	bool is_job;
 	int64_t started_ms; /* 0 = that task has not started */
@@ -38,50 +35,26 @@ consider_run(void *context, json_t *task)
 	snprintf(latest->id, sizeof latest->id, "%s", get_string(task, "id"));
 }
 
-/*
- * Considers a task for the latest run if it belongs to the schedule. A result may lack the task's definition, which
- * names the schedule; then the task name is compared instead.
- */
-static void
-consider_task(void *context, json_t *task)
-{
-	const struct latest_run *latest = context;
-	const json_t *definition = json_object_get(task, "task");
-
-	if (definition ? has_string(definition, "schedule", latest->schedule)
-		       : latest->task_name && has_string(task, "name", latest->task_name))
-		consider_run(context, task);
-}
-
 /* Calls a method with the members of selector and of request, and takes ownership of request. Returns the exit code. */
 static int
-search(const char *method, json_t *selector, json_t *request, zkq_json_item_fn *consider, struct latest_run *latest)
+search(const char *method, json_t *selector, json_t *request, struct latest_run *latest)
 {
 	json_t *reply;
 
 	json_object_update(request, selector);
-	return cli_try(method, request, consider, latest, &reply) == ZKQ_OK ? EXIT_OK : cli_report(reply);
+	return cli_try(method, request, consider_run, latest, &reply) == ZKQ_OK ? EXIT_OK : cli_report(reply);
 }
 
-/*
- * Finds the latest run. The schedule records the tasks of its scheduled runs, but those of zkq cron run must be
- * searched for. Returns the exit code.
- */
+/* Finds the latest run among the ids of the history, or else among the older results. Returns the exit code. */
 static int
-find_latest_run(json_t *selector, json_t *ids, struct latest_run *latest)
+find_latest_run(json_t *selector, const char *schedule, json_t *ids, struct latest_run *latest)
 {
-	int code =
-	    search("task.get", selector, json_pack("{sO sb}", "ids", ids, "literal_ids", true), consider_run, latest);
+	const int code = search("task.get", selector, json_pack("{sO sb}", "ids", ids, "literal_ids", true), latest);
 
-	if (code == EXIT_OK && !choice.states)
-		code = search("task.list", selector, json_pack("{s[ss]}", "states", "running", "stopping"),
-		    consider_task, latest);
-	if (code != EXIT_OK)
+	if (code != EXIT_OK || *latest->id)
 		return code;
-	return search("task.list", selector,
-	    json_pack("{si s[ssssss]}", "count", RECENT_TASKS, "states", "done", "failed", "timeout", "cancelled",
-		"lost", "dead"),
-	    consider_task, latest);
+	return search("task.list", selector, json_pack("{ss ss si}", "schedule", schedule, "scope", "all", "count", 1),
+	    latest);
 }
 
 /* Adds the selector options. The state "failed" stands for every kind of failure, such as a dead letter. */
@@ -106,13 +79,10 @@ search_schedule(const json_t *schedule, struct latest_run *latest)
 
 	for (size_t i = 0; i < json_array_size(runs); i++)
 		json_array_append(ids, json_object_get(json_array_get(runs, i), "id"));
-	const json_t *record = json_object_get(schedule, "schedule");
-	latest->task_name =
-	    get_string(json_object_get(record, json_object_get(record, "job") ? "job" : "task"), "name");
 	int code = make_selector(selector);
 	put_string(selector, "queue", get_string(schedule, "queue"));
 	if (code == EXIT_OK)
-		code = find_latest_run(selector, ids, latest);
+		code = find_latest_run(selector, get_string(schedule, "name"), ids, latest);
 	json_decref(selector);
 	json_decref(ids);
 	return code;
@@ -121,7 +91,7 @@ search_schedule(const json_t *schedule, struct latest_run *latest)
 static int
 cmd_cron_logs(int argc, char **argv)
 {
-	struct latest_run latest = { .schedule = argv[0] };
+	struct latest_run latest = { 0 };
 	json_t *reply;
 
 	cron_queue = choice.queue;

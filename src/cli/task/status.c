@@ -12,6 +12,7 @@
 #include "base/exit_codes.h"
 #include "base/output.h"
 #include "base/timestamp.h"
+#include "cli/admin/progress.h"
 #include "cli/common/selector.h"
 #include "cli/common/task_detail.h"
 #include "cli/common/task_view.h"
@@ -90,6 +91,8 @@ add_task(void *context, json_t *task)
 	struct view *view = context;
 	const bool unknown = json_object_get(task, "error") != NULL;
 
+	if (progress_show(task))
+		return;
 	if (unknown) {
 		const int code = selector_report_item(task);
 
@@ -130,14 +133,12 @@ print_pair(long long first, const char *first_word, long long second, const char
 static void
 print_failures(const json_t *summary)
 {
-	const long long failed = get_int(summary, "failed_last_hour", 0),
-			examined = get_int(summary, "results_examined", 0);
-	const bool partial = is_overview() && !get_bool(summary, "failed_all_seen");
+	const long long failed = get_int(summary, "failed_last_hour", 0);
 
-	if (partial && failed)
-		printf(", at least %lld failed in the last hour (%lld results examined)", failed, examined);
-	else if (partial)
-		printf(", no failure among %lld of the newest results", examined);
+	if (failed && get_int(summary, "unexamined", 0))
+		printf(", at least %lld failed in the last hour", failed);
+	else if (is_overview() && get_int(summary, "unexamined", 0))
+		fputs(", not all failures could be read", stdout);
 	else if (failed)
 		printf(", %lld failed in the last hour", failed);
 }
@@ -214,7 +215,9 @@ print_summary(const struct view *view, const json_t *summary)
 	const long long more = get_int(summary, "matching", 0) - view->shown;
 	const long long failed = is_overview() ? get_int(summary, "failed_last_hour", 0) - view->shown_failed : 0;
 
-	if (more > failed)
+	if (!is_overview() && get_int(summary, "unexamined", 0))
+		printf("... and older results that may match (--count=0 searches all)\n");
+	else if (more > failed)
 		printf("... and %lld more (--count=0 shows all)\n", more - failed);
 	if (failed > 0)
 		printf("... and %lld more that failed (--failed shows all)\n", failed);
@@ -412,7 +415,7 @@ cmd_status(int argc, char **argv)
 	if (outcome)
 		return show_outcome(argc, argv);
 	struct view view = { .named = argc > 0 };
-	json_t *request = json_object(), *reply;
+	json_t *request = progress_request(), *reply;
 	int code = selector_request(argv, request);
 
 	if (code == EXIT_OK)
@@ -423,14 +426,16 @@ cmd_status(int argc, char **argv)
 	}
 	put_string(request, "scope", choose_scope(view.named));
 	put_int(request, "count", max_rows());
-	put_bool(request, "newest_first", true);
 	put_bool(request, "summary", true);
 	put_bool(request, "brief", !settings.json && settings.fields && strcmp(settings.fields, "id") == 0);
 	if (watch_ms) {
 		table_free(view.table);
 		return watch_tasks(request, view.named);
 	}
-	if (cli_try("task.list", request, add_task, &view, &reply) == ZKQ_OK)
+	const int error = cli_try("task.list", request, add_task, &view, &reply);
+
+	progress_show(NULL);
+	if (error == ZKQ_OK)
 		return finish_view(&view, reply);
 	table_free(view.table);
 	json_stream_print(&view.stream, NULL);
@@ -447,7 +452,7 @@ const struct command command_status = {
 		    "zkq status --failed --since=yesterday\n"
 		    "zkq status --watch --queue=render",
 	.notes = "Without ids, lists waiting and running tasks in the order in which they start, and then the "
-		 "failures of the last hour. Ended tasks are listed newest first, unless --count=0. This command "
+		 "failures of the last hour. Ended tasks are listed newest first. This command "
 		 "works without a dispatcher. 'zkq explain' shows why a task is waiting.",
 	.options = options,
 	.hints = hints,

@@ -36,21 +36,6 @@
 
 /* ---- tasks ---- */
 
-/* Returns how many failures of a group were certainly after the given time. */
-static int64_t
-count_failures_after(const json_t *failures, const json_t *group, int64_t time_ms)
-{
-	const int64_t start_ms = get_time(failures, "histogram_start");
-	const int64_t step_ms = get_ms(failures, "histogram_step_seconds", 0);
-	int64_t count = 0;
-
-	if (get_time(group, "first") > time_ms)
-		return get_int(group, "count", 0);
-	EACH_ITEM (step, json_object_get(group, "histogram"))
-		count += start_ms + (int64_t)step_index * step_ms > time_ms ? json_integer_value(step) : 0;
-	return count;
-}
-
 /* Schedules and jobs are evaluated as a whole, so this leaves out their tasks. */
 static void
 add_failing_tasks(const struct cluster_facts *facts, json_t *problems)
@@ -62,14 +47,12 @@ add_failing_tasks(const struct cluster_facts *facts, json_t *problems)
 		if (!name || strcmp(name, UNNAMED_SCRIPT) == 0 || get_int(group, "name_count", 0) != 1 ||
 		    get_int(group, "schedule_count", 0) || json_object_get(last, "member"))
 			continue;
-		const int64_t success_ms = failure_last_success(facts->call->handle, get_string(last, "queue"), name);
-		const int64_t count = count_failures_after(facts->failures, group, success_ms);
+		const int64_t count = get_int(group, "count", 0);
 		if (count < FAILURES_MIN)
 			continue;
 		json_t *row = add_value(problems,
-		    problem_new(PROBLEM_ALWAYS_FAILS, "task", name, get_time(group, "first"),
-			"%s (%lld tasks in a row)", describe_failure(&facts->call->arena, last, NULL),
-			(long long)count));
+		    problem_new(PROBLEM_ALWAYS_FAILS, "task", name, get_time(group, "first"), "%s (%lld tasks)",
+			describe_failure(&facts->call->arena, last, NULL), (long long)count));
 		copy_members(row, last, "id queue");
 		copy_members(row, group, "command action");
 	}

@@ -87,10 +87,10 @@ struct zkq {
 	int watch_count;    /* running calls of cluster.watch */
 	int snapshot_calls; /* the number of calls that hold a snapshot */
 
-	/* task/failure_index.c: */
-	struct segment_index *failures;            /* a hash by queue and segment */
-	void (*free_failures)(struct zkq *handle); /* NULL until the index is used */
-	bool reading_results;                      /* a scan is reading new results */
+	/* reader/results.c: */
+	struct summary_set *summaries;              /* a hash: what cached calls have learned about results */
+	void (*free_summaries)(struct zkq *handle); /* NULL until there are any */
+	bool reading_results;                       /* a search for failures is reading new results */
 
 	/* view/problems.c: */
 	/* the findings of the last cluster.doctor, as rows of cluster.overview; NULL = none yet */

@@ -70,8 +70,8 @@ handle_free(struct zkq *handle)
 	requests_free(handle);
 	cache_free(handle);
 	json_decref(handle->findings);
-	if (handle->free_failures)
-		handle->free_failures(handle);
+	if (handle->free_summaries)
+		handle->free_summaries(handle);
 	submitter_free(handle->submitter);
 	plan_free(&handle->plan);
 	free(handle->hosts);

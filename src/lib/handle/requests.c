@@ -417,16 +417,6 @@ call_get_children(struct zkq_call *call, const struct zk_reply *listing, enum no
 	return replies;
 }
 
-int
-count_children(const struct zk_reply *listing, enum node_kind kind)
-{
-	int count = 0;
-
-	EACH_CHILD (child, listing, kind)
-		count++;
-	return count;
-}
-
 bool
 has_record(const struct zk_reply *reply)
 {

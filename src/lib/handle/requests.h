@@ -28,7 +28,6 @@ int call_await_optional(struct zkq_call *call, const struct zk_reply *reply);
 /* Calls call_get() for the children of one kind in a listing. Returns the replies as an array that ends with NULL. */
 const struct zk_reply **call_get_children(struct zkq_call *call, const struct zk_reply *listing, enum node_kind child,
     enum record_kind kind);
-int count_children(const struct zk_reply *listing, enum node_kind kind);
 /* Returns whether a read has delivered a valid record. */
 bool has_record(const struct zk_reply *reply);
 

@@ -263,6 +263,21 @@ describe_unreadable(const struct task_id *id, bool dead)
 	return task;
 }
 
+json_t *
+describe_ended(const struct zk_reply *reply)
+{
+	const struct task_id id = task_id_of(reply->node.queue, reply->node.seg, reply->node.task.token);
+	const struct rec_result *result = &reply->record.result;
+	const bool dead = reply->node.kind == NODE_DEAD;
+	json_t *task = reply->bad ? describe_unreadable(&id, dead) : describe_result(&id, result, dead);
+
+	if (reply->bad)
+		put_time(task, "ended", reply->stat.ctime_ms);
+	else
+		describe_attempts(task, result->attempts, result->attempt_count);
+	return task;
+}
+
 /* Adds the ids that the task still waits for, separated by commas. */
 static void
 put_dependencies(json_t *object, const char *key, const struct task *task, enum condition_kind kind)

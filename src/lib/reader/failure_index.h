@@ -1,11 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * failure_index.h: finds the failures among the results, and remembers them in the handle.
- *
- * The name of a result does not show whether the task failed, so each result is read once. Dead letters and the members
- * of jobs that are marked or listed as failed come first, together with single tasks. The other members have succeeded;
- * they are read last, and only for their earlier attempts. A segment that is closed and fully read costs no more
- * requests, unless it has dead letters.
+ * failure_index.h: finds the failed tasks, jobs and attempts. It does not read the results of tasks that have succeeded at once.
  */
 #pragma once
 
@@ -15,7 +10,7 @@
 enum failure_kind {
 	FAILURE_FINAL,   /* the task has ended as a failure */
 	FAILURE_ATTEMPT, /* the task ran again after this attempt */
-	FAILURE_JOB,     /* a job with failed members; only id and has_skipped are set */
+	FAILURE_JOB,     /* a job that has not succeeded; it may have no line */
 };
 
 /* The strings may be NULL, except for line. */
@@ -25,6 +20,7 @@ struct failure {
 	enum task_state task_state; /* STATE_WAITING for any live task */
 	bool done_elsewhere;        /* the task has then succeeded on another worker */
 	bool has_skipped;           /* members of the job were skipped */
+	bool dismissed;             /* a user has acknowledged the failure */
 	struct rec_attempt attempt; /* the attempt that failed; its reason is not kept */
 	const char *line, *name, *schedule;
 	char hash[ERROR_HASH_SIZE];
@@ -35,32 +31,18 @@ struct failure_scan {
 	struct zkq_call *call;
 	const char *queue; /* NULL = all */
 	int64_t since_ms;
-	int64_t budget; /* the most results to read; the scan subtracts what it uses */
 
 	/* Results: */
 	int64_t examined;
 	int64_t unexamined;          /* results that may be failures, but were not read */
 	int64_t unexamined_attempts; /* unread records that can only contain earlier attempts */
-	struct failure *live;        /* the failed attempts of live tasks; the caller frees the array */
-	int live_count, live_room;
-
-	/* Private: */
-	struct unread_result *unread;
-	int unread_count, unread_room;
-	int retry_records;
-	json_t *backlogs; /* the number of unread results of each queue */
-	int error;
+	struct failure *failures;    /* the caller frees the array; the strings are in the arena of the call */
+	int count, room;
 };
 
-/* Returns the budget for a scan by this call. */
-int64_t failure_scan_budget(const struct zkq_call *call);
-/* Brings the index up to date. Returns an error of call_read(), ZKQ_ENOTREE, ZKQ_ENOQUEUE or ZKQ_ENOAUTH. */
+/*
+ * Finds the failures since scan->since_ms. A call that uses the cache may leave some unexamined; its next scan continues. Returns an error of call_read(), ZKQ_ENOTREE, ZKQ_ENOQUEUE or ZKQ_ENOAUTH.
+ */
 int failure_scan_run(struct failure_scan *scan);
-/* Calls each for the jobs, and for the failures since scan->since_ms. It must not block, or keep the pointer. */
 void failure_scan_each(const struct failure_scan *scan, void (*each)(void *context, const struct failure *failure),
     void *context);
-/*
- * Returns when a task or job of the schedule with this name, or else with this name of its own, last ended as done, or
- * 0. Only the results that scans have read count.
- */
-int64_t failure_last_success(const struct zkq *handle, const char *queue, const char *name);

@@ -35,6 +35,7 @@ enum {
 	ANY_LIVE = ANY_WAITING | RUNNING | STOPPING | RUNNING_JOB,
 	ANY_FAILURE = FAILED | TIMEOUT | EXPIRED | LOST | DEAD | UNREADABLE,
 	ANY_STATE = (RUNNING_JOB << 1) - 1,
+	UNLABELLED = DONE | CANCELLED | DISCARDED,
 	NEVER_OF_JOB = TIMEOUT | LOST | DEAD | DISCARDED,
 };
 
@@ -189,11 +190,25 @@ filter_allows_id(const struct filter *filter, const char *queue, uint32_t seg, c
 	    (!token && strncmp(id, filter->id_prefix, strlen(id)) == 0);
 }
 
-bool
-filter_allows_all_results(const struct filter *filter)
+enum name_match
+filter_evaluate_name(const struct filter *filter, const struct node *result, uint32_t label)
 {
-	return filter->states == ANY_STATE && !filter->members && !filter->not_retried && !filter->since_ms &&
-	    !filter->id_prefix && !filter_needs_definition(filter);
+	const unsigned possible =
+	    label == LABEL_NONE || label == LABEL_RECOVERED ? UNLABELLED : parse_state(task_state_word(label));
+	const char *token = result->task.token;
+	/* Any record may be invalid, but a search for failures does not read the successes to find out. */
+	const bool wants_invalid = filter->states & UNREADABLE && (filter->states & ANY_FAILURE) != ANY_FAILURE;
+
+	if ((!(filter->states & possible) && !wants_invalid) ||
+	    (!filter->members && token_is_member(token, NULL, NULL)) ||
+	    !filter_allows_id(filter, result->queue, result->seg, token))
+		return MATCH_NO;
+	if (possible & ~filter->states || filter_needs_definition(filter) || filter->since_ms || filter->worker ||
+	    filter->not_retried)
+		return MATCH_MAYBE;
+	const bool may_be_job = strlen(token) == TOKEN_LEN && possible & ~(unsigned)NEVER_OF_JOB;
+
+	return filter->members && may_be_job ? MATCH_MAYBE : MATCH_YES;
 }
 
 bool
@@ -211,55 +226,64 @@ filter_needs_definition(const struct filter *filter)
 
 /* "anna" matches "anna@desk3". */
 static bool
-matches_submitter(const char *wanted, const json_t *task)
+matches_submitter(const char *wanted, const char *by)
 {
-	const char *by = get_string(task, "submitter");
 	const size_t len = strlen(wanted);
 
 	return by && strncmp(by, wanted, len) == 0 && (by[len] == '\0' || by[len] == '@');
 }
 
-/* The time of a task is that of its end, or of its submission while it is live. */
 static bool
-matches_time(const struct filter *filter, const json_t *task)
+matches_time(const struct filter *filter, int64_t time_ms, bool live)
 {
-	const bool live = parse_state(get_string(task, "state")) & ANY_LIVE;
-	const int64_t time_ms = get_time(task, live ? "submitted" : "ended");
-
 	if (filter->until_ms && (time_ms >= filter->until_ms || (live && !time_ms)))
 		return false;
-	return time_ms >= filter->since_ms || (live && !filter->since_submitted);
+	return !filter->since_ms || time_ms >= filter->since_ms || (live && !filter->since_submitted);
 }
 
 static bool
-matches_state(const struct filter *filter, const json_t *task)
+matches_text(const char *wanted, const char *text)
 {
-	if (filter->states & RUNNING_JOB && json_object_get(task, "job") && has_string(task, "state", "running"))
-		return true;
-	return filter_allows_state(filter, get_string(task, "state"));
+	return !wanted || (text && strcmp(wanted, text) == 0);
+}
+
+bool
+filter_matches_facts(const struct filter *filter, const struct task_facts *task)
+{
+	unsigned state = parse_state(task->state);
+
+	if (task->is_job && state == RUNNING)
+		state |= RUNNING_JOB;
+	if ((filter->states != ANY_STATE && !(filter->states & state)) || (filter->members && task->is_job))
+		return false;
+	if (!matches_text(filter->worker, task->worker) || !matches_text(filter->schedule, task->schedule))
+		return false;
+	if (filter->error &&
+	    (!task->error_hash || strncmp(task->error_hash, filter->error, strlen(filter->error)) != 0))
+		return false;
+	if (filter->name && fnmatch(filter->name, task->name ? task->name : "", 0) != 0)
+		return false;
+	if (filter->submitter && !matches_submitter(filter->submitter, task->submitter))
+		return false;
+	return matches_time(filter, task->time_ms, state & ANY_LIVE);
 }
 
 bool
 filter_matches(const struct filter *filter, const json_t *task)
 {
-	const char *name = get_string(task, "name"), *hash = get_string(task, "error_hash");
+	const char *state = get_string(task, "state");
+	const struct task_facts facts = {
+		.state = state,
+		.name = get_string(task, "name"),
+		.worker = get_string(task, "worker"),
+		.submitter = get_string(task, "submitter"),
+		.schedule = get_string(task, "schedule"),
+		.error_hash = get_string(task, "error_hash"),
+		.time_ms = get_time(task, parse_state(state) & ANY_LIVE ? "submitted" : "ended"),
+		.is_job = json_object_get(task, "job") != NULL,
+	};
 
-	if (!matches_state(filter, task))
+	if (filter->not_retried && get_string(task, "retried_as"))
 		return false;
-	if ((filter->members && json_object_get(task, "job")) ||
-	    (filter->not_retried && get_string(task, "retried_as")))
-		return false;
-	if (filter->queue && !has_string(task, "queue", filter->queue))
-		return false;
-	if (filter->worker && !has_string(task, "worker", filter->worker))
-		return false;
-	if (filter->schedule && !has_string(task, "schedule", filter->schedule))
-		return false;
-	if (filter->error && (!hash || strncmp(hash, filter->error, strlen(filter->error)) != 0))
-		return false;
-	if (filter->name && fnmatch(filter->name, name ? name : "", 0) != 0)
-		return false;
-	if (filter->submitter && !matches_submitter(filter->submitter, task))
-		return false;
-	return !(filter->since_ms || filter->until_ms) || matches_time(filter, task);
+	return matches_text(filter->queue, get_string(task, "queue")) && filter_matches_facts(filter, &facts);
 }

@@ -50,6 +50,19 @@ struct filter {
 	bool given;             /* the request has a condition */
 };
 
+/* What the conditions refer to, apart from the queue. The strings may be NULL. */
+struct task_facts {
+	const char *state, *name, *worker, *submitter, *schedule, *error_hash;
+	int64_t time_ms; /* of its end, or of its submission while it is live; 0 = unknown */
+	bool is_job;
+};
+
+enum name_match {
+	MATCH_NO,
+	MATCH_MAYBE,
+	MATCH_YES
+};
+
 const char *check_state(const char *text);
 const char *check_error_hash(const char *text);
 /* Returns the scope that the member "scope" of a request names, or absent. */
@@ -67,10 +80,12 @@ bool filter_allows_live(const struct filter *filter);
 bool filter_allows_ended(const struct filter *filter);
 /* Returns whether id_prefix allows the task with this token or, if token is NULL, some task of the segment. */
 bool filter_allows_id(const struct filter *filter, const char *queue, uint32_t seg, const char *token);
-/* Returns whether every result of the selected queues matches. */
-bool filter_allows_all_results(const struct filter *filter);
+/* Returns whether a result matches, as far as its name shows. label is as of result_label(), or STATE_DEAD. */
+enum name_match filter_evaluate_name(const struct filter *filter, const struct node *result, uint32_t label);
 /* Returns whether the state is the only one that the filter allows. */
 bool filter_allows_only(const struct filter *filter, const char *state);
 /* Returns whether the filter needs the definitions of live tasks, which cost a read each. */
 bool filter_needs_definition(const struct filter *filter);
+/* Applies all conditions except queue and not_retried. */
+bool filter_matches_facts(const struct filter *filter, const struct task_facts *task);
 bool filter_matches(const struct filter *filter, const json_t *task);

@@ -26,6 +26,7 @@
 #include "lib/handle/connect.h"
 #include "lib/handle/error.h"
 #include "lib/reader/describe.h"
+#include "lib/reader/locate.h"
 #include "lib/reader/members.h"
 #include "lib/reader/position.h"
 #include "lib/reader/retry_key.h"
@@ -193,93 +194,50 @@ describe_inbox_task(struct chunk *chunk, struct lookup *lookup)
 
 /* ---- segments and results ---- */
 
-static bool
-needs_segment(const struct lookup *lookup)
-{
-	return lookup->place == PLACE_UNKNOWN && lookup->id.token[0];
-}
-
 static void
-keep_names(struct chunk *chunk, const struct zk_reply *reply)
+on_result(void *context, const struct zk_reply *reply)
 {
-	EACH_LOOKUP (lookup, chunk) {
-		if (!needs_segment(lookup) || !is_in_segment(lookup, reply->node.queue, reply->node.seg))
-			continue;
-		for (int i = 0; i < reply->child_count; i++) {
-			const struct node *child = &reply->children[i];
+	struct lookup *lookup = &((struct chunk *)context)->lookups[reply->arg];
 
-			if (child->kind == NODE_TASK && strcmp(child->task.token, lookup->id.token) == 0) {
-				lookup->place = PLACE_SEGMENT;
-				lookup->name = child->task;
-			}
-		}
-	}
-}
-
-static void
-keep_result(struct chunk *chunk, struct lookup *lookup, const struct zk_reply *reply)
-{
-	const struct rec_result *result = &reply->record.result;
-	const bool dead = reply->node.kind == NODE_DEAD;
-
-	/* A dead letter can be discarded between the two reads. */
-	json_decref(lookup->found.object);
 	lookup->place = PLACE_RESULT;
 	lookup->found.node = reply->node;
-	if (reply->bad) {
-		lookup->found.object = describe_unreadable(&lookup->id, dead);
-		return;
-	}
-	lookup->found.object = describe_result(&lookup->id, result, dead);
-	describe_attempts(lookup->found.object, result->attempts, result->attempt_count);
-	/* Only a result that contains its task can have been retried. */
-	if (result->task)
-		retry_key_fetch(&chunk->call->plan, reply->arg, &lookup->id);
+	lookup->found.object = describe_ended(reply);
 }
 
 static void
-on_place(void *context, const struct zk_reply *reply)
+on_retry_key(void *context, const struct zk_reply *reply)
 {
-	struct chunk *chunk = context;
-	struct lookup *lookup = &chunk->lookups[reply->arg];
+	const struct lookup *lookup = &((struct chunk *)context)->lookups[reply->arg];
+	const struct task_id successor = retry_key_read(reply, &lookup->id);
 
-	chunk->denied |= reply->rc == RC_NOAUTH;
-	if (reply->rc != RC_OK)
-		return;
-	if (reply->node.kind == NODE_SEGMENT) {
-		keep_names(chunk, reply);
-	} else if (reply->node.kind == NODE_KEY) {
-		const struct task_id successor = retry_key_read(reply, &lookup->id);
-
-		put_id(lookup->found.object, "retried_as", &successor);
-	} else {
-		keep_result(chunk, lookup, reply);
-	}
-}
-
-static bool
-is_first_of_segment(const struct chunk *chunk, const struct lookup *lookup)
-{
-	for (const struct lookup *other = chunk->lookups; other < lookup; other++)
-		if (needs_segment(other) && is_in_segment(other, lookup->id.queue, lookup->id.seg))
-			return false;
-	return true;
+	put_id(lookup->found.object, "retried_as", &successor);
 }
 
 static int
 read_places(struct chunk *chunk)
 {
-	EACH_LOOKUP (lookup, chunk) {
-		const struct task_id *id = &lookup->id;
+	struct location *tasks = arena_alloc(&chunk->arena, (size_t)chunk->count * sizeof *tasks);
 
-		if (!needs_segment(lookup))
-			continue;
-		if (is_first_of_segment(chunk, lookup))
-			plan_list(&chunk->call->plan, 0, 0, node_of_segment(NODE_SEGMENT, id->queue, id->seg), false);
-		fetch(chunk, lookup, node_of_token(NODE_DEAD, id->queue, id->seg, id->token), REC_RESULT);
-		fetch(chunk, lookup, node_of_token(NODE_RESULT, id->queue, id->seg, id->token), REC_RESULT);
+	for (int i = 0; i < chunk->count; i++)
+		if (chunk->lookups[i].place == PLACE_UNKNOWN)
+			tasks[i].id = chunk->lookups[i].id;
+	const int error = locate_tasks(chunk->call, tasks, chunk->count, REC_RESULT, on_result, chunk);
+
+	if (error != ZKQ_OK)
+		return error;
+	for (int i = 0; i < chunk->count; i++) {
+		struct lookup *lookup = &chunk->lookups[i];
+
+		chunk->denied |= tasks[i].place == LOCATION_DENIED;
+		if (tasks[i].place == LOCATION_LIVE) {
+			lookup->place = PLACE_SEGMENT;
+			lookup->name = tasks[i].name;
+		}
+		/* Only a result that contains its task can have been retried. */
+		if (tasks[i].place == LOCATION_ENDED && json_object_get(lookup->found.object, "task"))
+			retry_key_fetch(&chunk->call->plan, (uint64_t)i, &lookup->id);
 	}
-	return call_read(chunk->call, on_place, chunk);
+	return call_read(chunk->call, on_retry_key, chunk);
 }
 
 /* ---- live tasks ---- */

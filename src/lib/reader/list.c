@@ -13,6 +13,7 @@
 #include "core/util/alloc.h"
 #include "lib/handle/connect.h"
 #include "lib/reader/members.h"
+#include "lib/reader/results.h"
 
 /*
  * The most jobs whose ids are looked up, because an ended job costs a request for each later segment. Members of
@@ -95,6 +96,50 @@ add_job_id(void *context, json_t *task)
 	namer->each(namer->context, task);
 }
 
+static void
+on_result(void *context, const struct found_result *result)
+{
+	const struct task_list *list = context;
+
+	list->each(list->context, result->task);
+}
+
+static int
+list_ended_tasks(struct task_list *list, const struct queue *const *queues)
+{
+	json_auto_t *names = json_array();
+	struct result_search search = {
+		.call = list->call,
+		.kind = list->newest_first ? SEARCH_NEWEST_FIRST : SEARCH_AS_STORED,
+		.filter = &list->filter,
+		.queues = names,
+		.excluded = list->live_ids,
+		.wanted = list->max ? list->max - list->listed : INT64_MAX,
+		.budget = list->max_examined ? list->max_examined : INT64_MAX,
+		.count_all = list->max_ended > 0,
+		.shows_progress = list->shows_progress,
+		.unreadable = list->unreadable,
+		.each = on_result,
+		.context = list,
+	};
+
+	if (list->max_ended)
+		search.wanted = list->max_ended;
+	for (; *queues; queues++)
+		add_string(names, (*queues)->name);
+	const int error = search_results(&search);
+
+	list->matching += search.matching;
+	list->matching_ended = search.matching;
+	list->examined = search.examined;
+	list->unexamined += search.unexamined;
+	/*
+	 * With all_counts, the summary names the unreadable parts. Otherwise fail, so that an incomplete list does not
+	 * look complete.
+	 */
+	return error == ZKQ_OK && search.denied && !list->all_counts ? ZKQ_ENOAUTH : error;
+}
+
 int
 list_tasks(struct task_list *list)
 {
@@ -107,7 +152,7 @@ list_tasks(struct task_list *list)
 	const struct queue **queues =
 	    xcalloc(HASH_COUNT(tree_snapshot_tree(&list->snapshot)->queues) + 1, sizeof *queues);
 	/* A task that ends during the listing must not appear twice. */
-	list->live_ids = filter_allows_ended(&list->filter) && !list->sample ? json_object() : NULL;
+	list->live_ids = filter_allows_ended(&list->filter) ? json_object() : NULL;
 	struct job_namer namer = { list->call, list->each, list->context, json_object() };
 
 	list->each = add_job_id;

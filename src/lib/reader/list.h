@@ -17,23 +17,22 @@ struct task_list {
 	listed_fn *each;
 	void *context;
 	int64_t max;          /* the most tasks to pass on; 0 = no limit */
-	int64_t max_ended;    /* if not 0, the limit for results, which then do not count towards max */
+	int64_t max_ended;    /* if not 0, the limit for results, which are all counted, but not towards max */
 	bool brief;           /* omit the members of live tasks that cost a read */
-	bool newest_first;    /* the order of results; implied by a limit */
+	bool newest_first;    /* the order of results; otherwise by queue, segment and time */
+	bool shows_progress;  /* a long search emits progress items */
 	bool all_counts;      /* read all segments of the selected queues, even if no live task can match */
 	int64_t max_examined; /* if not 0, read only about this many definitions, and as many results */
-	int sample;           /* if not 0, examine only about this many of the newest results */
 	json_t *unreadable;   /* if not NULL, receives for each queue the first znode with results that was denied */
 
 	/* Results: */
 	struct tree_snapshot snapshot;
-	int64_t listed, listed_ended;
+	int64_t listed;
 	int64_t matching;       /* including those beyond the limits, as far as they were examined */
 	int64_t matching_ended; /* the results among them */
 	int64_t examined;       /* results that were read */
 	int64_t examined_live;  /* definitions that were read for the filter */
-	int64_t unexamined;     /* tasks that max_examined has left out */
-	bool partial;           /* results that might match were not read */
+	int64_t unexamined;     /* tasks that may match, but were not read because of a limit */
 
 	json_t *live_ids; /* private: the set of live tasks that matched */
 };
@@ -49,4 +48,3 @@ int list_given_tasks(struct task_list *list, const struct task *const *tasks, in
 /* For list.c. queues is a NULL-terminated array. */
 struct queue;
 int list_live_tasks(struct task_list *list, const struct queue *const *queues);
-int list_ended_tasks(struct task_list *list, const struct queue *const *queues);

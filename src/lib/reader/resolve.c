@@ -18,8 +18,6 @@
 #define TOKEN_CHARACTERS "abcdefghijklmnopqrstuvwxyz0123456789_"
 /* A shorter word is more likely a mistake than a prefix. */
 #define BARE_PREFIX_MIN 4
-/* The newest segments of each queue that are searched for a token: about 250,000 tasks, and as many results. */
-#define SEGMENTS_MAX 500
 #define CANDIDATES_SHOWN 5
 
 static void
@@ -86,27 +84,17 @@ match_task(struct search *search, const struct node *node)
 	put_bool(search->matches, text, true);
 }
 
-static int
-compare_newest_first(const void *a, const void *b)
-{
-	const struct node *one = a, *other = b;
-
-	return (one->seg < other->seg) - (one->seg > other->seg);
-}
-
 /* Descends from the list of queues to the tasks. */
 static void
 on_search_reply(void *context, const struct zk_reply *reply)
 {
 	struct search *search = context;
 	struct plan *plan = &search->call->plan;
-	int count = 0;
 
 	if (reply->node.kind == NODE_QUEUES)
 		search->queues_rc = reply->rc;
 	if (reply->rc != RC_OK)
 		return;
-	struct node *segments = xcalloc((size_t)reply->child_count, sizeof *segments);
 	for (int i = 0; i < reply->child_count; i++) {
 		const struct node *child = &reply->children[i];
 
@@ -116,15 +104,11 @@ on_search_reply(void *context, const struct zk_reply *reply)
 			plan_list(plan, 0, 0, node_of_queue(NODE_DEAD_ALL, child->queue), false);
 		} else if (child->kind == NODE_SEGMENT || child->kind == NODE_DONE_SEG ||
 		    child->kind == NODE_DEAD_SEG) {
-			segments[count++] = *child;
+			plan_list(plan, 0, 0, *child, false);
 		} else if (names_task(child)) {
 			match_task(search, child);
 		}
 	}
-	qsort(segments, (size_t)count, sizeof *segments, compare_newest_first);
-	for (int i = 0; i < count && i < SEGMENTS_MAX; i++)
-		plan_list(plan, 0, 0, segments[i], false);
-	free(segments);
 }
 
 static int

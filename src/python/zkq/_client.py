@@ -202,10 +202,14 @@ class Client:
         """Return the tasks and jobs that meet all conditions, such as queue, name, states or since; see zkq-api(7).
 
         Without states or ids, only live tasks are returned, unless scope is "all" or "failed".
+        Ended tasks follow the live ones, the newest first. Results that may not be read cause a warning.
         """
         # Unlike an option, a condition that is None is not left out, because that would select more tasks.
         request = {**dict.fromkeys(selector), **to_request(selector)}
-        return [make_handle(self, check_item(item)) for item in (await self._call("task.list", request))["items"]]
+        reply = await self._call("task.list", request)
+        for queue, znode in reply.get("unreadable", {}).items():
+            warnings.warn(f"queue {queue}: not allowed to read {znode}, so the list may be incomplete")
+        return [make_handle(self, check_item(item)) for item in reply["items"] if "progress" not in item]
 
     def as_completed(self, tasks: Iterable[Task], timeout: Duration | None = None) -> Stream[Task]:
         """Yield the tasks as they end. Raise Timeout if some are left after timeout seconds."""

@@ -27,7 +27,7 @@ const STATES = { running: ['running', 'stopping'], waiting: ['waiting', 'blocked
 const FIELDS = (
 	'id name queue state reason job member worker claimed started ended run_seconds error_line ' + 'message attempt'
 ).split(' ');
-const MAX_EXAMINED = 500; // one second of the server's budget for reads
+const MAX_EXAMINED = 500; // one second of the server's budget for reads; each round of a watch adds as many
 const S = T.jobs;
 const C = T.column;
 
@@ -47,7 +47,6 @@ function resolveTime(text) {
 /** The request of task.list for the filters that get(name) returns. */
 export const listRequest = (get, count) => ({
 	scope: 'all',
-	newest_first: true,
 	fields: FIELDS,
 	count,
 	max_examined: Number(get('depth')) || MAX_EXAMINED,
@@ -120,6 +119,7 @@ export function render({ list, overview, errors }) {
 	if (!list) return null;
 	const items = list.items.filter(item => !item.error);
 	const depth = Number(param('depth')) || MAX_EXAMINED;
+	const isSearching = list.unexamined > 0 && items.length < PAGE_SIZE;
 	const isFiltered = param('state') || FILTERS.some(param);
 	const total = list.matching ?? (Number(param('from')) || 0) + items.length + (list.truncated ? 1 : 0);
 	return [
@@ -174,12 +174,12 @@ export function render({ list, overview, errors }) {
 			],
 			items,
 			row => row.id,
-			list.unexamined > 0 && [
+			isSearching && [
 				T.examined(list),
 				' ',
 				link(amend({ depth: 4 * depth }), T.searchFurther),
 			],
 		),
-		pager('from', total),
+		pager('from', total + (list.unexamined > 0 && !isSearching ? 1 : 0)),
 	];
 }

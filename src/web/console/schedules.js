@@ -200,7 +200,7 @@ const runTable = schedules =>
 			],
 		],
 		schedules.flatMap(({ name, runs }) => runs.map(run => ({ name, ...parseRun(run) })).reverse()),
-		run => run.name + run.due,
+		run => run.id || run.name + run.due,
 	);
 
 export function render({ schedules: reply }) {

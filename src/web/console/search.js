@@ -40,6 +40,16 @@ function taskFilters({ filters, text }) {
 	return text ? { name: `*${text.replace(MEMBER, '$1').replace(/[[\]\\]/g, '\\$&')}*`, ...filters } : filters;
 }
 
+/** Repeats the request until the section is full or nothing is left. Each call continues with older results. */
+async function searchTasks(request, signal) {
+	for (let examined = -1; ; examined = search.tasks.examined) {
+		await fetchInto('tasks', 'task.list', request, signal);
+		const reply = search?.tasks;
+		if (signal.aborted || !reply?.unexamined) return;
+		if (reply.items.length >= PER_SECTION || reply.examined <= examined) return;
+	}
+}
+
 function lookUpTasks(filters, text) {
 	search.controller?.abort();
 	const { signal } = (search.controller = new AbortController());
@@ -47,7 +57,7 @@ function lookUpTasks(filters, text) {
 	setTimeout(async () => {
 		if (signal.aborted || !search || !Object.keys(filters).length) return;
 		const request = listRequest(name => filters[name], PER_SECTION);
-		const byName = fetchInto('tasks', 'task.list', request, signal);
+		const byName = searchTasks(request, signal);
 		const ids = /^\S{4,}$/.test(text) ? [text] : [];
 		const [, name, index] = MEMBER.exec(text) ?? [];
 		if (index) {
@@ -118,7 +128,7 @@ function results(overview, text, filters) {
 		),
 		failures: pick(
 			[...(failures?.groups ?? []), ...(failures?.retried ?? [])],
-			row => [row.title, row.error_hash, ...row.workers],
+			row => [row.title, row.error_hash, ...row.names, ...row.workers],
 			row => [
 				'failed',
 				row.title,

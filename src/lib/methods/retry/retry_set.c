@@ -11,6 +11,7 @@
 
 #include "codec/hash.h"
 #include "codec/signature.h"
+#include "lib/reader/locate.h"
 #include "lib/reader/retry_key.h"
 
 /* Tasks that are read together. Finding their distinct segments takes quadratic time. */
@@ -134,6 +135,7 @@ decode_result(const struct retry_set *set, struct retry_task *task, const char *
 		task->result.priority = spec.priority >= 0 ? spec.priority : PRIORITY_DEFAULT;
 	task->error = ZKQ_OK;
 	task->when = spec.when;
+	task->result.schedule = spec.schedule; /* unlike that of the result, the signature covers it */
 	task->has_needs = spec.needs || spec.needs_any || spec.final;
 	task->submitted_ms = spec.at_wall_ms;
 	task->key_hash = affinity_hash(spec.affinity);
@@ -190,12 +192,6 @@ read_keys(struct slice *slice)
 	return call_read(slice->call, on_key, slice);
 }
 
-static bool
-is_missing(const struct retry_task *task)
-{
-	return !task->ended && !task->live && (task->again || !task->retried_as.token[0]);
-}
-
 static void
 on_record(void *context, const struct zk_reply *reply)
 {
@@ -204,75 +200,29 @@ on_record(void *context, const struct zk_reply *reply)
 	struct retry_task *task = slice->tasks[reply->arg];
 	const size_t len = reply->record.bytes.len;
 
-	if (reply->rc == RC_NOAUTH)
-		task->error = ZKQ_ENOAUTH;
-	if (reply->rc != RC_OK)
-		return;
 	task->ended = true;
 	task->dead = reply->node.kind == NODE_DEAD;
 	decode_result(slice->set, task, arena_copy(arena, reply->record.bytes.data, len), len);
 }
 
-/* Reads the dead letter before the result, because a discarded task moves in that direction. */
 static int
 read_records(struct slice *slice)
 {
-	struct plan *plan = &slice->call->plan;
+	struct location places[SLICE_MAX] = { 0 };
+
+	for (int i = 0; i < slice->count; i++)
+		if (slice->tasks[i]->again || !slice->tasks[i]->retried_as.token[0])
+			places[i].id = slice->tasks[i]->id;
+	const int error = locate_tasks(slice->call, places, slice->count, REC_BYTES, on_record, slice);
 
 	for (int i = 0; i < slice->count; i++) {
-		const struct task_id *id = &slice->tasks[i]->id;
-
-		if (!is_missing(slice->tasks[i]))
-			continue;
-		plan_get(plan, 0, (uint64_t)i, node_of_token(NODE_DEAD, id->queue, id->seg, id->token), REC_BYTES,
-		    false);
-		plan_get(plan, 0, (uint64_t)i, node_of_token(NODE_RESULT, id->queue, id->seg, id->token), REC_BYTES,
-		    false);
+		slice->tasks[i]->live = places[i].place == LOCATION_LIVE;
+		if (places[i].place == LOCATION_LIVE)
+			refuse(slice->tasks[i], ZKQ_EBUSY, "it has not ended");
+		else if (places[i].place == LOCATION_DENIED)
+			refuse(slice->tasks[i], ZKQ_ENOAUTH, NULL);
 	}
-	return call_read(slice->call, on_record, slice);
-}
-
-static bool
-is_missing_in(const struct retry_task *task, const char *queue, uint32_t seg)
-{
-	return is_missing(task) && task->id.seg == seg && strcmp(task->id.queue, queue) == 0;
-}
-
-static void
-on_segment(void *context, const struct zk_reply *reply)
-{
-	struct slice *slice = context;
-
-	for (int i = 0; i < slice->count; i++) {
-		struct retry_task *task = slice->tasks[i];
-
-		if (!is_missing_in(task, reply->node.queue, reply->node.seg))
-			continue;
-		if (reply->rc == RC_NOAUTH)
-			task->error = ZKQ_ENOAUTH;
-		for (int k = 0; reply->rc == RC_OK && k < reply->child_count; k++)
-			task->live |= reply->children[k].kind == NODE_TASK &&
-			    strcmp(reply->children[k].task.token, task->id.token) == 0;
-		if (task->live)
-			refuse(task, ZKQ_EBUSY, "it has not ended");
-	}
-}
-
-static int
-read_segments(struct slice *slice)
-{
-	for (int i = 0; i < slice->count; i++) {
-		const struct task_id *id = &slice->tasks[i]->id;
-		int first = 0;
-
-		if (!is_missing(slice->tasks[i]))
-			continue;
-		while (!is_missing_in(slice->tasks[first], id->queue, id->seg))
-			first++;
-		if (first == i)
-			plan_list(&slice->call->plan, 0, 0, node_of_segment(NODE_SEGMENT, id->queue, id->seg), false);
-	}
-	return call_read(slice->call, on_segment, slice);
+	return error;
 }
 
 static void
@@ -303,9 +253,7 @@ read_classes(struct slice *slice)
 int
 retry_set_read(struct retry_set *set)
 {
-	/* Records are read twice, because a task may end between the first read and the listing. */
-	static int (*const steps[])(struct slice *) = { read_keys, read_records, read_segments, read_records,
-		read_classes };
+	static int (*const steps[])(struct slice *) = { read_keys, read_records, read_classes };
 	int error = ZKQ_OK;
 
 	for (struct retry_task *task = set->tasks; task && error == ZKQ_OK;) {
@@ -315,7 +263,6 @@ retry_set_read(struct retry_set *set)
 			if (task->read)
 				continue;
 			task->read = true;
-			task->live = false;
 			refuse(task, ZKQ_ENOENT, NULL);
 			slice.tasks[slice.count++] = task;
 		}

@@ -26,6 +26,7 @@
 #include "lib/handle/submission.h"
 #include "lib/methods/retry/job.h"
 #include "lib/methods/retry/retry_set.h"
+#include "lib/methods/task/manual_runs.h"
 #include "lib/reader/get.h"
 #include "lib/reader/list.h"
 #include "lib/reader/resolve.h"
@@ -473,21 +474,22 @@ waits_for_selected(const struct retry_set *set, const struct conditions *conditi
 
 /* Whether a live task still waits for a selected one. The leader may be about to skip it. */
 static bool
-has_unsettled_dependent(const struct retry_set *set, const struct tree *tree)
+has_unsettled_dependent(const struct retry_set *set, struct tree *tree, const char *name)
 {
-	for (const struct queue *queue = tree->queues; queue; queue = queue->hh.next)
-		for (const struct segment *segment = queue->segments; segment; segment = segment->hh.next)
-			for (const struct conditions *each = segment->conditions; each; each = each->hh.next)
-				if (waits_for_selected(set, each))
-					return true;
+	const struct queue *queue = queue_find(tree, name);
+
+	for (const struct segment *segment = queue->segments; segment; segment = segment->hh.next)
+		for (const struct conditions *each = segment->conditions; each; each = each->hh.next)
+			if (waits_for_selected(set, each))
+				return true;
 	return false;
 }
 
 /* The snapshot is older than the list of results, so a task that is skipped in between is not missed. */
 static int
-scan_dependents(struct retry *retry, bool *unsettled)
+scan_queue(struct retry *retry, const char *queue, bool *unsettled)
 {
-	json_t *selector = json_pack("{s[s]}", "states", "skipped");
+	json_t *selector = json_pack("{s[s] ss}", "states", "skipped", "queue", queue);
 	struct task_list list = { .call = retry->set.call,
 		.filter = filter_parse(selector, SELECT_ALL),
 		.each = on_skipped,
@@ -500,10 +502,26 @@ scan_dependents(struct retry *retry, bool *unsettled)
 		error = read_related(retry);
 	if (error == ZKQ_OK) {
 		select_dependents(retry);
-		*unsettled = has_unsettled_dependent(&retry->set, tree_snapshot_tree(&list.snapshot));
+		*unsettled |= has_unsettled_dependent(&retry->set, tree_snapshot_tree(&list.snapshot), queue);
 	}
 	tree_snapshot_free(&list.snapshot);
 	json_decref(selector);
+	return error;
+}
+
+/* Searches only the queues of the named tasks, so that the size of other queues does not matter. */
+static int
+scan_dependents(struct retry *retry, bool *unsettled)
+{
+	json_auto_t *scanned = json_object();
+	int error = ZKQ_OK;
+
+	*unsettled = false;
+	EACH_RETRY_TASK (&retry->set, task)
+		if (error == ZKQ_OK && task->named && task->selected && !get_bool(scanned, task->id.queue)) {
+			put_bool(scanned, task->id.queue, true);
+			error = scan_queue(retry, task->id.queue, unsettled);
+		}
 	return error;
 }
 
@@ -794,6 +812,36 @@ submit_all(struct retry *retry)
 	return error;
 }
 
+/* Returns whether this call has repeated a run of a schedule. A single member of a job is not a run. */
+static bool
+is_repeated_run(const struct retry_task *task)
+{
+	return task->selected && task->answered && task->error == ZKQ_OK && task->new_id[0] && task->result.schedule &&
+	    worker_name_ok(task->result.schedule) && !token_is_member(task->id.token, NULL, NULL);
+}
+
+/* Adds the new tasks to the histories of their schedules, with one write for each schedule. */
+static void
+record_runs(struct retry *retry)
+{
+	json_auto_t *groups = json_object();
+	const char *key;
+	json_t *group;
+
+	EACH_RETRY_TASK (&retry->set, task) {
+		if (!is_repeated_run(task))
+			continue;
+		key = arena_printf(&retry->set.call->arena, "%s/%s", task->id.queue, task->result.schedule);
+		if (!json_object_get(groups, key))
+			put_value(groups, key,
+			    json_pack("{ss ss s[]}", "queue", task->id.queue, "name", task->result.schedule, "ids"));
+		add_string(json_object_get(json_object_get(groups, key), "ids"), task->new_id);
+	}
+	json_object_foreach (groups, key, group)
+		manual_runs_add(retry->set.call, get_string(group, "queue"), get_string(group, "name"),
+		    json_object_get(group, "ids"), "retry");
+}
+
 /* ---- the method ---- */
 
 /*
@@ -843,6 +891,7 @@ retry_page(void *context, const struct selection *page)
 		error = retry.no_deps ? read_related(&retry) : find_dependents(&retry);
 	if (error == ZKQ_OK)
 		error = submit_all(&retry);
+	record_runs(&retry);
 	EACH_RETRY_TASK (&retry.set, task)
 		if (task->named || task->selected)
 			answer(&retry, task, error, retry.why);

@@ -14,6 +14,7 @@
 #include "lib/methods/schedule/list.h"
 #include "lib/methods/schedule/record.h"
 #include "lib/methods/schedule/workers.h"
+#include "lib/methods/task/manual_runs.h"
 #include "lib/methods/task/submit.h"
 
 #define REMOVAL_POLL_MS 100
@@ -217,7 +218,7 @@ store_record(struct edit *edit, const char *text, bool *changed)
 		if (!same && edit->base && (!old || strcmp(old, edit->base) != 0))
 			return call_fail(edit->call, ZKQ_EBUSY,
 			    "another client has just changed the schedule %s; check it and try again", edit->name);
-		if (!edit->text && count_children(edit->parent, NODE_SCHEDULE) >= SCHEDULES_MAX)
+		if (!edit->text && reply_count_children(edit->parent, NODE_SCHEDULE) >= SCHEDULES_MAX)
 			return call_fail(edit->call, ZKQ_ESIZE,
 			    "the queue %s has the maximum of %d schedules; remove some, or use another queue",
 			    edit->queue, SCHEDULES_MAX);
@@ -491,9 +492,22 @@ submit_run(struct edit *edit)
 }
 
 static int
+start_manual_run(struct edit *edit)
+{
+	const int error = submit_run(edit);
+
+	if (error != ZKQ_OK)
+		return error;
+	json_auto_t *tasks = json_pack("[O]", json_object_get(edit->call->reply, "id"));
+
+	manual_runs_add(edit->call, edit->queue, edit->name, tasks, "manual");
+	return ZKQ_OK;
+}
+
+static int
 run_run(struct zkq_call *call, const json_t *request)
 {
-	return run_edit(call, submit_run, true);
+	return run_edit(call, start_manual_run, true);
 }
 
 /* ---- schedule.remove ---- */

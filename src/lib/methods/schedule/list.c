@@ -16,6 +16,7 @@
 #include "core/util/array.h"
 #include "lib/handle/connect.h"
 #include "lib/methods/schedule/record.h"
+#include "lib/methods/task/manual_runs.h"
 #include "lib/reader/get.h"
 
 /* "upcoming_series" has at most this many series, which cover at most this many runs of a cron expression. */
@@ -24,8 +25,9 @@
 
 struct schedule_znodes {
 	struct node node;
-	bool paused;
-	const char *text; /* the record; NULL = not read, or gone */
+	bool paused, has_manual_runs;
+	const char *manual_runs; /* their record, or NULL */
+	const char *text;        /* the record; NULL = not read, or gone */
 	size_t len;
 	const char *problem; /* why it cannot be used, or NULL */
 	int64_t set_ms, paused_ms;
@@ -73,13 +75,13 @@ take_names(struct reading *reading, const struct zk_reply *reply)
 		return;
 	qsort(reading->schedules, (size_t)reading->count, sizeof *reading->schedules, compare_schedules);
 	for (int i = 0; i < reply->child_count; i++) {
-		if (reply->children[i].kind != NODE_SCHEDULE_PAUSE)
-			continue;
 		const struct schedule_znodes key = { .node = reply->children[i] };
-		struct schedule_znodes *paused =
+		struct schedule_znodes *schedule =
 		    bsearch(&key, reading->schedules, (size_t)reading->count, sizeof key, compare_schedules);
-		if (paused)
-			paused->paused = true;
+		if (!schedule)
+			continue;
+		schedule->paused |= key.node.kind == NODE_SCHEDULE_PAUSE;
+		schedule->has_manual_runs |= key.node.kind == NODE_SCHEDULE_RUNS;
 	}
 }
 
@@ -166,6 +168,8 @@ on_znode(void *context, const struct zk_reply *reply)
 		schedule->text = text;
 		schedule->len = len;
 		schedule->set_ms = reply->stat.mtime_ms;
+	} else if (kind == NODE_SCHEDULE_RUNS) {
+		schedule->manual_runs = text;
 	} else if (kind == NODE_SCHEDULE_PAUSE) {
 		schedule->paused_ms = reply->stat.ctime_ms;
 		if (record_decode(&reading->arena, REC_REMARK, text, len, &record, &why))
@@ -173,9 +177,6 @@ on_znode(void *context, const struct zk_reply *reply)
 	} else if (record_decode(&reading->arena, REC_CURSOR, text, len, &record, &why)) {
 		schedule->has_cursor = true;
 		schedule->cursor = record.cursor;
-		if (record.cursor.done_ms + SCHEDULE_GRACE_MS <= ensemble_clock_now(reading->call->handle))
-			schedule->unchecked_runs = record.cursor.last_count;
-		plan_recent_result(&reading->call->plan, reply->arg, schedule);
 	}
 }
 
@@ -193,6 +194,23 @@ read_znodes(struct reading *reading)
 		if (reading->schedules[i].paused)
 			plan_get(plan, 0, (uint64_t)i, node_schedule(NODE_SCHEDULE_PAUSE, node->queue, node->schedule),
 			    REC_BYTES, false);
+		if (reading->schedules[i].has_manual_runs)
+			plan_get(plan, 0, (uint64_t)i, node_schedule(NODE_SCHEDULE_RUNS, node->queue, node->schedule),
+			    REC_BYTES, false);
+	}
+	const int error = call_read(reading->call, on_znode, reading);
+
+	if (error != ZKQ_OK)
+		return error;
+	for (int i = 0; i < reading->count; i++) {
+		struct schedule_znodes *schedule = &reading->schedules[i];
+
+		if (schedule->manual_runs)
+			manual_runs_merge(&reading->arena, schedule->node.queue, schedule->manual_runs,
+			    &schedule->cursor);
+		if (schedule->cursor.done_ms + SCHEDULE_GRACE_MS <= ensemble_clock_now(reading->call->handle))
+			schedule->unchecked_runs = schedule->cursor.last_count;
+		plan_recent_result(plan, (uint64_t)i, schedule);
 	}
 	return call_read(reading->call, on_znode, reading);
 }
@@ -228,7 +246,7 @@ describe_history(json_t *item, const struct rec_cursor *cursor, int count, const
 
 		put_zoned_time(run, "at", cursor->last[i].at_ms, zone);
 		put_string(run, "id", cursor->last[i].id);
-		put_string(run, "detail", cursor->last[i].why);
+		put_string(run, cursor->last[i].id ? "trigger" : "detail", cursor->last[i].why);
 		put_string(run, "reason_code", no_task_code(cursor->last[i].reason));
 	}
 }

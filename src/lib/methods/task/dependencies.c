@@ -14,6 +14,7 @@
 #include "lib/handle/error.h"
 #include "lib/handle/requests.h"
 #include "lib/reader/get.h"
+#include "lib/reader/locate.h"
 #include "lib/reader/resolve.h"
 
 #define KINDS (sizeof kinds / sizeof *kinds)
@@ -66,60 +67,36 @@ add_dependency(struct zkq_call *call, const char *text, json_t *found)
 	return ZKQ_OK;
 }
 
-static void
-plan_listings(struct zkq_call *call, json_t *found)
+/* Sets the complete ids in found to whether their tasks exist. */
+static int
+locate_dependencies(struct zkq_call *call, json_t *found)
 {
-	/* A task moves through these parents only in this order, so listing them in the same order cannot miss it. */
-	static const enum node_kind parents[] = { NODE_SEGMENT, NODE_DEAD_SEG, NODE_DONE_SEG };
-	json_t *segments = json_object();
+	struct location *tasks = arena_alloc(&call->arena, json_object_size(found) * sizeof *tasks);
+	char complete[ID_MAX + 1];
 	const json_t *unused;
 	const char *text;
-	struct task_id id;
+	int count = 0;
+	enum rc rc;
 
+	json_object_foreach (found, text, unused)
+		count += id_parse(text, &tasks[count].id);
 	plan_sync(&call->plan, 0, 0, node_plain(NODE_ROOT));
-	json_object_foreach (found, text, unused) {
-		if (!id_parse(text, &id))
-			continue;
-		const size_t len = (size_t)(strrchr(text, '.') - text);
+	int error = call_result(call, &rc);
 
-		for (size_t i = 0; i < sizeof parents / sizeof *parents && !json_object_getn(segments, text, len); i++)
-			plan_list(&call->plan, 0, 0, node_of_segment(parents[i], id.queue, id.seg), false);
-		json_object_setn_new(segments, text, len, json_true());
+	if (error == ZKQ_OK)
+		error = locate_tasks(call, tasks, count, REC_BYTES, NULL, NULL);
+	for (int i = 0; error == ZKQ_OK && i < count; i++) {
+		if (tasks[i].place == LOCATION_DENIED)
+			return ZKQ_ENOAUTH;
+		id_write(&tasks[i].id, complete);
+		put_bool(found, complete, tasks[i].place != LOCATION_NONE);
 	}
-	json_decref(segments);
-}
-
-struct lookup {
-	json_t *found;
-	int error;
-};
-
-static void
-on_listing(void *context, const struct zk_reply *reply)
-{
-	struct lookup *lookup = context;
-
-	if (reply->rc != RC_OK && reply->rc != RC_NONODE)
-		lookup->error = error_of_rc(reply->rc);
-	for (int i = 0; reply->rc == RC_OK && i < reply->child_count; i++) {
-		const struct node *child = &reply->children[i];
-		struct task_id id = { .seg = reply->node.seg };
-		char text[ID_MAX + 1];
-
-		if (child->kind != NODE_TASK && child->kind != NODE_RESULT && child->kind != NODE_DEAD)
-			continue;
-		memcpy(id.queue, reply->node.queue, sizeof id.queue);
-		memcpy(id.token, child->task.token, sizeof id.token);
-		id_write(&id, text);
-		if (json_object_get(lookup->found, text))
-			put_bool(lookup->found, text, true);
-	}
+	return error;
 }
 
 int
 dependencies_find(struct zkq_call *call, const json_t *tasks, json_t *found)
 {
-	struct lookup lookup = { .found = found };
 	json_t *task, *id;
 	int error = ZKQ_OK;
 	size_t i, k;
@@ -140,11 +117,7 @@ dependencies_find(struct zkq_call *call, const json_t *tasks, json_t *found)
 	if (json_object_size(found) == 0)
 		return ZKQ_OK;
 	error = call_connect(call);
-	if (error == ZKQ_OK)
-		plan_listings(call, found);
-	if (error == ZKQ_OK)
-		error = call_read(call, on_listing, &lookup);
-	return error != ZKQ_OK ? error : lookup.error;
+	return error != ZKQ_OK ? error : locate_dependencies(call, found);
 }
 
 /* ---- expanding ---- */

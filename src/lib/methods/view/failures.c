@@ -335,10 +335,9 @@ read_outputs(struct zkq_call *call, json_t *groups)
 int
 failures_describe(struct zkq_call *call, const char *queue, int64_t period_ms, json_t *reply)
 {
-	struct failure_scan scan = { .call = call,
-		.queue = queue,
-		.since_ms = ensemble_clock_now(call->handle) - period_ms,
-		.budget = failure_scan_budget(call) };
+	struct failure_scan scan = {
+		.call = call, .queue = queue, .since_ms = ensemble_clock_now(call->handle) - period_ms
+	};
 	const int64_t step_ms = period_ms / HISTOGRAM_STEPS;
 	struct grouping grouping = { .call = call,
 		.queue = queue,
@@ -364,13 +363,11 @@ failures_describe(struct zkq_call *call, const char *queue, int64_t period_ms, j
 	put_int(reply, "retried_unexamined", scan.unexamined + scan.unexamined_attempts);
 	put_time(reply, "histogram_start", grouping.start_ms);
 	put_ms(reply, "histogram_step_seconds", step_ms);
-	/* The next round of a watch continues the scan. */
-	call->watch_fired |= scan.budget == 0;
 	json_decref(grouping.job_ids);
 	json_decref(grouping.jobs_with_skipped);
 	json_decref(grouping.keys);
 	json_decref(grouping.wanted);
-	free(scan.live);
+	free(scan.failures);
 	return error == ZKQ_OK ? read_outputs(call, json_object_get(reply, "groups")) : error;
 }
 

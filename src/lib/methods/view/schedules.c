@@ -10,7 +10,6 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/param.h>
 
 #include "core/tree/claim.h"
 #include "core/tree/job.h"
@@ -19,7 +18,7 @@
 #include "lib/methods/view/failures.h"
 #include "lib/methods/view/row.h"
 #include "lib/reader/describe.h"
-#include "lib/reader/failure_index.h"
+#include "lib/reader/locate.h"
 
 #define UPCOMING_MAX 10000
 #define PAGE_SCHEDULES 100
@@ -27,7 +26,7 @@
 #define PAGE_RUNS 1000
 /* The runs of the last day are shown, but at least this many. */
 #define RUNS_SHOWN_MIN 14
-/* A run this recent that has neither a task nor a result was created after the snapshot was taken. */
+/* A run this recent without a result counts as waiting, even if its task is not found. */
 #define NEW_RUN_MS 60000
 
 struct evaluation {
@@ -67,77 +66,95 @@ is_failed(const json_t *run)
 	    has_string(run, "state", "lost") || has_string(run, "state", "dead");
 }
 
-/* Finds the state of runs from the index on. Unless all runs are wanted, it stops at the first that needs a read. */
-static void
-plan_runs(const struct evaluation *evaluation, size_t position, size_t index)
+/* Sets the state of a run from the cursor and the snapshot. Returns false if its task has to be looked up. */
+static bool
+describe_known_run(const struct evaluation *evaluation, json_t *run)
 {
-	const json_t *schedule = json_array_get(evaluation->schedules, position);
-	struct plan *plan = &evaluation->call->plan;
 	struct task_id id;
 
-	for (json_t *run; (run = run_at(schedule, index)); index++) {
-		const uint64_t arg = position * RUNS_KEPT + index;
-		const bool has_task = get_string(run, "id") && id_parse(get_string(run, "id"), &id);
-		const struct task *task = has_task ? tree_snapshot_task(evaluation->snapshot, &id) : NULL;
+	if (!get_string(run, "id") || !id_parse(get_string(run, "id"), &id)) {
 		const bool skipped = has_string(run, "reason_code", "Overlap") ||
 		    has_string(run, "reason_code", "Paused") || has_string(run, "reason_code", "ClockSetBack");
 
-		if (get_string(run, "state"))
+		put_string(run, "state", skipped ? "skipped" : "missed");
+		return true;
+	}
+	const struct task *task = tree_snapshot_task(evaluation->snapshot, &id);
+
+	if (!task)
+		return false;
+	put_string(run, "state", task_state_word(waiting_state(task)));
+	if (task->is_job && task->job)
+		put_time(run, "started", task->job->started_ms);
+	if (task->phase == TASK_CLAIMED && evaluation->all_runs)
+		plan_exists(&evaluation->call->plan, 0, (uintptr_t)run, claim_node(task->aux.claim), false);
+	return true;
+}
+
+/* Adds the runs of a schedule that are to be looked up next. Unless all runs are wanted, that is at most one. */
+static void
+find_unread_runs(const struct evaluation *evaluation, const json_t *schedule, json_t *unread)
+{
+	EACH_ITEM (run, json_object_get(schedule, "last")) {
+		if (describe_known_run(evaluation, run))
 			continue;
-		if (task)
-			put_string(run, "state", task_state_word(waiting_state(task)));
-		else if (has_task)
-			put_string(run, "state", "unknown");
-		else
-			put_string(run, "state", skipped ? "skipped" : "missed");
-		if (task && task->is_job && task->job)
-			put_time(run, "started", task->job->started_ms);
-		if (task && task->phase == TASK_CLAIMED && evaluation->all_runs)
-			plan_exists(plan, 0, arg, claim_node(task->aux.claim), false);
-		if (task || !has_task)
-			continue;
-		plan_get(plan, 0, arg, node_of_token(NODE_RESULT, id.queue, id.seg, id.token), REC_RESULT, false);
-		if (!evaluation->all_runs)
+		if (!get_string(run, "state"))
+			json_array_append(unread, run);
+		if (!evaluation->all_runs && !is_failed(run) && !has_string(run, "state", "waiting"))
 			return;
 	}
 }
 
 static void
-on_run(void *context, const struct zk_reply *reply)
+on_claim(void *context, const struct zk_reply *reply)
 {
-	const struct evaluation *evaluation = context;
-	const size_t position = reply->arg / RUNS_KEPT, index = reply->arg % RUNS_KEPT;
-	json_t *run = run_at(json_array_get(evaluation->schedules, position), index);
-	struct node dead = reply->node;
+	if (reply->rc == RC_OK)
+		put_time((json_t *)(uintptr_t)reply->arg, "started", reply->stat.ctime_ms);
+}
 
-	dead.kind = NODE_DEAD;
-	if (reply->rc == RC_NONODE && reply->node.kind == NODE_RESULT)
-		plan_get(&evaluation->call->plan, 0, reply->arg, dead, REC_RESULT, false);
-	if (reply->rc == RC_NONODE && reply->node.kind == NODE_DEAD &&
-	    get_time(run, "at") > ensemble_clock_now(evaluation->call->handle) - NEW_RUN_MS) {
-		put_string(run, "state", "waiting");
-		plan_runs(evaluation, position, index + 1);
+static void
+on_result(void *runs, const struct zk_reply *reply)
+{
+	json_auto_t *result = describe_ended(reply);
+
+	copy_members(json_array_get(runs, reply->arg), result, "state started ended exit reason error_line");
+}
+
+static int
+look_up_runs(struct zkq_call *call, json_t *runs)
+{
+	struct location *tasks = arena_alloc(&call->arena, json_array_size(runs) * sizeof *tasks);
+
+	EACH_ITEM (run, runs)
+		id_parse(get_string(run, "id"), &tasks[run_index].id);
+	const int error = locate_tasks(call, tasks, (int)json_array_size(runs), REC_RESULT, on_result, runs);
+
+	/* A task that is live was created after the snapshot was taken. */
+	EACH_ITEM (run, runs) {
+		const bool is_new = tasks[run_index].place == LOCATION_LIVE ||
+		    get_time(run, "at") > ensemble_clock_now(call->handle) - NEW_RUN_MS;
+
+		if (tasks[run_index].place != LOCATION_ENDED)
+			put_string(run, "state", is_new ? "waiting" : "unknown");
 	}
-	if (reply->rc != RC_OK || reply->bad)
-		return;
-	if (reply->node.kind == NODE_CLAIM) {
-		put_time(run, "started", reply->stat.ctime_ms);
-		return;
-	}
-	json_t *result =
-	    describe_result(&reply->record.result.id, &reply->record.result, reply->node.kind == NODE_DEAD);
-	copy_members(run, result, "state started ended exit reason error_line");
-	json_decref(result);
-	if (is_failed(run) && !evaluation->all_runs)
-		plan_runs(evaluation, position, index + 1);
+	return error;
 }
 
 static int
 read_runs(struct evaluation *evaluation)
 {
-	for (size_t i = 0; i < json_array_size(evaluation->schedules); i++)
-		plan_runs(evaluation, i, 0);
-	return call_read(evaluation->call, on_run, evaluation);
+	for (;;) {
+		json_auto_t *unread = json_array();
+
+		EACH_ITEM (schedule, evaluation->schedules)
+			find_unread_runs(evaluation, schedule, unread);
+		int error = call_read(evaluation->call, on_claim, NULL);
+
+		if (error == ZKQ_OK)
+			error = look_up_runs(evaluation->call, unread);
+		if (error != ZKQ_OK || evaluation->all_runs || json_array_size(unread) == 0)
+			return error;
+	}
 }
 
 /* Adds to each schedule why its newest live task waits. */
@@ -246,14 +263,14 @@ find_problem(const struct evaluation *evaluation, const json_t *schedule, const 
 	const char *name = get_string(schedule, "name"), *verb = "show";
 	const size_t index = find_outcome(schedule);
 	const json_t *run = run_at(schedule, index);
-	const int64_t success_ms = failure_last_success(evaluation->call->handle, get_string(schedule, "queue"), name);
+	const int64_t success_ms = has_string(run, "state", "done") ? get_time(run, "ended") : 0;
 	const int64_t paused_ms = get_time(schedule, "paused_at");
 	const bool live = get_bool(schedule, "live");
 	json_t *row = NULL;
 
 	if (get_bool(schedule, "paused")) {
 		verb = "resume";
-		if (get_time(run_at(schedule, 0), "at") > paused_ms ||
+		if ((get_time(run_at(schedule, 0), "at") > paused_ms && !get_string(run_at(schedule, 0), "trigger")) ||
 		    ensemble_clock_now(evaluation->call->handle) > paused_ms + FORGOTTEN_MS)
 			row = problem_new(PROBLEM_SCHEDULE_PAUSED, "schedule", name, paused_ms,
 			    "%s; its runs are skipped", describe_pause(&evaluation->call->arena, schedule));
@@ -280,28 +297,6 @@ find_problem(const struct evaluation *evaluation, const json_t *schedule, const 
 	return row;
 }
 
-/*
- * If the last run of a schedule failed or was missed more than FAILURES_PERIOD_MS ago, scans the results back to that
- * time, because a run started by hand may have succeeded since.
- */
-static int
-scan_older_results(struct zkq_call *call, json_t *schedules)
-{
-	struct failure_scan scan = { .call = call, .since_ms = NEVER, .budget = failure_scan_budget(call) };
-
-	EACH_ITEM (schedule, schedules) {
-		const json_t *run = run_at(schedule, find_outcome(schedule));
-
-		if ((is_failed(run) || is_missed(run)) && !get_bool(schedule, "paused"))
-			scan.since_ms = MIN(scan.since_ms, get_time(run, "at"));
-	}
-	const int error =
-	    scan.since_ms < ensemble_clock_now(call->handle) - FAILURES_PERIOD_MS ? failure_scan_run(&scan) : ZKQ_OK;
-	call->watch_fired |= scan.budget == 0;
-	free(scan.live);
-	return error == ZKQ_ENOAUTH ? ZKQ_OK : error;
-}
-
 int
 schedules_evaluate(struct zkq_call *call, const struct tree_snapshot *snapshot, json_t *schedules,
     const json_t *failures)
@@ -309,8 +304,6 @@ schedules_evaluate(struct zkq_call *call, const struct tree_snapshot *snapshot, 
 	struct evaluation evaluation = { call, snapshot, schedules, false };
 	int error = read_runs(&evaluation);
 
-	if (error == ZKQ_OK)
-		error = scan_older_results(call, schedules);
 	if (has_runs(schedules))
 		observer_evaluate(snapshot->observer, find_reasons, &evaluation);
 	EACH_ITEM (schedule, schedules) {

@@ -16,8 +16,8 @@
 #define RECENT_MS 3600000
 /* The maximum number of recent failures shown if the request has a count. */
 #define RECENT_SHOWN 10
-/* Recent failures are searched for among this many of the newest results, because each costs a read. */
-#define RECENT_SAMPLE 5000
+/* The scope "recent" reads at most this many failures, so that a flood of them does not delay the overview. */
+#define RECENT_EXAMINED 5000
 
 static void
 add_to(json_t *summary, const char *key, int64_t amount)
@@ -129,7 +129,7 @@ summarize(struct task_list *list)
 	if (error == ZKQ_OK)
 		error = describe_dispatchers(list->call, &parts.dispatchers);
 	/* A user who may not read the schedules still gets the rest. */
-	if (error == ZKQ_OK && list->sample && !list->filter.worker)
+	if (error == ZKQ_OK && has_string(list->call->request, "scope", "recent") && !list->filter.worker)
 		describe_schedules(list->call, query, &parts.schedules);
 	summarize_parts(list->call->reply, &parts, list->filter.worker);
 	cluster_parts_free(&parts);
@@ -161,6 +161,7 @@ emit_fields(void *context, json_t *task)
 static int
 run_list(struct zkq_call *call, const json_t *request)
 {
+	const bool recent = has_string(request, "scope", "recent");
 	struct page page = { call, get_int(request, "offset", 0) };
 	struct task_list list = {
 		.call = call,
@@ -170,31 +171,32 @@ run_list(struct zkq_call *call, const json_t *request)
 		.max = get_int(request, "count", 0) ? get_int(request, "count", 0) + page.skip : 0,
 		.max_examined = get_int(request, "max_examined", 0),
 		.brief = get_bool(request, "brief"),
-		.newest_first = get_bool(request, "newest_first"),
+		.newest_first = !json_is_false(json_object_get(request, "newest_first")),
+		.shows_progress = get_bool(request, "progress") && !call->watched,
 		.all_counts = get_bool(request, "summary"),
 	};
 
 	list.filter.max_members = list.filter.given ? 0 : list.max;
 	if (json_object_get(request, "ids"))
 		return select_objects(call, &list.filter, list.brief, list.each, list.context);
-	if (has_string(request, "scope", "recent")) {
+	if (recent) {
 		filter_add_failures(&list.filter, ensemble_clock_now(call->handle) - RECENT_MS);
-		list.newest_first = true;
 		list.max_ended = list.max ? RECENT_SHOWN : 0;
-		list.sample = RECENT_SAMPLE;
+		if (!filter_needs_definition(&list.filter))
+			list.max_examined = RECENT_EXAMINED;
 	}
 	list.unreadable = json_object();
 	int error = list_tasks(&list);
+	/* A znode that one team has made unreadable must not turn the overview of the cluster into an error. */
+	if (recent) {
+		list.unexamined += (int64_t)json_object_size(list.unreadable);
+		json_object_clear(list.unreadable);
+	}
 	put_int(call->reply, "matching", list.matching);
-	if (list.max_examined) {
-		put_int(call->reply, "examined", list.examined + list.examined_live);
-		put_int(call->reply, "unexamined", list.unexamined);
-	}
-	if (list.sample) {
+	put_int(call->reply, "examined", list.examined + list.examined_live);
+	put_int(call->reply, "unexamined", list.unexamined);
+	if (recent)
 		put_int(call->reply, "failed_last_hour", list.matching_ended);
-		put_int(call->reply, "results_examined", list.examined);
-		put_bool(call->reply, "failed_all_seen", !list.partial);
-	}
 	if (error == ZKQ_OK && list.all_counts)
 		error = summarize(&list);
 	if (list.all_counts)
@@ -218,6 +220,7 @@ const struct method method_task_list = {
 		{ "max_examined", PARAM_INTEGER, .max = INT32_MAX, .console = true },
 		{ "newest_first", .type = PARAM_BOOLEAN },
 		{ "offset", PARAM_INTEGER, .max = INT32_MAX, .console = true },
+		{ "progress", .type = PARAM_BOOLEAN },
 		{ "scope", .type = PARAM_STRING, .words = SCOPE_WORDS " recent" },
 		{ "summary", .type = PARAM_BOOLEAN },
 		{ 0 },

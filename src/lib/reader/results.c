@@ -1,0 +1,557 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * results.c: searches the results and dead letters.
+ *
+ * Tasks of any segment can end at any time, so segment numbers do not order the results. However, no child of a znode
+ * is newer than its pzxid. A search for the newest results therefore reads the parents in that order, and holds each
+ * match back until the unread parents can only have older ones.
+ */
+#include "config.h"
+
+#include "lib/reader/results.h"
+
+#include <assert.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/param.h>
+#include <uthash.h>
+
+#include "core/model/error_line.h"
+#include "core/model/retry.h"
+#include "core/util/alloc.h"
+#include "core/util/array.h"
+#include "lib/reader/describe.h"
+#include "lib/reader/retry_key.h"
+
+/* Each batch of results waits for round trips, so batches grow from a size for short lists to one for long searches. */
+#define BATCH_MIN 100
+#define BATCH_MAX 4000
+/* The most matches that are held back with their objects, of several kB each. Further ones are read a second time. */
+#define OBJECTS_MAX 10000
+/* The handle forgets the summaries that no search has used for this long, such as those of removed segments. */
+#define SUMMARIES_KEPT_MS 600000
+#define PROGRESS_MS 500 /* the interval between progress items, and the time before the first */
+
+#define COMPARE(one, other) (((one) > (other)) - ((one) < (other)))
+
+struct summary_entry {
+	UT_hash_handle hh;
+	char token[TOKEN_MAX + 1];
+	struct result_summary summary;
+};
+
+/* The summaries of the children of one done/<seg> or dead/<seg>. */
+struct summary_set {
+	UT_hash_handle hh;
+	char key[2 * ID_MAX];
+	struct summary_entry *entries;
+	int users; /* searches that point to it */
+	int64_t used_ms;
+	struct arena arena;
+};
+
+/* A result whose name and label allow a match. */
+struct candidate {
+	char token[TOKEN_MAX + 1];
+	bool dismissed;
+	bool certain;          /* it matches, whatever its record contains */
+	struct parent *parent; /* set when its batch is read */
+};
+
+/* A done/<seg> or dead/<seg> that has candidates. */
+struct parent {
+	struct node node;
+	int64_t changed_zxid;
+	int first, count; /* in the candidates of the scan */
+	struct summary_set *set;
+};
+
+struct scan {
+	struct result_search *search;
+	struct summary_set **sets; /* those of the handle, or private ones */
+	struct parent *parents;
+	int parent_count, parent_room;
+	struct candidate *candidates;
+	int candidate_count, candidate_room;
+	struct found_result *matches; /* not passed on yet */
+	int match_count, match_room;
+	int64_t too_old_zxid;           /* this zxid is known to precede filter->since_ms */
+	int64_t unread_zxid, unread_ms; /* no result of the parents after the current batch is newer than these */
+};
+
+/* ---- summaries ---- */
+
+static void
+free_unused_sets(struct summary_set **sets, int64_t before_ms)
+{
+	struct summary_set *set, *next;
+
+	HASH_ITER (hh, *sets, set, next) {
+		if (set->users || set->used_ms >= before_ms)
+			continue;
+		HASH_DEL(*sets, set);
+		HASH_CLEAR(hh, set->entries);
+		arena_free(&set->arena);
+		free(set);
+	}
+}
+
+static void
+free_summaries(struct zkq *handle)
+{
+	free_unused_sets(&handle->summaries, NEVER);
+}
+
+/* The key includes the czxid, because a tree can be replaced by an import. */
+static struct summary_set *
+use_set(struct scan *scan, const struct zk_reply *listing)
+{
+	struct summary_set *set;
+	char key[sizeof set->key];
+
+	snprintf(key, sizeof key, "%s.%u.%u.%lld", listing->node.queue, listing->node.seg, listing->node.kind,
+	    (long long)listing->stat.czxid);
+	HASH_FIND_STR(*scan->sets, key, set);
+	if (!set) {
+		set = xcalloc(1, sizeof *set);
+		strcpy(set->key, key);
+		HASH_ADD_STR(*scan->sets, key, set);
+	}
+	set->users++;
+	set->used_ms = link_now_ms();
+	return set;
+}
+
+static const struct result_summary *
+find_summary(const struct candidate *candidate)
+{
+	const struct summary_entry *entry;
+
+	HASH_FIND_STR(candidate->parent->set->entries, candidate->token, entry);
+	return entry ? &entry->summary : NULL;
+}
+
+static void
+summarize_attempts(struct arena *arena, struct result_summary *summary, const struct rec_result *result)
+{
+	summary->last = attempt_of(result->attempt, ATTEMPT_FAILED, summary->facts.worker, &result->outcome);
+	summary->last.ended_wall_ms = summary->facts.time_ms;
+	summary->last.reason = NULL;
+	summary->last.error_line = arena_string(arena, result_error_line(arena, result));
+	if (summary->last.error_line)
+		summary->facts.error_hash = error_hash(summary->last.error_line, arena_alloc(arena, ERROR_HASH_SIZE));
+	summary->earlier_count = result->attempt_count;
+	summary->earlier = arena_alloc(arena, (size_t)result->attempt_count * sizeof *summary->earlier);
+	for (int i = 0; i < result->attempt_count; i++) {
+		summary->earlier[i] = result->attempts[i];
+		summary->earlier[i].reason = NULL;
+		summary->earlier[i].worker = arena_string(arena, result->attempts[i].worker);
+		summary->earlier[i].error_line = arena_string(arena, result->attempts[i].error_line);
+	}
+}
+
+static void
+add_summary(struct summary_set *set, const struct zk_reply *reply)
+{
+	const struct rec_result *result = &reply->record.result;
+	struct arena *arena = &set->arena;
+	struct summary_entry *entry = arena_alloc(arena, sizeof *entry);
+	struct result_summary *summary = &entry->summary;
+	struct task_facts *facts = &summary->facts;
+
+	strcpy(entry->token, reply->node.task.token);
+	HASH_ADD_STR(set->entries, token, entry);
+	summary->created_zxid = reply->stat.czxid;
+	summary->created_ms = facts->time_ms = reply->stat.ctime_ms;
+	if (reply->bad) {
+		facts->state = reply->node.kind == NODE_DEAD ? "dead" : "unknown";
+		return;
+	}
+	json_auto_t *definition = result->task ? json_loads(result->task, 0, NULL) : NULL;
+
+	summary->state = result->outcome.state;
+	summary->has_skipped = result->job && result->job->counts[STATE_SKIPPED] > 0;
+	facts->state = task_state_word(summary->state);
+	facts->is_job = result->job != NULL;
+	facts->name = arena_string(arena, result->name);
+	facts->worker = arena_string(arena, result->worker);
+	facts->schedule = arena_string(arena, result->schedule ? result->schedule : get_string(definition, "schedule"));
+	facts->submitter = arena_string(arena, result->submitter ? result->submitter : get_string(definition, "by"));
+	if (result->outcome.ended_wall_ms)
+		facts->time_ms = result->outcome.ended_wall_ms;
+	else if (result->at_wall_ms)
+		facts->time_ms = result->at_wall_ms;
+	summarize_attempts(arena, summary, result);
+}
+
+/* ---- listings ---- */
+
+/* Narrows the bounds of the scan with the time of one transaction. */
+static void
+learn_time(struct scan *scan, int64_t zxid, int64_t time_ms)
+{
+	if (time_ms < scan->search->filter->since_ms)
+		scan->too_old_zxid = MAX(scan->too_old_zxid, zxid);
+	if (zxid >= scan->unread_zxid)
+		scan->unread_ms = MIN(scan->unread_ms, time_ms);
+}
+
+/*
+ * Records a segment or result that this client may not read. It is not an error, because a team or a worker can create
+ * such a znode with any ACL, which must not break the lists of other users.
+ */
+static void
+skip_denied(struct result_search *search, const struct node *node)
+{
+	const bool dead = node->kind == NODE_DEAD_SEG || node->kind == NODE_DEAD;
+
+	if (search->unreadable && !json_object_get(search->unreadable, node->queue))
+		put_format(search->unreadable, node->queue, "%s/%u%s%s", dead ? "dead" : "done", (unsigned)node->seg,
+		    node->task.token[0] ? "/" : "", node->task.token);
+}
+
+/* label is as of result_label(), or STATE_DEAD. */
+static enum name_match
+evaluate_name(const struct result_search *search, const struct node *node, uint32_t label)
+{
+	if (search->kind != SEARCH_FAILURES)
+		return filter_evaluate_name(search->filter, node, label);
+	return label == LABEL_NONE || label == STATE_SKIPPED ? MATCH_NO : MATCH_MAYBE;
+}
+
+static void
+add_candidates(struct scan *scan, const struct zk_reply *reply)
+{
+	json_auto_t *labels = json_object(), *dismissals = json_object();
+	const int first = scan->candidate_count;
+
+	EACH_CHILD (child, reply, NODE_LABEL)
+		put_int(child->state == LABEL_DISMISSED ? dismissals : labels, child->task.token, child->state);
+	for (int i = 0; i < reply->child_count; i++) {
+		const struct node *child = &reply->children[i];
+
+		if (child->kind != NODE_RESULT && child->kind != NODE_DEAD)
+			continue;
+		const int64_t label =
+		    child->kind == NODE_DEAD ? STATE_DEAD : get_int(labels, child->task.token, LABEL_NONE);
+		const enum name_match match = evaluate_name(scan->search, child, (uint32_t)label);
+
+		if (match == MATCH_NO)
+			continue;
+		struct candidate *added =
+		    array_add(&scan->candidates, &scan->candidate_count, &scan->candidate_room, sizeof *added);
+		strcpy(added->token, child->task.token);
+		added->dismissed = json_object_get(dismissals, added->token) != NULL;
+		added->certain = match == MATCH_YES;
+	}
+	learn_time(scan, reply->stat.mzxid, reply->stat.mtime_ms);
+	if (scan->candidate_count == first)
+		return;
+	struct parent *parent = array_add(&scan->parents, &scan->parent_count, &scan->parent_room, sizeof *parent);
+	*parent = (struct parent){ reply->node, reply->stat.pzxid, first, scan->candidate_count - first,
+		use_set(scan, reply) };
+}
+
+static void
+on_listing(void *context, const struct zk_reply *reply)
+{
+	struct scan *scan = context;
+	struct result_search *search = scan->search;
+
+	if (reply->node.kind == NODE_DONE_SEG || reply->node.kind == NODE_DEAD_SEG) {
+		if (reply->rc == RC_OK)
+			add_candidates(scan, reply);
+		else if (reply->rc == RC_NOAUTH)
+			skip_denied(search, &reply->node);
+		return;
+	}
+	search->denied |= reply->rc == RC_NOAUTH;
+	for (int i = 0; reply->rc == RC_OK && i < reply->child_count; i++) {
+		const struct node *child = &reply->children[i];
+
+		if (child->kind != NODE_FOREIGN && filter_allows_id(search->filter, child->queue, child->seg, NULL))
+			plan_list(&search->call->plan, 0, 0, *child, false);
+	}
+}
+
+static int
+compare_parents(const void *a, const void *b, void *context)
+{
+	const struct parent *one = a, *other = b;
+	const struct result_search *search = context;
+	const int by_queue = strcmp(one->node.queue, other->node.queue);
+
+	if (search->kind == SEARCH_AS_STORED)
+		return by_queue ? by_queue : COMPARE(one->node.seg, other->node.seg);
+	/* A flood of failures must not use up the budget before the rare ones are read. */
+	if (search->kind == SEARCH_FAILURES && one->count != other->count)
+		return COMPARE(one->count, other->count);
+	return COMPARE(other->changed_zxid, one->changed_zxid);
+}
+
+/* Lists the dead letters before the results, because a discarded task moves in that direction. */
+static int
+list_parents(struct scan *scan)
+{
+	struct result_search *search = scan->search;
+
+	EACH_ITEM (queue, search->queues) {
+		plan_list(&search->call->plan, 0, 0, node_of_queue(NODE_DEAD_ALL, json_string_value(queue)), false);
+		if (!filter_allows_only(search->filter, "dead"))
+			plan_list(&search->call->plan, 0, 0, node_of_queue(NODE_DONE_ALL, json_string_value(queue)),
+			    false);
+	}
+	const int error = call_read(search->call, on_listing, scan);
+
+	if (scan->parent_count)
+		qsort_r(scan->parents, (size_t)scan->parent_count, sizeof *scan->parents, compare_parents, search);
+	return error;
+}
+
+/* ---- reading ---- */
+
+static struct found_result
+result_of(const struct candidate *candidate)
+{
+	const struct node *parent = &candidate->parent->node;
+
+	return (struct found_result){ .id = task_id_of(parent->queue, parent->seg, candidate->token),
+		.dead = parent->kind == NODE_DEAD_SEG,
+		.dismissed = candidate->dismissed,
+		.summary = find_summary(candidate) };
+}
+
+static void
+fetch_result(struct zkq_call *call, int index, const struct found_result *result)
+{
+	const struct task_id *id = &result->id;
+
+	plan_get(&call->plan, 0, (uint64_t)index,
+	    node_of_token(result->dead ? NODE_DEAD : NODE_RESULT, id->queue, id->seg, id->token), REC_RESULT, false);
+}
+
+/* Keeps the result if it matches. reply has its record, or is NULL. */
+static void
+examine(struct scan *scan, struct found_result result, const struct zk_reply *reply)
+{
+	struct result_search *search = scan->search;
+	char id[ID_MAX + 1];
+
+	assert(result.summary);
+	search->examined++;
+	learn_time(scan, result.summary->created_zxid, result.summary->created_ms);
+	if (!filter_matches_facts(search->filter, &result.summary->facts))
+		return;
+	id_write(&result.id, id);
+	if (json_object_get(search->excluded, id))
+		return;
+	search->matching++;
+	if (search->wanted == 0)
+		return;
+	if (reply && search->kind != SEARCH_FAILURES && scan->match_count < OBJECTS_MAX)
+		result.task = describe_ended(reply);
+	*(struct found_result *)array_add(&scan->matches, &scan->match_count, &scan->match_room, sizeof result) =
+	    result;
+}
+
+static void
+on_result(void *context, const struct zk_reply *reply)
+{
+	struct scan *scan = context;
+	const struct candidate *candidate = &scan->candidates[reply->arg];
+
+	if (reply->rc == RC_NOAUTH) {
+		skip_denied(scan->search, &reply->node);
+		scan->search->budget++; /* it gets no summary, and must not keep later searches from advancing */
+	}
+	if (reply->rc != RC_OK)
+		return;
+	if (!find_summary(candidate))
+		add_summary(candidate->parent->set, reply);
+	examine(scan, result_of(candidate), reply);
+}
+
+/* Examines each candidate of a parent, or requests it, or only counts it. */
+static void
+visit_parent(struct scan *scan, struct parent *parent)
+{
+	struct result_search *search = scan->search;
+	const bool satisfied = search->wanted == 0 && !search->count_all;
+
+	for (int i = parent->first; i < parent->first + parent->count; i++) {
+		scan->candidates[i].parent = parent;
+		const struct found_result result = result_of(&scan->candidates[i]);
+
+		if (satisfied && scan->candidates[i].certain) {
+			search->matching++;
+		} else if (result.summary) {
+			examine(scan, result, NULL);
+		} else if (satisfied || search->budget == 0) {
+			search->unexamined++;
+		} else {
+			search->budget--;
+			fetch_result(search->call, i, &result);
+		}
+	}
+}
+
+/* ---- passing on ---- */
+
+static void
+on_detail(void *matches, const struct zk_reply *reply)
+{
+	struct found_result *match = (struct found_result *)matches + reply->arg;
+
+	if (reply->node.kind == NODE_KEY) {
+		const struct task_id retried_as = retry_key_read(reply, &match->id);
+
+		put_id(match->task, "retried_as", &retried_as);
+	} else if (reply->rc == RC_OK) {
+		match->task = describe_ended(reply);
+	}
+}
+
+/* Completes the objects of the matches. One that retention has removed meanwhile gets none. */
+static int
+read_details(struct zkq_call *call, struct found_result *matches, int count)
+{
+	for (int i = 0; i < count; i++)
+		if (!matches[i].task)
+			fetch_result(call, i, &matches[i]);
+	const int error = call_read(call, on_detail, matches);
+
+	if (error != ZKQ_OK)
+		return error;
+	/* Only a result that contains its task can have been retried. */
+	for (int i = 0; i < count; i++)
+		if (json_object_get(matches[i].task, "task"))
+			retry_key_fetch(&call->plan, (uint64_t)i, &matches[i].id);
+	return call_read(call, on_detail, matches);
+}
+
+static int
+compare_matches(const void *a, const void *b, void *context)
+{
+	const struct found_result *one = a, *other = b;
+	const bool newest_first = ((const struct result_search *)context)->kind == SEARCH_NEWEST_FIRST;
+	int order = newest_first ? COMPARE(one->summary->facts.time_ms, other->summary->facts.time_ms)
+				 : strcmp(one->id.queue, other->id.queue);
+
+	if (!order && !newest_first)
+		order = COMPARE(one->id.seg, other->id.seg);
+	if (!order)
+		order = COMPARE(one->summary->created_zxid, other->summary->created_zxid);
+	if (!order)
+		order = strverscmp(one->id.token, other->id.token);
+	return newest_first ? -order : order;
+}
+
+/* Passes on the first count matches, and removes them. */
+static int
+pass_page(struct scan *scan, int count)
+{
+	struct result_search *search = scan->search;
+	const bool with_objects = search->kind != SEARCH_FAILURES;
+	const int error = with_objects ? read_details(search->call, scan->matches, count) : ZKQ_OK;
+
+	assert(count <= scan->match_count && count <= search->wanted);
+	if (error != ZKQ_OK)
+		return error;
+	for (const struct found_result *match = scan->matches; match < scan->matches + count; match++) {
+		if ((with_objects && !match->task) ||
+		    (search->filter->not_retried && get_string(match->task, "retried_as"))) {
+			search->matching--;
+		} else {
+			search->wanted--;
+			search->each(search->context, match);
+		}
+		json_decref(match->task);
+	}
+	scan->match_count -= count;
+	memmove(scan->matches, scan->matches + count, (size_t)scan->match_count * sizeof *scan->matches);
+	return ZKQ_OK;
+}
+
+/* Passes on the matches that have ended at or after since_ms, as far as they are wanted. */
+static int
+pass_matches(struct scan *scan, int64_t since_ms)
+{
+	int error = ZKQ_OK, ready = 0;
+
+	for (int i = 0; i < scan->match_count; i++)
+		ready += scan->matches[i].summary->facts.time_ms >= since_ms;
+	if (ready && scan->search->wanted)
+		qsort_r(scan->matches, (size_t)scan->match_count, sizeof *scan->matches, compare_matches, scan->search);
+	while (error == ZKQ_OK && ready && scan->search->wanted) {
+		const int count = (int)MIN(MIN(ready, BATCH_MAX), scan->search->wanted);
+
+		error = pass_page(scan, count);
+		ready -= count;
+	}
+	return error;
+}
+
+/* ---- the search ---- */
+
+/* Reads the parents from *next on until they have about size candidates, and passes on what is in order. */
+static int
+search_batch(struct scan *scan, int *next, int size)
+{
+	int end = *next;
+
+	/* The results and the dead letters of a segment stay together, because they are sorted together. */
+	while (end < scan->parent_count &&
+	    (size > 0 ||
+		(scan->parents[end].node.seg == scan->parents[end - 1].node.seg &&
+		    strcmp(scan->parents[end].node.queue, scan->parents[end - 1].node.queue) == 0)))
+		size -= scan->parents[end++].count;
+	const bool holds_back = scan->search->kind == SEARCH_NEWEST_FIRST && end < scan->parent_count;
+
+	if (holds_back)
+		scan->unread_zxid = scan->parents[end].changed_zxid;
+	for (; *next < end; ++*next)
+		if (scan->parents[*next].changed_zxid > scan->too_old_zxid)
+			visit_parent(scan, &scan->parents[*next]);
+	const int error = call_read(scan->search->call, on_result, scan);
+
+	return error != ZKQ_OK ? error : pass_matches(scan, holds_back ? scan->unread_ms : INT64_MIN);
+}
+
+int
+search_results(struct result_search *search)
+{
+	struct zkq_call *call = search->call;
+	struct summary_set *private_sets = NULL;
+	struct scan scan = { .search = search,
+		.sets = call->cached ? &call->handle->summaries : &private_sets,
+		.unread_zxid = INT64_MAX,
+		.unread_ms = NEVER };
+	int64_t progress_ms = search->shows_progress ? link_now_ms() + PROGRESS_MS : NEVER;
+
+	assert(search->wanted >= 0 && search->budget >= 0);
+	call->handle->free_summaries = free_summaries;
+	int error = list_parents(&scan);
+
+	for (int next = 0, size = BATCH_MIN; error == ZKQ_OK && next < scan.parent_count;
+	     size = MIN(2 * size, BATCH_MAX)) {
+		if (link_now_ms() >= progress_ms) {
+			call_emit(call,
+			    json_pack("{s{sI si}}", "progress", "znodes", (json_int_t)search->examined, "total",
+				scan.candidate_count));
+			progress_ms = link_now_ms() + PROGRESS_MS;
+		}
+		error = search_batch(&scan, &next, size);
+	}
+	/* The next round of a watch continues the search. */
+	call->watch_fired |= search->budget == 0 && search->unexamined > 0;
+	for (int i = 0; i < scan.match_count; i++)
+		json_decref(scan.matches[i].task);
+	for (int i = 0; i < scan.parent_count; i++)
+		scan.parents[i].set->users--;
+	free_unused_sets(scan.sets, call->cached ? link_now_ms() - SUMMARIES_KEPT_MS : NEVER);
+	free(scan.matches);
+	free(scan.candidates);
+	free(scan.parents);
+	return error;
+}
