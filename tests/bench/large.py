@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""The parts of tests/bench/run that measure a failover with a million waiting tasks, or with 10,000 due schedules."""
+"""The parts of tests/bench/run that measure a million waiting tasks, 10,000 due schedules, or 100,000 results."""
 import collections
 import concurrent.futures
 import json
@@ -10,6 +10,7 @@ import subprocess
 import time
 
 from arena import Arena, stories
+from democlusters import plant_results
 from proxy import Forwarder
 
 NOWHERE = {"noop": True, "where": "nowhere"}    # no worker has this label: it waits for good
@@ -105,6 +106,22 @@ def look_and_strike(arena, one):
     found["task after a lost session, worst of 10"] = max(waits_after_cuts(arena))
     found["task after the start of a dispatcher"] = cold_start(arena)
     return found
+
+
+def results(table, quick):
+    count = 10000 if quick else 100000
+    searches = [(["--failed"], count // 100, 2), (["--all", "--count=50"], 50, None),
+                (["--all", "--name=task-%d" % (count - 1), "--count=1"], 1, None), (["--all", "--name=task-0"], 1, None)]
+    with Arena() as arena:
+        stop_dispatchers(arena)
+        plant_results(arena, ["etl", "render", "sales"], count, count // 100)
+        cold_start(arena)
+        table.part("results: %s in three queues, 1 %% failed; new processes" % format(count, ",d"))
+        for options, expected, target in searches:
+            found = arena.zkq("status", *options, "--no-header", "--output=id").stdout.split()
+            assert len(found) == expected, (options, len(found))
+            table.add("zkq status " + " ".join(options), timed(arena, "status", *options), "s", most=target)
+        table.add("zkq status", timed(arena, "status"), "s", most=2)
 
 
 def failover(table, quick):

@@ -317,7 +317,7 @@ def profile(table, quick):
 
 
 PARTS = {"throughput": throughput, "ensemble": ensemble, "processes": processes, "latency": latency, "neighbour": neighbour, "depth": depth,
-         "restart": restart, "failover": large.failover, "schedules": large.schedules, "width": width, "wide": wide.wide,
+         "restart": restart, "failover": large.failover, "results": large.results, "schedules": large.schedules, "width": width, "wide": wide.wide,
          "array": arrays.array, "million": arrays.million, "console": timings.console, "timings": timings.timings,
          "peers": peers, "profile": profile}
 ASKED_FOR = {"profile"}     # not in --all
