@@ -14,6 +14,7 @@
 #include <stdint.h>
 
 #include "core/model/plan.h"
+#include "core/model/problem.h"
 #include "core/model/record.h"
 #include "core/util/histogram.h"
 
@@ -122,3 +123,8 @@ void dispatcher_each_queue(const struct dispatcher *dispatcher, int64_t now_ms,
 /* Calls each() for every schedule. Does nothing unless this dispatcher leads. */
 void dispatcher_each_schedule(const struct dispatcher *dispatcher,
     void (*each)(void *context, const struct schedule_view *view), void *context);
+/*
+ * Returns the problems that the leader sees without reading results, the most severe first. They are in the arena, and
+ * valid until the next step. Returns NULL if there are none, or unless this dispatcher leads and has read the tree.
+ */
+const struct problem *dispatcher_problems(const struct dispatcher *dispatcher, int64_t now_ms, struct arena *arena);

@@ -206,6 +206,7 @@
 #define RESTART_DELAY_MS 1000
 #define RESTART_MAX_DELAY_MS 60000
 #define RESTART_RESET_MS 60000  /* a run of this length is not part of a crash loop, and resets the backoff */
+#define CRASH_LOOP_RESTARTS 3   /* restarts without such a run that are a problem; fewer can be a passing outage */
 #define RESTART_LOGS_KEPT 10    /* attempts of a service whose output is kept; it may restart indefinitely */
 #define RETRY_JITTER_PERCENT 25 /* plus or minus, so that tasks that failed together do not retry together */
 #define ATTEMPTS_KEPT 8         /* a record keeps this many first and last attempts; 16 take about 3 KB */

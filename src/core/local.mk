@@ -54,6 +54,7 @@ libcore_a_SOURCES = \
 	%D%/model/node.c %D%/model/node.h \
 	%D%/model/numbers.c %D%/model/numbers.h \
 	%D%/model/plan.c %D%/model/plan.h \
+	%D%/model/problem.c %D%/model/problem.h \
 	%D%/model/record.c %D%/model/record.h \
 	%D%/model/retry.c %D%/model/retry.h \
 	%D%/model/start_rule.c %D%/model/start_rule.h \
@@ -95,6 +96,7 @@ libcore_a_SOURCES = \
 	%D%/tree/condition.c %D%/tree/condition.h \
 	%D%/tree/counters.c %D%/tree/counters.h \
 	%D%/tree/demand.c %D%/tree/demand.h \
+	%D%/tree/diagnose.c %D%/tree/diagnose.h \
 	%D%/tree/heap.c %D%/tree/heap.h \
 	%D%/tree/job.c %D%/tree/job.h \
 	%D%/tree/job_gate.c %D%/tree/job_gate.h \

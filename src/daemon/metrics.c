@@ -87,6 +87,8 @@ const struct metric_row metric_rows[METRICS] = {
 	    { "queue", "schedule" },
 	    "Unix time of the schedule's last successful task, or of its creation if there is none; updated once a "
 	    "minute." },
+	[METRIC_PROBLEMS] = { "zkq_problems", METRIC_GAUGE, OF_LEADER, { "code", "level" },
+	    "Problems that the leader sees without reading results; zkq status lists them." },
 	[METRIC_DISPATCH] = { "zkq_dispatch_duration_seconds", METRIC_HISTOGRAM, OF_LEADER, { 0 },
 	    "Time from when the leader first sees a task until the task is assigned." },
 	[METRIC_FENCED] = { "zkq_fenced_operations_total", METRIC_COUNTER, OF_LEADER, { "kind" },

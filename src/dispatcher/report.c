@@ -112,6 +112,23 @@ add_schedule(void *context, const struct schedule_view *view)
 }
 
 static void
+collect_problems(const struct dispatcher *dispatcher, struct metrics *metrics)
+{
+	struct arena arena = { 0 };
+	int counts_by_code[PROBLEM_CODES] = { 0 };
+
+	for (const struct problem *problem = dispatcher_problems(dispatcher, clock_boot_ms(), &arena); problem;
+	     problem = problem->next)
+		counts_by_code[problem->code]++;
+	/* A 0 for a problem that the leader cannot see would deny it. */
+	for (int code = 0; code < PROBLEM_CODES; code++)
+		if (problem_types[code].seen_by == SEEN_BY_ALL)
+			metrics_add(metrics, METRIC_PROBLEMS, counts_by_code[code], problem_types[code].code,
+			    problem_types[code].level);
+	arena_free(&arena);
+}
+
+static void
 collect_leader(const struct dispatcher *dispatcher, const struct dispatcher_view *view, struct metrics *metrics)
 {
 	static struct queues queues; /* too large for the stack */
@@ -121,6 +138,7 @@ collect_leader(const struct dispatcher *dispatcher, const struct dispatcher_view
 	dispatcher_each_queue(dispatcher, clock_boot_ms(), add_queue, &queues);
 	collect_queues(&queues, metrics);
 	dispatcher_each_schedule(dispatcher, add_schedule, &(struct schedules){ .metrics = metrics });
+	collect_problems(dispatcher, metrics);
 	metrics_histogram(metrics, METRIC_DISPATCH, &view->dispatch, NULL);
 	metrics_add(metrics, METRIC_FENCED, (double)view->fenced_total, "election", NULL);
 	metrics_add(metrics, METRIC_FENCED, (double)(view->refused_total - view->fenced_total), "other", NULL);

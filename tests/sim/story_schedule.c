@@ -405,6 +405,10 @@ overdue_after(int minutes)
 	story_run_ms(story, minutes * 60000);
 	struct actor *leader = cluster_leader(cluster);
 	dispatcher_each_queue(actor_dispatcher(leader), actor_now_ms(leader), keep_overdue, &count);
+	struct arena arena = { 0 };
+	const struct problem *problem = dispatcher_problems(actor_dispatcher(leader), actor_now_ms(leader), &arena);
+	ck_assert_str_eq(problem ? problem_title(&arena, problem) : "", count ? "Schedule s is overdue" : "");
+	arena_free(&arena);
 	return count;
 }
 

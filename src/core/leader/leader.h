@@ -213,6 +213,8 @@ void schedule_run(struct dispatcher *d, struct queue *queue);
 bool schedule_idle(const struct queue *queue); /* true if none of its transactions is pending */
 /* Returns the number of the queue's schedules that are overdue at wall_ms, a time on the servers' clock. */
 uint64_t schedule_count_overdue(const struct queue *queue, int64_t wall_ms);
+/* Adds the problems of the queue's schedules, as far as they show without results. */
+void schedule_diagnose(struct problem_list *list, const struct queue *queue);
 /* Calls each() for every schedule of the queue, on behalf of dispatcher_each_schedule(). */
 void schedule_each(const struct queue *queue, void (*each)(void *context, const struct schedule_view *view),
     void *context);

@@ -877,6 +877,25 @@ schedule_each(const struct queue *queue, void (*each)(void *context, const struc
 	}
 }
 
+void
+schedule_diagnose(struct problem_list *list, const struct queue *queue)
+{
+	if (!queue->rules->schedule)
+		return;
+	for (const struct schedule *schedule = queue->rules->schedule->all; schedule; schedule = schedule->hh.next) {
+		struct schedule_facts facts = { .queue = queue->name,
+			.name = schedule->name,
+			.since_ms = schedule->paused ? schedule->paused_ms : schedule->done_ms,
+			.overdue = schedule->overdue_ms <= list->now_ms };
+
+		if (schedule->paused)
+			facts.state = SCHEDULE_IS_PAUSED;
+		else if (!schedule->overdue_ms)
+			facts.state = SCHEDULE_IS_INVALID;
+		problem_check_schedule(list, &facts);
+	}
+}
+
 uint64_t
 schedule_count_overdue(const struct queue *queue, int64_t wall_ms)
 {

@@ -7,6 +7,7 @@
 #include "core/leader/leader.h"
 #include "core/tree/class.h"
 #include "core/tree/demand.h"
+#include "core/tree/diagnose.h"
 #include "core/tree/queue.h"
 #include "core/tree/task.h"
 #include "core/tree/worker.h"
@@ -119,4 +120,20 @@ dispatcher_each_schedule(const struct dispatcher *d, void (*each)(void *context,
 {
 	for (const struct queue *queue = d->tree->queues; queue; queue = queue->hh.next)
 		schedule_each(queue, each, context);
+}
+
+const struct problem *
+dispatcher_problems(const struct dispatcher *d, int64_t now_ms, struct arena *arena)
+{
+	struct problem_list list = { arena, clock_for_deadlines(d->tree) + now_ms - d->tree->now_ms, NULL };
+
+	if (role_of(d) != ROLE_LEADER)
+		return NULL;
+	diagnose_daemons(&list, d->tree);
+	for (const struct queue *queue = d->tree->queues; queue; queue = queue->hh.next) {
+		diagnose_queue(&list, d->tree, queue);
+		schedule_diagnose(&list, queue);
+	}
+	problem_sort(&list);
+	return list.first;
 }

@@ -78,6 +78,17 @@ retry_decide(const struct retry_policy *policy, const struct rec_retry *past, co
 	return decision;
 }
 
+bool
+retry_is_crash_loop(const struct rec_retry *retry)
+{
+	if (retry->backoff < CRASH_LOOP_RESTARTS || !retry->attempt_count)
+		return false;
+	/* A run that was interrupted keeps the backoff, however long it has lasted. */
+	const enum attempt_end end = retry->attempts[retry->attempt_count - 1].end;
+
+	return end != ATTEMPT_RETURNED && end != ATTEMPT_LOST;
+}
+
 uint32_t
 loss_crashes(const struct rec_retry *past, bool started)
 {

@@ -33,6 +33,8 @@ struct decision retry_decide(const struct retry_policy *policy, const struct rec
     const struct outcome *outcome, struct rng *rng);
 /* Returns the delay, without jitter, before the retry that follows failure number "failures" (from 1). */
 int64_t retry_delay_ms(const struct retry_policy *policy, uint32_t failures);
+/* Returns whether the record is that of a service whose last runs have all ended early by themselves. */
+bool retry_is_crash_loop(const struct rec_retry *retry);
 
 /* The action for a task whose worker is lost. */
 enum loss_action {

@@ -155,6 +155,9 @@ on_retry_read(struct tree *tree, struct read *read, const struct zk_reply *reply
 	task->retry_exists = reply->rc == RC_OK;
 	claim->retry_create = !task->retry_exists;
 	task->suspect = claim->retry_record->retry.suspect;
+	/* The current run began after the delay, and may have lasted long enough to end the loop. */
+	task->crash_loop = retry_is_crash_loop(&claim->retry_record->retry) &&
+	    clock_age(tree, reply->stat.mtime_ms) - RESTART_RESET_MS < claim->retry_record->retry.delay_ms;
 	claim_fetched(tree, claim);
 	tree->place_due = true;
 }

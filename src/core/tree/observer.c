@@ -138,12 +138,19 @@ on_root_seen(struct tree *tree, struct read *read, const struct zk_reply *reply)
 
 /* ---- steps ---- */
 
-/* Starts reading the retry records that show whether a worker runs a task that must run alone (a suspect). */
+/*
+ * Starts reading the retry records that show whether a worker runs a task that must run alone (a suspect), or a service
+ * that keeps crashing.
+ */
 static void
 inspect_workers(struct tree *tree)
 {
-	for (struct worker *worker = tree->workers; worker; worker = worker->hh.next)
+	for (struct worker *worker = tree->workers; worker; worker = worker->hh.next) {
 		match_inspect(tree, worker);
+		for (struct claim *claim = worker->claims; claim; claim = claim->hh.next)
+			if (claim->run > CRASH_LOOP_RESTARTS && claim->task->class->service && !claim->retry_record)
+				claim_read_retry(tree, claim);
+	}
 }
 
 static void

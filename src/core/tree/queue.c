@@ -278,6 +278,7 @@ on_pause_read(struct tree *tree, struct read *read, const struct zk_reply *reply
 	if (has_data && reply->stat.mzxid != queue->pause_mzxid) {
 		queue->pause_end_ms = compute_pause_end(tree, reply);
 		queue->pause_mzxid = reply->stat.mzxid;
+		queue->paused_ms = reply->stat.mtime_ms;
 	}
 	queue->paused = has_data && queue->pause_end_ms > tree->now_ms;
 	if (queue->pause_read && was_paused != queue->paused)

@@ -42,6 +42,7 @@ struct queue {
 	struct read *pause;
 	bool pause_read, paused;
 	int64_t pause_mzxid;  /* mzxid of the data from which pause_end_ms was computed */
+	int64_t paused_ms;    /* when the pause began, on the servers' clock */
 	int64_t pause_end_ms; /* NEVER = paused until resumed */
 	/* Segments: */
 	struct read *tail;      /* listing of tasks/ */

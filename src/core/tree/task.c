@@ -8,6 +8,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "core/model/retry.h"
 #include "core/model/start_rule.h"
 #include "core/tree/awaited.h"
 #include "core/tree/class.h"
@@ -352,6 +353,7 @@ on_retry_read(struct tree *tree, struct read *read, const struct zk_reply *reply
 			count_returned(task->segment->queue, &reply->record.retry, task->runs + 1);
 		task->runs = reply->bad ? 1 : reply->record.retry.runs;
 		task->suspect = !reply->bad && reply->record.retry.suspect;
+		task->crash_loop = !reply->bad && retry_is_crash_loop(&reply->record.retry);
 		if (!reply->bad) {
 			if (!unstarted)
 				remember_worker(task, &reply->record.retry);

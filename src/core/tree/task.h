@@ -56,6 +56,7 @@ struct task {
 	bool retry_exists : 1; /* a retry record exists; valid if retry_known */
 	/* The task is suspected of crashing workers, so it must run alone. */
 	bool suspect : 1;
+	bool crash_loop : 1;        /* retry_is_crash_loop() when the retry record was last read */
 	bool back : 1;              /* just returned by a worker; reading the retry record then updates queue.counts */
 	bool whole : 1;             /* as in struct task_name */
 	bool is_job : 1;            /* the entry task of a job */

@@ -1,0 +1,387 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * problem.c: the table of problems, and the rules for schedules and failures.
+ */
+#include "core/model/problem.h"
+
+#include <assert.h>
+#include <stdlib.h>
+#include <string.h>
+#include <utlist.h>
+
+#define OTHER_NAMES_SHOWN 4 /* keeps the detail of a problem within about two lines */
+
+const struct problem_type problem_types[PROBLEM_CODES] = {
+	[PROBLEM_NO_LEADER] = { "NoLeader", "error", "cluster", "No ", " is running", SEEN_BY_CLIENTS },
+	[PROBLEM_NO_WORKER] = { "NoWorker", "warning", "cluster", "No ", " is running", SEEN_BY_ALL },
+	[PROBLEM_LEADER_CANNOT_READ] = { "LeaderCannotRead", "error", "cluster", "The leader cannot read ", "",
+	    SEEN_BY_CLIENTS },
+	[PROBLEM_QUEUE_UNREADABLE] = { "QueueUnreadable", "error", "queue", "Cannot read queue ", "", SEEN_BY_ALL },
+	[PROBLEM_SERVICE_CRASHING] = { "ServiceCrashing", "error", "task", "Service ", " keeps crashing", SEEN_BY_ALL },
+	[PROBLEM_ALWAYS_FAILS] = { "AlwaysFails", "error", "schedule", "", " keeps failing", SEEN_BY_CLIENTS },
+	[PROBLEM_SCHEDULE_INVALID] = { "ScheduleInvalid", "error", "schedule", "Schedule ", " is invalid",
+	    SEEN_BY_ALL },
+	[PROBLEM_SCHEDULE_FAILED] = { "ScheduleFailed", "error", "schedule", "The last run of ", " failed",
+	    SEEN_BY_CLIENTS },
+	[PROBLEM_QUEUE_FULL] = { "QueueFull", "warning", "queue", "Queue ", " is full", SEEN_BY_ALL },
+	[PROBLEM_SCHEDULE_MISSED] = { "ScheduleMissed", "warning", "schedule", "Schedule ", " missed a run",
+	    SEEN_BY_CLIENTS },
+	[PROBLEM_NO_MATCH] = { "NoMatch", "warning", "task", "No worker can run ", "", SEEN_BY_ALL },
+	[PROBLEM_QUEUE_UNSERVED] = { "QueueUnserved", "warning", "queue", "No worker takes tasks of queue ", "",
+	    SEEN_BY_ALL },
+	[PROBLEM_WORKER_LOST] = { "WorkerLost", "warning", "worker", "Worker ", " is lost", SEEN_BY_ALL },
+	[PROBLEM_WORKER_UNHEALTHY] = { "WorkerUnhealthy", "warning", "worker", "Worker ", " is unhealthy",
+	    SEEN_BY_ALL },
+	[PROBLEM_WORKER_FAILING] = { "WorkerFailing", "warning", "worker", "Tasks keep failing on worker ", "",
+	    SEEN_BY_ALL },
+	[PROBLEM_QUEUE_PAUSED] = { "QueuePaused", "warning", "queue", "Queue ", " is still paused", SEEN_BY_ALL },
+	[PROBLEM_SCHEDULE_PAUSED] = { "SchedulePaused", "warning", "schedule", "Schedule ", " is still paused",
+	    SEEN_BY_ALL },
+	[PROBLEM_SCHEDULE_OVERDUE] = { "ScheduleOverdue", "warning", "schedule", "Schedule ", " is overdue",
+	    SEEN_BY_ALL },
+	[PROBLEM_NOTIFICATIONS_FAILING] = { "NotificationsFailing", "warning", "queue", "Notifications of queue ",
+	    " are failing", SEEN_BY_ALL },
+	[PROBLEM_QUEUE_NEARLY_FULL] = { "QueueNearlyFull", "warning", "queue", "Queue ", " is nearly full",
+	    SEEN_BY_ALL },
+	[PROBLEM_WORKER_DOWN] = { "WorkerDown", "warning", "worker", "Worker ", " went down", SEEN_BY_CLIENTS },
+	[PROBLEM_INCOMPLETE] = { "Incomplete", "warning", "cluster", "Not all ", " have been examined",
+	    SEEN_BY_CLIENTS },
+	[PROBLEM_JOB_FAILED] = { "JobFailed", "warning", "task", "Job ", " failed", SEEN_BY_CLIENTS },
+	[PROBLEM_TASK_FAILED] = { "TaskFailed", "warning", "task", "Task ", " failed", SEEN_BY_CLIENTS },
+	[PROBLEM_DEAD_LETTERS] = { "DeadLetters", "warning", "queue", "Queue ", " has dead letters", SEEN_BY_CLIENTS },
+};
+
+struct problem *
+problem_add(struct problem_list *list, struct problem problem)
+{
+	struct problem *added = arena_alloc(list->arena, sizeof *added);
+
+	assert(problem.code < PROBLEM_CODES && (problem.subject || problem.id.token[0]));
+	*added = problem;
+	DL_APPEND(list->first, added);
+	return added;
+}
+
+static int
+compare_codes(const struct problem *one, const struct problem *other)
+{
+	return (int)one->code - (int)other->code;
+}
+
+void
+problem_sort(struct problem_list *list)
+{
+	DL_SORT(list->first, compare_codes);
+}
+
+/* ---- words ---- */
+
+const char *
+problem_count_text(struct arena *arena, int64_t count, const char *noun)
+{
+	return arena_printf(arena, "%lld %s%s", (long long)count, noun, count == 1 ? "" : "s");
+}
+
+const char *
+problem_error_text(struct arena *arena, const char *line, int exit_code)
+{
+	/* The line of a task without output already has the code. */
+	if (!exit_code || strncmp(line, "exit ", strlen("exit ")) == 0)
+		return line;
+	return arena_printf(arena, "exit %d: %s", exit_code, line);
+}
+
+const char *
+problem_subject(struct arena *arena, const struct problem *problem)
+{
+	if (problem->subject)
+		return problem->subject;
+	return arena_printf(arena, "%s.%u.%s", problem->id.queue, (unsigned)problem->id.seg, problem->id.token);
+}
+
+const char *
+problem_title(struct arena *arena, const struct problem *problem)
+{
+	const struct problem_type *type = &problem_types[problem->code];
+	const char *subject = problem_subject(arena, problem);
+
+	if (problem->others)
+		subject =
+		    arena_printf(arena, "%s and %s", subject, problem_count_text(arena, problem->others, "other"));
+	return arena_printf(arena, "%s%s%s", type->before, subject, type->after);
+}
+
+/* Either clause may be NULL. */
+static const char *
+join_clauses(struct arena *arena, const char *first, const char *second)
+{
+	if (first && second)
+		return arena_printf(arena, "%s; %s", first, second);
+	return first ? first : second;
+}
+
+const char *
+problem_detail(struct arena *arena, const struct problem *problem)
+{
+	const char *detail = join_clauses(arena, problem->cause, problem->effect);
+
+	return detail ? detail : "the cause is unknown";
+}
+
+/* ---- schedules ---- */
+
+struct problem *
+problem_check_schedule(struct problem_list *list, const struct schedule_facts *schedule)
+{
+	struct problem problem = { .subject = schedule->name,
+		.queue = schedule->queue,
+		.count = schedule->runs,
+		.since_ms = schedule->since_ms,
+		.cause = schedule->cause };
+
+	if (schedule->state == SCHEDULE_IS_PAUSED) {
+		if (!schedule->runs && (!schedule->since_ms || list->now_ms <= schedule->since_ms + PAUSE_FORGOTTEN_MS))
+			return NULL;
+		problem.code = PROBLEM_SCHEDULE_PAUSED;
+		problem.effect = "its runs are skipped";
+	} else if (schedule->state == SCHEDULE_IS_INVALID) {
+		problem.code = PROBLEM_SCHEDULE_INVALID;
+		problem.effect = "set it again with zkq cron set";
+	} else if (schedule->state == SCHEDULE_HAS_FAILED) {
+		assert(schedule->runs > 0);
+		problem.code = schedule->runs > 1 ? PROBLEM_ALWAYS_FAILS : PROBLEM_SCHEDULE_FAILED;
+		problem.id = schedule->failed_run;
+		if (schedule->runs > 1)
+			problem.effect = arena_printf(list->arena, "%lld runs in a row", (long long)schedule->runs);
+	} else if (schedule->state == SCHEDULE_HAS_MISSED && !schedule->has_live_run) {
+		problem.code = PROBLEM_SCHEDULE_MISSED;
+		problem.effect = "the run did not start";
+	} else if (schedule->overdue) {
+		problem.code = PROBLEM_SCHEDULE_OVERDUE;
+		problem.effect =
+		    schedule->has_live_run ? "its last run has not ended in time" : "no run has succeeded in time";
+	} else {
+		return NULL;
+	}
+	return problem_add(list, problem);
+}
+
+/* ---- failures ---- */
+
+/* Consecutive failures of the sorted array that have one cause. */
+struct cause {
+	const struct failure_facts *first, *end;
+	const struct failure_facts *newest;
+	bool one_job, one_schedule, one_queue;
+};
+
+static int
+compare_texts(const char *one, const char *other)
+{
+	return strcmp(one ? one : "", other ? other : "");
+}
+
+static bool
+is_same_id(const struct task_id *one, const struct task_id *other)
+{
+	return one->token[0] && task_id_is(one, other->queue, other->seg, other->token);
+}
+
+/* The order is total, so that every client names the same examples. */
+static int
+compare_failures(const void *a, const void *b)
+{
+	const struct failure_facts *one = a, *other = b;
+	int order = strcmp(one->error_hash, other->error_hash);
+
+	if (!order)
+		order = compare_texts(one->name, other->name);
+	return order ? order : strcmp(one->id.token, other->id.token);
+}
+
+static int
+compare_causes(const void *a, const void *b)
+{
+	const struct cause *one = a, *other = b;
+
+	if (one->newest->ended_ms != other->newest->ended_ms)
+		return one->newest->ended_ms > other->newest->ended_ms ? -1 : 1;
+	return compare_failures(one->first, other->first);
+}
+
+static struct cause
+take_cause(const struct failure_facts *first, const struct failure_facts *end)
+{
+	struct cause cause = { first, first, first, true, first->schedule != NULL, true };
+
+	for (; cause.end < end && strcmp(cause.end->error_hash, first->error_hash) == 0; cause.end++) {
+		cause.one_job &= is_same_id(&cause.end->job, &first->job);
+		cause.one_queue &= strcmp(cause.end->id.queue, first->id.queue) == 0;
+		cause.one_schedule &= cause.one_queue && compare_texts(cause.end->schedule, first->schedule) == 0;
+		if (cause.end->ended_ms > cause.newest->ended_ms)
+			cause.newest = cause.end;
+	}
+	return cause;
+}
+
+static bool
+is_about_failed_run(const struct problem *problem)
+{
+	return problem->code == PROBLEM_ALWAYS_FAILS || problem->code == PROBLEM_SCHEDULE_FAILED;
+}
+
+/* Returns whether the problem of a schedule already reports all failures of the cause. */
+static bool
+is_reported(const struct problem_list *list, const struct cause *cause)
+{
+	for (const struct problem *known = list->first; known && cause->one_schedule; known = known->next)
+		if (is_about_failed_run(known) && strcmp(known->subject, cause->first->schedule) == 0 &&
+		    strcmp(known->queue, cause->first->id.queue) == 0)
+			return true;
+	return false;
+}
+
+/* Removes the problems of the schedules whose last run failed for this cause. Returns one of them, or NULL. */
+static const struct problem *
+remove_schedules(struct problem_list *list, const struct cause *cause)
+{
+	struct problem *known, *next, *removed = NULL;
+
+	for (const struct failure_facts *failure = cause->first; failure < cause->end; failure++)
+		for (known = failure->schedule ? list->first : NULL; known; known = next) {
+			next = known->next;
+			if (!is_about_failed_run(known) ||
+			    !is_same_id(&known->id, failure->job.token[0] ? &failure->job : &failure->id))
+				continue;
+			DL_DELETE(list->first, known);
+			removed = known;
+		}
+	return removed;
+}
+
+/* Counts the names other than the subject in problem->others. Returns "also a, b", or NULL. */
+static const char *
+list_other_names(struct arena *arena, struct problem *problem, const struct cause *cause)
+{
+	const char *text = NULL, *previous = NULL;
+
+	for (const struct failure_facts *failure = cause->first; failure < cause->end; failure++) {
+		if (compare_texts(failure->name, previous) == 0 || compare_texts(failure->name, problem->subject) == 0)
+			continue;
+		previous = failure->name;
+		if (++problem->others == 1)
+			text = arena_printf(arena, "also %s", failure->name);
+		else if (problem->others <= OTHER_NAMES_SHOWN)
+			text = arena_printf(arena, "%s, %s", text, failure->name);
+	}
+	return text;
+}
+
+/* Adds the failures of the cause to the numbers of the problem, and describes these in its effect. */
+static void
+count_failures(struct arena *arena, struct problem *problem, const struct cause *cause, const char *remark)
+{
+	for (const struct failure_facts *failure = cause->first; failure < cause->end; failure++) {
+		problem->count++;
+		problem->retried += failure->retried;
+		if (!problem->since_ms || failure->ended_ms < problem->since_ms)
+			problem->since_ms = failure->ended_ms;
+	}
+	const char *effect = problem->count > 1 ? problem_count_text(arena, problem->count, "task") : NULL;
+
+	effect = join_clauses(arena, effect, remark);
+	problem->effect = join_clauses(arena, effect, problem->retried ? "a retry has not succeeded yet" : NULL);
+}
+
+/* Adds the problem of a cause to found. list has the problems of the other rules. */
+static void
+add_cause(struct problem_list *found, struct problem_list *list, const struct cause *cause)
+{
+	const struct failure_facts *newest = cause->newest;
+	const bool is_job = newest->job.token[0] != '\0';
+
+	for (struct problem *known = found->first; known && cause->one_job; known = known->next)
+		if (!known->error_hash && is_same_id(&known->id, &newest->job)) {
+			count_failures(list->arena, known, cause, "not all with this error");
+			return;
+		}
+	struct problem problem = { .code = is_job ? PROBLEM_JOB_FAILED : PROBLEM_TASK_FAILED,
+		.subject = newest->name,
+		.queue = cause->one_queue ? newest->id.queue : NULL,
+		.id = is_job ? newest->job : newest->id,
+		.cause = problem_error_text(list->arena, newest->line, newest->exit_code) };
+	const struct problem *schedule = remove_schedules(list, cause);
+
+	/* The common problem is as severe as those that it replaces. */
+	if (schedule) {
+		problem.code = PROBLEM_SCHEDULE_FAILED;
+		problem.subject = schedule->subject;
+		problem.id = schedule->id;
+	}
+	if (!cause->one_job && cause->end - cause->first > 1)
+		problem.error_hash = newest->error_hash;
+	count_failures(list->arena, &problem, cause, list_other_names(list->arena, &problem, cause));
+	problem_add(found, problem);
+}
+
+void
+problem_check_failures(struct problem_list *list, struct failure_facts *failures, int count)
+{
+	struct problem_list found = { .arena = list->arena };
+	size_t cause_count = 0;
+
+	if (count == 0)
+		return;
+	struct cause *causes = arena_alloc(list->arena, (size_t)count * sizeof *causes);
+
+	qsort(failures, (size_t)count, sizeof *failures, compare_failures);
+	for (const struct failure_facts *next = failures; next < failures + count;) {
+		const struct cause cause = take_cause(next, failures + count);
+
+		if (!is_reported(list, &cause))
+			causes[cause_count++] = cause;
+		next = cause.end;
+	}
+	qsort(causes, cause_count, sizeof *causes, compare_causes);
+	for (size_t i = 0; i < cause_count; i++)
+		add_cause(&found, list, &causes[i]);
+	DL_CONCAT(list->first, found.first);
+}
+
+void
+problem_check_dead_letters(struct problem_list *list, const char *queue, int64_t letters,
+    const struct failure_facts *failures, int count)
+{
+	int64_t reported = 0;
+
+	for (int i = 0; letters && i < count; i++)
+		reported += failures[i].dead && strcmp(failures[i].id.queue, queue) == 0;
+	if (letters <= reported)
+		return;
+	const char *effect =
+	    arena_printf(list->arena, "%s failed permanently; retry them, or remove them with zkq discard",
+		problem_count_text(list->arena, letters, "task"));
+
+	problem_add(list,
+	    (struct problem){
+		.code = PROBLEM_DEAD_LETTERS, .subject = queue, .queue = queue, .count = letters, .effect = effect });
+}
+
+void
+problem_check_down_worker(struct problem_list *list, const char *name, int64_t down_ms)
+{
+	struct problem *problem;
+
+	if (down_ms < list->now_ms - PROBLEM_PERIOD_MS)
+		return;
+	DL_SEARCH_SCALAR(list->first, problem, code, PROBLEM_WORKER_DOWN);
+	if (problem)
+		problem->others++;
+	else
+		problem = problem_add(list, (struct problem){ .code = PROBLEM_WORKER_DOWN, .subject = name });
+	problem->effect = "start it again, or dismiss it with zkq worker remove";
+	if (down_ms > problem->since_ms) {
+		problem->subject = name;
+		problem->since_ms = down_ms;
+	}
+}

@@ -1,0 +1,148 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * problem.h: the problems that need the attention of an operator: their codes, their words, and the rules that need no
+ * tree. core/tree/diagnose.h has the other rules. zkq-doctor(1) describes each code.
+ *
+ * libzkq and the leader call the same rules, each with the facts that it has. The leader reads no results, so it finds
+ * fewer problems. All times are on the servers' clock. Strings are borrowed, and must live as long as the list.
+ */
+#pragma once
+
+#include "core/model/record.h"
+#include "core/util/arena.h"
+
+/* A failure, or a worker that has gone down, is a problem for this long, so that a daily check finds it. */
+#define PROBLEM_PERIOD_MS (24LL * 3600 * 1000)
+/* A pause without an end time counts as forgotten after this long, even if nothing waits for it. */
+#define PAUSE_FORGOTTEN_MS PROBLEM_PERIOD_MS
+
+/* The most severe problem comes first. */
+enum problem_code {
+	PROBLEM_NO_LEADER,
+	PROBLEM_NO_WORKER,
+	PROBLEM_LEADER_CANNOT_READ,
+	PROBLEM_QUEUE_UNREADABLE,
+	PROBLEM_SERVICE_CRASHING,
+	PROBLEM_ALWAYS_FAILS,
+	PROBLEM_SCHEDULE_INVALID,
+	PROBLEM_SCHEDULE_FAILED,
+	PROBLEM_QUEUE_FULL,
+	PROBLEM_SCHEDULE_MISSED,
+	PROBLEM_NO_MATCH,
+	PROBLEM_QUEUE_UNSERVED,
+	PROBLEM_WORKER_LOST,
+	PROBLEM_WORKER_UNHEALTHY,
+	PROBLEM_WORKER_FAILING,
+	PROBLEM_QUEUE_PAUSED,
+	PROBLEM_SCHEDULE_PAUSED,
+	PROBLEM_SCHEDULE_OVERDUE,
+	PROBLEM_NOTIFICATIONS_FAILING,
+	PROBLEM_QUEUE_NEARLY_FULL,
+	PROBLEM_WORKER_DOWN,
+	PROBLEM_INCOMPLETE,
+	/* There can be very many failures. They come last, so that a shortened list still has the other problems. */
+	PROBLEM_JOB_FAILED,
+	PROBLEM_TASK_FAILED,
+	PROBLEM_DEAD_LETTERS,
+	PROBLEM_CODES
+};
+
+struct problem_type {
+	const char *code;           /* stable, such as "NoMatch" */
+	const char *level;          /* "error" or "warning" */
+	const char *kind;           /* the type of the subject: "cluster", "queue", "schedule", "task" or "worker" */
+	const char *before, *after; /* the title, around the subject */
+	enum {
+		SEEN_BY_ALL,
+		SEEN_BY_CLIENTS, /* the leader lacks the facts */
+	} seen_by;
+};
+
+extern const struct problem_type problem_types[PROBLEM_CODES];
+
+/* A caller that has read more than a rule has may set subject, since_ms and cause where they are unknown. */
+struct problem {
+	struct problem *prev, *next;
+	enum problem_code code;
+	const char *subject; /* the name of the affected object; NULL = the task in id, whose name is unknown */
+	int others;          /* further objects that have the same problem */
+	const char *queue;   /* NULL = none, or several */
+	struct task_id id;   /* a task or job that shows the problem; token "" = none */
+	int64_t count;       /* affected tasks or runs */
+	int64_t since_ms;    /* 0 = unknown */
+	const char *cause;   /* NULL = unknown */
+	const char *effect;  /* the consequence or the remedy, as a clause; NULL = the cause is enough */
+	bool hopeless;       /* the task, which is not in a job, is alone in needing more than any worker has */
+	/* For failures: */
+	const char *error_hash; /* selects the tasks; NULL = id covers all of them */
+	int64_t retried;        /* the tasks that already have a retry */
+};
+
+/* Set the first two members, and zero the third. */
+struct problem_list {
+	struct arena *arena; /* holds the problems and their texts */
+	int64_t now_ms;
+	struct problem *first;
+};
+
+/* Appends a copy of the problem, and returns the copy. */
+struct problem *problem_add(struct problem_list *list, struct problem problem);
+/* Sorts the list by severity. Problems with the same code keep their order. */
+void problem_sort(struct problem_list *list);
+/* These return texts in the arena: the affected object, "Worker w1 is lost", and the cause with its effect. */
+const char *problem_subject(struct arena *arena, const struct problem *problem);
+const char *problem_title(struct arena *arena, const struct problem *problem);
+const char *problem_detail(struct arena *arena, const struct problem *problem);
+/* Returns "1 task" or "2 tasks" for the noun "task", in the arena. */
+const char *problem_count_text(struct arena *arena, int64_t count, const char *noun);
+/* Returns "exit 2: no such table" for an error line and an exit code, or only the line if the code is 0. */
+const char *problem_error_text(struct arena *arena, const char *line, int exit_code);
+
+/* ---- schedules ---- */
+
+struct schedule_facts {
+	const char *queue, *name;
+	enum {
+		SCHEDULE_IS_ACTIVE, /* none of the following is known */
+		SCHEDULE_IS_PAUSED,
+		SCHEDULE_IS_INVALID,
+		SCHEDULE_HAS_FAILED, /* the last run that has ended; a dismissed failure does not count */
+		SCHEDULE_HAS_MISSED, /* the last run that was due */
+	} state;
+	int64_t since_ms;  /* when that state began; for an active schedule, its last success; 0 = unknown */
+	const char *cause; /* of that state; NULL = unknown */
+	int64_t runs;      /* the runs that have failed in a row, or that the pause has skipped */
+	struct task_id failed_run;
+	bool has_live_run;
+	bool overdue; /* by schedule_overdue_ms() */
+};
+
+/* Adds the problem of a schedule, which has at most one, and returns it or NULL. */
+struct problem *problem_check_schedule(struct problem_list *list, const struct schedule_facts *schedule);
+
+/* ---- failures ---- */
+
+/* A failure of the last PROBLEM_PERIOD_MS that has been neither dismissed nor retried with success. */
+struct failure_facts {
+	struct task_id id;
+	struct task_id job;            /* the ended job that it is a member of, or that it is; token "" = none */
+	const char *name;              /* of that job, or else of the task; may be NULL */
+	const char *schedule;          /* may be NULL */
+	const char *line, *error_hash; /* see error_line.h */
+	int exit_code;
+	int64_t ended_ms;
+	bool dead;    /* it is a dead letter */
+	bool retried; /* it has a retry, which has not ended or was cancelled */
+};
+
+/*
+ * Adds a problem for each cause of failures, the newest first. The causes that only one job has form one problem. Call
+ * it after the rule for schedules, because it merges their problems with the failures that they are about.
+ * Reorders the array.
+ */
+void problem_check_failures(struct problem_list *list, struct failure_facts *failures, int count);
+/* Adds a problem if not all of the dead letters of a queue, whose number is given, are among the failures. */
+void problem_check_dead_letters(struct problem_list *list, const char *queue, int64_t letters,
+    const struct failure_facts *failures, int count);
+/* Checks a worker that went down without a drain. All share one problem, because a shrinking cluster has many. */
+void problem_check_down_worker(struct problem_list *list, const char *name, int64_t down_ms);

@@ -1,0 +1,376 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * diagnose.c: finds the problems of daemons, queues and live tasks.
+ */
+#include "core/tree/diagnose.h"
+
+#include <assert.h>
+#include <string.h>
+
+#include "core/placement/reason.h"
+#include "core/tree/class.h"
+#include "core/tree/condition.h"
+#include "core/tree/job.h"
+#include "core/tree/match.h"
+#include "core/tree/queue.h"
+#include "core/tree/segment.h"
+#include "core/tree/task.h"
+#include "core/tree/unreadable.h"
+#include "core/tree/worker.h"
+#include "core/tree/workload.h"
+
+/* The share of max_waiting above which a queue is reported, so that there is time to add workers. */
+#define NEARLY_FULL_PERCENT 90
+
+/* ---- daemons ---- */
+
+static bool
+is_connected(const struct worker *worker)
+{
+	return worker->live == LIVE_PRESENT && !worker->gone;
+}
+
+static bool
+has_workers(const struct tree *tree)
+{
+	for (const struct worker *worker = tree->workers; worker; worker = worker->hh.next)
+		if (is_connected(worker))
+			return true;
+	return false;
+}
+
+/* Returns why the worker takes no tasks of the class even when it is idle, or REASON_NONE. */
+static enum reason
+find_obstacle(const struct place_class *class, const struct worker *worker)
+{
+	if (!is_connected(worker) || !worker->record_known)
+		return REASON_NO_WORKER;
+	const enum refusal refusal = place_match(class, &worker->place, NULL);
+
+	if (refusal != REFUSAL_NONE)
+		return reason_of_refusal(refusal);
+	if (worker->draining)
+		return REASON_DRAINING;
+	return worker->unhealthy ? REASON_UNHEALTHY : REASON_NONE;
+}
+
+/* Like find_obstacle(), for the worker that comes closest to taking the tasks. */
+static enum reason
+find_least_obstacle(const struct tree *tree, const struct place_class *class)
+{
+	enum reason least = REASON_NO_WORKER;
+
+	for (const struct worker *worker = tree->workers; worker && least != REASON_NONE; worker = worker->hh.next) {
+		const enum reason reason = find_obstacle(class, worker);
+
+		if (reason > least)
+			least = reason;
+	}
+	return least;
+}
+
+/* Failures point to a worker only if their queue has at least as many workers on which its tasks do not fail. */
+static bool
+fails_on_few_workers(const struct tree *tree, const char *queue)
+{
+	const struct place_class any = { .queue = queue };
+	int balance = 0;
+
+	for (const struct worker *worker = tree->workers; worker; worker = worker->hh.next) {
+		bool failing = false;
+
+		for (int i = 0; i < worker->place.streak_count; i++)
+			failing |=
+			    streak_is_failing(&worker->streaks[i]) && strcmp(worker->streaks[i].queue, queue) == 0;
+		if (find_obstacle(&any, worker) == REASON_NONE)
+			balance += failing ? -1 : 1;
+	}
+	return balance >= 0;
+}
+
+/* Returns a queue whose tasks fail because of the worker, or NULL. */
+static const char *
+find_failing_queue(const struct tree *tree, const struct worker *worker)
+{
+	for (int i = 0; i < worker->place.streak_count; i++) {
+		const struct streak *streak = &worker->streaks[i];
+
+		if (workload_blames(tree, worker, streak) && fails_on_few_workers(tree, streak->queue))
+			return streak->queue;
+	}
+	return NULL;
+}
+
+static void
+check_worker(struct problem_list *list, const struct tree *tree, const struct worker *worker)
+{
+	struct problem problem = { .subject = worker->name };
+	/* An earlier incarnation stays connected, without a record, while its processes cannot be killed. */
+	const bool replaced = worker->record_read && !worker->record_known && worker->draining;
+
+	if (worker->unresolved && (worker->live == LIVE_MISSING || replaced)) {
+		problem.code = PROBLEM_WORKER_LOST;
+		problem.count = worker->unresolved;
+		problem.effect = arena_printf(list->arena, "it still has %s; check its machine",
+		    problem_count_text(list->arena, problem.count, "task"));
+	} else if (!is_connected(worker) || worker->draining) {
+		return;
+	} else if (worker->unhealthy || worker->distrusted || worker_excluded(tree, worker)) {
+		problem.code = PROBLEM_WORKER_UNHEALTHY;
+		problem.effect = "it takes no tasks until it is repaired";
+	} else if ((problem.queue = find_failing_queue(tree, worker))) {
+		problem.code = PROBLEM_WORKER_FAILING;
+		problem.effect =
+		    arena_printf(list->arena, "tasks of queue %s do not fail on other workers", problem.queue);
+	} else {
+		return;
+	}
+	problem_add(list, problem);
+}
+
+void
+diagnose_daemons(struct problem_list *list, const struct tree *tree)
+{
+	struct problem unreadable = { .code = PROBLEM_LEADER_CANNOT_READ,
+		.effect = "tasks wait; give the dispatcher the access key, or repair the ACLs with zkq admin secure" };
+
+	if (!tree->leader_info.present)
+		problem_add(list,
+		    (struct problem){ .code = PROBLEM_NO_LEADER,
+			.subject = "dispatcher",
+			.effect = "running tasks continue and new ones are accepted, but none starts" });
+	if (!has_workers(tree))
+		problem_add(list,
+		    (struct problem){ .code = PROBLEM_NO_WORKER,
+			.subject = "worker",
+			.effect = "start one on each machine that is to run tasks" });
+	for (int i = tree->leader_info.known_count - 1; i >= 0; i--)
+		if (tree->leader_info.known[i].kind == KNOWN_UNREADABLE) {
+			unreadable.others += unreadable.subject != NULL;
+			unreadable.subject = tree->leader_info.known[i].text;
+		}
+	if (unreadable.subject)
+		problem_add(list, unreadable);
+	for (const struct worker *worker = tree->workers; worker; worker = worker->hh.next)
+		check_worker(list, tree, worker);
+}
+
+/* ---- tasks ---- */
+
+/* Tasks that share a problem. */
+struct affected {
+	const struct task *first;
+	int64_t count;
+};
+
+static void
+add_affected(struct affected *affected, const struct task *first, int64_t count)
+{
+	if (!count)
+		return;
+	if (!affected->first || match_order(first, affected->first) < 0)
+		affected->first = first;
+	affected->count += count;
+}
+
+/* Adds a problem with an effect such as "3 tasks cannot start". */
+static struct problem *
+report_tasks(struct problem_list *list, enum problem_code code, struct affected affected, const char *noun,
+    const char *predicate)
+{
+	assert(affected.first && affected.count > 0);
+	const struct segment *segment = affected.first->segment;
+
+	return problem_add(list,
+	    (struct problem){ .code = code,
+		.queue = segment->queue->name,
+		.id = task_id_of(segment->queue->name, segment->seg, affected.first->token),
+		.count = affected.count,
+		.effect = arena_printf(list->arena, "%s %s", problem_count_text(list->arena, affected.count, noun),
+		    predicate) });
+}
+
+static struct affected
+find_ready_tasks(const struct class *class)
+{
+	struct affected ready = { 0 };
+
+	for (const struct round_line *line = class->round.lines; line; line = line->next)
+		for (int priority = PRIORITY_MIN; priority <= PRIORITY_MAX; priority++)
+			add_affected(&ready, heap_first(class_ready(line, priority)),
+			    class_ready(line, priority)->count);
+	return ready;
+}
+
+/* The cause stays unknown if no worker meets the requirements; libzkq then describes what the closest one lacks. */
+static void
+check_class(struct problem_list *list, const struct tree *tree, const struct class *class, struct affected ready)
+{
+	const enum reason reason =
+	    class->round.known ? find_least_obstacle(tree, &class->round.place) : REASON_CLASS_INVALID;
+
+	if (reason == REASON_NONE || class->phase == CLASS_READING)
+		return;
+	struct problem *problem = report_tasks(list, PROBLEM_NO_MATCH, ready, "task", "cannot start");
+
+	if (reason == REASON_CLASS_INVALID)
+		problem->cause = "its requirements cannot be read";
+	else if (reason != REASON_NO_MATCH)
+		problem->cause = "the workers that meet its requirements are drained or unhealthy";
+	else
+		problem->hopeless = ready.count == 1 && !ready.first->job;
+	if (problem->hopeless)
+		problem->effect = "start a suitable worker, or cancel and resubmit the task";
+}
+
+static void
+check_ready_tasks(struct problem_list *list, const struct tree *tree, const struct queue *queue)
+{
+	const enum reason reason = find_least_obstacle(tree, &(struct place_class){ .queue = queue->name });
+	struct affected all = { 0 };
+
+	for (const struct class *class = queue->classes; class; class = class->hh.next) {
+		const struct affected ready = find_ready_tasks(class);
+
+		add_affected(&all, ready.first, ready.count);
+		if (ready.count && reason == REASON_NONE)
+			check_class(list, tree, class, ready);
+	}
+	if (!all.count || reason == REASON_NONE)
+		return;
+	const char *predicate = arena_printf(list->arena, "cannot start; %s", reason_remedy(reason));
+
+	report_tasks(list, PROBLEM_QUEUE_UNSERVED, all, "task", predicate)->subject = queue->name;
+}
+
+/* A drain is no obstacle here, because a rolling run drains the worker of its next member by itself. */
+static bool
+is_stranded(const struct tree *tree, const struct task *task)
+{
+	if (task->phase != TASK_BOUND || !task->class->round.known)
+		return false;
+	const struct worker *worker = match_worker(tree, condition_bound_worker(task));
+
+	return !worker || find_obstacle(&task->class->round.place, worker) <= REASON_NO_MATCH;
+}
+
+static bool
+is_crashing(const struct problem_list *list, const struct tree *tree, const struct task *task)
+{
+	if (!task->crash_loop || task->phase == TASK_HELD)
+		return false;
+	/* The last step of an idle leader may be some time ago. */
+	const int64_t now_ms = tree->now_ms + list->now_ms - clock_for_deadlines(tree);
+
+	return task->phase != TASK_CLAIMED || now_ms - task->aux.claim->assigned_ms < RESTART_RESET_MS;
+}
+
+/* Notifications are the only hook tasks with retries, so a hook task that has run before was not delivered. */
+static bool
+is_undelivered(const struct task *task)
+{
+	if (!task->class->round.place.placing.hook)
+		return false;
+	return task->phase == TASK_CLAIMED ? task->aux.claim->run > 1 : task->runs > 0;
+}
+
+/* Reports the crashing services found so far, unless the next one, which may be NULL, belongs to the same job. */
+static void
+flush_services(struct problem_list *list, struct affected *crashing, const struct task *next)
+{
+	if (!crashing->count || (next && next->job && next->job == crashing->first->job))
+		return;
+	report_tasks(list, PROBLEM_SERVICE_CRASHING, *crashing, "task", "exited soon after each of several restarts");
+	*crashing = (struct affected){ 0 };
+}
+
+static void
+check_each_task(struct problem_list *list, const struct tree *tree, const struct queue *queue)
+{
+	struct affected stranded = { 0 }, undelivered = { 0 }, crashing = { 0 };
+
+	for (const struct segment *segment = queue->segments; segment; segment = segment->hh.next)
+		for (uint32_t i = 0; i < segment->task_count; i++) {
+			const struct task *task = segment->tasks[i];
+
+			add_affected(&stranded, task, is_stranded(tree, task));
+			add_affected(&undelivered, task, is_undelivered(task));
+			if (is_crashing(list, tree, task)) {
+				flush_services(list, &crashing, task);
+				add_affected(&crashing, task, 1);
+			}
+		}
+	flush_services(list, &crashing, NULL);
+	if (stranded.count && has_workers(tree))
+		report_tasks(list, PROBLEM_NO_MATCH, stranded, "task", "cannot start")->cause =
+		    arena_printf(list->arena, "it must run on worker %s, which cannot accept it",
+			condition_bound_worker(stranded.first));
+	if (undelivered.count)
+		report_tasks(list, PROBLEM_NOTIFICATIONS_FAILING, undelivered, "notification",
+		    "could not be delivered yet")
+		    ->subject = queue->name;
+}
+
+/* Saves the leader a pass over all tasks of an ordinary queue whenever its metrics are collected. */
+static bool
+has_special_tasks(const struct queue *queue)
+{
+	for (const struct class *class = queue->classes; class; class = class->hh.next)
+		if (class->tasks && (class->service || class->round.place.placing.hook))
+			return true;
+	return queue->bound > 0;
+}
+
+/* ---- queues ---- */
+
+static struct problem *
+report_queue(struct problem_list *list, enum problem_code code, const struct queue *queue, const char *effect)
+{
+	return problem_add(list,
+	    (struct problem){ .code = code, .subject = queue->name, .queue = queue->name, .effect = effect });
+}
+
+/* Returns the number of tasks that are neither assigned nor held. */
+static int64_t
+count_waiting(const struct queue *queue)
+{
+	int64_t count = 0;
+
+	for (const struct segment *segment = queue->segments; segment; segment = segment->hh.next)
+		count += segment->task_count;
+	for (const struct job *job = queue->jobs; job; job = job->hh.next)
+		count -= job->entry && job->entry->phase != TASK_HELD;
+	return count - queue->claimed - queue->held;
+}
+
+void
+diagnose_queue(struct problem_list *list, const struct tree *tree, const struct queue *queue)
+{
+	const char *unreadable = unreadable_part(tree, queue);
+	const int64_t waiting = count_waiting(queue);
+	const char *tasks = problem_count_text(list->arena, waiting, "task");
+
+	if (queue->gone || queue->deleted)
+		return;
+	if (unreadable)
+		report_queue(list, PROBLEM_QUEUE_UNREADABLE, queue, "some of its tasks may not be shown")->cause =
+		    arena_printf(list->arena, "not allowed to read %s", unreadable);
+	if (queue->marked_full)
+		report_queue(list, PROBLEM_QUEUE_FULL, queue,
+		    "its tasks have used up their budget of the ZooKeeper servers' memory; add workers, submit "
+		    "smaller tasks, or raise the dispatchers' --tree-memory");
+	else if (queue->waiting_max > 0 && waiting * 100 / NEARLY_FULL_PERCENT > queue->waiting_max)
+		report_queue(list, PROBLEM_QUEUE_NEARLY_FULL, queue,
+		    arena_printf(list->arena, "%s waiting, and it accepts at most %lld; start more workers", tasks,
+			(long long)queue->waiting_max));
+	if (queue->paused && queue->pause_end_ms == NEVER &&
+	    (waiting > 0 || list->now_ms > queue->paused_ms + PAUSE_FORGOTTEN_MS))
+		report_queue(list, PROBLEM_QUEUE_PAUSED, queue,
+		    arena_printf(list->arena, "no resume time, and %s waiting", tasks))
+		    ->since_ms = queue->paused_ms;
+	/* A pause, or the lack of all workers, is reported instead of the tasks that wait because of it. */
+	if (queue->waiting && !queue->paused && has_workers(tree))
+		check_ready_tasks(list, tree, queue);
+	if (has_special_tasks(queue))
+		check_each_task(list, tree, queue);
+}
