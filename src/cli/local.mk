@@ -14,6 +14,7 @@ libcli_a_SOURCES = \
 	%D%/cluster/worker_drain.c \
 	%D%/cluster/worker_list.c \
 	%D%/common/call.c %D%/common/call.h \
+	%D%/common/causes.c %D%/common/causes.h \
 	%D%/common/cli.c %D%/common/cli.h \
 	%D%/common/complete.c %D%/common/complete.h \
 	%D%/common/line_reader.c %D%/common/line_reader.h \
@@ -61,6 +62,7 @@ libcli_a_SOURCES = \
 	%D%/task/hold.c \
 	%D%/task/logs.c %D%/task/logs.h \
 	%D%/task/migrate.c \
+	%D%/task/problems.c %D%/task/problems.h \
 	%D%/task/results.c \
 	%D%/task/retry.c \
 	%D%/task/show.c \

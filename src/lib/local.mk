@@ -16,6 +16,7 @@ libclient_a_SOURCES = \
 	%D%/diagnosis/finding.c %D%/diagnosis/finding.h \
 	%D%/diagnosis/overview.c \
 	%D%/diagnosis/problems.c %D%/diagnosis/problems.h \
+	%D%/diagnosis/task_list.c %D%/diagnosis/task_list.h \
 	%D%/diagnosis/tasks.c \
 	%D%/diagnosis/znodes.c \
 	%D%/handle/cache.c %D%/handle/cache.h \
@@ -74,6 +75,7 @@ libclient_a_SOURCES = \
 	%D%/methods/schedule/workers.c %D%/methods/schedule/workers.h \
 	%D%/methods/schedule/zones.c %D%/methods/schedule/zones.h \
 	%D%/methods/task/dependencies.c %D%/methods/task/dependencies.h \
+	%D%/methods/task/dismiss.c %D%/methods/task/dismiss.h \
 	%D%/methods/task/explain.c \
 	%D%/methods/task/get_selected.c \
 	%D%/methods/task/manual_runs.c %D%/methods/task/manual_runs.h \
@@ -86,7 +88,6 @@ libclient_a_SOURCES = \
 	%D%/methods/view/progress.c %D%/methods/view/progress.h \
 	%D%/methods/view/row.c %D%/methods/view/row.h \
 	%D%/methods/view/schedules.c %D%/methods/view/schedules.h \
-	%D%/methods/view/task_list.c %D%/methods/view/task_list.h \
 	%D%/methods/view/workers.c %D%/methods/view/workers.h \
 	%D%/reader/describe.c %D%/reader/describe.h \
 	%D%/reader/failure_index.c %D%/reader/failure_index.h \

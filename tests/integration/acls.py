@@ -48,7 +48,7 @@ class Acls(unittest.TestCase):
             self.assertIn(folder + ": permission denied", self.errors(cluster)[0])
             cluster.dispatcher("d1")
             self.assertIn("must be able to read " + folder, self.explained(cluster, task, key))
-            self.assertRegex(self.errors(cluster, key)[0], "d1 on .* is the leader, but cannot read " + folder)
+            self.assertRegex(self.errors(cluster, key)[0], "The leader cannot read " + folder)
             second = cluster.dispatcher("d2", extra=[key])
             cluster.wait(lambda: "has taken over" in second.log(), 30, "the one with the key leads")
 

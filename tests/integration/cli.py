@@ -686,14 +686,15 @@ def retrying():
     expect("retry a dead letter", run(["retry", dead]), 0, out="default.1.tok000000001\n", err="")
     for words in (["-s", "dead"], ["--reason-contains=CRASH"]):
         expect("retry %s" % words, run(["retry", *words]), 0, out="default.1.tok000000001\n", err="zkq retry: 1 retried\n")
-    for words in ([dead], ["--all", "--yes"], ["-Qdefault", "--yes"], ["--all", "--yes", "--reason-contains=CRASH"]):
+    for words in ([dead], ["--all", "--yes"], ["-Qdefault", "-sdead", "--yes"], ["--all", "--yes", "--reason-contains=CRASH"]):
         expect("discard %s" % words, run(["discard", *words]), 0, out=dead + "  discarded\n", err="")
     tree = Tree(CLUSTER)
     for typed, code, out in (("\n", 1, "nothing was discarded"), ("y\n", 0, dead + "  discarded"), ("", 0, "no task matches")):
         expect("discard on a terminal", run(["discard", "--all"], tree=tree, columns=80, stdin=typed), code, out_has=out)
-    expect("discard: a result", run(["discard", "default.1.bbbbbbbbbbbb"]), 1, out="", err_has="not a dead letter: FAILED")
+    expect("discard: a result", run(["discard", "default.1.aaaaaaaaaaaa"]), 1, out="", err_has="nothing to discard: DONE")
+    expect("discard: a failure", run(["discard", "default.1.bbbbbbbbbbbb"]), 0, out="default.1.bbbbbbbbbbbb  dismissed\n", err="")
     expect("discard: unknown", run(["discard", "default.1.zzzzzzzzzzzz"]), 1, out="", err_has="no such dead letter")
-    done = run(["discard", "--json", dead, "default.1.bbbbbbbbbbbb"])
+    done = run(["discard", "--json", dead, "default.1.aaaaaaaaaaaa"])
     items = sorted(json.loads(done.stdout)["items"], key=lambda item: item["id"], reverse=True)
     if done.returncode != 1 or not items[0]["discarded"] or items[1]["discarded"] or \
             items[1]["error"]["code"] != "Ended":
@@ -1626,18 +1627,18 @@ def health():
         if item["schema"] != "zkq.cluster.ping/1" or item["ready"] != bool(leaders) or item["round_trip_ms"] <= 0 or \
                 "leader_since" in item or bool(item.get("candidate_since")) != bool(leaders):
             failures.append("ping --json: %r" % item)
-    done = run(["doctor"], tree=checked_tree(leaders=1, pause={"reason": "\x1b[2J"}))
-    expect("doctor", done, 0, err="", out_has=["ok       session timeout: ", "  queue default: ", "\\x1b[2J",
+    done = run(["doctor", "-v"], tree=checked_tree(leaders=1, pause={"reason": "\x1b[2J"}))
+    expect("doctor", done, 0, err="", out_has=["ok       session timeout: ", "  Queue default is still paused: ", "\\x1b[2J",
         "\n         -> zkq queue resume ", "\n0 errors, "])
     counts = [len(re.findall(b"^" + level, done.stdout, re.M)) for level in (b"warning ", b"note ")]
     if not re.search(rb"\n0 errors, %d warnings?, %d notes?\n$" % tuple(counts), done.stdout):
         failures.append("doctor: wrong totals: %r" % done.stdout)
-    done = run(["doctor", "-q"])
-    expect("doctor: errors", done, 1, out_has="error    dispatcher: ")
+    done = run(["doctor"])
+    expect("doctor: errors", done, 1, out_has="error    No dispatcher is running: ")
     if b"QUEUE " in done.stdout or b"\nok " in done.stdout:
-        failures.append("doctor -q: %r" % done.stdout)
+        failures.append("doctor without -v: %r" % done.stdout)
     expect("doctor: unreachable", run(["doctor", "--zk=127.0.0.1:1", "--timeout=1s"]), 69,
-           out_has="2 errors, 0 warnings, 1 note\n")
+           out_has="2 errors, 0 warnings, 1 note; ")
     tree = checked_tree(leaders=1, tasks="")
     before = CLUSTER.client.exists(tree.chroot + "/zkq")
     expect("doctor: --dry-run", run(["doctor", "--dry-run"], tree=tree), 0)
@@ -1648,7 +1649,7 @@ def health():
             record in tree_znodes("").items() if path.startswith(QUEUE)}
     more.update({**worker_znodes("w1", users="zkq-task"), **worker_znodes("w2", users="zkq-task"), **worker_znodes("w3",
         queues=["mine"])})
-    expect("doctor: who may do what", run(["doctor"], tree=checked_tree(leaders=1, tasks="", more=more)), 0, out_has="""
+    expect("doctor: who may do what", run(["doctor", "-v"], tree=checked_tree(leaders=1, tasks="", more=more)), 0, out_has="""
 
 QUEUE    MAY SUBMIT  TASKS RUN AS       ON WORKERS
 default  everybody   zkq-task           2: w1, w2
@@ -1662,7 +1663,7 @@ render   everybody   -                  none
         ["w1", "w2"]]:
         failures.append("doctor --json: %r" % row)
     errors = [item for item in answer["items"] if item["level"] == "error"]
-    if answer["schema"] != "zkq.cluster.doctor/1" or answer["items"][0]["level"] != "ok" or \
+    if answer["schema"] != "zkq.cluster.doctor/1" or answer["items"][0]["code"] != "NoLeader" or \
             "zkq-dispatcher" not in errors[0]["next"]:
         failures.append("doctor --json: %r" % answer)
 
@@ -1672,7 +1673,7 @@ def access_table():
     tree = checked_tree(leaders=1, tasks="", more=worker_znodes("w1", users="u\x1b[2J\u202e"))
     key = {"ZKQ_AUTH": "digest:admin:secret"}
     expect("secure", run(["admin", "secure", "--force"], tree=tree, env=key), 0)
-    expect("doctor: a closed tree", run(["doctor"], tree=tree, env=key), 0, out_has="""
+    expect("doctor: a closed tree", run(["doctor", "-v"], tree=tree, env=key), 0, out_has="""
 
 QUEUE    MAY SUBMIT  TASKS RUN AS          ON WORKERS
 default  key admin   u\\x1b[2J\\xe2\\x80\\xae  w1

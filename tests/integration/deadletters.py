@@ -105,7 +105,7 @@ class DeadLetters(unittest.TestCase):
             self.assertEqual(self.record(cluster, broken)["state"], "discarded")
             done = cluster.zkq("discard", broken)
             self.assertEqual(done.returncode, 1)
-            self.assertIn("not a dead letter: DISCARDED", done.stderr)
+            self.assertIn("nothing to discard: DISCARDED", done.stderr)
             self.assertEqual(json.loads(cluster.zkq("status", "-s", "dead", "--json").stdout)["items"], [])
             self.assertNotIn("failed in the last hour", cluster.zkq("status").stdout)
             self.assertEqual(cluster.zkq("admin", "fsck").returncode, 0)

@@ -79,7 +79,7 @@ class Doctor(unittest.TestCase):
             cluster.wait(lambda: cluster.children(ROOT + "/queues"), 20, "the first queue")
             code, items = examine(cluster)
             self.assertEqual(code, 0)
-            self.one(items, "warning", "workers", "none is up")
+            self.one(items, "warning", "problems", "No worker is running")
             cluster.dispatcher("d2")
             cluster.worker("w1")
             cluster.ready(1)
@@ -108,15 +108,16 @@ class Doctor(unittest.TestCase):
             client = cluster.client
             cluster.wait(lambda: not cluster.candidates(), 20, "the leader is gone")
             cluster.zkq("queue", "pause", "--reason=swap", "default")
+            cluster.submit("true")
             cluster.zkq("queue", "create", "lonely")
             cluster.submit("-Q", "lonely", "true")
             client.create(QUEUE + "/inbox/t-", b"{}", sequence=True)
             client.create(ROOT + "/junk", b"")
             code, items = examine(cluster)
             self.assertEqual(code, 1)
-            self.one(items, "error", "leader", "no leader")
-            self.one(items, "note", "queues", "paused by")
-            self.one(items, "warning", "queues", "queue lonely: 1 task is waiting, and no worker serves it")
+            self.one(items, "error", "problems", "No dispatcher is running")
+            self.one(items, "warning", "problems", "paused by")
+            self.one(items, "warning", "problems", "No worker takes tasks of queue lonely: 1 task cannot start")
             self.one(items, "note", "foreign", ROOT + "/junk")
             self.one(items, "warning", "open", "any client")
 
@@ -193,16 +194,16 @@ class Doctor(unittest.TestCase):
             cluster.ready(0)
             for name in ("nightly", "old"):
                 self.assertEqual(cluster.zkq("cron", "set", name, "--at=@daily", "--tz=Europe/Berlin", "true").returncode, 0)
-            self.none_but(examine(cluster)[1], EXPECTED | {"workers"})
+            self.none_but([item for item in examine(cluster)[1] if item["code"] != "NoWorker"], EXPECTED)
             cluster.client.set(QUEUE + "/schedules/old", json.dumps(dict(cluster.record(QUEUE + "/schedules/old"), rule="CET-1")).encode())
             cluster.client.create(QUEUE + "/schedules/hand", b"{}")
             _, items = examine(cluster)
             self.one(items, "warning", "schedules", "schedule old: stores time zone rules for Europe/Berlin")
-            self.one(items, "error", "schedules", "schedule hand: cannot be used")
+            self.one(items, "error", "problems", "Schedule hand is invalid")
             program = cluster.program
             cluster.environment["ASAN_OPTIONS"] += ":verify_asan_link_order=0"
             cluster.program = lambda name: ["faketime", "-f", "+3d"] + program(name)
-            self.one(examine(cluster)[1], "warning", "schedules", "schedule nightly and 1 more: overdue")
+            self.one(examine(cluster)[1], "warning", "problems", "Schedule nightly is overdue")
             self.assertIn("3 schedules (3 overdue); next: nightly, ", cluster.zkq("status").stdout)
 
     @stories.slow

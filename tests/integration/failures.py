@@ -60,12 +60,12 @@ class Failures(unittest.TestCase):
             self.assertEqual(len(json.loads(run("status", "--json", *options))["items"]), count, options)
         self.assertIn("hexadecimal", cluster.zkq("retry", "--error=7").stderr)
 
-        # What was retried no longer counts: first the members with their job, then the rest of the group.
+        # A failure counts while its retry waits, but is retried only once: first the job, then the rest of the group.
         run("queue", "pause", "default")
         self.assertEqual(len(run("retry", "--failed", "--schedule=import").split()), 1)
-        self.assertEqual(call("failure.list")["tasks"], 2)
+        self.assertEqual(call("failure.list")["tasks"], 5)
         self.assertEqual(len(run(*group["command"][1:]).split()), 1)
-        run("discard", slow)
+        run("discard", slow, job, single)
         self.assertEqual(call("failure.list")["groups"], [])
         run("cancel", "--queue=default")
         run("queue", "resume", "default")

@@ -238,13 +238,12 @@ class Tasks(unittest.TestCase):
             connection.close()
 
     def test_proposed_commands(self):
-        """Scripts can be retried, unnamed ones are unrelated, and a release counts the members of jobs."""
+        """Scripts can be retried, one error is one problem, and a release counts the members of jobs."""
         with serve() as (cluster, web):
             script = "#!/bin/sh\necho broken >&2; exit 1\n"
             for query in [""] * 3 + ["&name=check"] * 3:
                 last = web.submit(script, "?wait=1m" + query)["id"]
-                if not query:
-                    self.assertNotIn("AlwaysFails", [row["code"] for row in web("POST", "/v1/cluster.overview")["problems"]])
+            self.assertEqual([(row["code"], row["count"]) for row in web("POST", "/v1/cluster.overview")["problems"]], [("TaskFailed", 6)])
             group, = web("POST", "/v1/failure.list")["groups"]
             self.assertEqual((group["count"], group["command"][1]), (6, "retry"))
             self.assertEqual(web("GET", "/v1/tasks/%s/output" % last[:-4]).body, b"broken\n")

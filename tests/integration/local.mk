@@ -85,6 +85,7 @@ EXTRA_DIST += \
 	%D%/packages.py \
 	%D%/placementcheck.py \
 	%D%/priority.py \
+	%D%/problems.py \
 	%D%/proxy.py \
 	%D%/recipes.py \
 	%D%/recovery.py \

@@ -523,7 +523,7 @@ class Recovery(unittest.TestCase):
                 except OSError:
                     pass
             cluster.wait(lambda: "unhealthy" in cluster.zkq("worker", "list").stdout, 20, "it says that it is unhealthy")
-            self.assertRegex(cluster.zkq("doctor").stdout, r"worker w1: unhealthy.*its disk is full")
+            self.assertRegex(cluster.zkq("doctor").stdout, r"Worker w1 is unhealthy: its disk is full")
             waits = cluster.submit_many([{"argv": ["true"]}] * 5)
             touch(go)
             result = cluster.result(one)

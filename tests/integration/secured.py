@@ -125,7 +125,7 @@ class SecuredCluster(stories.Cluster):
 
     def finding(self, subject):
         """Returns the line of zkq doctor about the subject, with the advice below it."""
-        report = self.zkq("doctor", "--timeout=5s").stdout
+        report = self.zkq("doctor", "-v", "--timeout=5s").stdout
         print(report)
         return re.search(r"(?m)^.*%s.*(\n .*)*" % re.escape(subject), report)[0]
 

@@ -93,7 +93,7 @@ class Status(unittest.TestCase):
             waiter = subprocess.Popen(cluster.program("zkq") + ["wait", task], stderr=slave, env=cluster.environment)
             found = cluster.zkq("doctor", "--dry-run").stdout
             self.assertIn("serves queue rendr, which does not exist", found)
-            self.assertIn("1 of 1 waiting tasks that were checked needs something that no worker has", found)
+            self.assertIn("No worker can run true: ", found)
             for worker, why in ("w1", "can never run this task: where: wants zoen==eu"), ("w2", "is not registered"):
                 moved = cluster.zkq("migrate", "--to", worker, task)
                 self.assertEqual(moved.returncode, 1, moved.stderr)
@@ -196,15 +196,17 @@ class Status(unittest.TestCase):
             # Of a segment: its tasks and retries once, for rows and counts; the number of its results and of its dead letters; and
             # which these are, for the latest failures. All else does not depend on the number of tasks.
             least = 6 * segments + 25
+            # The problems add three listings for the failures of a day, and the workers that are down or drained.
+            problems = 3 * segments + 10
             requests, seconds = self.cost(cluster, "status", "--count=50")
-            self.assertLessEqual(requests, least + 50)
+            self.assertLessEqual(requests, least + problems + 50)
             stories.report_figure("zkq status --count=50 with 10,000 tasks", 1000 * seconds, "ms", 300)
             requests, seconds = self.cost(cluster, "status", "-o", "id", times=3)
             self.assertLessEqual(requests, least)
             # A script gets all, with their names: of a batch they are one read.
             self.assertEqual(cluster.zkq("status", "--no-header", "-o", "id,name").stdout.count(" true\n"), count)
             requests, seconds = self.cost(cluster, "status", times=3)
-            self.assertLessEqual(requests, least + count // 100)
+            self.assertLessEqual(requests, least + problems + count // 100)
             requests, _ = self.cost(cluster, "explain", tasks[count // 2], times=3)
             self.assertLessEqual(requests, 2 * segments + 40)
             requests, _ = self.cost(cluster, "show", tasks[-1].split(".")[2], times=3)

@@ -208,11 +208,12 @@ class Teams(TeamCase):
                 self.assertIn(stuck, self.zkq(key, "list"))
                 self.assertIn("gpu", self.zkq(key, "explain", stuck))
                 self.assertEqual(self.zkq(key, "logs", done), "frame\n")
-                findings = self.run_with(key, "doctor").stdout
+                findings = self.run_with(key, "doctor", "-v").stdout
                 self.assertIn("key " + key, findings)
                 self.assertNotRegex(findings, "secret|not allowed|does not exist")
             self.assertIn("secret", self.zkq("read", "list"))
             for command in (["hold", stuck], ["release", stuck], ["update", "--priority=7", stuck], ["cancel", stuck, running],
+                            ["discard", job],
                             ["retry", failed], ["retry", job], ["cron", "pause", "nightly"], ["cron", "resume", "nightly"],
                             ["cron", "run", "nightly"], ["cron", "remove", "nightly"], ["queue", "pause", "render"],
                             ["queue", "resume", "render"]):
@@ -221,7 +222,7 @@ class Teams(TeamCase):
             self.zkq("render", "submit", "-Q", "render", "--stream=-", text='{"noop":true}\n' * 600)   # opens a new segment
             cluster.wait(lambda: not cluster.live("render"), 60, "all tasks of render end")
             self.assert_acls_follow_table()
-            self.assertIn("may submit, control and read the tasks of queue sales", cluster.zkq("doctor").stdout)
+            self.assertIn("may submit, control and read the tasks of queue sales", cluster.zkq("doctor", "-v").stdout)
 
     def test_other_queues_are_closed(self):
         with self.begin("read") as cluster:
@@ -281,14 +282,14 @@ class Teams(TeamCase):
                 with open(os.open(self.keys + name, os.O_WRONLY | os.O_CREAT | os.O_TRUNC, 0o600), "w", encoding="ascii") as file:
                     file.write("digest:%s:limited-old\n" % name)
             self.assertIn(self.keys + "sales was not loaded, because the limit is 8", explain("list", "-Q", "sales"))
-            self.assertIn("1 of your access keys is not loaded", cluster.zkq("doctor").stdout)
+            self.assertIn("1 of your access keys is not loaded", cluster.zkq("doctor", "-v").stdout)
 
             for i in range(7):
                 os.unlink(self.keys + "s%d" % i)
             outdated = re.escape(self.keys) + r"sales\b.* is outdated(?s:.*)copy the current key file"
             for command in ["list", "-Q", "sales"], ["submit", "-Q", "sales", "--", "true"], ["retry", task]:
                 self.assertRegex(explain(*command), outdated)
-            self.assertRegex(cluster.zkq("doctor").stdout, outdated)
+            self.assertRegex(cluster.zkq("doctor", "-v").stdout, outdated)
             os.unlink(self.keys + "render")
             for command in ["list"], ["admin", "fsck"], ["admin", "export"]:
                 self.assertRegex(explain(*command), outdated)
@@ -559,7 +560,7 @@ class Teams(TeamCase):
             self.zkq(None, "admin", "key", "render.worker", "--remove", "--force")
             dispatcher.terminate()
             dispatcher = cluster.dispatcher("d2")
-            self.assertNotIn("render.worker", self.zkq(None, "admin", "key") + cluster.zkq("doctor").stdout)
+            self.assertNotIn("render.worker", self.zkq(None, "admin", "key") + cluster.zkq("doctor", "-v").stdout)
             cluster.worker("w0", queues="render")
             self.zkq("render", "run", "-Q", "render", "--", "true")
             self.assertEqual(len(cluster.claim_znodes("fake")), 1)
@@ -658,7 +659,7 @@ class Teams(TeamCase):
                 for name in "open", "disguised":
                     self.assertNotEqual(self.run_with("render", "cron", "run", name).returncode, 0)
                 if attempt == 0:
-                    findings = cluster.zkq("doctor").stdout
+                    findings = cluster.zkq("doctor", "-v").stdout
                     self.assertIn("schedules/open", findings)
                     self.assertIn("schedules/disguised", findings)
                     self.zkq(None, "admin", "key", "render", "--new")
@@ -677,20 +678,20 @@ class Teams(TeamCase):
             self.zkq("render", "run", "-Q", "render", "--", "true")
             running = self.submit("render", "render", "--where=worker==own", "--", "sleep", "500")
             cluster.wait(lambda: cluster.state(running) == "claimed", 30, "the task is assigned")
-            self.assertNotRegex(cluster.zkq("doctor").stdout, "a client without|ACLs: not checked")
-            self.assertIn("ACLs: not checked", self.run_with("render", "doctor").stdout)
+            self.assertNotRegex(cluster.zkq("doctor", "-v").stdout, "a client without|ACLs: not checked")
+            self.assertIn("ACLs: not checked", self.run_with("render", "doctor", "-v").stdout)
 
             client, done = cluster.client, self.root + "/queues/render/done/0"
             result = done + "/" + cluster.children(done)[0]
             for perms, problem in (1, "a key for it can read it"), (31, "the access key can change it"):
                 client.set_acls(result, client.get_acls(result)[0] + [ACL(perms, Id("world", "anyone"))])
-                self.assertIn("%s: a client without %s" % (result, problem), cluster.zkq("doctor").stdout)
+                self.assertIn("%s: a client without %s" % (result, problem), cluster.zkq("doctor", "-v").stdout)
 
             results = client.transaction()
             for i in range(5000):
                 results.create("%s/queues/sales/done/0/%012d" % (self.root, i))
             results.commit()
-            findings = cluster.zkq("doctor").stdout
+            findings = cluster.zkq("doctor", "-v").stdout
             self.assertRegex(findings, r"ACLs: not checked for at least 5,?000 znodes.*\s+-> zkq admin fsck")
             self.assertIn(result, findings)
 
@@ -716,7 +717,7 @@ class Teams(TeamCase):
             listed = self.zkq(None, "list", code=1)
             self.assertIn(held, listed)
             self.assertIn("queue render: not allowed to read a znode below tasks", listed)
-            self.assertIn("queues/render/tasks/1", cluster.zkq("doctor").stdout)
+            self.assertIn("queues/render/tasks/1", cluster.zkq("doctor", "-v").stdout)
 
     def test_inbox_task_keeps_its_worker(self):
         """The leader reads further tasks, also of other queues, before it creates the conditions of the first one."""
@@ -1029,7 +1030,7 @@ class Teams(TeamCase):
             cluster.worker("own", queues="default,render", extra=["--auth-file=" + self.keys + "render.worker"])
             cluster.ready(1)
             self.assertEqual(self.zkq("render", "run", "-Q", "render", "--", "id", "-un"), "root\n")
-            self.assertIn("can run commands as root on worker own", cluster.zkq("doctor").stdout)
+            self.assertIn("can run commands as root on worker own", cluster.zkq("doctor", "-v").stdout)
 
     @stories.slow
     def test_forged_tokens_do_not_block_key_changes(self):
@@ -1119,7 +1120,7 @@ class Teams(TeamCase):
         with self.begin() as cluster:
             for name in "sales", "admin":
                 for unfinished in False, True:
-                    self.assertEqual("zkq admin key %s --revoke-old" % name in cluster.zkq("doctor").stdout, unfinished)
+                    self.assertEqual("zkq admin key %s --revoke-old" % name in cluster.zkq("doctor", "-v").stdout, unfinished)
                     done = self.run_with(None, "admin", "key", name, "--new")
                     self.assertEqual((done.returncode, "no new key was created" in done.stderr), (0, unfinished))
 
@@ -1129,7 +1130,7 @@ class Teams(TeamCase):
             client, path = cluster.client, self.root + "/queues/sales/schedules/report"
             for perms, problem in (1, "a key for it can read it"), (31, "the access key can change this schedule"):
                 client.set_acls(path, client.get_acls(path)[0] + [ACL(perms, Id("world", "anyone"))])
-                self.assertIn("%s: a client without %s" % (path, problem), cluster.zkq("doctor").stdout)
+                self.assertIn("%s: a client without %s" % (path, problem), cluster.zkq("doctor", "-v").stdout)
 
     @stories.slow
     def test_key_is_replaced_under_a_running_command(self):

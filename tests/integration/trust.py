@@ -199,4 +199,4 @@ class Trust(unittest.TestCase):
     @stories.slow
     def test_quorum_ports(self):
         with Cluster(3) as cluster:
-            self.assertRegex(cluster.zkq("doctor").stdout, r"quorum ports: .* join the ensemble at 127\.0\.0\.\d:\d+")
+            self.assertRegex(cluster.zkq("doctor", "-v").stdout, r"quorum ports: .* join the ensemble at 127\.0\.0\.\d:\d+")

@@ -189,7 +189,7 @@ class Units(unittest.TestCase):
             # A build with the default prefix looks for it below that.
             machine.run("mkdir -p /etc/zkq /usr/local/etc && ln -sfT /etc/zkq /usr/local/etc/zkq && cp /opt/source/etc/packaging/debian/zkq.conf /etc/zkq")
             machine.run("set -e\n" + commands.partition("\n")[2].replace(SERVERS, servers))     # the first one installs packages
-            self.assertNotRegex(machine.run("zkq doctor"), "everybody|any client")   # may change the tree
+            self.assertNotRegex(machine.run("zkq doctor -v"), "everybody|any client")   # may change the tree
             task = machine.run("zkq submit -- sh -c 'until [ -e /run/go ]; do sleep 0.1; done; echo attempt $ZKQ_ATTEMPT'").strip()
             wait_until(lambda: "RUNNING" in machine.run("zkq show last"), 30, "the task runs")
             machine.run("systemctl stop --no-block zkq-worker")

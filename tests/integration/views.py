@@ -14,7 +14,7 @@ import stories
 from stories import Cluster
 
 PROBLEMS = [("AlwaysFails", "import-orders"), ("ScheduleMissed", "cert-renew"), ("NoMatch", "gpu-train"),
-            ("WorkerUnhealthy", "hb07"), ("QueuePaused", "thumbs")]
+            ("WorkerUnhealthy", "hb07"), ("QueuePaused", "thumbs"), ("TaskFailed", "send-invoices")]
 
 
 def packets_received(cluster):
@@ -66,7 +66,7 @@ class Views(unittest.TestCase):
             self.assertEqual(call("job.get", id=office.ids["hbase-compact"])["stages"][0]["workers"], ["hb05", "hb06"])
             self.assertEqual(call("schedule.list", brief=True)["attention"], 2)
             self.assertIn("hb07", [item["name"] for item in call("worker.list", brief=True)["items"] if "command" in item])
-            for code, _ in PROBLEMS[1:]:
+            for code, _ in PROBLEMS[1:-1]:
                 self.fix(cluster, call, code)
 
     def test_problems_of_failing_tasks_end_with_their_cause(self):
@@ -89,7 +89,7 @@ class Views(unittest.TestCase):
             self.fix(cluster, call, "AlwaysFails")
             cluster.result(*cluster.submit("--retries=1", "--retry-delay=0", "sh", "-c", script, "letter"))
             repair("letter")
-            self.fix(cluster, call, "DeadLetters")
+            self.fix(cluster, call, "TaskFailed")
 
     def test_a_worker_that_is_down(self):
         with Cluster() as cluster, api.Client(self, cluster, cluster.root) as call:
@@ -101,7 +101,7 @@ class Views(unittest.TestCase):
             cluster.ready(2)
             cluster.result(*cluster.submit("--where=worker==w2", "true"))
             second.kill()
-            cluster.wait(lambda: titles() == ["Worker w2 is down"], 60, "w2 is reported")
+            cluster.wait(lambda: titles() == ["Worker w2 went down"], 60, "w2 is reported")
             democlusters.zkq(cluster, "worker", "remove", "w2")
             self.assertEqual(titles(), [])
 

@@ -14,6 +14,7 @@ LIBRARY_TESTS = \
 	%D%/test_limit \
 	%D%/test_list \
 	%D%/test_output \
+	%D%/test_problems \
 	%D%/test_request \
 	%D%/test_retry \
 	%D%/test_schedule \
@@ -35,6 +36,7 @@ TESTS += $(LIBRARY_TESTS)
 %C%_test_limit_LDADD = %D%/libfixture.a $(LDADD)
 %C%_test_list_LDADD = %D%/libfixture.a $(LDADD)
 %C%_test_output_LDADD = %D%/libfixture.a $(LDADD)
+%C%_test_problems_LDADD = %D%/libfixture.a $(LDADD)
 %C%_test_request_LDADD = %D%/libfixture.a $(LDADD)
 %C%_test_retry_LDADD = %D%/libfixture.a $(LDADD)
 %C%_test_schedule_LDADD = %D%/libfixture.a $(LDADD)

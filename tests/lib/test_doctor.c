@@ -71,8 +71,9 @@ START_TEST(draining_worker)
 	worker_drains = true;
 	make_worker(NULL);
 	submit_one();
-	ck_assert_str_eq(examine("workers", "code values.draining"), "WorkerDraining:- NoWorkerAvailable:1");
-	ck_assert_str_eq(examine("queues", "code values.waiting"), "QueueWorkersUnavailable:1 QueuesOk:1");
+	ck_assert_str_eq(examine("workers", "code"), "WorkerDraining");
+	ck_assert_str_eq(examine("problems", "code values.count"), "NoLeader:- QueueUnserved:1");
+	ck_assert_ptr_nonnull(strstr(examine("problems", "value"), "end a drain"));
 }
 END_TEST
 
@@ -84,8 +85,7 @@ START_TEST(tasks_that_do_not_start)
 	ck_assert_str_eq(examine("leader", "code"), "NoStandby");
 	submit_one();
 	ck_assert_str_eq(examine("leader", "code values.tasks"), "LeaderStalled:1");
-	ck_assert_str_eq(examine("queues", "code values.unmatched values.checked"),
-	    "TasksMatchNoWorker:1:2 QueuesOk:-:-");
+	ck_assert_str_eq(examine("problems", "code values.count"), "NoMatch:1");
 }
 END_TEST
 
@@ -93,7 +93,8 @@ START_TEST(schedules_and_foreign_znodes)
 {
 	make("/zkq/queues/default/schedules/hand", "{}");
 	make("/zkq/notes", "");
-	ck_assert_str_eq(examine("schedules", "code values.name"), "ScheduleInvalid:hand SchedulesOk:-");
+	ck_assert_str_eq(examine("problems", "code values.subject"),
+	    "NoLeader:dispatcher NoWorker:worker ScheduleInvalid:hand");
 	ck_assert_str_eq(examine("foreign", "code values.path"), "ForeignZnodes:/zkq/notes");
 }
 END_TEST

@@ -86,7 +86,9 @@ START_TEST(a_closed_segment_is_read_once_but_retries_are_noticed)
 	ck_assert_str_eq(list_groups("groups", "count"), "2");
 	ck_assert_int_lt(reads_sent, 15);
 	make(QUEUE "/keys/%02x", "", (unsigned)(hash >> 56));
-	make(QUEUE "/keys/%02x/%016llx", "{}", (unsigned)(hash >> 56), (unsigned long long)hash);
+	make(QUEUE "/keys/%02x/%016llx",
+	    "{\"key\":\"retry of default.0.aaaaaaaaaaa1\",\"seg\":0,\"token\":\"000000000000\"}",
+	    (unsigned)(hash >> 56), (unsigned long long)hash);
 	ck_assert_str_eq(list_groups("groups", "count"), "1");
 	ck_assert_int_eq(do_op(OP_DELETE, QUEUE "/dead/0/aaaaaaaaaaa2", NULL, 0), RC_OK);
 	ck_assert_str_eq(list_groups("groups", "count"), "");

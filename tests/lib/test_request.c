@@ -480,9 +480,9 @@ START_TEST(discard_in_batches)
 	for (int i = 0; i < 260; i++)
 		finish(ids[i], i ? STATE_DEAD : STATE_FAILED, 3, "", 1, i > 0);
 	ck_assert_int_eq(invoke("task.discard", "{'queue':'default'}"), ZKQ_OK);
-	ck_assert_uint_eq(item_count(), 259);
+	ck_assert_uint_eq(item_count(), 260);
 	ck_assert_ptr_null(strstr(items_as("discarded"), "false"));
-	ck_assert_int_eq(invoke("task.discard", "{'queue':'default'}"), ZKQ_OK);
+	ck_assert_int_eq(invoke("task.discard", "{'states':['dead']}"), ZKQ_OK);
 	ck_assert_uint_eq(item_count(), 0);
 }
 END_TEST

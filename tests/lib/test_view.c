@@ -208,15 +208,16 @@ START_TEST(schedules_are_judged_by_their_last_runs)
 }
 END_TEST
 
-START_TEST(tasks_of_one_name_keep_failing)
+START_TEST(schedules_with_one_cause_are_one_problem_until_it_is_dismissed)
 {
 	start_daemons();
-	make_result(1, NULL, STATE_DONE, 9);
-	make_result(2, NULL, STATE_FAILED, 8);
-	make_result(3, NULL, STATE_FAILED, 7);
+	make_schedule("a", "f");
+	make_schedule("b", "ff");
+	ck_assert_str_eq(rows("problems", "code count"), "ScheduleFailed:3");
+	ck_assert_int_eq(invoke("task.discard", "{'schedule':'a'}"), ZKQ_OK);
+	ck_assert_str_eq(problems(), "AlwaysFails:b");
+	ck_assert_int_eq(invoke("task.discard", "{'schedule':'b'}"), ZKQ_OK);
 	ck_assert_str_eq(problems(), "");
-	make_result(4, NULL, STATE_FAILED, 6);
-	ck_assert_str_eq(rows("problems", "title detail"), "import keeps failing:exit 2: no such table (3 tasks)");
 }
 END_TEST
 
@@ -303,6 +304,7 @@ int
 main(void)
 {
 	return RUN_TESTS("view", daemons_are_missing, waiting_tasks_add_up, a_pause_is_forgotten_if_it_has_no_end,
-	    every_setting_can_be_undone, schedules_are_judged_by_their_last_runs, tasks_of_one_name_keep_failing,
-	    brief_schedules, future_runs_are_series, brief_workers, lists_in_pages_and_with_a_bounded_search);
+	    every_setting_can_be_undone, schedules_are_judged_by_their_last_runs,
+	    schedules_with_one_cause_are_one_problem_until_it_is_dismissed, brief_schedules, future_runs_are_series,
+	    brief_workers, lists_in_pages_and_with_a_bounded_search);
 }

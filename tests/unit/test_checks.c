@@ -425,27 +425,6 @@ START_TEST(daemons)
 	    "systemctl restart zkq-dispatcher");
 	facts.stalled = STALLED_MAX;
 	expect("error leader dispatcher: d1", "100 or more tasks could start");
-	json_array_clear(facts.dispatchers);
-	expect("error leader dispatcher: no leader", "zkq-dispatcher --zk zk1,zk2,zk3");
-	facts.root = "/other";
-	expect("error leader dispatcher: no leader", "zkq-dispatcher --zk zk1,zk2,zk3 --root /other");
-	setup();
-	put_string(worker, "state", "lost");
-	put_int(worker, "claims", 3);
-	const struct seen *seen = judge();
-	ck_assert_ptr_nonnull(strstr(seen->text, "warning workers worker w1: lost, with 3 assigned tasks"));
-	expect_values("WorkerLost", "{'name':'w1','claims':3}");
-	ck_assert_ptr_nonnull(strstr(seen->text, "warning workers workers: none is up"));
-	put_string(worker, "state", "draining");
-	put_int(queue, "waiting", 1);
-	put_int(queue, "workers", 0);
-	seen = judge();
-	ck_assert_ptr_nonnull(strstr(seen->text,
-	    "warning workers workers: no worker accepts new tasks: 1 draining, 0 unhealthy"));
-	ck_assert_ptr_nonnull(strstr(seen->text,
-	    "queue default: 1 task is waiting, and no worker that serves it accepts new tasks"));
-	ck_assert_ptr_null(strstr(seen->text, "none is up"));
-	ck_assert_ptr_null(strstr(seen->text, "no worker serves it"));
 	setup();
 	update(worker, "{'queues':['default','rendr']}");
 	expect("warning workers worker w1: serves queue rendr, which does not exist", "zkq queue create rendr");
@@ -466,53 +445,20 @@ END_TEST
 
 START_TEST(queues)
 {
-	put_bool(queue, "paused", true);
-	put_string(queue, "paused_by", "anna");
-	expect("note queues queue default: paused by anna ->", "zkq queue resume default");
-	put_string(queue, "paused_reason", "<{name}>"); /* a value is not a template */
-	expect("note queues queue default: paused by anna: <{name}> ->", "zkq queue resume default");
-	setup();
 	put_int(queue, "inbox", 3);
 	put_int(queue, "inbox_age_seconds", 60);
 	ck_assert_str_eq(judge()->text, "");
 	put_int(queue, "inbox_age_seconds", 300);
 	expect("warning queues queue default: 3 tasks in the inbox, the oldest for 300.0 s", "leader's log");
 	expect_values("InboxStuck", "{'name':'default','inbox':3,'inbox_age_seconds':300}");
-	setup();
-	put_int(queue, "waiting", 5);
 	update(worker, "{'queues':[]}");
-	expect("warning queues queue default: 5 tasks are waiting, and no worker", "--queues default");
-	setup();
-	put_bool(queue, "full", true);
-	expect("warning queues queue default: full: tasks have used up their budget", "--tree-memory");
-	setup();
-	put_int(queue, "waiting", 5);
-	put_int(queue, "checked", 5);
-	put_int(queue, "unmatched", 4);
-	put_string(queue, "unmatched_id", "default.1.iii");
-	expect("warning queues queue default: 4 of 5 waiting tasks", "zkq explain default.1.iii");
-	setup();
-	put_int(queue, "waiting", 190000);
-	expect("warning queues queue default: 190000 of at most 200000", "workers");
-	setup();
-	put_int(queue, "dead", 2);
-	expect("note queues queue default: 2 dead letters", "zkq show");
-	setup();
-	put_int(queue, "dead", 1);
-	expect("note queues queue default: 1 dead letter ->", "zkq show");
+	put_string(queue, "name", "<{inbox}>"); /* a value is not a template */
+	expect("warning queues queue <{inbox}>: 3 tasks", "leader's log");
 }
 END_TEST
 
 START_TEST(schedules)
 {
-	replace(&facts.schedules, "[{'name':'a'},{'queue':'default','name':'hand','invalid_reason':'times: missing'}]");
-	expect("error schedules schedule hand: cannot be used: times: missing", "zkq cron set -Q default hand");
-	setup();
-	replace(&facts.schedules,
-	    "[{'overdue':false},{'queue':'default','name':'nightly','overdue':true},{'overdue':true},"
-	    "{'overdue':true}]");
-	expect("warning schedules schedule nightly and 2 more: overdue", "zkq cron show -Q default nightly");
-	setup();
 	replace(&facts.schedules, "[{'queue':'default','name':'nightly','zone':'Europe/Berlin','other_rules':true}]");
 	expect("warning schedules schedule nightly: stores time zone rules for Europe/Berlin", "tzdata");
 }

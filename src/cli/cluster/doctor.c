@@ -69,8 +69,25 @@ color_of(const char *level)
 	return strcmp(level, "warning") == 0 ? 33 : 31;
 }
 
+/* Removes the later findings that differ from the one at index only in their object. Returns their number. */
+static int
+remove_repetitions(json_t *findings, size_t index)
+{
+	const json_t *finding = json_array_get(findings, index);
+	int count = 0;
+
+	for (size_t i = json_array_size(findings) - 1; i > index && !has_string(finding, "check", "problems"); i--) {
+		const json_t *other = json_array_get(findings, i);
+
+		if (has_string(other, "value", get_string(finding, "value")) &&
+		    has_string(other, "next", get_string(finding, "next")))
+			count += json_array_remove(findings, i) == 0;
+	}
+	return count;
+}
+
 static void
-print_finding(const json_t *finding)
+print_finding(const json_t *finding, int others)
 {
 	const char *level = get_string(finding, "level");
 
@@ -79,6 +96,8 @@ print_finding(const json_t *finding)
 	else
 		printf("%-9s", level);
 	terminal_print(get_string(finding, "object"));
+	if (others)
+		printf(" and %d more", others);
 	fputs(": ", stdout);
 	terminal_print(get_string(finding, "value"));
 	if (get_string(finding, "next")) {
@@ -93,7 +112,7 @@ cmd_doctor(int argc, char **argv)
 {
 	json_t *reply;
 	const int error = cli_try("cluster.doctor", json_pack("{sb}", "dry_run", dry_run), NULL, NULL, &reply);
-	const json_t *findings = json_object_get(reply, "items");
+	json_t *findings = json_object_get(reply, "items");
 	const long long errors = get_int(reply, "errors", 0), warnings = get_int(reply, "warnings", 0);
 	const long long notes = get_int(reply, "notes", 0);
 	int code = errors ? EXIT_NO : EXIT_OK;
@@ -106,20 +125,21 @@ cmd_doctor(int argc, char **argv)
 			code = EXIT_UNAVAILABLE;
 		else if (has_string(finding, "code", "SaslRequired") || has_string(finding, "code", "KerberosFailed"))
 			code = EXIT_CONFIG;
-		if (settings.json || (settings.quiet && minor))
+		if (settings.json || (minor && !settings.verbose))
 			continue;
 		if (has_string(finding, "code", "Access"))
 			i = print_access(findings, i);
 		else
-			print_finding(finding);
+			print_finding(finding, settings.verbose ? 0 : remove_repetitions(findings, i));
 	}
 	if (error != ZKQ_OK)
 		return cli_report(reply);
 	if (settings.json)
 		cli_print_json(reply);
 	else if (!settings.quiet)
-		printf("%lld error%s, %lld warning%s, %lld note%s\n", errors, errors == 1 ? "" : "s", warnings,
-		    warnings == 1 ? "" : "s", notes, notes == 1 ? "" : "s");
+		printf("%lld error%s, %lld warning%s, %lld note%s%s\n", errors, errors == 1 ? "" : "s", warnings,
+		    warnings == 1 ? "" : "s", notes, notes == 1 ? "" : "s",
+		    settings.verbose ? "" : "; --verbose shows all checks");
 	return code;
 }
 

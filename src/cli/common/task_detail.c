@@ -38,6 +38,28 @@ print_optional(const char *prefix, const char *text)
 	terminal_print(text);
 }
 
+void
+print_wrapped(const char *format, ...)
+{
+	va_list list;
+
+	va_start(list, format);
+	char *text = xvasprintf(format, list);
+	va_end(list);
+	const int columns = terminal_columns(stdout), indent = (int)strspn(text, " ");
+	int column = printf("%*s", indent, "");
+
+	for (char *rest = text + indent, *word; (word = strsep(&rest, " ")); column += terminal_width(word)) {
+		if (columns && column > indent && column + 1 + terminal_width(word) > columns)
+			column = printf("\n%*s", indent, "") - 1;
+		else if (column > indent)
+			column += printf(" ");
+		terminal_print(word);
+	}
+	putchar('\n');
+	free(text);
+}
+
 /* ---- the definition ---- */
 
 void
@@ -266,6 +288,8 @@ task_print_conditions(const json_t *task)
 struct query {
 	void (*print)(const json_t *task, bool first);
 	struct json_stream json;
+	json_t
+	    *deferred; /* the tasks from the first job on; printing a job may call methods, which a callback cannot */
 	int items, printed, code;
 };
 
@@ -280,6 +304,8 @@ on_task(void *context, json_t *task)
 		query->code = code;
 	if (settings.json)
 		json_stream_add(&query->json, task);
+	else if (code == EXIT_OK && (json_object_get(task, "job") || json_array_size(query->deferred)))
+		json_array_append(query->deferred, task);
 	else if (code == EXIT_OK)
 		query->print(task, query->printed++ == 0);
 }
@@ -287,7 +313,8 @@ on_task(void *context, json_t *task)
 int
 task_query(const char *method, char **operands, void (*print)(const json_t *task, bool first))
 {
-	struct query query = { .print = print };
+	json_auto_t *deferred = json_array();
+	struct query query = { .print = print, .deferred = deferred };
 	json_t *request = json_object(), *reply;
 	const int code =
 	    operands[0] || selector_has_filter() ? selector_request(operands, request) : selector_missing();
@@ -300,5 +327,7 @@ task_query(const char *method, char **operands, void (*print)(const json_t *task
 	json_stream_print(&query.json, settings.json && error == ZKQ_OK && query.items ? reply : NULL);
 	if (error != ZKQ_OK)
 		return cli_report(reply);
+	EACH_ITEM (task, deferred)
+		print(task, query.printed++ == 0);
 	return query.items ? query.code : cli_fail(EXIT_NO, "NotFound", NULL, true, "no task matches");
 }

@@ -30,3 +30,8 @@ void task_print_conditions(const json_t *task);
  * the reply with --json. Returns the exit code.
  */
 int task_query(const char *method, char **operands, void (*print)(const json_t *task, bool first));
+/*
+ * Prints a line on standard output, escaped. On a terminal, it is wrapped between words, and further lines are indented
+ * like the first.
+ */
+void print_wrapped(const char *format, ...) __attribute__((format(printf, 1, 2)));

@@ -257,6 +257,8 @@ summarize_job(const json_t *task, const char *outcome)
 		append_clause(counts, "", "orphaned processes killed");
 	if (retried_as)
 		append_clause(counts, "retried as ", retried_as);
+	if (get_string(task, "error_line"))
+		return xasprintf("%s: %s", counts, get_string(task, "error_line"));
 	if (task_has_ended(task) || !*outcome)
 		return xstrdup(counts);
 	char *reason = describe_waiting(task, outcome), *summary = xasprintf("%s %s", counts, reason);

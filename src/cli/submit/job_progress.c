@@ -6,13 +6,13 @@
 
 #include "cli/submit/job_progress.h"
 
-#include <ctype.h>
 #include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
 
 #include "base/duration.h"
 #include "base/exit_codes.h"
+#include "cli/common/causes.h"
 #include "cli/common/number.h"
 #include "cli/submit/follow.h"
 #include "core/util/alloc.h"
@@ -20,8 +20,6 @@
 #define BAR_COLUMNS_MAX 30
 #define BAR_COLUMNS_MIN 5
 #define LINE_SIZE 256
-#define GROUPS_SHOWN 10      /* the number of error groups listed without --verbose */
-#define NUMBERS_SHOWN 8      /* the member numbers listed for each group */
 #define HINT_TIMEOUT_S 5     /* drained workers and later retries are only hints */
 #define RETRIES_FOLLOWED 100 /* idempotency keys that were written by hand can form a cycle of retries */
 #define HOURS_IN_MS (3600 * 1000)
@@ -155,200 +153,7 @@ job_progress_show(void)
 	state.shown_tenth = 10 * totals.ended / totals.size;
 }
 
-/* ---- failures ---- */
-
-struct failures {
-	json_t *groups; /* by signature: {"count", "members"}, with at most NUMBERS_SHOWN members */
-	char *lost;     /* the workers of lost members that can run nowhere else, each after a space; NULL = none */
-	int code;       /* the exit code that the failed members share, or else EXIT_NO; 0 = none was read */
-};
-
-/*
- * Reduces an error message to what is the same for all items. It drops the object in "program: object: problem", and
- * all words that may be names or numbers.
- */
-static void
-print_message_words(FILE *out, char *line)
-{
-	char *first = strstr(line, ": "), *last = first, *word;
-
-	for (char *at = first; at; at = strstr(at + 1, ": "))
-		last = at;
-	if (first)
-		memmove(first, last, strlen(last) + 1);
-	while ((word = strsep(&line, " "))) {
-		size_t len = 0;
-
-		while (isalpha((unsigned char)word[len]))
-			len++;
-		if (len && !word[len + strspn(word + len, ":,.!")])
-			fprintf(out, " %.*s", (int)len, word);
-	}
-}
-
-/* Returns a new string that is equal for members with the same error. */
-static char *
-make_signature(const json_t *member)
-{
-	char *signature, *line = task_last_line(member);
-	const char *reason = get_string(member, "reason_code");
-	const char *label = get_string(json_object_get(member, "task"), "label");
-	size_t size;
-	FILE *out = xcheck(open_memstream(&signature, &size));
-
-	fprintf(out, "%s %s %d %s", get_string(member, "state"), reason ? reason : "", task_exit_code(member),
-	    label ? label : "");
-	print_message_words(out, line);
-	if (fclose(out) != 0)
-		out_of_memory();
-	free(line);
-	return signature;
-}
-
-static void
-add_lost_worker(struct failures *failures, const json_t *member)
-{
-	const char *worker = get_string(json_object_get(member, "task"), "on");
-	char *earlier = failures->lost;
-
-	if (!worker || !has_string(member, "state", "lost"))
-		return;
-	failures->lost = xasprintf("%s %s", earlier ? earlier : "", worker);
-	free(earlier);
-}
-
-static void
-on_failure(void *context, json_t *member)
-{
-	struct failures *failures = context;
-
-	if (json_object_get(member, "error"))
-		return; /* the result was removed by retention */
-	const int code = task_exit_code(member);
-
-	failures->code = !failures->code || failures->code == code ? code : EXIT_NO;
-	if (settings.quiet && !follow_must_explain(member))
-		return;
-	char *signature = make_signature(member);
-	json_t *group = json_object_get(failures->groups, signature);
-	if (!group) {
-		group = json_pack("{s[]}", "members");
-		json_object_set_new_nocheck(failures->groups, signature, group);
-	}
-	put_int(group, "count", get_int(group, "count", 0) + 1);
-	if (get_int(group, "count", 0) <= NUMBERS_SHOWN)
-		json_array_append(json_object_get(group, "members"), member);
-	add_lost_worker(failures, member);
-	free(signature);
-}
-
-static void
-read_failures(const char *id, struct failures *failures)
-{
-	json_t *request = json_pack("{s[s+] s[]}", "ids", id, "[*]", "states"), *reply;
-
-	for (size_t i = 0; i < END_STATES; i++)
-		if (end_states[i].failure)
-			add_string(json_object_get(request, "states"), end_states[i].key);
-	if (cli_try("task.get", request, on_failure, failures, &reply) == ZKQ_OK)
-		return;
-	cli_message("%s: cannot read all failures: %s", id, get_string(json_object_get(reply, "error"), "message"));
-	failures->code = EXIT_NO;
-}
-
-static const json_t *
-first_member(const json_t *group)
-{
-	return json_array_get(json_object_get(group, "members"), 0);
-}
-
-/* Returns a copy of the input item of a failed member, or NULL. Unlike the member "item", it is never an index. */
-static char *
-get_input_item(const json_t *member)
-{
-	size_t len;
-
-	return get_bytes(json_object_get(member, "task"), "item", &len);
-}
-
-/* Prints a line such as "[98] on node07 $ TEXT". */
-static void
-print_member(const json_t *member, const char *separator, const char *text)
-{
-	const char *worker = get_string(member, "worker");
-
-	if (text)
-		cli_message("    [%lld]%s%s%s%s", (long long)get_int(member, "member", 0), worker ? " on " : "",
-		    worker ? worker : "", separator, text);
-}
-
-/* Prints the items of the members, or else the command of the first. Returns whether items were left out. */
-static bool
-print_group(const json_t *group)
-{
-	const json_t *first = first_member(group), *members = json_object_get(group, "members"), *member;
-	const int64_t count = get_int(group, "count", 0);
-	char title[32], outcome[TASK_TEXT_SIZE], grouped[NUMBER_SIZE], list[LINE_SIZE] = "";
-	char *line = task_last_line(first);
-	bool has_items = false;
-	size_t i;
-
-	json_array_foreach (members, i, member)
-		snprintf(list + strlen(list), sizeof list - strlen(list), "%s%lld", i ? "," : "",
-		    (long long)get_int(member, "member", 0));
-	task_outcome(first, outcome);
-	cli_message("  %s %s%s%s%s: [%s%s]", number_grouped(count, grouped), task_state_title(first, title),
-	    *outcome ? " (" : "", outcome, *outcome ? ")" : "", list, count > NUMBERS_SHOWN ? ",..." : "");
-	json_array_foreach (members, i, member) {
-		char *item = get_input_item(member);
-
-		print_member(member, ": ", item);
-		has_items |= item != NULL;
-		free(item);
-	}
-	if (!has_items)
-		print_member(first, " $ ", get_string(first, "command"));
-	if (*line && has_items)
-		cli_message("    output of [%lld]: %.200s", (long long)get_int(first, "member", 0), line);
-	else if (*line)
-		cli_message("    %.200s", line);
-	free(line);
-	return has_items && count > NUMBERS_SHOWN;
-}
-
-static int
-compare_groups(const void *a, const void *b)
-{
-	const json_t *left = *(json_t *const *)a, *right = *(json_t *const *)b;
-	const int64_t larger = get_int(right, "count", 0) - get_int(left, "count", 0);
-
-	return (int)(larger ? larger
-			    : get_int(first_member(left), "member", 0) - get_int(first_member(right), "member", 0));
-}
-
-/* Prints the largest groups first. */
-static void
-print_failures(const char *id, json_t *groups)
-{
-	json_t **sorted = xcalloc(json_object_size(groups), sizeof *sorted), *group;
-	const char *signature;
-	size_t count = 0, shown = 0;
-	bool more_items = false;
-
-	json_object_foreach (groups, signature, group)
-		sorted[count++] = group;
-	qsort(sorted, count, sizeof *sorted, compare_groups);
-	while (shown < count && (shown < GROUPS_SHOWN || settings.verbose))
-		more_items |= print_group(sorted[shown++]);
-	if (shown < count)
-		cli_message("  and %zu other errors; 'zkq wait --verbose %s' lists all", count - shown, id);
-	if (more_items)
-		cli_message("to list all failed items: zkq results %s -s failed,timeout,lost,dead,expired -o item", id);
-	if (count)
-		cli_message("to see the output of a member: zkq logs '%s[%lld]'", id,
-		    (long long)get_int(first_member(sorted[0]), "member", 0));
-	free(sorted);
-}
+/* ---- the end of a job ---- */
 
 /* Returns why members did not run, or NULL if the counts need no explanation. */
 static const char *
@@ -469,25 +274,24 @@ job_report_end(const json_t *job, bool print)
 	const char *id = get_string(job, "id");
 	const bool done = has_string(job, "state", "done");
 	const int64_t lost = get_int(json_object_get(json_object_get(job, "job"), "counts"), "lost", 0);
-	struct failures failures = { .groups = json_object() };
+	struct causes failures = { .print = cli_message, .wants = settings.quiet ? follow_must_explain : NULL };
 	struct totals totals = { 0 };
 
 	add_totals(&totals, json_object_get(job, "job"));
 	job_progress_erase();
 	if (totals.failed)
-		read_failures(id, &failures);
+		causes_add_members(&failures, id);
 	const bool essential = json_object_size(failures.groups) || follow_must_explain(job);
 	/* A job that is done has a reason only if it left out workers, which its exit status does not show. */
 	if (print || (settings.quiet && essential) || (done && get_string(job, "reason"))) {
 		print_counts(job, &totals);
-		print_failures(id, failures.groups);
+		causes_print(&failures, id);
 	}
 	if (print && !done) {
 		print_drained(id);
 		/* There is nothing to continue with if all other members are done. */
 		print_retry_advice(id, totals.done + lost < totals.size ? failures.lost : NULL);
 	}
-	json_decref(failures.groups);
-	free(failures.lost);
+	causes_free(&failures);
 	return failures.code && has_string(job, "state", "failed") ? failures.code : task_exit_code(job);
 }

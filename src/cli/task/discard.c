@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* zkq discard: turns dead letters into results. */
+/* zkq discard: dismisses failures, and turns dead letters into results. */
 #include "config.h"
 
 #include <unistd.h>
@@ -12,6 +12,10 @@ static bool all, yes;
 
 static const struct option_row options[] = {
 	{ .name = "all", .kind = OPTION_FLAG, .into = &all, .help = "all dead letters" },
+	{ .name = "failed",
+	    .kind = OPTION_FLAG,
+	    .into = &choice.failed,
+	    .help = "all failed tasks and jobs, including dead letters" },
 	SELECTOR_ROWS,
 	REASON_CONTAINS_ROW,
 	{ .letter = 'y', .name = "yes", .kind = OPTION_FLAG, .into = &yes, .help = "do not ask for confirmation" },
@@ -27,8 +31,8 @@ static const struct option_hint hints[] = {
 static int
 confirm_discard(int count, int running)
 {
-	if (cli_confirm("Discard %d dead letter%s? Retention then removes them like other results.", count,
-		count == 1 ? "" : "s"))
+	if (cli_confirm("Discard %d %s%s? Retention then removes them like other results.", count,
+		all ? "dead letter" : "failure", count == 1 ? "" : "s"))
 		return EXIT_OK;
 	return cli_fail(EXIT_NO, "NotConfirmed", NULL, true, "nothing was discarded");
 }
@@ -38,7 +42,7 @@ report_discard(const json_t *item)
 {
 	if (settings.json || !request_has_error(item, "Ended"))
 		return request_report(item);
-	cli_message("%s: not a dead letter: %s", TASK_ID(item), request_result_text(item));
+	cli_message("%s: nothing to discard: %s", TASK_ID(item), request_result_text(item));
 	return EXIT_NO;
 }
 
@@ -47,12 +51,14 @@ cmd_discard(int argc, char **argv)
 {
 	const struct request_command command = { .method = "task.discard",
 		.confirm = yes ? NULL : confirm_discard,
-		.scope = "dead",
-		.may_be_empty = all,
+		.scope = "failed",
+		.may_be_empty = all || choice.failed,
 		.report = report_discard };
 
 	if (all && argc > 0)
 		return cli_usage("--all selects all dead letters; unexpected argument '%s'", argv[0]);
+	if (choice.failed && !choice.states && argc == 0)
+		choice.states = FAILED_STATES;
 	if ((all || request_reason_part) && !choice.states)
 		choice.states = "dead";
 	if (argc == 0 && selector_has_filter() && !yes && !isatty(STDIN_FILENO))
@@ -62,17 +68,18 @@ cmd_discard(int argc, char **argv)
 
 const struct command command_discard = {
 	.name = "discard",
-	.about = "discard dead letters (tasks that have used up their retries)",
+	.about = "dismiss failures, and discard dead letters",
 	.usage = "zkq discard [OPTIONS] ID...\n"
+		 "zkq discard --failed [--yes] [-Q QUEUE] [--error=HASH]\n"
 		 "zkq discard --all [--yes] [-Q QUEUE] [--reason-contains=TEXT]",
-	.everyday = "Options: all reason-contains yes\n"
+	.everyday = "Options: failed all reason-contains yes\n"
 		    "Selection: queue name",
 	.examples = "zkq status --state=dead\n"
 		    "zkq discard --all --queue=render",
-	.notes = "An ID of '-' reads ids from standard input. Discarded tasks are removed like other results. Exit "
-		 "status: 0 if all were discarded, 1 if some are not dead letters, 75 if the outcome is unknown.",
+	.notes = "An ID of '-' reads ids from standard input. A dismissed failure keeps its result, but is no longer a "
+		 "problem. Exit status: 0 on success, 1 if some tasks have not failed, 75 if the outcome is unknown.",
 	.options = options,
 	.hints = hints,
-	.states = "dead",
+	.states = FAILED_STATES,
 	.run = cmd_discard,
 };

@@ -7,6 +7,7 @@
 #include <strings.h>
 
 #include "base/size.h"
+#include "cli/common/causes.h"
 #include "cli/common/selector.h"
 #include "cli/common/task_detail.h"
 
@@ -180,6 +181,57 @@ print_block(const char *heading, const json_t *task, const char *key)
 	free(text);
 }
 
+/* Prints a line such as "load: 0 of 2 done, 2 skipped; after transform". */
+static void
+print_stage(const char *label, const json_t *stages, const json_t *stage)
+{
+	static const char *const states[] = { "running", "failed", "skipped" },
+				 *const dependencies[] = { "after", "after_any" };
+	const char *name = get_string(stage, "name"), *separator = "; after ";
+
+	print_labelled(label, "%s: %lld of %lld done", name ? name : "-", (long long)get_int(stage, "done", 0),
+	    (long long)get_int(stage, "size", 0));
+	for (size_t i = 0; i < sizeof states / sizeof *states; i++)
+		if (get_int(stage, states[i], 0))
+			printf(", %lld %s", (long long)get_int(stage, states[i], 0), states[i]);
+	for (size_t i = 0; i < sizeof dependencies / sizeof *dependencies; i++)
+		EACH_ITEM (index, json_object_get(stage, dependencies[i])) {
+			print_optional(separator,
+			    get_string(json_array_get(stages, (size_t)json_integer_value(index)), "name"));
+			separator = ", ";
+		}
+	putchar('\n');
+}
+
+static void
+print_stages(const char *id)
+{
+	json_t *reply;
+
+	if (cli_try("job.get", json_pack("{ss}", "id", id), NULL, NULL, &reply) != ZKQ_OK)
+		cli_message("%s: cannot read the stages: %s", id,
+		    get_string(json_object_get(reply, "error"), "message"));
+	json_t *stages = json_object_get(reply, "stages");
+
+	EACH_ITEM (stage, json_array_size(stages) > 1 ? stages : NULL)
+		print_stage(stage_index ? "" : "Stages", stages, stage);
+	if (get_int(reply, "stages_more", 0))
+		printf("%-*s(the last line includes %lld more stages)\n", LABEL_WIDTH, "",
+		    (long long)get_int(reply, "stages_more", 0));
+}
+
+static void
+print_causes(const char *id)
+{
+	struct causes causes = { .print = print_wrapped };
+
+	causes_add_members(&causes, id);
+	if (causes.groups)
+		puts("Failures:");
+	causes_print(&causes, id);
+	causes_free(&causes);
+}
+
 static void
 print_task(const json_t *task, bool first)
 {
@@ -212,6 +264,8 @@ print_task(const json_t *task, bool first)
 	}
 	print_text("Cancelled", "by ", task, "cancelled_by");
 	task_print_job(task);
+	if (json_object_get(task, "job"))
+		print_stages(get_string(task, "id"));
 	task_print_conditions(task);
 	print_text("Message", "", task, "message");
 	print_time("Submitted", task, "submitted");
@@ -225,6 +279,8 @@ print_task(const json_t *task, bool first)
 	print_time("Ended", task, "ended");
 	if (!json_object_get(task, "job"))
 		print_usage(task);
+	else if (!has_string(task, "state", "done"))
+		print_causes(get_string(task, "id"));
 	if (json_object_get(task, "result_withheld_bytes"))
 		puts("Result    contains part of a secret; 'zkq get --result' fetches it from the worker");
 	print_block("Result:", task, "result");

@@ -13,14 +13,19 @@
 #include "base/output.h"
 #include "base/timestamp.h"
 #include "cli/admin/progress.h"
+#include "cli/common/causes.h"
 #include "cli/common/selector.h"
 #include "cli/common/task_detail.h"
 #include "cli/common/task_view.h"
 #include "cli/cron/cron.h"
+#include "cli/task/problems.h"
 
-/* The lines of a redrawn terminal that are not rows: the header, the summary, hints and some recent failures. */
+/* The lines of a redrawn terminal that are not rows: the header, the summary, hints, problems and failures. */
 #define RESERVED_LINES 7
-#define FAILURE_LINES 5
+#define FAILURE_LINES 12
+/* A terminal shows this many problems, so that the tasks stay in view; a redrawn one fewer. */
+#define PROBLEMS_SHOWN 8
+#define PROBLEMS_REDRAWN 2
 #define CLEAR_SCREEN "\x1b[H\x1b[2J"
 
 static bool all, outcome;
@@ -69,6 +74,9 @@ struct view {
 	struct json_stream stream; /* with --json */
 	int64_t shown, shown_failed, known;
 	int code;
+	json_t *problems;     /* with --json; owned */
+	struct causes causes; /* of the listed tasks, if failed_jobs is not NULL */
+	json_t *failed_jobs;  /* the names of the listed jobs, by id */
 };
 
 /* Without a condition that would select ended tasks, the list has the live tasks and the recent failures. */
@@ -85,6 +93,20 @@ wants_summary(void)
 	return !settings.quiet && !settings.no_header;
 }
 
+static bool
+wants_problems(bool named)
+{
+	return !named && is_overview() && !choice.worker && (settings.json || (wants_summary() && !settings.fields));
+}
+
+static size_t
+max_problems(void)
+{
+	if (!isatty(STDOUT_FILENO) || settings.verbose)
+		return SIZE_MAX;
+	return watch_ms ? PROBLEMS_REDRAWN : PROBLEMS_SHOWN;
+}
+
 static void
 add_task(void *context, json_t *task)
 {
@@ -93,6 +115,13 @@ add_task(void *context, json_t *task)
 
 	if (progress_show(task))
 		return;
+	if (json_object_get(task, "problems")) {
+		if (settings.json)
+			view->problems = json_incref(json_object_get(task, "problems"));
+		else
+			problems_print(json_object_get(task, "problems"), max_problems());
+		return;
+	}
 	if (unknown) {
 		const int code = selector_report_item(task);
 
@@ -105,6 +134,10 @@ add_task(void *context, json_t *task)
 			return;
 		view->shown++;
 		view->shown_failed += task_has_failed(task);
+		if (view->failed_jobs && json_object_get(task, "job"))
+			put_string_or_null(view->failed_jobs, get_string(task, "id"), get_string(task, "name"));
+		else if (view->failed_jobs)
+			causes_add(&view->causes, task);
 	}
 	if (settings.json)
 		json_stream_add(&view->stream, task);
@@ -210,7 +243,22 @@ print_daemons(const json_t *summary)
 }
 
 static void
-print_summary(const struct view *view, const json_t *summary)
+print_causes(struct view *view)
+{
+	const json_t *name;
+	const char *id;
+
+	json_object_foreach (view->failed_jobs, id, name) {
+		view->causes.job_name = json_string_value(name);
+		causes_add_members(&view->causes, id);
+	}
+	if (view->causes.groups)
+		puts("\nCauses of the listed failures:");
+	causes_print(&view->causes, NULL);
+}
+
+static void
+print_summary(struct view *view, const json_t *summary)
 {
 	const long long more = get_int(summary, "matching", 0) - view->shown;
 	const long long failed = is_overview() ? get_int(summary, "failed_last_hour", 0) - view->shown_failed : 0;
@@ -221,6 +269,7 @@ print_summary(const struct view *view, const json_t *summary)
 		printf("... and %lld more (--count=0 shows all)\n", more - failed);
 	if (failed > 0)
 		printf("... and %lld more that failed (--failed shows all)\n", failed);
+	print_causes(view);
 	if (view->shown)
 		putchar('\n');
 	else if (!is_overview())
@@ -242,10 +291,13 @@ finish_view(struct view *view, json_t *summary)
 	if (selector_report_unreadable(summary))
 		view->code = EXIT_NO;
 	cli_table_print(view->table);
+	json_object_set(summary, "problems", view->problems);
 	if (settings.json)
 		json_stream_print(&view->stream, summary);
 	else if (!view->named && wants_summary())
 		print_summary(view, summary);
+	else
+		print_causes(view);
 	if (get_bool(summary, "truncated") && !settings.json)
 		cli_message("there are more members; --count=0 shows all");
 	if (!view->shown && json_is_false(json_object_get(summary, "worker_known")))
@@ -302,6 +354,7 @@ redraw(const struct watch *watch, bool named, bool first, int *code)
 	json_object_del(summary, "items");
 	put_time(summary, "time", watch->as_of_ms);
 	*code = finish_view(&view, summary);
+	json_decref(view.problems);
 	json_decref(summary);
 	fflush(stdout);
 	return !output_broken() && (!named || view.known);
@@ -414,7 +467,7 @@ cmd_status(int argc, char **argv)
 {
 	if (outcome)
 		return show_outcome(argc, argv);
-	struct view view = { .named = argc > 0 };
+	struct view view = { .named = argc > 0, .causes.print = print_wrapped };
 	json_t *request = progress_request(), *reply;
 	int code = selector_request(argv, request);
 
@@ -427,19 +480,29 @@ cmd_status(int argc, char **argv)
 	put_string(request, "scope", choose_scope(view.named));
 	put_int(request, "count", max_rows());
 	put_bool(request, "summary", true);
+	put_bool(request, "problems", wants_problems(view.named));
 	put_bool(request, "brief", !settings.json && settings.fields && strcmp(settings.fields, "id") == 0);
 	if (watch_ms) {
 		table_free(view.table);
 		return watch_tasks(request, view.named);
 	}
+	if (choice.failed && wants_summary() && !settings.json && !settings.fields)
+		view.failed_jobs = json_object();
 	const int error = cli_try("task.list", request, add_task, &view, &reply);
+	json_auto_t *summary = json_incref(reply); /* it must outlive the calls for the causes */
 
 	progress_show(NULL);
-	if (error == ZKQ_OK)
-		return finish_view(&view, reply);
-	table_free(view.table);
-	json_stream_print(&view.stream, NULL);
-	return cli_report(reply);
+	if (error == ZKQ_OK) {
+		code = finish_view(&view, summary);
+	} else {
+		table_free(view.table);
+		json_stream_print(&view.stream, NULL);
+		code = cli_report(reply);
+	}
+	causes_free(&view.causes);
+	json_decref(view.failed_jobs);
+	json_decref(view.problems);
+	return code;
 }
 
 const struct command command_status = {
@@ -451,7 +514,8 @@ const struct command command_status = {
 	.examples = "zkq status\n"
 		    "zkq status --failed --since=yesterday\n"
 		    "zkq status --watch --queue=render",
-	.notes = "Without ids, lists waiting and running tasks in the order in which they start, and then the "
+	.notes = "Without ids, lists the problems that need attention, "
+		 "waiting and running tasks in the order in which they start, and then the "
 		 "failures of the last hour. Ended tasks are listed newest first. This command "
 		 "works without a dispatcher. 'zkq explain' shows why a task is waiting.",
 	.options = options,

@@ -331,7 +331,7 @@ check_server_load(const struct checker *checker, const struct fact_server *serve
 		    "stop the server, move /tmp/zookeeper/version-2 to /var/lib/zookeeper, set "
 		    "dataDir=/var/lib/zookeeper in its zoo.cfg, write a number such as 1 to the file myid "
 		    "next to zoo.cfg, and start the server",
-		    .values = { SERVER(server) });
+		    .values = { SERVER(server) }, .setup = true);
 	if (server->latency_avg_ms >= SLOW_MS)
 		REPORT(checker, server->latency_avg_ms >= VERY_SLOW_MS ? LEVEL_WARNING : LEVEL_NOTE, "LatencyHigh",
 		    "{server}", "average latency {latency_ms} ms",

@@ -18,6 +18,26 @@
 	TEXT("hosts", (facts)->hosts), TEXT("root", strcmp((facts)->root, "/zkq") != 0 ? (facts)->root : NULL)
 #define TASKS_WAIT "{waiting} {waiting|task is|tasks are} waiting"
 
+/* Repeats the common list of problems in the form of findings. */
+void
+check_problems(const struct checker *checker)
+{
+	EACH_ITEM (problem, checker->facts->problems) {
+		json_t *item = add_value(checker->findings, copy_members(json_object(), problem, "level code"));
+		const char *command = "";
+
+		EACH_ITEM (word, json_object_get(problem, "command"))
+			command = arena_printf(checker->arena, "%s%s%s", command, *command ? " " : "",
+			    json_string_value(word));
+		put_string(item, "check", checker->check);
+		put_string(item, "object", get_string(problem, "title"));
+		put_string(item, "value", get_string(problem, "detail"));
+		put_string(item, "next", command);
+		put_value(item, "values",
+		    copy_members(json_object(), problem, "kind subject queue id count since error_hash"));
+	}
+}
+
 void
 check_root(const struct checker *checker)
 {
@@ -97,11 +117,8 @@ check_leader(const struct checker *checker)
 	const json_t *leader = json_array_get(facts->dispatchers, 0);
 
 	if (!leader)
-		REPORT(checker, LEVEL_ERROR, "NoLeader", "dispatcher", "no leader: no tasks are started",
-		    "start one: systemctl start zkq-dispatcher, or zkq-dispatcher " OPTIONS
-		    "; if it runs: journalctl -u zkq-dispatcher",
-		    .values = { OPTION_VALUES(facts) });
-	else if (facts->stalled)
+		return;
+	if (facts->stalled)
 		REPORT(checker, LEVEL_ERROR, "LeaderStalled", "dispatcher",
 		    "{name} on {host} is the leader, but has assigned nothing for {stalled_seconds}: "
 		    "{tasks} {counted_all||or more }{tasks|task|tasks} could start, {id} for example",
@@ -110,10 +127,6 @@ check_leader(const struct checker *checker)
 		    leader,
 		    { SECONDS("stalled_seconds", facts->stalled_ms), NUMBER("tasks", facts->stalled),
 			NUMBER("counted_all", facts->stalled < STALLED_MAX), TEXT("id", facts->stalled_id) });
-	else if (get_string(leader, "unreadable"))
-		REPORT(checker, LEVEL_ERROR, "LeaderCannotRead", "dispatcher",
-		    "{name} on {host} is the leader, but cannot read {unreadable}: tasks wait",
-		    "see its log; give it the access key, or repair the ACLs: zkq admin secure", leader);
 	else if (json_array_size(facts->dispatchers) == 1)
 		REPORT(checker, LEVEL_NOTE, "NoStandby", "dispatcher",
 		    "{name} on {host} is the leader, connected for {candidate_seconds}; no standby",
@@ -144,23 +157,9 @@ check_worker(const struct checker *checker, const json_t *worker)
 {
 	const char *missing = find_missing_queue(checker->facts, worker);
 
-	if (has_string(worker, "state", "lost"))
-		REPORT(checker, LEVEL_WARNING, "WorkerLost", "worker {name}",
-		    "lost, with {claims} assigned {claims|task|tasks}",
-		    "check its host; its tasks are reassigned when its lost-after timeout expires", worker);
-	else if (has_string(worker, "state", "unhealthy"))
-		REPORT(checker, LEVEL_WARNING, "WorkerUnhealthy", "worker {name}",
-		    "unhealthy, so it takes no new tasks: {unhealthy_reason}",
-		    "check its host; it resumes automatically when it is healthy", worker);
-	else if (has_string(worker, "state", "draining"))
+	if (has_string(worker, "state", "draining"))
 		REPORT(checker, LEVEL_NOTE, "WorkerDraining", "worker {name}",
 		    "draining, {claims} {claims|task|tasks} left", "no action needed if this is intended", worker);
-	if (get_string(worker, "failing"))
-		REPORT(checker, LEVEL_WARNING, "WorkerFailing", "worker {name}",
-		    "several tasks of queue {failing} have failed there in a row",
-		    "zkq status -s failed -Q {failing} shows them; if they succeed elsewhere, this worker "
-		    "lacks something that they need",
-		    worker);
 	if (get_string(worker, "unserved"))
 		REPORT(checker, LEVEL_WARNING, "WorkerCannotServe", "worker {name}", "does not serve {unserved}",
 		    "create the user there, or configure another user in zkq.conf; see zkq-worker(8)", worker);
@@ -173,26 +172,14 @@ check_worker(const struct checker *checker, const json_t *worker)
 void
 check_workers(const struct checker *checker)
 {
-	int up = 0, draining = 0, unhealthy = 0;
+	int up = 0;
 
 	EACH_ITEM (worker, checker->facts->workers) {
 		up += has_string(worker, "state", "up");
-		draining += has_string(worker, "state", "draining");
-		unhealthy += has_string(worker, "state", "unhealthy");
 		check_worker(checker, worker);
 	}
 	if (up)
 		REPORT(checker, LEVEL_OK, "WorkersOk", "workers", "{up} up", .values = { NUMBER("up", up) });
-	else if (draining + unhealthy)
-		REPORT(checker, LEVEL_WARNING, "NoWorkerAvailable", "workers",
-		    "no worker accepts new tasks: {draining} draining, {unhealthy} unhealthy",
-		    "start another worker, or end a drain: zkq worker resume NAME",
-		    .values = { NUMBER("draining", draining), NUMBER("unhealthy", unhealthy) });
-	else
-		REPORT(checker, LEVEL_WARNING, "NoWorker", "workers", "none is up, so no tasks can run",
-		    "on a host: systemctl start zkq-worker, or zkq-worker " OPTIONS
-		    "; if it runs: journalctl -u zkq-worker",
-		    .values = { OPTION_VALUES(checker->facts) });
 }
 
 /*
@@ -243,62 +230,12 @@ check_release(const struct checker *checker)
 }
 
 static void
-check_queue_workers(const struct checker *checker, const json_t *queue)
-{
-	bool served = false;
-
-	EACH_ITEM (worker, checker->facts->workers)
-		served |= contains_string(json_object_get(worker, "queues"), get_string(queue, "name"));
-	if (!served)
-		REPORT(checker, LEVEL_WARNING, "QueueUnserved", "queue {name}", TASKS_WAIT ", and no worker serves it",
-		    "in zkq.conf of a worker: [queue {name}] and user = NAME, then systemctl reload zkq-worker; or "
-		    "zkq-worker --queues {name}",
-		    queue);
-	else if (get_int(queue, "workers", 0) == 0)
-		REPORT(checker, LEVEL_WARNING, "QueueWorkersUnavailable", "queue {name}",
-		    TASKS_WAIT ", and no worker that serves it accepts new tasks", "zkq worker list shows why", queue);
-	if (served && get_int(queue, "unmatched", 0))
-		REPORT(checker, LEVEL_WARNING, "TasksMatchNoWorker", "queue {name}",
-		    "{unmatched} of {checked} waiting tasks that were checked {unmatched|needs|need} something that no "
-		    "worker has",
-		    "zkq explain {unmatched_id} shows what each worker lacks", queue);
-}
-
-static void
 check_queue(const struct checker *checker, const json_t *queue)
 {
-	const int64_t waiting = get_int(queue, "waiting", 0), max_waiting = get_int(queue, "max_waiting", 0);
-
-	if (get_string(queue, "unreadable"))
-		REPORT(checker, LEVEL_ERROR, "QueueUnreadable", "queue {name}",
-		    "not allowed to read {unreadable}, so some of its tasks may not be shown", "{key_advice}", queue,
-		    { KEY_ADVICE(checker->facts) });
-	if (get_bool(queue, "paused"))
-		REPORT(checker, LEVEL_NOTE, "QueuePaused", "queue {name}", "paused< by {paused_by}><: {paused_reason}>",
-		    "zkq queue resume {name}", queue);
 	if (get_ms(queue, "inbox_age_seconds", 0) > INBOX_OLD_MS)
 		REPORT(checker, LEVEL_WARNING, "InboxStuck", "queue {name}",
 		    "{inbox} {inbox|task|tasks} in the inbox, the oldest for {inbox_age_seconds}",
 		    "see the leader's log: it names the tasks that the leader cannot read or remove, and why", queue);
-	if (waiting)
-		check_queue_workers(checker, queue);
-	if (get_bool(queue, "full"))
-		REPORT(checker, LEVEL_WARNING, "QueueFull", "queue {name}",
-		    "full: tasks have used up their budget of the ZooKeeper servers' memory; no more are accepted",
-		    "add workers, submit smaller tasks, or raise the dispatchers' --tree-memory; see MEMORY in "
-		    "zkq(7)",
-		    queue);
-	if (max_waiting > 0 && (double)waiting > 0.9 * (double)max_waiting)
-		REPORT(checker, LEVEL_WARNING, "QueueNearlyFull", "queue {name}",
-		    "{waiting} of at most {max_waiting} tasks are waiting",
-		    "start more workers; a full queue accepts no more tasks", queue);
-	if (get_int(queue, "undelivered", 0))
-		REPORT(checker, LEVEL_WARNING, "NotificationsFailing", "queue {name}",
-		    "{undelivered} {undelivered|notification|notifications} could not be delivered yet",
-		    "zkq logs {notification} shows why", queue);
-	if (get_int(queue, "dead", 0))
-		REPORT(checker, LEVEL_NOTE, "DeadLetters", "queue {name}", "{dead} dead {dead|letter|letters}",
-		    "zkq status --failed -Q {name}, zkq show ID", queue);
 }
 
 void
@@ -324,13 +261,6 @@ check_schedules(const struct checker *checker)
 	const json_t *schedule;
 	int others;
 
-	if ((schedule = find_first(all, "invalid_reason", NULL, &others)))
-		REPORT(checker, LEVEL_ERROR, "ScheduleInvalid", what, "cannot be used: {invalid_reason}",
-		    "set it again: zkq cron set -Q {queue} {name} ...", schedule, { NUMBER("others", others) });
-	if ((schedule = find_first(all, "overdue", NULL, &others)))
-		REPORT(checker, LEVEL_WARNING, "ScheduleOverdue", what,
-		    "overdue: no run has succeeded within the expected time",
-		    "zkq cron show -Q {queue} {name} lists its recent runs", schedule, { NUMBER("others", others) });
 	if ((schedule = find_first(all, "other_rules", NULL, &others)))
 		REPORT(checker, LEVEL_WARNING, "ScheduleZoneRulesDiffer", what,
 		    "stores time zone rules for {zone} that differ from this machine's, and may run at the wrong hour",

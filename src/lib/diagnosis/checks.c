@@ -14,33 +14,38 @@ static const struct {
 	const char *name;
 	enum needs needs;
 	void (*check)(const struct checker *checker);
+	enum {
+		INCIDENT,
+		SETUP
+	} finds;
 } checks[] = {
-	{ "server", NEEDS_NOTHING, check_servers },
-	{ "ensemble", NEEDS_NOTHING, check_ensemble },
-	{ "version", NEEDS_NOTHING, check_versions },
-	{ "words", NEEDS_NOTHING, check_four_letter },
-	{ "session", NEEDS_NOTHING, check_session },
-	{ "connections", NEEDS_NOTHING, check_connections },
-	{ "requests", NEEDS_NOTHING, check_requests },
-	{ "load", NEEDS_NOTHING, check_load },
-	{ "clock", NEEDS_SESSION, check_clock },
-	{ "quorum", NEEDS_SESSION, check_quorum_ports },
-	{ "root", NEEDS_SESSION, check_root },
-	{ "permissions", NEEDS_TREE, check_permissions },
-	{ "structure", NEEDS_TREE, check_structure },
-	{ "leader", NEEDS_TREE, check_leader },
-	{ "workers", NEEDS_TREE, check_workers },
-	{ "enforcement", NEEDS_TREE, check_enforcement },
-	{ "output", NEEDS_TREE, check_output },
-	{ "colocated", NEEDS_TREE, check_colocated },
-	{ "release", NEEDS_TREE, check_release },
-	{ "queues", NEEDS_TREE, check_queues },
-	{ "schedules", NEEDS_TREE, check_schedules },
-	{ "quotas", NEEDS_TREE, check_quotas },
-	{ "children", NEEDS_TREE, check_parents },
-	{ "foreign", NEEDS_TREE, check_foreign_znodes },
-	{ "access", NEEDS_TREE, check_access },
-	{ "open", NEEDS_TREE, check_open },
+	{ "problems", NEEDS_TREE, check_problems, INCIDENT },
+	{ "server", NEEDS_NOTHING, check_servers, INCIDENT },
+	{ "ensemble", NEEDS_NOTHING, check_ensemble, INCIDENT },
+	{ "version", NEEDS_NOTHING, check_versions, SETUP },
+	{ "words", NEEDS_NOTHING, check_four_letter, SETUP },
+	{ "session", NEEDS_NOTHING, check_session, SETUP },
+	{ "connections", NEEDS_NOTHING, check_connections, SETUP },
+	{ "requests", NEEDS_NOTHING, check_requests, SETUP },
+	{ "load", NEEDS_NOTHING, check_load, INCIDENT },
+	{ "clock", NEEDS_SESSION, check_clock, INCIDENT },
+	{ "quorum", NEEDS_SESSION, check_quorum_ports, SETUP },
+	{ "root", NEEDS_SESSION, check_root, INCIDENT },
+	{ "permissions", NEEDS_TREE, check_permissions, INCIDENT },
+	{ "structure", NEEDS_TREE, check_structure, INCIDENT },
+	{ "leader", NEEDS_TREE, check_leader, INCIDENT },
+	{ "workers", NEEDS_TREE, check_workers, SETUP },
+	{ "enforcement", NEEDS_TREE, check_enforcement, SETUP },
+	{ "output", NEEDS_TREE, check_output, SETUP },
+	{ "colocated", NEEDS_TREE, check_colocated, SETUP },
+	{ "release", NEEDS_TREE, check_release, SETUP },
+	{ "queues", NEEDS_TREE, check_queues, INCIDENT },
+	{ "schedules", NEEDS_TREE, check_schedules, SETUP },
+	{ "quotas", NEEDS_TREE, check_quotas, SETUP },
+	{ "children", NEEDS_TREE, check_parents, INCIDENT },
+	{ "foreign", NEEDS_TREE, check_foreign_znodes, INCIDENT },
+	{ "access", NEEDS_TREE, check_access, SETUP },
+	{ "open", NEEDS_TREE, check_open, SETUP },
 };
 
 json_t *
@@ -54,6 +59,7 @@ checks_run(const struct facts *facts, struct arena *arena)
 		if (checks[i].needs >= NEEDS_TREE && facts->root_state != ROOT_GOOD)
 			continue;
 		checker.check = checks[i].name;
+		checker.setup = checks[i].finds == SETUP;
 		checks[i].check(&checker);
 	}
 	return checker.findings;

@@ -17,8 +17,6 @@
 #include "lib/handle/connect.h"
 #include "lib/handle/method.h"
 #include "lib/methods/admin/fsck.h"
-#include "lib/methods/cluster/worker.h"
-#include "lib/methods/schedule/list.h"
 #include "lib/methods/schedule/zones.h"
 #include "zk/four_letter.h"
 
@@ -177,20 +175,6 @@ has_other_rules(const json_t *schedule)
 }
 
 static int
-read_schedules(struct doctor *doctor)
-{
-	const int error = describe_schedules(doctor->call, (struct schedule_query){ 0 }, &doctor->facts.schedules);
-
-	EACH_ITEM (schedule, doctor->facts.schedules)
-		put_bool(schedule, "other_rules", has_other_rules(schedule));
-	if (error != ZKQ_ENOAUTH)
-		return error;
-	/* A queue that may not be read has a finding of its own. */
-	json_object_clear(doctor->call->error);
-	return ZKQ_OK;
-}
-
-static int
 read_structure(struct doctor *doctor)
 {
 	/* Unreadable znodes would appear to be missing. */
@@ -205,21 +189,19 @@ static int
 examine_tree(struct doctor *doctor)
 {
 	struct facts *facts = &doctor->facts;
-	int error = describe_dispatchers(doctor->call, &facts->dispatchers);
+	int error = doctor_read_tasks(doctor);
 
 	EACH_ITEM (dispatcher, facts->dispatchers) {
 		const int64_t age_ms = ensemble_clock_now(doctor->call->handle) - get_time(dispatcher, "since");
 
 		put_ms(dispatcher, "candidate_seconds", age_ms > 0 ? age_ms : 0);
 	}
-	if (error == ZKQ_OK)
-		error = doctor_read_tasks(doctor);
+	EACH_ITEM (schedule, facts->schedules)
+		put_bool(schedule, "other_rules", has_other_rules(schedule));
 	if (error == ZKQ_ENOAUTH)
 		return doctor_find_denied(doctor);
 	if (error == ZKQ_ENOTREE)
 		return ZKQ_OK;
-	if (error == ZKQ_OK)
-		error = read_schedules(doctor);
 	if (error == ZKQ_OK && !facts->limited)
 		error = read_structure(doctor);
 	if (error == ZKQ_OK)

@@ -22,5 +22,5 @@ int doctor_find_denied(struct doctor *doctor);
 int doctor_read_znodes(struct doctor *doctor);
 /* check_quotas.c: reads the ZooKeeper quotas of the queues in facts.queues. */
 int doctor_read_quotas(struct doctor *doctor);
-/* tasks.c: reads the workers and queues, and finds tasks that do not start. Also returns ZKQ_ENOTREE or ZKQ_ENOAUTH. */
+/* tasks.c: reads the daemons, queues, schedules and their problems. Also returns ZKQ_ENOTREE or ZKQ_ENOAUTH. */
 int doctor_read_tasks(struct doctor *doctor);

@@ -105,14 +105,11 @@ struct facts {
 	json_t *dispatchers;
 	/* The items of worker.list, with "output_error" if this machine cannot connect to the address in "log". */
 	json_t *workers;
-	/*
-	 * The items of queue.list, with "submitters", "inbox_age_seconds", "full" (the leader accepts no tasks),
-	 * "checked" (a number of waiting tasks), "unmatched" (how many of these no worker matches) and "unmatched_id"
-	 * (an example).
-	 */
+	/* The items of queue.list, with "submitters" and "inbox_age_seconds". */
 	json_t *queues;
 	/* The items of schedule.list, with "other_rules" if this machine has other rules for the time zone. */
 	json_t *schedules;
+	json_t *problems;       /* as in struct diagnosis */
 	json_t *violations;     /* the findings of admin.fsck about the structure */
 	json_t *permissions;    /* "path", "action" and "result": "allowed", "denied", "missing" or "quota" */
 	json_t *clocks;         /* "worker" and "offset_seconds", its clock minus the server's */

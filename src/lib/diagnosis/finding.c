@@ -102,6 +102,7 @@ finding_report(const struct checker *checker, const struct finding *finding)
 	put_string(item, "level", levels[finding->level]);
 	put_string(item, "check", checker->check);
 	put_string(item, "code", finding->code);
+	put_bool(item, "setup", checker->setup || finding->setup);
 	put_template(item, "object", finding->what, values, finding->subject);
 	put_template(item, "value", finding->value, values, finding->subject);
 	if (finding->next)

@@ -10,6 +10,7 @@ struct checker {
 	const struct facts *facts;
 	struct arena *arena;
 	const char *check; /* the name of the running check */
+	bool setup;        /* its findings describe the configuration rather than an incident */
 	json_t *findings;
 };
 
@@ -42,6 +43,7 @@ struct finding {
 	/* An object whose members are values too, as far as the templates use them. May be NULL. */
 	const json_t *subject;
 	struct finding_value values[6];
+	bool setup; /* as in struct checker, for one finding of another check */
 };
 
 /* clang-format off */
@@ -70,6 +72,7 @@ void check_load(const struct checker *checker);
 void check_clock(const struct checker *checker);
 
 /* check_tree.c */
+void check_problems(const struct checker *checker);
 void check_root(const struct checker *checker);
 void check_permissions(const struct checker *checker);
 void check_structure(const struct checker *checker);

@@ -15,13 +15,10 @@
 #include "core/tree/segment.h"
 #include "core/tree/waiting.h"
 #include "lib/diagnosis/problems.h"
-#include "lib/methods/cluster/queue.h"
-#include "lib/methods/cluster/worker.h"
-#include "lib/methods/schedule/list.h"
-#include "lib/methods/view/failures.h"
+#include "lib/diagnosis/task_list.h"
+#include "lib/handle/loop.h"
 #include "lib/methods/view/progress.h"
 #include "lib/methods/view/row.h"
-#include "lib/methods/view/schedules.h"
 #include "lib/methods/view/workers.h"
 #include "lib/reader/describe.h"
 #include "lib/reader/list.h"
@@ -29,8 +26,10 @@
 /* These limits keep the reply below 100 kB. */
 #define RUNNING_MAX 12
 #define ROWS_MAX 50
-/* More schedules than this are only counted, because each takes two watches and three reads. */
-#define SCHEDULES_MAX 1000
+/* The checks of cluster.doctor probe every server and worker, so a watch runs them seldom. */
+#define DOCTOR_INTERVAL_MS 300000
+/* While a finding is shown as a problem, the doctor runs more often, so that the repair shows soon. */
+#define DOCTOR_RECHECK_MS 60000
 
 /* The tasks that wait for one reason. */
 struct waiting {
@@ -41,8 +40,8 @@ struct waiting {
 };
 
 struct overview {
-	struct cluster_facts facts;
-	struct task_list list;
+	struct zkq_call *call;
+	struct diagnosis facts;
 	struct waiting waiting[REASONS];
 	const struct task *running[RUNNING_MAX]; /* the largest first */
 	int running_count;                       /* including those that are not kept */
@@ -82,25 +81,9 @@ add_running(struct overview *overview, const struct task *task)
 }
 
 static void
-add_stuck(struct cluster_facts *facts, const struct task *task, enum reason reason)
-{
-	struct stuck_tasks *stuck = facts->stuck;
-	const bool unserved = reason != REASON_NO_MATCH && reason >= REASON_NO_WORKER && task->phase != TASK_BOUND;
-
-	for (; stuck < facts->stuck + facts->stuck_count; stuck++)
-		if (stuck->reason == reason &&
-		    (unserved ? stuck->first->class->queue == task->class->queue : stuck->first->class == task->class))
-			break;
-	if (stuck == facts->stuck + STUCK_MAX)
-		return;
-	if (stuck->count++ == 0)
-		facts->stuck[facts->stuck_count++] = (struct stuck_tasks){ task, reason, 1 };
-}
-
-static void
 add_waiting(struct overview *overview, const struct task *task)
 {
-	const struct tree_snapshot *snapshot = &overview->list.snapshot;
+	const struct tree_snapshot *snapshot = &overview->facts.list.snapshot;
 	const enum reason reason = observer_reason(snapshot->observer, task);
 	const int64_t until_ms = reason == REASON_DELAYED ? tree_snapshot_delayed_until(snapshot, task) : 0;
 	struct waiting *waiting = &overview->waiting[reason];
@@ -110,12 +93,6 @@ add_waiting(struct overview *overview, const struct task *task)
 	waiting->several_queues |= waiting->first->segment->queue != task->segment->queue;
 	if (until_ms && (!waiting->next_ms || until_ms < waiting->next_ms))
 		waiting->next_ms = until_ms;
-	/*
-	 * Record tasks that need an operator. For a task that is pinned to a worker, a drain does not count, because a
-	 * rolling run drains the worker of its next member by itself.
-	 */
-	if (reason >= REASON_CLASS_UNKNOWN && reason <= (task->phase == TASK_BOUND ? REASON_NO_MATCH : REASON_DRAINING))
-		add_stuck(&overview->facts, task, reason);
 }
 
 static json_t *
@@ -135,8 +112,8 @@ add_holds(struct overview *overview, const struct task *first, int64_t holds, in
 	char text[ID_MAX + 1];
 
 	id_write(&id, text);
-	plan_get(&overview->list.call->plan, 0, json_array_size(overview->manual),
-	    node_hold(id.queue, id.seg, id.token), REC_REMARK, false);
+	plan_get(&overview->call->plan, 0, json_array_size(overview->manual), node_hold(id.queue, id.seg, id.token),
+	    REC_REMARK, false);
 	json_t *row = add_manual(overview, "Held", id.queue);
 	put_int(row, "count", count);
 	PUT_COMMAND(row, "zkq", "release", holds == 1 ? text : "-Q", holds == 1 ? NULL : id.queue);
@@ -186,7 +163,7 @@ examine_tasks(void *context)
 {
 	struct overview *overview = context;
 
-	for (const struct queue *queue = tree_snapshot_tree(&overview->list.snapshot)->queues; queue;
+	for (const struct queue *queue = tree_snapshot_tree(&overview->facts.list.snapshot)->queues; queue;
 	     queue = queue->hh.next)
 		if (!queue->gone)
 			examine_queue(overview, queue);
@@ -197,13 +174,14 @@ examine_tasks(void *context)
 static int
 put_running(struct overview *overview)
 {
-	struct zkq_call *call = overview->list.call;
+	struct zkq_call *call = overview->call;
 	const int count = overview->running_count < RUNNING_MAX ? overview->running_count : RUNNING_MAX;
 	json_t *rows = put_value(call->reply, "running", json_array());
 	struct job_info job = { 0 };
-	int error = list_given_tasks(&overview->list, overview->running, count, overview->facts.running);
+	json_auto_t *tasks = json_array();
+	int error = list_given_tasks(&overview->facts.list, overview->running, count, tasks);
 
-	EACH_ITEM (task, overview->facts.running) {
+	EACH_ITEM (task, tasks) {
 		json_t *row =
 		    add_value(rows, copy_members(json_object(), task, "id name queue started message worker schedule"));
 
@@ -221,9 +199,9 @@ put_running(struct overview *overview)
 static void
 put_waiting(struct overview *overview, int64_t inbox)
 {
-	json_t *rows = put_value(overview->list.call->reply, "waiting", json_array());
+	json_t *rows = put_value(overview->call->reply, "waiting", json_array());
 
-	overview->waiting[waiting_in_inbox(tree_snapshot_tree(&overview->list.snapshot))].count += inbox;
+	overview->waiting[waiting_in_inbox(tree_snapshot_tree(&overview->facts.list.snapshot))].count += inbox;
 	for (enum reason reason = 0; reason < REASONS; reason++) {
 		const struct waiting *waiting = &overview->waiting[reason];
 
@@ -267,13 +245,14 @@ put_queues(struct overview *overview)
 		add_value(rows,
 		    copy_members(json_object(), queue, "name waiting held running dead paused oldest unreadable"));
 		if (get_bool(queue, "paused")) {
-			put_pause(row = add_manual(overview, "QueuePaused", name), queue);
+			row = add_manual(overview, "QueuePaused", name);
+			put_pause(row, queue);
 			PUT_COMMAND(row, "zkq", "queue", "resume", name);
 			put_action(row, "queue.resume", json_pack("{ss}", "queue", name), 0);
 		}
 		if (get_int(queue, "max_running", 0)) {
-			put_int(row = add_manual(overview, "QueueLimit", name), "count",
-			    get_int(queue, "max_running", 0));
+			row = add_manual(overview, "QueueLimit", name);
+			put_int(row, "count", get_int(queue, "max_running", 0));
 			put_time(row, "since", get_time(queue, "changed"));
 			PUT_COMMAND(row, "zkq", "queue", "set", "--max-running", "0", name);
 			put_action(row, "queue.set", json_pack("{ss si}", "queue", name, "max_running", 0), 0);
@@ -281,7 +260,7 @@ put_queues(struct overview *overview)
 	}
 	sort_rows(rows, "running");
 	sort_rows(rows, "waiting");
-	put_rows(overview->list.call->reply, "queues", rows, ROWS_MAX);
+	put_rows(overview->call->reply, "queues", rows, ROWS_MAX);
 }
 
 static void
@@ -292,118 +271,146 @@ put_manual(struct overview *overview)
 
 	EACH_ITEM (schedule, parts->schedules)
 		if (get_bool(schedule, "paused")) {
-			put_pause(row = add_manual(overview, "SchedulePaused", get_string(schedule, "name")), schedule);
-			put_schedule_step(row, parts->schedules, schedule, "resume", true);
+			row = add_manual(overview, "SchedulePaused", get_string(schedule, "name"));
+			put_pause(row, schedule);
+			put_schedule_step(row, get_string(schedule, "queue"), get_string(schedule, "name"), "resume");
 		}
-	for (const struct snapshot_limit *limit = overview->list.snapshot.limits; limit; limit = limit->hh.next) {
-		put_int(row = add_manual(overview, "Limit", limit->name), "count", limit->max);
+	for (const struct snapshot_limit *limit = overview->facts.list.snapshot.limits; limit; limit = limit->hh.next) {
+		row = add_manual(overview, "Limit", limit->name);
+		put_int(row, "count", limit->max);
 		put_string(row, "by", limit->by);
 		put_time(row, "since", limit->mtime_ms);
 		PUT_COMMAND(row, "zkq", "limit", "remove", limit->name);
 		put_action(row, "limit.remove", json_pack("{ss}", "name", limit->name), 0);
 	}
-	EACH_ITEM (worker, parts->workers)
+	EACH_ITEM (worker, overview->facts.all_workers)
 		if (json_object_get(worker, "drain")) {
-			put_int(row = add_manual(overview, "Drain", get_string(worker, "name")), "count",
-			    get_int(worker, "claims", 0));
+			row = add_manual(overview, "Drain", get_string(worker, "name"));
+			put_int(row, "count", get_int(worker, "claims", 0));
 			put_worker_step(copy_members(row, json_object_get(worker, "drain"), "by reason since"), worker);
 		}
-	put_rows(overview->list.call->reply, "manual", json_incref(overview->manual), ROWS_MAX);
+	put_rows(overview->call->reply, "manual", json_incref(overview->manual), ROWS_MAX);
+}
+
+/* ---- problems ---- */
+
+/* Keeps one row for each code of an error or a warning. */
+static void
+on_doctor_ended(void *context, int error, json_t *reply)
+{
+	struct zkq *handle = context;
+	int64_t interval_ms = error == ZKQ_OK ? DOCTOR_INTERVAL_MS : DOCTOR_RECHECK_MS;
+	json_auto_t *codes = json_pack("{sb}", "NoSession", true); /* the watch itself reports an outage */
+
+	json_decref(handle->findings);
+	handle->findings = json_array();
+	EACH_ITEM (finding, json_object_get(reply, "items")) {
+		const bool is_error = has_string(finding, "level", "error");
+
+		if (has_string(finding, "check", "problems"))
+			continue; /* each overview has a newer list */
+		if ((!is_error && !has_string(finding, "level", "warning")) ||
+		    get_bool(codes, get_string(finding, "code")))
+			continue;
+		put_bool(codes, get_string(finding, "code"), true);
+		json_t *row = add_value(handle->findings,
+		    copy_members(json_pack("{ss}", "kind", "cluster"), finding, "code level check"));
+
+		put_int(row, "severity",
+		    is_error ? PROBLEM_CODES - PROBLEM_NO_WORKER : PROBLEM_CODES - PROBLEM_INCOMPLETE);
+		put_string(row, "subject", get_string(finding, "object"));
+		put_format(row, "title", "Problem with %s", get_string(finding, "object"));
+		put_format(row, "detail", "%s; %s", get_string(finding, "value"), get_string(finding, "next"));
+		PUT_COMMAND(row, "zkq", "doctor");
+		if (!is_error && get_bool(finding, "setup"))
+			put_string(row, "level", "advice");
+		else
+			interval_ms = DOCTOR_RECHECK_MS;
+	}
+	handle->doctor_due_ms = link_now_ms() + interval_ms;
+	loop_notify_watchers(handle);
+}
+
+static void
+start_doctor(const struct zkq_call *call)
+{
+	struct zkq *handle = call->handle;
+	struct zkq_call *doctor;
+
+	if (link_now_ms() < handle->doctor_due_ms ||
+	    call->start_call(handle, "cluster.doctor", json_pack("{sb}", "dry_run", true), NULL, on_doctor_ended,
+		handle, &doctor) != ZKQ_OK)
+		return;
+	doctor->watched = true;
+	handle->doctor_due_ms = NEVER;
+}
+
+/* Adds the common list, and what the last run of cluster.doctor in the background has found beyond it. */
+static void
+put_problems(struct zkq_call *call, json_t *problems, json_t *summary)
+{
+	json_t *advice = json_array();
+
+	EACH_ITEM (row, call->handle->findings)
+		json_array_append(has_string(row, "level", "advice") ? advice : problems, row);
+	sort_rows(problems, "severity");
+	put_int(summary, "problems", (int64_t)json_array_size(problems));
+	put_rows(call->reply, "problems", json_incref(problems), ROWS_MAX);
+	put_rows(call->reply, "advice", advice, ROWS_MAX);
+	if (call->watched)
+		start_doctor(call);
 }
 
 /* ---- the method ---- */
 
-/* Turns a permission error into success, so that the overview omits what the user may not read. */
-static int
-ignore_denial(int error)
+static json_t *
+describe_totals(const struct diagnosis *facts)
 {
-	return error == ZKQ_ENOAUTH ? ZKQ_OK : error;
-}
-
-static int
-read_parts(struct cluster_facts *facts)
-{
-	struct zkq_call *call = facts->call;
-	struct cluster_parts *parts = &facts->parts;
-	const struct schedule_query query = { .most = SCHEDULES_MAX,
-		.history = RUNS_KEPT,
-		.no_states = true,
-		.tree = tree_snapshot_tree(facts->snapshot) };
-	json_t *summary = put_value(call->reply, "summary", json_object());
+	json_t *summary = json_object();
 	int64_t slots = 0;
 	double used = 0;
 
-	parts->workers = describe_workers(facts->snapshot);
-	int error = describe_queues(call, facts->snapshot, true, &parts->queues);
-	if (error == ZKQ_OK)
-		error = describe_dispatchers(call, &parts->dispatchers);
-	if (error == ZKQ_OK)
-		error = ignore_denial(describe_schedules(call, query, &parts->schedules));
-	summarize_parts(summary, parts, NULL);
-	EACH_ITEM (worker, parts->workers) {
+	summarize_parts(summary, &facts->parts, NULL);
+	EACH_ITEM (worker, facts->parts.workers) {
 		slots += get_int(worker, "slots", 0);
 		used += get_real(worker, "slots_used");
 	}
 	put_int(summary, "slots", slots);
 	put_real(summary, "slots_used", used);
-	json_object_set(summary, "failed", json_object_get(facts->failures, "tasks"));
-	json_object_set(summary, "failed_unexamined", json_object_get(facts->failures, "unexamined"));
-	if (error == ZKQ_OK)
-		error = ignore_denial(worker_add_down(call, parts->workers));
-	if (error == ZKQ_OK)
-		error = ignore_denial(worker_add_drains(call, parts->workers));
-	if (error == ZKQ_OK && json_array_size(parts->schedules) <= SCHEDULES_MAX)
-		error = schedules_evaluate(call, facts->snapshot, parts->schedules, facts->failures);
-	return error;
+	json_object_set(summary, "failed", json_object_get(facts->failures.reply, "tasks"));
+	json_object_set(summary, "failed_unexamined", json_object_get(facts->failures.reply, "unexamined"));
+	return summary;
 }
 
 static int
 describe_cluster(struct overview *overview)
 {
-	struct cluster_facts *facts = &overview->facts;
-	const struct task *stuck[STUCK_MAX];
+	struct zkq_call *call = overview->call;
+	json_t *summary = put_value(call->reply, "summary", describe_totals(&overview->facts));
 
-	observer_evaluate(facts->snapshot->observer, examine_tasks, overview);
-	int error = call_read(facts->call, on_hold, overview->manual);
-	for (int i = 0; i < facts->stuck_count; i++) {
-		const struct task *task = facts->stuck[i].first;
-
-		stuck[i] = task->job && task->job->entry ? task->job->entry : task;
-	}
-	if (error == ZKQ_OK)
-		error = list_given_tasks(&overview->list, stuck, facts->stuck_count, facts->stuck_objects);
+	observer_evaluate(overview->facts.list.snapshot.observer, examine_tasks, overview);
+	int error = call_read(call, on_hold, overview->manual);
 	if (error == ZKQ_OK)
 		error = put_running(overview);
 	if (error != ZKQ_OK)
 		return error;
-	put_waiting(overview, get_int(json_object_get(facts->call->reply, "summary"), "inbox", 0));
+	put_waiting(overview, get_int(summary, "inbox", 0));
 	put_queues(overview);
 	put_manual(overview);
-	problems_describe(facts);
+	put_problems(call, overview->facts.problems, summary);
 	return ZKQ_OK;
 }
 
 static int
 run_overview(struct zkq_call *call, const json_t *request)
 {
-	struct overview overview = {
-		.facts = { call, &overview.list.snapshot, .failures = json_object(), .running = json_array(),
-		    .stuck_objects = json_array() },
-		.list.call = call,
-		.manual = json_array(),
-	};
-	int error = failures_load_with_snapshot(call, overview.facts.failures, &overview.list.snapshot);
+	struct overview overview = { .call = call, .manual = json_array() };
+	int error = diagnosis_run(call, SCHEDULES_EXAMINED, &overview.facts);
 
 	if (error == ZKQ_OK)
-		error = read_parts(&overview.facts);
-	if (error == ZKQ_OK)
 		error = describe_cluster(&overview);
-	cluster_parts_free(&overview.facts.parts);
-	json_decref(overview.facts.failures);
-	json_decref(overview.facts.running);
-	json_decref(overview.facts.stuck_objects);
 	json_decref(overview.manual);
-	tree_snapshot_free(&overview.list.snapshot);
+	diagnosis_free(&overview.facts);
 	return error;
 }
 

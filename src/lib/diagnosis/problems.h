@@ -1,36 +1,33 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * problems.h: finds what needs the attention of an operator, in the facts that cluster.overview has read.
+ * problems.h: the one list of problems, for task.list, cluster.overview and cluster.doctor. This file reads the
+ * facts; the rules are in core/model/problem.h and core/tree/diagnose.h.
  */
 #pragma once
 
-#include "lib/handle/snapshot.h"
-#include "lib/methods/view/task_list.h"
+#include "lib/methods/view/failures.h"
+#include "lib/reader/list.h"
 
-/* More groups of tasks that cannot start are not reported. */
-#define STUCK_MAX 10
+/* Unless the doctor asks, more schedules than this are only counted, because each takes two watches and three reads. */
+#define SCHEDULES_EXAMINED 1000
 
-/* Tasks of one class that cannot start until an operator acts. */
-struct stuck_tasks {
-	const struct task *first;
-	enum reason reason;
-	int64_t count;
+/* The arrays of describe_dispatchers(), describe_workers(), describe_queues() and describe_schedules(), or NULL. */
+struct cluster_parts {
+	json_t *dispatchers, *workers, *queues, *schedules;
 };
 
-struct cluster_facts {
-	struct zkq_call *call;
-	const struct tree_snapshot *snapshot;
-	struct cluster_parts
-	    parts;        /* the schedules have been evaluated; the workers include absent ones with a drain */
-	json_t *failures; /* the reply of failure.list */
-	json_t *running;  /* the task objects of the jobs and tasks that the overview shows */
-	struct stuck_tasks stuck[STUCK_MAX];
-	int stuck_count;
-	json_t *stuck_objects; /* for each, the task object of the first task or of its job */
+struct diagnosis {
+	struct task_list list; /* has the call and the snapshot */
+	struct cluster_parts parts;
+	json_t *all_workers; /* parts.workers, and those that are down or only have a drain */
+	struct open_failures failures;
+	json_t *problems; /* rows of describe_problem(), the most severe first */
 };
 
 /*
- * Adds "problems" and "advice" to the reply of the call. They include the last findings of cluster.doctor, which a
- * watch runs in the background when it is due.
+ * Reads the cluster, or the queue in the request of the call, and finds its problems. schedules_max is as "most" in
+ * struct schedule_query. Returns an error of failures_load_with_snapshot(). In any case, call diagnosis_free().
  */
-void problems_describe(const struct cluster_facts *facts);
+int diagnosis_run(struct zkq_call *call, int schedules_max, struct diagnosis *diagnosis);
+/* Also accepts a struct that is partly or all zero. */
+void diagnosis_free(struct diagnosis *diagnosis);

@@ -391,16 +391,6 @@ on_inbox(void *context, uint64_t arg, const struct raw_request *request, const s
 	free(names);
 }
 
-static void
-on_tail(void *context, uint64_t arg, const struct raw_request *request, const struct raw_reply *reply, bool repeated)
-{
-	struct doctor *doctor = context;
-	struct record record;
-
-	if (decode(doctor, reply, REC_TAIL, &record))
-		put_bool(json_array_get(doctor->facts.queues, arg), "full", record.tail.full);
-}
-
 static const char *
 queue_path(struct doctor *doctor, const json_t *queue, const char *suffix)
 {
@@ -416,7 +406,6 @@ fetch_queue(struct doctor *doctor, size_t index)
 	fetch(doctor, REQ_ACL, queue_path(doctor, queue, ""), on_acl, index);
 	fetch(doctor, REQ_ACL, queue_path(doctor, queue, "/tasks"), on_acl, index);
 	fetch(doctor, REQ_ACL, queue_path(doctor, queue, "/inbox"), on_acl, index);
-	fetch(doctor, REQ_GET, queue_path(doctor, queue, "/tasks"), on_tail, index);
 	if (get_int(queue, "inbox", 0))
 		fetch(doctor, REQ_LIST, queue_path(doctor, queue, "/inbox"), on_inbox, index);
 }

@@ -92,7 +92,7 @@ struct zkq {
 	void (*free_summaries)(struct zkq *handle); /* NULL until there are any */
 	bool reading_results;                       /* a search for failures is reading new results */
 
-	/* view/problems.c: */
+	/* diagnosis/overview.c: */
 	/* the findings of the last cluster.doctor, as rows of cluster.overview; NULL = none yet */
 	struct json_t *findings;
 	int64_t doctor_due_ms; /* when cluster.doctor is to run again; NEVER while it runs */

@@ -146,7 +146,8 @@ list_tasks(struct task_list *list)
 	if (list->filter.queue || list->filter.id_prefix || !needs_live_tasks(list))
 		list->snapshot.conf =
 		    (struct observer_conf){ .segments_max = 1, .wants = wants_segment, .context = list };
-	int error = tree_snapshot_load(list->call, &list->snapshot);
+	/* The caller may have loaded the snapshot, with all segments of the selected queues. */
+	int error = list->snapshot.observer ? ZKQ_OK : tree_snapshot_load(list->call, &list->snapshot);
 	if (error != ZKQ_OK)
 		return error;
 	const struct queue **queues =

@@ -10,10 +10,12 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "core/model/error_line.h"
 #include "core/model/job.h"
 #include "core/model/numbers.h"
 #include "core/util/alloc.h"
 #include "core/util/array.h"
+#include "lib/reader/describe.h"
 
 /* ---- the job ---- */
 
@@ -362,4 +364,39 @@ job_members(struct zkq_call *call, struct member_search *search)
 	free(scan.states);
 	free(scan.sightings);
 	return error;
+}
+
+static int
+keep_first_member(void *first, const struct task_id *id)
+{
+	*(struct task_id *)first = *id;
+	return MEMBERS_STOP;
+}
+
+void
+job_add_error(struct zkq_call *call, json_t *task)
+{
+	const struct filter filter = filter_parse(NULL, SELECT_FAILED);
+	struct job_info job = { 0 };
+	struct task_id id;
+	struct member_search search = { .job = &job, .filter = &filter, .each = keep_first_member, .context = &id };
+	char hash[ERROR_HASH_SIZE];
+
+	if (!json_object_get(task, "job") || !has_string(task, "state", "failed") ||
+	    !id_parse(get_string(task, "id"), &id))
+		return;
+	if (job_read(call, &id, &job) == ZKQ_OK && job_members(call, &search) == MEMBERS_STOP) {
+		const struct zk_reply *dead =
+		    call_get(call, node_of_token(NODE_DEAD, id.queue, id.seg, id.token), REC_RESULT);
+		const struct zk_reply *reply =
+		    call_get(call, node_of_token(NODE_RESULT, id.queue, id.seg, id.token), REC_RESULT);
+
+		if (call_await(call) == ZKQ_OK && dead->rc == RC_OK)
+			reply = dead;
+		const char *line = has_record(reply) ? result_error_line(&call->arena, &reply->record.result) : NULL;
+
+		put_string(task, "error_line", line);
+		put_string(task, "error_hash", line ? error_hash(line, hash) : NULL);
+	}
+	job_info_free(&job);
 }

@@ -42,6 +42,12 @@ bool job_member_id(const struct job_info *job, uint32_t number, struct task_id *
  */
 uint8_t *job_member_states(const struct job_info *job);
 
+/*
+ * If the task object is that of an ended job, adds "error_line" and "error_hash" of a failed member. Blocks. They are
+ * left out if that member cannot be read.
+ */
+void job_add_error(struct zkq_call *call, json_t *task);
+
 /* Not an error of zkq.h: a callback returns it to end a search early. */
 #define MEMBERS_STOP 1
 

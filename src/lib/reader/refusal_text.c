@@ -236,7 +236,7 @@ refusal_text_mismatch(struct arena *arena, const struct place_worker *workers, i
 
 	if (best.refusal != REFUSAL_TOO_SMALL)
 		return refusal_text_remedy(arena, workers, count, class);
-	return arena_printf(arena, "It needs %s=%s, but the largest worker has %s", best.about,
+	return arena_printf(arena, "it needs %s=%s, but the largest worker has %s", best.about,
 	    format_amount(arena, best.about,
 		strcmp(best.about, "cpus") == 0 ? need->slots : amount_of(&need->resources, best.about)),
 	    format_amount(arena, best.about, capacity_of(best.worker, best.about)));

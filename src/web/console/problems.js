@@ -9,10 +9,13 @@ import { command, mark, scheduleAddress, table } from './widgets.js';
 
 const C = T.column;
 
-export const problemMark = ({ code, level }) =>
-	code === 'ScheduleMissed' ? 'missed' : level === 'error' ? 'failed' : 'warning';
+export function problemMark({ code, level }) {
+	if (code === 'ScheduleMissed') return 'missed';
+	return level === 'error' || code === 'JobFailed' || code === 'TaskFailed' ? 'failed' : 'warning';
+}
 
-export function problemAddress({ kind, subject, queue, id, code }) {
+export function problemAddress({ kind, subject, queue, id, code, error_hash }) {
+	if (error_hash) return address('/failures');
 	if (kind === 'schedule') return scheduleAddress(subject, queue);
 	if (id) return taskAddress(id);
 	if (code === 'DeadLetters') return address('/failures');
@@ -50,6 +53,6 @@ export const problemTable = (problems, footer) =>
 			[C.command, 0, 'right below', command],
 		],
 		problems,
-		row => row.code + row.subject + row.queue,
+		row => row.code + row.subject + row.queue + (row.error_hash ?? row.id),
 		footer,
 	);

@@ -178,13 +178,14 @@ export const T = {
 
 	overview: {
 		title: n => (n ? attention(n, 'problem') : 'No problems.'),
-		totals: ({ running, waiting, held, failed_unexamined }, history) =>
+		totals: ({ running, waiting, held, failed, failed_unexamined }, history) =>
 			list([
 				`${tasks(running)} running`,
 				`${number(waiting)} waiting`,
 				held && `${number(held)} held`,
 				history?.done > 0 &&
 					`${atLeast(history.partial, number(history.done))} done in the last 24 hours`,
+				failed && `${number(failed)} failed`,
 				failed_unexamined && `${number(failed_unexamined)} not yet checked for failures`,
 			]) + '.',
 		fewer: hidden => list(['Show fewer', hidden && `${number(hidden)} more are not listed`], '; '),

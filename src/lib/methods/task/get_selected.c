@@ -29,6 +29,7 @@ emit_with_command(void *call, json_t *task)
 		get_tasks(call, &(const char *){ text }, 1, keep_command, object);
 	}
 	job_info_free(&job);
+	job_add_error(call, task);
 	emit_task(call, task);
 }
 

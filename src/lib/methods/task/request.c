@@ -22,6 +22,7 @@
 #include "core/util/alloc.h"
 #include "lib/handle/method.h"
 #include "lib/handle/submission.h"
+#include "lib/methods/task/dismiss.h"
 #include "lib/reader/describe.h"
 #include "lib/reader/get.h"
 #include "lib/reader/refusal_text.h"
@@ -77,6 +78,7 @@ struct change {
 	inspect_fn *inspect;     /* for check, or NULL */
 	review_fn *check;  /* if not NULL, the tasks are read first, and it may finish those that need no request */
 	json_t *totals;    /* by the id of a job that stands for its members: how many had which outcome */
+	json_t *handled;   /* a set of ids that already have an item, or NULL */
 	int64_t processed; /* tasks of earlier pages */
 	/* The current page: */
 	struct target *targets;
@@ -195,7 +197,7 @@ static const struct request_kind kind_discard = {
 	.batch_max = 250,
 	.scope = SELECT_DEAD,
 	.applied = "discarded",
-	.missing = "no such dead letter",
+	.missing = "no such dead letter or failed task",
 };
 
 /* ---- items ---- */
@@ -920,10 +922,14 @@ change_page(void *context, const struct selection *page)
 		struct target *target = &change->targets[i];
 
 		target->selected = &page->tasks[i];
-		if (!target->selected->valid)
+		if (get_bool(change->handled, target->selected->text)) {
+			target->stage = STAGE_FINISHED;
+			change->unfinished--;
+		} else if (!target->selected->valid) {
 			finish(change, target, verdict_of_missing(change, target));
-		else
+		} else {
 			has_member |= token_is_member(target->selected->id.token, NULL, NULL);
+		}
 	}
 	/*
 	 * Check for members of rolling runs only if the selection has one page, because the check reads the whole
@@ -1011,8 +1017,11 @@ static int
 discard_tasks(struct zkq_call *call, const json_t *request)
 {
 	struct change change = new_change(call, &kind_discard);
+	json_auto_t *dismissed = json_object();
+	const int error = dismiss_failures(call, dismissed);
 
-	return run_change(&change, NULL, NULL);
+	change.handled = dismissed;
+	return error == ZKQ_OK ? run_change(&change, NULL, NULL) : error;
 }
 
 static int

@@ -4,12 +4,15 @@
 
 #include "lib/methods/view/failures.h"
 
+#include <assert.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 #include <uthash.h>
 
 #include "core/model/error_line.h"
+#include "core/util/array.h"
 #include "core/util/utf8.h"
 #include "lib/methods/view/row.h"
 #include "lib/reader/failure_index.h"
@@ -24,6 +27,26 @@
 #define HISTOGRAM_STEPS 48 /* in a period; the histogram has one more, because the steps are aligned */
 /* This many failed attempts, all on one worker, point to that worker once one of the tasks succeeds on another. */
 #define DRAIN_FAILURES_MIN 3
+/* Cancelled retries of one task that are followed. Idempotency keys that were written by hand can form a cycle. */
+#define RETRIES_FOLLOWED 10
+
+/* What has become of a failure. A member shares the fate of its job if that is further down. */
+enum fate {
+	FAILURE_IS_OPEN,
+	FAILURE_IS_RETRIED, /* it has a retry, which has not ended or was cancelled */
+	FAILURE_IS_CLOSED,  /* it was dismissed, or its retry has succeeded or is a failure of its own */
+};
+
+/* A task or job that has ended as a failure. */
+struct ended {
+	UT_hash_handle hh;
+	char key[ID_MAX + 1];   /* for a job: job_lookup_key() */
+	struct failure failure; /* the strings are in the arena of the call */
+	enum fate fate;
+	struct task_id latest; /* the task itself, or its last retry that was found */
+	int retries;
+	bool has_failed_members;
+};
 
 struct group {
 	UT_hash_handle hh;
@@ -39,8 +62,9 @@ struct grouping {
 	const char *queue;                    /* NULL = all */
 	int64_t period_ms, start_ms, step_ms; /* start_ms and step_ms are those of the histograms */
 	struct group *groups[2];              /* by FAILURE_FINAL and FAILURE_ATTEMPT: a hash by error hash */
-	json_t *job_ids;                      /* by job_lookup_key() */
-	json_t *jobs_with_skipped;            /* a set of ids */
+	struct ended *ended;
+	int ended_count, ended_room;
+	struct ended *jobs; /* a hash of the jobs among them */
 	/* the set of existing idempotency keys; wanted is the set of the parent znodes to list. See key_name(). */
 	json_t *keys;
 	json_t *wanted;
@@ -68,22 +92,14 @@ retry_hash(const struct task_id *id)
 }
 
 static void
-want_key(void *context, const struct failure *failure)
+want_key(struct grouping *grouping, const struct task_id *id)
 {
-	struct grouping *grouping = context;
 	char name[ID_MAX + 1];
 
-	if (failure->kind == FAILURE_ATTEMPT)
-		return;
-	job_lookup_key(&failure->id, name);
-	if (failure->kind == FAILURE_JOB)
-		put_id(grouping->job_ids, name, &failure->id);
-	if (failure->has_skipped)
-		put_bool(grouping->jobs_with_skipped, get_string(grouping->job_ids, name), true);
-	if (!get_bool(grouping->wanted, failure->id.queue))
-		plan_list(&grouping->call->plan, 0, 0, node_of_queue(NODE_KEYS, failure->id.queue), false);
-	put_bool(grouping->wanted, failure->id.queue, true);
-	put_bool(grouping->wanted, key_name(failure->id.queue, retry_hash(&failure->id) >> 56 << 56, name), true);
+	if (!get_bool(grouping->wanted, id->queue))
+		plan_list(&grouping->call->plan, 0, 0, node_of_queue(NODE_KEYS, id->queue), false);
+	put_bool(grouping->wanted, id->queue, true);
+	put_bool(grouping->wanted, key_name(id->queue, retry_hash(id) >> 56 << 56, name), true);
 }
 
 /* Listing the parents of the keys costs at most 257 requests for a queue, however many tasks have failed. */
@@ -104,25 +120,68 @@ on_keys(void *context, const struct zk_reply *reply)
 	}
 }
 
-/* Returns the id of the ended job that the task is a member of, or NULL. */
-static const char *
-job_id_of(const struct grouping *grouping, const struct task_id *id)
+/* Follows a key to the result or dead letter of the retry, and from a cancelled retry to the next key. */
+static void
+on_retry(void *context, const struct zk_reply *reply)
 {
-	char key[ID_MAX + 1];
+	struct grouping *grouping = context;
+	struct plan *plan = &grouping->call->plan;
+	struct ended *ended = &grouping->ended[reply->arg];
+	const struct task_id *id = &ended->latest;
 
-	return token_is_member(id->token, NULL, NULL) ? get_string(grouping->job_ids, job_lookup_key(id, key)) : NULL;
+	if (reply->node.kind == NODE_KEY) {
+		ended->latest = retry_key_read(reply, id);
+		if (!id->token[0])
+			return;
+		ended->fate = FAILURE_IS_RETRIED;
+		plan_get(plan, 0, reply->arg, node_of_token(NODE_RESULT, id->queue, id->seg, id->token), REC_RESULT,
+		    false);
+	} else if (reply->rc == RC_NONODE && reply->node.kind == NODE_RESULT) {
+		plan_get(plan, 0, reply->arg, node_of_token(NODE_DEAD, id->queue, id->seg, id->token), REC_RESULT,
+		    false);
+	} else if (has_record(reply)) {
+		const enum task_state state = reply->record.result.outcome.state;
+
+		if (state == STATE_DONE || task_state_is_failure(state))
+			ended->fate = FAILURE_IS_CLOSED;
+		else if (++ended->retries < RETRIES_FOLLOWED)
+			retry_key_fetch(plan, reply->arg, id);
+	}
 }
 
-static bool
-was_retried(const struct grouping *grouping, const struct task_id *id)
+static int
+read_fates(struct grouping *grouping)
 {
-	const char *job_id = job_id_of(grouping, id);
+	const int error = call_read(grouping->call, on_keys, grouping);
 	char name[ID_MAX + 1];
-	struct task_id job;
 
-	if (job_id && id_parse(job_id, &job) && get_bool(grouping->keys, key_name(job.queue, retry_hash(&job), name)))
-		return true;
-	return get_bool(grouping->keys, key_name(id->queue, retry_hash(id), name));
+	if (error != ZKQ_OK)
+		return error;
+	for (int i = 0; i < grouping->ended_count; i++) {
+		struct ended *ended = &grouping->ended[i];
+		const struct task_id *id = &ended->failure.id;
+
+		job_lookup_key(id, ended->key);
+		if (ended->failure.kind == FAILURE_JOB)
+			HASH_ADD_STR(grouping->jobs, key, ended);
+		if (ended->failure.dismissed)
+			ended->fate = FAILURE_IS_CLOSED;
+		else if (get_bool(grouping->keys, key_name(id->queue, retry_hash(id), name)))
+			retry_key_fetch(&grouping->call->plan, (uint64_t)i, id);
+	}
+	return call_read(grouping->call, on_retry, grouping);
+}
+
+/* Returns the ended job that the task is a member of, or NULL. */
+static struct ended *
+find_job(const struct grouping *grouping, const struct task_id *id)
+{
+	struct ended *job;
+	char key[ID_MAX + 1];
+
+	job_lookup_key(id, key);
+	HASH_FIND_STR(grouping->jobs, key, job);
+	return job;
 }
 
 /* ---- groups ---- */
@@ -135,16 +194,14 @@ add_to_set(json_t *set, const char *text)
 }
 
 static void
-add_to_group(void *context, const struct failure *failure)
+add_to_group(struct grouping *grouping, const struct failure *failure)
 {
-	struct grouping *grouping = context;
 	struct arena *arena = &grouping->call->arena;
 	const int64_t ended_ms = failure->attempt.ended_wall_ms;
-	const int64_t step = (ended_ms - grouping->start_ms) / grouping->step_ms;
+	const int64_t step = MAX(0, ended_ms - grouping->start_ms) / grouping->step_ms;
 	struct group *group;
 
-	if (failure->kind == FAILURE_JOB || (failure->kind == FAILURE_FINAL && was_retried(grouping, &failure->id)))
-		return;
+	assert(failure->kind != FAILURE_JOB);
 	HASH_FIND_STR(grouping->groups[failure->kind], failure->hash, group);
 	if (!group) {
 		group = arena_alloc(arena, sizeof *group);
@@ -171,6 +228,67 @@ add_to_group(void *context, const struct failure *failure)
 	add_to_set(group->schedules, failure->schedule);
 }
 
+static void
+keep_failure(void *context, const struct failure *failure)
+{
+	struct grouping *grouping = context;
+
+	if (failure->kind == FAILURE_ATTEMPT) {
+		add_to_group(grouping, failure);
+		return;
+	}
+	struct ended *ended = array_add(&grouping->ended, &grouping->ended_count, &grouping->ended_room, sizeof *ended);
+
+	*ended = (struct ended){ .failure = *failure, .latest = failure->id };
+	want_key(grouping, &failure->id);
+}
+
+/* job may be NULL. */
+static void
+add_open_failure(struct open_failures *open, const struct ended *ended, const struct ended *job, const char *hash)
+{
+	const struct failure *failure = &ended->failure;
+	struct failure_facts *facts = array_add(&open->list, &open->count, &open->room, sizeof *facts);
+
+	*facts = (struct failure_facts){ .id = failure->id,
+		.name = job ? job->failure.name : failure->name,
+		.schedule = failure->schedule,
+		.line = ended == job ? "not all of its members have succeeded" : failure->line,
+		.error_hash = hash,
+		.exit_code = failure->attempt.has_exit ? failure->attempt.exit_code : 0,
+		.ended_ms = failure->attempt.ended_wall_ms,
+		.dead = failure->task_state == STATE_DEAD,
+		.retried = ended->fate == FAILURE_IS_RETRIED };
+	if (job)
+		facts->job = job->failure.id;
+}
+
+static void
+collect_open_failures(struct grouping *grouping, struct open_failures *open)
+{
+	struct arena *arena = &grouping->call->arena;
+
+	for (int i = 0; i < grouping->ended_count; i++) {
+		struct ended *ended = &grouping->ended[i], *job = find_job(grouping, &ended->failure.id);
+
+		if (ended->failure.kind == FAILURE_JOB)
+			continue;
+		if (job) {
+			job->has_failed_members = true;
+			ended->fate = MAX(ended->fate, job->fate);
+		}
+		if (ended->fate == FAILURE_IS_CLOSED)
+			continue;
+		add_to_group(grouping, &ended->failure);
+		add_open_failure(open, ended, job, arena_string(arena, ended->failure.hash));
+	}
+	/* The members of a long job may have failed before the period. */
+	for (const struct ended *job = grouping->jobs; job; job = job->hh.next)
+		if (!job->has_failed_members && job->fate != FAILURE_IS_CLOSED &&
+		    task_state_is_failure(job->failure.task_state))
+			add_open_failure(open, job, job, arena_string(arena, job->key));
+}
+
 static int
 compare_groups(const struct group *one, const struct group *other)
 {
@@ -194,10 +312,12 @@ describe_set(json_t *object, const char *key, const char *count_key, json_t *set
 static json_t *
 describe_last(const struct grouping *grouping, const struct failure *last)
 {
+	const struct ended *job = find_job(grouping, &last->id);
 	json_t *object = describe_attempt(&last->attempt);
 
 	put_id(object, "id", &last->id);
-	put_string(object, "job_id", job_id_of(grouping, &last->id));
+	if (job)
+		put_id(object, "job_id", &job->failure.id);
 	describe_member(object, &last->id);
 	put_string(object, "name", last->name);
 	put_string(object, "queue", last->id.queue);
@@ -211,11 +331,11 @@ describe_last(const struct grouping *grouping, const struct failure *last)
 static void
 propose_retry(const struct grouping *grouping, const struct group *group, json_t *object)
 {
-	const char *hash = group->last.hash, *job_id = job_id_of(grouping, &group->last.id);
+	const char *hash = group->last.hash, *job_id = get_string(json_object_get(object, "last"), "job_id");
 	const bool hours = grouping->period_ms % HOUR_MS == 0;
 	char period[32];
 
-	if (job_id && !group->jobs_differ && get_bool(grouping->jobs_with_skipped, job_id)) {
+	if (job_id && !group->jobs_differ && find_job(grouping, &group->last.id)->failure.has_skipped) {
 		PUT_COMMAND(object, "zkq", "retry", job_id);
 		put_action(object, "task.retry", json_pack("{s[s]}", "ids", job_id), 0);
 		return;
@@ -332,9 +452,11 @@ read_outputs(struct zkq_call *call, json_t *groups)
 
 /* ---- the method ---- */
 
-int
-failures_describe(struct zkq_call *call, const char *queue, int64_t period_ms, json_t *reply)
+static int
+read_failures(struct zkq_call *call, int64_t period_ms, struct open_failures *open)
 {
+	const char *queue = get_string(call->request, "queue");
+	json_t *reply = open->reply;
 	struct failure_scan scan = {
 		.call = call, .queue = queue, .since_ms = ensemble_clock_now(call->handle) - period_ms
 	};
@@ -344,35 +466,34 @@ failures_describe(struct zkq_call *call, const char *queue, int64_t period_ms, j
 		.period_ms = period_ms,
 		.start_ms = scan.since_ms - scan.since_ms % step_ms,
 		.step_ms = step_ms,
-		.job_ids = json_object(),
-		.jobs_with_skipped = json_object(),
 		.keys = json_object(),
 		.wanted = json_object() };
 	int error = failure_scan_run(&scan);
+	const bool denied = error == ZKQ_ENOAUTH;
 
-	if (error == ZKQ_OK) {
-		failure_scan_each(&scan, want_key, &grouping);
-		error = call_read(call, on_keys, &grouping);
+	/* A queue that may not be read must not hide the failures of the others. */
+	if (error == ZKQ_OK || denied) {
+		failure_scan_each(&scan, keep_failure, &grouping);
+		error = read_fates(&grouping);
 	}
-	if (error == ZKQ_OK)
-		failure_scan_each(&scan, add_to_group, &grouping);
+	collect_open_failures(&grouping, open);
 	describe_groups(&grouping, FAILURE_FINAL, reply);
 	describe_groups(&grouping, FAILURE_ATTEMPT, reply);
 	put_int(reply, "examined", scan.examined);
-	put_int(reply, "unexamined", scan.unexamined);
+	put_int(reply, "unexamined", scan.unexamined + denied);
 	put_int(reply, "retried_unexamined", scan.unexamined + scan.unexamined_attempts);
 	put_time(reply, "histogram_start", grouping.start_ms);
 	put_ms(reply, "histogram_step_seconds", step_ms);
-	json_decref(grouping.job_ids);
-	json_decref(grouping.jobs_with_skipped);
+	HASH_CLEAR(hh, grouping.jobs);
+	free(grouping.ended);
 	json_decref(grouping.keys);
 	json_decref(grouping.wanted);
 	free(scan.failures);
-	return error == ZKQ_OK ? read_outputs(call, json_object_get(reply, "groups")) : error;
+	return error == ZKQ_OK && denied ? ZKQ_ENOAUTH : error;
 }
 
 int
-failures_load_with_snapshot(struct zkq_call *call, json_t *failures, struct tree_snapshot *snapshot)
+failures_load_with_snapshot(struct zkq_call *call, struct open_failures *failures, struct tree_snapshot *snapshot)
 {
 	/*
 	 * The scan usually takes longest, so the snapshot is newer if it comes afterwards. A call that fills the cache
@@ -384,19 +505,30 @@ failures_load_with_snapshot(struct zkq_call *call, json_t *failures, struct tree
 
 	if (error != ZKQ_OK)
 		return error;
-	error = failures_describe(call, NULL, FAILURES_PERIOD_MS, failures);
+	failures->reply = json_object();
+	error = read_failures(call, PROBLEM_PERIOD_MS, failures);
 	if (error == ZKQ_ENOAUTH)
-		json_object_clear(failures);
+		json_object_clear(call->error);
 	else if (error != ZKQ_OK)
 		return error;
 	return snapshot_first ? ZKQ_OK : tree_snapshot_load(call, snapshot);
 }
 
+void
+open_failures_free(struct open_failures *failures)
+{
+	json_decref(failures->reply);
+	free(failures->list);
+}
+
 static int
 list_failures(struct zkq_call *call, const json_t *request)
 {
-	return failures_describe(call, get_string(request, "queue"), get_ms(request, "period_seconds", 24 * HOUR_MS),
-	    call->reply);
+	struct open_failures open = { .reply = call->reply };
+	const int error = read_failures(call, get_ms(request, "period_seconds", PROBLEM_PERIOD_MS), &open);
+
+	free(open.list);
+	return error == ZKQ_OK ? read_outputs(call, json_object_get(call->reply, "groups")) : error;
 }
 
 const struct method method_failure_list = {

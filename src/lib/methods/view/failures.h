@@ -1,17 +1,22 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* failures.h: groups the recent failures by the hash of their error line. */
+/* failures.h: finds the recent failures that are still open: neither dismissed nor retried with success. */
 #pragma once
 
+#include "core/model/problem.h"
 #include "lib/handle/method.h"
 #include "lib/handle/snapshot.h"
 
+/* Initialize it with zeros. The strings are in the arena of the call. */
+struct open_failures {
+	json_t *reply; /* as of failure.list, without outputs */
+	struct failure_facts *list;
+	int count, room;
+};
+
 /*
- * Adds the members of the reply of failure.list to reply, for the last period_ms. queue is NULL for all queues. Returns
- * an error of call_read(), ZKQ_ENOTREE, ZKQ_ENOQUEUE or ZKQ_ENOAUTH.
+ * Reads the failures of the last PROBLEM_PERIOD_MS, and calls tree_snapshot_load(). If the request of the call has a
+ * queue, only its results are read. Results that may not be read make "unexamined" in the reply positive. Returns an
+ * error of tree_snapshot_load(), or ZKQ_ENOQUEUE. In any case, call open_failures_free() and tree_snapshot_free().
  */
-int failures_describe(struct zkq_call *call, const char *queue, int64_t period_ms, json_t *reply);
-/*
- * Adds the reply of failure.list for FAILURES_PERIOD_MS to failures, unless the results may not be read, and calls
- * tree_snapshot_load(). In any case, call tree_snapshot_free() afterwards.
- */
-int failures_load_with_snapshot(struct zkq_call *call, json_t *failures, struct tree_snapshot *snapshot);
+int failures_load_with_snapshot(struct zkq_call *call, struct open_failures *failures, struct tree_snapshot *snapshot);
+void open_failures_free(struct open_failures *failures);

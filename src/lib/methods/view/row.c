@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * row.c: the table of problems, and helpers that build rows.
+ * row.c: helpers that build rows, and the next step for each problem.
  */
 #include "config.h"
 
@@ -10,31 +10,7 @@
 #include <string.h>
 
 #include "core/util/alloc.h"
-
-static const struct {
-	const char *code, *level;
-	const char *before, *after; /* the title, around the subject */
-} problems[PROBLEMS] = {
-	[PROBLEM_NO_LEADER] = { "NoLeader", "error", "No ", " is running" },
-	[PROBLEM_NO_WORKER] = { "NoWorker", "error", "No ", " is running" },
-	[PROBLEM_DOCTOR_ERROR] = { NULL, "error", "Problem with ", "" },
-	[PROBLEM_ALWAYS_FAILS] = { "AlwaysFails", "error", "", " keeps failing" },
-	[PROBLEM_SCHEDULE_INVALID] = { "ScheduleInvalid", "error", "Schedule ", " is invalid" },
-	[PROBLEM_SCHEDULE_FAILED] = { "ScheduleFailed", "error", "The last run of ", " failed" },
-	[PROBLEM_SCHEDULE_MISSED] = { "ScheduleMissed", "warning", "Schedule ", " missed a run" },
-	[PROBLEM_NO_MATCH] = { "NoMatch", "warning", "No worker can run ", "" },
-	[PROBLEM_QUEUE_UNSERVED] = { "QueueUnserved", "warning", "No worker takes tasks of queue ", "" },
-	[PROBLEM_WORKER_LOST] = { "WorkerLost", "warning", "Worker ", " is lost" },
-	[PROBLEM_WORKER_UNHEALTHY] = { "WorkerUnhealthy", "warning", "Worker ", " is unhealthy" },
-	[PROBLEM_WORKER_FAILING] = { "WorkerFailing", "warning", "Tasks keep failing on worker ", "" },
-	[PROBLEM_QUEUE_PAUSED] = { "QueuePaused", "warning", "Queue ", " is still paused" },
-	[PROBLEM_SCHEDULE_PAUSED] = { "SchedulePaused", "warning", "Schedule ", " is still paused" },
-	[PROBLEM_SCHEDULE_OVERDUE] = { "ScheduleOverdue", "warning", "Schedule ", " is overdue" },
-	[PROBLEM_DEAD_LETTERS] = { "DeadLetters", "warning", "Queue ", " has dead letters" },
-	[PROBLEM_WORKER_DOWN] = { "WorkerDown", "warning", "Worker ", " is down" },
-	[PROBLEM_QUEUE_UNREADABLE] = { "QueueUnreadable", "warning", "Queue ", " cannot be read" },
-	[PROBLEM_DOCTOR_WARNING] = { NULL, "warning", "Problem with ", "" },
-};
+#include "lib/reader/describe.h"
 
 void
 put_command(json_t *row, const char *const *argv)
@@ -97,52 +73,145 @@ put_rows(json_t *reply, const char *key, json_t *rows, size_t max)
 	free(more_key);
 }
 
-json_t *
-problem_new(enum problem problem, const char *kind, const char *subject, int64_t since_ms, const char *format, ...)
-{
-	json_t *row = json_object();
-	va_list list;
-
-	va_start(list, format);
-	char *detail = xvasprintf(format, list);
-	va_end(list);
-	put_string(row, "code", problems[problem].code);
-	put_string(row, "level", problems[problem].level);
-	put_int(row, "severity", PROBLEMS - problem);
-	put_string(row, "kind", kind);
-	put_format(row, "subject", "%s", subject);
-	put_format(row, "title", "%s%s%s", problems[problem].before, subject, problems[problem].after);
-	put_format(row, "detail", "%s", detail);
-	put_time(row, "since", since_ms);
-	free(detail);
-	return row;
-}
-
-const char *
-describe_failure(struct arena *arena, const json_t *task, const char *line)
-{
-	const int64_t code = get_int(task, "exit", 0);
-
-	if (!line)
-		line = get_string(task, get_string(task, "error_line") ? "error_line" : "reason");
-	if (!line)
-		line = get_string(task, "state");
-	return code && strncmp(line, "exit ", strlen("exit ")) != 0
-	    ? arena_printf(arena, "exit %lld: %s", (long long)code, line)
-	    : line;
-}
-
 const char *
 describe_pause(struct arena *arena, const json_t *paused)
 {
 	const char *by = get_string(paused, "paused_by"), *reason = get_string(paused, "paused_reason");
 
-	return arena_printf(arena, "Paused%s%s%s%s%s", by ? " by " : "", by ? by : "", reason ? " (" : "",
+	return arena_printf(arena, "paused%s%s%s%s%s", by ? " by " : "", by ? by : "", reason ? " (" : "",
 	    reason ? reason : "", reason ? ")" : "");
 }
 
-const char *
-plural_s(int64_t count)
+void
+put_schedule_step(json_t *row, const char *queue, const char *name, const char *verb)
 {
-	return count == 1 ? "" : "s";
+	char *method = xasprintf("schedule.%s", verb);
+
+	PUT_COMMAND(row, "zkq", "cron", verb, name, "-Q", queue);
+	put_action(row, method, json_pack("{ss ss}", "name", name, "queue", queue), 0);
+	free(method);
+}
+
+/* ---- problems ---- */
+
+/* A selection is limited by time, so that the failures of an earlier incident do not run again. */
+static void
+put_retry_step(json_t *row, const struct problem_list *list, const struct problem *problem)
+{
+	const char *id = get_string(row, "id"), *queue = problem->queue;
+	const char *age =
+	    arena_printf(list->arena, "%lldh", (long long)((list->now_ms - problem->since_ms) / HOUR_MS + 1));
+	json_t *request;
+
+	if (problem->retried == problem->count) {
+		PUT_COMMAND(row, "zkq", "show", id);
+		return;
+	}
+	if (problem->error_hash) {
+		PUT_COMMAND(row, "zkq", "retry", "--error", problem->error_hash, "--since", age, queue ? "-Q" : NULL,
+		    queue);
+		request = json_pack("{ss ss* sO*}", "error", problem->error_hash, "queue", queue, "since",
+		    json_object_get(row, "since"));
+	} else if (problem->code == PROBLEM_ALWAYS_FAILS) {
+		PUT_COMMAND(row, "zkq", "retry", "--failed", "--schedule", problem->subject, "--since", age, "-Q",
+		    queue);
+		request = copy_members(json_pack("{ss}", "schedule", problem->subject), row, "queue since");
+	} else {
+		PUT_COMMAND(row, "zkq", "retry", id);
+		request = json_pack("{s[s]}", "ids", id);
+	}
+	put_action(row, "task.retry", request, problem->count - problem->retried);
+}
+
+static void
+put_step(json_t *row, const struct problem_list *list, const struct problem *problem)
+{
+	const char *subject = problem->subject, *id = get_string(row, "id");
+
+	switch (problem->code) {
+	case PROBLEM_NO_LEADER:
+	case PROBLEM_NO_WORKER:
+		PUT_COMMAND(row, "sudo", "systemctl", "start", arena_printf(list->arena, "zkq-%s", subject));
+		break;
+	case PROBLEM_LEADER_CANNOT_READ:
+	case PROBLEM_QUEUE_UNREADABLE:
+		PUT_COMMAND(row, "zkq", "admin", "fsck");
+		break;
+	case PROBLEM_SERVICE_CRASHING:
+	case PROBLEM_NOTIFICATIONS_FAILING:
+		PUT_COMMAND(row, "zkq", "logs", id);
+		break;
+	case PROBLEM_ALWAYS_FAILS:
+	case PROBLEM_SCHEDULE_FAILED:
+	case PROBLEM_JOB_FAILED:
+	case PROBLEM_TASK_FAILED:
+		put_retry_step(row, list, problem);
+		break;
+	case PROBLEM_SCHEDULE_INVALID:
+	case PROBLEM_SCHEDULE_OVERDUE:
+		PUT_COMMAND(row, "zkq", "cron", "show", subject, "-Q", problem->queue);
+		break;
+	case PROBLEM_SCHEDULE_MISSED:
+		put_schedule_step(row, problem->queue, subject, "run");
+		break;
+	case PROBLEM_SCHEDULE_PAUSED:
+		put_schedule_step(row, problem->queue, subject, "resume");
+		break;
+	case PROBLEM_NO_MATCH:
+	case PROBLEM_QUEUE_UNSERVED:
+		PUT_COMMAND(row, "zkq", "explain", id);
+		/* Requirements cannot be changed, so the task must be submitted again. */
+		if (problem->hopeless) {
+			PUT_COMMAND(row, "zkq", "cancel", id);
+			put_action(row, "task.cancel", json_pack("{s[s]}", "ids", id), 1);
+		}
+		break;
+	case PROBLEM_WORKER_LOST:
+	case PROBLEM_WORKER_DOWN:
+		PUT_COMMAND(row, "zkq", "worker", "show", subject);
+		break;
+	case PROBLEM_WORKER_UNHEALTHY:
+	case PROBLEM_WORKER_FAILING:
+		PUT_COMMAND(row, "zkq", "worker", "drain", "--reason", "repair", subject);
+		put_action(row, "worker.drain", json_pack("{s[s] ss}", "workers", subject, "reason", "repair"), 0);
+		break;
+	case PROBLEM_QUEUE_PAUSED:
+		PUT_COMMAND(row, "zkq", "queue", "resume", subject);
+		put_action(row, "queue.resume", json_pack("{ss}", "queue", subject), 0);
+		break;
+	case PROBLEM_QUEUE_FULL:
+	case PROBLEM_QUEUE_NEARLY_FULL:
+		PUT_COMMAND(row, "zkq", "queue", "show", subject);
+		break;
+	case PROBLEM_DEAD_LETTERS:
+		PUT_COMMAND(row, "zkq", "retry", "--failed", "-s", "dead", "-Q", subject);
+		put_action(row, "task.retry", json_pack("{ss s[s]}", "queue", subject, "states", "dead"),
+		    problem->count);
+		break;
+	case PROBLEM_INCOMPLETE:
+	case PROBLEM_CODES:
+		PUT_COMMAND(row, "zkq", "doctor");
+		break;
+	}
+}
+
+json_t *
+describe_problem(const struct problem_list *list, const struct problem *problem)
+{
+	const struct problem_type *type = &problem_types[problem->code];
+	json_t *row = json_pack("{ss ss ss}", "code", type->code, "level", type->level, "kind", type->kind);
+
+	put_int(row, "severity", PROBLEM_CODES - problem->code);
+	put_format(row, "subject", "%s", problem_subject(list->arena, problem));
+	put_format(row, "title", "%s", problem_title(list->arena, problem));
+	put_format(row, "detail", "%s", problem_detail(list->arena, problem));
+	put_string(row, "queue", problem->queue);
+	put_string(row, "error_hash", problem->error_hash);
+	put_time(row, "since", problem->since_ms);
+	if (problem->count)
+		put_int(row, "count", problem->count);
+	if (problem->id.token[0])
+		put_id(row, "id", &problem->id);
+	put_step(row, list, problem);
+	return row;
 }

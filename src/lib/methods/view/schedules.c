@@ -10,6 +10,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "core/tree/claim.h"
 #include "core/tree/job.h"
@@ -179,71 +180,6 @@ find_reasons(void *context)
 
 /* ---- problems ---- */
 
-/* Returns the schedule's queue if a command needs it because the name is ambiguous, and otherwise NULL. */
-static const char *
-queue_option(json_t *schedules, const json_t *schedule)
-{
-	EACH_ITEM (other, schedules)
-		if (other != schedule && has_string(other, "name", get_string(schedule, "name")))
-			return get_string(schedule, "queue");
-	return NULL;
-}
-
-void
-put_schedule_step(json_t *row, json_t *schedules, const json_t *schedule, const char *verb, bool changes)
-{
-	const char *queue = queue_option(schedules, schedule);
-	char method[32];
-
-	snprintf(method, sizeof method, "schedule.%s", verb);
-	PUT_COMMAND(row, "zkq", "cron", verb, get_string(schedule, "name"), queue ? "-Q" : NULL, queue);
-	if (changes)
-		put_action(row, method, copy_members(json_object(), schedule, "name queue"), 0);
-}
-
-/* The result of a job has no error line, but those of its members have. */
-static const char *
-find_error(struct arena *arena, const json_t *failures, const char *name, const json_t *run)
-{
-	EACH_ITEM (group, json_object_get(failures, "groups"))
-		if (!get_string(run, "error_line") && contains_string(json_object_get(group, "schedules"), name))
-			return describe_failure(arena, json_object_get(group, "last"), NULL);
-	return describe_failure(arena, run, NULL);
-}
-
-/*
- * Returns a new problem row for a schedule's failed runs. index is that of the newest one. Failures before success_ms,
- * the time of the last success, are ignored.
- */
-static json_t *
-describe_failures(const struct evaluation *evaluation, const json_t *schedule, size_t index, int64_t success_ms,
-    const json_t *failures)
-{
-	struct arena *arena = &evaluation->call->arena;
-	const char *name = get_string(schedule, "name"), *queue = queue_option(evaluation->schedules, schedule);
-	const char *error = find_error(arena, failures, name, run_at(schedule, index));
-	int64_t count = 0, since_ms = 0;
-
-	for (const json_t *run; (run = run_at(schedule, index)); index++) {
-		if (is_failed(run) ? get_time(run, "ended") <= success_ms : get_string(run, "id") != NULL && count)
-			break;
-		count += is_failed(run);
-		since_ms = is_failed(run) ? get_time(run, "at") : since_ms;
-	}
-	json_t *row = count > 1 ? problem_new(PROBLEM_ALWAYS_FAILS, "schedule", name, since_ms,
-				      "%s (%lld runs in a row)", error, (long long)count)
-				: problem_new(PROBLEM_SCHEDULE_FAILED, "schedule", name, since_ms, "%s", error);
-	json_t *request = json_pack("{ss ss}", "schedule", name, "queue", get_string(schedule, "queue"));
-	/* Limit the proposed retry by time, so that the failures of an earlier incident do not run again. */
-	put_time(request, "since", since_ms);
-	PUT_COMMAND(row, "zkq", "retry", "--failed", "--schedule", name, "--since",
-	    arena_printf(arena, "%lldh",
-		(long long)((ensemble_clock_now(evaluation->call->handle) - since_ms) / HOUR_MS + 1)),
-	    queue ? "-Q" : NULL, queue);
-	put_action(row, "task.retry", request, count);
-	return row;
-}
-
 /* Returns the index of the newest run that was missed or has ended. The run may not exist. */
 static size_t
 find_outcome(const json_t *schedule)
@@ -256,64 +192,129 @@ find_outcome(const json_t *schedule)
 	return index;
 }
 
-/* Returns a new row, or NULL. */
-static json_t *
-find_problem(const struct evaluation *evaluation, const json_t *schedule, const json_t *failures)
+static void
+on_dismissal(void *runs, const struct zk_reply *reply)
 {
-	const char *name = get_string(schedule, "name"), *verb = "show";
+	put_bool(json_array_get(runs, reply->arg), "dismissed", reply->rc == RC_OK);
+}
+
+static int
+read_dismissals(struct zkq_call *call, json_t *schedules)
+{
+	json_auto_t *runs = json_array();
+	struct task_id id;
+
+	EACH_ITEM (schedule, schedules)
+		EACH_ITEM (run, json_object_get(schedule, "last"))
+			if ((is_failed(run) || has_string(run, "state", "expired")) &&
+			    id_parse(get_string(run, "id"), &id)) {
+				plan_exists(&call->plan, 0, json_array_size(runs), node_label(&id, LABEL_DISMISSED),
+				    false);
+				json_array_append(runs, run);
+			}
+	return call_read(call, on_dismissal, runs);
+}
+
+static const char *
+find_error(struct arena *arena, const struct open_failures *failures, const struct task_id *id, const json_t *run)
+{
+	const char *line = get_string(run, get_string(run, "error_line") ? "error_line" : "reason");
+
+	/* The result of a job has no error line, but those of its members have. */
+	for (int i = 0; i < failures->count; i++)
+		if (task_id_is(&failures->list[i].job, id->queue, id->seg, id->token))
+			return problem_error_text(arena, failures->list[i].line, failures->list[i].exit_code);
+	return line ? problem_error_text(arena, line, (int)get_int(run, "exit", 0)) : get_string(run, "state");
+}
+
+/* Counts the runs that have failed in a row, of which index is the newest. */
+static void
+count_failed_runs(struct schedule_facts *facts, const json_t *schedule, size_t index)
+{
+	for (const json_t *run; (run = run_at(schedule, index)) && !get_bool(run, "dismissed"); index++)
+		if (is_failed(run)) {
+			facts->runs++;
+			facts->since_ms = get_time(run, "at");
+		} else if (get_string(run, "id")) {
+			break;
+		}
+}
+
+static struct schedule_facts
+gather_facts(struct arena *arena, const json_t *schedule, const struct open_failures *failures)
+{
 	const size_t index = find_outcome(schedule);
 	const json_t *run = run_at(schedule, index);
-	const int64_t success_ms = has_string(run, "state", "done") ? get_time(run, "ended") : 0;
-	const int64_t paused_ms = get_time(schedule, "paused_at");
-	const bool live = get_bool(schedule, "live");
-	json_t *row = NULL;
+	struct schedule_facts facts = { .queue = get_string(schedule, "queue"),
+		.name = get_string(schedule, "name"),
+		.since_ms = get_time(schedule, "last_done"),
+		.has_live_run = get_bool(schedule, "live"),
+		.overdue = get_bool(schedule, "overdue") };
 
 	if (get_bool(schedule, "paused")) {
-		verb = "resume";
-		if ((get_time(run_at(schedule, 0), "at") > paused_ms && !get_string(run_at(schedule, 0), "trigger")) ||
-		    ensemble_clock_now(evaluation->call->handle) > paused_ms + FORGOTTEN_MS)
-			row = problem_new(PROBLEM_SCHEDULE_PAUSED, "schedule", name, paused_ms,
-			    "%s; its runs are skipped", describe_pause(&evaluation->call->arena, schedule));
+		facts.state = SCHEDULE_IS_PAUSED;
+		facts.since_ms = get_time(schedule, "paused_at");
+		facts.cause = describe_pause(arena, schedule);
+		facts.runs =
+		    get_time(run_at(schedule, 0), "at") > facts.since_ms && !get_string(run_at(schedule, 0), "id");
 	} else if (get_string(schedule, "invalid_reason")) {
-		row = problem_new(PROBLEM_SCHEDULE_INVALID, "schedule", name, get_time(schedule, "set"),
-		    "%s; set it again with zkq cron set", get_string(schedule, "invalid_reason"));
-	} else if (is_failed(run) && get_time(run, "ended") > success_ms) {
-		row = describe_failures(evaluation, schedule, index, success_ms, failures);
-		put_string(row, "id", get_string(run, "id"));
-		return row;
-	} else if (is_missed(run) && get_time(run, "at") > success_ms && !live) {
-		const char *why = get_string(run, get_string(run, "detail") ? "detail" : "reason");
-
-		verb = "run";
-		row = problem_new(PROBLEM_SCHEDULE_MISSED, "schedule", name, get_time(run, "at"),
-		    "The run did not start: %s", why ? why : "its start deadline had passed");
-	} else if (get_bool(schedule, "overdue") && get_time(run_at(schedule, 0), "at") > success_ms &&
-	    !has_string(schedule, "reason", "NoMatch") && !has_string(schedule, "reason", "QueuePaused")) {
-		row = problem_new(PROBLEM_SCHEDULE_OVERDUE, "schedule", name, get_time(schedule, "last_done"), "%s",
-		    live ? "Its last run has not ended in time" : "No run has succeeded in time");
+		facts.state = SCHEDULE_IS_INVALID;
+		facts.since_ms = get_time(schedule, "set");
+		facts.cause = get_string(schedule, "invalid_reason");
+	} else if (is_failed(run) && !get_bool(run, "dismissed") &&
+	    id_parse(get_string(run, "id"), &facts.failed_run)) {
+		facts.state = SCHEDULE_HAS_FAILED;
+		facts.cause = find_error(arena, failures, &facts.failed_run, run);
+		count_failed_runs(&facts, schedule, index);
+	} else if (is_missed(run) && !get_bool(run, "dismissed")) {
+		facts.state = SCHEDULE_HAS_MISSED;
+		facts.since_ms = get_time(run, "at");
+		facts.cause = get_string(run, get_string(run, "detail") ? "detail" : "reason");
 	}
-	if (row)
-		put_schedule_step(row, evaluation->schedules, schedule, verb, strcmp(verb, "show") != 0);
-	return row;
+	return facts;
+}
+
+/* Removes the failures before the last success of the schedule, and that of a run that is reported as missed. */
+static void
+remove_past_failures(struct open_failures *failures, const json_t *schedule, const struct schedule_facts *facts)
+{
+	int64_t until_ms = get_time(schedule, "last_done");
+
+	EACH_ITEM (run, json_object_get(schedule, "last"))
+		if (has_any(run, "state", "done expired"))
+			until_ms = MAX(until_ms, get_time(run, "ended"));
+	for (int i = failures->count - 1; i >= 0; i--) {
+		const struct failure_facts *failure = &failures->list[i];
+
+		if (failure->schedule && failure->ended_ms <= until_ms && strcmp(failure->schedule, facts->name) == 0 &&
+		    strcmp(failure->id.queue, facts->queue) == 0)
+			failures->list[i] = failures->list[--failures->count];
+	}
 }
 
 int
 schedules_evaluate(struct zkq_call *call, const struct tree_snapshot *snapshot, json_t *schedules,
-    const json_t *failures)
+    struct open_failures *failures, struct problem_list *list)
 {
 	struct evaluation evaluation = { call, snapshot, schedules, false };
 	int error = read_runs(&evaluation);
 
+	if (error == ZKQ_OK)
+		error = read_dismissals(call, schedules);
+	if (error != ZKQ_OK)
+		return error;
 	if (has_runs(schedules))
 		observer_evaluate(snapshot->observer, find_reasons, &evaluation);
 	EACH_ITEM (schedule, schedules) {
-		json_t *row =
-		    error || get_bool(schedule, "removed") ? NULL : find_problem(&evaluation, schedule, failures);
+		const struct schedule_facts facts = gather_facts(list->arena, schedule, failures);
+		const struct problem *problem =
+		    get_bool(schedule, "removed") ? NULL : problem_check_schedule(list, &facts);
 
-		if (row)
-			put_value(schedule, "problem", copy_members(row, schedule, "queue"));
+		if (problem)
+			put_value(schedule, "problem", describe_problem(list, problem));
+		remove_past_failures(failures, schedule, &facts);
 	}
-	return error;
+	return ZKQ_OK;
 }
 
 /* ---- the method ---- */
@@ -391,19 +392,20 @@ static int
 emit_brief(struct zkq_call *call, json_t *schedules)
 {
 	struct tree_snapshot snapshot = { 0 };
-	json_t *failures = json_object();
+	struct open_failures failures = { 0 };
+	struct problem_list problems = { &call->arena, ensemble_clock_now(call->handle), NULL };
 	/* On a large cluster this reading is nearly all of the work, and only runs need it. */
-	int error = has_runs(schedules) ? failures_load_with_snapshot(call, failures, &snapshot) : ZKQ_OK;
+	int error = has_runs(schedules) ? failures_load_with_snapshot(call, &failures, &snapshot) : ZKQ_OK;
 
 	if (error == ZKQ_OK)
-		error = schedules_evaluate(call, &snapshot, schedules, failures);
+		error = schedules_evaluate(call, &snapshot, schedules, &failures, &problems);
 	struct evaluation page = { call, &snapshot, take_page(call, schedules), true };
 	if (error == ZKQ_OK)
 		error = read_runs(&page);
 	for (size_t i = 0; error == ZKQ_OK && i < json_array_size(page.schedules); i++)
 		call_emit(call, describe_brief(json_array_get(page.schedules, i)));
 	json_decref(page.schedules);
-	json_decref(failures);
+	open_failures_free(&failures);
 	tree_snapshot_free(&snapshot);
 	return error;
 }

@@ -4,14 +4,12 @@
  */
 #pragma once
 
-#include "lib/handle/snapshot.h"
+#include "lib/methods/view/failures.h"
 
 /*
- * Adds "problem" to each schedule that needs attention. schedules come from describe_schedules() with a history and
- * without states. failures is the reply of failures_describe(), which also finds the tasks that were run by hand.
- * snapshot and failures are not used if no schedule has a run. Returns an error of call_read().
+ * Adds the problem of each schedule to the list, and as "problem" to the schedule. schedules come from
+ * describe_schedules() with a history and without states. Removes the failures that a later success of their schedule
+ * has made up for. snapshot and failures are not used if no schedule has a run. Returns an error of call_read().
  */
 int schedules_evaluate(struct zkq_call *call, const struct tree_snapshot *snapshot, json_t *schedules,
-    const json_t *failures);
-/* Adds the step "zkq cron VERB" for one of the schedules. With changes, it has the action schedule.VERB. */
-void put_schedule_step(json_t *row, json_t *schedules, const json_t *schedule, const char *verb, bool changes);
+    struct open_failures *failures, struct problem_list *list);

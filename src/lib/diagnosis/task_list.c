@@ -4,12 +4,13 @@
  */
 #include "config.h"
 
-#include "lib/methods/view/task_list.h"
+#include "lib/diagnosis/task_list.h"
 
 #include "lib/methods/cluster/queue.h"
 #include "lib/methods/cluster/worker.h"
 #include "lib/methods/schedule/list.h"
 #include "lib/reader/list.h"
+#include "lib/reader/members.h"
 #include "lib/reader/select.h"
 
 /* The scope "recent" adds the failures of this period to the live tasks. */
@@ -105,34 +106,23 @@ summarize_parts(json_t *summary, const struct cluster_parts *parts, const char *
 	summarize_queues(summary, parts->queues);
 }
 
-void
-cluster_parts_free(struct cluster_parts *parts)
-{
-	json_decref(parts->dispatchers);
-	json_decref(parts->workers);
-	json_decref(parts->queues);
-	json_decref(parts->schedules);
-}
-
 /* Uses the snapshot of the list, so that the counts are of the same moment as the tasks. */
 static int
-summarize(struct task_list *list)
+read_parts(struct task_list *list, struct cluster_parts *parts)
 {
-	struct cluster_parts parts = { .workers = describe_workers(&list->snapshot) };
 	const struct schedule_query query = {
 		.queue = list->filter.queue,
-		.most = SCHEDULES_READ,
+		.most = SCHEDULES_EXAMINED,
 		.tree = tree_snapshot_tree(&list->snapshot),
 	};
-	int error = describe_queues(list->call, &list->snapshot, false, &parts.queues);
+	int error = describe_queues(list->call, &list->snapshot, false, &parts->queues);
 
 	if (error == ZKQ_OK)
-		error = describe_dispatchers(list->call, &parts.dispatchers);
+		error = describe_dispatchers(list->call, &parts->dispatchers);
 	/* A user who may not read the schedules still gets the rest. */
 	if (error == ZKQ_OK && has_string(list->call->request, "scope", "recent") && !list->filter.worker)
-		describe_schedules(list->call, query, &parts.schedules);
-	summarize_parts(list->call->reply, &parts, list->filter.worker);
-	cluster_parts_free(&parts);
+		describe_schedules(list->call, query, &parts->schedules);
+	parts->workers = describe_workers(&list->snapshot);
 	return error;
 }
 
@@ -149,6 +139,8 @@ emit_fields(void *context, json_t *task)
 
 	if (page->skip-- > 0)
 		return;
+	if (!get_bool(call->request, "brief"))
+		job_add_error(call, task);
 	json_t *fields = json_object_get(call->request, "fields"), *field;
 	json_t *item = json_is_array(fields) && !json_object_get(task, "error") ? json_object() : json_incref(task);
 	size_t i;
@@ -156,6 +148,19 @@ emit_fields(void *context, json_t *task)
 	json_array_foreach (item == task ? NULL : fields, i, field)
 		json_object_set(item, json_string_value(field), json_object_get(task, json_string_value(field)));
 	call_emit(call, item);
+}
+
+/* The problems are the first item, so that a client can print them before the tasks. Both use one snapshot. */
+static int
+emit_problems(struct task_list *list, struct diagnosis *diagnosis)
+{
+	const int error = diagnosis_run(list->call, SCHEDULES_EXAMINED, diagnosis);
+
+	list->snapshot = diagnosis->list.snapshot;
+	diagnosis->list.snapshot = (struct tree_snapshot){ 0 };
+	if (error == ZKQ_OK)
+		call_emit(list->call, json_pack("{sO}", "problems", diagnosis->problems));
+	return error;
 }
 
 static int
@@ -186,7 +191,11 @@ run_list(struct zkq_call *call, const json_t *request)
 			list.max_examined = RECENT_EXAMINED;
 	}
 	list.unreadable = json_object();
-	int error = list_tasks(&list);
+	struct diagnosis diagnosis = { 0 };
+	int error = get_bool(request, "problems") ? emit_problems(&list, &diagnosis) : ZKQ_OK;
+
+	if (error == ZKQ_OK)
+		error = list_tasks(&list);
 	/* A znode that one team has made unreadable must not turn the overview of the cluster into an error. */
 	if (recent) {
 		list.unexamined += (int64_t)json_object_size(list.unreadable);
@@ -197,8 +206,11 @@ run_list(struct zkq_call *call, const json_t *request)
 	put_int(call->reply, "unexamined", list.unexamined);
 	if (recent)
 		put_int(call->reply, "failed_last_hour", list.matching_ended);
+	if (error == ZKQ_OK && list.all_counts && !diagnosis.parts.queues)
+		error = read_parts(&list, &diagnosis.parts);
 	if (error == ZKQ_OK && list.all_counts)
-		error = summarize(&list);
+		summarize_parts(call->reply, &diagnosis.parts, list.filter.worker);
+	diagnosis_free(&diagnosis);
 	if (list.all_counts)
 		json_object_update_missing(json_object_get(call->reply, "unreadable"), list.unreadable);
 	else if (json_object_size(list.unreadable))
@@ -220,6 +232,7 @@ const struct method method_task_list = {
 		{ "max_examined", PARAM_INTEGER, .max = INT32_MAX, .console = true },
 		{ "newest_first", .type = PARAM_BOOLEAN },
 		{ "offset", PARAM_INTEGER, .max = INT32_MAX, .console = true },
+		{ "problems", PARAM_BOOLEAN, .console = true },
 		{ "progress", .type = PARAM_BOOLEAN },
 		{ "scope", .type = PARAM_STRING, .words = SCOPE_WORDS " recent" },
 		{ "summary", .type = PARAM_BOOLEAN },

@@ -1,0 +1,254 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * causes.c: groups and prints failures.
+ */
+#include "config.h"
+
+#include "cli/common/causes.h"
+
+#include <ctype.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/exit_codes.h"
+#include "cli/common/number.h"
+#include "core/util/alloc.h"
+
+#define GROUPS_SHOWN 10 /* the number of error groups listed without --verbose */
+#define NUMBERS_SHOWN 8 /* the member numbers listed for each group */
+#define LINE_SIZE 256   /* has room for that many numbers, and cuts a list of long names */
+
+/* Returns a new string with the line of output that explains the failure. The outcome gives any other cause. */
+static char *
+find_output_line(const json_t *task)
+{
+	char *line = task_last_line(task);
+
+	if (!*line || !get_string(task, "error_line") || !get_int(task, "exit", 0) ||
+	    (get_string(task, "reason_code") && !has_string(task, "reason_code", "RetriesExhausted")))
+		return line;
+	free(line);
+	return xstrdup(get_string(task, "error_line"));
+}
+
+/*
+ * Reduces an error message to what is the same for all items. It drops the object in "program: object: problem", and
+ * all words that may be names or numbers.
+ */
+static void
+print_message_words(FILE *out, char *line)
+{
+	char *first = strstr(line, ": "), *last = first, *word;
+
+	for (char *at = first; at; at = strstr(at + 1, ": "))
+		last = at;
+	if (first)
+		memmove(first, last, strlen(last) + 1);
+	while ((word = strsep(&line, " "))) {
+		size_t len = 0;
+
+		while (isalpha((unsigned char)word[len]))
+			len++;
+		if (len && !word[len + strspn(word + len, ":,.!")])
+			fprintf(out, " %.*s", (int)len, word);
+	}
+}
+
+/* Returns a new string that is equal for members with the same error. */
+static char *
+make_signature(const json_t *member)
+{
+	char *signature, *line = find_output_line(member);
+	const char *reason = get_string(member, "reason_code");
+	const char *label = get_string(json_object_get(member, "task"), "label");
+	size_t size;
+	FILE *out = xcheck(open_memstream(&signature, &size));
+
+	fprintf(out, "%s %s %d %s", get_string(member, "state"), reason ? reason : "", task_exit_code(member),
+	    label ? label : "");
+	print_message_words(out, line);
+	if (fclose(out) != 0)
+		out_of_memory();
+	free(line);
+	return signature;
+}
+
+static void
+add_lost_worker(struct causes *causes, const json_t *member)
+{
+	const char *worker = get_string(json_object_get(member, "task"), "on");
+	char *earlier = causes->lost;
+
+	if (!worker || !has_string(member, "state", "lost"))
+		return;
+	causes->lost = xasprintf("%s %s", earlier ? earlier : "", worker);
+	free(earlier);
+}
+
+void
+causes_add(void *context, json_t *member)
+{
+	struct causes *causes = context;
+
+	if (json_object_get(member, "error"))
+		return; /* the result was removed by retention */
+	const int code = task_exit_code(member);
+
+	causes->code = !causes->code || causes->code == code ? code : EXIT_NO;
+	if (causes->wants && !causes->wants(member))
+		return;
+	if (!causes->groups)
+		causes->groups = json_object();
+	char *signature = make_signature(member);
+	json_t *group = json_object_get(causes->groups, signature);
+	if (!group) {
+		group = json_pack("{s[] s{}}", "members", "names");
+		json_object_set_new_nocheck(causes->groups, signature, group);
+	}
+	put_int(group, "count", get_int(group, "count", 0) + 1);
+	if (get_int(group, "count", 0) <= NUMBERS_SHOWN)
+		json_array_append(json_object_get(group, "members"), member);
+	const char *name = causes->job_name ? causes->job_name : get_string(member, "name");
+	if (name && json_object_size(json_object_get(group, "names")) <= NUMBERS_SHOWN)
+		put_bool(json_object_get(group, "names"), name, true);
+	add_lost_worker(causes, member);
+	free(signature);
+}
+
+void
+causes_add_members(struct causes *causes, const char *id)
+{
+	json_t *request = json_pack("{s[s+] s[sssss]}", "ids", id, "[*]", "states", "failed", "timeout", "lost", "dead",
+		   "expired"),
+	       *reply;
+
+	if (cli_try("task.get", request, causes_add, causes, &reply) == ZKQ_OK)
+		return;
+	cli_message("%s: cannot read all failures: %s", id, get_string(json_object_get(reply, "error"), "message"));
+	causes->code = EXIT_NO;
+}
+
+static const json_t *
+first_member(const json_t *group)
+{
+	return json_array_get(json_object_get(group, "members"), 0);
+}
+
+/* Returns a copy of the input item of a failed member, or NULL. Unlike the member "item", it is never an index. */
+static char *
+get_input_item(const json_t *member)
+{
+	size_t len;
+
+	return get_bytes(json_object_get(member, "task"), "item", &len);
+}
+
+/* Prints a line such as "[98] on node07 $ TEXT". */
+static void
+print_member(const struct causes *causes, const json_t *member, const char *separator, const char *text)
+{
+	const char *worker = get_string(member, "worker");
+
+	if (text)
+		causes->print("    [%lld]%s%s%s%s", (long long)get_int(member, "member", 0), worker ? " on " : "",
+		    worker ? worker : "", separator, text);
+}
+
+/* Prints the items of the members, or else the command of the first. Returns whether items were left out. */
+static bool
+print_group(const struct causes *causes, const json_t *group)
+{
+	const json_t *first = first_member(group), *members = json_object_get(group, "members"), *member;
+	const int64_t count = get_int(group, "count", 0);
+	char title[32], outcome[TASK_TEXT_SIZE], grouped[NUMBER_SIZE], list[LINE_SIZE] = "";
+	char *line = find_output_line(first);
+	bool has_items = false;
+	size_t i;
+
+	json_array_foreach (members, i, member)
+		snprintf(list + strlen(list), sizeof list - strlen(list), "%s%lld", i ? "," : "",
+		    (long long)get_int(member, "member", 0));
+	task_outcome(first, outcome);
+	causes->print("  %s %s%s%s%s: [%s%s]", number_grouped(count, grouped), task_state_title(first, title),
+	    *outcome ? " (" : "", outcome, *outcome ? ")" : "", list, count > NUMBERS_SHOWN ? ",..." : "");
+	json_array_foreach (members, i, member) {
+		char *item = get_input_item(member);
+
+		print_member(causes, member, ": ", item);
+		has_items |= item != NULL;
+		free(item);
+	}
+	if (!has_items)
+		print_member(causes, first, " $ ", get_string(first, "command"));
+	if (*line && has_items)
+		causes->print("    output of [%lld]: %.200s", (long long)get_int(first, "member", 0), line);
+	else if (*line)
+		causes->print("    %.200s", line);
+	free(line);
+	return has_items && count > NUMBERS_SHOWN;
+}
+
+/* Prints a line such as "40 FAILED: convert, backup", and the error. */
+static void
+print_named_group(const struct causes *causes, const json_t *group)
+{
+	const json_t *first = first_member(group), *value;
+	char title[32], grouped[NUMBER_SIZE], list[LINE_SIZE] = "";
+	const char *name;
+	int count = 0;
+
+	json_object_foreach (json_object_get(group, "names"), name, value)
+		snprintf(list + strlen(list), sizeof list - strlen(list), "%s%s", *list ? ", " : ": ",
+		    ++count > NUMBERS_SHOWN ? "..." : name);
+	causes->print("  %s %s%s", number_grouped(get_int(group, "count", 0), grouped), task_state_title(first, title),
+	    list);
+	if (get_string(first, "error_line"))
+		causes->print("    %s", get_string(first, "error_line"));
+}
+
+static int
+compare_groups(const void *a, const void *b)
+{
+	const json_t *left = *(json_t *const *)a, *right = *(json_t *const *)b;
+	const int64_t larger = get_int(right, "count", 0) - get_int(left, "count", 0);
+
+	return (int)(larger ? larger
+			    : get_int(first_member(left), "member", 0) - get_int(first_member(right), "member", 0));
+}
+
+void
+causes_print(const struct causes *causes, const char *id)
+{
+	json_t *groups = causes->groups;
+	json_t **sorted = xcalloc(json_object_size(groups), sizeof *sorted), *group;
+	const char *signature;
+	size_t count = 0, shown = 0;
+	bool more_items = false;
+
+	json_object_foreach (groups, signature, group)
+		sorted[count++] = group;
+	qsort(sorted, count, sizeof *sorted, compare_groups);
+	while (shown < count && (shown < GROUPS_SHOWN || settings.verbose))
+		if (id)
+			more_items |= print_group(causes, sorted[shown++]);
+		else
+			print_named_group(causes, sorted[shown++]);
+	if (shown < count && !id)
+		causes->print("  and %zu other errors; --verbose lists all", count - shown);
+	else if (shown < count)
+		causes->print("  and %zu other errors; 'zkq wait --verbose %s' lists all", count - shown, id);
+	if (more_items)
+		causes->print("to list all failed items: zkq results %s -s failed,timeout,lost,dead,expired -o item",
+		    id);
+	if (count && id)
+		causes->print("to see the output of a member: zkq logs '%s[%lld]'", id,
+		    (long long)get_int(first_member(sorted[0]), "member", 0));
+	free(sorted);
+}
+
+void
+causes_free(struct causes *causes)
+{
+	json_decref(causes->groups);
+	free(causes->lost);
+}

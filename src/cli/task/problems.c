@@ -1,0 +1,35 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * problems.c: prints problems, each with its cause and the next step.
+ */
+#include "config.h"
+
+#include "cli/task/problems.h"
+
+#include "cli/common/task_detail.h"
+
+void
+problems_print(json_t *problems, size_t max)
+{
+	const size_t count = json_array_size(problems);
+
+	if (count == 0)
+		return;
+	printf("%zu %s attention:\n", count, count == 1 ? "problem needs" : "problems need");
+	for (size_t i = 0; i < count && i < max; i++) {
+		const json_t *problem = json_array_get(problems, i);
+
+		print_wrapped("  %s: %s", get_string(problem, "title"), get_string(problem, "detail"));
+		EACH_ITEM (word, json_object_get(problem, "command"))
+			print_optional(word_index ? " " : "    -> ", json_string_value(word));
+		putchar('\n');
+	}
+	if (count > max)
+		printf("  ... and %zu more ('zkq doctor' lists all)\n", count - max);
+	EACH_ITEM (problem, problems)
+		if (has_string(json_object_get(problem, "action"), "method", "task.retry")) {
+			puts("To dismiss a failure, use 'zkq discard' in place of 'zkq retry'.");
+			break;
+		}
+	putchar('\n');
+}

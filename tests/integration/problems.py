@@ -1,0 +1,129 @@
+# SPDX-License-Identifier: Apache-2.0
+"""zkq status, zkq doctor, the console and the metrics report the same problems, however many results there are."""
+import collections
+import json
+import re
+import time
+import unittest
+
+import browser
+import democlusters
+import stories
+import web
+from democlusters import DAY, iso, zkq
+from stories import QUEUE, Cluster
+
+QUEUES = ("etl", "media", "sales")
+SEEN_BY_LEADER = [("ServiceCrashing", "api"), ("ScheduleInvalid", "broken"), ("NoMatch", "train"),
+                  ("NoMatch", "on-drained"), ("QueueUnserved", "media"), ("WorkerUnhealthy", "sick"),
+                  ("QueuePaused", "sales")]
+PLANTED = SEEN_BY_LEADER + [("ScheduleFailed", "import"), ("JobFailed", "pipeline"), ("JobFailed", "convert"),
+                            ("TaskFailed", "backup"), ("TaskFailed", "task-N"), ("ScheduleMissed", "audit")]
+
+
+def fail_with(message):
+    return ["sh", "-c", "echo 'error: %s' >&2; exit 2" % message]
+
+
+def status_problems(cluster):
+    return json.loads(zkq(cluster, "status", "--json", "--count=1"))["problems"]
+
+
+def summarize(problems):
+    return sorted((row["code"], re.sub(r"\d+", "N", row["subject"])) for row in problems)
+
+
+class Problems(unittest.TestCase):
+    maxDiff = None
+
+    def plant(self, cluster, results):
+        """Returns the ids of the failures by name. One in a hundred of the results has failed, all for one cause."""
+        first = cluster.dispatcher("d1")
+        cluster.ready(0)
+        first.terminate()
+        democlusters.plant_results(cluster, QUEUES, results, results // 100)
+        times = time.strftime("%M %H * * *", time.gmtime(time.time() - DAY / 2))
+        zkq(cluster, "cron", "set", "audit", "--at=" + times, "--tz=UTC", "--catch-up=none", "true")
+        zkq(cluster, "cron", "set", "import", "--at=@yearly", "-Qetl", *fail_with("login refused"))
+        democlusters.create_znodes(cluster, {
+            QUEUE + "/schedules/broken": {},
+            QUEUE + "/cursors/audit": {"at": iso(time.time() - DAY), "times": times, "zone": "UTC", "created": 1,
+                                       "skipped": 0, "missed": 0}})
+        cluster.dispatcher("d1", extra=["--tree-memory=1G", "--http-address=127.0.0.1:0"])
+        cluster.worker("w1", 4, queues="default,etl,sales")
+        cluster.worker("resting")
+        cluster.worker("sick", extra=["--health-command=echo read-only; exit 1"])
+        cluster.ready(3, 120)
+        zkq(cluster, "worker", "drain", "resting")
+        cluster.wait(lambda: "draining" in zkq(cluster, "worker", "list").lower(), 60, "the worker is drained")
+        zkq(cluster, "queue", "pause", "sales")
+        zkq(cluster, "cron", "run", "import")
+        stages = democlusters.json_lines([{"label": "extract", "argv": ["true"]},
+                                          {"label": "transform", "after": ["extract"], "argv": fail_with("bad row")},
+                                          {"label": "load", "after": ["transform"], "argv": ["true"]}])
+        ids = {name: cluster.submit("--name=" + name, *arguments, text=stages)[0] for name, *arguments in (
+            ("pipeline", "-Qetl", "--file=-"),
+            ("convert", "--array=1-3", *fail_with("unknown codec")),
+            ("backup", "--shell", "test -e %s/repaired || { echo disk full; exit 1; }" % cluster.folder),
+            ("api", "--restart=always", "--retry-delay=100ms", *fail_with("port in use")),
+            ("train", "--cpus=64", "true"),
+            ("on-drained", "--where=worker==resting", "true"),
+            ("unserved", "-Qmedia", "true"),
+            ("paused", "-Qsales", "true"))}
+        for name in "pipeline", "convert", "backup":
+            cluster.result(ids[name], 120)
+        cluster.wait(lambda: len(status_problems(cluster)) >= len(PLANTED), 60, "the problems are listed")
+        self.assertEqual(summarize(status_problems(cluster)), sorted(PLANTED))
+        return ids
+
+    def check_commands_and_metrics(self, cluster):
+        problems = status_problems(cluster)
+        findings = json.loads(cluster.zkq("doctor", "--json").stdout)["items"]
+        self.assertEqual([(item["code"], item["object"], item["value"]) for item in findings if item["check"] == "problems"],
+                         [(row["code"], row["title"], row["detail"]) for row in problems])
+        status, doctor = zkq(cluster, "status", "--count=1"), cluster.zkq("doctor").stdout
+        self.assertRegex(status, r"\A%d problems need attention" % len(PLANTED))
+        self.assertNotRegex(doctor, r"(?m)^(ok|note) ")
+        for row in problems:
+            self.assertEqual([text.count("%(title)s: %(detail)s\n" % row) for text in (status, doctor)], [1, 1], row)
+        address = cluster.record("%s/candidates/%s" % (cluster.root, cluster.candidates()[0]))["http"]
+
+        def counts():
+            return {name.split('"')[1]: value for name, value in web.metrics_of(address).items()
+                    if name.startswith("zkq_problems{") and value}
+        cluster.wait(lambda: counts() == collections.Counter(code for code, _ in SEEN_BY_LEADER), 60, "the metrics agree")
+        return problems
+
+    def test_causes_and_remedies(self):
+        with Cluster() as cluster:
+            ids = self.plant(cluster, 300)
+            self.check_commands_and_metrics(cluster)
+            self.assertRegex(zkq(cluster, "show", ids["pipeline"]),
+                             r"(?s)Stages +extract: 1 of 1 done\n +transform: 0 of 1 done, 1 failed; after extract\n"
+                             r" +load: 0 of 1 done, 1 skipped; after transform\n.*1 FAILED \(exit 2\).*\n +error: bad row")
+            self.assertIn("  3 FAILED: convert\n    error: unknown codec\n", zkq(cluster, "status", "--failed"))
+            self.assertIn("error: bad row", zkq(cluster, "status", "-o", "error", ids["pipeline"]))
+
+            open(cluster.folder + "/repaired", "wb").close()
+            for row in status_problems(cluster):
+                if row["subject"] == "backup":
+                    zkq(cluster, *row["command"][1:], "--wait")
+                elif row["command"][1] == "retry":
+                    zkq(cluster, "discard", "--yes", *row["command"][2:])
+            self.assertEqual(summarize(status_problems(cluster)), sorted(SEEN_BY_LEADER + [("ScheduleMissed", "audit")]))
+
+    @stories.slow
+    def test_100000_results(self):
+        browser.skip_unless_installed()
+        with Cluster(own_server=True) as cluster:
+            self.plant(cluster, 100000)
+            problems = self.check_commands_and_metrics(cluster)
+            self.assertEqual([row["count"] for row in problems if row["subject"].startswith("task-")], [1000])
+            with browser.Browser() as page:
+                page.sign_in(democlusters.start_web(cluster).link)
+                page.visit("/?all=1")
+
+                def shown():
+                    # On a busy machine, the checks in the background may also find that ZooKeeper is slow.
+                    return [row[:2] for row in page.rows(".problems") if len(row) > 1 and "Problem with" not in row[0]]
+                page.wait(lambda: shown() == [[row["title"], row["detail"]] for row in problems], "the console agrees", 300)

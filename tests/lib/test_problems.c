@@ -1,0 +1,211 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* The list of problems. test_view.c has those of schedules. */
+#include "config.h"
+
+#include "lib/reader/retry_key.h"
+#include "tests/lib/fixture.h"
+
+#define QUEUE "/zkq/queues/default"
+#define FIRST "aaaaaaaaaaa1"
+#define SECOND "aaaaaaaaaaa2"
+#define THIRD "aaaaaaaaaaa3"
+#define JOB "jjjjjjjjjjjj"
+
+/* Summarizes the list, after checking that zkq status, the doctor and the overview have the same one. */
+static const char *
+problems(const char *paths)
+{
+	json_auto_t *findings = json_array();
+	char expected[1000];
+
+	ck_assert_int_eq(invoke("cluster.doctor", "{'dry_run':true}"), ZKQ_OK);
+	EACH_ITEM (finding, json_object_get(reply, "items"))
+		if (has_string(finding, "check", "problems"))
+			json_array_append(findings, finding);
+	snprintf(expected, sizeof expected, "%s", members_of(findings, "code level object value"));
+	ck_assert_int_eq(invoke("task.list", "{'problems':true,'count':1}"), ZKQ_OK);
+	ck_assert_str_eq(members_of(json_object_get(item_at(0), "problems"), "code level title detail"), expected);
+	ck_assert_int_eq(invoke("cluster.overview", "{}"), ZKQ_OK);
+	ck_assert_str_eq(members_of(json_object_get(reply, "problems"), "code level title detail"), expected);
+	return members_of(json_object_get(reply, "problems"), paths);
+}
+
+static void
+start_daemons(void)
+{
+	make("/zkq/candidates/%032d-n_0000000001", "{\"v\":1,\"name\":\"d1\",\"host\":\"h\",\"pid\":1,\"ready\":true}",
+	    0);
+	make_worker(NULL);
+}
+
+static void
+put_result(const char *token, const char *name, enum task_state state, const char *line, int hours_ago)
+{
+	const struct node node = node_of_token(state == STATE_DEAD ? NODE_DEAD : NODE_RESULT, "default", 0, token);
+	const struct job_place place = { 0, 1 };
+	const struct rec_job job = { .size = 2,
+		.max_fails = -1,
+		.counts[STATE_FAILED] = 2,
+		.has_members = true,
+		.members[STATE_FAILED] = "1-2",
+		.data = { .parts = &place, .part_count = 1 } };
+
+	make_record(&node,
+	    &(struct record){ .kind = REC_RESULT,
+		.result = { .id = task_id_of("default", 0, token),
+		    .name = name,
+		    .error_line = line,
+		    .job = strcmp(token, JOB) == 0 ? &job : NULL,
+		    .outcome = { .state = state, .ended_wall_ms = link_wall_ms() - hours_ago * HOUR_MS } } });
+}
+
+static void
+put_retry(const char *token, const char *new_token)
+{
+	const struct task_id old = task_id_of("default", 0, token);
+	char key[RETRY_KEY_SIZE], parent[100];
+	const struct node node = node_of_hash(NODE_KEY, "default", retry_key_write(&old, key));
+	struct record record = { .kind = REC_KEY, .key.key = key };
+
+	snprintf(parent, sizeof parent, QUEUE "/keys/%02x", (unsigned)(node.hash >> 56));
+	do_op(OP_CREATE, parent, "", 0);
+	strcpy(record.key.token, new_token);
+	make_record(&node, &record);
+}
+
+START_TEST(failures_of_a_day_with_one_cause_are_one_problem)
+{
+	start_daemons();
+	put_result(FIRST, "old", STATE_FAILED, "disk 1 is full", 25);
+	ck_assert_str_eq(problems("code"), "");
+	put_result(SECOND, "backup", STATE_FAILED, "disk 2 is full", 23);
+	put_result(THIRD, "import", STATE_DEAD, "disk 3 is full", 2);
+	put_result("aaaaaaaaaaa4", "import", STATE_DONE, NULL, 1);
+	ck_assert_str_eq(problems("title detail"),
+	    "Task import and 1 other failed:disk 3 is full; 2 tasks; also backup");
+	put_result("aaaaaaaaaaa5", "mail", STATE_TIMEOUT, "time limit exceeded", 1);
+	put_result("aaaaaaaaaaa6", "old", STATE_DEAD, "forgotten", 30);
+	ck_assert_str_eq(problems("code subject"), "TaskFailed:mail TaskFailed:import DeadLetters:default");
+	make_queue("other", "{\"v\":1}");
+	ck_assert_int_eq(invoke("task.list", "{'problems':true,'queue':'other'}"), ZKQ_OK);
+	ck_assert_uint_eq(json_array_size(json_object_get(item_at(0), "problems")), 0);
+}
+END_TEST
+
+START_TEST(only_a_successful_retry_ends_the_problem)
+{
+	start_daemons();
+	put_result(FIRST, "backup", STATE_FAILED, "full", 3);
+	put_retry(FIRST, SECOND);
+	ck_assert_str_eq(problems("id action.method"), "default.0." FIRST ":-");
+	put_result(SECOND, "backup", STATE_CANCELLED, NULL, 2);
+	ck_assert_str_eq(problems("id"), "default.0." FIRST);
+	put_retry(SECOND, THIRD);
+	put_result(THIRD, "backup", STATE_FAILED, "still full", 1);
+	ck_assert_str_eq(problems("id action.method"), "default.0." THIRD ":task.retry");
+	put_retry(THIRD, "aaaaaaaaaaa4");
+	put_result("aaaaaaaaaaa4", "backup", STATE_DONE, NULL, 0);
+	ck_assert_str_eq(problems("id"), "");
+}
+END_TEST
+
+START_TEST(a_dismissal_keeps_the_result)
+{
+	start_daemons();
+	put_result(FIRST, "backup", STATE_FAILED, "full", 1);
+	put_result(SECOND, "backup", STATE_DONE, NULL, 1);
+	ck_assert_int_eq(invoke("task.discard", "{}"), ZKQ_EREQUEST);
+	ck_assert_str_eq(problems("code"), "TaskFailed");
+	for (int i = 0; i < 2; i++) {
+		ck_assert_int_eq(invoke("task.discard", "{'ids':['default.0." FIRST "','default.0." SECOND "']}"),
+		    ZKQ_OK);
+		ck_assert_str_eq(items_as("discarded error.code"), "true:- false:Ended");
+	}
+	ck_assert_str_eq(problems("code"), "");
+	ck_assert_int_eq(invoke("task.list", "{'scope':'failed'}"), ZKQ_OK);
+	ck_assert_str_eq(items_as("state"), "failed");
+}
+END_TEST
+
+START_TEST(a_job_is_one_problem_even_if_its_members_failed_long_before_its_end)
+{
+	for (int hours = 1; hours <= 25; hours += 24) {
+		char token[TOKEN_MAX + 1];
+
+		reset_fixture();
+		start_daemons();
+		for (uint32_t number = 1; number <= 2; number++) {
+			token_of_member(JOB, number, token);
+			put_result(token, "stage", STATE_FAILED, number == 1 ? "full" : "denied", hours);
+		}
+		put_result(JOB, "etl", STATE_FAILED, NULL, 0);
+		ck_assert_str_eq(problems("title id"), "Job etl failed:default.0." JOB);
+		ck_assert_int_eq(invoke("task.list", "{'scope':'failed'}"), ZKQ_OK);
+		ck_assert_str_eq(items_as("name error_line"), "etl:full");
+		ck_assert_int_eq(invoke("task.discard", "{'ids':['default.0." JOB "']}"), ZKQ_OK);
+		ck_assert_str_eq(items_as("discarded"), "true");
+		ck_assert_str_eq(problems("code"), "");
+	}
+}
+END_TEST
+
+START_TEST(a_misfit_is_found_behind_many_tasks)
+{
+	start_daemons();
+	submit_many(600);
+	submit_json("'name':'big','cpus':64");
+	ck_assert_str_eq(problems("code subject"), "NoMatch:big");
+}
+END_TEST
+
+START_TEST(a_service_is_crashing_until_it_has_run_for_a_minute)
+{
+	const struct rec_attempt attempt = { .number = 3, .error_line = "port in use" };
+
+	start_daemons();
+	submit_json("'name':'api','restart':'always'");
+	const struct node node = node_of_token(NODE_RETRY, "default", 0, strrchr(id, '.') + 1);
+	make_record(&node,
+	    &(struct record){ .kind = REC_RETRY,
+		.retry = { .runs = 3, .backoff = 3, .delay_ms = 4000, .attempts = &attempt, .attempt_count = 1 } });
+	ck_assert_str_eq(problems("code subject"), "ServiceCrashing:api");
+	claim(4);
+	submit_one();
+	claim(1);
+	ck_assert_ptr_nonnull(strstr(problems("detail"), "port in use"));
+	agenda_run(&agenda, agenda.now_us + 65 * SECOND_US);
+	ck_assert_str_eq(problems("code"), "");
+}
+END_TEST
+
+START_TEST(full_queues)
+{
+	start_daemons();
+	ck_assert_int_eq(do_op(OP_SET, QUEUE, "{\"v\":1,\"waiting_max\":100}", 0), RC_OK);
+	submit_many(90);
+	ck_assert_str_eq(problems("code"), "");
+	submit_one();
+	ck_assert_str_eq(problems("code"), "QueueNearlyFull");
+	ck_assert_int_eq(do_op(OP_SET, QUEUE "/tasks", "{\"tail\":0,\"full\":true}", 0), RC_OK);
+	ck_assert_str_eq(problems("code"), "QueueFull");
+}
+END_TEST
+
+START_TEST(a_lost_worker)
+{
+	start_daemons();
+	submit_one();
+	claim(1);
+	ck_assert_int_eq(do_op(OP_DELETE, "/zkq/assign/w1.abcdefgh/live-1", NULL, 0), RC_OK);
+	ck_assert_str_eq(problems("code count"), "NoWorker:- WorkerLost:1");
+}
+END_TEST
+
+int
+main(void)
+{
+	return RUN_TESTS("problems", failures_of_a_day_with_one_cause_are_one_problem,
+	    only_a_successful_retry_ends_the_problem, a_dismissal_keeps_the_result,
+	    a_job_is_one_problem_even_if_its_members_failed_long_before_its_end, a_misfit_is_found_behind_many_tasks,
+	    a_service_is_crashing_until_it_has_run_for_a_minute, full_queues, a_lost_worker);
+}
