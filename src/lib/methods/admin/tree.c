@@ -23,6 +23,7 @@ enum {
 	WAVE_INBOX,
 	WAVE_JOBS,
 	WAVE_TASKS,
+	WAVE_DEAD,
 	WAVE_REST,
 	WAVES
 };
@@ -54,7 +55,7 @@ tree_wanted(const struct tree *tree, const struct node *child)
 	if (tree->wave < WAVE_REST)
 		return true; /* we are inside the part that this wave reads */
 	return child->kind != NODE_ASSIGN && child->kind != NODE_INBOX && child->kind != NODE_JOBS &&
-	    child->kind != NODE_TASKS;
+	    child->kind != NODE_TASKS && child->kind != NODE_DEAD_ALL;
 }
 
 static void
@@ -142,6 +143,11 @@ take_data(struct tree *tree, int at, const char *path, const struct raw_reply *r
 
 	if (at == 0 && tree->wave == WAVE_REST)
 		tree->root_rc = reply->rc;
+	if (reply->rc == RC_NONODE && node->known && node->node.kind == NODE_TASK) {
+		const char *segment = arena_copy(&tree->arena, path, (size_t)(strrchr(path, '/') - path));
+
+		put_bool(ensure_object(tree->vanished, segment), node->node.task.token, true);
+	}
 	node->denied = reply->rc == RC_NOAUTH;
 	if (reply->rc != RC_OK && reply->rc != RC_NOAUTH && node->node.range_size <= 1) {
 		node->path = NULL;
@@ -252,6 +258,32 @@ visit_queues(struct tree *tree, const char *part)
 	return error;
 }
 
+/* Reads the tasks again that have vanished after their listing, because an update renames the znode of a task. */
+static int
+read_renamed_tasks(struct tree *tree)
+{
+	json_auto_t *vanished = tree->vanished;
+	struct raw_request request = { .kind = REQ_LIST };
+	const json_t *tokens;
+
+	tree->vanished = json_object();
+	json_object_foreach (vanished, request.path, tokens) {
+		struct raw_reply reply;
+		struct node segment, child;
+		const int error = send_single(tree->call, &request, &reply, NULL);
+
+		if (error != ZKQ_OK)
+			return error;
+		path_parse(tree->handle->root, request.path, &segment);
+		for (int i = 0; i < reply.child_count; i++) {
+			name_parse(&segment, reply.children[i], &child);
+			if (child.kind == NODE_TASK && get_bool(tokens, child.task.token))
+				visit(tree, arena_printf(&tree->arena, "%s/%s", request.path, reply.children[i]));
+		}
+	}
+	return run_wave(tree);
+}
+
 static int
 end_reading(const struct tree *tree, int error)
 {
@@ -277,10 +309,12 @@ tree_require_admin_key(struct zkq_call *call)
 int
 tree_read(struct tree *tree, struct zkq_call *call, bool want_acl)
 {
-	static const char *const parts[] = { [WAVE_INBOX] = "inbox", [WAVE_JOBS] = "jobs", [WAVE_TASKS] = "tasks" };
+	static const char *const parts[] = {
+		[WAVE_INBOX] = "inbox", [WAVE_JOBS] = "jobs", [WAVE_TASKS] = "tasks", [WAVE_DEAD] = "dead"
+	};
 	int error = ZKQ_OK;
 
-	*tree = (struct tree){ .call = call, .handle = call->handle, .want_acl = want_acl };
+	*tree = (struct tree){ .call = call, .handle = call->handle, .want_acl = want_acl, .vanished = json_object() };
 	for (tree->wave = 0; tree->wave < WAVES && error == ZKQ_OK; tree->wave++) {
 		if (tree->wave == WAVE_ASSIGN)
 			visit(tree, arena_printf(&tree->arena, "%s/assign", call->handle->root));
@@ -290,6 +324,8 @@ tree_read(struct tree *tree, struct zkq_call *call, bool want_acl)
 			error = visit_queues(tree, parts[tree->wave]);
 		if (error == ZKQ_OK)
 			error = run_wave(tree);
+		while (error == ZKQ_OK && json_object_size(tree->vanished))
+			error = read_renamed_tasks(tree);
 		if (error == ZKQ_OK)
 			error = tree_require_admin_key(call);
 	}
@@ -309,6 +345,7 @@ tree_free(struct tree *tree)
 {
 	free(tree->list);
 	free(tree->pending);
+	json_decref(tree->vanished);
 	arena_free(&tree->arena);
 }
 
