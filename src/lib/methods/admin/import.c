@@ -201,12 +201,15 @@ report_missing_parent(const struct import *import)
 	    import->root);
 }
 
-/* Writes a root that is marked as incomplete, so that no dispatcher uses the tree. */
+/* Writes a root that is marked as incomplete, so that no dispatcher uses the tree. Must follow read_target(). */
 static int
 mark_root(struct import *import, enum op_kind kind)
 {
 	const struct record mark = { .kind = REC_ROOT, .root.cluster = import->hash };
-	struct raw_op op = { .kind = kind, .path = import->root, .version = ANY_VERSION, .acl = NODE_ROOT };
+	struct raw_op op = {
+		.kind = kind, .path = import->root, .version = import->reply.stat.version, .acl = NODE_ROOT
+	};
+	enum target_state found;
 
 	op.data = record_encode(import->arena, &mark, &op.len);
 	const int error = commit(import, &op, 1);
@@ -214,9 +217,11 @@ mark_root(struct import *import, enum op_kind kind)
 		return error;
 	if (import->reply.rc == RC_NONODE)
 		return report_missing_parent(import);
-	if (import->reply.rc == RC_NODEEXISTS)
-		return import->repeated ? ZKQ_OK : refuse_target(import, "another client is creating a tree there");
-	return error_of_rc(import->reply.rc);
+	if (import->reply.rc != RC_NODEEXISTS && import->reply.rc != RC_BADVERSION)
+		return error_of_rc(import->reply.rc);
+	if (!import->repeated)
+		return refuse_target(import, "another client is creating a tree there");
+	return read_target(import, &found);
 }
 
 /*
@@ -270,6 +275,21 @@ inspect_candidates(struct import *import, bool finished)
 	return error;
 }
 
+/* Until the candidate existed, another import could finish, and dispatchers could begin to use its tree. */
+static int
+confirm_target(struct import *import)
+{
+	struct raw_op removal = { .kind = OP_DELETE, .path = import->candidate, .version = ANY_VERSION };
+	enum target_state found;
+	int error = inspect_candidates(import, false);
+
+	if (error == ZKQ_OK)
+		error = read_target(import, &found);
+	if (error == ZKQ_EEXIST)
+		commit(import, &removal, 1);
+	return error;
+}
+
 static int
 register_candidate(struct import *import)
 {
@@ -293,7 +313,7 @@ register_candidate(struct import *import)
 	error = commit(import, &op, 1);
 	if (error == ZKQ_OK && !import->repeated)
 		error = error_of_rc(import->reply.rc);
-	return error == ZKQ_OK ? inspect_candidates(import, false) : error;
+	return error == ZKQ_OK ? confirm_target(import) : error;
 }
 
 static struct raw_op
