@@ -57,6 +57,21 @@ check_tree(struct zkq *handle)
 		loop_wake_all(handle);
 }
 
+static void
+ignore_reply(void *context, const struct raw_reply *reply)
+{
+}
+
+/*
+ * Makes the new server catch up before it answers anything else. ZooKeeper keeps reads from going back in time only
+ * within a session, but a call continues in the next one.
+ */
+static void
+sync_after_reconnect(const struct zkq *handle)
+{
+	link_raw(handle->link, &(struct raw_request){ .kind = REQ_SYNC, .path = handle->root }, ignore_reply, NULL);
+}
+
 void
 loop_event(void *context, const struct core_event *event)
 {
@@ -69,6 +84,8 @@ loop_event(void *context, const struct core_event *event)
 	if (event->kind == EV_REPLY)
 		check_tree(handle);
 	if (event->kind == EV_CONNECTED) {
+		if (handle->ever_connected)
+			sync_after_reconnect(handle);
 		handle->connected = true;
 		handle->ever_connected = true;
 		handle->session_id = event->session.id;

@@ -28,9 +28,10 @@ key_root_read(struct sweep *sweep, struct record *record)
 {
 	struct raw_request request = { .kind = REQ_GET, .path = sweep->handle->root };
 	const char *why;
-	int error = send_request(sweep, &request);
+	/* With an outdated record, a closed tree would count as open, and lose its limited keys. */
+	int error = send_request(sweep, &(struct raw_request){ .kind = REQ_SYNC, .path = request.path });
 
-	if (error != ZKQ_OK)
+	if (error != ZKQ_OK || (error = send_request(sweep, &request)) != ZKQ_OK)
 		return error;
 	if (sweep->reply.rc != RC_OK)
 		return sweep->reply.rc == RC_NONODE ? ZKQ_ENOTREE : error_of_rc(sweep->reply.rc);
