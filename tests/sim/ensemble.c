@@ -58,7 +58,7 @@ call_drop(struct ensemble *ensemble, struct call *call)
 bool
 call_is_write(const struct call *call)
 {
-	return call->request.kind == REQ_MULTI || call->is_close;
+	return call->request.kind == REQ_MULTI || call->request.kind == REQ_SET_ACL || call->is_close;
 }
 
 bool
@@ -195,6 +195,7 @@ ensemble_free(struct ensemble *ensemble)
 			ensemble->clients->held = held->next;
 			free(held);
 		}
+		free(ensemble->clients->ids);
 		free(ensemble->clients);
 	}
 	for (struct conn *next; ensemble->conns; ensemble->conns = next) {

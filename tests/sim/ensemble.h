@@ -41,11 +41,15 @@ struct ensemble_conf {
 	/* Whether the index-th of these two is carried out; NULL = all are. */
 	bool (*loses)(void *context, uint64_t index);
 	void *loses_context;
+	/* Fills in the ACL for a create operation that is being sent, and returns its length. NULL or 0 = open. */
+	int (*choose_acl)(void *context, const struct client *client, const struct raw_op *op, struct raw_acl *acl);
+	void *acl_context;
 	/* Bugs injected into the ensemble to test the checker: probabilities in parts per million. */
 	uint32_t drop_watch_ppm;
 };
 
 #define SERVERS_MAX 5
+#define SIM_ACL_MAX 16 /* entries: enough for two of each key and seal in a run */
 
 /* What shall become of one request, whatever the chances are. */
 enum mishap_kind {
@@ -102,6 +106,10 @@ int64_t ensemble_true_ms(const struct ensemble *ensemble);
 uint64_t ensemble_stale_reads(const struct ensemble *ensemble);
 /* Writes that the order has taken or that are on their way to it, and whose reply is not on its way. */
 int ensemble_in_flight(const struct ensemble *ensemble);
+/* Sets *acl to the ACL of a znode, allocated in arena, and returns its length. */
+int ensemble_read_acl(const struct znode *node, struct arena *arena, const struct raw_acl **acl);
+/* Returns the permissions (PERM_*) on a znode of a client with these digest ids, one per line. */
+int ensemble_permissions(const struct znode *node, const char *ids);
 
 /* ---- clients ---- */
 
@@ -127,6 +135,8 @@ enum client_state {
 /* Connects at once and keeps trying for ever. */
 struct client *client_new(struct ensemble *ensemble, const struct client_callbacks *callbacks, void *context,
     int32_t timeout_ms);
+/* Sets the digest ids of the client, each followed by a newline. Until then, it is exempt from all ACLs. */
+void client_authenticate(struct client *client, const char *ids);
 /* Copies all it needs. Without a connection the reply is RC_NOTSENT. */
 void client_send(struct client *client, uint64_t cookie, const struct raw_request *request);
 /* What becomes of the next request that is sent. */

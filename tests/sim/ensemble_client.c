@@ -13,6 +13,7 @@ copy_request(struct call *call, const struct raw_request *request)
 	struct raw_request *copy = &call->request;
 
 	*copy = *request;
+	copy->watch &= request->kind != REQ_ACL;
 	copy->path = arena_string(arena, request->path);
 	if (request->kind != REQ_MULTI)
 		return;
@@ -22,6 +23,27 @@ copy_request(struct call *call, const struct raw_request *request)
 		copy->ops[i].path = arena_string(arena, request->ops[i].path);
 		if (request->ops[i].len)
 			copy->ops[i].data = arena_copy(arena, request->ops[i].data, request->ops[i].len);
+	}
+}
+
+static void
+copy_acls(const struct client *client, struct call *call, const struct raw_request *request)
+{
+	const struct ensemble_conf *conf = &client->ensemble->conf;
+	struct raw_acl acl[SIM_ACL_MAX];
+
+	if (request->kind == REQ_SET_ACL) {
+		call->acls = arena_alloc(&call->arena, sizeof *call->acls);
+		call->acls[0] = acl_format(&call->arena, client, request->acl, request->acl_count);
+	}
+	if (request->kind != REQ_MULTI || !conf->choose_acl)
+		return;
+	call->acls = arena_alloc(&call->arena, (size_t)request->op_count * sizeof *call->acls + 1);
+	for (int i = 0; i < request->op_count; i++) {
+		const struct raw_op *op = &request->ops[i];
+		const int count = op->kind == OP_CREATE ? conf->choose_acl(conf->acl_context, client, op, acl) : 0;
+
+		call->acls[i] = acl_format(&call->arena, client, acl, count);
 	}
 }
 
@@ -87,6 +109,7 @@ client_send(struct client *client, uint64_t cookie, const struct raw_request *re
 	call->conn = conn;
 	call->refs = 2;
 	copy_request(call, request);
+	copy_acls(client, call, request);
 	outstanding(client, call);
 	bool too_large = request_size(request) > 1048575;
 	if (call->mishap.kind == MISHAP_NOTSENT && client->connected) { /* as zk/ does when it has no memory */

@@ -101,6 +101,8 @@ answer_read(const struct znode *node, const struct raw_request *request, int tur
 	if (request->kind == REQ_GET) {
 		reply->len = node->blob ? node->blob->len : 0;
 		reply->data = arena_copy(arena, node->blob ? node->blob->data : "", reply->len);
+	} else if (request->kind == REQ_ACL) {
+		reply->acl_count = ensemble_read_acl(node, arena, &reply->acl);
 	} else if (request->kind == REQ_LIST) {
 		int count = node->stat.children, at = 0;
 		const char **names = arena_alloc(arena, (size_t)count * sizeof *names + 1);
@@ -135,6 +137,11 @@ do_read(struct conn *conn, struct call *call)
 	}
 	const struct znode *node = tree_find(tree, path);
 	ensemble->stale_reads += is_stale(conn, path, node);
+	if (node && request->kind != REQ_EXISTS &&
+	    !call_may(call, node, request->kind == REQ_ACL ? PERM_READ | PERM_ADMIN : PERM_READ)) {
+		call->reply.rc = RC_NOAUTH;
+		return;
+	}
 	if (request->watch && (node || request->kind == REQ_EXISTS))
 		watch_add(conn, request->kind == REQ_LIST ? WATCH_CHILD : WATCH_DATA, path);
 	const bool turns = request->kind == REQ_LIST && node && node->stat.children;
@@ -269,6 +276,8 @@ order(void *context, void *object, uint64_t arg)
 		refuse(call);
 	else if (call->request.kind == REQ_MULTI)
 		order_multi(ensemble, call);
+	else if (call->request.kind == REQ_SET_ACL)
+		order_set_acl(ensemble, call);
 	else
 		call->reply.rc = RC_OK;
 	call->decided = true;

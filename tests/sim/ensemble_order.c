@@ -52,6 +52,7 @@ order_log_free(struct txn_log *log)
 		free(log->changes[i].path);
 		blob_drop(log->changes[i].blob);
 		blob_drop(log->changes[i].old);
+		blob_drop(log->changes[i].acl);
 	}
 	free(log->changes);
 	free(log);
@@ -206,6 +207,7 @@ static enum rc
 do_op(struct ensemble *ensemble, struct call *call, const struct raw_op *op, int64_t time_ms, struct change *change,
     struct undo *undo, bool *changed, const char **created)
 {
+	static const int needed[] = { [OP_CHECK] = PERM_READ, [OP_SET] = PERM_WRITE, [OP_DELETE] = PERM_DELETE };
 	struct tree *tree = &ensemble->tree;
 	char path[2048];
 
@@ -224,6 +226,8 @@ do_op(struct ensemble *ensemble, struct call *call, const struct raw_op *op, int
 			return RC_INVALID;
 		if (!parent)
 			return strcmp(path, "/") == 0 ? RC_NODEEXISTS : RC_NONODE;
+		if (!call_may(call, parent, PERM_CREATE))
+			return RC_NOAUTH;
 		if (tree_find(tree, path))
 			return RC_NODEEXISTS;
 		if (parent->stat.owner)
@@ -238,6 +242,9 @@ do_op(struct ensemble *ensemble, struct call *call, const struct raw_op *op, int
 		*change = (struct change){
 			.kind = CHANGE_CREATE, .path = sim_need(strdup(path)), .blob = blob, .owner = owner
 		};
+		const char *acl = call->acls ? call->acls[op - call->request.ops] : "";
+		change->acl = blob_new(acl, strlen(acl));
+		undo->node->acl = blob_keep(change->acl);
 		*created = arena_string(&call->arena, path);
 		*changed = true;
 		return RC_OK;
@@ -249,6 +256,8 @@ do_op(struct ensemble *ensemble, struct call *call, const struct raw_op *op, int
 		return RC_NONODE;
 	if (op->kind == OP_DELETE && !node->parent)
 		return RC_INVALID;
+	if (!call_may(call, op->kind == OP_DELETE ? node->parent : node, needed[op->kind]))
+		return RC_NOAUTH;
 	if (op->version != ANY_VERSION && op->version != node->stat.version)
 		return RC_BADVERSION;
 	switch (op->kind) {
@@ -317,6 +326,7 @@ order_multi(struct ensemble *ensemble, struct call *call)
 			free(changes[i].path);
 			blob_drop(changes[i].blob);
 			blob_drop(changes[i].old);
+			blob_drop(changes[i].acl);
 		}
 		for (int i = 0; i < count; i++)
 			if (i != failed)
@@ -351,6 +361,25 @@ order_multi(struct ensemble *ensemble, struct call *call)
 		ensemble->on_txn(ensemble->context, &txn);
 	}
 	order_publish(ensemble, time_ms, changes, done, 0);
+}
+
+void
+order_set_acl(struct ensemble *ensemble, struct call *call)
+{
+	const struct znode *node = tree_find(&ensemble->tree, call->request.path);
+	const int64_t time_ms = ensemble_time_ms(ensemble);
+
+	if (!node || !call_may(call, node, PERM_ADMIN)) {
+		call->reply.rc = node ? RC_NOAUTH : RC_NONODE;
+		return;
+	}
+	struct change *change = sim_need(malloc(sizeof *change));
+	*change = (struct change){ .kind = CHANGE_ACL,
+		.path = sim_need(strdup(node->path)),
+		.acl = blob_new(call->acls[0], strlen(call->acls[0])) };
+	tree_apply(&ensemble->tree, change, ++ensemble->zxid, time_ms);
+	call->reply.rc = RC_OK;
+	order_publish(ensemble, time_ms, change, 1, 0);
 }
 
 void

@@ -30,6 +30,7 @@ struct call {
 	struct arena arena;
 	uint64_t cookie;
 	struct raw_request request;
+	const char **acls; /* from acl_format(): for each operation ("" = open), or that of REQ_SET_ACL; or NULL */
 	struct raw_reply reply;
 	struct conn *conn;
 	struct mishap mishap;
@@ -114,6 +115,7 @@ struct client {
 	struct client_callbacks callbacks;
 	void *context;
 	int32_t timeout_ms;
+	char *ids; /* of client_authenticate(), or NULL */
 	bool dead, stopped;
 	bool connected; /* as the owner was told */
 	struct conn *conn;
@@ -185,6 +187,13 @@ int64_t delay_of(struct ensemble *ensemble, int64_t most_us);
 /* Whether one more request or reply is lost, by its chance. */
 bool loses(struct ensemble *ensemble, uint32_t ppm);
 
+/* ---- ensemble_acl.c ---- */
+
+/* Returns the stored form of an ACL that this client sends. */
+const char *acl_format(struct arena *arena, const struct client *client, const struct raw_acl *acl, int count);
+/* Returns whether the sender of the call has one of these permissions on the znode. */
+bool call_may(const struct call *call, const struct znode *node, int perms);
+
 /* ---- ensemble_watch.c ---- */
 
 void watch_add(struct conn *conn, enum watch_type type, const char *path);
@@ -202,6 +211,7 @@ void trigger_changes(struct ensemble *ensemble, int server, const struct change 
 
 bool path_fits(const char *path);
 void order_multi(struct ensemble *ensemble, struct call *call);
+void order_set_acl(struct ensemble *ensemble, struct call *call);
 /* The newest transaction: server 0 tells its watchers, the others get it later. Takes over changes. */
 void order_publish(struct ensemble *ensemble, int64_t time_ms, struct change *changes, int count, int64_t ended);
 void order_log_free(struct txn_log *log);

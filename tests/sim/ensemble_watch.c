@@ -267,6 +267,8 @@ trigger_changes(struct ensemble *ensemble, int server, const struct change *chan
 			trigger(ensemble, server, WATCH_DATA, path, WATCH_CREATED, false);
 			trigger_parent(ensemble, server, path);
 			break;
+		case CHANGE_ACL:
+			break;
 		case CHANGE_SET:
 			trigger(ensemble, server, WATCH_DATA, path, WATCH_CHANGED, false);
 			break;

@@ -5,6 +5,7 @@ check_LIBRARIES += %D%/libensemble.a
 %C%_libensemble_a_SOURCES = \
 	%D%/agenda.c %D%/agenda.h \
 	%D%/ensemble.c %D%/ensemble.h \
+	%D%/ensemble_acl.c \
 	%D%/ensemble_client.c \
 	%D%/ensemble_conn.c \
 	%D%/ensemble_order.c \
@@ -45,6 +46,8 @@ SIM_LIBS = %D%/libsim.a %D%/libensemble.a libcodec.a %D%/libsim.a libcodec.a lib
 # Programs that use libzkq. session.c takes the place of two members of libzk.a.
 check_LIBRARIES += %D%/libprograms.a
 %C%_libprograms_a_SOURCES = \
+	%D%/library/import.c \
+	%D%/library/keys.c \
 	%D%/library/library.c %D%/library/library.h \
 	%D%/library/parts.h \
 	%D%/library/program.c %D%/library/program.h \

@@ -127,6 +127,7 @@ void
 znode_free(struct znode *node)
 {
 	blob_drop(node->blob);
+	blob_drop(node->acl);
 	free(node->path);
 	free(node);
 }
@@ -220,8 +221,16 @@ tree_apply(struct tree *tree, const struct change *change, int64_t zxid, int64_t
 
 	switch (change->kind) {
 	case CHANGE_CREATE:
-		tree_create(tree, tree_parent(tree, change->path), change->path, change->blob, change->owner, zxid,
-		    time_ms);
+		node = tree_create(tree, tree_parent(tree, change->path), change->path, change->blob, change->owner,
+		    zxid, time_ms);
+		node->acl = blob_keep(change->acl);
+		break;
+	case CHANGE_ACL:
+		node = tree_find(tree, change->path);
+		assert(node);
+		blob_drop(node->acl);
+		node->acl = blob_keep(change->acl);
+		node->stat.acl_version++;
 		break;
 	case CHANGE_SET:
 		node = tree_find(tree, change->path);

@@ -29,6 +29,7 @@ struct znode {
 	struct znode *next_in_bucket;
 	struct znode *parent, *children, *next, *prev; /* next, prev: among the parent's children, newest first */
 	struct blob *blob;                             /* NULL = empty */
+	struct blob *acl;                              /* NULL = open; see ensemble_acl.c */
 	int32_t sequence;                      /* stored cversion: bumped by each create of a child, never by deletes */
 	struct znode_stat stat;                /* stat.owner: session of an ephemeral */
 	struct znode *next_owned, *prev_owned; /* for the owner of the tree: ephemerals of one session, oldest first */
@@ -44,11 +45,13 @@ struct change {
 	enum {
 		CHANGE_CREATE,
 		CHANGE_SET,
-		CHANGE_DELETE
+		CHANGE_DELETE,
+		CHANGE_ACL /* occurs only between the servers, not in struct txn */
 	} kind;
 	char *path;
 	struct blob *blob; /* CREATE, SET: new data; owned */
 	struct blob *old;  /* SET, DELETE by a request: the data before; owned */
+	struct blob *acl;  /* CREATE, ACL; owned */
 	int64_t owner;     /* CREATE; DELETE: of the deleted one */
 	int32_t version;   /* SET: the new one; DELETE: the last one */
 	int64_t czxid;     /* SET, DELETE by a request: of the node */

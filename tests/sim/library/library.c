@@ -9,6 +9,9 @@
 
 /* A call has many more reads than writes, and would rarely get to a write if both failed equally often. */
 #define READS_PER_WRITE 40
+#define ROTATION_PERCENT 25 /* of the runs */
+#define IMPORT_PERCENT 25
+#define ADMINISTRATION_GAP_MAX_US (4 * SECOND_US)
 #define TRACE_JSON_MAX 1500 /* bytes of a request or reply in the trace */
 
 json_t *
@@ -227,7 +230,11 @@ on_txn(void *context, const struct txn *txn)
 	struct library *library = context;
 	struct node node;
 
+	if (library->rotation)
+		keys_on_txn(library, txn);
 	for (const struct change *change = txn->changes; change < txn->changes + txn->change_count; change++) {
+		if (strncmp(change->path, SIM_ROOT, strlen(SIM_ROOT)) != 0)
+			import_on_change(library, txn, change);
 		if (!path_parse(SIM_ROOT, change->path, &node))
 			continue;
 		if (node.kind == NODE_SCHEDULE || node.kind == NODE_SCHEDULE_PAUSE)
@@ -241,11 +248,36 @@ on_txn(void *context, const struct txn *txn)
 	}
 }
 
+/* Unlike the actions of users, these procedures continue after the faults have ended, until they are complete. */
+static void
+on_administration_due(void *context, void *object, uint64_t number)
+{
+	struct library *library = context;
+	struct agenda *agenda = &library->cluster->agenda;
+	struct rng rng = rng_of(library->chaos->conf->seed, 'a', number);
+
+	agenda_at(agenda, agenda->now_us + pick(&rng, 0, ADMINISTRATION_GAP_MAX_US), on_administration_due, library,
+	    NULL, number + 1);
+	if (library->rotation)
+		keys_proceed(library, &rng);
+	if (library->copy)
+		import_proceed(library, &rng);
+}
+
+void
+library_add_program(struct library *library, struct program *program, const char *root, const char *key_file)
+{
+	*program =
+	    (struct program){ .root = root, .key_file = key_file, .choose_mishap = choose_mishap, .context = library };
+	program_add(library->cluster, program, ++library->program_count);
+}
+
 struct library *
 library_new(struct chaos *chaos)
 {
 	struct library *library = xcalloc(1, sizeof *library);
 	struct rng rng = rng_of(chaos->conf->seed, 'l', 0);
+	struct ensemble_conf *conf = ensemble_conf(chaos->cluster->ensemble);
 
 	library->chaos = chaos;
 	library->cluster = chaos->cluster;
@@ -255,20 +287,26 @@ library_new(struct chaos *chaos)
 	for (size_t i = 0; i < ACTIONS; i++)
 		if (odds(&rng, actions[i].percent))
 			library->actions |= 1u << i;
-	for (int i = 0; i < USERS; i++) {
-		library->users[i] = (struct program){
-			.root = SIM_ROOT, .key_file = "", .choose_mishap = choose_mishap, .context = library
-		};
-		program_add(library->cluster, &library->users[i], i + 1);
-	}
+	conf->choose_acl = keys_choose_acl;
+	conf->acl_context = library;
+	if (odds(&rng, ROTATION_PERCENT))
+		library->rotation = keys_new(library, &rng);
+	for (int i = 0; !library->rotation && i < USERS; i++)
+		library_add_program(library, &library->users[i], SIM_ROOT, "");
+	if (odds(&rng, IMPORT_PERCENT))
+		library->copy = import_new(library, &rng);
+	agenda_at(&library->cluster->agenda, pick(&rng, 2, 10) * SECOND_US, on_administration_due, library, NULL, 0);
 	return library;
 }
 
 bool
 library_is_idle(const struct library *library, FILE *stream)
 {
-	bool idle = true;
+	bool idle = (!library->rotation || keys_are_replaced(library->rotation)) &&
+	    (!library->copy || import_is_checked(library->copy));
 
+	if (!idle && stream)
+		fprintf(stream, "  left: the replacement of keys, or the import\n");
 	for (int i = 0; i < library->operation_count; i++) {
 		if (!library->operations[i]->call)
 			continue;
@@ -292,6 +330,8 @@ library_free(struct library *library)
 	}
 	for (int i = 0; i < SCHEDULE_NAMES; i++)
 		json_decref(library->schedules[i].record);
+	keys_free(library->rotation);
+	import_free(library->copy);
 	tasks_free(library);
 	free(library->operations);
 	free(library);

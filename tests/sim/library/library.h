@@ -10,5 +10,5 @@ struct library *library_new(struct chaos *chaos);
 void library_free(struct library *library);
 /* Performs one random action, usually the start of a call. */
 void library_act(struct library *library, struct rng *rng);
-/* Returns whether every call has ended. Prints the others to stream, unless it is NULL. */
+/* Returns whether every call and procedure has ended. Prints the others to stream, unless it is NULL. */
 bool library_is_idle(const struct library *library, FILE *stream);

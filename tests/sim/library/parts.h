@@ -74,18 +74,23 @@ struct library {
 	struct chaos *chaos;
 	struct cluster *cluster;
 	struct program users[USERS];
+	int program_count;
 	struct operation **operations; /* by number */
 	int operation_count, operation_room;
 	uint32_t actions;    /* the enabled rows of the table in library.c, as bits */
 	uint32_t mishap_ppm; /* of the writes of programs */
 	struct known_task *tasks;
 	struct known_schedule schedules[SCHEDULE_NAMES];
+	struct rotation *rotation; /* NULL = this run has no access keys */
+	struct copy *copy;         /* NULL = this run has no import */
 };
 
 typedef void action_fn(struct library *library, struct program *program, struct rng *rng);
 
 /* ---- library.c ---- */
 
+/* Starts a program; see struct program. */
+void library_add_program(struct library *library, struct program *program, const char *root, const char *key_file);
 /* Formats and parses JSON in which single quotes stand for double quotes. Returns a new reference. */
 json_t *make_json(const char *format, ...) __attribute__((format(printf, 1, 2)));
 /* Returns a new reference to the JSON in a znode's data, or NULL. blob may be NULL. */
@@ -142,3 +147,26 @@ action_fn act_get, act_list, act_view;
 action_fn act_schedule;
 void schedules_on_change(struct library *library, const struct txn *txn, const struct change *change,
     const struct node *node);
+
+/* ---- keys.c ---- */
+
+/* Adds the users, with access keys, and the administrators. */
+struct rotation *keys_new(struct library *library, struct rng *rng);
+void keys_free(struct rotation *rotation); /* may be NULL */
+/* Starts the calls that are due. */
+void keys_proceed(struct library *library, struct rng *rng);
+bool keys_are_replaced(const struct rotation *rotation);
+void keys_on_txn(struct library *library, const struct txn *txn);
+/* For ensemble_conf.choose_acl, with the library as its context. */
+int keys_choose_acl(void *context, const struct client *client, const struct raw_op *op, struct raw_acl *acl);
+
+/* ---- import.c ---- */
+
+/* Adds the programs that import. */
+struct copy *import_new(struct library *library, struct rng *rng);
+void import_free(struct copy *copy); /* may be NULL */
+/* Starts the calls that are due. */
+void import_proceed(struct library *library, struct rng *rng);
+bool import_is_checked(const struct copy *copy);
+/* For the changes outside SIM_ROOT. */
+void import_on_change(struct library *library, const struct txn *txn, const struct change *change);

@@ -14,6 +14,7 @@ struct program {
 	const char *key_file;    /* its access keys, one per line; borrowed, and read again at each start */
 	struct zkq *handle;      /* NULL while the process is down */
 	struct session *session; /* NULL between two sessions */
+	const struct keys *keys; /* those of the tree, as far as the handle knows them */
 	/* Chooses the fault that hits a request of this program, if any. */
 	enum mishap_kind (*choose_mishap)(void *context, const struct raw_request *request);
 	void *context;

@@ -87,6 +87,7 @@ struct session {
 	uint64_t generation;
 	const char *root;
 	int root_changes;
+	char ids[KEYS_MAX * (KEY_ID_MAX + 1) + 1]; /* for client_authenticate() */
 };
 
 struct stored_flight {
@@ -142,6 +143,12 @@ on_reply(void *actor, uint64_t cookie, const struct raw_reply *reply)
 		flight->children = arena_alloc(arena, (size_t)reply->child_count * sizeof *flight->children);
 	for (int i = 0; i < reply->child_count; i++)
 		flight->children[i] = arena_string(arena, reply->children[i]);
+	flight->acl_count = reply->acl_count;
+	if (reply->acl_count)
+		flight->acl = arena_alloc(arena, (size_t)reply->acl_count * sizeof *flight->acl);
+	for (int i = 0; i < reply->acl_count; i++)
+		flight->acl[i] = (struct raw_acl){ reply->acl[i].perms, arena_string(arena, reply->acl[i].scheme),
+			arena_string(arena, reply->acl[i].id) };
 	flight->op_count = reply->result_count;
 	flight->failed_op = reply->failed_op;
 	if (reply->result_count)
@@ -218,6 +225,7 @@ void
 session_set_keys(struct session *session, const char *root, const struct keys *keys)
 {
 	session->root = root;
+	session->program->keys = keys;
 }
 
 int
@@ -242,6 +250,12 @@ session_send(struct session *session, struct flight *flight, const struct raw_re
 void
 session_add_auth(struct session *session, const char *more)
 {
+	char id[KEY_ID_MAX + 1];
+
+	for (; *more; more = strchr(more, '\n') + 1)
+		if (acl_key_id(more, strcspn(more, "\n"), id))
+			strcat(strcat(session->ids, id), "\n");
+	client_authenticate(session->client, session->ids);
 }
 
 /* A simulated client presents its access keys on every connection by itself. */
