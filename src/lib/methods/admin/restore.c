@@ -642,6 +642,8 @@ emit_one(struct restore *restore, int index)
 		emit_mark_of_result(restore, index);
 		break;
 	case NODE_DEAD:
+		if (refs_find(&restore->refs, node->queue, node->seg, node->task.token, NODE_RESULT))
+			break; /* discarded or retried during the export */
 		restore->counts.dead++;
 		emit_same(restore, index, 0);
 		emit_mark_of_result(restore, index);
