@@ -87,7 +87,10 @@ read_existing(struct edit *edit)
 	return error == ZKQ_OK && !edit->text ? ZKQ_ENOENT : error;
 }
 
-/* Writes one znode of the schedule. The parent is set too, because the leader watches only that. */
+/*
+ * Writes one znode of the schedule. The parent is set too, because the leader watches only that. A partial change also
+ * requires the version of the parent, because a record that was deleted and created again can have its old version.
+ */
 static int
 write_znode(struct edit *edit, enum op_kind op, enum node_kind kind, int32_t version, const struct record *record)
 {
@@ -99,7 +102,7 @@ write_znode(struct edit *edit, enum op_kind op, enum node_kind kind, int32_t ver
 	if (edit->parent->rc == RC_NONODE)
 		add_create(plan, multi, parent, 0, NULL);
 	else
-		add_set(plan, multi, parent, ANY_VERSION, NULL);
+		add_set(plan, multi, parent, edit->base ? edit->parent->stat.version : ANY_VERSION, NULL);
 	if (kind != NODE_SCHEDULE)
 		add_check(plan, multi, node_schedule(NODE_SCHEDULE, edit->queue, edit->name), ANY_VERSION);
 	if (op == OP_SET && kind == NODE_SCHEDULE && edit->unprotected) {
