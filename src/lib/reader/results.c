@@ -355,6 +355,28 @@ examine(struct scan *scan, struct found_result result, const struct zk_reply *re
 	    result;
 }
 
+/* Requests the result that has replaced a dead letter since the listings, if the search wants it. */
+static void
+follow_discarded(const struct scan *scan, const struct zk_reply *reply)
+{
+	const struct result_search *search = scan->search;
+	struct node node = reply->node;
+
+	if (reply->rc != RC_NONODE || node.kind != NODE_DEAD || search->kind == SEARCH_FAILURES ||
+	    !filter_allows_state(search->filter, "discarded"))
+		return;
+	for (const struct parent *parent = scan->parents; parent < scan->parents + scan->parent_count; parent++) {
+		if (parent->node.kind != NODE_DONE_SEG || parent->node.seg != node.seg ||
+		    strcmp(parent->node.queue, node.queue) != 0)
+			continue;
+		for (int i = parent->first; i < parent->first + parent->count; i++)
+			if (strcmp(scan->candidates[i].token, node.task.token) == 0)
+				return;
+	}
+	node.kind = NODE_RESULT;
+	plan_get(&search->call->plan, 0, reply->arg, node, REC_RESULT, false);
+}
+
 static void
 on_result(void *context, const struct zk_reply *reply)
 {
@@ -365,6 +387,7 @@ on_result(void *context, const struct zk_reply *reply)
 		skip_denied(scan->search, &reply->node);
 		scan->search->budget++; /* it gets no summary, and must not keep later searches from advancing */
 	}
+	follow_discarded(scan, reply);
 	if (reply->rc != RC_OK)
 		return;
 	if (!find_summary(candidate))
@@ -399,10 +422,12 @@ visit_parent(struct scan *scan, struct parent *parent)
 /* ---- passing on ---- */
 
 static void
-on_detail(void *matches, const struct zk_reply *reply)
+on_detail(void *context, const struct zk_reply *reply)
 {
-	struct found_result *match = (struct found_result *)matches + reply->arg;
+	const struct scan *scan = context;
+	struct found_result *match = &scan->matches[reply->arg];
 
+	follow_discarded(scan, reply);
 	if (reply->node.kind == NODE_KEY) {
 		const struct task_id retried_as = retry_key_read(reply, &match->id);
 
@@ -414,12 +439,15 @@ on_detail(void *matches, const struct zk_reply *reply)
 
 /* Completes the objects of the matches. One that retention has removed meanwhile gets none. */
 static int
-read_details(struct zkq_call *call, struct found_result *matches, int count)
+read_details(struct scan *scan, int count)
 {
+	struct zkq_call *call = scan->search->call;
+	const struct found_result *matches = scan->matches;
+
 	for (int i = 0; i < count; i++)
 		if (!matches[i].task)
 			fetch_result(call, i, &matches[i]);
-	const int error = call_read(call, on_detail, matches);
+	const int error = call_read(call, on_detail, scan);
 
 	if (error != ZKQ_OK)
 		return error;
@@ -427,7 +455,7 @@ read_details(struct zkq_call *call, struct found_result *matches, int count)
 	for (int i = 0; i < count; i++)
 		if (json_object_get(matches[i].task, "task"))
 			retry_key_fetch(&call->plan, (uint64_t)i, &matches[i].id);
-	return call_read(call, on_detail, matches);
+	return call_read(call, on_detail, scan);
 }
 
 static int
@@ -453,7 +481,7 @@ pass_page(struct scan *scan, int count)
 {
 	struct result_search *search = scan->search;
 	const bool with_objects = search->kind != SEARCH_FAILURES;
-	const int error = with_objects ? read_details(search->call, scan->matches, count) : ZKQ_OK;
+	const int error = with_objects ? read_details(scan, count) : ZKQ_OK;
 
 	assert(count <= scan->match_count && count <= search->wanted);
 	if (error != ZKQ_OK)
