@@ -154,8 +154,10 @@ start_next_call(struct library *library, struct rng *rng, int importer)
 
 	if (!program_is_running(program) || (importer > 0 && copy->state == COPY_EXPORTING))
 		return NULL;
-	if (copy->state == COPY_EXPORTING)
+	if (copy->state == COPY_EXPORTING) {
+		requests_disturb_read(library, rng);
 		return operation_start(library, program, rng, "admin.export", json_object(), check_export);
+	}
 	/* As with the zkq command, each call has a new handle. Closing the old one removes its candidate. */
 	program_reopen(program);
 	if (copy->state == COPY_IMPORTING && odds(rng, 60))

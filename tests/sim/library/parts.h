@@ -136,6 +136,8 @@ void retry_on_job_znode(struct library *library, const struct txn *txn, const st
 /* ---- requests.c ---- */
 
 action_fn act_request;
+/* Soon updates or discards some tasks, which moves their znodes while a call that starts now reads them. */
+void requests_disturb_read(struct library *library, struct rng *rng);
 void requests_on_created(struct library *library, const struct change *change, const struct node *node);
 
 /* ---- reads.c ---- */

@@ -95,6 +95,7 @@ act_list(struct library *library, struct program *program, struct rng *rng)
 	json_t *request = make_json("{'count':100000,%s}", odds(rng, 50) ? "'states':['failed']" : "'scope':'all'");
 
 	operation_start(library, program, rng, "task.list", request, check_list);
+	requests_disturb_read(library, rng);
 }
 
 /* The replies of these methods are not checked. They must end, without a failed assertion or a memory error. */

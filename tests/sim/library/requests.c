@@ -10,6 +10,9 @@
 
 #include "parts.h"
 
+#define MOVES_PER_READ 3
+#define READ_ROUND_TRIPS 15 /* about as many as a list or an export takes */
+
 void
 requests_on_created(struct library *library, const struct change *change, const struct node *node)
 {
@@ -165,4 +168,31 @@ act_request(struct library *library, struct program *program, struct rng *rng)
 	if (get_string(request, "reason"))
 		put_format(request, "reason", "L%d", library->operation_count);
 	operation_start(library, program, rng, rows[row].method, request, check_request);
+}
+
+static void
+on_move_due(void *context, void *object, uint64_t seed)
+{
+	struct library *library = context;
+	struct rng rng = rng_of(seed, 'm', 0);
+	struct program *program = &library->users[pick(&rng, 0, USERS - 1)];
+	const struct known_task *task = tasks_pick(library, &rng, odds(&rng, 50) ? is_dead : is_held);
+
+	if (!task || !program_is_running(program))
+		return;
+	json_t *request = make_json("{'ids':['%s']}", task->id);
+
+	if (!is_dead(task))
+		put_int(request, "priority", pick(&rng, 1, PRIORITY_MAX));
+	operation_start(library, program, &rng, is_dead(task) ? "task.discard" : "task.update", request, check_request);
+}
+
+void
+requests_disturb_read(struct library *library, struct rng *rng)
+{
+	struct agenda *agenda = &library->cluster->agenda;
+	const int64_t read_us = READ_ROUND_TRIPS * library->cluster->conf.ensemble.latency_us;
+
+	for (int i = 0; i < MOVES_PER_READ; i++)
+		agenda_at(agenda, agenda->now_us + pick(rng, 0, read_us), on_move_due, library, NULL, rng_next(rng));
 }
