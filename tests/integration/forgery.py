@@ -49,6 +49,7 @@ class Forgery(unittest.TestCase):
         ending = self.thief.transaction()
         ending.delete(folder + name)
         ending.create(self.cluster.result_path(task_id), text(task_id).encode())
+        ending.create(self.cluster.result_path(task_id) + ".failed")
         self.assertEqual(ending.commit()[0], True)
         return task_id
 
