@@ -1263,7 +1263,7 @@ def schedules():
            " (scheduled runs only)\n"
            "Last      Fri 2026-11-20 08:11:07  default.1.aaaaaaaaaaaa  DONE\n"
            "          Fri 2026-11-20 08:11  no task: the task before has not ended\n"
-           "See also  'zkq status -Q default --schedule nightly', which includes manual runs\n")
+           "See also  'zkq status -Q default --schedule nightly', which includes older runs\n")
     # The cursor does not know yet that the last task is done.
     expect("cron show: overdue", cron(["cron", "show", "nightly"], "overdue=1"), 0,
            out_has="State     overdue: last succeeded ")

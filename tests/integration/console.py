@@ -94,6 +94,18 @@ class Console(unittest.TestCase):
             for address in "/job/" + job, "/task/%s%%5B1%%5D" % job:
                 page.visit(address, "that outlived the main process were killed")
 
+    @stories.slow
+    def test_search_covers_all_results(self):
+        """The filter and the search continue by themselves beyond the results that one request reads."""
+        with open_console(democlusters.start_empty) as (cluster, _, page):
+            for name in "db-backup", "payroll":
+                cluster.result(*cluster.submit("--name=" + name, "true"))
+                cluster.result(cluster.submit_many([{"noop": True}] * 1300)[-1])
+            page.visit("/?q=payro")
+            page.wait_for_text("payroll", selector="#results")
+            page.visit("/jobs?name=db-*")
+            page.wait_for_text("db-backup", selector=".jobs")
+
     @stories.timed
     def test_live_task(self):
         """A new task appears, its output follows with both streams in order, and it ends, all without a reload."""

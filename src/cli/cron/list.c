@@ -222,7 +222,7 @@ print_schedule(const json_t *schedule)
 	    (long long)get_int(schedule, "created", 0), (long long)get_int(schedule, "skipped", 0),
 	    (long long)get_int(schedule, "missed", 0));
 	print_history(json_object_get(schedule, "last"));
-	printf("See also  'zkq status -Q %s --schedule %s', which includes manual runs\n",
+	printf("See also  'zkq status -Q %s --schedule %s', which includes older runs\n",
 	    get_string(schedule, "queue"), get_string(schedule, "name"));
 }
 
