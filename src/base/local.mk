@@ -14,6 +14,7 @@ libbase_a_SOURCES = \
 	%D%/members.c %D%/members.h \
 	%D%/notify.c %D%/notify.h \
 	%D%/options.c %D%/options.h \
+	%D%/options_find.c \
 	%D%/output.c %D%/output.h \
 	%D%/output_path.c %D%/output_path.h \
 	%D%/size.c %D%/size.h \

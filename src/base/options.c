@@ -69,16 +69,6 @@ option_list_free(struct option_list *list)
 	memset(list, 0, sizeof *list);
 }
 
-const struct option_row *
-options_find(const struct options *options, const char *name)
-{
-	for (int t = 0; t < OPTION_TABLES_MAX && options->tables[t]; t++)
-		for (const struct option_row *row = options->tables[t]; row->name; row++)
-			if (strcmp(row->name, name) == 0)
-				return row;
-	return NULL;
-}
-
 /* Fills rows from all tables, omitting repeated names, and returns their number. */
 static int
 collect_rows(const struct options *options, const struct option_row *rows[ROWS_MAX])

@@ -17,6 +17,7 @@ libcli_a_SOURCES = \
 	%D%/common/causes.c %D%/common/causes.h \
 	%D%/common/cli.c %D%/common/cli.h \
 	%D%/common/complete.c %D%/common/complete.h \
+	%D%/common/configuration.c %D%/common/configuration.h \
 	%D%/common/line_reader.c %D%/common/line_reader.h \
 	%D%/common/number.c %D%/common/number.h \
 	%D%/common/output_stream.c %D%/common/output_stream.h \
@@ -54,6 +55,7 @@ libcli_a_SOURCES = \
 	%D%/submit/script.c %D%/submit/script.h \
 	%D%/submit/submit.c %D%/submit/submit.h \
 	%D%/submit/submit_stream.c \
+	%D%/submit/submit_warnings.c \
 	%D%/submit/task_options.c %D%/submit/task_options.h \
 	%D%/task/cancel.c \
 	%D%/task/discard.c \

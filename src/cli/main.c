@@ -17,7 +17,10 @@
 #include "base/members.h"
 #include "base/output.h"
 #include "base/words.h"
+#include "cli/common/call.h"
 #include "cli/common/cli.h"
+#include "cli/common/complete.h"
+#include "cli/common/configuration.h"
 #include "cli/common/output_stream.h"
 #include "core/util/alloc.h"
 
@@ -450,6 +453,30 @@ complete_first_word(const char *prefix, bool help)
 	}
 }
 
+static const struct command *completed_command;
+
+static void
+on_placeholder(const struct completion *completion)
+{
+	cli_complete(completed_command, completion);
+}
+
+/* Runs a command, or completes its arguments if the shell asks for that. Returns the exit code. */
+static int
+run_command(const struct command *command, int argc, char **argv)
+{
+	if (!command->separate_program && argc > 1 && complete_requested(argv[1])) {
+		completed_command = command;
+		cli_set_command(command);
+		complete_arguments(cli_options(), argc - 1, argv + 1, on_placeholder);
+		return EXIT_OK;
+	}
+	const int code = cli_run(command, argc, argv);
+
+	cli_close();
+	return code;
+}
+
 /* argv[0] is the option --complete. Completes the name of a command, or passes the option on to the command. */
 static int
 run_completion(int argc, char **argv)
@@ -480,7 +507,7 @@ run_completion(int argc, char **argv)
 		words = group ? 2 : 1;
 	}
 	argv[words] = argv[0];
-	return command ? cli_run(command, argc - words + 1, argv + words - 1) : EXIT_OK;
+	return command ? run_command(command, argc - words + 1, argv + words - 1) : EXIT_OK;
 }
 
 /* argv holds the arguments after the program name. */
@@ -509,7 +536,7 @@ dispatch_command(int argc, char **argv)
 	if (complete_requested(argv[0]))
 		return run_completion(argc, argv);
 	if (starts_check(argv[0]))
-		return cli_run(&command_check, argc + 1, argv - 1);
+		return run_command(&command_check, argc + 1, argv - 1);
 	const struct command *command = find_command(argv[0], argv[1], &words, &group);
 	if (group && argc > 1 && has_subcommands(argv[0]) &&
 	    (asks_for_help(argv[1]) || strcmp(argv[1], "--help-all") == 0))
@@ -520,7 +547,7 @@ dispatch_command(int argc, char **argv)
 	}
 	if (!command)
 		return report_unknown_command(argv[0], argc > 1 ? argv[1] : NULL, group);
-	int code = cli_run(command, argc - words + 1, argv + words - 1);
+	int code = run_command(command, argc - words + 1, argv + words - 1);
 	if (group && argc == 1)
 		hint_group(argv[0]);
 	return code;
@@ -533,7 +560,7 @@ run_submit_link(int argc, char **argv)
 
 	command = command_submit;
 	command.program = "zkq-submit";
-	return cli_run(&command, argc, argv);
+	return run_command(&command, argc, argv);
 }
 
 int

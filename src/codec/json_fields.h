@@ -260,6 +260,10 @@ extern const struct field job_fields[], job_data_fields[];
 
 /* ---- fields shared by several records ---- */
 
+/* Reads an array of at most max strings that satisfy ok. phrase describes such a string. Returns their number. */
+int read_hook_list(struct reader *reader, const char *key, const char **list, int max, bool (*ok)(const char *),
+    const char *phrase);
+
 /* Write and read the input item of a member: "item", or "item_base64" if it is not UTF-8. NULL means no item. */
 void encode_item(struct text *text, const char *item);
 const char *decode_item(struct reader *reader);
@@ -307,11 +311,10 @@ bool decode_task_array(struct arena *arena, const char *data, size_t len, int fi
 bool decode_block(struct arena *arena, const char *data, size_t len, int first, int count, struct rec_batch *batch,
     const char **why);
 /*
- * Returns a block with the signatures of its members added, in arena, and sets *signed_len. id has the queue, segment
- * and token of the block. An invalid block is returned unchanged.
+ * Returns the JSON of a block's members, in arena: MULTI_TASKS_MAX texts, with NULL at the positions that the block
+ * does not define. Returns NULL for an invalid block.
  */
-const char *sign_block(struct arena *arena, const char *key, const struct task_id *id, const char *data, size_t len,
-    size_t *signed_len);
+const char *const *block_member_texts(struct arena *arena, const char *data, size_t len);
 /* Encode and decode the field "job" of a struct rec_result. */
 void encode_job_result(struct text *text, const void *record);
 void decode_job_result(struct reader *reader, void *record);

@@ -117,6 +117,7 @@ class_text_of(struct arena *arena, const struct task_spec *spec)
 		    .crash_limit = CRASH_LIMIT,
 		    .service = spec->restart != NULL,
 		    .placing = spec->placing } };
+	struct text text;
 	size_t len;
 
 	list_features(spec, record.class.placing.features);
@@ -124,7 +125,9 @@ class_text_of(struct arena *arena, const struct task_spec *spec)
 	if (spec->mode == MODE_EXCLUSIVE && spec->on_lost == ON_LOST_REQUEUE && !spec->hook_of && !spec->restart &&
 	    placing_is_plain(&record.class.placing))
 		return class_default_text;
-	return record_encode(arena, &record, &len);
+	text_open(&text, arena, 1);
+	fields_write(&text, class_fields, &record.class);
+	return text_close(&text, &len);
 }
 
 static void

@@ -338,35 +338,13 @@ decode_block(struct arena *arena, const char *data, size_t len, int first, int c
 	return !*why;
 }
 
-const char *
-sign_block(struct arena *arena, const char *key, const struct task_id *id, const char *data, size_t len,
-    size_t *signed_len)
+const char *const *
+block_member_texts(struct arena *arena, const char *data, size_t len)
 {
-	struct arena scratch = { 0 };
-	struct expansion block = { .arena = &scratch, .count = MULTI_TASKS_MAX };
-	struct text text = { .arena = arena };
-	struct task_id member = *id;
-	const char *signatures[MULTI_TASKS_MAX];
-	uint32_t first;
-	int count = 0;
+	struct expansion *block = arena_alloc(arena, sizeof *block);
 
-	if (!token_is_member(id->token, NULL, &first) || expand_block(&block, data, len)) {
-		text_raw(&text, data, *signed_len = len);
-		arena_free(&scratch);
-		return text.data;
-	}
-	for (int i = 0; i < MULTI_TASKS_MAX; i++) {
-		signatures[i] = "";
-		if (!block.texts[i])
-			continue;
-		token_of_member(id->token, first + (uint32_t)i, member.token);
-		signatures[i] = signature_of_task(&scratch, key, &member, block.texts[i], strlen(block.texts[i]));
-		count = i + 1;
-	}
-	text_raw(&text, data, len - 1); /* without the closing brace */
-	text_strings(&text, "sigs", signatures, count);
-	arena_free(&scratch);
-	return text_close(&text, signed_len);
+	*block = (struct expansion){ .arena = arena, .count = MULTI_TASKS_MAX };
+	return expand_block(block, data, len) ? NULL : block->texts;
 }
 
 /* ---- splitting stages into blocks and parts ---- */

@@ -9,6 +9,7 @@ libcodec_a_SOURCES = \
 	%D%/json_dump.c \
 	%D%/json_fields.h \
 	%D%/json_hook.c \
+	%D%/json_hook_settings.c \
 	%D%/json_job.c \
 	%D%/json_placing.c \
 	%D%/json_policy.c \
@@ -26,6 +27,7 @@ libcodec_a_SOURCES = \
 	%D%/raw.h \
 	%D%/signal.c %D%/signal.h \
 	%D%/signature.c %D%/signature.h \
+	%D%/signature_field.c \
 	%D%/task_fields.h \
 	%D%/template.c %D%/template.h \
 	%D%/time.c %D%/time.h \

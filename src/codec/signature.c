@@ -20,12 +20,10 @@
 #include "codec/json.h"
 #include "codec/json_fields.h"
 #include "codec/path.h"
+#include "core/model/job.h"
 
 #define MAC_BYTES 16 /* HMAC-SHA-256 truncated to 128 bits, because each waiting task stores one */
 #define MAC_LEN BASE16_ENCODE_LENGTH(MAC_BYTES)
-#define SIG_START ",\"sig\":\""
-#define SIG_END "\"}"
-#define LENGTH(literal) (sizeof(literal) - 1)
 
 /* ---- MACs ---- */
 
@@ -119,21 +117,6 @@ signature_verify_hook(const char *key, const struct task_id *id, struct rec_hook
 
 /* ---- tasks ---- */
 
-size_t
-signature_size(const char *text, size_t len)
-{
-	const size_t end = len - LENGTH(SIG_END);
-
-	if (len < LENGTH(SIG_START SIG_END) || memcmp(text + end, SIG_END, LENGTH(SIG_END)) != 0)
-		return 0;
-	const char *quote = memrchr(text, '"', end);
-	const size_t value = quote ? (size_t)(quote + 1 - text) : 0, field = value - LENGTH(SIG_START);
-
-	if (value < LENGTH(SIG_START) || memcmp(text + field, SIG_START, LENGTH(SIG_START)) != 0)
-		return 0;
-	return len - 1 - field;
-}
-
 /* Returns the statement about a task's JSON, which covers all bytes before its signature or its closing brace. */
 static struct statement
 task_statement(const char *key, const struct task_id *id, const char *text, size_t len)
@@ -167,17 +150,6 @@ signature_of_task(struct arena *arena, const char *key, const struct task_id *id
 	return signature.data;
 }
 
-const char *
-signature_attach(struct arena *arena, const char *text, size_t *len, const char *signature)
-{
-	const size_t kept = *len - signature_size(text, *len) - 1;
-
-	*len = kept + LENGTH(SIG_START SIG_END) + strlen(signature);
-	char *copy = arena_alloc(arena, *len + 1);
-	strcpy(stpcpy(stpcpy(mempcpy(copy, text, kept), SIG_START), signature), SIG_END);
-	return copy;
-}
-
 bool
 signature_verify_task(const char *key, const struct task_id *id, const char *text)
 {
@@ -186,7 +158,7 @@ signature_verify_task(const char *key, const struct task_id *id, const char *tex
 	if (size == 0)
 		return false;
 	const struct statement statement = task_statement(key, id, text, len);
-	return has_mac(text + statement.len + LENGTH(SIG_START), size - LENGTH(SIG_START), &statement);
+	return has_mac(text + statement.len + strlen(SIG_START), size - strlen(SIG_START), &statement);
 }
 
 /* Returns the signed text, or text itself if it is not an object with fields, as may be the case in a damaged tree. */
@@ -216,6 +188,41 @@ sign_batch(struct arena *arena, const char *key, const struct task_id *batch_id,
 }
 
 /* ---- jobs ---- */
+
+/*
+ * Returns a block with the signatures of its members added, in arena, and sets *signed_len. id has the queue, segment
+ * and token of the block. An invalid block is returned unchanged.
+ */
+static const char *
+sign_block(struct arena *arena, const char *key, const struct task_id *id, const char *data, size_t len,
+    size_t *signed_len)
+{
+	struct arena scratch = { 0 };
+	const char *const *texts = block_member_texts(&scratch, data, len);
+	struct text text = { .arena = arena };
+	struct task_id member = *id;
+	const char *signatures[MULTI_TASKS_MAX];
+	uint32_t first;
+	int count = 0;
+
+	if (!token_is_member(id->token, NULL, &first) || !texts) {
+		text_raw(&text, data, *signed_len = len);
+		arena_free(&scratch);
+		return text.data;
+	}
+	for (int i = 0; i < MULTI_TASKS_MAX; i++) {
+		signatures[i] = "";
+		if (!texts[i])
+			continue;
+		token_of_member(id->token, first + (uint32_t)i, member.token);
+		signatures[i] = signature_of_task(&scratch, key, &member, texts[i], strlen(texts[i]));
+		count = i + 1;
+	}
+	text_raw(&text, data, len - 1); /* without the closing brace */
+	text_strings(&text, "sigs", signatures, count);
+	arena_free(&scratch);
+	return text_close(&text, signed_len);
+}
 
 /*
  * Returns the statement about a job's data. The data is stored outside the segments, so the segment number is left out

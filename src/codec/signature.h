@@ -29,6 +29,8 @@ void signature_verify_hook(const char *key, const struct task_id *id, struct rec
 
 /* ---- for the codec ---- */
 
+#define SIG_START ",\"sig\":\"" /* precedes the signature in a task's JSON */
+
 /* Returns the value of the field "sig" for the len bytes of a task's JSON, in arena. */
 const char *signature_of_task(struct arena *arena, const char *key, const struct task_id *id, const char *text,
     size_t len);

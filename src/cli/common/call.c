@@ -252,13 +252,6 @@ cli_print_warnings(const json_t *warnings)
 }
 
 void
-cli_print_json(const json_t *value)
-{
-	output_json(stdout, value);
-	putchar('\n');
-}
-
-void
 cli_print_item(const char *method, const json_t *item)
 {
 	json_auto_t *line = json_object();

@@ -39,11 +39,9 @@ void cli_set_timer(int64_t ms, void (*callback)(void));
 /* From now on, the first SIGINT, SIGTERM or SIGHUP cancels the running calls and is stored in cli_signal. */
 void cli_cancel_on_signal(void);
 extern volatile sig_atomic_t cli_signal;
-/* Closes the handle. cli_run() calls this after the command has returned. */
+/* Closes the handle. main.c calls this after the command has returned. */
 void cli_close(void);
 
-/* Prints a JSON value on one line. Characters that could affect a terminal are escaped. */
-void cli_print_json(const json_t *value);
 /* Prints an array like the "warnings" in the reply of task.submit, each at most once. */
 void cli_print_warnings(const json_t *warnings);
 /* Prints a streamed item as cli_print_json() does, with the schema "zkq.METHOD.item/1". */

@@ -19,12 +19,11 @@
 #include <unistd.h>
 
 #include "base/conf.h"
-#include "base/credential.h"
 #include "base/exit_codes.h"
 #include "base/help.h"
+#include "base/members.h"
+#include "base/output.h"
 #include "base/terminal.h"
-#include "cli/common/call.h"
-#include "cli/common/complete.h"
 #include "core/util/alloc.h"
 
 struct settings settings;
@@ -256,6 +255,13 @@ cli_error_reply(const char *code, const char *id, bool retry_safe, const char *m
 	return reply;
 }
 
+void
+cli_print_json(const json_t *value)
+{
+	output_json(stdout, value);
+	putchar('\n');
+}
+
 static void
 print_error(int code, const char *word, const char *id, bool retry_safe, const char *text)
 {
@@ -389,14 +395,15 @@ cli_check_queue(const char *name)
 
 /* ---- running a command ---- */
 
-static void
-describe_options(const struct command *command)
+void
+cli_set_command(const struct command *command)
 {
 	static char call[64], program[64], manual[64];
 	const int first = (int)strcspn(command->name, " ");
 	int n = 0;
 
 	running = command;
+	began_ms = cli_now();
 	as_task = command->as_task;
 	snprintf(call, sizeof call, "zkq %s", command->name);
 	snprintf(program, sizeof program, "zkq %.*s", first, command->name);
@@ -490,66 +497,10 @@ exec_external_command(const struct command *command, char **argv)
 void
 cli_help(const struct command *command)
 {
-	describe_options(command);
+	cli_set_command(command);
 	if (command->separate_program)
 		exec_external_command(command, (char *[]){ NULL, (char *)"--help", NULL });
 	help_print(&parsed, stdout);
-}
-
-static void
-add_setting(void *context, const struct option_row *row, const char *text, const char *from)
-{
-	json_t *item = add_value(context, json_object());
-
-	put_string_or_null(item, "section", row->section);
-	put_string(item, "key", row->name);
-	put_string_or_null(item, "value", text);
-	put_string_or_null(item, "from", from);
-}
-
-static void
-print_json_configuration(const struct credential *keys)
-{
-	json_auto_t *reply = json_object();
-
-	put_string(reply, "schema", "zkq.config/1");
-	options_each(&parsed, add_setting, put_value(reply, "items", json_array()));
-	json_t *names = put_value(reply, "keys", json_array());
-	for (int i = 0; i < keys->count; i++) {
-		json_t *key = add_value(names, json_object());
-		int len;
-		const char *name = credential_name(keys, i, &len);
-
-		put_bytes(key, "name", name, (size_t)len);
-		put_string(key, "from", keys->from[i]);
-	}
-	cli_print_json(reply);
-}
-
-int
-cli_check_configuration(void)
-{
-	struct credential keys;
-	struct zkq *handle;
-	char why[1024];
-	/* Opening validates the servers, the root and the access keys, and does not wait for a connection. */
-	const int error = cli_open_handle(&handle);
-
-	if (error != ZKQ_OK) {
-		json_auto_t *reply = cli_error_reply(zkq_error_code(error), NULL, true, zkq_last_error());
-		const int code = cli_report(reply);
-
-		return code;
-	}
-	zkq_close(handle);
-	credential_read(&keys, settings.auth_file, options_directories(), why, sizeof why);
-	if (settings.json) {
-		print_json_configuration(&keys);
-	} else {
-		credential_print(&keys, stdout);
-		options_print_effective(&parsed, stdout);
-	}
-	return EXIT_OK;
 }
 
 void
@@ -631,25 +582,14 @@ cli_has_separator(char *const *operands)
 	return first > 0 && strcmp(command_line.items[first - 1], "--") == 0;
 }
 
-static void
-complete_running(const struct completion *completion)
-{
-	cli_complete(running, completion);
-}
-
 int
 cli_run(const struct command *command, int argc, char **argv)
 {
 	for (int i = 1; i < argc; i++)
 		option_list_add(&command_line, argv[i]);
-	describe_options(command);
+	cli_set_command(command);
 	if (command->separate_program)
 		return exec_external_command(command, argv);
-	began_ms = cli_now();
-	if (argc > 1 && complete_requested(argv[1])) {
-		complete_arguments(&parsed, argc - 1, argv + 1, complete_running);
-		return EXIT_OK;
-	}
 	if (command->as_task_by && argc > 0)
 		as_task = command->as_task_by(argv + 1);
 	int first = options_parse(&parsed, argc, argv);
@@ -670,9 +610,7 @@ cli_run(const struct command *command, int argc, char **argv)
 		    command->task_options ? "; --stdout=FILE writes the output of the task to a file" : "");
 	if (command->operand && argc - first != (*command->operand ? 1 : 0))
 		return report_operand_error(command->operand, argv + first);
-	const int code = command->run(argc - first, argv + first);
-	cli_close();
-	return code;
+	return command->run(argc - first, argv + first);
 }
 
 /* ---- handle ---- */

@@ -58,6 +58,8 @@ struct settings {
 extern struct settings settings;
 extern const struct option_row common_options[], connection_options[];
 
+/* Makes this the command to which cli_options(), messages and the timeout refer. cli_run() does that itself. */
+void cli_set_command(const struct command *command);
 /* Parses the options in argv, ignoring argv[0], runs the command, and returns its exit code. */
 int cli_run(const struct command *command, int argc, char **argv);
 /* Returns the options of the running command. */
@@ -79,8 +81,8 @@ void cli_help(const struct command *command);
 bool cli_directory(char directory[PATH_MAX]);
 /* Searches $PATH for an executable, and writes its path. Returns false if there is none. */
 bool cli_in_path(const char *name, char path[PATH_MAX]);
-/* Validates and prints the configuration and the names of the access keys. Returns the exit code. */
-int cli_check_configuration(void);
+/* Prints a JSON value on one line. Characters that could affect a terminal are escaped. */
+void cli_print_json(const struct json_t *value);
 /* Prints a line "name --option" or "name -o --option" for each row. rows may be NULL. */
 void cli_print_options(const char *name, const struct option_row *rows);
 

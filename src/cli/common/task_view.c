@@ -126,6 +126,22 @@ task_outcome(const json_t *task, char buffer[TASK_TEXT_SIZE])
 	return buffer;
 }
 
+bool
+task_was_not_executed(const json_t *task)
+{
+	const int code = task_exit_code(task);
+
+	return code == EXIT_NOT_FOUND || code == EXIT_NOT_EXECUTABLE;
+}
+
+bool
+task_must_explain(const json_t *task)
+{
+	const char *reason = get_string(task, "reason_code");
+
+	return reason ? !has_word("Cancelled MembersFailed TimeLimit", reason) : task_was_not_executed(task);
+}
+
 const char *
 task_state_title(const json_t *task, char buffer[32])
 {

@@ -38,3 +38,10 @@ void task_add_row(struct table *table, const json_t *task);
 /* Format a time in milliseconds since 1970: as "2026-11-20 08:31:02" (see --utc), or as its age, "5m". */
 const char *cli_format_time(int64_t wall_ms, char buffer[32]);
 const char *cli_format_age(int64_t wall_ms, char buffer[32]);
+/* Returns whether the exit code says that the command was not found or is not executable. */
+bool task_was_not_executed(const json_t *task);
+/*
+ * Returns whether the failure must be reported even with --quiet, because the task could not start, or because zkq and
+ * not the command has decided that it failed. A cancellation or time limit does not count: the user has asked for it.
+ */
+bool task_must_explain(const json_t *task);

@@ -189,22 +189,6 @@ follow_report_failure(const json_t *task)
 	print_end(task, get_string(task, "name"), true);
 }
 
-static bool
-was_not_executed(const json_t *task)
-{
-	const int code = task_exit_code(task);
-
-	return code == EXIT_NOT_FOUND || code == EXIT_NOT_EXECUTABLE;
-}
-
-bool
-follow_must_explain(const json_t *task)
-{
-	const char *reason = get_string(task, "reason_code");
-
-	return reason ? !has_word("Cancelled MembersFailed TimeLimit", reason) : was_not_executed(task);
-}
-
 void
 follow_report_end(const json_t *task)
 {
@@ -213,11 +197,11 @@ follow_report_end(const json_t *task)
 	 * local machine.
 	 */
 	const bool has_code = get_string(task, "reason_code") != NULL;
-	const bool with_output = !has_code && was_not_executed(task) && !bytes_shown();
+	const bool with_output = !has_code && task_was_not_executed(task) && !bytes_shown();
 	/* Neither the output nor the exit code shows that zkq has stopped the command. */
 	const bool stopped = !has_any(task, "state", "done failed");
 	const bool essential =
-	    with_output || (has_code && follow_must_explain(task)) || (stopped && state.owner && !state.interrupted);
+	    with_output || (has_code && task_must_explain(task)) || (stopped && state.owner && !state.interrupted);
 	const bool unusual = task_exit_code(task) == EXIT_ZKQ_ERROR || get_int(task, "signal", 0) ||
 	    get_string(task, "reason") || has_string(task, "state", "timeout");
 

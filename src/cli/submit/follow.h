@@ -50,11 +50,6 @@ int follow_end(int error, json_t *reply);
 /* Prints the task's id, name, state, outcome and last line of output. */
 void follow_report_failure(const json_t *task);
 /*
- * Returns whether the failure must be reported even with --quiet, because the task could not start, or because zkq and
- * not the command has decided that it failed. A cancellation or time limit does not count: the user has asked for it.
- */
-bool follow_must_explain(const json_t *task);
-/*
  * Prints why the task has no exit code of its own or was stopped; with --verbose, prints any outcome. With --quiet,
  * prints only failures that the user could not explain otherwise.
  */

@@ -14,7 +14,7 @@
 #include "base/exit_codes.h"
 #include "cli/common/causes.h"
 #include "cli/common/number.h"
-#include "cli/submit/follow.h"
+#include "cli/common/task_view.h"
 #include "core/util/alloc.h"
 
 #define BAR_COLUMNS_MAX 30
@@ -274,14 +274,14 @@ job_report_end(const json_t *job, bool print)
 	const char *id = get_string(job, "id");
 	const bool done = has_string(job, "state", "done");
 	const int64_t lost = get_int(json_object_get(json_object_get(job, "job"), "counts"), "lost", 0);
-	struct causes failures = { .print = cli_message, .wants = settings.quiet ? follow_must_explain : NULL };
+	struct causes failures = { .print = cli_message, .wants = settings.quiet ? task_must_explain : NULL };
 	struct totals totals = { 0 };
 
 	add_totals(&totals, json_object_get(job, "job"));
 	job_progress_erase();
 	if (totals.failed)
 		causes_add_members(&failures, id);
-	const bool essential = json_object_size(failures.groups) || follow_must_explain(job);
+	const bool essential = json_object_size(failures.groups) || task_must_explain(job);
 	/* A job that is done has a reason only if it left out workers, which its exit status does not show. */
 	if (print || (settings.quiet && essential) || (done && get_string(job, "reason"))) {
 		print_counts(job, &totals);

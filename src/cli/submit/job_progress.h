@@ -17,7 +17,7 @@ void job_progress_show(void);
 void job_progress_erase(void);
 /*
  * Returns the exit code for a job that has ended. With print, it also prints the counts, the failures grouped by error,
- * and how to retry. With --quiet, it does so only for the failures of follow_must_explain(), even without print. This
+ * and how to retry. With --quiet, it does so only for the failures of task_must_explain(), even without print. This
  * calls a method, so it must not be used in a callback.
  */
 int job_report_end(const json_t *job, bool print);

@@ -89,7 +89,7 @@ count_failure(int code)
 static void
 report_failure(const json_t *task)
 {
-	if (prints_failures() && (!settings.quiet || follow_must_explain(task))) {
+	if (prints_failures() && (!settings.quiet || task_must_explain(task))) {
 		if (progress && state.terminal)
 			fputs("\r\x1b[K", stderr);
 		follow_report_failure(task);
