@@ -82,5 +82,6 @@ read_targets(struct reader *reader, void *record)
 
 #define COMMAND(name) FIELD(hooks, #name, name, .ok = hook_command_ok, .phrase = "must be " HOOK_COMMAND_PHRASE)
 
+/* Every row needs a key, by which signature.c finds the tasks that have hooks. */
 const struct field hooks_fields[] = { COMMAND(on_fail), COMMAND(on_done), COMMAND(on_end),
-	OWN(write_targets, read_targets), END };
+	{ .key = "notify", .type = FIELD_CUSTOM, .write = write_targets, .read = read_targets }, END };

@@ -21,6 +21,7 @@
 #include "codec/json_fields.h"
 #include "codec/path.h"
 #include "core/model/job.h"
+#include "core/util/json_scan.h"
 
 #define MAC_BYTES 16 /* HMAC-SHA-256 truncated to 128 bits, because each waiting task stores one */
 #define MAC_LEN BASE16_ENCODE_LENGTH(MAC_BYTES)
@@ -124,11 +125,14 @@ task_statement(const char *key, const struct task_id *id, const char *text, size
 	return (struct statement){ key, id, "task", text, len - signature_size(text, len) - 1 };
 }
 
-/* Saves parsing most tasks. A \u escape could disguise the name of a field. */
+/* Saves decoding most tasks. */
 static bool
 may_have_hooks(const char *text, size_t len)
 {
-	return memmem(text, len, "\"on_", 4) || memmem(text, len, "\"notify\"", 8) || memmem(text, len, "\\u", 2);
+	for (const struct field *field = hooks_fields; field->type != FIELD_END; field++)
+		if (json_scan_has(text, len, field->key))
+			return true;
+	return json_scan_has(text, len, "job_shared"); /* its members count as those of the task */
 }
 
 const char *
@@ -168,7 +172,7 @@ sign_task(struct arena *arena, const char *key, const struct task_id *id, const 
 	if (*len <= 2 || text[*len - 1] != '}')
 		return text;
 	/* Remove a field "sig" that is not the last one, because duplicate fields are invalid. */
-	if (!signature_size(text, *len) && memmem(text, *len, "\"sig\"", 5))
+	if (!signature_size(text, *len) && json_scan_has(text, *len, "sig"))
 		text = encode_changed_task(arena, &(struct rec_task){ .text = text, .len = *len }, len);
 	return signature_attach(arena, text, len, signature_of_task(arena, key, id, text, *len));
 }

@@ -124,6 +124,7 @@ libcore_a_SOURCES = \
 	%D%/util/array.c %D%/util/array.h \
 	%D%/util/decimal.c %D%/util/decimal.h \
 	%D%/util/histogram.c %D%/util/histogram.h \
+	%D%/util/json_scan.c %D%/util/json_scan.h \
 	%D%/util/keywords.h \
 	%D%/util/rng.c %D%/util/rng.h \
 	%D%/util/utf8.c %D%/util/utf8.h \

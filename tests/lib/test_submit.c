@@ -178,6 +178,8 @@ START_TEST(dependencies)
 	ck_assert_str_eq(select_as(strcpy(id, get_string(item_at(0), "id")), "task.after"), expected);
 	ck_assert_int_eq(submit("{'noop':true},{'noop':true,'after':['" UNKNOWN_ID "']}"), ZKQ_ENOENT);
 	ck_assert_str_eq(error_as("index id"), "1:" UNKNOWN_ID);
+	/* This task is given as text, with an escape in the name "after". */
+	ck_assert_int_eq(submit("'{\\'noop\\':true,\\'\\\\u0061fter\\':[\\'" UNKNOWN_ID "\\']}'"), ZKQ_ENOENT);
 	submit_json("'after_any':['" UNKNOWN_ID "']");
 	ck_assert_str_eq(members_of(json_object_get(reply, "warnings"), "code index"), "DependencyGone:0");
 	ck_assert_int_eq(invoke("task.submit", "{'tasks':[{'noop':true,'after':['%s'],'after_fail':['%s']}]}", ids[5],

@@ -11,8 +11,10 @@
 #include "codec/hash.h"
 #include "codec/json.h"
 #include "codec/path.h"
+#include "codec/signature.h"
 #include "codec/time.h"
 #include "core/model/retry.h"
+#include "core/util/json_scan.h"
 #include "core/util/rng.h"
 
 #define NOW 1795163462114LL /* 2026-11-20T08:31:02.114Z */
@@ -1576,6 +1578,42 @@ START_TEST(hook_records)
 }
 END_TEST
 
+START_TEST(scan_finds_only_members)
+{
+	static const struct {
+		const char *text;
+		bool found;
+	} rows[] = {
+		{ "{\"by\":null}", true },
+		{ " { \"a\" : [ {}, \"]}\\\\\" ] , \"by\"\t: 1 }", true },
+		{ "{\"\\u0062y\":1}", true },
+		{ "{\"env\":{\"by\":\"x\"}}", false },
+		{ "{\"a\":\"by\",\"b\":\"\\\"by\\\":\",\"bye\":[\"by\"],\"\\\"by\":1,\"\\by\":1}", false },
+		{ "{:\"by", false },
+	};
+
+	for (size_t i = 0; i < sizeof rows / sizeof *rows; i++)
+		ck_assert_msg(json_scan_has(rows[i].text, strlen(rows[i].text), "by") == rows[i].found, "%s",
+		    rows[i].text);
+}
+END_TEST
+
+START_TEST(signing_sees_escaped_names)
+{
+	static const char text[] = "{\"s\\u0069g\":\"old\",\"argv\":[\"x\"],\"\\u006eotify\":[\"mailto:a@b\"]}";
+	const struct record record = { .kind = REC_TASK, .task = { .text = text, .len = sizeof text - 1 } };
+	const struct op op = {
+		.node = node_of_token(NODE_TASK, "default", 0, "aaaaaaaaaaaa"), .record = &record, .signing_key = "key"
+	};
+	size_t len;
+	json_auto_t *task = json_loads(signature_encode(&arena, &op, &len), JSON_REJECT_DUPLICATES, NULL);
+
+	ck_assert_ptr_nonnull(task);
+	/* The second MAC is that of the notification target. */
+	ck_assert_ptr_nonnull(strchr(json_string_value(json_object_get(task, "sig")), ' '));
+}
+END_TEST
+
 int
 main(void)
 {
@@ -1616,6 +1654,8 @@ main(void)
 	tcase_add_test(cases, garbage);
 	tcase_add_test(cases, changed_bytes);
 	tcase_add_test(cases, hook_records);
+	tcase_add_test(cases, scan_finds_only_members);
+	tcase_add_test(cases, signing_sees_escaped_names);
 	suite_add_tcase(suite, cases);
 	SRunner *runner = srunner_create(suite);
 	srunner_run_all(runner, CK_NORMAL);

@@ -432,6 +432,7 @@ START_TEST(class_limit_leaves_room_for_others)
 	ck_assert(!class_has_room("{\"v\":1,\"limits\":{\"a\":1}}", CLASSES_MAX));
 	ck_assert(class_has_room("{\"v\":1,\"resources\":{\"mem\":4096}}", 2 * CLASSES_MAX - 1));
 	ck_assert(!class_has_room("{\"v\":1,\"resources\":{\"mem\":4096}}", 2 * CLASSES_MAX));
+	ck_assert(class_has_room("{\"v\":1,\"resources\":{\"group\":1}}", CLASSES_MAX));
 	ck_assert(class_has_room("{\"v\":1,\"cpus\":2}", 3 * CLASSES_MAX - 1));
 	ck_assert(!class_has_room("{\"v\":1,\"cpus\":2}", 3 * CLASSES_MAX));
 	ck_assert(class_has_room("{\"v\":1,\"mode\":\"exclusive\"}", 100 * CLASSES_MAX));

@@ -197,9 +197,9 @@ check_output_file(const json_t *task, const char *field, int64_t number)
 	return writer != number ? EXIT_DATA : 0;
 }
 
-/* Appends a line to tasks, with the local script that it runs. Returns 0, or the exit code. */
+/* Appends a line to the batch, with the local script that it runs. Returns 0, or the exit code. */
 static int
-add_line(json_t *tasks, const char *line, int64_t number)
+add_line(struct batch *batch, const char *line, int64_t number)
 {
 	json_auto_t *task = json_loads(line, JSON_REJECT_DUPLICATES, NULL);
 	const bool redirects = get_string(task, "stdout") || get_string(task, "stderr");
@@ -216,7 +216,9 @@ add_line(json_t *tasks, const char *line, int64_t number)
 		code = check_output_file(task, i ? "stderr" : "stdout", number);
 	/* The method reports a line that is not UTF-8, or not JSON. */
 	if (code == 0)
-		add_value(tasks, script || redirects ? json_incref(task) : json_string_nocheck(line));
+		add_value(batch->tasks, script || redirects ? json_incref(task) : json_string_nocheck(line));
+	batch->alone |= json_object_get(task, "after") || json_object_get(task, "after_any") ||
+	    json_object_get(task, "after_fail") || json_object_get(task, "idempotency_key");
 	script_free_list(script);
 	return code;
 }
@@ -232,12 +234,11 @@ read_batch(struct lines *lines, bool block, enum lines_result *result, int *code
 	batch->tasks = json_array();
 	for (int count = 0; count < BATCH_TASKS && bytes < BATCH_BYTES; count++) {
 		*result = next_line(lines, block && count == 0, &line, code);
-		if (*result == LINES_ONE && (*code = add_line(batch->tasks, line, lines->number)) != 0)
+		if (*result == LINES_ONE && (*code = add_line(batch, line, lines->number)) != 0)
 			*result = LINES_BAD;
 		if (*result != LINES_ONE)
 			break;
 		batch->line[count] = lines->number;
-		batch->alone |= strstr(line, "\"after") || strstr(line, "\"idempotency_key\"");
 		bytes += strlen(line) +
 		    json_string_length(json_object_get(json_array_get(batch->tasks, count), "files_base64"));
 	}

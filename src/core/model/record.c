@@ -3,6 +3,7 @@
  * record.c: names of states, and predicates on records.
  */
 #include "core/model/record.h"
+#include "core/util/json_scan.h"
 
 #include <assert.h>
 #include <string.h>
@@ -93,14 +94,14 @@ bool
 class_has_room(const char *text, int64_t count)
 {
 	static const char *const fields[][6] = {
-		{ "\"group\":", "\"limits\":", "\"where\":", "\"not_on\":", "\"spread\":", "\"near\":" },
-		{ "\"resources\":" },
-		{ "\"cpus\":" },
+		{ "group", "limits", "where", "not_on", "spread", "near" },
+		{ "resources" },
+		{ "cpus" },
 	};
 
 	for (size_t i = 0; i < sizeof fields / sizeof *fields; i++)
 		for (size_t k = 0; k < sizeof *fields / sizeof **fields && fields[i][k]; k++)
-			if (strstr(text, fields[i][k]))
+			if (json_scan_has(text, strlen(text), fields[i][k]))
 				return count < (int64_t)(i + 1) * CLASSES_MAX;
 	return true;
 }

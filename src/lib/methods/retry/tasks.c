@@ -22,6 +22,7 @@
 #include "core/tree/queue.h"
 #include "core/tree/segment.h"
 #include "core/util/array.h"
+#include "core/util/json_scan.h"
 #include "lib/handle/method.h"
 #include "lib/handle/submission.h"
 #include "lib/methods/retry/job.h"
@@ -70,7 +71,8 @@ has_sent_files(const struct rec_result *result)
 {
 	const char *json = result->job ? result->job->data.shared : result->task;
 
-	return json && (strstr(json, "\"files_base64\":") || strstr(json, "\"job_files\":"));
+	return json &&
+	    (json_scan_has(json, strlen(json), "files_base64") || json_scan_has(json, strlen(json), "job_files"));
 }
 
 static void

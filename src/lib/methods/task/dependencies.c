@@ -10,6 +10,7 @@
 #include <string.h>
 
 #include "core/util/alloc.h"
+#include "core/util/json_scan.h"
 #include "lib/handle/connect.h"
 #include "lib/handle/error.h"
 #include "lib/handle/requests.h"
@@ -37,8 +38,10 @@ copy_as_object(json_t *task)
 
 	if (!text)
 		return json_copy(task);
-	return strstr(text, "\"after") ? json_loadb(text, json_string_length(task), JSON_REJECT_DUPLICATES, NULL)
-				       : NULL;
+	for (size_t i = 0; i < sizeof kinds / sizeof *kinds; i++)
+		if (json_scan_has(text, json_string_length(task), kinds[i].field))
+			return json_loadb(text, json_string_length(task), JSON_REJECT_DUPLICATES, NULL);
+	return NULL;
 }
 
 /* ---- looking ids up ---- */

@@ -14,6 +14,7 @@
 
 #include "codec/hash.h"
 #include "core/util/alloc.h"
+#include "core/util/json_scan.h"
 #include "lib/methods/task/submit.h"
 
 /* No program starts with less memory, so a smaller amount was meant in another unit. */
@@ -182,11 +183,9 @@ copy_text(struct arena *arena, const json_t *task, struct submit_task *prepared)
 static void
 add_submitter(struct zkq_call *call, struct submit_task *prepared)
 {
-	/* The text may have the member with the value null, and escapes may hide its name. */
-	const bool must_parse = strstr(prepared->text, "\"by\"") || strstr(prepared->text, "\\u00");
-	json_auto_t *task = must_parse ? json_loadb(prepared->text, prepared->len, JSON_ALLOW_NUL, NULL) : NULL;
-	const bool replace = json_object_get(task, "by") != NULL;
-	json_auto_t *object = replace ? json_incref(task) : json_object();
+	/* The text may have the member with the value null. */
+	const bool replace = json_scan_has(prepared->text, prepared->len, "by");
+	json_auto_t *object = replace ? json_loadb(prepared->text, prepared->len, JSON_ALLOW_NUL, NULL) : json_object();
 
 	put_format(object, "by", "%s", call->handle->by);
 	char *dumped = xcheck(json_dumps(object, JSON_COMPACT));

@@ -1,0 +1,62 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * json_scan.c: finds the members of a JSON object without decoding their values.
+ */
+#include "core/util/json_scan.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+#define ESCAPE_LEN 6 /* a backslash, "u" and four hexadecimal digits */
+
+/* Returns the quote that ends the string which begins with the quote at open, or NULL. */
+static const char *
+find_closing_quote(const char *open, const char *end)
+{
+	for (const char *quote = open; (quote = memchr(quote + 1, '"', (size_t)(end - quote - 1)));) {
+		const char *escapes = quote;
+
+		while (escapes[-1] == '\\')
+			escapes--;
+		if ((quote - escapes) % 2 == 0)
+			return quote;
+	}
+	return NULL;
+}
+
+static bool
+string_equals(const char *at, const char *end, const char *name)
+{
+	for (; at < end && *name; name++) {
+		const bool escaped = end - at >= ESCAPE_LEN && at[0] == '\\' && at[1] == 'u';
+		const long code = escaped ? strtol((char[]){ at[2], at[3], at[4], at[5], '\0' }, NULL, 16) : *at;
+
+		if (code != *name)
+			return false;
+		at += escaped ? ESCAPE_LEN : 1;
+	}
+	return at == end && !*name;
+}
+
+bool
+json_scan_has(const char *text, size_t len, const char *name)
+{
+	const char *end = text + len, *open = NULL, *close = NULL;
+	int depth = 0;
+
+	for (const char *at = text; at < end; at++) {
+		if (*at == '"') {
+			open = at;
+			at = close = find_closing_quote(open, end);
+			if (!close)
+				return false;
+		} else if (*at == '{' || *at == '[') {
+			depth++;
+		} else if (*at == '}' || *at == ']') {
+			depth--;
+		} else if (*at == ':' && depth == 1 && open && string_equals(open + 1, close, name)) {
+			return true;
+		}
+	}
+	return false;
+}
