@@ -161,6 +161,7 @@ uint64_t more_out;   /* of standard output */
 uint64_t dropped_bytes;
 
 bool kept_as_is;
+const char *skipped_for;
 const char *kept_task, *end_reason; /* that results carry which did not end well; NULL = none */
 
 const char *
@@ -182,6 +183,7 @@ finish(const char *id_text, enum task_state state, int exit_code, const char *ou
 		.result = { .seg = task.seg,
 		    .attempt = attempt,
 		    .worker = "w1",
+		    .skipped_for = skipped_for,
 		    .outcome = { .state = state,
 			.has_exit = true,
 			.exit_code = exit_code,

@@ -70,7 +70,7 @@ extern struct rec_worker worker_has;
 extern bool worker_drains, worker_renders;
 /* Settings for finish(): output beyond the tail (both streams, stdout), the task of failures, the reason. */
 extern uint64_t more_bytes, more_out, dropped_bytes;
-extern const char *kept_task, *end_reason;
+extern const char *kept_task, *end_reason, *skipped_for;
 extern bool kept_as_is; /* finish() does not sign kept_task */
 
 /* Creates a znode. format and the arguments after data give its path. */

@@ -360,18 +360,19 @@ START_TEST(task_with_two_failed_dependencies)
 }
 END_TEST
 
-/* A dependency without a result counts as met, unless the reason of the skipped task names it. */
+/* A dependency without a result counts as met, unless the task was skipped because of it. */
 START_TEST(result_of_a_dependency_is_gone)
 {
 	for (int named = 0; named < 2; named++) {
-		char path[PATH_BUFFER], reason[2 * ZKQ_ID_SIZE];
+		char path[PATH_BUFFER], cause[2 * ZKQ_ID_SIZE];
 
 		add_step(0, STATE_DONE, "");
-		snprintf(reason, sizeof reason, "%s%s has failed", id, named ? "" : "0");
+		snprintf(cause, sizeof cause, "%s%s", id, named ? "" : "0");
 		snprintf(path, sizeof path, "/zkq/queues/default/done/0/%s", strrchr(id, '.') + 1);
-		end_reason = reason;
+		skipped_for = cause;
+		end_reason = "default.0.aaaaaaaaaaaa has failed"; /* the first task of the chain */
 		add_step(1, STATE_SKIPPED, "'after':[@0]");
-		end_reason = NULL;
+		end_reason = skipped_for = NULL;
 		ck_assert_int_eq(do_op(OP_DELETE, path, NULL, 0), RC_OK);
 		retry_steps("{'ids':[@1]}");
 		ck_assert_str_eq(steps[1].code, named ? "Invalid" : "");

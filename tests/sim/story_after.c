@@ -34,6 +34,22 @@ strike(int how)
 		client_cut(actor_client(leader));
 }
 
+static void
+check_skipped_for(uint64_t serial, uint64_t dependency)
+{
+	const struct cluster *cluster = story_cluster(story);
+	char id[64], text[200];
+
+	ck_assert(invariant_accepted(cluster->invariant, serial, id));
+	*strrchr(id, '.') = '/';
+	snprintf(text, sizeof text, SIM_ROOT "/queues/default/done/%s", strchr(id, '.') + 1);
+	const struct znode *result = tree_find(ensemble_tree(cluster->ensemble), text);
+
+	ck_assert(result && invariant_accepted(cluster->invariant, dependency, id));
+	snprintf(text, sizeof text, "\"skipped_for\":\"%s\"", id);
+	ck_assert_ptr_nonnull(strstr(result->blob->data, text));
+}
+
 /* The leader fails when the first task has ended, or after it deleted a condition but before it received the reply. */
 START_TEST(leader_fails_while_dependents_are_released)
 {
@@ -60,6 +76,8 @@ START_TEST(leader_fails_while_dependents_are_released)
 	story_drain(story);
 	for (uint64_t serial = 1; serial <= 5; serial++)
 		ck_assert_str_eq(user_knows(s1, serial), serial == 3 || serial == 4 ? "skipped" : "done");
+	check_skipped_for(3, 1);
+	check_skipped_for(4, 3);
 	story_end(story);
 }
 END_TEST

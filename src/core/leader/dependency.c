@@ -244,6 +244,16 @@ find_action(const struct conditions *conditions, struct after_fail group, enum a
 	return znode;
 }
 
+const char *
+dependency_find_unmet(const struct task *task)
+{
+	const struct conditions *conditions = task->conditions;
+	const struct condition_znode *znode =
+	    conditions ? find_action(conditions, summarize_after_fail(conditions), ACTION_SKIP) : NULL;
+
+	return znode ? znode->awaited->id : NULL;
+}
+
 /*
  * Skips the task if it can never start, and otherwise deletes its met conditions. A task that is busy with another
  * operation is left alone; task_proceed() queues it for this rule again. Returns false if too many transactions are

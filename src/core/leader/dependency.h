@@ -11,3 +11,5 @@ struct dependency_rule {
 };
 
 void dependency_run(struct dispatcher *d);
+/* Returns the id of a dependency that the task can no longer meet, or NULL. The tree owns the string. */
+const char *dependency_find_unmet(const struct task *task);

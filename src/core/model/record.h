@@ -283,6 +283,7 @@ struct rec_result {
 	uint64_t class_hash; /* class of the task, stored only if "task" is set; 0 = not given */
 	int priority;        /* priority of the task, stored only if "task" is set; < 0 = not given */
 	bool held;           /* the task was on hold when it was skipped, so a resubmitted copy starts on hold too */
+	const char *skipped_for;   /* id of the direct dependency because of which the task was skipped, or NULL */
 	const struct rec_job *job; /* NULL unless it is the result of a job */
 	/* The files for standard output and standard error, or NULL. Encoding derives them from task or definition. */
 	const char *output_files[2];

@@ -181,6 +181,7 @@ result_copy(struct arena *arena, const struct rec_result *result, struct rec_res
 	copy->schedule = arena_string(arena, result->schedule);
 	copy->error_line = arena_string(arena, result->error_line);
 	copy->by = arena_string(arena, result->by);
+	copy->skipped_for = arena_string(arena, result->skipped_for);
 	copy->cancelled_by = arena_string(arena, result->cancelled_by);
 	copy->task = arena_string(arena, result->task);
 	copy->definition = arena_string(arena, result->definition);

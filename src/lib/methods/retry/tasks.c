@@ -560,15 +560,10 @@ append_id(char list[ID_LIST_SIZE], const char *id)
 	snprintf(list + len, ID_LIST_SIZE - len, "%s%s", len && *id ? "," : "", id);
 }
 
-/* The reason of a skipped task names the task that caused it. One id can be the beginning of another. */
 static bool
 was_skipped_for(const struct retry_task *task, const struct retry_task *other)
 {
-	const char *reason = task->result.outcome.reason;
-	char word[ID_MAX + 2];
-
-	snprintf(word, sizeof word, "%s ", other->name);
-	return reason && strstr(reason, word);
+	return task->result.skipped_for && strcmp(task->result.skipped_for, other->name) == 0;
 }
 
 /*
