@@ -9,6 +9,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/conf.h"
 #include "core/util/alloc.h"
 
 /* Returns the path without empty components and ".", and with ".." applied to the component before it. */
@@ -37,6 +38,21 @@ output_path_is_device(const char *path)
 {
 	return (strncmp(path, "/dev/", 5) == 0 && strncmp(path, "/dev/shm/", 9) != 0) ||
 	    strncmp(path, "/proc/", 6) == 0;
+}
+
+bool
+output_path_uses(const char *path, const char *placeholders)
+{
+	bool found = false;
+
+	while (!found && (path = strpbrk(path, "%{"))) {
+		char *word = xstrndup(path, *path == '%' ? 2 : strcspn(path, "}") + 1);
+
+		found = has_word(placeholders, word);
+		path += strcmp(word, "%%") == 0 ? 2 : 1;
+		free(word);
+	}
+	return found;
 }
 
 char *

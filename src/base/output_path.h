@@ -8,6 +8,8 @@
 
 /* Returns whether a path names a device or a descriptor. /dev/shm holds ordinary files. */
 bool output_path_is_device(const char *path);
+/* Returns whether a path has one of the placeholders, which are separated by spaces. "%%j" is not "%j". */
+bool output_path_uses(const char *path, const char *placeholders);
 /*
  * Returns a new string that is equal for the different spellings of a path. Symbolic links to directories are
  * resolved only below current, the client's working directory: other file systems may differ on the workers, or hang.

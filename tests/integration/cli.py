@@ -1778,13 +1778,13 @@ def keys():
         expect("init", run(["admin", "init", *conf], tree=closed), 0, out_has=["Key   %s, unchanged\n" % key,
             "Tree  /zkq, new; ", "Conf  %s, updated with the servers\n" % conf[1], "Next: copy"])
         with open(conf[1], "w") as file:
-            file.write("[client]\n[zookeeper]\n; Where:\n;zk = a:1\n[worker]\n")
+            file.write("[client]\n;[zookeeper]\n;zk = b:1\n[zookeeper]\n; Where:\n;zk = a:1\n[worker]\n")
         expect("init: other servers", run(["admin", "init", *conf], tree=closed), 0, out_has="updated with the servers")
-        if open(conf[1]).read() != "[client]\n[zookeeper]\n; Where:\nzk = %s\n[worker]\n" % closed.hosts:
+        if open(conf[1]).read() != "[client]\n;[zookeeper]\n;zk = b:1\n[zookeeper]\n; Where:\nzk = %s\n[worker]\n" % closed.hosts:
             failures.append("init: zkq.conf is %r" % open(conf[1]).read())
         expect("init: the file says otherwise", run(["admin", "init", *conf], more={"/zkq": None}), 0,
                out_has="zkq.conf, unchanged",
-               err_has="zkq.conf:4 lists different servers, which the daemons on this machine will use: " + closed.hosts)
+               err_has="zkq.conf:6 lists different servers, which the daemons on this machine will use: " + closed.hosts)
         expect("init: there is a tree", run(["admin", "init", *conf], tree=closed), 0, out_has="Tree  /zkq, unchanged")
         expect("init: an open tree", run(["admin", "init", *conf]), 1, err_has="then: zkq admin secure")
         foreign = Tree(CLUSTER, more={"/zkq": None})
@@ -1801,7 +1801,7 @@ def keys():
             failures.append("init: a key that opens nothing stands where the right one belongs")
         expect("init --keep-tree needs no server",
                run(["admin", "init", "--keep-tree", *conf], tree=closed, env={"ZKQ_ZK": "127.0.0.1:1"}), 0,
-               err="zkq admin: %s:4 lists different servers, which the daemons on this machine will use: HOSTS\n" % conf[-1])
+               err="zkq admin: %s:6 lists different servers, which the daemons on this machine will use: HOSTS\n" % conf[-1])
         expect("secure: no daemon shows the key", run(["admin", "secure", *conf]), 75, out="",
                err_has=["nothing was changed: ", "worker w1"])
         tree = Tree(CLUSTER, more={"/zkq/theirs": b""})

@@ -1236,6 +1236,14 @@ class Teams(TeamCase):
             self.assertEqual(sorted(os.listdir(self.keys)), ["admin", "sales", "worker"])
 
     @stories.slow
+    def test_only_worker_keys_need_a_reload(self):
+        with self.begin_with_short_sessions():
+            self.zkq(None, "queue", "create", "workers")
+            for name, advice in ("workers", "restart the programs"), ("workers.worker", "reload the daemons"):
+                self.zkq(None, "admin", "key", name, "--new")
+                self.assertIn(advice, self.zkq(None, "admin", "key", name, "--new"))
+
+    @stories.slow
     def test_key_files_of_another_tree_are_kept(self):
         with self.begin_with_short_sessions() as cluster:
             other = "--root=/other"

@@ -57,6 +57,17 @@ write_value(FILE *out, const char *key, const char *text)
 	putc('\n', out);
 }
 
+/* Returns the first line of text that begins with start, or NULL. */
+static const char *
+find_line(const char *text, const char *start)
+{
+	while (*text && strncmp(text, start, strlen(start)) != 0) {
+		text += strcspn(text, "\n");
+		text += *text == '\n';
+	}
+	return *text ? text : NULL;
+}
+
 /*
  * Writes the old text with the new settings. They replace the commented-out sample if there is one, and otherwise go to
  * the top of the [zookeeper] section, which is added if necessary.
@@ -64,11 +75,14 @@ write_value(FILE *out, const char *key, const char *text)
 static void
 write_text(FILE *out, const char *text)
 {
-	const char *sample = strstr(text, "\n" SAMPLE), *section = strstr(text, SECTION);
+	const char *section = find_line(text, SECTION), *body = section ? section + strlen(SECTION) : "";
+	const char *sample = find_line(body, SAMPLE), *next_section = find_line(body, "[");
 	const char *at = text + strlen(text);
 
+	if (sample && next_section && next_section < sample)
+		sample = NULL;
 	if (sample)
-		at = sample + 1;
+		at = sample;
 	else if (section)
 		at = section + strlen(SECTION);
 	fwrite(text, 1, (size_t)(at - text), out);

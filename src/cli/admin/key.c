@@ -511,7 +511,8 @@ require_queue(const char *name)
 static int
 make_new_key(const json_t *keys, struct key_file *file)
 {
-	const bool replaces = json_array_size(keys) > 0, for_daemons = is_admin(file) || strstr(file->name, "worker");
+	const char *dot = strchr(file->name, '.'), *role = dot ? dot + 1 : file->name;
+	const bool replaces = json_array_size(keys) > 0, for_daemons = is_admin(file) || strcmp(role, "worker") == 0;
 	const struct credential before = file->credential;
 	int code = require_path(file);
 

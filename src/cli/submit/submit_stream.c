@@ -179,10 +179,10 @@ check_output_file(const json_t *task, const char *field, int64_t number)
 		name = json_string_value(json_array_get(json_object_get(task, "argv"), 0));
 	char *absolute = xasprintf("%s/%s", file[0] == '/' ? "" : get_string(task, "cwd"), file);
 	char *current = get_current_dir_name(), *path = output_path_canonical(absolute, current);
-	char *key = xasprintf("%s\n%s", path, name && (strstr(path, "{name}") || strstr(path, "%x")) ? name : "");
+	char *key = xasprintf("%s\n%s", path, name && output_path_uses(path, "{name} %x") ? name : "");
 	int64_t writer = number;
 
-	if (!strstr(path, "{id}") && !strstr(path, "%j") && !strstr(path, "%A") && !output_path_is_device(path)) {
+	if (!output_path_uses(path, "{id} %j %A") && !output_path_is_device(path)) {
 		writer = get_int(state.writers, key, number);
 		put_int(state.writers, key, writer);
 	}

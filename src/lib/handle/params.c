@@ -144,9 +144,9 @@ params_validate(struct zkq_call *call, const struct param *params)
 	json_object_foreach_safe(call->request, next, name, value)
 	{
 		const struct param *param = find_param(params, name);
-		const char *encoded = strstr(name, "_base64");
+		const char *encoded = strrchr(name, '_');
 
-		if (!param && encoded)
+		if (!param && encoded && strcmp(encoded, "_base64") == 0)
 			return call_fail(call, ZKQ_EREQUEST, "%.*s: expected text in UTF-8", (int)(encoded - name),
 			    name);
 		if (!param)

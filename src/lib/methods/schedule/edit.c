@@ -290,8 +290,8 @@ add_fields(json_t *fields, json_t *object)
 	json_object_foreach (object, key, value) {
 		if (has_word("v stages shared schedule job_files job_size script script_returns", key))
 			continue;
-		char *name = xstrdup(key), *encoding = strstr(name, "_base64");
-		if (encoding)
+		char *name = xstrdup(key), *encoding = strrchr(name, '_');
+		if (encoding && strcmp(encoding, "_base64") == 0)
 			*encoding = '\0';
 		add_field(fields, name, value);
 		free(name);
