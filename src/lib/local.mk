@@ -2,9 +2,11 @@
 noinst_LIBRARIES += libclient.a
 libclient_a_CFLAGS = $(AM_CFLAGS) -Wno-unused-parameter
 libclient_a_SOURCES = \
+	%D%/api/api.h \
 	%D%/api/invoke.c \
 	%D%/api/methods.c \
 	%D%/api/typed.c \
+	%D%/api/watch.c \
 	%D%/diagnosis/check_access.c \
 	%D%/diagnosis/check_output.c \
 	%D%/diagnosis/check_quotas.c \
@@ -27,7 +29,7 @@ libclient_a_SOURCES = \
 	%D%/handle/error.c %D%/handle/error.h \
 	%D%/handle/handle.h \
 	%D%/handle/loop.c %D%/handle/loop.h \
-	%D%/handle/method.h \
+	%D%/handle/method.c %D%/handle/method.h \
 	%D%/handle/open.c \
 	%D%/handle/params.c \
 	%D%/handle/requests.c %D%/handle/requests.h \
@@ -55,7 +57,6 @@ libclient_a_SOURCES = \
 	%D%/methods/cluster/queue.c %D%/methods/cluster/queue.h \
 	%D%/methods/cluster/queue_edit.c \
 	%D%/methods/cluster/setting.c %D%/methods/cluster/setting.h \
-	%D%/methods/cluster/watch.c \
 	%D%/methods/cluster/worker.c %D%/methods/cluster/worker.h \
 	%D%/methods/job/graph.c %D%/methods/job/graph.h \
 	%D%/methods/job/output_files.c %D%/methods/job/output_files.h \

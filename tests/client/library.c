@@ -9,7 +9,7 @@
 #include <string.h>
 
 #include "base/members.h"
-#include "lib/handle/method.h"
+#include "lib/api/api.h"
 #include "lib/handle/submission.h"
 #include "server.h"
 

@@ -6,7 +6,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "lib/handle/method.h"
+#include "lib/api/api.h"
 #include "lib/reader/filter.h"
 #include "tests/lib/fixture.h"
 
@@ -130,6 +130,8 @@ START_TEST(every_method_is_described)
 	ck_assert_int_eq(json_object_update_recursive(spec, console), 0);
 	for (; methods[count]; count++)
 		compare_method(methods[count]);
+	compare_method(&method_cluster_watch);
+	count++;
 	count -= json_object_size(json_object_get(spec, "x-library-methods"));
 	/* The other paths are the resources of the HTTP API. */
 	json_object_foreach (json_object_get(spec, "paths"), name, item)

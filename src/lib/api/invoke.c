@@ -1,174 +1,36 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * invoke.c: zkq_call() and its variants. Validates the request, runs the method, and completes the reply.
+ * invoke.c: zkq_call() and its variants.
  */
 #include "config.h"
 
 #include <stdlib.h>
 #include <string.h>
 
-#include "base/conf.h"
 #include "core/util/alloc.h"
-#include "lib/handle/cache.h"
-#include "lib/handle/connect.h"
-#include "lib/handle/method.h"
+#include "lib/api/api.h"
 
 /* 15 digits print a rounded decimal such as 0.1 as it was written. */
 #define DUMP_FLAGS (JSON_COMPACT | JSON_REAL_PRECISION(15))
-/* The longest wait for the names of the queues, which only improve an error message. */
-#define HINT_TIMEOUT_MS 2000
-/*
- * Calls that start this soon after the first use of the cache are not rate-limited, so that the first view loads fast.
- */
-#define UNPACED_MS 2000
-
-/* Returns the error to report: a queue also seems to be missing if the handle has no access key for it. */
-static int
-explain_missing_queue(struct zkq_call *call)
-{
-	const char *queue = get_string(call->request, "queue");
-	struct nearest nearest = { .wanted = queue ? queue : "default" };
-
-	call_set_timeout(call, HINT_TIMEOUT_MS);
-	const struct zk_reply *queues = call_list(call, node_plain(NODE_QUEUES));
-	call_await(call);
-	for (int i = 0; i < queues->child_count; i++)
-		if (queues->children[i].kind == NODE_QUEUE)
-			nearest_consider(&nearest, queues->children[i].queue);
-	if (strcmp(nearest.name, nearest.wanted) == 0 && !call_sees_queue(call, nearest.wanted)) {
-		error_put_missing_key(call->handle, call->error, nearest.wanted);
-		return call_fail(call, ZKQ_ENOAUTH, "%s: not allowed", nearest.wanted);
-	}
-	error_put_suggestion(call->error, &nearest, "queue");
-	return call_fail(call, ZKQ_ENOQUEUE, "%s: no such queue", nearest.wanted);
-}
-
-static void
-make_error_reply(struct zkq_call *call, int error)
-{
-	json_t *object = error_object(call->handle, error);
-	put_bool(object, "retry_safe", error_is_retry_safe(error) || call->reads);
-	json_object_update(object, call->error);
-	json_object_clear(call->reply);
-	put_string(call->reply, "schema", "zkq.error/1");
-	put_value(call->reply, "error", object);
-}
-
-static void
-use_cache(struct zkq_call *call)
-{
-	struct zkq *handle = call->handle;
-
-	if (handle->unpaced_until_ms == NEVER)
-		handle->unpaced_until_ms = link_now_ms() + UNPACED_MS;
-	cache_probe(handle);
-	call->cached = true;
-	call->paced = link_now_ms() >= handle->unpaced_until_ms;
-}
-
-static int
-run_method(struct zkq_call *call)
-{
-	const struct method *method = call->method;
-
-	if (call->handle->flags & ZKQ_READ_ONLY && !method->reads) {
-		put_string(call->error, "code", "ReadOnly");
-		return call_fail(call, ZKQ_ENOAUTH, "%s: not allowed with read-only access", method->name);
-	}
-	int error = call->failure ? call->failure : params_validate(call, method->params);
-	if (error != ZKQ_OK)
-		return error;
-	const int64_t requested_ms = get_ms(call->request, "timeout_seconds", 0);
-	const int64_t timeout_ms = requested_ms ? requested_ms : method->timeout_ms;
-	/*
-	 * Even a method without a timeout gives up if it cannot connect, unless the caller has set a timeout
-	 * explicitly.
-	 */
-	call_set_timeout(call, requested_ms ? requested_ms : call->handle->timeout_ms);
-	call->json_bytes = estimate_memory(call->request);
-	call_check_memory(call);
-	/* The method decides what to do about other errors, such as a refused tree. */
-	error = call->failure;
-	if (error == ZKQ_OK && !method->offline)
-		error = call_connect(call);
-	if (error != ZKQ_OK)
-		return error;
-	call_set_timeout(call, timeout_ms ? timeout_ms : call->handle->timeout_ms);
-	/* Decide whether the call reads through the cache. task.wait does not, because it sets watches of its own. */
-	if (call->watched ||
-	    (call->handle->flags & ZKQ_PACE_READS && method->reads && !method->offline &&
-		strcmp(method->name, "task.wait") != 0))
-		use_cache(call);
-	put_format(call->reply, "schema", "zkq.%s/1", method->name);
-	put_time(call->reply, "time", ensemble_clock_now(call->handle));
-	return method->run(call, call->request);
-}
-
-static int
-run_call(struct zkq_call *call)
-{
-	int error = call->method ? call_outcome(call, run_method(call)) : ZKQ_EREQUEST;
-
-	if (call->failure)
-		error = call->failure;
-	if (call->failure && !call->on_item && (call->reads || get_bool(call->request, "dry_run")))
-		json_array_clear(call->items);
-	call_discard(call);
-	call_restore_tree_check(call);
-	if (error == ZKQ_ENOQUEUE && !get_string(call->error, "message"))
-		error = explain_missing_queue(call);
-	if (error != ZKQ_OK)
-		make_error_reply(call, error);
-	/* After an error, the items show what was done before it. */
-	if (!call->on_item && (json_array_size(call->items) || (error == ZKQ_OK && call->method->items)))
-		put_value(call->reply, "items", json_incref(call->items));
-	plan_free(&call->plan);
-	arena_free(&call->arena);
-	return error;
-}
-
-/* Returns how long the call may stay in a queue that does not advance, or NEVER. */
-static int64_t
-find_queue_timeout(const struct zkq_call *call)
-{
-	int64_t timeout_ms = get_ms(call->request, "timeout_seconds", 0);
-
-	if (!timeout_ms && call->method && call->handle->ever_connected)
-		timeout_ms = call->method->timeout_ms;
-	if (!timeout_ms)
-		timeout_ms = call->handle->timeout_ms;
-	return timeout_ms < 0 ? NEVER : timeout_ms;
-}
 
 int
 zkq_call_json(struct zkq *handle, const char *method, struct json_t *request, zkq_json_item_fn *on_item,
     zkq_json_reply_fn *on_reply, void *context, struct zkq_call **started)
 {
-	struct zkq_call *call = handle->closing ? NULL : xcalloc(1, sizeof *call);
+	const char *name = method ? method : "";
+	const struct method *found =
+	    strcmp(name, method_cluster_watch.name) == 0 ? &method_cluster_watch : method_find(name);
+	struct zkq_call *call = NULL;
 
+	if (handle->closing)
+		json_decref(request);
+	else
+		call = method_start(handle, found, request, on_item, on_reply, context);
+	if (call && !found)
+		call_fail(call, ZKQ_EREQUEST, "unknown method '%.80s'; see zkq-api(7)", name);
 	if (started)
 		*started = call;
-	if (!call) {
-		json_decref(request);
-		return ZKQ_ECANCELLED;
-	}
-	call->handle = handle;
-	call->method = method_find(method ? method : "");
-	call->run = run_call;
-	call->start_call = zkq_call_json;
-	call->on_item = on_item;
-	call->on_reply = on_reply;
-	call->context = context;
-	call->request = request ? request : json_object();
-	call->reply = json_object();
-	call->error = json_object();
-	call->items = json_array();
-	call->reads = call->method && call->method->reads;
-	call->timeout_ms = find_queue_timeout(call);
-	call_start(call);
-	if (!call->method)
-		call_fail(call, ZKQ_EREQUEST, "unknown method '%.80s'; see zkq-api(7)", method ? method : "");
-	return ZKQ_OK;
+	return call ? ZKQ_OK : ZKQ_ECANCELLED;
 }
 
 /* ---- JSON as text ---- */

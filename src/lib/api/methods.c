@@ -6,7 +6,7 @@
 
 #include <string.h>
 
-#include "lib/handle/method.h"
+#include "lib/api/api.h"
 
 /* clang-format off */
 #define EACH_METHOD(X) \
@@ -19,7 +19,6 @@
 	X(cluster_history) \
 	X(cluster_overview) \
 	X(cluster_ping) \
-	X(cluster_watch) \
 	X(dispatcher_list) \
 	X(failure_list) \
 	X(job_get) \

@@ -8,7 +8,7 @@
 #include <string.h>
 
 #include "core/util/alloc.h"
-#include "lib/handle/method.h"
+#include "lib/api/api.h"
 
 /* Runs a method about one task. Returns the error of the call or of its item. *item is a new reference, or NULL. */
 static int

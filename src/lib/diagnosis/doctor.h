@@ -24,3 +24,5 @@ int doctor_read_znodes(struct doctor *doctor);
 int doctor_read_quotas(struct doctor *doctor);
 /* tasks.c: reads the daemons, queues, schedules and their problems. Also returns ZKQ_ENOTREE or ZKQ_ENOAUTH. */
 int doctor_read_tasks(struct doctor *doctor);
+
+extern const struct method method_cluster_doctor;

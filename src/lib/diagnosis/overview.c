@@ -14,6 +14,7 @@
 #include "core/tree/queue.h"
 #include "core/tree/segment.h"
 #include "core/tree/waiting.h"
+#include "lib/diagnosis/doctor.h"
 #include "lib/diagnosis/problems.h"
 #include "lib/diagnosis/task_list.h"
 #include "lib/handle/loop.h"
@@ -335,12 +336,11 @@ static void
 start_doctor(const struct zkq_call *call)
 {
 	struct zkq *handle = call->handle;
-	struct zkq_call *doctor;
 
-	if (link_now_ms() < handle->doctor_due_ms ||
-	    call->start_call(handle, "cluster.doctor", json_pack("{sb}", "dry_run", true), NULL, on_doctor_ended,
-		handle, &doctor) != ZKQ_OK)
+	if (link_now_ms() < handle->doctor_due_ms || handle->closing)
 		return;
+	struct zkq_call *doctor = method_start(handle, &method_cluster_doctor, json_pack("{sb}", "dry_run", true), NULL,
+	    on_doctor_ended, handle);
 	doctor->watched = true;
 	handle->doctor_due_ms = NEVER;
 }

@@ -200,8 +200,8 @@ int
 call_outcome(const struct zkq_call *call, int error)
 {
 	/* ZKQ_EUNREACHABLE promises that nothing was sent. */
-	const bool unknown =
-	    (error == ZKQ_EUNREACHABLE && call->wrote) || (error == ZKQ_ETIMEOUT && call->write_pending);
+	const bool unknown = (error == ZKQ_EUNREACHABLE && call->writes != WRITES_NONE) ||
+	    (error == ZKQ_ETIMEOUT && call->writes == WRITES_PENDING);
 
 	return unknown && !call->reads ? ZKQ_EUNKNOWN : error;
 }

@@ -31,31 +31,31 @@ struct zkq_call {
 	uint64_t json_bytes; /* memory outside the arena that grows with the request; see call_check_memory() */
 	struct plan plan;    /* the requests that call_read() sends next */
 	int outstanding;     /* requests without a reply */
-	/* the caller has cancelled the call; a method may clear this in order to clean up in ZooKeeper */
-	bool cancelled;
+	bool cancelled;      /* by the caller */
 	int64_t timeout_ms;  /* the longest time without progress; NEVER = no limit */
 	int64_t deadline_ms; /* when the call times out, by link_now_ms() */
 	bool reads;          /* the call changes nothing; see struct method */
-	bool wrote;          /* call_read() or call_send() has sent a transaction */
-	bool write_pending;  /* the last such transaction has been neither confirmed nor refused */
-	bool polling;        /* replies do not restart the timeout; see call_sleep() */
-	bool sets_watches;   /* call_read() leaves a watch with every read */
-	bool watch_fired;    /* set when a watch of the handle fires or may have been lost */
+	/* the transactions that call_read() and call_send() have sent */
+	enum {
+		WRITES_NONE,
+		WRITES_PENDING, /* the last one has been neither confirmed nor refused */
+		WRITES_ANSWERED,
+	} writes;
+	bool polling;      /* replies do not restart the timeout; see call_sleep() */
+	bool sets_watches; /* call_read() leaves a watch with every read */
+	bool watch_fired;  /* set when a watch of the handle fires or may have been lost */
 	/* this call is one repetition (round) of cluster.watch; setting watch_fired asks for another round */
 	bool watched;
-	bool cached;     /* call_read() uses the cache of the handle; see cache.h */
-	bool paced;      /* the call's requests are subject to the handle's rate limit; see budget_available() */
+	enum {
+		READ_DIRECT,
+		READ_CACHED, /* through the cache of the handle; see cache.h */
+		READ_PACED,  /* likewise, and subject to the handle's rate limit; see budget_available() */
+	} source;
 	int unsent;      /* requests that call_read() has yet to send in its current pass */
 	int64_t busy_ms; /* with watched: how long the method has computed */
-	/*
-	 * Points to zkq_call_json(), for a method that starts another. A direct call would form a cycle between the
-	 * files.
-	 */
-	int (*start_call)(struct zkq *handle, const char *method, json_t *request, zkq_json_item_fn *on_item,
-	    zkq_json_reply_fn *on_reply, void *context, struct zkq_call **started);
 
 	/* Private: */
-	int snapshots; /* with cached: the number of snapshots that the call holds */
+	int snapshots; /* unless READ_DIRECT: the number of snapshots that the call holds */
 	int listeners; /* submissions and reads from the cache that are passing answers to the method's callbacks */
 	int64_t resumed_ms;    /* when its current time slice began */
 	uint64_t pooled_bytes; /* its part of the memory that large calls share */

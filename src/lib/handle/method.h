@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * method.h: the description of a method. methods.c lists all methods, and lib/README explains how to write one.
+ * method.h: the description of a method. api/methods.c lists all methods, and lib/README explains how to write one.
  */
 #pragma once
 
@@ -53,13 +53,11 @@ struct method {
 	bool console;
 };
 
-/* All methods. The array ends with NULL. */
-extern const struct method *const methods[];
-/* Returns the method with this name, or NULL. */
-const struct method *method_find(const char *name);
 /* Validates call->request. Returns ZKQ_OK or ZKQ_EREQUEST. */
 int params_validate(struct zkq_call *call, const struct param *params);
-/* zkq_call_sync() with JSON values. Takes ownership of request. *reply is always set, and belongs to the caller. */
-int call_sync(struct zkq *handle, const char *method, json_t *request, int timeout_ms, json_t **reply);
-/* Returns the value as one line of text, which the caller frees. */
-char *dump_json(const json_t *value);
+/*
+ * Queues a call as zkq_call_json() does, and takes ownership of request. The handle must not be closing. If method is
+ * NULL, the call fails with ZKQ_EREQUEST.
+ */
+struct zkq_call *method_start(struct zkq *handle, const struct method *method, json_t *request,
+    zkq_json_item_fn *on_item, zkq_json_reply_fn *on_reply, void *context);

@@ -84,7 +84,7 @@ accept_reply(struct outstanding *request, enum rc rc, bool may_repeat)
 		return false;
 	}
 	if (is_write(request))
-		call->write_pending = rc == RC_UNKNOWN || has_later_write(request);
+		call->writes = rc == RC_UNKNOWN || has_later_write(request) ? WRITES_PENDING : WRITES_ANSWERED;
 	if (!call->polling)
 		call_progress(call);
 	if (--call->outstanding <= call->wake_outstanding)
@@ -147,21 +147,21 @@ transmit(struct outstanding *request)
 {
 	struct zkq_call *call = request->call;
 
-	if (call->paced && !budget_available(request->handle)) {
+	if (call->source == READ_PACED && !budget_available(request->handle)) {
 		request->handle->resend_ms = link_now_ms() + PACE_DELAY_MS;
 		return;
 	}
-	if (call->paced)
+	if (call->source == READ_PACED)
 		budget_charge(request->handle, request->raw ? NODE_FOREIGN : request->typed->node.kind);
 	request->sent = true;
 	if (is_write(request))
-		call->wrote = call->write_pending = true;
+		call->writes = WRITES_PENDING;
 	if (request->raw) {
 		link_raw(request->handle->link, request->raw, on_raw_reply, request);
 		return;
 	}
 	struct zk_request typed = *request->typed, prepared = typed;
-	if (call->cached && typed.kind != REQ_SYNC && typed.kind != REQ_MULTI) {
+	if (call->source != READ_DIRECT && typed.kind != REQ_SYNC && typed.kind != REQ_MULTI) {
 		request->cacheable = cache_prepare(request->handle, &prepared);
 		call->watch_fired |= !request->cacheable;
 		typed = request->cacheable ? prepared : typed;
@@ -181,7 +181,7 @@ requests_resend(struct zkq *handle)
 	handle->resend_ms = NEVER;
 	/* Once a request has to wait for the budget, later ones must not overtake it. */
 	for (struct outstanding *request = handle->outstanding; request && handle->connected; request = request->next)
-		if (!request->sent && !(request->call->paced && handle->resend_ms != NEVER))
+		if (!request->sent && !(request->call->source == READ_PACED && handle->resend_ms != NEVER))
 			transmit(request);
 }
 
@@ -249,13 +249,13 @@ call_drain(struct zkq_call *call, int most)
 static int
 issue(struct zkq_call *call, const struct zk_request *request, reply_fn *on_reply, void *context)
 {
-	const int most = call->paced ? PACED_REQUESTS_MAX : REQUESTS_MAX;
+	const int most = call->source == READ_PACED ? PACED_REQUESTS_MAX : REQUESTS_MAX;
 	/* cluster.watch needs no sync: if its server lags, the changes arrive later as watch events. */
 	const bool skipped = call->watched && request->kind == REQ_SYNC;
 	struct cached_reply cached = { 0 };
 	struct arena arena = { 0 };
-	const bool may_be_cached =
-	    call->cached && (!call->outstanding || skipped || cache_lookup(call->handle, request, NULL, &cached));
+	const bool may_be_cached = call->source != READ_DIRECT &&
+	    (!call->outstanding || skipped || cache_lookup(call->handle, request, NULL, &cached));
 	int error = ZKQ_OK;
 
 	/* Methods rely on the order of replies, so wait for the outstanding ones before answering from the cache. */

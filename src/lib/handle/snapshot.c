@@ -205,8 +205,9 @@ on_observed(void *context, const struct zk_reply *reply)
 static bool
 must_wait(const struct zkq_call *call)
 {
-	for (const struct zkq_call *other = call->handle->running; other && !call->paced; other = other->next)
-		if (other->snapshots && !other->paced)
+	for (const struct zkq_call *other = call->handle->running; other && call->source != READ_PACED;
+	     other = other->next)
+		if (other->snapshots && other->source != READ_PACED)
 			return true;
 	return call->handle->snapshot_calls >= SNAPSHOT_CALLS_MAX;
 }
@@ -219,7 +220,7 @@ tree_snapshot_reserve(struct zkq_call *call, struct tree_snapshot *snapshot)
 	int error = ZKQ_OK;
 
 	snapshot->call = call;
-	if (reserved || !call->cached)
+	if (reserved || call->source == READ_DIRECT)
 		return ZKQ_OK;
 	/* A call that has a snapshot must not wait for another. */
 	while (error == ZKQ_OK && !call->snapshots && must_wait(call))
@@ -260,7 +261,7 @@ tree_snapshot_load(struct zkq_call *call, struct tree_snapshot *snapshot)
 void
 tree_snapshot_free(struct tree_snapshot *snapshot)
 {
-	if (snapshot->call && snapshot->call->cached)
+	if (snapshot->call && snapshot->call->source != READ_DIRECT)
 		snapshot->call->handle->snapshot_calls -= --snapshot->call->snapshots == 0;
 	HASH_CLEAR(hh, snapshot->reports);
 	HASH_CLEAR(hh, snapshot->records);

@@ -165,7 +165,7 @@ failure_scan_run(struct failure_scan *scan)
 		.filter = &filter,
 		.queues = queues,
 		.wanted = INT64_MAX,
-		.budget = scan->call->cached ? PACED_RESULTS_MAX : INT64_MAX,
+		.budget = scan->call->source != READ_DIRECT ? PACED_RESULTS_MAX : INT64_MAX,
 		.each = take_result,
 		.context = scan };
 	int error = find_queues(scan, queues);

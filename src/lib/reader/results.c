@@ -552,7 +552,7 @@ search_results(struct result_search *search)
 	struct zkq_call *call = search->call;
 	struct summary_set *private_sets = NULL;
 	struct scan scan = { .search = search,
-		.sets = call->cached ? &call->handle->summaries : &private_sets,
+		.sets = call->source != READ_DIRECT ? &call->handle->summaries : &private_sets,
 		.unread_zxid = INT64_MAX,
 		.unread_ms = NEVER };
 	int64_t progress_ms = search->shows_progress ? link_now_ms() + PROGRESS_MS : NEVER;
@@ -577,7 +577,7 @@ search_results(struct result_search *search)
 		json_decref(scan.matches[i].task);
 	for (int i = 0; i < scan.parent_count; i++)
 		scan.parents[i].set->users--;
-	free_unused_sets(scan.sets, call->cached ? link_now_ms() - SUMMARIES_KEPT_MS : NEVER);
+	free_unused_sets(scan.sets, call->source != READ_DIRECT ? link_now_ms() - SUMMARIES_KEPT_MS : NEVER);
 	free(scan.matches);
 	free(scan.candidates);
 	free(scan.parents);

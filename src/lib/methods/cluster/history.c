@@ -230,7 +230,7 @@ run_history(struct zkq_call *call, const json_t *request)
 {
 	struct tree_snapshot turn = { 0 };
 	/* While the cache is being filled, wait for a snapshot that reads the same reports, instead of delaying it. */
-	int error = call->paced ? ZKQ_OK : tree_snapshot_reserve(call, &turn);
+	int error = call->source == READ_PACED ? ZKQ_OK : tree_snapshot_reserve(call, &turn);
 
 	if (error == ZKQ_OK)
 		error = describe_history(call, get_string(request, "queue"),

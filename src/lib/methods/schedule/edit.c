@@ -184,7 +184,7 @@ run_edit(struct zkq_call *call, int (*change)(struct edit *edit), bool must_exis
 		return fail_no_schedule(call, edit.name);
 	/* The write has neither failed nor been confirmed. */
 	if (error == ZKQ_ETIMEOUT || error == ZKQ_EUNREACHABLE)
-		return call->wrote ? ZKQ_EUNKNOWN : ZKQ_EUNREACHABLE;
+		return call->writes != WRITES_NONE ? ZKQ_EUNKNOWN : ZKQ_EUNREACHABLE;
 	return error == ZKQ_ENOAUTH ? call_fail(call, error, "%s: %s", edit.name, zkq_strerror(error)) : error;
 }
 

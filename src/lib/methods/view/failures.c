@@ -500,7 +500,7 @@ failures_load_with_snapshot(struct zkq_call *call, struct open_failures *failure
 	 * starts with the snapshot, though. After a scan, every second listing of the snapshot would be cached, and
 	 * would have to wait for the reply to the one before it, which costs one round trip for each segment.
 	 */
-	const bool snapshot_first = call->cached && !call->paced;
+	const bool snapshot_first = call->source == READ_CACHED;
 	int error = snapshot_first ? tree_snapshot_load(call, snapshot) : ZKQ_OK;
 
 	if (error != ZKQ_OK)

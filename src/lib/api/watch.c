@@ -8,11 +8,12 @@
  */
 #include "config.h"
 
+#include <assert.h>
 #include <string.h>
 #include <sys/param.h>
 
+#include "lib/api/api.h"
 #include "lib/handle/cache.h"
-#include "lib/handle/method.h"
 
 #define DEFAULT_INTERVAL_MS 500
 /* Run a round after this long even without a watch event, because some states change with the clock alone. */
@@ -26,6 +27,7 @@
 
 struct watch {
 	struct zkq_call *call;
+	const struct method *method;
 	struct zkq_call *round; /* the running call of the watched method; NULL between rounds */
 	int error;
 	json_t *reply;                /* the last reply that was delivered */
@@ -39,7 +41,7 @@ static bool
 can_follow(const struct method *method)
 {
 	return method && method->reads && !method->offline && method->timeout_ms >= 0 &&
-	    strcmp(method->name, "cluster.watch") != 0 && strncmp(method->name, "admin.", strlen("admin.")) != 0;
+	    strncmp(method->name, "admin.", strlen("admin.")) != 0;
 }
 
 /*
@@ -86,7 +88,7 @@ on_round_ended(void *context, int error, json_t *reply)
 	deliver(watch, json_equal(reply, watch->reply) ? NULL : reply);
 }
 
-static int
+static void
 start_round(struct watch *watch)
 {
 	struct zkq_call *call = watch->call;
@@ -104,11 +106,9 @@ start_round(struct watch *watch)
 	else
 		json_object_set(request, "timeout_seconds", json_object_get(call->request, "timeout_seconds"));
 	call->watch_fired = false;
-	const int error = call->start_call(call->handle, get_string(call->request, "method"), request, NULL,
-	    on_round_ended, watch, &watch->round);
-	if (error == ZKQ_OK)
-		watch->round->watched = true;
-	return error;
+	assert(!watch->round);
+	watch->round = method_start(call->handle, watch->method, request, NULL, on_round_ended, watch);
+	watch->round->watched = true;
 }
 
 /*
@@ -126,8 +126,10 @@ advance(struct watch *watch)
 		watch->connected = handle->connected;
 		call_emit(call, json_pack("{sb}", "connected", watch->connected));
 	}
-	if (wanted && link_now_ms() >= watch->earliest_ms)
-		return start_round(watch);
+	if (wanted && link_now_ms() >= watch->earliest_ms) {
+		start_round(watch);
+		return ZKQ_OK;
+	}
 	cache_probe(handle);
 	if (!watch->round && !call->watch_fired && handle->last_reply_ms - watch->as_of_ms >= CONFIRM_MS)
 		deliver(watch, NULL);
@@ -138,16 +140,21 @@ advance(struct watch *watch)
 static int
 run_watch(struct zkq_call *call, const json_t *request)
 {
-	struct watch watch = { .call = call, .started_ms = link_now_ms(), .connected = true };
+	struct watch watch = { .call = call,
+		.method = method_find(get_string(request, "method")),
+		.started_ms = link_now_ms(),
+		.connected = true };
 
+	if (!can_follow(watch.method))
+		return call_fail(call, ZKQ_EREQUEST,
+		    "method: expected a read-only method that does not wait, such as task.list");
+	if (call->handle->closing)
+		return ZKQ_ECANCELLED;
 	call->sets_watches = true;
 	call->handle->watch_count++;
 	call_set_timeout(call, -1);
-	int error = start_round(&watch);
-	/* The round has not run yet, and is cancelled below. */
-	if (error == ZKQ_OK && !can_follow(watch.round->method))
-		error = call_fail(call, ZKQ_EREQUEST,
-		    "method: expected a read-only method that does not wait, such as task.list");
+	start_round(&watch);
+	int error = ZKQ_OK;
 	while (error == ZKQ_OK && (error = call_check_memory(call)) == ZKQ_OK)
 		error = watch.error ? watch.error : advance(&watch);
 	call->handle->watch_count--;
