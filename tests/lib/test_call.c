@@ -6,6 +6,7 @@
 #include <signal.h>
 #include <stdlib.h>
 
+#include "lib/handle/method.h"
 #include "tests/lib/fixture.h"
 
 #define CONCURRENT_CALLS 200
@@ -419,6 +420,57 @@ START_TEST(other_format_ends_calls)
 }
 END_TEST
 
+static int
+read_values(struct zkq_call *call, const json_t *request)
+{
+	const struct zk_reply *names = call_list(call, node_of_queue(NODE_INBOX, "default"));
+	const struct zk_reply *limit = call_get(call, node_of_queue(NODE_LIMIT, "db"), REC_LIMIT);
+	const struct zk_reply *missing = call_exists(call, node_of_queue(NODE_LIMIT, "none"));
+
+	(void)request;
+	ck_assert_int_eq(limit->rc, RC_NOTSENT);
+	ck_assert_int_eq(call_await_optional(call, missing), ZKQ_OK);
+	const struct arena_mark mark = arena_mark(&call->arena);
+	const size_t bytes = call->arena.bytes;
+	for (int i = 0; i < 100; i++) {
+		const struct zk_reply **tasks = call_get_children(call, names, NODE_INBOX_TASK, REC_BYTES);
+
+		ck_assert_int_eq(call_await(call), ZKQ_OK);
+		ck_assert_str_eq(tasks[0]->record.bytes.data, "text");
+		ck_assert_ptr_null(tasks[1]);
+		arena_release(&call->arena, mark);
+	}
+	ck_assert_uint_eq(call->arena.bytes, bytes);
+	ck_assert_str_eq(names->children[0].text, "task-0000000001");
+	ck_assert_str_eq(limit->record.limit.by, call->handle->by);
+	ck_assert_int_eq(missing->rc, RC_NONODE);
+	return ZKQ_OK;
+}
+
+static void
+count_json_reply(void *context, int error, json_t *value)
+{
+	(void)value;
+	count_reply(context, error, "");
+}
+
+START_TEST(replies_outlive_later_reads)
+{
+	static const struct method method = { .name = "test", .run = read_values, .reads = true };
+
+	make("/zkq/queues/default/inbox/task-0000000001", "text");
+	ck_assert_int_eq(invoke("limit.set", "{'name':'db','max':3}"), ZKQ_OK);
+	/* The first call reads directly, the second fills the cache, and the third reads from it. */
+	for (int i = 0; i < 3; i++) {
+		struct seen seen = { 0 };
+
+		method_start(handle, &method, NULL, NULL, count_json_reply, &seen)->watched = i > 0;
+		finish_call(&seen);
+		ck_assert_int_eq(seen.error, ZKQ_OK);
+	}
+}
+END_TEST
+
 int
 main(void)
 {
@@ -428,5 +480,6 @@ main(void)
 	    other_calls_do_not_use_up_the_timeout, unusual_values_keep_their_meaning, cancel_ends_one_call,
 	    call_continues_on_another_thread, interrupt_is_not_permanent, close_ends_all_calls,
 	    unreachable_means_nothing_was_sent, lost_reply_is_an_unknown_outcome,
-	    unanswered_write_is_an_unknown_outcome, callbacks_cannot_block, other_format_ends_calls);
+	    unanswered_write_is_an_unknown_outcome, callbacks_cannot_block, other_format_ends_calls,
+	    replies_outlive_later_reads);
 }

@@ -195,6 +195,7 @@ cache_lookup(struct zkq *handle, const struct zk_request *request, struct arena 
 bool
 cache_prepare(const struct zkq *handle, struct zk_request *request)
 {
+	assert(request->kind != REQ_MULTI && request->kind != REQ_SYNC);
 	/*
 	 * Znodes of single tasks may use only half of WATCH_BYTES_MAX, to leave room for those that describe the
 	 * cluster.
@@ -234,6 +235,7 @@ copy_data(struct cache_entry *entry, const struct zk_reply *reply)
 {
 	const struct raw_reply *raw = reply->raw;
 
+	assert(raw && reply->rc == RC_OK);
 	if (reply->kind != REQ_LIST) {
 		entry->len = raw->data ? raw->len : 0;
 		entry->data = xcalloc(entry->len + 1, 1);

@@ -116,6 +116,7 @@ call_check_memory(struct zkq_call *call)
 void
 call_emit(struct zkq_call *call, json_t *item)
 {
+	assert(item && call->state != CALL_FINISHED);
 	add_value(call->items, item);
 	if (!call->on_item)
 		call->json_bytes += estimate_memory(item);
@@ -305,6 +306,7 @@ take_idle_executor(struct zkq *handle)
 {
 	struct executor *executor = handle->idle_executors;
 
+	assert(executor && handle->idle_count > 0);
 	handle->idle_executors = executor->next;
 	handle->idle_count--;
 	return executor;
@@ -337,6 +339,7 @@ calls_trim(struct zkq *handle, int keep)
 void
 call_start(struct zkq_call *call)
 {
+	assert(call->run && !call->executor);
 	call->state = CALL_QUEUED;
 	call->woken = true;
 	DL_APPEND(call->handle->running, call);
@@ -377,6 +380,7 @@ advance_queued(struct zkq_call *call, struct pass *pass)
 	struct zkq *handle = call->handle;
 	const bool has_turn = pass->busy < BUSY_CALLS_MAX && !pass->out_of_stacks;
 
+	assert(call->state == CALL_QUEUED);
 	if (pass->advanced || !call->deadline_ms)
 		call->deadline_ms = call->timeout_ms == NEVER ? NEVER : pass->now_ms + call->timeout_ms;
 	call->wake_ms = call->deadline_ms;
@@ -426,6 +430,7 @@ is_suspended(const struct zkq_call *call)
 static void
 resume(struct zkq_call *call)
 {
+	assert(call->state == CALL_WAITING || call->state == CALL_DETACHED);
 	call->woken = false;
 	if (call->state == CALL_WAITING && is_suspended(call)) {
 		call->wake_ms = NEVER;
@@ -442,6 +447,7 @@ resume(struct zkq_call *call)
 static void
 finish(struct zkq_call *call)
 {
+	assert(call->state == CALL_FINISHED && !call->outstanding && !call->snapshots && !call->listeners);
 	if (call->executor) {
 		LL_PREPEND(call->handle->idle_executors, call->executor);
 		call->handle->idle_count++;
@@ -474,6 +480,7 @@ calls_run(struct zkq *handle)
 	struct pass pass = { .now_ms = link_now_ms(), .advanced = handle->answered };
 	struct zkq_call *call, *next;
 
+	assert(handle->dispatching);
 	if (handle->polling_calls)
 		wake_polling_calls(handle);
 	DL_FOREACH_SAFE (handle->running, call, next) {

@@ -6,6 +6,7 @@
 
 #include "lib/handle/connect.h"
 
+#include <assert.h>
 #include <stdio.h>
 
 #include "base/duration.h"
@@ -100,6 +101,7 @@ call_connect(struct zkq_call *call)
 	char waited[DURATION_SIZE];
 	bool refused = false;
 
+	assert(call->state == CALL_RUNNING);
 	int error = wait_for_session(call, link_now_ms() + probe_ms);
 	if (error == ZKQ_OK && !handle->ever_connected && handle->flags & (ZKQ_PROBE_SERVERS | ZKQ_FAIL_FAST))
 		refused = probe_servers(call, probe_ms) && handle->flags & ZKQ_FAIL_FAST;

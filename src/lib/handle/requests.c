@@ -54,6 +54,7 @@ release(struct outstanding *request)
 static bool
 is_write(const struct outstanding *request)
 {
+	assert(!request->raw != !request->typed);
 	return (request->raw ? request->raw->kind : request->typed->kind) == REQ_MULTI;
 }
 
@@ -72,6 +73,7 @@ accept_reply(struct outstanding *request, enum rc rc, bool may_repeat)
 {
 	struct zkq_call *call = request->call;
 
+	assert(request->sent && (!call || call->outstanding > 0));
 	request->handle->answered |= rc != RC_NOTSENT && rc != RC_UNKNOWN;
 	if (!call) {
 		release(request);
@@ -147,6 +149,7 @@ transmit(struct outstanding *request)
 {
 	struct zkq_call *call = request->call;
 
+	assert(call && !request->sent && request->handle->connected);
 	if (call->source == READ_PACED && !budget_available(request->handle)) {
 		request->handle->resend_ms = link_now_ms() + PACE_DELAY_MS;
 		return;
@@ -235,6 +238,7 @@ call_drain(struct zkq_call *call, int most)
 {
 	int error = ZKQ_OK;
 
+	assert(most >= 0 && !call->draining);
 	call->wake_outstanding = most;
 	call->draining = true;
 	while (error == ZKQ_OK && call->outstanding > most)
@@ -350,6 +354,7 @@ call_read(struct zkq_call *call, reply_fn *on_reply, void *context)
 {
 	int error = ZKQ_OK;
 
+	assert(on_reply && call->state == CALL_RUNNING);
 	while (error == ZKQ_OK && call->plan.count) {
 		struct plan round = call->plan;
 
@@ -412,6 +417,7 @@ call_get_children(struct zkq_call *call, const struct zk_reply *listing, enum no
 	    arena_alloc(&call->arena, ((size_t)listing->child_count + 1) * sizeof *replies);
 	int count = 0;
 
+	assert(listing->rc != RC_OK || listing->kind == REQ_LIST);
 	EACH_CHILD (node, listing, child)
 		replies[count++] = call_get(call, *node, kind);
 	return replies;
@@ -426,6 +432,7 @@ has_record(const struct zk_reply *reply)
 void
 requests_free(struct zkq *handle)
 {
+	assert(!handle->running);
 	while (handle->outstanding)
 		release(handle->outstanding);
 }

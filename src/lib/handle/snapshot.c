@@ -219,6 +219,7 @@ tree_snapshot_reserve(struct zkq_call *call, struct tree_snapshot *snapshot)
 	const bool reserved = snapshot->call != NULL;
 	int error = ZKQ_OK;
 
+	assert(!reserved || snapshot->call == call);
 	snapshot->call = call;
 	if (reserved || call->source == READ_DIRECT)
 		return ZKQ_OK;
@@ -277,6 +278,7 @@ tree_snapshot_free(struct tree_snapshot *snapshot)
 struct tree *
 tree_snapshot_tree(const struct tree_snapshot *snapshot)
 {
+	assert(snapshot->observer);
 	return observer_tree(snapshot->observer);
 }
 

@@ -7,6 +7,7 @@
 
 #include "lib/methods/admin/fsck.h"
 
+#include <assert.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -157,6 +158,7 @@ repair_one(struct fsck *fsck, struct violation *one)
 	struct raw_reply reply;
 	const int error = send_single(fsck->call, &request, &reply, NULL);
 
+	assert(!fsck->frame);
 	if (error == ZKQ_OK && reply.rc == RC_OK) {
 		fsck->repaired++;
 		fsck->deleted += one->destructive;

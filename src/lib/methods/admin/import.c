@@ -8,6 +8,7 @@
  */
 #include "config.h"
 
+#include <assert.h>
 #include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>
@@ -319,6 +320,7 @@ register_candidate(struct import *import)
 static struct raw_op
 own_check(const struct import *import)
 {
+	assert(import->candidate);
 	return (struct raw_op){ .kind = OP_CHECK, .path = import->candidate, .version = ANY_VERSION };
 }
 
@@ -343,6 +345,7 @@ send_units(struct import *import, int from, int count)
 	struct raw_op ops[1 + UNITS_MAX * 3] = { own_check(import) };
 	int n = 1;
 
+	assert(count >= 0 && count <= UNITS_MAX && from + count <= import->restore.count);
 	for (int i = from; i < from + count; i++) {
 		const struct restored *unit = &import->restore.list[i];
 		const char *path = full_path(import, unit->path);

@@ -6,6 +6,7 @@
 
 #include "lib/methods/admin/tree.h"
 
+#include <assert.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -141,6 +142,7 @@ take_data(struct tree *tree, int at, const char *path, const struct raw_reply *r
 {
 	struct tree_node *node = &tree->pending[at];
 
+	assert(at < tree->pending_count);
 	if (at == 0 && tree->wave == WAVE_REST)
 		tree->root_rc = reply->rc;
 	if (reply->rc == RC_NONODE && node->known && node->node.kind == NODE_TASK) {

@@ -4,6 +4,7 @@
  */
 #include "config.h"
 
+#include <assert.h>
 #include <string.h>
 
 #include "core/placement/policy.h"
@@ -55,6 +56,7 @@ requested_hooks(const json_t *request)
 		.on_end = get_string(request, "on_end"),
 		.notify_count = targets ? (int)json_array_size(targets) : -1 };
 
+	assert(hooks.notify_count <= NOTIFY_MAX);
 	for (int i = 0; i < hooks.notify_count; i++)
 		hooks.notify[i] = json_string_value(json_array_get(targets, (size_t)i));
 	return hooks;
@@ -115,6 +117,7 @@ plan_creation(struct plan *plan, const char *name, const struct hooks *hooks, co
 	const struct node queue = node_of_queue(NODE_QUEUE, name);
 	struct zk_request *multi = plan_multi(plan, "create-queue", 0, 0);
 
+	assert(config->rc == RC_OK || config->rc == RC_NONODE);
 	if (config->rc == RC_NONODE)
 		add_create(plan, multi, queue, 0, &defaults);
 	else if (config->record.bytes.len == 0)

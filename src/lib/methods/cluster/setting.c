@@ -4,6 +4,8 @@
  */
 #include "lib/methods/cluster/setting.h"
 
+#include <assert.h>
+
 #include "lib/handle/error.h"
 
 int
@@ -14,6 +16,7 @@ setting_store(struct zkq_call *call, struct node node, const struct record *reco
 	bool exists = !record, maybe_applied = false;
 	enum rc rc;
 
+	assert(node.kind == NODE_LIMIT || node.kind == NODE_DRAIN_WORKER || node.kind == NODE_ROSTER_WORKER);
 	plan_exists(&call->plan, 0, 0, node_plain(NODE_ROOT), false);
 	int error = call_result(call, &rc);
 	if (error != ZKQ_OK || rc != RC_OK)

@@ -7,6 +7,7 @@
 
 #include "lib/methods/job/graph.h"
 
+#include <assert.h>
 #include <stdarg.h>
 #include <stdlib.h>
 #include <string.h>
@@ -278,6 +279,7 @@ add_stage(struct graph *graph, struct vertex *vertex)
 	const char *array = get_string(vertex->given, "array");
 	char range[32];
 
+	assert(vertex->state == VERTEX_OPEN);
 	snprintf(range, sizeof range, "1-%zu", items ? json_array_size(items) : 1);
 	const int64_t first_index = array ? atoi(array) : 1;
 	const uint32_t offset = first_index > graph->last ? 0 : (uint32_t)(graph->last + 1 - first_index);
@@ -329,6 +331,7 @@ reject_cycle(const struct graph *graph, const struct vertex *vertex, const struc
 	const char *start = get_string(source->given, "label"), *path = start;
 	const struct vertex *at = vertex;
 
+	assert(source->state == VERTEX_OPEN && start);
 	for (int shown = 0; at != source && shown < CYCLE_SHOWN; at = at->parent, shown++)
 		path = arena_printf(&graph->call->arena, "%s -> %s", path, get_string(at->given, "label"));
 	return reject(graph, vertex, "after: these tasks wait for each other in a cycle: %s -> %s%s", path,

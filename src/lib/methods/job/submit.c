@@ -6,6 +6,7 @@
 
 #include "lib/methods/job/submit.h"
 
+#include <assert.h>
 #include <string.h>
 
 #include "base/foreign.h"
@@ -241,6 +242,7 @@ run_steps(struct job_submission *job, enum job_step_kind kind, int first, int co
 	struct submit_task tasks[PARTS_TOGETHER];
 	int errors[PARTS_TOGETHER], error = ZKQ_OK;
 
+	assert(count > 0 && count <= PARTS_TOGETHER);
 	for (int i = 0; i < count; i++)
 		tasks[i] = submit_job_step(kind, job->plan, job->id.token, first + i, job->part_segs);
 	json_t *items = submit_tasks(job->call, job->queue, tasks, count, errors);
@@ -269,6 +271,7 @@ create_job(struct job_submission *job)
 	const int parts = job->plan->part_count;
 	int error = run_steps(job, JOB_BEGIN, 0, 1);
 
+	assert(!job->existed);
 	if (error != ZKQ_OK)
 		return error;
 	const struct task_id begun = job->id;

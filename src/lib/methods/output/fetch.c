@@ -6,6 +6,7 @@
 
 #include "lib/methods/output/fetch.h"
 
+#include <assert.h>
 #include <inttypes.h>
 #include <stdio.h>
 #include <string.h>
@@ -57,6 +58,7 @@ send_request(struct fetch *fetch)
 	const int first = fetch->streams[0].complete ? 1 : 0;
 	char path[256], start[48], second[48] = "";
 
+	assert(fetch->address[0] && !http_open_now(&fetch->http));
 	if (options->lines && !fetch->streams[first].positioned)
 		snprintf(start, sizeof start, "lines=%d", options->lines);
 	else
@@ -143,6 +145,7 @@ read_frames(struct fetch *fetch, const char *data, size_t size)
 {
 	const unsigned char *header = fetch->header;
 
+	assert(fetch->header_len < FRAME_HEADER_SIZE);
 	for (size_t used; size > 0; data += used, size -= used) {
 		if (fetch->frame_left) {
 			used = MIN(fetch->frame_left, size);

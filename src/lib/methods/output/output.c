@@ -10,6 +10,7 @@
  */
 #include "config.h"
 
+#include <assert.h>
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -155,6 +156,7 @@ select_attempt(struct output *output, const char *worker, int attempt)
 	struct output_lines *lines = output->items.lines;
 	struct fetch *fetch = &output->fetch;
 
+	assert(worker && !http_open_now(&fetch->http));
 	if (fetch->attempt == attempt && strcmp(fetch->worker, worker) == 0)
 		return;
 	output_items_flush(&output->items);

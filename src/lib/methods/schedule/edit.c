@@ -4,6 +4,7 @@
  */
 #include "config.h"
 
+#include <assert.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -99,6 +100,7 @@ write_znode(struct edit *edit, enum op_kind op, enum node_kind kind, int32_t ver
 	struct plan *plan = &edit->call->plan;
 	struct zk_request *multi = plan_multi(plan, "set-schedule", 0, 0);
 
+	assert((op == OP_DELETE) == (record == NULL));
 	if (edit->parent->rc == RC_NONODE)
 		add_create(plan, multi, parent, 0, NULL);
 	else
@@ -521,6 +523,7 @@ is_marked_removed(struct edit *edit, struct record *record)
 	static const char noop[] = "{\"v\":1,\"noop\":true}";
 	const char *why;
 
+	assert(edit->text);
 	/* The leader removes only a valid record, so an invalid one is replaced. */
 	if (!record_decode(&edit->call->arena, REC_SCHEDULE, edit->text, edit->len, record, &why))
 		*record = (struct record){ .kind = REC_SCHEDULE,

@@ -5,6 +5,7 @@
  */
 #include "config.h"
 
+#include <assert.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -357,6 +358,7 @@ put_position(const struct found_task *found)
 	const struct position position = position_of(tree_of(found), task);
 	const bool may_starve = task->suspect || !place_may_prefetch(&task->class->round.place);
 
+	assert(task->phase != TASK_CLAIMED);
 	put_int(found->object, "higher", position.higher);
 	put_int(found->object, "before", position.before);
 	put_int(found->object, "behind", position.behind);
@@ -420,6 +422,7 @@ state_if_lost(const struct found_task *found)
 	const enum loss_action fate =
 	    loss_outcome(class->phase == CLASS_KNOWN ? &rules : NULL, &found->retry, found->started);
 
+	assert(found->task->phase == TASK_CLAIMED);
 	if (fate == FATE_LOST || fate == FATE_DEAD)
 		return fate == FATE_LOST ? STATE_LOST : STATE_DEAD;
 	if (waiting_state(found->task) == STATE_STOPPING)

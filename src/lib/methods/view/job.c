@@ -5,6 +5,7 @@
  */
 #include "config.h"
 
+#include <assert.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/param.h>
@@ -348,6 +349,7 @@ on_sample(void *context, const struct zk_reply *reply)
 	struct sample *sample = &view->samples[reply->arg];
 	const struct rec_result *result = &reply->record.result;
 
+	assert(reply->arg < (uint64_t)view->sample_count);
 	if (!has_record(reply))
 		return;
 	if (reply->node.kind == NODE_CLAIM) {
