@@ -410,6 +410,16 @@ call_await_optional(struct zkq_call *call, const struct zk_reply *reply)
 	return error != ZKQ_OK || reply->rc == RC_NONODE ? error : error_of_rc(reply->rc);
 }
 
+int
+call_await_tree(struct zkq_call *call, const struct zk_reply *reply)
+{
+	const int error = call_await(call);
+
+	if (error != ZKQ_OK || reply->rc == RC_OK)
+		return error;
+	return reply->rc == RC_NOAUTH ? ZKQ_ENOAUTH : ZKQ_ENOTREE;
+}
+
 const struct zk_reply **
 call_get_children(struct zkq_call *call, const struct zk_reply *listing, enum node_kind child, enum record_kind kind)
 {

@@ -25,6 +25,8 @@ const struct zk_reply *call_exists(struct zkq_call *call, struct node node);
 int call_await(struct zkq_call *call);
 /* Like call_await(), but also returns the error of one reply. It is not an error if that znode is missing. */
 int call_await_optional(struct zkq_call *call, const struct zk_reply *reply);
+/* Like call_await(), but returns ZKQ_ENOAUTH or ZKQ_ENOTREE if a read of a znode that every tree has fails. */
+int call_await_tree(struct zkq_call *call, const struct zk_reply *reply);
 /* Calls call_get() for the children of one kind in a listing. Returns the replies as an array that ends with NULL. */
 const struct zk_reply **call_get_children(struct zkq_call *call, const struct zk_reply *listing, enum node_kind child,
     enum record_kind kind);

@@ -120,12 +120,10 @@ static int
 find_queues(const struct failure_scan *scan, json_t *names)
 {
 	const struct zk_reply *queues = call_list(scan->call, node_plain(NODE_QUEUES));
-	const int error = call_await(scan->call);
+	const int error = call_await_tree(scan->call, queues);
 
 	if (error != ZKQ_OK)
 		return error;
-	if (queues->rc != RC_OK)
-		return queues->rc == RC_NOAUTH ? ZKQ_ENOAUTH : ZKQ_ENOTREE;
 	EACH_CHILD (child, queues, NODE_QUEUE)
 		if ((!scan->queue || strcmp(child->queue, scan->queue) == 0) &&
 		    call_sees_queue(scan->call, child->queue))

@@ -733,3 +733,15 @@ get_task(struct zkq_call *call, const char *id, json_t **task)
 	const int error = get_tasks(call, &id, 1, keep_task, task);
 	return error == ZKQ_OK && !*task ? call_fail(call, ZKQ_ENOENT, "%s: " NO_TASK_MESSAGE, id) : error;
 }
+
+int
+get_tasks_of_rows(struct zkq_call *call, json_t *rows, task_fn *each)
+{
+	const int count = (int)json_array_size(rows);
+	const char **ids = arena_alloc(&call->arena, (size_t)count * sizeof *ids);
+
+	/* each may replace the member. */
+	EACH_ITEM (row, rows)
+		ids[row_index] = arena_string(&call->arena, get_string(row, "id"));
+	return count ? get_tasks(call, ids, count, each, rows) : ZKQ_OK;
+}

@@ -19,6 +19,8 @@ typedef void task_fn(void *context, int index, json_t *task);
  * no callback.
  */
 int get_tasks(struct zkq_call *call, const char *const *ids, int count, task_fn *each, void *context);
+/* Like get_tasks() for the member "id" of each element of rows, which is also the context of each. */
+int get_tasks_of_rows(struct zkq_call *call, json_t *rows, task_fn *each);
 /* Reads one task. *task is a new reference, or NULL after an error, which may also be ZKQ_ENOENT. */
 int get_task(struct zkq_call *call, const char *id, json_t **task);
 

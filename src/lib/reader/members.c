@@ -33,49 +33,44 @@ job_is_same(const struct task_id *one, const struct task_id *other)
 }
 
 struct job_lookup {
-	struct zkq_call *call;
 	struct job_info *job;
-	struct task_id id;
-	bool has_record, has_data, denied;
+	bool denied;
 };
 
 static void
-on_job_reply(void *context, const struct zk_reply *reply)
+on_job_result(void *context, const struct zk_reply *reply)
 {
 	struct job_lookup *lookup = context;
 	struct job_info *job = lookup->job;
-	const struct record *record = &reply->record;
 
 	lookup->denied |= reply->rc == RC_NOAUTH;
-	if (reply->kind == REQ_SYNC || reply->rc != RC_OK || reply->bad)
+	if (!has_record(reply) || !reply->record.result.job)
 		return;
-	/*
-	 * Look for the job's result only in this and later segments: the job's entry in tasks/ is created after all its
-	 * members.
-	 */
-	for (const struct node *child = reply->children; child && child < reply->children + reply->child_count; child++)
-		if (child->kind == NODE_DONE_SEG && child->seg >= lookup->id.seg)
-			plan_get(&lookup->call->plan, 0, 0,
-			    node_of_token(NODE_RESULT, child->queue, child->seg, lookup->id.token), REC_RESULT, false);
-	if (reply->node.kind == NODE_JOB && reply->stat.version > 0) {
-		lookup->has_record = true;
-		job->id = record->job.id;
-		job->size = record->job.size;
-	} else if (reply->node.kind == NODE_JOB_DATA) {
-		lookup->has_data = true;
-		job->data = job_data_copy(&job->arena, &record->job_data);
-	} else if (reply->node.kind == NODE_RESULT && record->result.job) {
-		job->summary = job_record_copy(&job->arena, record->result.job);
-		job->id = record->result.id;
-		job->size = job->summary->size;
-		job->data = job->summary->data;
-	}
+	job->summary = job_record_copy(&job->arena, reply->record.result.job);
+	job->id = reply->record.result.id;
+	job->size = job->summary->size;
+	job->data = job->summary->data;
 }
 
-static bool
-is_found(const struct job_lookup *lookup)
+static int
+read_ended_job(struct zkq_call *call, const struct task_id *id, bool segment_known, struct job_lookup *lookup)
 {
-	return lookup->job->summary || (lookup->has_record && lookup->has_data);
+	if (segment_known) {
+		plan_get(&call->plan, 0, 0, node_of_token(NODE_RESULT, id->queue, id->seg, id->token), REC_RESULT,
+		    false);
+		return call_read(call, on_job_result, lookup);
+	}
+	const struct zk_reply *segments = call_list(call, node_of_queue(NODE_DONE_ALL, id->queue));
+	const int error = call_await(call);
+	if (error != ZKQ_OK)
+		return error;
+	lookup->denied |= segments->rc == RC_NOAUTH;
+	/* The job's entry in tasks/ is created after all its members, so its result is not in an earlier segment. */
+	EACH_CHILD (child, segments, NODE_DONE_SEG)
+		if (child->seg >= id->seg)
+			plan_get(&call->plan, 0, 0, node_of_token(NODE_RESULT, id->queue, child->seg, id->token),
+			    REC_RESULT, false);
+	return call_read(call, on_job_result, lookup);
 }
 
 /*
@@ -83,49 +78,50 @@ is_found(const struct job_lookup *lookup)
  * missed.
  */
 static int
-look_up_job(struct job_lookup *lookup, bool segment_known)
+look_up_job(struct zkq_call *call, struct task_id id, bool segment_known, struct job_info *job)
 {
-	struct plan *plan = &lookup->call->plan;
-	const struct task_id *id = &lookup->id;
+	const struct arena_mark mark = arena_mark(&call->arena);
 
-	job_info_free(lookup->job);
-	if (strlen(id->token) != TOKEN_LEN)
+	job_info_free(job);
+	if (strlen(id.token) != TOKEN_LEN)
 		return ZKQ_ENOENT;
-	plan_sync(plan, 0, 0, node_plain(NODE_ROOT));
-	plan_get(plan, 0, 0, node_job(NODE_JOB, id->queue, id->token), REC_JOB, false);
-	plan_get(plan, 0, 0, node_job(NODE_JOB_DATA, id->queue, id->token), REC_JOB_DATA, false);
-	int error = call_read(lookup->call, on_job_reply, lookup);
+	plan_sync(&call->plan, 0, 0, node_plain(NODE_ROOT));
+	const struct zk_reply *head = call_get(call, node_job(NODE_JOB, id.queue, id.token), REC_JOB);
+	const struct zk_reply *data = call_get(call, node_job(NODE_JOB_DATA, id.queue, id.token), REC_JOB_DATA);
+	int error = call_await(call);
+	const bool live = has_record(head) && head->stat.version > 0 && has_record(data);
+	struct job_lookup lookup = { job, head->rc == RC_NOAUTH || data->rc == RC_NOAUTH };
 
-	if (error == ZKQ_OK && !is_found(lookup)) {
-		if (segment_known)
-			plan_get(plan, 0, 0, node_of_token(NODE_RESULT, id->queue, id->seg, id->token), REC_RESULT,
-			    false);
-		else
-			plan_list(plan, 0, 0, node_of_queue(NODE_DONE_ALL, id->queue), false);
-		error = call_read(lookup->call, on_job_reply, lookup);
+	if (live) {
+		job->id = head->record.job.id;
+		job->size = head->record.job.size;
+		job->data = job_data_copy(&job->arena, &data->record.job_data);
+	} else if (error == ZKQ_OK) {
+		error = read_ended_job(call, &id, segment_known, &lookup);
 	}
-	if (error == ZKQ_OK && (!is_found(lookup) || (segment_known && lookup->job->id.seg != id->seg)))
-		error = lookup->denied ? ZKQ_ENOAUTH : ZKQ_ENOENT;
+	arena_release(&call->arena, mark);
+	if (error == ZKQ_OK && ((!live && !job->summary) || (segment_known && job->id.seg != id.seg)))
+		error = lookup.denied ? ZKQ_ENOAUTH : ZKQ_ENOENT;
 	if (error == ZKQ_OK)
-		id_write(&lookup->job->id, lookup->job->name);
+		id_write(&job->id, job->name);
 	else
-		job_info_free(lookup->job);
+		job_info_free(job);
 	return error;
 }
 
 int
 job_read(struct zkq_call *call, const struct task_id *id, struct job_info *job)
 {
-	return look_up_job(&(struct job_lookup){ .call = call, .job = job, .id = *id }, true);
+	return look_up_job(call, *id, true, job);
 }
 
 int
 job_read_of_member(struct zkq_call *call, const struct task_id *member, struct job_info *job)
 {
-	struct job_lookup lookup = { .call = call, .job = job, .id = *member };
+	struct task_id id = *member;
 
-	lookup.id.token[TOKEN_LEN] = '\0';
-	return look_up_job(&lookup, false);
+	id.token[TOKEN_LEN] = '\0';
+	return look_up_job(call, id, false, job);
 }
 
 void

@@ -287,11 +287,13 @@ worker_add_drains(struct zkq_call *call, json_t *array)
 
 	if (error != ZKQ_OK)
 		return error;
+	const struct arena_mark mark = arena_mark(&call->arena);
 	const struct zk_reply **drains = call_get_children(call, names, NODE_DRAIN_WORKER, REC_DRAIN);
 	error = call_await(call);
 	for (; *drains; drains++)
 		if ((*drains)->rc == RC_OK)
 			add_drain(array, *drains);
+	arena_release(&call->arena, mark);
 	return error;
 }
 
@@ -526,13 +528,11 @@ int
 describe_dispatchers(struct zkq_call *call, json_t **array)
 {
 	const struct zk_reply *names = call_list(call, node_plain(NODE_CANDIDATES));
-	int error = call_await(call);
+	int error = call_await_tree(call, names);
 
 	*array = json_array();
 	if (error != ZKQ_OK)
 		return error;
-	if (names->rc != RC_OK)
-		return names->rc == RC_NOAUTH ? ZKQ_ENOAUTH : ZKQ_ENOTREE;
 	const struct zk_reply **candidates = call_get_children(call, names, NODE_CANDIDATE, REC_CANDIDATE);
 	error = call_await(call);
 	qsort(candidates, (size_t)reply_count_children(names, NODE_CANDIDATE), sizeof *candidates, compare_candidates);

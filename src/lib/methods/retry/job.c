@@ -28,8 +28,6 @@
 #define CHECKED_MAX 10000
 /* Idempotency keys that were written by hand can form a cycle. */
 #define CHAIN_MAX 1000
-/* In a set of worker names: a listing has failed, so the absence of a name proves nothing. No worker has this name. */
-#define UNLISTED "/"
 
 struct old_member {
 	struct task_id id, retried_as;
@@ -288,15 +286,6 @@ read_members(struct rebuild *rebuild)
 
 /* ---- removed workers ---- */
 
-static void
-on_workers_listed(void *names, const struct zk_reply *reply)
-{
-	if (reply->rc != RC_OK)
-		put_bool(names, UNLISTED, true);
-	for (int i = 0; i < reply->child_count; i++)
-		put_bool(names, reply->children[i].worker, true);
-}
-
 /* Returns whether each stage is for one worker, and none relies on the success of another, as with "all_workers". */
 static bool
 is_run_on_workers(const json_t *stages)
@@ -321,13 +310,19 @@ leave_out_removed_workers(const struct rebuild *rebuild, json_t *job)
 
 	if (!is_run_on_workers(rebuild->stages))
 		return ZKQ_OK;
-	json_t *known = json_object();
+	const struct zk_reply *workers = call_list(call, node_plain(NODE_WORKERS));
+	const struct zk_reply *roster = call_list(call, node_plain(NODE_ROSTER));
+	const int error = call_await(call);
 
-	plan_list(&call->plan, 0, 0, node_plain(NODE_WORKERS), false);
-	plan_list(&call->plan, 0, 0, node_plain(NODE_ROSTER), false);
-	const int error = call_read(call, on_workers_listed, known);
-
-	for (size_t i = 0; error == ZKQ_OK && !get_bool(known, UNLISTED) && i < json_array_size(rebuild->stages);) {
+	/* If a listing has failed, the absence of a name proves nothing. */
+	if (error != ZKQ_OK || workers->rc != RC_OK || roster->rc != RC_OK)
+		return error;
+	json_auto_t *known = json_object();
+	EACH_CHILD (child, workers, NODE_WORKER)
+		put_bool(known, child->worker, true);
+	EACH_CHILD (child, roster, NODE_ROSTER_WORKER)
+		put_bool(known, child->worker, true);
+	for (size_t i = 0; i < json_array_size(rebuild->stages);) {
 		const char *worker = get_string(json_object_get(json_array_get(rebuild->stages, i), "task"), "on");
 		const char *earlier = get_string(job, "removed_workers");
 
@@ -338,7 +333,6 @@ leave_out_removed_workers(const struct rebuild *rebuild, json_t *job)
 		put_format(job, "removed_workers", "%s%s%s", earlier ? earlier : "", earlier ? " " : "", worker);
 		json_array_remove(rebuild->stages, i);
 	}
-	json_decref(known);
 	if (json_array_size(rebuild->stages) == 0)
 		return call_fail(call, ZKQ_EINVAL, "it has succeeded on all workers except those that were removed: %s",
 		    get_string(job, "removed_workers"));

@@ -43,7 +43,6 @@ struct reading {
 	struct schedule_query query;
 	struct schedule_znodes *schedules;
 	int count, room;
-	enum rc queues_rc;
 	bool queue_found, denied;
 };
 
@@ -58,14 +57,14 @@ compare_schedules(const void *a, const void *b)
 }
 
 static void
-take_names(struct reading *reading, const struct zk_reply *reply)
+on_names(void *context, const struct zk_reply *reply)
 {
+	struct reading *reading = context;
 	const char *only = reading->query.name;
 
-	for (int i = 0; i < reply->child_count; i++) {
-		const struct node *child = &reply->children[i];
-
-		if (child->kind != NODE_SCHEDULE || (only && strcmp(child->schedule, only) != 0))
+	reading->denied |= reply->rc == RC_NOAUTH;
+	EACH_CHILD (child, reply, NODE_SCHEDULE) {
+		if (only && strcmp(child->schedule, only) != 0)
 			continue;
 		struct schedule_znodes *added =
 		    array_add(&reading->schedules, &reading->count, &reading->room, sizeof *added);
@@ -93,22 +92,6 @@ plan_names(struct reading *reading, const char *queue)
 		return;
 	reading->queue_found = true;
 	plan_list(&reading->call->plan, 0, 0, node_of_queue(NODE_SCHEDULES, queue), false);
-}
-
-/* Descends from the list of queues to their schedules. */
-static void
-on_listing(void *context, const struct zk_reply *reply)
-{
-	struct reading *reading = context;
-
-	reading->denied |= reply->rc == RC_NOAUTH;
-	if (reply->node.kind == NODE_QUEUES)
-		reading->queues_rc = reply->rc;
-	else if (reply->rc == RC_OK)
-		take_names(reading, reply);
-	for (int i = 0; reply->rc == RC_OK && i < reply->child_count; i++)
-		if (reply->children[i].kind == NODE_QUEUE)
-			plan_names(reading, reply->children[i].queue);
 }
 
 /*
@@ -339,21 +322,13 @@ take_state(void *context, int index, json_t *task)
 static void
 read_states(struct zkq_call *call, const json_t *items)
 {
-	const char **ids = xcalloc(json_array_size(items) * RUNS_KEPT, sizeof *ids);
-	json_t *runs = json_array(), *item, *run;
-	size_t i, k;
+	json_auto_t *runs = json_array();
 
-	json_array_foreach (items, i, item)
-		json_array_foreach (json_object_get(item, "last"), k, run) {
-			if (!get_string(run, "id"))
-				continue;
-			ids[json_array_size(runs)] = get_string(run, "id");
-			add_value(runs, json_incref(run));
-		}
-	if (json_array_size(runs))
-		get_tasks(call, ids, (int)json_array_size(runs), take_state, runs);
-	json_decref(runs);
-	free(ids);
+	EACH_ITEM (item, items)
+		EACH_ITEM (run, json_object_get(item, "last"))
+			if (get_string(run, "id"))
+				json_array_append(runs, run);
+	get_tasks_of_rows(call, runs, take_state);
 }
 
 static int
@@ -361,17 +336,20 @@ read_names(struct reading *reading)
 {
 	const struct tree *tree = reading->query.tree;
 
-	if (!tree)
-		plan_list(&reading->call->plan, 0, 0, node_plain(NODE_QUEUES), false);
+	if (!tree) {
+		const struct zk_reply *queues = call_list(reading->call, node_plain(NODE_QUEUES));
+		const int error = call_await_tree(reading->call, queues);
+
+		if (error != ZKQ_OK)
+			return error;
+		EACH_CHILD (child, queues, NODE_QUEUE)
+			plan_names(reading, child->queue);
+	}
 	for (const struct queue *queue = tree ? tree->queues : NULL; queue; queue = queue->hh.next)
 		plan_names(reading, queue->name);
-	const int error = call_read(reading->call, on_listing, reading);
-	if (error != ZKQ_OK)
+	const int error = call_read(reading->call, on_names, reading);
+	if (error != ZKQ_OK || reading->queue_found)
 		return error;
-	if (!tree && reading->queues_rc != RC_OK)
-		return reading->denied ? ZKQ_ENOAUTH : ZKQ_ENOTREE;
-	if (reading->queue_found)
-		return ZKQ_OK;
 	if (reading->query.queue)
 		return ZKQ_ENOQUEUE;
 	return !tree && call_is_limited(reading->call) ? call_fail_no_visible_queue(reading->call) : ZKQ_OK;

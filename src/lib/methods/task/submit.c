@@ -182,18 +182,12 @@ describe_earlier(void *context, int index, json_t *task)
 static void
 read_earlier_tasks(struct zkq_call *call, const json_t *items)
 {
-	const char **ids = arena_alloc(&call->arena, json_array_size(items) * sizeof *ids);
-	json_t *existing = json_array();
+	json_auto_t *existing = json_array();
 
-	EACH_ITEM (item, items) {
-		if (!get_bool(item, "existed"))
-			continue;
-		ids[json_array_size(existing)] = get_string(item, "id");
-		json_array_append(existing, item);
-	}
-	if (json_array_size(existing))
-		get_tasks(call, ids, (int)json_array_size(existing), describe_earlier, existing);
-	json_decref(existing);
+	EACH_ITEM (item, items)
+		if (get_bool(item, "existed"))
+			json_array_append(existing, item);
+	get_tasks_of_rows(call, existing, describe_earlier);
 }
 
 static int

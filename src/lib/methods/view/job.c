@@ -527,16 +527,6 @@ take_notable(void *rows, int index, json_t *task)
 }
 
 static int
-read_notable(struct job_view *view)
-{
-	const char *ids[NOTABLES * NOTABLE_MAX];
-
-	EACH_ITEM (row, view->notable)
-		ids[row_index] = arena_string(&view->call->arena, get_string(row, "id"));
-	return get_tasks(view->call, ids, (int)json_array_size(view->notable), take_notable, view->notable);
-}
-
-static int
 run_get(struct zkq_call *call, const json_t *request)
 {
 	struct job_view view = { .call = call,
@@ -556,7 +546,7 @@ run_get(struct zkq_call *call, const json_t *request)
 		error = inspect_tasks(call, ids, 1, inspect_job, take_error, &view);
 	}
 	if (error == ZKQ_OK)
-		error = view.error != ZKQ_OK ? view.error : read_notable(&view);
+		error = view.error != ZKQ_OK ? view.error : get_tasks_of_rows(call, view.notable, take_notable);
 	job_info_free(&view.job);
 	free(view.samples);
 	free(view.ends);
