@@ -13,6 +13,7 @@
 #include <utlist.h>
 
 #include "base/credential.h"
+#include "base/words.h"
 #include "core/util/alloc.h"
 #include "io/timer.h"
 #include "web/link_key.h"
@@ -111,7 +112,7 @@ static void
 set_cookie(const struct exchange *exchange, const char *value)
 {
 	const char *origin = http_request_header(exchange->http, "Origin");
-	const bool secure = settings.tls_cert || (origin && strncmp(origin, "https:", 6) == 0);
+	const bool secure = settings.tls_cert || (origin && has_prefix(origin, "https:"));
 	char *prefix = make_cookie_prefix(exchange);
 	char *header = xasprintf("%s%s; Path=/; Max-Age=%d; HttpOnly; SameSite=Strict%s", prefix, value,
 	    *value ? COOKIE_SECONDS : 0, secure ? "; Secure" : "");

@@ -19,6 +19,7 @@
 #include <unistd.h>
 
 #include "base/complete.h"
+#include "base/conf.h"
 #include "base/exit_codes.h"
 #include "base/log.h"
 #include "base/notify.h"
@@ -260,9 +261,8 @@ complete_address(void)
 	const bool bare_ipv6 = !port && settings.address[0] != '[' && strchr(settings.address, ':');
 	const size_t host_len = port ? (size_t)(port - 1 - settings.address) : strlen(settings.address);
 	char *host = xasprintf(bare_ipv6 ? "[%.*s]" : "%.*s", (int)host_len, settings.address);
-	const bool wildcard = !*host || strcmp(host, "0.0.0.0") == 0 || strcmp(host, "[::]") == 0;
-	const bool loopback = (strcmp(host, "localhost") == 0 || strcmp(host, "[::1]") == 0 ||
-	    (host[0] != '[' && listener_is_local_only(host)));
+	const bool wildcard = !*host || has_word("0.0.0.0 [::]", host);
+	const bool loopback = (has_word("localhost [::1]", host) || (host[0] != '[' && listener_is_local_only(host)));
 	const char *problem = NULL;
 
 	if (!settings.tls_cert != !settings.tls_key)

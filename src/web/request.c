@@ -15,6 +15,7 @@
 #include "base/directive.h"
 #include "base/foreign.h"
 #include "base/tarball.h"
+#include "base/words.h"
 #include "core/util/alloc.h"
 
 #define SCRIPT_NAME "script"
@@ -26,7 +27,7 @@ check_script(const char *script)
 {
 	const char *line = strchr(script, '\n');
 
-	if (strncmp(script, "#!", 2) != 0)
+	if (!has_prefix(script, "#!"))
 		return "script: the first line must name an interpreter, as in #!/bin/sh";
 	if (!line)
 		return "script: it has no line breaks; with curl, use --data-binary instead of -d";
@@ -43,7 +44,7 @@ warn_about_slurm(json_t *warnings, const char *name, const char *script)
 	for (char *rest = copy, *line; (line = strsep(&rest, "\n"));)
 		if (directive_classify(line) == LINE_COMMAND)
 			foreign_check_variables(warnings, name, line);
-		else if (strncmp(line, "#SBATCH", strlen("#SBATCH")) == 0)
+		else if (has_prefix(line, "#SBATCH"))
 			foreign_warn(warnings, "%s: #SBATCH lines are ignored; use query parameters such as ?cpus=4",
 			    name);
 	free(copy);
@@ -163,7 +164,7 @@ lookup_script(void *context, const char *word, bool executed)
 
 	if (found && !executed)
 		foreign_warn(packing->draft->warnings, "%s: " DIRECTIVES_REFUSED, name);
-	if (text && (executed || strncmp(text, "#!", 2) == 0))
+	if (text && (executed || has_prefix(text, "#!")))
 		warn_about_slurm(packing->draft->warnings, name, text);
 	/* Many items may name one file, so keep only what the next lookup needs. */
 	if (text)

@@ -108,7 +108,7 @@ send_submission(struct exchange *exchange)
 static void
 on_task(struct exchange *exchange, json_t *reply)
 {
-	json_t *task = json_array_get(json_object_get(reply, "items"), 0);
+	json_t *task = get_element(reply, "items", 0);
 
 	if (get_string(task, "state"))
 		put_value(json_object_get(exchange->parameters, "submission"), "task", json_incref(task));

@@ -24,11 +24,11 @@ progress_show(const json_t *item)
 		fputs("\r\033[K", stderr);
 	drawn = progress != NULL;
 	if (json_object_get(progress, "total"))
-		fprintf(stderr, "%lld of %lld results searched", (long long)get_int(progress, "znodes", 0),
-		    (long long)get_int(progress, "total", 0));
+		fprintf(stderr, "%lld of %lld results searched", get_count(progress, "znodes"),
+		    get_count(progress, "total"));
 	else if (progress)
-		fprintf(stderr, "%lld znodes read", (long long)get_int(progress, "znodes", 0));
+		fprintf(stderr, "%lld znodes read", get_count(progress, "znodes"));
 	if (json_object_get(progress, "changed"))
-		fprintf(stderr, ", %lld changed", (long long)get_int(progress, "changed", 0));
+		fprintf(stderr, ", %lld changed", get_count(progress, "changed"));
 	return drawn;
 }

@@ -8,6 +8,7 @@
 
 #include "base/duration.h"
 #include "base/exit_codes.h"
+#include "base/words.h"
 #include "cli/common/task_detail.h"
 #include "cli/common/task_view.h"
 #include "cli/cron/cron.h"
@@ -54,7 +55,7 @@ static const struct table_column columns[] = {
 static const json_t *
 last_run(const json_t *schedule)
 {
-	return json_array_get(json_object_get(schedule, "last"), 0);
+	return get_element(schedule, "last", 0);
 }
 
 /* Describes what keeps the schedule from running as planned. Returns false if nothing does. */
@@ -180,9 +181,9 @@ print_job(const json_t *job, int64_t size)
 {
 	if (!job)
 		return;
-	printf("Job       %lld task%s", (long long)size, size == 1 ? "" : "s");
-	if (get_int(job, "max_running", 0))
-		printf(", at most %lld at once", (long long)get_int(job, "max_running", 0));
+	printf("Job       %lld task%s", (long long)size, plural(size));
+	if (get_count(job, "max_running"))
+		printf(", at most %lld at once", get_count(job, "max_running"));
 	if (json_object_get(job, "max_fails")) {
 		fputs(", max fails ", stdout);
 		print_value(json_object_get(job, "max_fails"));
@@ -215,12 +216,11 @@ print_schedule(const json_t *schedule)
 	putchar('\n');
 	print_upcoming(json_object_get(schedule, "upcoming"));
 	task_print_definition(json_object_get(json_object_get(schedule, "schedule"), "task"));
-	print_job(json_object_get(json_object_get(schedule, "schedule"), "job"), get_int(schedule, "size", 0));
+	print_job(json_object_get(json_object_get(schedule, "schedule"), "job"), get_count(schedule, "size"));
 	printf("Set       %s", cron_clock(get_string(schedule, "set"), time) ? time : "-");
 	print_if(" by ", get_string(schedule, "by"));
 	printf("\nTasks     %lld created, %lld skipped, %lld missed (scheduled runs only)\n",
-	    (long long)get_int(schedule, "created", 0), (long long)get_int(schedule, "skipped", 0),
-	    (long long)get_int(schedule, "missed", 0));
+	    get_count(schedule, "created"), get_count(schedule, "skipped"), get_count(schedule, "missed"));
 	print_history(json_object_get(schedule, "last"));
 	printf("See also  'zkq status -Q %s --schedule %s', which includes older runs\n",
 	    get_string(schedule, "queue"), get_string(schedule, "name"));

@@ -75,16 +75,14 @@ static int
 search_schedule(const json_t *schedule, struct latest_run *latest)
 {
 	const json_t *runs = json_object_get(schedule, "last");
-	json_t *selector = json_object(), *ids = json_array();
+	json_auto_t *selector = json_object(), *ids = json_array();
 
-	for (size_t i = 0; i < json_array_size(runs); i++)
-		json_array_append(ids, json_object_get(json_array_get(runs, i), "id"));
+	EACH_ITEM (run, runs)
+		json_array_append(ids, json_object_get(run, "id"));
 	int code = make_selector(selector);
 	put_string(selector, "queue", get_string(schedule, "queue"));
 	if (code == EXIT_OK)
 		code = find_latest_run(selector, get_string(schedule, "name"), ids, latest);
-	json_decref(selector);
-	json_decref(ids);
 	return code;
 }
 

@@ -12,6 +12,7 @@
 #include <string.h>
 #include <sys/param.h>
 
+#include "base/words.h"
 #include "lib/api/api.h"
 #include "lib/handle/cache.h"
 
@@ -41,7 +42,7 @@ static bool
 can_follow(const struct method *method)
 {
 	return method && method->reads && !method->offline && method->timeout_ms >= 0 &&
-	    strncmp(method->name, "admin.", strlen("admin.")) != 0;
+	    !has_prefix(method->name, "admin.");
 }
 
 /*
@@ -104,7 +105,7 @@ start_round(struct watch *watch)
 	if (watch->reply)
 		put_int(request, "timeout_seconds", -1);
 	else
-		json_object_set(request, "timeout_seconds", json_object_get(call->request, "timeout_seconds"));
+		copy_members(request, call->request, "timeout_seconds");
 	call->watch_fired = false;
 	assert(!watch->round);
 	watch->round = method_start(call->handle, watch->method, request, NULL, on_round_ended, watch);

@@ -75,7 +75,7 @@ describe_access(const struct facts *facts)
 void
 check_access(const struct checker *checker)
 {
-	json_t *rows = describe_access(checker->facts);
+	json_auto_t *rows = describe_access(checker->facts);
 
 	EACH_ITEM (key, checker->facts->keys)
 		REPORT(checker, LEVEL_OK, "AccessKey", "key {name}",
@@ -88,13 +88,12 @@ check_access(const struct checker *checker)
 		REPORT(checker, LEVEL_OK, "Access", "queue {queue}", user ? text : "no worker serves it", NULL, row,
 		    { ACCESS(row) });
 	}
-	json_decref(rows);
 }
 
 static void
 check_task_users(const struct checker *checker)
 {
-	json_t *rows = describe_access(checker->facts);
+	json_auto_t *rows = describe_access(checker->facts);
 
 	EACH_ITEM (row, rows) {
 		if (has_string(row, "user", "root"))
@@ -110,7 +109,6 @@ check_task_users(const struct checker *checker)
 			    "USERS in zkq-worker(8)",
 			    row, { ACCESS(row) });
 	}
-	json_decref(rows);
 }
 
 static void

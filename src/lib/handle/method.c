@@ -30,9 +30,8 @@ explain_missing_queue(struct zkq_call *call)
 	call_set_timeout(call, HINT_TIMEOUT_MS);
 	const struct zk_reply *queues = call_list(call, node_plain(NODE_QUEUES));
 	call_await(call);
-	for (int i = 0; i < queues->child_count; i++)
-		if (queues->children[i].kind == NODE_QUEUE)
-			nearest_consider(&nearest, queues->children[i].queue);
+	EACH_CHILD (child, queues, NODE_QUEUE)
+		nearest_consider(&nearest, child->queue);
 	if (strcmp(nearest.name, nearest.wanted) == 0 && !call_sees_queue(call, nearest.wanted)) {
 		error_put_missing_key(call->handle, call->error, nearest.wanted);
 		return call_fail(call, ZKQ_ENOAUTH, "%s: not allowed", nearest.wanted);

@@ -17,6 +17,7 @@
 #include "base/credential.h"
 #include "base/duration.h"
 #include "base/exit_codes.h"
+#include "base/words.h"
 #include "codec/connect.h"
 #include "codec/json.h"
 #include "core/util/alloc.h"
@@ -96,7 +97,7 @@ keys_ok(const char *keys)
 	while (keys && *keys) {
 		size_t len = strcspn(keys, "\r\n");
 
-		if (len > 0 && strncmp(keys, "digest:", 7) != 0)
+		if (len > 0 && !has_prefix(keys, "digest:"))
 			return false;
 		keys += len + (keys[len] != '\0');
 	}

@@ -9,6 +9,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "codec/hash.h"
 #include "codec/json.h"
@@ -91,7 +92,7 @@ describe_progress(const struct rec_job *job)
 		put_int(counts, task_state_word(states[i]), job->counts[states[i]]);
 		waiting -= job->counts[states[i]];
 	}
-	put_int(counts, "waiting", waiting > 0 ? waiting : 0);
+	put_int(counts, "waiting", MAX(waiting, 0));
 	put_time(progress, "started", job->started_ms);
 	return progress;
 }
@@ -187,7 +188,7 @@ describe_item(json_t *task)
 	if (item)
 		put_bytes(task, "item", item, len);
 	else if (json_is_integer(json_object_get(definition, "index")))
-		put_format(task, "item", "%lld", (long long)get_int(definition, "index", 0));
+		put_format(task, "item", "%lld", get_count(definition, "index"));
 	free(item);
 }
 

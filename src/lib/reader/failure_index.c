@@ -100,7 +100,7 @@ on_retries(void *context, const struct zk_reply *reply)
 
 	/* Teams and workers choose the ACLs of deeper znodes, so a denied one is skipped like an invalid one. */
 	collector->denied |= reply->rc == RC_NOAUTH && reply->node.kind == NODE_RETRY_ALL;
-	if (reply->rc != RC_OK || reply->bad)
+	if (!has_record(reply))
 		return;
 	if (reply->node.kind == NODE_RETRY)
 		take_retry_record(scan, reply);

@@ -10,6 +10,7 @@
 #include <string.h>
 #include <strings.h>
 
+#include "base/words.h"
 #include "core/util/keywords.h"
 
 enum {
@@ -121,8 +122,8 @@ filter_parse(const json_t *request, enum select_scope scope)
 		.until_ms = get_time(request, "until"),
 	};
 
-	for (size_t i = 0; i < json_array_size(states); i++)
-		filter.states |= parse_state(json_string_value(json_array_get(states, i)));
+	EACH_ITEM (state, states)
+		filter.states |= parse_state(json_string_value(state));
 	filter.member_states = states ? filter.states : scopes[scope].states;
 	if (!states)
 		filter.states = json_object_get(request, "ids") ? ANY_STATE : scopes[scope].states;
@@ -186,8 +187,7 @@ filter_allows_id(const struct filter *filter, const char *queue, uint32_t seg, c
 	if (!filter->id_prefix)
 		return true;
 	snprintf(id, sizeof id, "%s.%u.%s", queue, (unsigned)seg, token ? token : "");
-	return strncmp(id, filter->id_prefix, strlen(filter->id_prefix)) == 0 ||
-	    (!token && strncmp(id, filter->id_prefix, strlen(id)) == 0);
+	return has_prefix(id, filter->id_prefix) || (!token && strncmp(id, filter->id_prefix, strlen(id)) == 0);
 }
 
 enum name_match
@@ -258,8 +258,7 @@ filter_matches_facts(const struct filter *filter, const struct task_facts *task)
 		return false;
 	if (!matches_text(filter->worker, task->worker) || !matches_text(filter->schedule, task->schedule))
 		return false;
-	if (filter->error &&
-	    (!task->error_hash || strncmp(task->error_hash, filter->error, strlen(filter->error)) != 0))
+	if (filter->error && (!task->error_hash || !has_prefix(task->error_hash, filter->error)))
 		return false;
 	if (filter->name && fnmatch(filter->name, task->name ? task->name : "", 0) != 0)
 		return false;

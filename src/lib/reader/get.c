@@ -11,6 +11,7 @@
 #include "lib/reader/get.h"
 
 #include <string.h>
+#include <sys/param.h>
 
 #include "core/model/job.h"
 #include "core/model/retry.h"
@@ -148,7 +149,7 @@ on_inbox(void *context, const struct zk_reply *reply)
 	const struct record *record = &reply->record;
 
 	chunk->denied |= reply->rc == RC_NOAUTH;
-	if (reply->rc != RC_OK || reply->bad)
+	if (!has_record(reply))
 		return;
 	for (int i = 0; i < reply->child_count; i++)
 		if (reply->children[i].kind == NODE_QUEUE && call_sees_queue(chunk->call, reply->children[i].queue))
@@ -292,7 +293,7 @@ on_definition(void *context, const struct zk_reply *reply)
 	chunk->denied |= reply->rc == RC_NOAUTH;
 	if (reply->rc == RC_NONODE && reply->node.kind == NODE_TASK)
 		lookup->place = PLACE_UNKNOWN;
-	if (reply->rc != RC_OK || reply->bad)
+	if (!has_record(reply))
 		return;
 	if (reply->node.kind == NODE_BATCH) {
 		keep_batch(chunk, &reply->node, &record->batch);
@@ -687,7 +688,7 @@ inspect_tasks(struct zkq_call *call, const char *const *ids, int count, inspect_
 	int error = ZKQ_OK;
 
 	for (int first = 0; error == ZKQ_OK && first < count; first += CHUNK_SIZE) {
-		const int size = count - first < CHUNK_SIZE ? count - first : CHUNK_SIZE;
+		const int size = MIN(count - first, CHUNK_SIZE);
 		struct chunk chunk = {
 			.call = call, .count = size, .snapshot = &snapshot, .inspect = inspect, .context = context
 		};
@@ -700,13 +701,12 @@ inspect_tasks(struct zkq_call *call, const char *const *ids, int count, inspect_
 		}
 		error = read_chunk(&chunk);
 		for (int i = 0; i < size; i++) {
-			json_t *task = chunk.lookups[i].found.object;
+			json_auto_t *task = chunk.lookups[i].found.object;
 
 			if (!task)
 				task = error_item(call->handle, ids[first + i], ZKQ_ENOENT, NO_TASK_MESSAGE);
 			if (error == ZKQ_OK)
 				each(context, first + i, task);
-			json_decref(task);
 		}
 		arena_free(&chunk.arena);
 	}

@@ -224,11 +224,11 @@ find_jobs(struct resolver *resolver, const json_t *given, const json_t *ids)
 	struct plan *plan = &resolver->call->plan;
 	struct task_id id;
 
-	for (size_t i = 0; i < json_array_size(ids); i++) {
-		const char *text = json_string_value(json_array_get(ids, i));
+	EACH_ITEM (item, ids) {
+		const char *text = json_string_value(item);
 
 		if (!id_parse(text, &id) || strlen(id.token) != TOKEN_LEN ||
-		    strchr(json_string_value(json_array_get(given, i)), '['))
+		    strchr(json_string_value(json_array_get(given, item_index)), '['))
 			continue;
 		if (plan->count == 0)
 			plan_sync(plan, 0, 0, node_plain(NODE_ROOT));
@@ -334,7 +334,7 @@ resolve_ids(struct zkq_call *call, const struct filter *filter, selected_fn *eac
 {
 	struct resolver resolver = { call, filter, each, context, .job_ids = json_object() };
 	const json_t *given = json_object_get(call->request, "ids");
-	json_t *ids = json_array();
+	json_auto_t *ids = json_array();
 	int error = complete_ids(call, given, ids);
 
 	if (error == ZKQ_OK && filter->members)
@@ -353,7 +353,6 @@ resolve_ids(struct zkq_call *call, const struct filter *filter, selected_fn *eac
 	}
 	job_info_free(&resolver.job);
 	json_decref(resolver.job_ids);
-	json_decref(ids);
 	return error;
 }
 
@@ -380,12 +379,11 @@ int
 resolve_prefix(struct zkq_call *call, const char *text, struct task_id *id)
 {
 	const size_t len = strcspn(text, "[");
-	json_t *ids = json_array();
+	json_auto_t *ids = json_array();
 	int error = complete_id(call, arena_copy(&call->arena, text, len), ids);
 
 	if (error == ZKQ_OK)
 		error = resolve_one(call,
 		    arena_printf(&call->arena, "%s%s", json_string_value(json_array_get(ids, 0)), text + len), id);
-	json_decref(ids);
 	return error;
 }

@@ -7,6 +7,7 @@
 #include <assert.h>
 #include <string.h>
 
+#include "base/words.h"
 #include "core/placement/policy.h"
 #include "lib/handle/connect.h"
 #include "lib/handle/method.h"
@@ -289,7 +290,7 @@ edit_config(struct zkq_call *call, edit_fn *edit)
 static const char *
 edit_settings(struct zkq_call *call, const struct config *config)
 {
-	struct rec_queue settings = { .weight = (int)get_int(call->request, "weight", 0),
+	struct rec_queue settings = { .weight = (int)get_count(call->request, "weight"),
 		.limit = get_int(call->request, "max_running", -1),
 		.retain_age_ms = get_ms(call->request, "keep_seconds", 0),
 		.hooks = requested_hooks(call->request) };
@@ -368,7 +369,7 @@ pause_queue(struct zkq_call *call, const json_t *request)
 		.pause = { get_ms(request, "for_seconds", 0), call->handle->by, get_string(request, "reason") } };
 	const int error = write_pause(call, &record);
 
-	json_object_set(call->reply, "for_seconds", json_object_get(request, "for_seconds"));
+	copy_members(call->reply, request, "for_seconds");
 	return error;
 }
 
@@ -385,9 +386,9 @@ static int
 check_contents(struct zkq_call *call, const json_t *queue)
 {
 	const char *name = get_string(queue, "name");
-	const json_int_t waiting = get_int(queue, "waiting", 0) + get_int(queue, "held", 0);
-	const json_int_t running = get_int(queue, "running", 0), inbox = get_int(queue, "inbox", 0);
-	const json_int_t results = get_int(queue, "results", 0), dead = get_int(queue, "dead", 0);
+	const json_int_t waiting = get_count(queue, "waiting") + get_count(queue, "held");
+	const json_int_t running = get_count(queue, "running"), inbox = get_count(queue, "inbox");
+	const json_int_t results = get_count(queue, "results"), dead = get_count(queue, "dead");
 	const struct zk_reply *names = call_list(call, node_of_queue(NODE_SCHEDULES, name));
 
 	const int error = call_await(call);
@@ -400,10 +401,10 @@ check_contents(struct zkq_call *call, const json_t *queue)
 		"dead", dead, "schedules", schedules));
 	const char *schedules_text = "";
 	if (schedules)
-		schedules_text = arena_printf(&call->arena, ", %lld schedule%s", schedules, schedules == 1 ? "" : "s");
+		schedules_text = arena_printf(&call->arena, ", %lld schedule%s", schedules, plural(schedules));
 	put_format(contents, "summary",
 	    "%lld waiting, %lld running, %lld in the inbox, %lld result%s, %lld dead letter%s%s", waiting, running,
-	    inbox, results, results == 1 ? "" : "s", dead, dead == 1 ? "" : "s", schedules_text);
+	    inbox, results, plural(results), dead, plural(dead), schedules_text);
 	if (error != ZKQ_OK || get_bool(call->request, "force"))
 		return error;
 	if (get_string(queue, "unreadable"))

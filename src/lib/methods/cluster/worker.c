@@ -392,7 +392,7 @@ find_unfinished(const json_t *request, const json_t *workers)
 			    has_string(worker, "state", "draining") && !has_string(request, "then", "exit");
 
 			if (has_string(worker, "name", name))
-				busy |= get_int(worker, "claims", 0) > 0 || (has_session(worker) && !stopped);
+				busy |= get_count(worker, "claims") > 0 || (has_session(worker) && !stopped);
 		}
 		if (busy) {
 			char *longer = list ? xasprintf("%s, %s", list, name) : xstrdup(name);

@@ -12,6 +12,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/conf.h"
 #include "core/model/numbers.h"
 #include "core/util/alloc.h"
 #include "lib/methods/task/submit.h"
@@ -96,14 +97,12 @@ static int
 check_dependencies(const struct graph *graph, const struct vertex *vertex, const char *key)
 {
 	const json_t *names = json_object_get(vertex->given, key);
-	json_t *name;
-	size_t i;
 
 	if (names && !json_is_array(names) && !json_is_null(names))
 		return reject(graph, vertex, "%s: must be an array of labels or ids, such as [\"extract\"]", key);
 	if (json_array_size(names) && get_bool(vertex->given, "final") && strcmp(key, "after_any") != 0)
 		return reject(graph, vertex, "%s: a final task runs in any case, so it can only have after_any", key);
-	json_array_foreach (names, i, name) {
+	EACH_ITEM (name, names) {
 		const struct vertex *source = find_label(graph, name);
 		const char *text = json_string_value(name);
 
@@ -198,8 +197,7 @@ apply_defaults(const struct graph *graph, json_t *given)
 
 		if (json_is_object(base) && json_is_object(value))
 			json_object_update(put_value(task, key, json_copy(base)), value);
-		else if (base && !json_is_null(base) && !json_is_null(value) &&
-		    (strcmp(key, "secrets") == 0 || strcmp(key, "mutex") == 0))
+		else if (base && !json_is_null(base) && !json_is_null(value) && has_word("secrets mutex", key))
 			put_value(task, key, join_names(base, value));
 		else
 			put_value(task, key, json_incref(value));
@@ -383,12 +381,10 @@ static void
 add_job_size(json_t *stages)
 {
 	int64_t size = 0;
-	json_t *stage;
-	size_t i;
 
-	json_array_foreach (stages, i, stage)
+	EACH_ITEM (stage, stages)
 		size += numbers_count(get_string(stage, "numbers"));
-	json_array_foreach (stages, i, stage)
+	EACH_ITEM (stage, stages)
 		put_int(json_object_get(stage, "task"), "job_size", size);
 }
 

@@ -8,6 +8,7 @@
 
 #include <assert.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "base/foreign.h"
 #include "core/util/alloc.h"
@@ -70,7 +71,7 @@ normalize_task(struct zkq_call *call, const json_t *task, enum task_source sourc
 static void
 blame_stage(struct zkq_call *call, const json_t *job, size_t index)
 {
-	const json_t *stage = json_array_get(json_object_get(job, "stages"), index);
+	const json_t *stage = get_element(job, "stages", index);
 
 	if (stage)
 		put_int(call->error, "index", get_int(stage, "index", (int64_t)index));
@@ -151,7 +152,7 @@ may_proceed(void *call)
 static int
 compile_job(struct zkq_call *call, json_t *job, struct job_plan *plan)
 {
-	const json_t *first = json_object_get(json_array_get(json_object_get(job, "stages"), 0), "task");
+	const json_t *first = json_object_get(get_element(job, "stages", 0), "task");
 	int index;
 
 	if (!get_string(job, "name"))
@@ -245,7 +246,7 @@ run_steps(struct job_submission *job, enum job_step_kind kind, int first, int co
 	assert(count > 0 && count <= PARTS_TOGETHER);
 	for (int i = 0; i < count; i++)
 		tasks[i] = submit_job_step(kind, job->plan, job->id.token, first + i, job->part_segs);
-	json_t *items = submit_tasks(job->call, job->queue, tasks, count, errors);
+	json_auto_t *items = submit_tasks(job->call, job->queue, tasks, count, errors);
 	for (int i = 0; error == ZKQ_OK && i < count; i++) {
 		const json_t *item = json_array_get(items, (size_t)i);
 		struct task_id id;
@@ -261,7 +262,6 @@ run_steps(struct job_submission *job, enum job_step_kind kind, int first, int co
 			job->existed = get_bool(item, "existed");
 		}
 	}
-	json_decref(items);
 	return error;
 }
 
@@ -276,8 +276,7 @@ create_job(struct job_submission *job)
 		return error;
 	const struct task_id begun = job->id;
 	for (int first = 0; error == ZKQ_OK && first < parts; first += PARTS_TOGETHER)
-		error =
-		    run_steps(job, JOB_PART, first, parts - first < PARTS_TOGETHER ? parts - first : PARTS_TOGETHER);
+		error = run_steps(job, JOB_PART, first, MIN(parts - first, PARTS_TOGETHER));
 	if (error == ZKQ_OK)
 		error = run_steps(job, JOB_COMMIT, 0, 1);
 	if (error != ZKQ_OK || job->existed) {
@@ -348,19 +347,17 @@ emit_members(struct zkq_call *call, const json_t *numbered)
 static void
 warn_about_templates(struct zkq_call *call, const json_t *job)
 {
-	json_t *warnings = json_array(), *task;
-	size_t i;
+	json_t *warnings = json_array();
 
 	json_array_extend(warnings, json_object_get(call->reply, "warnings"));
-	json_array_foreach (json_object_get(job, "tasks"), i, task) {
+	EACH_ITEM (task, json_object_get(job, "tasks")) {
 		if (!json_object_get(task, "items") && !json_object_get(task, "array"))
 			continue;
 		if (call_yield(call) != ZKQ_OK)
 			break;
-		json_t *template = xcheck(json_copy(task));
+		json_auto_t *template = xcheck(json_copy(task));
 		json_object_update_missing(template, json_object_get(job, "defaults"));
 		foreign_check_template(warnings, template);
-		json_decref(template);
 	}
 	if (json_array_size(warnings))
 		put_value(call->reply, "warnings", json_incref(warnings));
@@ -370,8 +367,8 @@ warn_about_templates(struct zkq_call *call, const json_t *job)
 static int
 run_submit(struct zkq_call *call, const json_t *request)
 {
-	const char *queue = get_string(request, "queue") ? get_string(request, "queue") : "default";
-	json_t *job = xcheck(json_copy(json_object_get(request, "job"))), *numbered = NULL;
+	const char *queue = get_string_or(request, "queue", "default");
+	json_auto_t *job = xcheck(json_copy(json_object_get(request, "job"))), *numbered = NULL;
 	struct job_plan plan;
 
 	if (get_bool(request, "hold"))
@@ -389,8 +386,6 @@ run_submit(struct zkq_call *call, const json_t *request)
 	} else if (error == ZKQ_OK) {
 		error = job_submit(call, queue, &plan, call->reply);
 	}
-	json_decref(numbered);
-	json_decref(job);
 	return error;
 }
 

@@ -231,7 +231,7 @@ on_class(void *context, const struct zk_reply *reply)
 	struct slice *slice = context;
 	struct retry_task *task = slice->tasks[reply->arg];
 
-	if (reply->rc == RC_OK && !reply->bad && reply->record.class.hash_matches)
+	if (has_record(reply) && reply->record.class.hash_matches)
 		task->class_text = arena_string(&slice->call->arena, reply->record.class.text);
 	else
 		refuse(task, ZKQ_EINVAL, "the class record with its requirements no longer exists; submit it again");

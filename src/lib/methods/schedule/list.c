@@ -118,7 +118,7 @@ plan_recent_result(struct plan *plan, uint64_t arg, struct schedule_znodes *sche
 static void
 on_recent_result(struct reading *reading, struct schedule_znodes *schedule, const struct zk_reply *reply)
 {
-	if (reply->rc == RC_OK && !reply->bad && reply->record.result.outcome.state == STATE_DONE &&
+	if (has_record(reply) && reply->record.result.outcome.state == STATE_DONE &&
 	    reply->stat.ctime_ms > schedule->cursor.done_ms)
 		schedule->cursor.done_ms = reply->stat.ctime_ms;
 	else

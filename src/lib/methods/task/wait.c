@@ -111,8 +111,8 @@ report_missing(struct waiter *waiter)
 	if (rc != RC_OK)
 		return rc == RC_NONODE ? ZKQ_ENOTREE : error_of_rc(rc);
 	waiter->tree_checked = true;
-	for (size_t i = 0; i < json_array_size(waiter->missing); i++)
-		emit_end(waiter, json_incref(json_array_get(waiter->missing, i)));
+	EACH_ITEM (item, waiter->missing)
+		emit_end(waiter, json_incref(item));
 	json_array_clear(waiter->missing);
 	return ZKQ_OK;
 }
