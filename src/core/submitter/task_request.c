@@ -38,6 +38,7 @@
 #include <assert.h>
 #include <stdlib.h>
 #include <string.h>
+#include <utlist.h>
 
 #include "core/model/retry.h"
 #include "core/model/task_end.h"
@@ -325,6 +326,12 @@ task_request_new(const struct call *call, const struct request_id *ids, int coun
 	return request;
 }
 
+static int
+compare_positions(const struct task_request *one, const struct task_request *other)
+{
+	return one->tasks->index - other->tasks->index;
+}
+
 void
 task_request_call(struct submitter *s, const struct core_event *event, struct plan *plan)
 {
@@ -342,11 +349,8 @@ task_request_call(struct submitter *s, const struct core_event *event, struct pl
 		end = first + 1;
 		while (call->kind != CALL_DISCARD && end < count && !request_compare(&ids[first], &ids[end]))
 			end++;
-		struct task_request *request = task_request_new(call, &ids[first], end - first), **at = last;
-		while (*at && (*at)->tasks->index < request->tasks->index)
-			at = &(*at)->next;
-		request->next = *at;
-		*at = request;
+		struct task_request *request = task_request_new(call, &ids[first], end - first);
+		LL_PREPEND(*last, request);
 		if (call->kind == CALL_CANCELLED && task_request_find(request, request->name)) {
 			/*
 			 * A request for a single task is named after the task. Another client may reuse that name, so
@@ -356,6 +360,7 @@ task_request_call(struct submitter *s, const struct core_event *event, struct pl
 			task_request_drop(s, request);
 		}
 	}
+	LL_SORT(*last, compare_positions);
 	free(ids);
 }
 
