@@ -957,10 +957,15 @@ zk_timeout(const struct zk *zk)
 void
 zk_dispatch(struct zk *zk)
 {
+	const int64_t end_ms = zk_now_ms() + ZK_DISPATCH_MS;
+
 	fetch_messages(zk);
 	report_refused(zk);
-	for (int count = 0; zk->backlog && count < ZK_DISPATCH_MAX && !zk->must_close; count++)
+	for (int count = 0; zk->backlog && count < ZK_DISPATCH_MAX && !zk->must_close; count++) {
 		deliver(zk, next_message(zk));
+		if (zk_now_ms() >= end_ms)
+			break;
+	}
 	check_session(zk);
 	if (zk->must_close)
 		end_session(zk);

@@ -113,6 +113,7 @@ int zk_timeout(const struct zk *zk);
 void zk_dispatch(struct zk *zk);
 
 #define ZK_DISPATCH_MAX 512 /* bounds one call, so that the caller's timers are not starved */
+#define ZK_DISPATCH_MS 100  /* likewise, because a reply such as a block of a job can take long to decode */
 
 /*
  * Queues a copy of a request. Requests are sent in order, with at most REQUESTS_IN_FLIGHT_MAX outstanding. The reply is
