@@ -56,6 +56,14 @@ write_template(struct text *text, const void *record)
 		text_raw(text, schedule->task.text, schedule->task.len);
 }
 
+static bool
+is_small_enough(void *context)
+{
+	const struct job_plan *plan = context;
+
+	return plan->checked_bytes <= SCHEDULE_JOB_BYTES_MAX;
+}
+
 /* Compiles the job of a schedule. Its size is checked first, because the leader decodes every schedule each minute. */
 static void
 read_job(struct reader *reader, struct rec_schedule *schedule, json_t *job)
@@ -71,8 +79,9 @@ read_job(struct reader *reader, struct rec_schedule *schedule, json_t *job)
 
 		size += numbers ? numbers_count(numbers) : 0;
 	}
-	const char *why =
-	    size > SCHEDULE_JOB_MAX ? "too many tasks" : job_compile(reader->arena, job, 0, plan, &index, NULL, NULL);
+	const char *why = size > SCHEDULE_JOB_MAX
+	    ? "too many tasks"
+	    : job_compile(reader->arena, job, 0, plan, &index, is_small_enough, plan);
 	if (why || !job_fits_transaction(plan)) {
 		reader_fail(reader, "job", why ? why : "too large");
 		return;

@@ -350,8 +350,9 @@ block_member_texts(struct arena *arena, const char *data, size_t len)
 /* ---- splitting stages into blocks and parts ---- */
 
 struct compiler {
-	struct arena *arena;  /* memory for the result */
-	struct arena scratch; /* temporary memory, reset after each member */
+	struct arena *arena;     /* memory for the result */
+	struct arena scratch;    /* temporary memory, reset after each member */
+	uint64_t *checked_bytes; /* in the plan */
 	job_proceed_fn *proceed;
 	void *context;
 	int64_t submitted_ms;
@@ -497,6 +498,7 @@ check_member(struct compiler *c, const struct stage *stage, uint32_t position, u
 	if (!stage->expand || (!stage->items && number != stage->first && number != stage->last))
 		return NULL;
 	const char *text = member_text(&c->scratch, stage, position, number, &why);
+	*c->checked_bytes += text ? strlen(text) : 0;
 	if (text && task_decode(&c->scratch, text, strlen(text), &spec, &why))
 		return NULL;
 	return arena_printf(c->arena, "%s (member %u)", why, number);
@@ -532,7 +534,7 @@ add_member(struct compiler *c, const struct stage *stage, const struct job_stage
 	c->unit_creates += 1 + common->condition_count;
 	c->members[c->member_count++] = member;
 	arena_reset(&c->scratch);
-	return !c->proceed || c->proceed(c->context) ? NULL : "interrupted";
+	return !c->proceed || c->proceed(c->context) ? NULL : "too large";
 }
 
 /* ---- conditions ---- */
@@ -764,6 +766,7 @@ job_compile(struct arena *arena, json_t *job, int64_t submitted_ms, struct job_p
     job_proceed_fn *proceed, void *context)
 {
 	struct compiler c = { .arena = arena,
+		.checked_bytes = &plan->checked_bytes,
 		.proceed = proceed,
 		.context = context,
 		.submitted_ms = submitted_ms,

@@ -22,6 +22,9 @@
 #define NAME_MAX_BYTES 128 /* limit of the task field "name" */
 #define NESTING_MAX 32     /* depth of quotes and parentheses tracked in a script */
 #define DOCUMENTS_MAX 64   /* here-documents tracked per script; each costs a search for its end */
+/* Daemons expand a template for hundreds of members at a time, so no search may take quadratic time. */
+#define SHELLS_MAX 32         /* shells per command whose script is searched for; later words count as unguarded */
+#define VARIABLE_NAME_MAX 256 /* a longer word is assumed to be a variable, which is always safe */
 #define COLUMN_DIGITS_MAX 3
 #define REFERENCE_BYTES 32 /* overhead per substituted value, for its shell variable reference */
 
@@ -71,6 +74,7 @@ struct quoting {
 	const char *document, *document_end;
 	bool document_quoted; /* a delimiter is quoted, so the shell expands nothing in that span */
 	int documents;
+	size_t lines_left; /* that find_document() may still read; one for each byte of the script */
 };
 
 /* ---- replacement strings ---- */
@@ -164,7 +168,7 @@ find_document(struct quoting *quoting, const char *word)
 	word += quoted;
 	const size_t len = strcspn(word, " \t\n;&|<>()'\"");
 
-	for (const char *line = start; len && *line;) {
+	for (const char *line = start; len && *line && quoting->lines_left > 0; quoting->lines_left--) {
 		line += 1 + (strips_tabs ? strspn(line + 1, "\t") : 0);
 		const size_t line_len = strcspn(line, "\n");
 
@@ -305,15 +309,17 @@ classify_words(struct arena *arena, const char *const *argv, int count)
 	enum syntax *syntax = arena_alloc(arena, (size_t)count * sizeof *syntax);
 	const bool may_be_remote = is_one_of(argv[0], "ssh env nice nohup sshpass sudo time timeout");
 	bool remote = false, unknown_options = false;
+	int shells = 0;
 
 	for (int i = 0; i < count; i++) {
 		/* "./script" is the user's own file; only a bare "script" as the command means script(1). */
 		const bool is_shell = (!strchr("-+", argv[i][0]) && is_one_of(argv[i], SHELLS " " SHELL_WRAPPERS)) ||
 		    (i == 0 && strcmp(argv[i], "script") == 0);
-		const int script = is_shell ? find_script(argv + i) : 0;
+		shells += is_shell;
+		const int script = is_shell && shells <= SHELLS_MAX ? find_script(argv + i) : 0;
 
 		/* If the options of a shell were not understood, whatever follows -c may be its script. */
-		if (remote ||
+		if (remote || shells > SHELLS_MAX ||
 		    (unknown_options && syntax[i] == SYNTAX_PLAIN &&
 			(is_command_option(argv[i - 1]) || strncmp(argv[i], "--command=", strlen("--command=")) == 0)))
 			syntax[i] = SYNTAX_UNGUARDED;
@@ -357,7 +363,8 @@ ends_with_variable(const struct text *script)
 	size_t len = script->len;
 
 	while (len > 0 && (isalnum((unsigned char)script->data[len - 1]) || script->data[len - 1] == '_'))
-		len--;
+		if (script->len - --len > VARIABLE_NAME_MAX)
+			return true;
 	return len > 0 && len < script->len && script->data[len - 1] == '$';
 }
 
@@ -371,8 +378,8 @@ append_replacement(struct expansion *expansion, struct text *out, const struct r
 	const int first = found->column ? found->column - 1 : 0;
 	const int end = found->column || found->number ? first + 1 : expansion->column_count;
 	/* An index can be inserted literally, unless the shell would read it as a descriptor or as part of a name. */
-	const bool is_number =
-	    (found->number || !expansion->has_item) && next != '<' && next != '>' && !ends_with_variable(out);
+	const bool is_number = syntax == SYNTAX_SCRIPT && (found->number || !expansion->has_item) && next != '<' &&
+	    next != '>' && !ends_with_variable(out);
 
 	if (end > expansion->column_count) {
 		expansion->why =
@@ -397,7 +404,7 @@ expand_text(struct expansion *expansion, const char *text, enum syntax syntax)
 {
 	const bool is_path = syntax == SYNTAX_OUTPUT_PATH;
 	struct text out = { .arena = expansion->arena };
-	struct quoting quoting = { .depth = 0 };
+	struct quoting quoting = { .lines_left = strlen(text) };
 
 	if (!strpbrk(text, "{%"))
 		return text;

@@ -135,6 +135,8 @@
 #define MEMBER_NUMBER_MAX 9999999    /* a token has room for seven digits */
 #define MEMBER_LISTS_MAX (64 * 1024) /* bytes of member numbers in a job's result; longer lists are omitted */
 #define SCHEDULE_JOB_MAX 1200        /* members of a scheduled job, which must fit into one transaction */
+/* Bytes of its members that have items. The leader validates each of them whenever it reads the schedule. */
+#define SCHEDULE_JOB_BYTES_MAX (8 << 20)
 
 /* Retention of results, per queue. */
 #define RETAIN_AGE_MS (7LL * 24 * 3600 * 1000)

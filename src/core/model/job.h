@@ -48,6 +48,7 @@ struct job_plan {
 	int size; /* the number of members */
 	const struct job_part *parts;
 	int part_count;
+	uint64_t checked_bytes;                /* the JSON of the members that had to be expanded to validate the job */
 	const char *shared, *stages, *outline; /* as in struct rec_job_data */
 	uint64_t fingerprint;                  /* as in struct rec_key */
 	const char *lock;                      /* as in struct submit_task */

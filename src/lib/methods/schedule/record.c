@@ -242,7 +242,7 @@ check_job(struct zkq_call *call, const struct job_plan *plan)
 {
 	bool has_start_rule = has_start_condition(plan->conditions, plan->condition_count);
 
-	if (!job_fits_transaction(plan))
+	if (!job_fits_transaction(plan) || plan->checked_bytes > SCHEDULE_JOB_BYTES_MAX)
 		return call_fail(call, ZKQ_ESIZE,
 		    "a job of %d tasks is too large for a schedule, which can start at most %d, and fewer if they "
 		    "are large or have dependencies; let each task process several items",
