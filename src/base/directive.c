@@ -18,7 +18,7 @@
 #define BLANK " \t\r"
 #define SEPARATORS ";|&\n"
 #define DELIMITERS SEPARATORS BLANK "'\"`()<>"
-#define SEARCH_BYTES_MAX (16 << 20) /* bounds the time for a long command with many items */
+#define SEARCH_BYTES_MAX (32 << 20) /* bounds the time for a long command with many items */
 #define DIGITS "0123456789"
 /* The programs that certainly execute the script that follows them. Versions, as in python3.11, are ignored. */
 #define LAUNCHERS \
@@ -84,7 +84,7 @@ search_argument(struct search *search, const char *text)
 
 	if (is_code && directive_in_text(text))
 		return xstrdup("the shell command");
-	search->bytes += strlen(text);
+	search->bytes += strlen(text) + 1;
 	/* The name of a file may contain delimiters. */
 	if (strpbrk(text, DELIMITERS) && strlen(text) <= NAME_MAX && search->lookup(search->context, text, is_code))
 		return xstrdup(text);
@@ -143,6 +143,7 @@ search_command(struct search *search, const json_t *argv, const json_t *item)
 	     !found && search->bytes < SEARCH_BYTES_MAX && (text = json_string_value(json_array_get(argv, i))); i++) {
 		char *argument = item && strchr(text, '{') ? insert_item(text, item) : xstrdup(text);
 
+		search->bytes += strlen(text); /* empty items make the argument shorter than its template */
 		uses_item |= strcmp(argument, text) != 0;
 		found = search_argument(search, argument);
 		free(argument);

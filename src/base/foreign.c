@@ -14,6 +14,10 @@
 #include "core/util/alloc.h"
 
 #define WARNINGS_MAX 20
+/* The text may come from any HTTP client, so the searches must not take quadratic time. */
+#define VARIABLES_MAX 200        /* occurrences that are examined in one text */
+#define REPLACEMENT_BYTES_MAX 80 /* of a replacement string */
+#define BRACES_MAX 1000          /* that are examined in one task */
 
 void
 foreign_warn(json_t *warnings, const char *format, ...)
@@ -49,8 +53,9 @@ foreign_check_variables(json_t *warnings, const char *name, const char *text)
 		{ "SLURM_SUBMIT_DIR", "PWD with --here" },
 		{ "SLURMD_NODENAME SLURM_JOB_NODELIST", "ZKQ_WORKER" },
 	};
+	int count = 0;
 
-	for (const char *at = text; (at = strstr(at, "SLURM")); at++) {
+	for (const char *at = text; (at = strstr(at, "SLURM")) && count++ < VARIABLES_MAX; at++) {
 		char *variable = xstrndup(at, strspn(at, "ABCDEFGHIJKLMNOPQRSTUVWXYZ_"));
 		const char *ours = "one of the variables in zkq-task(5)";
 
@@ -64,15 +69,32 @@ foreign_check_variables(json_t *warnings, const char *name, const char *text)
 	}
 }
 
+/* Warns about the first match in word. *braces counts the places that were examined. */
+static void
+check_word(json_t *warnings, const regex_t *pattern, const char *word, int *braces)
+{
+	char text[REPLACEMENT_BYTES_MAX + 1];
+	regmatch_t match;
+
+	for (const char *at = word; (at = strchr(at, '{')) && (*braces)++ < BRACES_MAX; at++) {
+		snprintf(text, sizeof text, "%.*s", REPLACEMENT_BYTES_MAX, at);
+		if ((at > word && at[-1] == '$') || regexec(pattern, text, 1, &match, 0) != 0)
+			continue;
+		foreign_warn(warnings,
+		    "%.*s is not replaced, unlike in GNU parallel; see REPLACEMENT STRINGS in zkq-jobs(7)",
+		    (int)match.rm_eo, text);
+		return;
+	}
+}
+
 void
 foreign_check_template(json_t *warnings, const json_t *task)
 {
 	/* {%}, {##}, {0#}, {-1}, {+/}, {..}, {/..}, {:-default}, {%suffix}, {#prefix}, {/from/to} and {= code =} */
-	static const char others[] =
-	    "(^|[^$])([{](0?%|[0#]#|-[0-9]+[./]*|[0-9]*([+][./]+|/?[.]{2,3}|(:-|[%#])[^}]+|:[0-9:]+|"
-	    "/[^}]+/[^}]*|=.*=))[}])";
+	static const char others[] = "^[{](0?%|[0#]#|-[0-9]+[./]*|[0-9]*([+][./]+|/?[.]{2,3}|(:-|[%#])[^}]+|:[0-9:]+|"
+				     "/[^}]+/[^}]*|=.*=))[}]";
 	static const char *const keys[] = { "argv", "return", "cwd", "name" };
-	regmatch_t match[3];
+	int braces = 0;
 	regex_t pattern;
 
 	if (regcomp(&pattern, others, REG_EXTENDED) != 0)
@@ -83,11 +105,8 @@ foreign_check_template(json_t *warnings, const json_t *task)
 		for (size_t i = 0; i == 0 || i < json_array_size(value); i++) {
 			const char *word = json_string_value(json_is_array(value) ? json_array_get(value, i) : value);
 
-			if (word && regexec(&pattern, word, 3, match, 0) == 0)
-				foreign_warn(warnings,
-				    "%.*s is not replaced, unlike in GNU parallel; see REPLACEMENT "
-				    "STRINGS in zkq-jobs(7)",
-				    (int)(match[2].rm_eo - match[2].rm_so), word + match[2].rm_so);
+			if (word)
+				check_word(warnings, &pattern, word, &braces);
 		}
 	}
 	regfree(&pattern);
