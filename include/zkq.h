@@ -157,7 +157,7 @@ int zkq_call(struct zkq *handle, const char *method, const char *request, zkq_it
  */
 int zkq_call_sync(struct zkq *handle, const char *method, const char *request, int timeout_ms, char **reply);
 /*
- * Ends a call at the next zkq_dispatch(). Its reply has ZKQ_ECANCELLED, unless it was complete already, or ZKQ_EUNKNOWN
+ * Ends a call soon, in zkq_dispatch(). Its reply has ZKQ_ECANCELLED, unless it was complete already, or ZKQ_EUNKNOWN
  * if it has sent a task that is not confirmed yet. What it has written to ZooKeeper is not undone. call may be NULL.
  */
 void zkq_call_cancel(struct zkq_call *call);

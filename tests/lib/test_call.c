@@ -249,6 +249,43 @@ START_TEST(memory_of_calls_is_limited)
 END_TEST
 
 static void
+take_a_second(void *context, const char *item)
+{
+	(void)item;
+	if (((struct seen *)context)->items++ == 0)
+		agenda_run(&agenda, agenda.now_us + 1000000);
+}
+
+START_TEST(slow_calls_take_turns_across_dispatches)
+{
+	struct seen first = { 0 }, second = { 0 };
+
+	zkq_call(handle, "job.submit", LARGE_DRY_RUN, take_a_second, NULL, &first, NULL);
+	zkq_call(handle, "job.submit", LARGE_DRY_RUN, take_a_second, NULL, &second, NULL);
+	zkq_dispatch(handle);
+	ck_assert(first.items > 0 && second.items == 0);
+	zkq_dispatch(handle);
+	ck_assert_int_eq(first.items, second.items);
+	zkq_close(handle);
+	handle = NULL;
+}
+END_TEST
+
+START_TEST(large_cluster_limits_only_concurrent_lists)
+{
+	struct seen seen = { 0 };
+
+	submit_many(1000);
+	limit_memory(300000);
+	start_calls(20, "task.list", "{\"count\":1}", &seen);
+	while (seen.replies < 20)
+		zkq_dispatch(handle);
+	ck_assert_int_lt(seen.successes, 20);
+	ck_assert_int_eq(invoke("task.list", "{'count':1}"), ZKQ_OK);
+}
+END_TEST
+
+static void
 block_for_two_seconds(void *context, int error, const char *text)
 {
 	count_reply(context, error, text);
@@ -477,6 +514,7 @@ main(void)
 	return RUN_TESTS("call", invalid_requests, items_are_streamed_or_collected, calls_run_concurrently,
 	    burst_is_queued_without_timing_out, waits_do_not_block_the_queue, queued_calls_can_end,
 	    long_computation_can_be_paused_and_cancelled, memory_of_calls_is_limited,
+	    slow_calls_take_turns_across_dispatches, large_cluster_limits_only_concurrent_lists,
 	    other_calls_do_not_use_up_the_timeout, unusual_values_keep_their_meaning, cancel_ends_one_call,
 	    call_continues_on_another_thread, interrupt_is_not_permanent, close_ends_all_calls,
 	    unreachable_means_nothing_was_sent, lost_reply_is_an_unknown_outcome,

@@ -19,6 +19,8 @@
 #define RECENT_SHOWN 10
 /* The scope "recent" reads at most this many failures, so that a flood of them does not delay the overview. */
 #define RECENT_EXAMINED 5000
+/* More than a task has. Each one is looked up in every task. */
+#define FIELDS_MAX 100
 
 static void
 add_to(json_t *summary, const char *key, int64_t amount)
@@ -227,7 +229,7 @@ const struct method method_task_list = {
 		SELECTOR_PARAMS,
 		{ "brief", .type = PARAM_BOOLEAN },
 		{ "count", .type = PARAM_INTEGER, .max = INT32_MAX },
-		{ "fields", .type = PARAM_STRINGS, .console = true },
+		{ "fields", PARAM_STRINGS, .max = FIELDS_MAX, .check = check_remark, .console = true },
 		{ "id_prefix", .type = PARAM_STRING, .console = true },
 		{ "max_examined", PARAM_INTEGER, .max = INT32_MAX, .console = true },
 		{ "newest_first", .type = PARAM_BOOLEAN },

@@ -26,12 +26,15 @@
 #define TURN_POLL_MS 10
 /* This many busy calls saturate the connection. Further ones are queued, which takes far less memory. */
 #define BUSY_CALLS_MAX REQUESTS_IN_FLIGHT_MAX
-/* Long compared with a turn of the event loop, but a hundred calls that compute still leave it responsive. */
+/* A call computes for this long at a time, which is long compared with a turn of the event loop. */
 #define SLICE_MS 2
+/* After this long, a dispatch resumes no more calls, so that a burst on one handle does not delay other handles. */
+#define PASS_MS 20
 /* In relation to zkq_options.call_memory: */
 #define SMALL_CALL_DIVISOR 32 /* up to this part, a call runs however much memory the others have */
 #define WATCHED_DIVISOR 8     /* a reply of cluster.watch is kept, compared and formatted again and again */
 #define POOL_FACTOR 2         /* for all other calls together, so that one of them cannot exclude the rest */
+#define POOL_RESERVE_FACTOR 4 /* the same, for the only such call of a handle */
 
 /* A coroutine that runs one call after another. */
 struct executor {
@@ -65,27 +68,64 @@ run_calls(void *context)
 	}
 }
 
+/* A change is not abandoned halfway because of the size of its report. */
+static bool
+is_harmless_to_stop(const struct zkq_call *call)
+{
+	return call->reads || !(call->wrote || call->submitted);
+}
+
+static void
+set_pooled(struct zkq_call *call, uint64_t bytes)
+{
+	pool_used += bytes - call->pooled_bytes;
+	call->handle->pooled_bytes += bytes - call->pooled_bytes;
+	call->pooled_bytes = bytes;
+}
+
+static bool
+has_room_in_pool(const struct zkq_call *call, uint64_t bytes)
+{
+	const bool is_alone = call->handle->pooled_bytes == call->pooled_bytes;
+	const uint64_t total = pool_used - call->pooled_bytes + bytes;
+
+	return total / (is_alone ? POOL_RESERVE_FACTOR : POOL_FACTOR) <= call->handle->call_memory;
+}
+
 /* Sets call->failure if the call has grown beyond a limit. */
 static void
 account_memory(struct zkq_call *call)
 {
-	const uint64_t bytes = call->arena.bytes + call->json_bytes, unit = call->handle->call_memory;
+	const uint64_t expanded = call->arena.bytes + call->json_bytes, unit = call->handle->call_memory;
 	const uint64_t most = call->watched ? unit / WATCHED_DIVISOR : unit;
+	const uint64_t bytes = expanded + MIN(call->snapshot_bytes, unit);
 
-	if (call->failure || bytes <= unit / SMALL_CALL_DIVISOR)
+	if (call->failure)
 		return;
-	if (bytes > most) {
+	if (bytes <= unit / SMALL_CALL_DIVISOR) {
+		set_pooled(call, 0);
+	} else if (expanded > most) {
 		call->failure = call_fail(call, ZKQ_ESIZE,
 		    "the request expands to more than %llu MiB; split it, or use fewer or smaller tasks",
 		    (unsigned long long)(most >> 20));
-	} else if (bytes > call->pooled_bytes && (pool_used - call->pooled_bytes + bytes) / POOL_FACTOR > unit) {
+	} else if (bytes <= call->pooled_bytes || has_room_in_pool(call, bytes)) {
+		set_pooled(call, bytes);
+	} else {
 		put_string(call->error, "code", "Overloaded");
+		put_bool(call->error, "retry_safe", is_harmless_to_stop(call));
 		call->failure =
 		    call_fail(call, ZKQ_ESYSTEM, "too many large requests are in progress; try again later");
-	} else {
-		pool_used += bytes - call->pooled_bytes;
-		call->pooled_bytes = bytes;
 	}
+	if (call->failure)
+		call_wake(call);
+}
+
+void
+call_count_snapshot(struct zkq_call *call, int64_t bytes)
+{
+	call->snapshot_bytes += (uint64_t)bytes;
+	if (is_harmless_to_stop(call))
+		account_memory(call);
 }
 
 int
@@ -120,8 +160,7 @@ call_emit(struct zkq_call *call, json_t *item)
 	add_value(call->items, item);
 	if (!call->on_item)
 		call->json_bytes += estimate_memory(item);
-	/* A change is not abandoned halfway because of the size of its report. */
-	if (call->reads)
+	if (is_harmless_to_stop(call))
 		account_memory(call);
 	if (call->state == CALL_RUNNING && !call->outstanding && !call->listeners)
 		call_yield(call);
@@ -350,7 +389,7 @@ struct pass {
 	int64_t now_ms;
 	int busy, started;
 	bool advanced; /* a call has made progress, so the queue is not stuck */
-	bool out_of_stacks;
+	bool out_of_stacks, out_of_time;
 };
 
 /*
@@ -394,6 +433,8 @@ advance_queued(struct zkq_call *call, struct pass *pass)
 		if (call->executor) {
 			call->executor->call = call;
 			call->state = CALL_WAITING;
+			/* A stream of new calls must not prolong an interrupted cycle forever. */
+			call->next_cycle = handle->cycle + handle->mid_cycle;
 		} else if (pass->busy) {
 			pass->out_of_stacks = true;
 			call->woken = false;
@@ -445,6 +486,17 @@ resume(struct zkq_call *call)
 }
 
 static void
+take_turn(struct zkq_call *call, struct pass *pass)
+{
+	if (pass->out_of_time || call->next_cycle > call->handle->cycle)
+		return;
+	call->next_cycle = call->handle->cycle + 1;
+	resume(call);
+	pass->advanced |= call->state == CALL_WAITING && call->woken; /* it is computing */
+	pass->out_of_time = link_now_ms() - pass->now_ms >= PASS_MS;
+}
+
+static void
 finish(struct zkq_call *call)
 {
 	assert(call->state == CALL_FINISHED && !call->outstanding && !call->snapshots && !call->listeners);
@@ -459,7 +511,7 @@ finish(struct zkq_call *call)
 	json_decref(call->reply);
 	json_decref(call->error);
 	json_decref(call->items);
-	pool_used -= call->pooled_bytes;
+	set_pooled(call, 0);
 	free(call);
 }
 
@@ -494,12 +546,14 @@ calls_run(struct zkq *handle)
 		if (call->state == CALL_QUEUED)
 			advance_queued(call, &pass);
 		if (call->executor && (call->woken || pass.now_ms >= call->wake_ms))
-			resume(call);
+			take_turn(call, &pass);
 		pass.busy += is_busy(call);
-		pass.advanced |= call->state == CALL_FINISHED ? call->result == ZKQ_OK : call->executor && call->woken;
+		pass.advanced |= call->state == CALL_FINISHED && call->result == ZKQ_OK;
 		if (call->state == CALL_FINISHED)
 			finish(call);
 	}
+	handle->mid_cycle = pass.out_of_time;
+	handle->cycle += !pass.out_of_time;
 	handle->answered = false;
 	calls_trim(handle, IDLE_EXECUTORS_MAX);
 }

@@ -57,9 +57,12 @@ struct zkq_call {
 	/* Private: */
 	int snapshots; /* unless READ_DIRECT: the number of snapshots that the call holds */
 	int listeners; /* submissions and reads from the cache that are passing answers to the method's callbacks */
-	int64_t resumed_ms;    /* when its current time slice began */
-	uint64_t pooled_bytes; /* its part of the memory that large calls share */
-	int64_t paused_ms;     /* with paused: since when */
+	int64_t resumed_ms;      /* when its current time slice began */
+	uint64_t next_cycle;     /* the cycle of the handle in which it may run again */
+	bool submitted;          /* it has passed work to the submitter */
+	uint64_t snapshot_bytes; /* see call_count_snapshot() */
+	uint64_t pooled_bytes;   /* its part of the memory that large calls share */
+	int64_t paused_ms;       /* with paused: since when */
 	struct zkq_call *prev, *next;
 	const struct method *method;
 	int (*run)(struct zkq_call *call);
@@ -108,6 +111,11 @@ int call_yield(struct zkq_call *call);
  * Use it in every loop that expands a request, before anything is written.
  */
 int call_check_memory(struct zkq_call *call);
+/*
+ * Reports that the call's copies of the cluster state have grown or shrunk. Their size is not the fault of the request,
+ * so it only limits how many large calls run at once. May be used in callbacks.
+ */
+void call_count_snapshot(struct zkq_call *call, int64_t bytes);
 /* Blocks for ms milliseconds between two polls. From then on, only call_progress() restarts the timeout. */
 int call_sleep(struct zkq_call *call, int64_t ms);
 /* Waits briefly for another call of the handle. While there is a connection, this does not use up the timeout. */
@@ -136,7 +144,10 @@ void call_blocking(struct zkq_call *call, void (*function)(void *context), void 
  * call->failure set, and must not block.
  */
 void call_start(struct zkq_call *call);
-/* Resumes the calls that can continue, and runs the caller's callbacks. */
+/*
+ * Resumes the calls that can continue, and runs the caller's callbacks. If that takes long, it returns early, and the
+ * remaining calls have their turn before the others run again.
+ */
 void calls_run(struct zkq *handle);
 /* Frees the stacks that ended calls have left for reuse, except for keep of them. */
 void calls_trim(struct zkq *handle, int keep);

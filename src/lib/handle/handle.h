@@ -53,6 +53,9 @@ struct zkq {
 	int polling_calls;               /* calls in call_poll() */
 	struct executor *idle_executors; /* coroutines of ended calls, kept for reuse */
 	int idle_count;
+	uint64_t cycle;        /* counts the times that every call has had its turn; see calls_run() */
+	bool mid_cycle;        /* the last calls_run() ran out of time */
+	uint64_t pooled_bytes; /* the sum for its calls */
 
 	/* requests.c: */
 	struct outstanding *outstanding; /* requests without a reply, in the order of sending */

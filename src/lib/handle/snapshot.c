@@ -20,6 +20,8 @@
 #define TRIES 3        /* a queue may be recreated while it is being read */
 /* Cached calls that hold a snapshot at the same time. 100,000 tasks and 1,000 workers take 45 MB. */
 #define SNAPSHOT_CALLS_MAX 2
+/* The memory for a listed task, in the tree and in the lists that methods derive from it. */
+#define CHILD_BYTES 400
 
 /* ---- records that the tree does not keep ---- */
 
@@ -196,6 +198,10 @@ on_observed(void *context, const struct zk_reply *reply)
 	else if (reply->rc == RC_OK && reply->node.kind == NODE_QUEUE_PAUSE)
 		keep_pause(snapshot, reply);
 	observe(snapshot, &event);
+	if (!snapshot->call->cached) { /* must_wait() limits the others */
+		snapshot->bytes += reply->child_count * CHILD_BYTES;
+		call_count_snapshot(snapshot->call, reply->child_count * CHILD_BYTES);
+	}
 }
 
 /*
@@ -264,6 +270,8 @@ tree_snapshot_free(struct tree_snapshot *snapshot)
 {
 	if (snapshot->call && snapshot->call->source != READ_DIRECT)
 		snapshot->call->handle->snapshot_calls -= --snapshot->call->snapshots == 0;
+	if (snapshot->bytes)
+		call_count_snapshot(snapshot->call, -snapshot->bytes);
 	HASH_CLEAR(hh, snapshot->reports);
 	HASH_CLEAR(hh, snapshot->records);
 	HASH_CLEAR(hh, snapshot->limits);

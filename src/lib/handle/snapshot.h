@@ -57,6 +57,7 @@ struct tree_snapshot {
 	struct snapshot_limit *limits;   /* hash by name of the limits that were read */
 	struct snapshot_queue *queues;   /* hash by name of the queues that were read */
 	struct zkq_call *call;
+	int64_t bytes; /* as reported to call_count_snapshot() */
 };
 
 /*

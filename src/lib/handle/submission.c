@@ -72,6 +72,7 @@ submission_start(struct zkq_call *call, struct submission *submission, struct ca
 		.context = context,
 		.id = work.id };
 	call->listeners++;
+	call->submitted = true;
 	HASH_ADD(hh, call->handle->submissions, id, sizeof submission->id, submission);
 	if (submission->unanswered)
 		pass_work(call->handle, &work);

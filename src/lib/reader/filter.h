@@ -13,7 +13,7 @@
 	{ "ids", PARAM_STRINGS, .selects = true }, \
 	{ "literal_ids", .type = PARAM_BOOLEAN }, \
 	{ "members", .type = PARAM_BOOLEAN }, \
-	{ "name", PARAM_STRING, .selects = true }, \
+	{ "name", PARAM_STRING, .check = check_remark, .selects = true }, \
 	{ "queue", PARAM_STRING, .check = check_queue_name, .selects = true }, \
 	{ "schedule", PARAM_STRING, .selects = true }, \
 	{ "since", PARAM_TIME, .selects = true }, \

@@ -459,6 +459,16 @@ find_stuck_task(const struct tree_snapshot *snapshot, struct found_task *found)
 	}
 }
 
+/* Returns an earlier lookup of the same live task, or NULL. */
+static const struct lookup *
+find_duplicate(const struct chunk *chunk, const struct lookup *lookup)
+{
+	for (const struct lookup *other = chunk->lookups; other < lookup; other++)
+		if (other->place == PLACE_SEGMENT && other->found.task == lookup->found.task)
+			return other;
+	return NULL;
+}
+
 /* The snapshot can be newer than the listing of the segment, so a task can be missing from it. */
 static void
 find_in_snapshot(void *context)
@@ -475,6 +485,12 @@ find_in_snapshot(void *context)
 			found->reason = tree_snapshot_reason(chunk->snapshot, found->task);
 		else
 			lookup->place = PLACE_UNKNOWN;
+		/* The searches below can visit a million members, so a request must not multiply them. */
+		const struct lookup *duplicate = chunk->inspect ? find_duplicate(chunk, lookup) : NULL;
+		if (duplicate) {
+			*found = duplicate->found;
+			continue;
+		}
 		if (chunk->inspect && found->task && found->task->is_job && found->task->job)
 			found->next_member = find_next_member(chunk->snapshot, found->task->job);
 		if (found->next_member)
@@ -654,7 +670,7 @@ run_round(struct chunk *chunk)
 	for (size_t i = 0; error == ZKQ_OK && i < sizeof steps / sizeof *steps; i++)
 		error = steps[i](chunk);
 	EACH_LOOKUP (lookup, chunk)
-		if (error == ZKQ_OK)
+		if (error == ZKQ_OK && (error = call_yield(chunk->call)) == ZKQ_OK)
 			complete(chunk, lookup);
 	/* A task that was not found may be in a part of the tree that we cannot read. */
 	return error == ZKQ_OK && chunk->denied && any_in_place(chunk, PLACE_UNKNOWN) ? ZKQ_ENOAUTH : error;

@@ -19,6 +19,8 @@
 
 /* No program starts with less memory, so a smaller amount was meant in another unit. */
 #define MEMORY_MIN_BYTES (1 << 20)
+/* fnmatch() takes time for the product of both lengths. Beyond this product, a pattern is assumed to match. */
+#define MATCH_STEPS_MAX 65536
 
 int
 submit_reject(struct zkq_call *call, const char *why)
@@ -76,7 +78,7 @@ is_returned(const struct task_spec *spec, const char *path)
 	for (const char *const *each = spec->returns; each && *each; each++) {
 		const char *pattern = skip_dot_slash(*each);
 
-		if (!*pattern || strcmp(pattern, ".") == 0 ||
+		if (!*pattern || strcmp(pattern, ".") == 0 || strlen(pattern) * strlen(path) > MATCH_STEPS_MAX ||
 		    fnmatch(pattern, skip_dot_slash(path), FNM_PATHNAME | FNM_PERIOD | FNM_LEADING_DIR) == 0)
 			return true;
 	}
