@@ -6,6 +6,7 @@
 
 #include "io/connections.h"
 
+#include <event2/buffer.h>
 #include <event2/bufferevent.h>
 #include <event2/event.h>
 #include <event2/listener.h>
@@ -27,7 +28,7 @@
 enum connection_state {
 	IDLE,      /* no complete request has arrived */
 	ANSWERING, /* a response is being prepared or written */
-	HELD,      /* like ANSWERING, but without a time limit and never dropped */
+	HELD,      /* like ANSWERING, but without a time limit and not dropped for new ones */
 	STATES
 };
 
@@ -41,7 +42,7 @@ struct connection {
 	enum connection_state state;
 	int64_t since_ms;
 	int requests;
-	const struct evbuffer *input, *output; /* only for comparison, because evhttp may have freed them */
+	const struct evbuffer *input, *output; /* evhttp may have freed them, unless is_connected() */
 	struct http_framing framing;
 	char owner[SHARE_OWNER_SIZE];   /* valid in the state HELD */
 	struct connection *prev, *next; /* links in the list of all connections in this state, oldest first */
@@ -228,6 +229,25 @@ drop_late(struct connections *c, enum connection_state state, int64_t limit_ms)
 		drop_connection(c, c->lists[state]);
 }
 
+/* Drops the oldest large responses beyond UNSENT_MAX. Closed connections must have been forgotten. */
+static void
+drop_unread(struct connections *c)
+{
+	struct connection *connection, *next;
+	size_t total = 0;
+
+	DL_FOREACH (c->lists[HELD], connection)
+		total += evbuffer_get_length(connection->output);
+	DL_FOREACH_SAFE (c->lists[HELD], connection, next) {
+		const size_t unsent = evbuffer_get_length(connection->output);
+
+		if (total > UNSENT_MAX && unsent > UNSENT_SMALL) {
+			total -= unsent;
+			drop_connection(c, connection);
+		}
+	}
+}
+
 static void
 on_sweep(evutil_socket_t fd, short what, void *context)
 {
@@ -241,6 +261,7 @@ on_sweep(evutil_socket_t fd, short what, void *context)
 		DL_FOREACH_SAFE (c->lists[i], connection, next)
 			if (!is_connected(connection))
 				forget_connection(c, connection);
+	drop_unread(c);
 	drop_late(c, IDLE, WAIT_S * 1000);
 	drop_late(c, ANSWERING, ANSWER_S * 1000);
 	if (connections_count(c) > 0)

@@ -12,6 +12,9 @@
 #define ACCEPTS_MAX 32      /* accepts per loop iteration, so that established connections are served in between */
 #define WAIT_S 30           /* seconds allowed to receive a whole request, from the accept or the previous response */
 #define ANSWER_S 30 /* seconds allowed to prepare and send a whole response, unless connections_hold() is used */
+/* bytes of responses that clients have not read yet; a stream with flow control never has more than UNSENT_SMALL */
+#define UNSENT_MAX (256 << 20)
+#define UNSENT_SMALL (1 << 20)
 
 struct bufferevent;
 struct connections;
@@ -37,7 +40,7 @@ struct http_framing *connections_framing(struct connections *connections, const 
 /* Reports a request on fd. Returns the number of requests on that connection, including this one. */
 int connections_request_seen(struct connections *connections, int fd);
 /*
- * Holds the connection fd: it has no time limit and is not dropped until its response has been sent. Returns false if
+ * Holds the connection fd: it has no time limit and is not dropped for new ones until it is answered. Returns false if
  * half of the allowed connections are held already; the other half is reserved for short requests. Also returns
  * false if owner has used up its share of the held connections; see share.h.
  */

@@ -18,6 +18,9 @@
 
 /* The items of one reply, as text: about 100,000 tasks. The output of a task could otherwise exhaust the memory. */
 #define ITEMS_BYTES_MAX (32 << 20)
+/* While all replies together are larger than the first size, only those below the second one may grow. */
+#define ALL_ITEMS_BYTES_MAX (256 << 20)
+#define FEW_ITEMS_BYTES (1 << 20)
 #define JSON_LINES "application/x-ndjson"
 
 /* An empty body counts as {}. */
@@ -81,14 +84,18 @@ struct collector {
 	FILE *out;
 	char *text;
 	size_t len, count;
+	size_t bytes; /* of the items */
 	bool has_items, overflowed;
 };
+
+static size_t collected_bytes; /* of all collectors */
 
 static void
 free_collector(struct exchange *exchange)
 {
 	struct collector *collector = exchange->state;
 
+	collected_bytes -= collector->bytes;
 	fclose(collector->out);
 	free(collector->text);
 }
@@ -98,12 +105,15 @@ collect_item(struct exchange *exchange, json_t *item)
 {
 	struct collector *collector = exchange->state;
 
-	collector->overflowed |= ftell(collector->out) > ITEMS_BYTES_MAX;
+	collector->overflowed |=
+	    collector->bytes > (collected_bytes > ALL_ITEMS_BYTES_MAX ? FEW_ITEMS_BYTES : ITEMS_BYTES_MAX);
 	if (collector->overflowed) {
 		exchange_cancel(exchange);
 		return;
 	}
 	char *text = format_json(item);
+	collector->bytes += strlen(text);
+	collected_bytes += strlen(text);
 	fprintf(collector->out, "%s%s", collector->count++ ? "," : "{\"items\":[", text);
 	free(text);
 }
@@ -115,8 +125,9 @@ on_method_reply(struct exchange *exchange, json_t *reply)
 
 	if (collector->overflowed) {
 		exchange_fail(exchange, "TooLarge",
-		    "the reply exceeds 32 MiB, so the call was cancelled after %zu items; select fewer tasks, or use "
+		    "the reply exceeds %s, so the call was cancelled after %zu items; select fewer tasks, or use "
 		    "GET /v1/tasks or /v1/tasks/ID/output",
+		    collector->bytes > ITEMS_BYTES_MAX ? "32 MiB" : "the memory that other replies have left",
 		    collector->count);
 	} else if (collector->count) {
 		char *text = format_json(reply);

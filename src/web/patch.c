@@ -11,6 +11,9 @@
 
 #include "core/util/alloc.h"
 
+/* A row that has moved further counts as removed. Without a limit, replacing all rows would take quadratic time. */
+#define LOOKAHEAD_ROWS 200
+
 static void diff_values(json_t *patch, const char *path, json_t *from, json_t *to);
 
 static void
@@ -74,7 +77,7 @@ identify_row(const json_t *row)
 static bool
 has_row(const json_t *array, size_t start, const json_t *identity)
 {
-	for (size_t i = start; i < json_array_size(array); i++)
+	for (size_t i = start; i < json_array_size(array) && i < start + LOOKAHEAD_ROWS; i++)
 		if (json_equal(identify_row(json_array_get(array, i)), identity))
 			return true;
 	return false;

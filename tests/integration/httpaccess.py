@@ -289,6 +289,32 @@ class Limits(unittest.TestCase):
             self.assertEqual(statuses(*(bytes([byte]) for byte in extended)), [200, 200])
             self.assertEqual(statuses(start + chunked + b"0\r\n" + credential + b"\r\n" + last), [401, 200])
 
+    def test_requests_that_expand(self):
+        def dry_run(*tasks, **job):
+            return {"dry_run": True, "members": True, "job": {"tasks": tasks, **job}}
+
+        with serve(workers=0) as (_, web):
+            # The reply would have gigabytes, and its client does not read it.
+            unread = web.send("POST", "/v1/job.submit", dry_run({"array": "1-200000", "argv": ["echo", "x" * 30000]}),
+                              Accept="application/x-ndjson")
+            self.assertEqual(unread.getresponse().status, 200)
+            packing = web.send("POST", "/v1/task.submit", {"dry_run": True, "tasks": [{"files": {}}] * 60000})
+            web("GET", "/v1/queues")
+            packing.close()
+            web("POST", "/v1/job.submit", dry_run(*[{}] * 5000, defaults={"argv": ["true"], "stdin": "x" * 60000}), 413)
+            web.submit('{"argv":["true"]}' * 5000, "?dry_run=1&env=A=" + "x" * 30000, 413)
+            web("POST", "/v1/task.wait", {"ids": [""] * 250000}, 413)
+            web("POST", "/v1/task.list", {"name": "*" * 1000}, 400)
+            web("POST", "/v1/task.list", {"fields": ["id"] * 1000}, 400)
+            web("POST", "/v1/session", {"key": "x" * 10000}, 400, token=None)
+            web("POST", "/v1/schedule.check", {"name": "a", "times": "@daily",
+                                               "job": {"tasks": [{"items": ["a"] * 200, "argv": ["echo", "x" * 50000]}]}}, 413)
+            # With searches that take quadratic time, these would not end before the client gives up.
+            web.submit({"argv": ["SLURM" * 200000]}, status=413)
+            web("POST", "/v1/job.submit", dry_run(*[{"array": "1", "argv": ["echo", "{=" * 30000]}] * 10))
+            self.assertEqual(web.terminate(), 0)
+            unread.close()
+
     def test_clients_that_disconnect(self):
         with serve() as (cluster, plain):
             options, context = make_certificate(cluster.folder)
