@@ -42,7 +42,8 @@
 /* clang-format on */
 
 #define DECLARE(name) __typeof__(archive_##name) *name;
-static struct {
+/* Each operation loads these again, and zkq web packs in several threads at once. */
+static _Thread_local struct {
 	EACH_FUNCTION(DECLARE)
 } lib;
 
