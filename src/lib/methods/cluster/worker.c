@@ -21,6 +21,8 @@
 
 #define DEADLINE_MAX_MS (366LL * 24 * 3600 * 1000)
 #define DRAIN_POLL_MS 500
+/* Names in one request. Each one is compared with all workers. */
+#define NAMES_MAX 10000
 
 /* Adds the words of a text, which may be NULL, as an array. */
 static void
@@ -565,7 +567,7 @@ const struct method method_worker_drain = {
 	.name = "worker.drain",
 	.params =
 	    (const struct param[]){
-		{ "workers", PARAM_STRINGS, .required = true, .check = check_worker_name },
+		{ "workers", PARAM_STRINGS, .required = true, .max = NAMES_MAX, .check = check_worker_name },
 		{ "mode", PARAM_STRING, .words = "finish requeue kill" },
 		{ "deadline_seconds", PARAM_SECONDS, .min = 1, .max = DEADLINE_MAX_MS },
 		{ "then", PARAM_STRING, .words = DRAIN_THEN_WORDS },
@@ -579,7 +581,7 @@ const struct method method_worker_drain = {
 };
 
 static const struct param names_params[] = {
-	{ "workers", PARAM_STRINGS, .required = true, .check = check_worker_name },
+	{ "workers", PARAM_STRINGS, .required = true, .max = NAMES_MAX, .check = check_worker_name },
 	{ 0 },
 };
 
