@@ -152,16 +152,15 @@ class Arena(stories.Cluster):
     def workers(self):
         return [daemon for daemon in self.daemons if isinstance(daemon, stories.Worker)]
 
-    def grow(self, many):
-        """Starts workers of one slot until there are many, a few at a time. They get the idle scheduling policy, so that they
-        do not delay the server and the dispatcher on the same machine."""
-        there, stories.OPTIONS.wrap = len(self.workers()), "chrt --idle 0"
+    def grow(self, many, wrap=""):
+        """Starts workers of one slot until there are many, a few at a time. wrap is a prefix for their command."""
+        there, stories.OPTIONS.wrap = len(self.workers()), wrap
         try:
             while there < many:
                 for _ in range(min(many - there, STEP)):
                     there += 1
                     self.worker("w%d" % there, 1)
-                self.ready(there, 15)
+                self.ready(there)
         finally:
             stories.OPTIONS.wrap = ""
 

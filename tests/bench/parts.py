@@ -257,7 +257,8 @@ def width(table, quick):
     with Arena(workers=0) as arena:
         try:
             for many in steps:
-                arena.grow(many)
+                # A thousand workers must not delay the server and the dispatcher on the same machine.
+                arena.grow(many, wrap="chrt --idle 0")
                 # Three for each are enough to see that all are served; as long as it lasts, most of a thousand want a processor.
                 rates[many] = arena.load("tasks", 10000 if many <= 100 else 3 * many, *BATCHES, NOOP, 0)["rate"]
                 served[many] = sum(arena.finished(worker) > 0 for worker in arena.workers())

@@ -13,7 +13,7 @@ from arena import Arena, family
 
 TRUE = '{"argv":["true"]}'
 BATCH = 100
-ROUNDS = 3
+ROUNDS = 2      # the server and the workers are cold in the first
 
 
 def read(path):
