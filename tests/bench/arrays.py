@@ -38,7 +38,7 @@ def array(table, quick):
     table.add("xargs -P4", xargs, "/s")
     table.add("members", members, "/s")
     table.add("  ÷ posix_spawn", members / spawn, least=0.5)
-    table.add("  ÷ xargs -P4", members / xargs)
+    table.add("  ÷ xargs -P4", members / xargs, least=0.9)
 
 
 def million(table, quick):
