@@ -84,6 +84,8 @@ class Problems(unittest.TestCase):
         status, doctor = zkq(cluster, "status", "--count=1"), cluster.zkq("doctor").stdout
         self.assertRegex(status, r"\A%d problems need attention" % len(PLANTED))
         self.assertNotRegex(doctor, r"(?m)^(ok|note) ")
+        observations = re.findall(r"(?m)^warning +queue .*?: (.*)", doctor)
+        self.assertEqual(len(observations), len(set(observations)), doctor)
         for row in problems:
             self.assertEqual([text.count("%(title)s: %(detail)s\n" % row) for text in (status, doctor)], [1, 1], row)
         address = cluster.record("%s/candidates/%s" % (cluster.root, cluster.candidates()[0]))["http"]

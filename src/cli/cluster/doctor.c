@@ -69,7 +69,7 @@ color_of(const char *level)
 	return strcmp(level, "warning") == 0 ? 33 : 31;
 }
 
-/* Removes the later findings that differ from the one at index only in their object. Returns their number. */
+/* Removes the later findings that repeat the one at index for another object. Returns their number. */
 static int
 remove_repetitions(json_t *findings, size_t index)
 {
@@ -80,7 +80,7 @@ remove_repetitions(json_t *findings, size_t index)
 		const json_t *other = json_array_get(findings, i);
 
 		if (has_string(other, "value", get_string(finding, "value")) &&
-		    has_string(other, "next", get_string(finding, "next")))
+		    has_string(other, "code", get_string(finding, "code")))
 			count += json_array_remove(findings, i) == 0;
 	}
 	return count;

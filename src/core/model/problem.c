@@ -155,7 +155,7 @@ problem_check_schedule(struct problem_list *list, const struct schedule_facts *s
 			problem.effect = arena_printf(list->arena, "%lld runs in a row", (long long)schedule->runs);
 	} else if (schedule->state == SCHEDULE_HAS_MISSED && !schedule->has_live_run) {
 		problem.code = PROBLEM_SCHEDULE_MISSED;
-		problem.effect = "the run did not start";
+		problem.effect = schedule->cause ? NULL : "its start deadline had passed";
 	} else if (schedule->overdue) {
 		problem.code = PROBLEM_SCHEDULE_OVERDUE;
 		problem.effect =
