@@ -72,7 +72,7 @@ run_calls(void *context)
 static bool
 is_harmless_to_stop(const struct zkq_call *call)
 {
-	return call->reads || !(call->wrote || call->submitted);
+	return call->reads || (call->writes == WRITES_NONE && !call->submitted);
 }
 
 static void

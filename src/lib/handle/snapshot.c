@@ -198,7 +198,7 @@ on_observed(void *context, const struct zk_reply *reply)
 	else if (reply->rc == RC_OK && reply->node.kind == NODE_QUEUE_PAUSE)
 		keep_pause(snapshot, reply);
 	observe(snapshot, &event);
-	if (!snapshot->call->cached) { /* must_wait() limits the others */
+	if (snapshot->call->source == READ_DIRECT) { /* must_wait() limits the others */
 		snapshot->bytes += reply->child_count * CHILD_BYTES;
 		call_count_snapshot(snapshot->call, reply->child_count * CHILD_BYTES);
 	}
