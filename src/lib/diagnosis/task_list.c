@@ -17,6 +17,8 @@
 #define RECENT_MS 3600000
 /* The maximum number of recent failures shown if the request has a count. */
 #define RECENT_SHOWN 10
+/* For a summary without the problems, more schedules than this are only counted, because each costs two reads. */
+#define SCHEDULES_READ 200
 /* The scope "recent" reads at most this many failures, so that a flood of them does not delay the overview. */
 #define RECENT_EXAMINED 5000
 /* More than a task has. Each one is looked up in every task. */
@@ -114,7 +116,7 @@ read_parts(struct task_list *list, struct cluster_parts *parts)
 {
 	const struct schedule_query query = {
 		.queue = list->filter.queue,
-		.most = SCHEDULES_EXAMINED,
+		.most = SCHEDULES_READ,
 		.tree = tree_snapshot_tree(&list->snapshot),
 	};
 	int error = describe_queues(list->call, &list->snapshot, false, &parts->queues);
