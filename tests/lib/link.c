@@ -217,7 +217,7 @@ zk_connect_error(const struct zk *zk)
 	return NULL;
 }
 
-/* The simulated ensemble has no ACLs. */
+/* This fixture has no ACLs. */
 enum tree_trust
 zk_trust(const struct zk *zk)
 {

@@ -370,6 +370,8 @@ START_TEST(retry_respects_the_retry_of_a_member)
 	fail_graph(true);
 	strcpy(id, retry("[2]", "retried_as"));
 	check_contains(retry("", "error.message"), "member 2 is being retried");
+	remove_result(2);
+	check_contains(retry("", "error.message"), "member 2 is being retried");
 	finish(id, STATE_DONE, 0, "", 1, false);
 	adopt(retry("", "retried_as"));
 	ck_assert_str_eq(get("[*]", "", "member"), "4 5 6");
