@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * last_id.c: the per-user file of the most recently submitted ids.
+ * last_id.c: the per-user file of the most recently submitted ids. It has a line "ID CALLER SERVERS ROOT" for each
+ * caller (callers.h) and cluster, the most recent first.
  */
 #include "config.h"
 
@@ -8,18 +9,23 @@
 
 #include <errno.h>
 #include <fcntl.h>
+#include <libgen.h>
 #include <limits.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/file.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
 #include "base/trusted_path.h"
+#include "base/callers.h"
 
-#define CLUSTERS_MAX 20 /* lines in the file: one per cluster, most recent first */
 #define LINE_SIZE 1024
-#define FILE_MAX (CLUSTERS_MAX * LINE_SIZE) /* a larger file cannot have been written by zkq */
+#define FILE_MAX 65536 /* enough for about 500 scripts at once; a larger file cannot have been written by zkq */
+/* A stopped process that holds the lock delays a submission by at most five seconds. */
+#define LOCK_TRIES 1000
+#define LOCK_PAUSE_US 5000
 
 /*
  * Determines the file's path: $ZKQ_LAST, $XDG_STATE_HOME/zkq/last or ~/.local/state/zkq/last. With make, creates
@@ -57,19 +63,35 @@ path_of(char path[PATH_MAX], bool make)
 	return true;
 }
 
-/* Returns true if a line of the form "<id> <servers> <root>\n" belongs to the cluster. */
-static bool
-is_of_cluster(const char *line, const char *servers, const char *root)
-{
-	const char *space = strchr(line, ' '), *line_servers = space ? space + 1 : "";
-	const size_t servers_len = strcspn(line_servers, " ");
+struct entry {
+	char line[LINE_SIZE];
+	const char *id, *caller, *cluster; /* in line */
+};
 
-	if (!line_servers[servers_len] || strlen(servers) != servers_len ||
-	    strncmp(servers, line_servers, servers_len) != 0)
-		return false;
-	const char *line_root = line_servers + servers_len + 1;
-	const size_t root_len = strcspn(line_root, "\n");
-	return strlen(root) == root_len && strncmp(root, line_root, root_len) == 0;
+/* Reads the next well-formed line. in may be NULL. */
+static bool
+read_entry(FILE *in, struct entry *entry)
+{
+	while (in && fgets(entry->line, sizeof entry->line, in)) {
+		char *rest = entry->line;
+
+		entry->id = strsep(&rest, " ");
+		entry->caller = strsep(&rest, " ");
+		entry->cluster = strsep(&rest, "\n");
+		if (rest)
+			return true;
+	}
+	return false;
+}
+
+/* Returns the index of the entry's caller, or CALLERS_MAX if it belongs to another caller or cluster. */
+static int
+find_caller(const struct entry *entry, const struct callers *callers, const char *cluster)
+{
+	for (int i = 0; i < callers->count; i++)
+		if (strcmp(entry->caller, callers->tags[i]) == 0 && strcmp(entry->cluster, cluster) == 0)
+			return i;
+	return CALLERS_MAX;
 }
 
 static bool
@@ -100,31 +122,29 @@ is_replaceable(const char *path)
 	return lstat(path, &stat) == 0 ? is_record(&stat) : errno == ENOENT;
 }
 
-/* Copies the lines of all other clusters from the file at path to out, up to the limit. */
+/* Writes the new entries to out, followed by those of the file at path that are still needed. */
 static void
-copy_other_clusters(const char *path, const char *servers, const char *root, FILE *out)
+write_entries(const char *path, const char *cluster, const char *id, FILE *out)
 {
-	char line[LINE_SIZE];
 	FILE *in = open_record(path);
-	int kept = 1;
+	struct callers callers;
+	struct entry entry;
 
-	while (in && kept < CLUSTERS_MAX && fgets(line, sizeof line, in))
-		if (strchr(line, '\n') && !is_of_cluster(line, servers, root)) {
-			fputs(line, out);
-			kept++;
-		}
+	callers_find(&callers);
+	for (int i = 1; i < callers.waiting; i++)
+		fprintf(out, "%s %s %s\n", id, callers.tags[i], cluster);
+	while (ftell(out) < FILE_MAX - LINE_SIZE && read_entry(in, &entry))
+		if (find_caller(&entry, &callers, cluster) >= callers.waiting && !callers_has_ended(entry.caller))
+			fprintf(out, "%s %s %s\n", entry.id, entry.caller, entry.cluster);
 	if (in)
 		fclose(in);
 }
 
-void
-last_id_save(const char *servers, const char *root, const char *id)
+static void
+replace_file(const char *path, const char *cluster, const char *id)
 {
-	char path[PATH_MAX], temporary[PATH_MAX + 32];
+	char temporary[PATH_MAX + 32];
 
-	if (!path_of(path, true) || !is_replaceable(path) ||
-	    strlen(servers) + strlen(root) + strlen(id) > LINE_SIZE - 4)
-		return;
 	snprintf(temporary, sizeof temporary, "%s.%ld", path, (long)getpid());
 	int fd = open(temporary, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC | O_NOFOLLOW, 0600);
 	FILE *out = fd < 0 ? NULL : fdopen(fd, "w");
@@ -133,27 +153,50 @@ last_id_save(const char *servers, const char *root, const char *id)
 			close(fd);
 		return;
 	}
-	fprintf(out, "%s %s %s\n", id, servers, root);
-	copy_other_clusters(path, servers, root, out);
+	write_entries(path, cluster, id, out);
 	if (fclose(out) != 0 || rename(temporary, path) != 0)
 		unlink(temporary);
+}
+
+void
+last_id_save(const char *servers, const char *root, const char *id)
+{
+	char path[PATH_MAX], directory[PATH_MAX], cluster[LINE_SIZE];
+	const size_t len = (size_t)snprintf(cluster, sizeof cluster, "%s %s", servers, root);
+
+	if (!path_of(path, true) || !is_replaceable(path) || len + strlen(id) + CALLER_SIZE > LINE_SIZE - 4)
+		return;
+	/* Without the lock, a concurrent submission could restore the previous id of this caller. */
+	const int lock = open(dirname(strcpy(directory, path)), O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+
+	for (int i = 0; lock >= 0 && i < LOCK_TRIES && flock(lock, LOCK_EX | LOCK_NB) != 0 && errno == EWOULDBLOCK; i++)
+		usleep(LOCK_PAUSE_US);
+	replace_file(path, cluster, id);
+	if (lock >= 0)
+		close(lock);
 }
 
 bool
 last_id_read(const char *servers, const char *root, char *id, size_t size)
 {
-	char path[PATH_MAX], line[LINE_SIZE];
-	bool found = false;
+	char path[PATH_MAX], cluster[LINE_SIZE];
 	FILE *in = path_of(path, false) ? open_record(path) : NULL;
+	struct callers callers;
+	struct entry entry;
 
-	while (in && !found && fgets(line, sizeof line, in)) {
-		size_t len = strcspn(line, " ");
+	snprintf(cluster, sizeof cluster, "%s %s", servers, root);
+	callers_find(&callers);
+	int nearest = callers.own;
 
-		found = is_of_cluster(line, servers, root) && len < size;
-		if (found)
-			snprintf(id, size, "%.*s", (int)len, line);
+	while (read_entry(in, &entry)) {
+		const int index = find_caller(&entry, &callers, cluster);
+
+		if (index < nearest && strlen(entry.id) < size) {
+			nearest = index;
+			strcpy(id, entry.id);
+		}
 	}
 	if (in)
 		fclose(in);
-	return found;
+	return nearest < callers.own;
 }

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * last_id.h: remembers the id of the user's most recent submission to each cluster, so that commands accept the word
- * "last". The ids are stored in a small per-user file.
+ * last_id.h: remembers the most recent submission of each terminal and script to each cluster, so that commands accept
+ * the word "last". The ids are stored in a small per-user file.
  */
 #pragma once
 
@@ -13,5 +13,5 @@
  * Never replaces anything other than a small regular file.
  */
 void last_id_save(const char *servers, const char *root, const char *id);
-/* Copies the cluster's saved id to id, a buffer of size bytes. Returns false if no id is saved. */
+/* Copies the id of this terminal or script to id, a buffer of size bytes. Returns false if none is saved. */
 bool last_id_read(const char *servers, const char *root, char *id, size_t size);

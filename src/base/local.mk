@@ -1,6 +1,7 @@
 # Code that all programs share: options, configuration, logging and terminal output.
 noinst_LIBRARIES += libbase.a
 libbase_a_SOURCES = \
+	%D%/callers.c %D%/callers.h \
 	%D%/complete.c %D%/complete.h \
 	%D%/conf.c %D%/conf.h \
 	%D%/credential.c %D%/credential.h \

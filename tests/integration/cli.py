@@ -165,17 +165,17 @@ def abbreviated_ids():
 
 
 def last_task():
-    """The word "last" stands for the task that this user has submitted last to the same servers and root."""
+    """The word "last" stands for the task that this terminal or script has submitted last to the same servers and root."""
     here, elsewhere = Tree(CLUSTER), Tree(CLUSTER)
     with tempfile.TemporaryDirectory() as folder:
         last = {"ZKQ_LAST": folder + "/last"}
         expect("no last one", run(["show", "last"], tree=here, env=last), 1, out="",
-               err_has="last: this user has submitted nothing to HOSTS with root /zkq")
+               err_has="last: this terminal or script has submitted nothing to HOSTS with root /zkq")
         expect("submit", run(["submit", "true"], tree=here, env=last), 0, out="default.1.tok000000001\n")
         expect("last", run(["results", "--no-header", "last"], tree=here, env=last), 1,
                out="default.1.tok000000001,true,waiting,,,,\n")
         expect("last of another cluster", run(["show", "last"], tree=elsewhere, env=last), 1,
-               err_has="last: this user has submitted nothing to HOSTS")
+               err_has="last: this terminal or script has submitted nothing to HOSTS")
         expect("last of another root", run(["show", "--root=/zkq2", "last"], tree=here, env=last), 1,
                err_has="with root /zkq2")
         expect("submit elsewhere", run(["submit", "--stream=-"], tree=elsewhere, env=last, stdin='{"argv":["a"]}\n' * 3),
@@ -217,7 +217,7 @@ def last_task():
             last = {"ZKQ_LAST": folder + "/" + name}
             expect("submit, last is a " + name, run(["submit", "true"], tree=here, env=last), 0, err="")
             expect("show, last is a " + name, run(["show", "last"], tree=here, env=last), 1,
-                   err_has="last: this user has submitted nothing")
+                   err_has="last: this terminal or script has submitted nothing")
         after = {name: os.lstat(folder + "/" + name) for name in os.listdir(folder)}
         if before.keys() != after.keys() or any(before[name].st_ino != after[name].st_ino for name in before):
             failures.append("last: something else than a file is replaced: %s" % sorted(after))

@@ -191,7 +191,7 @@ class Units(unittest.TestCase):
             machine.run("set -e\n" + commands.partition("\n")[2].replace(SERVERS, servers))     # the first one installs packages
             self.assertNotRegex(machine.run("zkq doctor -v"), "everybody|any client")   # may change the tree
             task = machine.run("zkq submit -- sh -c 'until [ -e /run/go ]; do sleep 0.1; done; echo attempt $ZKQ_ATTEMPT'").strip()
-            wait_until(lambda: "RUNNING" in machine.run("zkq show last"), 30, "the task runs")
+            wait_until(lambda: "RUNNING" in machine.run("zkq show " + task), 30, "the task runs")
             machine.run("systemctl stop --no-block zkq-worker")
             wait_until(lambda: "draining" in machine.run("systemctl show -p StatusText zkq-worker"), 10, "it drains")
             self.assertIn("with no time limit; tasks: 1", machine.run("systemctl show -p StatusText zkq-worker"))

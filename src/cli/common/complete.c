@@ -97,7 +97,7 @@ offer_task_ids(const struct command *command, const char *prefix)
 {
 	json_t *request = new_task_request(command, prefix);
 
-	complete_offer("last", "the most recent submission");
+	complete_offer("last", "the last submission of this terminal");
 	put_int(request, "count", TASKS_OFFERED);
 	if (cli_try("task.list", request, on_task_id, (void *)prefix, NULL) != ZKQ_OK || !*prefix ||
 	    strchr(prefix, '.') || complete_offer(NULL, NULL) > 0)

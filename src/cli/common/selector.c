@@ -80,7 +80,7 @@ reject_id(const char *text)
 {
 	if (is_last(text))
 		return cli_fail(EXIT_NO, "NotFound", NULL, true,
-		    "last: this user has submitted nothing to %s with root %s from this host: give the id", settings.zk,
+		    "last: this terminal or script has submitted nothing to %s with root %s: give an id or a name", settings.zk,
 		    settings.root);
 	if (strncmp(text, "t-", 2) == 0 && !strchr(text, '.'))
 		return cli_fail(EXIT_DATA, "Invalid", NULL, false,
