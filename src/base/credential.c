@@ -285,6 +285,34 @@ credential_name(const struct credential *credential, int i, int *len)
 	return key;
 }
 
+bool
+credential_find_only_queue(const char *file, const char *const *directories, char *queue, size_t size)
+{
+	struct credential credential;
+	struct stat status;
+	char why[CREDENTIAL_SOURCE_SIZE];
+
+	if (file && (stat(file, &status) != 0 || !S_ISREG(status.st_mode)))
+		return false;
+	if (credential_read(&credential, file, directories, why, sizeof why) != 0)
+		return false;
+	*queue = '\0';
+	for (char *rest = credential.keys, *key; (key = strsep(&rest, "\n")) && *key;) {
+		if (!credential_is_limited(key))
+			return false;
+		strsep(&key, ":");
+		const char *name = strsep(&key, ":");
+
+		/* The keys of readers and workers cannot submit. */
+		if (strchr(name, '.') || strcmp(name, "read") == 0 || strcmp(name, "worker") == 0)
+			continue;
+		if (*queue && strcmp(queue, name) != 0)
+			return false;
+		snprintf(queue, size, "%s", name);
+	}
+	return *queue != '\0';
+}
+
 /*
  * Explains who may read a key file that we cannot. Never suggests joining the file's group, because the key gives
  * access to every queue, the caller may be a task, and the file may belong to another tree.

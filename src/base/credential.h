@@ -43,6 +43,11 @@ int credential_read(struct credential *credential, const char *file, const char 
 /* Like credential_read(), but if the directories have a readable file "worker", loads only that. */
 int credential_read_worker(struct credential *credential, const char *file, const char *const *directories, char *why,
     size_t why_size);
+/*
+ * Returns whether the access keys that credential_read() finds may submit to exactly one queue, and writes its name to
+ * queue, a buffer of size bytes. Returns false if file is a pipe, which can be read only once.
+ */
+bool credential_find_only_queue(const char *file, const char *const *directories, char *queue, size_t size);
 /* Returns whether name is that of a key file, as opposed to a backup copy or a temporary file. */
 bool credential_is_key_file(const char *name);
 /* Returns whether the first line of keys is a limited key. */

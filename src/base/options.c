@@ -302,6 +302,9 @@ check_value(const struct option_row *const *rows, int count, const struct conf_v
 			    error);
 		return error == NULL;
 	}
+	/* All commands read [client], but only those that submit tasks have a row for the default queue. */
+	if (strcmp(value->section, "client") == 0 && strcmp(value->key, "queue") == 0)
+		return true;
 	if (find_row(rows, count, value->section, NULL) >= 0) {
 		report_unknown_key(rows, count, value, why, size);
 		return false;

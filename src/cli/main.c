@@ -331,6 +331,7 @@ static const struct option_row check_options[] = {
 	    .kind = OPTION_FLAG,
 	    .into = &check_config,
 	    .help = "check the configuration, print what is in effect, and exit" },
+	DEFAULT_QUEUE_ROW(&(const char *){ NULL }),
 	{ 0 },
 };
 

@@ -203,6 +203,17 @@ add_times(json_t *request)
 	return code;
 }
 
+/* The default queue can differ between two shells, so a command that was meant to replace a schedule may add one. */
+static void
+warn_of_namesake(void *context, json_t *schedule)
+{
+	const char *name = get_string(schedule, "name"), *queue = get_string(schedule, "queue");
+
+	if (strcmp(queue, cron_queue) != 0 && !get_bool(schedule, "removed"))
+		cli_message("warning: %s now exists in the queues %s and %s; to remove the older one: "
+			    "zkq cron remove -Q %s %s", name, cron_queue, queue, queue, name);
+}
+
 static int
 store(const char *name, json_t *request)
 {
@@ -225,6 +236,8 @@ store(const char *name, json_t *request)
 	}
 	if (!settings.json && get_string(reply, "no_worker"))
 		cli_message("warning: no worker can run the tasks of %s now: %s", name, get_string(reply, "no_worker"));
+	if (!dry && cron_queue && !options_given("queue") && !get_bool(reply, "existed"))
+		cli_try("schedule.list", json_pack("{ss si}", "name", name, "history", 0), warn_of_namesake, NULL, NULL);
 	return EXIT_OK;
 }
 
@@ -238,10 +251,12 @@ cmd_cron_set(int argc, char **argv)
 	int code = task_options_load_script(command);
 	if (code != EXIT_OK)
 		return code;
-	cron_queue = options_given("queue") ? task_options_queue() : NULL;
+	const bool has_command = command[0] || options_given("shell") || options_given("script") || job_options_used();
+
+	cron_queue = has_command || options_given("queue") ? task_options_queue() : NULL;
 	json_auto_t *request = cron_request(argv[0]);
 	code = add_times(request);
-	if (code == EXIT_OK && (command[0] || options_given("shell") || options_given("script") || job_options_used()))
+	if (code == EXIT_OK && has_command)
 		code = add_task(request, argv[0], command);
 	else if (code == EXIT_OK)
 		code = check_partial_change(argv[0]);

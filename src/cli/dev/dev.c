@@ -612,6 +612,7 @@ set_environment(void)
 	setenv("PATH", joined, 1);
 	free(joined);
 	export_python_path();
+	unsetenv("ZKQ_QUEUE");
 	unsetenv("ZKQ_WEB_LINK");
 	unsetenv("ZKQ_WEB_URL");
 }

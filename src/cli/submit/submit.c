@@ -147,7 +147,7 @@ report_failure(const json_t *task, json_t *reply, int report(json_t *reply))
 		put_format(error, "hint",
 		    "look for token %s, or use --idempotency-key next time: then it cannot be added twice",
 		    strrchr(id, '.') + 1);
-	else if (has_string(error, "missing_key", "default") && hint && !options_given("queue"))
+	else if (has_string(error, "missing_key", task_options_queue()) && hint && !options_given("queue"))
 		put_format(error, "hint", "%s; to submit to another queue, use -Q QUEUE", hint);
 	return report(reply);
 }

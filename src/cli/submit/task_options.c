@@ -26,6 +26,7 @@
 #include "cli/submit/files.h"
 #include "codec/task_fields.h"
 #include "core/util/alloc.h"
+#include "base/credential.h"
 
 #define DIGITS "0123456789"
 #define FUNCTION_PREFIX "BASH_FUNC_" /* of the variables in which bash exports functions */
@@ -639,8 +640,7 @@ const struct option_row task_options[] = {
 	    .help = "send a file or directory (64 KiB in total)" },
 	{ .name = "here", .kind = OPTION_FLAG, .into = &here,
 	    .help = "run in the current directory and environment, on a shared file system" },
-	{ .letter = 'Q', .name = "queue", .argument = "QUEUE", .kind = OPTION_TEXT, .into = &queue, .preset = "default",
-	    .help = "queue of the task" },
+	DEFAULT_QUEUE_ROW(&queue),
 	{ 0 },
 };
 
@@ -765,6 +765,12 @@ task_options_sent_script(void)
 const char *
 task_options_queue(void)
 {
+	static char of_key[ZKQ_ID_SIZE];
+
+	if (!queue && credential_find_only_queue(settings.auth_file, options_directories(), of_key, sizeof of_key))
+		queue = of_key;
+	if (!queue)
+		queue = "default";
 	return queue;
 }
 

@@ -24,7 +24,7 @@ int task_options_send_line_scripts(json_t *defaults, json_t *tasks);
 bool task_options_script_has_options(void);
 /* Returns the path of the script that is sent with the task, or NULL. */
 const char *task_options_sent_script(void);
-/* Returns the value of --queue, or "default". */
+/* Returns the queue from --queue, $ZKQ_QUEUE, the configuration or the only access key, or else "default". */
 const char *task_options_queue(void);
 /* Returns the name of an option that reads standard input, or NULL. */
 const char *task_options_reads_stdin(void);
