@@ -354,3 +354,15 @@ estimate_memory(const json_t *value)
 		bytes += KEY_BYTES + strlen(key) + estimate_memory(member);
 	return bytes;
 }
+
+json_t *
+split_list(const char *text)
+{
+	json_t *items = json_array();
+	char *copy = xstrdup(text);
+
+	for (char *rest = copy; rest;)
+		add_string(items, strsep(&rest, ","));
+	free(copy);
+	return items;
+}

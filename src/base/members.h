@@ -81,3 +81,5 @@ void add_string(json_t *array, const char *text);
 
 /* Estimates the bytes of memory that a deep copy of the value would take. value may be NULL. */
 size_t estimate_memory(const json_t *value);
+/* Returns a new array of the strings that commas separate in text. */
+json_t *split_list(const char *text);

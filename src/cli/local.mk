@@ -18,6 +18,7 @@ libcli_a_SOURCES = \
 	%D%/common/cli.c %D%/common/cli.h \
 	%D%/common/complete.c %D%/common/complete.h \
 	%D%/common/configuration.c %D%/common/configuration.h \
+	%D%/common/ids.c %D%/common/ids.h \
 	%D%/common/line_reader.c %D%/common/line_reader.h \
 	%D%/common/number.c %D%/common/number.h \
 	%D%/common/output_stream.c %D%/common/output_stream.h \

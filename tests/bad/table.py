@@ -258,18 +258,19 @@ section("command line: ids")
 LOOK = {"show": 65, "wait": 125, "cancel": 65, "hold": 65, "release": 65, "retry": 65, "results": 65, "logs": 65, "status": 65}
 for word, code in LOOK.items():
     strict = word in ("wait", "cancel", "hold", "release", "retry", "logs")
-    for title, text in (("empty", ""), (".", "."), ("..", ".."), ("with a slash", "a/b"), ("in upper case", "DEFAULT.1.abc"),
+    for title, text in (("empty", ""), ("..", ".."), ("in upper case", "DEFAULT.1.abc"),
                         ("with a blank at its end", ID + " "), ("of look-alike letters", "d\u0435fault.1.abc"),
                         ("with a negative segment", "default.-1.abc"), ("with three dots", ID + ".x"), ("without a token", "default.1."),
                         ("without a segment", "default..aaa"), ("of 10,000 letters", "x" * 10000), ("with ESC", "default.1.a\x1b[2J"),
                         ("with a new line", "default.1.a\nb"), ("that is not UTF-8", b"default.1.\xff"),
                         ("with a segment beyond 32 bits", "default.4294967296.k3v9q7xa2m4t"), ("with a segment 01", "default.01.aaa"),
                         ("with a token of 65", "default.1." + "x" * 65)):
-        Command("%s: an id %s" % (word, title), ["$ZKQ", word, text], code, r"invalid task id: '.*' \(ids look like")
+        Command("%s: an id %s" % (word, title), ["$ZKQ", word, text], code, r"invalid task id: '.*' \(ids look like",
+                tasks=TASKS)
     if strict:
-        for title, text in (("of 64 letters", "x" * 64), ("%00", "%00"), ("with a blank", "a b"), ("that looks like an option", "-")):
-            Command("%s: an id %s" % (word, title), ["$ZKQ", word, "--", text], 1 if text == "-" and word != "wait" else code,
-                    "contains no task id" if text == "-" else "invalid task id")
+        for text in ("x" * 64, "%00", "a b", ".", "a/b", "*", "-"):
+            Command("%s: the unknown name %s" % (word, text), ["$ZKQ", word, "--", text], 125 if word == "wait" else 1,
+                    "contains no task id" if text == "-" else "no such task", tasks=TASKS)
     Command("%s: /dev/zero as ids" % word, "exec $ZKQ %s - < /dev/zero" % word, code, "standard input, line 1: contains a NUL byte")
     Command("%s: a line of 300 letters as id" % word, ["$ZKQ", word, "-"], code, "line 1: line is too long", stdin=b"x" * 300)
 Command("results: an id that CSV must quote", ["$ZKQ", "results", "--no-header", 'a,b"c'], 1, "no such task", out=r'^"a,b""c",,unknown,,,,\n$',

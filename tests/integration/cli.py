@@ -143,12 +143,12 @@ def abbreviated_ids():
                    "default.1.k3v9q7xa2m4t, default.1.k3v9zzzzzzzz; use a longer prefix\n" % (command, text))
         expect(command + ": no such beginning", run([command, *more, "zzzz"], tree=tree), 125
                if command == "wait" else 1, out_has="",
-               err_has=["zkq %s: zzzz: no such task, or its result was removed by retention; " % command, "--name=zzzz"])
+               err_has="zkq %s: zzzz: no such task, or its result was removed by retention" % command)
         method = {"show": "get", "status": "list", "results": "list", "logs": "select"}.get(command, command)
         expect(command + ": not allowed to look",
                run([command, *more, "k3v9q"], "task.%s=ENOAUTH" % method, tree=tree),
                125 if command == "wait" else 77, err_has="not allowed")
-    expect("too little", run(["cancel", "k3v"], tree=tree), 65, err_has="invalid task id: 'k3v'")
+    expect("too little", run(["cancel", "k3v"], tree=tree), 1, err_has="k3v: no such task")
     for wrong in ("simulation", "no!id", "t-0000000007", "default.1.zz"):
         words = ["k3v9q", wrong, "k3w0"]
         for command, more, stdin in (("cancel", words, None), ("cancel", ["-"], "\n".join(words)), ("hold", words,

@@ -44,8 +44,9 @@ class Completion(unittest.TestCase):
                 "zkq worker drain w1 ": {"w1"}, "zkq migrate --to=": {"w1"}, "zkq run --not-on ": {"w1"},
                 "zkq cron set ": schedules, "zkq cron show -Q render ": {"weekly"}, "zkq cron logs n": {"nightly"},
                 "zkq limit remove ": {"db"}, "zkq submit --limit ": {"db:"}, "zkq submit --mutex=": {"db"},
-                "zkq logs ": {"last", done, held, waiting}, "zkq show -Q render ": {"last", waiting},
-                "zkq cancel ": {"last", held, waiting}, "zkq release ": {"last", held}, "zkq retry ": {"last"},
+                "zkq logs ": {"last", "backup", "a[1]", "frame"}, "zkq show -Q render ": {"last", "frame"},
+                "zkq logs d": {done, held}, "zkq cancel d": {held}, "zkq logs b": {"backup"},
+                "zkq cancel ": {"last", "a[1]", "frame"}, "zkq release ": {"last", "a[1]"}, "zkq retry ": {"last"},
                 "zkq submit -Q render --after last,def": {done, held}, "zkq show " + token[:6]: {token},
                 "zkq status --name ": {"backup", "a\\[1]", "frame"}, "zkq logs --name=b": {"backup"},
                 "zkq cancel --name=b": set()}.items():

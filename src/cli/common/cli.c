@@ -318,6 +318,12 @@ cli_only_reads(void)
 	return running->reads;
 }
 
+const char *
+cli_changed_states(void)
+{
+	return running->states;
+}
+
 bool
 cli_has_accepted(void)
 {
@@ -335,24 +341,6 @@ cli_fail_timeout(const char *id, const char *format, ...)
 	print_error(EXIT_WAIT_TIMEOUT, "WaitTimeout", id, true, text);
 	free(text);
 	return EXIT_WAIT_TIMEOUT;
-}
-
-const char *
-cli_name_hint(const char *text)
-{
-	static char hint[192];
-	const char *dot = strchr(text, '.');
-	bool selects = false;
-
-	if (!*text || strlen(text) > 64 || (dot && dot[1] >= '0' && dot[1] <= '9'))
-		return "";
-	for (const struct option_row *row = running->options; row && row->name; row++)
-		selects |= strcmp(row->name, "name") == 0;
-	snprintf(hint, sizeof hint,
-	    selects ? "; if this is the name of a task, use --name=%s"
-		    : "; if this is the name of a task, find its id with 'zkq status --all --name=%s'",
-	    text);
-	return hint;
 }
 
 static void

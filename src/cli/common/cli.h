@@ -41,7 +41,7 @@ struct command {
 	/* the columns that --output selects; NULL = the command prints no table */
 	const struct table_column *columns;
 	int column_count;
-	const char *states; /* Completion offers only tasks in these states, separated by commas; NULL = all tasks. */
+	const char *states; /* the states of the tasks that it changes, separated by commas; NULL = it changes none */
 	int (*run)(int argc, char **argv); /* Receives the NULL-terminated operands, and returns the exit code. */
 };
 
@@ -120,6 +120,8 @@ void cli_accepted(void);
 bool cli_has_accepted(void);
 /* Returns whether the running command changes nothing (its member "reads"). */
 bool cli_only_reads(void);
+/* Returns the member "states" of the running command. */
+const char *cli_changed_states(void);
 /* Returns a new reply with the schema zkq.error/1. id may be NULL. */
 struct json_t *cli_error_reply(const char *code, const char *id, bool retry_safe, const char *message);
 /* Like cli_fail() for a wait that has timed out. Returns EXIT_WAIT_TIMEOUT. */
@@ -130,8 +132,6 @@ int cli_fail_timeout(const char *id, const char *format, ...) __attribute__((for
  */
 int cli_fail_file(int code, const char *what, const char *name);
 #define CLI_NO_TASK "no such task, or its result was removed by retention"
-/* Advice to append to an error about an unknown id, if the text may be a task name; else "". Static. */
-const char *cli_name_hint(const char *text);
 /* Returns the exit code for an error of zkq itself: code, or EXIT_ZKQ_ERROR if the command exits like its task. */
 int cli_error_exit_code(int code);
 /* Makes the command exit with the task's exit code from now on, as submit does with --wait. */

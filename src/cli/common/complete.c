@@ -14,10 +14,13 @@
 #include "cli/common/selector.h"
 #include "cli/cron/cron.h"
 #include "core/util/alloc.h"
+#include "cli/common/ids.h"
 
 #define TASKS_OFFERED 200
 /* Names are first searched among this many of the newest unfinished tasks, and as many results. */
 #define NAMES_SAMPLE 2000
+
+static bool is_pattern; /* the argument of --name, in which wildcards must be escaped */
 
 /* The methods whose items have a "name". */
 static const struct {
@@ -61,7 +64,6 @@ on_task_id(void *prefix, json_t *task)
 	free(description);
 }
 
-/* The argument of --name is a pattern, so wildcards in the name are escaped. */
 static void
 on_task_name(void *prefix, json_t *task)
 {
@@ -69,13 +71,8 @@ on_task_name(void *prefix, json_t *task)
 
 	if (!name)
 		return;
-	char *pattern = xcalloc(2 * strlen(name) + 1, 1);
+	char *pattern = is_pattern ? ids_name_pattern(name) : xstrdup(name);
 
-	for (char *end = pattern; *name; name++) {
-		if (strchr("*?[\\", *name))
-			*end++ = '\\';
-		*end++ = *name;
-	}
 	offer_task(prefix, pattern, NULL);
 	free(pattern);
 }
@@ -97,9 +94,8 @@ offer_task_ids(const struct command *command, const char *prefix)
 {
 	json_t *request = new_task_request(command, prefix);
 
-	complete_offer("last", "the last submission of this terminal");
 	put_int(request, "count", TASKS_OFFERED);
-	if (cli_try("task.list", request, on_task_id, (void *)prefix, NULL) != ZKQ_OK || !*prefix ||
+	if (cli_try("task.list", request, on_task_id, (void *)prefix, NULL) != ZKQ_OK ||
 	    strchr(prefix, '.') || complete_offer(NULL, NULL) > 0)
 		return;
 	/* No id begins with the prefix, which may be the beginning of a token. */
@@ -120,6 +116,19 @@ offer_task_names(const struct command *command, const char *prefix, int max_exam
 	return get_int(reply, "unexamined", 0) > 0;
 }
 
+static void
+offer_tasks(const struct command *command, const char *prefix)
+{
+	if (!is_pattern)
+		complete_offer("last", "the last submission of this terminal");
+	/* Without a prefix, hundreds of random ids would bury the names. */
+	if (!is_pattern && *prefix)
+		offer_task_ids(command, prefix);
+	/* The search of all tasks may last until the time limit, so it needs a prefix. */
+	if (offer_task_names(command, prefix, NAMES_SAMPLE) && *prefix && (is_pattern || complete_offer(NULL, NULL) == 0))
+		offer_task_names(command, prefix, 0);
+}
+
 void
 cli_complete(const struct command *command, const struct completion *completion)
 {
@@ -132,12 +141,9 @@ cli_complete(const struct command *command, const struct completion *completion)
 	}
 	if (options_parse(completion->options, completion->context.count - 1, (char **)completion->context.items) < 0)
 		return;
-	if (strcmp(placeholder, "ID") == 0)
-		offer_task_ids(command, completion->prefix);
-	/* The search of all tasks may last until the time limit, so it needs a prefix. */
-	if (strcmp(placeholder, "PATTERN") == 0 && offer_task_names(command, completion->prefix, NAMES_SAMPLE) &&
-	    *completion->prefix)
-		offer_task_names(command, completion->prefix, 0);
+	is_pattern = strcmp(placeholder, "PATTERN") == 0;
+	if (is_pattern || strcmp(placeholder, "ID") == 0)
+		offer_tasks(command, completion->prefix);
 	for (size_t i = 0; i < sizeof lists / sizeof *lists; i++) {
 		if (strcmp(placeholder, lists[i].placeholder) != 0)
 			continue;

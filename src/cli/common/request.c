@@ -74,8 +74,7 @@ request_report(const json_t *item)
 	} else if (request_has_error(item, "Ended") && !settings.json) {
 		cli_message("%s: already %s", id, request_result_text(item));
 	} else if (!settings.json) {
-		cli_message("%s: %s%s", id, error ? message : warning,
-		    request_has_error(item, "NotFound") ? cli_name_hint(id) : "");
+		cli_message("%s: %s", id, error ? message : warning);
 	}
 	if (error)
 		return cli_exit_code(error);

@@ -44,9 +44,9 @@ extern struct choice {
 /* clang-format on */
 
 /*
- * Adds the selector to a request: the options, and the operands as "ids". operands is NULL-terminated, or NULL. "last"
- * stands for the task that was submitted last, and "-" for the ids on standard input. Returns 0, or the exit code after
- * printing an error.
+ * Adds the selector to a request: the options, and the operands as "ids". operands is NULL-terminated, or NULL. "-"
+ * stands for the ids on standard input; for names and "last", see ids.h. Returns 0, or the exit code after printing an
+ * error.
  */
 int selector_request(char **operands, json_t *request);
 /* Returns whether one of the options was given. */

@@ -27,6 +27,7 @@
 #include "codec/task_fields.h"
 #include "core/util/alloc.h"
 #include "base/credential.h"
+#include "cli/common/ids.h"
 
 #define DIGITS "0123456789"
 #define FUNCTION_PREFIX "BASH_FUNC_" /* of the variables in which bash exports functions */
@@ -557,20 +558,21 @@ add_selected(json_t *ids, json_t *request)
 		const char *id = get_string(item, "id");
 
 		if (json_object_get(item, "error"))
-			return cli_fail(EXIT_NO, "NotFound", id, true, "%s: %s%s", TASK_ID(item),
-			    get_string(json_object_get(item, "error"), "message"), cli_name_hint(id));
+			return cli_fail(EXIT_NO, "NotFound", id, true, "%s: %s", TASK_ID(item),
+			    get_string(json_object_get(item, "error"), "message"));
 		add_string(ids, id);
 	}
 	return 0;
 }
 
-/* The method looks up complete ids, so only "last", prefixes and members of jobs are resolved here. */
+/* The method looks up complete ids, so only "last", names, prefixes and members of jobs are resolved here. */
 static int
 add_dependency(json_t *task, const char *key, const char *text)
 {
 	json_t *ids = ensure_array(task, key), *request = json_object();
+	json_auto_t *words = json_pack("[o]", json_string_nocheck(text));
 	int code = strcmp(text, "-") == 0 ? reject(text, "must be a task id")
-					  : selector_request((char *[]){ (char *)text, NULL }, request);
+					  : ids_resolve(words, UNFINISHED_STATES, false, request);
 	const char *id = json_string_value(get_element(request, "ids", 0));
 	const char *dot = code == 0 ? strrchr(id, '.') : NULL;
 

@@ -100,7 +100,7 @@ const struct command command_cancel = {
 		    "Selection: queue name state",
 	.examples = "zkq cancel last\n"
 		    "zkq cancel --queue=render --name='frame-*'",
-	.notes = "An ID of '-' reads ids from standard input. Exit status: 0 if all were cancelled, 1 if some had "
+	.notes = "ID may be a name, 'last', or '-' for stdin. Exit status: 0 if all were cancelled, 1 if some had "
 		 "ended or do not exist, 75 if the request is stored but not yet applied.",
 	.options = options,
 	.states = UNFINISHED_STATES,

@@ -76,7 +76,7 @@ const struct command command_discard = {
 		    "Selection: queue name",
 	.examples = "zkq status --state=dead\n"
 		    "zkq discard --all --queue=render",
-	.notes = "An ID of '-' reads ids from standard input. A dismissed failure keeps its result, but is no longer a "
+	.notes = "ID may be a name, 'last', or '-' for stdin. A dismissed failure keeps its result, but is no longer a "
 		 "problem. Exit status: 0 on success, 1 if some tasks have not failed, 75 if the outcome is unknown.",
 	.options = options,
 	.hints = hints,

@@ -290,7 +290,7 @@ const struct command command_explain = {
 		    "Output: json verbose",
 	.examples = "zkq explain last\n"
 		    "zkq explain --queue=render --state=waiting",
-	.notes = "An ID of '-' reads ids from standard input. This command works without a dispatcher. zkq-status(1) "
+	.notes = "ID may be a name, 'last', or '-' for stdin. This command works without a dispatcher. zkq-status(1) "
 		 "lists the reasons.",
 	.options = options,
 	.reads = true,

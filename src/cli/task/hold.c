@@ -42,7 +42,7 @@ const struct command command_hold = {
 	.everyday = "Options: reason\n"
 		    "Selection: queue name state",
 	.examples = "zkq hold --reason='input is late' last",
-	.notes = "An ID of '-' reads ids from standard input. 'zkq release' undoes a hold. Exit status: 0 if all are "
+	.notes = "ID may be a name, 'last', or '-' for stdin. 'zkq release' undoes a hold. Exit status: 0 if all are "
 		 "held, 1 if some are running, have ended or do not exist, 75 if the request is stored but not yet "
 		 "applied.",
 	.options = hold_options,
@@ -58,7 +58,7 @@ const struct command command_release = {
 	.everyday = "Selection: queue name state",
 	.examples = "zkq release last\n"
 		    "zkq release --queue=render",
-	.notes = "An ID of '-' reads ids from standard input. Exit status: 0 if none is held any more, 1 if some "
+	.notes = "ID may be a name, 'last', or '-' for stdin. Exit status: 0 if none is held any more, 1 if some "
 		 "have ended or do not exist, 75 if the request is stored but not yet applied.",
 	.options = release_options,
 	.states = "held",

@@ -151,7 +151,7 @@ logs_show(const char *id)
 	if (error == ZKQ_ETIMEOUT)
 		return cli_fail(EXIT_TEMPORARY, "NoAnswer", id, true, "%s: timed out; the task continues", id);
 	if (error == ZKQ_ENOENT)
-		return cli_fail(EXIT_NO, "NotFound", id, true, "%s: " CLI_NO_TASK "%s", id, cli_name_hint(id));
+		return cli_fail(EXIT_NO, "NotFound", id, true, "%s: " CLI_NO_TASK, id);
 	if (error != ZKQ_OK)
 		return cli_report(reply);
 	int code = EXIT_OK;
@@ -225,7 +225,7 @@ const struct command command_logs = {
 		 "zkq logs [OPTIONS] [-Q QUEUE] [--name=PATTERN] [-s STATE]",
 	.everyday = "Options: follow lines attempt only-stdout only-stderr timestamps",
 	.examples = "zkq logs last\n"
-		    "zkq logs -f --lines=20 last",
+		    "zkq logs -f --lines=20 db-backup",
 	.notes = "The output is stored on the worker that ran the task, so this machine must be able to reach that "
 		 "worker.",
 	.options = logs_options,

@@ -43,7 +43,7 @@ const struct command command_migrate = {
 		    "Selection: worker queue name",
 	.examples = "zkq migrate --to=node09 last\n"
 		    "zkq migrate --to=node09 --worker=node07",
-	.notes = "An ID of '-' reads ids from standard input. Exit status: 0 if all will move (with --wait: have "
+	.notes = "ID may be a name, 'last', or '-' for stdin. Exit status: 0 if all will move (with --wait: have "
 		 "moved), 1 if some have ended, do not exist or cannot run there, 75 if the request is stored but "
 		 "not yet applied.",
 	.options = options,

@@ -165,7 +165,7 @@ const struct command command_results = {
 		    "Output: json output",
 	.examples = "zkq results --since=1h >results.csv\n"
 		    "zkq results --json last",
-	.notes = "An ID of '-' reads ids from standard input. -o prints a table. Exit status: 1 if some tasks have "
+	.notes = "ID may be a name, 'last', or '-' for stdin. -o prints a table. Exit status: 1 if some tasks have "
 		 "not ended or do not exist, or if a tail is left out.",
 	.options = options,
 	.reads = true,

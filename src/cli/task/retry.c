@@ -60,7 +60,7 @@ print_failure(const json_t *item)
 	else if (request_has_error(item, "NotEnded"))
 		cli_message("%s: has not ended: nothing to retry", id);
 	else if (request_has_error(item, "NotFound"))
-		cli_message("%s: %s%s", id, message, cli_name_hint(id));
+		cli_message("%s: %s", id, message);
 	else
 		cli_message("%s: not retried: %s", id, message);
 }
@@ -193,7 +193,7 @@ const struct command command_retry = {
 		    "Selection: queue name since",
 	.examples = "zkq retry last\n"
 		    "zkq retry --failed --since=1h",
-	.notes = "An ID of '-' reads ids from standard input. Prints the ids of the new tasks. Exit status: 0 if all "
+	.notes = "ID may be a name, 'last', or '-' for stdin. Prints the ids of the new tasks. Exit status: 0 if all "
 		 "were retried, 1 if some have not ended, do not exist or were already retried, 75 if the outcome "
 		 "is unknown; with --wait, that of zkq wait.",
 	.options = options,

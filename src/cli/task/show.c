@@ -304,7 +304,7 @@ const struct command command_show = {
 	.everyday = "Options: short json verbose\n"
 		    "Selection: queue name state",
 	.examples = "zkq show last",
-	.notes = "An ID of '-' reads ids from standard input. An ID may also be the name of a znode in an inbox, "
+	.notes = "ID may be a name, 'last', or '-' for stdin. An ID may also be the name of a znode in an inbox, "
 		 "such as t-0000000007.",
 	.options = options,
 	.reads = true,

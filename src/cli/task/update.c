@@ -90,7 +90,7 @@ const struct command command_update = {
 		    "Selection: queue name",
 	.examples = "zkq update -p 9 last\n"
 		    "zkq update -t 4h last",
-	.notes = "An ID of '-' reads ids from standard input. Exit status: 0 if all were changed, 1 if some cannot "
+	.notes = "ID may be a name, 'last', or '-' for stdin. Exit status: 0 if all were changed, 1 if some cannot "
 		 "be changed or do not exist, 75 if the request is stored but not yet applied.",
 	.options = options,
 	.hints = hints,

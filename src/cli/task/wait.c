@@ -309,7 +309,7 @@ const struct command command_wait = {
 		    "Selection: queue name since",
 	.examples = "zkq wait last\n"
 		    "zkq wait --progress --queue=render",
-	.notes = "An ID of '-' reads ids from standard input. There is no time limit unless --timeout is given. Exit "
+	.notes = "ID may be a name, 'last', or '-' for stdin. There is no time limit unless --timeout is given. Exit "
 		 "status for one task: its exit code, or 128+n after signal n. For several: 0 if all succeeded, "
 		 "else the exit code of the failed ones if they agree, else 1. 124 after --timeout, and 125 if zkq "
 		 "itself fails.",

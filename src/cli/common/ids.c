@@ -1,0 +1,321 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * ids.c: resolves "last" and names. The library accepts neither, because a program must not act on a guess.
+ */
+#include "config.h"
+
+#include "cli/common/ids.h"
+
+#include <fnmatch.h>
+#include <pwd.h>
+#include <stdlib.h>
+#include <string.h>
+#include <unistd.h>
+
+#include "base/exit_codes.h"
+#include "base/last_id.h"
+#include "cli/admin/progress.h"
+#include "cli/common/task_view.h"
+#include "core/util/alloc.h"
+
+#define TOKEN_CHARACTERS "abcdefghijklmnopqrstuvwxyz0123456789_"
+#define TOKEN_LENGTH 12
+#define PREFIX_MIN 4
+/* A word of this length does not match a token by chance, so the slow search for a name is not needed then. */
+#define PREFIX_CERTAIN 8
+#define WORD_MAX 256 /* longer than any name */
+
+/* Returns the token of "QUEUE.SEGMENT.TOKEN" or "TOKEN", which may be incomplete, or NULL for any other word. */
+static const char *
+find_token(const char *word)
+{
+	const size_t len = strlen(word), queue_len = strspn(word, TOKEN_CHARACTERS "-");
+
+	if (queue_len == 0 || word[queue_len] != '.' || len >= ZKQ_ID_SIZE)
+		return len >= PREFIX_MIN && len < ZKQ_ID_SIZE && strspn(word, TOKEN_CHARACTERS) == len ? word : NULL;
+	const char *segment = word + queue_len + 1;
+	const size_t digits = strspn(segment, "0123456789");
+
+	if (digits == 0 || segment[digits] != '.' || (segment[0] == '0' && digits > 1) ||
+	    strtoull(segment, NULL, 10) > UINT32_MAX)
+		return NULL;
+	const char *token = segment + digits + 1;
+	return *token && token[strspn(token, TOKEN_CHARACTERS "-")] == '\0' ? token : NULL;
+}
+
+static bool
+is_inbox_name(const char *word)
+{
+	return fnmatch("t-[0-9]????????[0-9]", word, 0) == 0;
+}
+
+static bool
+may_be_name(const char *word)
+{
+	json_auto_t *valid_utf8 = json_string(word);
+
+	return valid_utf8 && *word && strlen(word) <= WORD_MAX;
+}
+
+char *
+ids_name_pattern(const char *name)
+{
+	char *pattern = xcalloc(2 * strlen(name) + 1, 1);
+
+	for (char *end = pattern; *name; name++) {
+		if (strchr("*?[\\", *name))
+			*end++ = '\\';
+		*end++ = *name;
+	}
+	return pattern;
+}
+
+/* ---- names ---- */
+
+struct lookup {
+	const char *word, *states;
+	json_t *selector;
+	json_t *task;      /* the best match so far */
+	const char *doubt; /* why the word is ambiguous; NULL = it is not */
+	int code;          /* after an error, further searches find nothing */
+};
+
+struct matches {
+	json_t *latest;
+	int count; /* without the tasks that a retry has replaced */
+};
+
+/* Results arrive newest first, but unfinished tasks in the order in which they start. */
+static void
+on_match(void *context, json_t *task)
+{
+	struct matches *matches = context;
+
+	if (progress_show(task))
+		return;
+	matches->count += !get_string(task, "retried_as");
+	if (matches->latest && (task_has_ended(task) || get_time(task, "submitted") < get_time(matches->latest, "submitted")))
+		return;
+	json_decref(matches->latest);
+	matches->latest = json_incref(task);
+}
+
+/* Takes ownership of the additional conditions. The caller owns the latest match. */
+static struct matches
+search(struct lookup *lookup, json_t *conditions)
+{
+	json_auto_t *request = progress_request();
+	struct matches matches = { 0 };
+	json_t *reply;
+
+	json_object_update(request, lookup->selector);
+	json_object_update_new(request, conditions);
+	if (lookup->code != EXIT_OK)
+		return matches;
+	const int error = cli_try("task.list", json_incref(request), on_match, &matches, &reply);
+
+	progress_show(NULL);
+	if (error != ZKQ_OK)
+		lookup->code = cli_report(reply);
+	return matches;
+}
+
+static void
+find_latest(struct lookup *lookup)
+{
+	lookup->task = search(lookup, json_pack("{ss}", "scope", "live")).latest;
+	if (!lookup->task)
+		lookup->task = search(lookup, json_pack("{ss si}", "scope", "all", "count", 1)).latest;
+}
+
+static void
+find_by_name(struct lookup *lookup)
+{
+	char *pattern = ids_name_pattern(lookup->word);
+
+	put_string(lookup->selector, "name", pattern);
+	free(pattern);
+	find_latest(lookup);
+	/* The runs of a schedule have its name, unless it sets another one. */
+	if (lookup->task || lookup->code != EXIT_OK ||
+	    cli_try("schedule.list", json_pack("{ss si}", "name", lookup->word, "history", 0), NULL, NULL, NULL) != ZKQ_OK)
+		return;
+	json_object_del(lookup->selector, "name");
+	put_string(lookup->selector, "schedule", lookup->word);
+	find_latest(lookup);
+}
+
+/* Prefers the latest task that the command applies to, and records if another one may be meant. */
+static void
+check_other_tasks(struct lookup *lookup)
+{
+	const struct matches usable = search(lookup, json_pack("{so}", "states", split_list(lookup->states)));
+
+	if (usable.count == 0) {
+		json_decref(usable.latest);
+		return;
+	}
+	if (usable.count > 1)
+		lookup->doubt = "several tasks have this name";
+	else if (!has_string(usable.latest, "id", get_string(lookup->task, "id")))
+		lookup->doubt = "this command does not apply to the latest task of this name";
+	json_decref(lookup->task);
+	lookup->task = usable.latest;
+}
+
+/* After the user's own "train" has ended, "zkq cancel train" must not hit that of a colleague. */
+static void
+check_other_users(struct lookup *lookup)
+{
+	const struct passwd *user = getpwuid(geteuid());
+	const char *by = get_string(lookup->task, "submitter");
+
+	if (!user || !by || get_string(lookup->selector, "submitter") ||
+	    (strcspn(by, "@") == strlen(user->pw_name) && strncmp(by, user->pw_name, strlen(user->pw_name)) == 0))
+		return;
+	json_auto_t *own = search(lookup, json_pack("{ss si ss}", "scope", "all", "count", 1, "submitter", user->pw_name)).latest;
+
+	if (own)
+		lookup->doubt = "you and another user have tasks of this name";
+}
+
+/* Shows which task the name stands for, and asks if it is ambiguous. Returns the exit code. */
+static int
+confirm_name(const struct lookup *lookup)
+{
+	const char *id = get_string(lookup->task, "id"), *state = get_string(lookup->task, "state");
+	const char *by = get_string_or(lookup->task, "submitter", "an unknown user");
+
+	if (!lookup->states || !lookup->doubt) {
+		if (!settings.quiet && !settings.json && (lookup->doubt || isatty(STDERR_FILENO)))
+			cli_message("%s is %s (%s)", lookup->word, id, state);
+		return EXIT_OK;
+	}
+	if (!isatty(STDIN_FILENO) || !isatty(STDERR_FILENO) || options_given("yes"))
+		return cli_fail(EXIT_DATA, "Ambiguous", NULL, true,
+		    "%s: ambiguous name: %s; give an id, such as %s (%s, by %s); to list them: zkq status --all --%s='%s'",
+		    lookup->word, lookup->doubt, id, state, by, get_string(lookup->selector, "name") ? "name" : "schedule",
+		    get_string_or(lookup->selector, "name", lookup->word));
+	cli_message("%s: %s", lookup->word, lookup->doubt);
+	if (cli_confirm("Use %s (%s, by %s)?", id, state, by))
+		return EXIT_OK;
+	return cli_fail(EXIT_NO, "NotConfirmed", NULL, true, "nothing was changed");
+}
+
+/* ---- words ---- */
+
+/* Adds the word to known if it begins an id. If it begins several, the command's method will list them. */
+static int
+resolve_prefix(const char *word, json_t *known)
+{
+	json_t *reply;
+	const int error = cli_try("task.select", json_pack("{s[s]}", "ids", word), NULL, NULL, &reply);
+	const json_t *task = json_array_get(json_object_get(reply, "items"), 0);
+
+	if (error == ZKQ_EAMBIGUOUS)
+		put_string(known, word, word);
+	else if (error != ZKQ_OK)
+		return cli_report(reply);
+	else if (!json_object_get(task, "error"))
+		put_string(known, word, get_string(task, "id"));
+	return EXIT_OK;
+}
+
+static int
+resolve_name(const char *word, const char *states, const json_t *request, json_t *known)
+{
+	json_auto_t *selector = copy_members(json_object(), request, "queue submitter");
+	struct lookup lookup = { .word = word, .states = states, .selector = selector };
+
+	find_by_name(&lookup);
+	if (!lookup.task)
+		return lookup.code;
+	if (get_string(known, word))
+		lookup.doubt = "it is also the beginning of an id";
+	if (states)
+		check_other_tasks(&lookup);
+	if (states && !lookup.doubt)
+		check_other_users(&lookup);
+	if (lookup.code == EXIT_OK)
+		lookup.code = confirm_name(&lookup);
+	put_string(known, word, get_string(lookup.task, "id"));
+	json_decref(lookup.task);
+	return lookup.code;
+}
+
+static int
+resolve_last(json_t *known)
+{
+	char id[ZKQ_ID_SIZE];
+
+	if (!last_id_read(settings.zk, settings.root, id, sizeof id))
+		return cli_fail(EXIT_NO, "NotFound", NULL, true,
+		    "last: this terminal or script has submitted nothing to %s with root %s: give an id or a name",
+		    settings.zk, settings.root);
+	put_string(known, "last", id);
+	return EXIT_OK;
+}
+
+/* Sets the member of known for the word to its id, or to null if a search finds none. Returns the exit code. */
+static int
+resolve_word(const char *word, const char *states, const json_t *request, json_t *known)
+{
+	const char *token = find_token(word);
+
+	if (json_object_get(known, word) || !may_be_name(word) || is_inbox_name(word) ||
+	    (token && token != word && strlen(token) >= TOKEN_LENGTH))
+		return EXIT_OK;
+	if (strcmp(word, "last") == 0)
+		return resolve_last(known);
+	put_value(known, word, json_null());
+	const int code = token ? resolve_prefix(word, known) : EXIT_OK;
+
+	if (code != EXIT_OK || (get_string(known, word) && strlen(word) >= PREFIX_CERTAIN))
+		return code;
+	return resolve_name(word, states, request, known);
+}
+
+/* Returns whether a word that matches no task is a mistyped id rather than an unknown name. */
+static bool
+is_malformed(const char *word, bool inbox)
+{
+	if (is_inbox_name(word))
+		return !inbox;
+	return !find_token(word) && (!may_be_name(word) || strchr(word, '.') != strrchr(word, '.'));
+}
+
+static int
+reject_id(const char *word)
+{
+	if (is_inbox_name(word))
+		return cli_fail(EXIT_DATA, "Invalid", NULL, false,
+		    "invalid task id: '%s' is the name of an inbox znode; 'zkq show' prints the id of its task", word);
+	return cli_fail(EXIT_DATA, "Invalid", NULL, false,
+	    "invalid task id: '%s' (ids look like default.4.k3v9q7xa2m4t), and no task has this name", word);
+}
+
+int
+ids_resolve(json_t *words, const char *states, bool inbox, json_t *request)
+{
+	json_auto_t *known = json_object();
+	json_t *ids = put_value(request, "ids", json_array());
+	bool all_malformed = true;
+	int code = EXIT_OK;
+
+	for (size_t i = 0; code == EXIT_OK && i < json_array_size(words); i++) {
+		const char *word = json_string_value(json_array_get(words, i));
+		char *stem = xasprintf("%.*s", (int)strcspn(word, "["), word);
+
+		code = resolve_word(stem, states, request, known);
+		/* The brackets may be part of a name. */
+		if (code == EXIT_OK && json_is_null(json_object_get(known, stem)))
+			code = resolve_word(word, states, request, known);
+		char *id = xasprintf("%s%s", get_string_or(known, stem, stem), word + strlen(stem));
+
+		add_string(ids, get_string_or(known, word, id));
+		all_malformed &= is_malformed(get_string_or(known, word, get_string_or(known, stem, stem)), inbox);
+		free(id);
+		free(stem);
+	}
+	return code == EXIT_OK && all_malformed ? reject_id(json_string_value(json_array_get(words, 0))) : code;
+}

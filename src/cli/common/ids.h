@@ -1,0 +1,21 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * ids.h: turns the words with which users refer to tasks into ids; see IDS in zkq(1).
+ */
+#pragma once
+
+#include "cli/common/call.h"
+
+/*
+ * Sets "ids" in request from words, an array of ids, prefixes, names and "last", each optionally with members in
+ * brackets. The request's "queue" and "submitter" narrow the search for a name. A word that matches nothing is passed
+ * on, so that the method reports it along with the other tasks.
+ *
+ * states lists, with commas, the states of the tasks that the caller acts on; an ambiguous name then needs the user's
+ * confirmation. It is NULL for a caller that only reads. inbox allows the names of inbox znodes.
+ *
+ * May call methods. Returns 0, or the exit code after printing an error.
+ */
+int ids_resolve(json_t *words, const char *states, bool inbox, json_t *request);
+/* Returns the pattern that matches only this name. The caller frees it. */
+char *ids_name_pattern(const char *name);
