@@ -80,6 +80,15 @@ table_choose(struct table *table, const char *fields, const char **unknown, int 
 	return true;
 }
 
+bool
+table_has_column(const struct table *table, const char *field)
+{
+	for (int i = 0; i < table->shown_count; i++)
+		if (strcmp(table->columns[table->shown[i]].field, field) == 0)
+			return true;
+	return false;
+}
+
 void
 table_clear(struct table *table)
 {
@@ -161,6 +170,22 @@ least_important_column(const struct table *table)
 	return found;
 }
 
+static void
+omit_column(struct table *table, int at)
+{
+	table->shown_count--;
+	memmove(table->shown + at, table->shown + at + 1, (size_t)(table->shown_count - at) * sizeof *table->shown);
+}
+
+static bool
+has_values(const struct table *table, int column)
+{
+	for (int r = 0; r < table->row_count; r++)
+		if (strcmp(table->cells[r * table->column_count + column].text, "-") != 0)
+			return true;
+	return false;
+}
+
 /* Omits and shrinks other columns until the last one has a readable width. */
 static void
 fit_to_width(struct table *table, int width)
@@ -169,11 +194,8 @@ fit_to_width(struct table *table, int width)
 	int wanted = last < LAST_WANTED ? last : LAST_WANTED, at;
 
 	while (!table->chosen && last_column_width(table, width) < wanted &&
-	    (at = least_important_column(table)) >= 0) {
-		table->shown_count--;
-		memmove(table->shown + at, table->shown + at + 1,
-		    (size_t)(table->shown_count - at) * sizeof *table->shown);
-	}
+	    (at = least_important_column(table)) >= 0)
+		omit_column(table, at);
 	for (int i = 0; i < table->shown_count - 1; i++) {
 		int column = table->shown[i], least = table->columns[column].least;
 		int missing = wanted - last_column_width(table, width);
@@ -221,6 +243,9 @@ table_print(struct table *table, FILE *out, bool header, bool color, int width)
 	int room = 0, over = 0;
 
 	header &= !table->continued;
+	for (int i = table->shown_count - 1; i >= 0 && !table->chosen && !table->continued; i--)
+		if (table->columns[table->shown[i]].optional && (width == 0 || !has_values(table, table->shown[i])))
+			omit_column(table, i);
 	if (width > 0) {
 		fit_to_width(table, width);
 		room = last_column_width(table, width);

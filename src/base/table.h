@@ -16,6 +16,7 @@ struct table_column {
 	int max;           /* maximum width; 0 = unlimited */
 	const char *field; /* the column's name for table_choose() */
 	bool extra;        /* shown only if chosen explicitly; such columns come last */
+	bool optional; /* unless chosen, shown only on a terminal, and only if a cell is not NULL */
 	int drop;          /* on a narrow terminal, columns are omitted in this order, starting at 1; 0 = never */
 	int least;         /* minimum width to which a narrow terminal may shrink the column; 0 = never shrink */
 	bool whole;        /* never truncate a cell, because users copy it; a long one shifts the rest of its row */
@@ -29,6 +30,8 @@ void table_free(struct table *table);
  * empty. Returns false for an unknown field, which *unknown then points to (*len bytes, not NUL-terminated).
  */
 bool table_choose(struct table *table, const char *fields, const char **unknown, int *len);
+/* Returns whether the column with this field is selected. */
+bool table_has_column(const struct table *table, const char *field);
 /* Appends a row. cells has one string per column, which is copied; NULL prints as "-". */
 void table_row(struct table *table, const char *const *cells);
 /* Sets the color of a cell in the last row to an ANSI SGR code, such as 31 for red. */

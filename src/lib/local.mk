@@ -103,7 +103,8 @@ libclient_a_SOURCES = \
 	%D%/reader/resolve.c %D%/reader/resolve.h \
 	%D%/reader/results.c %D%/reader/results.h \
 	%D%/reader/retry_key.c %D%/reader/retry_key.h \
-	%D%/reader/select.c %D%/reader/select.h
+	%D%/reader/select.c %D%/reader/select.h \
+	%D%/reader/totals.c %D%/reader/totals.h
 
 dist_doc_DATA += %D%/api/openapi.json
 EXTRA_DIST += %D%/api/console.json

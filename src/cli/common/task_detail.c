@@ -311,11 +311,11 @@ on_task(void *context, json_t *task)
 }
 
 int
-task_query(const char *method, char **operands, void (*print)(const json_t *task, bool first))
+task_query(const char *method, json_t *request, char **operands, void (*print)(const json_t *task, bool first))
 {
 	json_auto_t *deferred = json_array();
 	struct query query = { .print = print, .deferred = deferred };
-	json_t *request = json_object(), *reply;
+	json_t *reply;
 	const int code =
 	    operands[0] || selector_has_filter() ? selector_request(operands, request) : selector_missing();
 

@@ -27,9 +27,9 @@ void task_print_conditions(const json_t *task);
 
 /*
  * A complete command: calls a method with the selector of the command line, and passes each task to print, or prints
- * the reply with --json. Returns the exit code.
+ * the reply with --json. Takes ownership of request. Returns the exit code.
  */
-int task_query(const char *method, char **operands, void (*print)(const json_t *task, bool first));
+int task_query(const char *method, json_t *request, char **operands, void (*print)(const json_t *task, bool first));
 /*
  * Prints a line on standard output, escaped. On a terminal, it is wrapped between words, and further lines are indented
  * like the first.

@@ -15,6 +15,7 @@
 #include "base/exit_codes.h"
 #include "base/timestamp.h"
 #include "core/util/alloc.h"
+#include "base/size.h"
 
 /* Bytes of a task's own text that are shown in a column beside other text. */
 #define QUOTE_MAX 200
@@ -27,7 +28,9 @@ const struct table_column task_columns[TASK_COLUMNS] = {
 	{ .title = "STATE", .field = "state" },
 	{ .title = "TRY", .field = "try", .right = true, .drop = 2 },
 	{ .title = "AGE", .field = "age", .right = true },
-	{ .title = "TIME", .field = "time", .right = true, .drop = 3 },
+	{ .title = "TIME", .field = "time", .right = true, .drop = 5 },
+	{ .title = "CPU", .field = "cpu", .right = true, .drop = 4, .optional = true },
+	{ .title = "PEAK MEM", .field = "mem", .right = true, .drop = 3, .optional = true },
 	{ .title = "WORKER / REASON", .field = "where" },
 	{ .title = "WORKER", .field = "worker", .extra = true },
 	{ .title = "REASON", .field = "reason", .extra = true },
@@ -328,12 +331,28 @@ format_integer(const json_t *task, const char *key, char buffer[32])
 	return value >= 0 ? buffer : NULL;
 }
 
+/* Formats the CPU time and the peak memory. The totals of a job are lower bounds unless all members have a result. */
+static void
+format_usage(const json_t *task, char cpu[32], char memory[32])
+{
+	const json_t *job = json_object_get(task, "job"), *usage = job ? json_object_get(job, "totals") : task;
+	const char *bound = job && get_int(usage, "members", 0) < get_int(job, "size", 0) ? ">" : "";
+	const int64_t cpu_ms = get_ms(usage, "cpu_seconds", 0), bytes = get_int(usage, "max_rss_bytes", 0);
+	char time[DURATION_SIZE], size[SIZE_TEXT];
+
+	*cpu = *memory = '\0';
+	if (bytes <= 0)
+		return;
+	snprintf(cpu, 32, "%s%s", bound, duration_clock(cpu_ms, time));
+	snprintf(memory, 32, "%s%s", bound, size_short((uint64_t)bytes, size));
+}
+
 void
 task_add_row(struct table *table, const json_t *task)
 {
 	const int64_t submitted_ms = get_time(task, "submitted"), ended_ms = get_time(task, "ended");
 	const int64_t started_ms = get_time(task, get_string(task, "started") ? "started" : "claimed");
-	char outcome[TASK_TEXT_SIZE], text[TASK_COLUMNS][32];
+	char outcome[TASK_TEXT_SIZE], text[TASK_COLUMNS][32], cpu[32], memory[32];
 	size_t len;
 	char *line = task_last_line(task), *message = get_bytes(task, "message", &len);
 	char *item = get_bytes(task, "item", &len);
@@ -343,6 +362,7 @@ task_add_row(struct table *table, const json_t *task)
 	    !has_string(task, "reason_code", "OrphansKilled"))
 		append_clause(outcome, "", "orphaned processes killed");
 	char *summary = summarize(task, outcome, line, message);
+	format_usage(task, cpu, memory);
 	table_row(table,
 	    (const char *[TASK_COLUMNS]){
 		TASK_ID(task),
@@ -352,6 +372,8 @@ task_add_row(struct table *table, const json_t *task)
 		format_integer(task, "attempt", text[1]),
 		cli_format_age(ended_ms ? ended_ms : submitted_ms, text[2]),
 		format_run_time(task, started_ms, text[3]),
+		*cpu ? cpu : NULL,
+		*memory ? memory : NULL,
 		summary,
 		get_string(task, "worker"),
 		*outcome ? outcome : NULL,

@@ -9,7 +9,7 @@
 /* The buffer size for texts about a task. It is large because the reason of a task can contain paths. */
 #define TASK_TEXT_SIZE 768
 #define TASK_ID_SIZE (ZKQ_ID_SIZE + 16)
-#define TASK_COLUMNS 25
+#define TASK_COLUMNS 27
 
 extern const struct table_column task_columns[TASK_COLUMNS];
 

@@ -278,7 +278,7 @@ print_explanation(const json_t *task, bool first)
 static int
 cmd_explain(int argc, char **argv)
 {
-	return task_query("task.explain", argv, print_explanation);
+	return task_query("task.explain", json_object(), argv, print_explanation);
 }
 
 const struct command command_explain = {

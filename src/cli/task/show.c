@@ -11,6 +11,9 @@
 #include "cli/common/selector.h"
 #include "cli/common/task_detail.h"
 
+/* The totals of a larger job take more than a few seconds. */
+#define TOTALS_MAX 50000
+
 static bool brief;
 
 static const struct option_row options[] = {
@@ -165,6 +168,23 @@ print_usage(const json_t *task)
 }
 
 static void
+print_totals(const char *id, const json_t *job)
+{
+	const json_t *totals = json_object_get(job, "totals");
+	const long long members = get_int(totals, "members", 0), size = get_int(job, "size", 0);
+	char memory[SIZE_TEXT];
+
+	if (job && !totals)
+		printf("Used      see 'zkq status -o cpu,mem %s'\n", id);
+	if (members == 0)
+		return;
+	printf("Used      %.3f s cpu and %.3f s run time in total, %s peak memory\n", get_real(totals, "cpu_seconds"),
+	    get_real(totals, "run_seconds"), format_size(totals, "max_rss_bytes", memory));
+	if (members < size)
+		printf("%*sby the %lld of %lld members that have a result\n", LABEL_WIDTH, "", members, size);
+}
+
+static void
 print_block(const char *heading, const json_t *task, const char *key)
 {
 	struct terminal_stream out = { .out = stdout };
@@ -277,6 +297,7 @@ print_task(const json_t *task, bool first)
 		puts("Orphans   processes that outlived the main process were killed");
 	print_attempts(json_object_get(task, "attempts"));
 	print_time("Ended", task, "ended");
+	print_totals(get_string(task, "id"), json_object_get(task, "job"));
 	if (!json_object_get(task, "job"))
 		print_usage(task);
 	else if (!has_string(task, "state", "done"))
@@ -293,7 +314,7 @@ show_tasks(int argc, char **argv)
 {
 	if (choice.states && (strchr(choice.states, '.') || strcmp(choice.states, "last") == 0))
 		return cli_usage("-s selects tasks by state; use --short to print one line for each task");
-	return task_query("task.get", argv, print_task);
+	return task_query("task.get", json_pack("{si}", "totals_up_to", brief ? 0 : TOTALS_MAX), argv, print_task);
 }
 
 const struct command command_show = {

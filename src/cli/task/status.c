@@ -26,6 +26,8 @@
 /* A terminal shows this many problems, so that the tasks stay in view; a redrawn one fewer. */
 #define PROBLEMS_SHOWN 8
 #define PROBLEMS_REDRAWN 2
+/* Unless its columns are chosen, a list has totals only for jobs of this size, because each member costs a read. */
+#define TOTALS_MAX 1000
 #define CLEAR_SCREEN "\x1b[H\x1b[2J"
 
 static bool all, outcome;
@@ -459,7 +461,7 @@ show_outcome(int argc, char **argv)
 		return cli_usage("--outcome requires exactly one id, and no options that select tasks");
 	if (watch_ms || settings.json || settings.fields)
 		return cli_usage("--outcome cannot be combined with --watch, --json or --output");
-	return task_query("task.get", argv, print_outcome);
+	return task_query("task.get", json_object(), argv, print_outcome);
 }
 
 static int
@@ -481,6 +483,10 @@ cmd_status(int argc, char **argv)
 	put_int(request, "count", max_rows());
 	put_bool(request, "summary", true);
 	put_bool(request, "problems", wants_problems(view.named));
+	if (settings.fields && (table_has_column(view.table, "cpu") || table_has_column(view.table, "mem")))
+		put_int(request, "totals_up_to", INT32_MAX);
+	else if (!settings.fields && !settings.json && !watch_ms && isatty(STDOUT_FILENO))
+		put_int(request, "totals_up_to", TOTALS_MAX);
 	put_bool(request, "brief", !settings.json && settings.fields && strcmp(settings.fields, "id") == 0);
 	if (watch_ms) {
 		table_free(view.table);

@@ -12,6 +12,7 @@
 #include "lib/reader/list.h"
 #include "lib/reader/members.h"
 #include "lib/reader/select.h"
+#include "lib/reader/totals.h"
 
 /* The scope "recent" adds the failures of this period to the live tasks. */
 #define RECENT_MS 3600000
@@ -145,6 +146,7 @@ emit_fields(void *context, json_t *task)
 		return;
 	if (!get_bool(call->request, "brief"))
 		job_add_error(call, task);
+	add_job_totals(call, task);
 	json_t *fields = json_object_get(call->request, "fields"), *field;
 	json_t *item = json_is_array(fields) && !json_object_get(task, "error") ? json_object() : json_incref(task);
 	size_t i;
@@ -229,6 +231,7 @@ const struct method method_task_list = {
 	.params =
 	    (const struct param[]){
 		SELECTOR_PARAMS,
+		TOTALS_PARAM,
 		{ "brief", .type = PARAM_BOOLEAN },
 		{ "count", .type = PARAM_INTEGER, .max = INT32_MAX },
 		{ "fields", PARAM_STRINGS, .max = FIELDS_MAX, .check = check_remark, .console = true },

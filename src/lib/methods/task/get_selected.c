@@ -7,6 +7,7 @@
 #include "lib/reader/get.h"
 #include "lib/reader/members.h"
 #include "lib/reader/select.h"
+#include "lib/reader/totals.h"
 
 static void
 keep_command(void *job, int index, json_t *member)
@@ -30,6 +31,7 @@ emit_with_command(void *call, json_t *task)
 	}
 	job_info_free(&job);
 	job_add_error(call, task);
+	add_job_totals(call, task);
 	emit_task(call, task);
 }
 
@@ -52,7 +54,7 @@ get_selected(struct zkq_call *call, const json_t *request)
 
 const struct method method_task_get = {
 	.name = "task.get",
-	.params = (const struct param[]){ SELECTOR_PARAMS, { 0 } },
+	.params = (const struct param[]){ SELECTOR_PARAMS, TOTALS_PARAM, { 0 } },
 	.run = get_selected,
 	.reads = true,
 	.items = true,
