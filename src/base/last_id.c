@@ -18,8 +18,8 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "base/trusted_path.h"
 #include "base/callers.h"
+#include "base/trusted_path.h"
 
 #define LINE_SIZE 1024
 #define FILE_MAX 65536 /* enough for about 500 scripts at once; a larger file cannot have been written by zkq */

@@ -24,6 +24,7 @@ libbase_a_SOURCES = \
 	%D%/terminal.c %D%/terminal.h \
 	%D%/timestamp.c %D%/timestamp.h \
 	%D%/trusted_path.c %D%/trusted_path.h \
-	%D%/words.c %D%/words.h
+	%D%/words.c %D%/words.h \
+	%D%/wrap.c %D%/wrap.h
 # The zkq program does not link libcore.a.
 libbase_a_SOURCES += src/core/util/alloc.c src/core/util/utf8.c

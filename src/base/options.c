@@ -21,6 +21,7 @@
 #include "base/log.h"
 #include "base/size.h"
 #include "base/terminal.h"
+#include "base/wrap.h"
 #include "core/util/alloc.h"
 #include "core/util/keywords.h"
 
@@ -236,7 +237,10 @@ options_error(const struct options *options, const char *format, ...)
 	va_start(list, format);
 	char *text = terminal_message(format, list);
 	va_end(list);
-	fprintf(stderr, "%s: %s; try '%s --help'\n", options->program, text, options->call);
+	char *advice = xasprintf("%s; try '%s --help'", text, options->call);
+
+	wrap_message(options->program, advice);
+	free(advice);
 	if (options->on_usage_error)
 		options->on_usage_error(text);
 	free(text);
@@ -377,7 +381,7 @@ report_file_error(const struct options *options, const char *raw)
 	char text[2 * WHY_SIZE];
 
 	terminal_safe(raw, strlen(raw), text, sizeof text);
-	fprintf(stderr, "%s: %s\n", options->program, text);
+	wrap_message(options->program, text);
 	if (options->on_config_error)
 		options->on_config_error(text);
 	return OPTIONS_CONFIG_ERROR;

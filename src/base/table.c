@@ -12,11 +12,13 @@
 #include <strings.h>
 
 #include "base/terminal.h"
+#include "base/wrap.h"
 #include "core/util/alloc.h"
 
 #define GAP 2          /* spaces between columns */
 #define LAST_MIN 8     /* the last column is never truncated below this width */
 #define LAST_WANTED 40 /* omit other columns until the last one, usually a reason, has this width */
+#define BELOW_INDENT 4 /* of text that continues below its row */
 
 struct cell {
 	char *text;
@@ -30,6 +32,7 @@ struct table {
 	int *widths;
 	int *shown, shown_count; /* indexes of the columns to print */
 	bool chosen;             /* the user selected the columns, so none is omitted */
+	bool truncates;          /* see table_truncate_rows() */
 	bool continued;          /* earlier rows have been printed */
 };
 
@@ -138,6 +141,12 @@ table_color(struct table *table, int column, int sgr)
 	table->cells[(table->row_count - 1) * table->column_count + column].sgr = sgr;
 }
 
+void
+table_truncate_rows(struct table *table)
+{
+	table->truncates = true;
+}
+
 int
 table_rows(const struct table *table)
 {
@@ -186,6 +195,21 @@ has_values(const struct table *table, int column)
 	return false;
 }
 
+static void
+shorten_dotted(struct table *table, int column)
+{
+	table->widths[column] = terminal_width(table->columns[column].title);
+	for (int r = 0; r < table->row_count; r++) {
+		char *text = table->cells[r * table->column_count + column].text;
+		const char *dot = strrchr(text, '.');
+
+		if (dot)
+			memmove(text, dot + 1, strlen(dot));
+		if (terminal_width(text) > table->widths[column])
+			table->widths[column] = terminal_width(text);
+	}
+}
+
 /* Omits and shrinks other columns until the last one has a readable width. */
 static void
 fit_to_width(struct table *table, int width)
@@ -193,8 +217,10 @@ fit_to_width(struct table *table, int width)
 	int last = table->widths[table->shown[table->shown_count - 1]];
 	int wanted = last < LAST_WANTED ? last : LAST_WANTED, at;
 
-	while (!table->chosen && last_column_width(table, width) < wanted &&
-	    (at = least_important_column(table)) >= 0)
+	for (int i = 0; i < table->shown_count && !table->chosen; i++)
+		if (table->columns[table->shown[i]].dotted && last_column_width(table, width) < wanted)
+			shorten_dotted(table, table->shown[i]);
+	while (!table->chosen && last_column_width(table, width) < wanted && (at = least_important_column(table)) >= 0)
 		omit_column(table, at);
 	for (int i = 0; i < table->shown_count - 1; i++) {
 		int column = table->shown[i], least = table->columns[column].least;
@@ -206,62 +232,74 @@ fit_to_width(struct table *table, int width)
 	}
 }
 
-/*
- * Prints the cell at position at of a row. room is the width available to the last cell, or 0 for no limit. *over
- * accumulates how far untruncated cells have shifted the row, which reduces that width.
- */
+/* Ends the text after a whole word, if there is one. */
 static void
-print_cell(const struct table *table, FILE *out, int at, const char *text, int sgr, int room, int *over)
+print_truncated(FILE *out, const char *text, int room)
 {
-	int column = table->shown[at];
-	bool last = at == table->shown_count - 1, whole = table->columns[column].whole;
-	int limit = 0;
+	char *cut = terminal_cut(text, room > LAST_MIN ? room : LAST_MIN), *space = strrchr(cut, ' ');
 
-	if (!last && !whole)
-		limit = table->widths[column];
-	else if (last && room != 0)
-		limit = room - *over > LAST_MIN ? room - *over : LAST_MIN;
-	char *cut = terminal_cut(text, limit);
-	int pad = table->widths[column] - terminal_width(cut);
+	if (space && strcmp(cut, text) != 0)
+		strcpy(space + 1, "\xe2\x80\xa6");
+	fputs(cut, out);
+	free(cut);
+}
 
-	*over += last || pad > 0 ? 0 : -pad;
-	pad = pad > 0 ? pad : 0;
-	if (table->columns[column].right)
+/* Prints the cell with index at in table->shown, at the given position of its line. Returns that of the next cell. */
+static int
+print_cell(const struct table *table, FILE *out, int at, const char *text, int sgr, int position, int width)
+{
+	const struct table_column *column = &table->columns[table->shown[at]];
+	const int column_width = table->widths[table->shown[at]];
+	const bool last = at == table->shown_count - 1;
+	char *cut = terminal_cut(text, last || column->whole ? 0 : column_width);
+	const int used = terminal_width(cut), pad = column_width > used ? column_width - used : 0;
+	const bool wraps = width > 0 && !table->truncates;
+	const int extent = last && !column->right ? used : used + pad;
+
+	if (wraps && at > 0 && used > 0 && position + extent > width && width - position < LAST_WANTED)
+		position = fprintf(out, "\n%*s", BELOW_INDENT, "") - 1;
+	const int next = position + used + pad + GAP;
+
+	if (column->right)
 		fprintf(out, "%*s", pad, "");
 	if (sgr)
-		fprintf(out, "\x1b[%dm%s\x1b[0m", sgr, cut);
+		fprintf(out, "\x1b[%dm", sgr);
+	if (wraps && position + used > width)
+		wrap_write(out, cut, position, position, width);
+	else if (last && width > 0 && position + used > width)
+		print_truncated(out, cut, width - position);
 	else
 		fputs(cut, out);
-	if (!last)
-		fprintf(out, "%*s", GAP + (table->columns[column].right ? 0 : pad), "");
+	if (sgr)
+		fputs("\x1b[0m", out);
+	if (!last && (!wraps || next <= width))
+		fprintf(out, "%*s", GAP + (column->right ? 0 : pad), "");
 	free(cut);
+	return next;
 }
 
 void
 table_print(struct table *table, FILE *out, bool header, bool color, int width)
 {
-	int room = 0, over = 0;
+	int position = 0;
 
 	header &= !table->continued;
 	for (int i = table->shown_count - 1; i >= 0 && !table->chosen && !table->continued; i--)
 		if (table->columns[table->shown[i]].optional && (width == 0 || !has_values(table, table->shown[i])))
 			omit_column(table, i);
-	if (width > 0) {
+	if (width > 0)
 		fit_to_width(table, width);
-		room = last_column_width(table, width);
-		room = room > LAST_MIN ? room : LAST_MIN;
-	}
 	for (int i = 0; header && i < table->shown_count; i++)
-		print_cell(table, out, i, table->columns[table->shown[i]].title, 0, room, &over);
+		position = print_cell(table, out, i, table->columns[table->shown[i]].title, 0, position, width);
 	if (header)
 		putc('\n', out);
 	for (int r = 0; r < table->row_count; r++) {
 		const struct cell *row = table->cells + (size_t)r * (size_t)table->column_count;
 
-		over = 0;
+		position = 0;
 		for (int i = 0; i < table->shown_count; i++)
-			print_cell(table, out, i, row[table->shown[i]].text, color ? row[table->shown[i]].sgr : 0, room,
-			    &over);
+			position = print_cell(table, out, i, row[table->shown[i]].text,
+			    color ? row[table->shown[i]].sgr : 0, position, width);
 		putc('\n', out);
 	}
 }

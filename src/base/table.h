@@ -16,9 +16,10 @@ struct table_column {
 	int max;           /* maximum width; 0 = unlimited */
 	const char *field; /* the column's name for table_choose() */
 	bool extra;        /* shown only if chosen explicitly; such columns come last */
-	bool optional; /* unless chosen, shown only on a terminal, and only if a cell is not NULL */
+	bool optional;     /* unless chosen, shown only on a terminal, and only if a cell is not NULL */
 	int drop;          /* on a narrow terminal, columns are omitted in this order, starting at 1; 0 = never */
 	int least;         /* minimum width to which a narrow terminal may shrink the column; 0 = never shrink */
+	bool dotted;       /* unless chosen, a narrow terminal shows only what follows the last dot of each cell */
 	bool whole;        /* never truncate a cell, because users copy it; a long one shifts the rest of its row */
 };
 
@@ -39,8 +40,10 @@ void table_color(struct table *table, int column, int sgr);
 int table_rows(const struct table *table);
 /* Removes the rows after they were printed. Later rows continue the same table, without a new header. */
 void table_clear(struct table *table);
+/* Truncates the last column instead of wrapping it, so that each row takes one line. */
+void table_truncate_rows(struct table *table);
 /*
  * Prints the table. width is the terminal width, or 0 for no limit. To fit it, other columns are omitted or shrunk
- * first, and then the last column is truncated.
+ * first, and then the last column is wrapped.
  */
 void table_print(struct table *table, FILE *out, bool header, bool color, int width);

@@ -291,6 +291,13 @@ terminal_stream_write(struct terminal_stream *stream, const char *data, size_t l
 	stream->held_len += len;
 }
 
+/* During wrap_begin(), stdout is a memory stream. */
+static int
+descriptor_of(FILE *out)
+{
+	return out == stdout ? STDOUT_FILENO : fileno(out);
+}
+
 bool
 terminal_color(FILE *out, enum color_when when)
 {
@@ -298,7 +305,7 @@ terminal_color(FILE *out, enum color_when when)
 
 	if (when != COLOR_AUTO)
 		return when == COLOR_ALWAYS;
-	return isatty(fileno(out)) && term && *term && strcmp(term, "dumb") != 0 && (!no_color || !*no_color);
+	return isatty(descriptor_of(out)) && term && *term && strcmp(term, "dumb") != 0 && (!no_color || !*no_color);
 }
 
 int
@@ -307,7 +314,7 @@ terminal_columns(FILE *out)
 	const char *text = getenv("COLUMNS");
 	struct winsize size;
 
-	if (!isatty(fileno(out)))
+	if (!isatty(descriptor_of(out)))
 		return 0;
 	if (text) {
 		char *end;
@@ -316,7 +323,7 @@ terminal_columns(FILE *out)
 		if (*text && *end == '\0' && columns > 0 && columns < 10000)
 			return (int)columns;
 	}
-	if (ioctl(fileno(out), TIOCGWINSZ, &size) == 0 && size.ws_col > 0)
+	if (ioctl(descriptor_of(out), TIOCGWINSZ, &size) == 0 && size.ws_col > 0)
 		return size.ws_col;
 	return 80;
 }

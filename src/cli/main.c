@@ -331,7 +331,13 @@ static const struct option_row check_options[] = {
 	    .kind = OPTION_FLAG,
 	    .into = &check_config,
 	    .help = "check the configuration, print what is in effect, and exit" },
-	DEFAULT_QUEUE_ROW(&(const char *){ NULL }),
+	{ .name = "queue",
+	    .argument = "QUEUE",
+	    .kind = OPTION_TEXT,
+	    .into = &(const char *){ NULL },
+	    .env = "ZKQ_QUEUE",
+	    .section = "client",
+	    .help = "with --check-config: the default queue" },
 	{ 0 },
 };
 

@@ -255,6 +255,7 @@ CALLS = {
 AS_TASK = ("run", "wait")	# exit as a task did: 125 for all that is not a task's
 
 section("command line: ids")
+UNCHANGED = ID + "|unchanged|done|0|||ok"     # The rows with these tasks share one tree.
 LOOK = {"show": 65, "wait": 125, "cancel": 65, "hold": 65, "release": 65, "retry": 65, "results": 65, "logs": 65, "status": 65}
 for word, code in LOOK.items():
     strict = word in ("wait", "cancel", "hold", "release", "retry", "logs")
@@ -266,11 +267,11 @@ for word, code in LOOK.items():
                         ("with a segment beyond 32 bits", "default.4294967296.k3v9q7xa2m4t"), ("with a segment 01", "default.01.aaa"),
                         ("with a token of 65", "default.1." + "x" * 65)):
         Command("%s: an id %s" % (word, title), ["$ZKQ", word, text], code, r"invalid task id: '.*' \(ids look like",
-                tasks=TASKS)
+                tasks=UNCHANGED)
     if strict:
         for text in ("x" * 64, "%00", "a b", ".", "a/b", "*", "-"):
             Command("%s: the unknown name %s" % (word, text), ["$ZKQ", word, "--", text], 125 if word == "wait" else 1,
-                    "contains no task id" if text == "-" else "no such task", tasks=TASKS)
+                    "contains no task id" if text == "-" else "no such task", tasks=UNCHANGED)
     Command("%s: /dev/zero as ids" % word, "exec $ZKQ %s - < /dev/zero" % word, code, "standard input, line 1: contains a NUL byte")
     Command("%s: a line of 300 letters as id" % word, ["$ZKQ", word, "-"], code, "line 1: line is too long", stdin=b"x" * 300)
 Command("results: an id that CSV must quote", ["$ZKQ", "results", "--no-header", 'a,b"c'], 1, "no such task", out=r'^"a,b""c",,unknown,,,,\n$',

@@ -102,6 +102,10 @@ LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 	};
 	fuzz_abroad(false);
 	struct table *table = fill(&shape, data + 4, size - 4, widths);
+	table_print(table, fuzz_memory_begin(), shape.header, false, shape.width);
+	const char *wrapped = fuzz_memory_end(&len);
+	MUST(fuzz_harmless(wrapped, len, "\n"));
+	table_truncate_rows(table);
 	table_print(table, fuzz_memory_begin(), shape.header, shape.color, shape.width);
 	const char *printed = fuzz_memory_end(&len);
 	char *copy = fuzz_text((const uint8_t *)printed, len), *line = copy;

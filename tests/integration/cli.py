@@ -28,8 +28,8 @@ sys.path.append(os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "
 sys.path.append(os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "bad"))
 import cases
 import rows as bad_rows
-import table as _  # Fills bad_rows.TABLE.
 from cases import expect, failures, table
+from table import UNCHANGED  # The import also fills bad_rows.TABLE.
 
 CLUSTER = None      # The cluster of the running test.
 READERS = ("show", "explain", "status", "results", "wait", "logs", "ping")
@@ -285,8 +285,7 @@ def submitting():
                              (["--after-fail", nowhere], 1,
                               "zkq submit: after_fail: %s: no such task, or its result was removed by retention\n" % nowhere),
                              (["--after-any", "k3v9q7xa2m4u"], 1,
-                              "zkq submit: k3v9q7xa2m4u: no such task, or its result was removed by retention; if this "
-                              "is the name of a task, find its id with 'zkq status --all --name=k3v9q7xa2m4u'\n"),
+                              "zkq submit: k3v9q7xa2m4u: no such task, or its result was removed by retention\n"),
                              (["--after-any", nowhere], 0,
                               "zkq submit: warning: %s: no such task, or its result was removed by retention; the dependency "
                               "is treated as ended\n" % nowhere)):
@@ -744,7 +743,7 @@ def listing():
            out_has="Ended     1 result, 1 dead letter\n")
     expect("status without a dispatcher", run(["status"]), 0, out_has="No leader: no dispatcher is up")
     expect("status -a", run(["status", "-a"]), 0, out_has=["default.1.aaaaaaaaaaaa", "exit 2: no such table: users"])
-    expect("status, harmless", run(["status", "-a", "--color=never"]), 0, out_has="e\\x1b[2Jvil…")
+    expect("status, harmless", run(["status", "-a", "--color=never"]), 0, out_has="e\\x1b[2Jvil\\xe2\\x80\\xae")
     done = run(["status", "-a", "--no-header"], tasks="default.1.eeeeeeeeeeee|euro|failed|1|||" + 100 * "\u20ac")
     expect("status, cut between characters", done, 0, out_has="exit 1: " + 60 * "\u20ac")
     if b"\\x" in done.stdout:
@@ -817,7 +816,7 @@ def listing():
     # Limits are for people.
     many = "\n".join("default.1.w%011d|x|waiting||||" % i for i in range(60))
     text = on_terminal(["status"], leaders=1, tasks=many)
-    if text.count("default.1.w") != 50 or "... and 10 more (--count=0 shows all)" not in text:
+    if text.count("\nw0000") != 50 or "... and 10 more (--count=0 shows all)" not in text:
         failures.append("status on a terminal: %r" % text)
     for arguments in (["status"], ["status", "--no-header", "-o", "id"], ["status", "--json"]):
         if run(arguments, tasks=many).stdout.count(b"default.1.w") != 60:
@@ -837,7 +836,7 @@ def listing():
            out_has="To list ended tasks: zkq status --all\n")
     expect("status: no match", run(["status", "--failed"], leaders=1, tasks=""), 0, out_has="No tasks match.\n")
     fields(["status", "--count=1"], "exit,ID", "EXIT  ID\n   -  default.1.hhhhhhhhhhhh\n",
-           "id, name, queue, state, try, age, time, where, worker")
+           "id, name, queue, state, try, age, time, cpu, mem, where, worker")
     fields(["status", "default.1.bbbbbbbbbbbb"], "exit,output", "EXIT  OUTPUT\n   2  no such table: users\n",
            "id, name")
     fields(["results", "default.1.bbbbbbbbbbbb", "default.1.aaaaaaaaaaaa"], "name,exit,id",
@@ -1883,7 +1882,7 @@ def broken_output():
 def on_a_terminal():
     """What reaches a terminal is harmless, in width and in characters."""
     for arguments, wanted, cut in (
-            (["status", "-a"], "e\\x1b[2…", 60), (["results", "default.1.kkkkkkkkkkkk"], "b\\x1b]0;x\\x07", None),
+            (["status", "-a"], "e\\x1b[2Jvil", 60), (["results", "default.1.kkkkkkkkkkkk"], "b\\x1b]0;x\\x07", None),
             (["show", "default.1.kkkkkkkkkkkk"], "b\\x1b]0;x\\x07", None)):
         shown = on_terminal(arguments)
         if wanted not in shown or "\x1b[2J" in shown or "\u202e" in shown or "\x1b]" in shown:
@@ -1894,9 +1893,11 @@ def on_a_terminal():
 
 def bad_input():
     """Runs the rows of tests/bad/table.py that need a tree with known tasks."""
+    shared = Tree(CLUSTER, tasks=UNCHANGED, leaders=1)
     for row in bad_rows.TABLE:
         if isinstance(row, bad_rows.Command) and row.tasks:
-            env = {**bad_rows.programs(stories.OPTIONS.build), **environment(Tree(CLUSTER, tasks=row.tasks, leaders=1))}
+            tree = shared if row.tasks == UNCHANGED else Tree(CLUSTER, tasks=row.tasks, leaders=1)
+            env = {**bad_rows.programs(stories.OPTIONS.build), **environment(tree)}
             failures.extend("%s: %s" % (row.name, why) for why in bad_rows.execute(env, **row.how))
 
 

@@ -83,11 +83,11 @@ class Completion(unittest.TestCase):
         ended = self.cluster.submit_many(tasks)
         waiting = self.cluster.submit_many([{"noop": True, "name": "needle"}] + tasks, "-Q", "render")
         self.zkq("queue", "create", "small")
-        newest, = self.cluster.submit("-Q", "small", "true")
+        self.cluster.submit("-Q", "small", "-n", "newest", "true")
         self.cluster.wait_ended(len(ended), 120)
         for line in ("zkq logs ", "zkq logs --name ", "zkq logs --name=task"):
             self.assertIn(len(self.offered(line)), (200, 201), line)
-        self.assertIn(newest, self.offered("zkq logs "), "a long queue must not hide the others")
+        self.assertIn("newest", self.offered("zkq logs "), "a long queue must not hide the others")
         self.assertIn("ren", self.offered("zkq logs ren"), "the shell must not extend the prefix of an incomplete list")
         self.assertEqual(self.offered("zkq logs --name nee"), {"needle"})
         for task in ended[0], ended[-1], waiting[0], waiting[-1]:

@@ -220,7 +220,7 @@ class Tasks(unittest.TestCase):
             machine.run("touch /opt/hbase/broken")
             self.assertRegex(failure(restart), r"Job for regionserver-\d+\.service failed")
             site.until(lambda: "cannot start" in machine.run("journalctl -u 'regionserver-*'"), "the journal has the output")
-            machine.run("rm /opt/hbase/broken; zkq retry --wait last")
+            machine.run("rm /opt/hbase/broken; zkq retry --wait restart.sh")
             self.assertEqual(daemon()[0], "hbase")
 
             save("/etc/sudoers.d/other", "zkq-task ALL=(ALL) NOPASSWD: ALL\n")

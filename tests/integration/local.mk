@@ -107,6 +107,7 @@ EXTRA_DIST += \
 	%D%/tasklog.py \
 	%D%/timingcheck.py \
 	%D%/teams.py \
+	%D%/terminal.py \
 	%D%/trust.py \
 	%D%/txnlog.py \
 	%D%/units.py \

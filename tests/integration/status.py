@@ -151,8 +151,8 @@ class Status(unittest.TestCase):
                 for text in ("zzzz", "default.0.zzzz", "default.0.zzzzzzzzzzzz"):
                     done = cluster.zkq(command, *(["-p", "3"] if command == "update" else []), text)
                     self.assertEqual(done.returncode, 125 if command == "wait" else 1)
-                    self.assertRegex(done.stderr, r"^zkq %s: %s: no such task, or its result was removed by retention%s\n$" % (
-                        command, text, "" if "." in text else "; .*--name=zzzz'?"))
+                    self.assertRegex(done.stderr, r"^zkq %s: %s: no such task, or its result was removed by retention\n$" % (
+                        command, text))
             self.assertEqual(cluster.zkq("run", "true").returncode, 0)
             self.assertEqual(cluster.zkq("status", "--no-header", "-o", "name,state", "last").stdout.split(), ["true", "DONE"])
 

@@ -91,6 +91,7 @@ print_finding(const json_t *finding, int others)
 {
 	const char *level = get_string(finding, "level");
 
+	wrap_begin(9);
 	if (terminal_color(stdout, settings.color))
 		printf("\033[%dm%-9s\033[0m", color_of(level), level);
 	else
@@ -105,6 +106,7 @@ print_finding(const json_t *finding, int others)
 		terminal_print(get_string(finding, "next"));
 	}
 	putchar('\n');
+	wrap_end();
 }
 
 static int

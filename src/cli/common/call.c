@@ -403,7 +403,9 @@ cli_show(const char *method, json_t *request, void (*print)(const json_t *item))
 	EACH_ITEM (item, json_object_get(reply, "items")) {
 		if (item_index > 0)
 			putchar('\n');
+		wrap_begin(LABEL_WIDTH);
 		print(item);
+		wrap_end();
 	}
 	return EXIT_OK;
 }

@@ -13,6 +13,8 @@
 #include "cli/common/cli.h"
 #include "cli/common/spill.h"
 
+#define LABEL_WIDTH 10
+
 /* Runs a method. Returns 0, or the exit code after printing the error. reply may be NULL. */
 int cli_call(const char *method, json_t *request, json_t **reply);
 /*

@@ -195,7 +195,7 @@ static char *__attribute__((format(printf, 1, 0))) print_message(const char *for
 {
 	char *text = terminal_message(format, list);
 
-	fprintf(stderr, "%s: %s\n", parsed.program, text);
+	wrap_message(parsed.program, text);
 	return text;
 }
 
@@ -235,7 +235,10 @@ cli_confirm(const char *format, ...)
 	va_start(list, format);
 	char *question = terminal_message(format, list);
 	va_end(list);
-	fprintf(stderr, "%s [y/N] ", question);
+	char *prompt = xasprintf("%s [y/N] ", question);
+
+	wrap_write(stderr, prompt, 0, 0, terminal_columns(stderr));
+	free(prompt);
 	free(question);
 	const bool answered = fgets(answer, sizeof answer, stdin) != NULL;
 	return answered && (strcasecmp(answer, "y\n") == 0 || strcasecmp(answer, "yes\n") == 0);

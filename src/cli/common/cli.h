@@ -11,6 +11,7 @@
 #include "base/options.h"
 #include "base/table.h"
 #include "base/terminal.h"
+#include "base/wrap.h"
 #include "zkq.h"
 
 struct command {
@@ -57,9 +58,6 @@ struct settings {
 };
 extern struct settings settings;
 extern const struct option_row common_options[], connection_options[];
-/* The queue of new tasks. The option --queue of commands that select tasks has no default. */
-#define DEFAULT_QUEUE_ROW(INTO) \
-	{ .letter = 'Q', .name = "queue", .argument = "QUEUE", .kind = OPTION_TEXT, .into = (INTO), .env = "ZKQ_QUEUE", .section = "client", .help = "queue of the task" }
 
 /* Makes this the command to which cli_options(), messages and the timeout refer. cli_run() does that itself. */
 void cli_set_command(const struct command *command);

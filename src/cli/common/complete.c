@@ -11,10 +11,10 @@
 #include <unistd.h>
 
 #include "base/exit_codes.h"
+#include "cli/common/ids.h"
 #include "cli/common/selector.h"
 #include "cli/cron/cron.h"
 #include "core/util/alloc.h"
-#include "cli/common/ids.h"
 
 #define TASKS_OFFERED 200
 /* Names are first searched among this many of the newest unfinished tasks, and as many results. */
@@ -95,8 +95,8 @@ offer_task_ids(const struct command *command, const char *prefix)
 	json_t *request = new_task_request(command, prefix);
 
 	put_int(request, "count", TASKS_OFFERED);
-	if (cli_try("task.list", request, on_task_id, (void *)prefix, NULL) != ZKQ_OK ||
-	    strchr(prefix, '.') || complete_offer(NULL, NULL) > 0)
+	if (cli_try("task.list", request, on_task_id, (void *)prefix, NULL) != ZKQ_OK || strchr(prefix, '.') ||
+	    complete_offer(NULL, NULL) > 0)
 		return;
 	/* No id begins with the prefix, which may be the beginning of a token. */
 	request = new_task_request(command, "");
@@ -125,7 +125,8 @@ offer_tasks(const struct command *command, const char *prefix)
 	if (!is_pattern && *prefix)
 		offer_task_ids(command, prefix);
 	/* The search of all tasks may last until the time limit, so it needs a prefix. */
-	if (offer_task_names(command, prefix, NAMES_SAMPLE) && *prefix && (is_pattern || complete_offer(NULL, NULL) == 0))
+	if (offer_task_names(command, prefix, NAMES_SAMPLE) && *prefix &&
+	    (is_pattern || complete_offer(NULL, NULL) == 0))
 		offer_task_names(command, prefix, 0);
 }
 

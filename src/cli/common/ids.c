@@ -94,7 +94,8 @@ on_match(void *context, json_t *task)
 	if (progress_show(task))
 		return;
 	matches->count += !get_string(task, "retried_as");
-	if (matches->latest && (task_has_ended(task) || get_time(task, "submitted") < get_time(matches->latest, "submitted")))
+	if (matches->latest &&
+	    (task_has_ended(task) || get_time(task, "submitted") < get_time(matches->latest, "submitted")))
 		return;
 	json_decref(matches->latest);
 	matches->latest = json_incref(task);
@@ -138,7 +139,8 @@ find_by_name(struct lookup *lookup)
 	find_latest(lookup);
 	/* The runs of a schedule have its name, unless it sets another one. */
 	if (lookup->task || lookup->code != EXIT_OK ||
-	    cli_try("schedule.list", json_pack("{ss si}", "name", lookup->word, "history", 0), NULL, NULL, NULL) != ZKQ_OK)
+	    cli_try("schedule.list", json_pack("{ss si}", "name", lookup->word, "history", 0), NULL, NULL, NULL) !=
+		ZKQ_OK)
 		return;
 	json_object_del(lookup->selector, "name");
 	put_string(lookup->selector, "schedule", lookup->word);
@@ -173,7 +175,8 @@ check_other_users(struct lookup *lookup)
 	if (!user || !by || get_string(lookup->selector, "submitter") ||
 	    (strcspn(by, "@") == strlen(user->pw_name) && strncmp(by, user->pw_name, strlen(user->pw_name)) == 0))
 		return;
-	json_auto_t *own = search(lookup, json_pack("{ss si ss}", "scope", "all", "count", 1, "submitter", user->pw_name)).latest;
+	json_auto_t *own =
+	    search(lookup, json_pack("{ss si ss}", "scope", "all", "count", 1, "submitter", user->pw_name)).latest;
 
 	if (own)
 		lookup->doubt = "you and another user have tasks of this name";
@@ -194,7 +197,8 @@ confirm_name(const struct lookup *lookup)
 	if (!isatty(STDIN_FILENO) || !isatty(STDERR_FILENO) || options_given("yes"))
 		return cli_fail(EXIT_DATA, "Ambiguous", NULL, true,
 		    "%s: ambiguous name: %s; give an id, such as %s (%s, by %s); to list them: zkq status --all --%s='%s'",
-		    lookup->word, lookup->doubt, id, state, by, get_string(lookup->selector, "name") ? "name" : "schedule",
+		    lookup->word, lookup->doubt, id, state, by,
+		    get_string(lookup->selector, "name") ? "name" : "schedule",
 		    get_string_or(lookup->selector, "name", lookup->word));
 	cli_message("%s: %s", lookup->word, lookup->doubt);
 	if (cli_confirm("Use %s (%s, by %s)?", id, state, by))

@@ -43,7 +43,9 @@ request_print(const json_t *item, const char *format, ...)
 	va_start(list, format);
 	char *text = terminal_message(format, list);
 	va_end(list);
+	wrap_begin(2);
 	printf("%s  %s\n", TASK_ID(item), text);
+	wrap_end();
 	free(text);
 }
 

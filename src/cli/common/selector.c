@@ -11,10 +11,10 @@
 
 #include "base/exit_codes.h"
 #include "base/timestamp.h"
+#include "cli/common/ids.h"
 #include "cli/common/line_reader.h"
 #include "cli/common/task_view.h"
 #include "core/util/alloc.h"
-#include "cli/common/ids.h"
 
 #define ID_LINE_MAX 256
 

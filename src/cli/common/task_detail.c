@@ -39,23 +39,14 @@ print_optional(const char *prefix, const char *text)
 }
 
 void
-print_wrapped(const char *format, ...)
+print_line(const char *format, ...)
 {
 	va_list list;
 
 	va_start(list, format);
 	char *text = xvasprintf(format, list);
 	va_end(list);
-	const int columns = terminal_columns(stdout), indent = (int)strspn(text, " ");
-	int column = printf("%*s", indent, "");
-
-	for (char *rest = text + indent, *word; (word = strsep(&rest, " ")); column += terminal_width(word)) {
-		if (columns && column > indent && column + 1 + terminal_width(word) > columns)
-			column = printf("\n%*s", indent, "") - 1;
-		else if (column > indent)
-			column += printf(" ");
-		terminal_print(word);
-	}
+	terminal_print(text);
 	putchar('\n');
 	free(text);
 }
@@ -294,6 +285,14 @@ struct query {
 };
 
 static void
+print_task(struct query *query, const json_t *task)
+{
+	wrap_begin(LABEL_WIDTH);
+	query->print(task, query->printed++ == 0);
+	wrap_end();
+}
+
+static void
 on_task(void *context, json_t *task)
 {
 	struct query *query = context;
@@ -307,7 +306,7 @@ on_task(void *context, json_t *task)
 	else if (code == EXIT_OK && (json_object_get(task, "job") || json_array_size(query->deferred)))
 		json_array_append(query->deferred, task);
 	else if (code == EXIT_OK)
-		query->print(task, query->printed++ == 0);
+		print_task(query, task);
 }
 
 int
@@ -328,6 +327,6 @@ task_query(const char *method, json_t *request, char **operands, void (*print)(c
 	if (error != ZKQ_OK)
 		return cli_report(reply);
 	EACH_ITEM (task, deferred)
-		print(task, query.printed++ == 0);
+		print_task(&query, task);
 	return query.items ? query.code : cli_fail(EXIT_NO, "NotFound", NULL, true, "no task matches");
 }

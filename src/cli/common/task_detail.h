@@ -6,8 +6,6 @@
 
 #include "cli/common/task_view.h"
 
-#define LABEL_WIDTH 10
-
 /* Prints the label, padded, and the text without a newline. Characters that could affect a terminal are escaped. */
 void print_labelled(const char *label, const char *format, ...) __attribute__((format(printf, 2, 3)));
 /* Prints prefix and then text, escaped for a terminal. Does nothing if text is NULL. */
@@ -30,8 +28,5 @@ void task_print_conditions(const json_t *task);
  * the reply with --json. Takes ownership of request. Returns the exit code.
  */
 int task_query(const char *method, json_t *request, char **operands, void (*print)(const json_t *task, bool first));
-/*
- * Prints a line on standard output, escaped. On a terminal, it is wrapped between words, and further lines are indented
- * like the first.
- */
-void print_wrapped(const char *format, ...) __attribute__((format(printf, 1, 2)));
+/* Prints a line on standard output, escaped. */
+void print_line(const char *format, ...) __attribute__((format(printf, 1, 2)));

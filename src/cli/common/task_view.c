@@ -13,17 +13,17 @@
 #include "base/conf.h"
 #include "base/duration.h"
 #include "base/exit_codes.h"
+#include "base/size.h"
 #include "base/timestamp.h"
 #include "core/util/alloc.h"
-#include "base/size.h"
 
 /* Bytes of a task's own text that are shown in a column beside other text. */
 #define QUOTE_MAX 200
 #define STATE_COLUMN 3
 
 const struct table_column task_columns[TASK_COLUMNS] = {
-	{ .title = "ID", .field = "id", .least = 24, .whole = true },
-	{ .title = "NAME", .field = "name", .max = 20, .least = 8 },
+	{ .title = "ID", .field = "id", .dotted = true },
+	{ .title = "NAME", .field = "name", .max = 40, .least = 24, .whole = true },
 	{ .title = "QUEUE", .field = "queue", .drop = 1 },
 	{ .title = "STATE", .field = "state" },
 	{ .title = "TRY", .field = "try", .right = true, .drop = 2 },

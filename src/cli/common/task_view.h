@@ -10,6 +10,8 @@
 #define TASK_TEXT_SIZE 768
 #define TASK_ID_SIZE (ZKQ_ID_SIZE + 16)
 #define TASK_COLUMNS 27
+/* The totals of a larger job take more than a few seconds. */
+#define TOTALS_MAX 50000
 
 extern const struct table_column task_columns[TASK_COLUMNS];
 

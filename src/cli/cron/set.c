@@ -211,7 +211,8 @@ warn_of_namesake(void *context, json_t *schedule)
 
 	if (strcmp(queue, cron_queue) != 0 && !get_bool(schedule, "removed"))
 		cli_message("warning: %s now exists in the queues %s and %s; to remove the older one: "
-			    "zkq cron remove -Q %s %s", name, cron_queue, queue, queue, name);
+			    "zkq cron remove -Q %s %s",
+		    name, cron_queue, queue, queue, name);
 }
 
 static int
@@ -237,7 +238,8 @@ store(const char *name, json_t *request)
 	if (!settings.json && get_string(reply, "no_worker"))
 		cli_message("warning: no worker can run the tasks of %s now: %s", name, get_string(reply, "no_worker"));
 	if (!dry && cron_queue && !options_given("queue") && !get_bool(reply, "existed"))
-		cli_try("schedule.list", json_pack("{ss si}", "name", name, "history", 0), warn_of_namesake, NULL, NULL);
+		cli_try("schedule.list", json_pack("{ss si}", "name", name, "history", 0), warn_of_namesake, NULL,
+		    NULL);
 	return EXIT_OK;
 }
 

@@ -15,19 +15,19 @@
 #include <unistd.h>
 
 #include "base/conf.h"
+#include "base/credential.h"
 #include "base/duration.h"
 #include "base/exit_codes.h"
 #include "base/size.h"
 #include "base/timestamp.h"
 #include "base/words.h"
+#include "cli/common/ids.h"
 #include "cli/common/line_reader.h"
 #include "cli/common/selector.h"
 #include "cli/common/task_view.h"
 #include "cli/submit/files.h"
 #include "codec/task_fields.h"
 #include "core/util/alloc.h"
-#include "base/credential.h"
-#include "cli/common/ids.h"
 
 #define DIGITS "0123456789"
 #define FUNCTION_PREFIX "BASH_FUNC_" /* of the variables in which bash exports functions */
@@ -642,7 +642,8 @@ const struct option_row task_options[] = {
 	    .help = "send a file or directory (64 KiB in total)" },
 	{ .name = "here", .kind = OPTION_FLAG, .into = &here,
 	    .help = "run in the current directory and environment, on a shared file system" },
-	DEFAULT_QUEUE_ROW(&queue),
+	{ .letter = 'Q', .name = "queue", .argument = "QUEUE", .kind = OPTION_TEXT, .into = &queue,
+	    .env = "ZKQ_QUEUE", .section = "client", .help = "queue of the task" },
 	{ 0 },
 };
 
@@ -769,10 +770,11 @@ task_options_queue(void)
 {
 	static char of_key[ZKQ_ID_SIZE];
 
-	if (!queue && credential_find_only_queue(settings.auth_file, options_directories(), of_key, sizeof of_key))
-		queue = of_key;
-	if (!queue)
-		queue = "default";
+	if (queue && (*queue || options_given("queue")))
+		return queue;
+	const bool found = credential_find_only_queue(settings.auth_file, options_directories(), of_key, sizeof of_key);
+
+	queue = found ? of_key : "default";
 	return queue;
 }
 

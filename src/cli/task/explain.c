@@ -3,6 +3,7 @@
 #include "config.h"
 
 #include <string.h>
+#include <sys/param.h>
 
 #include "base/duration.h"
 #include "base/words.h"
@@ -101,13 +102,17 @@ print_policy(const json_t *task)
 static void
 print_workers(const json_t *workers, const char *room)
 {
+	int width = 0;
+
+	EACH_ITEM (worker, workers)
+		width = MAX(width, terminal_width(get_string(worker, "worker")));
 	if (json_array_size(workers) == 0)
 		puts("Workers   none is registered");
 	EACH_ITEM (worker, workers) {
 		const char *reason = get_string(worker, "reason");
 		const long long slots = get_count(worker, "slots"), claims = get_count(worker, "claims");
 
-		print_labelled(worker_index ? "" : "Workers", "%s  %s", get_string(worker, "worker"),
+		print_labelled(worker_index ? "" : "Workers", "%-*s  %s", width, get_string(worker, "worker"),
 		    reason ? reason : room);
 		print_optional("  ", get_string(worker, "detail"));
 		print_age(", since ", worker, "since");

@@ -15,11 +15,12 @@ problems_print(json_t *problems, size_t max)
 
 	if (count == 0)
 		return;
+	wrap_begin(0);
 	printf("%zu %s attention:\n", count, count == 1 ? "problem needs" : "problems need");
 	for (size_t i = 0; i < count && i < max; i++) {
 		const json_t *problem = json_array_get(problems, i);
 
-		print_wrapped("  %s: %s", get_string(problem, "title"), get_string(problem, "detail"));
+		print_line("  %s: %s", get_string(problem, "title"), get_string(problem, "detail"));
 		EACH_ITEM (word, json_object_get(problem, "command"))
 			print_optional(word_index ? " " : "    -> ", json_string_value(word));
 		putchar('\n');
@@ -32,4 +33,5 @@ problems_print(json_t *problems, size_t max)
 			break;
 		}
 	putchar('\n');
+	wrap_end();
 }

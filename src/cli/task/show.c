@@ -11,9 +11,6 @@
 #include "cli/common/selector.h"
 #include "cli/common/task_detail.h"
 
-/* The totals of a larger job take more than a few seconds. */
-#define TOTALS_MAX 50000
-
 static bool brief;
 
 static const struct option_row options[] = {
@@ -243,7 +240,7 @@ print_stages(const char *id)
 static void
 print_causes(const char *id)
 {
-	struct causes causes = { .print = print_wrapped };
+	struct causes causes = { .print = print_line };
 
 	causes_add_members(&causes, id);
 	if (causes.groups)
@@ -304,6 +301,7 @@ print_task(const json_t *task, bool first)
 		print_causes(get_string(task, "id"));
 	if (json_object_get(task, "result_withheld_bytes"))
 		puts("Result    contains part of a secret; 'zkq get --result' fetches it from the worker");
+	wrap_end(); /* the output of the task is shown as it was written */
 	print_block("Result:", task, "result");
 	print_block(get_bool(task, "tail_masked") ? "End of output, with secrets masked:" : "End of output:", task,
 	    "tail");

@@ -27,7 +27,7 @@
 #define PROBLEMS_SHOWN 8
 #define PROBLEMS_REDRAWN 2
 /* Unless its columns are chosen, a list has totals only for jobs of this size, because each member costs a read. */
-#define TOTALS_MAX 1000
+#define TOTALS_LISTED_MAX 200
 #define CLEAR_SCREEN "\x1b[H\x1b[2J"
 
 static bool all, outcome;
@@ -292,14 +292,19 @@ finish_view(struct view *view, json_t *summary)
 {
 	if (selector_report_unreadable(summary))
 		view->code = EXIT_NO;
+	if (watch_ms)
+		table_truncate_rows(view->table);
 	cli_table_print(view->table);
 	json_object_set(summary, "problems", view->problems);
+	if (!settings.json)
+		wrap_begin(0);
 	if (settings.json)
 		json_stream_print(&view->stream, summary);
 	else if (!view->named && wants_summary())
 		print_summary(view, summary);
 	else
 		print_causes(view);
+	wrap_end();
 	if (get_bool(summary, "truncated") && !settings.json)
 		cli_message("there are more members; --count=0 shows all");
 	if (!view->shown && json_is_false(json_object_get(summary, "worker_known")))
@@ -469,7 +474,7 @@ cmd_status(int argc, char **argv)
 {
 	if (outcome)
 		return show_outcome(argc, argv);
-	struct view view = { .named = argc > 0, .causes.print = print_wrapped };
+	struct view view = { .named = argc > 0, .causes.print = print_line };
 	json_t *request = progress_request(), *reply;
 	int code = selector_request(argv, request);
 
@@ -486,7 +491,7 @@ cmd_status(int argc, char **argv)
 	if (settings.fields && (table_has_column(view.table, "cpu") || table_has_column(view.table, "mem")))
 		put_int(request, "totals_up_to", INT32_MAX);
 	else if (!settings.fields && !settings.json && !watch_ms && isatty(STDOUT_FILENO))
-		put_int(request, "totals_up_to", TOTALS_MAX);
+		put_int(request, "totals_up_to", view.named ? TOTALS_MAX : TOTALS_LISTED_MAX);
 	put_bool(request, "brief", !settings.json && settings.fields && strcmp(settings.fields, "id") == 0);
 	if (watch_ms) {
 		table_free(view.table);
