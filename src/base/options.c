@@ -515,24 +515,30 @@ options_each_named(const char *kind, const char *key, void (*visit)(void *contex
 	}
 }
 
+static void
+visit_setting(const struct option_row *row, const struct origin *origin, option_value_fn *visit, void *context)
+{
+	if (origin->from == FROM_OPTION)
+		visit(context, row, origin->text ? origin->text : "yes", "option");
+	else
+		visit(context, row, origin->text, origin->from == FROM_PRESET ? "default" : origin->where);
+}
+
 void
 options_each(const struct options *options, option_value_fn *visit, void *context)
 {
 	const struct option_row *rows[ROWS_MAX];
-	int count = collect_rows(options, rows);
+	const int count = collect_rows(options, rows);
 
-	for (int i = 0; i < count; i++) {
-		const struct origin *origin = &last.origins[i];
-		const char *text = origin->text, *from = origin->where;
+	/* The rows of a section can be in several tables, so each section is visited at its last row. */
+	for (int end = 0; end < count; end++) {
+		const char *section = rows[end]->section;
 
-		if (origin->from == FROM_OPTION) {
-			text = text ? text : "yes";
-			from = "option";
-		} else if (origin->from == FROM_PRESET) {
-			from = "default";
-		}
-		if (rows[i]->section)
-			visit(context, rows[i], text, from);
+		if (!section || find_row(rows + end + 1, count - end - 1, section, NULL) >= 0)
+			continue;
+		for (int i = 0; i <= end; i++)
+			if (has_section(rows[i], section))
+				visit_setting(rows[i], &last.origins[i], visit, context);
 	}
 }
 
