@@ -520,10 +520,10 @@ Command("a reader that goes away", "{ $ZKQ results --no-header -; echo code $? >
         stdin=(ID + "\n").encode() * 20000)
 
 section("command line: the newer commands")
-Command("explain: no id", ["$ZKQ", "explain", "a.b"], 65, "invalid task id: 'a.b' \\(ids look like")
+Command("explain: no id", ["$ZKQ", "explain", "a..b"], 65, "invalid task id: 'a..b' \\(ids look like", tasks=UNCHANGED)
 Command("update: nothing to change", ["$ZKQ", "update", ID], 64, "nothing to change: --priority, --time-limit, --start-at, --no-deps or -j is needed; try")
 Command("update: -j with other changes", ["$ZKQ", "update", "-j2", "-p1", ID], 64, "-j cannot be combined with other changes")
-Command("update: no id", ["$ZKQ", "update", "-p", "1", "a.b"], 65, "invalid task id: 'a.b'")
+Command("update: no id", ["$ZKQ", "update", "-p", "1", "a..b"], 65, "invalid task id: 'a..b'", tasks=UNCHANGED)
 Command("update: a priority of 10", ["$ZKQ", "update", "-p", "10", ID], 64, "must be a number from 0 to 9")
 Command("update: a time limit that is none", ["$ZKQ", "update", "-t", "x", ID], 64, "option '--time-limit': 'x'")
 Command("retry: --failed with an id", ["$ZKQ", "retry", "--failed", ID], 64, "unexpected argument '.*'; try")
@@ -539,7 +539,7 @@ for word in ("retry", "discard"):
     Command("%s: a reason with an id" % word, ["$ZKQ", word, "--reason-contains=x", ID], 64, "cannot be combined with ids")
 for word in ("retry", "discard --yes"):
     Command("%s: an empty reason" % word, ["$ZKQ", *word.split(), "--reason-contains", ""], 64, "must not be empty")
-Command("discard: no id", ["$ZKQ", "discard", "a.b"], 65, "invalid task id: 'a.b'")
+Command("discard: no id", ["$ZKQ", "discard", "a..b"], 65, "invalid task id: 'a..b'", tasks=UNCHANGED)
 Command("discard: no terminal", ["$ZKQ", "discard", "--all"], 64, "without a terminal: use --yes; try", stdin=b"")
 Command("admin: without a word", ["$ZKQ", "admin"], 64, "no command 'admin'; the subcommands are init, ")
 Command("admin: an unknown word", ["$ZKQ", "admin", "bogus"], 64, "no command 'admin bogus'; the subcommands are init, ")

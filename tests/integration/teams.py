@@ -1155,6 +1155,8 @@ class Teams(TeamCase):
 
     def test_forgotten_queue_option(self):
         with self.begin():
+            self.assertRegex(self.zkq("render", "submit", "--", "id"), r"^render\.")
+            self.cluster.environment["ZKQ_QUEUE"] = "sales"
             self.assertIn("use -Q QUEUE", self.run_with("render", "run", "--", "id").stderr)
             self.assertNotIn("-Q", self.zkq("render", "submit", "-Q", "default", "--", "id", code=NOT_ALLOWED))
 

@@ -8,6 +8,7 @@
 
 #include "base/output.h"
 #include "base/table.h"
+#include "base/wrap.h"
 
 static char *got;
 static size_t got_size;
@@ -72,7 +73,8 @@ START_TEST(aligns_tables)
 	expect(out,
 	    "ID              N  NAME    WHY\n"
 	    "default.1.x     5  a lon…  -\n"
-	    "世界         1000  a\\x0ab  a reason tha…\n");
+	    "世界         1000  a\\x0ab  \n"
+	    "    a reason that is long\n");
 	table_free(table);
 }
 END_TEST
@@ -109,18 +111,37 @@ START_TEST(makes_room_for_the_last_column)
 	table_free(table);
 	table = table_new(columns, 5);
 	ck_assert(table_choose(table, "id,queue,why", &wrong, &len));
+	table_truncate_rows(table);
 	table_row(table, (const char *[]){ "q.1.x", "frame-17", "q", "5", "a reason that takes 29 columns" });
 	out = begin();
 	table_print(table, out, false, false, 30);
-	expect(out, "q.1.x  q      a reason that t…\n");
+	expect(out, "q.1.x  q      a reason that …\n");
 	/* One long id costs its own line alone. */
 	table_row(table, (const char *[]){ "long.1.x", "frame-18", "q", "1", "a reason that takes 29 columns" });
 	out = begin();
 	table_print(table, out, false, false, 30);
 	expect(out,
-	    "q.1.x  q      a reason that t…\n"
-	    "long.1.x  q      a reason tha…\n");
+	    "q.1.x  q      a reason that …\n"
+	    "long.1.x  q      a reason …\n");
 	table_free(table);
+}
+END_TEST
+
+START_TEST(wraps_between_words)
+{
+	static const char *const cases[][2] = {
+		{ "\x1b[31mcolors\x1b[0m have no width here", "\x1b[31mcolors\x1b[0m have no width\n    here" },
+		{ "世界世界世界世界 wide", "世界世界世界世界\n    wide" },
+		{ "see /a/rather/long/path", "see\n /a/rather/long/path" },
+		{ "to stop: zkq cancel -n x", "to stop:\n    zkq cancel -n x" },
+	};
+
+	for (size_t i = 0; i < sizeof cases / sizeof *cases; i++) {
+		FILE *out = begin();
+
+		wrap_write(out, cases[i][0], 0, 4, 20);
+		expect(out, cases[i][1]);
+	}
 }
 END_TEST
 
@@ -136,6 +157,7 @@ main(void)
 	tcase_add_test(tcase, quotes_csv);
 	tcase_add_test(tcase, aligns_tables);
 	tcase_add_test(tcase, makes_room_for_the_last_column);
+	tcase_add_test(tcase, wraps_between_words);
 	suite_add_tcase(suite, tcase);
 	SRunner *runner = srunner_create(suite);
 	srunner_run_all(runner, CK_NORMAL);

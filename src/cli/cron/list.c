@@ -222,8 +222,8 @@ print_schedule(const json_t *schedule)
 	printf("\nTasks     %lld created, %lld skipped, %lld missed (scheduled runs only)\n",
 	    get_count(schedule, "created"), get_count(schedule, "skipped"), get_count(schedule, "missed"));
 	print_history(json_object_get(schedule, "last"));
-	printf("See also  'zkq status -Q %s --schedule %s', which includes older runs\n",
-	    get_string(schedule, "queue"), get_string(schedule, "name"));
+	printf("See also  'zkq status -Q %s --schedule %s', which includes older runs\n", get_string(schedule, "queue"),
+	    get_string(schedule, "name"));
 }
 
 static int
