@@ -3,7 +3,7 @@
  * The methods that change existing tasks. The rules:
  *
  *     - Each named task gets exactly one item.
- *     - What an item reports (cancelled, held, released, changed, discarded, ended, not found) was true during the call.
+ *     - What an item reports, such as cancelled, held, released or not found, was true during the call.
  *     - "requested" is true only if the request was stored, and false only if it never will be.
  */
 #include <string.h>
