@@ -120,27 +120,17 @@ cmd_cron_list(int argc, char **argv)
 
 /* ---- zkq cron show ---- */
 
-/* Prints the prefix, and then the text with unsafe characters escaped. Prints nothing if text is NULL. */
-static void
-print_if(const char *prefix, const char *text)
-{
-	if (!text)
-		return;
-	fputs(prefix, stdout);
-	terminal_print(text);
-}
-
 static void
 print_settings(const json_t *schedule)
 {
 	const int64_t within_ms = get_ms(schedule, "start_within_seconds", 0);
 	char text[DURATION_SIZE];
 
-	print_if("Times     ", get_string(schedule, "times"));
-	print_if("  in ", get_string(schedule, "zone"));
+	print_optional("Times     ", get_string(schedule, "times"));
+	print_optional("  in ", get_string(schedule, "zone"));
 	printf(", like all times shown\nPolicy    overlap %s, catch up %s", get_string(schedule, "overlap"),
 	    get_string(schedule, "catch_up"));
-	print_if(", start within ", within_ms ? duration_exact(within_ms, text) : NULL);
+	print_optional(", start within ", within_ms ? duration_exact(within_ms, text) : NULL);
 	putchar('\n');
 }
 
@@ -153,7 +143,7 @@ print_upcoming(const json_t *runs)
 		printf("%-10s%s", run_index == 0 ? "Next" : "", cron_clock(get_string(run, "at"), there));
 		if (strcmp(there, cron_clock_here(get_time(run, "at"), here)) != 0)
 			printf("  (here: %s)", here);
-		print_if("  ", get_string(run, "note"));
+		print_optional("  ", get_string(run, "note"));
 		putchar('\n');
 	}
 }
@@ -167,11 +157,12 @@ print_history(const json_t *runs)
 		const char *id = get_string(run, "id");
 
 		printf("%-10s%s", run_index == 0 ? "Last" : "", cron_clock(get_string(run, "at"), text) ? text : "-");
-		print_if("  ", id ? id : "no task");
+		print_optional("  ", id ? id : "no task");
 		if (id)
-			print_if("  ", get_string(run, "state") ? task_state_title(run, text) : "(no result is kept)");
-		print_if(": ", get_string(run, "detail"));
-		print_if(", ", get_string(run, "trigger"));
+			print_optional("  ",
+			    get_string(run, "state") ? task_state_title(run, text) : "(no result is kept)");
+		print_optional(": ", get_string(run, "detail"));
+		print_optional(", ", get_string(run, "trigger"));
 		putchar('\n');
 	}
 }
@@ -193,10 +184,10 @@ print_job(const json_t *job, int64_t size)
 	EACH_ITEM (stage, json_object_get(job, "stages")) {
 		const json_t *task = json_object_get(stage, "task");
 
-		print_if("Members   ", get_string(stage, "numbers"));
-		print_if(" ", get_string(task, "label"));
-		print_if(", after ", get_string(task, "needs"));
-		print_if(", after any of ", get_string(task, "needs_any"));
+		print_optional("Members   ", get_string(stage, "numbers"));
+		print_optional(" ", get_string(task, "label"));
+		print_optional(", after ", get_string(task, "needs"));
+		print_optional(", after any of ", get_string(task, "needs_any"));
 		puts(get_bool(task, "final") ? ", final" : "");
 		task_print_definition(task);
 	}
@@ -210,15 +201,15 @@ print_schedule(const json_t *schedule)
 	printf("Schedule  %s\nQueue     %s\n", get_string(schedule, "name"), get_string(schedule, "queue"));
 	if (get_string(schedule, "times"))
 		print_settings(schedule);
-	print_if("State     ", describe_problem(schedule, note) ? note : "active");
+	print_optional("State     ", describe_problem(schedule, note) ? note : "active");
 	if (!get_string(schedule, "invalid_reason") && !get_bool(schedule, "removed"))
-		print_if(", since ", cron_clock(get_string(schedule, "paused_at"), time));
+		print_optional(", since ", cron_clock(get_string(schedule, "paused_at"), time));
 	putchar('\n');
 	print_upcoming(json_object_get(schedule, "upcoming"));
 	task_print_definition(json_object_get(json_object_get(schedule, "schedule"), "task"));
 	print_job(json_object_get(json_object_get(schedule, "schedule"), "job"), get_count(schedule, "size"));
 	printf("Set       %s", cron_clock(get_string(schedule, "set"), time) ? time : "-");
-	print_if(" by ", get_string(schedule, "by"));
+	print_optional(" by ", get_string(schedule, "by"));
 	printf("\nTasks     %lld created, %lld skipped, %lld missed (scheduled runs only)\n",
 	    get_count(schedule, "created"), get_count(schedule, "skipped"), get_count(schedule, "missed"));
 	print_history(json_object_get(schedule, "last"));

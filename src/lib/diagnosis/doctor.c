@@ -28,33 +28,6 @@
 
 /* ---- servers and ports ---- */
 
-typedef struct four_letter *probe_fn(const char *hosts, int timeout_ms);
-
-struct probe {
-	probe_fn *function;
-	const char *hosts;
-	int timeout_ms;
-	struct four_letter *result;
-};
-
-static void
-run_probe(void *context)
-{
-	struct probe *probe = context;
-
-	probe->result = probe->function(probe->hosts, probe->timeout_ms);
-}
-
-/* Runs four_letter_query() or four_letter_probe() without blocking other calls. */
-static struct four_letter *
-probe_hosts(struct zkq_call *call, probe_fn *function, const char *hosts, int timeout_ms)
-{
-	struct probe probe = { function, hosts, timeout_ms, NULL };
-
-	call_blocking(call, run_probe, &probe);
-	return xcheck(probe.result);
-}
-
 static enum word_fact
 word_fact_of(enum four_letter_state state)
 {
@@ -97,7 +70,7 @@ static void
 query_servers(struct zkq_call *call, struct facts *facts)
 {
 	const int timeout_ms = call->timeout_ms < WORDS_MS ? (int)call->timeout_ms : WORDS_MS;
-	struct four_letter *words = probe_hosts(call, four_letter_query, facts->hosts, timeout_ms);
+	struct four_letter *words = call_probe(call, four_letter_query, facts->hosts, timeout_ms);
 
 	facts->server_count = words->count;
 	facts->servers = arena_alloc(&call->arena, (size_t)words->count * sizeof *facts->servers);
@@ -114,7 +87,7 @@ probe_quorum_ports(struct doctor *doctor)
 
 	if (!doctor->quorum_ports || !*doctor->quorum_ports)
 		return;
-	struct four_letter *ports = probe_hosts(doctor->call, four_letter_probe, doctor->quorum_ports, QUORUM_MS);
+	struct four_letter *ports = call_probe(doctor->call, four_letter_probe, doctor->quorum_ports, QUORUM_MS);
 	facts->quorum_ports = ports->count;
 	for (int i = 0; i < ports->count; i++) {
 		const struct four_letter_server *port = &ports->servers[i];
@@ -148,7 +121,7 @@ probe_output_ports(struct doctor *doctor, size_t first)
 			end += sprintf(end, "%s,", address);
 		}
 	}
-	struct four_letter *ports = probe_hosts(doctor->call, four_letter_probe, list, PORT_MS);
+	struct four_letter *ports = call_probe(doctor->call, four_letter_probe, list, PORT_MS);
 	for (int i = 0; i < count && i < ports->count; i++)
 		put_string(probed[i], "output_error", ports->servers[i].why);
 	four_letter_free(ports);

@@ -14,6 +14,7 @@
 #include "lib/handle/ensemble_clock.h"
 #include "lib/handle/error.h"
 #include "lib/methods/admin/keys.h"
+#include "lib/methods/admin/single.h"
 #include "zk/trust.h"
 
 #define INBOX_SAMPLES 8 /* the lowest names, which probably are the oldest tasks */
@@ -446,20 +447,6 @@ probe_permission(struct doctor *doctor, const char *action, const char *parent)
 	    probe, 0);
 }
 
-/* Only rc and stat of the copy remain valid. */
-static void
-keep_reply(void *context, uint64_t arg, const struct raw_request *request, const struct raw_reply *reply, bool repeated)
-{
-	*(struct raw_reply *)context = *reply;
-}
-
-static int
-run_request(struct zkq_call *call, const struct raw_request *request, struct raw_reply *reply)
-{
-	call_send(call, request, keep_reply, reply, 0);
-	return call_drain(call, 0);
-}
-
 /* The server's clock is the creation time of an ephemeral znode, which is deleted at once, or with the session. */
 static int
 read_server_clock(struct doctor *doctor)
@@ -470,18 +457,18 @@ read_server_clock(struct doctor *doctor)
 	const int64_t before_ms = link_wall_ms();
 	struct raw_reply reply;
 
-	int error = run_request(doctor->call, &write, &reply);
+	int error = send_single(doctor->call, &write, &reply, NULL);
 	const int64_t after_ms = link_wall_ms();
 	if (error != ZKQ_OK || reply.rc != RC_OK)
 		return error;
-	error = run_request(doctor->call, &(struct raw_request){ .kind = REQ_EXISTS, .path = path }, &reply);
+	error = send_single(doctor->call, &(struct raw_request){ .kind = REQ_EXISTS, .path = path }, &reply, NULL);
 	if (error != ZKQ_OK)
 		return error;
 	doctor->facts.clock_known = reply.rc == RC_OK;
 	doctor->facts.clock_offset_ms = (before_ms + after_ms) / 2 - reply.stat.ctime_ms;
 	doctor->facts.clock_error_ms = (after_ms - before_ms + 1) / 2;
 	op = (struct raw_op){ .kind = OP_DELETE, .path = path, .version = ANY_VERSION };
-	return run_request(doctor->call, &write, &reply);
+	return send_single(doctor->call, &write, &reply, NULL);
 }
 
 int

@@ -18,6 +18,7 @@
 #define PROBE_MS 600
 
 struct probe {
+	probe_fn *function;
 	const char *hosts;
 	int timeout_ms;
 	struct four_letter *result;
@@ -28,7 +29,16 @@ run_probe(void *context)
 {
 	struct probe *probe = context;
 
-	probe->result = four_letter_probe(probe->hosts, probe->timeout_ms);
+	probe->result = probe->function(probe->hosts, probe->timeout_ms);
+}
+
+struct four_letter *
+call_probe(struct zkq_call *call, probe_fn *function, const char *hosts, int timeout_ms)
+{
+	struct probe probe = { function, hosts, timeout_ms, NULL };
+
+	call_blocking(call, run_probe, &probe);
+	return probe.result;
 }
 
 /* Records why no server answers. Returns true if every server refuses connections or does not exist. */
@@ -36,18 +46,17 @@ static bool
 probe_servers(struct zkq_call *call, int timeout_ms)
 {
 	struct zkq *handle = call->handle;
-	struct probe probe = { .hosts = handle->hosts, .timeout_ms = timeout_ms };
+	struct four_letter *result = call_probe(call, four_letter_probe, handle->hosts, timeout_ms);
+	const int count = result->count;
 	int silent = 0, refused = 0;
 
-	call_blocking(call, run_probe, &probe);
-	const int count = probe.result ? probe.result->count : 0;
 	for (int i = 0; i < count; i++) {
-		silent += probe.result->servers[i].why != NULL;
-		refused += probe.result->servers[i].refused;
+		silent += result->servers[i].why != NULL;
+		refused += result->servers[i].refused;
 	}
 	if (count && silent == count && !handle->connect_error[0])
-		snprintf(handle->connect_error, sizeof handle->connect_error, ": %s", probe.result->servers[0].why);
-	four_letter_free(probe.result);
+		snprintf(handle->connect_error, sizeof handle->connect_error, ": %s", result->servers[0].why);
+	four_letter_free(result);
 	return count && refused == count;
 }
 

@@ -36,3 +36,7 @@ bool call_sees_queue(const struct zkq_call *call, const char *queue);
 bool call_is_limited(const struct zkq_call *call);
 /* Returns ZKQ_ENOAUTH with a hint, for a list that would be empty only because call_sees_queue() hides every queue. */
 int call_fail_no_visible_queue(struct zkq_call *call);
+
+typedef struct four_letter *probe_fn(const char *hosts, int timeout_ms);
+/* Runs four_letter_query() or four_letter_probe() without blocking other calls. The caller frees the result. */
+struct four_letter *call_probe(struct zkq_call *call, probe_fn *function, const char *hosts, int timeout_ms);

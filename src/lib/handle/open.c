@@ -268,8 +268,7 @@ zkq_close(struct zkq *handle)
 	    &(struct core_event){ .kind = EV_DISCONNECTED, .now_ms = link_now_ms(), .wall_ms = link_wall_ms() });
 	handle->connected = false;
 	while (handle->running) {
-		for (struct zkq_call *call = handle->running; call; call = call->next)
-			call_wake(call);
+		loop_wake_all(handle);
 		calls_run(handle);
 		if (handle->running) /* in call_blocking() */
 			poll(NULL, 0, 1);

@@ -28,25 +28,19 @@
 
 /* ---- validating ---- */
 
-static const char *const job_members[] = { "name", "max_running", "max_fails", "after", "after_any", "after_fail",
-	"start_at", "start_in", "start_by", "hold", "idempotency_key", "on_fail", "on_done", "on_end", "notify",
-	"retry_of", "removed_workers", "by", "at", "schedule", "scheduled_time", "missed", "stages", "shared" };
+#define JOB_MEMBERS \
+	"name max_running max_fails after after_any after_fail start_at start_in start_by hold idempotency_key " \
+	"on_fail on_done on_end notify retry_of removed_workers by at schedule scheduled_time missed stages shared"
 
 static int
 check_members(struct zkq_call *call, json_t *job)
 {
-	const size_t count = sizeof job_members / sizeof *job_members;
 	const json_t *value;
 	const char *key;
 
-	json_object_foreach (job, key, value) {
-		size_t i = 0;
-
-		while (i < count && strcmp(job_members[i], key) != 0)
-			i++;
-		if (i == count)
+	json_object_foreach (job, key, value)
+		if (!has_word(JOB_MEMBERS, key))
 			return call_fail(call, ZKQ_EINVAL, "%s: not a member of a job; see zkq-api(7)", key);
-	}
 	return ZKQ_OK;
 }
 
@@ -54,17 +48,13 @@ check_members(struct zkq_call *call, json_t *job)
 static json_t *
 normalize_task(struct zkq_call *call, const json_t *task, enum task_source source, int *error)
 {
-	static const char *const kept[] = { "priority", "hold", "idempotency_key" };
 	struct submit_task prepared;
 
 	*error = submit_prepare(call, task, source, &prepared);
 	if (*error != ZKQ_OK)
 		return NULL;
 	json_t *normal = xcheck(json_loadb(prepared.text, prepared.len, 0, NULL));
-	for (size_t i = 0; i < sizeof kept / sizeof *kept; i++)
-		if (json_object_get(task, kept[i]))
-			json_object_set(normal, kept[i], json_object_get(task, kept[i]));
-	return normal;
+	return copy_members(normal, task, "priority hold idempotency_key");
 }
 
 /* Sets "index" in the error to the position, in the request, of the task that this stage was made from. */
