@@ -16,6 +16,7 @@
 
 #include "base/conf.h"
 #include "base/exit_codes.h"
+#include "base/words.h"
 #include "cli/common/cli.h"
 #include "core/util/alloc.h"
 
@@ -61,7 +62,7 @@ write_value(FILE *out, const char *key, const char *text)
 static const char *
 find_line(const char *text, const char *start)
 {
-	while (*text && strncmp(text, start, strlen(start)) != 0) {
+	while (*text && !has_prefix(text, start)) {
 		text += strcspn(text, "\n");
 		text += *text == '\n';
 	}

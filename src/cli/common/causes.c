@@ -11,6 +11,7 @@
 #include <string.h>
 
 #include "base/exit_codes.h"
+#include "base/words.h"
 #include "cli/common/number.h"
 #include "core/util/alloc.h"
 
@@ -105,8 +106,8 @@ causes_add(void *context, json_t *member)
 		group = json_pack("{s[] s{}}", "members", "names");
 		json_object_set_new_nocheck(causes->groups, signature, group);
 	}
-	put_int(group, "count", get_int(group, "count", 0) + 1);
-	if (get_int(group, "count", 0) <= NUMBERS_SHOWN)
+	add_int(group, "count", 1);
+	if (get_count(group, "count") <= NUMBERS_SHOWN)
 		json_array_append(json_object_get(group, "members"), member);
 	const char *name = causes->job_name ? causes->job_name : get_string(member, "name");
 	if (name && json_object_size(json_object_get(group, "names")) <= NUMBERS_SHOWN)
@@ -131,7 +132,7 @@ causes_add_members(struct causes *causes, const char *id)
 static const json_t *
 first_member(const json_t *group)
 {
-	return json_array_get(json_object_get(group, "members"), 0);
+	return get_element(group, "members", 0);
 }
 
 /* Returns a copy of the input item of a failed member, or NULL. Unlike the member "item", it is never an index. */
@@ -150,7 +151,7 @@ print_member(const struct causes *causes, const json_t *member, const char *sepa
 	const char *worker = get_string(member, "worker");
 
 	if (text)
-		causes->print("    [%lld]%s%s%s%s", (long long)get_int(member, "member", 0), worker ? " on " : "",
+		causes->print("    [%lld]%s%s%s%s", get_count(member, "member"), worker ? " on " : "",
 		    worker ? worker : "", separator, text);
 }
 
@@ -158,20 +159,18 @@ print_member(const struct causes *causes, const json_t *member, const char *sepa
 static bool
 print_group(const struct causes *causes, const json_t *group)
 {
-	const json_t *first = first_member(group), *members = json_object_get(group, "members"), *member;
-	const int64_t count = get_int(group, "count", 0);
+	const json_t *first = first_member(group), *members = json_object_get(group, "members");
+	const int64_t count = get_count(group, "count");
 	char title[32], outcome[TASK_TEXT_SIZE], grouped[NUMBER_SIZE], list[LINE_SIZE] = "";
 	char *line = find_output_line(first);
 	bool has_items = false;
-	size_t i;
 
-	json_array_foreach (members, i, member)
-		snprintf(list + strlen(list), sizeof list - strlen(list), "%s%lld", i ? "," : "",
-		    (long long)get_int(member, "member", 0));
+	EACH_ITEM (member, members)
+		append_format(list, sizeof list, ",", "%lld", get_count(member, "member"));
 	task_outcome(first, outcome);
 	causes->print("  %s %s%s%s%s: [%s%s]", number_grouped(count, grouped), task_state_title(first, title),
 	    *outcome ? " (" : "", outcome, *outcome ? ")" : "", list, count > NUMBERS_SHOWN ? ",..." : "");
-	json_array_foreach (members, i, member) {
+	EACH_ITEM (member, members) {
 		char *item = get_input_item(member);
 
 		print_member(causes, member, ": ", item);
@@ -181,7 +180,7 @@ print_group(const struct causes *causes, const json_t *group)
 	if (!has_items)
 		print_member(causes, first, " $ ", get_string(first, "command"));
 	if (*line && has_items)
-		causes->print("    output of [%lld]: %.200s", (long long)get_int(first, "member", 0), line);
+		causes->print("    output of [%lld]: %.200s", get_count(first, "member"), line);
 	else if (*line)
 		causes->print("    %.200s", line);
 	free(line);
@@ -198,9 +197,9 @@ print_named_group(const struct causes *causes, const json_t *group)
 	int count = 0;
 
 	json_object_foreach (json_object_get(group, "names"), name, value)
-		snprintf(list + strlen(list), sizeof list - strlen(list), "%s%s", *list ? ", " : ": ",
+		append_format(list, sizeof list, "", "%s%s", *list ? ", " : ": ",
 		    ++count > NUMBERS_SHOWN ? "..." : name);
-	causes->print("  %s %s%s", number_grouped(get_int(group, "count", 0), grouped), task_state_title(first, title),
+	causes->print("  %s %s%s", number_grouped(get_count(group, "count"), grouped), task_state_title(first, title),
 	    list);
 	if (get_string(first, "error_line"))
 		causes->print("    %s", get_string(first, "error_line"));
@@ -210,7 +209,7 @@ static int
 compare_groups(const void *a, const void *b)
 {
 	const json_t *left = *(json_t *const *)a, *right = *(json_t *const *)b;
-	const int64_t larger = get_int(right, "count", 0) - get_int(left, "count", 0);
+	const int64_t larger = get_count(right, "count") - get_count(left, "count");
 
 	return (int)(larger ? larger
 			    : get_int(first_member(left), "member", 0) - get_int(first_member(right), "member", 0));
@@ -242,7 +241,7 @@ causes_print(const struct causes *causes, const char *id)
 		    id);
 	if (count && id)
 		causes->print("to see the output of a member: zkq logs '%s[%lld]'", id,
-		    (long long)get_int(first_member(sorted[0]), "member", 0));
+		    get_count(first_member(sorted[0]), "member"));
 	free(sorted);
 }
 

@@ -12,6 +12,7 @@
 
 #include "base/duration.h"
 #include "base/exit_codes.h"
+#include "base/words.h"
 #include "cli/common/causes.h"
 #include "cli/common/number.h"
 #include "cli/common/task_view.h"
@@ -58,11 +59,11 @@ add_totals(struct totals *totals, const json_t *progress)
 	const json_t *counts = json_object_get(progress, "counts");
 	const int64_t started_ms = get_time(progress, "started");
 
-	totals->size += get_int(progress, "size", 0);
-	totals->done += get_int(counts, "done", 0);
-	totals->running += get_int(counts, "running", 0);
+	totals->size += get_count(progress, "size");
+	totals->done += get_count(counts, "done");
+	totals->running += get_count(counts, "running");
 	for (size_t i = 0; i < END_STATES; i++) {
-		const int64_t count = get_int(counts, end_states[i].key, 0);
+		const int64_t count = get_count(counts, end_states[i].key);
 
 		totals->ended += count;
 		totals->failed += end_states[i].failure ? count : 0;
@@ -164,7 +165,7 @@ find_cause(const json_t *job, const struct totals *totals)
 
 	if (!has_string(job, "state", "failed"))
 		return reason && !has_string(job, "state", reason) ? reason : NULL;
-	if (get_int(json_object_get(summary, "counts"), "skipped", 0) == 0)
+	if (get_count(json_object_get(summary, "counts"), "skipped") == 0)
 		return NULL;
 	return totals->failed > get_int(summary, "max_fails", INT64_MAX) ? "it was stopped after too many failures"
 									 : NULL;
@@ -179,11 +180,11 @@ print_counts(const json_t *job, const struct totals *totals)
 	char text[LINE_SIZE] = "", title[32], number[NUMBER_SIZE], time[DURATION_SIZE];
 
 	for (size_t i = 0; i < END_STATES; i++) {
-		const int64_t count = get_int(counts, end_states[i].key, 0);
+		const int64_t count = get_count(counts, end_states[i].key);
 
 		if (count || i == 0)
-			snprintf(text + strlen(text), sizeof text - strlen(text), "%s%s %s", i ? ", " : "",
-			    number_grouped(count, number), end_states[i].label);
+			append_format(text, sizeof text, ", ", "%s %s", number_grouped(count, number),
+			    end_states[i].label);
 	}
 	cli_message("%s (%s): %s: %s%s%s%s%s", get_string(job, "id"), name ? name : "job", task_state_title(job, title),
 	    text, totals->started_ms ? " in " : "",
@@ -210,8 +211,7 @@ drain_stays(const json_t *drain)
 	    collect_item, tasks, &reply);
 	const json_t *task = json_array_get(tasks, 0);
 	const bool untouched = !get_bool(drain, "after_failure") && !get_int(task, "attempt", 0) &&
-	    (has_string(task, "state", "cancelled") || has_string(task, "state", "skipped") ||
-		has_string(task, "state", "expired"));
+	    has_any(task, "state", "cancelled skipped expired");
 	const bool stays = !untouched && !has_string(task, "state", "done");
 
 	json_decref(tasks);
@@ -225,8 +225,8 @@ print_drained(const char *id)
 	json_t *workers = json_array(), *reply;
 
 	cli_try("worker.list", json_pack("{si}", "timeout_seconds", HINT_TIMEOUT_S), collect_item, workers, &reply);
-	for (size_t i = 0; i < json_array_size(workers); i++) {
-		const json_t *worker = json_array_get(workers, i), *drain = json_object_get(worker, "drain");
+	EACH_ITEM (worker, workers) {
+		const json_t *drain = json_object_get(worker, "drain");
 		const char *name = get_string(worker, "name"), *task = get_string(drain, "task");
 
 		/* The token of a member begins with that of its job. */
@@ -273,7 +273,7 @@ job_report_end(const json_t *job, bool print)
 {
 	const char *id = get_string(job, "id");
 	const bool done = has_string(job, "state", "done");
-	const int64_t lost = get_int(json_object_get(json_object_get(job, "job"), "counts"), "lost", 0);
+	const int64_t lost = get_count(json_object_get(json_object_get(job, "job"), "counts"), "lost");
 	struct causes failures = { .print = cli_message, .wants = settings.quiet ? task_must_explain : NULL };
 	struct totals totals = { 0 };
 

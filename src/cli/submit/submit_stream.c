@@ -17,6 +17,7 @@
 #include "base/last_id.h"
 #include "base/output.h"
 #include "base/output_path.h"
+#include "base/words.h"
 #include "cli/common/number.h"
 #include "cli/submit/files.h"
 #include "cli/submit/submit.h"
@@ -176,7 +177,7 @@ check_output_file(const json_t *task, const char *field, int64_t number)
 	if (!file || get_string(task, "restart") || (file[0] != '/' && !get_string(task, "cwd")))
 		return 0;
 	if (!name)
-		name = json_string_value(json_array_get(json_object_get(task, "argv"), 0));
+		name = json_string_value(get_element(task, "argv", 0));
 	char *absolute = xasprintf("%s/%s", file[0] == '/' ? "" : get_string(task, "cwd"), file);
 	char *current = get_current_dir_name(), *path = output_path_canonical(absolute, current);
 	char *key = xasprintf("%s\n%s", path, name && output_path_uses(path, "{name} %x") ? name : "");
@@ -437,7 +438,7 @@ print_summary(int code)
 		snprintf(cut, sizeof cut, "; nothing was sent");
 	if (!settings.quiet || code)
 		cli_message("%s task%s accepted in %.2f s%s%s%s", number_grouped(state.accepted, number[0]),
-		    state.accepted == 1 ? "" : "s", (double)(cli_now() - state.began_ms) / 1000, existed, other, cut);
+		    plural(state.accepted), (double)(cli_now() - state.began_ms) / 1000, existed, other, cut);
 }
 
 /* ---- sending ---- */
@@ -553,7 +554,7 @@ submit_lines(struct lines *lines, bool dry)
 	const int code = check_lines(lines, &count);
 	if (code == 0 && dry && !settings.quiet)
 		cli_message("%s: %s line%s, each a task; nothing was sent", lines->name, number_grouped(count, number),
-		    count == 1 ? "" : "s");
+		    plural(count));
 	if (code && !dry)
 		cli_message("%s: nothing was sent", lines->name);
 	if (code || dry)

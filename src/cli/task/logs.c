@@ -74,7 +74,8 @@ print_heading(const json_t *task)
 	if (settings.json) {
 		output_stream_show(heading);
 	} else if (!settings.no_header) {
-		char *label = name ? xasprintf(" (%s%s%s)", name, item ? " " : "", item ? item : "") : xstrdup("");
+		const char *space = item ? " " : "", *shown = item ? item : "";
+		char *label = name ? xasprintf(" (%s%s%s)", name, space, shown) : xstrdup("");
 
 		printf("%s==> %s", state.headings++ ? "\n" : "", TASK_ID(task));
 		terminal_print(label);

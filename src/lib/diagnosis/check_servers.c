@@ -6,6 +6,7 @@
 
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "core/limits.h"
 #include "lib/diagnosis/finding.h"
@@ -241,8 +242,7 @@ check_session_timeout(const struct checker *checker)
 	    "{sync_limit} x {tick_ms} ms: a partitioned server can serve stale data for up to {stale_seconds}",
 	    "in zoo.cfg: syncLimit={suggested}, or raise the session timeout of the daemons",
 	    .values = { NUMBER("sync_limit", conf->sync_limit), NUMBER("tick_ms", conf->tick_ms),
-		SECONDS("stale_seconds", conf->sync_limit * conf->tick_ms),
-		NUMBER("suggested", suggested > 1 ? suggested : 1) });
+		SECONDS("stale_seconds", conf->sync_limit * conf->tick_ms), NUMBER("suggested", MAX(suggested, 1)) });
 }
 
 void
@@ -270,11 +270,11 @@ count_hosts(json_t *counts, json_t *daemons, int64_t most)
 {
 	EACH_ITEM (daemon, daemons) {
 		const char *host = get_string(daemon, "host");
-		const int64_t count = host ? get_int(counts, host, 0) + 1 : 0;
+		const int64_t count = host ? get_count(counts, host) + 1 : 0;
 
 		if (host)
 			put_int(counts, host, count);
-		most = count > most ? count : most;
+		most = MAX(count, most);
 	}
 	return most;
 }
@@ -284,10 +284,9 @@ check_connections(const struct checker *checker)
 {
 	const struct facts *facts = checker->facts;
 	const struct fact_server *conf = first_with_conf(facts);
-	json_t *counts = json_object();
+	json_auto_t *counts = json_object();
 	const int64_t daemons = count_hosts(counts, facts->workers, count_hosts(counts, facts->dispatchers, 0));
 
-	json_decref(counts);
 	if (!conf || conf->max_connections == UNKNOWN)
 		return;
 	if (conf->max_connections > 0 && conf->max_connections < daemons + SPARE_CONNECTIONS)

@@ -245,8 +245,8 @@ check_queues(const struct checker *checker)
 
 	EACH_ITEM (queue, checker->facts->queues) {
 		check_queue(checker, queue);
-		waiting += get_int(queue, "waiting", 0);
-		running += get_int(queue, "running", 0);
+		waiting += get_count(queue, "waiting");
+		running += get_count(queue, "running");
 	}
 	REPORT(checker, LEVEL_OK, "QueuesOk", "queues", "{queues}; " TASKS_WAIT ", {running} {running|runs|run}",
 	    .values = { NUMBER("queues", json_array_size(checker->facts->queues)), NUMBER("waiting", waiting),

@@ -9,6 +9,7 @@
 
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 #include <unistd.h>
 
 #include "core/time/schedule.h"
@@ -167,7 +168,7 @@ examine_tree(struct doctor *doctor)
 	EACH_ITEM (dispatcher, facts->dispatchers) {
 		const int64_t age_ms = ensemble_clock_now(doctor->call->handle) - get_time(dispatcher, "since");
 
-		put_ms(dispatcher, "candidate_seconds", age_ms > 0 ? age_ms : 0);
+		put_ms(dispatcher, "candidate_seconds", MAX(age_ms, 0));
 	}
 	EACH_ITEM (schedule, facts->schedules)
 		put_bool(schedule, "other_rules", has_other_rules(schedule));
@@ -222,7 +223,7 @@ examine_cluster(struct doctor *doctor)
 static void
 emit_findings(struct zkq_call *call, const struct facts *facts)
 {
-	json_t *findings = checks_run(facts, &call->arena);
+	json_auto_t *findings = checks_run(facts, &call->arena);
 	int errors = 0, warnings = 0, notes = 0;
 
 	EACH_ITEM (finding, findings) {
@@ -231,7 +232,6 @@ emit_findings(struct zkq_call *call, const struct facts *facts)
 		notes += has_string(finding, "level", "note");
 		call_emit(call, json_incref(finding));
 	}
-	json_decref(findings);
 	put_int(call->reply, "errors", errors);
 	put_int(call->reply, "warnings", warnings);
 	put_int(call->reply, "notes", notes);

@@ -15,12 +15,11 @@
 json_t *
 finding_text(const char *text)
 {
-	json_t *array = json_array();
+	json_auto_t *array = json_array();
 
 	if (text)
 		add_string(array, text);
 	json_t *value = text ? json_incref(json_array_get(array, 0)) : json_null();
-	json_decref(array);
 	return value;
 }
 

@@ -7,6 +7,7 @@
 
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "core/tree/class.h"
 #include "core/tree/condition.h"
@@ -71,7 +72,7 @@ running_rank(const struct task *task)
 static void
 add_running(struct overview *overview, const struct task *task)
 {
-	int at = overview->running_count < RUNNING_MAX ? overview->running_count : RUNNING_MAX;
+	int at = MIN(overview->running_count, RUNNING_MAX);
 
 	overview->running_count++;
 	for (; at > 0 && running_rank(overview->running[at - 1]) < running_rank(task); at--)
@@ -127,7 +128,7 @@ on_hold(void *rows, const struct zk_reply *reply)
 {
 	json_t *row = json_array_get(rows, reply->arg);
 
-	if (reply->rc != RC_OK || reply->bad)
+	if (!has_record(reply))
 		return;
 	put_string(row, "by", reply->record.remark.by);
 	put_string(row, "reason", reply->record.remark.reason);
@@ -176,7 +177,7 @@ static int
 put_running(struct overview *overview)
 {
 	struct zkq_call *call = overview->call;
-	const int count = overview->running_count < RUNNING_MAX ? overview->running_count : RUNNING_MAX;
+	const int count = MIN(overview->running_count, RUNNING_MAX);
 	json_t *rows = put_value(call->reply, "running", json_array());
 	struct job_info job = { 0 };
 	json_auto_t *tasks = json_array();
@@ -251,9 +252,9 @@ put_queues(struct overview *overview)
 			PUT_COMMAND(row, "zkq", "queue", "resume", name);
 			put_action(row, "queue.resume", json_pack("{ss}", "queue", name), 0);
 		}
-		if (get_int(queue, "max_running", 0)) {
+		if (get_count(queue, "max_running")) {
 			row = add_manual(overview, "QueueLimit", name);
-			put_int(row, "count", get_int(queue, "max_running", 0));
+			put_int(row, "count", get_count(queue, "max_running"));
 			put_time(row, "since", get_time(queue, "changed"));
 			PUT_COMMAND(row, "zkq", "queue", "set", "--max-running", "0", name);
 			put_action(row, "queue.set", json_pack("{ss si}", "queue", name, "max_running", 0), 0);
@@ -287,7 +288,7 @@ put_manual(struct overview *overview)
 	EACH_ITEM (worker, overview->facts.all_workers)
 		if (json_object_get(worker, "drain")) {
 			row = add_manual(overview, "Drain", get_string(worker, "name"));
-			put_int(row, "count", get_int(worker, "claims", 0));
+			put_int(row, "count", get_count(worker, "claims"));
 			put_worker_step(copy_members(row, json_object_get(worker, "drain"), "by reason since"), worker);
 		}
 	put_rows(overview->call->reply, "manual", json_incref(overview->manual), ROWS_MAX);
@@ -372,7 +373,7 @@ describe_totals(const struct diagnosis *facts)
 
 	summarize_parts(summary, &facts->parts, NULL);
 	EACH_ITEM (worker, facts->parts.workers) {
-		slots += get_int(worker, "slots", 0);
+		slots += get_count(worker, "slots");
 		used += get_real(worker, "slots_used");
 	}
 	put_int(summary, "slots", slots);
@@ -394,7 +395,7 @@ describe_cluster(struct overview *overview)
 		error = put_running(overview);
 	if (error != ZKQ_OK)
 		return error;
-	put_waiting(overview, get_int(summary, "inbox", 0));
+	put_waiting(overview, get_count(summary, "inbox"));
 	put_queues(overview);
 	put_manual(overview);
 	put_problems(call, overview->facts.problems, summary);

@@ -177,7 +177,7 @@ check_snapshot(struct diagnosis *diagnosis, struct problem_list *list)
 		const char *name = get_string(queue, "name");
 
 		diagnose_queue(list, tree, queue_find(tree, name));
-		problem_check_dead_letters(list, name, get_int(queue, "dead", 0), diagnosis->failures.list,
+		problem_check_dead_letters(list, name, get_count(queue, "dead"), diagnosis->failures.list,
 		    diagnosis->failures.count);
 	}
 	EACH_ITEM (worker, diagnosis->all_workers)
@@ -213,7 +213,7 @@ diagnosis_run(struct zkq_call *call, int schedules_max, struct diagnosis *diagno
 		report_incomplete(&list, "schedules", "there are so many that only zkq doctor reads them");
 	else
 		error = schedules_evaluate(call, &diagnosis->list.snapshot, schedules, &diagnosis->failures, &list);
-	if (get_int(diagnosis->failures.reply, "unexamined", 0))
+	if (get_count(diagnosis->failures.reply, "unexamined"))
 		report_incomplete(&list, "failures",
 		    "some results are still being read, or permission to read them is denied");
 	problem_check_failures(&list, diagnosis->failures.list, diagnosis->failures.count);

@@ -8,6 +8,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/conf.h"
 #include "core/util/alloc.h"
 #include "lib/diagnosis/doctor.h"
 #include "lib/diagnosis/finding.h"
@@ -314,8 +315,7 @@ on_report(void *context, uint64_t arg, const struct raw_request *request, const 
 static bool
 is_reserved(const struct node *parent, const char *name)
 {
-	return parent->kind == NODE_ROOT &&
-	    (strcmp(name, "limits") == 0 || strcmp(name, "events") == 0 || strcmp(name, "stats") == 0);
+	return parent->kind == NODE_ROOT && has_word("limits events stats", name);
 }
 
 static void
@@ -407,7 +407,7 @@ fetch_queue(struct doctor *doctor, size_t index)
 	fetch(doctor, REQ_ACL, queue_path(doctor, queue, ""), on_acl, index);
 	fetch(doctor, REQ_ACL, queue_path(doctor, queue, "/tasks"), on_acl, index);
 	fetch(doctor, REQ_ACL, queue_path(doctor, queue, "/inbox"), on_acl, index);
-	if (get_int(queue, "inbox", 0))
+	if (get_count(queue, "inbox"))
 		fetch(doctor, REQ_LIST, queue_path(doctor, queue, "/inbox"), on_inbox, index);
 }
 

@@ -195,7 +195,7 @@ on_claims(void *context, const struct zk_reply *reply)
 
 	/* Any member may run on a worker whose claims are unreadable, so fail as tree_snapshot_load() does. */
 	scan->denied |= reply->rc == RC_NOAUTH;
-	for (int i = 0; reply->rc == RC_OK && i < reply->child_count; i++) {
+	for (int i = 0; i < reply->child_count; i++) {
 		const struct node *child = &reply->children[i];
 
 		if (child->kind == NODE_ASSIGNMENT)
@@ -220,7 +220,7 @@ on_listing(void *context, const struct zk_reply *reply)
 		scan->states_known = reply->rc == RC_OK;
 	if (reply->node.kind == NODE_DONE_SEG)
 		scan->removing = reply->rc != RC_OK || reply->stat.version >= 2;
-	for (int i = 0; reply->rc == RC_OK && i < reply->child_count; i++) {
+	for (int i = 0; i < reply->child_count; i++) {
 		const struct node *child = &reply->children[i];
 
 		if (!is_of_job(scan, child, &number))

@@ -6,6 +6,8 @@
 
 #include <string.h>
 
+#include "base/words.h"
+
 #define OTHERS_MAX 10 /* labels or values in a message */
 
 static const char *
@@ -119,7 +121,7 @@ refusal_text(struct arena *arena, const struct place_worker *worker, const struc
 	case REFUSAL_NO_SLOT:
 		return describe_capacity(arena, worker, &placing->need, "cpus", true);
 	case REFUSAL_SUSPECT:
-		return arena_printf(arena, "has %d other task%s", worker->claims, worker->claims == 1 ? "" : "s");
+		return arena_printf(arena, "has %d other task%s", worker->claims, plural(worker->claims));
 	case REFUSAL_RESERVED:
 		return "for a task that has waited longer";
 	case REFUSAL_FAILING:

@@ -267,7 +267,7 @@ on_listing(void *context, const struct zk_reply *reply)
 		return;
 	}
 	search->denied |= reply->rc == RC_NOAUTH;
-	for (int i = 0; reply->rc == RC_OK && i < reply->child_count; i++) {
+	for (int i = 0; i < reply->child_count; i++) {
 		const struct node *child = &reply->children[i];
 
 		if (child->kind != NODE_FOREIGN && filter_allows_id(search->filter, child->queue, child->seg, NULL))
@@ -543,7 +543,9 @@ search_batch(struct scan *scan, int *next, int size)
 			visit_parent(scan, &scan->parents[*next]);
 	const int error = call_read(scan->search->call, on_result, scan);
 
-	return error != ZKQ_OK ? error : pass_matches(scan, holds_back ? scan->unread_ms : INT64_MIN);
+	if (error != ZKQ_OK)
+		return error;
+	return pass_matches(scan, holds_back ? scan->unread_ms : INT64_MIN);
 }
 
 int

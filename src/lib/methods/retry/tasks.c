@@ -491,7 +491,7 @@ has_unsettled_dependent(const struct retry_set *set, struct tree *tree, const ch
 static int
 scan_queue(struct retry *retry, const char *queue, bool *unsettled)
 {
-	json_t *selector = json_pack("{s[s] ss}", "states", "skipped", "queue", queue);
+	json_auto_t *selector = json_pack("{s[s] ss}", "states", "skipped", "queue", queue);
 	struct task_list list = { .call = retry->set.call,
 		.filter = filter_parse(selector, SELECT_ALL),
 		.each = on_skipped,
@@ -507,7 +507,6 @@ scan_queue(struct retry *retry, const char *queue, bool *unsettled)
 		*unsettled |= has_unsettled_dependent(&retry->set, tree_snapshot_tree(&list.snapshot), queue);
 	}
 	tree_snapshot_free(&list.snapshot);
-	json_decref(selector);
 	return error;
 }
 
@@ -739,7 +738,7 @@ submit_job(struct retry *retry, struct retry_task *task, const struct submit_tas
 		.signing_key = task->allow_unsigned ? NULL : retry_set_signing_key(&retry->set, task->id.queue),
 		.hold = entry->condition_count && entry->conditions[0].kind == CONDITION_HOLD,
 		.no_deps = retry->no_deps };
-	json_t *reply = json_object();
+	json_auto_t *reply = json_object();
 	const int error = job_retry(call, &job, reply);
 	const char *id = get_string(error == ZKQ_EUNKNOWN ? call->error : reply, "id");
 
@@ -749,7 +748,6 @@ submit_job(struct retry *retry, struct retry_task *task, const struct submit_tas
 		task->removed_workers = arena_string(&call->arena, get_string(reply, "removed_workers"));
 	answer(retry, task, error, get_string(call->error, "message"));
 	json_object_clear(call->error);
-	json_decref(reply);
 }
 
 static int

@@ -100,18 +100,15 @@ locate_dependencies(struct zkq_call *call, json_t *found)
 int
 dependencies_find(struct zkq_call *call, const json_t *tasks, json_t *found)
 {
-	json_t *task, *id;
 	int error = ZKQ_OK;
-	size_t i, k;
 
-	json_array_foreach (tasks, i, task) {
-		json_t *object = copy_as_object(task);
+	EACH_ITEM (task, tasks) {
+		json_auto_t *object = copy_as_object(task);
 
 		for (const struct kind *kind = kinds; kind < kinds + KINDS; kind++)
-			json_array_foreach (json_object_get(object, kind->field), k, id)
+			EACH_ITEM (id, json_object_get(object, kind->field))
 				if (error == ZKQ_OK)
 					error = add_dependency(call, json_string_value(id), found);
-		json_decref(object);
 		if (error == ZKQ_OK)
 			error = call_check_memory(call);
 		if (error != ZKQ_OK)
@@ -159,15 +156,14 @@ static int
 expand_member(struct zkq_call *call, json_t *task, size_t index, const struct kind *kind, const json_t *found,
     size_t *total)
 {
-	json_t *given = json_object_get(task, kind->field), *id;
+	json_t *given = json_object_get(task, kind->field);
 	int error = ZKQ_OK;
-	size_t i;
 
 	if (json_array_size(given) == 0)
 		return ZKQ_OK;
 	json_incref(given);
 	json_t *expanded = put_value(task, kind->field, json_array());
-	json_array_foreach (given, i, id) {
+	EACH_ITEM (id, given) {
 		const char *text = json_string_value(id);
 		const char *complete = text && get_string(found, text) ? get_string(found, text) : text;
 		const bool gone = complete && json_is_false(json_object_get(found, complete));
@@ -194,7 +190,7 @@ int
 dependencies_expand(struct zkq_call *call, json_t *tasks, size_t index, const json_t *found)
 {
 	json_t *given = json_array_get(tasks, index);
-	json_t *task = json_object_size(found) ? copy_as_object(given) : NULL;
+	json_auto_t *task = json_object_size(found) ? copy_as_object(given) : NULL;
 	size_t total = 0;
 	int error = ZKQ_OK;
 
@@ -208,6 +204,5 @@ dependencies_expand(struct zkq_call *call, json_t *tasks, size_t index, const js
 	} else if (total) {
 		json_array_set(tasks, index, task);
 	}
-	json_decref(task);
 	return error;
 }

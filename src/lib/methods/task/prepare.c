@@ -12,6 +12,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/words.h"
 #include "codec/hash.h"
 #include "core/util/alloc.h"
 #include "core/util/json_scan.h"
@@ -65,7 +66,7 @@ awaits_impossible_failure(const struct submit_task *task)
 static const char *
 skip_dot_slash(const char *path)
 {
-	while (strncmp(path, "./", 2) == 0)
+	while (has_prefix(path, "./"))
 		path += 2;
 	return path;
 }
@@ -73,7 +74,7 @@ skip_dot_slash(const char *path)
 static bool
 is_returned(const struct task_spec *spec, const char *path)
 {
-	if (strncmp(path, "../", 3) == 0 || strstr(path, "/../"))
+	if (has_prefix(path, "../") || strstr(path, "/../"))
 		return false;
 	for (const char *const *each = spec->returns; each && *each; each++) {
 		const char *pattern = skip_dot_slash(*each);

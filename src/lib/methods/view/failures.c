@@ -109,7 +109,7 @@ on_keys(void *context, const struct zk_reply *reply)
 	struct grouping *grouping = context;
 	char name[ID_MAX + 1];
 
-	for (int i = 0; reply->rc == RC_OK && i < reply->child_count; i++) {
+	for (int i = 0; i < reply->child_count; i++) {
 		const struct node *child = &reply->children[i];
 
 		key_name(child->queue, child->hash, name);
@@ -422,7 +422,7 @@ on_last_result(void *groups, const struct zk_reply *reply)
 	const struct outcome *outcome = &reply->record.result.outcome;
 	char text[OUTPUT_BYTES + 1];
 
-	if (reply->rc != RC_OK || reply->bad || !outcome->tail_len)
+	if (!has_record(reply) || !outcome->tail_len)
 		return;
 	size_t start = outcome->tail_len - 1;
 
@@ -438,11 +438,11 @@ read_outputs(struct zkq_call *call, json_t *groups)
 {
 	struct task_id id;
 
-	for (size_t i = 0; i < json_array_size(groups); i++) {
-		const json_t *last = json_object_get(json_array_get(groups, i), "last");
+	EACH_ITEM (group, groups) {
+		const json_t *last = json_object_get(group, "last");
 
 		if (id_parse(get_string(last, "id"), &id))
-			plan_get(&call->plan, 0, i,
+			plan_get(&call->plan, 0, group_index,
 			    node_of_token(has_string(last, "state", "dead") ? NODE_DEAD : NODE_RESULT, id.queue, id.seg,
 				id.token),
 			    REC_RESULT, false);

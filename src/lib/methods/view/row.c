@@ -53,7 +53,7 @@ sort_rows(json_t *rows, const char *key)
 	struct ranked_row *ranked = xcalloc(count + 1, sizeof *ranked);
 
 	EACH_ITEM (row, rows)
-		ranked[row_index] = (struct ranked_row){ json_incref(row), get_int(row, key, 0), row_index };
+		ranked[row_index] = (struct ranked_row){ json_incref(row), get_count(row, key), row_index };
 	qsort(ranked, count, sizeof *ranked, compare_ranks);
 	for (size_t i = 0; i < count; i++)
 		json_array_set_new(rows, i, ranked[i].row);

@@ -42,7 +42,7 @@ struct evaluation {
 static json_t *
 run_at(const json_t *schedule, size_t index)
 {
-	return json_array_get(json_object_get(schedule, "last"), index);
+	return get_element(schedule, "last", index);
 }
 
 static bool
@@ -57,14 +57,13 @@ has_runs(json_t *schedules)
 static bool
 is_missed(const json_t *run)
 {
-	return has_string(run, "state", "missed") || has_string(run, "state", "expired");
+	return has_any(run, "state", "missed expired");
 }
 
 static bool
 is_failed(const json_t *run)
 {
-	return has_string(run, "state", "failed") || has_string(run, "state", "timeout") ||
-	    has_string(run, "state", "lost") || has_string(run, "state", "dead");
+	return has_any(run, "state", "failed timeout lost dead");
 }
 
 /* Sets the state of a run from the cursor and the snapshot. Returns false if its task has to be looked up. */
@@ -74,8 +73,7 @@ describe_known_run(const struct evaluation *evaluation, json_t *run)
 	struct task_id id;
 
 	if (!get_string(run, "id") || !id_parse(get_string(run, "id"), &id)) {
-		const bool skipped = has_string(run, "reason_code", "Overlap") ||
-		    has_string(run, "reason_code", "Paused") || has_string(run, "reason_code", "ClockSetBack");
+		const bool skipped = has_any(run, "reason_code", "Overlap Paused ClockSetBack");
 
 		put_string(run, "state", skipped ? "skipped" : "missed");
 		return true;
@@ -345,7 +343,7 @@ describe_brief(const json_t *schedule)
 	sort_rows(durations, "ms");
 	if (json_array_size(durations))
 		put_ms(item, "usual_seconds",
-		    get_int(json_array_get(durations, json_array_size(durations) / 2), "ms", 0));
+		    get_count(json_array_get(durations, json_array_size(durations) / 2), "ms"));
 	json_decref(durations);
 	return copy_members(item, run_at(schedule, 0),
 	    get_int(run_at(schedule, 0), "exit", 0) ? "exit detail" : "detail");
@@ -417,14 +415,14 @@ run_list(struct zkq_call *call, const json_t *request)
 	const struct schedule_query query = {
 		.queue = get_string(request, "queue"),
 		.name = get_string(request, "name"),
-		.upcoming = (int)get_int(request, "upcoming", 0),
+		.upcoming = (int)get_count(request, "upcoming"),
 		.history = brief ? RUNS_KEPT : (int)get_int(request, "history", 1),
 		.no_states = brief,
 		.upcoming_series = brief,
 	};
 	json_t *items;
 
-	if (!brief && (get_int(request, "count", 0) || get_int(request, "offset", 0)))
+	if (!brief && (get_count(request, "count") || get_int(request, "offset", 0)))
 		return call_fail(call, ZKQ_EREQUEST, "count and offset: require brief");
 	int error = describe_schedules(call, query, &items);
 	if (error == ZKQ_OK && query.name && json_array_size(items) == 0)
