@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "base/exit_codes.h"
+#include "base/words.h"
 #include "cli/common/call.h"
 
 static bool dry_run;
@@ -115,33 +116,31 @@ cmd_doctor(int argc, char **argv)
 	json_t *reply;
 	const int error = cli_try("cluster.doctor", json_pack("{sb}", "dry_run", dry_run), NULL, NULL, &reply);
 	json_t *findings = json_object_get(reply, "items");
-	const long long errors = get_int(reply, "errors", 0), warnings = get_int(reply, "warnings", 0);
-	const long long notes = get_int(reply, "notes", 0);
+	const long long errors = get_count(reply, "errors"), warnings = get_count(reply, "warnings");
+	const long long notes = get_count(reply, "notes");
 	int code = errors ? EXIT_NO : EXIT_OK;
 
-	for (size_t i = 0; i < json_array_size(findings); i++) {
-		const json_t *finding = json_array_get(findings, i);
-		const bool minor = has_string(finding, "level", "ok") || has_string(finding, "level", "note");
+	EACH_ITEM (finding, findings) {
+		const bool minor = has_any(finding, "level", "ok note");
 
 		if (has_string(finding, "code", "NoSession"))
 			code = EXIT_UNAVAILABLE;
-		else if (has_string(finding, "code", "SaslRequired") || has_string(finding, "code", "KerberosFailed"))
+		else if (has_any(finding, "code", "SaslRequired KerberosFailed"))
 			code = EXIT_CONFIG;
 		if (settings.json || (minor && !settings.verbose))
 			continue;
 		if (has_string(finding, "code", "Access"))
-			i = print_access(findings, i);
+			finding_index = print_access(findings, finding_index);
 		else
-			print_finding(finding, settings.verbose ? 0 : remove_repetitions(findings, i));
+			print_finding(finding, settings.verbose ? 0 : remove_repetitions(findings, finding_index));
 	}
 	if (error != ZKQ_OK)
 		return cli_report(reply);
 	if (settings.json)
 		cli_print_json(reply);
 	else if (!settings.quiet)
-		printf("%lld error%s, %lld warning%s, %lld note%s%s\n", errors, errors == 1 ? "" : "s", warnings,
-		    warnings == 1 ? "" : "s", notes, notes == 1 ? "" : "s",
-		    settings.verbose ? "" : "; --verbose shows all checks");
+		printf("%lld error%s, %lld warning%s, %lld note%s%s\n", errors, plural(errors), warnings,
+		    plural(warnings), notes, plural(notes), settings.verbose ? "" : "; --verbose shows all checks");
 	return code;
 }
 

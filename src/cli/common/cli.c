@@ -24,6 +24,7 @@
 #include "base/members.h"
 #include "base/output.h"
 #include "base/terminal.h"
+#include "base/words.h"
 #include "core/util/alloc.h"
 
 struct settings settings;
@@ -627,7 +628,7 @@ cli_open_handle(struct zkq **handle)
 		.timeout_ms = (int)settings.timeout_ms,
 		/* With an explicit --timeout, keep trying to connect: the user may be waiting for a server to start. */
 		.flags = settings.timeout_given ? ZKQ_PROBE_SERVERS : ZKQ_FAIL_FAST,
-		.on_open_tree = strncmp(running->name, "admin", 5) != 0 && !running->reads ? on_open_tree : NULL };
+		.on_open_tree = !has_prefix(running->name, "admin") && !running->reads ? on_open_tree : NULL };
 
 	return zkq_open(&options, handle);
 }

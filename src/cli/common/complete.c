@@ -11,6 +11,7 @@
 #include <unistd.h>
 
 #include "base/exit_codes.h"
+#include "base/words.h"
 #include "cli/common/ids.h"
 #include "cli/common/selector.h"
 #include "cli/cron/cron.h"
@@ -60,7 +61,7 @@ on_task_id(void *prefix, json_t *task)
 	const char *dot = strrchr(id, '.');
 
 	/* Commands also accept the token alone. */
-	offer_task(prefix, dot && strncmp(id, prefix, strlen(prefix)) != 0 ? dot + 1 : id, description);
+	offer_task(prefix, dot && !has_prefix(id, prefix) ? dot + 1 : id, description);
 	free(description);
 }
 
@@ -113,7 +114,7 @@ offer_task_names(const struct command *command, const char *prefix, int max_exam
 	put_format(request, "name", "%s*", prefix);
 	put_int(request, "max_examined", max_examined);
 	cli_try("task.list", request, on_task_name, (void *)prefix, &reply);
-	return get_int(reply, "unexamined", 0) > 0;
+	return get_count(reply, "unexamined") > 0;
 }
 
 static void

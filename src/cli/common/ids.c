@@ -14,6 +14,7 @@
 
 #include "base/exit_codes.h"
 #include "base/last_id.h"
+#include "base/words.h"
 #include "cli/admin/progress.h"
 #include "cli/common/task_view.h"
 #include "core/util/alloc.h"
@@ -173,7 +174,7 @@ check_other_users(struct lookup *lookup)
 	const char *by = get_string(lookup->task, "submitter");
 
 	if (!user || !by || get_string(lookup->selector, "submitter") ||
-	    (strcspn(by, "@") == strlen(user->pw_name) && strncmp(by, user->pw_name, strlen(user->pw_name)) == 0))
+	    (strcspn(by, "@") == strlen(user->pw_name) && has_prefix(by, user->pw_name)))
 		return;
 	json_auto_t *own =
 	    search(lookup, json_pack("{ss si ss}", "scope", "all", "count", 1, "submitter", user->pw_name)).latest;
@@ -196,7 +197,8 @@ confirm_name(const struct lookup *lookup)
 	}
 	if (!isatty(STDIN_FILENO) || !isatty(STDERR_FILENO) || options_given("yes"))
 		return cli_fail(EXIT_DATA, "Ambiguous", NULL, true,
-		    "%s: ambiguous name: %s; give an id, such as %s (%s, by %s); to list them: zkq status --all --%s='%s'",
+		    "%s: ambiguous name: %s; give an id, such as %s (%s, by %s); "
+		    "to list them: zkq status --all --%s='%s'",
 		    lookup->word, lookup->doubt, id, state, by,
 		    get_string(lookup->selector, "name") ? "name" : "schedule",
 		    get_string_or(lookup->selector, "name", lookup->word));
@@ -214,7 +216,7 @@ resolve_prefix(const char *word, json_t *known)
 {
 	json_t *reply;
 	const int error = cli_try("task.select", json_pack("{s[s]}", "ids", word), NULL, NULL, &reply);
-	const json_t *task = json_array_get(json_object_get(reply, "items"), 0);
+	const json_t *task = get_element(reply, "items", 0);
 
 	if (error == ZKQ_EAMBIGUOUS)
 		put_string(known, word, word);

@@ -205,9 +205,9 @@ task_print_job(const json_t *task)
 		printf("Members   %s\n", counts);
 	print_unsuccessful(json_object_get(job, "members"));
 	if (json_object_get(job, "max_running"))
-		printf("Running   at most %lld at a time\n", (long long)get_int(job, "max_running", 0));
+		printf("Running   at most %lld at a time\n", get_count(job, "max_running"));
 	if (json_object_get(job, "max_fails"))
-		printf("Stops     when more than %lld have failed\n", (long long)get_int(job, "max_fails", 0));
+		printf("Stops     when more than %lld have failed\n", get_count(job, "max_fails"));
 }
 
 /* ---- conditions ---- */

@@ -54,9 +54,7 @@ const struct table_column task_columns[TASK_COLUMNS] = {
 static bool
 is_in_state(const json_t *task, const char *states)
 {
-	const char *state = get_string(task, "state");
-
-	return state && has_word(states, state);
+	return has_any(task, "state", states);
 }
 
 const char *
@@ -64,7 +62,7 @@ task_label_id(const json_t *task, char buffer[TASK_ID_SIZE])
 {
 	if (!get_string(task, "job_id"))
 		return get_string(task, "id");
-	snprintf(buffer, TASK_ID_SIZE, "%s[%lld]", get_string(task, "job_id"), (long long)get_int(task, "member", 0));
+	snprintf(buffer, TASK_ID_SIZE, "%s[%lld]", get_string(task, "job_id"), get_count(task, "member"));
 	return buffer;
 }
 
@@ -98,8 +96,8 @@ task_member_counts(const json_t *task, char buffer[TASK_TEXT_SIZE])
 
 	buffer[0] = '\0';
 	if (counts)
-		snprintf(buffer, TASK_TEXT_SIZE, "%lld of %lld done", (long long)get_int(counts, "done", 0),
-		    (long long)get_int(job, "size", 0));
+		snprintf(buffer, TASK_TEXT_SIZE, "%lld of %lld done", get_count(counts, "done"),
+		    get_count(job, "size"));
 	json_object_foreach (counts, state, count) {
 		snprintf(prefix, sizeof prefix, "%lld ", (long long)json_integer_value(count));
 		if (json_integer_value(count) > 0 && strcmp(state, "done") != 0)
@@ -336,8 +334,8 @@ static void
 format_usage(const json_t *task, char cpu[32], char memory[32])
 {
 	const json_t *job = json_object_get(task, "job"), *usage = job ? json_object_get(job, "totals") : task;
-	const char *bound = job && get_int(usage, "members", 0) < get_int(job, "size", 0) ? ">" : "";
-	const int64_t cpu_ms = get_ms(usage, "cpu_seconds", 0), bytes = get_int(usage, "max_rss_bytes", 0);
+	const char *bound = job && get_count(usage, "members") < get_count(job, "size") ? ">" : "";
+	const int64_t cpu_ms = get_ms(usage, "cpu_seconds", 0), bytes = get_count(usage, "max_rss_bytes");
 	char time[DURATION_SIZE], size[SIZE_TEXT];
 
 	*cpu = *memory = '\0';

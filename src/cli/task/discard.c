@@ -5,6 +5,7 @@
 #include <unistd.h>
 
 #include "base/exit_codes.h"
+#include "base/words.h"
 #include "cli/common/request.h"
 #include "cli/common/task_view.h"
 
@@ -32,7 +33,7 @@ static int
 confirm_discard(int count, int running)
 {
 	if (cli_confirm("Discard %d %s%s? Retention then removes them like other results.", count,
-		all ? "dead letter" : "failure", count == 1 ? "" : "s"))
+		all ? "dead letter" : "failure", plural(count)))
 		return EXIT_OK;
 	return cli_fail(EXIT_NO, "NotConfirmed", NULL, true, "nothing was discarded");
 }

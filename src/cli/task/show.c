@@ -46,7 +46,7 @@ static void
 print_number(const char *prefix, const json_t *object, const char *key)
 {
 	if (json_is_integer(json_object_get(object, key)))
-		printf("%s%lld", prefix, (long long)get_int(object, key, 0));
+		printf("%s%lld", prefix, get_count(object, key));
 }
 
 static void
@@ -105,7 +105,7 @@ print_attempt(const json_t *attempt, const char *label)
 {
 	char time[32];
 
-	print_labelled(label, "%lld  %s", (long long)get_int(attempt, "attempt", 0), get_string(attempt, "state"));
+	print_labelled(label, "%lld  %s", get_count(attempt, "attempt"), get_string(attempt, "state"));
 	print_number("  exit ", attempt, "exit");
 	print_number("  signal ", attempt, "signal");
 	print_optional("  ", get_string(attempt, "reason"));
@@ -126,17 +126,15 @@ print_attempt(const json_t *attempt, const char *label)
 static void
 print_attempts(const json_t *attempts)
 {
-	const json_t *attempt;
 	int64_t previous = 0;
-	size_t index;
 
-	json_array_foreach (attempts, index, attempt) {
+	EACH_ITEM (attempt, attempts) {
 		const int64_t number = get_int(attempt, "attempt", 0);
 
-		if (index > 0 && number > previous + 1)
+		if (attempt_index > 0 && number > previous + 1)
 			printf("%-*s%lld more, whose details are not kept\n", LABEL_WIDTH, "",
 			    (long long)(number - previous - 1));
-		print_attempt(attempt, index ? "" : "Attempts");
+		print_attempt(attempt, attempt_index ? "" : "Attempts");
 		previous = number;
 	}
 }
@@ -144,7 +142,7 @@ print_attempts(const json_t *attempts)
 static const char *
 format_size(const json_t *task, const char *key, char buffer[SIZE_TEXT])
 {
-	return size_short((uint64_t)get_int(task, key, 0), buffer);
+	return size_short((uint64_t)get_count(task, key), buffer);
 }
 
 static void
@@ -157,10 +155,10 @@ print_usage(const json_t *task)
 		printf("Used      %.3f s cpu, %s peak memory, %s stdout, %s stderr\n", get_real(task, "cpu_seconds"),
 		    format_size(task, "max_rss_bytes", size[0]), format_size(task, "stdout_bytes", size[1]),
 		    format_size(task, "stderr_bytes", size[2]));
-	if (get_int(task, "dropped_bytes", 0) > 0 || (started && !complete))
+	if (get_count(task, "dropped_bytes") > 0 || (started && !complete))
 		printf("Output    %s dropped%s\n", format_size(task, "dropped_bytes", size[0]),
 		    complete ? "" : ", incomplete");
-	if (get_int(task, "files_bytes", 0) > 0)
+	if (get_count(task, "files_bytes") > 0)
 		printf("Files     %s returned; 'zkq get' fetches them\n", format_size(task, "files_bytes", size[0]));
 }
 
@@ -168,7 +166,7 @@ static void
 print_totals(const char *id, const json_t *job)
 {
 	const json_t *totals = json_object_get(job, "totals");
-	const long long members = get_int(totals, "members", 0), size = get_int(job, "size", 0);
+	const long long members = get_count(totals, "members"), size = get_count(job, "size");
 	char memory[SIZE_TEXT];
 
 	if (job && !totals)
@@ -206,11 +204,11 @@ print_stage(const char *label, const json_t *stages, const json_t *stage)
 				 *const dependencies[] = { "after", "after_any" };
 	const char *name = get_string(stage, "name"), *separator = "; after ";
 
-	print_labelled(label, "%s: %lld of %lld done", name ? name : "-", (long long)get_int(stage, "done", 0),
-	    (long long)get_int(stage, "size", 0));
+	print_labelled(label, "%s: %lld of %lld done", name ? name : "-", get_count(stage, "done"),
+	    get_count(stage, "size"));
 	for (size_t i = 0; i < sizeof states / sizeof *states; i++)
-		if (get_int(stage, states[i], 0))
-			printf(", %lld %s", (long long)get_int(stage, states[i], 0), states[i]);
+		if (get_count(stage, states[i]))
+			printf(", %lld %s", get_count(stage, states[i]), states[i]);
 	for (size_t i = 0; i < sizeof dependencies / sizeof *dependencies; i++)
 		EACH_ITEM (index, json_object_get(stage, dependencies[i])) {
 			print_optional(separator,
@@ -232,9 +230,9 @@ print_stages(const char *id)
 
 	EACH_ITEM (stage, json_array_size(stages) > 1 ? stages : NULL)
 		print_stage(stage_index ? "" : "Stages", stages, stage);
-	if (get_int(reply, "stages_more", 0))
+	if (get_count(reply, "stages_more"))
 		printf("%-*s(the last line includes %lld more stages)\n", LABEL_WIDTH, "",
-		    (long long)get_int(reply, "stages_more", 0));
+		    get_count(reply, "stages_more"));
 }
 
 static void

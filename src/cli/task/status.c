@@ -7,11 +7,13 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/ioctl.h>
+#include <sys/param.h>
 #include <unistd.h>
 
 #include "base/exit_codes.h"
 #include "base/output.h"
 #include "base/timestamp.h"
+#include "base/words.h"
 #include "cli/admin/progress.h"
 #include "cli/common/causes.h"
 #include "cli/common/selector.h"
@@ -149,12 +151,6 @@ add_task(void *context, json_t *task)
 
 /* ---- the summary ---- */
 
-static const char *
-plural(int64_t number)
-{
-	return number == 1 ? "" : "s";
-}
-
 /* Prints " (1 paused, 2 overdue)", without the parts that are 0. */
 static void
 print_pair(long long first, const char *first_word, long long second, const char *second_word)
@@ -168,11 +164,11 @@ print_pair(long long first, const char *first_word, long long second, const char
 static void
 print_failures(const json_t *summary)
 {
-	const long long failed = get_int(summary, "failed_last_hour", 0);
+	const long long failed = get_count(summary, "failed_last_hour");
 
-	if (failed && get_int(summary, "unexamined", 0))
+	if (failed && get_count(summary, "unexamined"))
 		printf(", at least %lld failed in the last hour", failed);
-	else if (is_overview() && get_int(summary, "unexamined", 0))
+	else if (is_overview() && get_count(summary, "unexamined"))
 		fputs(", not all failures could be read", stdout);
 	else if (failed)
 		printf(", %lld failed in the last hour", failed);
@@ -182,14 +178,14 @@ print_failures(const json_t *summary)
 static void
 print_counts(const json_t *summary)
 {
-	const long long held = get_int(summary, "held", 0), inbox = get_int(summary, "inbox", 0);
-	const long long results = get_int(summary, "results", 0), dead = get_int(summary, "dead", 0);
+	const long long held = get_count(summary, "held"), inbox = get_count(summary, "inbox");
+	const long long results = get_count(summary, "results"), dead = get_count(summary, "dead");
 
-	printf("%lld waiting", (long long)get_int(summary, "waiting", 0));
-	print_pair(get_int(summary, "blocked", 0), "blocked", get_int(summary, "delayed", 0), "delayed");
+	printf("%lld waiting", get_count(summary, "waiting"));
+	print_pair(get_count(summary, "blocked"), "blocked", get_count(summary, "delayed"), "delayed");
 	if (held)
 		printf(", %lld held", held);
-	printf(", %lld running", (long long)get_int(summary, "running", 0));
+	printf(", %lld running", get_count(summary, "running"));
 	if (inbox)
 		printf(", %lld in the inbox", inbox);
 	print_failures(summary);
@@ -203,14 +199,14 @@ print_counts(const json_t *summary)
 static void
 print_schedules(const json_t *summary)
 {
-	const long long schedules = get_int(summary, "schedules", 0);
+	const long long schedules = get_count(summary, "schedules");
 	const char *next = get_string(summary, "next_schedule");
 	char time[CRON_TEXT];
 
 	if (!schedules)
 		return;
 	printf("%lld schedule%s", schedules, plural(schedules));
-	print_pair(get_int(summary, "schedules_paused", 0), "paused", get_int(summary, "schedules_overdue", 0),
+	print_pair(get_count(summary, "schedules_paused"), "paused", get_count(summary, "schedules_overdue"),
 	    "overdue");
 	if (!json_object_get(summary, "schedules_overdue"))
 		fputs("; see 'zkq cron list'", stdout);
@@ -223,8 +219,8 @@ print_schedules(const json_t *summary)
 static void
 print_daemons(const json_t *summary)
 {
-	const long long workers = get_int(summary, "workers", 0), dispatchers = get_int(summary, "dispatchers", 0);
-	const long long draining = get_int(summary, "workers_draining", 0), lost = get_int(summary, "workers_lost", 0);
+	const long long workers = get_count(summary, "workers"), dispatchers = get_count(summary, "dispatchers");
+	const long long draining = get_count(summary, "workers_draining"), lost = get_count(summary, "workers_lost");
 	const char *leader = get_string(summary, "leader");
 	char connection[CLI_DAEMON_OPTIONS];
 
@@ -262,10 +258,10 @@ print_causes(struct view *view)
 static void
 print_summary(struct view *view, const json_t *summary)
 {
-	const long long more = get_int(summary, "matching", 0) - view->shown;
-	const long long failed = is_overview() ? get_int(summary, "failed_last_hour", 0) - view->shown_failed : 0;
+	const long long more = get_count(summary, "matching") - view->shown;
+	const long long failed = is_overview() ? get_count(summary, "failed_last_hour") - view->shown_failed : 0;
 
-	if (!is_overview() && get_int(summary, "unexamined", 0))
+	if (!is_overview() && get_count(summary, "unexamined"))
 		printf("... and older results that may match (--count=0 searches all)\n");
 	else if (more > failed)
 		printf("... and %lld more (--count=0 shows all)\n", more - failed);
@@ -276,9 +272,9 @@ print_summary(struct view *view, const json_t *summary)
 		putchar('\n');
 	else if (!is_overview())
 		puts("No tasks match.");
-	else if (get_int(summary, "results", 0) + get_int(summary, "dead", 0) > 0)
+	else if (get_count(summary, "results") + get_count(summary, "dead") > 0)
 		puts("No active tasks. To list ended tasks: zkq status --all");
-	else if (!get_int(summary, "inbox", 0))
+	else if (!get_count(summary, "inbox"))
 		printf("No tasks yet. Try: zkq submit %s%s%s-- uname -a\n", choice.queue ? "-Q " : "",
 		    choice.queue ? choice.queue : "", choice.queue ? " " : "");
 	print_counts(summary);
@@ -350,19 +346,17 @@ static bool
 redraw(const struct watch *watch, bool named, bool first, int *code)
 {
 	struct view view = { .named = named };
-	json_t *summary = json_copy(watch->list), *task;
-	size_t i;
+	json_auto_t *summary = json_copy(watch->list);
 
 	if (!settings.json && (isatty(STDOUT_FILENO) || !first))
 		fputs(isatty(STDOUT_FILENO) ? CLEAR_SCREEN : "\n", stdout);
 	cli_table_new(task_columns, TASK_COLUMNS, &view.table);
-	json_array_foreach (json_object_get(summary, "items"), i, task)
+	EACH_ITEM (task, json_object_get(summary, "items"))
 		add_task(&view, task);
 	json_object_del(summary, "items");
 	put_time(summary, "time", watch->as_of_ms);
 	*code = finish_view(&view, summary);
 	json_decref(view.problems);
-	json_decref(summary);
 	fflush(stdout);
 	return !output_broken() && (!named || view.known);
 }
@@ -404,7 +398,7 @@ watch_tasks(json_t *list_request, bool named)
 		}
 		const int64_t left_ms = due_ms - cli_now();
 		if (current)
-			cli_poll(left_ms > 0 ? left_ms : 0, -1);
+			cli_poll(MAX(left_ms, 0), -1);
 		else
 			cli_poll(-1, -1);
 	}
@@ -436,7 +430,7 @@ max_rows(void)
 	const int room = size.ws_row - RESERVED_LINES - (is_overview() ? FAILURE_LINES : 0);
 	if (room < 1)
 		return 1;
-	return room < count ? room : count;
+	return MIN(room, count);
 }
 
 static const char *

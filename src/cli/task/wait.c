@@ -70,7 +70,7 @@ static struct {
 static void
 count(const char *key)
 {
-	put_int(state.counts, key, get_int(state.counts, key, 0) + 1);
+	add_int(state.counts, key, 1);
 }
 
 static bool
@@ -102,8 +102,7 @@ static void
 report_jobs(void)
 {
 	/* More jobs may end while the failures of one are read. */
-	for (size_t i = 0; i < json_array_size(state.ended_jobs); i++) {
-		const json_t *job = json_array_get(state.ended_jobs, i);
+	EACH_ITEM (job, state.ended_jobs) {
 		const bool done = has_string(job, "state", "done");
 		const bool print = done ? progress || settings.verbose || (state.shows_jobs && state.selected == 1)
 					: !settings.quiet && prints_failures();
@@ -120,7 +119,7 @@ static void
 on_item(void *context, json_t *item)
 {
 	if (state.selected < 0) {
-		state.selected = (int)get_int(item, "selected", 0);
+		state.selected = (int)get_count(item, "selected");
 		state.began_ms = cli_now();
 		follow_waiting(json_object_get(item, "first_ids"), progress);
 		return;
@@ -172,7 +171,7 @@ print_counts(FILE *out, double seconds)
 	char number[NUMBER_SIZE];
 
 	for (size_t i = 0; i < sizeof categories / sizeof *categories; i++) {
-		const int64_t tasks = get_int(state.counts, categories[i].key, 0);
+		const int64_t tasks = get_count(state.counts, categories[i].key);
 
 		if (tasks || i < 3)
 			fprintf(out, "   %s %s", categories[i].label, number_grouped(tasks, number));
@@ -194,13 +193,12 @@ print_rate(FILE *out, double seconds)
 static void
 count_running(void)
 {
-	json_t *reply, *worker;
-	size_t i;
+	json_t *reply;
 
 	state.workers_ms = cli_now();
 	state.running = cli_try("worker.list", json_pack("{si}", "timeout_seconds", 1), NULL, NULL, &reply) ? -1 : 0;
-	json_array_foreach (json_object_get(reply, "items"), i, worker)
-		state.running += (int)get_int(worker, "running", 0);
+	EACH_ITEM (worker, json_object_get(reply, "items"))
+		state.running += (int)get_count(worker, "running");
 }
 
 /* A terminal gets one line that is updated, and a file gets a line for each tenth. */
@@ -237,7 +235,7 @@ report_end(bool ids_given)
 		cli_message("%d of %d tasks did not succeed%s", state.unsuccessful, state.selected,
 		    state.unsuccessful > FAILURES_SHOWN && !settings.verbose ? "; use --verbose to list all of them"
 									     : "");
-	if (state.selected > 0 && (has_string(error, "code", "NoAnswer") || has_string(error, "code", "Unreachable")))
+	if (state.selected > 0 && has_any(error, "code", "NoAnswer Unreachable"))
 		return cli_fail_timeout(NULL, "timed out: %d of %d ended; the other tasks continue", state.ended,
 		    state.selected);
 	if (error)

@@ -26,12 +26,6 @@
 #define FIELDS_MAX 100
 
 static void
-add_to(json_t *summary, const char *key, int64_t amount)
-{
-	put_int(summary, key, get_int(summary, key, 0) + amount);
-}
-
-static void
 summarize_dispatchers(json_t *summary, const json_t *dispatchers)
 {
 	const json_t *first = json_array_get(dispatchers, 0);
@@ -50,9 +44,7 @@ summarize_workers(json_t *summary, const json_t *workers, const char *selected)
 	int64_t draining = 0, lost = 0;
 	bool known = false;
 
-	for (size_t i = 0; i < json_array_size(workers); i++) {
-		const json_t *worker = json_array_get(workers, i);
-
+	EACH_ITEM (worker, workers) {
 		known |= selected && has_string(worker, "name", selected);
 		draining += has_string(worker, "state", "draining");
 		lost += has_string(worker, "state", "lost");
@@ -73,27 +65,24 @@ summarize_queues(json_t *summary, const json_t *queues)
 
 	for (size_t k = 0; k < sizeof counts / sizeof *counts; k++)
 		put_int(summary, counts[k], 0);
-	for (size_t i = 0; i < json_array_size(queues); i++) {
-		const json_t *queue = json_array_get(queues, i);
-
+	EACH_ITEM (queue, queues) {
 		put_string(unreadable, get_string(queue, "name"), get_string(queue, "unreadable"));
 		for (size_t k = 0; k < sizeof counts / sizeof *counts; k++)
-			add_to(summary, counts[k], get_int(queue, counts[k], 0));
+			add_int(summary, counts[k], get_count(queue, counts[k]));
 	}
 }
 
 static void
 summarize_schedules(json_t *summary, const json_t *schedules)
 {
-	for (size_t i = 0; i < json_array_size(schedules); i++) {
-		const json_t *schedule = json_array_get(schedules, i);
+	EACH_ITEM (schedule, schedules) {
 		const int64_t next_ms = get_time(schedule, "next"), first_ms = get_time(summary, "next_run");
 		const bool paused = get_bool(schedule, "paused");
 
-		add_to(summary, "schedules", 1);
-		add_to(summary, "schedules_paused", paused);
+		add_int(summary, "schedules", 1);
+		add_int(summary, "schedules_paused", paused);
 		if (json_object_get(schedule, "overdue"))
-			add_to(summary, "schedules_overdue",
+			add_int(summary, "schedules_overdue",
 			    get_bool(schedule, "overdue") || (get_string(schedule, "invalid_reason") && !paused));
 		if (next_ms && (!first_ms || next_ms < first_ms)) {
 			put_time(summary, "next_run", next_ms);
@@ -179,8 +168,8 @@ run_list(struct zkq_call *call, const json_t *request)
 		.filter = filter_parse(request, filter_scope(request, SELECT_LIVE)),
 		.each = emit_fields,
 		.context = &page,
-		.max = get_int(request, "count", 0) ? get_int(request, "count", 0) + page.skip : 0,
-		.max_examined = get_int(request, "max_examined", 0),
+		.max = get_count(request, "count") ? get_count(request, "count") + page.skip : 0,
+		.max_examined = get_count(request, "max_examined"),
 		.brief = get_bool(request, "brief"),
 		.newest_first = !json_is_false(json_object_get(request, "newest_first")),
 		.shows_progress = get_bool(request, "progress") && !call->watched,

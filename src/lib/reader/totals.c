@@ -59,7 +59,7 @@ add_job_totals(struct zkq_call *call, json_t *task)
 	struct job_info job = { 0 };
 	struct task_id id;
 
-	if (!object || get_int(object, "size", 0) > get_int(call->request, "totals_up_to", -1) ||
+	if (!object || get_count(object, "size") > get_int(call->request, "totals_up_to", -1) ||
 	    !id_parse(get_string(task, "id"), &id) || job_read(call, &id, &job) != ZKQ_OK)
 		return;
 	const struct filter all = filter_parse(NULL, SELECT_ALL);
