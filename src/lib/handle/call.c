@@ -388,7 +388,8 @@ call_start(struct zkq_call *call)
 struct pass {
 	int64_t now_ms;
 	int busy, started;
-	bool advanced; /* a call has made progress, so the queue is not stuck */
+	bool advanced;  /* a call has made progress, so the queue is not stuck */
+	bool preparing; /* a call is still computing the change that it will send */
 	bool out_of_stacks, out_of_time;
 };
 
@@ -485,15 +486,30 @@ resume(struct zkq_call *call)
 		call->busy_ms += link_now_ms() - call->resumed_ms;
 }
 
+/* Returns whether the call could continue now with a change of which it has sent nothing yet. */
+static bool
+is_preparing_change(const struct zkq_call *call)
+{
+	if (call->reads || call->submitted || call->writes != WRITES_NONE || call->cancelled)
+		return false;
+	return call->state == CALL_WAITING && call->woken && !get_bool(call->request, "dry_run");
+}
+
 static void
 take_turn(struct zkq_call *call, struct pass *pass)
 {
-	if (pass->out_of_time || call->next_cycle > call->handle->cycle)
+	/* Time slices must not let a small submission overtake a large one, because tasks run in that order. */
+	if (pass->preparing && is_preparing_change(call)) {
+		call_progress(call);
 		return;
-	call->next_cycle = call->handle->cycle + 1;
-	resume(call);
-	pass->advanced |= call->state == CALL_WAITING && call->woken; /* it is computing */
-	pass->out_of_time = link_now_ms() - pass->now_ms >= PASS_MS;
+	}
+	if (!pass->out_of_time && call->next_cycle <= call->handle->cycle) {
+		call->next_cycle = call->handle->cycle + 1;
+		resume(call);
+		pass->advanced |= call->state == CALL_WAITING && call->woken; /* it is computing */
+		pass->out_of_time = link_now_ms() - pass->now_ms >= PASS_MS;
+	}
+	pass->preparing |= is_preparing_change(call);
 }
 
 static void

@@ -244,6 +244,19 @@ def test_more_calls_than_the_server_admits(cluster, caplog):
     assert not [record for record in caplog.records if record.name == "zkq"]
 
 
+def test_small_submission_does_not_overtake_a_large_one(cluster, name):
+    """Validating the large one takes many time slices of the library."""
+    task = {"argv": ["true", *"x" * 200], "name": name, "where": "worker==none"}
+
+    async def main(client):
+        await client.call.aio("cluster.ping")
+        return await asyncio.gather(*(client.call.aio("task.submit", tasks=[task] * count) for count in (300, 1)))
+
+    with zkq.Client() as client:
+        ids = [item["id"] for reply in asyncio.run(main(client)) for item in reply["items"]]
+        assert [task.id for task in client.tasks(name=name)] == ids
+
+
 def test_one_warning_for_many_waits(cluster, closed_port, caplog):
     async def main(client):
         tasks = [zkq.Task(client, {"id": f"default.0.{number:012}", "state": "waiting"}) for number in range(20)]
