@@ -10,7 +10,9 @@
 #define CALLER_SIZE 80
 
 struct callers {
-	/* This process and its ancestors in the session, the nearest first. A tag has no spaces, and is never reused. */
+	/*
+	 * This process and its ancestors in the session, the nearest first. A tag has no spaces, and is never reused.
+	 */
 	char tags[CALLERS_MAX][CALLER_SIZE];
 	int count;
 	int own;     /* the first ones, up to the nearest script or interactive shell */

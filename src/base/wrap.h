@@ -8,8 +8,8 @@
 #include <stdio.h>
 
 /*
- * Writes text, which has no newline, starting at the given column, so that it fits width columns (0 = no limit). Further
- * lines start at indent. A suggested zkq command stays on one line, so that it can be copied.
+ * Writes text, which has no newline, starting at the given column, so that it fits width columns (0 = no limit).
+ * Further lines start at indent. A suggested zkq command stays on one line, so that it can be copied.
  */
 void wrap_write(FILE *out, const char *text, int column, int indent, int width);
 /* Prints the line "PROGRAM: TEXT" on standard error. */

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * failure_index.h: finds the failed tasks, jobs and attempts. It does not read the results of tasks that have succeeded at once.
+ * failure_index.h: finds the failed tasks, jobs and attempts. It does not read the results of tasks that have succeeded
+ * at once.
  */
 #pragma once
 
@@ -41,7 +42,8 @@ struct failure_scan {
 };
 
 /*
- * Finds the failures since scan->since_ms. A call that uses the cache may leave some unexamined; its next scan continues. Returns an error of call_read(), ZKQ_ENOTREE, ZKQ_ENOQUEUE or ZKQ_ENOAUTH.
+ * Finds the failures since scan->since_ms. A call that uses the cache may leave some unexamined; its next scan
+ * continues. Returns an error of call_read(), ZKQ_ENOTREE, ZKQ_ENOQUEUE or ZKQ_ENOAUTH.
  */
 int failure_scan_run(struct failure_scan *scan);
 void failure_scan_each(const struct failure_scan *scan, void (*each)(void *context, const struct failure *failure),
