@@ -79,7 +79,6 @@ libcore_a_SOURCES = \
 	%D%/submitter/submit.c \
 	%D%/submitter/submit_queue.c %D%/submitter/submit_queue.h \
 	%D%/submitter/submitter.c \
-	%D%/submitter/task_request.c \
 	%D%/submitter/wait.c \
 	%D%/time/calendar.c %D%/time/calendar.h \
 	%D%/time/cron_expr.c %D%/time/cron_expr.h \

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * submitter.h: the step function of a client, which submits tasks, waits for results, writes requests about tasks, and
- * discards dead letters. libzkq and the simulator drive it.
+ * submitter.h: the step function of a client, which submits tasks and waits for their results.
+ * libzkq and the simulator drive it.
  *
  * The caller passes in EV_CALL events and receives FX_ANSWER effects, which it matches by call.id.
  */
@@ -20,40 +20,6 @@ enum call_kind {
 	CALL_SUBMIT, /* submit tasks; one answer per task */
 	CALL_WAIT,   /* wait for results; one answer per id, as soon as its result exists */
 	/*
-	 * The following calls ask the leader to act on tasks, by storing one request znode for all ids that are in the
-	 * same segment. The answer is ANSWER_REQUESTED once the request is stored, ANSWER_RESULT if the task has
-	 * already ended, or ANSWER_NOTASK.
-	 */
-	CALL_CANCEL,
-	CALL_UPDATE, /* change waiting tasks */
-	CALL_HOLD,
-	CALL_SIGNAL,   /* send a signal to running tasks */
-	CALL_RELEASE,  /* release held tasks; ANSWER_FREE if a task is not held */
-	CALL_MIGRATE,  /* move tasks to a given worker */
-	CALL_ANYWHERE, /* undo CALL_MIGRATE; ANSWER_FREE if a task has no target worker */
-	/*
-	 * The following calls wait until the leader has applied a request. ANSWER_RESULT and ANSWER_NOTASK are as
-	 * above.
-	 */
-	CALL_CANCELLED, /* like CALL_WAIT, but answers ANSWER_CANCELLED if that is known without reading the result */
-	/*
-	 * Wait for an update: ANSWER_UPDATED or ANSWER_BUSY. ANSWER_REFUSED means that the task's data is invalid, so
-	 * its time limit cannot be set.
-	 */
-	CALL_SETTLE,
-	/*
-	 * Wait until a hold is in effect: ANSWER_HELD, or ANSWER_FREE if the task was released again. No answer comes
-	 * while the task is still running.
-	 */
-	CALL_HELD,
-	CALL_RELEASED, /* wait for a release, a signal or CALL_ANYWHERE: ANSWER_RELEASED */
-	CALL_MOVED,    /* ANSWER_MOVED once the target worker has the task, or the migration was undone */
-	/*
-	 * Turn a dead letter into a result in state discarded: ANSWER_DISCARDED, ANSWER_RESULT if the task already has
-	 * a result, or ANSWER_NOTASK.
-	 */
-	CALL_DISCARD,
-	/*
 	 * Give up submitting a job, so that the leader removes its parts; has no effect if the job was already
 	 * accepted. Pass one id, the one that JOB_BEGIN returned. This call has no answer.
 	 */
@@ -61,7 +27,7 @@ enum call_kind {
 	/* Release the retry lock if it is still held. Pass one id, with the token of the holder. No answer. */
 	CALL_UNLOCK,
 	/*
-	 * Abort the call with this call.id. In the same step, each of its tasks and requests gets a final answer:
+	 * Abort the call with this call.id. In the same step, each of its tasks gets a final answer:
 	 * REFUSED_NOTSENT if it was certainly not stored, otherwise ANSWER_UNKNOWN. Calls that only wait get no answer.
 	 */
 	CALL_FORGET,
@@ -137,20 +103,6 @@ struct call {
 		struct {
 			const struct task_id *ids; /* copied during the step */
 			int count;
-			/* user name and reason, stored in requests and in the results of DISCARD */
-			const char *by, *reason;
-			int priority;          /* UPDATE, SETTLE: -1 = unchanged */
-			int64_t time_limit_ms; /* UPDATE, SETTLE: -1 = unchanged, 0 = no limit */
-			int64_t start_at_ms;   /* UPDATE, SETTLE: -1 = unchanged, 0 = immediately */
-			bool no_deps;          /* UPDATE, SETTLE: remove the dependencies */
-			int max_running;       /* UPDATE, SETTLE of a job: -1 = no limit, 0 = unchanged */
-			int signal;            /* SIGNAL: the signal number */
-			const char *to;        /* MIGRATE, MOVED: the target worker */
-			/*
-			 * CANCELLED, SETTLE, HELD, RELEASED, MOVED: for each id, the request to wait for, from
-			 * answer.request; copied
-			 */
-			const char (*requests)[TOKEN_MAX + 1];
 		} ids;
 	};
 };
@@ -160,17 +112,8 @@ enum answer_kind {
 	ANSWER_EXISTS,    /* the idempotency key already belongs to the task task_id */
 	ANSWER_REFUSED,   /* definitely not accepted; see code and text */
 	ANSWER_UNKNOWN,   /* the outcome is unknown; task_id is the id as sent, and text explains */
-	ANSWER_RESULT,    /* all calls but SUBMIT: the task has ended; see result and dead */
-	ANSWER_NOTASK,    /* all calls but SUBMIT: no such task, or retention has removed its result */
-	ANSWER_REQUESTED, /* the request is stored; see request */
-	ANSWER_CANCELLED, /* CANCELLED: the task was cancelled while it was waiting */
-	ANSWER_UPDATED,   /* SETTLE: the task has the requested values */
-	ANSWER_HELD,      /* HELD: no attempt starts until the task is released */
-	ANSWER_FREE,      /* HELD, RELEASE, ANYWHERE: the task is not held, or has no target worker */
-	ANSWER_RELEASED,  /* RELEASED: the request was applied */
-	ANSWER_MOVED,     /* MOVED: the migration has ended */
-	ANSWER_DISCARDED, /* DISCARD: the dead letter is now a result */
-	ANSWER_BUSY,      /* SETTLE: not updated, because a worker has the task or another client changed it */
+	ANSWER_RESULT,    /* WAIT: the task has ended; see result and dead */
+	ANSWER_NOTASK,    /* WAIT: no such task, or retention has removed its result */
 };
 
 enum refused_code {
@@ -184,7 +127,6 @@ enum refused_code {
 	REFUSED_QUOTA,
 	REFUSED_OTHER,
 	REFUSED_NOTSENT,
-	REFUSED_PINNED,   /* the task cannot move to another worker */
 	REFUSED_KEY,      /* the idempotency key belongs to a different task, whose id is task_id */
 	REFUSED_KEY_HASH, /* another idempotency key has the same hash */
 	REFUSED_NOLETTER
@@ -200,8 +142,6 @@ struct answer {
 	struct rec_result result;
 	/* RESULT: the result is a dead letter. */
 	bool dead;
-	bool blocked;                /* UPDATED, BUSY: the task still waits for other tasks */
-	char request[TOKEN_MAX + 1]; /* REQUESTED: identifies the request in calls that wait for it */
 };
 
 /* A wait for more ids than this watches the parent znodes of the results instead of each result. */

@@ -75,13 +75,18 @@ libclient_a_SOURCES = \
 	%D%/methods/schedule/record.c %D%/methods/schedule/record.h \
 	%D%/methods/schedule/workers.c %D%/methods/schedule/workers.h \
 	%D%/methods/schedule/zones.c %D%/methods/schedule/zones.h \
+	%D%/methods/task/change.c %D%/methods/task/change.h \
 	%D%/methods/task/dependencies.c %D%/methods/task/dependencies.h \
+	%D%/methods/task/discard.c %D%/methods/task/discard.h \
 	%D%/methods/task/dismiss.c %D%/methods/task/dismiss.h \
 	%D%/methods/task/explain.c \
 	%D%/methods/task/get_selected.c \
 	%D%/methods/task/manual_runs.c %D%/methods/task/manual_runs.h \
 	%D%/methods/task/prepare.c \
 	%D%/methods/task/request.c \
+	%D%/methods/task/request_group.c %D%/methods/task/request_group.h \
+	%D%/methods/task/request_wait.c \
+	%D%/methods/task/request_write.c \
 	%D%/methods/task/submit.c %D%/methods/task/submit.h \
 	%D%/methods/task/wait.c \
 	%D%/methods/view/failures.c %D%/methods/view/failures.h \

@@ -58,6 +58,8 @@ extern int64_t local_clock_error_ms; /* link_wall_ms() minus the servers' clock 
 extern bool foreign_tree;            /* makes zk_refusal() return TREE_FOREIGN */
 extern int other_format;             /* what zk_other_format() returns */
 
+/* If set, runs before the library sends a request, for example to call client_mishap(). */
+extern void (*on_send)(const struct zk_request *request);
 /* The connection of the handle that was opened last. */
 struct client *library_client(void);
 

@@ -15,6 +15,7 @@
 struct agenda agenda;
 struct ensemble *ensemble;
 void (*world)(void);
+void (*on_send)(const struct zk_request *request);
 int reads_sent, writes_sent;
 
 static struct link *the_link; /* of the handle that was opened last */
@@ -194,6 +195,8 @@ link_request(struct link *link, const struct zk_request *request)
 	struct sent *sent = sent_new(link);
 
 	*(request->kind == REQ_MULTI ? &writes_sent : &reads_sent) += 1;
+	if (on_send)
+		on_send(request);
 	wire_pending_init(&sent->wire, request, link_now_ms());
 	sent->rc = wire_request(&arena, link->root, request, &raw);
 	if (sent->rc == RC_OK)

@@ -487,11 +487,383 @@ START_TEST(discard_in_batches)
 }
 END_TEST
 
+/* ---- the protocol ---- */
+
+#define QUEUE "/zkq/queues/default"
+
+static char trace[4096];  /* a letter for each request of the library */
+static int fault_at = -1; /* the position in trace of the request that fault hits */
+static struct mishap fault;
+static void (*leader)(void); /* acts when a request has been watched for a while */
+static int64_t leader_due_ms;
+
+/* S is a sync, and W a write. The other letters are reads of these kinds of znodes. */
+static char
+letter_of(const struct zk_request *request)
+{
+	static const enum node_kind kinds[] = { NODE_SEGMENT, NODE_REQUESTS, NODE_RETRY_SEG, NODE_DONE_SEG,
+		NODE_REQUEST, NODE_RESULT, NODE_DEAD, NODE_TASK };
+
+	if (request->kind == REQ_SYNC || request->kind == REQ_MULTI)
+		return request->kind == REQ_SYNC ? 'S' : 'W';
+	for (size_t i = 0; i < sizeof kinds / sizeof *kinds; i++)
+		if (request->node.kind == kinds[i])
+			return "TOYEQRDA"[i];
+	return '.';
+}
+
+static bool tracing;
+
+/* The trace begins after the count of the dispatchers, which precedes the first request. */
+static void
+trace_request(const struct zk_request *request)
+{
+	const size_t len = strlen(trace);
+
+	if (!tracing) {
+		tracing = request->kind == REQ_LIST && request->node.kind == NODE_CANDIDATES;
+		return;
+	}
+	ck_assert_uint_lt(len + 1, sizeof trace);
+	trace[len] = letter_of(request);
+	if (trace[len] == 'Q')
+		leader_due_ms = link_now_ms() + 50;
+	if ((int)len == fault_at)
+		client_mishap(library_client(), &fault);
+}
+
+static void
+run_leader(void)
+{
+	if (!leader || !leader_due_ms || link_now_ms() < leader_due_ms)
+		return;
+	leader_due_ms = 0;
+	leader();
+}
+
+static void
+start_trace(void (*acts)(void))
+{
+	memset(trace, 0, sizeof trace);
+	tracing = false;
+	leader = acts;
+	leader_due_ms = 0;
+	on_send = trace_request;
+	world = run_leader;
+}
+
+/* Starts again with a dispatcher and count tasks, of which id is the first. */
+static void
+set_up_tasks(int count)
+{
+	on_send = NULL;
+	world = NULL;
+	fault_at = -1;
+	reset_fixture();
+	make_dispatcher();
+	submit_many(count);
+	strcpy(id, ids[0]);
+}
+
+static void
+inject(int at, enum mishap_kind kind, enum rc rc)
+{
+	fault_at = at;
+	fault = (struct mishap){ kind, rc, -1 };
+}
+
+static void
+change_two(const char *method, const char *more)
+{
+	ck_assert_int_eq(invoke(method, "{'ids':['%s','%s'],'literal_ids':true%s}", ids[0], ids[1], more), ZKQ_OK);
+}
+
+static int
+count_requests(void)
+{
+	int count = 0;
+
+	for (const struct znode *at = tree_find(ensemble_tree(ensemble), QUEUE "/requests")->children; at;
+	     at = at->next)
+		count++;
+	return count;
+}
+
+START_TEST(tasks_of_a_segment_share_a_request)
+{
+	set_up_tasks(3);
+	finish(ids[2], STATE_DONE, 0, "", 1, false);
+	start_trace(NULL);
+	invoke("task.cancel", "{'ids':['%s','%s','" NO_TASK "','%s'],'no_wait':true}", ids[1], ids[2], ids[0]);
+	ck_assert_str_eq(items_as("requested error.code"), "true:- true:- false:Ended false:NotFound");
+	ck_assert(has_string(item_at(0), "id", ids[1]));
+	ck_assert_str_eq(trace, "TWRDRDSTRD");
+	ck_assert(count_requests() == 1 && request_about(ids[0]) && request_about(ids[1]) && !request_about(ids[2]));
+	/* A request for one task has its name, unless that is taken. */
+	for (int taken = 0; taken < 2; taken++) {
+		start_trace(NULL);
+		invoke("task.cancel", "{'ids':['%s','%s'],'no_wait':true}", id, id);
+		ck_assert_str_eq(items_as("requested"), "true true");
+		ck_assert_str_eq(trace, taken ? "TWW" : "TW");
+		ck_assert_int_eq(strstr(asked_of(id), "\"tasks\"") != NULL, taken);
+	}
+}
+END_TEST
+
+START_TEST(failures_while_writing)
+{
+	static const struct {
+		int at;
+		enum mishap_kind kind;
+		enum rc rc;
+		const char *trace, *items;
+	} rows[] = {
+		{ 0, MISHAP_REFUSED, RC_OTHER, "TTW", "true:- true:-" },
+		{ 0, MISHAP_REFUSED, RC_NONODE, "TRDRDSTW", "true:- true:-" }, /* as from a server that lags */
+		{ 0, MISHAP_REFUSED, RC_NOAUTH, "T", "false:NotAllowed false:NotAllowed" },
+		{ 1, MISHAP_REFUSED, RC_OTHER, "TW", "false:Invalid false:Invalid" },
+		{ 1, MISHAP_NOTSENT, RC_OK, "TWW", "true:- true:-" },
+		{ 1, MISHAP_CUT_BEFORE, RC_OK, "TWW", "true:- true:-" },
+		{ 1, MISHAP_CUT_AFTER, RC_OK, "TWW", "true:- true:-" },
+		{ 1, MISHAP_EXPIRED_AFTER, RC_OK, "TWW", "true:- true:-" },
+	};
+
+	for (size_t i = 0; i < sizeof rows / sizeof *rows; i++) {
+		set_up_tasks(2);
+		start_trace(NULL);
+		inject(rows[i].at, rows[i].kind, rows[i].rc);
+		change_two("task.cancel", ",'no_wait':true");
+		ck_assert_str_eq(items_as("requested error.code"), rows[i].items);
+		ck_assert_str_eq(trace, rows[i].trace);
+		ck_assert_int_eq(count_requests(), get_bool(item_at(0), "requested"));
+	}
+}
+END_TEST
+
+/* A task counts as missing only after a successful sync in the same session. */
+START_TEST(missing_task_needs_a_sync)
+{
+	for (int expires = 0; expires < 2; expires++) {
+		set_up_tasks(1);
+		start_trace(NULL);
+		inject(expires ? 5 : 3, expires ? MISHAP_EXPIRED_BEFORE : MISHAP_REFUSED, RC_OTHER);
+		ck_assert_str_eq(change("cancel", "cancelled", NO_TASK, ""), "false:false:NotFound");
+		ck_assert_str_eq(trace, expires ? "TRDSTRDRDSTRD" : "TRDSTSTRD");
+	}
+}
+END_TEST
+
+START_TEST(release_writes_only_if_a_hold_is_possible)
+{
+	static const struct {
+		const char *before, *after; /* a znode's path around the token */
+		bool releases, unbinds;
+	} rows[] = {
+		{ "tasks/0/c.", ".hold", true, false }, { "tasks/0/c.", ".to.w9", false, true },
+		{ "requests/0.", "", true, true }, { "requests/5.", "", false, false }, { "retry/0/", "", true, false },
+		{ NULL, NULL, true, true }, /* the requests cannot be listed */
+	};
+
+	for (size_t i = 0; i < sizeof rows / sizeof *rows; i++)
+		for (int anywhere = 0; anywhere < 2; anywhere++) {
+			set_up_tasks(1);
+			if (rows[i].before)
+				make(QUEUE "/%s%s%s", "{\"v\":1}", rows[i].before, strrchr(id, '.') + 1, rows[i].after);
+			else
+				inject(1, MISHAP_REFUSED, RC_OTHER);
+			start_trace(drop_requests);
+			ck_assert_str_eq(change(anywhere ? "migrate" : "release", "released", id,
+					     anywhere ? "'anywhere':true" : ""),
+			    (anywhere ? rows[i].unbinds : rows[i].releases) ? "true:true:-" : "false:false:-");
+			ck_assert_mem_eq(trace, "SOYT", 4);
+		}
+}
+END_TEST
+
+static void
+rewrite_request(void)
+{
+	do_op(OP_SET, request_about(id)->path, asked_of(id), 0);
+}
+
+/* Holds the first task, and later drops the request for the second one. */
+static void
+hold_in_two_steps(void)
+{
+	if (is_held()) {
+		drop_requests();
+		return;
+	}
+	make("%s", "{\"v\":1}", condition_path("hold"));
+	rewrite_request();
+}
+
+START_TEST(hold_survives_any_fault)
+{
+	for (enum mishap_kind kind = MISHAP_NONE; kind <= MISHAP_EXPIRED_AFTER; kind++)
+		for (int at = 2; at < 7; at++) {
+			set_up_tasks(2);
+			start_trace(hold_in_two_steps);
+			inject(at, kind, RC_OTHER);
+			change_two("task.hold", "");
+			ck_assert_str_eq(items_as("held error.code"), "true:- false:Superseded");
+			if (kind == MISHAP_NONE)
+				ck_assert_str_eq(trace, "TWQQTQT");
+		}
+}
+END_TEST
+
+static enum {
+	DELETED_UNCHANGED,
+	REWRITTEN,
+	DELETED_UNHEARD,
+	CANCEL_CASES
+} cancel_case;
+
+static void
+end_both(void)
+{
+	leader = NULL;
+	finish(ids[0], STATE_CANCELLED, 0, "", 0, false);
+	finish(ids[1], cancel_case == DELETED_UNCHANGED ? STATE_CANCELLED : STATE_DONE, 0, "", 0, false);
+	if (cancel_case == DELETED_UNHEARD)
+		client_cut(library_client());
+	if (cancel_case != DELETED_UNCHANGED)
+		rewrite_request();
+	drop_requests();
+}
+
+START_TEST(only_an_unchanged_request_proves_a_cancellation)
+{
+	for (cancel_case = 0; cancel_case < CANCEL_CASES; cancel_case++) {
+		set_up_tasks(2);
+		start_trace(end_both);
+		change_two("task.cancel", ",'brief':true");
+		ck_assert_int_eq(strstr(items_as("error.code"), "Ended") == NULL, cancel_case == DELETED_UNCHANGED);
+		ck_assert_int_eq(strcmp(trace, "TWQE") == 0, cancel_case == DELETED_UNCHANGED);
+	}
+	/* Tasks without a result do not count, as after a forced deletion of the queue. */
+	set_up_tasks(2);
+	start_trace(drop_requests);
+	change_two("task.cancel", ",'brief':true");
+	ck_assert_str_eq(items_as("cancelled pending"), "false:true false:true");
+}
+END_TEST
+
+static void
+move_after_a_while(void)
+{
+	if (request_about(id)) {
+		make("%s", "{\"v\":1}", condition_path("to.w1"));
+		drop_requests();
+		leader_due_ms = link_now_ms() + 5000;
+		return;
+	}
+	ck_assert_str_eq(trace, "TWQQT");
+	claim(1);
+	do_op(OP_DELETE, condition_path("to.w1"), NULL, 0);
+}
+
+static void
+trace_from_the_first_write(const struct zk_request *request)
+{
+	if (request->kind != REQ_MULTI)
+		return;
+	strcpy(trace, "TW");
+	tracing = true;
+	on_send = trace_request;
+}
+
+START_TEST(move_watches_the_segment)
+{
+	set_up_tasks(1);
+	make_worker(NULL);
+	start_trace(move_after_a_while);
+	on_send = trace_from_the_first_write;
+	ck_assert_str_eq(change("migrate", "moved", id, "'to':'w1','wait':true,'timeout_seconds':20"), "true:true:-");
+}
+END_TEST
+
+START_TEST(task_data_shows_the_time_limit)
+{
+	static const struct {
+		const char *data, *wanted, *item;
+	} rows[] = {
+		{ "{\"noop\":true,\"time_limit\":5}", "'time_limit_seconds':5", "true:true:-" },
+		{ "{\"noop\":true}", "'time_limit_seconds':5", "true:false:NotWaiting" },
+		{ "{\"noop\":true}", "'time_limit_seconds':0", "true:true:-" },
+		{ "", "'time_limit_seconds':0", "true:false:NotWaiting" }, /* the data is still in the batch */
+	};
+	char path[PATH_BUFFER];
+
+	for (size_t i = 0; i < sizeof rows / sizeof *rows; i++) {
+		set_up_tasks(2);
+		const struct node task = find_task(id);
+
+		path_write("/zkq", &task, false, path, sizeof path);
+		do_op(OP_SET, path, rows[i].data, 0);
+		start_trace(drop_requests);
+		ck_assert_str_eq(change("update", "changed", id, rows[i].wanted), rows[i].item);
+		ck_assert_str_eq(trace, "TWQQTA");
+	}
+}
+END_TEST
+
+START_TEST(writes_and_watches_are_bounded)
+{
+	json_auto_t *list = json_array();
+	char path[PATH_BUFFER];
+
+	set_up_tasks(1);
+	for (struct node task = find_task(id); ++task.seg <= 1100;) {
+		make(QUEUE "/tasks/%u", "", task.seg);
+		path_write("/zkq", &task, false, path, sizeof path);
+		make("%s", "{\"noop\":true}", path);
+		add_value(list, json_sprintf("default.%u.%s", task.seg, task.task.token));
+	}
+	char *text = json_dumps(list, 0);
+
+	start_trace(NULL);
+	ck_assert_int_eq(invoke("task.update", "{'ids':%s,'start_at':'now','literal_ids':true}", text), ZKQ_OK);
+	free(text);
+	ck_assert_int_eq(count_requests(), 1100);
+	ck_assert_uint_eq(strspn(strchr(trace, 'W'), "W"), 250);
+	ck_assert_int_eq(strrchr(trace, 'Q') + 1 - strchr(trace, 'Q'), 1000);
+}
+END_TEST
+
+/* The dead letter is invalid, and in half of the cases retention has removed the parent of its result. */
+START_TEST(discard_survives_any_fault)
+{
+	for (enum mishap_kind kind = MISHAP_NOTSENT; kind <= MISHAP_EXPIRED_AFTER; kind++)
+		for (int at = 0; at < 14; at++) {
+			set_up_tasks(1);
+			make(QUEUE "/dead/0/zzzzzzzzzzzz", "{");
+			if (at % 2)
+				ck_assert_int_eq(do_op(OP_DELETE, QUEUE "/done/0", NULL, 0), RC_OK);
+			start_trace(NULL);
+			inject(at / 2, kind, RC_OK);
+			ck_assert_str_eq(change("discard", "discarded", NO_TASK, ""), "true:true:-");
+			ck_assert_ptr_null(tree_find(ensemble_tree(ensemble), QUEUE "/dead/0/zzzzzzzzzzzz"));
+		}
+	set_up_tasks(1);
+	finish(id, STATE_DEAD, 3, "", 1, true);
+	writes_sent = cut_at_reads = 0;
+	cut_at_writes = 1;
+	world = cut_at_count;
+	ck_assert_str_eq(change("discard", "discarded", id, ""), "-:false:OutcomeUnknown");
+}
+END_TEST
+
 int
 main(void)
 {
 	return RUN_TESTS("request", invalid_requests, pending_requests, dispatcher_has_just_died, connection_lost,
 	    cancelled_call, default_states, cancel, brief_cancel_reads_no_results, update,
 	    update_that_leaves_the_task_blocked, hold_and_release, release_with_lost_replies, impossible_move,
-	    second_move, superseded_move, close_during_the_check_of_a_move, discard, discard_in_batches);
+	    second_move, superseded_move, close_during_the_check_of_a_move, discard, discard_in_batches,
+	    tasks_of_a_segment_share_a_request, failures_while_writing, missing_task_needs_a_sync,
+	    release_writes_only_if_a_hold_is_possible, hold_survives_any_fault,
+	    only_an_unchanged_request_proves_a_cancellation, move_watches_the_segment, task_data_shows_the_time_limit,
+	    writes_and_watches_are_bounded, discard_survives_any_fault);
 }

@@ -3,6 +3,7 @@
 #include "cluster_parts.h"
 #include "codec/json.h"
 #include "needs.h"
+#include "requester.h"
 
 #include <stdlib.h>
 #include <string.h>
@@ -286,6 +287,8 @@ actor_event(struct actor *actor, struct core_event *event)
 	actor->stepping = true;
 	plan_reset(&actor->plan);
 	actor->step(actor->state, event, &actor->plan);
+	if (actor->user)
+		requester_step(user_requester(actor->user), event, &actor->plan);
 	actor->stepping = false;
 	if (event->more)
 		plan_wake(&actor->plan, event->now_ms);

@@ -221,16 +221,16 @@ bool user_cancel(struct actor *actor, uint64_t serial);
 bool user_cancel_many(struct actor *actor, uint64_t serial, int count);
 /* Asks for another priority (-1 = leave it) and time limit (-1 = leave it) and waits for what becomes of that. */
 bool user_update(struct actor *actor, uint64_t serial, int priority, int64_t time_limit_ms);
-/* What the last one came to: "requested", "updated", "busy", "ended", "no task", or "" as long as nothing is known. */
+/* What the last one came to: "requested", "updated", "busy", "ended", "refused", or "" as long as nothing is known. */
 const char *user_update_knows(struct actor *actor, uint64_t serial);
 /* Holds it, and waits until it is held; releases it. */
 bool user_hold(struct actor *actor, uint64_t serial);
 bool user_release(struct actor *actor, uint64_t serial);
-/* What the last of these came to: "requested", "held", "released", "free", "ended", "no task", or "" as above. */
+/* What the last of these came to: "requested", "held", "released", "free", "ended", "refused", or "" as above. */
 const char *user_hold_knows(struct actor *actor, uint64_t serial);
 /* Asks that it runs on that worker, and waits until it is there; NULL: takes that back. */
 bool user_migrate(struct actor *actor, uint64_t serial, const char *to);
-/* What the last of these came to: "requested", "moved", "released", "free", "ended", "no task", or "" as above. */
+/* What the last of these came to: "requested", "moved", "released", "free", "ended", "refused", or "" as above. */
 const char *user_migrate_knows(struct actor *actor, uint64_t serial);
 /* Discards its dead letter, if it is one. */
 bool user_discard(struct actor *actor, uint64_t serial);

@@ -30,6 +30,7 @@ check_LIBRARIES += %D%/libsim.a
 	%D%/person.c \
 	%D%/reached.c %D%/reached.h \
 	%D%/request.c \
+	%D%/requester.c %D%/requester.h \
 	%D%/runner.c \
 	%D%/signatures.c %D%/signatures.h \
 	%D%/small.h \

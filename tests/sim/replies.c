@@ -20,6 +20,7 @@
 #include <unistd.h>
 
 #include "replies.h"
+#include "requester.h"
 
 #define SITES_MAX 2048
 #define PAIRS_MAX 24 /* kinds of ops in a multi */
@@ -210,7 +211,8 @@ site_text(const struct site *site, char *text, size_t size)
 	    : site->who == ACTOR_SUBMITTER          ? submitter_tag(site->tag)
 	    : site->tag < 4                         ? dispatcher_tags[site->tag]
 						    : NULL;
-	int len = snprintf(text, size, "%s: %s: %s", whos[site->who], tag ? tag : "new call", kinds[site->kind]);
+	const char *other = site->tag == TAG_REQUESTER ? "request" : "new call";
+	int len = snprintf(text, size, "%s: %s: %s", whos[site->who], tag ? tag : other, kinds[site->kind]);
 
 	if (site->kind != REQ_MULTI)
 		snprintf(text + len, size - (size_t)len, " %s", node_word(site->node));

@@ -30,14 +30,6 @@ static const char *const names[] = {
 	[TAG_WAIT_GET] = "wait get",
 	[TAG_WAIT_SYNC] = "wait sync",
 	[TAG_WAIT_TASKS] = "wait tasks",
-	[TAG_REQUEST_SYNC] = "request sync",
-	[TAG_REQUEST_OTHERS] = "request others",
-	[TAG_REQUEST_LIST] = "request list",
-	[TAG_REQUEST_WRITE] = "request write",
-	[TAG_REQUEST_LOOK] = "request look",
-	[TAG_REQUEST_DATA] = "request data",
-	[TAG_REQUEST_RESULT] = "request result",
-	[TAG_REQUEST_DISCARD] = "request discard",
 };
 
 const char *

@@ -10,6 +10,7 @@
 #include "codec/json.h"
 #include "codec/path.h"
 #include "core/model/numbers.h"
+#include "requester.h"
 
 enum item_state {
 	ITEM_PENDING,
@@ -29,12 +30,8 @@ struct item {
 	bool known; /* id is */
 	bool waiting;
 	enum task_state ended;
-	const char *update; /* what the last request to change it came to */
-	const char *hold;   /* what the last hold or release came to */
-	const char *move;   /* what the last request to run it on some worker came to */
+	const char *const *update, *const *hold, *const *move; /* the outcomes of the last such requests, or NULL */
 };
-
-#define CANCEL_MOST 8 /* tasks of one call */
 
 /* A job on its way into the tree. It stays until the end of the run, because the submitter borrows its plan. */
 struct user_job {
@@ -56,13 +53,7 @@ struct open_call {
 	int first; /* SUBMIT: item of index 0; else item */
 	int count, answered;
 	bool *seen;
-	int priority; /* UPDATE, SETTLE */
-	int64_t time_limit_ms;
-	struct user_job *job;                      /* SUBMIT: of which it is a step, or NULL */
-	enum call_kind asked;                      /* what was asked for, when the call waits for that; else kind */
-	char request[TOKEN_MAX + 1];               /* ... by which request */
-	bool many;                                 /* CANCEL: it is followed by CANCELLED */
-	char requests[CANCEL_MOST][TOKEN_MAX + 1]; /* ... by which request each is cancelled */
+	struct user_job *job; /* SUBMIT: of which it is a step, or NULL */
 };
 
 struct user {
@@ -73,6 +64,7 @@ struct user {
 	struct open_call *calls;
 	struct user_job *jobs;
 	uint64_t last_call;
+	struct requester requester;
 };
 
 struct user *
@@ -81,7 +73,7 @@ user_new(struct cluster *cluster, struct actor *actor)
 	struct user *user = need(calloc(1, sizeof *user));
 
 	user->cluster = cluster;
-	user->actor = actor;
+	user->actor = user->requester.actor = actor;
 	return user;
 }
 
@@ -96,6 +88,8 @@ call_free(struct open_call *call)
 void
 user_forget(struct user *user)
 {
+	user->requester.open = NULL;
+	user->requester.connected = false;
 	for (struct open_call *next; user->calls; user->calls = next) {
 		next = user->calls->next;
 		call_free(user->calls);
@@ -118,6 +112,7 @@ user_free(struct user *user)
 		arena_free(&user->jobs->arena);
 		free(user->jobs);
 	}
+	arena_free(&user->requester.arena);
 	free(user->items);
 	free(user);
 }
@@ -125,7 +120,7 @@ user_free(struct user *user)
 int
 user_open(const struct user *user)
 {
-	int count = 0;
+	int count = requester_count_open(&user->requester);
 
 	for (const struct open_call *call = user->calls; call; call = call->next)
 		count++;
@@ -153,7 +148,7 @@ open_call(struct user *user, enum call_kind kind, int first, int count)
 {
 	struct open_call *call = need(calloc(1, sizeof *call));
 
-	call->kind = call->asked = kind;
+	call->kind = kind;
 	call->id = ++user->last_call;
 	call->first = first;
 	call->count = count;
@@ -428,113 +423,60 @@ user_submit_job(struct actor *actor, const char *text)
 	return job->serial;
 }
 
-bool
-user_cancel(struct actor *actor, uint64_t serial)
-{
-	struct user *user = actor_user(actor);
-	struct item *item = find(user, serial);
+/* ---- requests ---- */
 
-	if (!item || !item->known || !actor_up(actor))
-		return false;
-	struct open_call *open = open_call(user, CALL_CANCEL, (int)(item - user->items), 1);
-	struct call call = { .kind = CALL_CANCEL,
-		.id = open->id,
-		.ids = { .ids = &item->id, .count = 1, .by = actor_name(actor), .reason = "test" } };
-	call_event(user, &call);
-	return true;
+struct requester *
+user_requester(struct user *user)
+{
+	return &user->requester;
 }
 
-/* requests: NULL, or by which requests the tasks are to be cancelled. */
-static void
-ask_many(struct user *user, enum call_kind kind, int first, int count, const char (*requests)[TOKEN_MAX + 1])
+/* Returns NULL unless the user can make a request about the task now. */
+static struct item *
+find_known(struct actor *actor, uint64_t serial)
 {
-	struct open_call *open = open_call(user, kind, first, count);
-	struct task_id ids[CANCEL_MOST];
-	struct call call = { .kind = kind,
-		.id = open->id,
-		.ids = { .ids = ids, .count = count, .by = actor_name(user->actor), .requests = requests } };
+	struct item *item = find(actor_user(actor), serial);
 
-	open->many = !requests;
-	for (int i = 0; i < count; i++)
-		ids[i] = user->items[first + i].id;
-	call_event(user, &call);
+	return item && item->known && actor_up(actor) ? item : NULL;
 }
 
 bool
 user_cancel_many(struct actor *actor, uint64_t serial, int count)
 {
 	struct user *user = actor_user(actor);
-	const struct item *item = find(user, serial);
+	const struct item *item = find_known(actor, serial);
+	struct rec_request wanted = REQUEST_NOTHING;
+	struct task_id ids[REQUEST_TASKS_MAX];
 	int known = 0;
 
-	while (item && known < count && known < CANCEL_MOST && item + known < user->items + user->count &&
-	    item[known].known)
-		known++;
-	if (!known || !actor_up(actor))
-		return false;
-	ask_many(user, CALL_CANCEL, (int)(item - user->items), known, NULL);
-	return true;
+	wanted.cancel = true;
+	while (item && known < count && known < REQUEST_TASKS_MAX && item < user->items + user->count && item->known)
+		ids[known++] = item++->id;
+	for (int first = 0, end = 1; end <= known; end++)
+		if (end == known || ids[end].seg != ids[first].seg) {
+			requester_start(&user->requester, &ids[first], end - first, &wanted);
+			first = end;
+		}
+	return known > 0;
 }
 
-static void
-cancelled_due(void *context, void *object, uint64_t arg)
+bool
+user_cancel(struct actor *actor, uint64_t serial)
 {
-	struct user *user = object;
-	struct open_call *asked = context;
-
-	(void)arg;
-	if (actor_up(user->actor) && asked->first + asked->count <= user->count)
-		ask_many(user, CALL_CANCELLED, asked->first, asked->count,
-		    (const char(*)[TOKEN_MAX + 1]) asked->requests);
-	free(asked);
-}
-
-/* All have their answers. If one had ended, the others are not followed. */
-static void
-many_requested(struct user *user, const struct open_call *call)
-{
-	struct open_call *asked;
-
-	for (int i = 0; i < call->count; i++)
-		if (!call->requests[i][0])
-			return;
-	asked = need(calloc(1, sizeof *asked));
-	*asked = *call;
-	agenda_at(&user->cluster->agenda, 0, cancelled_due, asked, user, 0);
-}
-
-static void
-ask_update(struct user *user, enum call_kind kind, struct item *item, int priority, int64_t time_limit_ms,
-    const char *request)
-{
-	struct open_call *open = open_call(user, kind, (int)(item - user->items), 1);
-	struct call call = { .kind = kind,
-		.id = open->id,
-		.ids = { .ids = &item->id,
-		    .count = 1,
-		    .by = actor_name(user->actor),
-		    .priority = priority,
-		    .time_limit_ms = time_limit_ms,
-		    .start_at_ms = -1,
-		    .requests = (const char(*)[TOKEN_MAX + 1]) open->request } };
-
-	snprintf(open->request, sizeof open->request, "%s", request);
-	open->priority = priority;
-	open->time_limit_ms = time_limit_ms;
-	call_event(user, &call);
+	return user_cancel_many(actor, serial, 1);
 }
 
 bool
 user_update(struct actor *actor, uint64_t serial, int priority, int64_t time_limit_ms)
 {
-	struct user *user = actor_user(actor);
-	struct item *item = find(user, serial);
+	struct item *item = find_known(actor, serial);
+	struct rec_request wanted = REQUEST_NOTHING;
 
-	if (!item || !item->known || !actor_up(actor))
-		return false;
-	item->update = "";
-	ask_update(user, CALL_UPDATE, item, priority, time_limit_ms, "");
-	return true;
+	wanted.priority = priority;
+	wanted.time_limit_ms = time_limit_ms;
+	if (item)
+		item->update = requester_start(&actor_user(actor)->requester, &item->id, 1, &wanted);
+	return item != NULL;
 }
 
 const char *
@@ -542,130 +484,31 @@ user_update_knows(struct actor *actor, uint64_t serial)
 {
 	const struct item *item = find(actor_user(actor), serial);
 
-	return item && item->update ? item->update : "";
-}
-
-struct settle {
-	struct open_call asked;
-	int item;
-};
-
-static void
-settle_due(void *context, void *object, uint64_t arg)
-{
-	struct user *user = object;
-	struct settle *settle = context;
-
-	(void)arg;
-	if (actor_up(user->actor) && settle->item < user->count)
-		ask_update(user, CALL_SETTLE, &user->items[settle->item], settle->asked.priority,
-		    settle->asked.time_limit_ms, settle->asked.request);
-	free(settle);
-}
-
-/* An answer to an update, or to what became of it. */
-static void
-updated(struct user *user, const struct open_call *call, struct item *item, const struct answer *answer)
-{
-	struct settle *settle;
-
-	if (answer->kind == ANSWER_BUSY)
-		reached(user->cluster, REACHED_UPDATE_BUSY);
-	item->update = answer->kind == ANSWER_REQUESTED ? "requested"
-	    : answer->kind == ANSWER_UPDATED            ? "updated"
-	    : answer->kind == ANSWER_BUSY               ? "busy"
-	    : answer->kind == ANSWER_RESULT             ? "ended"
-							: "no task";
-	if (answer->kind == ANSWER_REQUESTED) {
-		settle = need(calloc(1, sizeof *settle));
-		settle->asked = *call;
-		memcpy(settle->asked.request, answer->request, sizeof answer->request);
-		settle->item = (int)(item - user->items);
-		agenda_at(&user->cluster->agenda, 0, settle_due, settle, user, 0);
-	} else if (answer->kind == ANSWER_UPDATED && call->priority >= 0 &&
-	    !invariant_had_priority(user->cluster->invariant, item->id.queue, item->id.seg, item->id.token,
-		call->priority)) {
-		invariant_break(user->cluster->invariant, "%s is told that S%llu has priority %d, which it never had",
-		    actor_name(user->actor), (unsigned long long)item->serial, call->priority);
-	}
-}
-
-/* asked: NULL, or the call that wrote the request which is to be waited for. */
-static bool
-ask_hold(struct actor *actor, struct item *item, enum call_kind kind, const char *to, const struct open_call *asked)
-{
-	struct user *user = actor_user(actor);
-
-	if (!item || !item->known || !actor_up(actor))
-		return false;
-	struct open_call *open = open_call(user, kind, (int)(item - user->items), 1);
-	if (asked) {
-		open->asked = asked->kind;
-		memcpy(open->request, asked->request, sizeof open->request);
-	}
-	struct call call = { .kind = kind,
-		.id = open->id,
-		.ids = { .ids = &item->id,
-		    .count = 1,
-		    .by = actor_name(actor),
-		    .reason = "test",
-		    .to = to,
-		    .requests = (const char(*)[TOKEN_MAX + 1]) open->request } };
-	call_event(user, &call);
-	return true;
-}
-
-static void
-requested_due(void *context, void *object, uint64_t arg)
-{
-	struct user *user = object;
-	struct open_call *asked = context;
-	const enum call_kind kind = asked->kind == CALL_HOLD ? CALL_HELD
-	    : asked->kind == CALL_MIGRATE                    ? CALL_MOVED
-							     : CALL_RELEASED;
-
-	if ((int)arg < user->count)
-		ask_hold(user->actor, &user->items[arg], kind, NULL, asked);
-	free(asked);
-}
-
-/* The request is in the tree: waits until it is fulfilled. */
-static void
-wait_for_request(struct user *user, const struct open_call *call, const struct item *item, const struct answer *answer)
-{
-	struct open_call *asked = need(calloc(1, sizeof *asked));
-
-	asked->kind = call->kind;
-	memcpy(asked->request, answer->request, sizeof asked->request);
-	agenda_at(&user->cluster->agenda, 0, requested_due, asked, user, (uint64_t)(item - user->items));
+	return item && item->update ? *item->update : "";
 }
 
 static bool
-begin_hold(struct actor *actor, uint64_t serial, enum call_kind kind)
+request_hold(struct actor *actor, uint64_t serial, bool hold)
 {
-	struct item *item = find(actor_user(actor), serial);
+	struct item *item = find_known(actor, serial);
+	struct rec_request wanted = REQUEST_NOTHING;
 
+	wanted.hold = hold;
 	if (item)
-		item->hold = "";
-	return ask_hold(actor, item, kind, NULL, NULL);
+		item->hold = requester_start(&actor_user(actor)->requester, &item->id, 1, &wanted);
+	return item != NULL;
 }
 
 bool
 user_hold(struct actor *actor, uint64_t serial)
 {
-	return begin_hold(actor, serial, CALL_HOLD);
+	return request_hold(actor, serial, true);
 }
 
 bool
 user_release(struct actor *actor, uint64_t serial)
 {
-	return begin_hold(actor, serial, CALL_RELEASE);
-}
-
-bool
-user_discard(struct actor *actor, uint64_t serial)
-{
-	return ask_hold(actor, find(actor_user(actor), serial), CALL_DISCARD, NULL, NULL);
+	return request_hold(actor, serial, false);
 }
 
 const char *
@@ -673,30 +516,19 @@ user_hold_knows(struct actor *actor, uint64_t serial)
 {
 	const struct item *item = find(actor_user(actor), serial);
 
-	return item && item->hold ? item->hold : "";
-}
-
-static void
-held(struct user *user, const struct open_call *call, struct item *item, const struct answer *answer)
-{
-	item->hold = answer->kind == ANSWER_REQUESTED ? "requested"
-	    : answer->kind == ANSWER_HELD             ? "held"
-	    : answer->kind == ANSWER_RELEASED         ? "released"
-	    : answer->kind == ANSWER_FREE             ? "free"
-	    : answer->kind == ANSWER_RESULT           ? "ended"
-						      : "no task";
-	if (answer->kind == ANSWER_REQUESTED)
-		wait_for_request(user, call, item, answer);
+	return item && item->hold ? *item->hold : "";
 }
 
 bool
 user_migrate(struct actor *actor, uint64_t serial, const char *to)
 {
-	struct item *item = find(actor_user(actor), serial);
+	struct item *item = find_known(actor, serial);
+	struct rec_request wanted = REQUEST_NOTHING;
 
+	wanted.worker = to ? to : "";
 	if (item)
-		item->move = "";
-	return ask_hold(actor, item, to ? CALL_MIGRATE : CALL_ANYWHERE, to, NULL);
+		item->move = requester_start(&actor_user(actor)->requester, &item->id, 1, &wanted);
+	return item != NULL;
 }
 
 const char *
@@ -704,22 +536,15 @@ user_migrate_knows(struct actor *actor, uint64_t serial)
 {
 	const struct item *item = find(actor_user(actor), serial);
 
-	return item && item->move ? item->move : "";
+	return item && item->move ? *item->move : "";
 }
 
-static void
-moved(struct user *user, const struct open_call *call, struct item *item, const struct answer *answer)
+bool
+user_discard(struct actor *actor, uint64_t serial)
 {
-	item->move = answer->kind == ANSWER_REQUESTED ? "requested"
-	    : answer->kind == ANSWER_MOVED            ? "moved"
-	    : answer->kind == ANSWER_RELEASED         ? "released"
-	    : answer->kind == ANSWER_FREE             ? "free"
-	    : answer->kind == ANSWER_RESULT           ? "ended"
-						      : "no task";
-	if (answer->kind == ANSWER_MOVED)
-		reached(user->cluster, REACHED_MOVED);
-	if (answer->kind == ANSWER_REQUESTED)
-		wait_for_request(user, call, item, answer);
+	const struct item *item = find_known(actor, serial);
+
+	return item && requester_start(&actor_user(actor)->requester, &item->id, 1, NULL);
 }
 
 uint64_t
@@ -906,32 +731,17 @@ user_answer(struct user *user, const struct answer *answer)
 	struct item *item = &user->items[call->first + (call->job ? 0 : answer->index)];
 	cluster_say(user->cluster, "%s: answer %d for t%llu%s%s", actor_name(user->actor), answer->kind,
 	    (unsigned long long)item->serial, answer->text ? ": " : "", answer->text ? answer->text : "");
-	if (call->kind == CALL_UPDATE || call->kind == CALL_SETTLE)
-		updated(user, call, item, answer);
-	if (call->asked == CALL_HOLD || call->asked == CALL_RELEASE)
-		held(user, call, item, answer);
-	if (call->asked == CALL_MIGRATE || call->asked == CALL_ANYWHERE)
-		moved(user, call, item, answer);
-	if (call->many)
-		memcpy(call->requests[answer->index], answer->request, sizeof answer->request);
 	if (call->job) {
 		job_step_answered(user, call, item, answer);
 	} else if (call->kind == CALL_SUBMIT) {
 		submitted(user, item, answer);
-	} else if (answer->kind == ANSWER_CANCELLED) {
-		item->state = ITEM_ENDED;
-		item->ended = STATE_CANCELLED;
-		reached(user->cluster, REACHED_CANCEL_UNREAD);
-		if (!invariant_cancelled(invariant, item->id.queue, item->id.seg, item->id.token))
-			invariant_break(invariant, "%s is told that S%llu was cancelled; it has no such result",
-			    actor_name(user->actor), (unsigned long long)item->serial);
 	} else if (answer->kind == ANSWER_RESULT) {
 		item->state = ITEM_ENDED;
 		item->ended = answer->result.outcome.state;
 		if (!invariant_has_result(invariant, item->id.queue, item->id.seg, item->id.token))
 			invariant_break(invariant, "%s is told of a result of S%llu that is not there",
 			    actor_name(user->actor), (unsigned long long)item->serial);
-	} else if (answer->kind == ANSWER_NOTASK && call->kind != CALL_DISCARD) {
+	} else if (answer->kind == ANSWER_NOTASK) {
 		if (!invariant_has_result(invariant, item->id.queue, item->id.seg, item->id.token) &&
 		    !invariant_removed(invariant, item->id.queue, item->id.seg, item->id.token) &&
 		    item->state == ITEM_ACCEPTED)
@@ -942,8 +752,6 @@ user_answer(struct user *user, const struct answer *answer)
 	if (++call->answered < call->count)
 		return;
 	*link = call->next;
-	if (call->many)
-		many_requested(user, call);
 	call_free(call);
 }
 
@@ -951,7 +759,7 @@ void
 user_give_up(struct actor *actor, struct rng *rng)
 {
 	struct user *user = actor_user(actor);
-	int open = user_open(user), turn;
+	int open = user_open(user) - requester_count_open(&user->requester), turn;
 
 	if (!open || !actor_up(actor))
 		return;

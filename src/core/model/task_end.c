@@ -132,3 +132,21 @@ add_task_end(struct plan *plan, struct zk_request *multi, const struct task_endi
 	if (end->task_hooks || end->queue_hooks)
 		add_hook_record(plan, multi, end, &record.result);
 }
+
+void
+add_discard(struct plan *plan, struct zk_request *multi, const struct rec_result *dead, bool keep, enum end_reason code,
+    const char *reason, const char *by, int64_t at_wall_ms)
+{
+	struct rec_result result = *dead;
+	const struct task_ending end = {
+		.source = node_of_token(NODE_DEAD, dead->queue, dead->seg, dead->token),
+		.result = keep ? &result : NULL,
+	};
+
+	result.outcome.state = STATE_DISCARDED;
+	result.outcome.reason_code = code;
+	result.outcome.reason = reason;
+	result.by = by;
+	result.at_wall_ms = at_wall_ms;
+	add_task_end(plan, multi, &end);
+}

@@ -38,3 +38,10 @@ uint32_t result_label(const struct rec_result *result);
  * checks that entitle it to end the task, and deletes the claim if there is one.
  */
 void add_task_end(struct plan *plan, struct zk_request *multi, const struct task_ending *end);
+/*
+ * Adds the operations of the "discard" transaction of PROTOCOL.md to multi. If keep is true, the dead letter is
+ * replaced by a result with the same contents plus code, reason (may be NULL), by and at_wall_ms. Otherwise it is only
+ * deleted.
+ */
+void add_discard(struct plan *plan, struct zk_request *multi, const struct rec_result *dead, bool keep,
+    enum end_reason code, const char *reason, const char *by, int64_t at_wall_ms);

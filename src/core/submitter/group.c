@@ -9,6 +9,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "core/model/task_end.h"
 #include "core/submitter/answer.h"
 #include "core/util/alloc.h"
 
@@ -286,7 +287,7 @@ add_retry(struct plan *plan, struct zk_request *multi, const struct group *group
 	    arena_printf(&plan->arena, "retried as %s.%u.%s", group->queue->name, group->seg, item->token);
 
 	assert(group->item_count == 1 && item->dead_letter);
-	discard_add(plan, multi, item->dead_letter, !item->no_result, END_RETRIED, reason, item->owner->by,
+	add_discard(plan, multi, item->dead_letter, !item->no_result, END_RETRIED, reason, item->owner->by,
 	    item->owner->at_wall_ms);
 }
 

@@ -10,7 +10,6 @@
  *     group.c         the tasks of one submit transaction
  *     submit_queue.c  cached state of a queue: its open segment and free capacity
  *     submission.c    the tasks of one call
- *     task_request.c  requests about existing tasks, and discarding dead letters
  *     wait.c          waiting for results
  *     abandon.c       cleanup of jobs whose submission has failed
  *     answer.c, series.c             shared helpers
@@ -53,14 +52,6 @@ enum {
 	TAG_WAIT_GET,
 	TAG_WAIT_SYNC,
 	TAG_WAIT_TASKS,
-	TAG_REQUEST_SYNC,
-	TAG_REQUEST_OTHERS,
-	TAG_REQUEST_LIST,
-	TAG_REQUEST_WRITE,
-	TAG_REQUEST_LOOK,
-	TAG_REQUEST_DATA,
-	TAG_REQUEST_RESULT,
-	TAG_REQUEST_DISCARD,
 	TAG_ABANDON,
 };
 
@@ -80,7 +71,6 @@ struct submitter {
 	int wait_task_count;
 	int result_watches;  /* upper bound on the watches that this session has on single results */
 	int64_t wait_due_ms; /* earliest time at which wait_pump() has work */
-	struct task_request *requests;
 	struct abandoned *abandoned;
 };
 
@@ -122,30 +112,9 @@ void abandon_reply(struct submitter *s, const struct core_event *event);
 void abandon_free(struct submitter *s);
 
 void wait_call(struct submitter *s, const struct core_event *event);
-/*
- * Starts waiting for the results of count tasks. indexes holds the position of each id in the call, for the answers;
- * NULL means 0 to count - 1.
- */
-void wait_for(struct submitter *s, const struct core_event *event, const struct task_id *ids, const int *indexes,
-    int count, uint64_t call_id);
 void wait_reply(struct submitter *s, const struct core_event *event, struct plan *plan);
 void wait_watch(struct submitter *s, const struct core_event *event);
 void wait_recheck(struct submitter *s);
 void wait_pump(struct submitter *s, const struct core_event *event, struct plan *plan);
 void wait_forget(struct submitter *s, uint64_t call_id);
 void wait_free(struct submitter *s);
-
-void task_request_call(struct submitter *s, const struct core_event *event, struct plan *plan);
-void task_request_reply(struct submitter *s, const struct core_event *event, struct plan *plan);
-void task_request_watch(struct submitter *s, const struct core_event *event, struct plan *plan);
-void task_request_recheck(struct submitter *s);
-void task_request_pump(struct submitter *s, const struct core_event *event, struct plan *plan);
-void task_request_forget(struct submitter *s, uint64_t call_id, struct plan *plan);
-void task_request_free(struct submitter *s);
-/*
- * Adds the operations of the "discard" transaction of PROTOCOL.md to multi. If keep is true, the dead letter is
- * replaced by a result with the same contents plus code, reason (may be NULL), by and at_wall_ms. Otherwise it is only
- * deleted.
- */
-void discard_add(struct plan *plan, struct zk_request *multi, const struct rec_result *dead, bool keep,
-    enum end_reason code, const char *reason, const char *by, int64_t at_wall_ms);

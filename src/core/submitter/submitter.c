@@ -31,7 +31,6 @@ submitter_free(struct submitter *s)
 		return;
 	submit_free(s);
 	wait_free(s);
-	task_request_free(s);
 	abandon_free(s);
 	free(s);
 }
@@ -57,10 +56,7 @@ dispatch_call(struct submitter *s, const struct core_event *event, struct plan *
 	case CALL_FORGET:
 		submit_forget(s, call->id, plan);
 		wait_forget(s, call->id);
-		task_request_forget(s, call->id, plan);
 		break;
-	default:
-		task_request_call(s, event, plan);
 	}
 }
 
@@ -75,8 +71,6 @@ dispatch_reply(struct submitter *s, const struct core_event *event, struct plan 
 		wait_reply(s, event, plan);
 	else if (tag == TAG_ABANDON)
 		abandon_reply(s, event);
-	else
-		task_request_reply(s, event, plan);
 }
 
 static void
@@ -91,7 +85,6 @@ pump(struct submitter *s, const struct core_event *event, struct plan *plan)
 	abandon_pump(s, plan);
 	submit_pump(s, event, plan);
 	wait_pump(s, event, plan);
-	task_request_pump(s, event, plan);
 }
 
 void
@@ -101,7 +94,6 @@ submitter_step(struct submitter *s, const struct core_event *event, struct plan 
 	case EV_CONNECTED:
 		/* A watch event may have been lost while disconnected, even if the session survived. */
 		wait_recheck(s);
-		task_request_recheck(s);
 		if (event->session.fresh)
 			submit_queue_forget_key(s, NULL); /* the watches have ended with the old session */
 		s->connected = true;
@@ -120,7 +112,6 @@ submitter_step(struct submitter *s, const struct core_event *event, struct plan 
 		if (event->watch.node.kind == NODE_SIGNING_KEY)
 			submit_queue_forget_key(s, event->watch.node.queue);
 		wait_watch(s, event);
-		task_request_watch(s, event, plan);
 		break;
 	case EV_CALL:
 		dispatch_call(s, event, plan);

@@ -215,9 +215,10 @@ task_get(struct submitter *s, struct wait_segment *segment, const char *token)
 }
 
 void
-wait_for(struct submitter *s, const struct core_event *event, const struct task_id *ids, const int *indexes, int count,
-    uint64_t call_id)
+wait_call(struct submitter *s, const struct core_event *event)
 {
+	const struct task_id *ids = event->call->ids.ids;
+	const int count = event->call->ids.count;
 	bool many = count + s->wait_task_count > WAIT_WATCHES_MAX || s->result_watches + count > RESULT_WATCHES_MAX;
 
 	for (int i = 0; i < count; i++) {
@@ -225,8 +226,8 @@ wait_for(struct submitter *s, const struct core_event *event, const struct task_
 		struct wait_task *task = task_get(s, segment, ids[i].token);
 		struct waiter *waiter = xcalloc(1, sizeof *waiter);
 
-		waiter->call_id = call_id;
-		waiter->index = indexes ? indexes[i] : i;
+		waiter->call_id = event->call->id;
+		waiter->index = i;
 		waiter->next = task->waiters;
 		task->waiters = waiter;
 		segment->watch_parent |= many;
@@ -236,14 +237,6 @@ wait_for(struct submitter *s, const struct core_event *event, const struct task_
 		segment->check_ms = event->now_ms;
 		schedule_read(s, segment, event->now_ms);
 	}
-}
-
-void
-wait_call(struct submitter *s, const struct core_event *event)
-{
-	const struct call *call = event->call;
-
-	wait_for(s, event, call->ids.ids, NULL, call->ids.count, call->id);
 }
 
 void

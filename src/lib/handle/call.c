@@ -220,6 +220,12 @@ call_set_timeout(struct zkq_call *call, int64_t timeout_ms)
 	call_progress(call);
 }
 
+static int64_t
+current_deadline_ms(const struct zkq_call *call)
+{
+	return call->deadline_ms + (call->handle->connected && call->deadline_ms != NEVER ? call->grace_ms : 0);
+}
+
 int
 call_check(const struct zkq_call *call)
 {
@@ -231,7 +237,7 @@ call_check(const struct zkq_call *call)
 		return handle->broken;
 	if (call->cancelled || handle->closing)
 		return ZKQ_ECANCELLED;
-	if (link_now_ms() >= call->deadline_ms)
+	if (link_now_ms() >= current_deadline_ms(call))
 		return handle->connected ? ZKQ_ETIMEOUT : ZKQ_EUNREACHABLE;
 	return ZKQ_OK;
 }
@@ -253,7 +259,7 @@ call_wait(struct zkq_call *call, int64_t until_ms)
 
 	if (error != ZKQ_OK)
 		return error;
-	call->wake_ms = until_ms < call->deadline_ms ? until_ms : call->deadline_ms;
+	call->wake_ms = MIN(until_ms, current_deadline_ms(call));
 	yield(call, CALL_WAITING);
 	return ZKQ_OK;
 }

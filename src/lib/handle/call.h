@@ -34,6 +34,7 @@ struct zkq_call {
 	bool cancelled;      /* by the caller */
 	int64_t timeout_ms;  /* the longest time without progress; NEVER = no limit */
 	int64_t deadline_ms; /* when the call times out, by link_now_ms() */
+	int64_t grace_ms;    /* while there is a connection, the call times out this much later */
 	bool reads;          /* the call changes nothing; see struct method */
 	/* the transactions that call_read() and call_send() have sent */
 	enum {
@@ -44,6 +45,9 @@ struct zkq_call {
 	bool polling;      /* replies do not restart the timeout; see call_sleep() */
 	bool sets_watches; /* call_read() leaves a watch with every read */
 	bool watch_fired;  /* set when a watch of the handle fires or may have been lost */
+	/* If set, gets each EV_WATCH of the handle, and each EV_CONNECTED, before which events may have been lost. */
+	void (*on_watch)(void *context, const struct core_event *event);
+	void *watch_context;
 	/* this call is one repetition (round) of cluster.watch; setting watch_fired asks for another round */
 	bool watched;
 	enum {

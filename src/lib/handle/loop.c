@@ -95,6 +95,10 @@ loop_event(void *context, const struct core_event *event)
 		handle->connected = false;
 	if (cache_handle_event(handle, event))
 		loop_notify_watchers(handle);
+	if (event->kind == EV_WATCH || event->kind == EV_CONNECTED)
+		for (struct zkq_call *call = handle->running; call; call = call->next)
+			if (call->on_watch)
+				call->on_watch(call->watch_context, event);
 	if (event->kind == EV_REPLY && event->reply.tag == TAG_CALL)
 		requests_on_reply(handle, &event->reply);
 	else if (event->kind != EV_REPLY || event->reply.tag != TAG_CACHE)

@@ -16,8 +16,6 @@
 #include "lib/handle/error.h"
 #include "zk/request.h"
 
-/* The delay before a request is sent again on a connection that appears to work. */
-#define RESEND_DELAY_MS 50
 /* The delay before requests that were held back by the rate limit (the budget in cache.h) are considered again. */
 #define PACE_DELAY_MS 10
 /*
@@ -400,6 +398,16 @@ call_await(struct zkq_call *call)
 	enum rc ignored;
 
 	return call_result(call, &ignored);
+}
+
+int
+call_await_writable(struct zkq_call *call)
+{
+	int error = call->writes == WRITES_PENDING ? call_sleep(call, RESEND_DELAY_MS) : ZKQ_OK;
+
+	while (error == ZKQ_OK && !call->handle->connected)
+		error = call_wait(call, NEVER);
+	return error == ZKQ_OK ? call_check(call) : error;
 }
 
 int

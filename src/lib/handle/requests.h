@@ -12,6 +12,8 @@
 #define TAG_CALL 0x4c494253u
 /* Requests of one call that may be outstanding. This bounds memory, and the delay for other clients of the server. */
 #define REQUESTS_MAX 1000
+/* The delay before a request is sent again on a connection that appears to work. */
+#define RESEND_DELAY_MS 50
 
 /*
  * These add a read to call->plan, and return its reply, which the next call_await() or call_read() fills in. Until
@@ -53,6 +55,11 @@ typedef void reply_fn(void *context, const struct zk_reply *reply);
 int call_read(struct zkq_call *call, reply_fn *on_reply, void *context);
 /* Like call_read() for a plan whose only interesting result is that of its last request. */
 int call_result(struct zkq_call *call, enum rc *rc);
+/*
+ * Blocks until there is a connection, after a short pause if the reply to the last transaction was lost. An outage
+ * before a write then gives an error here, where it is still certain that nothing was sent.
+ */
+int call_await_writable(struct zkq_call *call);
 
 /*
  * For requests about any znode, in terms of paths and bytes. rc is never RC_NOTSENT or RC_UNKNOWN, because transactions

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * submission.h: passes work to the submitter (core/submitter.h), which implements the client side of the protocol:
- * submitting, waiting for results, and requests about tasks.
+ * submitting tasks and waiting for their results.
  */
 #pragma once
 
@@ -29,7 +29,7 @@ struct submission {
 void submission_start(struct zkq_call *call, struct submission *submission, struct call work, answer_fn *on_answer,
     void *context);
 /*
- * Abandons the unanswered part of the work. Submits and requests then get their last answer, REFUSED_NOTSENT or
+ * Abandons the unanswered part of the work. Submits then get their last answer, REFUSED_NOTSENT or
  * ANSWER_UNKNOWN. Work that only waits gets none. Does nothing for a zeroed struct.
  */
 void submission_stop(struct submission *submission);

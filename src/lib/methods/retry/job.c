@@ -19,6 +19,7 @@
 #include "core/util/array.h"
 #include "lib/methods/job/submit.h"
 #include "lib/methods/retry/retry_set.h"
+#include "lib/methods/task/discard.h"
 #include "lib/reader/get.h"
 #include "lib/reader/retry_key.h"
 
@@ -411,11 +412,6 @@ submit_stages(const struct rebuild *rebuild, json_t *reply)
 	return error == ZKQ_OK ? job_submit(rebuild->call, rebuild->job.id.queue, &plan, reply) : error;
 }
 
-static void
-ignore_answer(void *context, const struct answer *answer)
-{
-}
-
 /*
  * Discards the dead letters of the retried members. If this fails, they stay listed, but cannot be retried a second
  * time by accident.
@@ -424,15 +420,9 @@ static void
 discard_dead_letters(const struct rebuild *rebuild, const char *new_id)
 {
 	struct zkq_call *call = rebuild->call;
-	struct call work = { .kind = CALL_DISCARD,
-		.ids = { .by = call->handle->by, .reason = arena_printf(&call->arena, "retried as %s", new_id) } };
-	int error = ZKQ_OK;
+	const char *reason = arena_printf(&call->arena, "retried as %s", new_id);
 
-	for (int first = 0; error == ZKQ_OK && first < rebuild->dead_count; first += SLICE_SIZE) {
-		work.ids.ids = rebuild->dead_letters + first;
-		work.ids.count = rebuild->dead_count - first < SLICE_SIZE ? rebuild->dead_count - first : SLICE_SIZE;
-		error = submission_run(call, work, ignore_answer, NULL);
-	}
+	discard_letters(call, rebuild->dead_letters, rebuild->dead_count, reason, NULL, NULL);
 }
 
 int
