@@ -27,6 +27,7 @@
 #include "workerd/transfer.h"
 
 #define UNREMOVED "unremoved-" /* prefix for the name of a directory whose removal has failed */
+#define REMOVALS_MAX 256 /* bounds the processes that pile up if removals are slower than tasks; others are postponed */
 #define THREAD_STACK (256 * 1024)
 
 const char *
@@ -98,6 +99,7 @@ struct scratch_removal {
 	struct confinement confinement;
 };
 
+static int running_count;      /* transfers that have not ended; used only in the loop */
 static atomic_int stale_count; /* removals of stale directories that have not ended */
 
 /* Renames a directory that cannot be removed, so that scratch_remove_stale() tries again. */
@@ -109,7 +111,7 @@ postpone_removal(int scratch_fd, const char *name)
 	if (strncmp(name, UNREMOVED, strlen(UNREMOVED)) == 0)
 		return;
 	snprintf(later, sizeof later, UNREMOVED "%s", name);
-	log_warning("runner: the task's user cannot remove scratch/%s from the state directory; if it contains a mount "
+	log_warning("runner: cannot remove scratch/%s as the task's user; trying again later; if it contains a mount "
 		    "or the files of other users, remove it as root",
 	    renameat(scratch_fd, name, scratch_fd, later) == 0 ? later : name);
 }
@@ -192,16 +194,23 @@ remove_emptied(void *context)
 }
 
 static void
+finish_removal(struct scratch_removal *removal)
+{
+	if (thread_start(remove_emptied, removal, THREAD_STACK))
+		return;
+	log_warning("runner: cannot remove scratch/%s before the next start: %s", removal->name, strerror(errno));
+	free_removal(removal);
+}
+
+static void
 on_emptied(void *context, const struct transfer_report *report)
 {
 	struct scratch_removal *removal = context;
 
 	(void)report;
+	running_count--;
 	scratch_start_removal(removal->next, removal->base, removal->scratch_path, &removal->confinement);
-	if (thread_start(remove_emptied, removal, THREAD_STACK))
-		return;
-	log_warning("runner: cannot remove scratch/%s before the next start: %s", removal->name, strerror(errno));
-	free_removal(removal);
+	finish_removal(removal);
 }
 
 void
@@ -211,6 +220,11 @@ scratch_start_removal(struct scratch_removal *removal, struct event_base *base, 
 	if (!removal)
 		return;
 	assert(removal->stale || !removal->next);
+	if (running_count >= REMOVALS_MAX && !removal->stale) {
+		finish_removal(removal);
+		return;
+	}
+	running_count++;
 	removal->base = base;
 	removal->scratch_path = scratch_path;
 	removal->confinement = *confinement;

@@ -315,6 +315,11 @@ transfer_start(struct event_base *base, const struct transfer_conf *conf)
 		transfer->pid = 0;
 		set_failure(transfer, TARBALL_FAILED, strerror(errno));
 	}
+	/* A removal outlives its task, so it must not hold one of the descriptors that the slots are budgeted with. */
+	if (conf->kind == TRANSFER_REMOVE && transfer->report_fd >= 0) {
+		close(transfer->report_fd);
+		transfer->report_fd = -1;
+	}
 	transfer->poll = timer_new(base, on_poll, transfer);
 	timer_set(transfer->poll, transfer->pid ? POLL_MS : 0);
 	LL_PREPEND(transfers, transfer);

@@ -37,7 +37,7 @@ typedef void transfer_callback(void *context, const struct transfer_report *repo
 enum transfer_kind {
 	TRANSFER_UNPACK,  /* unpack the archive into the directory */
 	TRANSFER_COLLECT, /* pack the files that match patterns, and read the end of output_files */
-	TRANSFER_REMOVE,  /* remove the contents of the directory; the report does not show whether all are gone */
+	TRANSFER_REMOVE,  /* remove the contents of the directory; the report has no meaning */
 };
 
 /* All members but the callback are used only during transfer_start(). */
