@@ -119,8 +119,8 @@ const struct field schedule_fields[] = { FIELD(rec_schedule, "times", times, .re
 	    .phrase = "must be skip, allow, queue or replace"),
 	WORD(rec_schedule, "catch_up", catch_up, catch_up_name, CATCH_UPS - 1, .phrase = "must be last, all or none"),
 	DURATION(rec_schedule, "start_within", start_within_ms), OWN(write_template, read_template),
-	FIELD(rec_schedule, "removed", removed), FIELD(rec_schedule, "by", by), TIME(rec_schedule, "at", at_wall_ms),
-	END };
+	FIELD(rec_schedule, "removed", removed), TIME(rec_schedule, "created", created_ms),
+	FIELD(rec_schedule, "by", by), TIME(rec_schedule, "at", at_wall_ms), END };
 
 static const struct field scheduled_time_fields[] = { TIME(rec_run, "at", at_ms), FIELD(rec_run, "id", id),
 	FIELD(rec_run, "detail", why),

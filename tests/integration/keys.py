@@ -4,6 +4,7 @@
 An open tree is closed, and access keys are rotated and revoked.
 """
 import contextlib
+import datetime
 import http.client
 import json
 import os
@@ -151,6 +152,32 @@ class Keys(unittest.TestCase):
             self.assert_token_replaced(cluster, token)
             self.assertEqual(cluster.zkq("cron", "run", "kept").returncode, 0)
             cluster.judge(traffic.ids, ("done",))
+
+    def test_overdue_runs_survive_the_replacement_of_a_schedule(self):
+        """Closing the tree replaces the znode of an edited schedule, and a later edit replaces that of any other."""
+        with self.begin(1) as cluster:
+            dispatcher = cluster.dispatcher("d1")
+            cluster.wait(lambda: cluster.client.exists(QUEUE + "/tasks"), 20, "the queue exists")
+            for name, word in ("early", "a"), ("early", "b"), ("late", "a"):
+                self.assertEqual(cluster.zkq("cron", "set", name, "--at", "@every 1s", "--", "echo", word).returncode, 0)
+
+            def read_cursor(name):
+                """Returns the time of the cursor, and that time minus one second for each run that it has counted."""
+                cursor = cluster.wait(lambda: cluster.record(QUEUE + "/cursors/" + name), 20, "the schedule has a cursor")
+                at = int(datetime.datetime.fromisoformat(cursor["at"].replace("Z", "+00:00")).timestamp())
+                return at, at - cursor["created"] - cursor["skipped"] - cursor["missed"]
+
+            origins = {name: read_cursor(name)[1] for name in ("early", "late")}
+            dispatcher.stop()
+            cluster.wait(lambda: time.time() > read_cursor("late")[0] + 2, 20, "runs are overdue")
+            self.admin(cluster, "init", code=1)
+            self.admin(cluster, "secure")
+            cluster.client.add_auth("digest", self.keys()[0])
+            self.assertEqual(cluster.zkq("cron", "set", "late", "--at", "@every 1s", "--", "echo", "b").returncode, 0)
+            restarted = time.time()
+            cluster.dispatcher("d2")
+            cluster.wait(lambda: all(read_cursor(name)[0] > restarted for name in origins), 60, "the schedules continue")
+            self.assertEqual({name: read_cursor(name)[1] for name in origins}, origins)
 
     def token(self, cluster):
         return cluster.wait(lambda: cluster.record(QUEUE + "/logkeys/w1"), 20, "the worker publishes its token")["token"]

@@ -98,10 +98,7 @@ look_at_cursor(struct invariant *invariant, const struct tree *tree, const char 
 		return;
 	}
 	const bool goes_on = old && strcmp(old->times, new->times) == 0;
-	int64_t from_ms = goes_on ? old->at_ms : schedule->stat.mtime_ms;
-	/* Only times after the creation are processed, and a change of the access keys may create the znode again. */
-	if (goes_on && !jumped && schedule->stat.czxid > change->czxid && schedule->stat.ctime_ms > from_ms)
-		from_ms = schedule->stat.ctime_ms;
+	const int64_t from_ms = goes_on ? old->at_ms : schedule->stat.mtime_ms;
 	old = old ? old : &none;
 	const int64_t made = new->created - old->created, skipped = new->skipped - old->skipped,
 		      missed = new->missed - old->missed;

@@ -448,7 +448,7 @@ decide_runs(struct dispatcher *d, struct schedule *schedule, const struct zk_rep
 {
 	const struct rec_schedule *record = &reply->record.schedule;
 	struct schedule_run_input input = { .schedule = record,
-		.created_ms = reply->stat.ctime_ms,
+		.created_ms = record->created_ms ? record->created_ms : reply->stat.ctime_ms,
 		.changed_ms = reply->stat.mtime_ms,
 		.cursor = schedule->cursor_version < 0 || schedule->broken_ms ? NULL : &schedule->settled,
 		.now_ms = clock_for_deadlines(d->tree),

@@ -775,6 +775,7 @@ struct rec_schedule {
 	const char *job_text;
 	const struct job_plan *job; /* decoded only: job_text, compiled */
 	bool removed;               /* a user has removed the schedule, and the leader will delete it */
+	int64_t created_ms;         /* if its znode has been replaced: the ctime of the first one; otherwise 0 */
 	const char *by;
 	int64_t at_wall_ms;
 };

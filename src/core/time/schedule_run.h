@@ -23,7 +23,7 @@ struct schedule_run_input {
 	const struct rec_schedule *schedule;
 	const struct cron_expr *times; /* the schedule's parsed cron expression */
 	const struct zone *zone;
-	int64_t created_ms, changed_ms;  /* ctime and mtime of the schedule's znode */
+	int64_t created_ms, changed_ms;  /* when the schedule was created, and the mtime of its znode */
 	const struct rec_cursor *cursor; /* NULL = none has been written yet */
 	int64_t now_ms;
 	bool set_back;     /* the cursor has stayed far in the future, so the clock must have been set back */

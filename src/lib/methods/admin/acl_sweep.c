@@ -14,6 +14,7 @@
 #include "core/util/alloc.h"
 #include "core/util/array.h"
 #include "lib/handle/method.h"
+#include "lib/methods/schedule/record.h"
 
 #define TOKENS_WAIT_MS 15000 /* for workers to replace their output tokens */
 #define PROGRESS_MS 100
@@ -221,25 +222,26 @@ find_order_queue(const struct raw_reply *reply, char queue[QUEUE_NAME_MAX + 1])
 			strcpy(queue, key.queue);
 }
 
-/* Recreates a schedule with the same data; see is_forgeable() in zk/trust.c. arg is the mzxid that was examined. */
+/* Recreates a schedule; see is_forgeable() in zk/trust.c. arg is the mzxid that was examined. */
 static void
 on_schedule(void *context, uint64_t arg, const struct raw_request *request, const struct raw_reply *reply,
     bool repeated)
 {
 	struct sweep *sweep = context;
-	char *parent = arena_string(&sweep->call->arena, request->path);
+	struct arena *arena = &sweep->call->arena;
+
+	if (reply->rc != RC_OK || reply->stat.mzxid != (int64_t)arg)
+		return;
+	const char *old = arena_copy(arena, reply->data, reply->len);
+	const char *data = schedule_keep_creation(arena, old, old, reply->stat.ctime_ms);
+	char *parent = arena_string(arena, request->path);
 	struct raw_op ops[] = { { .kind = OP_DELETE, .path = request->path, .version = reply->stat.version },
-		{ .kind = OP_CREATE,
-		    .path = request->path,
-		    .data = reply->data,
-		    .len = reply->len,
-		    .acl = NODE_SCHEDULE },
+		{ .kind = OP_CREATE, .path = request->path, .data = data, .len = strlen(data), .acl = NODE_SCHEDULE },
 		{ .kind = OP_SET, .path = parent, .version = ANY_VERSION } };
 
 	*strrchr(parent, '/') = '\0';
-	if (reply->rc == RC_OK && reply->stat.mzxid == (int64_t)arg)
-		call_send(sweep->call, &(struct raw_request){ .kind = REQ_MULTI, .ops = ops, .op_count = 3 }, on_reply,
-		    sweep, 0);
+	call_send(sweep->call, &(struct raw_request){ .kind = REQ_MULTI, .ops = ops, .op_count = 3 }, on_reply, sweep,
+	    0);
 }
 
 /* Returns whether a schedule must be recreated, so that the limited keys of its queue can trust it. */

@@ -32,6 +32,7 @@ struct edit {
 	const char *text;              /* the record; NULL = there is none */
 	size_t len;
 	int32_t version;
+	int64_t ctime_ms;
 	bool unprotected; /* as in struct zk_reply */
 
 	/* Set by write_znode(): */
@@ -69,6 +70,7 @@ read_schedule(struct edit *edit)
 	edit->text = znode->record.bytes.data;
 	edit->len = znode->record.bytes.len;
 	edit->version = znode->stat.version;
+	edit->ctime_ms = znode->stat.ctime_ms;
 	/* A limited key cannot trust a schedule whose data and ACL have both been changed (zk/trust.c). */
 	edit->unprotected = znode->unprotected || znode->stat.acl_version > 0;
 	/* An untrusted record can be replaced or removed, but its data must not be used. */
@@ -192,7 +194,7 @@ run_edit(struct zkq_call *call, int (*change)(struct edit *edit), bool must_exis
 
 /* ---- schedule.set ---- */
 
-/* Returns the record without its author and time, or NULL if it is invalid or marked as removed. */
+/* Returns the record without its author and dates, or NULL if it is invalid or marked as removed. */
 static const char *
 comparable_record(struct arena *arena, const char *text, size_t len)
 {
@@ -202,14 +204,13 @@ comparable_record(struct arena *arena, const char *text, size_t len)
 	if (!record_decode(arena, REC_SCHEDULE, text, len, &record, &why) || record.schedule.removed)
 		return NULL;
 	record.schedule.by = NULL;
-	record.schedule.at_wall_ms = 0;
+	record.schedule.at_wall_ms = record.schedule.created_ms = 0;
 	return record_encode(arena, &record, &len);
 }
 
 static int
 store_record(struct edit *edit, const char *text, bool *changed)
 {
-	const struct record record = { .kind = REC_BYTES, .bytes = { text, strlen(text) } };
 	struct arena *arena = &edit->call->arena;
 	const char *wanted = comparable_record(arena, text, strlen(text));
 
@@ -229,6 +230,11 @@ store_record(struct edit *edit, const char *text, bool *changed)
 			    edit->queue, SCHEDULES_MAX);
 		if (same || get_bool(edit->call->request, "dry_run"))
 			return ZKQ_OK;
+		const char *data = text;
+		if (edit->text)
+			data = schedule_keep_creation(arena, text, arena_copy(arena, edit->text, edit->len),
+			    edit->unprotected ? edit->ctime_ms : 0);
+		const struct record record = { .kind = REC_BYTES, .bytes = { data, strlen(data) } };
 		error = write_znode(edit, edit->text ? OP_SET : OP_CREATE, NODE_SCHEDULE, edit->version, &record);
 		if (error != ZKQ_OK || !must_read_again(edit))
 			return error != ZKQ_OK ? error : error_of_rc(edit->written);

@@ -373,3 +373,18 @@ const struct method method_schedule_check = {
 	.reads = true,
 	.offline = true,
 };
+
+const char *
+schedule_keep_creation(struct arena *arena, const char *text, const char *old, int64_t ctime_ms)
+{
+	json_auto_t *before = json_loads(old, JSON_ALLOW_NUL, NULL), *after = json_loads(text, JSON_ALLOW_NUL, NULL);
+	const int64_t created_ms = get_time(before, "created") ? get_time(before, "created") : ctime_ms;
+
+	if (!created_ms || !json_is_object(after))
+		return text;
+	put_time(after, "created", created_ms);
+	char *dump = xcheck(json_dumps(after, JSON_COMPACT));
+	text = arena_string(arena, dump);
+	free(dump);
+	return text;
+}

@@ -31,6 +31,12 @@ struct calendar {
  * "name", "zone", "upcoming" and "schedule" to call->reply. Returns ZKQ_OK, ZKQ_EINVAL or ZKQ_ESIZE.
  */
 int schedule_encode(struct zkq_call *call, const json_t *request, const char **text);
+/*
+ * Returns the record text with the member "created", allocated in arena. Without it, replacing the znode would drop the
+ * runs that are overdue. The time is that of the record old, or else ctime_ms. If that is 0, or text is not a JSON
+ * object, returns text itself.
+ */
+const char *schedule_keep_creation(struct arena *arena, const char *text, const char *old, int64_t ctime_ms);
 /* Adds a time with the UTC offset that the zone has then. zone may be NULL. Omits the member unless wall_ms > 0. */
 void put_zoned_time(json_t *object, const char *key, int64_t wall_ms, const struct zone *zone);
 /* Adds "upcoming", the first count runs after after_ms. */
