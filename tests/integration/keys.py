@@ -168,7 +168,7 @@ class Keys(unittest.TestCase):
                 return at, at - cursor["created"] - cursor["skipped"] - cursor["missed"]
 
             origins = {name: read_cursor(name)[1] for name in ("early", "late")}
-            dispatcher.stop()
+            dispatcher.terminate()
             cluster.wait(lambda: time.time() > read_cursor("late")[0] + 2, 20, "runs are overdue")
             self.admin(cluster, "init", code=1)
             self.admin(cluster, "secure")
