@@ -237,11 +237,48 @@ on_schedule(void *context, uint64_t arg, const struct raw_request *request, cons
 	char *parent = arena_string(arena, request->path);
 	struct raw_op ops[] = { { .kind = OP_DELETE, .path = request->path, .version = reply->stat.version },
 		{ .kind = OP_CREATE, .path = request->path, .data = data, .len = strlen(data), .acl = NODE_SCHEDULE },
-		{ .kind = OP_SET, .path = parent, .version = ANY_VERSION } };
+		{ .kind = OP_SET, .path = parent, .version = sweep->parent_version } };
 
 	*strrchr(parent, '/') = '\0';
 	call_send(sweep->call, &(struct raw_request){ .kind = REQ_MULTI, .ops = ops, .op_count = 3 }, on_reply, sweep,
 	    0);
+}
+
+static void
+on_schedule_parent(void *context, uint64_t arg, const struct raw_request *request, const struct raw_reply *reply,
+    bool repeated)
+{
+	struct sweep *sweep = context;
+
+	sweep->parent_version = reply->stat.version;
+}
+
+/*
+ * A schedule that another client has recreated can have its old version again, so the transaction also requires the
+ * version of the parent, which every change increments. Schedules are therefore recreated one at a time.
+ */
+static int
+recreate_schedules(struct sweep *sweep)
+{
+	struct zkq_call *call = sweep->call;
+	const char *path;
+	json_t *mzxid;
+
+	json_object_foreach (sweep->schedules, path, mzxid) {
+		const char *parent = arena_copy(&call->arena, path, (size_t)(strrchr(path, '/') - path));
+
+		call_send(call, &(struct raw_request){ .kind = REQ_EXISTS, .path = parent }, on_schedule_parent, sweep,
+		    0);
+		int error = call_drain(call, 0);
+		if (error != ZKQ_OK)
+			return error;
+		call_send(call, &(struct raw_request){ .kind = REQ_GET, .path = path }, on_schedule, sweep,
+		    (uint64_t)json_integer_value(mzxid));
+		error = call_drain(call, 0);
+		if (error != ZKQ_OK)
+			return error;
+	}
+	return ZKQ_OK;
 }
 
 /* Returns whether a schedule must be recreated, so that the limited keys of its queue can trust it. */
@@ -296,8 +333,7 @@ take_acl(struct sweep *sweep, const char *path, const struct raw_reply *reply)
 		acl_sweep_make_acl(sweep, node.kind, queue, &reply->stat, &acl);
 	if (seal && !sweep->dry_run && needs_recreation(sweep, &node, reply)) {
 		count_change(sweep, path); /* the next pass verifies it */
-		call_send(sweep->call, &(struct raw_request){ .kind = REQ_GET, .path = path }, on_schedule, sweep,
-		    (uint64_t)reply->stat.mzxid);
+		put_int(sweep->schedules, path, reply->stat.mzxid);
 	} else if (has_acl(&acl, reply) || (node.kind == NODE_ROOT && sweep->change.name)) {
 		list_children(sweep, path, has_children);
 	} else if (sweep->dry_run) {
@@ -376,6 +412,7 @@ process_paths(struct sweep *sweep)
 	int error = ZKQ_OK, next = 0;
 
 	json_array_clear(sweep->old_tokens);
+	sweep->schedules = json_object();
 	while (error == ZKQ_OK && next < sweep->count) {
 		char *path = sweep->paths[next++];
 
@@ -390,6 +427,10 @@ process_paths(struct sweep *sweep)
 	while (next < sweep->count)
 		free(sweep->paths[next++]);
 	sweep->count = 0;
+	if (error == ZKQ_OK)
+		error = recreate_schedules(sweep);
+	json_decref(sweep->schedules);
+	sweep->schedules = NULL;
 	return error;
 }
 

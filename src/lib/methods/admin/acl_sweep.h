@@ -45,6 +45,8 @@ struct sweep {
 	json_t *old_tokens;     /* the paths of the output tokens that workers have yet to replace */
 	int64_t changed;        /* ACLs, in all passes */
 	json_t *reported;       /* has a member for the path of each finding */
+	json_t *schedules;      /* during a pass: the mzxid of each schedule to recreate, by path */
+	int32_t parent_version; /* of the schedule that is being recreated */
 	char **paths;           /* to be processed; each is allocated */
 	int count, room;
 	int64_t progress_ms;    /* when the next progress item is due */
