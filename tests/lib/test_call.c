@@ -227,6 +227,22 @@ START_TEST(long_computation_can_be_paused_and_cancelled)
 }
 END_TEST
 
+START_TEST(upcoming_runs_count_as_memory)
+{
+	struct seen seen = { 0 };
+
+	limit_memory(1 << 20);
+	for (int i = 0; i < 10; i++)
+		ck_assert_int_eq(invoke("schedule.set",
+				     "{'name':'s%d','times':'@daily','zone':'UTC','task':{'noop':true}}", i),
+		    ZKQ_OK);
+	zkq_call(handle, "schedule.list", "{\"upcoming\":1000}", count_item, count_reply, &seen, NULL);
+	while (!seen.replies)
+		invoke("limit.list", "{}");
+	ck_assert_int_eq(seen.error, ZKQ_ESIZE);
+}
+END_TEST
+
 START_TEST(memory_of_calls_is_limited)
 {
 	struct seen first = { 0 }, second = { 0 };
@@ -513,7 +529,7 @@ main(void)
 {
 	return RUN_TESTS("call", invalid_requests, items_are_streamed_or_collected, calls_run_concurrently,
 	    burst_is_queued_without_timing_out, waits_do_not_block_the_queue, queued_calls_can_end,
-	    long_computation_can_be_paused_and_cancelled, memory_of_calls_is_limited,
+	    long_computation_can_be_paused_and_cancelled, memory_of_calls_is_limited, upcoming_runs_count_as_memory,
 	    slow_calls_take_turns_across_dispatches, large_cluster_limits_only_concurrent_lists,
 	    other_calls_do_not_use_up_the_timeout, unusual_values_keep_their_meaning, cancel_ends_one_call,
 	    call_continues_on_another_thread, interrupt_is_not_permanent, close_ends_all_calls,

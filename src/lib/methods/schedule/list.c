@@ -376,8 +376,11 @@ describe_schedules(struct zkq_call *call, struct schedule_query query, json_t **
 		put_bool(item, "paused", schedule->paused);
 		if (complete)
 			describe_schedule(&reading, item, schedule);
+		if (json_object_get(item, "upcoming"))
+			call->json_bytes += estimate_memory(json_object_get(item, "upcoming"));
+		error = query.upcoming ? call_check_memory(call) : call_yield(call);
 	}
-	if (!query.no_states)
+	if (error == ZKQ_OK && !query.no_states)
 		read_states(call, *array);
 	free(reading.schedules);
 	arena_free(&reading.arena);
