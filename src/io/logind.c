@@ -9,7 +9,7 @@
  * But the cover must never propagate, or real logins would get no session. It is therefore put on a temporary base:
  *
  *     1. A child mounts SEATS on itself. This base appears in all namespaces, and changes nothing that they see.
- *     2. The parent makes its own copy of the base private, and mounts /proc/CHILD on that.
+ *     2. The parent makes its own copy of the base private, and mounts an anchor and /proc/CHILD on that.
  *     3. The child unmounts the base everywhere, even if the parent was killed. The kernel keeps the cover in place.
  */
 #include "config.h"
@@ -32,6 +32,7 @@
 #include <unistd.h>
 
 #define SEATS "/run/systemd/seats/"
+#define PIN SEATS "pin"
 #define BOOTED "/run/systemd/system/"    /* see sd_booted(3); installing systemd is enough to create SEATS */
 #define LOCK_FILE "/run/zkq-logind.lock" /* not SEATS itself, which any user could keep locked */
 #define STAGING "/proc"                  /* a mount point that always exists, and that the child does not need */
@@ -116,6 +117,17 @@ hold_base(int parent_fd)
 	_exit(0);
 }
 
+/*
+ * An unmount that propagates from a copy of /run, as when a chroot is dismantled, would remove the cover. It spares a
+ * mount that has another below it, so the cover is put on such a mount.
+ */
+static bool
+mount_anchor(void)
+{
+	return mount("zkq", SEATS, "tmpfs", 0, "mode=755,size=4k") == 0 && mkdir(PIN, 0755) == 0 &&
+	    bind_mount("/proc/sys", PIN) && make_private(PIN);
+}
+
 static const char *
 mount_cover(pid_t child, int child_fd)
 {
@@ -130,7 +142,7 @@ mount_cover(pid_t child, int child_fd)
 		return describe_failure("unshare", errno);
 	snprintf(cover, sizeof cover, "/proc/%d", (int)child);
 	/* EINVAL means that the base has not propagated. Then /run is not shared, and the cover needs no base. */
-	if ((!make_private(SEATS) && errno != EINVAL) || !bind_mount(cover, SEATS))
+	if ((!make_private(SEATS) && errno != EINVAL) || !mount_anchor() || !bind_mount(cover, SEATS))
 		return describe_failure("mount", errno);
 	return NULL;
 }

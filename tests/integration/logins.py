@@ -86,6 +86,17 @@ class Namespace(unittest.TestCase):
             self.run_on(cluster, "w1", "umount /run/disk")
             self.assertEqual(read_mounts(), before)
 
+    def test_dismantling_a_chroot_keeps_logind_hidden(self):
+        shell("mount --make-rshared /")
+        with Cluster() as cluster:
+            cluster.dispatcher("d1")
+            cluster.worker("w1")
+            cluster.ready(1)
+            for option in "-l", "-R", "-l":
+                self.run_on(cluster, "w1", "mkdir -p run && mount --rbind /run run && umount %s run" % option)
+                self.run_on(cluster, "w1", "! test -r %s && df >/dev/null" % SEATS)
+                self.assertEqual(os.listdir(SEATS), [])
+
     def test_worker_in_its_own_namespace(self):
         with Cluster() as cluster:
             cluster.dispatcher("d1")
