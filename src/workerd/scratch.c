@@ -99,8 +99,9 @@ struct scratch_removal {
 	struct confinement confinement;
 };
 
-static int running_count;      /* transfers that have not ended; used only in the loop */
-static atomic_int stale_count; /* removals of stale directories that have not ended */
+static int running_count;        /* transfers that have not ended; used only in the loop */
+static atomic_int pending_count; /* removals that have started and not ended */
+static atomic_int stale_count;   /* removals of stale directories that have not ended */
 
 /* Renames a directory that cannot be removed, so that scratch_remove_stale() tries again. */
 static void
@@ -177,6 +178,7 @@ scratch_remove_stale(int scratch_fd, const char *inc)
 static void
 free_removal(struct scratch_removal *removal)
 {
+	pending_count--;
 	stale_count -= removal->stale;
 	free(removal);
 }
@@ -220,6 +222,7 @@ scratch_start_removal(struct scratch_removal *removal, struct event_base *base, 
 	if (!removal)
 		return;
 	assert(removal->stale || !removal->next);
+	pending_count++;
 	if (running_count >= REMOVALS_MAX && !removal->stale) {
 		finish_removal(removal);
 		return;
@@ -241,4 +244,10 @@ scratch_start_removal(struct scratch_removal *removal, struct event_base *base, 
 		.context = removal,
 	    });
 	free(path);
+}
+
+bool
+scratch_is_removing(void)
+{
+	return pending_count > 0;
 }

@@ -59,3 +59,5 @@ struct scratch_removal *scratch_remove_stale(int scratch_fd, const char *inc);
  */
 void scratch_start_removal(struct scratch_removal *removal, struct event_base *base, const char *scratch_path,
     const struct confinement *confinement);
+/* Returns whether a removal is in progress. It would stop if the runner exited. */
+bool scratch_is_removing(void);

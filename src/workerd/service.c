@@ -47,9 +47,12 @@
 #include "workerd/message.h"
 #include "workerd/options.h"
 #include "workerd/runner.h"
+#include "workerd/scratch.h"
 #include "workerd/users.h"
 
 #define LEAVE_MS 5000 /* time for the coordinator to close its session, or to react to a second stop signal */
+#define REMOVAL_POLL_MS 20
+#define REMOVAL_POLLS 1500 /* an exit waits 30 s for the removal of scratch directories; the next start does the rest */
 
 static struct event_base *loop;
 static struct runner *runner;
@@ -276,6 +279,21 @@ on_reload_signal(void *context)
 	serve_queues();
 }
 
+/* Lets the removals of scratch directories finish before the exit, unless the operator has asked twice to stop. */
+static void
+await_removals(void)
+{
+	for (int polls = 0; scratch_is_removing(); polls++) {
+		if (polls == REMOVAL_POLLS || signals > 1 || stopping > 1) {
+			log_warning("worker %s: leaving files of tasks in %s/scratch until the next start",
+			    worker_options.name, worker_options.state_dir);
+			return;
+		}
+		timer_set(shutdown_timer, REMOVAL_POLL_MS); /* stops the loop */
+		loop_run(loop);
+	}
+}
+
 /* ---- startup ---- */
 
 /* Returns false after logging an error if a system call that has no fallback is unavailable. */
@@ -404,6 +422,7 @@ service_run(void)
 	}
 	random_word(log_token, sizeof log_token - 1);
 	if (open_runner(log_token, scratch_path, logind_failure) && open_service() && loop_run(loop) == 0) {
+		await_removals();
 		code = exit_code;
 		log_info("worker %s: exiting", worker_options.name);
 	} else {

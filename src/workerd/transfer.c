@@ -370,7 +370,8 @@ explain_failure(struct transfer *transfer, int status)
 		/* A crash counts as an invalid archive, because it would recur on every worker. */
 		const bool crashed = WIFSIGNALED(status) && WTERMSIG(status) != SIGKILL;
 
-		snprintf(why, sizeof why, "the helper process ended with wait status %d", status);
+		snprintf(why, sizeof why, "zkq-transfer ended with %s %d", WIFSIGNALED(status) ? "signal" : "exit code",
+		    WIFSIGNALED(status) ? WTERMSIG(status) : WEXITSTATUS(status));
 		set_failure(transfer, crashed ? TARBALL_INVALID : TARBALL_FAILED, why);
 	}
 }

@@ -541,6 +541,17 @@ class Workers(unittest.TestCase):
             self.assertEqual(worker.process.wait(60), 0)
             self.assertIn("has stopped", client.zkq("get", "last", code=69).stderr)
 
+    def test_draining_worker_removes_scratch_directories(self):
+        with Cluster() as cluster:
+            client = Client(cluster, "client")
+            cluster.dispatcher("d1")
+            worker = cluster.worker("w1")
+            worker.expected = True
+            cluster.ready(1)
+            client.zkq("submit", "--script=-", text="#!/bin/sh\nkill %d; seq 10000 | xargs mkdir\n" % worker.process.pid)
+            self.assertEqual(worker.process.wait(240), 0)
+            self.assertEqual(glob.glob(worker.state_dir + "/scratch/*/"), [])
+
     def test_crash_leaves_no_scratch_directory(self):
         with Cluster(short_timeouts=True) as cluster:
             client = Client(cluster, "client")
