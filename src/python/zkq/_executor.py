@@ -73,7 +73,7 @@ class Executor(concurrent.futures.Executor):
         if RESERVED & options.keys():
             raise TypeError(f"an Executor does not accept {', '.join(sorted(RESERVED & options.keys()))}")
         for stream in "stdout", "stderr":
-            if not re.search(r"\{id\}|%j|^/dev/null$", str(options.get(stream, os.devnull))):
+            if not re.search(r"\{id\}|%j|^/dev/null$", str(options.get(stream, os.devnull)).replace("%%", "_")):
                 raise ValueError(f"{stream}: all calls would overwrite the same file; put {{id}} into its name")
         send, files = options.pop("send", []), options.pop("files", {})
         self._read_files = functools.partial(_archive.collect, send, files, os.getcwd() if send else ".")
