@@ -152,7 +152,8 @@ START_TEST(child_that_joins_after_the_freeze_waits)
 	refuse_clone3(ENOSYS);
 	cgroup_freeze(cgroup, "task", true);
 	const pid_t pid = spawn_true();
-	while (!cgroup_contains(cgroup, pid) || !cgroup_is_frozen(cgroup, "task"))
+	const int members = cgroup_open_members(cgroup, "task");
+	while (cgroup_each(members, NULL, NULL) == 0 || !cgroup_is_frozen(cgroup, "task"))
 		usleep(1000);
 	setenv("ZKQ_TEST_HIDDEN_FILES", "cgroup.kill", 1);
 	cgroup_kill(cgroup, "task");
