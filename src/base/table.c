@@ -124,11 +124,13 @@ table_row(struct table *table, const char *const *cells)
 	struct cell *row = table->cells + (size_t)table->row_count * (size_t)table->column_count;
 	memset(row, 0, (size_t)table->column_count * sizeof *row);
 	for (int k = 0; k < table->shown_count; k++) {
-		const int i = table->shown[k];
+		const int i = table->shown[k], max = table->columns[i].max;
 
 		free(row[i].text); /* a column may be chosen twice */
-		row[i].text = terminal_cut(cells[i], table->columns[i].max);
+		row[i].text = terminal_cut(cells[i], table->columns[i].whole ? 0 : max);
 		int width = terminal_width(row[i].text);
+		if (max && width > max)
+			width = max;
 		if (width > table->widths[i])
 			table->widths[i] = width;
 	}
@@ -251,14 +253,15 @@ print_cell(const struct table *table, FILE *out, int at, const char *text, int s
 	const struct table_column *column = &table->columns[table->shown[at]];
 	const int column_width = table->widths[table->shown[at]];
 	const bool last = at == table->shown_count - 1;
-	char *cut = terminal_cut(text, last || column->whole ? 0 : column_width);
+	const int whole_max = table->truncates ? column->max : 0;
+	char *cut = terminal_cut(text, last || column->whole ? whole_max : column_width);
 	const int used = terminal_width(cut), pad = column_width > used ? column_width - used : 0;
 	const bool wraps = width > 0 && !table->truncates;
 	const int extent = last && !column->right ? used : used + pad;
 
 	if (wraps && at > 0 && used > 0 && position + extent > width && width - position < LAST_WANTED)
 		position = fprintf(out, "\n%*s", BELOW_INDENT, "") - 1;
-	const int next = position + used + pad + GAP;
+	int next = position + used + pad + GAP;
 
 	if (column->right)
 		fprintf(out, "%*s", pad, "");
@@ -272,7 +275,10 @@ print_cell(const struct table *table, FILE *out, int at, const char *text, int s
 		fputs(cut, out);
 	if (sgr)
 		fputs("\x1b[0m", out);
-	if (!last && (!wraps || next <= width))
+	/* Below a cell that is wider than its column, the rest of the row stays in its columns. */
+	if (!last && wraps && used > column_width)
+		next = fprintf(out, "\n%*s", position + column_width + GAP, "") - 1;
+	else if (!last && (!wraps || next <= width))
 		fprintf(out, "%*s", GAP + (column->right ? 0 : pad), "");
 	free(cut);
 	return next;

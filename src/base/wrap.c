@@ -14,6 +14,8 @@
 #include "base/terminal.h"
 #include "core/util/alloc.h"
 
+#define LIST_UNBROKEN 24 /* a list of numbers up to this length, such as a field of a schedule, stays on one line */
+
 static struct {
 	FILE *terminal; /* the real standard output; NULL = nothing is being collected */
 	char *text;
@@ -34,13 +36,16 @@ measure(const char *text, size_t len)
 	return width;
 }
 
-/* Returns the length of the word at offset, or of the whole command that begins there. */
+/* Returns the length of the word at offset, of the whole command that begins there, or of a list's first number. */
 static size_t
 unbreakable_length(const char *text, size_t offset)
 {
 	const char *word = text + offset;
 	size_t len = 0;
+	const size_t list_len = strspn(word, "0123456789-,"), first_len = strcspn(word, ",");
 
+	if (list_len > LIST_UNBROKEN && first_len < list_len)
+		return first_len + 1;
 	if (strncmp(word, "'zkq ", 5) == 0)
 		len = 1 + strcspn(word + 1, "'");
 	else if (offset >= 2 && strchr(":> ", word[-2]) &&
