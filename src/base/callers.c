@@ -83,17 +83,25 @@ read_caller(int pid, struct caller *caller)
 	return true;
 }
 
-/* "sh -c" is not a script, because watch(1), make(1) and system(3) start one for each command. */
-static bool
-is_script_or_shell(const struct caller *caller)
+enum role {
+	ROLE_PROGRAM,
+	ROLE_FRAGMENT, /* a subshell, or "sh -c", which watch(1), make(1) and system(3) start for each command */
+	ROLE_SCRIPT,   /* or an interactive shell */
+};
+
+static enum role
+find_role(const struct caller *caller)
 {
 	char path[32], words[PROC_FILE_SIZE];
+	enum role role = ROLE_SCRIPT;
 
+	if (caller->is_subshell)
+		return ROLE_FRAGMENT;
 	snprintf(path, sizeof path, "/proc/%d/cmdline", caller->pid);
 	read_file(path, words);
 	for (const char *word = words + strlen(words) + 1; *word; word += strlen(word) + 1) {
 		if (word[0] == '-' && word[1] != '-' && strchr(word, 'c'))
-			return false;
+			role = ROLE_FRAGMENT;
 		if (word[0] != '-' && strcmp(word, "pipefail") != 0)
 			break;
 	}
@@ -101,7 +109,7 @@ is_script_or_shell(const struct caller *caller)
 	char *program = slash ? slash + 1 : words + strspn(words, "-");
 
 	program[strcspn(program, "0123456789")] = '\0';
-	return !caller->is_subshell && *program && has_word(INTERPRETERS, program);
+	return *program && has_word(INTERPRETERS, program) ? role : ROLE_PROGRAM;
 }
 
 /* For "&", a shell with job control creates a process group, and any other shell ignores SIGINT. */
@@ -123,14 +131,14 @@ callers_find(struct callers *callers)
 	*callers = (struct callers){ 0 };
 	/* This process counts too, because a shell may exec() its last command. */
 	for (bool more = read_caller(getpid(), &caller); more; caller = parent) {
-		const bool is_script = is_script_or_shell(&caller);
+		const enum role role = find_role(&caller);
 
 		strcpy(callers->tags[callers->count++], caller.tag);
 		more = callers->count < CALLERS_MAX && read_caller(caller.parent, &parent) &&
 		    (parent.session == caller.session || has_word(USER_SWITCHERS, parent.name));
-		const bool detached = more && (is_script || caller.is_subshell) && is_in_background(&caller, &parent);
+		const bool detached = more && role != ROLE_PROGRAM && is_in_background(&caller, &parent);
 
-		if (!callers->own && (!more || is_script))
+		if (!callers->own && (!more || role == ROLE_SCRIPT))
 			callers->own = callers->count;
 		if (!callers->waiting && (!more || detached))
 			callers->waiting = callers->count;
