@@ -26,6 +26,8 @@ sh "$0" 'submit helper'; $last
 sh "$0" '$last || echo none'
 setsid -w sh "$0" 'submit elsewhere'; $last
 sh "$0" 'submit background' & wait; $last
+{ submit group; true; } & wait; $last
+sh -c 'zkq submit --hold -n inline true; true' >/dev/null & wait; $last
 setsid -w bash -c "zkq submit --hold -n cron true >/dev/null; $last"
 for name in p1 p2 p3 p4 p5 p6; do (submit $name; [ "$($last)" = $name ] || echo wrong) & done; wait
 """
@@ -100,13 +102,44 @@ class Terminal(unittest.TestCase):
         for command in "retry", "discard":
             self.assertIn("does not apply to the latest", self.zkq(command, "flaky", code=65).stderr)
 
+    @stories.sanitized
+    def test_name_after_retry(self):
+        job = self.submit("-n", "parts", "--array=1-3", "--shell", "echo {}; test -e " + self.client.path("ok{}"))
+        self.zkq("wait", job, code=1)
+        self.client.write("ok1", "")
+        for member, code in (1, 0), (2, 1):
+            self.zkq("retry", "-w", "parts[%d]" % member, code=code)
+            self.assertEqual(self.column("id", "parts"), job)
+            self.assertEqual(self.zkq("logs", "parts[3]").stdout, "3\n")
+        self.zkq("retry", "-w", "parts[3]", code=1)
+
+        for name, options in ("single", []), ("several", ["--array=1-2"]):
+            failed = self.submit("-n", name, *options, "--shell", "test -e %s && sleep 600" % self.client.path(name))
+            self.zkq("wait", failed, code=1)
+            self.client.write(name, "")
+            self.zkq("retry", name)
+            self.zkq("cancel", name)
+            self.assertIn(failed, self.zkq("discard", name).stdout)
+
+    def test_long_name_and_list(self):
+        name = "nightly-customer-database-backup-europe-west-1"
+        numbers = ",".join(map(str, range(1001, 1040, 2)))
+        self.zkq("wait", self.submit("-n", name, "--array=" + numbers, "false"), code=1)
+        self.assertEqual(self.column("name", name), name)
+        header, first, second = self.on_terminal("status", "-q", name).splitlines()[:3]
+        self.assertIn(name, first)
+        self.assertEqual(header.index("STATE"), second.index("FAILED"))
+        shown = self.on_terminal("show", name)
+        self.assertIn(numbers, "".join(shown.split()))
+        self.assertLessEqual(max(map(len, shown.splitlines())), 80, shown)
+
     def test_last(self):
         self.client.write("script", LAST)
         for shell in "sh", "bash":
             done = subprocess.run([shell, self.client.path("script")], env=self.cluster.environment, text=True,
                                   capture_output=True, timeout=300, check=True,
                                   preexec_fn=lambda: signal.signal(signal.SIGINT, signal.SIG_DFL))
-            self.assertEqual(done.stdout.split(), "none substitution pipeline helper none helper helper cron".split(), done.stderr)
+            self.assertEqual(done.stdout.split(), "none substitution pipeline helper none helper helper helper helper cron".split(), done.stderr)
 
     def test_default_queue(self):
         def queue_of(*options, **variables):

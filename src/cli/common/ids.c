@@ -76,12 +76,14 @@ ids_name_pattern(const char *name)
 struct lookup {
 	const char *word, *states;
 	json_t *selector;
+	bool jobs_only;
 	json_t *task;      /* the best match so far */
 	const char *doubt; /* why the word is ambiguous; NULL = it is not */
 	int code;          /* after an error, further searches find nothing */
 };
 
 struct matches {
+	bool jobs_only;
 	json_t *latest;
 	int count; /* without the tasks that a retry has replaced */
 };
@@ -92,7 +94,7 @@ on_match(void *context, json_t *task)
 {
 	struct matches *matches = context;
 
-	if (progress_show(task))
+	if (progress_show(task) || (matches->jobs_only && !json_object_get(task, "job")))
 		return;
 	matches->count += !get_string(task, "retried_as");
 	if (matches->latest &&
@@ -107,7 +109,7 @@ static struct matches
 search(struct lookup *lookup, json_t *conditions)
 {
 	json_auto_t *request = progress_request();
-	struct matches matches = { 0 };
+	struct matches matches = { .jobs_only = lookup->jobs_only };
 	json_t *reply;
 
 	json_object_update(request, lookup->selector);
@@ -127,7 +129,37 @@ find_latest(struct lookup *lookup)
 {
 	lookup->task = search(lookup, json_pack("{ss}", "scope", "live")).latest;
 	if (!lookup->task)
-		lookup->task = search(lookup, json_pack("{ss si}", "scope", "all", "count", 1)).latest;
+		lookup->task =
+		    search(lookup, json_pack("{ss si}", "scope", "all", "count", lookup->jobs_only ? 0 : 1)).latest;
+}
+
+static const char *
+get_retry_of(const json_t *task)
+{
+	return get_string(json_object_get(task, "task"), "retry_of");
+}
+
+/* A successful result has no definition, but it keeps the item of the member. */
+static bool
+is_retry_of_member(const json_t *task)
+{
+	const char *token = get_retry_of(task) ? find_token(get_retry_of(task)) : NULL;
+
+	return json_object_get(task, "item") || (token && strchr(token, '_'));
+}
+
+/* Continues the lookup among the jobs alone, if one has the name. */
+static void
+prefer_job(struct lookup *lookup)
+{
+	json_auto_t *task = lookup->task;
+
+	lookup->jobs_only = true;
+	find_latest(lookup);
+	if (lookup->task)
+		return;
+	lookup->jobs_only = false;
+	lookup->task = json_incref(task);
 }
 
 static void
@@ -152,15 +184,25 @@ find_by_name(struct lookup *lookup)
 static void
 check_other_tasks(struct lookup *lookup)
 {
-	const struct matches usable = search(lookup, json_pack("{so}", "states", split_list(lookup->states)));
+	struct matches usable = search(lookup, json_pack("{so}", "states", split_list(lookup->states)));
 
-	if (usable.count == 0) {
+	/* A command that does not apply to the job, such as cancel, may apply to the retry of a member. */
+	if (!usable.latest && lookup->jobs_only) {
+		lookup->jobs_only = false;
+		usable = search(lookup, json_pack("{so}", "states", split_list(lookup->states)));
+	}
+	/* A failure stays open while its retry is unfinished or cancelled. */
+	const bool is_open =
+	    usable.latest && get_retry_of(lookup->task) && !has_any(lookup->task, "state", "done discarded");
+	const char *id = get_string(lookup->task, "id");
+
+	if (usable.count == 0 && !is_open) {
 		json_decref(usable.latest);
 		return;
 	}
 	if (usable.count > 1)
 		lookup->doubt = "several tasks have this name";
-	else if (!has_string(usable.latest, "id", get_string(lookup->task, "id")))
+	else if (!has_string(usable.latest, "id", id) && !has_string(usable.latest, "retried_as", id))
 		lookup->doubt = "this command does not apply to the latest task of this name";
 	json_decref(lookup->task);
 	lookup->task = usable.latest;
@@ -176,6 +218,7 @@ check_other_users(struct lookup *lookup)
 	if (!user || !by || get_string(lookup->selector, "submitter") ||
 	    (strcspn(by, "@") == strlen(user->pw_name) && has_prefix(by, user->pw_name)))
 		return;
+	lookup->jobs_only = false;
 	json_auto_t *own =
 	    search(lookup, json_pack("{ss si ss}", "scope", "all", "count", 1, "submitter", user->pw_name)).latest;
 
@@ -228,7 +271,7 @@ resolve_prefix(const char *word, json_t *known)
 }
 
 static int
-resolve_name(const char *word, const char *states, const json_t *request, json_t *known)
+resolve_name(const char *word, bool has_members, const char *states, const json_t *request, json_t *known)
 {
 	json_auto_t *selector = copy_members(json_object(), request, "queue submitter");
 	struct lookup lookup = { .word = word, .states = states, .selector = selector };
@@ -236,6 +279,9 @@ resolve_name(const char *word, const char *states, const json_t *request, json_t
 	find_by_name(&lookup);
 	if (!lookup.task)
 		return lookup.code;
+	/* The retry of a member has the name of its job, but does not replace the job. */
+	if (!json_object_get(lookup.task, "job") && (has_members || is_retry_of_member(lookup.task)))
+		prefer_job(&lookup);
 	if (get_string(known, word))
 		lookup.doubt = "it is also the beginning of an id";
 	if (states)
@@ -264,7 +310,7 @@ resolve_last(json_t *known)
 
 /* Sets the member of known for the word to its id, or to null if a search finds none. Returns the exit code. */
 static int
-resolve_word(const char *word, const char *states, const json_t *request, json_t *known)
+resolve_word(const char *word, bool has_members, const char *states, const json_t *request, json_t *known)
 {
 	const char *token = find_token(word);
 
@@ -278,7 +324,7 @@ resolve_word(const char *word, const char *states, const json_t *request, json_t
 
 	if (code != EXIT_OK || (get_string(known, word) && strlen(word) >= PREFIX_CERTAIN))
 		return code;
-	return resolve_name(word, states, request, known);
+	return resolve_name(word, has_members, states, request, known);
 }
 
 /* Returns whether a word that matches no task is a mistyped id rather than an unknown name. */
@@ -303,7 +349,7 @@ reject_id(const char *word)
 int
 ids_resolve(json_t *words, const char *states, bool inbox, json_t *request)
 {
-	json_auto_t *known = json_object();
+	json_auto_t *known_tasks = json_object(), *known_jobs = json_object();
 	json_t *ids = put_value(request, "ids", json_array());
 	bool all_malformed = true;
 	int code = EXIT_OK;
@@ -311,11 +357,13 @@ ids_resolve(json_t *words, const char *states, bool inbox, json_t *request)
 	for (size_t i = 0; code == EXIT_OK && i < json_array_size(words); i++) {
 		const char *word = json_string_value(json_array_get(words, i));
 		char *stem = xasprintf("%.*s", (int)strcspn(word, "["), word);
+		const bool has_members = word[strlen(stem)] != '\0';
+		json_t *known = has_members ? known_jobs : known_tasks;
 
-		code = resolve_word(stem, states, request, known);
+		code = resolve_word(stem, has_members, states, request, known);
 		/* The brackets may be part of a name. */
 		if (code == EXIT_OK && json_is_null(json_object_get(known, stem)))
-			code = resolve_word(word, states, request, known);
+			code = resolve_word(word, false, states, request, known);
 		char *id = xasprintf("%s%s", get_string_or(known, stem, stem), word + strlen(stem));
 
 		add_string(ids, get_string_or(known, word, id));
