@@ -33,6 +33,18 @@ def summarize(problems):
     return sorted((row["code"], re.sub(r"\d+", "N", row["subject"])) for row in problems)
 
 
+def start_daemons(cluster):
+    cluster.dispatcher("d1")
+    cluster.worker("w1", 4)
+    cluster.ready(1)
+
+
+def run_to_end(cluster, *arguments, **options):
+    task = cluster.submit(*arguments, **options)[0]
+    cluster.zkq("wait", task)
+    return task
+
+
 class Problems(unittest.TestCase):
     maxDiff = None
 
@@ -113,6 +125,24 @@ class Problems(unittest.TestCase):
                 elif row["command"][1] == "retry":
                     zkq(cluster, "discard", "--yes", *row["command"][2:])
             self.assertEqual(summarize(status_problems(cluster)), sorted(SEEN_BY_LEADER + [("ScheduleMissed", "audit")]))
+
+    def test_proposed_retry_continues_pipelines(self):
+        with Cluster() as cluster:
+            start_daemons(cluster)
+            command = ["cat", cluster.folder + "/repaired"]
+            stages = democlusters.json_lines([{"label": "extract", "argv": command},
+                                              {"label": "load", "after": ["extract"], "argv": ["true"]}])
+            jobs = [run_to_end(cluster, "--file=-", text=stages) for _ in range(3)]
+            single = run_to_end(cluster, *command)
+            open(command[1], "wb").close()
+            zkq(cluster, "retry", "--wait", "--members", "--state=failed", jobs[0])
+            commands = [row["command"] for row in status_problems(cluster)]
+            self.assertCountEqual([set(words[2:]) for words in commands], [{jobs[0]}, {*jobs[1:], single}])
+            for words in commands:
+                zkq(cluster, *words[1:], "--wait")
+            self.assertEqual(status_problems(cluster), [])
+            loads = json.loads(zkq(cluster, "status", "--json", "--members", "--state=done", "--name=load"))
+            self.assertEqual(len(loads["items"]), 3)
 
     @stories.slow
     def test_100000_results(self):

@@ -29,6 +29,8 @@
 #define DRAIN_FAILURES_MIN 3
 /* Cancelled retries of one task that are followed. Idempotency keys that were written by hand can form a cycle. */
 #define RETRIES_FOLLOWED 10
+/* Keeps a command within a few lines. Once it has run, the next ids are proposed. */
+#define IDS_PROPOSED 20
 
 /* What has become of a failure. A member shares the fate of its job if that is further down. */
 enum fate {
@@ -45,13 +47,13 @@ struct ended {
 	enum fate fate;
 	struct task_id latest; /* the task itself, or its last retry that was found */
 	int retries;
-	bool has_failed_members;
+	bool follows_members; /* the job is a problem only as long as its failed members are */
 };
 
 struct group {
 	UT_hash_handle hh;
 	struct failure last; /* the strings are in the arena of the call */
-	bool lines_differ, jobs_differ, done_elsewhere;
+	bool lines_differ, done_elsewhere;
 	int64_t count, done, live, first_ms;
 	json_t *names, *workers, *schedules; /* sets */
 	int histogram[HISTOGRAM_STEPS + 1];
@@ -213,7 +215,6 @@ add_to_group(struct grouping *grouping, const struct failure *failure)
 		HASH_ADD_STR(grouping->groups[failure->kind], last.hash, group);
 	}
 	group->lines_differ |= strcmp(group->last.line, failure->line) != 0;
-	group->jobs_differ |= !job_is_same(&group->last.id, &failure->id);
 	if (ended_ms >= group->last.attempt.ended_wall_ms)
 		group->last = *failure;
 	if (ended_ms < group->first_ms)
@@ -261,6 +262,8 @@ add_open_failure(struct open_failures *open, const struct ended *ended, const st
 		.retried = ended->fate == FAILURE_IS_RETRIED };
 	if (job)
 		facts->job = job->failure.id;
+	if (job && job->failure.has_skipped)
+		put_bool(open->stopped_jobs, job->key, true);
 }
 
 static void
@@ -274,7 +277,7 @@ collect_open_failures(struct grouping *grouping, struct open_failures *open)
 		if (ended->failure.kind == FAILURE_JOB)
 			continue;
 		if (job) {
-			job->has_failed_members = true;
+			job->follows_members |= ended->fate != FAILURE_IS_CLOSED || !job->failure.has_skipped;
 			ended->fate = MAX(ended->fate, job->fate);
 		}
 		if (ended->fate == FAILURE_IS_CLOSED)
@@ -282,9 +285,9 @@ collect_open_failures(struct grouping *grouping, struct open_failures *open)
 		add_to_group(grouping, &ended->failure);
 		add_open_failure(open, ended, job, arena_string(arena, ended->failure.hash));
 	}
-	/* The members of a long job may have failed before the period. */
+	/* The members of a long job may have failed before the period, and skipped ones need a retry of the job. */
 	for (const struct ended *job = grouping->jobs; job; job = job->hh.next)
-		if (!job->has_failed_members && job->fate != FAILURE_IS_CLOSED &&
+		if (!job->follows_members && job->fate != FAILURE_IS_CLOSED &&
 		    task_state_is_failure(job->failure.task_state))
 			add_open_failure(open, job, job, arena_string(arena, job->key));
 }
@@ -327,19 +330,46 @@ describe_last(const struct grouping *grouping, const struct failure *last)
 	return object;
 }
 
-/* Members that are retried alone leave the rest of their job skipped, so such a job is retried as a whole. */
+/* Adds the stopped jobs that have the error, or else the other tasks that have it. */
+static void
+add_retry_ids(const struct open_failures *failures, const char *hash, bool of_jobs, json_t *ids)
+{
+	char key[ID_MAX + 1], id[ID_MAX + 1];
+
+	for (int i = 0; i < failures->count && json_array_size(ids) < IDS_PROPOSED; i++) {
+		const struct failure_facts *failure = &failures->list[i];
+
+		if (failure->retried || strcmp(failure->error_hash, hash) != 0 ||
+		    get_bool(failures->stopped_jobs, job_lookup_key(&failure->id, key)) != of_jobs)
+			continue;
+		id_write(of_jobs ? &failure->job : &failure->id, id);
+		if (!contains_string(ids, id))
+			add_string(ids, id);
+	}
+}
+
+void
+failures_propose_job_retry(const struct open_failures *failures, json_t *row)
+{
+	const char *hash = get_string(row, "error_hash");
+	json_auto_t *ids = json_array();
+
+	if (hash)
+		add_retry_ids(failures, hash, true, ids);
+	if (json_array_size(ids) == 0)
+		return;
+	add_retry_ids(failures, hash, false, ids);
+	PUT_COMMAND(row, "zkq", "retry");
+	json_array_extend(json_object_get(row, "command"), ids);
+	put_action(row, "task.retry", json_pack("{sO}", "ids", ids), 0);
+}
+
 static void
 propose_retry(const struct grouping *grouping, const struct group *group, json_t *object)
 {
-	const char *hash = group->last.hash, *job_id = get_string(json_object_get(object, "last"), "job_id");
+	const char *hash = group->last.hash;
 	const bool hours = grouping->period_ms % HOUR_MS == 0;
 	char period[32];
-
-	if (job_id && !group->jobs_differ && find_job(grouping, &group->last.id)->failure.has_skipped) {
-		PUT_COMMAND(object, "zkq", "retry", job_id);
-		put_action(object, "task.retry", json_pack("{s[s]}", "ids", job_id), 0);
-		return;
-	}
 	json_t *request = json_pack("{ss ss*}", "error", hash, "queue", grouping->queue);
 
 	snprintf(period, sizeof period, "%lld%s", (long long)(grouping->period_ms / (hours ? HOUR_MS : 1000)),
@@ -476,8 +506,11 @@ read_failures(struct zkq_call *call, int64_t period_ms, struct open_failures *op
 		failure_scan_each(&scan, keep_failure, &grouping);
 		error = read_fates(&grouping);
 	}
+	open->stopped_jobs = json_object();
 	collect_open_failures(&grouping, open);
 	describe_groups(&grouping, FAILURE_FINAL, reply);
+	EACH_ITEM (group, json_object_get(reply, "groups"))
+		failures_propose_job_retry(open, group);
 	describe_groups(&grouping, FAILURE_ATTEMPT, reply);
 	put_int(reply, "examined", scan.examined);
 	put_int(reply, "unexamined", scan.unexamined + denied);
@@ -518,16 +551,17 @@ void
 open_failures_free(struct open_failures *failures)
 {
 	json_decref(failures->reply);
+	json_decref(failures->stopped_jobs);
 	free(failures->list);
 }
 
 static int
 list_failures(struct zkq_call *call, const json_t *request)
 {
-	struct open_failures open = { .reply = call->reply };
+	struct open_failures open = { .reply = json_incref(call->reply) };
 	const int error = read_failures(call, get_ms(request, "period_seconds", PROBLEM_PERIOD_MS), &open);
 
-	free(open.list);
+	open_failures_free(&open);
 	return error == ZKQ_OK ? read_outputs(call, json_object_get(call->reply, "groups")) : error;
 }
 

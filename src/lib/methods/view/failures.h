@@ -11,6 +11,7 @@ struct open_failures {
 	json_t *reply; /* as of failure.list, without outputs */
 	struct failure_facts *list;
 	int count, room;
+	json_t *stopped_jobs; /* the set of those jobs in the list that have skipped members, by job_lookup_key() */
 };
 
 /*
@@ -19,4 +20,9 @@ struct open_failures {
  * error of tree_snapshot_load(), or ZKQ_ENOQUEUE. In any case, call open_failures_free() and tree_snapshot_free().
  */
 int failures_load_with_snapshot(struct zkq_call *call, struct open_failures *failures, struct tree_snapshot *snapshot);
+/*
+ * A retry by error runs members alone, which leaves the rest of their job skipped. If such a job has the "error_hash"
+ * of the row, this replaces the next step of the row by a retry of ids.
+ */
+void failures_propose_job_retry(const struct open_failures *failures, json_t *row);
 void open_failures_free(struct open_failures *failures);
