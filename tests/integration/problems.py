@@ -144,6 +144,17 @@ class Problems(unittest.TestCase):
             loads = json.loads(zkq(cluster, "status", "--json", "--members", "--state=done", "--name=load"))
             self.assertEqual(len(loads["items"]), 3)
 
+    def test_proposed_retry_omits_dismissed_failures(self):
+        with Cluster() as cluster:
+            start_daemons(cluster)
+            job = run_to_end(cluster, "--array=1-2", *fail_with("down"))
+            dismissed, *others = [run_to_end(cluster, *fail_with("down")) for _ in range(3)]
+            zkq(cluster, "discard", job, dismissed)
+            problem, = status_problems(cluster)
+            items = json.loads(zkq(cluster, *problem["command"][1:], "--json"))["items"]
+            self.assertCountEqual([item["id"] for item in items], others)
+            self.assertEqual(len(zkq(cluster, "retry", dismissed).split()), 1)
+
     @stories.slow
     def test_100000_results(self):
         browser.skip_unless_installed()

@@ -204,7 +204,7 @@ filter_evaluate_name(const struct filter *filter, const struct node *result, uin
 	    !filter_allows_id(filter, result->queue, result->seg, token))
 		return MATCH_NO;
 	if (possible & ~filter->states || filter_needs_definition(filter) || filter->since_ms || filter->worker ||
-	    filter->not_retried)
+	    filter->not_retried || filter->not_dismissed)
 		return MATCH_MAYBE;
 	const bool may_be_job = strlen(token) == TOKEN_LEN && possible & ~(unsigned)NEVER_OF_JOB;
 

@@ -47,6 +47,7 @@ struct filter {
 	bool members;           /* select the members of jobs in place of the jobs */
 	int64_t max_members;    /* if not 0, an id stands for at most this many members */
 	bool not_retried;       /* leave out tasks that were retried */
+	bool not_dismissed;     /* leave out dismissed tasks and jobs; only lists without ids apply it */
 	bool given;             /* the request has a condition */
 };
 
@@ -86,6 +87,6 @@ enum name_match filter_evaluate_name(const struct filter *filter, const struct n
 bool filter_allows_only(const struct filter *filter, const char *state);
 /* Returns whether the filter needs the definitions of live tasks, which cost a read each. */
 bool filter_needs_definition(const struct filter *filter);
-/* Applies all conditions except queue and not_retried. */
+/* Applies all conditions except queue, not_retried and not_dismissed. */
 bool filter_matches_facts(const struct filter *filter, const struct task_facts *task);
 bool filter_matches(const struct filter *filter, const json_t *task);

@@ -54,7 +54,6 @@ struct summary_set {
 /* A result whose name and label allow a match. */
 struct candidate {
 	char token[TOKEN_MAX + 1];
-	bool dismissed;
 	bool certain;          /* it matches, whatever its record contains */
 	struct parent *parent; /* set when its batch is read */
 };
@@ -76,6 +75,7 @@ struct scan {
 	int candidate_count, candidate_room;
 	struct found_result *matches; /* not passed on yet */
 	int match_count, match_room;
+	json_t *dismissals;             /* by queue: a set of tokens */
 	int64_t too_old_zxid;           /* this zxid is known to precede filter->since_ms */
 	int64_t unread_zxid, unread_ms; /* no result of the parents after the current batch is newer than these */
 };
@@ -223,7 +223,8 @@ evaluate_name(const struct result_search *search, const struct node *node, uint3
 static void
 add_candidates(struct scan *scan, const struct zk_reply *reply)
 {
-	json_auto_t *labels = json_object(), *dismissals = json_object();
+	json_auto_t *labels = json_object();
+	json_t *dismissals = json_object_get(scan->dismissals, reply->node.queue);
 	const int first = scan->candidate_count;
 
 	EACH_CHILD (child, reply, NODE_LABEL)
@@ -242,7 +243,6 @@ add_candidates(struct scan *scan, const struct zk_reply *reply)
 		struct candidate *added =
 		    array_add(&scan->candidates, &scan->candidate_count, &scan->candidate_room, sizeof *added);
 		strcpy(added->token, child->task.token);
-		added->dismissed = json_object_get(dismissals, added->token) != NULL;
 		added->certain = match == MATCH_YES;
 	}
 	learn_time(scan, reply->stat.mzxid, reply->stat.mtime_ms);
@@ -297,6 +297,7 @@ list_parents(struct scan *scan)
 	struct result_search *search = scan->search;
 
 	EACH_ITEM (queue, search->queues) {
+		put_value(scan->dismissals, json_string_value(queue), json_object());
 		plan_list(&search->call->plan, 0, 0, node_of_queue(NODE_DEAD_ALL, json_string_value(queue)), false);
 		if (!filter_allows_only(search->filter, "dead"))
 			plan_list(&search->call->plan, 0, 0, node_of_queue(NODE_DONE_ALL, json_string_value(queue)),
@@ -318,7 +319,6 @@ result_of(const struct candidate *candidate)
 
 	return (struct found_result){ .id = task_id_of(parent->queue, parent->seg, candidate->token),
 		.dead = parent->kind == NODE_DEAD_SEG,
-		.dismissed = candidate->dismissed,
 		.summary = find_summary(candidate) };
 }
 
@@ -329,6 +329,17 @@ fetch_result(struct zkq_call *call, int index, const struct found_result *result
 
 	plan_get(&call->plan, 0, (uint64_t)index,
 	    node_of_token(result->dead ? NODE_DEAD : NODE_RESULT, id->queue, id->seg, id->token), REC_RESULT, false);
+}
+
+/* The dismissal of a job covers its members, which may be in other segments. */
+static bool
+is_dismissed(const struct scan *scan, const struct task_id *id)
+{
+	const json_t *tokens = json_object_get(scan->dismissals, id->queue);
+	char job[TOKEN_MAX + 1];
+
+	return json_object_get(tokens, id->token) ||
+	    (token_is_member(id->token, job, NULL) && json_object_get(tokens, job));
 }
 
 /* Keeps the result if it matches. reply has its record, or is NULL. */
@@ -344,7 +355,8 @@ examine(struct scan *scan, struct found_result result, const struct zk_reply *re
 	if (!filter_matches_facts(search->filter, &result.summary->facts))
 		return;
 	id_write(&result.id, id);
-	if (json_object_get(search->excluded, id))
+	result.dismissed = is_dismissed(scan, &result.id);
+	if (json_object_get(search->excluded, id) || (result.dismissed && search->filter->not_dismissed))
 		return;
 	search->matching++;
 	if (search->wanted == 0)
@@ -555,6 +567,7 @@ search_results(struct result_search *search)
 	struct summary_set *private_sets = NULL;
 	struct scan scan = { .search = search,
 		.sets = call->source != READ_DIRECT ? &call->handle->summaries : &private_sets,
+		.dismissals = json_object(),
 		.unread_zxid = INT64_MAX,
 		.unread_ms = NEVER };
 	int64_t progress_ms = search->shows_progress ? link_now_ms() + PROGRESS_MS : NEVER;
@@ -580,6 +593,7 @@ search_results(struct result_search *search)
 	for (int i = 0; i < scan.parent_count; i++)
 		scan.parents[i].set->users--;
 	free_unused_sets(scan.sets, call->source != READ_DIRECT ? link_now_ms() - SUMMARIES_KEPT_MS : NEVER);
+	json_decref(scan.dismissals);
 	free(scan.matches);
 	free(scan.candidates);
 	free(scan.parents);

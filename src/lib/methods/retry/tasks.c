@@ -902,8 +902,9 @@ retry_page(void *context, const struct selection *page)
 static int
 retry_tasks(struct zkq_call *call, const json_t *request)
 {
-	const struct filter filter = filter_parse(request, SELECT_FAILED);
+	struct filter filter = filter_parse(request, SELECT_FAILED);
 
+	filter.not_dismissed = true;
 	/* A selector could match a forged result that the caller has not checked. */
 	if (get_bool(request, "unsigned") && !json_object_get(request, "ids"))
 		return call_fail(call, ZKQ_EINVAL, "unsigned: requires the ids of the tasks");
