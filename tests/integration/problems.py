@@ -155,6 +155,27 @@ class Problems(unittest.TestCase):
             self.assertCountEqual([item["id"] for item in items], others)
             self.assertEqual(len(zkq(cluster, "retry", dismissed).split()), 1)
 
+    def test_causes_of_a_job(self):
+        with Cluster() as cluster:
+            start_daemons(cluster)
+            job = run_to_end(cluster, "--array=1-2", "-j1", "sh", "-c",
+                             "test {} = 1 && echo no input || echo no licence; exit 1")
+            self.assertEqual([row["detail"] for row in status_problems(cluster)],
+                             ["exit 1: no input; 2 tasks; not all with this error"])
+            self.assertIn("no input", zkq(cluster, "status", "-o", "error", job))
+            job = run_to_end(cluster, "--array=1-2", "--retries=1", "--retry-delay=100ms", *fail_with("down"))
+            zkq(cluster, "discard", job)
+            self.assertRegex(zkq(cluster, "show", job), r"(?s)Failures:\n  2 DISCARDED.*\n +error: down")
+
+    def test_schedules_with_one_cause_are_all_named(self):
+        with Cluster() as cluster:
+            start_daemons(cluster)
+            for name in "east", "west":
+                zkq(cluster, "cron", "set", name, "--at=@yearly", "--name=backup", *fail_with("down"))
+                cluster.zkq("wait", zkq(cluster, "cron", "run", name).strip())
+            self.assertEqual(["%(title)s: %(detail)s" % row for row in status_problems(cluster)],
+                             ["The last run of west and 1 other failed: exit 2: error: down; 2 tasks; also east"])
+
     @stories.slow
     def test_100000_results(self):
         browser.skip_unless_installed()

@@ -119,8 +119,8 @@ causes_add(void *context, json_t *member)
 void
 causes_add_members(struct causes *causes, const char *id)
 {
-	json_t *request = json_pack("{s[s+] s[sssss]}", "ids", id, "[*]", "states", "failed", "timeout", "lost", "dead",
-		   "expired"),
+	json_t *request = json_pack("{s[s+] s[ssssss]}", "ids", id, "[*]", "states", "failed", "timeout", "lost", "dead",
+		   "expired", "discarded"),
 	       *reply;
 
 	if (cli_try("task.get", request, causes_add, causes, &reply) == ZKQ_OK)

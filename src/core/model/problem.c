@@ -172,6 +172,7 @@ problem_check_schedule(struct problem_list *list, const struct schedule_facts *s
 struct cause {
 	const struct failure_facts *first, *end;
 	const struct failure_facts *newest;
+	const struct failure_facts *example; /* its error is shown */
 	bool one_job, one_schedule, one_queue;
 };
 
@@ -187,6 +188,13 @@ is_same_id(const struct task_id *one, const struct task_id *other)
 	return one->token[0] && task_id_is(one, other->queue, other->seg, other->token);
 }
 
+/* Users know the runs of a schedule by the name of the schedule. */
+static const char *
+listed_name(const struct failure_facts *failure)
+{
+	return failure->schedule ? failure->schedule : failure->name;
+}
+
 /* The order is total, so that every client names the same examples. */
 static int
 compare_failures(const void *a, const void *b)
@@ -195,7 +203,7 @@ compare_failures(const void *a, const void *b)
 	int order = strcmp(one->error_hash, other->error_hash);
 
 	if (!order)
-		order = compare_texts(one->name, other->name);
+		order = compare_texts(listed_name(one), listed_name(other));
 	return order ? order : strcmp(one->id.token, other->id.token);
 }
 
@@ -209,10 +217,19 @@ compare_causes(const void *a, const void *b)
 	return compare_failures(one->first, other->first);
 }
 
+static uint32_t
+member_number(const struct failure_facts *failure)
+{
+	uint32_t number = 0;
+
+	token_is_member(failure->id.token, NULL, &number);
+	return number;
+}
+
 static struct cause
 take_cause(const struct failure_facts *first, const struct failure_facts *end)
 {
-	struct cause cause = { first, first, first, true, first->schedule != NULL, true };
+	struct cause cause = { first, first, first, first, true, first->schedule != NULL, true };
 
 	for (; cause.end < end && strcmp(cause.end->error_hash, first->error_hash) == 0; cause.end++) {
 		cause.one_job &= is_same_id(&cause.end->job, &first->job);
@@ -220,8 +237,22 @@ take_cause(const struct failure_facts *first, const struct failure_facts *end)
 		cause.one_schedule &= cause.one_queue && compare_texts(cause.end->schedule, first->schedule) == 0;
 		if (cause.end->ended_ms > cause.newest->ended_ms)
 			cause.newest = cause.end;
+		if (member_number(cause.end) < member_number(cause.example))
+			cause.example = cause.end;
 	}
+	if (!cause.one_job)
+		cause.example = cause.newest;
 	return cause;
+}
+
+/* A job shows the error of its first failed member, as it does in lists of tasks. */
+static void
+choose_example(struct cause *cause, const struct cause *end)
+{
+	for (const struct cause *other = cause + 1; cause->one_job && other < end; other++)
+		if (other->one_job && is_same_id(&other->first->job, &cause->first->job) &&
+		    member_number(other->example) < member_number(cause->example))
+			cause->example = other->example;
 }
 
 static bool
@@ -266,13 +297,15 @@ list_other_names(struct arena *arena, struct problem *problem, const struct caus
 	const char *text = NULL, *previous = NULL;
 
 	for (const struct failure_facts *failure = cause->first; failure < cause->end; failure++) {
-		if (compare_texts(failure->name, previous) == 0 || compare_texts(failure->name, problem->subject) == 0)
+		const char *name = listed_name(failure);
+
+		if (compare_texts(name, previous) == 0 || compare_texts(name, problem->subject) == 0)
 			continue;
-		previous = failure->name;
+		previous = name;
 		if (++problem->others == 1)
-			text = arena_printf(arena, "also %s", failure->name);
+			text = arena_printf(arena, "also %s", name);
 		else if (problem->others <= OTHER_NAMES_SHOWN)
-			text = arena_printf(arena, "%s, %s", text, failure->name);
+			text = arena_printf(arena, "%s, %s", text, name);
 	}
 	return text;
 }
@@ -293,9 +326,9 @@ count_failures(struct arena *arena, struct problem *problem, const struct cause 
 	problem->effect = join_clauses(arena, effect, problem->retried ? "a retry has not succeeded yet" : NULL);
 }
 
-/* Adds the problem of a cause to found. list has the problems of the other rules. */
+/* Adds the problem of a cause to found. list has the problems of the other rules. Older causes follow until end. */
 static void
-add_cause(struct problem_list *found, struct problem_list *list, const struct cause *cause)
+add_cause(struct problem_list *found, struct problem_list *list, struct cause *cause, const struct cause *end)
 {
 	const struct failure_facts *newest = cause->newest;
 	const bool is_job = newest->job.token[0] != '\0';
@@ -305,11 +338,12 @@ add_cause(struct problem_list *found, struct problem_list *list, const struct ca
 			count_failures(list->arena, known, cause, "not all with this error");
 			return;
 		}
+	choose_example(cause, end);
 	struct problem problem = { .code = is_job ? PROBLEM_JOB_FAILED : PROBLEM_TASK_FAILED,
-		.subject = newest->name,
+		.subject = listed_name(newest),
 		.queue = cause->one_queue ? newest->id.queue : NULL,
 		.id = is_job ? newest->job : newest->id,
-		.cause = problem_error_text(list->arena, newest->line, newest->exit_code) };
+		.cause = problem_error_text(list->arena, cause->example->line, cause->example->exit_code) };
 	const struct problem *schedule = remove_schedules(list, cause);
 
 	/* The common problem is as severe as those that it replaces. */
@@ -344,7 +378,7 @@ problem_check_failures(struct problem_list *list, struct failure_facts *failures
 	}
 	qsort(causes, cause_count, sizeof *causes, compare_causes);
 	for (size_t i = 0; i < cause_count; i++)
-		add_cause(&found, list, &causes[i]);
+		add_cause(&found, list, &causes[i], causes + cause_count);
 	DL_CONCAT(list->first, found.first);
 }
 
