@@ -176,6 +176,18 @@ class Problems(unittest.TestCase):
             self.assertEqual(["%(title)s: %(detail)s" % row for row in status_problems(cluster)],
                              ["The last run of west and 1 other failed: exit 2: error: down; 2 tasks; also east"])
 
+    def test_dismissal_in_a_job_that_has_not_failed(self):
+        with Cluster() as cluster:
+            start_daemons(cluster)
+            for cancel in False, True:
+                job, = cluster.submit("--array=1-2", "sh", "-c", "test {} = 2 && exec sleep 600")
+                cluster.zkq("wait", job + "[1]")
+                if cancel:
+                    zkq(cluster, "cancel", job)
+                self.assertEqual(len(status_problems(cluster)), 1)
+                zkq(cluster, "discard", job)
+                self.assertEqual(status_problems(cluster), [])
+
     @stories.slow
     def test_100000_results(self):
         browser.skip_unless_installed()
