@@ -195,14 +195,15 @@ add_submitter(struct doctor *doctor, json_t *queue, const struct raw_acl *entry)
 	struct arena *arena = &doctor->call->arena;
 	const char *before = get_string(queue, "submitters");
 	const char *name = arena_printf(arena, "%.*s", (int)strcspn(entry->id, ":"), entry->id);
+	json_t *names = json_object_get(queue, "submitter_names");
 
 	if (strcmp(entry->scheme, "world") == 0)
 		put_string(queue, "submitters", EVERYBODY);
 	else if (!before)
 		put_format(queue, "submitters", "key %s", name);
-	else if (strcmp(before, EVERYBODY) != 0 &&
-	    !strstr(arena_printf(arena, ",%s,", before + strlen("key ")), arena_printf(arena, ",%s,", name)))
+	else if (strcmp(before, EVERYBODY) != 0 && !contains_string(names, name))
 		put_format(queue, "submitters", "%s,%s", before, name);
+	add_string(names, name);
 }
 
 /* arg is the index of the queue that the znode belongs to, or NO_QUEUE. */
@@ -402,8 +403,9 @@ queue_path(struct doctor *doctor, const json_t *queue, const char *suffix)
 static void
 fetch_queue(struct doctor *doctor, size_t index)
 {
-	const json_t *queue = json_array_get(doctor->facts.queues, index);
+	json_t *queue = json_array_get(doctor->facts.queues, index);
 
+	put_value(queue, "submitter_names", json_array());
 	fetch(doctor, REQ_ACL, queue_path(doctor, queue, ""), on_acl, index);
 	fetch(doctor, REQ_ACL, queue_path(doctor, queue, "/tasks"), on_acl, index);
 	fetch(doctor, REQ_ACL, queue_path(doctor, queue, "/inbox"), on_acl, index);
