@@ -188,6 +188,17 @@ class Problems(unittest.TestCase):
                 zkq(cluster, "discard", job)
                 self.assertEqual(status_problems(cluster), [])
 
+    def test_proposed_retry_repairs_scheduled_jobs(self):
+        with Cluster() as cluster:
+            start_daemons(cluster)
+            for name in "east", "west":
+                zkq(cluster, "cron", "set", name, "--at=@yearly", "--array=1-2", "cat", cluster.folder + "/repaired")
+                cluster.zkq("wait", zkq(cluster, "cron", "run", name).strip())
+            open(cluster.folder + "/repaired", "wb").close()
+            problem, = status_problems(cluster)
+            zkq(cluster, *problem["command"][1:], "--wait")
+            self.assertEqual(status_problems(cluster), [])
+
     @stories.slow
     def test_100000_results(self):
         browser.skip_unless_installed()

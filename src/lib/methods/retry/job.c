@@ -374,7 +374,9 @@ make_stages(struct rebuild *rebuild)
 		return error;
 	if (rebuild->unsuccessful == 0)
 		return call_fail(rebuild->call, ZKQ_EINVAL,
-		    "all of its members have succeeded, either directly or in their own retries");
+		    "all of its members have succeeded, either directly or in their own retries; "
+		    "to dismiss its failure: zkq discard %s",
+		    rebuild->job.name);
 	/* Members that are left out would count as done, and those that wait for them would start. */
 	if (rebuild->from_results && rebuild->accounted != rebuild->unsuccessful)
 		return call_fail(rebuild->call, ZKQ_EINVAL,

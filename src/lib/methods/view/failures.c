@@ -262,8 +262,8 @@ add_open_failure(struct open_failures *open, const struct ended *ended, const st
 		.retried = ended->fate == FAILURE_IS_RETRIED };
 	if (job)
 		facts->job = job->failure.id;
-	if (job && job->failure.has_skipped)
-		put_bool(open->stopped_jobs, job->key, true);
+	if (job && (job->failure.has_skipped || job->failure.schedule))
+		put_bool(open->whole_jobs, job->key, true);
 }
 
 static void
@@ -330,7 +330,7 @@ describe_last(const struct grouping *grouping, const struct failure *last)
 	return object;
 }
 
-/* Adds the stopped jobs that have the error, or else the other tasks that have it. */
+/* Adds the whole jobs that have the error, or else the other tasks that have it. */
 static void
 add_retry_ids(const struct open_failures *failures, const char *hash, bool of_jobs, json_t *ids)
 {
@@ -340,7 +340,7 @@ add_retry_ids(const struct open_failures *failures, const char *hash, bool of_jo
 		const struct failure_facts *failure = &failures->list[i];
 
 		if (failure->retried || strcmp(failure->error_hash, hash) != 0 ||
-		    get_bool(failures->stopped_jobs, job_lookup_key(&failure->id, key)) != of_jobs)
+		    get_bool(failures->whole_jobs, job_lookup_key(&failure->id, key)) != of_jobs)
 			continue;
 		id_write(of_jobs ? &failure->job : &failure->id, id);
 		if (!contains_string(ids, id))
@@ -506,7 +506,7 @@ read_failures(struct zkq_call *call, int64_t period_ms, struct open_failures *op
 		failure_scan_each(&scan, keep_failure, &grouping);
 		error = read_fates(&grouping);
 	}
-	open->stopped_jobs = json_object();
+	open->whole_jobs = json_object();
 	collect_open_failures(&grouping, open);
 	describe_groups(&grouping, FAILURE_FINAL, reply);
 	EACH_ITEM (group, json_object_get(reply, "groups"))
@@ -551,7 +551,7 @@ void
 open_failures_free(struct open_failures *failures)
 {
 	json_decref(failures->reply);
-	json_decref(failures->stopped_jobs);
+	json_decref(failures->whole_jobs);
 	free(failures->list);
 }
 
