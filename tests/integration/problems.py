@@ -163,6 +163,10 @@ class Problems(unittest.TestCase):
             self.assertEqual([row["detail"] for row in status_problems(cluster)],
                              ["exit 1: no input; 2 tasks; not all with this error"])
             self.assertIn("no input", zkq(cluster, "status", "-o", "error", job))
+            self.assertNotIn("unknown cause", zkq(cluster, "show", job))
+            cluster.client.delete("%s/done/0/%s_2" % (QUEUE, job.split(".")[-1]))
+            for arguments in ("show", job), ("status", "--failed"):
+                self.assertIn("  1 with an unknown cause", zkq(cluster, *arguments))
             job = run_to_end(cluster, "--array=1-2", "--retries=1", "--retry-delay=100ms", *fail_with("down"))
             zkq(cluster, "discard", job)
             self.assertRegex(zkq(cluster, "show", job), r"(?s)Failures:\n  2 DISCARDED.*\n +error: down")

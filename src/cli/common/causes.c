@@ -95,6 +95,7 @@ causes_add(void *context, json_t *member)
 		return; /* the result was removed by retention */
 	const int code = task_exit_code(member);
 
+	causes->added++;
 	causes->code = !causes->code || causes->code == code ? code : EXIT_NO;
 	if (causes->wants && !causes->wants(member))
 		return;
@@ -117,14 +118,21 @@ causes_add(void *context, json_t *member)
 }
 
 void
-causes_add_members(struct causes *causes, const char *id)
+causes_add_members(struct causes *causes, const json_t *job)
 {
-	json_t *request = json_pack("{s[s+] s[ssssss]}", "ids", id, "[*]", "states", "failed", "timeout", "lost", "dead",
-		   "expired", "discarded"),
-	       *reply;
+	const char *id = get_string(job, "id");
+	const json_t *counts = json_object_get(json_object_get(job, "job"), "counts");
+	json_t *states = json_pack("[ssssss]", "failed", "timeout", "lost", "dead", "expired", "discarded");
+	json_t *request = json_pack("{s[s+] so}", "ids", id, "[*]", "states", states), *reply;
+	int64_t expected = causes->added;
 
-	if (cli_try("task.get", request, causes_add, causes, &reply) == ZKQ_OK)
+	EACH_ITEM (state, states)
+		expected += get_count(counts, json_string_value(state));
+	if (cli_try("task.get", request, causes_add, causes, &reply) == ZKQ_OK) {
+		if (expected > causes->added)
+			causes->missing += expected - causes->added;
 		return;
+	}
 	cli_message("%s: cannot read all failures: %s", id, get_string(json_object_get(reply, "error"), "message"));
 	causes->code = EXIT_NO;
 }
@@ -236,6 +244,9 @@ causes_print(const struct causes *causes, const char *id)
 		causes->print("  and %zu other errors; --verbose lists all", count - shown);
 	else if (shown < count)
 		causes->print("  and %zu other errors; 'zkq wait --verbose %s' lists all", count - shown, id);
+	if (causes->missing)
+		causes->print("  %lld with an unknown cause: the results are no longer kept",
+		    (long long)causes->missing);
 	if (more_items)
 		causes->print("to list all failed items: zkq results %s -s failed,timeout,lost,dead,expired -o item",
 		    id);

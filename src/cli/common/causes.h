@@ -15,12 +15,13 @@ struct causes {
 	const char *job_name; /* stands for the names of the tasks that are added; NULL = use their own */
 	char *lost; /* the workers of lost members that can run nowhere else, each after a space; NULL = none */
 	int code;   /* the exit code that the failed tasks share, or else EXIT_NO; 0 = none was read */
+	int64_t added, missing; /* the tasks that were read, and the failed members that no longer have a result */
 };
 
 /* Adds a failed task, which is borrowed, to the struct causes in context. */
 void causes_add(void *context, json_t *task);
 /* Adds the failed members of a job. This calls a method, so it must not be used in a callback. */
-void causes_add_members(struct causes *causes, const char *job_id);
+void causes_add_members(struct causes *causes, const json_t *job);
 /* Prints the largest groups first. job_id is the job that all tasks belong to, or NULL. */
 void causes_print(const struct causes *causes, const char *job_id);
 /* Leaves only the member code valid. */

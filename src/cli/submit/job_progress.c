@@ -280,7 +280,7 @@ job_report_end(const json_t *job, bool print)
 	add_totals(&totals, json_object_get(job, "job"));
 	job_progress_erase();
 	if (totals.failed)
-		causes_add_members(&failures, id);
+		causes_add_members(&failures, job);
 	const bool essential = json_object_size(failures.groups) || task_must_explain(job);
 	/* A job that is done has a reason only if it left out workers, which its exit status does not show. */
 	if (print || (settings.quiet && essential) || (done && get_string(job, "reason"))) {

@@ -236,14 +236,14 @@ print_stages(const char *id)
 }
 
 static void
-print_causes(const char *id)
+print_causes(const json_t *job)
 {
 	struct causes causes = { .print = print_line };
 
-	causes_add_members(&causes, id);
-	if (causes.groups)
+	causes_add_members(&causes, job);
+	if (causes.groups || causes.missing)
 		puts("Failures:");
-	causes_print(&causes, id);
+	causes_print(&causes, get_string(job, "id"));
 	causes_free(&causes);
 }
 
@@ -296,7 +296,7 @@ print_task(const json_t *task, bool first)
 	if (!json_object_get(task, "job"))
 		print_usage(task);
 	else if (!has_string(task, "state", "done"))
-		print_causes(get_string(task, "id"));
+		print_causes(task);
 	if (json_object_get(task, "result_withheld_bytes"))
 		puts("Result    contains part of a secret; 'zkq get --result' fetches it from the worker");
 	wrap_end(); /* the output of the task is shown as it was written */

@@ -80,7 +80,7 @@ struct view {
 	int code;
 	json_t *problems;     /* with --json; owned */
 	struct causes causes; /* of the listed tasks, if failed_jobs is not NULL */
-	json_t *failed_jobs;  /* the names of the listed jobs, by id */
+	json_t *failed_jobs;  /* the listed jobs, by id */
 };
 
 /* Without a condition that would select ended tasks, the list has the live tasks and the recent failures. */
@@ -139,7 +139,8 @@ add_task(void *context, json_t *task)
 		view->shown++;
 		view->shown_failed += task_has_failed(task);
 		if (view->failed_jobs && json_object_get(task, "job"))
-			put_string_or_null(view->failed_jobs, get_string(task, "id"), get_string(task, "name"));
+			put_value(view->failed_jobs, get_string(task, "id"),
+			    copy_members(json_object(), task, "id name job"));
 		else if (view->failed_jobs)
 			causes_add(&view->causes, task);
 	}
@@ -243,14 +244,14 @@ print_daemons(const json_t *summary)
 static void
 print_causes(struct view *view)
 {
-	const json_t *name;
+	const json_t *job;
 	const char *id;
 
-	json_object_foreach (view->failed_jobs, id, name) {
-		view->causes.job_name = json_string_value(name);
-		causes_add_members(&view->causes, id);
+	json_object_foreach (view->failed_jobs, id, job) {
+		view->causes.job_name = get_string(job, "name");
+		causes_add_members(&view->causes, job);
 	}
-	if (view->causes.groups)
+	if (view->causes.groups || view->causes.missing)
 		puts("\nCauses of the listed failures:");
 	causes_print(&view->causes, NULL);
 }
