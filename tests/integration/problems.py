@@ -66,6 +66,8 @@ class Problems(unittest.TestCase):
         cluster.worker("resting")
         cluster.worker("sick", extra=["--health-command=echo read-only; exit 1"])
         cluster.ready(3, 120)
+        cluster.wait(lambda: any("read-only" in row["detail"] for row in status_problems(cluster)), 60,
+                     "the health command has failed")
         zkq(cluster, "worker", "drain", "resting")
         cluster.wait(lambda: "draining" in zkq(cluster, "worker", "list").lower(), 60, "the worker is drained")
         zkq(cluster, "queue", "pause", "sales")
