@@ -44,6 +44,7 @@ libcore_a_SOURCES = \
 	%D%/leader/txn.c %D%/leader/txn.h \
 	%D%/leader/update.c \
 	%D%/limits.h \
+	%D%/model/class_limit.c \
 	%D%/model/deadlines.c %D%/model/deadlines.h \
 	%D%/model/end_reason.c %D%/model/end_reason.h \
 	%D%/model/error_line.c %D%/model/error_line.h \
