@@ -632,6 +632,9 @@ allocate_lists(struct compiler *c, const json_t *stages, struct job_plan *plan)
 	return NULL;
 }
 
+/* For an outline next to complete stages. It stays in the result of a successful job, which should be small. */
+#define OUTLINE_BYTES_MAX (8 * 1024)
+
 /*
  * Returns an outline of the stages as JSON: their numbers, names, dependencies and a few settings, without commands and
  * items. Returns NULL if even that exceeds max_bytes.
@@ -687,6 +690,8 @@ add_stages(struct compiler *c, const json_t *stages, struct job_plan *plan, int 
 	plan->stages = json_array_size(kept) ? jansson_format(c->arena, kept, &len) : NULL;
 	if (!why && kept == final && len + STAGES_BYTES_MAX <= FINAL_BYTES_MAX)
 		plan->outline = outline_stages(c->arena, stages, STAGES_BYTES_MAX);
+	else if (!why && kept == stages && json_array_size(stages) > 1)
+		plan->outline = outline_stages(c->arena, stages, OUTLINE_BYTES_MAX);
 	json_decref(final);
 	return why || len <= FINAL_BYTES_MAX ? why : "final: the final tasks are larger than 256 KiB together";
 }

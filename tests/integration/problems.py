@@ -110,6 +110,16 @@ class Problems(unittest.TestCase):
         cluster.wait(lambda: counts() == collections.Counter(code for code, _ in SEEN_BY_LEADER), 60, "the metrics agree")
         return problems
 
+    def test_stages_of_a_successful_pipeline(self):
+        with Cluster() as cluster:
+            cluster.dispatcher("d1")
+            cluster.worker("w1")
+            cluster.ready(1)
+            with open(cluster.folder + "/pipeline", "w", encoding="ascii") as file:
+                file.write('{"label":"extract","array":"1-2","argv":["true"]}\n{"label":"load","after":["extract"],"argv":["true"]}\n')
+            job = cluster.zkq("submit", "--wait", "--file", file.name).stdout.strip()
+            self.assertRegex(zkq(cluster, "show", job), r"Stages +extract: 2 of 2 done\n +load: 1 of 1 done; after extract\n")
+
     def test_causes_and_remedies(self):
         with Cluster() as cluster:
             ids = self.plant(cluster, 300)

@@ -235,7 +235,7 @@ struct rec_job_data {
 	const char *shared;
 	/* JSON array of the stages, for retrying the job; only the final stages if too large; or NULL */
 	const char *stages;
-	const char *outline;   /* if the stages are too large: all of them without commands and items; or NULL */
+	const char *outline;   /* all stages without commands and items, which are kept after a success; or NULL */
 	const char *signature; /* proves shared and stages (codec/signature.h); may be NULL */
 };
 
