@@ -798,7 +798,8 @@ class Teams(TeamCase):
                 self.assertIn("queue render: not allowed to read d", output)
                 self.assertIn(failed, self.zkq(key, "status"))
                 self.assertIn("u" * 12, self.run_with(key, "cron", "list").stdout)
-                self.assertIn("queue render", self.zkq(key, "doctor", code=1))
+                self.assertIn("queue render", self.zkq(key, "doctor", "--verbose", code=1))
+                self.assertIn("permission to read them is denied", self.zkq(key, "status"))
             self.refused("sales", "render", "results", "-Q", "render")
 
             findings = self.zkq(None, "admin", "fsck", code=1)

@@ -155,13 +155,14 @@ search_in_turn(struct result_search *search)
 int
 failure_scan_run(struct failure_scan *scan)
 {
-	json_auto_t *queues = json_array();
+	json_auto_t *queues = json_array(), *unreadable = json_object();
 	struct filter filter = filter_parse(NULL, SELECT_ALL);
 	struct collector collector = { .scan = scan };
 	struct result_search search = { .call = scan->call,
 		.kind = SEARCH_FAILURES,
 		.filter = &filter,
 		.queues = queues,
+		.unreadable = unreadable,
 		.wanted = INT64_MAX,
 		.budget = scan->call->source != READ_DIRECT ? PACED_RESULTS_MAX : INT64_MAX,
 		.each = take_result,
@@ -174,7 +175,7 @@ failure_scan_run(struct failure_scan *scan)
 	if (error != ZKQ_OK)
 		return error;
 	scan->examined = search.examined;
-	scan->unexamined = search.unexamined;
+	scan->unexamined = search.unexamined + (int64_t)json_object_size(unreadable);
 	/* The retry records come last, so that the attempts of a task that ends meanwhile do not count twice. */
 	EACH_ITEM (queue, queues)
 		plan_list(&scan->call->plan, 0, 0, node_of_queue(NODE_RETRY_ALL, json_string_value(queue)), false);
