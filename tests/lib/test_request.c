@@ -393,6 +393,8 @@ START_TEST(impossible_move)
 	ck_assert_str_eq(items_as("requested pending error.code"), "false:-:NotFound false:-:NoMatch true:-:-");
 	ck_assert_ptr_nonnull(strstr(asked_of(id), "\"worker\":\"w1\""));
 	ck_assert_ptr_null(request_about(greedy));
+	submit_json("'on':'w1'");
+	ck_assert_str_eq(change("migrate", "released", id, "'anywhere':true"), "false:false:NoMatch");
 }
 END_TEST
 

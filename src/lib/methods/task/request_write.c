@@ -17,7 +17,7 @@ check_listed(struct change *change, struct target *target)
 
 	if (task->pinned && change->wanted.worker)
 		change_finish(change, target,
-		    verdict_of_rc(RC_INVALID, "was submitted for one worker and cannot move; cancel it instead"));
+		    verdict_of_conflict("NoMatch", "was submitted for one worker and cannot move; cancel it instead"));
 	else if (change->kind->unchanged && !(change->wanted.worker ? task->bound : task->held))
 		change_accept(change, target, (struct task_verdict){ .message = change->kind->unchanged });
 }
