@@ -182,7 +182,21 @@ def worker_freeze(arena, rng, seconds):
     pids = [pid] + children(pid)
     signal_all(pids, signal.SIGSTOP)
     yield {"target": name, "stops": [name], "by": "SIGSTOP"}
-    signal_all([one for one in pids if ours(arena, one)], signal.SIGCONT)
+    pids = [one for one in reversed(pids) if ours(arena, one)]
+    signal_all(pids, signal.SIGCONT)
+    zkserver.wait_until(lambda: all([continue_su(one) for one in pids]), 30, "su continues")
+
+
+def continue_su(pid):
+    """su stops itself once it has seen its child stop. Returns False while that may still happen."""
+    try:
+        with open("/proc/%d/stat" % pid, encoding="utf-8", errors="replace") as file:
+            name, state = file.read().split()[1:3]
+    except (OSError, ValueError):
+        return True
+    if (name, state) == ("(su)", "T"):
+        signal_all([pid], signal.SIGCONT)
+    return name != "(su)" or state in "SZ"
 
 
 class Freezer:
