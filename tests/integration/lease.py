@@ -233,6 +233,7 @@ class Lease(unittest.TestCase):
             twin = cluster.worker("w1", 1, extra=("--state-dir=%s/state-twin" % cluster.folder,))
             cluster.wait(lambda: "another worker named w1" in twin.log() or "taking over its name" in twin.log(), 20,
                          "the second worker of that name has decided")
+            self.assertNotIn("taking over its name", twin.log())
             beats = len(ledger.lines())
             cluster.wait(lambda: len(ledger.lines()) > beats + 20, 8, "it still beats")
             self.end(cluster, ledger, one)
