@@ -182,7 +182,9 @@ def worker_freeze(arena, rng, seconds):
     pids = [pid] + children(pid)
     signal_all(pids, signal.SIGSTOP)
     yield {"target": name, "stops": [name], "by": "SIGSTOP"}
-    pids = [one for one in reversed(pids) if ours(arena, one)]
+    # su changes its directory to /, so only its ancestry shows that it belongs to this run.
+    descendants = children(pid) if ours(arena, pid) else []
+    pids = [one for one in reversed(pids) if one in descendants or ours(arena, one)]
     signal_all(pids, signal.SIGCONT)
     zkserver.wait_until(lambda: all([continue_su(one) for one in pids]), 30, "su continues")
 
