@@ -568,7 +568,7 @@ attempt_clear(struct attempt *attempt)
 	assert(attempt->state.phase == ATTEMPT_CLEARING);
 	const bool reuse = attempt->orphans == 0 && can_reuse_group(attempt);
 	/* A cgroup whose own list is empty may have processes in groups below it. */
-	if (!reuse && !confinement_remove_group(&attempt->confinement)) {
+	if (attempt->contained_orphans > 0 || (!reuse && !confinement_remove_group(&attempt->confinement))) {
 		const int members = count_members(attempt);
 
 		attempt->orphans += MAX(members, 1);

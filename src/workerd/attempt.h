@@ -123,6 +123,7 @@ struct attempt {
 	struct warning warning;
 	struct termination *termination; /* the thread that sends SIGTERM; NULL if none was needed or could start */
 	int orphans;                     /* while CLEARING: the number of processes found by the last check */
+	int contained_orphans;           /* while CLEARING: the runner's children in the cgroup, including zombies */
 	int orphan_count;                /* processes that outlived the main one and had to be killed */
 
 	/* Files */
@@ -205,9 +206,9 @@ void attempt_main_ended(struct attempt *attempt, bool success);
  */
 void attempt_reaped(struct attempt *attempt, int status, const struct rusage *usage);
 /*
- * Checks whether a CLEARING attempt still has processes. The host must first set attempt->orphans to the number of
- * those outside its cgroup. Returns true if no process is left: the attempt has then left CLEARING, and NEWS_ENDED is
- * reported later from the event loop.
+ * Checks whether a CLEARING attempt still has processes. The host must first set attempt->contained_orphans, and
+ * attempt->orphans to the number of those outside its cgroup. Returns true if no process is left: the attempt has then
+ * left CLEARING, and NEWS_ENDED is reported later from the event loop.
  */
 bool attempt_clear(struct attempt *attempt);
 /*

@@ -170,15 +170,6 @@ may_own(const struct attempt *attempt, const struct process_facts *orphan)
 	return strays_may_own(&family, orphan);
 }
 
-/* Returns whether a child has exited and is about to be reaped. */
-static bool
-is_zombie(pid_t pid)
-{
-	siginfo_t info = { .si_pid = 0 };
-
-	return waitid(P_PID, (id_t)pid, &info, WEXITED | WNOHANG | WNOWAIT) != 0 || info.si_pid == pid;
-}
-
 /*
  * Kills an orphaned process, with its whole group if that is the group of owner. The process is our child, so neither
  * id can be reused before we reap it.
@@ -238,23 +229,36 @@ check_orphan(struct attempts *attempts, const struct process_facts *orphan)
 	}
 }
 
-/*
- * Returns whether a child of the runner, which as a subreaper inherits every process whose parent has exited, needs
- * check_orphan(). Processes in a task's cgroup do not: the cgroup accounts for them, and their mark is not trusted.
- */
+/* Returns whether the runner has adopted a child, as a subreaper does with every process whose parent has exited. */
 static bool
-is_loose_orphan(const struct attempts *attempts, pid_t pid)
+is_orphan(const struct attempts *attempts, pid_t pid)
 {
 	const struct attempt *attempt;
 
 	HASH_FIND(hh_pid, attempts->running, &pid, sizeof pid, attempt);
-	if (attempt || pid == watchdog_client_pid(attempts->host.watchdog) ||
-	    attempts->is_helper(attempts->context, pid) || transfer_has_child(pid) || is_zombie(pid))
-		return false;
-	return !attempts->host.cgroup || !strays_group_of(attempts->host.inc, pid);
+	return !attempt && pid != watchdog_client_pid(attempts->host.watchdog) &&
+	    !attempts->is_helper(attempts->context, pid) && !transfer_has_child(pid);
 }
 
-/* Sets the number of orphans of each CLEARING attempt. Returns false if a process could not be inspected yet. */
+/* Counts an orphan that is in a task's cgroup, where its mark is not trusted. Returns false for any other. */
+static bool
+count_contained_orphan(const struct attempts *attempts, pid_t pid)
+{
+	const uint64_t group = attempts->host.cgroup ? strays_group_of(attempts->host.inc, pid) : 0;
+	struct attempt *owner;
+
+	if (!group)
+		return false;
+	DL_SEARCH_SCALAR(attempts->clearing, owner, confinement.group_number, group);
+	if (owner)
+		owner->contained_orphans++;
+	return true;
+}
+
+/*
+ * Sets the numbers of orphans of each CLEARING attempt. Returns false if a process could not be inspected yet. An
+ * orphan that has just exited counts too, because its children may have been adopted after the list was read.
+ */
 static bool
 count_orphans(struct attempts *attempts)
 {
@@ -266,9 +270,9 @@ count_orphans(struct attempts *attempts)
 	int count = 0;
 
 	DL_FOREACH (attempts->clearing, attempt)
-		attempt->orphans = 0;
+		attempt->orphans = attempt->contained_orphans = 0;
 	for (int i = 0; i < children && i < ORPHANS_MAX; i++) {
-		if (is_loose_orphan(attempts, pids[i]))
+		if (is_orphan(attempts, pids[i]) && !count_contained_orphan(attempts, pids[i]))
 			orphans[count++].pid = pids[i];
 	}
 	process_inspect(orphans, count);

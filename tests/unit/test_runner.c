@@ -1639,7 +1639,23 @@ START_TEST(cancel_reaches_strays)
 	send_message(&(struct message){
 	    .kind = MSG_KILL, .kill = { .n = message.start.claim.n, .state = STATE_CANCELLED } });
 	ck_assert_int_eq(expect(MSG_ENDED).ended.outcome.state, STATE_CANCELLED);
-	ck_assert(!runs(stray) && runs(bystander));
+	ck_assert(!runs(stray));
+	ck_assert(runs(bystander));
+}
+END_TEST
+
+/* The parent of the stray dies together with the main process, while the runner is checking what is left. */
+START_TEST(end_waits_for_a_newly_adopted_stray)
+{
+	for (int round = 0; round < 40; round++) {
+		struct message message = task(stray_scripts[3]);
+
+		message.start.spec.kill_grace_ms = 10;
+		const pid_t stray = start_before(&message, clock_boot_ms() + DEADLINE_MS);
+		cancel(&message);
+		expect(MSG_ENDED);
+		ck_assert(!runs(stray));
+	}
 }
 END_TEST
 
@@ -1932,6 +1948,7 @@ main(int argc, char **argv)
 
 			tcase_add_loop_test(strays, cancel_reaches_strays, 0, STRAY_SCRIPTS - 1);
 			tcase_add_loop_test(strays, lease_reaches_strays, 0, STRAY_SCRIPTS);
+			tcase_add_test(strays, end_waits_for_a_newly_adopted_stray);
 			tcase_add_test(strays, lost_mark_is_restored);
 		}
 		tcase_add_test(pausing, stray_of_another_task_prevents_no_pause);
