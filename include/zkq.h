@@ -57,6 +57,10 @@ enum zkq_error {
 	ZKQ_EFOREIGN = -30,    /* the tree is not sealed with the access key, so another client may have created it */
 	ZKQ_EUNTRUSTED = -31,  /* a client without an access key may have changed the queue or schedule */
 	ZKQ_ESASL = -32,       /* the ensemble requires Kerberos, which is not configured or has failed */
+	ZKQ_ENOSTORE = -33,    /* the operation needs zkq-store, which has not been set up */
+	ZKQ_ESTOREDOWN = -34,  /* no instance of zkq-store works; try again later */
+	ZKQ_ESTOREFULL = -35,  /* the store, or the queue's share of it, is full; try again later */
+	ZKQ_EDAMAGED = -36,    /* a stored file does not match its checksum */
 };
 
 /* Returns a short static description of an error. */

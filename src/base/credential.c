@@ -254,8 +254,8 @@ credential_read(struct credential *credential, const char *file, const char *con
 }
 
 int
-credential_read_worker(struct credential *credential, const char *file, const char *const *directories, char *why,
-    size_t why_size)
+credential_read_own(struct credential *credential, const char *name, const char *file, const char *const *directories,
+    char *why, size_t why_size)
 {
 	const char *given = getenv("ZKQ_AUTH");
 	int code = EXIT_OK;
@@ -263,7 +263,7 @@ credential_read_worker(struct credential *credential, const char *file, const ch
 	*credential = (struct credential){ .directories = directories };
 	for (int i = 0; !file && !(given && *given) && directories && directories[i] && !code && !credential->count;
 	     i++) {
-		char *path = xasprintf("%s/" KEY_DIRECTORY "/worker", directories[i]);
+		char *path = xasprintf("%s/" KEY_DIRECTORY "/%s", directories[i], name);
 
 		code = load_found_file(credential, path, why, why_size);
 		free(path);
@@ -303,8 +303,9 @@ credential_find_only_queue(const char *file, const char *const *directories, cha
 		strsep(&key, ":");
 		const char *name = strsep(&key, ":");
 
-		/* The keys of readers and workers cannot submit. */
-		if (strchr(name, '.') || strcmp(name, "read") == 0 || strcmp(name, "worker") == 0)
+		/* The keys of readers and daemons cannot submit. */
+		if (strchr(name, '.') || strcmp(name, "read") == 0 || strcmp(name, "worker") == 0 ||
+		    strcmp(name, "store") == 0)
 			continue;
 		if (*queue && strcmp(queue, name) != 0)
 			return false;

@@ -40,9 +40,9 @@ struct credential {
  */
 int credential_read(struct credential *credential, const char *file, const char *const *directories, char *why,
     size_t why_size);
-/* Like credential_read(), but if the directories have a readable file "worker", loads only that. */
-int credential_read_worker(struct credential *credential, const char *file, const char *const *directories, char *why,
-    size_t why_size);
+/* Like credential_read(), but if the directories have a readable key file with this name, loads only that. */
+int credential_read_own(struct credential *credential, const char *name, const char *file,
+    const char *const *directories, char *why, size_t why_size);
 /*
  * Returns whether the access keys that credential_read() finds may submit to exactly one queue, and writes its name to
  * queue, a buffer of size bytes. Returns false if file is a pipe, which can be read only once.

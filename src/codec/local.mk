@@ -28,6 +28,7 @@ libcodec_a_SOURCES = \
 	%D%/signal.c %D%/signal.h \
 	%D%/signature.c %D%/signature.h \
 	%D%/signature_field.c \
+	%D%/store.h \
 	%D%/task_fields.h \
 	%D%/template.c %D%/template.h \
 	%D%/time.c %D%/time.h \

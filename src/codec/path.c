@@ -112,6 +112,16 @@ write_worker(struct out *out, const struct node *node)
 	out_text(out, worker_name_ok(node->worker), node->worker);
 }
 
+static const char *const store_rights[] = { "read", "input", "output" };
+
+static void
+write_storekey(struct out *out, const struct node *node)
+{
+	write_worker(out, node);
+	out_word(out, ".");
+	out_word(out, store_rights[node->kind - NODE_STOREKEY_READ]);
+}
+
 static void
 write_dir(struct out *out, const struct node *node)
 {
@@ -609,6 +619,15 @@ read_worker(struct in in, struct node *node)
 }
 
 static bool
+read_storekey(struct in in, struct node *node)
+{
+	struct in instance;
+
+	return in_until(&in, '.', &instance) && read_worker(instance, node) &&
+	    in_is(in, store_rights[node->kind - NODE_STOREKEY_READ]);
+}
+
+static bool
 read_dir(struct in in, struct node *node)
 {
 	struct in worker;
@@ -892,6 +911,12 @@ static const struct {
 	[NODE_FAILED] = { NODE_HOOKS, NULL, write_schedule, read_schedule },
 	[NODE_LOGKEYS] = { NODE_QUEUE, "logkeys", NULL, NULL },
 	[NODE_LOGKEY] = { NODE_LOGKEYS, NULL, write_worker, read_worker },
+	[NODE_STOREKEYS] = { NODE_QUEUE, "storekeys", NULL, NULL },
+	[NODE_STOREKEY_READ] = { NODE_STOREKEYS, NULL, write_storekey, read_storekey },
+	[NODE_STOREKEY_INPUT] = { NODE_STOREKEYS, NULL, write_storekey, read_storekey },
+	[NODE_STOREKEY_OUTPUT] = { NODE_STOREKEYS, NULL, write_storekey, read_storekey },
+	[NODE_STORE] = { NODE_ROOT, "store", NULL, NULL },
+	[NODE_STORE_INSTANCE] = { NODE_STORE, NULL, write_worker, read_worker },
 	[NODE_RETIRED_ALL] = { NODE_ROOT, "retired", NULL, NULL },
 	[NODE_RETIRED] = { NODE_RETIRED_ALL, NULL, write_queue, read_queue },
 	[NODE_DRAIN] = { NODE_ROOT, "drain", NULL, NULL },

@@ -244,9 +244,11 @@ daemon_keys_read(const char *who)
 {
 	struct credential credential;
 	char why[WHY_SIZE];
+	const int code = daemon_options.is_worker
+	    ? credential_read_own(&credential, "worker", settings.auth_file, options_directories(), why, sizeof why)
+	    : credential_read(&credential, settings.auth_file, options_directories(), why, sizeof why);
 
-	if ((daemon_options.is_worker ? credential_read_worker : credential_read)(&credential, settings.auth_file,
-		options_directories(), why, sizeof why) != EXIT_OK) {
+	if (code != EXIT_OK) {
 		log_error("%s: %s", who, why);
 		return false;
 	}

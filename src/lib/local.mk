@@ -63,7 +63,6 @@ libclient_a_SOURCES = \
 	%D%/methods/job/submit.c %D%/methods/job/submit.h \
 	%D%/methods/job/workers.c %D%/methods/job/workers.h \
 	%D%/methods/output/fetch.c %D%/methods/output/fetch.h \
-	%D%/methods/output/http.c %D%/methods/output/http.h \
 	%D%/methods/output/items.c %D%/methods/output/items.h \
 	%D%/methods/output/lines.c %D%/methods/output/lines.h \
 	%D%/methods/output/output.c \
@@ -75,6 +74,10 @@ libclient_a_SOURCES = \
 	%D%/methods/schedule/record.c %D%/methods/schedule/record.h \
 	%D%/methods/schedule/workers.c %D%/methods/schedule/workers.h \
 	%D%/methods/schedule/zones.c %D%/methods/schedule/zones.h \
+	%D%/methods/store/client.c %D%/methods/store/client.h \
+	%D%/methods/store/http.c %D%/methods/store/http.h \
+	%D%/methods/store/records.c %D%/methods/store/records.h \
+	%D%/methods/store/tls.c %D%/methods/store/tls.h \
 	%D%/methods/task/change.c %D%/methods/task/change.h \
 	%D%/methods/task/dependencies.c %D%/methods/task/dependencies.h \
 	%D%/methods/task/discard.c %D%/methods/task/discard.h \

@@ -33,12 +33,12 @@ static const struct {
 	{ 403, "Forbidden NotAllowed ReadOnly Untrusted" },
 	{ 404, "NoQueue NotFound" },
 	{ 405, "MethodNotAllowed" },
-	{ 413, "TooLarge" },
+	{ 413, "NoStore TooLarge" },
 	{ 422, "KeyReused" },
-	{ 429, "QueueFull Quota" },
+	{ 429, "QueueFull Quota StoreFull" },
 	{ 500, "Config Internal IO NoInput System" },
-	{ 502, "OutputIncomplete WorkerUnreachable" },
-	{ 503, "Cancelled ForeignTree NoTree OtherFormat Overloaded SaslRequired Unreachable" },
+	{ 502, "Damaged OutputIncomplete WorkerUnreachable" },
+	{ 503, "Cancelled ForeignTree NoTree OtherFormat Overloaded SaslRequired StoreDown Unreachable" },
 	{ 504, "NoAnswer OutcomeUnknown" },
 };
 

@@ -37,7 +37,7 @@ enum scope {
 /* clang-format off */
 static const struct {
 	enum scope scope;
-	int perms[ROLE_ADMIN];
+	int perms[ROLE_READER + 1];
 } rights[NODE_KINDS] = {
 	/*                                   worker       team           reader */
 	[NODE_CANDIDATES]     = { CLUSTER, { R,           R,             R } },
@@ -95,6 +95,12 @@ static const struct {
 	[NODE_FAILED]         = { QUEUE,   { 0,           R,             R } },
 	[NODE_LOGKEYS]        = { QUEUE,   { C | D | R,   R,             R } },
 	[NODE_LOGKEY]         = { QUEUE,   { 0,           R,             R } },
+	[NODE_STOREKEYS]      = { QUEUE,   { R,           R,             R } },
+	[NODE_STOREKEY_READ]  = { QUEUE,   { 0,           R,             R } },
+	[NODE_STOREKEY_INPUT] = { QUEUE,   { 0,           R,             0 } },
+	[NODE_STOREKEY_OUTPUT] = { QUEUE,  { R,           0,             0 } },
+	[NODE_STORE]          = { CLUSTER, { R,           R,             R } },
+	[NODE_STORE_INSTANCE] = { CLUSTER, { R,           R,             R } },
 	[NODE_DRAIN]          = { CLUSTER, { R,           R,             R } }, /* see acl_rights() */
 	[NODE_DRAIN_WORKER]   = { CLUSTER, { R,           R,             R } },
 	[NODE_LIMITS]         = { CLUSTER, { R,           R,             R } },
@@ -115,11 +121,24 @@ is_valid_for(const struct access_key *key, const char *queue)
 	return !key->queue[0] || strcmp(key->queue, queue) == 0;
 }
 
+/* The key of zkq-store is a read key that cannot read tokens, and owns the znodes of the store. */
+static int
+find_store_rights(enum node_kind kind)
+{
+	if (kind == NODE_STORE || kind == NODE_STOREKEYS)
+		return C | D | R | W;
+	if (kind == NODE_STORE_INSTANCE)
+		return R | W;
+	return node_has_token(kind) ? 0 : rights[kind].perms[ROLE_READER];
+}
+
 int
 acl_rights(const struct access_key *key, enum node_kind kind, const char *queue)
 {
 	if (key->role == ROLE_ADMIN)
 		return PERM_ALL;
+	if (key->role == ROLE_STORE)
+		return find_store_rights(kind);
 	/* The creator of an assignment znode chooses its ACL, which determines the queues of its worker. */
 	if (kind == NODE_ASSIGN && key->role == ROLE_WORKER && !key->queue[0])
 		return C | R;
@@ -277,7 +296,8 @@ acl_has_worker_key(const struct keys *keys, const char *queue)
 bool
 acl_sees_queue(const struct keys *keys, const char *queue)
 {
-	return !acl_is_limited(keys) || has_role(keys, ROLE_TEAM, queue) || has_role(keys, ROLE_READER, queue);
+	return !acl_is_limited(keys) || has_role(keys, ROLE_TEAM, queue) || has_role(keys, ROLE_READER, queue) ||
+	    has_role(keys, ROLE_STORE, queue);
 }
 
 const char *

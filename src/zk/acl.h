@@ -4,7 +4,7 @@
  * every create operation gets its ACL from acl_for(). Pure. See KEYS in zkq-znodes(7).
  *
  * An admin key has all rights. Every other key is "limited", and its name determines its rights: QUEUE, read,
- * QUEUE.read, worker or QUEUE.worker.
+ * QUEUE.read, worker, QUEUE.worker or store.
  */
 #pragma once
 

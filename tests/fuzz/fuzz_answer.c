@@ -10,7 +10,7 @@
 #include <unistd.h>
 
 #include "fuzz.h"
-#include "lib/methods/output/http.h"
+#include "lib/methods/store/http.h"
 
 #define INPUT_MAX 60000 /* what a socket takes at once */
 

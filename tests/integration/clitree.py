@@ -102,9 +102,9 @@ def tree_znodes(tasks=TASKS, leaders=0, workers=True, lost=False, queue=None, ta
     segments = sorted({int(row[0].split(".")[1]) for row in rows} | {1})
     needs = {**PLAIN_CLASS, **(needs or {})}
     znodes = {"/zkq": {"format": 2, "cluster": "aaaaaaaaaaaa", "fence": 1}}
-    znodes.update(("/zkq/" + name, b"") for name in "assign candidates drain history limits retired roster workers".split())
+    znodes.update(("/zkq/" + name, b"") for name in "assign candidates drain history limits retired roster store workers".split())
     znodes.update(("%s/%s" % (QUEUE, name), b"")
-                  for name in "cursors hooks inbox keys logkeys moved requests schedules".split())
+                  for name in "cursors hooks inbox keys logkeys moved requests schedules storekeys".split())
     znodes.update(("%s/%s/%d" % (QUEUE, name, segment), b"") for name in ("tasks", "done", "dead", "retry")
                   for segment in segments)
     znodes[QUEUE + "/pause"] = pause

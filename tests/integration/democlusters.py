@@ -90,7 +90,7 @@ def plant_results(cluster, queues, count, failed):
     tail = len(batches) // len(queues) + 1
     for queue in queues:
         path = "%s/queues/%s" % (ROOT, queue)
-        parts = "classes cursors dead done hooks inbox jobs keys logkeys moved pause requests retry schedules".split()
+        parts = "classes cursors dead done hooks inbox jobs keys logkeys moved pause requests retry schedules storekeys".split()
         create_znodes(cluster, {
             path: {}, **{path + "/" + name: b"" for name in parts}, path + "/signing-key": clitree.SIGNING_KEY,
             path + "/tasks": {"v": 2, "tail": tail},
@@ -295,7 +295,7 @@ class Large:
         self.claims = [0] * workers
         self.znodes = {ROOT: {"format": 2, "cluster": "aaaaaaaaaaaa", "fence": 1}}
         self.znodes.update((ROOT + "/" + name, b"")
-                           for name in "assign candidates drain history limits queues retired roster workers".split())
+                           for name in "assign candidates drain history limits queues retired roster store workers".split())
         self.znodes[self.CANDIDATE] = {
             "name": self.long_name("dispatcher-"), "host": "host1", "boot": "b/1/2", "pid": 8, "start": 1,
             "at": clitree.now(), "ready": True}
@@ -331,7 +331,7 @@ class Large:
         path = "%s/queues/%s" % (ROOT, queue)
         self.znodes[path] = {}
         self.znodes.update(("%s/%s" % (path, name), b"")
-                           for name in "classes cursors dead done hooks inbox jobs keys logkeys moved requests retry schedules".split())
+                           for name in "classes cursors dead done hooks inbox jobs keys logkeys moved requests retry schedules storekeys".split())
         self.znodes[path + "/tasks"] = {"v": 2, "tail": segments + 1}
         self.znodes[path + "/pause"] = b""
         self.znodes[path + "/signing-key"] = clitree.SIGNING_KEY

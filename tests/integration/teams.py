@@ -35,7 +35,7 @@ TASK = "5.878c2267bd76dfe7.-.%s-0000000017" % TOKEN
 SAMPLES = {"candidate": "0" * 32 + "-n_0000000001", "w": "w1", "inc": "abcd1234", "r": "1", "n": "1", "verb": "kill",
            "claim": "1:render:0:%s:1:%s" % (TASK, "0" * 31 + "1"), "name": "x", "hour": "2026-12-24T18", "q": "render",
            "hash": "878c2267bd76dfe7", "2hex": "87", "shard": "x", "seg": "0", "task": TASK, "batch": TOKEN, "token": TOKEN,
-           "member": TOKEN + "_1", "job": TOKEN}
+           "member": TOKEN + "_1", "job": TOKEN, "i": "s1"}
 
 
 def read_source(path):
@@ -152,8 +152,8 @@ class Teams(TeamCase):
         kinds = re.search(r"enum node_kind \{(.*?)NODE_KINDS", read_source("src/core/model/node.h"), re.S)[1]
         self.assertEqual(len(rights), len(re.findall(r"^\tNODE_\w+,", kinds, re.M)) - 1, "a row for each kind but NODE_FOREIGN")
         columns = {"worker": 0, "render": 1, "read": 2, "render.read": 2, "render.worker": 0,
-                   "sales": 1, "sales.read": 2, "sales.worker": 0}
-        with self.begin(*(name for name in columns if name not in ("worker", "render", "sales"))) as cluster:
+                   "sales": 1, "sales.read": 2, "sales.worker": 0, "store": 2}
+        with self.begin(*(name for name in columns if name not in ("worker", "store", "render", "sales"))) as cluster:
             worker = cluster.worker("w1", queues="render")
             cluster.wait(lambda: cluster.client.exists(self.root + "/queues/render/logkeys/w1"), 20, "the token is published")
             # The worker's ephemeral znodes go with it, so they are recreated with the ACLs that it chose.
@@ -178,6 +178,10 @@ class Teams(TeamCase):
                         expected = "r"      # a right to delete would apply to the znodes of all workers
                     if key and key.endswith(".worker") and "/o:" in path:
                         expected = ""       # an order for no queue; see test_orders_of_other_queues
+                    if key == "store" and re.search("/(log|store)keys/", path):
+                        expected = ""
+                    elif key == "store" and "/store" in path:
+                        expected = "rw" if "/store/" in path else "cdrw"
                     for operation, reply in replies[path]:
                         self.assertEqual(self.is_allowed(reply), operation in expected, (key, operation, path))
 

@@ -1587,6 +1587,8 @@ is_structure(enum node_kind kind)
 	case NODE_CANDIDATES:
 	case NODE_WORKERS:
 	case NODE_LOGKEYS:
+	case NODE_STORE:
+	case NODE_STOREKEYS:
 	case NODE_ASSIGN:
 	case NODE_QUEUES:
 	case NODE_RETIRED_ALL:

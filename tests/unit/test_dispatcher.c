@@ -495,10 +495,10 @@ START_TEST(test_creates_the_tree)
 {
 	look(d1);
 	ck_assert_int_eq(view.role, ROLE_LEADER);
-	ck_assert_str_eq(children(ROOT), "assign candidates drain history limits queues retired roster workers ");
+	ck_assert_str_eq(children(ROOT), "assign candidates drain history limits queues retired roster store workers ");
 	ck_assert_str_eq(children(QUEUE),
 	    "classes cursors dead done hooks inbox jobs keys logkeys moved pause requests "
-	    "retry schedules signing-key tasks ");
+	    "retry schedules signing-key storekeys tasks ");
 	ck_assert_str_eq(children(QUEUE "/tasks"), "0 ");
 }
 END_TEST
@@ -563,7 +563,7 @@ START_TEST(test_deleted_znodes_are_recreated)
 		ck_assert_int_eq(do_ops(hand), RC_OK);
 		run_ms(i ? 3000 : 12000); /* a new leader has not looked at them yet */
 		ck_assert_str_eq(children(ROOT),
-		    "assign candidates drain history limits queues retired roster workers ");
+		    "assign candidates drain history limits queues retired roster store workers ");
 	}
 	look(d1);
 	ck_assert_int_eq(view.role, ROLE_LEADER);

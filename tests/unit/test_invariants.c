@@ -39,6 +39,7 @@ queue(const char *record, int parts, bool inbox, int closed)
 	add("/zkq/assign", "", 0);
 	add("/zkq/drain", "", 0);
 	add("/zkq/roster", "", 0);
+	add("/zkq/store", "", 0);
 	add("/zkq/history", "", 0);
 	add("/zkq/limits", "", 0);
 	add("/zkq/retired", "", 0);
@@ -51,6 +52,7 @@ queue(const char *record, int parts, bool inbox, int closed)
 	add("/zkq/queues/q/signing-key", "", 0);
 	add("/zkq/queues/q/jobs", "", 0);
 	add("/zkq/queues/q/logkeys", "", 0);
+	add("/zkq/queues/q/storekeys", "", 0);
 	for (int i = 0; i < (parts == ALL ? 12 : parts); i++) {
 		snprintf(paths[i], sizeof paths[i], "/zkq/queues/q/%s", folders[i]);
 		add(paths[i], i == 7 ? "{\"v\":1,\"tail\":0}" : "", i == 8 ? closed : 0);

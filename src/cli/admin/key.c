@@ -5,7 +5,7 @@
  * Each command can be killed at any point, and continues when it is run again. The steps, with the state if the command
  * is killed before them:
  *
- *     init          1. write the files of the admin key and the worker key atomically
+ *     init          1. write the files of the keys admin, worker and store atomically
  *                   2. create the tree atomically
  *                   3. seal the tree (before: "secure" is needed)
  *                   4. create the default queue (before: the first leader creates it)
@@ -39,7 +39,8 @@
 #include "cli/admin/progress.h"
 #include "core/util/alloc.h"
 
-#define NAMED_MAX 10 /* the maximum number of findings about znodes to print */
+#define CLUSTER_KEYS "admin read store worker" /* the keys that belong to no queue */
+#define NAMED_MAX 10                           /* the maximum number of findings about znodes to print */
 
 static bool keep_tree, dry_run, force, new_key, revoke_old, remove_key;
 static const char *group_option, *file_option;
@@ -210,18 +211,18 @@ make_key(struct key_file *file)
 }
 
 /*
- * Only a new cluster gets a worker key: workers prefer that file, so next to an older admin key it would lock them out.
- * With --auth-file, the daemons read no other file.
+ * Only a new cluster gets the keys worker and store: these daemons prefer their own file, so next to an older admin key
+ * it would lock them out. With --auth-file, the daemons read no other file.
  */
 static int
-make_worker_key(struct key_file *worker)
+make_daemon_key(struct key_file *file)
 {
-	return made && !settings.auth_file ? make_key(worker) : 0;
+	return made && !settings.auth_file ? make_key(file) : 0;
 }
 
 /* An existing tree is not changed. The advice depends on which keys open it. */
 static int
-print_existing_tree(const struct key_file *file, const struct key_file *worker)
+print_existing_tree(const struct key_file *file, const struct key_file *worker, const struct key_file *store)
 {
 	json_t *reply;
 	const int error = fetch_keys(file, "admin", false, &reply);
@@ -238,6 +239,8 @@ print_existing_tree(const struct key_file *file, const struct key_file *worker)
 
 		if (removed && worker->readers[0])
 			unlink(worker->path);
+		if (removed && store->readers[0])
+			unlink(store->path);
 		return cli_fail(EXIT_NOT_ALLOWED, "NotAllowed", NULL, true,
 		    "a tree already exists at %s, protected by another key: copy that key file from a dispatcher's "
 		    "machine to %s%s",
@@ -255,7 +258,7 @@ print_existing_tree(const struct key_file *file, const struct key_file *worker)
 }
 
 static int
-init_tree(const struct key_file *file, const struct key_file *worker)
+init_tree(const struct key_file *file, const struct key_file *worker, const struct key_file *store)
 {
 	char *keys = read_all_keys(file);
 	json_t *reply;
@@ -263,7 +266,7 @@ init_tree(const struct key_file *file, const struct key_file *worker)
 
 	free(keys);
 	if (error == ZKQ_EEXIST)
-		return print_existing_tree(file, worker);
+		return print_existing_tree(file, worker, store);
 	const int code = error == ZKQ_OK ? EXIT_OK : cli_report(reply);
 	if (error == ZKQ_OK)
 		admin_key_print("Tree  %s, new; only %s access. It has the queue \"default\"\n", settings.root,
@@ -297,7 +300,7 @@ print_next_steps(void)
 		admin_key_print(
 		    "\nNext: sudo systemctl start zkq-dispatcher zkq-worker\n"
 		    "On other machines: install zkq, copy /etc/zkq with its permissions, and start the daemons.\n"
-		    "A machine that only runs a worker does not need keys/admin.\n");
+		    "A machine that only runs a worker needs no key but keys/worker.\n");
 	else
 		admin_key_print("\nNext: copy the key file to the other machines, with the same path and permissions,\n"
 				"and start zkq-dispatcher and zkq-worker there.\n");
@@ -306,13 +309,15 @@ print_next_steps(void)
 static int
 cmd_admin_init(int argc, char **argv)
 {
-	struct key_file file = { .name = "admin" }, worker = { .name = "worker" };
+	struct key_file file = { .name = "admin" }, worker = { .name = "worker" }, store = { .name = "store" };
 
 	int code = make_key(&file);
 	if (!code)
-		code = make_worker_key(&worker);
+		code = make_daemon_key(&worker);
+	if (!code)
+		code = make_daemon_key(&store);
 	if (!code && !keep_tree)
-		code = init_tree(&file, &worker);
+		code = init_tree(&file, &worker, &store);
 	if (!code && file.path && !settings.auth_file)
 		code = save_servers(&file);
 	if (!code && file.path && keep_tree)
@@ -321,6 +326,7 @@ cmd_admin_init(int argc, char **argv)
 		    "file to their machines,\nreload them, then: zkq admin secure\n");
 	else if (!code && file.path)
 		print_next_steps();
+	key_file_free(&store);
 	key_file_free(&worker);
 	key_file_free(&file);
 	return code;
@@ -503,7 +509,7 @@ make_limited_key(const json_t *keys, struct key_file *file)
 static int
 require_queue(const char *name)
 {
-	if (has_word("admin read worker", name))
+	if (has_word(CLUSTER_KEYS, name))
 		return 0;
 	return cli_call("queue.list", json_pack("{ss#}", "queue", name, (int)strcspn(name, ".")), NULL);
 }
@@ -512,7 +518,7 @@ static int
 make_new_key(const json_t *keys, struct key_file *file)
 {
 	const char *dot = strchr(file->name, '.'), *role = dot ? dot + 1 : file->name;
-	const bool replaces = json_array_size(keys) > 0, for_daemons = is_admin(file) || strcmp(role, "worker") == 0;
+	const bool replaces = json_array_size(keys) > 0, for_daemons = is_admin(file) || has_word("store worker", role);
 	const struct credential before = file->credential;
 	int code = require_path(file);
 
@@ -670,7 +676,7 @@ key_check_new(const char *name, const char *group)
 	struct key_file file = { .name = name };
 	bool has_admin;
 
-	if (has_word("admin read worker", name))
+	if (has_word(CLUSTER_KEYS, name))
 		return cli_usage(
 		    "%s: a queue with this name cannot have a key, because the name is that of another key", name);
 	int code = key_file_check_group(group);
@@ -727,7 +733,7 @@ remove_queue_keys(const char *queue, bool listed)
 {
 	char *names[] = { xasprintf("%s.read", queue), xasprintf("%s.worker", queue), xstrdup(queue) };
 	struct key_file files[] = { { .name = names[0] }, { .name = names[1] }, { .name = names[2] } };
-	const int count = has_word("admin read worker", queue) ? 2 : 3; /* these keys do not belong to a queue */
+	const int count = has_word(CLUSTER_KEYS, queue) ? 2 : 3; /* these keys do not belong to a queue */
 	json_t *keys[3] = { NULL };
 	bool has_file = false;
 	int code = EXIT_OK;
@@ -818,7 +824,7 @@ const struct command command_admin_key = {
 		    "sudo zkq admin key render.read --new --unix-group=dashboard\n"
 		    "sudo zkq admin key render --new\n"
 		    "sudo zkq admin key render --revoke-old",
-	.notes = "NAME is admin (the default), worker, read, QUEUE, QUEUE.read or QUEUE.worker.",
+	.notes = "NAME is admin (the default), worker, store, read, QUEUE, QUEUE.read or QUEUE.worker.",
 	.options = key_rows,
 	.hints = key_hints,
 	.run = cmd_admin_key,

@@ -19,5 +19,9 @@ key_role_parse(const char *name)
 	const size_t len = strcspn(name, ".:");
 	const char *last = name[len] == '.' ? name + len + 1 : name;
 
-	return is_word(last, "worker") ? ROLE_WORKER : is_word(last, "read") ? ROLE_READER : ROLE_TEAM;
+	if (is_word(name, "store"))
+		return ROLE_STORE;
+	if (is_word(last, "worker"))
+		return ROLE_WORKER;
+	return is_word(last, "read") ? ROLE_READER : ROLE_TEAM;
 }

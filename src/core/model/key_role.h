@@ -6,6 +6,7 @@ enum key_role {
 	ROLE_WORKER, /* takes tasks and writes their results */
 	ROLE_TEAM,   /* submits, controls and reads the tasks of one queue */
 	ROLE_READER,
+	ROLE_STORE, /* announces zkq-store, and reads all queues to find the files in use */
 	ROLE_ADMIN
 };
 

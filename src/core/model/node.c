@@ -24,7 +24,7 @@ struct node
 tree_part(int part)
 {
 	static const enum node_kind kinds[] = { NODE_ROOT, NODE_CANDIDATES, NODE_WORKERS, NODE_ASSIGN, NODE_QUEUES,
-		NODE_RETIRED_ALL, NODE_DRAIN, NODE_LIMITS, NODE_ROSTER, NODE_HISTORY };
+		NODE_RETIRED_ALL, NODE_DRAIN, NODE_LIMITS, NODE_ROSTER, NODE_HISTORY, NODE_STORE };
 
 	_Static_assert(sizeof kinds / sizeof *kinds == TREE_PARTS, "the table must list every part");
 	assert(part >= 0 && part < TREE_PARTS);
@@ -36,7 +36,7 @@ queue_part(const char *queue, int part)
 {
 	static const enum node_kind kinds[] = { NODE_CLASSES, NODE_INBOX, NODE_MOVED, NODE_RETRY_ALL, NODE_DONE_ALL,
 		NODE_DEAD_ALL, NODE_JOBS, NODE_REQUESTS, NODE_KEYS, NODE_SCHEDULES, NODE_CURSORS, NODE_HOOKS,
-		NODE_LOGKEYS, NODE_QUEUE_PAUSE, NODE_SIGNING_KEY };
+		NODE_LOGKEYS, NODE_STOREKEYS, NODE_QUEUE_PAUSE, NODE_SIGNING_KEY };
 
 	_Static_assert(sizeof kinds / sizeof *kinds == QUEUE_PARTS, "the table must list every part");
 	assert(part >= 0 && part < QUEUE_PARTS);
@@ -300,6 +300,12 @@ node_of_text(enum node_kind kind, const char *queue, uint32_t seg, const char *t
 
 	node.text = text;
 	return node;
+}
+
+bool
+node_has_token(enum node_kind kind)
+{
+	return kind == NODE_LOGKEY || (kind >= NODE_STOREKEY_READ && kind <= NODE_STOREKEY_OUTPUT);
 }
 
 uint32_t

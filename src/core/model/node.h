@@ -64,16 +64,22 @@ enum node_kind {
 	NODE_KEY,        /* .../keys/<2 hex>/<hash>: an idempotency key */
 	NODE_SCHEDULES,  /* R/queues/<queue>/schedules */
 	NODE_SCHEDULE,   /* .../schedules/<schedule> */
-	NODE_SCHEDULE_PAUSE, /* .../schedules/<schedule>.paused: exists while the schedule is paused */
-	NODE_SCHEDULE_RUNS,  /* .../schedules/<schedule>.runs: its manual runs and retries */
-	NODE_CURSORS,        /* R/queues/<queue>/cursors: apart from schedules/, where a team may delete znodes */
-	NODE_CURSOR,         /* .../cursors/<schedule>: the leader's progress through the schedule */
-	NODE_HOOKS,          /* R/queues/<queue>/hooks */
-	NODE_HOOK,           /* .../hooks/<seg>.<token>: events for which hook tasks are to be created */
-	NODE_FAILED,         /* .../hooks/<schedule>.failed: the last task of the schedule has failed */
-	NODE_LOGKEYS,        /* R/queues/<queue>/logkeys */
-	NODE_LOGKEY,         /* .../logkeys/<worker>: ephemeral; the address and token for reading task output */
-	NODE_RETIRED_ALL,    /* R/retired */
+	NODE_SCHEDULE_PAUSE,  /* .../schedules/<schedule>.paused: exists while the schedule is paused */
+	NODE_SCHEDULE_RUNS,   /* .../schedules/<schedule>.runs: its manual runs and retries */
+	NODE_CURSORS,         /* R/queues/<queue>/cursors: apart from schedules/, where a team may delete znodes */
+	NODE_CURSOR,          /* .../cursors/<schedule>: the leader's progress through the schedule */
+	NODE_HOOKS,           /* R/queues/<queue>/hooks */
+	NODE_HOOK,            /* .../hooks/<seg>.<token>: events for which hook tasks are to be created */
+	NODE_FAILED,          /* .../hooks/<schedule>.failed: the last task of the schedule has failed */
+	NODE_LOGKEYS,         /* R/queues/<queue>/logkeys */
+	NODE_LOGKEY,          /* .../logkeys/<worker>: ephemeral; the address and token for reading task output */
+	NODE_STOREKEYS,       /* R/queues/<queue>/storekeys: data = the id of the queue's files in the store */
+	NODE_STOREKEY_READ,   /* .../storekeys/<instance>.read: ephemeral; the address and a token of zkq-store */
+	NODE_STOREKEY_INPUT,  /* .../storekeys/<instance>.input */
+	NODE_STOREKEY_OUTPUT, /* .../storekeys/<instance>.output */
+	NODE_STORE,           /* R/store: data = the id of the backend, if a store has been set up */
+	NODE_STORE_INSTANCE,  /* R/store/<instance>: ephemeral; the name is stored in node.worker */
+	NODE_RETIRED_ALL,     /* R/retired */
 	NODE_RETIRED,       /* R/retired/<queue>: a deleted queue; data = the first segment number if it is recreated */
 	NODE_DRAIN,         /* R/drain */
 	NODE_DRAIN_WORKER,  /* R/drain/<worker> */
@@ -196,10 +202,10 @@ struct node {
 };
 
 /* tree_part() returns the znodes that every tree has, apart from its queues. Part 0 is the root. */
-#define TREE_PARTS 10
+#define TREE_PARTS 11
 struct node tree_part(int part);
 /* queue_part() returns the children of a queue other than tasks/. They are all created together with the queue. */
-#define QUEUE_PARTS 15
+#define QUEUE_PARTS 16
 struct node queue_part(const char *queue, int part);
 
 struct task_id task_id_of(const char *queue, uint32_t seg, const char *token);
@@ -210,10 +216,11 @@ bool task_id_is(const struct task_id *id, const char *queue, uint32_t seg, const
  */
 /*
  * Returns a node that has no variable part: ROOT CANDIDATES WORKERS ASSIGN QUEUES RETIRED_ALL DRAIN LIMITS
- * ROSTER HISTORY.
+ * ROSTER HISTORY STORE.
  */
 struct node node_plain(enum node_kind kind);
-struct node node_of_worker(enum node_kind kind, const char *worker); /* WORKER DRAIN_WORKER ROSTER_WORKER */
+struct node node_of_worker(enum node_kind kind,
+    const char *worker); /* WORKER DRAIN_WORKER ROSTER_WORKER STORE_INSTANCE */
 struct node node_logkey(const char *queue, const char *worker);
 struct node node_assignment(const char *worker, const char *inc);
 struct node node_hour(int64_t time_ms); /* the NODE_HOUR that contains this time */
@@ -252,6 +259,9 @@ struct node node_job(enum node_kind kind, const char *queue, const char *token);
 struct node node_of_hash(enum node_kind kind, const char *queue, uint64_t hash); /* CLASS KEY KEY_DIR */
 /* Returns a node whose name is text, which is borrowed: INBOX_TASK MOVED_TASK CANDIDATE. */
 struct node node_of_text(enum node_kind kind, const char *queue, uint32_t seg, const char *text);
+
+/* Returns whether znodes of this kind hold a bearer token of a worker or of zkq-store. */
+bool node_has_token(enum node_kind kind);
 
 bool condition_same(const struct condition *a, const struct condition *b);
 /* Whether the condition names another task: after, after-any or after-fail. */

@@ -65,7 +65,7 @@ class NotAllowed(Error, PermissionError):
 
 
 class QueueFull(Error):
-    """The queue has no room at present. Nothing was submitted."""
+    """The queue or the file store has no room at present. Nothing was submitted."""
 
 
 class Conflict(Error):
@@ -113,10 +113,10 @@ _CODES: dict[type[Error], str] = {
     NotAllowed: "Forbidden NotAllowed ReadOnly Unauthorized Untrusted",
     NotFound: "NoQueue NotFound",
     OutcomeUnknown: "OutcomeUnknown",
-    QueueFull: "QueueFull Quota",
+    QueueFull: "QueueFull Quota StoreFull",
     Timeout: "NoAnswer",
-    TooLarge: "TooLarge",
-    Unreachable: "Overloaded Unreachable",
+    TooLarge: "NoStore TooLarge",
+    Unreachable: "Overloaded StoreDown Unreachable",
 }
 _CLASSES = {code: kind for kind, codes in _CODES.items() for code in codes.split()}
 

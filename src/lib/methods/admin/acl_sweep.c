@@ -144,10 +144,11 @@ static void
 report_old_token(struct sweep *sweep, const char *path, const struct node *node)
 {
 	struct arena *arena = &sweep->call->arena;
+	const char *daemon = node->kind == NODE_LOGKEY ? "worker" : "store";
 	const char *problem = arena_printf(arena,
-	    "worker %s still accepts its old output token for queue %s: restart it; if there is no such worker, a "
-	    "holder of a worker key has forged this znode",
-	    node->worker, node->queue);
+	    "%s %s still accepts its old output token for queue %s: restart it; if there is no such %s, a "
+	    "holder of a %s key has forged this znode",
+	    daemon, node->worker, node->queue, daemon, daemon);
 
 	if (sweep->force || (sweep->change.name && sweep->mode < SWEEP_REVOKE)) {
 		report_skipped(sweep, path, problem);
@@ -317,7 +318,7 @@ take_acl(struct sweep *sweep, const char *path, const struct raw_reply *reply)
 	acl_sweep_make_acl(sweep, node.kind, queue, NULL, &acl);
 	const bool created_closed = reply->stat.acl_version == 0 && has_acl(&acl, reply);
 	/* Clients without a key may have read this output token. A persistent znode is not the token of any worker. */
-	if (node.kind == NODE_LOGKEY && reply->stat.owner && !created_closed) {
+	if (node_has_token(node.kind) && reply->stat.owner && !created_closed) {
 		add_string(sweep->old_tokens, path);
 		/*
 		 * The worker is replacing this znode. A change of its ACL might reach the new one, which would then

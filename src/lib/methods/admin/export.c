@@ -61,8 +61,8 @@ emit_tree(struct zkq_call *call, const struct tree *tree)
 			omitted++;
 			continue;
 		}
-		if (node->known && node->node.kind == NODE_LOGKEY)
-			dump.len = 0; /* an output token is a secret, and is useless after an import */
+		if (node->known && node_has_token(node->node.kind))
+			dump.len = 0; /* a token is a secret, and is useless after an import */
 		emit_line(call, &dump);
 		end.count++;
 	}

@@ -27,7 +27,8 @@ static void
 check_owner(const struct inspection *state, const struct tree_node *node)
 {
 	enum node_kind kind = node->node.kind;
-	bool must = kind == NODE_CANDIDATE || kind == NODE_WORKER || kind == NODE_LOGKEY || kind == NODE_LIVE;
+	bool must = kind == NODE_CANDIDATE || kind == NODE_WORKER || kind == NODE_LIVE || kind == NODE_STORE_INSTANCE ||
+	    node_has_token(kind);
 
 	if (must && !node->stat.owner) {
 		struct violation *one = violation_add(state, VIOLATION_NOT_EPHEMERAL, node->path,

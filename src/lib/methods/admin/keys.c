@@ -262,6 +262,8 @@ keys_describe_rights(const struct access_key *key, struct arena *arena)
 
 	if (key->role == ROLE_ADMIN)
 		return "may do everything";
+	if (key->role == ROLE_STORE)
+		return "may run zkq-store, and read the tasks of all queues";
 	if (key->role == ROLE_WORKER)
 		return arena_printf(arena, "may take the tasks of %s, and write their results", queues);
 	return arena_printf(arena, "may %s the tasks of %s",
@@ -272,7 +274,7 @@ keys_describe_rights(const struct access_key *key, struct arena *arena)
 static json_t *
 describe_key(struct zkq_call *call, struct access_key *key, const struct daemons *daemons)
 {
-	static const char *const roles[] = { "worker", "queue", "read", "admin" };
+	static const char *const roles[] = { "worker", "queue", "read", "store", "admin" };
 	const char *secrets = requested_keys(call), *found = acl_find_key(secrets, key->id);
 	const char *name = key->role == ROLE_ADMIN ? "admin" : key->id;
 	char mark[MARK_SIZE];
@@ -331,7 +333,7 @@ check_key_name(const char *name)
 
 	return strcmp(name, "admin") == 0 || (!strchr(name, ':') && acl_parse_name(name, &key))
 	    ? NULL
-	    : "admin, worker, read, QUEUE, QUEUE.read or QUEUE.worker";
+	    : "admin, worker, store, read, QUEUE, QUEUE.read or QUEUE.worker";
 }
 
 const struct method method_admin_keys = {

@@ -8,8 +8,8 @@
 #pragma once
 
 #include "lib/handle/requests.h"
-#include "lib/methods/output/http.h"
 #include "lib/methods/output/items.h"
+#include "lib/methods/store/http.h"
 
 #define FRAME_HEADER_SIZE 4
 

@@ -4,11 +4,12 @@
  */
 #include "config.h"
 
-#include "lib/methods/output/http.h"
+#include "lib/methods/store/http.h"
 
 #include <assert.h>
 #include <errno.h>
 #include <netdb.h>
+#include <netinet/tcp.h>
 #include <poll.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -18,25 +19,38 @@
 #include <unistd.h>
 
 #include "core/util/alloc.h"
+#include "lib/methods/store/tls.h"
 
 /* The most that one call of http_work() reads, so that other calls of the handle are not delayed. */
 #define READ_SIZE 65536
+/* Limits the data that waits in the socket. On a slow link, megabytes of it would look like a stalled server. */
+#define UNSENT_MAX (256 * 1024)
 
 bool
 http_open_now(const struct http *http)
 {
-	return http->state == HTTP_SENDING || http->state == HTTP_HEADERS || http->state == HTTP_BODY;
+	return http->state == HTTP_SENDING || http->state == HTTP_HEADERS || http->state == HTTP_BODY ||
+	    http->state == HTTP_REASON;
 }
 
 static void
 finish_request(struct http *http, enum http_state state)
 {
 	http->state = state;
+	tls_client_free(http->tls);
+	http->tls = NULL;
 	if (http->fd >= 0)
 		close(http->fd);
 	http->fd = -1;
 	free(http->request);
 	http->request = NULL;
+}
+
+static void
+break_request(struct http *http, const char *reason)
+{
+	snprintf(http->reason, sizeof http->reason, "%s", reason);
+	finish_request(http, http->state == HTTP_REASON ? HTTP_REFUSED : HTTP_BROKEN);
 }
 
 void
@@ -69,7 +83,7 @@ split_address(const char *address, char *host, size_t host_size, const char **po
 static int
 connect_to(const char *address)
 {
-	/* Workers publish numeric addresses, so no name lookup can block the event loop. */
+	/* Servers publish numeric addresses, so no name lookup can block the event loop. */
 	struct addrinfo hints = { .ai_family = AF_UNSPEC,
 		.ai_socktype = SOCK_STREAM,
 		.ai_flags = AI_NUMERICHOST | AI_NUMERICSERV },
@@ -78,9 +92,15 @@ connect_to(const char *address)
 	const char *port;
 	int fd = -1;
 
-	if (!split_address(address, host, sizeof host, &port) || getaddrinfo(host, port, &hints, &found))
+	if (!split_address(address, host, sizeof host, &port) || getaddrinfo(host, port, &hints, &found)) {
+		errno = EINVAL;
 		return -1;
+	}
 	fd = socket(found->ai_family, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
+	if (fd >= 0) {
+		setsockopt(fd, IPPROTO_TCP, TCP_NODELAY, &(int){ 1 }, sizeof(int));
+		setsockopt(fd, IPPROTO_TCP, TCP_NOTSENT_LOWAT, &(int){ UNSENT_MAX }, sizeof(int));
+	}
 	if (fd >= 0 && connect(fd, found->ai_addr, found->ai_addrlen) && errno != EINPROGRESS) {
 		close(fd);
 		fd = -1;
@@ -90,13 +110,33 @@ connect_to(const char *address)
 }
 
 void
+http_start(struct http *http, const char *address, const struct http_message *message)
+{
+	const char *bearer = message->bearer, *why;
+	char length[48] = "";
+
+	*http = (struct http){ .fd = connect_to(address),
+		.state = HTTP_SENDING,
+		.body = message->body,
+		.body_left = message->body_size,
+		.is_head = strcmp(message->method, "HEAD") == 0 };
+	if (http->fd < 0) {
+		break_request(http, strerror(errno));
+		return;
+	}
+	if (strcmp(message->method, "PUT") == 0)
+		snprintf(length, sizeof length, "Content-Length: %zu\r\n", message->body_size);
+	http->request =
+	    xasprintf("%s %s HTTP/1.1\r\nHost: %s\r\n%s%s%s%sConnection: close\r\n\r\n", message->method, message->path,
+		address, bearer ? "Authorization: Bearer " : "", bearer ? bearer : "", bearer ? "\r\n" : "", length);
+	if (message->certificate && !(http->tls = tls_client_new(http->fd, message->certificate, &why)))
+		break_request(http, why);
+}
+
+void
 http_open(struct http *http, const char *address, const char *path, const char *bearer)
 {
-	*http = (struct http){ .fd = connect_to(address), .state = HTTP_SENDING };
-	http->request = xasprintf("GET %s HTTP/1.1\r\nHost: %s\r\n%s%s%sConnection: close\r\n\r\n", path, address,
-	    bearer ? "Authorization: Bearer " : "", bearer ? bearer : "", bearer ? "\r\n" : "");
-	if (http->fd < 0)
-		finish_request(http, HTTP_BROKEN);
+	http_start(http, address, &(struct http_message){ .method = "GET", .path = path, .bearer = bearer });
 }
 
 short
@@ -104,24 +144,46 @@ http_events(const struct http *http)
 {
 	if (!http_open_now(http))
 		return 0;
+	if (http->tls)
+		return tls_client_events(http->tls);
 	return http->state == HTTP_SENDING ? POLLOUT : POLLIN;
+}
+
+static void
+handle_socket_error(struct http *http)
+{
+	/* ENOTCONN: still connecting. */
+	if (errno == EAGAIN || errno == EINTR || (errno == ENOTCONN && http->state == HTTP_SENDING))
+		return;
+	if (http->state == HTTP_SENDING && http->transferred)
+		http->state = HTTP_HEADERS; /* a server may refuse a request without reading its body */
+	else
+		break_request(http,
+		    errno == EKEYREJECTED ? "its TLS certificate is not the announced one" : strerror(errno));
 }
 
 static void
 send_some(struct http *http)
 {
 	assert(http->state == HTTP_SENDING && http->request);
-	const char *rest = http->request + http->request_sent;
-	const ssize_t sent = send(http->fd, rest, strlen(rest), MSG_NOSIGNAL);
+	const bool in_head = http->request[http->request_sent] != '\0';
+	const char *rest = in_head ? http->request + http->request_sent : http->body;
+	const size_t size = in_head ? strlen(rest) : http->body_left;
+	const ssize_t sent =
+	    http->tls ? tls_client_send(http->tls, rest, size) : send(http->fd, rest, size, MSG_NOSIGNAL);
 
 	if (sent < 0) {
-		/* ENOTCONN: still connecting. */
-		if (errno != EAGAIN && errno != EINTR && errno != ENOTCONN)
-			finish_request(http, HTTP_BROKEN);
+		handle_socket_error(http);
 		return;
 	}
-	http->request_sent += (size_t)sent;
-	if (!rest[sent])
+	http->transferred += (size_t)sent;
+	if (in_head) {
+		http->request_sent += (size_t)sent;
+	} else {
+		http->body += sent;
+		http->body_left -= (size_t)sent;
+	}
+	if (!http->request[http->request_sent] && !http->body_left)
 		http->state = HTTP_HEADERS;
 }
 
@@ -148,10 +210,6 @@ read_head(struct http *http)
 		finish_request(http, HTTP_BROKEN);
 		return;
 	}
-	if (http->status != 200) {
-		finish_request(http, HTTP_REFUSED);
-		return;
-	}
 	encoding = find_header(http->head, "Transfer-Encoding");
 	length = find_header(http->head, "Content-Length");
 	from = find_header(http->head, "Zkq-From");
@@ -169,9 +227,11 @@ read_head(struct http *http)
 		http->framing = HTTP_LENGTH;
 		http->left = strtoull(length, NULL, 10);
 	}
-	http->state = HTTP_BODY;
+	http->state = http->status / 100 == 2 ? HTTP_BODY : HTTP_REASON;
 	http->head_len = 0;
-	if (http->framing == HTTP_LENGTH && !http->left)
+	if (http->state == HTTP_REASON && (http->is_head || !http->left))
+		finish_request(http, HTTP_REFUSED);
+	else if (http->is_head || http->status == 204 || (http->framing == HTTP_LENGTH && !http->left))
 		finish_request(http, HTTP_END);
 }
 
@@ -256,27 +316,46 @@ take_head(struct http *http, const char *data, size_t size)
 	return size;
 }
 
+static void
+take_reason(struct http *http, const char *data, size_t size)
+{
+	for (size_t i = 0; i < size && http->state == HTTP_REASON; i++) {
+		const bool is_text = (unsigned char)data[i] >= ' ';
+
+		if (is_text)
+			http->reason[http->head_len++] = data[i];
+		if (!is_text || --http->left == 0 || http->head_len == sizeof http->reason - 1)
+			finish_request(http, HTTP_REFUSED);
+	}
+}
+
 void
 http_work(struct http *http, http_data_fn *give, void *context)
 {
 	char data[READ_SIZE];
+	const size_t most = give ? sizeof data : 1;
 
+	assert(give || http->state != HTTP_BODY);
 	if (http->state == HTTP_SENDING)
 		send_some(http);
-	if (http->state != HTTP_HEADERS && http->state != HTTP_BODY)
+	if (http->state == HTTP_SENDING || !http_open_now(http))
 		return;
-	ssize_t got = recv(http->fd, data, sizeof data, 0);
+	const ssize_t got = http->tls ? tls_client_receive(http->tls, data, most) : recv(http->fd, data, most, 0);
 	if (got < 0) {
-		if (errno != EAGAIN && errno != EINTR)
-			finish_request(http, HTTP_BROKEN);
+		handle_socket_error(http);
 		return;
 	}
 	if (got == 0) {
-		finish_request(http,
-		    http->state == HTTP_BODY && http->framing == HTTP_UNTIL_CLOSE ? HTTP_END : HTTP_BROKEN);
+		if (http->state == HTTP_BODY && http->framing == HTTP_UNTIL_CLOSE)
+			finish_request(http, HTTP_END);
+		else
+			break_request(http, "the connection was closed");
 		return;
 	}
+	http->transferred += (size_t)got;
 	size_t used = http->state == HTTP_HEADERS ? take_head(http, data, (size_t)got) : 0;
 	if (http->state == HTTP_BODY)
 		take_body(http, data + used, (size_t)got - used, give, context);
+	else
+		take_reason(http, data + used, (size_t)got - used);
 }

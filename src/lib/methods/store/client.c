@@ -1,0 +1,329 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * client.c: finds the instances of zkq-store, and sends each request to one that works.
+ */
+#include "config.h"
+
+#include "lib/methods/store/client.h"
+
+#include <assert.h>
+#include <nettle/base16.h>
+#include <nettle/sha2.h>
+#include <string.h>
+#include <sys/param.h>
+
+#include "lib/handle/error.h"
+#include "lib/methods/store/records.h"
+
+#define CONNECT_MS 4000   /* allows for two lost packets */
+#define STALL_MS 20000    /* allows the store to pass one piece to a slow backend */
+#define FIRST_DELAY_MS 20 /* between two rounds over all instances; tokens are usually replaced this fast */
+#define LAST_DELAY_MS 1000
+#define PATH_SIZE (sizeof "/in//" + QUEUE_NAME_MAX + STORE_DIGEST_SIZE)
+
+#define FAIL(client, error, ...) (snprintf((client)->why, sizeof(client)->why, __VA_ARGS__), (error))
+
+void
+store_client_init(struct store_client *client, struct zkq_call *call, const char *queue, enum store_right right)
+{
+	assert(strlen(queue) <= QUEUE_NAME_MAX);
+	*client = (struct store_client){ .call = call, .patience_ms = STORE_PATIENCE_MS, .right = right };
+	strcpy(client->queue, queue);
+}
+
+static int
+fail_plainly(struct store_client *client, int error)
+{
+	return FAIL(client, error, "%s", zkq_strerror(error));
+}
+
+int
+store_fail(const struct store_client *client, int error, const char *object)
+{
+	return call_fail(client->call, error, "%s: %s", object, client->why);
+}
+
+/* ---- discovery ---- */
+
+/* Copies a member that becomes part of a request header. Returns false if it is unsuitable. */
+static bool
+copy_word(char *to, size_t size, const json_t *record, const char *member)
+{
+	return (size_t)snprintf(to, size, "%s", get_string_or(record, member, "")) < size && !strpbrk(to, " \r\n");
+}
+
+static void
+add_endpoint(struct store_client *client, const struct zk_reply *reply)
+{
+	struct store_endpoint *endpoint = &client->endpoints[client->count];
+	json_auto_t *record = store_record_parse(reply);
+
+	if (record && copy_word(endpoint->address, sizeof endpoint->address, record, "address") &&
+	    copy_word(endpoint->token, sizeof endpoint->token, record, "token") &&
+	    copy_word(endpoint->certificate, sizeof endpoint->certificate, record, "certificate"))
+		client->count++;
+}
+
+static int
+read_endpoints(struct store_client *client)
+{
+	struct zkq_call *call = client->call;
+	const enum node_kind kind = STORE_TOKEN_KIND(client->right);
+	const struct zk_reply *store = call_get(call, node_plain(NODE_STORE), REC_BYTES);
+	const struct zk_reply *queue = call_exists(call, node_of_queue(NODE_QUEUE, client->queue));
+	const struct zk_reply *space = call_get(call, node_of_queue(NODE_STOREKEYS, client->queue), REC_BYTES);
+	const struct zk_reply *listing = call_list(call, space->node);
+	int error = call_await_optional(call, store);
+
+	if (error != ZKQ_OK)
+		return error;
+	if (!store->record.bytes.len)
+		return ZKQ_ENOSTORE;
+	if (queue->rc == RC_NONODE)
+		return ZKQ_ENOQUEUE;
+	store_record_space(space, client->space);
+	const struct zk_reply **tokens = call_get_children(call, listing, kind, REC_BYTES);
+	if ((error = call_await(call)) != ZKQ_OK)
+		return error;
+	const int count = reply_count_children(listing, kind);
+	const int64_t first = link_now_ms(); /* spreads the clients over the instances */
+	error = listing->rc == RC_NOAUTH ? ZKQ_ENOAUTH : ZKQ_ESTOREDOWN;
+	for (int i = 0; i < count && client->count < STORE_ENDPOINTS_MAX && client->space[0]; i++) {
+		add_endpoint(client, tokens[(first + i) % count]);
+		if (tokens[i]->rc == RC_NOAUTH)
+			error = ZKQ_ENOAUTH;
+	}
+	return client->count ? ZKQ_OK : error;
+}
+
+int
+store_discover(struct store_client *client)
+{
+	struct zkq_call *call = client->call;
+	const struct arena_mark mark = arena_mark(&call->arena);
+	const int64_t timeout_ms = call->timeout_ms;
+
+	assert(call->plan.count == 0);
+	client->count = client->current = 0;
+	call_set_timeout(call, call->handle->timeout_ms);
+	const int error = read_endpoints(client);
+	call_set_timeout(call, timeout_ms);
+	arena_release(&call->arena, mark);
+	if (error == ZKQ_ESTOREDOWN)
+		return FAIL(client, error, "the file store is unavailable: no zkq-store is running; see 'zkq doctor'");
+	return fail_plainly(client, error);
+}
+
+/* ---- one request to one instance ---- */
+
+static void
+on_body(void *context, const void *data, size_t size)
+{
+	struct store_request *request = context;
+
+	if (request->buffer && request->received + size <= request->capacity)
+		memcpy((char *)request->buffer + request->received, data, size);
+	request->received += size;
+}
+
+/* Runs the request until it ends or stalls, or until its body begins if give is NULL. */
+static int
+transfer(struct store_client *client, struct store_request *request, struct http *http, http_data_fn *give)
+{
+	int64_t until_ms = link_now_ms() + CONNECT_MS;
+	int error = ZKQ_OK;
+
+	while (error == ZKQ_OK && http_open_now(http) && (give || http->state != HTTP_BODY)) {
+		const uint64_t transferred = http->transferred;
+		const size_t unsent = http->body_left, received = request->received;
+
+		http_work(http, give, request);
+		if (request->buffer && request->received > request->capacity)
+			return ZKQ_EDAMAGED;
+		if (client->on_progress && (http->body_left != unsent || request->received != received))
+			client->on_progress(client->context);
+		if (http->transferred != transferred || !http_open_now(http)) {
+			until_ms = link_now_ms() + STALL_MS;
+			error = call_yield(client->call);
+		} else if (link_now_ms() < until_ms) {
+			error = call_poll(client->call, &(struct pollfd){ .fd = http->fd, .events = http_events(http) },
+			    1, until_ms);
+		} else {
+			http_close(http);
+			strcpy(http->reason, "timed out");
+		}
+	}
+	return error;
+}
+
+static int
+error_of_status(int status)
+{
+	switch (status) {
+	case 403:
+		return ZKQ_ENOAUTH;
+	case 404:
+	case 410:
+		return ZKQ_ENOENT;
+	case 409:
+		return ZKQ_EEXIST;
+	case 422:
+		return ZKQ_EDAMAGED;
+	case 429:
+		return ZKQ_EBUSY;
+	case 507:
+		return ZKQ_ESTOREFULL;
+	default:
+		return status == 401 || status == 408 || status >= 500 ? ZKQ_ESTOREDOWN : ZKQ_EINVAL;
+	}
+}
+
+static int
+try_instance(struct store_client *client, struct store_request *request, struct http *http, http_data_fn *give)
+{
+	const struct store_endpoint endpoint = client->endpoints[client->current];
+	const struct http_message message = { .method = request->method,
+		.path = request->path,
+		.bearer = endpoint.token,
+		.certificate = endpoint.certificate[0] ? endpoint.certificate : NULL,
+		.body = request->body,
+		.body_size = request->body_size };
+
+	request->received = 0;
+	http_start(http, endpoint.address, &message);
+	int error = transfer(client, request, http, give);
+	if (error != ZKQ_OK) {
+		http_close(http);
+		return fail_plainly(client, error);
+	}
+	if (http->state == HTTP_BODY || http->state == HTTP_END)
+		return ZKQ_OK;
+	error = http->state == HTTP_REFUSED ? error_of_status(http->status) : ZKQ_ESTOREDOWN;
+	if (error == ZKQ_ENOENT)
+		return FAIL(client, error, "missing from the file store");
+	if (!http->reason[0])
+		snprintf(http->reason, sizeof http->reason, "HTTP status %d", http->status);
+	if (error == ZKQ_ESTOREDOWN)
+		return FAIL(client, error, "the file store is unavailable: %s: %s; see 'zkq doctor'", endpoint.address,
+		    http->reason);
+	return FAIL(client, error, "file store %s: %s", endpoint.address, http->reason);
+}
+
+/* ---- failover ---- */
+
+/* Tries each known instance once. Returns ZKQ_EBUSY if none has served the request, but one is only overloaded. */
+static int
+try_instances(struct store_client *client, struct store_request *request, struct http *http, http_data_fn *give)
+{
+	int outcome = ZKQ_ESTOREDOWN;
+
+	for (int i = 0; i < client->count; i++) {
+		const int error = try_instance(client, request, http, give);
+
+		if (error == ZKQ_EBUSY)
+			outcome = error;
+		else if (error != ZKQ_ESTOREDOWN)
+			return error;
+		client->current = (client->current + 1) % client->count;
+	}
+	return outcome;
+}
+
+static int
+pause_until(struct store_client *client, int64_t until_ms)
+{
+	int error = ZKQ_OK;
+
+	while (error == ZKQ_OK && link_now_ms() < until_ms)
+		error = call_wait(client->call, until_ms);
+	return fail_plainly(client, error);
+}
+
+static int
+run_request(struct store_client *client, struct store_request *request, struct http *http, http_data_fn *give)
+{
+	const int64_t timeout_ms = client->call->timeout_ms;
+	int64_t give_up_ms = NEVER;
+
+	call_set_timeout(client->call, -1);
+	/* A failure of remembered instances does not count, because their tokens may be outdated. */
+	int error = try_instances(client, request, http, give);
+	for (int delay_ms = 0; error == ZKQ_EBUSY || (error == ZKQ_ESTOREDOWN && link_now_ms() < give_up_ms);) {
+		error = pause_until(client, MIN(link_now_ms() + delay_ms, give_up_ms));
+		if (error == ZKQ_OK)
+			error = store_discover(client);
+		if (error == ZKQ_OK)
+			error = try_instances(client, request, http, give);
+		give_up_ms = error == ZKQ_EBUSY ? NEVER : MIN(give_up_ms, link_now_ms() + client->patience_ms);
+		delay_ms = MIN(2 * delay_ms + FIRST_DELAY_MS, LAST_DELAY_MS);
+	}
+	if (error == ZKQ_ESTOREDOWN)
+		client->count = 0;
+	call_set_timeout(client->call, timeout_ms);
+	return error;
+}
+
+int
+store_send(struct store_client *client, struct store_request *request)
+{
+	struct http http;
+
+	return run_request(client, request, &http, on_body);
+}
+
+int
+store_open(struct store_client *client, const char *path, struct http *http)
+{
+	*http = (struct http){ .fd = -1 };
+	return run_request(client, &(struct store_request){ .method = "GET", .path = path }, http, NULL);
+}
+
+/* ---- pieces ---- */
+
+static const char *
+format_piece_path(const struct store_client *client, const char *sha256, char path[PATH_SIZE])
+{
+	snprintf(path, PATH_SIZE, "/in/%s/%.64s", client->queue, sha256);
+	return path;
+}
+
+int
+store_has_piece(struct store_client *client, const char *sha256)
+{
+	char path[PATH_SIZE];
+	struct store_request request = { .method = "HEAD", .path = format_piece_path(client, sha256, path) };
+
+	return store_send(client, &request);
+}
+
+int
+store_put_piece(struct store_client *client, const char *sha256, const void *data, size_t size)
+{
+	char path[PATH_SIZE];
+	struct store_request request = {
+		.method = "PUT", .path = format_piece_path(client, sha256, path), .body = data, .body_size = size
+	};
+
+	return store_send(client, &request);
+}
+
+int
+store_get_piece(struct store_client *client, const char *sha256, void *buffer, size_t capacity, size_t *size)
+{
+	char path[PATH_SIZE], actual[STORE_DIGEST_SIZE] = "";
+	struct store_request request = {
+		.method = "GET", .path = format_piece_path(client, sha256, path), .buffer = buffer, .capacity = capacity
+	};
+	uint8_t digest[SHA256_DIGEST_SIZE];
+	struct sha256_ctx hash;
+	const int error = store_send(client, &request);
+
+	if (error != ZKQ_OK)
+		return error;
+	*size = request.received;
+	sha256_init(&hash);
+	sha256_update(&hash, *size, buffer);
+	sha256_digest(&hash, sizeof digest, digest);
+	base16_encode_update(actual, sizeof digest, digest);
+	return strcmp(actual, sha256) == 0 ? ZKQ_OK : fail_plainly(client, ZKQ_EDAMAGED);
+}

@@ -1,0 +1,443 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * session.c: one endless call of libzkq. Whenever a watch fires, it compares the tree with what the instance should
+ * have published, and writes the difference. A lost reply therefore needs no handling of its own.
+ */
+#include "config.h"
+
+#include "store/session.h"
+
+#include <string.h>
+#include <unistd.h>
+
+#include "base/exit_codes.h"
+#include "base/log.h"
+#include "core/util/alloc.h"
+#include "io/listener.h"
+#include "io/random.h"
+#include "lib/handle/connect.h"
+#include "lib/handle/method.h"
+#include "lib/methods/store/records.h"
+#include "store/tokens.h"
+
+#define RETRY_MS 2000 /* after a failure whose end no watch reports */
+#define SUFFIX_LEN 6  /* random characters that distinguish the instances on one machine */
+#define TEXT_SIZE 512 /* longer messages are truncated */
+/* The result of a step that must be repeated later. */
+#define STEP_PENDING ZKQ_EBUSY
+
+struct session {
+	struct session_config config;
+	struct zkq *handle;
+	struct zkq_call *call; /* NULL after it has ended */
+	struct event *readable, *timer;
+	struct tokens tokens;
+
+	char identity[SESSION_IDENTITY_SIZE]; /* of the backend; "" = not read yet */
+	bool owns_backend;
+	int64_t announced_session; /* the session that owns the announcement; 0 = none */
+	bool started;              /* on_ready has been called */
+	int64_t expiry_ms;         /* while disconnected: when the session may expire; otherwise NEVER */
+	unsigned keys_generation;
+	char keys_digest[TRUST_MAC_SIZE]; /* of the access keys under which the tokens were published */
+	char problem[TEXT_SIZE];
+	char warning[TEXT_SIZE]; /* the last one, which is not repeated */
+};
+
+static int
+postpone(struct session *session, const char *warning)
+{
+	if (strncmp(warning, session->warning, TEXT_SIZE - 1) != 0)
+		log_warning("session: %s; retrying", warning);
+	snprintf(session->warning, TEXT_SIZE, "%s", warning);
+	return STEP_PENDING;
+}
+
+/* Sends the planned transaction. The next pass reads its effect. */
+static int
+commit(struct session *session)
+{
+	enum rc rc;
+	const int error = call_result(session->call, &rc);
+
+	if (rc == RC_NOAUTH && !session->started) {
+		put_string(session->call->error, "hint",
+		    "copy keys/store to this machine, or create it with 'zkq admin key store --new'");
+		return call_fail(session->call, ZKQ_ENOAUTH, "not allowed: zkq-store needs the access key 'store'");
+	}
+	if (rc == RC_NOAUTH || rc == RC_QUOTA)
+		return postpone(session,
+		    arena_printf(&session->call->arena, "cannot announce the store: %s", rc_word(rc)));
+	return error == ZKQ_OK ? STEP_PENDING : error;
+}
+
+/* ---- the identity of the backend ---- */
+
+struct identification {
+	const struct session_config *config;
+	const char *proposal;
+	char text[SESSION_IDENTITY_SIZE];
+	bool done;
+};
+
+static void
+identify_backend(void *context)
+{
+	struct identification *work = context;
+
+	work->done = work->config->identify(work->config->context, work->proposal, work->text);
+}
+
+/* If cluster is not NULL, a backend without an identity gets a new one. Returns false if the backend fails. */
+static bool
+read_identity(struct session *session, const char *cluster)
+{
+	struct identification work = { .config = &session->config };
+	char id[STORE_ID_LEN + 1];
+
+	random_word(id, STORE_ID_LEN);
+	if (cluster)
+		work.proposal = arena_printf(&session->call->arena, "%s %.64s\n", id, cluster);
+	call_blocking(session->call, identify_backend, &work);
+	call_progress(session->call);
+	if (work.done)
+		strcpy(session->identity, work.text);
+	return work.done;
+}
+
+static int
+check_identity(struct session *session, const char *cluster, const struct zk_reply *store)
+{
+	struct zkq_call *call = session->call;
+	char id[SESSION_IDENTITY_SIZE] = "", owner[SESSION_IDENTITY_SIZE] = "", recorded[STORE_ID_LEN + 1];
+	const bool is_first = store->record.bytes.len == 0;
+
+	if (!session->identity[0] && !read_identity(session, is_first ? cluster : NULL))
+		return STEP_PENDING;
+	sscanf(session->identity, "%[0-9a-z] %s", id, owner);
+	session->owns_backend = strcmp(owner, cluster) == 0;
+	if (is_first && strlen(id) != STORE_ID_LEN)
+		return call_fail(call, ZKQ_ECONFIG, "%s: invalid store id; use an empty directory or bucket",
+		    session->config.location);
+	if (is_first) {
+		add_set(&call->plan, plan_multi(&call->plan, "store-id", 0, 0), store->node, store->stat.version,
+		    store_record_encode(&call->plan, json_pack("{ss}", "id", id)));
+		return commit(session);
+	}
+	if (store_record_id(store, recorded) && strcmp(id, recorded) == 0)
+		return ZKQ_OK;
+	return call_fail(call, ZKQ_ECONFIG,
+	    "%s: does not contain the files of this cluster (it has %s store id). All instances must share one "
+	    "directory or bucket; check that it is mounted. If the files are lost, run 'zkq admin reset-store'",
+	    session->config.location, id[0] ? "another" : "no");
+}
+
+/* ---- the announcement ---- */
+
+static bool
+find_address(struct session *session)
+{
+	char host[ADDRESS_SIZE];
+
+	if (session->config.advertise) {
+		snprintf(session->tokens.address, sizeof session->tokens.address, "%s", session->config.advertise);
+		return true;
+	}
+	return zk_local_address(link_zk(session->handle->link), host, sizeof host) &&
+	    listener_address(session->config.listener, host, session->tokens.address);
+}
+
+static json_t *
+describe_instance(const struct session *session)
+{
+	json_t *record = json_object();
+	char keys[TEXT_SIZE], *rest;
+
+	put_string(record, "address", session->tokens.address);
+	put_format(record, "location", "%s", session->config.location);
+	put_bool(record, "shared", session->config.shared);
+	put_bool(record, "owns_backend", session->owns_backend);
+	put_string(record, "version", PACKAGE_VERSION);
+	if (session->problem[0])
+		put_format(record, "problem", "%s", session->problem);
+	acl_key_fingerprints(session->handle->auth, keys, sizeof keys);
+	for (char *key = strtok_r(keys, " ", &rest); key; key = strtok_r(NULL, " ", &rest))
+		add_string(ensure_array(record, "keys"), key);
+	return record;
+}
+
+static int
+announce(struct session *session, const struct zk_reply *own)
+{
+	struct plan *plan = &session->call->plan;
+	const bool is_current = own->rc == RC_OK && own->stat.owner == session->handle->session_id;
+
+	session->announced_session = is_current ? own->stat.owner : 0;
+	if (!is_current) {
+		tokens_revoke(&session->tokens);
+		if (!find_address(session))
+			return postpone(session, "cannot determine the address of this machine");
+	}
+	const struct record *record = store_record_encode(plan, describe_instance(session));
+	if (is_current && own->record.bytes.len == record->bytes.len &&
+	    memcmp(own->record.bytes.data, record->bytes.data, record->bytes.len) == 0)
+		return ZKQ_OK;
+	struct zk_request *multi = plan_multi(plan, "store-announce", 0, 0);
+	if (is_current) {
+		add_set(plan, multi, own->node, ANY_VERSION, record);
+	} else {
+		if (own->rc != RC_NONODE)
+			add_delete(plan, multi, own->node, ANY_VERSION);
+		add_create(plan, multi, own->node, CREATE_EPHEMERAL, record);
+	}
+	return commit(session);
+}
+
+/* ---- the call ---- */
+
+static int
+publish_tokens(struct session *session)
+{
+	char refused[QUEUE_NAME_MAX + 1];
+	bool complete;
+	const int error = tokens_publish(&session->tokens, session->call, &complete, refused);
+
+	if (!complete)
+		return error == ZKQ_OK ? STEP_PENDING : error;
+	if (!session->started) {
+		session->started = true;
+		session->config.on_ready(session->config.context);
+	}
+	if (refused[0])
+		return postpone(session,
+		    arena_printf(&session->call->arena,
+			"ZooKeeper refuses the tokens of queue %s; see 'zkq admin fsck'", refused));
+	if (session->warning[0])
+		log_info("session: announced as %s", session_name(session));
+	session->warning[0] = '\0';
+	return ZKQ_OK;
+}
+
+static int
+run_pass(struct session *session)
+{
+	struct zkq_call *call = session->call;
+	const struct node instance = node_of_worker(NODE_STORE_INSTANCE, session_name(session));
+
+	/* Only these requests leave a watch on a missing znode. */
+	call_exists(call, node_plain(NODE_STORE));
+	call_exists(call, instance);
+	const struct zk_reply *own = call_get(call, instance, REC_BYTES);
+	const struct zk_reply *store = call_get(call, node_plain(NODE_STORE), REC_BYTES);
+	const struct zk_reply *root = call_get(call, node_plain(NODE_ROOT), REC_ROOT);
+	int error = call_await_optional(call, store);
+
+	if (error != ZKQ_OK)
+		return error;
+	if (store->rc == RC_NONODE || !has_record(root) || root->record.root.format != TREE_FORMAT) {
+		session->announced_session = 0;
+		return postpone(session,
+		    "the tree is missing or incomplete: run 'zkq admin init', and start a dispatcher");
+	}
+	error = check_identity(session, root->record.root.cluster ? root->record.root.cluster : "", store);
+	if (error == ZKQ_OK)
+		error = announce(session, own);
+	return error == ZKQ_OK ? publish_tokens(session) : error;
+}
+
+static int
+run_session(struct zkq_call *call, const json_t *request)
+{
+	struct session *session = call->context;
+	int error = ZKQ_OK;
+
+	(void)request;
+	call->sets_watches = true;
+	while (error == ZKQ_OK) {
+		const struct arena_mark mark = arena_mark(&call->arena);
+
+		call->watch_fired = false;
+		call_set_timeout(call, call->handle->timeout_ms);
+		error = run_pass(session);
+		if (error == ZKQ_ETIMEOUT || error == ZKQ_EUNREACHABLE)
+			error = postpone(session,
+			    arena_printf(&call->arena, "no answer from ZooKeeper (%s)", call_connection_state(call)));
+		arena_release(&call->arena, mark);
+		const int64_t until_ms = error == STEP_PENDING ? link_now_ms() + RETRY_MS : NEVER;
+		if (error == STEP_PENDING)
+			error = ZKQ_OK;
+		call_set_timeout(call, -1);
+		while (error == ZKQ_OK && !call->watch_fired && link_now_ms() < until_ms)
+			error = call_wait(call, until_ms);
+	}
+	return error;
+}
+
+static void
+on_call_ended(void *context, int error, json_t *reply)
+{
+	struct session *session = context;
+	const json_t *object = json_object_get(reply, "error");
+	const char *hint = get_string(object, "hint");
+
+	session->call = NULL;
+	session->announced_session = 0;
+	if (session->handle->closing)
+		return;
+	log_error("store: %s%s%s", get_string(object, "message"), hint ? "; " : "", hint ? hint : "");
+	session->config.on_fatal(session->config.context, error == ZKQ_ENOAUTH ? EXIT_NOT_ALLOWED : EXIT_CONFIG);
+}
+
+/* ---- the event loop ---- */
+
+void
+session_wake(struct session *session)
+{
+	const int ms = zkq_timeout(session->handle);
+
+	if (ms >= 0)
+		evtimer_add(session->timer, (&(struct timeval){ ms / 1000, ms % 1000 * 1000 }));
+}
+
+static void
+request_pass(struct session *session)
+{
+	if (!session->call)
+		return;
+	session->call->watch_fired = true;
+	call_wake(session->call);
+	session_wake(session);
+}
+
+static void
+check_keys(struct session *session)
+{
+	const struct zk *zk = link_zk(session->handle->link);
+	char digest[TRUST_MAC_SIZE];
+
+	if (zk_keys_generation(zk) == session->keys_generation)
+		return;
+	session->keys_generation = zk_keys_generation(zk);
+	trust_output_secret("", zk_keys(zk), digest);
+	if (strcmp(digest, session->keys_digest) == 0)
+		return;
+	strcpy(session->keys_digest, digest);
+	tokens_revoke(&session->tokens);
+	request_pass(session);
+}
+
+static void
+on_dispatch(evutil_socket_t fd, short events, void *context)
+{
+	struct session *session = context;
+	struct zkq *handle = session->handle;
+
+	(void)fd, (void)events;
+	zkq_dispatch(handle);
+	check_keys(session);
+	if (handle->connected) {
+		session->expiry_ms = NEVER;
+	} else if (session->expiry_ms == NEVER) {
+		/* ZooKeeper's client notices a silent server after two thirds of the session timeout. */
+		session->expiry_ms = link_now_ms() + handle->session_timeout_ms / 3;
+		request_pass(session);
+	}
+	session_wake(session);
+}
+
+static void
+choose_name(char name[WORKER_NAME_MAX + 1])
+{
+	char host[256] = "", suffix[SUFFIX_LEN + 1];
+
+	gethostname(host, sizeof host - 1);
+	host[strcspn(host, ".")] = '\0';
+	random_word(suffix, SUFFIX_LEN);
+	sprintf(name, "%.*s-%s", WORKER_NAME_MAX - SUFFIX_LEN - 1, worker_name_ok(host) ? host : "store", suffix);
+}
+
+struct session *
+session_new(struct event_base *base, struct zkq *handle, const struct session_config *config)
+{
+	static const struct method method = { .name = "store.session", .run = run_session, .offline = true };
+	struct session *session = xcalloc(1, sizeof *session);
+
+	session->config = *config;
+	session->handle = handle;
+	choose_name(session->tokens.instance);
+	if (!config->open_ok)
+		zk_set_accept(link_zk(handle->link), ZK_ACCEPT_CLOSED);
+	session->readable = xcheck(event_new(base, zkq_fd(handle), EV_READ | EV_PERSIST, on_dispatch, session));
+	session->timer = xcheck(evtimer_new(base, on_dispatch, session));
+	event_add(session->readable, NULL);
+	session->call = method_start(handle, &method, NULL, NULL, on_call_ended, session);
+	session_wake(session);
+	return session;
+}
+
+void
+session_free(struct session *session)
+{
+	if (!session)
+		return;
+	event_free(session->readable);
+	zkq_close(session->handle);
+	event_free(session->timer);
+	tokens_free(&session->tokens);
+	free(session);
+}
+
+bool
+session_is_ready(const struct session *session)
+{
+	return session->announced_session && session->announced_session == session->handle->session_id &&
+	    link_now_ms() < session->expiry_ms;
+}
+
+bool
+session_check_token(const struct session *session, const char *token, struct store_grant *grant)
+{
+	return session_is_ready(session) && tokens_check(&session->tokens, token, grant);
+}
+
+bool
+session_owns_backend(const struct session *session)
+{
+	return session->owns_backend;
+}
+
+const char *
+session_name(const struct session *session)
+{
+	return session->tokens.instance;
+}
+
+void
+session_set_certificate(struct session *session, const char *sha256)
+{
+	if (strcmp(sha256, session->tokens.certificate) == 0)
+		return;
+	snprintf(session->tokens.certificate, sizeof session->tokens.certificate, "%s", sha256);
+	tokens_revoke(&session->tokens);
+	request_pass(session);
+}
+
+void
+session_set_problem(struct session *session, const char *problem)
+{
+	const char *text = problem ? problem : "";
+
+	if (strncmp(text, session->problem, TEXT_SIZE - 1) == 0)
+		return;
+	snprintf(session->problem, TEXT_SIZE, "%s", text);
+	request_pass(session);
+}
+
+void
+session_reload_keys(struct session *session, const char *keys)
+{
+	free(session->handle->auth);
+	session->handle->auth = xstrdup(keys);
+	link_set_auth(session->handle->link, keys);
+	request_pass(session);
+}
