@@ -1,11 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * tarball.h: the tar archives that carry files to and from tasks. They contain only regular files and directories.
+ * tarball.h: the tar archives that carry files to and from tasks. They contain regular files, directories and safe
+ * symbolic links, with their permission bits and their modification times in seconds. A link is safe if it is relative,
+ * has ".." only at its start, and stays within the archive.
  *
- * The functions block, and load libarchive when they are first used. Only one thread of a process may use them.
+ * The functions block, and load libarchive when they are first used. Only one thread of a process may unpack.
  */
 #pragma once
 
+#include <jansson.h>
 #include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
@@ -14,11 +17,13 @@
 #define TARBALL_SENT_MAX (64 * 1024) /* compressed size of sent files; every ZooKeeper server holds them in memory */
 #define TARBALL_UNPACKED_MAX (UINT64_C(64) << 20) /* unpacked size of sent files, near gzip's maximum ratio */
 #define TARBALL_RETURNED_MAX (UINT64_C(1) << 30)  /* size of returned files: a fifth of a worker's output quota */
+#define TARBALL_PIECE_MAX (8 << 20)               /* PIECE_MAX of codec/input.h */
+#define TARBALL_DIGEST_SIZE 65                    /* a SHA-256 in hexadecimal, with its NUL */
 
 enum tarball_status {
 	TARBALL_OK,
 	TARBALL_INVALID,   /* an invalid archive, or a file that cannot be packed or must not be replaced */
-	TARBALL_EXISTS,    /* a file exists with other contents, and the target has TARBALL_REFUSE */
+	TARBALL_EXISTS,    /* a file exists, and the target has TARBALL_REFUSE or TARBALL_EXCLUSIVE */
 	TARBALL_TOO_LARGE, /* a limit is exceeded */
 	TARBALL_FAILED,    /* writing failed, or libarchive is missing */
 };
@@ -31,6 +36,8 @@ struct tarball_report {
 	uint32_t crc32;
 	uint32_t left_out; /* number of files that were skipped; with TARBALL_OK, message is about the first */
 	char hidden[TARBALL_MESSAGE_SIZE / 2]; /* no error: the name of a hidden file that was left out, or "" */
+	/* Identifies the names, modes and contents of the files to be sent, but not their times or order. */
+	char digest[TARBALL_DIGEST_SIZE];
 };
 
 struct tarball_writer;
@@ -41,15 +48,33 @@ struct tarball_writer;
  * tarball_finish(). After an error, the functions below do nothing.
  */
 struct tarball_writer *tarball_create(int fd, bool to_send, struct tarball_report *report);
+/* Receives the next piece of an archive, and its SHA-256. Returns false to stop with TARBALL_FAILED. */
+typedef bool tarball_piece_fn(void *context, const char *data, size_t len, const char *sha256);
 /*
- * Adds a file, or a directory with its contents, under tarball_name_of(path). Symbolic links are followed. Unless the
- * archive is to be sent, an entry that cannot be packed is no error, but is counted in the report's left_out.
+ * Starts a series of uncompressed archives of any size, which are to be sent and have no name in common. They are cut
+ * into pieces of at most TARBALL_PIECE_MAX bytes, so that most pieces stay the same when some files change.
+ */
+struct tarball_writer *tarball_create_pieces(tarball_piece_fn *on_piece, void *context, struct tarball_report *report);
+/* Completes one archive of such a series. The last one needs this, too. */
+void tarball_end_pieces(struct tarball_writer *writer);
+/* Makes a writer of files to be sent add each file's checksum to this borrowed object, for tarball_target.originals. */
+void tarball_collect_checksums(struct tarball_writer *writer, json_t *checksums);
+/* Announces a path that will be added. With several paths, call this for all of them first. */
+void tarball_declare(struct tarball_writer *writer, const char *path);
+/*
+ * Adds a file, or a directory with its contents, under tarball_name_of(path). Safe symbolic links into the declared
+ * paths are kept, and others are followed. Unless the archive is to be sent, an entry that cannot be packed is no
+ * error, but is counted in the report's left_out.
  */
 void tarball_add(struct tarball_writer *writer, const char *path);
 /* Like tarball_add(), but leaves out hidden files, and fails at any other that tarball_check_confined() refuses. */
 void tarball_add_confined(struct tarball_writer *writer, const char *path);
 /* Adds an executable file from memory. It takes the place of a file with that name that is added later. */
 void tarball_add_program(struct tarball_writer *writer, const char *name, const char *data, size_t len);
+/* Like tarball_add_program(), with the contents and the time of a regular file. */
+void tarball_add_program_file(struct tarball_writer *writer, const char *name, const char *path);
+/* Adds those entries of a compressed archive in memory whose names have not been added. */
+void tarball_add_archive(struct tarball_writer *writer, const char *data, size_t len);
 /* Completes the archive and frees the writer. Returns whether the report has no error. */
 bool tarball_finish(struct tarball_writer *writer);
 
@@ -71,8 +96,9 @@ const char *tarball_check_confined(const char *path);
 /* What happens to an existing file that has other contents. */
 enum tarball_existing {
 	TARBALL_REPLACE,
-	TARBALL_REFUSE, /* nothing is unpacked */
-	TARBALL_KEEP,   /* the file is counted in the report's left_out, and the others are unpacked */
+	TARBALL_REFUSE,    /* nothing is unpacked */
+	TARBALL_KEEP,      /* the file is counted in the report's left_out, and the others are unpacked */
+	TARBALL_EXCLUSIVE, /* like TARBALL_REFUSE, even if the contents are the same */
 };
 
 struct tarball_target {
@@ -83,17 +109,23 @@ struct tarball_target {
 	int confined_count;          /* a hidden file is left out unless it matches a pattern after this many */
 	bool follow_links; /* follow a link to a directory that such a later pattern names without wildcards */
 	/*
-	 * Descriptor of the archive of files that were sent with the task, or NULL. A returned file that is identical
-	 * to its sent version never replaces an existing file.
+	 * The checksums of the files that were sent with the task, or NULL. A returned file that is identical to its
+	 * sent version never replaces an existing file.
 	 */
-	const int *original_fd;
-	void (*on_file)(void *context, const char *name); /* called for each regular file when it is in place */
+	const json_t *originals;
+	void (*on_file)(void *context, const char *name); /* called for each file or link when it is in place */
 	void *context;
 };
 
 /*
  * Unpacks the archive in the seekable file fd. Nothing is written unless the whole archive is valid. No symbolic link
- * is replaced, or followed without follow_links, and each file appears complete or not at all. A returned file that
- * cannot be written is an error, but the others are written. Returns whether the report has no error.
+ * is followed without follow_links, and each file appears complete or not at all. A returned file that cannot be
+ * written is an error, but the others are written. Returns whether the report has no error.
  */
 bool tarball_unpack(int fd, const struct tarball_target *target, struct tarball_report *report);
+/*
+ * Like tarball_unpack(), in one pass over exactly the next size bytes of fd, which may be a socket. An error leaves the
+ * earlier files in place; a short read gives TARBALL_FAILED. With target->sent, the archive has no size limit, and may
+ * or may not be compressed.
+ */
+bool tarball_unpack_stream(int fd, uint64_t size, const struct tarball_target *target, struct tarball_report *report);

@@ -46,9 +46,9 @@
 
 /* ---- child process ---- */
 
-/* Adds the files that match pattern to the archive. Returns whether there was a match. */
+/* Calls add for the files that match pattern. Returns whether there was a match. */
 static bool
-pack_matches(struct tarball_writer *writer, const char *pattern)
+pack_matches(struct tarball_writer *writer, const char *pattern, void (*add)(struct tarball_writer *, const char *))
 {
 	glob_t matches = { 0 };
 	bool found = false;
@@ -61,7 +61,7 @@ pack_matches(struct tarball_writer *writer, const char *pattern)
 		/* ".*" also matches the entries "." and "..". */
 		if (!tarball_path_is_below(path) || (strcmp(base, ".") == 0 && strcmp(basename(pattern), ".") != 0))
 			continue;
-		tarball_add(writer, path);
+		add(writer, path);
 		found = true;
 	}
 	globfree(&matches);
@@ -75,8 +75,10 @@ pack(char **patterns, struct tarball_report *report)
 	const char *unmatched = NULL;
 	bool empty = true;
 
+	for (char **pattern = patterns; *pattern; pattern++)
+		pack_matches(writer, *pattern, tarball_declare);
 	for (; *patterns; patterns++) {
-		if (pack_matches(writer, *patterns))
+		if (pack_matches(writer, *patterns, tarball_add))
 			empty = false;
 		else if (!unmatched)
 			unmatched = *patterns;

@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Archives of sent and returned files. Whatever the input, unpacking creates only regular files and directories, and
- * only below its directory, which contains a symbolic link to the outside. The input is also packed as a file name.
+ * Archives of sent and returned files. Whatever the input, unpacking creates only regular files, directories and
+ * relative links, and only below its directory, which contains a symbolic link to the outside. The input is also packed
+ * as a file name.
  */
 #include "config.h"
 
@@ -53,7 +54,11 @@ check_and_remove(const char *path, const struct stat *stat, int flag, struct FTW
 	if (strcmp(path, link_path) == 0)
 		return !S_ISLNK(stat->st_mode);
 	MUST(strncmp(path, inside, strlen(inside)) == 0 && path[strlen(inside)] == '/');
-	MUST(S_ISDIR(stat->st_mode) || (S_ISREG(stat->st_mode) && stat->st_nlink == 1));
+	char real[PATH_MAX];
+	/* A new link can leave the directory only through the existing one. */
+	if (S_ISLNK(stat->st_mode) && realpath(path, real))
+		MUST(strncmp(real, inside, strlen(inside)) == 0 || strcmp(real, outside) == 0);
+	MUST(S_ISDIR(stat->st_mode) || S_ISLNK(stat->st_mode) || (S_ISREG(stat->st_mode) && stat->st_nlink == 1));
 	MUST(!(stat->st_mode & (S_ISUID | S_ISGID)));
 	return remove(path);
 }

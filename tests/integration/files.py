@@ -73,6 +73,31 @@ class Client:
         return self.zkq("submit", *arguments).stdout.strip()
 
 
+def check_round_trip(test, client, data):
+    """Sends a tree with a file that has this data, and compares the copy that the task returns."""
+    def describe(top):
+        return sorted(subprocess.check_output(["find", client.path(top), "-printf", r"%P %y %m %Ts %l\n"], text=True).splitlines())
+
+    for name, mode in ("shared", 0o666), ("read-only", 0o444), ("sub/tool", 0o4750):
+        client.write("in/" + name, data)
+        os.chmod(client.path("in/" + name), mode)
+    os.chmod(client.path("in/sub"), 0o775)
+    for name, text in ("latest", "sub"), ("sub/up", "../shared"), ("chain", "latest/up"), ("unbuilt", "build/x"), ("self", "."):
+        os.symlink(text, client.path("in/" + name))
+    subprocess.run("find in -exec touch -hd @1000000000 {} +", shell=True, cwd=client.directory, check=True)
+    os.symlink("in/shared", client.path("alias"))
+    for _ in range(2):
+        client.zkq("run", "--send=alias", "--send=in", "--return=best", "--return=out", "--shell",
+                   "test -L alias && test ! -u in/sub/tool && cp -a in out && ln -s out/shared best")
+    os.chmod(client.path("in/sub/tool"), 0o750)
+    os.utime(client.path("out"), (0, 1000000000))  # the second run has replaced their files
+    os.utime(client.path("out/sub"), (0, 1000000000))
+    client.zkq("get", "--directory=new", "last")
+    test.assertEqual((describe("out"), describe("new/out")), (describe("in"),) * 2)
+    test.assertEqual(os.readlink(client.path("best")), "out/shared")
+    test.assertEqual(client.zkq("run", "--send=in", "--send=in/latest/tool", "stat", "-c%s", "in/latest/tool").stdout, "%d\n" % len(data))
+
+
 class Files(unittest.TestCase):
     @classmethod
     def setUpClass(cls):
@@ -167,7 +192,7 @@ class Files(unittest.TestCase):
         client.write("a/same", "a")
         client.write("b/same", "b")
         os.mkfifo(client.path("fifo"))
-        os.symlink(".", client.path("a/loop"))
+        os.symlink(client.path("a"), client.path("a/loop"))
         for script, code, message in (
                 ("echo x\n", 65, "must name an interpreter"), ("", 65, "must name an interpreter"),
                 ("\ufeff#!/bin/sh\n", 65, "byte order mark"),
@@ -201,6 +226,10 @@ class Files(unittest.TestCase):
         client.zkq("run", "--send", "in", "--return", "o*", "cp", "-r", "in", "out")
         self.assertEqual(subprocess.run(["diff", "-r", "in", "out"], cwd=client.directory, check=False).returncode, 0)
         self.assertFalse(os.path.islink(client.path("out/link")))
+
+    @stories.sanitized
+    def test_modes_times_and_links_are_kept(self):
+        check_round_trip(self, self.client, b"small")
 
     @stories.sanitized
     def test_unchanged_files_do_not_undo_local_edits(self):
@@ -258,8 +287,8 @@ class Files(unittest.TestCase):
         client = self.client
         # A file in /proc has the size 0, so it fails only after its header is in the archive.
         done = client.zkq("run", "--return", "out", "--return", "z", "--shell",
-                          "mkdir out; cd out; echo a >a; ln -s gone b; seq 30000 >c; mkfifo d; ln -s /proc/self/status e; "
-                          "echo f >f; truncate -s 2G g; ln -s . h; echo z >../z", code=125)
+                          "mkdir out; cd out; echo a >a; ln -s ../gone b; seq 30000 >c; mkfifo d; ln -s /proc/self/status e; "
+                          "echo f >f; truncate -s 2G g; ln -s $PWD h; echo z >../z", code=125)
         self.assertIn("out/b is a broken or circular symbolic link (and 4 more)", done.stderr)
         self.assertEqual(sorted(os.listdir(client.path("out"))), ["a", "c", "f"])
         self.assertEqual([client.read(name) for name in ("out/a", "out/c", "out/f", "z")],
@@ -324,6 +353,8 @@ class Files(unittest.TestCase):
         hostile = [
             archive(("../" * 12 + outside, regular, b"x")), archive((outside, regular, b"x")),
             archive(("l", tarfile.SYMTYPE, self.client.directory), ("l/outside", regular, b"x")),
+            archive(("d/l", tarfile.SYMTYPE, "../..")), archive(("l", tarfile.SYMTYPE, "."), ("m", tarfile.SYMTYPE, "l/..")),
+            archive(("l", tarfile.SYMTYPE, "."), ("l/m", tarfile.SYMTYPE, "..")),
             archive(("l", tarfile.LNKTYPE, "/etc/passwd")), archive(("null", tarfile.CHRTYPE, "")),
             archive(("a", regular, b""), ("a/b", regular, b"")), archive(("x" * 300, regular, b"")),
             archive(*[("%d/" % i + "d/" * 1500, tarfile.DIRTYPE, "") for i in range(100)]),

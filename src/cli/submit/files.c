@@ -23,6 +23,8 @@
 #define ELF_MAGIC "\177ELF"
 #define BYTE_ORDER_MARK "\xef\xbb\xbf"
 
+static json_t *sent_checksums; /* of the files that this command has sent, by their names */
+
 static void
 on_file(void *names, const char *name)
 {
@@ -98,6 +100,10 @@ files_send(json_t *task, const struct script *script, const struct option_list *
 		return code;
 	const int fd = memfd_create("files", MFD_CLOEXEC);
 	struct tarball_writer *writer = tarball_create(fd, true, &report);
+	sent_checksums = sent_checksums ? sent_checksums : json_object();
+	tarball_collect_checksums(writer, sent_checksums);
+	for (int i = 0; i < paths->count; i++)
+		tarball_declare(writer, paths->items[i]);
 	for (const struct script *each = script; each; each = each->next)
 		tarball_add_program(writer, each->name, each->data, each->len);
 	for (int i = 0; i < paths->count; i++)
@@ -269,7 +275,6 @@ unpack(const char *id, FILE *archive, const struct receive_options *options, str
 {
 	const json_t *returns = json_object_get(options->task, "return");
 	const char **patterns = xcalloc(json_array_size(returns) + 1, sizeof *patterns);
-	const int sent_fd = open_sent(options->task);
 	struct tarball_report report = { 0 };
 
 	EACH_ITEM (item, returns)
@@ -277,10 +282,8 @@ unpack(const char *id, FILE *archive, const struct receive_options *options, str
 	target.patterns = patterns;
 	target.follow_links = options->follow_links;
 	target.confined_count = (int)get_count(options->task, "script_returns");
-	target.original_fd = sent_fd >= 0 ? &sent_fd : NULL;
+	target.originals = sent_checksums;
 	tarball_unpack(fileno(archive), &target, &report);
-	if (sent_fd >= 0)
-		close(sent_fd);
 	free(patterns);
 	warn_about_hidden(&report, "return");
 	if (report.status == TARBALL_EXISTS)

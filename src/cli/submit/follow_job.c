@@ -26,7 +26,6 @@
 static struct {
 	const char *id;
 	const struct follow_options *options;
-	json_t *sent;     /* the archive of the files that were sent to all members; NULL = none */
 	json_t *members;  /* by number, ascending: {"tag", "return", "script_returns"}; NULL if not needed */
 	void *next;       /* with keep_order, the iterator of members that is to be shown next */
 	json_t *ended;    /* the results of members that were not shown yet, by number, in the order of arrival */
@@ -182,8 +181,8 @@ show_output(const json_t *member, const char *tag)
 static void
 receive_files(const json_t *member, const json_t *known)
 {
-	json_auto_t *task = json_pack("{sO sO* sO*}", "return", json_object_get(known, "return"), "script_returns",
-	    json_object_get(known, "script_returns"), "files_base64", state.sent);
+	json_auto_t *task = json_pack("{sO sO*}", "return", json_object_get(known, "return"), "script_returns",
+	    json_object_get(known, "script_returns"));
 	const struct receive_options options = {
 		.directory = ".", .task = task, .overwrite = true, .follow_links = true
 	};
@@ -316,7 +315,6 @@ follow_job(const char *id, const json_t *job, const struct follow_options *optio
 	state.has_bar = isatty(STDERR_FILENO) && !settings.quiet;
 	state.id = id;
 	state.options = options;
-	state.sent = json_object_get(json_object_get(job, "defaults"), "files_base64");
 	state.next = json_object_iter(state.members);
 	state.ended = json_object();
 	state.received = json_object();

@@ -1,0 +1,570 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * tarball_write.c: creates tar archives.
+ *
+ * In libzkq, the callback for a piece may return on another thread (lib/handle/coroutine.h). Functions that write to
+ * the archive must therefore not refer to errno, whose address the compiler may keep.
+ */
+#include "config.h"
+
+#include <assert.h>
+#include <errno.h>
+#include <fcntl.h>
+#include <fts.h>
+#include <limits.h>
+#include <nettle/memxor.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/param.h>
+#include <sys/stat.h>
+#include <unistd.h>
+#include <uthash.h>
+#include <zlib.h>
+
+#include "base/tarball_internal.h"
+#include "core/util/alloc.h"
+
+#define RECORD_SIZE 512 /* of the tar format */
+/* A file of this size shares no piece with its header or other files. For less, two more requests do not pay off. */
+#define LARGE_FILE_BYTES (1 << 20)
+#define AVERAGE_PIECE_BYTES (2 << 20) /* of small files: about this much is uploaded again when one of them changes */
+#define PROGRAM_MODE (S_IFREG | 0755)
+
+struct added_name {
+	char *name;
+	dev_t device;
+	ino_t inode; /* 0 = a program, which takes the place of other files */
+	UT_hash_handle hh;
+};
+
+struct tarball_writer {
+	struct archive *archive;
+	int fd;
+	bool to_send;
+	uint64_t total;
+	struct added_name *names;
+	json_t *roots;   /* the declared paths, by their names */
+	json_t *parents; /* the set of the directories above those names */
+	bool confined;   /* hidden files may be left out */
+	struct tarball_report *report;
+
+	struct tarball_checksum checksum;   /* of the current file */
+	uint8_t digest[SHA256_DIGEST_SIZE]; /* the exclusive or of the hashes of the entries */
+	json_t *checksums;
+
+	tarball_piece_fn *on_piece; /* NULL = the archive is written to fd */
+	void *context;
+	char *piece;
+	size_t piece_len;
+	bool in_large_file; /* the piece has only data of the current file */
+};
+
+/* ---- output ---- */
+
+static void
+flush_piece(struct tarball_writer *writer)
+{
+	uint8_t digest[SHA256_DIGEST_SIZE];
+	char text[TARBALL_DIGEST_SIZE];
+	const size_t len = writer->piece_len;
+	struct sha256_ctx hash;
+
+	writer->piece_len = 0;
+	if (len == 0 || writer->report->status)
+		return;
+	sha256_init(&hash);
+	sha256_update(&hash, len, (const uint8_t *)writer->piece);
+	sha256_digest(&hash, sizeof digest, digest);
+	if (writer->in_large_file)
+		sha256_update(&writer->checksum.pieces, sizeof digest, digest);
+	tarball_format_digest(digest, text);
+	if (!writer->on_piece(writer->context, writer->piece, len, text))
+		tarball_fail(writer->report, TARBALL_FAILED, "cannot store the archive");
+}
+
+static void
+append_to_pieces(struct tarball_writer *writer, const char *data, size_t len)
+{
+	for (size_t part; len > 0 && !writer->report->status; data += part, len -= part) {
+		part = MIN(len, TARBALL_PIECE_MAX - writer->piece_len);
+		memcpy(writer->piece + writer->piece_len, data, part);
+		writer->piece_len += part;
+		if (writer->piece_len == TARBALL_PIECE_MAX)
+			flush_piece(writer);
+	}
+}
+
+static la_ssize_t
+on_block(struct archive *archive, void *context, const void *data, size_t len)
+{
+	struct tarball_writer *writer = context;
+	struct tarball_report *report = writer->report;
+
+	(void)archive;
+	report->bytes += len;
+	if (!writer->to_send)
+		report->crc32 = (uint32_t)crc32_z(report->crc32, data, len);
+	if (writer->on_piece)
+		append_to_pieces(writer, data, len);
+	else if (writer->to_send && report->bytes > TARBALL_SENT_MAX)
+		tarball_fail(report, TARBALL_TOO_LARGE, "the files exceed the limit of 64 KiB after compression");
+	else if (report->status == TARBALL_OK && !tarball_write_all(writer->fd, data, len))
+		tarball_fail(report, TARBALL_FAILED, "cannot write the archive: %m");
+	/* libarchive leaks memory after a failed write, so errors are only recorded. */
+	return (la_ssize_t)len;
+}
+
+static struct tarball_writer *
+open_writer(struct tarball_writer settings)
+{
+	struct tarball_writer *writer = xmalloc(sizeof *writer);
+	struct tarball_report *report = settings.report;
+
+	*writer = settings;
+	writer->roots = xcheck(json_object());
+	writer->parents = xcheck(json_object());
+	if (!tarball_load_library(report))
+		return writer;
+	writer->archive = xcheck(libarchive.write_new());
+	/* Unlike pax, this format stores names as bytes, whatever the locale. */
+	libarchive.write_set_format_gnutar(writer->archive);
+	libarchive.write_set_bytes_per_block(writer->archive, 0); /* unbuffered, so that entries can be cut out */
+	if (writer->to_send && !writer->on_piece) {
+		libarchive.write_add_filter_gzip(writer->archive);
+		libarchive.write_set_options(writer->archive, "gzip:!timestamp,gzip:compression-level=9");
+	}
+	if (libarchive.write_open(writer->archive, writer, NULL, on_block, NULL) != ARCHIVE_OK)
+		tarball_fail(report, TARBALL_FAILED, "cannot create an archive: %s", tarball_error_of(writer->archive));
+	return writer;
+}
+
+struct tarball_writer *
+tarball_create(int fd, bool to_send, struct tarball_report *report)
+{
+	return open_writer((struct tarball_writer){ .fd = fd, .to_send = to_send, .report = report });
+}
+
+struct tarball_writer *
+tarball_create_pieces(tarball_piece_fn *on_piece, void *context, struct tarball_report *report)
+{
+	return open_writer((struct tarball_writer){ .to_send = true,
+	    .report = report,
+	    .on_piece = on_piece,
+	    .context = context,
+	    .piece = xmalloc(TARBALL_PIECE_MAX) });
+}
+
+void
+tarball_end_pieces(struct tarball_writer *writer)
+{
+	static const char end[2 * RECORD_SIZE];
+
+	assert(writer->on_piece);
+	append_to_pieces(writer, end, sizeof end);
+	flush_piece(writer);
+}
+
+void
+tarball_collect_checksums(struct tarball_writer *writer, json_t *checksums)
+{
+	writer->checksums = checksums;
+}
+
+/* ---- entries ---- */
+
+struct entry {
+	const char *name;
+	struct stat stat;
+	const char *link; /* the text of a symbolic link, or NULL */
+};
+
+/* Writes the header of an entry. Returns false after an error, or if the archive already has this file. */
+static bool
+begin_entry(struct tarball_writer *writer, const struct entry *entry)
+{
+	const struct stat *stat = &entry->stat;
+	const char *name = entry->name;
+	const int64_t size = S_ISREG(stat->st_mode) ? stat->st_size : 0;
+	struct added_name *added;
+
+	HASH_FIND_STR(writer->names, name, added);
+	if (added && added->inode && stat->st_ino && (added->inode != stat->st_ino || added->device != stat->st_dev))
+		return tarball_fail(writer->report, TARBALL_INVALID, "two different files would have the name %.300s",
+		    name);
+	if (added || writer->report->status ||
+	    (!writer->on_piece && !tarball_count_entry(name, size, writer->to_send, &writer->total, writer->report)))
+		return false;
+	added = xcalloc(1, sizeof *added);
+	*added = (struct added_name){ .name = xstrdup(name), .device = stat->st_dev, .inode = stat->st_ino };
+	HASH_ADD_STR(writer->names, name, added);
+
+	/* The entry alone decides whether a piece begins here, so that a change does not shift all later pieces. */
+	const int64_t position = (int64_t)(crc32_z(0, (const Bytef *)name, strlen(name)) % AVERAGE_PIECE_BYTES);
+	if (size < LARGE_FILE_BYTES && position < size + 2 * RECORD_SIZE)
+		flush_piece(writer);
+
+	struct archive_entry *header = xcheck(libarchive.entry_new());
+	libarchive.entry_set_pathname(header, name);
+	libarchive.entry_set_mode(header, stat->st_mode & (S_IFMT | ACCESSPERMS));
+	libarchive.entry_set_mtime(header, stat->st_mtime, 0);
+	libarchive.entry_set_size(header, size);
+	libarchive.entry_set_symlink(header, entry->link);
+	if (libarchive.write_header(writer->archive, header) < ARCHIVE_WARN)
+		tarball_fail(writer->report, TARBALL_INVALID, "%.300s: %s", name, tarball_error_of(writer->archive));
+	libarchive.entry_free(header);
+	tarball_checksum_init(&writer->checksum);
+	if (writer->on_piece && size >= LARGE_FILE_BYTES) {
+		flush_piece(writer);
+		writer->in_large_file = true;
+	}
+	return writer->report->status == TARBALL_OK;
+}
+
+static void
+write_data(struct tarball_writer *writer, const char *data, size_t len)
+{
+	if (writer->to_send && !writer->in_large_file)
+		tarball_checksum_update(&writer->checksum, data, len);
+	libarchive.write_data(writer->archive, data, len);
+}
+
+static void
+end_entry(struct tarball_writer *writer, const struct entry *entry)
+{
+	char checksum[TARBALL_DIGEST_SIZE];
+	uint8_t digest[SHA256_DIGEST_SIZE];
+	struct sha256_ctx hash;
+
+	if (writer->in_large_file)
+		flush_piece(writer);
+	writer->in_large_file = false;
+	libarchive.write_finish_entry(writer->archive);
+	if (entry->link)
+		tarball_checksum_update(&writer->checksum, entry->link, strlen(entry->link));
+	tarball_checksum_finish(&writer->checksum, checksum);
+	if (writer->checksums && !S_ISDIR(entry->stat.st_mode))
+		json_object_set_new_nocheck(writer->checksums, entry->name, json_string(checksum));
+
+	char *line = xasprintf("%o %s %s", entry->stat.st_mode & (S_IFMT | ACCESSPERMS), checksum, entry->name);
+	sha256_init(&hash);
+	sha256_update(&hash, strlen(line), (const uint8_t *)line);
+	sha256_digest(&hash, sizeof digest, digest);
+	memxor(writer->digest, digest, sizeof digest);
+	free(line);
+}
+
+void
+tarball_add_program(struct tarball_writer *writer, const char *name, const char *data, size_t len)
+{
+	const struct entry entry = { .name = name, .stat = { .st_mode = PROGRAM_MODE, .st_size = (off_t)len } };
+
+	if (!begin_entry(writer, &entry))
+		return;
+	write_data(writer, data, len);
+	end_entry(writer, &entry);
+}
+
+static void
+copy_entry(struct tarball_writer *writer, struct archive *reader, struct archive_entry *header)
+{
+	char block[BLOCK_SIZE], *name = tarball_normalize(libarchive.entry_pathname(header));
+	const struct entry entry = {
+		.name = name,
+		.stat.st_mode = libarchive.entry_filetype(header) | libarchive.entry_perm(header),
+		.stat.st_size = libarchive.entry_size(header),
+		.stat.st_mtime = libarchive.entry_mtime(header),
+		.link = libarchive.entry_symlink(header),
+	};
+
+	if (name[0] && begin_entry(writer, &entry)) {
+		for (la_ssize_t len; (len = libarchive.read_data(reader, block, sizeof block)) > 0;)
+			write_data(writer, block, (size_t)len);
+		end_entry(writer, &entry);
+	}
+	free(name);
+}
+
+void
+tarball_add_archive(struct tarball_writer *writer, const char *data, size_t len)
+{
+	struct archive_entry *header;
+
+	if (writer->report->status)
+		return;
+	struct archive *reader = tarball_new_reader(true);
+	int status = libarchive.read_open_memory(reader, data, len);
+	while (status == ARCHIVE_OK || status == ARCHIVE_WARN) {
+		status = libarchive.read_next_header(reader, &header);
+		if ((status == ARCHIVE_OK || status == ARCHIVE_WARN) && libarchive.entry_pathname(header))
+			copy_entry(writer, reader, header);
+	}
+	if (status != ARCHIVE_EOF)
+		tarball_fail(writer->report, TARBALL_INVALID, "invalid archive: %.300s", tarball_error_of(reader));
+	libarchive.read_free(reader);
+}
+
+/* ---- local files ---- */
+
+static void
+write_contents(struct tarball_writer *writer, int fd, const char *path, const struct stat *before)
+{
+	char block[BLOCK_SIZE];
+	off_t left = before->st_size;
+	struct stat after;
+	ssize_t len = 0;
+
+	while (left >= 0 && !writer->report->status && (len = read(fd, block, sizeof block)) > 0) {
+		write_data(writer, block, (size_t)len);
+		left -= len;
+	}
+	if (len < 0 || fstat(fd, &after) != 0)
+		tarball_fail(writer->report, TARBALL_INVALID, "cannot read %.300s: %m", path);
+	else if (left != 0 || after.st_mtime != before->st_mtime || after.st_mtim.tv_nsec != before->st_mtim.tv_nsec)
+		tarball_fail(writer->report, TARBALL_INVALID, "%.300s changed while it was being read", path);
+}
+
+static bool
+is_script(int fd)
+{
+	char start[2];
+
+	return pread(fd, start, sizeof start, 0) == sizeof start && memcmp(start, "#!", sizeof start) == 0;
+}
+
+static void
+add_file(struct tarball_writer *writer, const char *name, const char *path, bool is_program)
+{
+	const int fd = open(path, O_RDONLY | O_NONBLOCK | O_CLOEXEC);
+	struct entry entry = { .name = name };
+
+	if (fd < 0) {
+		tarball_fail(writer->report, TARBALL_INVALID, "cannot read %.300s: %m", path);
+		return;
+	}
+	if (fstat(fd, &entry.stat) != 0 || !S_ISREG(entry.stat.st_mode))
+		tarball_fail(writer->report, TARBALL_INVALID, "%.300s is not a regular file", path);
+	if (is_program) {
+		entry.stat.st_mode = PROGRAM_MODE;
+		entry.stat.st_ino = 0;
+	} else if (writer->to_send && is_script(fd)) {
+		/* A sent script needs no execute permission, just as one that is named as the command. */
+		entry.stat.st_mode |= S_IXUSR;
+	}
+	if (begin_entry(writer, &entry)) {
+		write_contents(writer, fd, path, &entry.stat);
+		end_entry(writer, &entry);
+	}
+	close(fd);
+}
+
+void
+tarball_add_program_file(struct tarball_writer *writer, const char *name, const char *path)
+{
+	add_file(writer, name, path, true);
+}
+
+void
+tarball_declare(struct tarball_writer *writer, const char *path)
+{
+	char *name = tarball_name_of(path);
+
+	json_object_set_new_nocheck(writer->roots, name, json_string_nocheck(path));
+	for (const char *slash = name; (slash = strchr(slash, '/')); slash++)
+		json_object_setn_new_nocheck(writer->parents, name, (size_t)(slash - name), json_true());
+	free(name);
+}
+
+/* Returns the new local path of the file that has this name in the archive, or NULL if no declared path covers it. */
+static char *
+find_declared(const struct tarball_writer *writer, const char *name)
+{
+	for (size_t len = strlen(name);;) {
+		const char *root = json_string_value(json_object_getn(writer->roots, name, len));
+		const char *slash = memrchr(name, '/', len);
+
+		if (root)
+			return xasprintf("%s%s%s", root, len ? "" : "/", name + len);
+		if (len == 0)
+			return NULL;
+		len = slash ? (size_t)(slash - name) : 0;
+	}
+}
+
+/* Returns whether two paths lead to the same file, or both to none. */
+static bool
+is_same_file(const char *path, const char *other_path)
+{
+	struct stat one, other;
+
+	if (stat(path, &one) != 0)
+		return lstat(other_path, &other) != 0;
+	return stat(other_path, &other) == 0 && one.st_dev == other.st_dev && one.st_ino == other.st_ino;
+}
+
+/* Returns whether a symbolic link is safe, and will mean the same after unpacking as it does here. */
+static bool
+can_keep_link(const struct tarball_writer *writer, const char *path, const struct entry *entry)
+{
+	size_t base_len;
+	char *target = tarball_resolve_link(entry->name, entry->link, &base_len);
+	char *source = target ? find_declared(writer, target) : NULL;
+	const bool keep = source && is_same_file(path, source) && !json_object_get(writer->parents, entry->name) &&
+	    !(writer->confined && tarball_path_is_hidden(target));
+
+	free(source);
+	free(target);
+	return keep;
+}
+
+/* Adds a symbolic link as such. Returns false if the path is none, or if it must be followed. */
+static bool
+add_link(struct tarball_writer *writer, const char *name, const char *path)
+{
+	char text[PATH_MAX] = "";
+	struct entry entry = { .name = name, .link = text };
+
+	if (readlink(path, text, sizeof text - 1) < 0 || lstat(path, &entry.stat) != 0 ||
+	    !can_keep_link(writer, path, &entry))
+		return false;
+	entry.stat.st_ino = 0; /* "link" and "link/" are not different files */
+	if (begin_entry(writer, &entry))
+		end_entry(writer, &entry);
+	return true;
+}
+
+static void
+add_found(struct tarball_writer *writer, const FTSENT *found, const char *name)
+{
+	const char *path = found->fts_path;
+	const struct entry directory = { .name = name, .stat = *found->fts_statp };
+
+	switch (found->fts_info) {
+	case FTS_F:
+		add_file(writer, name, path, false);
+		break;
+	case FTS_D:
+		if (name[0] && begin_entry(writer, &directory))
+			end_entry(writer, &directory);
+		break;
+	case FTS_DP:
+		break;
+	case FTS_DC:
+	case FTS_SLNONE:
+		tarball_fail(writer->report, TARBALL_INVALID, "%.300s is a broken or circular symbolic link", path);
+		break;
+	case FTS_DEFAULT:
+		tarball_fail(writer->report, TARBALL_INVALID, "%.300s is neither a regular file nor a directory", path);
+		break;
+	default:
+		tarball_fail(writer->report, TARBALL_INVALID, "cannot read %.300s: %s", path,
+		    strerror(found->fts_errno));
+	}
+}
+
+/* Takes back the entry that has caused the report's error, and continues from the report as it was before it. */
+static void
+leave_out_entry(struct tarball_writer *writer, struct tarball_report before)
+{
+	libarchive.write_finish_entry(writer->archive);
+	if (before.left_out++ == 0)
+		memcpy(before.message, writer->report->message, sizeof before.message);
+	*writer->report = before;
+	if (ftruncate(writer->fd, (off_t)before.bytes) != 0 || lseek(writer->fd, 0, SEEK_END) < 0)
+		tarball_fail(writer->report, TARBALL_FAILED, "cannot write the archive: %m");
+}
+
+static int
+compare_names(const FTSENT **a, const FTSENT **b)
+{
+	return strcmp((*a)->fts_name, (*b)->fts_name);
+}
+
+/* Returns NULL at the end or after an error. It uses errno, so it must not be inlined. */
+static __attribute__((noinline)) FTSENT *
+find_next(struct tarball_writer *writer, FTS *walk, const char *path)
+{
+	FTSENT *found = fts_read(walk);
+
+	if (!found && errno != 0)
+		tarball_fail(writer->report, TARBALL_INVALID, "cannot read %.300s: %m", path);
+	return found;
+}
+
+static void
+add_tree(struct tarball_writer *writer, const char *path, bool confined)
+{
+	FTS *walk = fts_open((char *[]){ (char *)path, NULL }, FTS_LOGICAL, compare_names);
+	FTSENT *found;
+
+	if (!walk) {
+		tarball_fail(writer->report, TARBALL_INVALID, "cannot read '%.300s': %m", path);
+		return;
+	}
+	tarball_declare(writer, path);
+	writer->confined |= confined;
+	char *top = tarball_name_of(path);
+	while (!writer->report->status && (found = find_next(writer, walk, path))) {
+		char *joined = xasprintf("%s/%s", top, found->fts_path + strlen(path)),
+		     *name = tarball_normalize(joined);
+		const struct tarball_report before = *writer->report;
+		const uint64_t total = writer->total;
+		const char *problem = confined ? tarball_check_confined(found->fts_path) : NULL;
+
+		if (problem && tarball_path_is_hidden(name)) {
+			snprintf(writer->report->hidden, sizeof writer->report->hidden, "%s", name);
+			fts_set(walk, found, FTS_SKIP);
+		} else if (problem) {
+			tarball_fail(writer->report, TARBALL_INVALID, "a script cannot send %.300s: %s", name, problem);
+		} else if (add_link(writer, name, found->fts_path)) {
+			fts_set(walk, found, FTS_SKIP);
+		} else {
+			add_found(writer, found, name);
+		}
+		if (!writer->to_send && writer->report->status && writer->report->status != TARBALL_FAILED) {
+			leave_out_entry(writer, before);
+			writer->total = total;
+		}
+		free(name);
+		free(joined);
+	}
+	free(top);
+	fts_close(walk);
+}
+
+void
+tarball_add(struct tarball_writer *writer, const char *path)
+{
+	add_tree(writer, path, false);
+}
+
+void
+tarball_add_confined(struct tarball_writer *writer, const char *path)
+{
+	add_tree(writer, path, true);
+}
+
+bool
+tarball_finish(struct tarball_writer *writer)
+{
+	struct tarball_report *report = writer->report;
+	struct added_name *added, *next;
+
+	if (writer->archive) {
+		if (libarchive.write_close(writer->archive) != ARCHIVE_OK)
+			tarball_fail(report, TARBALL_FAILED, "cannot complete the archive: %s",
+			    tarball_error_of(writer->archive));
+		libarchive.write_free(writer->archive);
+	}
+	HASH_ITER (hh, writer->names, added, next) {
+		HASH_DEL(writer->names, added);
+		free(added->name);
+		free(added);
+	}
+	tarball_format_digest(writer->digest, report->digest);
+	json_decref(writer->roots);
+	json_decref(writer->parents);
+	free(writer->piece);
+	free(writer);
+	return report->status == TARBALL_OK;
+}
