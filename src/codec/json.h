@@ -9,6 +9,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
+#include "codec/input.h"
 #include "codec/task_fields.h"
 #include "core/model/record.h"
 #include "core/util/arena.h"
@@ -61,6 +62,9 @@ struct task_spec {
 	size_t input_len;
 	const char *files; /* gzipped tar archive to unpack in the scratch directory; NULL = none */
 	size_t files_len;
+	const struct task_input *inputs; /* unpacked in order, before files; a later file replaces an earlier one */
+	int input_count;
+	const char *files_digest;   /* identifies the files in all archives, whatever their times; NULL = unknown */
 	bool script;                /* argv[0] is relative to the scratch directory */
 	const char *const *returns; /* NULL-terminated patterns of the files to return; NULL = none */
 	int script_returns;         /* the first patterns, this many, come from a script and select no hidden files */
@@ -156,6 +160,14 @@ const char *task_text_for_retry(struct arena *arena, const char *text, size_t le
  * when a command such as "zkq submit --start-by=2h" is repeated. The hash is positive as an int64_t.
  */
 uint64_t task_fingerprint(struct arena *arena, const struct task_spec *spec);
+/* Returns whether files are sent with the task, inline or as inputs. */
+bool task_has_files(const struct task_spec *spec);
+struct json_t;
+/*
+ * Removes the archives from each object within value that has a files_digest, so that tasks, jobs and schedules can be
+ * compared without the modification times of their files.
+ */
+void task_strip_archives(struct json_t *value);
 
 struct job_plan;
 struct json_t;

@@ -759,8 +759,12 @@ make_entry(struct compiler *c, json_t *job, struct job_plan *plan)
 	json_decref(entry);
 	decode_task(c->arena, text, len, &plan->entry);
 	if (json_object_size(shared)) {
+		json_auto_t *comparable = xcheck(json_deep_copy(shared));
+
 		plan->shared = jansson_format(c->arena, shared, &len);
-		c->fingerprint = c->fingerprint * 31 + text_hash(plan->shared, len);
+		task_strip_archives(comparable);
+		text = jansson_format(c->arena, comparable, &len);
+		c->fingerprint = c->fingerprint * 31 + text_hash(text, len);
 	}
 	plan->fingerprint = (c->fingerprint * 31 + plan->entry.fingerprint) >> 1 | 1;
 	return plan->entry.invalid ? plan->entry.invalid : make_entry_conditions(c, job, plan);

@@ -26,7 +26,7 @@
 #define NEEDS_PHRASE "must be ascending ranges of member numbers, such as 1,5-9"
 #define IMAGE_MAX_BYTES 1024 /* a registry reference with a digest, or a path */
 #define IMAGE_PHRASE "must be a name or path of at most 1024 letters, digits and ._-:/@+ that does not begin with -"
-#define INPUT_MAX (64 * 1024) /* standard input is stored in the task; larger input belongs in a file */
+#define SHA256_PHRASE "must be 64 lowercase hexadecimal digits"
 #define OUTPUT_PATH_PHRASE "must be a path other than -, in which { may only begin {id}, {name} or {attempt}"
 
 bool
@@ -226,6 +226,27 @@ write_input(struct text *text, const void *record)
 		text_key(text, "stdin_base64");
 		text_base64(text, input, len);
 	}
+}
+
+static const struct field input_fields[] = {
+	FIELD(task_input, "name", name, .required = true, .ok = task_name_ok,
+	    .phrase = "must be at most 128 bytes without control characters"),
+	WORD(task_input, "as", as, input_kind_name, INPUT_FILE, .required = true,
+	    .phrase = "must be archive, stdin or file"),
+	FIELD(task_input, "size", size, .required = true, .always = true),
+	FIELD(task_input, "sha256", sha256, .required = true, .ok = sha256_ok, .phrase = SHA256_PHRASE),
+	END,
+};
+static const struct field inputs_fields[] = {
+	LIST(task_spec, "inputs", inputs, input_count, input_fields, .most = INPUTS_MAX,
+	    .phrase = "must be an array of at most 64 objects"),
+	END,
+};
+
+static void
+write_inputs(struct text *text, const void *record)
+{
+	fields_write(text, inputs_fields, record);
 }
 
 static void
@@ -509,8 +530,35 @@ read_input(struct reader *reader, void *record)
 	} else {
 		spec->input = read_base64(reader, "stdin_base64", &spec->input_len);
 	}
-	if (spec->input_len > INPUT_MAX)
+	if (spec->input_len > INLINE_STDIN_MAX)
 		reader_fail(reader, "stdin", "longer than 65536 bytes");
+}
+
+static void
+read_inputs(struct reader *reader, void *record)
+{
+	const struct task_spec *spec = record;
+	bool has_stdin = spec->input != NULL;
+
+	fields_read(reader, inputs_fields, record);
+	for (int i = 0; !reader->why && i < spec->input_count; i++) {
+		const struct task_input *input = &spec->inputs[i];
+
+		if (input->as == INPUT_STDIN && has_stdin)
+			reader_fail(reader, "inputs", "the standard input is given twice");
+		if (input->as == INPUT_FILE && (strchr(input->name, '/') || !input->name[strspn(input->name, ".")]))
+			reader_fail(reader, "inputs", "name: must be a file name without a directory");
+		has_stdin |= input->as == INPUT_STDIN;
+	}
+}
+
+bool
+task_has_files(const struct task_spec *spec)
+{
+	for (int i = 0; i < spec->input_count; i++)
+		if (spec->inputs[i].as != INPUT_STDIN)
+			return true;
+	return spec->files != NULL;
 }
 
 static void
@@ -521,8 +569,8 @@ read_files(struct reader *reader, void *record)
 	spec->files = read_base64(reader, "files_base64", &spec->files_len);
 	if (spec->files && (spec->files_len == 0 || spec->files_len > SENT_FILES_MAX))
 		reader_fail(reader, "files_base64", "must be a gzipped tar archive of at most 65536 bytes");
-	else if (!spec->files && read_bool(reader, "script", false) && !read_bool(reader, "job_files", false))
-		reader_fail(reader, "script", "requires files_base64");
+	else if (!task_has_files(spec) && read_bool(reader, "script", false) && !read_bool(reader, "job_files", false))
+		reader_fail(reader, "script", "requires files_base64 or inputs");
 }
 
 static void
@@ -780,6 +828,34 @@ read_task(struct reader *reader, struct task_spec *spec)
 	validate_placement_policy(reader, &spec->placing, spec->affinity);
 }
 
+static bool
+is_archive(const json_t *input)
+{
+	const char *kind = json_string_value(json_object_get(input, "as"));
+
+	return kind && strcmp(kind, input_kind_name(INPUT_ARCHIVE)) == 0;
+}
+
+/* A member has the shared fields of its job, unless it has its own. Its standard input does not displace the files. */
+static void
+add_shared_fields(json_t *task)
+{
+	json_t *shared = json_object_get(task, "job_shared"), *inputs = json_object_get(task, "inputs"), *input;
+	bool has_archive = json_object_get(task, "files_base64") != NULL;
+	size_t i;
+
+	if (!shared)
+		return;
+	json_array_foreach (inputs, i, input)
+		has_archive |= is_archive(input);
+	if (has_archive) {
+		json_object_del(shared, "files_base64");
+		json_object_del(shared, "inputs");
+	}
+	json_array_extend(inputs, json_object_get(shared, "inputs"));
+	json_object_update_missing(task, shared);
+}
+
 /* parsed is the parsed form of data, whose reference is taken over, or NULL. */
 static bool
 decode(struct arena *arena, const char *data, size_t len, json_t *parsed, struct task_spec *spec,
@@ -797,7 +873,7 @@ decode(struct arena *arena, const char *data, size_t len, json_t *parsed, struct
 	}
 	if (parsed ? reader_open_parsed(&reader, arena, data, len, parsed, 1)
 		   : reader_open(&reader, arena, data, len, 1)) {
-		json_object_update_missing(reader.object, json_object_get(reader.object, "job_shared"));
+		add_shared_fields(reader.object);
 		reader.fields_read = asked;
 		read_task(&reader, spec);
 		if (asked)
@@ -897,10 +973,32 @@ task_command(struct arena *arena, const char *const *argv)
 	return arena_printf(arena, "%s...", head);
 }
 
+void
+task_strip_archives(json_t *value)
+{
+	json_t *inputs = json_object_get(value, "inputs"), *member;
+	const char *key;
+	size_t i;
+
+	if (json_is_string(json_object_get(value, "files_digest"))) {
+		json_object_del(value, "files_base64");
+		for (i = json_array_size(inputs); i-- > 0;)
+			if (is_archive(json_array_get(inputs, i)))
+				json_array_remove(inputs, i);
+		if (json_array_size(inputs) == 0)
+			json_object_del(value, "inputs");
+	}
+	json_array_foreach (value, i, member)
+		task_strip_archives(member);
+	json_object_foreach (value, key, member)
+		task_strip_archives(member);
+}
+
 uint64_t
 task_fingerprint(struct arena *arena, const struct task_spec *spec)
 {
 	struct task_spec canonical = *spec;
+	struct task_input inputs[INPUTS_MAX];
 	size_t count = 0, len;
 
 	while (spec->env && spec->env[count])
@@ -913,6 +1011,14 @@ task_fingerprint(struct arena *arena, const struct task_spec *spec)
 	canonical.name = task_label(spec);
 	canonical.by = NULL;
 	canonical.at_wall_ms = canonical.when.at_ms = canonical.when.in_ms = canonical.when.by_ms = 0;
+	if (spec->files_digest) {
+		canonical.files = NULL;
+		canonical.inputs = inputs;
+		canonical.input_count = 0;
+		for (int i = 0; i < spec->input_count; i++)
+			if (spec->inputs[i].as != INPUT_ARCHIVE)
+				inputs[canonical.input_count++] = spec->inputs[i];
+	}
 	const char *text = task_encode(arena, &canonical, &len);
 	return text ? text_hash(text, len) >> 1 | 1 : 0;
 }
@@ -927,8 +1033,12 @@ add_to_hash(uint64_t hash, const char *text)
 static uint32_t
 hash_command(const struct task_spec *spec)
 {
-	uint64_t hash = spec->script && spec->files ? text_hash(spec->files, spec->files_len) : 0;
+	uint64_t hash = 0;
 
+	if (spec->script && spec->files_digest)
+		hash = add_to_hash(hash, spec->files_digest);
+	else if (spec->script && spec->files)
+		hash = text_hash(spec->files, spec->files_len);
 	for (const char *const *word = spec->argv; word && *word; word++)
 		hash = add_to_hash(hash, *word);
 	return (uint32_t)add_to_hash(add_to_hash(hash, spec->cwd), spec->image) << 2 | WORKLOAD_COMMAND;

@@ -5,6 +5,7 @@ libcodec_a_SOURCES = \
 	%D%/dump.h \
 	%D%/grammar.c %D%/grammar.h \
 	%D%/hash.c %D%/hash.h \
+	%D%/input.c %D%/input.h \
 	%D%/json.c %D%/json.h \
 	%D%/json_dump.c \
 	%D%/json_fields.h \

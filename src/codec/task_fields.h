@@ -55,7 +55,9 @@
 	    .help = "run the command in a container of this image") \
 	CUSTOM("stdin", TEXT, add_input_file, (.write = write_input, .read = read_input), \
 	    .letter = 'i', .name = "stdin", .directive = DIRECTIVE_READS, .argument = "FILE", \
-	    .help = "send FILE as standard input, at most 64 KiB; '-' reads your standard input") \
+	    .help = "send FILE as standard input; '-' reads your standard input") \
+	INTERNAL("inputs", (.write = write_inputs, .read = read_inputs)) \
+	INTERNAL("files_digest", (MEMBER(FIELD_STRING, files_digest), .ok = sha256_ok, .phrase = SHA256_PHRASE)) \
 	INTERNAL("files_base64", (.write = write_files, .read = read_files)) \
 	INTERNAL("script", (MEMBER(FIELD_BOOL, script))) \
 	CUSTOM("return", LIST, add_word, (.write = write_returns, .read = read_returns), \

@@ -249,6 +249,27 @@ walk_outcome(struct walk *walk, struct outcome *out)
 	walk_flag(walk, &out->files_incomplete);
 }
 
+static void
+walk_inputs(struct walk *walk, struct task_spec *task)
+{
+	struct task_input *inputs = (struct task_input *)task->inputs;
+
+	FIELD(walk, task->input_count);
+	walk->failed |= task->input_count < 0 || task->input_count > INPUTS_MAX;
+	if (!walk->writing && !walk->failed && task->input_count)
+		task->inputs = inputs = arena_alloc(walk->arena, (size_t)task->input_count * sizeof *inputs);
+	for (int i = 0; !walk->failed && i < task->input_count; i++) {
+		struct task_input *input = &inputs[i];
+
+		walk_string(walk, &input->name);
+		FIELD(walk, input->as);
+		FIELD(walk, input->size);
+		walk_string(walk, &input->sha256);
+		walk->failed |= !input->name || input->as > INPUT_FILE || input->size < 0 || !input->sha256 ||
+		    !sha256_ok(input->sha256);
+	}
+}
+
 #define WALK_FLAG walk_flag
 #define WALK_INTEGER(walk, value) FIELD(walk, *value)
 #define WALK_DURATION WALK_INTEGER
@@ -265,6 +286,7 @@ walk_spec(struct walk *walk, struct task_spec *task)
 	walk_strings(walk, &task->secrets);
 	walk_blob(walk, &task->input, &task->input_len);
 	walk_blob(walk, &task->files, &task->files_len);
+	walk_inputs(walk, task);
 	walk_flag(walk, &task->script);
 	walk_strings(walk, &task->returns);
 	TASK_FIELDS(TASK_WALK, TASK_SKIP, TASK_SKIP, TASK_SKIP)
@@ -478,8 +500,8 @@ is_valid_spec(const struct task_spec *spec)
 			return false;
 	}
 	return (!spec->argv || spec->argv[0]) && (!spec->returns || spec->returns[0]) &&
-	    (!spec->script || spec->files) && spec->nice >= -20 && spec->nice <= 19 && spec->warn_signal >= 0 &&
-	    spec->warn_signal < NSIG && is_valid_duration(spec->time_limit_ms) &&
+	    (!spec->script || task_has_files(spec)) && spec->nice >= -20 && spec->nice <= 19 &&
+	    spec->warn_signal >= 0 && spec->warn_signal < NSIG && is_valid_duration(spec->time_limit_ms) &&
 	    is_valid_duration(spec->kill_grace_ms) && is_valid_duration(spec->warn_before_ms);
 }
 
