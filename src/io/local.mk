@@ -7,6 +7,7 @@ libio_a_SOURCES = \
 	%D%/channel.c %D%/channel.h \
 	%D%/clock.c %D%/clock.h \
 	%D%/connections.c %D%/connections.h \
+	%D%/descriptors.c %D%/descriptors.h \
 	%D%/directory.c %D%/directory.h \
 	%D%/file_watch.c %D%/file_watch.h \
 	%D%/http.c %D%/http.h \

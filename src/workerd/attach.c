@@ -26,6 +26,7 @@
 #include "core/util/alloc.h"
 #include "daemon/helper.h"
 #include "io/clock.h"
+#include "io/descriptors.h"
 #include "io/process.h"
 #include "io/self.h"
 #include "workerd/users.h"
@@ -121,22 +122,11 @@ failed:
 static bool
 send_program(int fd, const int sockets[ATTACH_SOCKETS])
 {
-	char zero = 0,
-	     control[CMSG_SPACE(sizeof(int[PASSED_FDS]))] __attribute__((aligned(__alignof__(struct cmsghdr)))) = { 0 };
-	struct iovec piece = { &zero, 1 };
-	struct msghdr message = {
-		.msg_iov = &piece, .msg_iovlen = 1, .msg_control = control, .msg_controllen = sizeof control
-	};
-	struct cmsghdr *head = CMSG_FIRSTHDR(&message);
 	int fds[PASSED_FDS] = { open(self_program(), O_PATH | O_CLOEXEC), sockets[0], sockets[1] };
 
 	if (fds[0] < 0)
 		return false;
-	head->cmsg_level = SOL_SOCKET;
-	head->cmsg_type = SCM_RIGHTS;
-	head->cmsg_len = CMSG_LEN(sizeof fds);
-	memcpy(CMSG_DATA(head), fds, sizeof fds);
-	bool sent = sendmsg(fd, &message, MSG_NOSIGNAL) == 1;
+	bool sent = descriptors_send(fd, fds, PASSED_FDS);
 	close(fds[0]);
 	return sent;
 }
@@ -203,20 +193,13 @@ check_runner(int fd, char why[WHY_SIZE])
 static bool
 receive_program(int fd, int fds[PASSED_FDS], char why[WHY_SIZE])
 {
-	char control[CMSG_SPACE(sizeof(int[PASSED_FDS]))] __attribute__((aligned(__alignof__(struct cmsghdr))));
-	struct iovec piece = { why, WHY_SIZE - 1 };
-	struct msghdr message = {
-		.msg_iov = &piece, .msg_iovlen = 1, .msg_control = control, .msg_controllen = sizeof control
-	};
 	struct timeval limit = { .tv_sec = REPLY_TIMEOUT_S };
 
 	setsockopt(fd, SOL_SOCKET, SO_RCVTIMEO, &limit, sizeof limit);
-	ssize_t len = recvmsg(fd, &message, MSG_CMSG_CLOEXEC);
-	const struct cmsghdr *head = len > 0 ? CMSG_FIRSTHDR(&message) : NULL;
-	if (head && head->cmsg_type == SCM_RIGHTS && head->cmsg_len <= CMSG_LEN(PASSED_FDS * sizeof *fds)) {
-		memcpy(fds, CMSG_DATA(head), head->cmsg_len - CMSG_LEN(0));
+	fds[0] = -1;
+	ssize_t len = descriptors_receive(fd, why, WHY_SIZE - 1, fds);
+	if (fds[0] >= 0)
 		return true;
-	}
 	why[len > 0 ? len : 0] = '\0';
 	if (!why[0])
 		strcpy(why, len < 0 ? "the runner is not responding" : "the runner closed the connection");

@@ -69,6 +69,7 @@
 #define FLUSH_MS 5000    /* timeout for sending to the runner, which normally reads within microseconds */
 #define SWEEP_PAUSE_MS 5 /* interval between scans for the processes of an earlier incarnation */
 #define SWEEP_WARN_PASSES 200
+#define TAG_STORE UINT32_MAX /* differs from the tags of the state machine's requests */
 /*
  * The descriptors that the runner needs. A task has up to 17 for its I/O thread, pipes and files, and a few more while
  * it starts or stops. The runner itself has about 30, and more while it checks directories or restarts a helper.
@@ -91,7 +92,8 @@ struct coordinator {
 	struct timer *load, *sweep, *answer, *gone, *token_expiry;
 	struct arena arena; /* holds the message that is being handled */
 	char boot[BOOT_ID_SIZE];
-	char inc[INC_MAX + 1]; /* the runner's incarnation; "" = not yet known */
+	char keys[CREDENTIAL_SIZE]; /* the access keys in use */
+	char inc[INC_MAX + 1];      /* the runner's incarnation; "" = not yet known */
 	pid_t runner;
 	int slots;         /* the configured number, or fewer if the runner lacks descriptors */
 	int tasks_max;     /* the number of tasks for which the runner has descriptors; 0 = not yet known */
@@ -656,11 +658,43 @@ send_snapshot(struct coordinator *c)
 /* ---- ZooKeeper session ---- */
 
 static void
+watch_store(struct coordinator *c)
+{
+	link_request(c->driver.link,
+	    &(struct zk_request){
+		.kind = REQ_EXISTS, .tag = TAG_STORE, .node = node_plain(NODE_STORE), .watch = true });
+}
+
+/* Keeps the runner informed of whether a store has been set up. Returns true if the event concerns nothing else. */
+static bool
+track_store(struct coordinator *c, const struct core_event *event)
+{
+	const bool changed = event->kind == EV_WATCH && event->watch.node.kind == NODE_STORE;
+
+	if (changed || event->kind == EV_CONNECTED)
+		watch_store(c);
+	if (event->kind != EV_REPLY || event->reply.tag != TAG_STORE)
+		return changed;
+	const struct store_access access = {
+		.exists = event->reply.rc == RC_OK && event->reply.stat.length > 0,
+		.hosts = daemon_options.hosts,
+		.root = daemon_options.root,
+		.keys = c->keys,
+		.open = daemon_options.open,
+	};
+	if (event->reply.rc == RC_OK || event->reply.rc == RC_NONODE)
+		send_to_runner(c, &(struct message){ .kind = MSG_STORE, .store = access });
+	return true;
+}
+
+static void
 on_link(void *context, const struct core_event *event)
 {
 	struct coordinator *c = context;
 	struct core_event copy = *event;
 
+	if (track_store(c, event))
+		return;
 	if (event->kind == EV_CONNECTED) {
 		char uuid[UUID_LEN + 1];
 		memcpy(uuid, c->session.session.uuid, sizeof uuid);
@@ -912,7 +946,10 @@ apply_keys(struct coordinator *c, const char *keys)
 {
 	char marks[KEY_FINGERPRINTS_MAX];
 
-	if (!driver_set_keys(&c->driver, keys, marks))
+	const bool changed = driver_set_keys(&c->driver, keys, marks);
+	snprintf(c->keys, sizeof c->keys, "%s", keys);
+	watch_store(c); /* its reply passes the new settings on to the stager */
+	if (!changed)
 		return;
 	log_info("worker %s: now using the access keys %s", c->name, marks[0] ? marks : "(none)");
 	if (c->worker)
@@ -1171,6 +1208,7 @@ coordinator_run(int fd)
 	snprintf(c->name, sizeof c->name, "%s", worker_options.name);
 	c->drain_deadline_ms = worker_options.drain_deadline_ms;
 	c->slots = worker_options.slots;
+	memcpy(c->keys, daemon_options.credential.keys, sizeof c->keys);
 	if (!open_all(c, fd)) {
 		log_error("worker: cannot start the coordinator: out of system resources; check the limits on open "
 			  "files and memory");

@@ -20,6 +20,7 @@ librunner_a_SOURCES = \
 	%D%/runner.c %D%/runner.h \
 	%D%/scratch.c %D%/scratch.h \
 	%D%/secrets.c %D%/secrets.h \
+	%D%/stager_client.c %D%/stager_client.h \
 	%D%/strays.c %D%/strays.h \
 	%D%/task_io.c %D%/task_io.h \
 	%D%/terminate.c %D%/terminate.h \
@@ -38,7 +39,8 @@ zkq_worker_SOURCES = \
 	%D%/log_feed.c %D%/log_feed.h \
 	%D%/main.c \
 	%D%/options.c %D%/options.h \
-	%D%/service.c %D%/service.h
-zkq_worker_LDADD = librunner.a $(DAEMON_LIBS)
+	%D%/service.c %D%/service.h \
+	%D%/stager.c %D%/stager.h
+zkq_worker_LDADD = librunner.a libclient.a $(DAEMON_LIBS)
 
 EXTRA_DIST += %D%/README

@@ -21,6 +21,7 @@
 #include "workerd/log_server.h"
 #include "workerd/options.h"
 #include "workerd/service.h"
+#include "workerd/stager.h"
 #include "workerd/transfer.h"
 #include "workerd/watchdog.h"
 
@@ -29,7 +30,8 @@ start_worker(int argc, char **argv)
 {
 	const char *role = argc > 1 ? argv[1] : "";
 	bool coordinator = strcmp(role, HELPER_COORDINATOR) == 0, attached = strcmp(role, HELPER_ATTACHED) == 0;
-	bool http = strcmp(role, HELPER_HTTP) == 0;
+	bool http = strcmp(role, HELPER_HTTP) == 0, stager = strcmp(role, HELPER_STAGER) == 0;
+	const bool helper = coordinator || http || stager;
 	int code;
 
 	if (strcmp(role, HELPER_KEEPER) == 0) {
@@ -46,22 +48,27 @@ start_worker(int argc, char **argv)
 		self_set_name("zkq-transfer");
 		transfer_run(argv + 2);
 	}
-	if (coordinator || attached || http) {
+	if (helper || attached) {
 		argv[1] = argv[0];
 		argv++;
 		argc--;
-		self_set_name(http ? "zkq-http" : "zkq-coordinator");
 	}
-	if (!coordinator && !http)
+	if (coordinator || attached)
+		self_set_name("zkq-coordinator");
+	else if (helper)
+		self_set_name(http ? "zkq-http" : "zkq-stager");
+	if (!helper)
 		loop_defer_signal(SIGHUP); /* a reload must not kill a worker that is starting */
 	if (attached)
 		/* Derive the default slots and memory from the runner's limits, which tasks inherit, not from ours. */
 		self_use_limits_of(attach_peer(HELPER_SOCKET));
 	/* Helpers read no configuration files. The runner passes its settings as options; see daemon/helper.c. */
-	if ((code = worker_options_read(argc, argv, !coordinator && !http, !http)) >= 0)
+	if ((code = worker_options_read(argc, argv, !helper, !http && !stager)) >= 0)
 		return code;
 	if (coordinator)
 		return coordinator_run(HELPER_SOCKET);
+	if (stager)
+		return stager_run(HELPER_SOCKET);
 	if (http)
 		return log_server_run(worker_options.state_dir, HELPER_SOCKET, HELPER_LISTENER);
 	if (worker_options.attach && !attached)

@@ -437,6 +437,13 @@ walk_message(struct walk *walk, struct message *message)
 		walk_string(walk, &message->queues.features);
 		walk->failed |= !message->queues.names;
 		break;
+	case MSG_STORE:
+		walk_flag(walk, &message->store.exists);
+		walk_string(walk, &message->store.hosts);
+		walk_string(walk, &message->store.root);
+		walk_string(walk, &message->store.keys);
+		walk_flag(walk, &message->store.open);
+		break;
 	case MSG_SERVE:
 		walk_string(walk, &message->serve.token);
 		break;

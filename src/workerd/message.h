@@ -62,12 +62,21 @@ enum message_kind {
 	MSG_LOG_BEGIN, /* log: an attempt has begun */
 	MSG_LOG_FILE,  /* log: the attempt's file for log.stream has been created */
 	MSG_LOG_END,   /* log: the attempt has ended, and its files are complete */
+	/* coordinator to runner */
+	MSG_STORE, /* store: sent in each new session, and after a change */
 	MESSAGES
 };
 
 /* The free and total space of a file system; 0 = unknown. */
 struct disk_space {
 	uint64_t free_bytes, total_bytes;
+};
+
+/* What the stager (stager.h) needs in order to find the store. */
+struct store_access {
+	bool exists;
+	const char *hosts, *root, *keys; /* as in struct daemon_options */
+	bool open;
 };
 
 /* A decoded message. Its strings live as long as the arena that it was decoded into. */
@@ -81,6 +90,7 @@ struct message {
 			const char *servers; /* the ZooKeeper servers in the coordinator's configuration; may be NULL */
 		} attach;
 		struct disk_space disk;
+		struct store_access store;
 		struct fx_lease lease;
 		struct fx_thaw thaw;
 		struct {

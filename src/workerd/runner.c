@@ -473,6 +473,7 @@ handle_message(struct runner *runner, const struct message *message)
 	case MSG_STOP:
 	case MSG_SETTINGS:
 	case MSG_SERVE:
+	case MSG_STORE:
 		if (runner->conf.on_request)
 			runner->conf.on_request(runner->conf.context, message);
 		break;

@@ -43,7 +43,7 @@ struct runner_conf {
 	 */
 	const char *(*listen)(void *context, const char *address);
 	void (*on_message)(void *context); /* a message from the coordinator has arrived */
-	/* Receives MSG_STOP, MSG_SETTINGS and MSG_SERVE from the coordinator. */
+	/* Receives MSG_STOP, MSG_SETTINGS, MSG_SERVE and MSG_STORE from the coordinator. */
 	void (*on_request)(void *context, const struct message *message);
 	/* A task failed, could not start or lost output, so the directories should be checked. */
 	void (*on_task_failure)(void *context);

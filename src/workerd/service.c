@@ -48,6 +48,7 @@
 #include "workerd/options.h"
 #include "workerd/runner.h"
 #include "workerd/scratch.h"
+#include "workerd/stager_client.h"
 #include "workerd/users.h"
 
 #define LEAVE_MS 5000 /* time for the coordinator to close its session, or to react to a second stop signal */
@@ -118,7 +119,7 @@ is_helper(void *context, pid_t pid)
 {
 	(void)context;
 	return pid == coordinators_pid() || pid == helper_pid(keeper) || pid == http_process_pid(log_feed_process()) ||
-	    pid == worker_health_pid() || pid == users_pid(users);
+	    pid == worker_health_pid() || pid == users_pid(users) || pid == stager_client_pid();
 }
 
 static void
@@ -131,6 +132,8 @@ on_helper_ended(void *context, pid_t pid, int status)
 		helper_ended(keeper, status);
 	else if (pid == users_pid(users))
 		users_ended(users, status);
+	else if (pid == stager_client_pid())
+		stager_client_reaped(status);
 	else if (pid == worker_health_pid())
 		worker_health_ended(status);
 	else
@@ -236,6 +239,10 @@ on_request(void *context, const struct message *message)
 	(void)context;
 	if (message->kind == MSG_STOP) {
 		stop_service((int)message->number);
+		return;
+	}
+	if (message->kind == MSG_STORE) {
+		stager_client_configure(&message->store);
 		return;
 	}
 	if (message->kind == MSG_SERVE) {
@@ -375,6 +382,7 @@ open_runner(const char *log_token, const char *scratch_path, const char *logind_
 	if (!(runner = runner_new(loop, &conf)))
 		return false;
 	log_feed_begin(loop, runner);
+	stager_client_begin(loop, directories_state(dirs), worker_options_arguments);
 	shutdown_timer = timer_new(loop, on_shutdown_timeout, NULL);
 	service_manager_begin(loop);
 	return worker_health_begin(loop, runner) && loop_signal(loop, SIGTERM, on_stop_signal, NULL) == 0 &&
@@ -435,6 +443,7 @@ service_run(void)
 	users_free(users);
 	timer_free(shutdown_timer);
 	runner_free(runner);
+	stager_client_end();
 	loop_free(loop);
 	return code;
 }
