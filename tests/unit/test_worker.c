@@ -848,6 +848,25 @@ START_TEST(cannot_be_started_here)
 }
 END_TEST
 
+START_TEST(unavailable_input_backs_off)
+{
+	static const struct {
+		uint32_t runs;
+		int64_t delay_ms;
+	} cases[] = { { 1, 2000 }, { 3, 8000 }, { 1000, 60000 } };
+	struct core_event event = { .kind = EV_RUNNER_ENDED, .attempt.n = 1 };
+
+	register_first();
+	run_asking(1, "aaaaaaaaaaaa", &(struct rec_retry){ .runs = cases[_i].runs }, ON_LOST_FAIL);
+	event.attempt.outcome = (struct outcome){ .state = STATE_LOST, .reason_code = END_INPUT_UNAVAILABLE };
+	step(&event);
+	struct pending back = take(REQ_MULTI, NODE_RETRY);
+	const struct rec_retry *retry = &op_of(&back.request, OP_SET, NODE_RETRY)->record->retry;
+	ck_assert(retry->failures == 0 && retry->losses == 0);
+	ck_assert_int_eq(retry->delay_ms, cases[_i].delay_ms);
+}
+END_TEST
+
 /*
  * A worker never holds a task itself; the retry record asks the leader to. Other outcomes do not request a hold, but
  * keep a request that the record already has.
@@ -2849,6 +2868,7 @@ main(void)
 	tcase_add_test(tests, a_retry_record_is_refused);
 	tcase_add_test(tests, unreadable_retry_record_is_treated_as_the_worst_case);
 	tcase_add_loop_test(tests, cannot_be_started_here, 0, 2);
+	tcase_add_loop_test(tests, unavailable_input_backs_off, 0, 3);
 	tcase_add_loop_test(tests, expired_lease_requests_a_hold, 0, 4);
 	tcase_add_test(tests, foreign_znodes_under_a_task);
 	tcase_add_test(tests, second_coordinator);

@@ -39,6 +39,8 @@ static const struct {
 	[END_DISCARDED] = { "Discarded", "discarded" },
 	[END_RETRIED] = { "Retried", "retried" },
 	[END_UNSIGNED] = { "Unsigned", "hook not run: it has no valid signature, so a worker may have forged it" },
+	[END_INPUT_UNAVAILABLE] = { "InputUnavailable", "its files could not be downloaded" },
+	[END_INPUT_LOST] = { "InputLost", "one of its files is missing or damaged" },
 };
 
 const char *

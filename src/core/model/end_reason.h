@@ -37,6 +37,8 @@ enum end_reason {
 	END_DISCARDED,
 	END_RETRIED,
 	END_UNSIGNED,
+	END_INPUT_UNAVAILABLE, /* its files cannot be downloaded now */
+	END_INPUT_LOST,        /* one of its files is missing or damaged */
 	END_REASONS
 };
 

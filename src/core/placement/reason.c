@@ -24,6 +24,8 @@ static const struct {
 	[REASON_NOT_STARTED] = { "NotStarted",
 	    "other tasks on its worker must end; if another worker is idle, the task moves there" },
 	[REASON_DELAYED] = { "Delayed", "its start time or the end of its retry delay must be reached" },
+	[REASON_INPUT] = { "InputUnavailable",
+	    "a worker must be able to download its files; see zkq show and zkq doctor" },
 	[REASON_UNREADABLE] = { "Unreadable",
 	    "the leader must be able to read its znodes; the dispatcher's log names the unreadable one" },
 	[REASON_QUEUE_PAUSED] = { "QueuePaused", "resume the queue: zkq queue resume" },

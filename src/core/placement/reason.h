@@ -19,6 +19,7 @@ enum reason {
 	REASON_WORKER_LOST, /* assigned to a worker whose session has ended */
 	REASON_NOT_STARTED, /* assigned to a worker that has not started it yet */
 	REASON_DELAYED,     /* waiting for its start time, or for a retry delay */
+	REASON_INPUT,       /* waiting for the delay after a failed download */
 	REASON_UNREADABLE,  /* a znode that the task depends on cannot be read */
 	REASON_QUEUE_PAUSED,
 	REASON_JOB_LIMIT,     /* the job has reached its limit of running members */

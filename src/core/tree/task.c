@@ -296,7 +296,7 @@ task_gone(struct tree *tree, struct task *task)
 
 /* ---- waiting ---- */
 
-/* Makes the next attempt avoid the last worker if the attempt there failed, timed out or was lost. */
+/* Makes the task avoid its last worker if the attempt there failed, timed out, was lost or lacked its files. */
 static void
 remember_worker(struct task *task, const struct rec_retry *retry)
 {
@@ -304,7 +304,8 @@ remember_worker(struct task *task, const struct rec_retry *retry)
 	bool bad = last && last->end != ATTEMPT_RETURNED && last->end != ATTEMPT_DONE;
 
 	free(task->avoid);
-	task->avoid = bad ? xstrdup(last->worker) : NULL;
+	task->lacks_input = last && last->reason_code == END_INPUT_UNAVAILABLE;
+	task->avoid = bad || task->lacks_input ? xstrdup(last->worker) : NULL;
 }
 
 /*

@@ -369,7 +369,7 @@ waiting_reason(struct tree *tree, const struct task *task)
 	if (!tree->leader_info.present || tree->leader_info.reading)
 		return waiting_in_inbox(tree);
 	if (task->phase == TASK_DELAYED)
-		return REASON_DELAYED;
+		return task->lacks_input ? REASON_INPUT : REASON_DELAYED;
 	/* No task of a queue is assigned until the queue has been read completely. */
 	if (task->phase == TASK_QUARANTINED || !queue->ready)
 		return REASON_UNREADABLE;

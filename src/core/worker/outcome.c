@@ -11,6 +11,9 @@
 
 #define SPAWN_PAUSE_MS 1000 /* retry delay after a failed start, so that the task does not bounce in a tight loop */
 
+/* The delay grows, so that many tasks that wait for the store cause few writes, and start soon after it is back. */
+static const struct retry_policy input_backoff = { .delay_ms = SPAWN_PAUSE_MS, .max_delay_ms = 60000 };
+
 /* Returns whether the task must be treated as at-most-once, which includes a task whose class is missing. */
 static bool
 runs_once(const struct claim *claim)
@@ -25,13 +28,19 @@ machine_failed(const struct outcome *outcome)
 	return outcome->reason_code == END_SPAWN_FAILED || outcome->reason_code == END_UNAVAILABLE;
 }
 
+static bool
+could_not_start(const struct outcome *outcome)
+{
+	return machine_failed(outcome) || outcome->reason_code == END_INPUT_UNAVAILABLE;
+}
+
 /* Returns whether the attempt ended through no fault of the task, which then runs again without using a retry. */
 static bool
 was_interrupted(const struct outcome *outcome)
 {
 	const enum end_reason reason = outcome->reason_code;
 
-	return machine_failed(outcome) || reason == END_LEASE_EXPIRED || reason == END_DRAINED ||
+	return could_not_start(outcome) || reason == END_LEASE_EXPIRED || reason == END_DRAINED ||
 	    reason == END_REQUEUED || reason == END_REVOKED;
 }
 
@@ -45,11 +54,13 @@ reason_text(const struct outcome *outcome)
 static void
 return_task(struct claim *claim)
 {
-	const bool spawn = machine_failed(&claim->outcome), lease = claim->outcome.reason_code == END_LEASE_EXPIRED;
+	const bool spawn = could_not_start(&claim->outcome), lease = claim->outcome.reason_code == END_LEASE_EXPIRED;
 	const struct cached_class *class = claim->class;
 
 	claim->return_reason = claim->outcome.started_wall_ms || spawn ? RETURN_STOPPED : RETURN_UNUSED;
 	claim->delay_ms = spawn ? SPAWN_PAUSE_MS : 0;
+	if (claim->outcome.reason_code == END_INPUT_UNAVAILABLE)
+		claim->delay_ms = retry_delay_ms(&input_backoff, claim->node.run);
 	if (!claim->outcome.started_wall_ms || spawn || !class || class->missing)
 		return;
 	/*
@@ -165,6 +176,8 @@ outcome_record(struct worker *worker, const struct claim *claim, struct rec_retr
 		end = ATTEMPT_RETURNED;
 		if (machine_failed(outcome))
 			error = "the worker could not start it";
+		else if (outcome->reason_code == END_INPUT_UNAVAILABLE)
+			error = arena_string(arena, reason_text(outcome));
 		else
 			error = arena_printf(arena, "stopped and requeued: %s",
 			    reason_text(outcome) ? reason_text(outcome) : "reason unknown");
@@ -183,7 +196,7 @@ outcome_record(struct worker *worker, const struct claim *claim, struct rec_retr
 	retry->hold |= claim->hold;
 	retry->delay_ms = claim->delay_ms;
 	struct rec_attempt attempt = attempt_of(claim->node.run, end, worker->name, outcome);
-	if (end == ATTEMPT_FAILED || end == ATTEMPT_TIMEOUT || machine_failed(outcome))
+	if (end == ATTEMPT_FAILED || end == ATTEMPT_TIMEOUT || could_not_start(outcome))
 		attempt.error_line = error_line_find(arena, outcome, worker->name);
 	retry->name = payload_of(claim)->name;
 	retry_add(arena, retry, &attempt, error, arena_printf(arena, "worker %s", worker->name), worker->wall_ms);

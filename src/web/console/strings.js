@@ -153,6 +153,7 @@ export const T = {
 		WorkerLost: 'the worker was lost',
 		NotStarted: 'assigned, but not started',
 		Delayed: 'start time or retry delay',
+		InputUnavailable: 'its files cannot be downloaded',
 		Unreadable: 'a record is unreadable',
 		QueuePaused: 'the queue is paused',
 		JobLimit: 'the job is at its limit',

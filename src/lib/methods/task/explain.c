@@ -454,7 +454,7 @@ find_start_error(const json_t *task)
 	const char *code = get_string(last, "reason_code");
 	const int64_t status = get_int(last, "exit", 0);
 
-	if (code && has_word("CannotExecute SpawnFailed Unavailable", code))
+	if (code && has_word("CannotExecute SpawnFailed Unavailable InputUnavailable", code))
 		return get_string(last, "reason");
 	return status == EXIT_NOT_FOUND || status == EXIT_NOT_EXECUTABLE ? get_string(last, "error_line") : NULL;
 }
@@ -543,7 +543,7 @@ explain_job(const struct found_task *job)
 	put_time(member.object, "submitted", get_time(job->object, "submitted"));
 	put_bool(member.object, "has_leader", tree_of(job)->leader_info.present);
 	explain_live_task(&member);
-	if (member.reason != REASON_DELAYED)
+	if (member.reason != REASON_DELAYED && member.reason != REASON_INPUT)
 		return;
 	/* The attempts are only a detail, so an error is ignored. */
 	const struct zk_reply *retry = call_get(job->snapshot->call, task_retry_node(member.task), REC_RETRY);
