@@ -240,6 +240,7 @@ terminate_processes(struct attempt *attempt, int64_t grace_ms)
 static void
 release_resources(struct attempt *attempt)
 {
+	staging_end(attempt);
 	transfer_abort(attempt->transfer);
 	attempt->transfer = NULL;
 	task_io_abandon(attempt->io);
@@ -321,18 +322,23 @@ start_process(struct attempt *attempt)
 }
 
 static void
-on_unpacked(void *context, const struct transfer_report *report)
+on_staging_event(struct attempt *attempt, enum staging_event event)
 {
-	struct attempt *attempt = context;
-
 	assert(attempt->state.phase == ATTEMPT_UNPACKING);
-	attempt->transfer = NULL;
-	if (report->archive.status == TARBALL_OK) {
+	if (event == STAGING_MESSAGE)
+		notify_host(attempt, NEWS_MESSAGE);
+	else if (event == STAGING_DONE)
 		start_process(attempt);
-		return;
-	}
-	attempt_outcome_fail_unpacking(attempt, report);
-	end_attempt(attempt);
+	else
+		end_attempt(attempt);
+}
+
+void
+attempt_renew_lease(struct attempt *attempt)
+{
+	/* A download can outlast many leases. The claim cannot be revoked as long as there is no gap between them. */
+	if (attempt->state.phase < ATTEMPT_RUNNING && clock_boot_ms() < attempt->start_by_ms)
+		attempt->start_by_ms = attempt->host->lease.kill_by_ms;
 }
 
 static void
@@ -344,9 +350,9 @@ on_io_ready(struct attempt *attempt)
 	if (error) {
 		attempt_outcome_refuse_errno(attempt, SPAWN_SETUP, error);
 		end_attempt(attempt);
-	} else if (!attempt->spec.files) {
+	} else if (!attempt->spec.files && !staging_is_needed(&attempt->spec)) {
 		start_process(attempt);
-	} else if (attempt_start_unpacking(attempt, on_unpacked)) {
+	} else if (attempt_start_unpacking(attempt, on_staging_event)) {
 		attempt_state_enter(&attempt->state, ATTEMPT_UNPACKING);
 	} else {
 		end_attempt(attempt);
@@ -443,8 +449,8 @@ attempt_new(const struct attempt_host *host, const struct message *message)
 	attempt->has_gpus = message->start.has_gpus;
 	attempt->exclusive = message->start.exclusive;
 	/*
-	 * An exclusive task must start before the current lease ends. A later lease is no proof that the task is still
-	 * ours: the leader may have revoked the claim, and the worker registered again.
+	 * An exclusive task must start before the current lease ends. A lease after a gap is no proof that the task is
+	 * still ours: the leader may have revoked the claim, and the worker registered again.
 	 */
 	attempt->start_by_ms = attempt->exclusive ? host->lease.kill_by_ms : 0;
 	attempt->warning.limit_at_ms = attempt->warning.drain_at_ms = INT64_MAX;
@@ -828,6 +834,8 @@ attempt_poll(struct attempt *attempt)
 {
 	if (attempt_state_has_main(&attempt->state) && attempt->state.stop < STOP_KILLED)
 		check_blocked_start(attempt);
+	if (attempt->staging)
+		staging_poll(attempt->staging);
 	const enum attempt_action action = attempt_state_poll(&attempt->state);
 	switch (action) {
 	case ACTION_RESTORE_MARKS:

@@ -31,6 +31,7 @@
 struct attempt;
 struct cgroup;
 struct event_base;
+struct staging;
 struct task_io;
 struct termination;
 struct timer;
@@ -112,7 +113,7 @@ struct attempt {
 	struct grant grant;    /* the assigned resources; the strings are allocated in arena */
 	bool has_gpus;         /* the worker has GPUs, so the task must be restricted to those of its grant */
 	bool exclusive;        /* the task must never run twice at once, so it runs only while the lease is valid */
-	int64_t start_by_ms;   /* the end of the lease under which an exclusive attempt was accepted; otherwise 0 */
+	int64_t start_by_ms;   /* if exclusive: the end of the unbroken lease since its acceptance; otherwise 0 */
 	struct task_spec spec; /* allocated in spec_arena, which is freed when the attempt ends */
 	struct arena spec_arena;
 
@@ -128,7 +129,8 @@ struct attempt {
 
 	/* Files */
 	struct task_io *io;          /* NULL when ENDED */
-	struct transfer *transfer;   /* NULL unless UNPACKING or PACKING */
+	struct staging *staging;     /* NULL unless UNPACKING */
+	struct transfer *transfer;   /* NULL unless PACKING */
 	const char *output_files[2]; /* absolute paths of --stdout and --stderr, in spec_arena; may be NULL */
 	char *message;               /* the last progress message; NULL = none */
 	char *tail;                  /* the last bytes of output, which outcome.tail points to; NULL = none */
@@ -185,6 +187,8 @@ void attempt_send_signal(struct attempt *attempt, int number);
  * END_LEASE_EXPIRED, unless it has already exited or is being stopped.
  */
 void attempt_fence(struct attempt *attempt, const char *why);
+/* Call this after host->lease has been renewed. */
+void attempt_renew_lease(struct attempt *attempt);
 /* Call this when the lease has expired. Fences an exclusive attempt unless all its processes are frozen or killed. */
 void attempt_enforce_lease(struct attempt *attempt);
 /*

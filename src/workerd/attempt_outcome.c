@@ -228,6 +228,15 @@ attempt_outcome_fail_unpacking(struct attempt *attempt, const struct transfer_re
 		attempt_outcome_set(attempt, STATE_FAILED, END_INVALID);
 }
 
+void
+attempt_outcome_fail_download(struct attempt *attempt, enum end_reason reason, const char *why)
+{
+	assert(reason == END_INPUT_LOST || reason == END_INPUT_UNAVAILABLE);
+	attempt_outcome_set(attempt, reason == END_INPUT_LOST ? STATE_FAILED : STATE_LOST, reason);
+	attempt->outcome.reason = describe_transfer_error(attempt, "get its files", why);
+	log_warning("task %s: %s", attempt->id, attempt->outcome.reason);
+}
+
 /* Marks the attempt as failed because its files or its result file could not be kept, even if its exit code was 0. */
 static void
 fail_return(struct attempt *attempt, const char *reason)

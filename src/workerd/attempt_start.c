@@ -8,6 +8,7 @@
 
 #include <assert.h>
 #include <errno.h>
+#include <fcntl.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
@@ -55,7 +56,7 @@ find_user(struct attempt *attempt, const struct user **user)
 bool
 attempt_start_needs_transfers(const struct task_spec *spec)
 {
-	return spec->files || spec->returns || spec->stdout_path || spec->stderr_path;
+	return spec->files || staging_is_needed(spec) || spec->returns || spec->stdout_path || spec->stderr_path;
 }
 
 static void
@@ -88,7 +89,9 @@ attempt_start_io(struct attempt *attempt, void (*on_event)(void *context, enum t
 		.scratch_fd = host->scratch_fd,
 		.scratch_path = host->scratch_path,
 		.confinement = &attempt->confinement,
-		.needs_directory = spec->files || (spec->returns && !spec->cwd),
+		.needs_directory = task_has_files(spec) || (spec->returns && !spec->cwd),
+		.needs_cache = staging_is_needed(spec),
+		.needs_stdin = staging_has_stdin(spec),
 		.returns_files = spec->returns != NULL,
 		.id = attempt->id,
 		.run = attempt->claim.run,
@@ -116,26 +119,9 @@ attempt_start_io(struct attempt *attempt, void (*on_event)(void *context, enum t
 }
 
 bool
-attempt_start_unpacking(struct attempt *attempt, transfer_callback *on_done)
+attempt_start_unpacking(struct attempt *attempt, staging_callback *on_event)
 {
-	assert(attempt->spec.files && !attempt->transfer);
-	const int fd = spawn_input(attempt->spec.files, attempt->spec.files_len);
-	if (fd < 0) {
-		attempt_outcome_refuse_errno(attempt, SPAWN_SETUP, errno);
-		return false;
-	}
-	attempt->transfer = transfer_start(attempt->host->base,
-	    &(struct transfer_conf){
-		.kind = TRANSFER_UNPACK,
-		.directory = task_io_setup(attempt->io)->directory,
-		.archive_fd = fd,
-		.confinement = &attempt->confinement,
-		.umask = umask_of(&attempt->spec) & ~(mode_t)S_IRWXU,
-		.on_done = on_done,
-		.context = attempt,
-	    });
-	close(fd);
-	return true;
+	return staging_start(attempt, umask_of(&attempt->spec) & ~(mode_t)S_IRWXU, on_event);
 }
 
 void
@@ -305,7 +291,7 @@ attempt_start_process(struct attempt *attempt)
 		.umask = umask_of(spec),
 	};
 
-	assert(!attempt->main.pid && !attempt->transfer && !setup->error);
+	assert(!attempt->main.pid && !attempt->staging && !setup->error);
 	if (!find_user(attempt, &user))
 		return false;
 	if ((user ? user->identity.uid : 0) != attempt->confinement.identity.uid) {
@@ -320,7 +306,10 @@ attempt_start_process(struct attempt *attempt)
 	    environment_build(&attempt->spec_arena, &attempt->claim, &attempt->grant, spec, user, setup, &request.path);
 	if (!apply_features(attempt, &request))
 		return false;
-	request.in = spawn_input(spec->input, spec->input ? spec->input_len : 0);
+	if (setup->stdin_fd >= 0)
+		request.in = fcntl(setup->stdin_fd, F_DUPFD_CLOEXEC, 0);
+	else
+		request.in = spawn_input(spec->input, spec->input ? spec->input_len : 0);
 	if (request.in < 0) {
 		attempt_outcome_refuse_errno(attempt, SPAWN_SETUP, errno);
 		return false;

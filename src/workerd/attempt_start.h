@@ -8,6 +8,7 @@
 #include <stdbool.h>
 
 #include "workerd/attempt.h"
+#include "workerd/staging.h"
 #include "workerd/task_io.h"
 #include "workerd/transfer.h"
 
@@ -15,8 +16,8 @@
 bool attempt_start_needs_transfers(const struct task_spec *spec);
 /* Sets attempt->confinement and attempt->io. The context of on_event is the attempt. */
 bool attempt_start_io(struct attempt *attempt, void (*on_event)(void *context, enum task_io_event event));
-/* Sets attempt->transfer to a transfer that unpacks the sent files. The context of on_done is the attempt. */
-bool attempt_start_unpacking(struct attempt *attempt, transfer_callback *on_done);
+/* Sets attempt->staging. */
+bool attempt_start_unpacking(struct attempt *attempt, staging_callback *on_event);
 /* Registers the attempt with the watchdog, starts its main process, and sets attempt->main. */
 bool attempt_start_process(struct attempt *attempt);
 /*

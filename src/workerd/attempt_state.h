@@ -21,7 +21,7 @@
 
 enum attempt_phase {
 	ATTEMPT_PREPARING,  /* a thread creates the pipes and files (task_io.h) */
-	ATTEMPT_UNPACKING,  /* a transfer unpacks the sent files (transfer.h) */
+	ATTEMPT_UNPACKING,  /* its files are downloaded and unpacked (staging.h) */
 	ATTEMPT_RUNNING,    /* the main process has been started, and has not been reaped */
 	ATTEMPT_PAUSED,     /* as RUNNING, but the watchdog has frozen all processes */
 	ATTEMPT_CLEARING,   /* the main process has been reaped; other processes may be left */

@@ -16,6 +16,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
@@ -28,6 +29,7 @@
 #include "io/log_cleanup.h"
 #include "io/random.h"
 #include "io/thread_call.h"
+#include "workerd/cache.h"
 #include "workerd/scratch.h"
 
 #define CHECK_INTERVAL_MS 3000
@@ -381,6 +383,10 @@ clean_logs(void *context)
 	struct directories *dirs = context;
 
 	dirs->stale = scratch_remove_stale(dirs->scratch_fd, dirs->inc);
+	/* If space is short, the whole cache goes before any output, because it can be downloaded again. */
+	const bool is_short = dirs->old.free_bytes || dirs->old.free_inodes;
+	const uint64_t freed = cache_trim(dirs->state_fd, is_short ? UINT64_MAX : dirs->conf.min_free_bytes);
+	dirs->old.free_bytes -= MIN(freed, dirs->old.free_bytes);
 	log_cleanup_run(&dirs->old);
 }
 

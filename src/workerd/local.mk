@@ -6,6 +6,7 @@ librunner_a_SOURCES = \
 	%D%/attempt_start.c %D%/attempt_start.h \
 	%D%/attempt_state.c %D%/attempt_state.h \
 	%D%/attempts.c %D%/attempts.h \
+	%D%/cache.c %D%/cache.h \
 	%D%/capacity.c %D%/capacity.h \
 	%D%/confinement.c %D%/confinement.h \
 	%D%/container.c %D%/container.h \
@@ -21,6 +22,7 @@ librunner_a_SOURCES = \
 	%D%/scratch.c %D%/scratch.h \
 	%D%/secrets.c %D%/secrets.h \
 	%D%/stager_client.c %D%/stager_client.h \
+	%D%/staging.c %D%/staging.h \
 	%D%/strays.c %D%/strays.h \
 	%D%/task_io.c %D%/task_io.h \
 	%D%/terminate.c %D%/terminate.h \
@@ -34,6 +36,8 @@ zkq_worker_SOURCES = \
 	%D%/attach.c %D%/attach.h \
 	%D%/coordinator.c %D%/coordinator.h \
 	%D%/coordinators.c %D%/coordinators.h \
+	%D%/download.c \
+	%D%/feed.c %D%/feed.h \
 	%D%/health.c %D%/health.h \
 	%D%/keeper.c %D%/keeper.h \
 	%D%/log_feed.c %D%/log_feed.h \

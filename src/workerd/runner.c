@@ -232,6 +232,8 @@ renew_lease(struct runner *runner, const struct fx_lease *renewal)
 	lease_renew(lease, renewal->kill_by_ms);
 	lease->freeze_ms = renewal->freeze_ms;
 	alarm_set(runner->lease_alarm, lease->kill_by_ms);
+	for (struct attempt *attempt = runner->attempts.all; attempt; attempt = attempt->hh.next)
+		attempt_renew_lease(attempt);
 }
 
 /*

@@ -29,6 +29,7 @@
 #include "workerd/users.h"
 
 static const struct method *const methods[] = {
+	&stager_download,
 	NULL,
 };
 

@@ -8,6 +8,7 @@
 
 #include <assert.h>
 #include <errno.h>
+#include <fcntl.h>
 #include <stdatomic.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -24,6 +25,7 @@
 #include "io/loop.h"
 #include "io/thread_call.h"
 #include "io/timer.h"
+#include "workerd/cache.h"
 #include "workerd/confinement.h"
 #include "workerd/progress.h"
 #include "workerd/scratch.h"
@@ -183,6 +185,23 @@ open_scratch(struct task_io *io)
 	return scratch_create_directory(io->conf.scratch_fd, io->directory_name, io->uid, io->gid);
 }
 
+/* Creates what input from the store needs. Returns false with errno. */
+static bool
+prepare_download(struct task_io *io)
+{
+	const int fd = io->conf.scratch_fd;
+
+	if (io->conf.needs_cache && !cache_create(fd, io->owner ? io->owner->uid : (uid_t)-1))
+		return false;
+	if (!io->conf.needs_stdin)
+		return true;
+	const char *name = scratch_name(&io->arena, &io->confinement, io->task_number, ".stdin");
+	io->setup.stdin_fd = openat(fd, name, O_RDWR | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
+	/* Only the owner can open /dev/stdin. */
+	return io->setup.stdin_fd >= 0 && unlinkat(fd, name, 0) == 0 &&
+	    fchown(io->setup.stdin_fd, io->uid, io->gid) == 0;
+}
+
 /* Stores result data that contains part of a secret next to the output, because it must not reach ZooKeeper. */
 static void
 withhold_secret_result(struct task_io *io)
@@ -246,7 +265,7 @@ open_files(struct task_io *io)
 	    (io->setup.archive_fd = capture_create_file(io->capture, CAPTURE_FILES_WORD, "")) < 0)
 		return false;
 	timer_set(io->poll, MESSAGE_POLL_MS);
-	return open_scratch(io);
+	return open_scratch(io) && prepare_download(io);
 }
 
 /* Appends at most sizeof io->tail bytes to the tail, and drops its beginning if necessary. */
@@ -303,6 +322,8 @@ close_files(struct task_io *io)
 	io->capture = NULL;
 	if (io->setup.archive_fd >= 0)
 		close(io->setup.archive_fd);
+	if (io->setup.stdin_fd >= 0)
+		close(io->setup.stdin_fd);
 	progress_end(&io->progress, io->conf.scratch_fd);
 	if (had_message || io->progress.text)
 		publish_message(io);
@@ -317,7 +338,7 @@ on_request(void *context, int fd)
 
 	(void)fd;
 	if (requests & 1u << REQUEST_OPEN) {
-		io->setup = (struct task_io_setup){ .archive_fd = -1 };
+		io->setup = (struct task_io_setup){ .archive_fd = -1, .stdin_fd = -1 };
 		read_secrets(io);
 		if (!open_files(io))
 			io->setup.error = errno ? errno : ENOMEM;

@@ -37,6 +37,8 @@ struct task_io_conf {
 	const char *scratch_path;              /* path of the scratch directory; never freed by the caller */
 	const struct confinement *confinement; /* the task's; copied */
 	bool needs_directory;                  /* create a scratch directory, and remove it at the end */
+	bool needs_cache;                      /* create the stager's cache (cache.h) */
+	bool needs_stdin;                      /* create a file for standard input */
 	bool returns_files;                    /* create the archive file for the files that the task returns */
 	const char *id;                        /* the task's id; copied */
 	uint32_t run;                          /* the attempt number */
@@ -56,6 +58,7 @@ struct task_io_setup {
 	const char *message_file, *result_file; /* absolute paths */
 	const char *directory;                  /* the path of the scratch directory, or NULL */
 	int archive_fd; /* archive for the files that the task returns, or -1; open until TASK_IO_FINISHED */
+	int stdin_fd;   /* likewise, an empty file without a name for standard input */
 };
 
 /*

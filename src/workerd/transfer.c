@@ -17,6 +17,7 @@
 #include <string.h>
 #include <sys/mman.h>
 #include <sys/param.h>
+#include <sys/socket.h>
 #include <sys/stat.h>
 #include <sys/wait.h>
 #include <unistd.h>
@@ -34,17 +35,78 @@
 
 #define REPORT_FD 3
 #define ARCHIVE_FD 4
+#define STDIN_FILE_FD 5
+#define FEED_FD STDIN_FILENO
 #define EXIT_OUT_OF_MEMORY 2 /* exit code of the child */
 #define ARGUMENTS_MAX (RETURN_PATTERNS_MAX + 6)
 
 /* Timeouts are counted in polls, so that time during which the runner itself was stalled does not count. */
 #define POLL_MS 1000
-#define UNPACK_POLLS 60  /* sent files are at most 64 MiB */
+#define UNPACK_POLLS 60  /* the files within a task are at most 64 MiB; for others, see transfer_extend() */
 #define PACK_POLLS 600   /* returned files are at most 1 GiB, possibly on a network file system */
 #define REMOVE_POLLS 600 /* a later removal continues where this one stops */
 #define TAIL_POLLS 10    /* the end of the output files is not worth delaying the result for */
 
 /* ---- child process ---- */
+
+/* Copies an object to fd, and rewinds and closes that. Without a valid fd, fails with the current errno. */
+static void
+copy_object(const struct transfer_object *object, int fd, struct tarball_report *report)
+{
+	static char buffer[128 * 1024];
+	FILE *file = fd >= 0 ? fdopen(fd, "w") : NULL;
+	uint64_t left = object->size;
+
+	while (file && left > 0) {
+		errno = EPIPE; /* if the stream ends early */
+		const ssize_t len = recv(FEED_FD, buffer, MIN(sizeof buffer, left), MSG_WAITALL);
+		if (len <= 0 || fwrite(buffer, (size_t)len, 1, file) != 1)
+			break;
+		left -= (uint64_t)len;
+	}
+	if (file && left == 0 && fflush(file) == 0 && lseek(fd, 0, SEEK_SET) == 0 && fclose(file) == 0)
+		return;
+	report->status = errno == EEXIST ? TARBALL_INVALID : TARBALL_FAILED;
+	snprintf(report->message, sizeof report->message, "%s: %s", object->name, strerror(errno));
+}
+
+static void
+unpack_object(const struct transfer_object *object, const struct tarball_target *target, struct tarball_report *report)
+{
+	if (object->kind == OBJECT_STDIN) {
+		copy_object(object, STDIN_FILE_FD, report);
+	} else if (object->kind == OBJECT_FILE) {
+		unlink(object->name);
+		copy_object(object, open(object->name, O_WRONLY | O_CREAT | O_EXCL, 0666), report);
+	} else {
+		tarball_unpack_stream(FEED_FD, object->size, target, report);
+	}
+}
+
+/* Returns false at the end of the stream, if there is none, or after an error. */
+static bool
+next_object(struct transfer_object *object, const struct tarball_report *report)
+{
+	return report->status == TARBALL_OK && recv(FEED_FD, object, sizeof *object, MSG_WAITALL) == sizeof *object;
+}
+
+/* The files within the task replace those from the store. Received files replace neither. */
+static void
+unpack(struct tarball_report *report)
+{
+	const struct tarball_target target = { .directory_fd = open(".", O_PATH | O_DIRECTORY), .sent = true };
+	struct transfer_object object;
+	struct stat archive;
+	bool more;
+
+	while ((more = next_object(&object, report)) && object.kind != OBJECT_RECEIVED)
+		unpack_object(&object, &target, report);
+	const bool is_empty = fstat(ARCHIVE_FD, &archive) == 0 && archive.st_size == 0;
+	if (report->status != TARBALL_OK || (!is_empty && !tarball_unpack(ARCHIVE_FD, &target, report)))
+		return;
+	for (; more; more = next_object(&object, report))
+		unpack_object(&object, &target, report);
+}
 
 /* Calls add for the files that match pattern. Returns whether there was a match. */
 static bool
@@ -153,9 +215,7 @@ transfer_run(char **arguments)
 	signal(SIGXFSZ, SIG_IGN);
 	setlocale(LC_CTYPE, "C.UTF-8"); /* the client checks the names against the patterns in this locale */
 	if (strcmp(kind, "unpack") == 0)
-		tarball_unpack(ARCHIVE_FD,
-		    &(struct tarball_target){ .directory_fd = open(".", O_PATH | O_DIRECTORY), .sent = true },
-		    &report.archive);
+		unpack(&report.archive);
 	else if (strcmp(kind, "collect") == 0 && arguments[1] && arguments[2])
 		collect(arguments + 1, &report);
 	else if (strcmp(kind, "remove") == 0 && arguments[1])
@@ -189,6 +249,12 @@ set_failure(struct transfer *transfer, enum tarball_status status, const char *m
 
 	*report = (struct transfer_report){ .archive.status = status };
 	snprintf(report->archive.message, sizeof report->archive.message, "%.500s", message);
+}
+
+void
+transfer_extend(struct transfer *transfer)
+{
+	transfer->polls_left = TRANSFER_STALL_S * 1000 / POLL_MS;
 }
 
 void
@@ -272,10 +338,10 @@ spawn_child(struct transfer *transfer, const struct transfer_conf *conf, const c
 		.environ = (const char *[]){ variable, NULL },
 		/* A task may have made its scratch directory inaccessible. */
 		.cwd = conf->kind == TRANSFER_REMOVE ? "/" : conf->directory,
-		.in = -1,
+		.in = conf->feed_fd ? conf->feed_fd : -1,
 		.out = transfer->report_fd, /* the task's user must not write to the runner's log */
 		.err = transfer->report_fd,
-		.pass = { transfer->report_fd, conf->archive_fd },
+		.pass = { transfer->report_fd, conf->archive_fd, conf->stdin_fd },
 		/* Not the attempt's mark, because the keeper may still be killing the processes that have it. */
 		.mark = process_mark(transfer->confinement.inc, 0),
 		.umask = conf->umask,

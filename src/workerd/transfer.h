@@ -9,17 +9,34 @@
  */
 #pragma once
 
+#include <limits.h>
 #include <stdbool.h>
 #include <sys/types.h>
 
 #include "base/tarball.h"
+#include "codec/input.h"
 #include "core/limits.h"
 
 #define HELPER_TRANSFER "--transfer"
+#define TRANSFER_STALL_S 300 /* unpacking may pause this long, for example while a slow disk catches up */
 
 struct confinement;
 struct event_base;
 struct transfer;
+
+enum object_kind {
+	OBJECT_ARCHIVE = INPUT_ARCHIVE,
+	OBJECT_STDIN = INPUT_STDIN,
+	OBJECT_FILE = INPUT_FILE,
+	OBJECT_RECEIVED, /* the archive that another task has returned; these come last */
+};
+
+/* In the stream from the stager (feed.h): the header of size bytes. */
+struct transfer_object {
+	enum object_kind kind;
+	uint64_t size;
+	char name[NAME_MAX + 1];
+};
 
 struct transfer_report {
 	struct tarball_report archive;
@@ -35,7 +52,7 @@ struct transfer_report {
 typedef void transfer_callback(void *context, const struct transfer_report *report);
 
 enum transfer_kind {
-	TRANSFER_UNPACK,  /* unpack the archive into the directory */
+	TRANSFER_UNPACK,  /* unpack the archive and the stream into the directory */
 	TRANSFER_COLLECT, /* pack the files that match patterns, and read the end of output_files */
 	TRANSFER_REMOVE,  /* remove the contents of the directory; the report has no meaning */
 };
@@ -47,6 +64,8 @@ struct transfer_conf {
 	const char *const *patterns;           /* glob patterns of the files to pack, NULL-terminated; may be NULL */
 	const char *const *output_files;       /* two paths, each of which may be NULL; NULL = none */
 	int archive_fd;                        /* the archive to write or read, or -1; the caller keeps ownership */
+	int feed_fd;                           /* likewise, a stream of objects to unpack; 0 = none */
+	int stdin_fd;                          /* likewise, the file for its OBJECT_STDIN; <= 0 = none */
 	const struct confinement *confinement; /* the task must have no process in its cgroup */
 	mode_t umask;
 	transfer_callback *on_done;
@@ -58,6 +77,8 @@ struct transfer_conf {
  * if the child cannot be started. Never returns NULL.
  */
 struct transfer *transfer_start(struct event_base *base, const struct transfer_conf *conf);
+/* Moves the timeout to TRANSFER_STALL_S from now. */
+void transfer_extend(struct transfer *transfer);
 /* Kills the child; on_done is not called. transfer may be NULL, and must not be used again. */
 void transfer_abort(struct transfer *transfer);
 /* Returns whether pid is the child of a transfer. */

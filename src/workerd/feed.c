@@ -1,0 +1,295 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * feed.c: sends the input of an attempt through the cache to its transfer; see feed.h.
+ */
+#include "config.h"
+
+#include "workerd/feed.h"
+
+#include <assert.h>
+#include <errno.h>
+#include <fcntl.h>
+#include <nettle/base16.h>
+#include <nettle/sha2.h>
+#include <string.h>
+#include <sys/param.h>
+#include <sys/sendfile.h>
+#include <sys/stat.h>
+#include <unistd.h>
+#include <utlist.h>
+
+#include "base/log.h"
+#include "codec/input.h"
+#include "io/directory.h"
+#include "workerd/cache.h"
+#include "workerd/options.h"
+#include "workerd/stager.h"
+
+#define REPORT_MS 1000               /* the runner uses the progress this often */
+#define TRIM_EVERY_BYTES (256 << 20) /* of downloads; a scan of the cache takes far less time than they do */
+#define TRIM_EVERY_FILES 1000
+
+static struct turn *turns; /* in the order of their arrival */
+static uint64_t untrimmed_bytes;
+
+/* Restarts the call's timeout, and informs the runner now and then. */
+static void
+report_progress(struct feed *feed)
+{
+	call_progress(feed->call);
+	if (link_now_ms() < feed->reported_ms + REPORT_MS)
+		return;
+	feed->reported_ms = link_now_ms();
+	call_emit(feed->call,
+	    json_pack("{sI sI}", "bytes", (json_int_t)feed->sent_bytes, "total", (json_int_t)feed->total_bytes));
+}
+
+static int
+fail_cache(struct feed *feed)
+{
+	return call_fail(feed->call, ZKQ_ESYSTEM, "cannot use %s/" CACHE_DIRECTORY ": %s", worker_options.state_dir,
+	    strerror(errno));
+}
+
+int
+feed_open(struct feed *feed, struct zkq_call *call, const char *queue)
+{
+	*feed = (struct feed){ .call = call, .files = call->context, .reported_ms = link_now_ms() };
+	store_client_init(&feed->store, call, queue, STORE_OUTPUT);
+	fcntl(feed->files->passed_fd, F_SETFL, O_NONBLOCK);
+	feed->cache_fd = directory_open_below(feed->files->state_fd, CACHE_DIRECTORY);
+	return feed->cache_fd < 0 ? fail_cache(feed) : ZKQ_OK;
+}
+
+void
+feed_close(struct feed *feed)
+{
+	if (feed->cache_fd >= 0)
+		close(feed->cache_fd);
+}
+
+/* ---- turns ---- */
+
+static int
+count_earlier(const struct turn *turn)
+{
+	int count = 0;
+
+	for (const struct turn *other = turns; other != turn; other = other->next)
+		count += strcmp(other->name, turn->name) == 0;
+	return count;
+}
+
+int
+feed_await_turn(struct feed *feed, struct turn *turn, const char *name, int limit)
+{
+	int error = ZKQ_OK;
+
+	*turn = (struct turn){ .name = name, .call = feed->call };
+	DL_APPEND(turns, turn);
+	while (error == ZKQ_OK && count_earlier(turn) >= limit) {
+		error = call_wait(feed->call, link_now_ms() + REPORT_MS);
+		report_progress(feed);
+	}
+	return error;
+}
+
+void
+feed_end_turn(struct turn *turn)
+{
+	DL_DELETE(turns, turn);
+	for (const struct turn *other = turns; other; other = other->next)
+		if (strcmp(other->name, turn->name) == 0)
+			call_wake(other->call);
+}
+
+/* ---- disk space ---- */
+
+static uint64_t
+unsent_bytes(const struct feed *feed)
+{
+	return feed->total_bytes - MIN(feed->sent_bytes, feed->total_bytes);
+}
+
+/* Returns the free bytes for a subdirectory of the state directory, or UINT64_MAX if they are unknown. */
+static uint64_t
+measure_free(const struct feed *feed, const char *name)
+{
+	const int fd = openat(feed->files->state_fd, name, O_PATH | O_CLOEXEC);
+	struct directory_space space = { 0 };
+
+	if (fd >= 0) {
+		directory_space(fd, &space);
+		close(fd);
+	}
+	return space.bytes ? space.bytes : UINT64_MAX;
+}
+
+/* Runs in a thread. */
+static void
+trim_cache(void *context)
+{
+	const struct feed *feed = context;
+
+	cache_trim(feed->files->state_fd, unsent_bytes(feed) + PIECE_MAX + worker_options.min_disk_bytes);
+}
+
+static void
+make_room(struct feed *feed)
+{
+	if (untrimmed_bytes < TRIM_EVERY_BYTES &&
+	    measure_free(feed, CACHE_DIRECTORY) > unsent_bytes(feed) + TRIM_EVERY_BYTES + worker_options.min_disk_bytes)
+		return;
+	untrimmed_bytes = 0;
+	call_blocking(feed->call, trim_cache, feed);
+}
+
+int
+feed_expect(struct feed *feed, uint64_t bytes)
+{
+	feed->total_bytes += bytes;
+	make_room(feed);
+	const uint64_t free_bytes = measure_free(feed, "scratch");
+	if (unsent_bytes(feed) <= free_bytes)
+		return ZKQ_OK;
+	return call_fail(feed->call, ZKQ_ESYSTEM, "they need %llu MiB, but %s has %llu MiB free",
+	    (unsigned long long)(unsent_bytes(feed) >> 20) + 1, worker_options.state_dir,
+	    (unsigned long long)(free_bytes >> 20));
+}
+
+/* ---- the cache ---- */
+
+struct checksum {
+	int fd;
+	char sha256[STORE_DIGEST_SIZE];
+};
+
+/* Runs in a thread. A read error gives a wrong checksum. */
+static void
+compute_checksum(void *context)
+{
+	struct checksum *checksum = context;
+	uint8_t buffer[64 * 1024];
+	struct sha256_ctx hash;
+	ssize_t len;
+
+	sha256_init(&hash);
+	for (off_t offset = 0; (len = pread(checksum->fd, buffer, sizeof buffer, offset)) > 0; offset += len)
+		sha256_update(&hash, (size_t)len, buffer);
+	sha256_digest(&hash, SHA256_DIGEST_SIZE, buffer);
+	base16_encode_update(checksum->sha256, SHA256_DIGEST_SIZE, buffer);
+}
+
+/* Returns a descriptor of the cached file if that is intact, and otherwise -1. */
+static int
+open_cached(struct feed *feed, const struct blob *blob, const char *name)
+{
+	struct checksum checksum = { .fd = openat(feed->cache_fd, name, O_RDONLY | O_NOFOLLOW | O_CLOEXEC) };
+
+	if (checksum.fd < 0)
+		return -1;
+	futimens(checksum.fd, NULL);
+	call_blocking(feed->call, compute_checksum, &checksum);
+	if (strcmp(checksum.sha256, blob->sha256) == 0)
+		return checksum.fd;
+	close(checksum.fd);
+	return -1;
+}
+
+/* The file needs neither a temporary name nor fsync(), because an incomplete one fails its verification. */
+static int
+download_blob(struct feed *feed, const struct blob *blob, const char *name, int *fd)
+{
+	if (unlinkat(feed->cache_fd, name, 0) == 0)
+		log_warning("stager: the cached file %s is incomplete or damaged; downloading it again", name);
+	*fd = openat(feed->cache_fd, name, O_RDWR | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
+	if (*fd < 0)
+		return fail_cache(feed);
+	log_debug("stager: downloading %s", name);
+	const int error = blob->download(feed, blob, *fd);
+	const off_t size = lseek(*fd, 0, SEEK_END);
+	untrimmed_bytes += (uint64_t)MAX(size, TRIM_EVERY_BYTES / TRIM_EVERY_FILES);
+	if (error != ZKQ_OK) {
+		unlinkat(feed->cache_fd, name, 0);
+		close(*fd);
+	}
+	return error;
+}
+
+int
+feed_fetch(struct feed *feed, const struct blob *blob, int *fd)
+{
+	char name[STORE_SPACE_SIZE + STORE_DIGEST_SIZE];
+	struct turn turn;
+
+	if (!sha256_ok(blob->sha256))
+		return call_fail(feed->call, ZKQ_EDAMAGED, "%s: invalid checksum", feed->object.name);
+	snprintf(name, sizeof name, "%s.%s", blob->space ? blob->space : feed->store.queue, blob->sha256);
+	make_room(feed);
+	int error = feed_await_turn(feed, &turn, name, 1);
+	if (error == ZKQ_OK && (*fd = open_cached(feed, blob, name)) < 0)
+		error = download_blob(feed, blob, name, fd);
+	feed_end_turn(&turn);
+	return error;
+}
+
+/* ---- the transfer ---- */
+
+/* Handles the errno of a failed write to the transfer. Returns ZKQ_OK if the write can be repeated. */
+static int
+await_transfer(struct feed *feed)
+{
+	if (errno == EAGAIN)
+		return call_poll(feed->call, &(struct pollfd){ feed->files->passed_fd, POLLOUT, 0 }, 1, NEVER);
+	return errno == EPIPE || errno == ECONNRESET ? ZKQ_ECANCELLED : fail_cache(feed);
+}
+
+int
+feed_begin(struct feed *feed, enum object_kind kind, const char *name, uint64_t size)
+{
+	int error = ZKQ_OK;
+
+	memset(&feed->object, 0, sizeof feed->object);
+	feed->object.kind = kind;
+	feed->object.size = size;
+	snprintf(feed->object.name, sizeof feed->object.name, "%s", name);
+	for (size_t sent = 0; error == ZKQ_OK && sent < sizeof feed->object;) {
+		const ssize_t len =
+		    write(feed->files->passed_fd, (char *)&feed->object + sent, sizeof feed->object - sent);
+
+		if (len < 0)
+			error = await_transfer(feed);
+		else
+			sent += (size_t)len;
+	}
+	return error;
+}
+
+int
+feed_send(struct feed *feed, const struct blob *blob, uint64_t size)
+{
+	int fd = -1, error = feed_fetch(feed, blob, &fd);
+
+	if (error != ZKQ_OK)
+		return error;
+	assert(size <= feed->object.size);
+	feed->object.size -= size;
+	report_progress(feed);
+	if (lseek(fd, 0, SEEK_END) != (off_t)size)
+		error = call_fail(feed->call, ZKQ_EDAMAGED, "%s: its size differs from the recorded one",
+		    feed->object.name);
+	for (off_t offset = 0; error == ZKQ_OK && offset < (off_t)size;) {
+		errno = EIO; /* if the file has been truncated */
+		const ssize_t len = sendfile(feed->files->passed_fd, fd, &offset, (size_t)(size - (uint64_t)offset));
+
+		if (len <= 0) {
+			error = await_transfer(feed);
+			continue;
+		}
+		feed->sent_bytes += (uint64_t)len;
+		report_progress(feed);
+		error = call_yield(feed->call);
+	}
+	close(fd);
+	return error;
+}

@@ -1,0 +1,61 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * feed.h: in the stager, writes the input of one attempt to the transfer that unpacks it (transfer.h). The input is a
+ * sequence of objects, each of which consists of blobs. A blob is named by its SHA-256, is downloaded into the cache
+ * (cache.h) by one call at a time, and is verified whenever it is used. Only the current blob has to be on the disk, so
+ * the input can be larger than the cache.
+ *
+ * The functions block the call. They return ZKQ_OK, or an error after call_fail(). ZKQ_ENOENT, ZKQ_EDAMAGED and
+ * ZKQ_EINVAL fail the task. ZKQ_ECANCELLED means that the transfer has ended. After any other error, the task returns
+ * to its queue without using a retry.
+ */
+#pragma once
+
+#include "lib/methods/store/client.h"
+#include "workerd/transfer.h"
+
+struct feed {
+	struct zkq_call *call;
+	struct store_client store;     /* for the task's queue */
+	uint64_t total_bytes;          /* of all objects, as far as they are known; see feed_expect() */
+	struct transfer_object object; /* the current one; its size is what remains to be sent */
+
+	/* Private: */
+	const struct stager_files *files;
+	int cache_fd;
+	uint64_t sent_bytes;
+	int64_t reported_ms;
+};
+
+struct blob {
+	const char *sha256;
+	const char *space; /* blobs are shared only within this space (codec/store.h); NULL = within the queue */
+	/* Writes the blob to the empty file fd, and verifies it. Returns as the functions below do. */
+	int (*download)(struct feed *feed, const struct blob *blob, int fd);
+	void *context;
+};
+
+/* A place in the line for something that few calls may do at once. The members are private. */
+struct turn {
+	const char *name;
+	struct zkq_call *call;
+	struct turn *prev, *next;
+};
+
+/* Initializes feed for a call of the stager. Call feed_close() even after an error. */
+int feed_open(struct feed *feed, struct zkq_call *call, const char *queue);
+void feed_close(struct feed *feed);
+/* Announces objects of this total size. Fails if the disk has no room for them. */
+int feed_expect(struct feed *feed, uint64_t bytes);
+/* Begins an object. The sizes of the blobs that follow must add up to size. */
+int feed_begin(struct feed *feed, enum object_kind kind, const char *name, uint64_t size);
+/* Sends a blob, which must have this size, as the next part of the object. */
+int feed_send(struct feed *feed, const struct blob *blob, uint64_t size);
+/* Opens a blob without sending it. After ZKQ_OK, the caller closes *fd. */
+int feed_fetch(struct feed *feed, const struct blob *blob, int *fd);
+/*
+ * Waits until fewer than limit earlier turns have this name, which is borrowed. Call feed_end_turn() even after an
+ * error.
+ */
+int feed_await_turn(struct feed *feed, struct turn *turn, const char *name, int limit);
+void feed_end_turn(struct turn *turn);

@@ -1,0 +1,218 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * staging.c: connects the stager with the transfer that unpacks the files of an attempt; see staging.h.
+ */
+#include "config.h"
+
+#include "workerd/staging.h"
+
+#include <assert.h>
+#include <errno.h>
+#include <stdlib.h>
+#include <sys/socket.h>
+#include <unistd.h>
+
+#include "codec/input.h"
+#include "core/util/alloc.h"
+#include "workerd/attempt_outcome.h"
+#include "workerd/stager_client.h"
+#include "workerd/task_io.h"
+#include "workerd/transfer.h"
+#include "zkq.h"
+
+#define QUIET_POLLS 1 /* a shorter wait is not worth a progress message, which is a write to ZooKeeper */
+
+struct staging {
+	struct attempt *attempt;
+	staging_callback *on_event;
+	struct stager_call *call;  /* NULL = ended, or not needed */
+	bool interrupted;          /* the call has ended because the transfer had */
+	struct transfer *transfer; /* NULL = ended with report */
+	struct transfer_report report;
+	long long bytes, total_bytes;
+};
+
+bool
+staging_is_needed(const struct task_spec *spec)
+{
+	return spec->input_count > 0;
+}
+
+bool
+staging_has_stdin(const struct task_spec *spec)
+{
+	for (int i = 0; i < spec->input_count; i++)
+		if (spec->inputs[i].as == INPUT_STDIN)
+			return true;
+	return false;
+}
+
+void
+staging_end(struct attempt *attempt)
+{
+	if (!attempt->staging)
+		return;
+	stager_call_cancel(attempt->staging->call);
+	transfer_abort(attempt->staging->transfer);
+	free(attempt->staging);
+	attempt->staging = NULL;
+	free(attempt->message);
+	attempt->message = NULL;
+}
+
+static void
+finish(struct staging *staging, enum staging_event event)
+{
+	struct attempt *attempt = staging->attempt;
+	staging_callback *on_event = staging->on_event;
+	const bool had_message = attempt->message != NULL;
+
+	staging_end(attempt);
+	if (had_message)
+		on_event(attempt, STAGING_MESSAGE);
+	on_event(attempt, event);
+}
+
+/* A failed transfer also waits for the stager, whose error may be the cause. */
+static void
+finish_if_ended(struct staging *staging)
+{
+	struct attempt *attempt = staging->attempt;
+	const struct transfer_report *report = &staging->report;
+	const bool unpacked = report->archive.status == TARBALL_OK;
+
+	if (staging->call || staging->transfer)
+		return;
+	/* A full disk is retried with the delays of a download, because each attempt may repeat that. */
+	if (report->archive.status == TARBALL_FAILED && !report->out_of_memory && staging_is_needed(&attempt->spec))
+		attempt_outcome_fail_download(attempt, END_INPUT_UNAVAILABLE, report->archive.message);
+	else if (!unpacked)
+		attempt_outcome_fail_unpacking(attempt, report);
+	else if (staging->interrupted)
+		attempt_outcome_fail_download(attempt, END_INPUT_UNAVAILABLE, "zkq-transfer has ended early");
+	finish(staging, unpacked && !staging->interrupted ? STAGING_DONE : STAGING_FAILED);
+}
+
+static void
+on_unpacked(void *context, const struct transfer_report *report)
+{
+	struct staging *staging = context;
+
+	staging->transfer = NULL;
+	staging->report = *report;
+	finish_if_ended(staging);
+}
+
+static void
+on_downloaded(void *context, int error, const char *message)
+{
+	struct staging *staging = context;
+	const bool permanent = error == ZKQ_ENOENT || error == ZKQ_EDAMAGED || error == ZKQ_EINVAL;
+
+	staging->call = NULL;
+	staging->interrupted = error == ZKQ_ECANCELLED;
+	if (error == ZKQ_OK || staging->interrupted) {
+		finish_if_ended(staging);
+		return;
+	}
+	attempt_outcome_fail_download(staging->attempt, permanent ? END_INPUT_LOST : END_INPUT_UNAVAILABLE, message);
+	finish(staging, STAGING_FAILED);
+}
+
+static void
+on_progress(void *context, const json_t *item)
+{
+	struct staging *staging = context;
+
+	staging->bytes = get_count(item, "bytes");
+	staging->total_bytes = get_count(item, "total");
+}
+
+void
+staging_poll(struct staging *staging)
+{
+	struct attempt *attempt = staging->attempt;
+
+	if (!staging->call)
+		return;
+	/* The stager notices if the store or the transfer stalls, so a download may take any time. */
+	if (staging->transfer)
+		transfer_extend(staging->transfer);
+	if (attempt->state.polls < QUIET_POLLS)
+		return;
+	free(attempt->message);
+	attempt->message = staging->total_bytes >> 20
+	    ? xasprintf("waiting for its files: %lld of %lld MiB", staging->bytes >> 20, staging->total_bytes >> 20)
+	    : xstrdup("waiting for its files");
+	staging->on_event(attempt, STAGING_MESSAGE);
+}
+
+static json_t *
+build_params(const struct attempt *attempt)
+{
+	const struct task_spec *spec = &attempt->spec;
+	json_t *params = json_object();
+
+	put_string(params, "queue", attempt->claim.queue);
+	for (int i = 0; i < spec->input_count; i++) {
+		json_t *input = add_value(ensure_array(params, "inputs"), json_object());
+
+		put_string(input, "name", spec->inputs[i].name);
+		put_int(input, "kind", spec->inputs[i].as);
+		put_int(input, "size", spec->inputs[i].size);
+		put_string(input, "sha256", spec->inputs[i].sha256);
+	}
+	return params;
+}
+
+/* Sets *feed_fd, which the caller closes unless it is 0. Returns false with errno. */
+static bool
+start_download(struct staging *staging, int *feed_fd)
+{
+	int ends[2];
+
+	/* Unlike a pipe, a socket has no lock with which the task's user could block the stager. */
+	if (socketpair(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0, ends) != 0)
+		return false;
+	*feed_fd = ends[0];
+	staging->call = stager_call_start(&(struct stager_request){
+	    .method = "download",
+	    .params = build_params(staging->attempt),
+	    .fd = ends[1],
+	    .on_item = on_progress,
+	    .on_done = on_downloaded,
+	    .context = staging,
+	});
+	return staging->call != NULL;
+}
+
+bool
+staging_start(struct attempt *attempt, mode_t umask, staging_callback *on_event)
+{
+	const struct task_io_setup *setup = task_io_setup(attempt->io);
+	struct staging *staging = xcalloc(1, sizeof *staging);
+	struct transfer_conf conf = {
+		.kind = TRANSFER_UNPACK,
+		.directory = setup->directory ? setup->directory : "/",
+		.archive_fd = spawn_input(attempt->spec.files, attempt->spec.files_len),
+		.stdin_fd = setup->stdin_fd,
+		.confinement = &attempt->confinement,
+		.umask = umask,
+		.on_done = on_unpacked,
+		.context = staging,
+	};
+
+	assert(!attempt->staging && !attempt->message);
+	attempt->staging = staging;
+	staging->attempt = attempt;
+	staging->on_event = on_event;
+	if (conf.archive_fd >= 0 && (!staging_is_needed(&attempt->spec) || start_download(staging, &conf.feed_fd)))
+		staging->transfer = transfer_start(attempt->host->base, &conf);
+	else
+		attempt_outcome_refuse_errno(attempt, SPAWN_SETUP, errno);
+	if (conf.archive_fd >= 0)
+		close(conf.archive_fd);
+	if (conf.feed_fd)
+		close(conf.feed_fd);
+	return staging->transfer != NULL;
+}
