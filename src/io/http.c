@@ -18,6 +18,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include <strings.h>
+#include <sys/param.h>
 #include <sys/queue.h>
 #include <sys/socket.h>
 #include <unistd.h>
@@ -52,6 +53,12 @@ struct http_request {
 	bool aborting; /* close the connection when the output has been written */
 	const struct http_stream_callbacks *callbacks;
 	void *context;
+	struct {
+		uint64_t unread;
+		char *next; /* where the next byte goes; NULL = discard it */
+		void (*on_received)(void *context);
+		bufferevent_event_cb on_event; /* evhttp's callback, while http_receive() has replaced it */
+	} body;                                /* only with bodies_on_demand */
 };
 
 static void
@@ -88,6 +95,7 @@ on_input_added(struct evbuffer *input, const struct evbuffer_cb_info *change, vo
 		evbuffer_ptr_set(input, &position, evbuffer_get_length(input) - left, EVBUFFER_PTR_SET);
 		evbuffer_peek(input, 1, &position, &piece, 1);
 		assert(piece.iov_len > 0 && piece.iov_len <= left);
+		framing->hides_body = server->conf.bodies_on_demand;
 		http_framing_scan(framing, piece.iov_base, piece.iov_len);
 	}
 }
@@ -193,7 +201,8 @@ has_body(const struct http_request *request)
 {
 	const char *length = http_request_header(request, "Content-Length");
 
-	return count_header(request, "Transfer-Encoding") > 0 || (length && strcmp(length, "0") != 0);
+	return count_header(request, "Transfer-Encoding") > 0 || (length && strcmp(length, "0") != 0) ||
+	    request->body.unread > 0;
 }
 
 /* Returns whether a proxy and evhttp could disagree about where the body ends. */
@@ -229,6 +238,8 @@ find_problem(const struct http_request *request, int number, int *code)
 		return framing && framing->problem ? framing->problem : "malformed HTTP request";
 	if (hosts > 1 || (hosts == 0 && http_has_chunks(request)))
 		return "HTTP/1.1 requires exactly one Host header";
+	if (request->server->conf.bodies_on_demand && count_header(request, "Transfer-Encoding") > 0)
+		return "this server needs a Content-Length header instead of a chunked body";
 	return NULL;
 }
 
@@ -283,6 +294,20 @@ refuse_request(struct http_request *request, int code, const char *why)
 	free(body);
 }
 
+/* With bodies_on_demand, all further input of the connection is the body, which evhttp does not know about. */
+static void
+take_over_input(struct http_request *request)
+{
+	struct bufferevent *buffer = buffer_of(request->request);
+	struct evbuffer *input = bufferevent_get_input(buffer);
+	const struct http_framing *framing = connections_framing(request->server->connections, input);
+
+	request->body.unread = framing ? framing->hidden_length : 0;
+	evbuffer_remove_cb(input, on_input, buffer);
+	evbuffer_remove_cb(input, on_input_added, request->server);
+	bufferevent_set_max_single_write(buffer, UNSENT_SMALL); /* the default of 16 kB is slow for large files */
+}
+
 static void
 on_request(struct evhttp_request *raw, void *context)
 {
@@ -296,6 +321,8 @@ on_request(struct evhttp_request *raw, void *context)
 	request->request = raw;
 	request->fd = fd_of(raw);
 	evbuffer_remove_cb(bufferevent_get_output(buffer_of(raw)), on_early_output, server);
+	if (server->conf.bodies_on_demand)
+		take_over_input(request);
 	const char *problem = find_problem(request, requests, &code);
 	if (!problem && !read_uri(request))
 		problem = "invalid path or query";
@@ -303,7 +330,7 @@ on_request(struct evhttp_request *raw, void *context)
 		refuse_request(request, code, problem);
 		return;
 	}
-	if (requests >= HTTP_REQUESTS_MAX)
+	if (requests >= HTTP_REQUESTS_MAX || server->conf.bodies_on_demand)
 		http_header(request, "Connection", "close");
 	server->handle(server->context, request);
 }
@@ -389,6 +416,12 @@ http_method(const struct http_request *request)
 }
 
 bool
+http_is_head(const struct http_request *request)
+{
+	return evhttp_request_get_command(request->request) == EVHTTP_REQ_HEAD;
+}
+
+bool
 http_has_chunks(const struct http_request *request)
 {
 	return request->request->major >= 1 && request->request->minor >= 1;
@@ -430,6 +463,12 @@ http_body(const struct http_request *request, size_t *len)
 
 	*len = evbuffer_get_length(body);
 	return *len ? xcheck(evbuffer_pullup(body, -1)) : "";
+}
+
+uint64_t
+http_unread(const struct http_request *request)
+{
+	return request->body.unread;
 }
 
 bool
@@ -483,7 +522,7 @@ begin_answer(struct http_request *request, int code, const char *type)
 void
 http_reply_as(struct http_request *request, int code, const char *type, const void *data, size_t len)
 {
-	bool head = evhttp_request_get_command(request->request) == EVHTTP_REQ_HEAD;
+	bool head = http_is_head(request);
 	struct evbuffer *body = xcheck(evbuffer_new());
 	char length[24];
 
@@ -540,6 +579,63 @@ http_defer(struct http_request *request, const struct http_stream_callbacks *cal
 	bufferevent_enable(buffer, EV_READ);
 }
 
+static void
+on_body_event(struct bufferevent *buffer, short what, void *context)
+{
+	const struct http_request *request = context;
+
+	request->body.on_event(buffer, what, evhttp_request_get_connection(request->request));
+}
+
+static void
+on_body_input(struct bufferevent *buffer, void *context)
+{
+	struct http_request *request = context;
+	struct evbuffer *input = bufferevent_get_input(buffer);
+	size_t len = MIN(evbuffer_get_length(input), request->body.unread);
+	char *next = request->body.next;
+
+	if (next)
+		evbuffer_copyout(input, next, len);
+	evbuffer_drain(input, len);
+	/* libevent reads only 4 kB at a time. If this read fails, so does libevent's next one. */
+	if (next && len < request->body.unread && !request->server->conf.new_buffer) {
+		const ssize_t more = recv(request->fd, next + len, request->body.unread - len, MSG_DONTWAIT);
+
+		len += (size_t)MAX(more, 0);
+	}
+	request->body.next = next ? next + len : NULL;
+	request->body.unread -= len;
+	if (request->body.unread > 0)
+		return;
+	bufferevent_setcb(buffer, NULL, NULL, request->body.on_event, evhttp_request_get_connection(request->request));
+	http_defer(request, request->callbacks, request->context);
+	request->body.on_received(request->context);
+}
+
+void
+http_receive(struct http_request *request, char *data, void (*on_received)(void *context))
+{
+	static const char proceed[] = "HTTP/1.1 100 Continue\r\n\r\n";
+	struct bufferevent *buffer = buffer_of(request->request);
+	const struct timeval quiet = { .tv_sec = HTTP_QUIET_S };
+	const bool client_waits = request->body.unread > 0 && http_request_header(request, "Expect");
+
+	assert(request->server->conf.bodies_on_demand && request->callbacks);
+	request->body.next = data;
+	request->body.on_received = on_received;
+	bufferevent_getcb(buffer, NULL, NULL, &request->body.on_event, NULL);
+	bufferevent_setcb(buffer, on_body_input, NULL, on_body_event, request);
+	bufferevent_set_timeouts(buffer, &quiet, &quiet);
+	if (client_waits && data) {
+		bufferevent_write(buffer, proceed, sizeof proceed - 1);
+		bufferevent_enable(buffer, EV_WRITE);
+	} else if (client_waits) {
+		request->body.unread = 0;
+	}
+	on_body_input(buffer, request);
+}
+
 bool
 http_hold(struct http_request *request, const char *owner)
 {
@@ -550,7 +646,7 @@ bool
 http_stream(struct http_request *request, int code, const char *type, const struct http_stream_callbacks *callbacks,
     void *context)
 {
-	if (evhttp_request_get_command(request->request) == EVHTTP_REQ_HEAD) {
+	if (http_is_head(request)) {
 		if (begin_answer(request, code, type)) {
 			evhttp_send_reply(request->request, code, NULL, NULL);
 			free_request(request);

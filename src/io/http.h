@@ -29,6 +29,11 @@ struct http_conf {
 	size_t headers_max;  /* bytes, including the request line */
 	size_t body_max;     /* bytes; 0 = accept only GET and HEAD */
 	int connections_max; /* see connections.h */
+	/*
+	 * The handler is called as soon as the headers have arrived, so that it can check a request before the body
+	 * uses memory; see http_receive(). Each connection serves one request. Set body_max to HTTP_REFUSED_BODY_MAX.
+	 */
+	bool bodies_on_demand;
 	/* Creates the buffer of a connection, without a descriptor and with BEV_OPT_CLOSE_ON_FREE. NULL = plain TCP. */
 	struct bufferevent *(*new_buffer)(struct event_base *base);
 	/* Returns the JSON body for a request that is refused before the handler, to be freed. NULL = plain text. */
@@ -55,6 +60,7 @@ uint64_t http_server_dropped(const struct http_server *server); /* see connectio
 
 /* Returns "GET" (also for HEAD, whose body is omitted automatically), "POST", "PUT" or "DELETE". */
 const char *http_method(const struct http_request *request);
+bool http_is_head(const struct http_request *request);
 /* Returns whether the client supports chunked responses, in which a truncated stream is always recognizable. */
 bool http_has_chunks(const struct http_request *request);
 /* Returns the decoded path, which contains no NUL. */
@@ -67,6 +73,8 @@ const char *http_query_at(const struct http_request *request, int index, const c
 const char *http_request_header(const struct http_request *request, const char *name);
 /* Returns the body, which is not NUL-terminated. */
 const char *http_body(const struct http_request *request, size_t *len);
+/* With bodies_on_demand: returns the number of bytes that http_receive() has yet to read. */
+uint64_t http_unread(const struct http_request *request);
 /* Returns whether the request has "Authorization: Bearer TOKEN". The time taken reveals only the token's length. */
 bool http_bearer_is(const struct http_request *request, const char *token);
 
@@ -86,6 +94,11 @@ struct http_stream_callbacks {
 
 /* Lets the handler return before it has replied. gone() is called if the connection closes before the reply. */
 void http_defer(struct http_request *request, const struct http_stream_callbacks *callbacks, void *context);
+/*
+ * With bodies_on_demand, after http_defer(): reads http_unread() bytes into data, or discards them if data is NULL.
+ * Then calls on_received, possibly before it returns. A response that is sent before this may be lost.
+ */
+void http_receive(struct http_request *request, char *data, void (*on_received)(void *context));
 /*
  * Lets the response take longer than ANSWER_S, and keeps the connection from being dropped to make room for others.
  * Returns false if too many connections are already held in this way, in total or by this owner; see share.h.

@@ -28,7 +28,9 @@ enter_state(struct http_framing *framing, unsigned state)
 static void
 end_request(struct http_framing *framing)
 {
-	*framing = (struct http_framing){ .valid_requests = framing->valid_requests + 1 };
+	*framing = (struct http_framing){ .valid_requests = framing->valid_requests + 1,
+		.hides_body = framing->hides_body,
+		.hidden_length = framing->remaining };
 }
 
 static void
@@ -73,6 +75,18 @@ scan_name(struct http_framing *framing, char *byte)
 }
 
 static const char *
+scan_length(struct http_framing *framing, char *byte)
+{
+	const unsigned char digit = (unsigned char)*byte;
+
+	if (!isdigit(digit) || (framing->word_len > 0 && !isdigit((unsigned char)framing->previous)))
+		return isblank(digit) ? NULL : INVALID_LENGTH;
+	if (framing->hides_body)
+		*byte = '0';
+	return add_digit(framing, 10, digit);
+}
+
+static const char *
 scan_chunk_size(struct http_framing *framing, char *byte)
 {
 	if (framing->state == FRAMING_CHUNK_SIZE && isxdigit((unsigned char)*byte))
@@ -95,10 +109,7 @@ scan_within_line(struct http_framing *framing, char *byte)
 	case FRAMING_NAME:
 		return scan_name(framing, byte);
 	case FRAMING_LENGTH:
-		if (isdigit((unsigned char)*byte) &&
-		    (framing->word_len == 0 || isdigit((unsigned char)framing->previous)))
-			return add_digit(framing, 10, (unsigned char)*byte);
-		return isblank((unsigned char)*byte) ? NULL : INVALID_LENGTH;
+		return scan_length(framing, byte);
 	case FRAMING_CHUNK_SIZE:
 	case FRAMING_CHUNK_SPACE:
 		return scan_chunk_size(framing, byte);
@@ -118,7 +129,7 @@ end_line(struct http_framing *framing)
 			return INVALID_NAME;
 		if (framing->body == BODY_CHUNKED)
 			enter_state(framing, FRAMING_CHUNK_SIZE);
-		else if (framing->remaining > 0)
+		else if (framing->remaining > 0 && !framing->hides_body)
 			enter_state(framing, FRAMING_DATA);
 		else
 			end_request(framing);
@@ -176,6 +187,8 @@ void
 http_framing_scan(struct http_framing *framing, char *data, size_t len)
 {
 	for (size_t at = 0; at < len && !framing->problem;) {
+		if (framing->hides_body && framing->valid_requests > 0)
+			return;
 		if (framing->state == FRAMING_DATA) {
 			at += skip_data(framing, len - at);
 		} else {

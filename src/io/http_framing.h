@@ -15,6 +15,12 @@
 struct http_framing {
 	int valid_requests;  /* the number of requests that are complete and valid */
 	const char *problem; /* static text: why the next request is invalid; NULL = no problem so far */
+	/*
+	 * Set by the caller. The value of Content-Length is moved to hidden_length and overwritten with zeros, so that
+	 * evhttp does not wait for the body. Scanning ends with the first request.
+	 */
+	bool hides_body;
+	uint64_t hidden_length;
 
 	/* Private: */
 	enum {
