@@ -31,5 +31,6 @@ libio_a_SOURCES = \
 	%D%/timer.c %D%/timer.h \
 	%D%/timestamp_writer.c %D%/timestamp_writer.h \
 	%D%/timestamps.c %D%/timestamps.h \
+	%D%/tls.c %D%/tls.h \
 	%D%/vfork.c %D%/vfork.h \
 	%D%/write_order.c %D%/write_order.h

@@ -1,4 +1,4 @@
-# zkq web: the web console and the HTTP API. It is a separate program because only it links OpenSSL.
+# zkq web: the web console and the HTTP API. It is a separate program so that zkq need not link OpenSSL.
 bin_PROGRAMS += zkq-web
 zkq_web_SOURCES = \
 	%D%/access.c %D%/access.h \
@@ -20,9 +20,8 @@ zkq_web_SOURCES = \
 	%D%/spec.c %D%/spec.h \
 	%D%/submit.c \
 	%D%/tasks.c \
-	%D%/tls.c %D%/tls.h \
 	%D%/watch.c %D%/watch.h
-zkq_web_CPPFLAGS = $(AM_CPPFLAGS) $(TLS_CFLAGS) -DPKGDATADIR='"$(pkgdatadir)"'
+zkq_web_CPPFLAGS = $(AM_CPPFLAGS) -DPKGDATADIR='"$(pkgdatadir)"'
 zkq_web_LDADD = libzkq.la libio.a libbase.a $(TLS_LIBS)
 zkq_web_LINK = $(LIBTOOL_LINK)
 EXTRA_zkq_web_DEPENDENCIES = web-data/stamp

@@ -27,13 +27,13 @@
 #include "core/util/alloc.h"
 #include "io/listener.h"
 #include "io/loop.h"
+#include "io/tls.h"
 #include "web/draft.h"
 #include "web/exchange.h"
 #include "web/link_key.h"
 #include "web/routes.h"
 #include "web/settings.h"
 #include "web/spec.h"
-#include "web/tls.h"
 
 #define DEFAULT_PORT "8642"
 /* Browsers send the cookies of all other services on the same host, and the query of /v1/events contains JSON. */
@@ -284,13 +284,23 @@ complete_address(void)
 	return problem && options_error(&options, "%s", problem) ? EXIT_USAGE : EXIT_OK;
 }
 
+static bool
+load_certificate(void)
+{
+	const char *why = tls_load(settings.tls_cert, settings.tls_key);
+
+	if (why)
+		log_error("%s", why);
+	return !why;
+}
+
 /* Also opens a handle, to find invalid settings before the first request. Returns false after logging an error. */
 static bool
 load_files(void)
 {
 	struct zkq *handle;
 
-	if (!spec_load() || (settings.tls_cert && !tls_load(settings.tls_cert, settings.tls_key)))
+	if (!spec_load() || (settings.tls_cert && !load_certificate()))
 		return false;
 	if (zkq_open(&(struct zkq_options){ .hosts = settings.zk,
 			 .root = settings.root,
@@ -351,7 +361,7 @@ on_hangup(void *context)
 		on_stop(context);
 	else if (!settings.tls_cert)
 		log_info("nothing to reload: changed access keys are used automatically, and options need a restart");
-	else if (tls_load(settings.tls_cert, settings.tls_key))
+	else if (load_certificate())
 		log_info("%s: certificate reloaded", settings.tls_cert);
 }
 
