@@ -52,6 +52,7 @@ include src/dispatcher/local.mk
 include src/io/local.mk
 include src/lib/local.mk
 include src/python/local.mk
+include src/store/local.mk
 include src/web/local.mk
 include src/workerd/local.mk
 include src/zk/local.mk

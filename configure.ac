@@ -54,8 +54,16 @@ AC_SUBST([FUZZER_LIBS])
 AC_SUBST([ZKQ_CFLAGS])
 
 PKG_CHECK_MODULES([EVENT], [libevent_core >= 2.1 libevent_extra >= 2.1])
-# Only zkq-web links these.
+# Only zkq-web and zkq-store link these.
 PKG_CHECK_MODULES([TLS], [libevent_openssl >= 2.1 openssl >= 1.1.1])
+# Only zkq-store links libcurl. Older versions cannot sign requests for S3.
+AC_ARG_WITH([s3], [AS_HELP_STRING([--without-s3], [build zkq-store without S3 support; default: use libcurl if found])])
+AS_IF([test "x$with_s3" != xno],
+    [PKG_CHECK_MODULES([CURL], [libcurl >= 7.87], [with_s3=yes],
+        [AS_IF([test "x$with_s3" = xyes], [AC_MSG_ERROR([libcurl is missing: apt-get install libcurl4-openssl-dev])])
+         with_s3=no])])
+AM_CONDITIONAL([HAVE_S3], [test "x$with_s3" = xyes])
+AC_MSG_NOTICE([S3 support: $with_s3])
 PKG_CHECK_MODULES([JANSSON], [jansson >= 2.14])
 PKG_CHECK_MODULES([CHECK], [check >= 0.15], [have_check=yes], [have_check=no])
 AM_CONDITIONAL([HAVE_CHECK], [test "x$have_check" = xyes])

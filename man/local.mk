@@ -15,6 +15,7 @@ dist_man_MANS = \
 	%D%/zkq-run.1 \
 	%D%/zkq-show.1 \
 	%D%/zkq-status.1 \
+	%D%/zkq-store.8 \
 	%D%/zkq-submit.1 \
 	%D%/zkq-task.5 \
 	%D%/zkq-update.1 \

@@ -26,7 +26,7 @@
 #define DISTANCE_MAX 63
 #define WORLD_WRITABLE "is world-writable; run: chmod o-w %s"
 
-static const char *const sections[] = { "zookeeper", "log", "dispatcher", "worker", "web", "client" };
+static const char *const sections[] = { "zookeeper", "log", "dispatcher", "worker", "store", "web", "client" };
 
 struct conf_parser {
 	struct conf *conf;

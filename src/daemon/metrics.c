@@ -133,6 +133,19 @@ const struct metric_row metric_rows[METRICS] = {
 	[METRIC_WAIT] = { "zkq_task_wait_seconds", METRIC_HISTOGRAM, OF_WORKER, { 0 },
 	    "Time from when the worker first sees a task until the task starts." },
 	[METRIC_RUN] = { "zkq_task_run_seconds", METRIC_HISTOGRAM, OF_WORKER, { 0 }, "Run time of ended tasks." },
+
+	[METRIC_STORE_UP] = { "zkq_store_up", METRIC_GAUGE, OF_STORE, { 0 },
+	    "1 if the instance is announced in ZooKeeper, else 0." },
+	[METRIC_STORE_BACKEND_UP] = { "zkq_store_backend_up", METRIC_GAUGE, OF_STORE, { 0 },
+	    "1 if the directory or bucket works and is not full, else 0." },
+	[METRIC_STORE_FREE] = { "zkq_store_free_bytes", METRIC_GAUGE, OF_STORE, { 0 },
+	    "Space left for files in the directory; absent for a bucket." },
+	[METRIC_STORE_REQUESTS] = { "zkq_store_requests_total", METRIC_COUNTER, OF_STORE, { "code" },
+	    "HTTP requests answered." },
+	[METRIC_STORE_BYTES] = { "zkq_store_transferred_bytes_total", METRIC_COUNTER, OF_STORE, { "direction" },
+	    "Bytes of files that were received or sent." },
+	[METRIC_STORE_DAMAGED] = { "zkq_store_damaged_pieces_total", METRIC_COUNTER, OF_STORE, { 0 },
+	    "Stored pieces of input that no longer matched their checksum." },
 };
 
 const char *

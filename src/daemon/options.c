@@ -244,8 +244,9 @@ daemon_keys_read(const char *who)
 {
 	struct credential credential;
 	char why[WHY_SIZE];
-	const int code = daemon_options.is_worker
-	    ? credential_read_own(&credential, "worker", settings.auth_file, options_directories(), why, sizeof why)
+	const int code = daemon_options.key_name
+	    ? credential_read_own(&credential, daemon_options.key_name, settings.auth_file, options_directories(), why,
+		  sizeof why)
 	    : credential_read(&credential, settings.auth_file, options_directories(), why, sizeof why);
 
 	if (code != EXIT_OK) {

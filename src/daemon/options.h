@@ -19,9 +19,9 @@ struct daemon_options {
 	char hosts[HOSTS_SIZE];                         /* ZooKeeper servers, without a chroot path */
 	char root[ROOT_MAX + 1];                        /* full path of the root znode, including any chroot */
 	struct credential credential;                   /* access keys for authenticating to ZooKeeper */
-	bool open;      /* --open: also accept a tree that clients without an access key can change */
-	bool check;     /* --check-config */
-	bool is_worker; /* prefer the worker key to the admin key; set this before the keys are read */
+	bool open;            /* --open: also accept a tree that clients without an access key can change */
+	bool check;           /* --check-config */
+	const char *key_name; /* prefer this key file to the admin key; set this before the keys are read */
 };
 
 extern struct daemon_options daemon_options;

@@ -17,7 +17,7 @@
 #include "core/util/alloc.h"
 #include "io/loop.h"
 
-#define THREAD_STACK (256 * 1024)
+#define THREAD_STACK (1024 * 1024)
 
 struct thread_call {
 	int request_fd, done_fd; /* eventfds that signal a request to the thread and its completion to the loop */

@@ -77,22 +77,23 @@ struct identification {
 	const struct session_config *config;
 	const char *proposal;
 	char text[SESSION_IDENTITY_SIZE];
-	bool done;
+	char failure[TEXT_SIZE]; /* "" = none */
 };
 
 static void
 identify_backend(void *context)
 {
 	struct identification *work = context;
+	const char *why = work->config->identify(work->config->context, work->proposal, work->text);
 
-	work->done = work->config->identify(work->config->context, work->proposal, work->text);
+	snprintf(work->failure, sizeof work->failure, "%s", why ? why : "");
 }
 
 /* If cluster is not NULL, a backend without an identity gets a new one. Returns false if the backend fails. */
 static bool
 read_identity(struct session *session, const char *cluster)
 {
-	struct identification work = { .config = &session->config };
+	struct identification work = { .config = &session->config, .failure = "cannot read the id of the store" };
 	char id[STORE_ID_LEN + 1];
 
 	random_word(id, STORE_ID_LEN);
@@ -100,9 +101,11 @@ read_identity(struct session *session, const char *cluster)
 		work.proposal = arena_printf(&session->call->arena, "%s %.64s\n", id, cluster);
 	call_blocking(session->call, identify_backend, &work);
 	call_progress(session->call);
-	if (work.done)
+	if (work.failure[0])
+		postpone(session, work.failure);
+	else
 		strcpy(session->identity, work.text);
-	return work.done;
+	return !work.failure[0];
 }
 
 static int
@@ -410,6 +413,12 @@ const char *
 session_name(const struct session *session)
 {
 	return session->tokens.instance;
+}
+
+const char *
+session_address(const struct session *session)
+{
+	return session->tokens.address;
 }
 
 void

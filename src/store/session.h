@@ -24,10 +24,10 @@ struct session_config {
 	bool shared;           /* the files outlive this machine: a bucket, or a network file system */
 	/*
 	 * Reads the backend's identity object into text, or "" if there is none. If proposal is not NULL, first writes
-	 * it unless the object exists. Logs the error and returns false if the backend fails; the session then tries
-	 * again. May block, and runs on a thread of its own.
+	 * it unless the object exists. Returns NULL, or why the backend fails; the session then tries again. May
+	 * block, and runs on a thread of its own.
 	 */
-	bool (*identify)(void *context, const char *proposal, char text[SESSION_IDENTITY_SIZE]);
+	const char *(*identify)(void *context, const char *proposal, char text[SESSION_IDENTITY_SIZE]);
 	/* Called once, when the instance has first published all its tokens. */
 	void (*on_ready)(void *context);
 	/* The session has logged why it cannot continue. The callback must leave session_free() for later. */
@@ -56,6 +56,8 @@ bool session_check_token(const struct session *session, const char *token, struc
 bool session_owns_backend(const struct session *session);
 /* Returns the name of the instance's znode below store/. */
 const char *session_name(const struct session *session);
+/* Returns the announced HOST:PORT, once the session is ready. */
+const char *session_address(const struct session *session);
 
 /* Publishes the SHA-256 of the TLS certificate (DER) in hexadecimal. Call it before the loop runs, and on reload. */
 void session_set_certificate(struct session *session, const char *sha256);

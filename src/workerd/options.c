@@ -432,7 +432,7 @@ read_all(bool with_credential)
 		return code;
 	read_queues();
 	snprintf(who, sizeof who, "worker %s", options->name);
-	daemon_options.is_worker = true;
+	daemon_options.key_name = "worker";
 	if ((code = daemon_options_read(&command, who, with_credential)) >= 0)
 		return code;
 	if (!options->slots)

@@ -12,6 +12,7 @@ EXTRA_DIST += \
 	%D%/api.py \
 	%D%/arrays.py \
 	%D%/audit.py \
+	%D%/backends.py \
 	%D%/badinput.py \
 	%D%/blocked.py \
 	%D%/browser.py \
@@ -103,6 +104,7 @@ EXTRA_DIST += \
 	%D%/sharing.py \
 	%D%/shutdown.py \
 	%D%/status.py \
+	%D%/storeserver.py \
 	%D%/stories.py \
 	%D%/tasklog.py \
 	%D%/timingcheck.py \

@@ -9,6 +9,7 @@ import contextlib
 import glob
 import json
 import os
+import re
 import shutil
 import signal
 import subprocess
@@ -18,6 +19,7 @@ import time
 import unittest
 
 import audit
+import backends
 import claims
 import leakcheck
 import placementcheck
@@ -158,6 +160,37 @@ class Worker(Daemon):
         return None
 
 
+class Store(Daemon):
+    """zkq-store. On a bucket it has a twin, a second instance that gets the same signals."""
+    twin = None
+
+    @property
+    def address(self):
+        """The announced HOST:PORT, or None until it is ready."""
+        found = re.search(r"store: serving .* at (\S+)\n", self.log())
+        return found and found[1]
+
+    def kill(self):
+        if self.twin:
+            self.twin.kill()
+        super().kill()
+
+    def terminate(self, seconds=120):
+        if self.twin:
+            self.twin.terminate(seconds)
+        return super().terminate(seconds)
+
+    def signal(self, number):
+        if self.twin:
+            self.twin.signal(number)
+        super().signal(number)
+
+    def suspend(self):
+        if self.twin:
+            self.twin.suspend()
+        super().suspend()
+
+
 def running(pid):
     """Whether a process is there and no zombie."""
     try:
@@ -209,6 +242,7 @@ class Cluster:
         properties += java_options
         self.ensemble = ensemble or zkserver.Ensemble(servers, tick_ms, folder=self.folder + "/zk", properties=properties)
         self.daemons = []
+        self.objects = backends.Bucket() if backends.BUCKET else backends.Directory(self.folder + "/store")
         self.client = None
         self.people = set()     # sessions of clients that are not zkq's
         self.environment = dict(
@@ -334,6 +368,18 @@ class Cluster:
             "--state-dir=" + state, "--work-dir=" + work, "--log-level=" + self.log_level, *USER, *extra], self.environment, self.folder, err)
         daemon.work_dir, daemon.state_dir = work, state
         self.daemons.append(daemon)
+        return daemon
+
+    def store(self, name="s1", hosts=None, extra=(), wait=True, twin=bool(backends.BUCKET)):
+        """Starts zkq-store on self.objects. With wait, returns when it has published its tokens, which needs a tree."""
+        daemon = Store(name, self.program("zkq-store") + [
+            "--zk=%s" % (hosts or self.ensemble.connect_string), "--root=" + self.root, self.objects.option, "--open",
+            "--http-address=127.0.0.1:0", "--session-timeout=%gs" % self.session_s, "--log-level=" + self.log_level, *extra],
+            self.environment, self.folder)
+        self.daemons.append(daemon)
+        if wait:
+            daemon.twin = self.store(name + "-twin", hosts, extra, twin=False) if twin else None
+            self.wait(lambda: daemon.address, 60, "store %s is ready" % name)
         return daemon
 
     def ready(self, workers=1, seconds=40):

@@ -120,13 +120,15 @@ count_of(const char *page, const char *text)
 }
 
 static bool
-is_in(const struct metric_row *row, bool worker)
+is_in(const struct metric_row *row, enum metric_of program)
 {
-	return row->of == OF_BOTH || (row->of == OF_WORKER) == worker;
+	if (row->of == OF_BOTH)
+		return program != OF_STORE;
+	return program == (row->of == OF_LEADER ? OF_DISPATCHER : row->of);
 }
 
 static void
-compare(const char *name, bool worker)
+compare(const char *name, enum metric_of program)
 {
 	const char *page = read_page(name);
 	char lines[1024];
@@ -136,7 +138,7 @@ compare(const char *name, bool worker)
 		const struct metric_row *row = &metric_rows[i];
 
 		ck_assert_msg(row->name && row->help, "metric %d has no row", i);
-		if (!is_in(row, worker))
+		if (!is_in(row, program))
 			continue;
 		rows++;
 		snprintf(lines, sizeof lines, ".It Ic %s Pq %s%s%s%s%s\n%s\n", row->name, metric_type_word(row->type),
@@ -149,8 +151,9 @@ compare(const char *name, bool worker)
 
 START_TEST(manual_has_the_tables)
 {
-	compare("zkq-dispatcher.8", false);
-	compare("zkq-worker.8", true);
+	compare("zkq-dispatcher.8", OF_DISPATCHER);
+	compare("zkq-worker.8", OF_WORKER);
+	compare("zkq-store.8", OF_STORE);
 }
 END_TEST
 

@@ -1,0 +1,414 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * bucket.c: the backend for S3. libcurl signs the requests. Each thread keeps its own connection.
+ */
+#include "config.h"
+
+#include <curl/curl.h>
+#include <inttypes.h>
+#include <pthread.h>
+#include <stdlib.h>
+#include <string.h>
+#include <time.h>
+#include <unistd.h>
+
+#include "base/conf.h"
+#include "base/words.h"
+#include "codec/input.h"
+#include "core/util/alloc.h"
+#include "store/backend.h"
+
+#define READ_SIZE (2 << 20) /* each read costs a round trip */
+#define STALL_S 10          /* shorter than the patience of the store's clients, so that they learn the reason */
+#define TRIES 3             /* S3 expects its clients to repeat requests that fail with status 5xx */
+#define RETRY_PAUSE_US 200000
+#define PAGE_BYTES_MAX (2 << 20) /* a page of a listing has 1,000 keys of at most 1 kB */
+#define ELEMENT_SIZE 2048        /* holds a key, a continuation token or the start of an error document */
+
+static struct {
+	char *origin; /* "https://HOST" */
+	char *name;
+	char *prefix; /* "", or ends with a slash */
+	char *signing;
+	const char *key_id, *secret, *session_token, *ca_file;
+	pthread_key_t connection;
+} bucket;
+
+struct request {
+	const char *method;
+	const char *object;     /* NULL = the bucket itself */
+	const char *query;      /* encoded and sorted, because libcurl 7 signs it as it is */
+	const char *headers[3]; /* ends with NULL */
+	const void *body;
+	size_t body_len;
+	char *response; /* receives the body of a successful response; NULL = document does */
+	size_t response_max;
+	/* Results: */
+	long code;
+	size_t received;
+	char document[ELEMENT_SIZE];
+	struct object_info info;
+};
+
+/* Copies the text of the next XML element with that tag, or "". Returns the position after the text, or NULL. */
+static const char *
+read_element(const char *xml, const char *tag, char text[ELEMENT_SIZE])
+{
+	const char *start = strstr(xml, tag);
+
+	text[0] = '\0';
+	if (!start)
+		return NULL;
+	start += strlen(tag);
+	const size_t len = strcspn(start, "<\r\n");
+	snprintf(text, ELEMENT_SIZE, "%.*s", (int)len, start);
+	return start + len;
+}
+
+/* Returns whether a path is the same in a URL and in XML. */
+static bool
+is_plain_path(const char *path)
+{
+	static const char allowed[] = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789._-/";
+
+	return !path[strspn(path, allowed)] && !strstr(path, "//") && !strstr(path, "./");
+}
+
+/* ---- requests ---- */
+
+static void
+close_connection(void *curl)
+{
+	curl_easy_cleanup(curl);
+}
+
+static CURL *
+get_connection(void)
+{
+	if (!pthread_getspecific(bucket.connection))
+		pthread_setspecific(bucket.connection, curl_easy_init());
+	return xcheck(pthread_getspecific(bucket.connection));
+}
+
+static size_t
+on_response_data(char *data, size_t size, size_t count, void *context)
+{
+	struct request *request = context;
+	const size_t len = size * count;
+
+	curl_easy_getinfo(get_connection(), CURLINFO_RESPONSE_CODE, &request->code);
+	if (!request->response || request->code / 100 != 2) {
+		append_format(request->document, sizeof request->document, "", "%.*s", (int)len, data);
+		return len;
+	}
+	if (len > request->response_max - request->received)
+		return 0;
+	memcpy(request->response + request->received, data, len);
+	request->received += len;
+	return len;
+}
+
+static void
+add_header(struct curl_slist **headers, const char *start, const char *rest)
+{
+	char *line = xasprintf("%s%s", start, rest);
+
+	*headers = xcheck(curl_slist_append(*headers, line));
+	free(line);
+}
+
+static struct curl_slist *
+build_headers(const struct request *request)
+{
+	struct curl_slist *headers = NULL;
+	char digest[SHA256_HEX_SIZE];
+
+	sha256_hex(request->body ? request->body : "", request->body_len, digest);
+	add_header(&headers, "x-amz-content-sha256: ", digest);
+	if (bucket.session_token)
+		add_header(&headers, "x-amz-security-token: ", bucket.session_token);
+	if (request->body)
+		add_header(&headers, "Content-Type: ", "application/octet-stream");
+	for (const char *const *line = request->headers; *line; line++)
+		add_header(&headers, *line, "");
+	return headers;
+}
+
+static CURLcode
+send_once(struct request *request)
+{
+	CURL *curl = get_connection();
+	struct curl_slist *headers = build_headers(request);
+	char *url = request->object
+	    ? xasprintf("%s/%s/%s%s", bucket.origin, bucket.name, bucket.prefix, request->object)
+	    : xasprintf("%s/%s?%s", bucket.origin, bucket.name, request->query);
+	curl_off_t size = -1, modified_s = -1;
+
+	request->received = 0;
+	request->document[0] = '\0';
+	curl_easy_setopt(curl, CURLOPT_URL, url);
+	curl_easy_setopt(curl, CURLOPT_CUSTOMREQUEST, request->method);
+	curl_easy_setopt(curl, CURLOPT_NOBODY, (long)(strcmp(request->method, "HEAD") == 0));
+	curl_easy_setopt(curl, CURLOPT_HTTPHEADER, headers);
+	curl_easy_setopt(curl, CURLOPT_AWS_SIGV4, bucket.signing);
+	curl_easy_setopt(curl, CURLOPT_USERNAME, bucket.key_id);
+	curl_easy_setopt(curl, CURLOPT_PASSWORD, bucket.secret);
+	curl_easy_setopt(curl, CURLOPT_NOSIGNAL, 1L);
+	curl_easy_setopt(curl, CURLOPT_FILETIME, 1L);
+	curl_easy_setopt(curl, CURLOPT_CONNECTTIMEOUT, (long)STALL_S);
+	curl_easy_setopt(curl, CURLOPT_LOW_SPEED_TIME, (long)STALL_S);
+	curl_easy_setopt(curl, CURLOPT_LOW_SPEED_LIMIT, 1L);
+	curl_easy_setopt(curl, CURLOPT_WRITEFUNCTION, on_response_data);
+	curl_easy_setopt(curl, CURLOPT_WRITEDATA, request);
+	if (bucket.ca_file)
+		curl_easy_setopt(curl, CURLOPT_CAINFO, bucket.ca_file);
+	if (request->body) {
+		curl_easy_setopt(curl, CURLOPT_POSTFIELDSIZE, (long)request->body_len);
+		curl_easy_setopt(curl, CURLOPT_POSTFIELDS, request->body);
+	}
+	const CURLcode result = curl_easy_perform(curl);
+	curl_easy_getinfo(curl, CURLINFO_RESPONSE_CODE, &request->code);
+	curl_easy_getinfo(curl, CURLINFO_CONTENT_LENGTH_DOWNLOAD_T, &size);
+	curl_easy_getinfo(curl, CURLINFO_FILETIME_T, &modified_s);
+	request->info = (struct object_info){ (uint64_t)size, modified_s };
+	curl_easy_reset(curl);
+	curl_slist_free_all(headers);
+	free(url);
+	return result;
+}
+
+static enum backend_status
+evaluate_response(const struct request *request)
+{
+	const char *advice = "check its URL and AWS_REGION";
+	char error[ELEMENT_SIZE];
+
+	/* A copy can report an error with status 200. */
+	if (!read_element(request->document, "<Code>", error) && request->code / 100 == 2)
+		return BACKEND_OK;
+	if (strcmp(error, "NoSuchKey") == 0)
+		return BACKEND_MISSING;
+	if (request->code == 412)
+		return BACKEND_EXISTS;
+	if (request->code == 507 || has_word("QuotaExceeded XMinioAdminBucketQuotaExceeded", error))
+		return backend_fail(BACKEND_FULL, "the bucket %s is full; raise its quota", backend.location);
+	if (request->code == 403)
+		advice = "check AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY, the bucket's policy and the clock";
+	else if (request->code >= 500)
+		advice = "check the S3 server";
+	return backend_fail(BACKEND_FAILED, "the bucket %s answers with status %ld%s%.64s; %s", backend.location,
+	    request->code, *error ? " " : "", error, advice);
+}
+
+static enum backend_status
+send_request(struct request *request)
+{
+	CURLcode result = send_once(request);
+
+	/* 409 is the answer to one of two conditional writes at the same time. */
+	for (int try = 1; try < TRIES && result == CURLE_OK && (request->code >= 500 || request->code == 409); try++) {
+		usleep((useconds_t)try * RETRY_PAUSE_US);
+		result = send_once(request);
+	}
+	if (result != CURLE_OK)
+		return backend_fail(BACKEND_FAILED, "cannot reach the bucket %s: %s", backend.location,
+		    curl_easy_strerror(result));
+	return evaluate_response(request);
+}
+
+static enum backend_status
+fail_invalid_response(void)
+{
+	return backend_fail(BACKEND_FAILED, "the bucket %s sent an invalid response; check its URL", backend.location);
+}
+
+/* ---- operations ---- */
+
+static enum backend_status
+read_object(const char *name, uint64_t offset, void *data, size_t len)
+{
+	char range[64];
+	struct request request = {
+		.method = "GET", .object = name, .headers = { range }, .response = data, .response_max = len
+	};
+
+	if (len == 0)
+		return BACKEND_OK;
+	snprintf(range, sizeof range, "Range: bytes=%" PRIu64 "-%" PRIu64, offset, offset + len - 1);
+	const enum backend_status status = send_request(&request);
+	return status == BACKEND_OK && request.received != len ? fail_invalid_response() : status;
+}
+
+static enum backend_status
+stat_object(const char *name, struct object_info *info)
+{
+	struct request request = { .method = "HEAD", .object = name };
+	enum backend_status status = send_request(&request);
+	char byte;
+
+	/* HEAD has no error document, which alone distinguishes a missing object from a missing bucket. */
+	if (request.code / 100 == 4 && (status = read_object(name, 0, &byte, 1)) == BACKEND_OK)
+		status = send_request(&request);
+	*info = request.info;
+	if (status == BACKEND_OK && (info->size > INT64_MAX || info->modified_s < 0))
+		return fail_invalid_response();
+	return status;
+}
+
+static enum backend_status
+put_object(const char *name, const void *data, size_t len)
+{
+	/* Some servers ignore If-None-Match. */
+	struct request head = { .method = "HEAD", .object = name };
+	const enum backend_status status = send_request(&head);
+
+	if (head.code != 404)
+		return status == BACKEND_OK ? BACKEND_EXISTS : status;
+	return send_request(&(struct request){
+	    .method = "PUT", .object = name, .headers = { "If-None-Match: *" }, .body = data, .body_len = len });
+}
+
+/* S3 changes the time of an object only when it is written, so the server copies the object onto itself. */
+static enum backend_status
+touch_object(const char *name)
+{
+	char *source = xasprintf("x-amz-copy-source: /%s/%s%s", bucket.name, bucket.prefix, name);
+	struct request request = {
+		.method = "PUT", .object = name, .headers = { source, "x-amz-metadata-directive: REPLACE" }, .body = ""
+	};
+	enum backend_status status =
+	    stat_object(name, &request.info); /* servers differ in the error for a missing source */
+
+	if (status == BACKEND_OK)
+		status = send_request(&request);
+	free(source);
+	return status;
+}
+
+static enum backend_status
+remove_object(const char *name)
+{
+	const enum backend_status status = send_request(&(struct request){ .method = "DELETE", .object = name });
+
+	return status == BACKEND_MISSING ? BACKEND_OK : status;
+}
+
+/* Visits the objects of one page, and sets token to that of the next page, or "". Returns false if it is invalid. */
+static bool
+visit_page(const char *page, char token[ELEMENT_SIZE], object_visit_fn *visit, void *context)
+{
+	char key[ELEMENT_SIZE], size[ELEMENT_SIZE], text[ELEMENT_SIZE];
+
+	for (const char *entry = page; (entry = read_element(entry, "<Contents>", text));) {
+		struct tm time = { 0 };
+
+		if (!read_element(entry, "<Key>", key) || !has_prefix(key, bucket.prefix) ||
+		    !read_element(entry, "<Size>", size) || !read_element(entry, "<LastModified>", text) ||
+		    !strptime(text, "%Y-%m-%dT%H:%M:%S", &time))
+			return false;
+		const char *name = key + strlen(bucket.prefix);
+		const size_t len = strlen(name);
+		/* Skip directory markers, and names that the store cannot have written. */
+		if (len > 0 && len < OBJECT_NAME_SIZE && name[len - 1] != '/' && is_plain_path(name))
+			visit(context, name, &(struct object_info){ strtoull(size, NULL, 10), timegm(&time) });
+	}
+	read_element(page, "<IsTruncated>", text);
+	token[0] = '\0';
+	return strcmp(text, "false") == 0 || (read_element(page, "<NextContinuationToken>", token) && *token);
+}
+
+static char *
+format_list_query(const char *prefix, const char *token)
+{
+	char *path = xasprintf("%s%s", bucket.prefix, prefix);
+	char *encoded_path = xcheck(curl_easy_escape(NULL, path, 0));
+	char *encoded_token = xcheck(curl_easy_escape(NULL, token, 0));
+	char *query = *token ? xasprintf("continuation-token=%s&list-type=2&prefix=%s", encoded_token, encoded_path)
+			     : xasprintf("list-type=2&prefix=%s", encoded_path);
+
+	curl_free(encoded_token);
+	curl_free(encoded_path);
+	free(path);
+	return query;
+}
+
+static enum backend_status
+list_objects(const char *prefix, object_visit_fn *visit, void *context)
+{
+	char *page = xmalloc(PAGE_BYTES_MAX + 1), token[ELEMENT_SIZE] = "";
+	enum backend_status status;
+
+	do {
+		char *query = format_list_query(prefix, token);
+		struct request request = {
+			.method = "GET", .query = query, .response = page, .response_max = PAGE_BYTES_MAX
+		};
+
+		status = send_request(&request);
+		free(query);
+		page[request.received] = '\0';
+		if (status == BACKEND_OK && !visit_page(page, token, visit, context))
+			status = fail_invalid_response();
+	} while (status == BACKEND_OK && *token);
+	free(page);
+	return status;
+}
+
+/* ---- setup ---- */
+
+static const char *
+get_variable(const char *name, const char *preset)
+{
+	const char *value = getenv(name);
+
+	return value && *value ? value : preset;
+}
+
+static bool
+parse_url(const char *url)
+{
+	const char *host = strstr(url, "://"), *path = host ? strchr(host + strlen("://"), '/') : NULL;
+
+	if (!path || !path[1] || !is_plain_path(path))
+		return false;
+	const char *end = strchrnul(path + 1, '/'), *prefix = end + (*end == '/');
+	bucket.origin = xstrndup(url, (size_t)(path - url));
+	bucket.name = xstrndup(path + 1, (size_t)(end - path - 1));
+	bucket.prefix = xasprintf("%s%s", prefix, *prefix && url[strlen(url) - 1] != '/' ? "/" : "");
+	return true;
+}
+
+bool
+backend_open_bucket(const char *url)
+{
+	const char *problem = NULL;
+
+	bucket.key_id = get_variable("AWS_ACCESS_KEY_ID", NULL);
+	bucket.secret = get_variable("AWS_SECRET_ACCESS_KEY", NULL);
+	bucket.session_token = get_variable("AWS_SESSION_TOKEN", NULL);
+	bucket.ca_file = get_variable("AWS_CA_BUNDLE", NULL);
+	bucket.signing =
+	    xasprintf("aws:amz:%s:s3", get_variable("AWS_REGION", get_variable("AWS_DEFAULT_REGION", "us-east-1")));
+	if (!parse_url(url))
+		problem = "expected https://HOST/BUCKET[/PREFIX], with letters, digits and . _ - in the path";
+	else if (!bucket.key_id || !bucket.secret)
+		problem = "no credentials; set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, for the service "
+			  "in " CONF_SYSTEM_DIRECTORY "/store.env";
+	else if (curl_global_init(CURL_GLOBAL_DEFAULT) != 0 ||
+	    pthread_key_create(&bucket.connection, close_connection) != 0)
+		problem = "cannot initialize libcurl";
+	if (problem) {
+		backend_fail(BACKEND_FAILED, "bucket %s: %s", url, problem);
+		return false;
+	}
+	backend = (struct backend){ .location = url,
+		.shared = true,
+		.read_size = READ_SIZE,
+		.put = put_object,
+		.read = read_object,
+		.stat = stat_object,
+		.touch = touch_object,
+		.remove = remove_object,
+		.list = list_objects };
+	return true;
+}

@@ -1,0 +1,21 @@
+# The zkq-store daemon.
+sbin_PROGRAMS += zkq-store
+zkq_store_SOURCES = \
+	%D%/backend.c %D%/backend.h \
+	%D%/directory.c \
+	%D%/exchange.c %D%/exchange.h \
+	%D%/health.c %D%/health.h \
+	%D%/input.c \
+	%D%/main.c \
+	%D%/routes.c %D%/routes.h \
+	%D%/session.c %D%/session.h \
+	%D%/tokens.c %D%/tokens.h
+if HAVE_S3
+zkq_store_SOURCES += %D%/bucket.c
+else
+zkq_store_SOURCES += %D%/no_bucket.c
+endif
+zkq_store_CPPFLAGS = $(AM_CPPFLAGS) $(CURL_CFLAGS)
+zkq_store_LDADD = libclient.a $(DAEMON_LIBS) $(CURL_LIBS) $(TLS_LIBS)
+
+EXTRA_DIST += %D%/README

@@ -1,0 +1,240 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Tests zkq-store through its HTTP interface: pieces, bad requests, limits, failing backends and TLS."""
+import concurrent.futures
+import contextlib
+import hashlib
+import http.client
+import os
+import random
+import re
+import signal
+import socket
+import ssl
+import subprocess
+import unittest
+
+import backends
+import diskimage
+import stories
+from proxy import Forwarder
+from stories import Cluster
+
+PIECE_MAX = 8 << 20
+LARGE = random.Random(1).randbytes(PIECE_MAX)
+
+
+class Client:
+    """Talks to one instance, with its token for one queue and right."""
+
+    def __init__(self, cluster, store, right="input", queue="default"):
+        parent = "%s/queues/%s/storekeys" % (cluster.root, queue)
+
+        def find_record():
+            records = (cluster.record(parent + "/" + name) for name in cluster.children(parent) if name.endswith("." + right))
+            return next((record for record in records if record and record["address"] == store.address), None)
+        self.record, self.queue = cluster.wait(find_record, 60, "a token"), queue
+
+    def path(self, data):
+        return "/in/%s/%s" % (self.queue, hashlib.sha256(data).hexdigest())
+
+    def connect(self):
+        connection = socket.create_connection(tuple(self.record["address"].split(":")), 120)
+        if self.record.get("certificate"):
+            connection = ssl._create_unverified_context().wrap_socket(connection)
+            assert hashlib.sha256(connection.getpeercert(True)).hexdigest() == self.record["certificate"]
+        return connection
+
+    def begin(self, method, path, headers="", token=None):
+        """Sends the headers of a request, and returns the socket."""
+        connection = self.connect()
+        connection.sendall(("%s %s HTTP/1.1\r\nHost: store\r\nAuthorization: Bearer %s\r\n%s\r\n" % (
+            method, path, token or self.record["token"], headers)).encode())
+        return connection
+
+    def request(self, method, path, body=b"", headers=None, token=None):
+        """Returns the status and the body."""
+        with self.begin(method, path, headers or "Content-Length: %d\r\n" % len(body), token) as connection:
+            connection.sendall(body)
+            with http.client.HTTPResponse(connection, method=method) as response:
+                response.begin()
+                return response.status, response.read()
+
+    def put(self, data):
+        return self.request("PUT", self.path(data), data)[0]
+
+    def has(self, data):
+        return self.request("GET", self.path(data)) == (200, data)
+
+    def metric(self, name):
+        return float(re.search(r"(?m)^%s (.*)" % re.escape(name), self.request("GET", "/metrics")[1].decode())[1])
+
+
+@contextlib.contextmanager
+def started(objects=None):
+    with Cluster() as cluster:
+        cluster.objects = objects or cluster.objects
+        cluster.dispatcher("d1")
+        store = cluster.ready(0).store()
+        yield cluster, store, Client(cluster, store)
+
+
+def peak_memory(store):
+    with open("/proc/%d/status" % store.pid, encoding="ascii") as file:
+        return int(re.search(r"VmHWM:\s*(\d+)", file.read())[1]) << 10
+
+
+def announced_problems(cluster):
+    return "".join(cluster.record("%s/store/%s" % (cluster.root, name)).get("problem", "")
+                   for name in cluster.children(cluster.root + "/store"))
+
+
+class Server(unittest.TestCase):
+    @stories.short
+    @stories.sanitized
+    def test_instances_share_pieces(self):
+        """An upload that is cut off by the death of its instance leaves nothing, and another instance has the rest."""
+        with started() as (cluster, store, first):
+            second = Client(cluster, cluster.store("s2"))
+            pieces = b"", b"x", bytes(100000), LARGE
+            for data in pieces:
+                self.assertEqual(first.request("HEAD", first.path(data)), (404, b""))
+                with concurrent.futures.ThreadPoolExecutor() as pool:
+                    self.assertEqual(set(pool.map(Client.put, [first, second] * 2, [data] * 4)), {200})
+            with first.begin("PUT", first.path(LARGE[1:]), "Content-Length: %d\r\n" % (PIECE_MAX - 1)) as connection:
+                connection.sendall(LARGE[1:-1])
+                store.kill()
+            self.assertTrue(all(map(second.has, pieces)))
+            self.assertTrue(sorted(map(cluster.objects.read, cluster.objects.names())) == sorted(pieces))
+
+    def test_asking_keeps_a_piece_and_damage_heals(self):
+        with started() as (cluster, _, client):
+            path, objects = client.path(b"data"), cluster.objects
+            client.put(b"data")
+            name, = objects.names()
+            for request in ("HEAD", path), ("PUT", path, b"data"):
+                before = objects.modified(name)
+                cluster.wait(lambda: client.request(*request)[0] == 200 and objects.modified(name) != before, 60, "a new time")
+            for damaged in b"date", b"da", b"":
+                objects.write(name, damaged)
+                self.assertFalse(client.has(b"data"))
+                self.assertEqual(client.request("HEAD", path)[0], 404)
+                objects.write(name, damaged)
+                self.assertEqual(client.put(b"data"), 200)
+                self.assertTrue(client.has(b"data"))
+            self.assertEqual(client.metric("zkq_store_damaged_pieces_total"), 6)
+
+    @stories.sanitized
+    def test_bad_requests(self):
+        with started() as (cluster, store, client):
+            path = client.path(LARGE)
+            for status, *request in (
+                    (401, "PUT", path, LARGE, None, "0" * 64),
+                    (403, "PUT", path.replace("default", "defaul"), LARGE),
+                    (413, "PUT", path, LARGE + b"x"),
+                    (413, "PUT", path, b"", "Content-Length: 99999999999\r\nExpect: 100-continue\r\n"),
+                    (422, "PUT", path, LARGE[1:]),
+                    (400, "PUT", path, b"1\r\nx\r\n0\r\n\r\n", "Transfer-Encoding: chunked\r\n"),
+                    (400, "PUT", path, b"", "Content-Length: -1\r\n"),
+                    (400, "PUT", path, b"", "Content-Length: 1\r\nContent-Length: 1\r\n"),
+                    (400, "GET", path, b"", "Content-Length: 1\r\n"),
+                    (400, "GET", "/in/default/../../id"), (400, "GET", path + "%00"), (400, "GET", "/in/"),
+                    (400, "DELETE", path)):
+                self.assertEqual(client.request(*request)[0], status, request[:2] + request[3:])
+            for right in "read", "output":
+                self.assertEqual(Client(cluster, store, right).put(b"x"), 403)
+            self.assertEqual(cluster.objects.names(), [])
+            # Clients that disconnect in any phase must give back their memory, of which these need more than there is.
+            self.assertEqual(client.put(LARGE), 200)
+            for sent in (0, 100000, PIECE_MAX) * 6:
+                with client.begin("PUT", path, "Content-Length: %d\r\nExpect: 100-continue\r\n" % PIECE_MAX) as connection:
+                    if b" 100 " in connection.recv(100):
+                        connection.sendall(LARGE[:sent])
+                with client.begin("GET", path) as connection:
+                    connection.recv(sent)
+            cluster.wait(lambda: client.put(LARGE) == 200, 60, "an upload succeeds")
+
+    def test_many_clients_share_bounded_memory(self):
+        with started() as (cluster, store, client):
+            def transfer(_):
+                cluster.wait(lambda: client.put(LARGE) == 200 and client.has(LARGE), 300, "a transfer succeeds")
+            before = peak_memory(store)
+            with concurrent.futures.ThreadPoolExecutor(30) as pool:
+                list(pool.map(transfer, range(30)))
+            self.assertLess(peak_memory(store) - before, 100e6)
+            # Stalled uploads delay neither another queue nor small files.
+            cluster.zkq("queue", "create", "other")
+            other = Client(cluster, store, queue="other")
+            with contextlib.ExitStack() as stack:
+                for count in range(250):
+                    stack.enter_context(client.begin("PUT", client.path(LARGE), "Content-Length: %d\r\n" % PIECE_MAX))
+                    if count == 20:
+                        self.assertEqual(client.put(b"small"), 200)
+                self.assertEqual(other.put(LARGE), 200)
+
+    def test_full_disk(self):
+        with diskimage.mounted() as disk, started(backends.Directory(disk)) as (cluster, _, client):
+            self.assertEqual(client.put(b"accepted"), 200)
+            space = os.statvfs(disk)
+            with open(disk + "/filler", "wb") as file:      # the piece would fit, but not beside the reserve
+                os.posix_fallocate(file.fileno(), 0, space.f_bavail * space.f_frsize - 3 * PIECE_MAX // 2)
+            status, text = client.request("PUT", client.path(LARGE), LARGE)
+            self.assertEqual((status, text.decode()), (507, "the disk of %s is full; free some space on it\n" % disk))
+            self.check_outage(cluster, client, "is full", lambda: os.remove(disk + "/filler"))
+
+    @unittest.skipUnless(backends.BUCKET, "needs an S3 server: sh tests/run s3")
+    def test_unreachable_bucket(self):
+        bucket, port = backends.Bucket(), re.search(r":(\d+)/", backends.BUCKET)[1]
+        with Forwarder(("127.0.0.1", int(port))) as proxy:
+            bucket.option = bucket.option.replace(":" + port, ":%d" % proxy.port)
+            with started(bucket) as (cluster, _, client):
+                self.assertEqual(client.put(b"accepted"), 200)
+                proxy.cut()
+                status, text = client.request("GET", client.path(b"accepted"))
+                self.assertEqual(status, 502)
+                self.assertIn(b"cannot reach the bucket", text)
+                self.check_outage(cluster, client, "cannot reach the bucket", proxy.forward)
+
+    def check_outage(self, cluster, client, problem, repair):
+        cluster.wait(lambda: problem in announced_problems(cluster), 60, "the problem is announced")
+        self.assertEqual((client.metric("zkq_store_backend_up"), client.request("GET", "/readyz")[0]), (0, 503))
+        repair()
+        cluster.wait(lambda: not announced_problems(cluster), 60, "the problem has ended")
+        self.assertEqual(client.put(LARGE), 200)
+        self.assertTrue(client.has(b"accepted"))
+
+    @unittest.skipUnless(backends.BUCKET, "needs an S3 server: sh tests/run s3")
+    def test_wrong_bucket_or_credentials(self):
+        """Neither may be taken for an empty bucket, which would suggest resetting the store."""
+        with started() as (cluster, _, _):
+            cluster.objects.option = "--bucket=%s-missing" % backends.BUCKET
+            for error in "NoSuchBucket", "SignatureDoesNotMatch; check AWS_ACCESS_KEY_ID":
+                store = cluster.store("wrong", wait=False)
+                cluster.wait(lambda: error in store.log(), 60, error)
+                cluster.environment["AWS_SECRET_ACCESS_KEY"] = "wrong"
+
+    def test_old_unfinished_files_are_removed(self):
+        with Cluster() as cluster:
+            cluster.objects = backends.Directory(cluster.folder + "/store")
+            scratch = cluster.objects.path + "/zkq-unfinished/"
+            for name in "old", "new":
+                cluster.objects.write(scratch + name, b"x")
+            os.utime(scratch + "old", (0, 0))
+            cluster.dispatcher("d1")
+            cluster.ready(0).store()
+            cluster.wait(lambda: os.listdir(scratch) == ["new"], 60, "only the recent file is left")
+
+    @stories.sanitized
+    def test_tls_and_new_certificate(self):
+        with Cluster() as cluster:
+            def create_certificate():
+                subprocess.run("openssl req -x509 -newkey ed25519 -nodes -subj /CN=store -keyout key -out cert".split(),
+                               cwd=cluster.folder, capture_output=True, check=True)
+            create_certificate()
+            cluster.dispatcher("d1")
+            store = cluster.ready(0).store(extra=["--tls-cert=cert", "--tls-key=key"])
+            client = Client(cluster, store)
+            self.assertEqual((client.put(LARGE), client.put(bytes(100000)), client.put(LARGE + b"x")), (200, 200, 413))
+            create_certificate()
+            store.signal(signal.SIGHUP)
+            cluster.wait(lambda: Client(cluster, store).record["certificate"] != client.record["certificate"], 60, "the reload")
+            self.assertTrue(Client(cluster, store).has(LARGE))
