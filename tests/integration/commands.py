@@ -453,7 +453,7 @@ class Development(unittest.TestCase):
         done = subprocess.run(dev.arguments, capture_output=True, text=True, env=dev.environment, timeout=90, check=False)
         self.assertEqual(done.returncode, 5, done.stderr)
         *pids, workers = done.stdout.splitlines()
-        self.assertEqual([line.split()[0] for line in pids], ["zookeeper", "console", "d1", "w1", "w2"])
+        self.assertEqual([line.split()[0] for line in pids], ["zookeeper", "console", "store", "d1", "w1", "w2"])
         self.assertEqual([one["slots"] for one in json.loads(workers)["items"]], [3, 3])
         self.assertEqual([line for line in pids if running(int(line.split()[1]))], [])
         self.assertEqual(os.listdir(dev.folder), [])

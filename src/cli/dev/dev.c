@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * zkq dev runs a private cluster in the foreground: the system's ZooKeeper on a free loopback port, dispatchers,
- * workers and the web console. Their files are in one temporary directory, which is removed at the end.
+ * workers, the store and the web console. Their files are in one temporary directory, which is removed at the end.
  */
 #include "config.h"
 
@@ -86,6 +86,7 @@ static struct {
 	char bin[PATH_MAX]; /* directory of zkq and its links */
 	char dispatcher[PATH_MAX], worker[PATH_MAX], java[PATH_MAX];
 	struct child_process *console; /* NULL = zkq-web is not installed or has not been started */
+	struct child_process *store;   /* the same for zkq-store */
 	char version[32];              /* of ZooKeeper */
 	char leader[64];
 	int port;
@@ -96,15 +97,23 @@ static struct {
 /* ---- installed programs ---- */
 
 /* Looks for a daemon beside zkq, in ../sbin, and where it was configured to be installed. */
-static int
-find_daemon(const char *name, char path[PATH_MAX])
+static bool
+locate_daemon(const char *name, char path[PATH_MAX])
 {
 	const char *const places[][2] = { { dev.bin, "" }, { dev.bin, "/../sbin" }, { SBINDIR, "" } };
 
 	for (size_t i = 0; i < sizeof places / sizeof *places; i++)
 		if ((size_t)snprintf(path, PATH_MAX, "%s%s/%s", places[i][0], places[i][1], name) < PATH_MAX &&
 		    access(path, X_OK) == 0)
-			return 0;
+			return true;
+	return false;
+}
+
+static int
+find_daemon(const char *name, char path[PATH_MAX])
+{
+	if (locate_daemon(name, path))
+		return 0;
 	return cli_fail(EXIT_CONFIG, "Config", NULL, true, "cannot find %s in %s, %s/../sbin or %s; install it", name,
 	    dev.bin, dev.bin, SBINDIR);
 }
@@ -409,6 +418,34 @@ export_console_link(void)
 	return getenv("ZKQ_WEB_LINK") != NULL;
 }
 
+/* ---- store ---- */
+
+/* Starts zkq-store if it is installed. Without a dispatcher, there is no tree in which it could announce itself. */
+static void
+start_store(void)
+{
+	char program[PATH_MAX], *directory = xasprintf("--directory=%s/store", dev.directory);
+	char *argv[] = { program, directory, "--http-address=127.0.0.1:0", NULL };
+
+	if (dispatcher_count > 0 && locate_daemon("zkq-store", program))
+		dev.store = children_start("store", dev.directory, argv);
+	free(directory);
+}
+
+static bool
+is_store_ready(void)
+{
+	FILE *log = dev.store ? fopen(dev.store->log, "re") : NULL;
+	bool ready = !dev.store;
+	char line[512];
+
+	while (log && !ready && fgets(line, sizeof line, log))
+		ready = strstr(line, " store: serving ") != NULL;
+	if (log)
+		fclose(log);
+	return ready;
+}
+
 /* ---- dispatchers and workers ---- */
 
 static bool
@@ -487,7 +524,7 @@ wait_until_ready(int64_t deadline)
 	bool ready = false;
 
 	while (!(ended = find_ended()) && !dev.signal && cli_now() < deadline &&
-	    !(ready = is_ready() && export_console_link()))
+	    !(ready = is_ready() && is_store_ready() && export_console_link()))
 		stop_requested(50);
 	cli_close();
 	if (dev.signal || ready)
@@ -532,6 +569,8 @@ print_introduction(void)
 		if (slots > 0)
 			printf(", %d slot%s%s", slots, plural(slots), worker_count > 1 ? " each" : "");
 	}
+	if (!dev.store && dispatcher_count > 0)
+		printf("\n         tasks can carry only small files, because zkq-store is not installed");
 	if (dev.in_memory)
 		printf("\n         %s is on tmpfs, so ZooKeeper runs with forceSync=no", dev.directory);
 	if (geteuid() == 0)
@@ -630,6 +669,7 @@ start_and_run(char **command)
 	if (code)
 		return code;
 	start_console();
+	start_store();
 	if (!start_daemons())
 		return EXIT_SYSTEM;
 	code = wait_until_ready(deadline);
@@ -659,7 +699,7 @@ cmd_dev(int argc, char **argv)
 	code = start_and_run(argv);
 	if (!argv[0] && !settings.quiet)
 		fputs("\nzkq dev: stopping\n", stderr);
-	children_stop("cwdz");
+	children_stop("cwsdz");
 	if (pids_file)
 		unlink(pids_file);
 	remove_directory();
