@@ -74,6 +74,7 @@ AC_CHECK_HEADER([uthash.h], [], [AC_MSG_ERROR([uthash.h is missing: apt-get inst
 PKG_CHECK_MODULES([ARCHIVE], [libarchive >= 3.3])
 AC_SEARCH_LIBS([dlopen], [dl])
 PKG_CHECK_MODULES([INIH], [inih])
+PKG_CHECK_MODULES([YAML], [yaml-0.1])
 PKG_CHECK_MODULES([ZLIB], [zlib])
 PKG_CHECK_MODULES([NETTLE], [nettle])
 

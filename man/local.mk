@@ -31,6 +31,7 @@ dist_man_MANS = \
 	%D%/zkq-jobs.7 \
 	%D%/zkq-python.7 \
 	%D%/zkq-workflows.7 \
+	%D%/zkq-yaml.5 \
 	%D%/zkq-znodes.7 \
 	%D%/zkq.1 \
 	%D%/zkq.3 \

@@ -292,6 +292,15 @@ put_time(json_t *object, const char *key, int64_t wall_ms)
 }
 
 void
+delete_members(json_t *object, const char *names)
+{
+	for (size_t len; *names; names += len + (names[len] == ' ')) {
+		len = strcspn(names, " ");
+		json_object_deln(object, names, len);
+	}
+}
+
+void
 put_json(json_t *object, const char *key, const char *text, size_t len)
 {
 	json_t *value = json_loadb(text, len, JSON_DECODE_ANY | JSON_ALLOW_NUL, NULL);

@@ -71,6 +71,8 @@ void put_ms(json_t *object, const char *key, int64_t ms);
 void put_time(json_t *object, const char *key, int64_t wall_ms);
 /* Copies the members that exist. Their names are separated by spaces. Returns to. */
 json_t *copy_members(json_t *to, const json_t *from, const char *names);
+/* Removes the members whose names are in the list. */
+void delete_members(json_t *object, const char *names);
 /* Embeds JSON text. If the text is not valid JSON, it is stored as with put_bytes(). */
 void put_json(json_t *object, const char *key, const char *text, size_t len);
 

@@ -37,6 +37,19 @@ enum value_origin {
 	FROM_OPTION
 };
 
+/* Has room for the variable of any row. */
+union option_value {
+	bool flag;
+	const char *text;
+	struct option_list list;
+	int number;
+	int64_t ms;
+	uint64_t bytes;
+	enum color_when color;
+	enum log_level level;
+	enum log_format format;
+};
+
 /* The state of the last options_parse(), with the value and origin of each row. */
 static struct {
 	struct conf conf;  /* owns the strings from files that the variables point to */
@@ -52,7 +65,8 @@ static struct {
 		char *where;        /* "file:line" or the environment variable; NULL for defaults and options */
 		const char *option; /* the long name, if the origin is FROM_OPTION */
 	} origins[ROWS_MAX];
-} last;
+} last, saved; /* saved is for options_restore(), like the following */
+static union option_value saved_values[ROWS_MAX];
 
 void
 option_list_add(struct option_list *list, const char *item)
@@ -207,20 +221,10 @@ parse_value(const struct option_row *row, const char *text)
 	return NULL;
 }
 
-/* Like parse_value(), but does not change the variable. */
-static const char *
-validate_value(const struct option_row *row, const char *text)
+const char *
+options_validate(const struct option_row *row, const char *text)
 {
-	union {
-		bool flag;
-		const char *text;
-		int number;
-		int64_t ms;
-		uint64_t bytes;
-		enum color_when color;
-		enum log_level level;
-		enum log_format format;
-	} scratch;
+	union option_value scratch;
 	struct option_row copy = *row;
 
 	if (row->kind == OPTION_LIST)
@@ -300,7 +304,7 @@ check_value(const struct option_row *const *rows, int count, const struct conf_v
 	int i = find_row(rows, count, value->section, value->key);
 
 	if (i >= 0) {
-		const char *error = validate_value(rows[i], value->text);
+		const char *error = options_validate(rows[i], value->text);
 		if (error)
 			snprintf(why, size, "%s:%d: %s = %s: %s", value->file, value->line, value->key, value->text,
 			    error);
@@ -405,6 +409,47 @@ forget_last(void)
 	last.reloaded = false;
 	last.file = NULL;
 	conf_location_free(&last.location);
+}
+
+static size_t
+size_of_variable(const struct option_row *row)
+{
+	static const size_t sizes[] = { [OPTION_FLAG] = sizeof(bool),
+		[OPTION_TEXT] = sizeof(char *),
+		[OPTION_LIST] = sizeof(struct option_list),
+		[OPTION_NUMBER] = sizeof(int),
+		[OPTION_TIME] = sizeof(int64_t),
+		[OPTION_SIZE] = sizeof(uint64_t) };
+
+	assert(row->kind <= OPTION_SIZE);
+	return sizes[row->kind];
+}
+
+void
+options_save(const struct options *options)
+{
+	const struct option_row *rows[ROWS_MAX];
+
+	for (int i = collect_rows(options, rows) - 1; i >= 0; i--) {
+		memcpy(&saved_values[i], rows[i]->into, size_of_variable(rows[i]));
+		memset(rows[i]->into, 0, size_of_variable(rows[i]));
+	}
+	saved = last;
+	memset(&last, 0, sizeof last);
+}
+
+void
+options_restore(const struct options *options)
+{
+	const struct option_row *rows[ROWS_MAX];
+
+	for (int i = collect_rows(options, rows) - 1; i >= 0; i--) {
+		if (rows[i]->kind == OPTION_LIST)
+			option_list_free(rows[i]->into);
+		memcpy(rows[i]->into, &saved_values[i], size_of_variable(rows[i]));
+	}
+	forget_last();
+	last = saved;
 }
 
 static bool
@@ -938,7 +983,7 @@ options_parse(const struct options *options, int argc, char **argv)
 		if (row->once && last.origins[chosen].from == FROM_OPTION)
 			return options_error(options, "option '--%s' may be given only once: --%s=%s", row->name,
 			    row->name, row->argument);
-		const char *why = options->screen ? validate_value(row, optarg) : parse_value(row, optarg);
+		const char *why = options->screen ? options_validate(row, optarg) : parse_value(row, optarg);
 		if (why)
 			return report_bad_argument(options, row, result, why);
 		const char *before = row->kind == OPTION_LIST && row->section ? last.origins[chosen].text : NULL;

@@ -184,6 +184,14 @@ void options_print_effective(const struct options *options, FILE *out);
  */
 char **options_arguments(const struct options *options, int argc, char **argv, int *count);
 void options_free_arguments(char **list);
+/*
+ * Sets aside the result of options_parse() and zeroes the variables of the rows, so that other words can be parsed.
+ * options_restore() undoes this. The calls cannot be nested.
+ */
+void options_save(const struct options *options);
+void options_restore(const struct options *options);
+/* Returns NULL, or why text is not a valid argument of the option. Does not change its variable. */
+const char *options_validate(const struct option_row *row, const char *text);
 /* Returns the first row with this long name, or NULL. */
 const struct option_row *options_find(const struct options *options, const char *name);
 /* Returns the hint for the option of another tool with this long name or letter, or NULL. */

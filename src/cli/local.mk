@@ -71,13 +71,17 @@ libcli_a_SOURCES = \
 	%D%/task/show.c \
 	%D%/task/status.c \
 	%D%/task/update.c \
-	%D%/task/wait.c %D%/task/wait.h
+	%D%/task/wait.c %D%/task/wait.h \
+	%D%/yaml/convert.c %D%/yaml/convert.h \
+	%D%/yaml/definition.c %D%/yaml/definition.h \
+	%D%/yaml/describe.c %D%/yaml/describe.h \
+	%D%/yaml/document.c %D%/yaml/document.h
 # Most functions here are callbacks that use only some of their parameters.
-libcli_a_CFLAGS = $(AM_CFLAGS) -Wno-unused-parameter
+libcli_a_CFLAGS = $(AM_CFLAGS) $(YAML_CFLAGS) -Wno-unused-parameter
 
 bin_PROGRAMS += zkq
 zkq_SOURCES =
-zkq_LDADD = libcli.a libzkq.la libbase.a
+zkq_LDADD = libcli.a libzkq.la libbase.a $(YAML_LIBS)
 zkq_LINK = $(LIBTOOL_LINK)
 
 # zkq-submit is a symbolic link to zkq. In the build tree, libtool's wrapper would hide the name of the link, so a

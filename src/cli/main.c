@@ -49,8 +49,8 @@ static const struct command *const commands[] = { EACH_COMMAND(LIST) };
 
 #define COMMANDS ((int)(sizeof commands / sizeof commands[0]))
 
-/* "zkq help TOPIC" shows the manual page zkq-TOPIC(7). */
-#define TOPICS "cookbook install jobs hooks guarantees python workflows http api znodes"
+/* "zkq help TOPIC" shows the manual page zkq-TOPIC. */
+#define TOPICS "cookbook install jobs yaml hooks guarantees python workflows http api znodes"
 
 /* tests/lint/options checks that this text names every command, and that it fits on a screen. */
 static void
@@ -385,8 +385,9 @@ show_topic(const char *topic)
 	char page[32];
 
 	snprintf(page, sizeof page, "zkq-%s", topic);
-	execlp("man", "man", "7", page, (char *)NULL);
-	fprintf(stderr, "zkq: cannot show %s(7): man: %s; install the package man-db\n", page, strerror(errno));
+	execlp("man", "man", page, (char *)NULL);
+	fprintf(stderr, "zkq: cannot show the manual page %s: man: %s; install the package man-db\n", page,
+	    strerror(errno));
 	return EXIT_NO;
 }
 

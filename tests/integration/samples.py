@@ -10,6 +10,7 @@ An example is a literal display (.Bd, .Dl, or between ``` in the README). Its te
     #include ...                C; compiled, linked with libzkq and run
     import zkq                  Python; its output is compared with the comments "# prints ..."
     [section]                   configuration; checked by --check-config, or by systemd-analyze for a unit
+    name:                       a pipeline in YAML; zkq submit --file=- --dry-run must accept it
     groups:, scrape_configs:    Prometheus configuration; checked by promtool
 
 Only ids, times, sizes, process ids and host names may differ in the output (PATTERNS), and "..." matches any text. An
@@ -129,7 +130,7 @@ class Sample:
     def kind(self):
         first = self.text.split("\n")[0]
         for pattern, kind in ((r"\$ ", "session"), (r'\{"(argv|noop|v)"', "tasks"), (r"(addauth|create|get|ls|set|delete) ", "cli"),
-                              (r"\[[\w ]+\]$", "conf"), (r"(groups|scrape_configs):", "prometheus"),
+                              (r"\[[\w ]+\]$", "conf"), (r"(groups|scrape_configs):", "prometheus"), ("name:", "pipeline"),
                               (r"(sudo )?zkq\b", "commands"), ("import zkq$", "python")):
             if "#include" in self.text:
                 return "program"
@@ -411,6 +412,11 @@ class Place(Transcript):
 
     def tasks(self, sample):
         code, output = self.bash("zkq submit --stream=- --dry-run", sample.text + "\n")
+        if code != 0:
+            raise AssertionError("%s: %s" % (sample, output))
+
+    def pipeline(self, sample):
+        code, output = self.bash("zkq submit --file=- --dry-run", sample.text + "\n")
         if code != 0:
             raise AssertionError("%s: %s" % (sample, output))
 

@@ -6,6 +6,7 @@
 
 #include "cli/common/cli.h"
 
+#include <assert.h>
 #include <errno.h>
 #include <fcntl.h>
 #include <libgen.h>
@@ -35,6 +36,14 @@ static struct option_list command_line; /* the words after the command's name, i
 static int64_t began_ms;
 static bool as_task;
 static bool accepted; /* tasks were accepted, so repeating the command would submit them twice */
+
+/* See cli_enter_definition(). */
+static struct {
+	const json_t *locations;
+	const char *location; /* the prefix of messages; NULL outside a definition */
+	struct options outer_options;
+	struct option_list outer_words;
+} definition;
 
 const struct option_row connection_options[] = {
 	{ .letter = 'z',
@@ -196,6 +205,13 @@ static char *__attribute__((format(printf, 1, 0))) print_message(const char *for
 {
 	char *text = terminal_message(format, list);
 
+	if (definition.location) {
+		char *location = terminal_cut(definition.location, 0), *problem = text;
+
+		text = xasprintf("%s: %s", location, problem);
+		free(location);
+		free(problem);
+	}
 	wrap_message(parsed.program, text);
 	return text;
 }
@@ -367,9 +383,26 @@ cli_usage(const char *format, ...)
 	va_start(list, format);
 	char *text = xvasprintf(format, list);
 	va_end(list);
-	options_error(&parsed, "%s", text);
+	if (definition.location)
+		cli_fail(EXIT_DATA, "Invalid", NULL, true, "%s", text);
+	else
+		options_error(&parsed, "%s", text);
 	free(text);
-	return cli_error_exit_code(EXIT_USAGE);
+	return cli_error_exit_code(definition.location ? EXIT_DATA : EXIT_USAGE);
+}
+
+int
+cli_option_error(const char *name, const char *format, ...)
+{
+	va_list list;
+
+	va_start(list, format);
+	char *problem = xvasprintf(format, list);
+	va_end(list);
+	definition.location = get_string_or(definition.locations, name, definition.location);
+	const int code = cli_usage(definition.location ? "%s: %s" : "option '--%s': %s", name, problem);
+	free(problem);
+	return code;
 }
 
 int
@@ -562,6 +595,30 @@ int
 cli_prepend_options(const struct option_list *words)
 {
 	return parse_words(&parsed, words, &command_line);
+}
+
+int
+cli_enter_definition(const struct options *options, const struct option_list *words, const json_t *locations)
+{
+	assert(!definition.location);
+	definition.locations = locations;
+	definition.location = get_string(locations, "");
+	definition.outer_options = parsed;
+	definition.outer_words = command_line;
+	memcpy(parsed.tables, options->tables, sizeof parsed.tables);
+	parsed.named = false;
+	command_line = *words;
+	options_save(&parsed);
+	return cli_prepend_options(&(struct option_list){ 0 });
+}
+
+void
+cli_leave_definition(void)
+{
+	options_restore(&parsed);
+	parsed = definition.outer_options;
+	command_line = definition.outer_words;
+	memset(&definition, 0, sizeof definition);
 }
 
 bool

@@ -75,6 +75,14 @@ int cli_check_directive(const char *where, const struct option_list *words, opti
  * an error.
  */
 int cli_prepend_options(const struct option_list *words);
+/*
+ * Replaces the command line with words, which come from a YAML file and use the tables of options, until
+ * cli_leave_definition(). Meanwhile, messages begin with a member of locations: that of the option, or else "". Returns
+ * 0, or the exit code after printing an error.
+ */
+int cli_enter_definition(const struct options *options, const struct option_list *words,
+    const struct json_t *locations);
+void cli_leave_definition(void);
 /* Returns whether "--" precedes operands, the NULL-terminated last words of the command line. */
 bool cli_has_separator(char *const *operands);
 void cli_help(const struct command *command);
@@ -106,6 +114,8 @@ void cli_message_once(const char *format, ...) __attribute__((format(printf, 1, 
 bool cli_confirm(const char *format, ...) __attribute__((format(printf, 1, 2)));
 /* Prints a usage error that refers to --help, and returns the exit code. */
 int cli_usage(const char *format, ...) __attribute__((format(printf, 1, 2)));
+/* Like cli_usage(), for the argument of the option with this long name. */
+int cli_option_error(const char *name, const char *format, ...) __attribute__((format(printf, 2, 3)));
 /*
  * Prints an error message, and with --json also an error object whose member "code" is word, such as "NotFound". id is
  * the task concerned, or NULL. retry_safe reports whether the command can safely be run again. code is the exit code;

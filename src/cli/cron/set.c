@@ -15,6 +15,7 @@
 #include "cli/submit/job_options.h"
 #include "cli/submit/script.h"
 #include "cli/submit/task_options.h"
+#include "cli/yaml/convert.h"
 #include "core/util/alloc.h"
 #include "core/util/keywords.h"
 
@@ -75,7 +76,7 @@ report_error(json_t *reply)
 		return cli_usage("option '--at'%s%s", problem, unquoted ? "; put the whole expression in quotes" : "");
 	if (has_string(error, "field", "zone"))
 		return cli_usage("option '--tz'%s", problem);
-	return job_options_report(reply);
+	return convert_report(reply);
 }
 
 /* Prints the prefix and the names of fields, unless there are none. */
@@ -158,7 +159,7 @@ static int
 add_job(json_t *request, const char *name, char **command)
 {
 	json_t *job = put_value(request, "job", json_object());
-	const int code = job_options_make(command, job);
+	const int code = convert_job_options(command, job);
 
 	if (!options_given("name"))
 		put_string(job, "name", name);

@@ -14,7 +14,9 @@
 
 #include "base/conf.h"
 #include "base/exit_codes.h"
+#include "base/words.h"
 #include "cli/submit/task_options.h"
+#include "cli/yaml/document.h"
 #include "core/util/alloc.h"
 
 #define LINE_BYTES_MAX (16 * 1024 * 1024) /* a line of JSON may hold the items of an array */
@@ -136,6 +138,29 @@ parse_line(const struct reading *reading, char *line, size_t len, json_t **value
 	return 0;
 }
 
+/* Decides by the name of the file or by its first significant line, because a pipe has no name. */
+static bool
+is_yaml(const char *path, const char *line)
+{
+	const char *extension = strrchr(path, '.');
+
+	line += strspn(line, " \t\r");
+	return (extension && has_word(".yaml .yml", extension)) || has_prefix(line, "---") ||
+	    (!strchr("{[#", line[0]) && strchr(line, ':'));
+}
+
+/* Reads the rest of the file. Empty lines replace the comments before the current line, to keep the line numbers. */
+static int
+read_yaml(const struct reading *reading, FILE *in, const char *line)
+{
+	char *head = xasprintf("%*s%s\n", reading->number - 1, "", line);
+
+	memset(head, '\n', (size_t)reading->number - 1);
+	const int code = document_read(in, reading->input->name, head, &reading->input->document);
+	free(head);
+	return code;
+}
+
 /* Unlike getdelim(), this is bounded for input such as /dev/zero. line has LINE_BYTES_MAX + 1 bytes. */
 static int
 read_lines(struct reading *reading, FILE *in, char *line, json_t *values)
@@ -162,6 +187,8 @@ read_lines(struct reading *reading, FILE *in, char *line, json_t *values)
 		if (reading->number > LINES_MAX && (len || c != EOF))
 			return reject_line(reading, "the input is too long for one job", "");
 		line[len] = '\0';
+		if (input->kind == INPUT_TASKS && json_array_size(values) == 0 && is_yaml(input->path, line))
+			return read_yaml(reading, in, line);
 		code = parse_line(reading, line, len, &value);
 		if (value) {
 			add_value(values, value);
@@ -181,6 +208,7 @@ job_input_read(struct job_input *input, json_t *values)
 	if (code)
 		return code;
 	input->name = is_stdin ? "standard input" : input->path;
+	json_decref(input->lines);
 	input->lines = json_array();
 	FILE *in = is_stdin ? stdin : fopen(input->path, "re");
 	if (in && isatty(fileno(in)) && !settings.quiet)

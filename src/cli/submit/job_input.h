@@ -9,7 +9,7 @@
 enum job_input_kind {
 	INPUT_ITEMS,    /* each line is an item that is substituted into the command; any bytes */
 	INPUT_COMMANDS, /* each line is a shell command, and becomes a task */
-	INPUT_TASKS,    /* each line is a task in JSON */
+	INPUT_TASKS,    /* each line is a task in JSON, unless the file is YAML */
 };
 
 struct job_input {
@@ -20,7 +20,8 @@ struct job_input {
 
 	/* Set by job_input_read(): */
 	const char *name; /* for messages */
-	json_t *lines;    /* the line number of each value; never freed */
+	json_t *lines;    /* the line number of each value; replaced by the next call */
+	json_t *document; /* set instead of the values if the file is YAML; see document_read() */
 };
 
 /* Returns whether the path stands for standard input. */

@@ -71,7 +71,7 @@ const struct option_row job_options[] = {
 	{ .name = "commands", .argument = "FILE", .kind = OPTION_TEXT, .into = &commands, .once = true,
 	    .help = "run each line of FILE as a shell command" },
 	{ .name = "file", .argument = "FILE", .kind = OPTION_TEXT, .into = &file, .once = true,
-	    .help = "run each line of FILE as a task in JSON; other options are defaults for every line" },
+	    .help = "run a pipeline in YAML, or one task in JSON for each line; other options are defaults" },
 	{ .name = "all-workers", .directive = DIRECTIVE_ALLOWED, .kind = OPTION_FLAG, .into = &all_workers,
 	    .help = "run once on each worker that matches --where" },
 	{ .name = "rolling", .directive = DIRECTIVE_ALLOWED, .argument = "N", .kind = OPTION_NUMBER, .into = &rolling,
@@ -131,16 +131,11 @@ check_combinations(char **operands)
 int
 job_options_from_command(char **operands, json_t *job)
 {
-	static const char *const job_keys[] = { "after", "after_any", "after_fail", "start_at", "start_in",
-		"idempotency_key", "on_fail", "on_done", "on_end", "notify" };
-	json_t *defaults = put_value(job, "defaults", json_object());
+	json_t *defaults = ensure_object(job, "defaults");
 	const int code = task_options_make(operands, defaults);
 
-	for (size_t i = 0; i < sizeof job_keys / sizeof *job_keys; i++) {
-		if (json_object_get(defaults, job_keys[i]))
-			json_object_set(job, job_keys[i], json_object_get(defaults, job_keys[i]));
-		json_object_del(defaults, job_keys[i]);
-	}
+	copy_members(job, defaults, JOB_LEVEL_MEMBERS);
+	delete_members(defaults, JOB_LEVEL_MEMBERS);
 	put_string(job, "name", get_string(defaults, "name"));
 	if (max_running)
 		put_int(job, "max_running", max_running);
@@ -230,14 +225,19 @@ add_all_workers(json_t *job, json_t *tasks)
 		put_int(job, "max_fails", 0);
 }
 
+static void
+name_after_file(json_t *job, const char *path)
+{
+	const char *base = basename(path);
+
+	if (!get_string(job, "name") && !job_input_is_stdin(path) && !has_prefix(path, "/dev/") &&
+	    strlen(base) <= NAME_BYTES_MAX && utf8_printable(base))
+		put_string(job, "name", base);
+}
+
 static int
 add_lines(json_t *job, json_t *tasks)
 {
-	const char *base = basename(input.path);
-
-	if (!get_string(job, "name") && !job_input_is_stdin(input.path) && !has_prefix(input.path, "/dev/") &&
-	    strlen(base) <= NAME_BYTES_MAX && utf8_printable(base))
-		put_string(job, "name", base);
 	/* An invalid option must not be reported as an error in the first line. */
 	json_t *probe = json_copy(json_object_get(job, "defaults"));
 	if (!json_object_get(probe, "argv") && !json_object_get(probe, "argv_base64"))
@@ -246,6 +246,8 @@ add_lines(json_t *job, json_t *tasks)
 	json_decref(probe);
 	if (code == 0)
 		code = job_input_read(&input, tasks);
+	if (code || (file && input.document))
+		return code;
 	for (size_t i = 0; code == 0 && i < json_array_size(tasks); i++)
 		code = task_resolve_line_output(json_array_get(tasks, i), json_object_get(job, "defaults"));
 	if (code == 0 && file)
@@ -281,12 +283,20 @@ job_options_make(char **operands, json_t *job)
 		add_all_workers(job, tasks);
 	else
 		code = each ? add_items(defaults, tasks) : add_lines(job, tasks);
+	if (file || commands)
+		name_after_file(job, file ? file : commands);
 	if (code || (!array && !each))
 		return code;
 	json_auto_t *template = json_copy(defaults);
 	json_object_update(template, json_array_get(tasks, 0));
 	code = script_check_command(template, get_string(template, "cwd"));
 	return code;
+}
+
+const struct job_input *
+job_options_input(void)
+{
+	return &input;
 }
 
 int

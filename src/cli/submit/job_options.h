@@ -5,7 +5,10 @@
  */
 #pragma once
 
-#include "cli/common/call.h"
+#include "cli/submit/job_input.h"
+
+/* The members of a task that apply to a job as a whole, if they are given for all of its tasks. */
+#define JOB_LEVEL_MEMBERS "after after_any after_fail start_at start_in idempotency_key on_fail on_done on_end notify"
 
 extern const struct option_row job_options[];
 
@@ -13,9 +16,12 @@ extern const struct option_row job_options[];
 const char *job_options_used(void);
 /*
  * Fills in job, a JSON object as for job.submit, from the options, the NULL-terminated operands and the input file. Its
- * "tasks" are empty if the input is. This checks only the syntax; the method validates the job.
+ * "tasks" are empty if the input is. This checks only the syntax; the method validates the job. Commands call
+ * convert_job_options() instead, which also converts a YAML file.
  */
 int job_options_make(char **operands, json_t *job);
+/* Returns the file that job_options_make() has read. */
+const struct job_input *job_options_input(void);
 /* Like job_options_make(), but leaves "tasks" to the caller. The command is in "defaults". */
 int job_options_from_command(char **operands, json_t *job);
 /* Prints the error reply of a method that was given the job, with the option or input line that is at fault. */

@@ -62,12 +62,8 @@ warn_about_sbatch(const char *path, const char *text)
 
 /* ---- directives ---- */
 
-/*
- * Splits a line into words in place. Quotes, backslashes and comments work as in a shell, but nothing is expanded.
- * Returns false if a quote is not closed.
- */
-static bool
-split_words(char *line, struct option_list *words)
+bool
+script_split_words(char *line, struct option_list *words)
 {
 	while (*(line += strspn(line, BLANK)) && *line != '#') {
 		char *end = line, quote = 0;
@@ -223,7 +219,7 @@ read_directive(struct directives *directives, int number, char *line)
 {
 	char *where = xasprintf("%s, line %d", directives->script->path, number);
 	struct option_list words = { 0 };
-	const int code = split_words(line + strlen(DIRECTIVE_MARKER), &words)
+	const int code = script_split_words(line + strlen(DIRECTIVE_MARKER), &words)
 	    ? cli_check_directive(where, &words, screen_option, directives)
 	    : cli_usage("%s: a quote is not closed", where);
 
@@ -378,7 +374,6 @@ read_script(struct script *script)
 int
 script_load(const char *option, const char *program, const char *directory, struct script *script)
 {
-	static struct directives directives; /* the options keep pointing to its words */
 	char found[PATH_MAX];
 	int code = 0;
 
@@ -388,14 +383,23 @@ script_load(const char *option, const char *program, const char *directory, stru
 	/* Directives show that even an installed script is meant to be submitted. */
 	if (code == 0 && !script->path && program && has_directives(program, found))
 		script->path = xstrdup(found);
-	if (code || !script->path)
-		return code;
-	code = read_script(script);
-	if (code || !has_prefix(script->data, "#!"))
-		return code;
+	return code || !script->path ? code : read_script(script);
+}
+
+int
+script_apply_directives(struct script *script)
+{
+	static struct directives directives; /* the options keep pointing to its words */
+
+	if (!script->path || !has_prefix(script->data, "#!"))
+		return 0;
+	for (int i = 0; i < directives.words.count; i++)
+		free((char *)directives.words.items[i]);
+	option_list_free(&directives.words);
 	char *text = xstrdup(script->data);
 	directives = (struct directives){ .script = script, .overridden = find_overridden() };
-	code = scan_script(script->path, text, &directives);
+	const int code = scan_script(script->path, text, &directives);
+	json_decref(directives.overridden);
 	free(text);
 	return code == 0 && script->has_options ? cli_prepend_options(&directives.words) : code;
 }
@@ -607,6 +611,13 @@ script_load_line(json_t *task, const char *directory, struct script **scripts)
 	}
 	free(path);
 	return code ? code : script_check_command(task, directory);
+}
+
+void
+script_clear(struct script *script)
+{
+	script_free_list(memcpy(xmalloc(sizeof *script), script, sizeof *script));
+	*script = (struct script){ 0 };
 }
 
 void

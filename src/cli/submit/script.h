@@ -10,6 +10,7 @@
 #include <stddef.h>
 
 #include "base/members.h"
+#include "base/options.h"
 
 struct script {
 	char *path; /* the local file; NULL = there is no script */
@@ -26,9 +27,17 @@ struct script {
 
 /*
  * Loads the script that option (the value of --script, or NULL) or program (the first operand, or NULL) names, if any.
- * This may parse the command line again, so call it before using any other option. The strings are never freed.
  */
 int script_load(const char *option, const char *program, const char *directory, struct script *script);
+/* Parses the command line again with the directives of a loaded script, so call this before using any other option. */
+int script_apply_directives(struct script *script);
+/* Frees what a loaded script owns, and zeroes it. */
+void script_clear(struct script *script);
+/*
+ * Splits a line into words in place. Quotes, backslashes and comments work as in a shell, but nothing is expanded.
+ * Returns false if a quote is not closed.
+ */
+bool script_split_words(char *line, struct option_list *words);
 /*
  * If the program of a task from a line of --file or --stream is a local script, adds it to the list *scripts, and makes
  * the task run the copy. Refuses directives. The caller must send the scripts with the task.

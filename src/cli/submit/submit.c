@@ -20,6 +20,7 @@
 #include "cli/submit/job_preview.h"
 #include "cli/submit/script.h"
 #include "cli/submit/task_options.h"
+#include "cli/yaml/convert.h"
 
 #define DRY_RUN_FORMATS "text dot"
 
@@ -250,7 +251,7 @@ preview_job(json_t *job)
 	    "members", !dot && !settings.quiet);
 
 	if (cli_try("job.submit", request, job_preview_member, NULL, &reply) != ZKQ_OK)
-		return job_options_report(reply);
+		return convert_report(reply);
 	submit_print_warnings(reply);
 	job_options_warn_left_out(reply);
 	if (dot)
@@ -287,7 +288,7 @@ submit_job(json_t *job, enum submit_then then)
 	json_t *request = json_pack("{ss sO sb sb}", "queue", task_options_queue(), "job", job, "hold", hold, "members",
 	    follow_job_needs_members(job, &watch));
 	if (cli_try("job.submit", request, follow_job_add_member, NULL, &reply) != ZKQ_OK)
-		return report_failure(job, reply, job_options_report);
+		return report_failure(job, reply, convert_report);
 	submit_print_warnings(reply);
 	job_options_warn_left_out(reply);
 	snprintf(id, sizeof id, "%s", get_string(reply, "id"));
@@ -303,7 +304,7 @@ submit_command(char **operands, enum submit_then then, bool pass_stdin)
 {
 	const bool is_job = job_options_used() != NULL;
 	json_auto_t *definition = json_object();
-	int code = (is_job ? job_options_make : task_options_make)(operands, definition);
+	int code = (is_job ? convert_job_options : task_options_make)(operands, definition);
 	json_t *task = is_job ? json_object_get(definition, "defaults") : definition;
 
 	if (code == 0 && pass_stdin)

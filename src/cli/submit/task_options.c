@@ -45,6 +45,7 @@ static bool non_exclusive, at_most_once, here;
 static json_t *software_variables; /* those of --here that only a task without an image gets */
 static struct option_list sent_paths;
 static struct script script;
+static struct task_source *source; /* NULL = the command line */
 static bool bare_limit;            /* the time limit has no unit, which other schedulers would read as minutes */
 static const char *current_option; /* the option being converted */
 
@@ -58,15 +59,14 @@ note_bare_number(const char *text)
 static int
 reject(const char *text, const char *why)
 {
-	return cli_usage("option '--%s': '%s': %s", current_option, text, why);
+	return cli_option_error(current_option, "'%s': %s", text, why);
 }
 
 /* Sets the member whose name is the first len bytes of name. A NULL value is the result of invalid UTF-8. */
 static int
 set_member(json_t *object, const char *name, size_t len, json_t *value)
 {
-	return json_object_setn_new(object, name, len, value) ? cli_usage("option '--%s': not UTF-8", current_option)
-							      : 0;
+	return json_object_setn_new(object, name, len, value) ? cli_option_error(current_option, "not UTF-8") : 0;
 }
 
 static int
@@ -81,8 +81,8 @@ add_named_number(json_t *task, const char *key, const char *text, size_t len, do
 {
 	json_t *object = ensure_object(task, key);
 
-	/* A repeated name is an error, unless a script has options: the command line may override those. */
-	if (json_object_getn(object, text, len) && !script.has_options)
+	/* A repeated name is an error, unless it may override a directive or an inherited field. */
+	if (json_object_getn(object, text, len) && !script.has_options && !source)
 		return cli_usage("option '--%s': %.*s: given twice", current_option, (int)len, text);
 	return set_member(object, text, len, json_real(number));
 }
@@ -192,7 +192,7 @@ add_variable(json_t *task, const char *key, const char *text)
 		return reject(text, "not of the form NAME or NAME=VALUE");
 	const char *value = text[len] ? text + len + 1 : getenv(text);
 	if (!value)
-		return cli_usage("option '--env': %s is not in your environment", text);
+		return cli_option_error("env", "%s is not in your environment", text);
 	return set_member(ensure_object(task, key), text, len, json_string(value));
 }
 
@@ -253,15 +253,16 @@ task_options_add_software(json_t *defaults, json_t *tasks)
 	if (!software_variables || get_string(defaults, "image"))
 		return;
 	json_t *env = ensure_object(defaults, "env");
+	json_auto_t *missing = json_copy(software_variables);
 	json_object_foreach (env, name, value)
-		json_object_del(software_variables, name);
+		json_object_del(missing, name);
 	EACH_ITEM (task, tasks)
 		has_image |= get_string(task, "image") != NULL;
 	if (!has_image)
-		json_object_update(env, software_variables);
+		json_object_update(env, missing);
 	EACH_ITEM (task, tasks)
 		if (has_image && !get_string(task, "image"))
-			json_object_update_missing(ensure_object(task, "env"), software_variables);
+			json_object_update_missing(ensure_object(task, "env"), missing);
 }
 
 /* Without a working directory, a relative path can only mean the current directory. */
@@ -584,10 +585,27 @@ add_dependency(json_t *task, const char *key, const char *text)
 	return code;
 }
 
+/* A stage cannot refer to other tasks by name, because a misspelled label might match one. */
+static int
+add_label(json_t *task, const char *key, const char *text)
+{
+	struct nearest nearest = { .wanted = text += strspn(text, " ") };
+
+	if (contains_string(source->labels, text) || strchr(text, '.'))
+		return add_word(task, key, text);
+	EACH_ITEM (label, source->labels)
+		if (json_is_string(label))
+			nearest_consider(&nearest, json_string_value(label));
+	if (!nearest.name[0])
+		return reject(text, "no stage has this label");
+	return cli_option_error(current_option, "'%s': no stage has this label; did you mean '%s'?", text,
+	    nearest.name);
+}
+
 static int
 add_dependencies(json_t *task, const char *key, const char *text)
 {
-	return add_each(task, key, text, add_dependency);
+	return add_each(task, key, text, source && source->labels ? add_label : add_dependency);
 }
 
 /* ---- the tables ---- */
@@ -724,6 +742,42 @@ option_text(const char *name)
 	return *(const char **)row->into;
 }
 
+const struct option_row *
+task_options_find_field(const char *key)
+{
+	for (const struct table_pair *table = tables; table->options; table++)
+		for (int i = 0; table->fields[i].key; i++)
+			if (strcmp(table->fields[i].key, key) == 0)
+				return &table->options[i];
+	return NULL;
+}
+
+const char *
+task_options_field_of(const char *option)
+{
+	for (const struct table_pair *table = tables; table->options; table++)
+		for (int i = 0; table->fields[i].key; i++)
+			if (strcmp(table->options[i].name, option) == 0)
+				return table->fields[i].key;
+	return NULL;
+}
+
+void
+task_options_set_source(struct task_source *new_source)
+{
+	source = new_source;
+	bare_limit = false;
+	script_clear(&script);
+}
+
+int
+task_options_default_queue(const char *name)
+{
+	if (name && !options_given("queue"))
+		queue = name;
+	return cli_check_queue(task_options_queue());
+}
+
 int
 task_options_load_script(char **operands)
 {
@@ -731,7 +785,10 @@ task_options_load_script(char **operands)
 
 	if (script_option && shell)
 		return cli_usage("--script and --shell both give the command: use one of them");
-	return script_load(script_option, operands[0], !directory && here ? "." : directory, &script);
+	const int code = script_load(script_option, operands[0], !directory && here ? "." : directory, &script);
+	if (source && script.path)
+		source->script = &script;
+	return code || (source && source->ignore_directives) ? code : script_apply_directives(&script);
 }
 
 int
@@ -878,6 +935,8 @@ add_command(json_t *task, char **operands)
 	}
 	if (shell && operands[0])
 		return cli_usage("--shell takes the whole command; unexpected argument '%s'", operands[0]);
+	if (!shell && !operands[0] && source && source->needs_no_command)
+		return 0;
 	if (!shell && !operands[0]) /* with --file or --commands, each line has its own command */
 		return options_given("file") || options_given("commands") ? 0 : cli_usage("a command is missing");
 	if (!shell && operands[0][0] == '\0')
@@ -904,7 +963,7 @@ warn_about_late_option(char **operands)
 			    "warning: %s is passed to the command, unlike in GNU parallel; --each reads the "
 			    "items from a file or a pipe",
 			    *word);
-	if (settings.quiet || !operands[0] || cli_has_separator(operands))
+	if (settings.quiet || source || !operands[0] || cli_has_separator(operands))
 		return;
 	bool found = false;
 	for (char **word = operands + 1; *word && !found; word++) {
@@ -927,13 +986,14 @@ add_files(json_t *task, char **operands)
 	if (code == 0)
 		code = resolve_output_path(task, "stderr");
 	if (code == 0)
-		code = files_send(task, script.path ? &script : NULL, &sent_paths);
+		files_warn_of_hooks(task);
+	if (code || source)
+		return code;
+	code = files_send(task, script.path ? &script : NULL, &sent_paths);
 	if (code == 0 && operands[0])
 		files_warn_if_unsent(task, script.explicit ? operands : operands + 1);
-	if (code == 0) {
+	if (code == 0)
 		files_warn_of_shell(task, shell);
-		files_warn_of_hooks(task);
-	}
 	return code;
 }
 

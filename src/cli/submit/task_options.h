@@ -13,6 +13,21 @@ extern const struct option_row task_starts[]; /* the options that control when a
 extern const struct option_hint task_hints[];
 #define TASK_START_HINTS 3
 
+/* How a task from a YAML file differs from one on the command line. */
+struct task_source {
+	const json_t *labels; /* for a stage, the array of the labels in its pipeline; otherwise NULL */
+	bool ignore_directives, needs_no_command;
+	struct script *script; /* Set to the loaded script, or NULL. The caller sends it and the other files. */
+};
+
+/* Forgets the previous task. The next one comes from a YAML file, unless the borrowed source is NULL. */
+void task_options_set_source(struct task_source *source);
+/* Returns the first option that sets a member of a task's JSON, or NULL. */
+const struct option_row *task_options_find_field(const char *key);
+/* Returns the member of a task's JSON that an option sets, or NULL. */
+const char *task_options_field_of(const char *option);
+/* Selects the queue that a file names, unless name is NULL or --queue was given. name must stay valid. */
+int task_options_default_queue(const char *name);
 /*
  * Loads the local script that --script or the first of the NULL-terminated operands names, and applies its "#ZKQ"
  * lines. Call this before using any option.
