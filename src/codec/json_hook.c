@@ -9,10 +9,19 @@
 #include "codec/json.h"
 #include "codec/json_fields.h"
 #include "codec/path.h"
+#include "core/model/problem.h"
 
-/* The class of every hook task; must equal the result of class_text_of() for one. */
-static const char hook_class_text[] =
-    "{\"v\":1,\"mode\":\"exclusive\",\"on_lost\":\"requeue\",\"crash_limit\":5,\"hook\":true}";
+#define BRIEF_VALUE_MAX 256 /* bytes of a field of a short event; longer ones are left out */
+#define HOOK_CLASS_START "{\"v\":1,\"mode\":\"exclusive\",\"on_lost\":\"requeue\",\"crash_limit\":5,\"hook\":true"
+
+/*
+ * The first equals class_text_of() for a hook task. No task gives the second, so only the leader's notifications have
+ * it.
+ */
+static const char *const class_texts[HOOK_CLASSES] = {
+	[HOOK_CLASS_COMMAND] = HOOK_CLASS_START "}",
+	[HOOK_CLASS_NOTIFICATION] = HOOK_CLASS_START ",\"notification\":true}",
+};
 
 /* ---- hook records ---- */
 
@@ -39,26 +48,85 @@ read_actions(struct reader *reader, void *record)
 	    HOOK_COMMAND_PHRASE);
 	hook->target_count =
 	    read_hook_list(reader, "notify", hook->targets, targets_max, notify_target_ok, NOTIFY_TARGET_PHRASE);
-	hook->class_text = hook_class_text;
-	hook->class_hash = text_hash(hook_class_text, strlen(hook_class_text));
+	for (int i = 0; i < HOOK_CLASSES; i++)
+		hook->classes[i] =
+		    (struct class_ref){ text_hash(class_texts[i], strlen(class_texts[i])), class_texts[i] };
+}
+
+/* Omits the bulky fields, because the event becomes the standard input of a task, whose size is limited. */
+static void
+write_result(struct text *text, struct rec_result result)
+{
+	struct rec_job job = result.job ? *result.job : (struct rec_job){ 0 };
+	struct task_spec spec;
+	const char *why;
+
+	job.data.part_count = job.has_members = 0;
+	result.job = result.job ? &job : NULL;
+	if (!result.job && result.task && task_decode(text->arena, result.task, strlen(result.task), &spec, &why)) {
+		result.item = !spec.item && spec.has_index ? arena_printf(text->arena, "%d", spec.index) : spec.item;
+		result.worker = result.worker ? result.worker : spec.when.on;
+		text_string(text, "stage", spec.label);
+	}
+	result.definition = result.definition ? result.definition : result.task;
+	result.task = result.return_spec = result.schedule = NULL; /* the event already names the schedule */
+	fields_write(text, result_fields, &result);
+}
+
+static void
+write_failed_members(struct text *text, const struct rec_hook *hook)
+{
+	text_key(text, "failed_members");
+	for (int i = 0; i < hook->failed_member_count; i++) {
+		struct rec_result member = hook->failed_members[i];
+
+		member.attempt_count = 0;
+		member.outcome.result = NULL;
+		member.outcome.result_len = 0;
+		if (i > 0) {
+			member.outcome.tail = NULL;
+			member.outcome.tail_len = 0;
+		}
+		text_append(text, i > 0 ? ",{" : "[{");
+		write_result(text, member);
+		text_append(text, "}");
+	}
+	text_append(text, "]");
 }
 
 static void
 write_ended(struct text *text, const struct rec_hook *hook)
 {
-	struct rec_result result = *hook->result;
-	struct rec_job job = result.job ? *result.job : (struct rec_job){ 0 };
-
-	/* Omit the bulky fields, because the event becomes the standard input of a task, whose size is limited. */
-	job.data.part_count = job.has_members = 0;
-	result.job = result.job ? &job : NULL;
-	result.definition = result.definition ? result.definition : result.task;
-	result.task = result.return_spec = result.schedule = NULL; /* the event already names the schedule */
 	text_append(text, "{");
 	text_string(text, "event", "ended");
-	text_string(text, "queue", result.id.queue);
-	text_string(text, "schedule", hook->schedule);
-	fields_write(text, result_fields, &result);
+	text_string(text, "queue", hook->result->id.queue);
+	text_string(text, "schedule", hook->problem_subject);
+	write_result(text, *hook->result);
+	if (hook->failed_member_count)
+		write_failed_members(text, hook);
+	text_append(text, "}");
+}
+
+static void
+write_problem(struct text *text, const struct rec_hook *hook)
+{
+	const struct problem_event *event = hook->problem_event;
+	const bool of_schedule = strcmp(problem_types[hook->problem].kind, "schedule") == 0;
+
+	text_append(text, "{");
+	text_string(text, "event", "problem");
+	text_string(text, "queue", event->queue);
+	text_string(text, of_schedule ? "schedule" : "name", event->name);
+	text_string(text, "code", problem_code_word(hook->problem));
+	if (hook->state != STATE_DONE) {
+		text_string(text, "title", event->title);
+		text_string(text, "detail", event->detail);
+	}
+	text_string(text, "id", event->id);
+	text_string(text, "worker", event->worker);
+	text_string(text, "error_line", event->error_line);
+	if (event->exit_code)
+		text_int(text, "exit", event->exit_code);
 	text_append(text, "}");
 }
 
@@ -85,6 +153,8 @@ write_events(struct text *text, const void *record)
 	text_append(text, "[");
 	if (hook->result)
 		write_ended(text, hook);
+	if (hook->problem_event)
+		write_problem(text, hook);
 	if (hook->missed)
 		write_missed(text, hook->missed);
 	for (const char *line = hook->events, *end; line && (end = strchr(line, '\n')); line = end + 1) {
@@ -102,6 +172,24 @@ format_line(struct arena *arena, const json_t *event)
 	return arena_printf(arena, "%s\n", jansson_format(arena, event, &len));
 }
 
+/* Returns a line with the fields of an event that a digest shows. A job takes them from its first failed member. */
+static const char *
+format_brief(struct arena *arena, const json_t *event)
+{
+	static const char *const keys[] = { "event", "queue", "schedule", "id", "name", "state", "exit", "signal",
+		"reason", "error_line", "worker", "stage", "item", "hook_of", "code", "title", "detail", "missed" };
+	const json_t *member = json_array_get(json_object_get(event, "failed_members"), 0);
+	json_auto_t *brief = json_object();
+
+	for (size_t i = 0; i < sizeof keys / sizeof *keys; i++) {
+		json_t *value = json_object_get(json_object_get(event, keys[i]) ? event : member, keys[i]);
+
+		if (json_is_integer(value) || (json_is_string(value) && json_string_length(value) <= BRIEF_VALUE_MAX))
+			jansson_set(brief, keys[i], json_incref(value));
+	}
+	return format_line(arena, brief);
+}
+
 static void
 read_events(struct reader *reader, void *record)
 {
@@ -110,11 +198,13 @@ read_events(struct reader *reader, void *record)
 	const char *id = json_string_value(json_object_get(first, "id"));
 	const char *schedule = json_string_value(json_object_get(first, "schedule"));
 	const char *name = json_string_value(json_object_get(first, "name"));
+	const char *code = json_string_value(json_object_get(first, "code"));
 	struct text lines;
 	size_t i;
 
-	if (!id && !schedule) {
-		reader_fail(reader, "events", "must be an array that begins with the event of a task or schedule");
+	if (!id && !schedule && !code) {
+		reader_fail(reader, "events",
+		    "must be an array that begins with the event of a task, schedule or queue");
 		return;
 	}
 	text_open(&lines, reader->arena, 1);
@@ -123,18 +213,24 @@ read_events(struct reader *reader, void *record)
 		text_append(&lines, format_line(reader->arena, event));
 	hook->events = lines.data;
 	hook->event_count = (int)json_array_size(array);
-	hook->subject = id ? arena_string(reader->arena, id) : arena_printf(reader->arena, "schedule %s", schedule);
+	hook->brief = hook->event_count == 1 ? format_brief(reader->arena, first) : hook->events;
+	if (!id && schedule)
+		hook->subject = arena_printf(reader->arena, "schedule %s", schedule);
+	else
+		hook->subject = arena_string(reader->arena, id ? id : code);
 	hook->name = name && task_name_ok(name) ? arena_string(reader->arena, name) : NULL;
 	if (hook->state != STATE_DONE)
 		return;
 	jansson_set(first, "event", json_string("recovered"));
 	hook->recovered = format_line(reader->arena, first);
+	hook->brief = format_brief(reader->arena, first);
 }
 
 const struct field hook_record_fields[] = { FIELD(rec_hook, "queue_commands", queue_commands),
 	FIELD(rec_hook, "queue_notify", queue_targets), OWN(write_actions, read_actions),
 	WORD(rec_hook, "state", state, task_state_word, STATES - 1, .least = STATE_DONE, .omit_default = true),
-	FIELD(rec_hook, "schedule", schedule, .ok = worker_name_ok, .phrase = "must be the name of a schedule"),
+	FIELD(rec_hook, "subject", problem_subject, .ok = worker_name_ok, .phrase = "must be a name"),
+	WORD(rec_hook, "problem", problem, problem_code_word, PROBLEM_CODES - 1, .omit_default = true),
 	OWN(write_events, read_events), FIELD(rec_hook, "omitted", omitted, .most = INT64_MAX >> 20),
 	FIELD(rec_hook, "sig", signature), END };
 
@@ -144,12 +240,14 @@ const char *
 encode_hook_task(struct arena *arena, const struct hook_task *task, size_t *len)
 {
 	const char *const shell[] = { "/bin/sh", "-c", task->command, NULL };
-	const char *const notify[] = { "zkq", "notify", task->target, NULL };
+	const char *const notify[] = { "zkq", "notify", task->target, task->console_url ? "--console-url" : NULL,
+		task->console_url, NULL };
 	const struct task_spec spec = {
 		.argv = task->target ? notify : shell,
 		.name = task->target ? "notify" : "hook",
 		.input = task->input,
 		.input_len = strlen(task->input),
+		.hooks = task->hooks,
 		.hook_of = task->subject,
 		.hook_name = task->name,
 		.hook_state = task->state,

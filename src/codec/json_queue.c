@@ -159,7 +159,7 @@ const struct field class_fields[] = { WORD(rec_class, "mode", mode, class_mode_w
 	FIELD(rec_class, "crash_limit", crash_limit, .least = 1, .most = CRASH_LIMIT_MAX, .absent = CRASH_LIMIT,
 	    .always = true),
 	FIELD(rec_class, "service", service), OWN(write_placing, read_placing), FIELD(rec_class, "hook", placing.hook),
-	END };
+	FIELD(rec_class, "notification", placing.notification), END };
 
 /* ---- drains ---- */
 

@@ -770,13 +770,13 @@ check_at_most_once(struct reader *reader, const struct task_spec *spec)
 static void
 check_service(struct reader *reader, const struct task_spec *spec)
 {
-	static const char *const hooks[] = { "on_fail", "on_done", "on_end", "notify" };
+	static const char *const hooks[] = { "on_fail", "on_done", "on_end" };
 
 	for (size_t i = 0; i < sizeof hooks / sizeof *hooks; i++)
 		if (read_field(reader, hooks[i]))
 			reader_fail(reader, hooks[i],
-			    "a service (restart always) ends only when it is cancelled, which runs no hook; omit "
-			    "one of the two");
+			    "a service (restart always) ends only when it is cancelled, which runs no hook; use "
+			    "notify to hear of its crashes");
 	if (spec->returns)
 		reader_fail(reader, "return",
 		    "a service (restart always) ends only when it is cancelled, so it returns no files; let it write "
@@ -1044,6 +1044,15 @@ hash_command(const struct task_spec *spec)
 	return (uint32_t)add_to_hash(add_to_hash(hash, spec->cwd), spec->image) << 2 | WORKLOAD_COMMAND;
 }
 
+/* Returns whether the task runs "zkq notify" and can run nothing else, as the notifications of the leader do. */
+static bool
+is_notification(const struct task_spec *spec)
+{
+	if (!spec->argv || !spec->argv[1] || spec->env || spec->script || spec->image)
+		return false;
+	return strcmp(spec->argv[0], "zkq") == 0 && strcmp(spec->argv[1], "notify") == 0;
+}
+
 /* Like decode_task(); see decode() for parsed. */
 static void
 decode_parsed_task(struct arena *arena, const char *data, size_t len, json_t *parsed, struct rec_task *task)
@@ -1062,6 +1071,7 @@ decode_parsed_task(struct arena *arena, const char *data, size_t len, json_t *pa
 		spec.hooks = (struct hooks){ 0 };
 	/* Keep hook_of even for an invalid hook task; otherwise its failure would fire the queue's hooks in a loop. */
 	spec.hooks.hook_of = spec.hook_of;
+	spec.hooks.notification = spec.hook_of && (!ok || is_notification(&spec));
 	spec.hooks.schedule = spec.schedule && worker_name_ok(spec.schedule) ? spec.schedule : NULL;
 	task->hooks = hooks_copy(arena, &spec.hooks);
 	if (task->invalid)

@@ -18,7 +18,7 @@
 #include "codec/grammar.h"
 #include "codec/time.h"
 #include "core/model/numbers.h"
-#include "core/model/record.h"
+#include "core/model/problem.h"
 
 static const char *const verb_words[VERBS] = {
 	[VERB_KILL] = "kill",
@@ -355,9 +355,7 @@ schedule_suffix(enum node_kind kind)
 {
 	if (kind == NODE_SCHEDULE_PAUSE)
 		return ".paused";
-	if (kind == NODE_SCHEDULE_RUNS)
-		return ".runs";
-	return kind == NODE_FAILED ? ".failed" : "";
+	return kind == NODE_SCHEDULE_RUNS ? ".runs" : "";
 }
 
 static void
@@ -365,6 +363,13 @@ write_schedule(struct out *out, const struct node *node)
 {
 	out_text(out, worker_name_ok(node->schedule), node->schedule);
 	out_word(out, schedule_suffix(node->kind));
+}
+
+static void
+write_reported(struct out *out, const struct node *node)
+{
+	out_text(out, worker_name_ok(node->subject), node->subject);
+	out_add(out, ".%s.%08" PRIx32, problem_code_word(node->problem), (uint32_t)node->hash);
 }
 
 static void
@@ -771,6 +776,19 @@ read_schedule(struct in in, struct node *node)
 }
 
 static bool
+read_reported(struct in in, struct node *node)
+{
+	struct in subject, code;
+
+	if (!in_until(&in, '.', &subject) || !in_until(&in, '.', &code) || !read_worker(subject, node))
+		return false;
+	for (node->problem = 0; node->problem < PROBLEM_CODES; node->problem++)
+		if (in_is(code, problem_code_word(node->problem)))
+			return in_hex(in, 8, &node->hash);
+	return false;
+}
+
+static bool
 read_request(struct in in, struct node *node)
 {
 	struct in seg;
@@ -908,7 +926,7 @@ static const struct {
 	[NODE_QUEUE_PAUSE] = { NODE_QUEUE, "pause", NULL, NULL },
 	[NODE_HOOKS] = { NODE_QUEUE, "hooks", NULL, NULL },
 	[NODE_HOOK] = { NODE_HOOKS, NULL, write_request, read_request },
-	[NODE_FAILED] = { NODE_HOOKS, NULL, write_schedule, read_schedule },
+	[NODE_REPORTED] = { NODE_HOOKS, NULL, write_reported, read_reported },
 	[NODE_LOGKEYS] = { NODE_QUEUE, "logkeys", NULL, NULL },
 	[NODE_LOGKEY] = { NODE_LOGKEYS, NULL, write_worker, read_worker },
 	[NODE_STOREKEYS] = { NODE_QUEUE, "storekeys", NULL, NULL },

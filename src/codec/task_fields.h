@@ -119,7 +119,7 @@
 	    .help = "like --on-fail, after success or failure") \
 	CUSTOM("notify", LIST, add_word, (), \
 	    .name = "notify", .directive = DIRECTIVE_ALLOWED, .argument = "TARGET", \
-	    .help = "report a failure to mailto:ADDRESS or https://URL") \
+	    .help = "report failures and problems to mailto:ADDRESS or https://URL") \
 	INTERNAL("mode", (MEMBER(FIELD_WORD, mode), .word = mode_name, .most = MODE_AT_MOST_ONCE, \
 	    .omit_default = true, .phrase = "must be exclusive, non-exclusive or at-most-once")) \
 	CUSTOM("on_lost", TEXT, NULL, (MEMBER(FIELD_WORD, on_lost), .word = on_lost_name, .most = ON_LOST_HOLD, \

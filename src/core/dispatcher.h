@@ -36,12 +36,13 @@ struct dispatcher_conf {
 	 * election then need not wait until the old session expires. NULL = none.
 	 */
 	const char *former;
-	const char *http;    /* address of the HTTP process; may be NULL */
-	uint64_t seed;       /* seed of the random generator for tokens and placement */
-	int max_rate;        /* maximum number of assignments per second; 0 = no limit */
-	int64_t tree_bytes;  /* memory budget of the tree on each ZooKeeper server; 0 = TREE_BYTES */
-	const char *keys;    /* fingerprints of the access keys, as in struct rec_candidate; may be NULL */
-	const char *no_tree; /* message to log if the tree does not exist; NULL = create the tree instead */
+	const char *http;        /* address of the HTTP process; may be NULL */
+	uint64_t seed;           /* seed of the random generator for tokens and placement */
+	const char *console_url; /* for links in notifications; may be NULL */
+	int max_rate;            /* maximum number of assignments per second; 0 = no limit */
+	int64_t tree_bytes;      /* memory budget of the tree on each ZooKeeper server; 0 = TREE_BYTES */
+	const char *keys;        /* fingerprints of the access keys, as in struct rec_candidate; may be NULL */
+	const char *no_tree;     /* message to log if the tree does not exist; NULL = create the tree instead */
 	/*
 	 * If the tree does not exist: after logging no_tree, keep waiting for it instead of exiting with status 78. A
 	 * dispatcher that has seen the tree before always waits.

@@ -122,10 +122,15 @@
 #define HOOK_TARGETS_MAX (2 * NOTIFY_MAX) /* per event: the targets of the task and of its queue */
 #define HOOK_COMMANDS_MAX 4 /* per event: on_end and either on_fail or on_done, for both the task and its queue */
 /*
- * Hook tasks may exceed the queue's limit on running tasks by this many, so that alerts get out of a busy queue. The
+ * Hook tasks may exceed the queue's limit on running tasks by this many, so that they also run in a busy queue. The
  * excess is bounded because a submitter can make any task look like a hook task.
  */
 #define HOOKS_BEYOND_LIMIT 4
+/*
+ * Notifications of one queue that a worker runs beyond its slots. With two, one slow target does not delay the others.
+ */
+#define NOTIFICATIONS_PER_WORKER 2
+#define FAILED_MEMBERS_SHOWN 5 /* in the event of a failed job; each costs the leader a read */
 /* Notifications are retried for about a day, so that they outlast an outage of the receiver. */
 #define NOTIFY_RETRIES 30
 #define NOTIFY_TIME_LIMIT_MS (5 * 60 * 1000) /* per attempt; a receiver that hangs must not occupy a slot */

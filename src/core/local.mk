@@ -3,6 +3,7 @@ noinst_LIBRARIES += libcore.a
 libcore_a_SOURCES = \
 	%D%/dispatcher.h \
 	%D%/leader/admit.c %D%/leader/admit.h \
+	%D%/leader/alert.c \
 	%D%/leader/assign.c %D%/leader/assign.h \
 	%D%/leader/bootstrap.c \
 	%D%/leader/candidate_record.c %D%/leader/candidate_record.h \
@@ -31,6 +32,7 @@ libcore_a_SOURCES = \
 	%D%/leader/recall.c %D%/leader/recall.h \
 	%D%/leader/repair_queue.c \
 	%D%/leader/repair_tree.c %D%/leader/repair_tree.h \
+	%D%/leader/reported.c %D%/leader/reported.h \
 	%D%/leader/request_apply.c %D%/leader/request_apply.h \
 	%D%/leader/retention.c %D%/leader/retention.h \
 	%D%/leader/revoke.c %D%/leader/revoke.h \
@@ -55,7 +57,7 @@ libcore_a_SOURCES = \
 	%D%/model/node.c %D%/model/node.h \
 	%D%/model/numbers.c %D%/model/numbers.h \
 	%D%/model/plan.c %D%/model/plan.h \
-	%D%/model/problem.c %D%/model/problem.h \
+	%D%/model/problem.c %D%/model/problem.h %D%/model/problem_type.c \
 	%D%/model/record.c %D%/model/record.h \
 	%D%/model/retry.c %D%/model/retry.h \
 	%D%/model/start_rule.c %D%/model/start_rule.h \

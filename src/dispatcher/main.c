@@ -20,6 +20,7 @@
 #include "base/options.h"
 #include "base/output.h"
 #include "base/terminal.h"
+#include "codec/json.h"
 #include "codec/path.h"
 #include "codec/raw.h"
 #include "core/dispatcher.h"
@@ -46,9 +47,18 @@
 static struct {
 	const char *name, *http_address;
 	int64_t session_timeout_ms;
+	const char *console_url;
 	int max_rate;
 	uint64_t tree_memory;
 } settings;
+
+static const char *
+check_url(const char *text)
+{
+	const bool valid = notify_target_ok(text) && strncmp(text, "http", strlen("http")) == 0 && !strpbrk(text, "?#");
+
+	return valid ? NULL : "expected an address such as https://zkq.example.org, without the key of the link";
+}
 
 static const char *
 check_name(const char *text)
@@ -96,6 +106,13 @@ static const struct option_row rows[] = {
 	    .help =
 		"start at most this many tasks per second, to limit the load on a shared ZooKeeper ensemble (default: "
 		"no limit)" },
+	{ .name = "console-url",
+	    .argument = "URL",
+	    .kind = OPTION_TEXT,
+	    .into = &settings.console_url,
+	    .check = check_url,
+	    .section = "dispatcher",
+	    .help = "address of the web console, to which notifications link" },
 	{ .name = "tree-memory",
 	    .argument = "SIZE",
 	    .kind = OPTION_SIZE,
@@ -410,6 +427,7 @@ dispatcher_serve(int argc, char **argv)
 		.start = known ? self.start : 0,
 		.former = parent_candidate(),
 		.seed = random_number(),
+		.console_url = settings.console_url,
 		.max_rate = settings.max_rate,
 		.tree_bytes = (int64_t)settings.tree_memory,
 		.no_tree = missing_tree_message(no_tree, sizeof no_tree),

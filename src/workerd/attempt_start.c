@@ -66,7 +66,7 @@ set_confinement(struct attempt *attempt, const struct user *user)
 		.inc = attempt->host->inc,
 		.parent = attempt->host->cgroup,
 		.memory_bytes = (uint64_t)amount_of(&attempt->grant.need.resources, MEMORY),
-		.slots = attempt->grant.need.slots,
+		.slots = attempt->grant.need.slots ? attempt->grant.need.slots : UNIT, /* a notification has none */
 		.nice = attempt->spec.nice,
 	};
 

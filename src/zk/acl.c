@@ -92,7 +92,7 @@ static const struct {
 	[NODE_CURSOR]         = { QUEUE,   { 0,           R,             R } },
 	[NODE_HOOKS]          = { QUEUE,   { C,           R,             R } },
 	[NODE_HOOK]           = { QUEUE,   { 0,           R,             R } },
-	[NODE_FAILED]         = { QUEUE,   { 0,           R,             R } },
+	[NODE_REPORTED]       = { QUEUE,   { 0,           R,             R } },
 	[NODE_LOGKEYS]        = { QUEUE,   { C | D | R,   R,             R } },
 	[NODE_LOGKEY]         = { QUEUE,   { 0,           R,             R } },
 	[NODE_STOREKEYS]      = { QUEUE,   { R,           R,             R } },

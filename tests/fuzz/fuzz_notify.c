@@ -15,7 +15,7 @@ LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 	json_t *events = json_loadb((const char *)data, size, 0, NULL);
 
 	if (json_array_size(events) > 0) {
-		char *subject = notification_subject(events), *body = notification_body(events);
+		char *subject = notification_subject(events), *body = notification_body(events, "http://a");
 
 		MUST(utf8_printable(subject) && strlen(subject) < 900);
 		for (char *rest = body, *line; (line = strsep(&rest, "\n"));)

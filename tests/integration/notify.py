@@ -164,14 +164,23 @@ class Delivery(unittest.TestCase):
             events = [failure(i, exit=2 + (i == 7)) for i in range(100)] + [{"event": "omitted", "count": 900}]
             self.assertEqual(to.notify("mailto:ops@example.org", events=events).returncode, 0)
             self.assertEqual(to.mails[0]["Subject"], "zkq: 1000 notifications from queue q")
-            for text in ("99 x failed: exit 2", "and 94 more", "1 x failed: exit 3\r\n  backup  q.0.t7", "900 more are not listed"):
+            for text in ("99 x failed: exit 2", "and 79 more", "1 x failed: exit 3\r\n  backup  q.0.t7", "900 more tasks"):
                 self.assertIn(text, to.mails[0].get_content())
+
+    def test_digest_has_every_name_and_keeps_the_order_of_a_schedule(self):
+        with Receivers() as to:
+            run = failure(schedule="nightly")
+            events = [run, {**run, "event": "recovered"}, run] + [failure(i, name="job%d" % i, exit=max(1, i - 40)) for i in range(60)]
+            self.assertEqual(to.notify("mailto:ops@example.org", events=events).returncode, 0)
+            body = to.mails[0].get_content()
+            self.assertRegex(body, "(?s)nightly failed.*nightly has recovered.*nightly failed")
+            self.assertEqual([i for i in range(60) if "  job%d  " % i not in body], [])
 
 
 class Alerts(unittest.TestCase):
     def start(self, cluster, to, slots=4):
         cluster.environment.update(PATH=to.path)
-        cluster.dispatcher("d1")
+        cluster.dispatcher("d1", extra=["--console-url=https://zkq.example.org/"])
         cluster.worker("w1", slots)
         cluster.ready(1)
         return ["--notify=mailto:ops@example.org", "--notify=" + to.url]
@@ -184,7 +193,7 @@ class Alerts(unittest.TestCase):
     def wait_until_idle(self, cluster):
         """The leader replaces hook records with tasks in one transaction, so nothing can follow."""
         def records():
-            return [name for name in cluster.children(stories.QUEUE + "/hooks") if not name.endswith(".failed")]
+            return [name for name in cluster.children(stories.QUEUE + "/hooks") if name.count(".") == 1]
         cluster.wait(lambda: not records() and not cluster.live(), 60, "all hooks have run")
 
     def test_timeout_of_a_schedule_while_the_leader_is_killed(self):
@@ -209,6 +218,34 @@ class Alerts(unittest.TestCase):
             cluster.wait(lambda: to.mails[1:], 60, "the notification of the recovery")
             self.wait_until_idle(cluster)
             self.assertEqual([mail["Subject"] for mail in to.mails[1:]], ["zkq: backup has recovered"])
+            cluster.judge()
+
+    def wait_for_text(self, cluster, to, text):
+        cluster.wait(lambda: any(text in mail.get_content() for mail in list(to.mails)), 120, "a mail with " + text)
+        return next(mail.get_content() for mail in to.mails if text in mail.get_content())
+
+    def test_failed_job_and_its_failed_hook(self):
+        with Receivers() as to, Cluster() as cluster:
+            job = self.zkq(cluster, "submit", *self.start(cluster, to), "--array=7-8", "--on-fail=echo cannot clean up; exit 4",
+                           "--shell", "test {} = 7 || { echo unsupported format; exit 3; }")
+            body = self.wait_for_text(cluster, to, "item 8  on w1  exit 3  unsupported format")
+            self.assertIn("https://zkq.example.org/task/" + job, body)
+            self.assertIn(job, self.wait_for_text(cluster, to, "cannot clean up"))
+            self.wait_until_idle(cluster)
+            self.assertEqual(len(to.mails), 2)
+            cluster.judge()
+
+    def test_hanging_run_in_a_full_cluster(self):
+        with Receivers() as to, Cluster() as cluster:
+            targets = self.start(cluster, to, slots=1)
+            self.zkq(cluster, "cron", "set", "backup", "--every=1s", *targets, "--shell", "sleep 1000")
+            self.assertRegex(self.wait_for_text(cluster, to, "Schedule backup is overdue"), "(?s)Worker +w1.*zkq cancel default")
+            self.assertIn("Schedule backup is overdue", cluster.zkq("doctor").stdout)
+            self.zkq(cluster, "cron", "set", "backup", "--every=1s", *targets, "--shell", "true")
+            self.zkq(cluster, "cancel", "-y", "--schedule=backup")
+            self.wait_for_text(cluster, to, "backup has recovered")
+            self.zkq(cluster, "cron", "remove", "backup")
+            self.wait_until_idle(cluster)
             cluster.judge()
 
     def test_retries_keep_the_message_id(self):

@@ -8,6 +8,7 @@
 #include "codec/json.h"
 #include "codec/path.h"
 #include "codec/signature.h"
+#include "core/leader/reported.h"
 
 #define OMITTED "{\"event\":\"omitted\",\"count\":"
 
@@ -18,8 +19,8 @@ struct check {
 	const struct txn *txn;
 	struct arena arena;
 	int64_t commands, events; /* that deleted records ask for, minus those that are created */
-	int64_t successes;        /* events for targets that count only if they are recoveries */
-	bool consumes, recovers;  /* a record, a marker is deleted */
+	int64_t recoveries;       /* the most that may be sent: one for each marker that is deleted */
+	bool consumes;            /* a record is deleted */
 };
 
 int64_t
@@ -96,8 +97,8 @@ check_end(struct check *check, const struct change *change, const struct node *n
 	if ((!hooks && !recorded) || !decode(check, change->blob, REC_RESULT, &record))
 		return;
 	const enum task_state state = record.result.outcome.state;
-	const bool silent =
-	    state == STATE_CANCELLED || state == STATE_SKIPPED || state == STATE_DISCARDED || (hooks && hooks->hook_of);
+	const bool silent = state == STATE_CANCELLED || state == STATE_SKIPPED || state == STATE_DISCARDED ||
+	    (hooks && hooks->notification);
 	const bool fires = hooks && !silent &&
 	    (hooks->on_end || (state == STATE_DONE ? hooks->on_done != NULL : hooks->on_fail || hooks->notify_count));
 
@@ -105,6 +106,37 @@ check_end(struct check *check, const struct change *change, const struct node *n
 		invariant_break(check->invariant, "%s is created without its hook record", change->path);
 	if (silent && recorded)
 		invariant_break(check->invariant, "%s fires a hook, although it must not", change->path);
+}
+
+/* Returns whether the marker exists after the transaction, or has existed during it. */
+static bool
+has_marker(const struct check *check, struct node marker, enum problem_code code)
+{
+	char path[PATH_BUFFER];
+
+	marker.problem = code;
+	path_write(check->root, &marker, false, path, sizeof path);
+	for (int i = 0; i < check->txn->change_count; i++)
+		if (strcmp(check->txn->changes[i].path, path) == 0)
+			return true;
+	return tree_find(check->tree, path);
+}
+
+/* Each new marker must come with an event, so this proves that every target has heard of the problem. */
+static void
+check_markers(struct check *check, const char *queue, const struct rec_hook *hook)
+{
+	for (int i = 0; i < hook->target_count; i++) {
+		const struct node marker =
+		    reported_marker(queue, hook->problem_subject, hook->problem, hook->targets[i]);
+		const bool explained = hook->problem == PROBLEM_SCHEDULE_OVERDUE &&
+		    (has_marker(check, marker, PROBLEM_SCHEDULE_FAILED) ||
+			has_marker(check, marker, PROBLEM_SCHEDULE_MISSED));
+
+		if (!explained && !has_marker(check, marker, hook->problem))
+			invariant_break(check->invariant, "%s does not hear of the problem of %s", hook->targets[i],
+			    hook->problem_subject);
+	}
 }
 
 static void
@@ -125,7 +157,12 @@ count_record(struct check *check, const struct node *node, const struct blob *bl
 		record.hook = hooks_with_queue(&check->arena, &record.hook, &config.queue.hooks);
 	const int64_t events = (record.hook.event_count + record.hook.omitted) * record.hook.target_count;
 	check->commands += sign * record.hook.command_count;
-	*(record.hook.state == STATE_DONE ? &check->successes : &check->events) += sign * events;
+	if (record.hook.state == STATE_DONE)
+		return;
+	if (record.hook.problem_subject)
+		check_markers(check, node->queue, &record.hook);
+	else
+		check->events += sign * events;
 }
 
 static void
@@ -166,13 +203,15 @@ hooks_txn(struct invariant *invariant, const struct tree *tree, const char *root
 		if (change->kind == CHANGE_SET || !path_parse(root, change->path, &node))
 			continue;
 		if (change->kind == CHANGE_DELETE) {
-			check.recovers |= node.kind == NODE_FAILED;
+			check.recoveries += node.kind == NODE_REPORTED;
 			if (node.kind == NODE_HOOK && by_leader && !is_deleted(&check, node.queue)) {
 				check.consumes = true;
 				count_record(&check, &node, change->old, 1);
 			}
 		} else if (node.kind == NODE_RESULT || node.kind == NODE_DEAD) {
 			check_end(&check, change, &node);
+		} else if (node.kind == NODE_REPORTED && by_leader) {
+			check.events++;
 		} else if (node.kind == NODE_HOOK && check.consumes) {
 			count_record(&check, &node, change->blob, -1);
 		} else if (node.kind == NODE_TASK && !find_change(&check, CHANGE_DELETE, NODE_TASK, &node) &&
@@ -180,7 +219,7 @@ hooks_txn(struct invariant *invariant, const struct tree *tree, const char *root
 			count_task(&check, change->blob);
 		}
 	}
-	if (check.commands || check.events > 0 || -check.events > (check.recovers ? check.successes : 0))
+	if (check.commands || check.events > 0 || -check.events > check.recoveries)
 		invariant_break(invariant, "hook records and hook tasks differ by %lld commands and %lld events",
 		    (long long)check.commands, (long long)check.events);
 	arena_free(&check.arena);

@@ -139,7 +139,8 @@ instants_txn(struct invariant *invariant, const struct tree *tree, const char *r
 			settles = true;
 		}
 		/* A changed task is deleted and created in one transaction. */
-		made |= change->kind == CHANGE_CREATE && change->blob && strstr(change->blob->data, "\"schedule\":\"");
+		made |= change->kind == CHANGE_CREATE && change->blob && !strstr(change->path, "/hooks/") &&
+		    strstr(change->blob->data, "\"schedule\":\"");
 		settles |= change->kind == CHANGE_DELETE;
 	}
 	if (made && !settles)

@@ -229,7 +229,9 @@ START_TEST(storm_gives_a_digest)
 {
 	begin();
 	for (int i = 0; i < 4; i++)
-		user_submit_fields(user, 100, true, FAILS "\"notify\":[\"mailto:a\",\"https://b\"]");
+		user_submit_fields(user, 100, true,
+		    FAILS "\"name\":\"x\","
+			  "\"notify\":[\"mailto:a\",\"https://b\"]");
 	run_until(has_records);
 	story_run_ms(story, 100);
 	ck_assert_int_eq(seen_count, 2);
@@ -281,7 +283,7 @@ START_TEST(schedule_reports_recovery)
 	story_run_ms(story, 11000);
 	run_until(has_records);
 	story_run_ms(story, 1000);
-	ck_assert_ptr_nonnull(tree_find(ensemble_tree(cluster->ensemble), HOOKS "/s.failed"));
+	ck_assert(strstr(tree_find(ensemble_tree(cluster->ensemble), HOOKS)->children->name, "s.ScheduleFailed."));
 	end_schedule();
 }
 END_TEST
@@ -301,10 +303,177 @@ START_TEST(schedule_reports_missed_runs)
 	ck_assert_int_eq(count_tasks("mailto:q",
 			     "\"event\":\"missed\",\"queue\":\"default\",\"schedule\":\"s\",\"missed\":3,"),
 	    1);
-	ck_assert_int_eq(seen_count, 1);
+	story_run_ms(story, 20000);
+	ck_assert_int_eq(count_tasks("mailto:q", "\"recovered\""), 1);
+	ck_assert_int_eq(count_events("mailto:q"), 2);
 	end_schedule();
 }
 END_TEST
+
+/* ---- problems ---- */
+
+#define NOTIFY "\"notify\":[\"mailto:a\"]"
+#define DAY_MS 86400000LL
+
+static void
+set_run_time(int64_t ms)
+{
+	cluster->conf.task_min_us = cluster->conf.task_max_us = ms * 1000;
+}
+
+static void
+change_leader(void)
+{
+	struct actor *leader = cluster_leader(cluster);
+
+	actor_kill(leader);
+	story_run_ms(story, 30000);
+	actor_start(leader);
+	story_run_ms(story, 30000);
+}
+
+static bool
+has_recovery(void)
+{
+	return count_tasks("mailto:a", "\"recovered\"");
+}
+
+/* Runs until the condition holds, and replaces the leader before it has the reply. */
+static void
+change_leader_at(bool (*condition)(void))
+{
+	run_until(condition);
+	change_leader();
+}
+
+START_TEST(failing_schedule_is_reported_once_to_each_target)
+{
+	begin();
+	person_schedule(cluster, "s", SCHEDULE(FAILS NOTIFY));
+	change_leader_at(has_hook_task);
+	story_run_ms(story, 900000); /* it becomes overdue too */
+	ck_assert_int_eq(count_tasks("mailto:a", "\"ended\"") + count_tasks("mailto:a", "\"problem\""), 1);
+	person_schedule(cluster, "s", SCHEDULE(FAILS "\"notify\":[\"mailto:a\",\"mailto:b\"]"));
+	story_run_ms(story, 60000);
+	ck_assert_int_eq(count_tasks("mailto:a", "\"ended\""), 1);
+	ck_assert_int_eq(count_events("mailto:b"), 1);
+	person_schedule(cluster, "s", SCHEDULE(NOTIFY));
+	story_run_ms(story, 60000);
+	ck_assert(has_recovery() && !has_records());
+	ck_assert_int_eq(count_events("mailto:b"), 1);
+	end_schedule();
+}
+END_TEST
+
+/* A run hangs. The leader changes when the record has been written, or when it has become a task. */
+START_TEST(hanging_run_is_reported_once)
+{
+	begin();
+	set_run_time(550000);
+	person_schedule(cluster, "s", "{\"times\":\"@every 60s\",\"task\":{\"argv\":[\"true\"]," NOTIFY "}}");
+	story_run_ms(story, 61000);
+	set_run_time(100);
+	story_run_ms(story, 200000);
+	ck_assert_int_eq(seen_count, 0);
+	change_leader_at(_i ? has_hook_task : has_records);
+	change_leader();
+	ck_assert_int_eq(count_tasks("mailto:a", "\"ScheduleOverdue\""), 1);
+	ck_assert_int_eq(count_tasks("mailto:a", "\"worker\":\"w"), 1);
+	change_leader_at(has_recovery);
+	story_run_ms(story, 900000);
+	ck_assert_int_eq(count_events("mailto:a"), 2);
+	end_schedule();
+}
+END_TEST
+
+START_TEST(crash_loop_and_its_end_are_reported_once)
+{
+	begin();
+	user_submit_fields(user, 1, false, FAILS "\"restart\":\"always\"," NOTIFY);
+	change_leader_at(_i ? has_hook_task : has_records);
+	for (int i = 0; i < 5; i++)
+		change_leader();
+	ck_assert_int_eq(count_tasks("mailto:a", "\"exit\":1"), 1);
+	ck_assert_int_eq(count_events("mailto:a"), 1);
+	set_run_time(DAY_MS);
+	run_until(has_recovery);
+	set_run_time(100);
+	change_leader();
+	change_leader();
+	ck_assert_int_eq(count_events("mailto:a"), 2);
+	ck_assert(!has_records() && user_cancel(user, 1));
+	end();
+}
+END_TEST
+
+/* The list of problems shows only the first task of the class, which has no target. */
+START_TEST(task_without_a_worker_is_reported)
+{
+	begin();
+	user_submit_fields(user, 1, false, "\"where\":\"gone\"");
+	user_submit_fields(user, 2, true, "\"where\":\"gone\"," NOTIFY);
+	change_leader_at(has_hook_task);
+	story_run_ms(story, 300000);
+	ck_assert_int_eq(count_events("mailto:a"), 2);
+	for (uint64_t task = 1; task <= 3; task++)
+		ck_assert(user_cancel(user, task));
+	story_run_ms(story, 100000);
+	ck_assert(!has_records());
+	ck_assert_int_eq(count_events("mailto:a"), 2);
+	end();
+}
+END_TEST
+
+static int
+count_running(void)
+{
+	struct worker_view view;
+	int count = 0;
+
+	for (int i = 1; i <= conf.workers; i++) {
+		worker_view(actor_worker(story_actor(story, arena_printf(&arena, "w%d", i))), &view);
+		count += (int)view.running;
+	}
+	return count;
+}
+
+/* Eight notifications and a hook command are due in a full cluster. */
+START_TEST(two_notifications_run_beyond_the_slots)
+{
+	char soon[25];
+
+	begin();
+	set_run_time(60000);
+	user_submit_fields(user, conf.workers * conf.slots, true, "\"name\":\"long\"");
+	story_run_ms(story, 5000);
+	time_write(ensemble_time_ms(cluster->ensemble) + 1000, soon);
+	user_submit_fields(user, 1, false,
+	    arena_printf(&arena, "\"start_by\":\"%s\",\"on_fail\":\"F\",\"notify\":[%s]", soon,
+		"\"mailto:1\",\"mailto:2\",\"mailto:3\",\"mailto:4\","
+		"\"mailto:5\",\"mailto:6\",\"mailto:7\",\"mailto:8\""));
+	story_run_ms(story, 40000);
+	ck_assert_int_eq(seen_count, 9);
+	ck_assert_int_eq(count_running(), conf.workers * (conf.slots + 2));
+	set_run_time(100);
+	end();
+}
+END_TEST
+
+START_TEST(digest_names_every_task)
+{
+	begin();
+	user_submit_fields(user, 200, true, FAILS NOTIFY ",\"name\":\"x\"");
+	for (int i = 0; i < 200; i++)
+		user_submit_fields(user, 1, false, arena_printf(&arena, FAILS NOTIFY ",\"name\":\"n%d\"", i));
+	story_run_ms(story, 1200000);
+	for (int i = 0; i < 200; i++)
+		ck_assert_int_eq(count_tasks("mailto:a", arena_printf(&arena, "\"n%d\"", i)), 1);
+	ck_assert_int_eq(count_events("mailto:a"), 400);
+	end();
+}
+END_TEST
+
+/* ---- damage and forgery ---- */
 
 /* A record that is invalid or cannot be deleted, and a missing parent, only delay the others. */
 START_TEST(damaged_hooks_do_not_block)
@@ -470,6 +639,12 @@ story_hook(void)
 	tcase_add_loop_test(tcase, storm_gives_a_digest, 0, 2);
 	tcase_add_test(tcase, schedule_reports_recovery);
 	tcase_add_test(tcase, schedule_reports_missed_runs);
+	tcase_add_test(tcase, failing_schedule_is_reported_once_to_each_target);
+	tcase_add_loop_test(tcase, hanging_run_is_reported_once, 0, 2);
+	tcase_add_loop_test(tcase, crash_loop_and_its_end_are_reported_once, 0, 2);
+	tcase_add_test(tcase, task_without_a_worker_is_reported);
+	tcase_add_test(tcase, two_notifications_run_beyond_the_slots);
+	tcase_add_test(tcase, digest_names_every_task);
 	tcase_add_test(tcase, worker_forges_hook);
 	tcase_add_test(tcase, worker_forges_event);
 	tcase_add_test(tcase, queue_hook_is_replaced_before_it_fires);

@@ -177,7 +177,7 @@ spell(struct cluster *cluster, const struct change *change, char *line, size_t s
 	case NODE_SCHEDULE:
 	case NODE_CURSOR:
 	case NODE_SCHEDULE_PAUSE:
-	case NODE_FAILED:
+	case NODE_REPORTED:
 		snprintf(to, size, " %c%s", sign, strrchr(change->path, '/') + 1);
 		break;
 	case NODE_JOB:

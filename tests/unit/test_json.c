@@ -1570,8 +1570,8 @@ START_TEST(hook_records)
 	text = record_encode(&memory, &(struct record){ .kind = REC_TASK, .task.hook_task = &contents }, &len);
 	record_decode(&memory, REC_TASK, text, len, &task, &why);
 	ck_assert_ptr_null(task.task.invalid);
-	ck_assert_str_eq(task.task.class_text, stored.hook.class_text);
-	ck_assert_uint_eq(task.task.class_hash, stored.hook.class_hash);
+	ck_assert_str_eq(task.task.class_text, stored.hook.classes[HOOK_CLASS_COMMAND].text);
+	ck_assert_uint_eq(task.task.class_hash, stored.hook.classes[HOOK_CLASS_COMMAND].hash);
 	ck_assert_int_eq(task.task.policy->retries, NOTIFY_RETRIES);
 	ck_assert(!record_decode(&memory, REC_HOOK, "{\"events\":[1]}", 14, &stored, &why));
 	arena_free(&memory);

@@ -103,7 +103,7 @@ static const struct {
 	{ "/zkq/queues/render/pause" },
 	{ "/zkq/queues/render/hooks" },
 	{ "/zkq/queues/render/hooks/4.k3v9q7xa2m4t" },
-	{ "/zkq/queues/render/hooks/nightly.failed" },
+	{ "/zkq/queues/render/hooks/nightly.ScheduleFailed.0badcafe" },
 	{ "/zkq/queues/render/jobs" },
 	{ "/zkq/queues/render/jobs/k3v9q7xa2m4t" },
 	{ "/zkq/queues/render/jobs/k3v9q7xa2m4t.data" },

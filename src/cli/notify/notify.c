@@ -28,10 +28,16 @@
 #define ID_CHARACTERS "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789._-"
 
 static bool test, dry_run;
+static const char *console_url;
 
 static const struct option_row options[] = {
 	{ .name = "test", .kind = OPTION_FLAG, .into = &test, .help = "send a test message, and read no events" },
 	{ .name = "dry-run", .kind = OPTION_FLAG, .into = &dry_run, .help = "print the message instead of sending it" },
+	{ .name = "console-url",
+	    .argument = "URL",
+	    .kind = OPTION_TEXT,
+	    .into = &console_url,
+	    .help = "link to the web console at this address" },
 	{ 0 },
 };
 
@@ -241,7 +247,7 @@ deliver(const char *target, const char *address, json_t *events)
 	char *id = task_id && *task_id && !task_id[strspn(task_id, ID_CHARACTERS)]
 	    ? xstrdup(task_id)
 	    : xasprintf("manual.%lld.%d", (long long)cli_wall(), getpid());
-	char *subject = notification_subject(events), *body = notification_body(events);
+	char *subject = notification_subject(events), *body = notification_body(events, console_url);
 	const int code =
 	    address ? send_mail(address, id, subject, body) : send_to_webhook(target, id, subject, body, events);
 

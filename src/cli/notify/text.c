@@ -17,8 +17,7 @@
 /* A message must be readable at a glance, and chat servers reject long ones. */
 #define OUTPUT_LINES 20
 #define DIGEST_OUTPUT_LINES 3
-#define DIGEST_GROUPS 10
-#define DIGEST_EXAMPLES 5
+#define DIGEST_EXAMPLES 20 /* for each error; further tasks are listed only if they have a new name */
 
 static char *
 sanitize(const char *text, size_t len)
@@ -48,6 +47,15 @@ name_of(const json_t *event)
 	return get_string_or(event, "schedule", get_string_or(event, "name", get_string_or(event, "id", "-")));
 }
 
+/* Returns the object that has the exit status and the output: the first failed member of a job, or the event itself. */
+static const json_t *
+find_cause(const json_t *event)
+{
+	const json_t *member = json_array_get(json_object_get(event, "failed_members"), 0);
+
+	return member ? member : event;
+}
+
 /* Returns what has happened, such as "failed: exit 2". A digest groups the events that have the same text. */
 static char *
 describe_event(const json_t *event)
@@ -66,6 +74,18 @@ describe_event(const json_t *event)
 	task_outcome(event, outcome);
 	return xasprintf("%s%s%s", strcmp(state, "dead") == 0 ? "failed (dead letter)" : state, *outcome ? ": " : "",
 	    outcome);
+}
+
+/* Returns a sentence such as "backup failed: exit 2". */
+static char *
+format_title(const json_t *event)
+{
+	if (has_string(event, "event", "problem"))
+		return xstrdup(get_string_or(event, "title", "-"));
+	char *what = describe_event(event), *title = xasprintf("%s %s", name_of(event), what);
+
+	free(what);
+	return title;
 }
 
 /* Returns the number of events, including those that the digest omits. */
@@ -88,10 +108,10 @@ char *
 notification_subject(const json_t *events)
 {
 	const json_t *first = json_array_get(events, 0);
-	char *what = describe_event(first);
+	char *what = format_title(first);
 	char *text = is_digest(events) ? xasprintf("zkq: %lld notifications from queue %s", count_events(events),
 					     get_string_or(first, "queue", "-"))
-				       : xasprintf("zkq: %s %s", name_of(first), what);
+				       : xasprintf("zkq: %s", what);
 	char *subject = sanitize(text, strlen(text));
 
 	free(text);
@@ -121,6 +141,44 @@ print_output(FILE *out, const char *heading, const json_t *event, int lines)
 	free(tail);
 }
 
+/* Prints one line with the facts that identify a task and its failure. */
+static void
+print_summary(FILE *out, const json_t *event)
+{
+	static const char *const parts[][2] = { { "stage ", "stage" }, { "item ", "item" }, { "of ", "hook_of" },
+		{ "on ", "worker" }, { "", "stderr_file" }, { "", "detail" } };
+	const json_t *cause = find_cause(event);
+	char *text;
+	size_t len;
+	FILE *line = xcheck(open_memstream(&text, &len));
+
+	fprintf(line, "  %s  %s", name_of(event), get_string_or(event, "id", ""));
+	for (size_t i = 0; i < sizeof parts / sizeof *parts; i++)
+		if (get_string(cause, parts[i][1]))
+			fprintf(line, "  %s%s", parts[i][0], get_string(cause, parts[i][1]));
+	if (!get_string(cause, "stderr_file") && get_string(cause, "stdout_file"))
+		fprintf(line, "  %s", get_string(cause, "stdout_file"));
+	if (get_count(cause, "exit"))
+		fprintf(line, "  exit %lld", get_count(cause, "exit"));
+	if (get_string(cause, "error_line"))
+		fprintf(line, "  %s", get_string(cause, "error_line"));
+	fclose(line);
+	print_line(out, "%s", (char *)xcheck(text));
+	free(text);
+}
+
+static void
+print_link(FILE *out, const json_t *events, const char *url)
+{
+	const json_t *event = is_digest(events) ? NULL : json_array_get(events, 0);
+	const int len = (int)strlen(url) - (url[strlen(url) - 1] == '/');
+
+	if (get_string(event, "id"))
+		print_line(out, "Console:      %.*s/task/%s", len, url, get_string(event, "id"));
+	else
+		print_line(out, "Console:      %.*s/%s", len, url, get_string(event, "schedule") ? "schedules" : "");
+}
+
 static void
 print_next_steps(FILE *out, const json_t *event)
 {
@@ -132,9 +190,13 @@ print_next_steps(FILE *out, const json_t *event)
 		    out);
 		print_line(out, "Requirements: zkq show %s", id);
 		print_line(out, "Workers:      zkq worker list --all -o name,state,queues,labels");
+	} else if (has_string(event, "event", "problem") && !get_string(event, "worker")) {
+		print_line(out, "Diagnosis:    zkq %s %s", id ? "explain" : "status -Q", id ? id : queue);
 	} else if (id && !(get_string(event, "stdout_file") && get_string(event, "stderr_file"))) {
-		print_line(out, "Full output:  zkq logs %s", id);
+		print_line(out, "Full output:  zkq logs %s", get_string_or(find_cause(event), "id", id));
 	}
+	if (id && has_string(event, "code", "ScheduleOverdue"))
+		print_line(out, "Stop the run: zkq cancel %s", id);
 	if (id && task_has_failed(event))
 		print_line(out, "Run it again: zkq retry %s", id);
 	if (!get_string(event, "schedule"))
@@ -146,13 +208,14 @@ print_next_steps(FILE *out, const json_t *event)
 static void
 print_event(FILE *out, const json_t *event)
 {
-	static const char *const rows[][2] = { { "Task", "id" }, { "Queue", "queue" }, { "Schedule", "schedule" },
-		{ "Scheduled", "scheduled_time" }, { "Command", "command" }, { "Submitter", "submitter" },
-		{ "Worker", "worker" }, { "Started", "started" }, { "Ended", "ended" }, { "Message", "message" },
-		{ "Stdout", "stdout_file" }, { "Stderr", "stderr_file" } };
-	char *what = describe_event(event);
+	static const char *const rows[][2] = { { "Problem", "detail" }, { "Error", "error_line" }, { "Task", "id" },
+		{ "Stage", "stage" }, { "Item", "item" }, { "Hook of", "hook_of" }, { "Queue", "queue" },
+		{ "Schedule", "schedule" }, { "Scheduled", "scheduled_time" }, { "Command", "command" },
+		{ "Submitter", "submitter" }, { "Worker", "worker" }, { "Started", "started" }, { "Ended", "ended" },
+		{ "Message", "message" }, { "Stdout", "stdout_file" }, { "Stderr", "stderr_file" } };
+	char *what = format_title(event);
 
-	print_line(out, "%s %s", name_of(event), what);
+	print_line(out, "%s", what);
 	fputc('\n', out);
 	for (size_t i = 0; i < sizeof rows / sizeof *rows; i++)
 		if (get_string(event, rows[i][1]))
@@ -161,10 +224,23 @@ print_event(FILE *out, const json_t *event)
 		print_line(out, "Attempts   %lld", get_count(event, "attempt"));
 	if (get_count(event, "missed") > 0)
 		print_line(out, "Missed     %lld", get_count(event, "missed"));
-	print_output(out, "\nLast lines of output:\n", event, OUTPUT_LINES);
+	if (has_string(event, "event", "problem") && get_count(event, "exit"))
+		print_line(out, "Exit code  %lld", get_count(event, "exit"));
+	if (find_cause(event) != event)
+		fputs("\nFirst failed tasks:\n", out);
+	EACH_ITEM (member, json_object_get(event, "failed_members"))
+		print_summary(out, member);
+	print_output(out, "\nLast lines of output:\n", find_cause(event), OUTPUT_LINES);
 	fputc('\n', out);
 	print_next_steps(out, event);
 	free(what);
+}
+
+/* Returns whether the event begins or ends a problem. The order of such events matters, so they are not grouped. */
+static bool
+changes_state(const json_t *event)
+{
+	return get_string(event, "schedule") || get_string(event, "code");
 }
 
 /* Returns an object whose keys are the texts of describe_event(), and whose values are arrays of events. */
@@ -176,7 +252,7 @@ group_events(const json_t *events)
 	EACH_ITEM (event, events) {
 		char *text = describe_event(event), *what = sanitize(text, strlen(text)); /* a key must be UTF-8 */
 
-		if (!has_string(event, "event", "omitted"))
+		if (!has_string(event, "event", "omitted") && !changes_state(event))
 			json_array_append(json_object_get(groups, what) ? json_object_get(groups, what)
 									: put_value(groups, what, json_array()),
 			    event);
@@ -187,42 +263,57 @@ group_events(const json_t *events)
 }
 
 static void
+print_group(FILE *out, const char *what, const json_t *group)
+{
+	json_auto_t *names = json_object();
+	size_t printed = 0;
+
+	print_line(out, "%zu x %s", json_array_size(group), what);
+	EACH_ITEM (event, group) {
+		if (printed >= DIGEST_EXAMPLES && json_object_get(names, name_of(event)))
+			continue;
+		put_value(names, name_of(event), json_true());
+		print_summary(out, event);
+		printed++;
+	}
+	if (printed < json_array_size(group))
+		print_line(out, "  and %zu more with these names", json_array_size(group) - printed);
+	print_output(out, "Last lines of output of the first:\n", find_cause(json_array_get(group, 0)),
+	    DIGEST_OUTPUT_LINES);
+	fputc('\n', out);
+}
+
+static void
 print_digest(FILE *out, const json_t *events)
 {
 	json_t *groups = group_events(events), *group;
 	long long left = count_events(events);
 	const char *what;
-	int printed = 0;
 
-	json_object_foreach (groups, what, group) {
-		const size_t count = json_array_size(group);
+	EACH_ITEM (event, events) {
+		if (!changes_state(event))
+			continue;
+		char *title = format_title(event);
 
-		if (printed++ == DIGEST_GROUPS)
-			break;
-		print_line(out, "%zu x %s", count, what);
-		for (size_t i = 0; i < count && i < DIGEST_EXAMPLES; i++) {
-			const json_t *event = json_array_get(group, i);
-			const char *file = get_string_or(event, "stderr_file", get_string_or(event, "stdout_file", ""));
-
-			print_line(out, "  %s  %s  %s%s%s", name_of(event), get_string_or(event, "id", ""),
-			    get_string_or(event, "worker", ""), *file ? "  " : "", file);
-		}
-		if (count > DIGEST_EXAMPLES)
-			print_line(out, "  and %zu more", count - DIGEST_EXAMPLES);
-		print_output(out, "Last lines of output of the first:\n", json_array_get(group, 0),
-		    DIGEST_OUTPUT_LINES);
+		print_line(out, "%s", title);
+		print_summary(out, event);
 		fputc('\n', out);
-		left -= (long long)count;
+		free(title);
+		left--;
+	}
+	json_object_foreach (groups, what, group) {
+		print_group(out, what, group);
+		left -= (long long)json_array_size(group);
 	}
 	if (left > 0)
-		fprintf(out, "%lld more are not listed.\n\n", left);
+		fprintf(out, "%lld more tasks with these names have failed.\n\n", left);
 	print_line(out, "All failures: zkq status --failed -Q %s",
 	    get_string_or(json_array_get(events, 0), "queue", "default"));
 	json_decref(groups);
 }
 
 char *
-notification_body(const json_t *events)
+notification_body(const json_t *events, const char *console_url)
 {
 	char *text;
 	size_t len;
@@ -232,6 +323,8 @@ notification_body(const json_t *events)
 		print_digest(out, events);
 	else
 		print_event(out, json_array_get(events, 0));
+	if (console_url && *console_url)
+		print_link(out, events, console_url);
 	fclose(out);
 	return xcheck(text);
 }

@@ -10,5 +10,5 @@
 
 /* Returns one line without a newline. */
 char *notification_subject(const json_t *events);
-/* Returns lines that are short enough for mail. Several events are grouped by their error. */
-char *notification_body(const json_t *events);
+/* Returns lines that are short enough for mail. Several events are grouped by their error. console_url may be NULL. */
+char *notification_body(const json_t *events, const char *console_url);

@@ -109,6 +109,16 @@ build_result(struct dispatcher *d, const struct request_item *item)
 	return result;
 }
 
+static const struct rec_result *
+copy_failed_members(struct arena *arena, const struct task_payload *text)
+{
+	struct rec_result *copies = arena_alloc(arena, FAILED_MEMBERS_SHOWN * sizeof *copies);
+
+	for (int i = 0; i < text->failed_member_count; i++)
+		result_copy(arena, &text->failed_members[i], &copies[i]);
+	return copies;
+}
+
 static void
 end_add(struct dispatcher *d, struct txn *txn, const struct request_item *item)
 {
@@ -125,8 +135,11 @@ end_add(struct dispatcher *d, struct txn *txn, const struct request_item *item)
 		end.task_hooks = item->text->hooks;
 		end.queue_hooks = segment->queue->hooks;
 	}
-	if (task->is_job && task->job)
+	if (task->is_job && task->job) {
 		add_job_end(d, txn, item, &result);
+		end.failed_members = copy_failed_members(&d->plan->arena, item->text);
+		end.failed_member_count = item->text->failed_member_count;
+	}
 	if (segment->closing.done_missing)
 		txn_create(txn, segment_dir(segment, NODE_DONE_SEG), NULL);
 	if (segment->closing.retry_missing)

@@ -13,37 +13,42 @@
  * Workers write hook records, so the commands and targets in a record count only with a valid signature. The hooks of
  * the queue are taken from the queue's own record, which workers cannot write.
  *
- * The marker <schedule>.failed exists from a failure of a schedule's task to the next success, which is then reported
- * as a recovery.
+ * An event that begins or ends a problem, such as the failure of a schedule, goes to a target only in the transaction
+ * that creates or deletes the problem's marker (reported.h).
  */
 #include <assert.h>
 #include <stdlib.h>
 #include <string.h>
 #include <utlist.h>
 
+#include "core/leader/reported.h"
 #include "core/leader/txn.h"
 #include "core/model/task_end.h"
 #include "core/tree/class.h"
 #include "core/tree/queue.h"
 #include "core/tree/read.h"
 #include "core/util/alloc.h"
+#include "core/util/array.h"
 #include "core/util/utf8.h"
 
-#define PAGE_MIN 250           /* the minimum number of records read in one batch */
-#define TXN_BYTES (64 * 1024)  /* a transaction is not extended beyond this size */
-#define DIGEST_MAX (24 * 1024) /* with escapes, HOOK_TARGETS_MAX digests still fit into one request */
+#define PAGE_MIN 250                  /* the minimum number of records read in one batch */
+#define TXN_BYTES (64 * 1024)         /* a transaction is not extended beyond this size */
+#define DIGEST_FULL_EVENTS (6 * 1024) /* beyond this size, a digest takes the short form of events */
+#define DIGEST_ALL_EVENTS (16 * 1024) /* beyond this, it only counts the failures of names that it already has */
+#define DIGEST_MAX (24 * 1024)        /* with escapes, HOOK_TARGETS_MAX digests still fit into one request */
+#define RECOVERY_DELAY_MS 500  /* lets a success reach the cursor first, or a new leader finds the schedule overdue */
 #define DIGEST_REWRITE_MS 100  /* a stored digest is rewritten at most this often, unless records pile up */
 #define FIRST_INTERVAL_MS 2000 /* minimum interval between the first two messages to a target */
 #define INTERVAL_FACTOR 4      /* growth of that interval; an hour of failures gives about ten messages */
 #define INTERVAL_MAX_MS (15 * 60 * 1000)
 #define QUIET_MS 60000 /* a target that is idle this long beyond its interval starts again with the first one */
 
-/* A child of the "hooks" znode: the record of an event, or the marker of a failed schedule. */
+/* A hook record. */
 struct entry {
 	char *name;
 	UT_hash_handle hh;
 	struct node node;
-	struct entry **list; /* the list that contains it; NULL for markers, stored digests and quarantined records */
+	struct entry **list; /* the list that contains it; NULL for stored digests and quarantined records */
 	struct entry *prev, *next;
 	struct pending_hooks *hooks;
 	bool quarantined;
@@ -59,7 +64,9 @@ struct digest {
 	char *events;  /* JSON Lines; NULL = the digest is empty */
 	size_t len;
 	int64_t count, omitted; /* the number of all events, and of those that did not fit into the digest */
-	struct entry *stored;   /* the hook record in which the digest is stored, or NULL */
+	uint32_t *names;        /* the hashes of the names of the tasks in events */
+	int name_count, name_room;
+	struct entry *stored; /* the hook record in which the digest is stored, or NULL */
 };
 
 struct target {
@@ -77,9 +84,10 @@ struct pending_hooks {
 	struct entry *unread;  /* list of records, oldest first */
 	struct entry *page;    /* list of the records in the current batch, which have been or are being read */
 	int reading;
-	struct target *targets; /* hash by address */
-	const char *class_text; /* the class of hook tasks; a static string */
-	uint64_t class_hash;
+	struct target *targets;                 /* hash by address */
+	struct class_ref classes[HOOK_CLASSES]; /* zeros until a valid record has been read */
+	struct reported reported;
+	bool listed; /* reported is valid */
 	bool sending;
 	int64_t not_before_ms;     /* the earliest time of the next transaction */
 	int64_t quarantine_end_ms; /* NEVER = no record is quarantined */
@@ -90,8 +98,6 @@ struct pending_hooks {
 static const char *
 name_of(struct dispatcher *d, const struct node *node)
 {
-	if (node->kind == NODE_FAILED)
-		return node->schedule;
 	return arena_printf(&d->plan->arena, "%u.%s", (unsigned)node->seg, node->task.token);
 }
 
@@ -159,6 +165,7 @@ clear_digest(struct digest *digest)
 {
 	free(digest->subject);
 	free(digest->events);
+	free(digest->names);
 	*digest = (struct digest){ 0 };
 }
 
@@ -176,6 +183,7 @@ forget_records(struct dispatcher *d, struct pending_hooks *hooks, bool keep_quar
 			drop_entry(d, entry);
 	for (struct target *target = hooks->targets; target; target = target->hh.next)
 		clear_digest(&target->digest);
+	hooks->listed = false;
 	read_want(d->tree, hooks->list);
 }
 
@@ -209,14 +217,18 @@ on_listed(struct tree *tree, struct read *read, const struct zk_reply *reply)
 		read_want_at(tree, read, d->now_ms + (reply->rc == RC_NONODE ? RETRY_PAUSE_MS : REREAD_DELAY_MS));
 		return;
 	}
-	if (hooks->sending || !reply->child_count)
+	if (hooks->sending)
 		return; /* another listing follows the transaction */
+	reported_load(&hooks->reported, reply);
+	hooks->listed = true;
+	if (!reply->child_count)
+		return;
 	struct node *children =
 	    (struct node *)arena_copy(&d->plan->arena, reply->children, (size_t)reply->child_count * sizeof *children);
 	qsort(children, (size_t)reply->child_count, sizeof *children, compare_by_segment);
 	for (const struct node *child = children; child < children + reply->child_count; child++)
-		if (child->kind != NODE_FOREIGN && !find_entry(d, hooks, child))
-			move_entry(add_entry(d, hooks, child), child->kind == NODE_HOOK ? &hooks->unread : NULL);
+		if (child->kind == NODE_HOOK && !find_entry(d, hooks, child))
+			move_entry(add_entry(d, hooks, child), &hooks->unread);
 }
 
 static void
@@ -232,11 +244,29 @@ keep_record(struct entry *entry, const struct rec_hook *record)
 		copy->targets[i] = arena_string(arena, record->targets[i]);
 	copy->signature = NULL;
 	copy->rejected = arena_string(arena, record->rejected);
-	copy->schedule = arena_string(arena, record->schedule);
+	copy->problem_subject = arena_string(arena, record->problem_subject);
+	copy->brief = arena_string(arena, record->brief);
 	copy->events = arena_string(arena, record->events);
 	copy->recovered = arena_string(arena, record->recovered);
 	copy->subject = arena_string(arena, record->subject);
 	copy->name = arena_string(arena, record->name);
+}
+
+static bool
+is_success_of_schedule(const struct rec_hook *record)
+{
+	return record->state == STATE_DONE && record->problem_subject && record->problem == PROBLEM_SCHEDULE_FAILED;
+}
+
+/* Passes a success on to the rule for schedules, which by itself notices them late, and never those of manual runs. */
+static void
+note_success(struct dispatcher *d, struct pending_hooks *hooks, const char *schedule, int64_t at_ms)
+{
+	const bool recovers = reported_find_schedule(&hooks->reported, schedule) != NULL;
+
+	schedule_note_success(d, hooks->queue, schedule, at_ms, recovers);
+	if (recovers)
+		hooks->not_before_ms = d->now_ms + RECOVERY_DELAY_MS;
 }
 
 static void
@@ -260,8 +290,9 @@ on_record_read(struct tree *tree, struct read *read, const struct zk_reply *repl
 		    hooks->queue->name, entry->name);
 	} else {
 		keep_record(entry, &reply->record.hook);
-		hooks->class_text = reply->record.hook.class_text;
-		hooks->class_hash = reply->record.hook.class_hash;
+		memcpy(hooks->classes, entry->record.classes, sizeof hooks->classes);
+		if (is_success_of_schedule(&entry->record))
+			note_success(tree->leader, hooks, entry->record.problem_subject, reply->stat.ctime_ms);
 	}
 }
 
@@ -330,23 +361,62 @@ check_targets(struct dispatcher *d, struct pending_hooks *hooks)
 	return due;
 }
 
-/*
- * Appends events to the target's digest, or counts them as omitted if it is full. events is either record->events or
- * record->recovered.
- */
+static uint32_t
+hash_task_name(const struct rec_hook *record)
+{
+	return name_hash(record->name ? record->name : "");
+}
+
+/* Returns the form in which the digest takes the events of a record, or NULL if it only counts them. */
+static const char *
+choose_form(const struct digest *digest, const struct rec_hook *record)
+{
+	const char *events = record->state == STATE_DONE ? record->recovered : record->events;
+
+	if (!digest->events || digest->len + strlen(events) <= DIGEST_FULL_EVENTS)
+		return events;
+	if (digest->len > DIGEST_ALL_EVENTS && !record->problem_subject && record->event_count == 1)
+		for (int i = 0; i < digest->name_count; i++)
+			if (digest->names[i] == hash_task_name(record))
+				return NULL;
+	return record->brief;
+}
+
+/* Returns whether the digests of all targets can take the record. One that cannot is sent without further delay. */
+static bool
+make_room(struct dispatcher *d, struct pending_hooks *hooks, const struct rec_hook *record)
+{
+	bool room = true;
+
+	for (int i = 0; i < record->target_count; i++) {
+		struct target *target = target_of(hooks, record->targets[i]);
+		const char *events = choose_form(&target->digest, record);
+
+		if (target->digest.events && events && target->digest.len + strlen(events) > DIGEST_MAX) {
+			target->next_ms = d->now_ms;
+			room = false;
+		}
+	}
+	return room;
+}
+
 static void
-extend_digest(struct target *target, const struct rec_hook *record, const char *events)
+extend_digest(struct target *target, const struct rec_hook *record)
 {
 	struct digest *digest = &target->digest;
-	const size_t len = strlen(events);
+	const char *events = choose_form(digest, record);
 
 	target->changed = true;
 	digest->count += record->event_count + record->omitted;
 	digest->omitted += record->omitted;
-	if (digest->events && digest->len + len > DIGEST_MAX) {
+	if (!events) {
 		digest->omitted += record->event_count;
 		return;
 	}
+	const size_t len = strlen(events);
+	uint32_t *name = array_add(&digest->names, &digest->name_count, &digest->name_room, sizeof *name);
+
+	*name = hash_task_name(record);
 	if (!digest->events)
 		digest->subject = xstrdup(record->subject);
 	digest->events = xrealloc(digest->events, digest->len + len + 1);
@@ -381,7 +451,7 @@ add_task(struct dispatcher *d, struct txn *txn, const struct hook_task *contents
 {
 	const struct pending_hooks *hooks = txn->owner;
 	const struct rec_task task = { .priority = PRIORITY_MAX,
-		.class_hash = hooks->class_hash,
+		.class_hash = hooks->classes[contents->target ? HOOK_CLASS_NOTIFICATION : HOOK_CLASS_COMMAND].hash,
 		.hook_task = (const struct hook_task *)arena_copy(&d->plan->arena, contents, sizeof *contents) };
 	char token[TOKEN_LEN + 1];
 
@@ -389,26 +459,28 @@ add_task(struct dispatcher *d, struct txn *txn, const struct hook_task *contents
 	create_task(txn, hooks->queue, token, &task, 0);
 }
 
-/*
- * Creates or deletes the marker that shows that the last task of the record's schedule has failed. Returns the events
- * to send to the record's targets, or NULL if there are none.
- */
-static const char *
-track_schedule(struct dispatcher *d, struct txn *txn, const struct rec_hook *record)
+/* Returns whether the record is news for the target. Creates or deletes the marker of its problem accordingly. */
+static bool
+track_problem(struct txn *txn, const struct rec_hook *record, const char *target)
 {
 	struct pending_hooks *hooks = txn->owner;
 
-	if (!record->schedule || !record->target_count)
-		return record->events;
-	const struct node node = node_schedule(NODE_FAILED, hooks->queue->name, record->schedule);
-	struct entry *marker = find_entry(d, hooks, &node);
+	if (!record->problem_subject)
+		return record->state != STATE_DONE;
+	const struct node marker =
+	    reported_marker(hooks->queue->name, record->problem_subject, record->problem, target);
+
 	if (record->state == STATE_DONE)
-		return hook_clear_failure(d, txn, hooks->queue, record->schedule) ? record->recovered : NULL;
-	if (!marker) {
-		txn_create(txn, node, NULL);
-		add_entry(d, hooks, &node);
-	}
-	return record->events;
+		return reported_end(&hooks->reported, txn, &marker);
+	return reported_begin(&hooks->reported, txn, &marker);
+}
+
+/* Deletes the markers that are left after the recovery of a schedule. */
+static void
+forget_former_targets(struct txn *txn, struct reported *reported, const char *schedule)
+{
+	for (const struct node *marker; (marker = reported_find_schedule(reported, schedule));)
+		reported_end(reported, txn, marker);
 }
 
 /*
@@ -420,7 +492,10 @@ static void
 add_record(struct dispatcher *d, struct txn *txn, struct entry *entry, const struct rec_hook *record)
 {
 	struct arena *arena = &d->plan->arena;
+	struct hooks inherited = { 0 };
 
+	for (int i = 0; i < entry->record.target_count && i < NOTIFY_MAX; i++)
+		inherited.notify[inherited.notify_count++] = arena_string(arena, entry->record.targets[i]);
 	move_entry(entry, NULL);
 	txn_item(txn, entry);
 	txn_delete(txn, entry->node, entry->version);
@@ -430,12 +505,15 @@ add_record(struct dispatcher *d, struct txn *txn, struct entry *entry, const str
 			.input = arena_string(arena, record->events),
 			.subject = arena_string(arena, record->subject),
 			.name = arena_string(arena, record->name),
-			.state = task_state_word(record->state) });
+			.state = task_state_word(record->state),
+			.hooks = inherited });
 	if (record->rejected)
 		add_dead_letter(d, txn, entry);
-	const char *events = track_schedule(d, txn, record);
-	for (int i = 0; events && i < record->target_count; i++)
-		extend_digest(target_of(entry->hooks, record->targets[i]), record, events);
+	for (int i = 0; i < record->target_count; i++)
+		if (track_problem(txn, record, record->targets[i]))
+			extend_digest(target_of(entry->hooks, record->targets[i]), record);
+	if (is_success_of_schedule(record))
+		forget_former_targets(txn, &entry->hooks->reported, record->problem_subject);
 }
 
 static void
@@ -449,6 +527,7 @@ send_digest(struct dispatcher *d, struct txn *txn, struct target *target)
 
 	add_task(d, txn,
 	    &(struct hook_task){ .target = arena_string(arena, target->address),
+		.console_url = d->console_url,
 		.input = arena_printf(arena, "%s%s", digest->events, digest->omitted ? omitted : ""),
 		.subject = arena_printf(arena, "%s%s", digest->subject, digest->count > 1 ? more : "") });
 	clear_digest(&target->digest);
@@ -512,7 +591,10 @@ estimate_size(struct pending_hooks *hooks, const struct rec_hook *record)
 	size_t bytes = record->rejected ? ZNODE_BYTES + COMMAND_BYTES : 0;
 
 	for (int i = 0; i < record->command_count; i++)
-		bytes += ZNODE_BYTES + strlen(record->commands[i]) + strlen(record->events);
+		bytes += ZNODE_BYTES + strlen(record->commands[i]) + strlen(record->events) +
+		    (size_t)record->target_count * NOTIFY_TARGET_MAX;
+	if (record->problem_subject)
+		bytes += (size_t)record->target_count * ZNODE_BYTES;
 	for (int i = 0; i < record->target_count; i++)
 		bytes += target_of(hooks, record->targets[i])->changed ? 0 : DIGEST_MAX;
 	return bytes;
@@ -522,14 +604,16 @@ static void
 handle_failure(struct dispatcher *d, struct txn *txn, const struct zk_reply *reply)
 {
 	struct pending_hooks *hooks = txn->owner;
-	struct class *class = class_find(hooks->queue, hooks->class_hash);
 	const bool stale = reply->rc == RC_NONODE || reply->rc == RC_NODEEXISTS || reply->rc == RC_BADVERSION;
 	const bool final = reply->rc == RC_INVALID || (multi_outcome(reply) == MULTI_REFUSED && !stale);
 
 	if (reply->refused.node == NODE_SEGMENT)
 		read_want(d->tree, hooks->queue->tail); /* the segment was closed */
-	if (reply->refused.node == NODE_CLASS && class)
-		read_want(d->tree, class->read);
+	for (int i = 0; i < HOOK_CLASSES && reply->refused.node == NODE_CLASS; i++) {
+		const struct class *class = class_find(hooks->queue, hooks->classes[i].hash);
+
+		read_want(d->tree, class ? class->read : NULL);
+	}
 	if (final && txn->item_count && (reply->refused.item >= 0 || reply->rc == RC_INVALID))
 		quarantine_entry(d, txn->items[reply->rc == RC_INVALID ? 0 : reply->refused.item], reply->rc);
 	else if (final)
@@ -585,14 +669,14 @@ fire_hooks(struct dispatcher *d, struct pending_hooks *hooks)
 	/* A worker may have seen a new hook of the queue before this leader has. */
 	if (queue->ours)
 		txn_check(txn, node_of_queue(NODE_QUEUE, queue->name), queue->config_version);
-	if (hooks->class_text)
-		txn_check(txn, node_of_hash(NODE_CLASS, queue->name, hooks->class_hash), 0);
+	for (int i = 0; i < HOOK_CLASSES && hooks->classes[i].text; i++)
+		txn_check(txn, node_of_hash(NODE_CLASS, queue->name, hooks->classes[i].hash), 0);
 	DL_SORT(hooks->page, compare_by_age);
 	while (hooks->page && txn->item_count < MULTI_TASKS_MAX) {
 		const struct rec_hook record = hooks_with_queue(&d->plan->arena, &hooks->page->record, queue->hooks);
 		const size_t size = estimate_size(hooks, &record);
 
-		if (bytes && size && bytes + size > TXN_BYTES)
+		if ((bytes && size && bytes + size > TXN_BYTES) || !make_room(d, hooks, &record))
 			break;
 		bytes += size;
 		add_record(d, txn, hooks->page, &record);
@@ -602,24 +686,25 @@ fire_hooks(struct dispatcher *d, struct pending_hooks *hooks)
 }
 
 /*
- * Returns whether the class of hook tasks exists, and creates it if not. The class is neither known nor needed until a
+ * Returns whether the classes of hook tasks exist, and creates them if not. They are neither known nor needed until a
  * valid record has been read.
  */
 static bool
-prepare_class(struct dispatcher *d, struct pending_hooks *hooks)
+prepare_classes(struct dispatcher *d, struct pending_hooks *hooks)
 {
 	const char *why = NULL;
+	bool ready = true;
 
-	if (!hooks->class_text ||
-	    create_prepare(d, hooks->queue, hooks->class_hash, hooks->class_text, &why) == CREATE_NOW)
-		return true;
+	for (int i = 0; i < HOOK_CLASSES && hooks->classes[i].text; i++)
+		ready &=
+		    create_prepare(d, hooks->queue, hooks->classes[i].hash, hooks->classes[i].text, &why) == CREATE_NOW;
 	if (why) {
 		plan_note(d->plan, NOTE_WARNING, "queue %s: hook tasks cannot be created: %s; see 'zkq admin fsck'",
 		    hooks->queue->name, why);
 		hooks->not_before_ms = d->now_ms + REREAD_DELAY_MS;
 		plan_wake(d->plan, hooks->not_before_ms);
 	}
-	return false;
+	return ready;
 }
 
 /* ---- the rule ---- */
@@ -642,21 +727,16 @@ hook_run(struct dispatcher *d, struct queue *queue)
 		return;
 	if (d->now_ms < hooks->not_before_ms)
 		plan_wake(d->plan, hooks->not_before_ms);
-	else if (prepare_class(d, hooks))
+	else if (prepare_classes(d, hooks))
 		fire_hooks(d, hooks);
 }
 
-bool
-hook_clear_failure(struct dispatcher *d, struct txn *txn, struct queue *queue, const char *schedule)
+const struct reported *
+hook_reported(const struct queue *queue)
 {
-	const struct node node = node_schedule(NODE_FAILED, queue->name, schedule);
-	struct entry *marker = find_entry(d, queue->rules->hook, &node);
+	const struct pending_hooks *hooks = queue->rules->hook;
 
-	if (!marker)
-		return false;
-	txn_delete(txn, node, ANY_VERSION);
-	drop_entry(d, marker);
-	return true;
+	return queue->can_sign && hooks->listed && !hooks->sending && !hooks->page ? &hooks->reported : NULL;
 }
 
 void
@@ -693,6 +773,7 @@ hook_end(struct dispatcher *d, struct queue *queue)
 	while (hooks->targets)
 		drop_target(hooks, hooks->targets);
 	read_free(d->tree, hooks->list);
+	reported_free(&hooks->reported);
 	free(hooks);
 	queue->rules->hook = NULL;
 }

@@ -33,6 +33,7 @@ start_queue_rules(struct dispatcher *d, struct queue *queue)
 	assert(queue->ready && !queue->deleted);
 	inbox_start(d, queue);
 	hook_start(d, queue);
+	alert_start(queue);
 	retention_start(d, queue);
 	schedule_start(d, queue);
 	class_cleanup_start(d, queue);
@@ -123,6 +124,7 @@ run_queue(struct dispatcher *d, struct queue *queue)
 	request_apply_run(d, queue);
 	if (queue->deleting)
 		return;
+	alert_run(d, queue);
 	hook_run(d, queue);
 	schedule_run(d, queue);
 	retention_run(d, queue);

@@ -63,6 +63,7 @@ struct queue_rules {
 	struct retention_queue retention;
 	struct segment_roll_tail segment_roll;
 	/* The following members are private to their files, and NULL while the rule is not active. */
+	struct alerts *alert;
 	struct class_cleanup *class_cleanup;
 	struct pending_hooks *hook;
 	struct inbox *inbox;
@@ -95,7 +96,7 @@ enum candidacy {
 #define SUSPECTS_MAX 8 /* earlier candidates whose processes are checked at a time; the rest wait for the next pass */
 
 struct dispatcher {
-	char *name, *host, *boot, *http, *by, *no_tree;
+	char *name, *host, *boot, *http, *by, *no_tree, *console_url;
 	char keys[KEY_FINGERPRINTS_MAX];
 	int64_t pid;
 	uint64_t start;
@@ -200,10 +201,13 @@ void hook_start(struct dispatcher *d, struct queue *queue);
 void hook_end(struct dispatcher *d, struct queue *queue);
 void hook_notify(struct dispatcher *d, struct queue *queue);
 void hook_run(struct dispatcher *d, struct queue *queue);
-/*
- * If the schedule has the marker that its last task failed, adds the deletion of that marker to txn and returns true.
- */
-bool hook_clear_failure(struct dispatcher *d, struct txn *txn, struct queue *queue, const char *schedule);
+/* Returns the queue's markers, or NULL while they are unknown or records are waiting, which may change them. */
+const struct reported *hook_reported(const struct queue *queue);
+
+/* alert.c: writes hook records for problems */
+void alert_start(struct queue *queue);
+void alert_end(struct dispatcher *d, struct queue *queue);
+void alert_run(struct dispatcher *d, struct queue *queue);
 
 /* schedule.c: creates the tasks of schedules */
 void schedule_start(struct dispatcher *d, struct queue *queue);
@@ -211,6 +215,12 @@ void schedule_end(struct dispatcher *d, struct queue *queue);
 void schedule_notify(struct dispatcher *d, struct queue *queue);
 void schedule_run(struct dispatcher *d, struct queue *queue);
 bool schedule_idle(const struct queue *queue); /* true if none of its transactions is pending */
+/* Returns whether the queue is known to have no schedule with this name. */
+bool schedule_is_absent(const struct queue *queue, const char *name);
+/*
+ * Records a success at a time on the servers' clock. at_once writes it to the cursor without waiting for the next run.
+ */
+void schedule_note_success(struct dispatcher *d, struct queue *queue, const char *name, int64_t at_ms, bool at_once);
 /* Returns the number of the queue's schedules that are overdue at wall_ms, a time on the servers' clock. */
 uint64_t schedule_count_overdue(const struct queue *queue, int64_t wall_ms);
 /* Adds the problems of the queue's schedules, as far as they show without results. */

@@ -82,6 +82,10 @@ struct schedule {
 	struct read *result;         /* reads the tracked task's result */
 	int64_t created_ms, done_ms; /* on the servers' clock; done_ms is 0 if no success is known */
 	int64_t overdue_ms;          /* the result of schedule_overdue_ms(); 0 = the record is invalid */
+	/* For alerts: */
+	const struct hooks *hooks; /* of the last valid record, in hooks_arena; may be NULL */
+	struct arena hooks_arena;
+	char *error; /* why the schedule was last suspended, or NULL */
 };
 
 struct schedules {
@@ -136,6 +140,8 @@ suspend_schedule(struct dispatcher *d, struct schedule *schedule, int64_t check_
 		plan_note(d->plan, NOTE_WARNING, "queue %s: schedule %s cannot create tasks: %s", schedule->queue->name,
 		    schedule->name, why);
 	schedule->logged = true;
+	free(schedule->error);
+	schedule->error = xstrdup(why);
 	schedule->overdue_ms = 0;
 	set_next_check(schedule, check_ms);
 }
@@ -232,26 +238,21 @@ add_overlap_condition(struct dispatcher *d, struct txn *txn, const struct schedu
 	txn_create(txn, node_of_token(NODE_REQUEST, before->queue, before->seg, name), &request);
 }
 
-struct needed_class {
-	uint64_t hash;
-	const char *text;
-};
-
 /* Returns the number of classes of the task, or of the job and its members. Some may be listed more than once. */
 static int
-list_classes(struct arena *arena, const struct rec_schedule *record, struct needed_class **classes)
+list_classes(struct arena *arena, const struct rec_schedule *record, struct class_ref **classes)
 {
 	const struct job_plan *job = record->job;
 	int count = 1;
 
 	*classes = arena_alloc(arena, (size_t)(job ? job->size + 1 : 1) * sizeof **classes);
-	(*classes)[0] = (struct needed_class){ record->task.class_hash, record->task.class_text };
+	(*classes)[0] = (struct class_ref){ record->task.class_hash, record->task.class_text };
 	for (int part = 0; job && part < job->part_count; part++)
 		for (int i = 0; i < job->parts[part].member_count; i++) {
 			const struct job_stage *stage = job->parts[part].members[i].stage;
 
 			if (stage->class_hash != (*classes)[count - 1].hash)
-				(*classes)[count++] = (struct needed_class){ stage->class_hash, stage->class_text };
+				(*classes)[count++] = (struct class_ref){ stage->class_hash, stage->class_text };
 		}
 	return count;
 }
@@ -263,7 +264,7 @@ add_run(struct dispatcher *d, struct txn *txn, const struct schedule *schedule, 
 	const struct queue *queue = schedule->queue;
 	const struct task_id *id = &decided->cursor.id;
 	struct rec_task task = record->task;
-	struct needed_class *classes;
+	struct class_ref *classes;
 	const int class_count = list_classes(&d->plan->arena, record, &classes);
 
 	assert(decided->created_run_ms);
@@ -294,7 +295,7 @@ add_missed(struct dispatcher *d, struct txn *txn, const struct schedule *schedul
 	const struct queue *queue = schedule->queue;
 	struct arena *arena = &d->plan->arena;
 	struct missed_runs *missed = arena_alloc(arena, sizeof *missed);
-	struct record hook = { .kind = REC_HOOK, .hook.missed = missed };
+	struct record hook = { .kind = REC_HOOK, .hook = { .missed = missed, .problem = PROBLEM_SCHEDULE_MISSED } };
 	struct node node = node_of_token(NODE_HOOK, queue->name, queue->tail_seg, "");
 
 	hooks_add_targets(arena, record->task.hooks, &hook.hook);
@@ -306,6 +307,7 @@ add_missed(struct dispatcher *d, struct txn *txn, const struct schedule *schedul
 		.schedule = arena_string(arena, schedule->name),
 		.count = decided->newly_missed,
 		.last = decided->last_missed };
+	hook.hook.problem_subject = missed->schedule;
 	rng_token(&d->rng, node.task.token, TOKEN_LEN);
 	txn_create(txn, node, &hook);
 }
@@ -395,7 +397,7 @@ previous_task(struct dispatcher *d, const struct schedule *schedule, bool *sure)
 static bool
 prepare_classes(struct dispatcher *d, struct queue *queue, const struct rec_schedule *record, const char **error)
 {
-	struct needed_class *classes;
+	struct class_ref *classes;
 	const int count = list_classes(&d->plan->arena, record, &classes);
 	bool ready = true;
 
@@ -546,7 +548,6 @@ remove_schedule(struct dispatcher *d, struct schedule *schedule, int32_t version
 		txn_delete(txn, node_schedule(NODE_SCHEDULE_PAUSE, queue, schedule->name), ANY_VERSION);
 	if (schedule->has_manual_runs)
 		txn_delete(txn, node_schedule(NODE_SCHEDULE_RUNS, queue, schedule->name), ANY_VERSION);
-	hook_clear_failure(d, txn, schedule->queue, schedule->name);
 	schedule->check = CHECK_SENT;
 }
 
@@ -593,6 +594,8 @@ on_record_read(struct tree *tree, struct read *read, const struct zk_reply *repl
 	} else if (reply->record.schedule.removed) {
 		remove_schedule(d, schedule, reply->stat.version);
 	} else {
+		arena_free(&schedule->hooks_arena);
+		schedule->hooks = hooks_copy(&schedule->hooks_arena, reply->record.schedule.task.hooks);
 		decide_runs(d, schedule, reply);
 	}
 }
@@ -679,6 +682,28 @@ read_schedule(struct dispatcher *d, struct schedule *schedule)
 /* ---- tracking the last success ---- */
 
 static void
+record_success(struct dispatcher *d, struct schedule *schedule, int64_t at_ms, bool at_once)
+{
+	if (schedule->done_ms < at_ms)
+		schedule->done_ms = at_ms;
+	at_once |= schedule->overdue_ms <= clock_for_deadlines(d->tree) + SUCCESS_DELAY_MAX_MS;
+	if (schedule->check == CHECK_SENT && at_once)
+		schedule->next_ms = 0;
+	else if (schedule->check == CHECK_IDLE && (at_once || schedule->check_ms >= d->now_ms + SUCCESS_DELAY_MAX_MS))
+		set_next_check(schedule, d->now_ms);
+}
+
+void
+schedule_note_success(struct dispatcher *d, struct queue *queue, const char *name, int64_t at_ms, bool at_once)
+{
+	struct schedule *schedule;
+
+	HASH_FIND_STR(queue->rules->schedule->all, name, schedule);
+	if (schedule)
+		record_success(d, schedule, at_ms, at_once);
+}
+
+static void
 on_result_read(struct tree *tree, struct read *read, const struct zk_reply *reply)
 {
 	struct schedule *schedule = read->owner;
@@ -692,10 +717,7 @@ on_result_read(struct tree *tree, struct read *read, const struct zk_reply *repl
 		schedule->followed = schedule->last_task;
 	if (reply->rc != RC_OK || reply->bad || reply->record.result.outcome.state != STATE_DONE)
 		return; /* the task did not succeed; a dead letter has no result here */
-	schedule->done_ms = reply->stat.ctime_ms;
-	if (schedule->check != CHECK_IDLE || schedule->check_ms < tree->now_ms + SUCCESS_DELAY_MAX_MS)
-		return;
-	set_next_check(schedule, tree->now_ms);
+	record_success(tree->leader, schedule, reply->stat.ctime_ms, false);
 }
 
 /*
@@ -735,6 +757,8 @@ schedule_free(struct dispatcher *d, struct schedule *schedule)
 		schedules->checks--;
 	txn_disown(d, schedule);
 	arena_free(&schedule->arena);
+	arena_free(&schedule->hooks_arena);
+	free(schedule->error);
 	read_free(d->tree, schedule->record);
 	read_free(d->tree, schedule->cursor);
 	read_free(d->tree, schedule->pause);
@@ -877,23 +901,57 @@ schedule_each(const struct queue *queue, void (*each)(void *context, const struc
 	}
 }
 
+/* Returns the id of the oldest known run that has not ended, or NULL. */
+static const struct task_id *
+find_live_run(const struct schedule *schedule)
+{
+	const struct task_id *const runs[] = { &schedule->followed, &schedule->settled.before, &schedule->last_task };
+
+	for (size_t i = 0; i < sizeof runs / sizeof *runs; i++) {
+		const struct segment *segment = segment_find(schedule->queue, runs[i]->seg);
+
+		if (runs[i]->token[0] && segment && segment_by_token(segment, runs[i]->token))
+			return runs[i];
+	}
+	return NULL;
+}
+
 void
 schedule_diagnose(struct problem_list *list, const struct queue *queue)
 {
 	if (!queue->rules->schedule)
 		return;
 	for (const struct schedule *schedule = queue->rules->schedule->all; schedule; schedule = schedule->hh.next) {
+		const struct task_id *live = find_live_run(schedule);
 		struct schedule_facts facts = { .queue = queue->name,
 			.name = schedule->name,
 			.since_ms = schedule->paused ? schedule->paused_ms : schedule->done_ms,
+			.has_live_run = live != NULL,
 			.overdue = schedule->overdue_ms <= list->now_ms };
 
-		if (schedule->paused)
+		if (schedule->paused) {
 			facts.state = SCHEDULE_IS_PAUSED;
-		else if (!schedule->overdue_ms)
+		} else if (!schedule->overdue_ms) {
 			facts.state = SCHEDULE_IS_INVALID;
-		problem_check_schedule(list, &facts);
+			facts.cause = schedule->error;
+		}
+		struct problem *problem = problem_check_schedule(list, &facts);
+
+		if (problem)
+			problem->hooks = schedule->hooks;
+		if (problem && live)
+			problem->id = *live;
 	}
+}
+
+bool
+schedule_is_absent(const struct queue *queue, const char *name)
+{
+	const struct schedules *schedules = queue->rules->schedule;
+	const struct schedule *schedule;
+
+	HASH_FIND_STR(schedules->all, name, schedule);
+	return !schedule && schedules->list->answered && !schedules->list->busy && !schedules->list->dirty;
 }
 
 uint64_t

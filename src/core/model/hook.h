@@ -20,8 +20,9 @@ struct hooks {
 	int notify_count;
 	/* Only for a task: */
 	const char *schedule; /* the schedule that created it, or NULL */
-	/* if the task itself runs a hook: its hook_task.subject, else NULL; such a task fires no hooks */
+	/* if the task itself runs a hook: its hook_task.subject, else NULL; such a task runs no commands */
 	const char *hook_of;
+	bool notification;     /* it runs only "zkq notify", or is invalid; its failure is not reported */
 	const char *signature; /* the field "sig" of the task, which proves its hooks; or NULL */
 };
 
@@ -34,6 +35,8 @@ struct hook_task {
 	const char *input;            /* the events as JSON Lines */
 	const char *subject;          /* the id of the task that has ended, or a summary of the events */
 	const char *name, *state;     /* name and state of the ended task, for a command; else NULL */
+	struct hooks hooks;           /* for a command: the targets that are notified if it fails */
+	const char *console_url;      /* for a notification: the address for links; may be NULL */
 };
 
 /* Returns whether any member is set. */

@@ -70,7 +70,7 @@ enum node_kind {
 	NODE_CURSOR,          /* .../cursors/<schedule>: the leader's progress through the schedule */
 	NODE_HOOKS,           /* R/queues/<queue>/hooks */
 	NODE_HOOK,            /* .../hooks/<seg>.<token>: events for which hook tasks are to be created */
-	NODE_FAILED,          /* .../hooks/<schedule>.failed: the last task of the schedule has failed */
+	NODE_REPORTED,        /* .../hooks/<subject>.<problem>.<hash>: a target knows of a problem */
 	NODE_LOGKEYS,         /* R/queues/<queue>/logkeys */
 	NODE_LOGKEY,          /* .../logkeys/<worker>: ephemeral; the address and token for reading task output */
 	NODE_STOREKEYS,       /* R/queues/<queue>/storekeys: data = the id of the queue's files in the store */
@@ -173,7 +173,8 @@ struct node {
 	char queue[QUEUE_NAME_MAX + 1];
 	union {
 		char worker[WORKER_NAME_MAX + 1];
-		char schedule[SCHEDULE_NAME_MAX + 1]; /* SCHEDULE CURSOR SCHEDULE_PAUSE SCHEDULE_RUNS FAILED */
+		char schedule[SCHEDULE_NAME_MAX + 1]; /* SCHEDULE CURSOR SCHEDULE_PAUSE SCHEDULE_RUNS */
+		char subject[SCHEDULE_NAME_MAX + 1];  /* REPORTED: as rec_hook.problem_subject */
 	};
 	char inc[INC_MAX + 1];
 	char batch[TOKEN_MAX + 1]; /* NODE_BATCH */
@@ -183,9 +184,10 @@ struct node {
 	 */
 	struct task_name task;
 	union {
-		uint32_t r;     /* NODE_LIVE: registration number, from 1 */
-		uint32_t state; /* NODE_MARK: enum task_state, or MARK_ORPHANS; NODE_LABEL: see result_label() */
-		uint32_t hour;  /* NODE_HOUR: since 1970 */
+		uint32_t r;       /* NODE_LIVE: registration number, from 1 */
+		uint32_t state;   /* NODE_MARK: enum task_state, or MARK_ORPHANS; NODE_LABEL: see result_label() */
+		uint32_t problem; /* NODE_REPORTED: enum problem_code */
+		uint32_t hour;    /* NODE_HOUR: since 1970 */
 	};
 	union {
 		uint32_t run;  /* NODE_CLAIM: attempt number, which is 1 + the runs in the retry record */
@@ -197,7 +199,7 @@ struct node {
 	uint16_t range_index;       /* NODE_CLAIM: index of this claim within that znode, from 0 */
 	enum verb verb;             /* NODE_ORDER */
 	struct condition condition; /* NODE_CONDITION */
-	uint64_t hash;              /* NODE_CLASS, NODE_KEY_DIR, NODE_KEY */
+	uint64_t hash;              /* NODE_CLASS, NODE_KEY_DIR, NODE_KEY, NODE_REPORTED */
 	const char *text;           /* STRANGER CANDIDATE INBOX_TASK MOVED_TASK TASK_CHILD; borrowed */
 };
 

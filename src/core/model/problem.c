@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * problem.c: the table of problems, and the rules for schedules and failures.
+ * problem.c: the list of problems, and the rules for schedules and failures.
  */
 #include "core/model/problem.h"
 
@@ -10,46 +10,6 @@
 #include <utlist.h>
 
 #define OTHER_NAMES_SHOWN 4 /* keeps the detail of a problem within about two lines */
-
-const struct problem_type problem_types[PROBLEM_CODES] = {
-	[PROBLEM_NO_LEADER] = { "NoLeader", "error", "cluster", "No ", " is running", SEEN_BY_CLIENTS },
-	[PROBLEM_NO_WORKER] = { "NoWorker", "warning", "cluster", "No ", " is running", SEEN_BY_ALL },
-	[PROBLEM_LEADER_CANNOT_READ] = { "LeaderCannotRead", "error", "cluster", "The leader cannot read ", "",
-	    SEEN_BY_CLIENTS },
-	[PROBLEM_QUEUE_UNREADABLE] = { "QueueUnreadable", "error", "queue", "Cannot read queue ", "", SEEN_BY_ALL },
-	[PROBLEM_SERVICE_CRASHING] = { "ServiceCrashing", "error", "task", "Service ", " keeps crashing", SEEN_BY_ALL },
-	[PROBLEM_ALWAYS_FAILS] = { "AlwaysFails", "error", "schedule", "", " keeps failing", SEEN_BY_CLIENTS },
-	[PROBLEM_SCHEDULE_INVALID] = { "ScheduleInvalid", "error", "schedule", "Schedule ", " is invalid",
-	    SEEN_BY_ALL },
-	[PROBLEM_SCHEDULE_FAILED] = { "ScheduleFailed", "error", "schedule", "The last run of ", " failed",
-	    SEEN_BY_CLIENTS },
-	[PROBLEM_QUEUE_FULL] = { "QueueFull", "warning", "queue", "Queue ", " is full", SEEN_BY_ALL },
-	[PROBLEM_SCHEDULE_MISSED] = { "ScheduleMissed", "warning", "schedule", "Schedule ", " missed a run",
-	    SEEN_BY_CLIENTS },
-	[PROBLEM_NO_MATCH] = { "NoMatch", "warning", "task", "No worker can run ", "", SEEN_BY_ALL },
-	[PROBLEM_QUEUE_UNSERVED] = { "QueueUnserved", "warning", "queue", "No worker takes tasks of queue ", "",
-	    SEEN_BY_ALL },
-	[PROBLEM_WORKER_LOST] = { "WorkerLost", "warning", "worker", "Worker ", " is lost", SEEN_BY_ALL },
-	[PROBLEM_WORKER_UNHEALTHY] = { "WorkerUnhealthy", "warning", "worker", "Worker ", " is unhealthy",
-	    SEEN_BY_ALL },
-	[PROBLEM_WORKER_FAILING] = { "WorkerFailing", "warning", "worker", "Tasks keep failing on worker ", "",
-	    SEEN_BY_ALL },
-	[PROBLEM_QUEUE_PAUSED] = { "QueuePaused", "warning", "queue", "Queue ", " is still paused", SEEN_BY_ALL },
-	[PROBLEM_SCHEDULE_PAUSED] = { "SchedulePaused", "warning", "schedule", "Schedule ", " is still paused",
-	    SEEN_BY_ALL },
-	[PROBLEM_SCHEDULE_OVERDUE] = { "ScheduleOverdue", "warning", "schedule", "Schedule ", " is overdue",
-	    SEEN_BY_ALL },
-	[PROBLEM_NOTIFICATIONS_FAILING] = { "NotificationsFailing", "warning", "queue", "Notifications of queue ",
-	    " are failing", SEEN_BY_ALL },
-	[PROBLEM_QUEUE_NEARLY_FULL] = { "QueueNearlyFull", "warning", "queue", "Queue ", " is nearly full",
-	    SEEN_BY_ALL },
-	[PROBLEM_WORKER_DOWN] = { "WorkerDown", "warning", "worker", "Worker ", " went down", SEEN_BY_CLIENTS },
-	[PROBLEM_INCOMPLETE] = { "Incomplete", "warning", "cluster", "Not all ", " have been examined",
-	    SEEN_BY_CLIENTS },
-	[PROBLEM_JOB_FAILED] = { "JobFailed", "warning", "task", "Job ", " failed", SEEN_BY_CLIENTS },
-	[PROBLEM_TASK_FAILED] = { "TaskFailed", "warning", "task", "Task ", " failed", SEEN_BY_CLIENTS },
-	[PROBLEM_DEAD_LETTERS] = { "DeadLetters", "warning", "queue", "Queue ", " has dead letters", SEEN_BY_CLIENTS },
-};
 
 struct problem *
 problem_add(struct problem_list *list, struct problem problem)

@@ -60,19 +60,23 @@ struct problem_type {
 
 extern const struct problem_type problem_types[PROBLEM_CODES];
 
+/* Returns the stable code, such as "NoMatch". */
+const char *problem_code_word(enum problem_code code);
+
 /* A caller that has read more than a rule has may set subject, since_ms and cause where they are unknown. */
 struct problem {
 	struct problem *prev, *next;
 	enum problem_code code;
-	const char *subject; /* the name of the affected object; NULL = the task in id, whose name is unknown */
-	int others;          /* further objects that have the same problem */
-	const char *queue;   /* NULL = none, or several */
-	struct task_id id;   /* a task or job that shows the problem; token "" = none */
-	int64_t count;       /* affected tasks or runs */
-	int64_t since_ms;    /* 0 = unknown */
-	const char *cause;   /* NULL = unknown */
-	const char *effect;  /* the consequence or the remedy, as a clause; NULL = the cause is enough */
-	bool hopeless;       /* the task, which is not in a job, is alone in needing more than any worker has */
+	const char *subject;       /* the name of the affected object; NULL = the task in id, whose name is unknown */
+	int others;                /* further objects that have the same problem */
+	const char *queue;         /* NULL = none, or several */
+	struct task_id id;         /* a task or job that shows the problem; token "" = none */
+	int64_t count;             /* affected tasks or runs */
+	int64_t since_ms;          /* 0 = unknown */
+	const char *cause;         /* NULL = unknown */
+	const char *effect;        /* the consequence or the remedy, as a clause; NULL = the cause is enough */
+	bool hopeless;             /* the task, which is not in a job, is alone in needing more than any worker has */
+	const struct hooks *hooks; /* on the leader: those of the schedule; may be NULL */
 	/* For failures: */
 	const char *error_hash; /* selects the tasks; NULL = id covers all of them */
 	int64_t retried;        /* the tasks that already have a retry */

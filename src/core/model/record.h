@@ -580,6 +580,7 @@ struct placing {
 	char near[LOCATION_MAX + 1];  /* for POLICY_NEAREST */
 	bool preemptible;             /* may be stopped for tasks of a higher priority */
 	bool hook;                    /* the task runs a hook, so the queue's pause and limit do not apply to it */
+	bool notification;            /* only in the class of the leader's notifications, which take no slot */
 	char features[FEATURES_SIZE]; /* only in a class: required features, such as "image,secret:DB" */
 };
 
@@ -825,20 +826,47 @@ struct rec_cursor {
 	int last_count;
 };
 
+/* The event for the beginning or the end of a problem (core/model/problem.h). */
+struct problem_event {
+	const char *queue, *name, *title, *detail;
+	const char *id, *worker, *error_line; /* of the task that shows the problem; may be NULL */
+	int exit_code;                        /* 0 = none */
+};
+
+/* The two classes of hook tasks. */
+enum hook_class {
+	HOOK_CLASS_COMMAND,
+	HOOK_CLASS_NOTIFICATION,
+	HOOK_CLASSES
+};
+
+/* The text of a class, and its hash. */
+struct class_ref {
+	uint64_t hash;
+	const char *text;
+};
+
 /* A hook record: events, and the commands and notification targets that must receive them. */
 struct rec_hook {
 	const char *commands[HOOK_COMMANDS_MAX], *targets[HOOK_TARGETS_MAX];
 	int command_count, target_count;
-	/* Only for the end of a task: its state, and its schedule or NULL. */
-	enum task_state state;
-	const char *schedule;
+	enum task_state state; /* of the task that has ended; STATE_DONE also for the end of a problem */
+	/*
+	 * If the subject is set, the event begins or ends a problem, and goes only to the targets for which that is
+	 * news. The subject is the name of a schedule or of the queue, or "<seg>-<token>" for a task.
+	 */
+	const char *problem_subject;
+	unsigned problem; /* enum problem_code */
 	/* The leader adds the commands, or the targets, that the queue has when it processes the record. */
 	bool queue_commands, queue_targets;
 	const char *events;    /* JSON Lines, see zkq-hooks(7) */
 	int64_t omitted;       /* number of further events that did not fit into this combined notification */
 	const char *signature; /* proves the commands and targets (codec/signature.h); may be NULL */
-	/* Encoding only: instead of events, the result of a task or the missed runs of a schedule. */
+	/* Encoding only: instead of events, a problem, the result of a task or the missed runs of a schedule. */
+	const struct problem_event *problem_event;
 	const struct rec_result *result;
+	const struct rec_result *failed_members; /* with the result of a job; see struct task_ending */
+	int failed_member_count;
 	const struct missed_runs {
 		const char *queue, *schedule;
 		int64_t count;
@@ -849,10 +877,11 @@ struct rec_hook {
 	int event_count;
 	const char *subject,
 	    *name; /* From the first event: the task id or "schedule NAME", and the task name or NULL. */
-	/* the first event, rewritten to report that the schedule succeeds again after a failure */
+	/* the first event, rewritten to report a recovery; only with STATE_DONE */
 	const char *recovered;
-	const char *class_text; /* class of hook tasks; a static string */
-	uint64_t class_hash;
+	const char
+	    *brief; /* a short form of the only event, for a digest that is filling up; else the same as events */
+	struct class_ref classes[HOOK_CLASSES]; /* the texts are static */
 };
 
 #define HISTORY_OTHER_QUEUES "*"

@@ -8,6 +8,7 @@
 #include <string.h>
 
 #include "core/model/error_line.h"
+#include "core/model/problem.h"
 
 static struct node *
 last_mark(struct zk_request *multi)
@@ -46,23 +47,28 @@ add_hook_record(struct plan *plan, struct zk_request *multi, const struct task_e
 	const enum task_state state = result->outcome.state;
 	/* A discarded task already fired its hooks when it became a dead letter. */
 	const bool failed = task_state_is_failure(state) && state != STATE_DISCARDED;
+	const bool is_hook = end->task_hooks && end->task_hooks->hook_of;
 	struct arena *arena = &plan->arena;
 
-	if ((!failed && state != STATE_DONE) || (end->task_hooks && end->task_hooks->hook_of))
+	if ((!failed && state != STATE_DONE) || (is_hook && end->task_hooks->notification))
 		return;
 	struct record record = { .kind = REC_HOOK, .hook.state = state };
 	struct rec_hook *hook = &record.hook;
-	hook->schedule = member ? NULL : result->schedule;
+
+	if (result->schedule && !member) {
+		hook->problem_subject = result->schedule;
+		hook->problem = PROBLEM_SCHEDULE_FAILED;
+	}
 	/* Hook commands run as tasks, and must not add to a queue that has just rejected a task because it is full. */
-	if (result->outcome.reason_code != END_QUEUE_FULL) {
+	if (!is_hook && result->outcome.reason_code != END_QUEUE_FULL) {
 		hooks_add_commands(arena, end->task_hooks, failed, hook);
 		hook->queue_commands = !member;
 	}
 	/*
-	 * Also add the targets for a successful task of a schedule: they are notified if the previous task had failed,
-	 * which only the leader knows.
+	 * A success needs the targets if it may be the recovery of a schedule, which only the leader knows, or if its
+	 * commands may fail.
 	 */
-	if (failed || hook->schedule) {
+	if (failed || hook->problem_subject || hook->command_count) {
 		hooks_add_targets(arena, end->task_hooks, hook);
 		hook->queue_targets = !member;
 	}
@@ -71,6 +77,8 @@ add_hook_record(struct plan *plan, struct zk_request *multi, const struct task_e
 		return;
 	hook->signature = end->task_hooks ? arena_string(arena, end->task_hooks->signature) : NULL;
 	hook->result = (const struct rec_result *)arena_copy(arena, result, sizeof *result);
+	hook->failed_members = end->failed_members;
+	hook->failed_member_count = end->failed_member_count;
 	add_create(plan, multi, node_of_token(NODE_HOOK, result->queue, result->seg, result->token), 0, &record);
 }
 

@@ -23,6 +23,11 @@ struct task_ending {
 	 */
 	const struct rec_result *result;
 	const struct hooks *task_hooks, *queue_hooks; /* NULL = none */
+	/*
+	 * For the event of a failed job: the results of its first failed members. They must live as long as the plan.
+	 */
+	const struct rec_result *failed_members;
+	int failed_member_count;
 };
 
 /*

@@ -45,7 +45,9 @@ place_class_init(struct place_class *class, const char *queue, const struct plac
 	assert(queue);
 	class->queue = queue;
 	class->placing = *placing;
-	if (class->placing.need.slots <= 0)
+	if (placing->notification)
+		class->placing.need = (struct need){ 0 };
+	else if (class->placing.need.slots <= 0)
 		class->placing.need.slots = UNIT;
 	return where_parse(placing->where, &class->where, &why, &at);
 }
@@ -56,7 +58,7 @@ place_may_prefetch(const struct place_class *class)
 	const struct placing *placing = &class->placing;
 
 	return placing->need.slots <= UNIT && !placing->need.resources.count && !placing->spread_max &&
-	    !placing->limit_count;
+	    !placing->limit_count && !placing->notification;
 }
 
 int64_t
@@ -338,6 +340,8 @@ place_now(const struct place_kind *kind, const struct place_worker *worker, bool
 	}
 	if (worker->alone)
 		return REFUSAL_ALONE;
+	if (placing->notification)
+		return REFUSAL_NO_SLOT; /* the round assigns notifications separately, as far as workers take them */
 	if (is_reserved_against(kind, worker))
 		return worker->reserved_suspect ? REFUSAL_ALONE : REFUSAL_RESERVED;
 	int64_t room = place_room(worker, kind->priority, waits);
@@ -449,7 +453,7 @@ void
 place_take(struct place_worker *worker, const struct place_class *class, int priority)
 {
 	assert(priority >= PRIORITY_MIN && priority <= PRIORITY_MAX);
-	assert(class->placing.need.slots > 0);
+	assert(class->placing.need.slots > 0 || class->placing.notification);
 	worker->load.free -= class->placing.need.slots;
 	worker->held[priority] += class->placing.need.slots;
 	worker->claims++;

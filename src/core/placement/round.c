@@ -1112,6 +1112,55 @@ round_unbook(struct round *round)
 	round->bound_count = 0;
 }
 
+/* ---- notifications ---- */
+
+/*
+ * Returns the worker with the fewest notifications of the queue, or NULL if none can take another. The worker on which
+ * the last delivery failed comes last. The order otherwise changes with each round, because a worker may be unable to
+ * send mail.
+ */
+static struct place_worker *
+choose_notifier(struct round *round, const struct round_line *line, int priority)
+{
+	const struct place_kind kind = round_kind(line, priority);
+	struct place_worker *best = NULL;
+	int least = 0;
+
+	for (int i = 0; i < round->worker_count; i++) {
+		struct place_worker *worker =
+		    round->workers[(round->round + (unsigned)i) % (unsigned)round->worker_count];
+
+		if (worker->closed || place_refusal(&kind, worker, false, NULL) != REFUSAL_NO_SLOT || worker->alone)
+			continue;
+		int load = line->class->claims ? round->count(round->context, line->class, 0, worker) : 0;
+
+		if (load >= NOTIFICATIONS_PER_WORKER)
+			continue;
+		if (line->first.avoid && strcmp(line->first.avoid, worker->load.name) == 0)
+			load += NOTIFICATIONS_PER_WORKER;
+		if (!best || load < least) {
+			best = worker;
+			least = load;
+		}
+	}
+	return best;
+}
+
+/* Assigns the notifications of a queue regardless of slots, reservations and the queue's limit. */
+static void
+place_notifications(struct round *round, struct round_class *class)
+{
+	struct place_worker *worker;
+
+	for (struct round_line *line = class->lines; line; line = line->next)
+		for (int priority = PRIORITY_MAX; priority >= PRIORITY_MIN && !line->suspect; priority--)
+			while (may_assign(round) && round->first(round->context, line, priority, &line->first) &&
+			    (worker = choose_notifier(round, line, priority))) {
+				round->assign(round->context, line, priority, worker);
+				round->given++;
+			}
+}
+
 /* ---- the round ---- */
 
 /*
@@ -1150,6 +1199,10 @@ round_place(struct round *round, struct arena *arena)
 	round->round++;
 	bar_workers(round);
 	round->given = place_bound(round);
+	for (struct round_queue *queue = round->queues; queue; queue = queue->next)
+		for (struct round_class *class = queue->classes; class; class = class->next)
+			if (class->place.placing.notification && round_class_open(class))
+				place_notifications(round, class);
 	reserve_workers(round);
 	for (int priority = PRIORITY_MAX; priority >= PRIORITY_MIN && may_assign(round); priority--) {
 		if (!round->waiting[priority])

@@ -46,6 +46,18 @@ schedule_continues(const struct rec_schedule *schedule, const struct rec_cursor 
 	return same_text(schedule->times, cursor->times) && same_text(schedule->zone, cursor->zone);
 }
 
+/* Returns whether the last SCHEDULE_BLOCKED_RUNS runs, all after since_ms, were skipped because an earlier one ran. */
+static bool
+is_blocked(const struct rec_cursor *cursor, int64_t since_ms)
+{
+	if (!cursor || cursor->last_count < SCHEDULE_BLOCKED_RUNS)
+		return false;
+	for (int i = cursor->last_count - SCHEDULE_BLOCKED_RUNS; i < cursor->last_count; i++)
+		if (cursor->last[i].reason != NO_TASK_OVERLAP || cursor->last[i].at_ms <= since_ms)
+			return false;
+	return true;
+}
+
 int64_t
 schedule_overdue_ms(const struct cron_expr *times, const struct zone *zone, const struct rec_cursor *cursor,
     int64_t changed_ms)
@@ -56,6 +68,8 @@ schedule_overdue_ms(const struct cron_expr *times, const struct zone *zone, cons
 		since_ms = cursor->done_ms;
 	if (cursor && cursor->paused_ms > since_ms)
 		since_ms = cursor->paused_ms;
+	if (is_blocked(cursor, since_ms))
+		return cursor->at_ms;
 	const int64_t first_s = calendar_next(times, zone, since_ms / 1000);
 	if (first_s == CALENDAR_NEVER)
 		return NEVER;

@@ -9,6 +9,10 @@
 
 /* Time allowed for the leader to notice a successful task and to record it in the cursor. */
 #define SCHEDULE_GRACE_MS (10 * 60 * 1000)
+/*
+ * A run that keeps this many later runs from starting is overdue without any grace. A slow run may cause a few skips.
+ */
+#define SCHEDULE_BLOCKED_RUNS 5
 
 /* Parses the cron expression and time zone of the named schedule. On error, returns false with a message in why. */
 bool schedule_calendar(const struct rec_schedule *schedule, const char *name, struct cron_expr *times,
@@ -22,7 +26,7 @@ bool schedule_continues(const struct rec_schedule *schedule, const struct rec_cu
  * Returns the server time at which a schedule becomes overdue unless one of its tasks succeeds first, or NEVER if it
  * has no further runs. The first run after the last success must succeed before the following run, or within a day if
  * that is sooner, plus SCHEDULE_GRACE_MS. Runs before changed_ms (the mtime of the record) and runs during a pause are
- * not expected. cursor may be NULL.
+ * not expected. See also SCHEDULE_BLOCKED_RUNS. cursor may be NULL.
  */
 int64_t schedule_overdue_ms(const struct cron_expr *times, const struct zone *zone, const struct rec_cursor *cursor,
     int64_t changed_ms);

@@ -221,6 +221,18 @@ block_of(struct job *job, uint32_t number)
 	return job->blocks[index];
 }
 
+enum task_state
+job_next_failure(const struct job *job, uint32_t *number)
+{
+	for (; *number < job->block_count * MULTI_TASKS_MAX; ++*number) {
+		const struct member_block *block = find_block(job, *number);
+
+		if (block && task_state_is_failure(block->ends[*number % MULTI_TASKS_MAX]))
+			return block->ends[*number % MULTI_TASKS_MAX];
+	}
+	return STATE_DONE;
+}
+
 struct task *
 job_member(const struct job *job, uint32_t number)
 {

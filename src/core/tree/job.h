@@ -109,6 +109,8 @@ void job_free(struct tree *tree, struct job *job);
 void job_changed(struct tree *tree, struct job *job);
 /* Returns the live member with this number, or NULL. */
 struct task *job_member(const struct job *job, uint32_t number);
+/* Advances *number to the next member that has failed, and returns its state. Returns STATE_DONE if there is none. */
+enum task_state job_next_failure(const struct job *job, uint32_t *number);
 /* Returns the live member with the lowest number, or NULL. */
 struct task *job_first_member(const struct job *job);
 /* Returns the number in the entry task's condition of this kind, or "absent" if there is no such condition. */

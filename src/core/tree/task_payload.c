@@ -11,6 +11,7 @@
 
 #include "core/model/job.h"
 #include "core/tree/class.h"
+#include "core/tree/job.h"
 #include "core/tree/queue.h"
 #include "core/tree/read.h"
 #include "core/tree/segment.h"
@@ -40,6 +41,45 @@ on_history_read(struct tree *tree, struct read *read, const struct zk_reply *rep
 	notify_owner(tree, text);
 }
 
+static read_callback on_member_read;
+
+/* Reads the result of the first failed member from this number on. Completes the payload if none is needed. */
+static void
+read_failed_member(struct tree *tree, struct task_payload *text, uint32_t number)
+{
+	const struct job *job = text->task->job;
+	const enum task_state state = job_next_failure(job, &number);
+	char token[TOKEN_MAX + 1];
+
+	if (state == STATE_DONE || text->failed_member_count == FAILED_MEMBERS_SHOWN) {
+		notify_owner(tree, text);
+		return;
+	}
+	token_of_member(job->token, number, token);
+	const struct node node = node_of_token(state == STATE_DEAD ? NODE_DEAD : NODE_RESULT, job->queue->name,
+	    job_segment_of(&text->job_data, number), token);
+
+	read_free(tree, text->out);
+	text->out = read_start(tree, REQ_GET, node, REC_RESULT, false, on_member_read, text);
+}
+
+static void
+on_member_read(struct tree *tree, struct read *read, const struct zk_reply *reply)
+{
+	struct task_payload *text = read->owner;
+	struct rec_result *member = &text->failed_members[text->failed_member_count++];
+	uint32_t number = 0;
+
+	assert(text->out == read && text->failed_member_count <= FAILED_MEMBERS_SHOWN);
+	token_is_member(read->node.task.token, NULL, &number);
+	member->id = task_id_of(read->node.queue, read->node.seg, read->node.task.token);
+	member->outcome.state = STATE_FAILED;
+	if (reply->rc == RC_OK && !reply->bad)
+		result_copy(&text->arena, &reply->record.result, member);
+	text->job_bytes += (size_t)reply->stat.length;
+	read_failed_member(tree, text, number + 1);
+}
+
 static void
 on_job_data_read(struct tree *tree, struct read *read, const struct zk_reply *reply)
 {
@@ -49,7 +89,14 @@ on_job_data_read(struct tree *tree, struct read *read, const struct zk_reply *re
 	if (reply->rc == RC_OK && !reply->bad)
 		text->job_data = job_data_copy(&text->arena, &reply->record.job_data);
 	text->job_bytes = (size_t)reply->stat.length + MEMBER_LISTS_MAX;
-	notify_owner(tree, text);
+	const struct job *job = text->task->job;
+
+	if (job && job_is_drained(job) && text->job_data.part_count && (text->hooks || job->queue->hooks)) {
+		text->failed_members = arena_alloc(&text->arena, FAILED_MEMBERS_SHOWN * sizeof *text->failed_members);
+		read_failed_member(tree, text, 0);
+	} else {
+		notify_owner(tree, text);
+	}
 }
 
 static void

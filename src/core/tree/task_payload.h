@@ -40,6 +40,9 @@ struct task_payload {
 	bool has_job_data;
 	struct rec_job_data job_data; /* in arena */
 	size_t job_bytes;             /* an upper bound for what the job adds to its result */
+	/* If the job has hooks and all members have ended: the results of the first that have failed; in arena. */
+	struct rec_result *failed_members;
+	int failed_member_count;
 };
 
 /*

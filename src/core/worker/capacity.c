@@ -221,7 +221,7 @@ capacity_take(struct worker *worker, struct claim *claim, const struct need *nee
 	struct grant *grant = grant_new(worker, claim, need);
 
 	assert(claim->state == CLAIM_READY);
-	assert(worker->capacity.taken.slots <= (int64_t)worker->self.slots * UNIT);
+	assert(!need->slots || worker->capacity.taken.slots <= (int64_t)worker->self.slots * UNIT);
 	for (int i = 0; i < grant->need.resources.count; i++) {
 		const struct amount *one = &grant->need.resources.list[i];
 		struct stock *stock = units_of(worker, one->name);

@@ -103,6 +103,7 @@ claim_move(struct worker *worker, struct claim *claim, enum claim_state state)
 	/* Only the start-by deadlines of READY claims are checked, so this claim needs a new check. */
 	if (state == CLAIM_READY && payload_of(claim)->start_by_ms)
 		worker->starting.late_ms = worker->now_ms;
+	worker->starting.notifications |= state == CLAIM_READY && claim->class && claim->class->notification;
 }
 
 void

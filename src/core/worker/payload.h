@@ -55,8 +55,9 @@ struct cached_class {
 	enum class_mode mode;
 	enum on_lost on_lost;
 	struct need need;
-	bool missing;    /* the class is missing or unreadable; its tasks are treated as at-most-once */
-	uint32_t passed; /* value of worker.starting.round when a claim of the class last could not start */
+	bool notification; /* as in struct placing */
+	bool missing;      /* the class is missing or unreadable; its tasks are treated as at-most-once */
+	uint32_t passed;   /* value of worker.starting.round when a claim of the class last could not start */
 };
 
 /* ---- payload.c ---- */

@@ -4,6 +4,7 @@
  * marked as started in ZooKeeper first.
  */
 #include <assert.h>
+#include <string.h>
 
 #include "core/worker/state.h"
 
@@ -16,6 +17,18 @@
  * GPUs). Another worker may have a whole unit.
  */
 #define FRAGMENTED_MS 60000
+
+/*
+ * Returns whether the claim starts without a slot. A holder of the queue's key can put any task into the class, so the
+ * command is checked too.
+ */
+static bool
+is_notification(const struct claim *claim)
+{
+	const struct hooks *hooks = payload_of(claim)->hooks;
+
+	return claim->class->notification && hooks && hooks->notification && !history_of(claim->retry_record)->suspect;
+}
 
 /*
  * Returns the next READY claim to try, or NULL. Classes and claims that were skipped in this round are ignored. The
@@ -38,7 +51,7 @@ next_start(const struct worker *worker, int *from)
 		if (left-- == worker->claims.in_state[CLAIM_READY])
 			*from = i;
 		if (claim->class->passed == worker->starting.round || claim->passed == worker->starting.round ||
-		    (worker->draining && !claim_is_exempt(worker, &claim->node)))
+		    (worker->draining && !claim_is_exempt(worker, &claim->node)) || is_notification(claim))
 			continue;
 		if (!best || claim->node.task.priority > best->node.task.priority ||
 		    (claim->node.task.priority == best->node.task.priority && claim->class == best->class &&
@@ -229,6 +242,45 @@ expire_late_claims(struct worker *worker)
 		plan_wake(worker->plan, worker->starting.late_ms);
 }
 
+/* ---- starting ---- */
+
+/* Returns the number of the queue's attempts that run without a slot. */
+static int
+count_notifications(const struct worker *worker, const char *queue)
+{
+	int count = 0;
+
+	for (int i = 0; i < worker->claims.count; i++) {
+		const struct claim *claim = worker->claims.list[i];
+
+		count += claim->grant && !claim->grant->need.slots && !payload_of(claim)->noop &&
+		    strcmp(claim->node.queue, queue) == 0;
+	}
+	return count;
+}
+
+static void
+start_notifications(struct worker *worker)
+{
+	static const struct need none;
+	bool waiting = false;
+
+	for (int i = 0; i < worker->claims.count; i++) {
+		struct claim *claim = worker->claims.list[i];
+
+		if (claim->state != CLAIM_READY || !is_notification(claim))
+			continue;
+		if (count_notifications(worker, claim->node.queue) < NOTIFICATIONS_PER_WORKER &&
+		    health_may_start(worker) && renew_holds(worker, is_exclusive(claim))) {
+			capacity_take(worker, claim, &none);
+			start_claim(worker, claim);
+		} else {
+			waiting = true;
+		}
+	}
+	worker->starting.notifications = waiting;
+}
+
 /*
  * A claim that does not fit lets smaller ones overtake it, so that no slot stays idle. To keep a large task from
  * starving, its needs are reserved once it has waited for OVERTAKE_MS, so that capacity accumulates for it. A claim
@@ -247,6 +299,8 @@ start_drive(struct worker *worker)
 		worker->starting.urgent_until_ms = 0;
 	if (claim_all_drained(worker) || worker->health.disk_full || !worker->listing.done || !worker->drain.known)
 		return;
+	if (worker->starting.notifications && !worker->draining)
+		start_notifications(worker);
 	worker->starting.round++;
 	while (worker->claims.in_state[CLAIM_READY] && taken.slots < (int64_t)worker->self.slots * UNIT &&
 	    !capacity_is_full(worker) && health_may_start(worker) && (claim = next_start(worker, &from))) {

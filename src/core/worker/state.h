@@ -136,6 +136,7 @@ struct worker {
 		int64_t urgent_until_ms;
 		/* When to check the start-by deadlines next; 0 = no claim has one. */
 		int64_t late_ms;
+		bool notifications; /* a READY claim may be a notification; saves a search in every step */
 	} starting;
 	struct {
 		bool wanted; /* a claim has a progress message that is not written yet */

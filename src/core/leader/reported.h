@@ -1,0 +1,40 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * reported.h: the leader's copy of a queue's markers (NODE_REPORTED). A marker shows that one notification target has
+ * been sent the beginning of one problem. See "Alerts" in PROTOCOL.md.
+ */
+#pragma once
+
+#include "core/model/plan.h"
+#include "core/model/problem.h"
+
+struct txn;
+
+/* A zeroed struct is empty. */
+struct reported {
+	struct node *markers;
+	int count, room;
+};
+
+/* Returns the marker for a problem and a target. subject is as in struct rec_hook. */
+struct node reported_marker(const char *queue, const char *subject, enum problem_code code, const char *target);
+/* Replaces the copy with the markers in a listing of the queue's "hooks". */
+void reported_load(struct reported *reported, const struct zk_reply *listing);
+void reported_free(struct reported *reported);
+/* Returns whether the marker exists, or one of a problem that already explains this one to the same target. */
+bool reported_covers(const struct reported *reported, const struct node *marker);
+
+/* These two change the copy at once, so it must be loaded again if txn fails. */
+
+/* Adds the creation of the marker to txn and returns true, unless reported_covers() it. */
+bool reported_begin(struct reported *reported, struct txn *txn, const struct node *marker);
+/*
+ * Adds the deletion of the marker to txn, and returns whether it existed. The problems of a schedule end together, so
+ * for one of them, this applies to all markers of that schedule and target.
+ */
+bool reported_end(struct reported *reported, struct txn *txn, const struct node *marker);
+
+/* Returns whether the subject of a marker is a schedule. */
+bool reported_is_of_schedule(const struct node *marker);
+/* Returns a marker of the schedule, for any problem and target, or NULL. It is valid until the copy changes. */
+const struct node *reported_find_schedule(const struct reported *reported, const char *schedule);
