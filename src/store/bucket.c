@@ -243,12 +243,15 @@ static enum backend_status
 stat_object(const char *name, struct object_info *info)
 {
 	struct request request = { .method = "HEAD", .object = name };
+	struct request first_byte = { .method = "GET", .object = name, .headers = { "Range: bytes=0-0" } };
 	enum backend_status status = send_request(&request);
-	char byte;
 
 	/* HEAD has no error document, which alone distinguishes a missing object from a missing bucket. */
-	if (request.code / 100 == 4 && (status = read_object(name, 0, &byte, 1)) == BACKEND_OK)
-		status = send_request(&request);
+	if (request.code / 100 == 4) {
+		status = send_request(&first_byte);
+		if (status == BACKEND_OK || first_byte.code == 416) /* it has just been created; 416 = it is empty */
+			status = send_request(&request);
+	}
 	*info = request.info;
 	if (status == BACKEND_OK && (info->size > INT64_MAX || info->modified_s < 0))
 		return fail_invalid_response();
