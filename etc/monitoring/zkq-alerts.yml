@@ -1,6 +1,6 @@
-# zkq-alerts.yml: alerting rules for Prometheus; see METRICS in zkq-dispatcher(8) and zkq-worker(8).
+# zkq-alerts.yml: alerting rules for Prometheus; see METRICS in zkq-dispatcher(8) and zkq-worker(8), and zkq-store(8).
 #
-# The rules require scraping every dispatcher and worker. Cluster-wide metrics come from the leader, with its instance label.
+# The rules require scraping every daemon. Cluster-wide metrics come from the leader, with its instance label.
 # zkq-prometheus.yml is a matching scrape configuration.
 groups:
   - name: zkq
@@ -91,3 +91,30 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} has less than 1 GB of disk space left for task output."
+
+      - alert: ZkqStoreDown
+        expr: zkq_store_up == 0
+        for: 2m
+        labels: {severity: critical}
+        annotations:
+          summary: "The store at {{ $labels.instance }} is not announced in ZooKeeper, and serves no files."
+
+      - alert: ZkqStoreFailing
+        expr: zkq_store_backend_up == 0
+        for: 2m
+        labels: {severity: critical}
+        annotations:
+          summary: "The directory or bucket of {{ $labels.instance }} fails or is full. Run: zkq doctor"
+
+      - alert: ZkqStoreDiskLow
+        expr: zkq_store_free_bytes < 5e9
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "The store at {{ $labels.instance }} has less than 5 GB of disk space left."
+
+      - alert: ZkqStoreDamaged
+        expr: increase(zkq_store_damaged_pieces_total[1h]) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "The store at {{ $labels.instance }} has found damaged files. Check its disk."

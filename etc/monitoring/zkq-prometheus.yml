@@ -1,7 +1,8 @@
 # An example configuration for Prometheus; see MONITORING in zkq-dispatcher(8).
 #
-# List every dispatcher and every worker of a cluster in one job. A worker serves its metrics on port 9797. A dispatcher
-# needs a fixed address in the section [dispatcher] of zkq.conf, such as "http-address = 0.0.0.0:9798".
+# List every dispatcher, worker and store of a cluster in one job. A worker serves its metrics on port 9797, and a store
+# on port 9796; a store with TLS needs "scheme: https".
+# A dispatcher needs a fixed address in the section [dispatcher] of zkq.conf, such as "http-address = 0.0.0.0:9798".
 global:
   scrape_interval: 15s
   evaluation_interval: 15s
@@ -12,4 +13,4 @@ rule_files:
 scrape_configs:
   - job_name: zkq
     static_configs:
-      - targets: ["head1:9798", "head2:9798", "node01:9797", "node02:9797"]
+      - targets: ["head1:9798", "head2:9798", "head1:9796", "node01:9797", "node02:9797"]

@@ -207,3 +207,40 @@ tests:
           - exp_labels: {severity: warning, instance: w1}
             exp_annotations:
               summary: "w1 has less than 1 GB of disk space left for task output."
+
+  - name: the store fails
+    interval: 1m
+    input_series:
+      - {series: 'zkq_store_up{instance="s1"}', values: 1x4 0x9}
+      - {series: 'zkq_store_backend_up{instance="s1"}', values: 1x4 0x9}
+      - {series: 'zkq_store_free_bytes{instance="s1"}', values: 6000000000x4 4000000000x9}
+      - {series: 'zkq_store_damaged_pieces_total{instance="s1"}', values: 0x4 1x9}
+    alert_rule_test:
+      - {eval_time: 6m, alertname: ZkqStoreDown, exp_alerts: []}
+      - eval_time: 7m
+        alertname: ZkqStoreDown
+        exp_alerts:
+          - exp_labels: {severity: critical, instance: s1}
+            exp_annotations:
+              summary: "The store at s1 is not announced in ZooKeeper, and serves no files."
+      - {eval_time: 6m, alertname: ZkqStoreFailing, exp_alerts: []}
+      - eval_time: 7m
+        alertname: ZkqStoreFailing
+        exp_alerts:
+          - exp_labels: {severity: critical, instance: s1}
+            exp_annotations:
+              summary: "The directory or bucket of s1 fails or is full. Run: zkq doctor"
+      - {eval_time: 9m, alertname: ZkqStoreDiskLow, exp_alerts: []}
+      - eval_time: 10m
+        alertname: ZkqStoreDiskLow
+        exp_alerts:
+          - exp_labels: {severity: warning, instance: s1}
+            exp_annotations:
+              summary: "The store at s1 has less than 5 GB of disk space left."
+      - {eval_time: 4m, alertname: ZkqStoreDamaged, exp_alerts: []}
+      - eval_time: 5m
+        alertname: ZkqStoreDamaged
+        exp_alerts:
+          - exp_labels: {severity: warning, instance: s1}
+            exp_annotations:
+              summary: "The store at s1 has found damaged files. Check its disk."

@@ -12,6 +12,9 @@ import unittest
 import unittest.mock
 import urllib.parse
 
+import backends
+import diskimage
+import storeserver
 import stories
 import web
 from proxy import Forwarder
@@ -21,6 +24,7 @@ from zkserver import free_port
 HERE = os.path.dirname(os.path.abspath(__file__))
 FAKETIME = "".join(glob.glob("/usr/lib/*/faketime/libfaketimeMT.so.1")[:1])
 # The values that Grafana would substitute. Prometheus scrapes twice a second in these tests.
+STORE_ALERTS = {"ZkqStoreDamaged", "ZkqStoreDiskLow", "ZkqStoreDown", "ZkqStoreFailing"}
 VARIABLES = {"$job": "zkq", "$queue": ".*", "$__rate_interval": "1m", "$__range": "1h"}
 
 
@@ -157,7 +161,22 @@ class Monitoring(unittest.TestCase):
             expect_alerts(worker.kill, "ZkqDaemonDown")
             expect_alerts(crash_leader_repeatedly, "ZkqLeaderChanges")
             expect_alerts(dispatcher.terminate, "ZkqNoLeader")
-        self.assertEqual(alert_names() - fired, {"ZkqDiskLow", "ZkqScheduleOverdue"})     # see the tests below
+        self.assertEqual(alert_names() - fired - STORE_ALERTS, {"ZkqDiskLow", "ZkqScheduleOverdue"})     # see the tests below
+
+    @stories.slow
+    def test_store_fires_alerts(self):
+        with diskimage.mounted() as disk, Cluster(own_server=True, session_s=8) as cluster:
+            prometheus, cluster.objects = Prometheus(cluster, ["d1", "s1"]), backends.Directory(disk)
+            cluster.dispatcher("d1", extra=[prometheus.option("d1")])
+            client = storeserver.Client(cluster, cluster.ready(0).store(extra=[prometheus.option("s1")]))
+            cluster.wait(lambda: prometheus.firing() & STORE_ALERTS == {"ZkqStoreDiskLow"}, 60, "only one alert fires")
+            client.put(b"data")
+            cluster.objects.write(cluster.objects.names()[0], b"damaged")
+            self.assertFalse(client.has(b"data"))
+            cluster.objects.remove("id")
+            prometheus.wait("zkq_store_backend_up == 0")
+            cluster.ensemble.halt()
+            cluster.wait(lambda: prometheus.firing() >= STORE_ALERTS, 60, "all alerts of the store fire")
 
     @stories.slow
     def test_small_disk_fires_alert(self):
