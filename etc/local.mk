@@ -6,6 +6,7 @@ EXTRA_DIST += \
 	%D%/quickstart \
 	%D%/systemd/zkq-dispatcher.service.in \
 	%D%/systemd/zkq-runner.service.in \
+	%D%/systemd/zkq-store.service.in \
 	%D%/systemd/zkq-tunnel.service.in \
 	%D%/systemd/zkq-web.service.in \
 	%D%/systemd/zkq-worker.service.in \
@@ -27,6 +28,7 @@ dist_example_DATA = %D%/examples/zkq-scaler %D%/zkq.conf
 systemdsystemunit_DATA = \
 	%D%/systemd/zkq-dispatcher.service \
 	%D%/systemd/zkq-runner.service \
+	%D%/systemd/zkq-store.service \
 	%D%/systemd/zkq-tunnel.service \
 	%D%/systemd/zkq-web.service \
 	%D%/systemd/zkq-worker.service
@@ -38,6 +40,7 @@ $(systemdsystemunit_DATA): Makefile
 	    '$(srcdir)/$@.in' > $@.tmp && mv $@.tmp $@
 %D%/systemd/zkq-dispatcher.service: $(srcdir)/%D%/systemd/zkq-dispatcher.service.in
 %D%/systemd/zkq-runner.service: $(srcdir)/%D%/systemd/zkq-runner.service.in
+%D%/systemd/zkq-store.service: $(srcdir)/%D%/systemd/zkq-store.service.in
 %D%/systemd/zkq-tunnel.service: $(srcdir)/%D%/systemd/zkq-tunnel.service.in
 %D%/systemd/zkq-web.service: $(srcdir)/%D%/systemd/zkq-web.service.in
 %D%/systemd/zkq-worker.service: $(srcdir)/%D%/systemd/zkq-worker.service.in
@@ -49,7 +52,7 @@ dist_zshcompletion_DATA = %D%/completion/_zkq
 
 # bash-completion loads the file that has the name of the command.
 install-data-hook: install-man-links
-	cd '$(DESTDIR)$(bashcompletiondir)' && for c in submit web dispatcher worker; do \
+	cd '$(DESTDIR)$(bashcompletiondir)' && for c in submit web dispatcher store worker; do \
 	    rm -f zkq-$$c && ln -s zkq.bash zkq-$$c || exit 1; \
 	done
 
@@ -64,7 +67,7 @@ install-data-local:
 	    $(INSTALL_DATA) '$(srcdir)/%D%/packaging/debian/zkq.conf' '$(DESTDIR)$(sysconfdir)/zkq/zkq.conf'
 uninstall-local: uninstall-man-links
 	rm -f '$(DESTDIR)$(sysusersdir)/zkq.conf' '$(DESTDIR)$(tmpfilesdir)/zkq.conf'
-	for c in submit web dispatcher worker; do rm -f '$(DESTDIR)$(bashcompletiondir)'/zkq-$$c; done
+	for c in submit web dispatcher store worker; do rm -f '$(DESTDIR)$(bashcompletiondir)'/zkq-$$c; done
 	if cmp -s '$(srcdir)/%D%/packaging/debian/zkq.conf' '$(DESTDIR)$(sysconfdir)/zkq/zkq.conf'; then \
 	    rm -f '$(DESTDIR)$(sysconfdir)/zkq/zkq.conf'; \
 	fi

@@ -1,4 +1,4 @@
-# bash completion for zkq(1), zkq-submit(1), zkq-web(1), zkq-dispatcher(8) and zkq-worker(8). The programs compute the
+# bash completion for zkq(1), zkq-submit(1), zkq-web(1) and the daemons. The programs compute the
 # candidates; see src/base/complete.h. This file does not need the package bash-completion, and never evaluates text.
 
 # Appends the words of $1 to the caller's array _words, without quotes and with variables expanded. COMP_WORDS cannot be
@@ -60,4 +60,4 @@ _zkq()
 	done
 }
 
-complete -F _zkq zkq zkq-submit zkq-web zkq-dispatcher zkq-worker
+complete -F _zkq zkq zkq-submit zkq-web zkq-dispatcher zkq-store zkq-worker

@@ -103,7 +103,7 @@ def build_file(name):
 def print_cluster():
     leader = wait_for(leader_name, 30, "a dispatcher leads")
     print("[3/4] cluster    ZooKeeper at %s, dispatchers d1 and d2 (%s leads)," % (ZK, leader))
-    print("                 workers w1 and w2 with 2 slots each, all on this machine\n")
+    print("                 workers w1 and w2 with 2 slots each, and a file store, all on this machine\n")
 
 
 def run_first_tasks():

@@ -16,19 +16,24 @@ from zkserver import wait_until
 
 
 class Packages(unittest.TestCase):
-    def start(self, machine, packages):
-        """Does what the README says, in the folder with the packages; the servers."""
+    def install(self, machine, packages):
+        """Runs the README's first command in the directory with the packages, and returns the other commands."""
         # Triggers of man-db take longer than all the rest; and there may be a policy that forbids all services.
         machine.run("rm -f /usr/sbin/policy-rc.d /var/lib/man-db/auto-update")
-        servers = machine.zookeeper()
-        install, *others = units.readme("## Beside your ensemble")[0].replace(units.SERVERS, servers).splitlines()
+        install, _, others = units.readme("## Beside your ensemble")[0].partition("\n")
         said = machine.run("apt() { apt-get -qy \"$@\"; }; cd %s && %s" % (packages, install))
         self.assertIn("sudo zkq admin init --zk=", said)
         for unit in "zkq-dispatcher", "zkq-worker":
             self.assertEqual(machine.run("systemctl is-active %s" % unit, check=False), "inactive\n")
             self.assertIn("/etc/zkq/zkq.conf", machine.run("journalctl -u %s" % unit))
         self.assertEqual(machine.run("systemctl is-active zkq-web", check=False), "inactive\n")
-        self.assertIn("Linux", machine.run("set -e\n" + "\n".join(others)))
+        self.assertEqual(machine.run("systemctl is-enabled zkq-store; systemctl is-active zkq-store", check=False), "disabled\ninactive\n")
+        return others
+
+    def start(self, machine, packages, servers=None):
+        """Does what the README says, and returns the ZooKeeper servers. By default, starts one."""
+        servers = servers or machine.zookeeper()
+        self.assertIn("Linux", machine.run("set -e\n" + self.install(machine, packages).replace(units.SERVERS, servers)))
         return servers
 
     def check_console(self, machine, task):
@@ -54,7 +59,7 @@ class Packages(unittest.TestCase):
 
     def test_install_upgrade_remove_purge(self):
         """Nothing starts until servers are configured. Running tasks survive an upgrade, and removal waits for them. A
-        purge keeps the data in ZooKeeper and its access keys."""
+        purge keeps the data in ZooKeeper, its access keys and the files of the store."""
         with units.Machine() as machine:
             servers = self.start(machine, "/opt/build")
             self.assertIn("/var/lib/zkq-task\n", machine.run("zkq run -q --shell 'touch file && rm file && pwd'"))
@@ -62,12 +67,13 @@ class Packages(unittest.TestCase):
 
             task = machine.submit("sh -c 'until [ -e /run/go ]; do sleep 0.1; done'")
             self.check_console(machine, task)
-            web = machine.pid("zkq-web")
+            web, store = machine.pid("zkq-web"), machine.pid("zkq-store")
             worker, dispatcher = machine.pid("zkq-worker"), machine.pid("zkq-dispatcher")
             machine.run("dpkg -i /opt/build/*.deb")
             self.assertNotIn(machine.pid("zkq-worker"), (worker, "0"))
             self.assertNotIn(machine.pid("zkq-dispatcher"), (dispatcher, "0"))
             self.assertNotIn(machine.pid("zkq-web"), (web, "0"))
+            self.assertNotIn(machine.pid("zkq-store"), (store, "0"))
             self.assertIn(servers, machine.run("cat /etc/zkq/zkq.conf"))
             self.check_python(machine)
             with tempfile.TemporaryFile("w+") as said:
@@ -81,11 +87,48 @@ class Packages(unittest.TestCase):
             self.assertEqual(machine.end(task), ("done", 1))
 
             key = machine.run("cut -d: -f2- /etc/zkq/keys/admin").strip()
-            self.assertIn("/etc/zkq/keys", machine.run("dpkg --purge python3-zkq zkq-web zkq-worker zkq-dispatcher libzkq-dev zkq libzkq0"))
+            self.assertIn("/etc/zkq/keys", machine.run("dpkg --purge python3-zkq zkq-store zkq-web zkq-worker zkq-dispatcher libzkq-dev zkq libzkq0"))
+            machine.run("test -s /var/lib/zkq-store/id && rm -r /var/lib/zkq-store")
             self.assertEqual(machine.run("find /etc/zkq /var/lib/zkq* -type f | sort", check=False),
                              "/etc/zkq/keys/admin\n/etc/zkq/keys/store\n/etc/zkq/keys/worker\n")
             self.assertIn("queues", machine.run("/usr/bin/python3 -c 'import kazoo.client as k; c = k.KazooClient(\"%s\"); c.start(); "
                                                 "c.add_auth(\"digest\", \"%s\"); print(c.get_children(\"/zkq\"))'" % (servers, key)))
+
+    def start_two_machines(self, head, node):
+        """Follows the README on two machines that share only a private network. Only node has a worker.
+
+        On head, the name of the ZooKeeper server is a loopback address, as Debian sets it up, and there is no default
+        route. The store must still announce an address that node can use."""
+        subprocess.run("ip link add lan netns {} type veth peer lan netns {}".format(head.first(), node.first()).split(), check=True)
+        for machine, name, address, server in (head, "head", "192.0.2.1", "127.0.1.1"), (node, "node", "192.0.2.2", "192.0.2.1"):
+            machine.run("hostname %s && ip address add %s/24 dev lan && ip link set lan up && echo %s head >> /etc/hosts" % (name, address, server))
+        head.run("systemd-run -q --socket-property=ListenStream=0.0.0.0:2181 /lib/systemd/systemd-socket-proxyd " + head.zookeeper())
+        self.start(head, "/opt/build", "head:2181")
+        self.install(node, "/opt/build")
+        files = head.run("tar c -C /etc zkq/zkq.conf zkq/keys/worker | base64")
+        node.run("echo '%s' | base64 -d | tar x -C /etc && systemctl start zkq-worker" % files)
+        head.run("systemctl stop zkq-worker; mkdir /srv/work")
+        head.before = "set -e; cd /srv/work; "
+
+    def test_large_files_between_machines(self):
+        with units.Machine() as head, units.Machine() as node:
+            self.start_two_machines(head, node)
+            self.assertIn("/var/lib/zkq-store at 192.0.2.1:9796", head.run("systemctl show -P StatusText zkq-store"))
+            head.run("systemd-analyze security --threshold=15 zkq-store")
+            self.assertEqual(head.run("cd /proc/%s; stat -c %%U .; cat root/etc/zkq/keys/admin" % head.pid("zkq-store")), "zkq-store\n")
+
+            head.run("mkdir project; head -c 300k /dev/urandom > project/code; seq 2700000 > orders.csv; "
+                     "printf '#!/bin/sh\\nsha256sum project/code orders.csv > report; seq 30000' > report.sh")
+            task = head.run("zkq submit -w --send project --send orders.csv --return report ./report.sh").strip()
+            head.run("zkq run --send orders.csv --array 1-20 -- grep -qx 2700000 orders.csv")
+
+            # The worker's disk is erased, and the store moves to another directory.
+            node.run("dpkg --purge zkq-worker")
+            head.run("systemctl stop zkq-store; mv /var/lib/zkq-store /srv/store")
+            self.assertIn("reset-store", head.run("systemctl start zkq-store || { journalctl --sync; journalctl -u zkq-store; }"))
+            head.run("printf '[store]\\ndirectory = /srv/store\\n' >> /etc/zkq/zkq.conf; systemctl start zkq-store zkq-worker")
+            head.run("zkq get {0}; sha256sum -c report; zkq logs {0} > log; seq 30000 | cmp - log".format(task))
+            head.run("zkq run --receive %s --send project --send orders.csv -- sha256sum -c report" % task)
 
     def test_upgrade_and_downgrade_under_load(self):
         """Packages of an earlier commit (subdirectory "older") are upgraded and downgraded under load, while one

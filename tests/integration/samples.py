@@ -66,6 +66,7 @@ EXCEPTIONS = {  # page, begin of the sample: why it is not run
     ("zkq-admin.1", "$ zkq admin key"): "the middle of a change; keys.py does it",
     ("zkq-admin.1", "sudo zkq admin key default"): "needs Unix groups and writes to /etc; teams.py does it",
     ("zkq-doctor.1", "QUEUE "): "workers with several users; doctor.py has them",
+    ("zkq-store.8", "sudo systemctl"): ETC,
     ("zkq-install.7", "./autogen.sh"): BUILD,
     ("zkq-install.7", "sh etc/package\n"): BUILD,
     ("zkq-install.7", "sh etc/package --kerberos"): BUILD,

@@ -25,7 +25,7 @@ SOURCE = os.path.dirname(os.path.dirname(os.path.dirname(os.path.abspath(__file_
 SERVERS = "zk1:2181,zk2:2181,zk3:2181"      # of the README
 PR_SET_PDEATHSIG = 1
 INSTALL = """set -e
-install -D -t /usr/local/sbin /opt/build/zkq-dispatcher /opt/build/zkq-worker
+install -D -t /usr/local/sbin /opt/build/zkq-dispatcher /opt/build/zkq-store /opt/build/zkq-worker
 install -D -t /usr/local/bin /opt/build/.libs/zkq /opt/build/.libs/zkq-web
 install -D -m 644 -t /usr/local/share/zkq /opt/source/src/lib/api/openapi.json
 install -t /usr/local/share/zkq /opt/source/etc/zkq-tunnel
