@@ -34,7 +34,6 @@ struct tarball_report {
 	enum tarball_status status;
 	char message[TARBALL_MESSAGE_SIZE]; /* may contain file names, which can be any bytes */
 	uint64_t bytes;                     /* size of the archive that was written */
-	uint32_t crc32;
 	uint32_t left_out; /* number of files that were skipped; with TARBALL_OK, message is about the first */
 	char hidden[TARBALL_MESSAGE_SIZE / 2]; /* no error: the name of a hidden file that was left out, or "" */
 	/* Identifies the names, modes and contents of the files to be sent, but not their times or order. */

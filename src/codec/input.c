@@ -30,12 +30,19 @@ sha256_ok(const char *text)
 void
 sha256_hex(const void *data, size_t len, char text[SHA256_HEX_SIZE])
 {
-	uint8_t digest[SHA256_DIGEST_SIZE];
 	struct sha256_ctx hash;
 
 	sha256_init(&hash);
 	sha256_update(&hash, len, data);
-	sha256_digest(&hash, sizeof digest, digest);
+	sha256_finish(&hash, text);
+}
+
+void
+sha256_finish(struct sha256_ctx *hash, char text[SHA256_HEX_SIZE])
+{
+	uint8_t digest[SHA256_DIGEST_SIZE];
+
+	sha256_digest(hash, sizeof digest, digest);
 	base16_encode_update(text, sizeof digest, digest);
 	text[DIGITS] = '\0';
 }

@@ -7,16 +7,17 @@
  */
 #pragma once
 
+#include <nettle/sha2.h>
 #include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 
+#include "core/model/record.h"
 #include "core/util/arena.h"
 
 #define PIECE_MAX (8 << 20)          /* every process holds a whole piece in memory */
 #define INPUTS_MAX 64                /* bounds the size of a task; further paths share one archive */
 #define INLINE_STDIN_MAX (64 * 1024) /* larger standard input becomes an input */
-#define SHA256_HEX_SIZE 65
 
 enum input_kind {
 	INPUT_ARCHIVE, /* a tar archive, which may be compressed with gzip; the name is only for messages */
@@ -41,6 +42,8 @@ const char *input_kind_name(unsigned kind);
 /* Returns whether text consists of 64 lowercase hexadecimal digits. */
 bool sha256_ok(const char *text);
 void sha256_hex(const void *data, size_t len, char text[SHA256_HEX_SIZE]);
+/* Like sha256_hex(), for the data that has been passed to sha256_update(). Resets hash. */
+void sha256_finish(struct sha256_ctx *hash, char text[SHA256_HEX_SIZE]);
 /*
  * Parses a piece list into an array in arena. Returns the number of pieces, or -1 if the list is invalid or if their
  * sizes do not add up to total_size.

@@ -125,6 +125,7 @@ write_output(struct text *text, const void *record)
 {
 	const struct outcome *outcome = &((const struct rec_result *)record)->outcome;
 
+	text_string(text, "files_sha256", outcome->files_sha256[0] ? outcome->files_sha256 : NULL);
 	write_bytes(text, "tail", outcome->tail, outcome->tail_len);
 	write_bytes(text, "result", outcome->result, outcome->result_len);
 }
@@ -133,7 +134,10 @@ static void
 read_output(struct reader *reader, void *record)
 {
 	struct outcome *outcome = &((struct rec_result *)record)->outcome;
+	const char *sha256 = read_string(reader, "files_sha256");
 
+	if (sha256 && sha256_ok(sha256))
+		memcpy(outcome->files_sha256, sha256, SHA256_HEX_SIZE);
 	outcome->tail = read_bytes(reader, "tail", "tail_base64", &outcome->tail_len);
 	outcome->result = read_bytes(reader, "result", "result_base64", &outcome->result_len);
 }
@@ -175,8 +179,7 @@ static const struct field run_fields[] = { FIELD(rec_result, "attempt", attempt,
 	FIELD(rec_result, "dropped_bytes", outcome.dropped_bytes, .always = true),
 	FIELD(rec_result, "log_complete", outcome.log_complete, .always = true),
 	FIELD(rec_result, "tail_masked", outcome.tail_masked), FIELD(rec_result, "files_bytes", outcome.files_bytes),
-	FIELD(rec_result, "files_crc32", outcome.files_crc32),
-	FIELD(rec_result, "files_incomplete", outcome.files_incomplete),
+	FIELD(rec_result, "stored", outcome.stored), FIELD(rec_result, "files_incomplete", outcome.files_incomplete),
 	FIELD(rec_result, "result_withheld_bytes", outcome.result_withheld_bytes),
 	OWN(write_output_files, read_output_files), OWN(write_output, read_output), END };
 

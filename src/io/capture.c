@@ -79,7 +79,7 @@ int
 capture_create_file(const struct capture *capture, const char *word, const char *suffix)
 {
 	const struct capture_conf *conf = &capture->conf;
-	int flags = O_WRONLY | O_CREAT | O_EXCL | O_NOFOLLOW | O_CLOEXEC | O_APPEND;
+	int flags = O_RDWR | O_CREAT | O_EXCL | O_NOFOLLOW | O_CLOEXEC | O_APPEND;
 	char name[64], times[80];
 	int subdirectory =
 	    conf->logs_fd < 0 ? -1 : directory_open_for_owner(conf->logs_fd, conf->subdirectory, conf->owner);

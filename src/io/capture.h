@@ -57,7 +57,7 @@ struct capture *capture_new(struct event_base *base, const struct capture_conf *
 void capture_free(struct capture *capture);
 /*
  * Creates or replaces the file "<prefix>.<word><suffix>" in the output directory. Returns a descriptor open for
- * appending, which the caller closes, or -1.
+ * reading and appending, which the caller closes, or -1.
  */
 int capture_create_file(const struct capture *capture, const char *word, const char *suffix);
 /* Returns the write end of a stream's pipe, to be passed to the child. The capture owns the descriptor. */

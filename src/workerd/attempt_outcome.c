@@ -257,7 +257,7 @@ attempt_outcome_add_files(struct attempt *attempt, const struct transfer_report 
 	assert(attempt->state.phase == ATTEMPT_PACKING);
 	task_io_add_tail(attempt->io, transfer->tail, transfer->tail_len, attempt->output_files[1] != NULL);
 	attempt->outcome.files_bytes = report->bytes;
-	attempt->outcome.files_crc32 = report->crc32;
+	memcpy(attempt->outcome.files_sha256, transfer->sha256, SHA256_HEX_SIZE - 1);
 	if (!attempt->spec.returns || !report->message[0])
 		return;
 	/* A command that failed is not expected to have written all its files, so ignore a pattern without a match. */

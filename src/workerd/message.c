@@ -245,7 +245,9 @@ walk_outcome(struct walk *walk, struct outcome *out)
 	walk_blob(walk, &out->result, &out->result_len);
 	FIELD(walk, out->result_withheld_bytes);
 	FIELD(walk, out->files_bytes);
-	FIELD(walk, out->files_crc32);
+	FIELD(walk, out->files_sha256);
+	walk->failed |= !IS_TERMINATED(out->files_sha256);
+	walk_flag(walk, &out->stored);
 	walk_flag(walk, &out->files_incomplete);
 }
 

@@ -154,9 +154,26 @@ pack(char **patterns, struct tarball_report *report)
 		snprintf(report->message, sizeof report->message, "no file matches '%.300s'", unmatched);
 	if (report->status == TARBALL_OK && !empty)
 		return;
-	report->bytes = report->crc32 = 0;
+	report->bytes = 0;
 	/* Discard the empty or incomplete archive. If this fails, its space is freed with the task's output. */
 	(void)!ftruncate(ARCHIVE_FD, 0);
+}
+
+static void
+hash_archive(struct transfer_report *report)
+{
+	struct sha256_ctx hash;
+	uint8_t block[65536];
+	uint64_t offset = 0;
+
+	sha256_init(&hash);
+	for (ssize_t len; (len = pread(ARCHIVE_FD, block, sizeof block, (off_t)offset)) > 0; offset += (size_t)len)
+		sha256_update(&hash, (size_t)len, block);
+	if (offset == report->archive.bytes)
+		sha256_finish(&hash, report->sha256);
+	else
+		report->archive =
+		    (struct tarball_report){ .status = TARBALL_FAILED, .message = "cannot read the archive" };
 }
 
 /* Reads as much of the end of a regular file as fits in front of the report's tail. */
@@ -186,6 +203,8 @@ collect(char **arguments, struct transfer_report *report)
 		prepend_file_end(report, arguments[0]);
 	if (arguments[2])
 		pack(arguments + 2, &report->archive);
+	if (report->archive.bytes)
+		hash_archive(report);
 }
 
 static void

@@ -40,7 +40,8 @@ struct transfer_object {
 
 struct transfer_report {
 	struct tarball_report archive;
-	char tail[TAIL_OTHER_BYTES]; /* the end of the concatenated output files, not masked */
+	char sha256[SHA256_HEX_SIZE]; /* of the archive that was written, or "" */
+	char tail[TAIL_OTHER_BYTES];  /* the end of the concatenated output files, not masked */
 	size_t tail_len;
 	bool out_of_memory; /* the child has exceeded the task's memory limit */
 };

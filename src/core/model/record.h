@@ -164,6 +164,8 @@ struct limit_change {
 	bool refused;          /* the last order came when the attempt was already being stopped */
 };
 
+#define SHA256_HEX_SIZE 65 /* a SHA-256 in hexadecimal, with its NUL */
+
 /* How an attempt ended, as the runner saw it. */
 struct outcome {
 	enum task_state state; /* DONE, FAILED, TIMEOUT, CANCELLED or LOST */
@@ -186,10 +188,11 @@ struct outcome {
 	struct limit_change limit;
 	const char *result; /* the contents of ZKQ_RESULT_FILE, any bytes; NULL = empty */
 	size_t result_len;
-	uint32_t result_withheld_bytes; /* in place of result: the size of contents that only the worker stores */
-	uint64_t files_bytes;           /* size of the archive of returned files on the worker; 0 = none */
-	uint32_t files_crc32;
+	uint32_t result_withheld_bytes; /* in place of result: the size of contents that are kept with the output */
+	uint64_t files_bytes;           /* size of the archive of returned files; 0 = none */
+	char files_sha256[SHA256_HEX_SIZE];
 	bool files_incomplete; /* some files could not be stored */
+	bool stored;           /* the output and the files are in the store, or the worker is still uploading them */
 };
 
 /* How an attempt ended after which the task was queued again. Stored as "failed", "timeout" and so on. */
@@ -447,6 +450,7 @@ struct rec_report {
 	const struct range *unstarted;
 	int unstarted_count;
 	bool draining;  /* the worker accepts no new tasks */
+	bool uploading; /* with draining: output or returned files have yet to reach the store */
 	bool disk_full; /* no new tasks until there is disk space for output again */
 	/* why the worker is unhealthy and takes no tasks: "load 31.2 above 16"; NULL = healthy */
 	const char *unhealthy_reason;

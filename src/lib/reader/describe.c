@@ -165,8 +165,10 @@ describe_outcome(json_t *task, const struct outcome *outcome)
 		put_bool(task, "tail_masked", true);
 	if (outcome->files_bytes) {
 		put_int(task, "files_bytes", (int64_t)outcome->files_bytes);
-		put_int(task, "files_crc32", outcome->files_crc32);
+		put_string(task, "files_sha256", outcome->files_sha256);
 	}
+	if (outcome->stored)
+		put_bool(task, "stored", true);
 	if (outcome->files_incomplete)
 		put_bool(task, "files_incomplete", true);
 	if (outcome->result)

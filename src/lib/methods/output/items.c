@@ -9,7 +9,6 @@
 #include <assert.h>
 #include <stdlib.h>
 #include <string.h>
-#include <zlib.h>
 
 #include "core/util/alloc.h"
 #include "core/util/utf8.h"
@@ -72,7 +71,7 @@ output_items_add(struct output_items *items, int stream, const char *data, size_
 
 	assert(stream == 0 || stream == 1);
 	if (items->file)
-		items->crc32 = (uint32_t)crc32_z(items->crc32, (const Bytef *)data, size);
+		sha256_update(&items->hash, size, (const uint8_t *)data);
 	items->skip -= skipped;
 	data += skipped;
 	size -= skipped;

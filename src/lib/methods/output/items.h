@@ -5,6 +5,7 @@
  */
 #pragma once
 
+#include "codec/input.h"
 #include "lib/methods/output/lines.h"
 
 #define UTF8_SIZE_MAX 4
@@ -14,7 +15,7 @@ extern const char *const output_stream_names[2];
 struct output_items {
 	struct zkq_call *call;
 	const char *file;           /* "files" or "result" for these streams, which require raw; else NULL */
-	uint32_t crc32;             /* the checksum of that file */
+	struct sha256_ctx hash;     /* the checksum of that file */
 	bool raw;                   /* emit each piece as it is, without looking at its characters */
 	struct output_lines *lines; /* if not NULL, the items are numbered lines */
 	size_t prefix;              /* with lines: the length of the timestamp before each line of the data */

@@ -666,6 +666,7 @@ download_file(struct output *output, const char *worker, uint64_t size)
 	uint64_t before;
 
 	output->final = true;
+	sha256_init(&output->items.hash);
 	select_attempt(output, worker, last_attempt(output));
 	do
 		before = bytes_fetched(fetch);
@@ -704,6 +705,7 @@ read_archive(struct output *output, json_t *reply)
 	const uint64_t size = (uint64_t)get_count(output->task, "files_bytes");
 	const char *worker = get_string(output->task, "worker");
 	const struct fetch *fetch = &output->fetch;
+	char sha256[SHA256_HEX_SIZE];
 
 	if (size == 0 || !worker) {
 		const bool requested = json_object_get(json_object_get(output->task, "task"), "return") != NULL;
@@ -712,7 +714,9 @@ read_archive(struct output *output, json_t *reply)
 		    requested ? "" : "; --return names the files to keep");
 		return SOURCE_NONE;
 	}
-	if (download_file(output, worker, size) && output->items.crc32 == get_int(output->task, "files_crc32", 0))
+	const bool complete = download_file(output, worker, size);
+	sha256_finish(&output->items.hash, sha256);
+	if (complete && has_string(output->task, "files_sha256", sha256))
 		return SOURCE_WORKER;
 	if (fetch_is_complete(fetch))
 		put_problem(reply, "OutputIncomplete", "its files are missing or damaged on worker %s", worker);
