@@ -6,6 +6,7 @@ libdaemon_a_SOURCES = \
 	%D%/driver.c %D%/driver.h \
 	%D%/helper.c %D%/helper.h \
 	%D%/http_process.c %D%/http_process.h \
+	%D%/log_response.c %D%/log_response.h \
 	%D%/metrics.c %D%/metrics.h \
 	%D%/options.c %D%/options.h \
 	%D%/service_manager.c %D%/service_manager.h \

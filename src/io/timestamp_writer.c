@@ -12,16 +12,21 @@
 #include "core/util/alloc.h"
 #include "io/clock.h"
 
+#define BATCH_MARKS 256 /* marks per write: one page */
+
 static void
 put_marks(struct timestamp_writer *writer, const struct timestamp_mark *marks, size_t count)
 {
+	struct timestamp_mark stored[BATCH_MARKS];
 	size_t size = count * sizeof *marks;
 
 	if (writer->failed || count == 0)
 		return;
 	if (writer->file < 0)
 		writer->file = writer->make_file(writer->context);
-	writer->failed = writer->file < 0 || write(writer->file, marks, size) != (ssize_t)size;
+	for (size_t i = 0; i < count; i++)
+		stored[i] = timestamp_mark_convert(marks[i]);
+	writer->failed = writer->file < 0 || write(writer->file, stored, size) != (ssize_t)size;
 	/* Discard all marks after an error; otherwise readers would apply the last one to all later output. */
 	if (writer->failed && writer->file >= 0 && ftruncate(writer->file, 0) != 0)
 		return;
@@ -90,7 +95,7 @@ timestamp_writer_end(struct timestamp_writer *writer, uint64_t at, uint64_t numb
 /* A write buffer for the marks of the buffered end. */
 struct batch {
 	struct timestamp_writer *writer;
-	struct timestamp_mark marks[256];
+	struct timestamp_mark marks[BATCH_MARKS];
 	size_t count;
 	uint64_t at, number; /* offset and sequence number of the previous mark; valid if any is set */
 	bool any;

@@ -6,6 +6,7 @@
 
 #include "io/timestamps.h"
 
+#include <endian.h>
 #include <errno.h>
 #include <fcntl.h>
 #include <stdbool.h>
@@ -26,9 +27,11 @@
 #define AT_ONCE_MS 200
 
 struct timestamps {
+	timestamps_read_fn *source;
+	void *context;
 	int directory_fd, file_fd;
-	int fd; /* the timestamp file; -1 = it does not exist yet */
-	char *subdirectory, *name;
+	int fd;                       /* the timestamp file; -1 = it does not exist yet */
+	char *subdirectory, *name;    /* NULL = the marks are not in a local file */
 	int64_t wall_ms;              /* arrival time at the current offset */
 	struct timestamp_mark number; /* the last sequence number mark, with TIMESTAMP_NUMBER cleared */
 	bool numbered;                /* a sequence number mark has been seen */
@@ -38,14 +41,37 @@ struct timestamps {
 	bool all;      /* end of file was reached since the last refresh */
 };
 
+struct timestamp_mark
+timestamp_mark_convert(struct timestamp_mark mark)
+{
+	return (struct timestamp_mark){ htole64(mark.at), (int64_t)htole64((uint64_t)mark.value) };
+}
+
+struct timestamps *
+timestamps_new(timestamps_read_fn *source, void *context, int64_t wall_ms)
+{
+	struct timestamps *marks = xmalloc(sizeof *marks);
+
+	*marks = (struct timestamps){ .source = source, .context = context, .fd = -1, .wall_ms = wall_ms };
+	return marks;
+}
+
+static ssize_t
+read_local_file(void *context, void *data, size_t len, uint64_t offset)
+{
+	const struct timestamps *marks = context;
+
+	return marks->fd < 0 ? 0 : pread(marks->fd, data, len, (off_t)offset);
+}
+
 struct timestamps *
 timestamps_open(int directory_fd, const char *subdirectory, const char *name, int fd)
 {
-	struct timestamps *marks = xcalloc(1, sizeof *marks);
+	struct timestamps *marks = timestamps_new(read_local_file, NULL, 0);
 
+	marks->context = marks;
 	marks->directory_fd = directory_fd;
 	marks->file_fd = fd;
-	marks->fd = -1;
 	marks->subdirectory = xstrdup(subdirectory);
 	marks->name = xasprintf("%s" TIMESTAMPS_SUFFIX, name);
 	return marks;
@@ -69,9 +95,8 @@ ms_of(const struct statx_timestamp *time)
 	return time->tv_sec * 1000 + time->tv_nsec / 1000000;
 }
 
-/* Returns the creation time in ms of an output file if all of it was written at once, otherwise 0. */
-static int64_t
-time_of_file(int fd)
+int64_t
+timestamps_of_file(int fd)
 {
 	struct statx stat;
 
@@ -85,10 +110,12 @@ void
 timestamps_refresh(struct timestamps *marks)
 {
 	marks->all = false;
+	if (!marks->name)
+		return;
 	if (marks->fd < 0)
 		marks->fd = directory_open_file(marks->directory_fd, marks->subdirectory, marks->name);
 	if (marks->fd < 0)
-		marks->wall_ms = time_of_file(marks->file_fd);
+		marks->wall_ms = timestamps_of_file(marks->file_fd);
 	else if (!marks->read)
 		marks->wall_ms = 0;
 }
@@ -96,12 +123,14 @@ timestamps_refresh(struct timestamps *marks)
 static const struct timestamp_mark *
 next_mark(struct timestamps *marks)
 {
-	if (marks->used == marks->filled && !marks->all && marks->fd >= 0) {
-		ssize_t got = pread(marks->fd, marks->buffer, sizeof marks->buffer,
-		    (off_t)(marks->read * sizeof(struct timestamp_mark)));
+	if (marks->used == marks->filled && !marks->all) {
+		ssize_t got = marks->source(marks->context, marks->buffer, sizeof marks->buffer,
+		    marks->read * sizeof(struct timestamp_mark));
 
 		marks->used = 0;
 		marks->filled = got > 0 ? (size_t)got / sizeof(struct timestamp_mark) : 0;
+		for (size_t i = 0; i < marks->filled; i++)
+			marks->buffer[i] = timestamp_mark_convert(marks->buffer[i]);
 		marks->read += marks->filled;
 		marks->all = marks->filled == 0;
 		/* After a read error, later marks may exist, so the previous time cannot be trusted. */

@@ -15,6 +15,7 @@
 
 #include <stdbool.h>
 #include <stdint.h>
+#include <sys/types.h>
 
 #define TIMESTAMPS_SUFFIX ".times"
 #define TIMESTAMP_MS 10 /* resolution of the timestamps; limits continuous output to 100 time marks per second */
@@ -24,7 +25,7 @@
  */
 #define TIMESTAMP_PER_BYTES 64
 
-/* A mark as stored on disk. It is in host byte order, because only this machine reads it. */
+/* On disk, a mark is little-endian, because zkq-store reads it on another machine. */
 struct timestamp_mark {
 	uint64_t at;
 	int64_t value; /* wall clock time in ms (0 = unknown), or the sequence number */
@@ -33,11 +34,20 @@ struct timestamp_mark {
 
 struct timestamps;
 
+/* Converts a mark from the byte order of the host to that of the file, or back. */
+struct timestamp_mark timestamp_mark_convert(struct timestamp_mark mark);
+
 /*
  * Creates a reader for the marks of the output file subdirectory/name below directory_fd, which is open as fd. The
  * timestamp file need not exist yet. Copies the strings, and borrows both descriptors until timestamps_close().
  */
 struct timestamps *timestamps_open(int directory_fd, const char *subdirectory, const char *name, int fd);
+/* Like pread(2) for a timestamp file. */
+typedef ssize_t timestamps_read_fn(void *context, void *data, size_t len, uint64_t offset);
+/* Creates a reader for marks that are not in a local file. wall_ms is the time of the output if there are none. */
+struct timestamps *timestamps_new(timestamps_read_fn *read, void *context, int64_t wall_ms);
+/* Returns the creation time in ms of an output file if all of it was written at once, otherwise 0. */
+int64_t timestamps_of_file(int fd);
 void timestamps_close(struct timestamps *marks);
 /* Looks for new marks. Call this after reading output and before querying its times. */
 void timestamps_refresh(struct timestamps *marks);

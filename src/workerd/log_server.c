@@ -4,20 +4,7 @@
  * endpoints of daemon/web.h. It has no ZooKeeper session and cannot modify tasks. The runner reports which attempts are
  * running.
  *
- *     GET /log/<id>/<attempt>/<stdout|stderr>?from=OFFSET&follow=1     Authorization: Bearer <token>
- *     GET ...?lines=N&follow=1
- *         The last N lines and what follows. The response header Zkq-From is the offset of the first byte.
- *     GET ...&ts=1
- *         With the time before each line and at the start of the response: "2026-11-20T08:31:02.114Z ", or '-' and
- *         spaces when it is unknown. The header Zkq-Prefix is its length. Offsets do not count it.
- *     GET .../stdout?stderr=OFFSET
- *         Both streams, in the order of arrival. The response has the header Zkq-Frames and is a sequence of frames:
- *         one byte 1 (stdout) or 2 (stderr), three bytes of length (big-endian), then the data. With lines, the
- *         header Zkq-From-Stderr is the other offset.
- *     GET /log/<id>/<attempt>/files?from=OFFSET
- *         The tar archive of the files that the attempt has returned.
- *     GET /log/<id>/<attempt>/result?from=OFFSET
- *         The attempt's result data, if it was withheld from ZooKeeper.
+ * daemon/log_response.h describes the requests for output.
  */
 #include "config.h"
 
@@ -34,10 +21,9 @@
 #include "base/exit_codes.h"
 #include "base/log.h"
 #include "codec/path.h"
-#include "codec/time.h"
 #include "core/util/alloc.h"
+#include "daemon/log_response.h"
 #include "daemon/web.h"
-#include "io/capture.h"
 #include "io/channel.h"
 #include "io/directory.h"
 #include "io/file_watch.h"
@@ -45,22 +31,14 @@
 #include "io/loop.h"
 #include "io/self.h"
 #include "io/timer.h"
-#include "io/timestamps.h"
 #include "workerd/log_server.h"
 #include "workerd/message.h"
 #include "workerd/users.h"
 #include "zk/trust.h"
 
-#define PIECE HTTP_PIECE_MAX
-#define PREFIX 25 /* length of a line's timestamp, including the space after it */
-#define PREFIX_TEXT "25"
-#define YEAR_10000_MS 253402300800000 /* timestamps from this time on do not fit in PREFIX */
-#define FRAME 4                       /* length of a frame header */
-#define LINES_SPAN (4 * 1024 * 1024)  /* bytes searched for the last lines; the search blocks other clients */
-#define ENDED_MAX 4096                /* ended attempts that are remembered, so that one without output is not a 404 */
-#define POLL_MS 500                   /* polling interval for followed files; barely noticeable to a user */
+#define ENDED_MAX 4096 /* ended attempts that are remembered, so that one without output is not a 404 */
+#define POLL_MS 500    /* polling interval for followed files; barely noticeable to a user */
 
-#define ATTEMPT_DIGITS 10
 #define KEY_SIZE (ID_MAX + 1 + ATTEMPT_DIGITS + 1) /* <id>/<attempt> */
 
 struct attempt_log {
@@ -69,29 +47,19 @@ struct attempt_log {
 	UT_hash_handle hh; /* ordered by the time of the last begin or end message */
 };
 
-/* The state of one stream (stdout or stderr) within a response. */
+/* The file of a struct log_part. */
 struct part {
-	bool wanted;
-	char file[32];
 	int fd;     /* -1 = the file does not exist, or not yet */
 	int number; /* the file's watch number in log_server.growth, or -1 */
-	uint64_t offset;
-	struct timestamps *marks; /* the file's timestamps; opened with the file if times or both is set */
-	bool in_line;             /* offset is in the middle of a line, so no timestamp is due */
 };
 
 struct reader {
 	struct log_server *server;
 	struct http_request *request;
+	struct log_response response;
 	char key[KEY_SIZE];
-	char subdirectory[ID_MAX + 1];
 	struct part parts[CAPTURE_STREAMS];
-	bool both;         /* both streams are sent, in frames */
-	uint64_t expected; /* with both: the sequence number that follows the last byte sent */
 	bool follow;
-	bool times;          /* each line is prefixed with its timestamp */
-	char prefix[PREFIX]; /* the last timestamp that was formatted, for the time prefix_ms */
-	int64_t prefix_ms;
 	bool sending; /* a chunk is being sent, or the response has been aborted */
 	struct reader *prev, *next;
 };
@@ -152,7 +120,6 @@ close_part(struct log_server *server, struct part *part)
 		if (!other)
 			file_watch_remove(server->growth, number);
 	}
-	timestamps_close(part->marks);
 	if (part->fd >= 0)
 		close(part->fd);
 }
@@ -161,18 +128,24 @@ static void
 free_reader(struct reader *reader)
 {
 	DL_DELETE(reader->server->readers, reader);
-	for (int i = 0; i < CAPTURE_STREAMS; i++)
+	for (int i = 0; i < CAPTURE_STREAMS; i++) {
+		timestamps_close(reader->response.parts[i].marks);
 		close_part(reader->server, &reader->parts[i]);
+	}
 	free(reader);
 }
 
 /* Opens the file of a stream. A missing file is not an error. Returns false with errno for any other failure. */
 static bool
-open_part(struct reader *reader, struct part *part)
+open_part(struct reader *reader, int stream)
 {
 	const struct log_server *server = reader->server;
+	struct log_response *response = &reader->response;
+	struct part *part = &reader->parts[stream];
+	char file[32];
 
-	part->fd = directory_open_file(server->logs_fd, reader->subdirectory, part->file);
+	snprintf(file, sizeof file, "%s.%s", response->path.attempt, response->parts[stream].name);
+	part->fd = directory_open_file(server->logs_fd, response->path.id, file);
 	if (part->fd < 0)
 		return errno == ENOENT;
 	if (reader->follow && running(server, reader->key)) {
@@ -180,147 +153,28 @@ open_part(struct reader *reader, struct part *part)
 		if (part->number < 0)
 			timer_set(server->poll_timer, POLL_MS);
 	}
-	if (!reader->times && !reader->both)
-		return true;
-	part->marks = timestamps_open(server->logs_fd, reader->subdirectory, part->file, part->fd);
+	if (response->times || response->both)
+		response->parts[stream].marks = timestamps_open(server->logs_fd, response->path.id, file, part->fd);
 	return true;
 }
 
-/*
- * Returns the timestamp prefix for the byte at offset at. The last prefix is cached, because lines that were written
- * together share it.
- */
-static const char *
-format_prefix(struct reader *reader, const struct part *part, uint64_t at)
+static ssize_t
+read_part(void *context, int stream, void *data, size_t len, uint64_t offset)
 {
-	int64_t wall_ms = timestamps_time(part->marks, at);
-	char time[PREFIX] = "-";
+	struct reader *reader = context;
+	const struct part *part = &reader->parts[stream];
 
-	if (reader->prefix[0] && reader->prefix_ms == wall_ms)
-		return reader->prefix;
-	if (wall_ms > 0 && wall_ms < YEAR_10000_MS)
-		time_write(wall_ms, time);
-	memset(reader->prefix, ' ', PREFIX);
-	memcpy(reader->prefix, time, strlen(time));
-	reader->prefix_ms = wall_ms;
-	return reader->prefix;
-}
-
-/*
- * Copies data, which was read at the part's offset, into piece, and inserts a timestamp before each line if requested.
- * Copies as much as fits in room, which must exceed PREFIX, and advances the offset. Returns the number of bytes
- * written to piece, and sets *taken to the number consumed from data.
- */
-static size_t
-copy_lines(struct reader *reader, struct part *part, const char *data, size_t len, char *piece, size_t room,
-    size_t *taken)
-{
-	size_t size = 0;
-
-	*taken = 0;
-	while (*taken < len && room - size > (reader->times ? PREFIX : 0)) {
-		if (reader->times && !part->in_line) {
-			memcpy(piece + size, format_prefix(reader, part, part->offset), PREFIX);
-			size += PREFIX;
-		}
-		size_t most = room - size < len - *taken ? room - size : len - *taken;
-		const char *end = reader->times ? memchr(data + *taken, '\n', most) : NULL;
-		size_t length = end ? (size_t)(end + 1 - data) - *taken : most;
-		memcpy(piece + size, data + *taken, length);
-		part->in_line = !end;
-		part->offset += length;
-		*taken += length;
-		size += length;
-	}
-	return size;
-}
-
-/* Bytes that have been read from a stream; those from at to len have not been sent yet. */
-struct rest {
-	char data[PIECE];
-	size_t at, len;
-};
-
-/* Fills rest from the stream's current offset. Returns false if the file cannot be opened or read. */
-static bool
-read_part(struct reader *reader, int stream, struct rest *rest)
-{
-	struct part *part = &reader->parts[stream];
-
-	rest->at = rest->len = 0;
-	if (!part->wanted || (part->fd < 0 && !open_part(reader, part)))
-		return !part->wanted;
-	ssize_t got = part->fd < 0 ? 0 : pread(part->fd, rest->data, sizeof rest->data, (off_t)part->offset);
-	rest->len = got > 0 ? (size_t)got : 0;
-	return got >= 0;
-}
-
-/*
- * Returns the stream whose next buffered byte was written first, and sets *run to the number of bytes that it wrote
- * consecutively. Returns -1 if the buffers are empty, or if the other stream's file may have an older byte that has not
- * been read yet. The caller sets sure if it knows that there is no such byte.
- */
-static int
-first_stream(struct reader *reader, struct rest rests[CAPTURE_STREAMS], bool sure, uint64_t *run)
-{
-	uint64_t numbers[CAPTURE_STREAMS], runs[CAPTURE_STREAMS];
-	struct part *parts = reader->parts;
-	bool left[CAPTURE_STREAMS];
-
-	for (int i = 0; i < CAPTURE_STREAMS; i++) {
-		left[i] = rests[i].at < rests[i].len;
-		if (left[i])
-			numbers[i] = timestamps_number(parts[i].marks, parts[i].offset, &runs[i]);
-	}
-	int first =
-	    left[0] && (!left[1] || timestamps_before(parts[0].marks, parts[0].offset, parts[1].marks, parts[1].offset))
-	    ? 0
-	    : 1;
-	if (!left[first] || (!left[!first] && !sure && numbers[first] != reader->expected))
+	if (part->fd < 0 && !open_part(reader, stream))
 		return -1;
-	size_t most = rests[first].len - rests[first].at;
-	*run = runs[first] < most ? runs[first] : most;
-	reader->expected = numbers[first] + *run;
-	return first;
+	return part->fd < 0 ? 0 : pread(part->fd, data, len, (off_t)offset);
 }
 
-/* Sends one chunk with the buffered bytes of both streams, in the order in which they were written. */
-static void
-send_both(struct reader *reader, struct rest rests[CAPTURE_STREAMS], bool sure)
+static off_t
+measure_part(void *context, int stream)
 {
-	static char piece[PIECE];
-	size_t size = 0, taken;
-	uint64_t run;
-	int stream;
+	const int fd = ((struct reader *)context)->parts[stream].fd;
 
-	for (int i = 0; i < CAPTURE_STREAMS; i++)
-		if (reader->parts[i].marks)
-			timestamps_refresh(reader->parts[i].marks);
-	while (sizeof piece - size > FRAME + PREFIX && (stream = first_stream(reader, rests, sure, &run)) >= 0) {
-		struct rest *rest = &rests[stream];
-		size_t len = copy_lines(reader, &reader->parts[stream], rest->data + rest->at, (size_t)run,
-		    piece + size + FRAME, sizeof piece - size - FRAME, &taken);
-		const unsigned char frame[FRAME] = { (unsigned char)(stream + 1), (unsigned char)(len >> 16),
-			(unsigned char)(len >> 8), (unsigned char)len };
-
-		reader->expected -= run - taken;
-		rest->at += taken;
-		memcpy(piece + size, frame, FRAME);
-		size += FRAME + len;
-	}
-	http_stream_send(reader->request, piece, size);
-}
-
-static void
-send_one(struct reader *reader, struct part *part, const struct rest *rest)
-{
-	static char piece[PIECE];
-	size_t taken;
-
-	if (part->marks)
-		timestamps_refresh(part->marks);
-	size_t size = copy_lines(reader, part, rest->data, rest->len, piece, sizeof piece, &taken);
-	http_stream_send(reader->request, piece, size);
+	return fd < 0 ? 0 : lseek(fd, 0, SEEK_END);
 }
 
 /*
@@ -330,26 +184,19 @@ send_one(struct reader *reader, struct part *part, const struct rest *rest)
 static void
 send_next(struct reader *reader)
 {
-	static struct rest rests[CAPTURE_STREAMS];
+	static char piece[HTTP_PIECE_MAX];
 	const struct log_server *server = reader->server;
 
 	if (reader->sending)
 		return;
 	/* Check whether the attempt is running before reading its files, or its last output could be missed. */
 	bool more = reader->follow && running(server, reader->key);
-	bool good = read_part(reader, 0, &rests[0]) && read_part(reader, 1, &rests[1]);
-	/* Between the two reads, stdout may have received bytes that are older than those read from stderr. */
-	if (good && reader->both && !rests[0].len && rests[1].len)
-		good = read_part(reader, 0, &rests[0]);
-	if (!good) {
-		reader->sending = true;
+	const ssize_t len = log_response_next(&reader->response, piece);
+	reader->sending = len != 0;
+	if (len < 0) {
 		http_stream_break(reader->request);
-	} else if (rests[0].len || rests[1].len) {
-		reader->sending = true;
-		if (reader->both)
-			send_both(reader, rests, !rests[0].len || !rests[1].len);
-		else
-			send_one(reader, &reader->parts[rests[0].len ? 0 : 1], &rests[rests[0].len ? 0 : 1]);
+	} else if (len > 0) {
+		http_stream_send(reader->request, piece, (size_t)len);
 	} else if (!more) {
 		http_stream_end(reader->request);
 		free_reader(reader);
@@ -427,146 +274,14 @@ wake(struct log_server *server, const char *key)
 
 /* ---- requests ---- */
 
-/* Parses "/log/<id>/<attempt>/<stream>" into reader. Returns false if the path is invalid. */
+/* Opens the requested files, and moves to the requested lines. Returns false with errno. */
 static bool
-parse_path(const char *path, struct reader *reader)
+open_parts(struct reader *reader)
 {
-	char id[ID_MAX + 2], attempt[ATTEMPT_DIGITS + 1], stream[8], again[PATH_BUFFER];
-	struct task_id task_id;
-	int used = 0;
-
-	if (sscanf(path, "/log/%61[^/]/%10[0-9]/%7[a-z]%n", id, attempt, stream, &used) != 3 || path[used])
-		return false;
-	snprintf(again, sizeof again, "/log/%s/%s/%s", id, attempt, stream);
-	if (strcmp(again, path) != 0 || !id_parse(id, &task_id) || strlen(id) > ID_MAX)
-		return false;
-	snprintf(reader->subdirectory, sizeof reader->subdirectory, "%.*s", ID_MAX, id);
-	snprintf(reader->key, sizeof reader->key, "%.*s/%s", ID_MAX, id, attempt);
-	bool known = false;
-	for (int i = 0; i < CAPTURE_STREAMS; i++) {
-		struct part *part = &reader->parts[i];
-
-		snprintf(part->file, sizeof part->file, "%s.%s", attempt, capture_words[i]);
-		part->wanted = strcmp(stream, capture_words[i]) == 0;
-		known = known || part->wanted;
-	}
-	if (strcmp(stream, CAPTURE_FILES_WORD) != 0 && strcmp(stream, CAPTURE_RESULT_WORD) != 0)
-		return known;
-	snprintf(reader->parts[0].file, sizeof reader->parts[0].file, "%s.%s", attempt, stream);
-	reader->parts[0].wanted = true;
-	return true;
-}
-
-static bool
-parse_from(const char *text, uint64_t *offset)
-{
-	char *end;
-
-	*offset = 0;
-	if (!text)
-		return true;
-	if (!*text || strspn(text, "0123456789") != strlen(text) || strlen(text) > 18)
-		return false;
-	*offset = strtoull(text, &end, 10);
-	return true;
-}
-
-/*
- * Parses the query parameters "from" and "stderr"; the latter requests both streams. Returns false if one is invalid.
- */
-static bool
-parse_offsets(const struct http_request *request, struct reader *reader)
-{
-	struct part *out = &reader->parts[CAPTURE_STDOUT], *err = &reader->parts[CAPTURE_STDERR];
-	const char *other = http_query(request, "stderr");
-
-	reader->both = other && out->wanted;
-	if (reader->both) {
-		err->wanted = true;
-		return parse_from(http_query(request, "from"), &out->offset) && parse_from(other, &err->offset);
-	}
-	return parse_from(http_query(request, "from"), out->wanted ? &out->offset : &err->offset);
-}
-
-static bool
-parse_lines(const char *text, long *lines)
-{
-	*lines = 0;
-	if (!text)
-		return true;
-	if (!*text || strspn(text, "0123456789") != strlen(text) || strlen(text) > 9)
-		return false;
-	*lines = strtol(text, NULL, 10);
-	return *lines > 0;
-}
-
-/*
- * Returns the offset at which the last lines lines of the file begin, searching at most LINES_SPAN bytes back. A final
- * line without a newline counts as a line. Returns -1 with errno if the file cannot be read.
- */
-static off_t
-find_last_lines(int fd, long lines)
-{
-	static char piece[PIECE];
-	off_t size = lseek(fd, 0, SEEK_END), end = size;
-
-	if (size <= 0)
-		return size;
-	while (end > 0 && size - end < LINES_SPAN) {
-		size_t want = end < PIECE ? (size_t)end : PIECE;
-		ssize_t got = pread(fd, piece, want, end - (off_t)want);
-
-		if (got < 0)
-			return -1;
-		if (got != (ssize_t)want)
-			break;
-		for (size_t i = want; i > 0; i--) {
-			off_t at = end - (off_t)want + (off_t)i;
-
-			if (piece[i - 1] == '\n' && at < size && --lines == 0)
-				return at;
-		}
-		end -= (off_t)want;
-	}
-	return end;
-}
-
-/* Opens the requested streams and, unless lines is 0, seeks to their last lines. Returns false with errno. */
-static bool
-open_streams(struct reader *reader, long lines)
-{
-	for (int i = 0; i < CAPTURE_STREAMS; i++) {
-		struct part *part = &reader->parts[i];
-
-		if (!part->wanted)
-			continue;
-		if (!open_part(reader, part))
+	for (int i = 0; i < CAPTURE_STREAMS; i++)
+		if (reader->response.parts[i].name && !open_part(reader, i))
 			return false;
-		if (!lines)
-			continue;
-		off_t begin = part->fd >= 0 ? find_last_lines(part->fd, lines) : 0;
-		if (begin < 0)
-			return false;
-		part->offset = (uint64_t)begin;
-	}
-	return true;
-}
-
-static void
-add_headers(const struct reader *reader)
-{
-	const struct part *out = &reader->parts[CAPTURE_STDOUT], *err = &reader->parts[CAPTURE_STDERR];
-	char text[32];
-
-	snprintf(text, sizeof text, "%llu", (unsigned long long)(out->wanted ? out : err)->offset);
-	http_header(reader->request, "Zkq-From", text);
-	if (reader->both) {
-		snprintf(text, sizeof text, "%llu", (unsigned long long)err->offset);
-		http_header(reader->request, "Zkq-From-Stderr", text);
-		http_header(reader->request, "Zkq-Frames", "1");
-	}
-	if (reader->times)
-		http_header(reader->request, "Zkq-Prefix", PREFIX_TEXT);
+	return log_response_seek(&reader->response);
 }
 
 /* Opens the output directory if it is not open yet. Metrics and health are served even if this fails. */
@@ -586,9 +301,8 @@ serve_log(struct log_server *server, struct http_request *request)
 {
 	static const struct http_stream_callbacks callbacks = { .ready = on_ready, .gone = on_gone };
 	struct reader *reader = xcalloc(1, sizeof *reader);
-	const char *follow = http_query(request, "follow"), *times = http_query(request, "ts");
+	const char *follow = http_query(request, "follow"), *why;
 	char text[128];
-	long lines;
 
 	open_logs(server);
 	reader->server = server;
@@ -596,21 +310,20 @@ serve_log(struct log_server *server, struct http_request *request)
 	for (int i = 0; i < CAPTURE_STREAMS; i++)
 		reader->parts[i].fd = reader->parts[i].number = -1;
 	reader->follow = follow && strcmp(follow, "1") == 0;
-	reader->times = times && strcmp(times, "1") == 0;
+	reader->response = (struct log_response){ .read = read_part, .size = measure_part, .context = reader };
 	DL_APPEND(server->readers, reader);
-	if (!parse_path(http_path(request), reader)) {
-		http_reply(request, 404, "no such log\n");
-	} else if (!parse_offsets(request, reader)) {
-		http_reply(request, 400, "the parameters from and stderr must be numbers\n");
-	} else if (!parse_lines(http_query(request, "lines"), &lines)) {
-		http_reply(request, 400, "the parameter lines must be a number\n");
-	} else if (!open_streams(reader, lines)) {
+	const int status = log_response_parse(&reader->response, request, &why);
+	snprintf(reader->key, sizeof reader->key, "%s/%s", reader->response.path.id, reader->response.path.attempt);
+	if (status != 200) {
+		snprintf(text, sizeof text, "%s\n", why);
+		http_reply(request, status, text);
+	} else if (!open_parts(reader)) {
 		snprintf(text, sizeof text, "the output cannot be read now: %s\n", strerror(errno));
 		http_reply(request, 503, text);
 	} else if (reader->parts[0].fd < 0 && reader->parts[1].fd < 0 && !find_attempt(server, reader->key)) {
 		http_reply(request, 404, "no such log\n");
 	} else {
-		add_headers(reader);
+		log_response_add_headers(&reader->response, request);
 		if (http_stream(request, 200, "application/octet-stream", &callbacks, reader)) {
 			send_next(reader);
 			return;
