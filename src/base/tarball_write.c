@@ -103,13 +103,12 @@ on_block(struct archive *archive, void *context, const void *data, size_t len)
 
 	(void)archive;
 	report->bytes += len;
-		if (writer->on_piece)
-			append_to_pieces(writer, data, len);
-		else if (writer->to_send && report->bytes > TARBALL_SENT_MAX)
-			tarball_fail(report, TARBALL_TOO_LARGE,
-			    "the files exceed the limit of 64 KiB after compression");
-		else if (report->status == TARBALL_OK && !tarball_write_all(writer->fd, data, len))
-			tarball_fail(report, TARBALL_FAILED, "cannot write the archive: %m");
+	if (writer->on_piece)
+		append_to_pieces(writer, data, len);
+	else if (writer->to_send && report->bytes > TARBALL_SENT_MAX)
+		tarball_fail(report, TARBALL_TOO_LARGE, "the files exceed the limit of 64 KiB after compression");
+	else if (report->status == TARBALL_OK && !tarball_write_all(writer->fd, data, len))
+		tarball_fail(report, TARBALL_FAILED, "cannot write the archive: %m");
 	/* libarchive leaks memory after a failed write, so errors are only recorded. */
 	return (la_ssize_t)len;
 }

@@ -62,6 +62,7 @@ libclient_a_SOURCES = \
 	%D%/methods/job/output_files.c %D%/methods/job/output_files.h \
 	%D%/methods/job/submit.c %D%/methods/job/submit.h \
 	%D%/methods/job/workers.c %D%/methods/job/workers.h \
+	%D%/methods/output/archive.c %D%/methods/output/archive.h \
 	%D%/methods/output/fetch.c %D%/methods/output/fetch.h \
 	%D%/methods/output/items.c %D%/methods/output/items.h \
 	%D%/methods/output/lines.c %D%/methods/output/lines.h \

@@ -29,6 +29,7 @@ struct zkq {
 	int flags;                /* as in struct zkq_options */
 	uint64_t call_memory;     /* likewise, but never 0 */
 	int64_t timeout_ms;       /* the default for calls */
+	int64_t avoid_store_ms;   /* until then, output is requested from its worker first */
 	int requested_timeout_ms; /* the session timeout to ask for */
 	void (*on_open_tree)(const char *root);
 

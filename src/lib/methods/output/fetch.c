@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * fetch.c: requests output from a worker's log server, and decodes its frames.
+ * fetch.c: requests output from a worker or the store, and decodes its frames.
  */
 #include "config.h"
 
@@ -11,6 +11,12 @@
 #include <stdio.h>
 #include <string.h>
 #include <sys/param.h>
+
+#define PATH_SIZE 256
+#define STORE_SILENCE_MS 20000 /* a store may have to wait for its backend */
+#define AVOID_STORE_MS 60000   /* a store that is down must not delay the output of each member of a job */
+#define UPLOAD_DELAY_MS 5000   /* the time after the end of an attempt within which its upload usually arrives */
+#define UPLOAD_POLL_MS 200
 
 /* The token is sent in a header, so it must not contain anything else. */
 #define TOKEN_CHARACTERS "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789._~+/=-"
@@ -51,38 +57,41 @@ read_address(struct zkq_call *call, struct fetch *fetch)
 	return error;
 }
 
+/* Writes the path that requests the incomplete streams, and prepares for the response. */
 static void
-send_request(struct fetch *fetch)
+prepare_request(struct fetch *fetch, char path[PATH_SIZE])
 {
 	const struct fetch_options *options = fetch->options;
 	const int first = fetch->streams[0].complete ? 1 : 0;
-	char path[256], start[48], second[48] = "";
+	char start[48], second[48] = "";
 
-	assert(fetch->address[0] && !http_open_now(&fetch->http));
+	assert(!http_open_now(&fetch->http));
 	if (options->lines && !fetch->streams[first].positioned)
 		snprintf(start, sizeof start, "lines=%d", options->lines);
 	else
 		snprintf(start, sizeof start, "from=%" PRIu64, fetch->streams[first].offset);
 	if (first == 0 && !fetch->streams[1].complete)
 		snprintf(second, sizeof second, "&stderr=%" PRIu64, fetch->streams[1].offset);
-	snprintf(path, sizeof path, "/log/%s/%d/%s?%s%s%s%s", options->id, fetch->attempt,
+	snprintf(path, PATH_SIZE, "/log/%s/%d/%s?%s%s%s%s", options->id, fetch->attempt,
 	    fetch->items->file ? fetch->items->file : output_stream_names[first], start, second,
 	    options->follow ? "&follow=1" : "", options->timestamps ? "&ts=1" : "");
 	fetch->stream = first;
 	fetch->streams[0].prefix_received = fetch->streams[1].prefix_received = 0;
 	fetch->header_len = 0;
 	fetch->frame_left = 0;
-	http_open(&fetch->http, fetch->address, path, fetch->token[0] ? fetch->token : NULL);
 }
 
 int
 fetch_open(struct zkq_call *call, struct fetch *fetch)
 {
 	const int error = fetch->address[0] ? ZKQ_OK : read_address(call, fetch);
+	char path[PATH_SIZE];
 
-	if (error == ZKQ_OK && fetch->address[0])
-		send_request(fetch);
-	return error;
+	if (error != ZKQ_OK || !fetch->address[0])
+		return error;
+	prepare_request(fetch, path);
+	http_open(&fetch->http, fetch->address, path, fetch->token[0] ? fetch->token : NULL);
+	return ZKQ_OK;
 }
 
 void
@@ -196,4 +205,150 @@ fetch_receive(struct fetch *fetch)
 	fetch->reached |= fetch->http.state == HTTP_BODY || fetch->http.state == HTTP_END;
 	for (int i = 0; i < 2; i++)
 		fetch->streams[i].complete |= fetch->http.state == HTTP_END && response_has_stream(fetch, i);
+}
+
+/* ---- choosing the source ---- */
+
+uint64_t
+fetch_position(const struct fetch *fetch)
+{
+	return fetch->streams[0].offset + fetch->streams[1].offset;
+}
+
+/*
+ * Lets the sizes in the result decide whether the streams are complete. A response may have ended early: the log server
+ * can find the files of an attempt before it learns that the attempt is running, and a file may have been changed.
+ */
+static bool
+check_sizes(struct fetch *fetch, const struct fetch_facts *facts)
+{
+	for (int i = 0; i < 2 && facts->sizes; i++)
+		fetch->streams[i].complete = !fetch->options->wanted[i] || fetch->streams[i].offset == facts->sizes[i];
+	return fetch_is_complete(fetch);
+}
+
+static int
+receive_all(struct zkq_call *call, struct fetch *fetch, int64_t silence_ms)
+{
+	int64_t until_ms = link_now_ms() + silence_ms;
+	int error = ZKQ_OK;
+
+	fetch_receive(fetch);
+	while (error == ZKQ_OK && http_open_now(&fetch->http)) {
+		struct pollfd ready = { .fd = fetch->http.fd, .events = http_events(&fetch->http) };
+
+		error = call_poll(call, &ready, 1, until_ms);
+		if (!ready.revents && link_now_ms() >= until_ms)
+			break;
+		if (!ready.revents)
+			continue;
+		fetch_receive(fetch);
+		until_ms = link_now_ms() + silence_ms;
+		if (error == ZKQ_OK && fetch->items->lines && output_lines_complete(fetch->items->lines))
+			error = ENOUGH_LINES;
+	}
+	fetch_close(fetch);
+	return error;
+}
+
+/* A broken download of a file is continued for as long as that makes progress. */
+static int
+read_from_worker(struct zkq_call *call, struct fetch *fetch, const struct fetch_facts *facts)
+{
+	const uint64_t start = fetch_position(fetch);
+	uint64_t before;
+	int error;
+
+	do {
+		before = fetch_position(fetch);
+		error = fetch_open(call, fetch);
+		if (error == ZKQ_OK && http_open_now(&fetch->http))
+			error = receive_all(call, fetch, FINAL_SILENCE_MS);
+	} while (!check_sizes(fetch, facts) && error == ZKQ_OK && fetch->items->file && fetch->http.state != HTTP_END &&
+	    fetch_position(fetch) > before);
+	/* A worker that has lost its files may answer as if the attempt had written nothing. */
+	const bool store_may_have_more =
+	    facts->stored && (fetch->store_error == ZKQ_OK || fetch_store_has_failed(fetch));
+	if (!facts->sizes && store_may_have_more && fetch_position(fetch) == start)
+		fetch_expect_more(fetch);
+	return error;
+}
+
+/* Makes one request, and sets fetch->store_error. */
+static int
+request_from_store(struct zkq_call *call, struct fetch *fetch, const struct fetch_facts *facts)
+{
+	struct store_client *store = fetch->options->store;
+	char path[PATH_SIZE];
+
+	prepare_request(fetch, path);
+	snprintf(path + strlen(path), sizeof path - strlen(path), "&started=%" PRId64, facts->started_wall_ms);
+	fetch->store_error = store_open(store, path, &fetch->http);
+	if (fetch->store_error != ZKQ_OK)
+		return call_check(call);
+	fetch->truncated = fetch->http.incomplete;
+	const int error = receive_all(call, fetch, STORE_SILENCE_MS);
+	if (check_sizes(fetch, facts))
+		return error;
+	const bool ended = fetch->http.state == HTTP_END;
+	fetch->store_error = ended ? ZKQ_EDAMAGED : ZKQ_ESTOREDOWN;
+	strcpy(store->why,
+	    ended ? "the copy in the file store is incomplete" : "the download from the file store broke off");
+	return error;
+}
+
+static int
+read_from_store(struct zkq_call *call, struct fetch *fetch, const struct fetch_facts *facts, bool patient)
+{
+	struct store_client *store = fetch->options->store;
+	const int64_t patience_ms = store->patience_ms;
+	const struct http of_worker = fetch->http;
+	uint64_t before;
+	int error;
+
+	store->patience_ms = patient ? patience_ms : 0;
+	do {
+		before = fetch_position(fetch);
+		error = request_from_store(call, fetch, facts);
+	} while (error == ZKQ_OK && fetch->store_error == ZKQ_ESTOREDOWN && fetch_position(fetch) > before);
+	call->handle->avoid_store_ms = fetch->store_error == ZKQ_ESTOREDOWN ? link_now_ms() + AVOID_STORE_MS : 0;
+	store->patience_ms = patience_ms;
+	fetch->http = of_worker;
+	return error;
+}
+
+int
+fetch_rest(struct zkq_call *call, struct fetch *fetch, const struct fetch_facts *facts)
+{
+	/* The store comes first, because the address of a dead worker costs a timeout. */
+	const bool store_first = link_now_ms() >= call->handle->avoid_store_ms;
+	const int64_t upload_ms = link_now_ms() + UPLOAD_DELAY_MS - MAX(link_wall_ms() - facts->ended_wall_ms, 0);
+	int error = ZKQ_OK;
+
+	if (!check_sizes(fetch, facts) && facts->stored && store_first)
+		error = read_from_store(call, fetch, facts, false);
+	if (error == ZKQ_OK && !fetch_is_complete(fetch) && fetch->worker[0])
+		error = read_from_worker(call, fetch, facts);
+	/* Meanwhile, the store may have restarted, or the worker may have finished its upload. */
+	while (error == ZKQ_OK && !fetch_is_complete(fetch) && facts->stored && fetch->store_error != ZKQ_ENOSTORE) {
+		error = read_from_store(call, fetch, facts, store_first && fetch->worker[0]);
+		if (error != ZKQ_OK || fetch->store_error != ZKQ_ENOENT || link_now_ms() >= upload_ms)
+			break;
+		error = call_wait(call, link_now_ms() + UPLOAD_POLL_MS);
+	}
+	return error;
+}
+
+bool
+fetch_store_has_failed(const struct fetch *fetch)
+{
+	return fetch->store_error != ZKQ_OK && fetch->store_error != ZKQ_ENOENT && fetch->store_error != ZKQ_ENOSTORE;
+}
+
+const char *
+fetch_describe_store(struct zkq_call *call, const struct fetch *fetch)
+{
+	if (fetch->store_error == ZKQ_ENOENT)
+		return "; the file store has no copy";
+	return fetch_store_has_failed(fetch) ? arena_printf(&call->arena, "; %s", fetch->options->store->why) : "";
 }

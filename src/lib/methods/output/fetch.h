@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * fetch.h: downloads the output of one attempt from the log server of its worker (workerd/log_server.c).
+ * fetch.h: downloads the output of one attempt from its worker or from the store (daemon/log_response.h).
  *
  * Streams are numbered 0 for standard output and 1 for standard error. No byte is delivered twice: after a broken
  * connection, the next request continues at the offsets that were reached.
@@ -9,9 +9,12 @@
 
 #include "lib/handle/requests.h"
 #include "lib/methods/output/items.h"
-#include "lib/methods/store/http.h"
+#include "lib/methods/store/client.h"
 
 #define FRAME_HEADER_SIZE 4
+#define FINAL_SILENCE_MS 5000 /* after this much silence of a worker, give up if no new output is expected */
+#define ENOUGH_LINES 1        /* not an error of zkq.h: the wanted lines have been delivered */
+#define WORKER_BUSY_TEXT " is serving too many downloads or cannot open the file; try again later"
 
 struct fetch_options {
 	const char *id;
@@ -19,6 +22,14 @@ struct fetch_options {
 	bool follow; /* the response lasts as long as the attempt */
 	bool timestamps;
 	int lines; /* start with this many last lines of each stream; 0 = all */
+	struct store_client *store;
+};
+
+/* What the tree records about an attempt. */
+struct fetch_facts {
+	bool stored;                            /* the store may have it */
+	int64_t started_wall_ms, ended_wall_ms; /* 0 = unknown */
+	const uint64_t *sizes;                  /* of both streams; NULL = unknown */
 };
 
 struct fetch_stream {
@@ -32,11 +43,13 @@ struct fetch_stream {
 struct fetch {
 	const struct fetch_options *options;
 	struct output_items *items;
-	char worker[WORKER_NAME_MAX + 1];
-	int attempt; /* 0 = none */
+	char worker[WORKER_NAME_MAX + 1]; /* "" = unknown */
+	int attempt;                      /* 0 = none */
 	struct fetch_stream streams[2];
-	bool reached;      /* the log server has accepted a request */
-	bool delivered;    /* the log server has sent output */
+	bool reached;      /* a server has accepted a request */
+	bool delivered;    /* a server has sent output */
+	bool truncated;    /* the store has reported that the worker dropped output */
+	int store_error;   /* of the last request to the store; options->store->why describes it */
 	char address[128]; /* "" = must be read from ZooKeeper */
 	char token[256];
 	struct http http;
@@ -49,11 +62,23 @@ struct fetch {
 /* Marks the wanted streams as incomplete, so that the next request continues them. */
 void fetch_expect_more(struct fetch *fetch);
 bool fetch_is_complete(const struct fetch *fetch);
+/* Returns the sum of the offsets. */
+uint64_t fetch_position(const struct fetch *fetch);
 /*
- * Requests the incomplete streams. Returns ZKQ_OK or an error of call_read(). If the worker cannot be reached,
- * fetch->http is not open afterwards.
+ * Requests the incomplete streams from the worker. Returns ZKQ_OK or an error of call_read(). If the worker cannot be
+ * reached, fetch->http is not open afterwards.
  */
 int fetch_open(struct zkq_call *call, struct fetch *fetch);
 /* Reads once from the connection without blocking, and delivers the output. */
 void fetch_receive(struct fetch *fetch);
 void fetch_close(struct fetch *fetch);
+
+/*
+ * Delivers the rest of the output that exists now, from whichever source has it. Returns ZKQ_OK, ENOUGH_LINES or an
+ * error of call_read(). Unless fetch_is_complete() afterwards, fetch->http has the worker's last response.
+ */
+int fetch_rest(struct zkq_call *call, struct fetch *fetch, const struct fetch_facts *facts);
+/* Returns whether the store may have the output, but could not deliver it. */
+bool fetch_store_has_failed(const struct fetch *fetch);
+/* Returns "; " and why the store has not delivered the output, or "" if it was not asked. The text is in call->arena. */
+const char *fetch_describe_store(struct zkq_call *call, const struct fetch *fetch);

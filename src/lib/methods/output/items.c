@@ -72,9 +72,14 @@ output_items_add(struct output_items *items, int stream, const char *data, size_
 	assert(stream == 0 || stream == 1);
 	if (items->file)
 		sha256_update(&items->hash, size, (const uint8_t *)data);
+	items->received |= size > 0;
 	items->skip -= skipped;
 	data += skipped;
 	size -= skipped;
+	if (items->sink) {
+		items->sink(items->context, data, size);
+		return;
+	}
 	if (items->lines) {
 		output_lines_add(items->lines, stream, items->prefix, data, size);
 		return;

@@ -16,10 +16,13 @@ struct output_items {
 	struct zkq_call *call;
 	const char *file;           /* "files" or "result" for these streams, which require raw; else NULL */
 	struct sha256_ctx hash;     /* the checksum of that file */
+	bool received;              /* any data has been added */
 	bool raw;                   /* emit each piece as it is, without looking at its characters */
 	struct output_lines *lines; /* if not NULL, the items are numbered lines */
 	size_t prefix;              /* with lines: the length of the timestamp before each line of the data */
 	uint64_t skip;              /* bytes that are still to be left out */
+	void (*sink)(void *context, const char *data, size_t size); /* if set, receives the data in place of call */
+	void *context;
 	/* For each stream, the start of a character whose rest has not arrived yet. */
 	char held[2][UTF8_SIZE_MAX];
 	size_t held_len[2];

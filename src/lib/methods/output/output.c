@@ -2,8 +2,8 @@
 /*
  * output.c: the method task.output.
  *
- * An attempt writes its output to the disk of its worker, which serves it over HTTP. The result contains only the tail,
- * which is used if the worker cannot be reached, or if it holds the whole output.
+ * An attempt writes its output to the disk of its worker, which serves it over HTTP, and later uploads it to the store
+ * if there is one. The result contains only the tail, which is used if both fail, or if it holds the whole output.
  *
  * The connection is read once per turn of the event loop, and the items are delivered before the next turn. A slow
  * consumer therefore slows the download, and no more than one read is buffered.
@@ -20,6 +20,7 @@
 #include "core/util/alloc.h"
 #include "lib/handle/method.h"
 #include "lib/handle/submission.h"
+#include "lib/methods/output/archive.h"
 #include "lib/methods/output/fetch.h"
 #include "lib/reader/describe.h"
 #include "lib/reader/get.h"
@@ -31,13 +32,11 @@
 #define GET_PAUSE_MS 1000      /* the longest pause between reads of the task */
 #define RECONNECT_PAUSE_MS 250 /* the longest pause between requests to a worker that answers */
 #define SILENCE_MS 3000        /* after this much silence, check whether the attempt still runs */
-#define FINAL_SILENCE_MS 5000  /* after this much silence, give up if no new output is expected */
 #define NUMBER_MAX 1000000
-#define ENOUGH_LINES 1 /* not an error of zkq.h: the wanted lines have been delivered */
 
 enum source {
 	SOURCE_NONE,    /* no output was found */
-	SOURCE_WORKER,  /* all of the output, from the worker or the result */
+	SOURCE_WORKER,  /* all of the output, from the worker, the store or the result */
 	SOURCE_PARTIAL, /* the download could not be completed */
 	SOURCE_TAIL,    /* only the tail in the result */
 	SOURCE_ALTERED, /* nothing, because only the tail remains, and get_exact_tail() refuses it */
@@ -179,10 +178,13 @@ select_attempt(struct output *output, const char *worker, int attempt)
 	fetch_expect_more(fetch);
 }
 
+/* Returns whether the result has shown that the request to the worker is not worth waiting for. */
 static bool
-is_superseded(const struct output *output)
+is_obsolete(const struct output *output)
 {
-	return follows_all_attempts(output) && output->final && last_attempt(output) != output->fetch.attempt;
+	return follows_all_attempts(output) && output->final &&
+	    (last_attempt(output) != output->fetch.attempt ||
+		(get_bool(output->task, "stored") && !output->fetch.reached));
 }
 
 /* Makes one request, and reads the response until it ends, breaks or is obsolete. Returns fetch_is_complete(). */
@@ -193,7 +195,7 @@ download(struct output *output)
 
 	set_error(output, fetch_open(output->call, fetch));
 	int64_t last_reply_ms = link_now_ms();
-	while (output->error == ZKQ_OK && http_open_now(&fetch->http) && !is_superseded(output)) {
+	while (output->error == ZKQ_OK && http_open_now(&fetch->http) && !is_obsolete(output)) {
 		struct pollfd ready = { .fd = fetch->http.fd, .events = http_events(&fetch->http) };
 		const int64_t until_ms = last_reply_ms + (output->final ? FINAL_SILENCE_MS : SILENCE_MS);
 
@@ -237,18 +239,55 @@ download_from_any_worker(struct output *output, int attempt)
 	return false;
 }
 
+/* Returns fetch_is_complete(). */
+static bool
+download_rest(struct output *output, const struct fetch_facts *facts)
+{
+	if (output->error == ZKQ_OK)
+		output->error = fetch_rest(output->call, &output->fetch, facts);
+	return fetch_is_complete(&output->fetch);
+}
+
+/* record is a task that has ended, or an element of its "attempts"; it may be NULL. */
+static struct fetch_facts
+facts_of(const json_t *record, bool stored, const uint64_t *sizes)
+{
+	return (struct fetch_facts){ .stored = stored,
+		.started_wall_ms = get_time(record, "started"),
+		.ended_wall_ms = get_bool(record, "stored") ? get_time(record, "ended") : 0,
+		.sizes = sizes };
+}
+
+static const json_t *
+find_attempt_record(const struct output *output, int attempt)
+{
+	const json_t *attempts = json_object_get(output->task, "attempts");
+
+	EACH_ITEM (record, attempts)
+		if (get_int(record, "attempt", 0) == attempt)
+			return record;
+	return NULL;
+}
+
 /* Delivers the rest of an attempt whose sizes no result records. worker is NULL if it is unknown. */
 static enum source
 read_attempt(struct output *output, const char *worker, int attempt)
 {
-	bool complete;
+	const json_t *record = find_attempt_record(output, attempt);
+	const bool running = worker && attempt == last_attempt(output) && !has_ended(output);
+	const struct fetch_facts facts = facts_of(record, !running, NULL);
 
-	if (worker)
-		select_attempt(output, worker, attempt);
-	if (worker || has_delivered(output, attempt))
-		complete = fetch_is_complete(&output->fetch) || download(output);
-	else
-		complete = download_from_any_worker(output, attempt);
+	if (!worker)
+		worker = has_delivered(output, attempt) ? output->fetch.worker : get_string_or(record, "worker", "");
+	select_attempt(output, worker, attempt);
+	bool complete = download_rest(output, &facts);
+	if (!complete && !*worker) {
+		const bool may_be_empty = !fetch_store_has_failed(&output->fetch);
+
+		complete = download_from_any_worker(output, attempt) && (may_be_empty || output->fetch.delivered);
+	}
+	if (output->fetch.truncated)
+		return SOURCE_PARTIAL;
 	if (complete)
 		return SOURCE_WORKER;
 	return has_delivered(output, attempt) ? SOURCE_PARTIAL : SOURCE_NONE;
@@ -298,21 +337,6 @@ deliver_rest(struct output *output, const char *tail, size_t len)
 	return true;
 }
 
-/*
- * Lets the sizes in the result decide whether the streams are complete. A response may have ended early: the log server
- * can find the files of an attempt before it learns that the attempt is running, and a file may have been changed.
- */
-static bool
-check_sizes(struct output *output)
-{
-	struct fetch *fetch = &output->fetch;
-
-	for (int i = 0; i < 2 && !dropped_bytes(output); i++)
-		fetch->streams[i].complete =
-		    !output->options.wanted[i] || fetch->streams[i].offset == stream_size(output, i);
-	return fetch_is_complete(fetch);
-}
-
 /* tail is NULL if the result has none that may be delivered. */
 static enum source
 deliver_last_attempt(struct output *output, const char *tail, size_t len)
@@ -320,12 +344,15 @@ deliver_last_attempt(struct output *output, const char *tail, size_t len)
 	struct fetch *fetch = &output->fetch;
 	const uint64_t sizes[2] = { stream_size(output, 0), stream_size(output, 1) };
 	const bool *wanted = output->options.wanted;
+	const bool tail_is_all = sizes[0] + sizes[1] == len && !(sizes[0] && sizes[1]);
+	const struct fetch_facts facts =
+	    facts_of(output->task, get_bool(output->task, "stored"), dropped_bytes(output) ? NULL : sizes);
 
-	if (!fetch->delivered && !output->options.timestamps && sizes[0] + sizes[1] == len && !(sizes[0] && sizes[1])) {
+	if (!fetch->delivered && !output->options.timestamps && tail_is_all) {
 		deliver_tail(output, tail, len);
 		return SOURCE_WORKER;
 	}
-	const bool complete = check_sizes(output) || (download(output) && check_sizes(output));
+	const bool complete = download_rest(output, &facts);
 	if (output->error != ZKQ_OK || (complete && !dropped_bytes(output)))
 		return SOURCE_WORKER;
 	if (fetch->delivered && complete)
@@ -333,7 +360,8 @@ deliver_last_attempt(struct output *output, const char *tail, size_t len)
 	if (fetch->delivered)
 		return deliver_rest(output, tail, len) ? SOURCE_WORKER : SOURCE_PARTIAL;
 	deliver_tail(output, tail, len);
-	if (!(wanted[0] && sizes[0]) && !(wanted[1] && sizes[1]))
+	/* Numbered lines do not depend on their timestamps. */
+	if ((tail_is_all && output->items.lines) || (!(wanted[0] && sizes[0]) && !(wanted[1] && sizes[1])))
 		return SOURCE_WORKER;
 	return tail ? SOURCE_TAIL : SOURCE_ALTERED;
 }
@@ -437,12 +465,6 @@ pause_while_live(struct output *output, int64_t pause_ms)
 	return output->error == ZKQ_OK && !output->final;
 }
 
-static uint64_t
-bytes_fetched(const struct fetch *fetch)
-{
-	return fetch->streams[0].offset + fetch->streams[1].offset;
-}
-
 /*
  * The attempts of a service in a crash loop are too short to be found by their claims, so this takes them from the
  * retry record. Of those that ended before the call, only the last one is delivered.
@@ -496,8 +518,8 @@ follow_claims(struct output *output)
 			pause_ms = back_off(pause_ms, SEARCH_PAUSE_MS);
 			continue;
 		}
-		const uint64_t before = bytes_fetched(fetch);
-		if (download(output) || bytes_fetched(fetch) != before)
+		const uint64_t before = fetch_position(fetch);
+		if (download(output) || fetch_position(fetch) != before)
 			pause_ms = PAUSE_MIN_MS;
 		else
 			pause_ms = back_off(pause_ms, fetch->address[0] ? RECONNECT_PAUSE_MS : SEARCH_PAUSE_MS);
@@ -548,8 +570,7 @@ is_worker_busy(const struct output *output)
 static const char *
 describe_busy_worker(const struct output *output)
 {
-	return arena_printf(&output->call->arena,
-	    "worker %s is serving too many downloads or cannot open the file; try again later", output->fetch.worker);
+	return arena_printf(&output->call->arena, "worker %s" WORKER_BUSY_TEXT, output->fetch.worker);
 }
 
 /* Returns why the worker did not deliver everything. */
@@ -587,6 +608,10 @@ explain_no_output(const struct output *output, json_t *reply)
 		    output->options.id);
 	else if (is_worker_busy(output))
 		put_problem(reply, "WorkerUnreachable", "%s", describe_busy_worker(output));
+	else if (has_string(find_attempt_record(output, wanted ? wanted : last), "state", "lost"))
+		put_problem(reply, "NotFound",
+		    "no reachable worker has the output of attempt %d: its worker was lost while it ran",
+		    wanted ? wanted : last);
 	else if ((wanted && wanted < last) || !get_string(output->task, "worker"))
 		put_problem(reply, "NotFound", "no reachable worker has the output of attempt %d",
 		    wanted ? wanted : last);
@@ -630,6 +655,14 @@ explain_source(const struct output *output, enum source source, json_t *reply)
 		    output->options.timestamps ? ", without timestamps" : "");
 }
 
+static void
+explain_store(const struct output *output, json_t *problem)
+{
+	if (problem)
+		put_format(problem, "message", "%s%s", get_string(problem, "message"),
+		    fetch_describe_store(output->call, &output->fetch));
+}
+
 /*
  * Adds the names of the output files to a task that has a definition. A live task lacks them, and the result of a
  * lost member has names without the id of its job.
@@ -658,20 +691,15 @@ name_output_files(const struct output *output)
 
 /* ---- returned files and result data ---- */
 
-/* Downloads output->items.file from the worker of an ended task. Returns whether it has the expected size. */
+/* Downloads output->items.file of an ended task. Returns whether it has the expected size. */
 static bool
 download_file(struct output *output, const char *worker, uint64_t size)
 {
-	struct fetch *fetch = &output->fetch;
-	uint64_t before;
+	const struct fetch_facts facts =
+	    facts_of(output->task, get_bool(output->task, "stored"), (uint64_t[2]){ size });
 
-	output->final = true;
-	sha256_init(&output->items.hash);
 	select_attempt(output, worker, last_attempt(output));
-	do
-		before = bytes_fetched(fetch);
-	while (!download(output) && output->error == ZKQ_OK && bytes_fetched(fetch) > before);
-	return bytes_fetched(fetch) == size;
+	return download_rest(output, &facts);
 }
 
 /* Withheld data has no checksum, because a short secret could be recovered from one. */
@@ -698,38 +726,37 @@ read_result_data(struct output *output, json_t *reply)
 	return output->fetch.delivered ? SOURCE_PARTIAL : SOURCE_NONE;
 }
 
-/* The result has the size and checksum of the archive, so nothing but the whole archive counts. */
 static enum source
 read_archive(struct output *output, json_t *reply)
 {
-	const uint64_t size = (uint64_t)get_count(output->task, "files_bytes");
-	const char *worker = get_string(output->task, "worker");
-	const struct fetch *fetch = &output->fetch;
-	char sha256[SHA256_HEX_SIZE];
+	const struct returned_archive archive = { .id = output->options.id,
+		.worker = get_string(output->task, "worker"),
+		.sha256 = get_string_or(output->task, "files_sha256", ""),
+		.attempt = last_attempt(output),
+		.started_wall_ms = get_time(output->task, "started"),
+		.bytes = (uint64_t)get_count(output->task, "files_bytes"),
+		.stored = get_bool(output->task, "stored") };
+	const char *why = output->options.store->why;
 
-	if (size == 0 || !worker) {
+	if (archive.bytes == 0 || !archive.worker) {
 		const bool requested = json_object_get(json_object_get(output->task, "task"), "return") != NULL;
 
 		put_problem(reply, "NotFound", "it has returned no files%s",
 		    requested ? "" : "; --return names the files to keep");
 		return SOURCE_NONE;
 	}
-	const bool complete = download_file(output, worker, size);
-	sha256_finish(&output->items.hash, sha256);
-	if (complete && has_string(output->task, "files_sha256", sha256))
+	const int error = archive_read(output->options.store, &archive, &output->items);
+	if (error == ZKQ_OK)
 		return SOURCE_WORKER;
-	if (fetch_is_complete(fetch))
-		put_problem(reply, "OutputIncomplete", "its files are missing or damaged on worker %s", worker);
-	else if (is_worker_busy(output))
-		put_problem(reply, "WorkerUnreachable", "%s", describe_busy_worker(output));
-	else if (fetch->http.status == 404)
-		put_problem(reply, "NotFound", "worker %s does not have its files any more", worker);
+	if (error == ZKQ_EDAMAGED)
+		put_problem(reply, "OutputIncomplete", "%s", why);
+	else if (error == ZKQ_ENOENT)
+		put_problem(reply, "NotFound", "%s", why);
+	else if (error == ZKQ_ESTOREDOWN)
+		put_problem(reply, "WorkerUnreachable", "%s, then run 'zkq get %s'", why, archive.id);
 	else
-		put_problem(reply, "WorkerUnreachable",
-		    "its files are on worker %s, which has stopped or cannot be reached; start it or check it with "
-		    "'zkq doctor', then run 'zkq get %s'",
-		    worker, output->options.id);
-	return fetch->delivered ? SOURCE_PARTIAL : SOURCE_NONE;
+		set_error(output, error);
+	return output->items.received ? SOURCE_PARTIAL : SOURCE_NONE;
 }
 
 static enum source
@@ -818,6 +845,8 @@ get_output(struct zkq_call *call, const json_t *request)
 	if (output.error == ZKQ_OK) {
 		id_write(&output.id, complete_id);
 		output.options.id = complete_id;
+		output.options.store = arena_alloc(&call->arena, sizeof *output.options.store);
+		store_client_init(output.options.store, call, output.id.queue, STORE_READ);
 	}
 	if (output.error == ZKQ_OK && numbered)
 		choose_lines(&output, request);
@@ -838,6 +867,7 @@ get_output(struct zkq_call *call, const json_t *request)
 		put_string(call->reply, "source", source_words[source]);
 		if (!is_file)
 			explain_source(&output, source, call->reply);
+		explain_store(&output, json_object_get(call->reply, "incomplete"));
 		name_output_files(&output);
 		if (output.task)
 			put_value(call->reply, "task", json_incref(output.task));

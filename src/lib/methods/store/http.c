@@ -217,6 +217,7 @@ read_head(struct http *http)
 	http->from[0] = from ? strtoull(from, NULL, 10) : 0;
 	other = find_header(http->head, "Zkq-From-Stderr");
 	http->from[1] = other ? strtoull(other, NULL, 10) : 0;
+	http->incomplete = find_header(http->head, "Zkq-Incomplete") != NULL;
 	http->frames = find_header(http->head, "Zkq-Frames") != NULL;
 	prefix = find_header(http->head, "Zkq-Prefix");
 	http->prefix = prefix ? (unsigned)strtoul(prefix, NULL, 10) : 0;

@@ -47,10 +47,11 @@ struct http {
 		CHUNK_END, /* the line ending after the data */
 		CHUNK_TRAILER,
 	} chunk_part;
-	/* The headers of the log server; see workerd/log_server.c. */
+	/* The headers of the log server; see daemon/log_response.h. */
 	bool from_known;
 	uint64_t from[2]; /* the offsets at which the body starts; the second is that of standard error in frames */
 	bool frames;      /* the body has both streams */
+	bool incomplete;  /* the worker has dropped some of the output */
 	unsigned prefix;  /* the length of the timestamp before each line; 0 = none */
 };
 
