@@ -73,7 +73,8 @@ const struct field pause_fields[] = { SECONDS(rec_pause, "for", for_ms),
 const struct field queue_fields[] = { SECONDS(rec_queue, "retain_age", retain_age_ms, .absent = RETAIN_AGE_MS),
 	FIELD(rec_queue, "retain_count", retain_count, .absent = RETAIN_COUNT),
 	FIELD(rec_queue, "retain_bytes", retain_bytes, .absent = RETAIN_BYTES),
-	FIELD(rec_queue, "waiting_max", waiting_max, .absent = WAITING_DEFAULT_MAX), FIELD(rec_queue, "limit", limit),
+	FIELD(rec_queue, "waiting_max", waiting_max, .absent = WAITING_DEFAULT_MAX),
+	FIELD(rec_queue, "stored_max", stored_max), FIELD(rec_queue, "limit", limit),
 	FIELD(rec_queue, "weight", weight, .least = 1, .most = WEIGHT_MAX, .absent = 1),
 	WORD(rec_queue, "policy", policy, policy_word, POLICIES - 1, .phrase = POLICY_PHRASE),
 	OWN(write_hooks, read_hooks), FIELD(rec_queue, "deleting", deleting),
@@ -306,6 +307,8 @@ queue_text_set(struct arena *arena, const char *text, const struct rec_queue *se
 		jansson_set(object, "limit", json_integer(settings->limit));
 	if (settings->policy != POLICY_UNSET)
 		put_string(object, "policy", policy_word(settings->policy));
+	if (settings->stored_max != 0)
+		jansson_set(object, "stored_max", json_integer(settings->stored_max));
 	if (settings->retain_age_ms != 0) {
 		put_seconds(object, "retain_age", settings->retain_age_ms);
 		jansson_set(object, "retain_count", json_integer(RETAIN_ANY));

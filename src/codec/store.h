@@ -16,6 +16,9 @@ enum store_right {
 
 #define STORE_TOKEN_KIND(right) ((enum node_kind)(NODE_STOREKEY_READ + (right)))
 
+/* The bytes of a queue that sets no limit. It only stops a runaway; a full disk is refused by itself. */
+#define STORED_DEFAULT_MAX (INT64_C(1) << 40)
+
 #define STORE_ID_LEN 16       /* characters in the random id of a backend, or of a queue's incarnation */
 #define STORE_DIGEST_SIZE 65  /* a token or a SHA-256 in hexadecimal, with its NUL */
 #define STORE_ADDRESS_SIZE 80 /* "[IPV6%SCOPE]:PORT" */

@@ -20,6 +20,7 @@
 #include "io/share.h"
 #include "io/thread_call.h"
 #include "io/timer.h"
+#include "store/cleanup.h"
 #include "store/health.h"
 
 #define THREADS 16 /* they mostly wait for the disk or the bucket */
@@ -257,6 +258,7 @@ on_body_received(void *context)
 {
 	struct transfer *transfer = context;
 
+	cleanup_count_upload(&transfer->exchange.grant, transfer->exchange.len);
 	health_counters.received_bytes += transfer->exchange.len;
 	exchange_run(&transfer->exchange, transfer->work, transfer->next_step);
 }
@@ -276,6 +278,12 @@ exchange_receive(struct exchange *exchange, exchange_work_fn *work, exchange_ste
 
 	if (http_unread(exchange->request) > PIECE_MAX) {
 		exchange_reply(exchange, 413, "the body exceeds %d MiB; send the file in pieces", PIECE_MAX >> 20);
+		return;
+	}
+	if (!cleanup_has_room(&exchange->grant, http_unread(exchange->request))) {
+		exchange_reply(exchange, 507,
+		    "queue %s has reached its limit of %" PRIu64 " MiB; raise it with 'zkq queue set --max-stored'",
+		    exchange->grant.queue, exchange->grant.stored_max >> 20);
 		return;
 	}
 	transfer->work = work;

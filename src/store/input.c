@@ -16,6 +16,7 @@
 #include "core/util/alloc.h"
 #include "store/health.h"
 #include "store/routes.h"
+#include "store/sweep.h"
 
 #define DIGEST_LEN (STORE_DIGEST_SIZE - 1)
 
@@ -83,7 +84,7 @@ find_and_keep_piece(struct exchange *exchange)
 {
 	const enum backend_status status = find_piece(exchange);
 
-	return status == BACKEND_OK ? backend.touch(exchange->name) : status;
+	return status == BACKEND_OK ? sweep_keep_piece(exchange->name) : status;
 }
 
 /* A damaged piece is still sent to its end, so that the client reports the damage instead of an outage. */
@@ -138,7 +139,7 @@ write_piece(struct exchange *exchange)
 	sha256_update(&hash, exchange->len, (const uint8_t *)exchange->data);
 	if (!matches_name(&hash, exchange->name))
 		return BACKEND_MISSING;
-	enum backend_status status = backend.touch(exchange->name);
+	enum backend_status status = sweep_keep_piece(exchange->name);
 	if (status == BACKEND_OK || status == BACKEND_MISSING)
 		status = backend_put_once(exchange->name, exchange->data, exchange->len);
 	if (status != BACKEND_EXISTS)

@@ -2,13 +2,16 @@
 sbin_PROGRAMS += zkq-store
 zkq_store_SOURCES = \
 	%D%/backend.c %D%/backend.h \
+	%D%/cleanup.c %D%/cleanup.h \
 	%D%/directory.c \
 	%D%/exchange.c %D%/exchange.h \
 	%D%/health.c %D%/health.h \
 	%D%/input.c \
 	%D%/main.c \
+	%D%/references.c %D%/references.h \
 	%D%/routes.c %D%/routes.h \
 	%D%/session.c %D%/session.h \
+	%D%/sweep.c %D%/sweep.h \
 	%D%/tokens.c %D%/tokens.h
 if HAVE_S3
 zkq_store_SOURCES += %D%/bucket.c

@@ -25,6 +25,7 @@
 #include "io/listener.h"
 #include "io/loop.h"
 #include "io/tls.h"
+#include "store/cleanup.h"
 #include "store/health.h"
 #include "store/routes.h"
 
@@ -38,6 +39,7 @@ static struct {
 } settings;
 
 static struct event_base *base;
+static struct zkq *handle; /* owned by the session */
 static struct session *session;
 static int exit_code;
 
@@ -156,6 +158,7 @@ on_ready(void *context)
 	log_info("store: serving %s at %s", backend.location, session_address(session));
 	notify_send("STATUS=serving %s at %s", backend.location, session_address(session));
 	service_manager_ready();
+	cleanup_request();
 }
 
 static void
@@ -189,6 +192,7 @@ on_reload(void *context)
 {
 	(void)context;
 	daemon_options_reload(&command);
+	cleanup_request();
 	if (daemon_keys_read("store"))
 		session_reload_keys(session, daemon_options.credential.keys);
 	if (settings.tls_cert && load_certificate())
@@ -257,7 +261,6 @@ open_session(int listener)
 		.identify = identify_backend,
 		.on_ready = on_ready,
 		.on_fatal = on_fatal };
-	struct zkq *handle;
 
 	if (zkq_open(&options, &handle) != ZKQ_OK) {
 		log_error("store: %s", zkq_last_error());
@@ -284,7 +287,7 @@ serve(int fd)
 	if (!open_session(fd))
 		return EXIT_CONFIG;
 	struct http_server *server = http_server_new(base, fd, &conf, routes_on_request, session);
-	if (!server || !exchanges_start(base) || !health_start(base, session) ||
+	if (!server || !exchanges_start(base) || !health_start(base, session) || !cleanup_init(base, session, handle) ||
 	    loop_signal(base, SIGTERM, on_stop, NULL) != 0 || loop_signal(base, SIGINT, on_stop, NULL) != 0 ||
 	    loop_signal(base, SIGHUP, on_reload, NULL) != 0) {
 		log_error("store: cannot start: %s; check the limits on open files and threads", strerror(errno));

@@ -39,6 +39,7 @@ struct store_grant {
 	char queue[QUEUE_NAME_MAX + 1];
 	char space[STORE_SPACE_SIZE]; /* the prefix of the queue's objects in the backend */
 	enum store_right right;
+	uint64_t stored_max; /* the queue's limit, in bytes */
 };
 
 struct session;

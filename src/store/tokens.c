@@ -26,7 +26,8 @@ struct queue_tokens {
 		TOKENS_WRITTEN, /* possibly below a newer queue with the same name */
 		TOKENS_VALID,
 	} state;
-	bool exists; /* the current pass has found the queue, and it is not deleted */
+	int64_t stored_max; /* as in struct rec_queue */
+	bool exists;        /* the current pass has found the queue, and it is not deleted */
 	UT_hash_handle hh;
 };
 
@@ -135,6 +136,7 @@ on_reply(void *context, const struct zk_reply *reply)
 	case TAG_QUEUE:
 		/* New tokens would keep the leader from removing the znodes of a deleted queue. */
 		entry->exists = reply->rc != RC_NONODE && !(has_record(reply) && reply->record.queue.deleted);
+		entry->stored_max = has_record(reply) ? reply->record.queue.stored_max : 0;
 		break;
 	case TAG_SPACE:
 		update_space(entry, reply);
@@ -203,6 +205,7 @@ tokens_check(const struct tokens *tokens, const char *token, struct store_grant 
 				continue;
 			strcpy(grant->queue, entry->queue);
 			strcpy(grant->space, entry->space);
+			grant->stored_max = (uint64_t)(entry->stored_max ? entry->stored_max : STORED_DEFAULT_MAX);
 			grant->right = (enum store_right)right;
 			return true;
 		}

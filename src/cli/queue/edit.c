@@ -17,7 +17,7 @@
 #define TAKES_EFFECT "takes effect when the leader reads the change"
 
 static const char *reason, *policy, *group;
-static int64_t pause_ms, keep_ms;
+static int64_t pause_ms, keep_ms, max_stored;
 static int weight, max_running;
 static bool force, yes;
 static const char *on_fail, *on_done, *on_end;
@@ -82,6 +82,13 @@ static const struct option_row set_options[] = {
 	    .kind = OPTION_TEXT,
 	    .into = &policy,
 	    .help = "how to choose workers: random, round-robin, weighted, least-loaded, nearest, hash, pack" },
+	{ .name = "max-stored",
+	    .argument = "SIZE",
+	    .kind = OPTION_SIZE,
+	    .into = &max_stored,
+	    .min = 1 << 20,
+	    .max = 1LL << 50,
+	    .help = "limit on its files in the store (default: 1T)" },
 	{ .name = "keep",
 	    .argument = "TIME",
 	    .kind = OPTION_TIME,
@@ -190,16 +197,18 @@ cmd_queue_set(int argc, char **argv)
 {
 	char time[DURATION_SIZE];
 
-	if (!weight && !options_given("max-running") && !keep_ms && !policy && !on_fail && !on_done && !on_end &&
-	    !targets.count)
-		return cli_usage(
-		    "nothing to change: use --weight, --max-running, --policy, --keep, --notify or an --on option");
+	if (!weight && !options_given("max-running") && !keep_ms && !max_stored && !policy && !on_fail && !on_done &&
+	    !on_end && !targets.count)
+		return cli_usage("nothing to change: use --weight, --max-running, --policy, --keep, "
+				 "--max-stored, --notify or an --on option");
 	json_t *request = new_request_with_hooks(argv[0]);
 	if (weight)
 		put_int(request, "weight", weight);
 	if (options_given("max-running"))
 		put_int(request, "max_running", max_running);
 	put_string(request, "policy", policy);
+	if (max_stored)
+		put_int(request, "max_stored_bytes", max_stored);
 	if (keep_ms)
 		put_ms(request, "keep_seconds", keep_ms);
 	const int code = cli_change("queue.set", request, "%s: changed; " TAKES_EFFECT, argv[0]);

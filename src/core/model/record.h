@@ -517,6 +517,7 @@ enum policy {
 struct rec_queue {
 	int64_t retain_age_ms, retain_count, retain_bytes; /* the defaults of limits.h if absent */
 	int64_t waiting_max;
+	int64_t stored_max; /* bytes in zkq-store; 0 = STORED_DEFAULT_MAX */
 	int64_t limit;      /* maximum number of tasks assigned to workers at once; 0 = no limit */
 	int weight;         /* share of the workers relative to other queues; 1 if absent */
 	enum policy policy; /* POLICY_UNSET = the default */

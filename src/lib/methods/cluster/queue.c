@@ -9,6 +9,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "codec/store.h"
 #include "core/placement/policy.h"
 #include "core/tree/demand.h"
 #include "core/tree/queue.h"
@@ -197,6 +198,8 @@ describe_queue(const struct tree *tree, const struct queue_summary *counts)
 	put_int(item, "slots_wanted", demand_slots(queue));
 	put_int(item, "weight", queue->round.weight);
 	put_int(item, "max_running", queue->round.limit);
+	put_int(item, "max_stored_bytes",
+	    counts->record->conf.stored_max ? counts->record->conf.stored_max : STORED_DEFAULT_MAX);
 	put_int(item, "max_waiting", counts->record->conf.waiting_max);
 	put_string(item, "policy",
 	    policy_word(queue->round.policy != POLICY_UNSET ? queue->round.policy : POLICY_DEFAULT));

@@ -292,6 +292,7 @@ edit_settings(struct zkq_call *call, const struct config *config)
 {
 	struct rec_queue settings = { .weight = (int)get_count(call->request, "weight"),
 		.limit = get_int(call->request, "max_running", -1),
+		.stored_max = get_int(call->request, "max_stored_bytes", 0),
 		.retain_age_ms = get_ms(call->request, "keep_seconds", 0),
 		.hooks = requested_hooks(call->request) };
 
@@ -305,7 +306,8 @@ set_queue(struct zkq_call *call, const json_t *request)
 	put_string(call->reply, "name", get_string(request, "queue"));
 	const size_t before = json_object_size(call->reply);
 
-	copy_members(call->reply, request, "weight max_running policy keep_seconds on_fail on_done on_end notify");
+	copy_members(call->reply, request,
+	    "weight max_running policy max_stored_bytes keep_seconds on_fail on_done on_end notify");
 	if (json_object_size(call->reply) == before)
 		return call_fail(call, ZKQ_EREQUEST,
 		    "nothing to change: set the weight, policy, retention, hooks or maximum of running tasks");
@@ -526,6 +528,7 @@ const struct method method_queue_set = {
 		{ "weight", PARAM_INTEGER, .min = 1, .max = WEIGHT_MAX },
 		{ "max_running", PARAM_INTEGER, .max = RUNNING_MAX },
 		{ "policy", PARAM_STRING, .words = "random round-robin weighted least-loaded nearest hash pack" },
+		{ "max_stored_bytes", PARAM_INTEGER, .min = 1 << 20, .max = 1LL << 50 },
 		{ "keep_seconds", PARAM_SECONDS, .min = KEEP_MIN_MS, .max = KEEP_MAX_MS },
 		HOOK_PARAMS,
 		{ 0 },

@@ -1,0 +1,17 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * cleanup.h: periodically counts the bytes of each queue and, on one of the instances, deletes what is no longer
+ * needed. The functions run on the thread of the event loop.
+ */
+#pragma once
+
+#include "store/session.h"
+
+/* handle is that of the session. Returns false with errno if the thread cannot be started. */
+bool cleanup_init(struct event_base *base, struct session *session, struct zkq *handle);
+/* Begins a cleanup now, or after the current one. Call it when the session first becomes ready. */
+void cleanup_request(void);
+/* Returns whether the queue stays within its limit if it gets that many more bytes. */
+bool cleanup_has_room(const struct store_grant *grant, uint64_t bytes);
+/* Counts an upload. Those of other instances count only from the next cleanup on. */
+void cleanup_count_upload(const struct store_grant *grant, uint64_t bytes);

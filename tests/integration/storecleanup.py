@@ -1,0 +1,153 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Tests what zkq-store deletes and what it keeps, and the limit on the bytes of a queue."""
+import concurrent.futures
+import contextlib
+import hashlib
+import json
+import os
+import signal
+import unittest
+
+from kazoo.security import make_acl
+
+import backends
+import stories
+from storeserver import Client
+from stories import Cluster
+
+DAY_S = 86400 + 60
+ages_files = unittest.skipIf(backends.BUCKET, "S3 cannot set the time of an object")
+
+
+def digest(data):
+    return hashlib.sha256(data).hexdigest()
+
+
+class Cleanup(unittest.TestCase):
+    @contextlib.contextmanager
+    def started(self):
+        with Cluster() as self.cluster:
+            self.cluster.dispatcher("d1")
+            self.cluster.ready(0)
+            self.store = self.cluster.store(twin=False)
+            self.cluster.wait(lambda: "cleanup: finished" in self.store.log(), 60, "the first cleanup")
+            self.client = Client(self.cluster, self.store)
+            yield self.cluster
+
+    def zkq(self, *arguments):
+        done = self.cluster.zkq(*arguments)
+        self.assertEqual(done.returncode, 0, done.stderr)
+        return done.stdout.strip()
+
+    def clean(self, after_s=0):
+        """Lets that much time pass for the objects, and runs a cleanup."""
+        for name in self.cluster.objects.names() if after_s else ():
+            path = os.path.join(self.cluster.objects.path, name)
+            os.utime(path, (0, os.path.getmtime(path) - after_s))
+        before = self.store.log().count("cleanup: finished")
+        self.store.signal(signal.SIGHUP)
+        self.cluster.wait(lambda: self.store.log().count("cleanup: finished") > before, 60, "a cleanup")
+
+    def task_with(self, data):
+        """Uploads data, and returns a task that has it as standard input."""
+        pieces = b"%s %d\n" % (digest(data).encode(), len(data))
+        self.assertEqual((self.client.put(data), self.client.put(pieces)), (200, 200))
+        return {"argv": ["cat"], "inputs": [{"name": "stdin", "as": "stdin", "size": len(data), "sha256": digest(pieces)}]}
+
+    def marked(self):
+        return [name.rpartition("/")[2] for name in self.cluster.objects.names() if "/unused/" in name]
+
+    def test_everything_that_names_an_input_keeps_it(self):
+        with self.started() as cluster:
+            cluster.submit_many([self.task_with(b"batch"), self.task_with(b"of two")])
+            cluster.submit_many([self.task_with(b"task")])
+            self.zkq("cancel", *cluster.submit_many([self.task_with(b"result")]))
+            with open(cluster.folder + "/job.jsonl", "w", encoding="ascii") as file:
+                json.dump(self.task_with(b"job"), file)
+            self.zkq("submit", "--file", file.name)
+            cluster.daemons[0].terminate()
+            cluster.client.create(stories.QUEUE + "/inbox/t-", json.dumps(self.task_with(b"inbox")).encode(), sequence=True)
+            cluster.client.create(stories.QUEUE + "/schedules/s", json.dumps({"times": "@yearly", "task": self.task_with(b"cron")}).encode())
+            self.client.put(b"unused")
+            self.clean()
+            self.assertEqual(self.marked(), [digest(b"unused")])
+
+    @ages_files
+    def test_two_scans_a_day_apart(self):
+        with self.started() as cluster:
+            late = self.task_with(b"named later")
+            for data in (b"unused", b"asked for"):
+                self.client.put(data)
+            self.clean(30 * DAY_S)
+            self.clean(DAY_S // 2)
+            self.assertTrue(self.client.has(b"unused"))
+            self.client.request("HEAD", self.client.path(b"asked for"))
+            cluster.client.create(stories.QUEUE + "/inbox/t-", json.dumps(late).encode(), sequence=True)
+            self.clean(DAY_S)
+            self.assertEqual([self.client.has(data) for data in (b"unused", b"asked for", b"named later")], [False, True, True])
+            self.assertEqual(self.marked(), [digest(b"asked for")])
+
+    @ages_files
+    def test_incomplete_scan_or_another_tree_deletes_nothing(self):
+        with self.started() as cluster:
+            self.client.put(b"unused")
+            self.clean()
+            hidden = cluster.client.create(stories.QUEUE + "/schedules/s", acl=[make_acl("world", "anyone", admin=True)])
+            self.clean(DAY_S)
+            self.assertTrue(self.client.has(b"unused"))
+            cluster.client.delete(hidden)
+            self.store.terminate()
+            cluster.objects.write("id", cluster.objects.read("id").split()[0] + b" another\n")
+            self.store = cluster.store("s2")
+            self.clean()
+            self.assertTrue(Client(cluster, self.store).has(b"unused"))
+
+    @ages_files
+    def test_output_stays_as_long_as_its_result(self):
+        with self.started() as cluster:
+            self.zkq("queue", "set", "default", "--keep=3d")
+            task, = cluster.submit_many([self.task_with(b"input")])
+            self.zkq("cancel", task)
+            space = cluster.objects.names()[0].partition("/")[0]
+            kept, expired = ("%s/out/0/%s/1/stdout" % (space, token) for token in (task.rpartition(".")[2], "aaaaaaaaaaaa"))
+            for name in (kept, expired):
+                cluster.objects.write(name, b"output")
+            self.clean(3 * DAY_S)
+            self.assertIn(expired, cluster.objects.names())
+            self.clean(DAY_S)
+            self.assertEqual([name for name in cluster.objects.names() if "/out/" in name], [kept])
+            self.zkq("queue", "remove", "--force", "-y", "default")
+            self.clean()
+            self.clean(DAY_S)
+            self.assertEqual(cluster.objects.names(), [])
+
+    @ages_files
+    def test_request_during_a_deletion(self):
+        """The test acts as another instance, which has checked the time of the piece just before the request."""
+        with self.started() as cluster, concurrent.futures.ThreadPoolExecutor() as pool:
+            self.client.put(b"piece")
+            name, = cluster.objects.names()
+            notice = "zkq-unfinished/deleting-%s-%s" % (name.partition("/")[0], digest(b"piece"))
+            os.utime(os.path.join(cluster.objects.path, name), (0, 0))
+            cluster.objects.write(notice, b"")
+            answer = pool.submit(self.client.request, "HEAD", self.client.path(b"piece"))
+            cluster.wait(lambda: cluster.objects.modified(name), 60, "the request has arrived")
+            cluster.objects.remove(name)
+            cluster.objects.remove(notice)
+            self.assertNotEqual(answer.result()[0], 200)
+
+    def test_limit(self):
+        with self.started() as cluster:
+            self.zkq("queue", "create", "other")
+            self.assertEqual(self.client.put(bytes(1 << 20)), 200)
+            self.zkq("queue", "set", "default", "--max-stored=1M")
+            self.store.terminate()
+            store = cluster.store("s2", twin=False)
+            cluster.wait(lambda: "cleanup: finished" in store.log(), 60, "the objects have been counted")
+            client = Client(cluster, store)
+            status, text = client.request("PUT", client.path(b"more"), b"more")
+            self.assertEqual((status, b"--max-stored" in text), (507, True))
+            self.assertEqual(Client(cluster, store, queue="other").put(b"more"), 200)
+            self.zkq("queue", "set", "default", "--max-stored=2M")
+            cluster.wait(lambda: client.put(b"more") == 200, 60, "the new limit applies")
+            self.assertEqual(client.put(b"x" * (1 << 20)), 507)
