@@ -8,6 +8,7 @@ libcli_a_SOURCES = \
 	%D%/admin/key.c %D%/admin/key.h \
 	%D%/admin/key_file.c %D%/admin/key_file.h \
 	%D%/admin/progress.c %D%/admin/progress.h \
+	%D%/admin/reset_store.c \
 	%D%/cluster/doctor.c \
 	%D%/cluster/limit.c \
 	%D%/cluster/ping.c \

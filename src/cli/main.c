@@ -38,7 +38,7 @@
 	X(queue_remove) \
 	X(limit_list) X(limit_set) X(limit_remove) \
 	X(web) X(ping) X(doctor) \
-	X(admin_init) X(admin_secure) X(admin_key) X(admin_export) X(admin_import) X(admin_fsck) \
+	X(admin_init) X(admin_secure) X(admin_key) X(admin_export) X(admin_import) X(admin_fsck) X(admin_reset_store) \
 	X(dev)
 /* clang-format on */
 

@@ -47,6 +47,7 @@ libclient_a_SOURCES = \
 	%D%/methods/admin/key_root.c %D%/methods/admin/key_root.h \
 	%D%/methods/admin/keys.c %D%/methods/admin/keys.h \
 	%D%/methods/admin/refs.c %D%/methods/admin/refs.h \
+	%D%/methods/admin/reset_store.c \
 	%D%/methods/admin/restore.c %D%/methods/admin/restore.h \
 	%D%/methods/admin/single.c %D%/methods/admin/single.h \
 	%D%/methods/admin/tree.c %D%/methods/admin/tree.h \

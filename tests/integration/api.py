@@ -109,6 +109,7 @@ class Api(unittest.TestCase):
                 self.use_cluster(call)
                 lines = [item["line"] for item in call("admin.export", progress=True)["items"] if "line" in item]
                 call("admin.fsck")
+                call("admin.reset_store")
             with Client(self, cluster, "/copy") as call:
                 call("task.list", error="NoTree")
                 call("admin.import", lines=lines)

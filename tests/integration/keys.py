@@ -96,7 +96,7 @@ class Keys(unittest.TestCase):
                 continue
             seen += 1
             acl = {entry for entry in acl if not (entry[1].startswith("zkq-seal:") and entry[2] == 1)
-                   and not (entry[1].startswith("worker:") and entry[2] < 16)}
+                   and not (entry[1].startswith(("store:", "worker:")) and entry[2] < 16)}
             self.assertEqual(acl - {("world", "anyone", 1)} if path == ROOT else acl, want, path)
         return seen
 
@@ -281,7 +281,7 @@ class Keys(unittest.TestCase):
         # The tree is processed level by level, and this znode is one level below the token.
         cluster.wait(lambda: cluster.client.exists(result).aversion, 20, "the ACLs are changed")
         # A token has the ACL of its parent, except that the worker key has no rights on it.
-        return process, [entry for entry in cluster.client.get_acls(QUEUE + "/logkeys")[0] if not entry.id.id.startswith("worker:")]
+        return process, [entry for entry in cluster.client.get_acls(QUEUE + "/logkeys")[0] if not entry.id.id.startswith(("store:", "worker:"))]
 
     def test_token_is_replaced_during_rotation(self):
         """A change of the old token's ACL could reach the new token instead, which then never counted as replaced."""

@@ -104,6 +104,7 @@ EXTRA_DIST += \
 	%D%/sharing.py \
 	%D%/shutdown.py \
 	%D%/status.py \
+	%D%/storeaccess.py \
 	%D%/storecleanup.py \
 	%D%/storeserver.py \
 	%D%/stories.py \

@@ -35,7 +35,7 @@ TASK = "5.878c2267bd76dfe7.-.%s-0000000017" % TOKEN
 SAMPLES = {"candidate": "0" * 32 + "-n_0000000001", "w": "w1", "inc": "abcd1234", "r": "1", "n": "1", "verb": "kill",
            "claim": "1:render:0:%s:1:%s" % (TASK, "0" * 31 + "1"), "name": "x", "hour": "2026-12-24T18", "q": "render",
            "hash": "878c2267bd76dfe7", "2hex": "87", "shard": "x", "seg": "0", "task": TASK, "batch": TOKEN, "token": TOKEN,
-           "member": TOKEN + "_1", "job": TOKEN, "i": "s1"}
+           "member": TOKEN + "_1", "job": TOKEN, "i": "s1", "code": "NoMatch", "h": "878c2267bd76dfe7"}
 
 
 def read_source(path):
@@ -74,6 +74,15 @@ class TeamCase(unittest.TestCase):
             self.wrong = []
             yield cluster
             self.assertFalse(self.wrong, "\n" + "\n".join(self.wrong))
+
+    @contextlib.contextmanager
+    def begin_with_short_sessions(self, *keys):
+        """Like begin(), on a server on which the removal of a key takes only SESSION_MS."""
+        ensemble = zkserver.Ensemble(1, 200, max_session_ms=SESSION_MS, properties=[zkserver.NO_FSYNC])
+        self.addCleanup(ensemble.stop)
+        ensemble.start()
+        with self.begin(*keys, ensemble=ensemble, session_s=SESSION_MS / 1000) as cluster:
+            yield cluster
 
     def start(self):
         self.cluster.dispatcher("d1")
@@ -255,7 +264,7 @@ class Teams(TeamCase):
                 self.refused("worker", "read", *command)
             for queue in "sales", "render":     # neither --force nor the key of the queue would help
                 self.refused("sales", "admin", "queue", "remove", queue)
-            self.assertIn("lock out worker w1; stop these workers", self.zkq(None, "admin", "key", "worker", "--remove", code=75))
+            self.assertIn("lock out worker w1; stop these daemons", self.zkq(None, "admin", "key", "worker", "--remove", code=75))
             self.assertIn("no such queue", self.zkq("render", "list", "-Q", "rendr", code=65))
             self.assertIn("no such queue", self.zkq(None, "admin", "key", "rendr.read", "--new", code=1))
             self.assertIn("--file needs", self.zkq(None, "admin", "key", "render", "--new", "--file=", code=64))
@@ -279,7 +288,7 @@ class Teams(TeamCase):
 
         with self.begin() as cluster:
             task = self.submit("sales", "sales", "--", "true")
-            for name in "admin", "worker":
+            for name in "admin", "store", "worker":
                 os.unlink(self.keys + name)
             # To a client, a revoked key is one whose name the tree lists with another secret.
             for name in "sales", *("s%d" % i for i in range(7)):
@@ -307,7 +316,7 @@ class Teams(TeamCase):
         with self.begin("read"):
             os.rename(self.keys + "admin", self.keys + "prod")
             secrets = {name: self.secret(name) for name in ("prod", "read", "worker", "sales")}
-            for queue in "admin", "read", "worker", "sales.read", "sales.worker":
+            for queue in "admin", "read", "store", "worker", "sales.read", "sales.worker":
                 self.assertNotEqual(self.run_with("prod", "queue", "create", queue, "--unix-group", GROUP).returncode, 0)
             for command in (("queue", "create", "prod", "--unix-group", GROUP),
                             ("admin", "key", "render", "--new", "--file=" + self.keys + "sales")):
@@ -1104,7 +1113,7 @@ class Teams(TeamCase):
                 first.kill()
             cluster.client.delete(token)
             self.zkq(None, *command)
-            self.assertEqual(sorted(os.listdir(self.keys)), ["admin", "render", "sales", "worker"])
+            self.assertEqual(sorted(os.listdir(self.keys)), ["admin", "render", "sales", "store", "worker"])
 
     @stories.slow
     def test_directories_of_keys_and_exports_are_synced(self):
@@ -1181,15 +1190,6 @@ class Teams(TeamCase):
             cluster.wait(lambda: listed() == [other], 60, "the cached task is dropped, and the other queue is still listed")
 
     @contextlib.contextmanager
-    def begin_with_short_sessions(self, *keys):
-        """Like begin(), on a server on which the removal of a key takes only SESSION_MS."""
-        ensemble = zkserver.Ensemble(1, 200, max_session_ms=SESSION_MS, properties=[zkserver.NO_FSYNC])
-        self.addCleanup(ensemble.stop)
-        ensemble.start()
-        with self.begin(*keys, ensemble=ensemble, session_s=SESSION_MS / 1000) as cluster:
-            yield cluster
-
-    @contextlib.contextmanager
     def removing(self, key, *arguments):
         """Starts a command that removes a key, and yields its process once the root no longer lists that key."""
         with subprocess.Popen(self.cluster.program("zkq") + list(arguments), env=self.cluster.environment, text=True,
@@ -1209,7 +1209,7 @@ class Teams(TeamCase):
                     output = process.communicate(timeout=60)[0]
                     self.assertEqual(process.returncode, 0, output)
                     self.assertEqual(len(re.findall(r"waiting \d+s for", output)), 1, output)
-            self.assertEqual(sorted(os.listdir(self.keys)), ["admin", "more", "worker"])
+            self.assertEqual(sorted(os.listdir(self.keys)), ["admin", "more", "store", "worker"])
             self.assert_acls_follow_table()
             self.connect("more").get(self.root + "/queues")
             for client in old:
@@ -1240,7 +1240,7 @@ class Teams(TeamCase):
                 self.assertNotIn("waiting", self.zkq(None, "queue", "remove", queue, code=1))
             shutil.copy(self.keys + "worker", self.keys + "sales")
             self.zkq(None, "admin", "key", "sales", "--remove", code=1)
-            self.assertEqual(sorted(os.listdir(self.keys)), ["admin", "sales", "worker"])
+            self.assertEqual(sorted(os.listdir(self.keys)), ["admin", "sales", "store", "worker"])
 
     @stories.slow
     def test_only_worker_keys_need_a_reload(self):
@@ -1285,7 +1285,7 @@ class Teams(TeamCase):
             for client in old:
                 with self.assertRaises(NoAuthError):
                     client.get(queue)
-            self.assertEqual(sorted(os.listdir(self.keys)), ["admin", "render", "sales", "worker"])
+            self.assertEqual(sorted(os.listdir(self.keys)), ["admin", "render", "sales", "store", "worker"])
             self.assertIn("already exists", self.zkq(None, "queue", "create", "render", code=1))
             self.submit("render", "render", "--", "true")
 
@@ -1307,7 +1307,7 @@ class Teams(TeamCase):
             secured = self.run_with(None, "admin", "secure")
             imported = self.run_with(None, "admin", "import", "--root=/copy", text=self.zkq(None, "admin", "export"))
             for root in "/copy", self.root:
-                self.assertEqual(listed(root), ["admin", "render", "worker"], root)
+                self.assertEqual(listed(root), ["admin", "render", "store", "worker"], root)
                 for client in old:
                     with self.assertRaises(NoAuthError):
                         client.get(root + "/queues/sales/signing-key")
@@ -1327,7 +1327,7 @@ class Teams(TeamCase):
             self.zkq(None, "admin", "import", "--root=/copy", text=export)
             items = json.loads(self.zkq(None, "admin", "key", "--json", "--root=/copy"))["items"]
             self.assertEqual([(item["name"], item["presented"]) for item in items[:1]], [("admin", True)])
-            self.assertEqual([item["name"] for item in items[1:]], ["worker"])
+            self.assertEqual(sorted(item["name"] for item in items[1:]), ["store", "worker"])
 
     @stories.slow
     def test_keys_of_deleted_and_imported_queues(self):
@@ -1335,7 +1335,7 @@ class Teams(TeamCase):
             self.start()
             old = self.connect("render")
             self.zkq(None, "queue", "remove", "render")
-            self.assertEqual(sorted(os.listdir(self.keys)), ["admin", "sales", "worker"])
+            self.assertEqual(sorted(os.listdir(self.keys)), ["admin", "sales", "store", "worker"])
             self.zkq(None, "queue", "create", "render", "--unix-group", GROUP)
             with self.assertRaises(NoAuthError):
                 old.get(self.root + "/queues/render")

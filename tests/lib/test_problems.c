@@ -201,11 +201,28 @@ START_TEST(a_lost_worker)
 }
 END_TEST
 
+START_TEST(a_store_that_is_down_or_failing)
+{
+	start_daemons();
+	ck_assert_int_eq(do_op(OP_SET, "/zkq/store", "{\"id\":\"0123456789abcdef\"}", 0), RC_OK);
+	ck_assert_str_eq(problems("code"), "StoreDown");
+	make("/zkq/store/s1", "{}");
+	ck_assert_str_eq(problems("code"), "");
+	ck_assert_int_eq(do_op(OP_SET, "/zkq/store/s1", "{\"problem\":\"disk full\"}", 0), RC_OK);
+	ck_assert_str_eq(problems("code detail"), "StoreFailing:disk full");
+	ck_assert_int_eq(invoke("admin.reset_store", "{}"), ZKQ_EBUSY);
+	ck_assert_int_eq(do_op(OP_DELETE, "/zkq/store/s1", NULL, 0), RC_OK);
+	ck_assert_int_eq(invoke("admin.reset_store", "{}"), ZKQ_OK);
+	ck_assert_str_eq(problems("code"), "");
+}
+END_TEST
+
 int
 main(void)
 {
 	return RUN_TESTS("problems", failures_of_a_day_with_one_cause_are_one_problem,
 	    only_a_successful_retry_ends_the_problem, a_dismissal_keeps_the_result,
 	    a_job_is_one_problem_even_if_its_members_failed_long_before_its_end, a_misfit_is_found_behind_many_tasks,
-	    a_service_is_crashing_until_it_has_run_for_a_minute, full_queues, a_lost_worker);
+	    a_service_is_crashing_until_it_has_run_for_a_minute, full_queues, a_lost_worker,
+	    a_store_that_is_down_or_failing);
 }

@@ -406,6 +406,25 @@ START_TEST(crash_loop_and_its_end_are_reported_once)
 }
 END_TEST
 
+START_TEST(store_without_an_instance_is_reported)
+{
+	begin();
+	person_configure(cluster, "default", "{" NOTIFY "}");
+	person_write(cluster, "/zkq/store", "{}");
+	person_make(cluster, "/zkq/store/s1", "{}");
+	story_run_ms(story, 60000);
+	ck_assert_int_eq(count_events("mailto:a"), 0);
+	person_delete(cluster, "/zkq/store/s1");
+	change_leader_at(has_hook_task);
+	ck_assert_int_eq(count_tasks("mailto:a", "\"StoreDown\""), 1);
+	person_delete(cluster, "/zkq/store");
+	person_make(cluster, "/zkq/store", "");
+	story_run_ms(story, 100000);
+	ck_assert(!has_records());
+	end();
+}
+END_TEST
+
 /* The list of problems shows only the first task of the class, which has no target. */
 START_TEST(task_without_a_worker_is_reported)
 {
@@ -642,6 +661,7 @@ story_hook(void)
 	tcase_add_test(tcase, failing_schedule_is_reported_once_to_each_target);
 	tcase_add_loop_test(tcase, hanging_run_is_reported_once, 0, 2);
 	tcase_add_loop_test(tcase, crash_loop_and_its_end_are_reported_once, 0, 2);
+	tcase_add_test(tcase, store_without_an_instance_is_reported);
 	tcase_add_test(tcase, task_without_a_worker_is_reported);
 	tcase_add_test(tcase, two_notifications_run_beyond_the_slots);
 	tcase_add_test(tcase, digest_names_every_task);

@@ -62,6 +62,8 @@ export_to(FILE *out)
 		return out == stdout ? EXIT_OK : cli_fail_file(EXIT_IO, "write", file);
 	if (!settings.quiet)
 		cli_message("%lld znodes", get_count(reply, "znodes"));
+	if (!settings.quiet && get_bool(reply, "has_store"))
+		cli_message("the export does not include the file store; back up its directory or bucket separately");
 	if (!get_count(reply, "omitted"))
 		return EXIT_OK;
 	cli_message(

@@ -397,6 +397,8 @@ scan_queue(struct scan *scan)
 
 	diagnose_queue(&list, d->tree, scan->queue);
 	schedule_diagnose(&list, scan->queue);
+	if (d->rules.repair_tree.store_down)
+		problem_add_store_down(&list);
 	for (const struct problem *problem = list.first; problem; problem = problem->next)
 		report_problem(scan, problem);
 	for (alert = alerts->all; alert; alert = alert->hh.next)

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * repair_tree.c: recreates top-level znodes that are deleted while this dispatcher is the leader.
+ * repair_tree.c: recreates top-level znodes that are deleted while this dispatcher is the leader. The watch on
+ * store/ also shows whether the file store is down.
  */
 #include <assert.h>
 
@@ -12,6 +13,9 @@
 static void
 on_part_seen(struct tree *tree, struct read *read, const struct zk_reply *reply)
 {
+	if (read->node.kind == NODE_STORE)
+		tree->leader->rules.repair_tree.store_down =
+		    reply->rc == RC_OK && reply->stat.length && !reply->child_count;
 	if (reply->rc != RC_NONODE)
 		return;
 	plan_note(tree->plan, NOTE_WARNING, "tree: a top-level znode was deleted; recreating it");
@@ -28,7 +32,8 @@ repair_tree_start(struct dispatcher *d)
 		if (part.kind == NODE_ROOT || part.kind == NODE_CANDIDATES)
 			continue; /* without these there is no leader; bootstrap.c recreates them */
 		assert(!d->rules.repair_tree.parts[i]);
-		d->rules.repair_tree.parts[i] = read_new(d->tree, REQ_EXISTS, part, REC_NONE, true, on_part_seen, NULL);
+		d->rules.repair_tree.parts[i] = read_new(d->tree, part.kind == NODE_STORE ? REQ_LIST : REQ_EXISTS, part,
+		    REC_NONE, true, on_part_seen, NULL);
 		read_want_at(d->tree, d->rules.repair_tree.parts[i], d->now_ms + WATCH_DELAY_MS);
 	}
 }

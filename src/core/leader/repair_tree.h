@@ -6,6 +6,7 @@
 
 struct repair_tree_rule {
 	struct read *parts[TREE_PARTS]; /* existence watches; NULL for the root and the candidates znode */
+	bool store_down;                /* a store has been set up, but no instance is announced */
 };
 
 void repair_tree_start(struct dispatcher *d);

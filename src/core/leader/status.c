@@ -130,6 +130,8 @@ dispatcher_problems(const struct dispatcher *d, int64_t now_ms, struct arena *ar
 	if (role_of(d) != ROLE_LEADER)
 		return NULL;
 	diagnose_daemons(&list, d->tree);
+	if (d->rules.repair_tree.store_down)
+		problem_add_store_down(&list);
 	for (const struct queue *queue = d->tree->queues; queue; queue = queue->hh.next) {
 		diagnose_queue(&list, d->tree, queue);
 		schedule_diagnose(&list, queue);

@@ -379,3 +379,13 @@ problem_check_down_worker(struct problem_list *list, const char *name, int64_t d
 		problem->since_ms = down_ms;
 	}
 }
+
+void
+problem_add_store_down(struct problem_list *list)
+{
+	problem_add(list,
+	    (struct problem){ .code = PROBLEM_STORE_DOWN,
+		.subject = "store",
+		.cause = "no zkq-store is running, so tasks with large files wait",
+		.effect = "if it is gone for good, run zkq admin reset-store" });
+}

@@ -22,6 +22,8 @@ enum problem_code {
 	PROBLEM_NO_WORKER,
 	PROBLEM_LEADER_CANNOT_READ,
 	PROBLEM_QUEUE_UNREADABLE,
+	PROBLEM_STORE_DOWN,
+	PROBLEM_STORE_FAILING,
 	PROBLEM_SERVICE_CRASHING,
 	PROBLEM_ALWAYS_FAILS,
 	PROBLEM_SCHEDULE_INVALID,
@@ -150,3 +152,5 @@ void problem_check_dead_letters(struct problem_list *list, const char *queue, in
     const struct failure_facts *failures, int count);
 /* Checks a worker that went down without a drain. All share one problem, because a shrinking cluster has many. */
 void problem_check_down_worker(struct problem_list *list, const char *name, int64_t down_ms);
+/* Adds the problem of a store that has been set up, but has no instance. */
+void problem_add_store_down(struct problem_list *list);

@@ -14,6 +14,7 @@
 	X(admin_fsck) \
 	X(admin_import) \
 	X(admin_keys) \
+	X(admin_reset_store) \
 	X(admin_secure) \
 	X(cluster_doctor) \
 	X(cluster_history) \

@@ -232,6 +232,7 @@ check_open(const struct checker *checker)
 	check_key_files(checker);
 	count_keyless(checker, checker->facts->dispatchers, "dispatcher", &keyless, &first);
 	count_keyless(checker, checker->facts->workers, "worker", &keyless, &first);
+	count_keyless(checker, checker->facts->stores, "store", &keyless, &first);
 	if (keyless)
 		REPORT(checker, LEVEL_WARNING, "AccessKeyMissing", "access keys",
 		    "{daemon} does not have the newest key<, and {others} more>",

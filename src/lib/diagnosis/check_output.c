@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * check_output.c: the findings about the network setup of workers: whether their output can be fetched, and whether
- * they share a machine with a ZooKeeper server.
+ * check_output.c: the findings about the network setup of workers and stores: whether their files can be fetched, and
+ * whether workers share a machine with a ZooKeeper server.
  */
 #include "config.h"
 
@@ -74,6 +74,46 @@ check_output(const struct checker *checker)
 		REPORT(checker, LEVEL_OK, "OutputOk", "output",
 		    "the output port of {workers} {workers|worker|workers} is reachable from here",
 		    .values = { NUMBER("workers", reachable) });
+}
+
+static bool
+has_remote_worker(const struct checker *checker)
+{
+	EACH_ITEM (worker, checker->facts->workers)
+		if (!is_same_host_name(get_string(worker, "host"), checker->facts->own_host))
+			return true;
+	return false;
+}
+
+void
+check_store(const struct checker *checker)
+{
+	const json_t *first = json_array_get(checker->facts->stores, 0);
+
+	if (!checker->facts->stores)
+		REPORT(checker, LEVEL_OK, "NoStore", "store",
+		    "none: input is limited to 64 KiB, and output stays on the workers");
+	EACH_ITEM (store, checker->facts->stores) {
+		if (is_loopback(host_of(checker, get_string(store, "address"))) && has_remote_worker(checker))
+			REPORT(checker, LEVEL_WARNING, "StoreOnLoopback", "store {name}",
+			    "advertises the loopback address {address}, which other machines cannot reach",
+			    "set another address in its zkq.conf; see zkq-store(8)", store);
+		else if (get_string(store, "output_error"))
+			REPORT(checker, LEVEL_WARNING, "StoreUnreachable", "store {name}",
+			    "cannot be reached at {address}: {output_error}",
+			    "open that port in the firewall, or set another address; see zkq-store(8)", store);
+		else
+			REPORT(checker, LEVEL_OK, "StoreOk", "store {name}", "serves {location} at {address}", NULL,
+			    store);
+	}
+	if (first && !get_bool(first, "shared"))
+		REPORT(checker, LEVEL_NOTE, "StoreSingleCopy", "store {name}",
+		    "there is only one copy of the files, in {location}: they are lost with that disk",
+		    "back it up, or use a shared directory or an S3 bucket; see zkq-store(8)", first);
+	if (first && !get_bool(first, "owns_backend"))
+		REPORT(checker, LEVEL_WARNING, "StoreOfOtherTree", "store {name}",
+		    "{location} was first used by another cluster, so no file is ever deleted there",
+		    "stop the store, run zkq admin reset-store, and use an empty directory or bucket", first);
 }
 
 static bool

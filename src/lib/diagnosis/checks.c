@@ -37,6 +37,7 @@ static const struct {
 	{ "workers", NEEDS_TREE, check_workers, SETUP },
 	{ "enforcement", NEEDS_TREE, check_enforcement, SETUP },
 	{ "output", NEEDS_TREE, check_output, SETUP },
+	{ "store", NEEDS_TREE, check_store, SETUP },
 	{ "colocated", NEEDS_TREE, check_colocated, SETUP },
 	{ "release", NEEDS_TREE, check_release, SETUP },
 	{ "queues", NEEDS_TREE, check_queues, INCIDENT },

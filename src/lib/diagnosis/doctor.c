@@ -103,22 +103,22 @@ probe_quorum_ports(struct doctor *doctor)
 	four_letter_free(ports);
 }
 
-/* Connects to the output ports of at most PORTS_AT_ONCE workers, beginning with first. */
+/* Connects to the address in a member of at most PORTS_AT_ONCE daemons, beginning with first. */
 static void
-probe_output_ports(struct doctor *doctor, size_t first)
+probe_output_ports(struct doctor *doctor, const json_t *daemons, const char *member, size_t first)
 {
 	json_t *probed[PORTS_AT_ONCE];
 	char list[PORTS_AT_ONCE * (ADDRESS_MAX + 1) + 1] = "", *end = list;
 	int count = 0;
 
 	for (size_t i = first; i < first + PORTS_AT_ONCE; i++) {
-		json_t *worker = json_array_get(doctor->facts.workers, i);
-		const char *address = get_string(worker, "log");
+		json_t *daemon = json_array_get(daemons, i);
+		const char *address = get_string(daemon, member);
 
 		if (address && (!*address || strlen(address) > ADDRESS_MAX || strchr(address, ','))) {
-			put_string(worker, "output_error", "invalid address");
+			put_string(daemon, "output_error", "invalid address");
 		} else if (address) {
-			probed[count++] = worker;
+			probed[count++] = daemon;
 			end += sprintf(end, "%s,", address);
 		}
 	}
@@ -263,7 +263,9 @@ run_doctor(struct zkq_call *call, const json_t *request)
 	if (error == ZKQ_OK)
 		probe_quorum_ports(&doctor);
 	for (size_t i = 0; error == ZKQ_OK && i < json_array_size(doctor.facts.workers); i += PORTS_AT_ONCE)
-		probe_output_ports(&doctor, i);
+		probe_output_ports(&doctor, doctor.facts.workers, "log", i);
+	if (error == ZKQ_OK && doctor.facts.stores)
+		probe_output_ports(&doctor, doctor.facts.stores, "address", 0);
 	if (error != ZKQ_ECANCELLED)
 		emit_findings(call, &doctor.facts);
 	facts_free(&doctor.facts);

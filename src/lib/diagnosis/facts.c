@@ -105,7 +105,7 @@ facts_free(struct facts *facts)
 	json_decref(facts->keys);
 	json_decref(facts->outdated_key_files);
 	json_t *const arrays[] = { facts->dispatchers, facts->workers, facts->queues, facts->schedules, facts->problems,
-		facts->violations, facts->permissions, facts->clocks, facts->parents, facts->quotas };
+		facts->violations, facts->permissions, facts->clocks, facts->parents, facts->quotas, facts->stores };
 
 	for (size_t i = 0; i < sizeof arrays / sizeof *arrays; i++)
 		json_decref(arrays[i]);

@@ -105,6 +105,8 @@ struct facts {
 	json_t *dispatchers;
 	/* The items of worker.list, with "output_error" if this machine cannot connect to the address in "log". */
 	json_t *workers;
+	/* From store_read_instances(), with "output_error" likewise for "address". */
+	json_t *stores;
 	/* The items of queue.list, with "submitters" and "inbox_age_seconds". */
 	json_t *queues;
 	/* The items of schedule.list, with "other_rules" if this machine has other rules for the time zone. */

@@ -90,6 +90,7 @@ void check_quotas(const struct checker *checker);
 
 /* check_output.c */
 void check_output(const struct checker *checker);
+void check_store(const struct checker *checker);
 void check_colocated(const struct checker *checker);
 
 /* check_access.c */

@@ -18,6 +18,7 @@
 #include "lib/methods/cluster/queue.h"
 #include "lib/methods/cluster/worker.h"
 #include "lib/methods/schedule/list.h"
+#include "lib/methods/store/records.h"
 #include "lib/methods/view/row.h"
 #include "lib/methods/view/schedules.h"
 #include "lib/reader/refusal_text.h"
@@ -65,6 +66,8 @@ read_facts(struct zkq_call *call, int schedules_max, struct diagnosis *diagnosis
 	error = describe_queues(call, snapshot, true, &parts->queues);
 	if (error == ZKQ_OK)
 		error = describe_dispatchers(call, &parts->dispatchers);
+	if (error == ZKQ_OK)
+		error = store_read_instances(call, &diagnosis->stores);
 	if (error == ZKQ_OK)
 		error = ignore_denial(call, describe_schedules(call, query, &parts->schedules));
 	if (error == ZKQ_OK)
@@ -166,6 +169,19 @@ explain_object(const struct diagnosis *diagnosis, struct problem *problem)
 
 /* ---- the list ---- */
 
+static void
+diagnose_stores(struct problem_list *list, const json_t *stores)
+{
+	if (stores && json_array_size(stores) == 0)
+		problem_add_store_down(list);
+	EACH_ITEM (store, stores)
+		if (get_string(store, "problem"))
+			problem_add(list,
+			    (struct problem){ .code = PROBLEM_STORE_FAILING,
+				.subject = get_string_or(store, "address", "?"),
+				.cause = get_string(store, "problem") });
+}
+
 static int
 check_snapshot(struct diagnosis *diagnosis, struct problem_list *list)
 {
@@ -173,6 +189,7 @@ check_snapshot(struct diagnosis *diagnosis, struct problem_list *list)
 	int error = ZKQ_OK, named = 0;
 
 	diagnose_daemons(list, tree);
+	diagnose_stores(list, diagnosis->stores);
 	EACH_ITEM (queue, diagnosis->parts.queues) {
 		const char *name = get_string(queue, "name");
 
@@ -230,6 +247,7 @@ diagnosis_free(struct diagnosis *diagnosis)
 {
 	json_decref(diagnosis->problems);
 	json_decref(diagnosis->all_workers);
+	json_decref(diagnosis->stores);
 	open_failures_free(&diagnosis->failures);
 	json_decref(diagnosis->parts.dispatchers);
 	json_decref(diagnosis->parts.workers);

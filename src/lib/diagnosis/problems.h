@@ -20,6 +20,7 @@ struct diagnosis {
 	struct task_list list; /* has the call and the snapshot */
 	struct cluster_parts parts;
 	json_t *all_workers; /* parts.workers, and those that are down or only have a drain */
+	json_t *stores;      /* from store_read_instances() */
 	struct open_failures failures;
 	json_t *problems; /* rows of describe_problem(), the most severe first */
 };

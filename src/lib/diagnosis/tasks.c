@@ -102,6 +102,7 @@ doctor_read_tasks(struct doctor *doctor)
 	facts->problems = json_incref(diagnosis.problems);
 	facts->dispatchers = json_incref(diagnosis.parts.dispatchers);
 	facts->workers = json_incref(diagnosis.parts.workers);
+	facts->stores = json_incref(diagnosis.stores);
 	facts->queues = json_incref(diagnosis.parts.queues);
 	facts->schedules = json_incref(diagnosis.parts.schedules);
 	diagnosis_free(&diagnosis);

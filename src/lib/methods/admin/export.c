@@ -63,6 +63,8 @@ emit_tree(struct zkq_call *call, const struct tree *tree)
 		}
 		if (node->known && node_has_token(node->node.kind))
 			dump.len = 0; /* a token is a secret, and is useless after an import */
+		if (node->known && node->node.kind == NODE_STORE)
+			put_bool(call->reply, "has_store", node->len > 0);
 		emit_line(call, &dump);
 		end.count++;
 	}

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * key_daemons.c: finds the dispatchers and workers that a change of the access keys would lock out.
+ * key_daemons.c: finds the daemons that a change of the access keys would lock out.
  */
 #include "config.h"
 
@@ -13,6 +13,7 @@
 #include "lib/handle/method.h"
 #include "lib/methods/cluster/queue.h"
 #include "lib/methods/cluster/worker.h"
+#include "lib/methods/store/records.h"
 
 /*
  * Describes the workers, but omits the assignment znodes that cannot be read. Every worker key can create such a
@@ -36,10 +37,12 @@ int
 key_daemons_read(struct zkq_call *call, struct daemons *daemons)
 {
 	const struct arena_mark mark = arena_mark(&call->arena);
-	const int error = describe_dispatchers(call, &daemons->dispatchers);
+	int error = describe_dispatchers(call, &daemons->dispatchers);
 
+	daemons->workers = daemons->stores = NULL;
+	if (error == ZKQ_OK)
+		error = store_read_instances(call, &daemons->stores);
 	arena_release(&call->arena, mark); /* key_daemons_check() polls */
-	daemons->workers = NULL;
 	return error == ZKQ_OK ? read_workers(call, &daemons->workers) : error;
 }
 
@@ -48,6 +51,7 @@ key_daemons_free(struct daemons *daemons)
 {
 	json_decref(daemons->dispatchers);
 	json_decref(daemons->workers);
+	json_decref(daemons->stores);
 }
 
 static bool
@@ -74,7 +78,7 @@ presents_name(const json_t *daemon, const char *name)
 	const json_t *marks = json_object_get(daemon, "keys");
 
 	EACH_ITEM (mark, marks)
-		if (acl_same_name(json_string_value(mark), name))
+		if (json_is_string(mark) && acl_same_name(json_string_value(mark), name))
 			return true;
 	return false;
 }
@@ -102,6 +106,7 @@ key_daemons_count(const struct daemons *daemons, const struct keys *keys, const 
 
 	count_daemons(&census, "dispatcher", daemons->dispatchers, keys);
 	count_daemons(&census, "worker", daemons->workers, keys);
+	count_daemons(&census, "store", daemons->stores, keys);
 	return census;
 }
 
@@ -111,7 +116,7 @@ key_daemons_check(struct sweep *sweep)
 	struct zkq_call *call = sweep->call;
 	const int64_t began_ms = link_now_ms();
 	const char *remedy = sweep->mode == SWEEP_REMOVE
-	    ? "stop these workers or restart them with another access key"
+	    ? "stop these daemons or restart them with another access key"
 	    : "copy the key file there and reload these daemons (systemctl reload)";
 
 	for (bool first = true;; first = false) {

@@ -11,7 +11,7 @@
 #define MARK_SIZE 128
 
 struct daemons {
-	json_t *dispatchers, *workers;
+	json_t *dispatchers, *workers, *stores;
 };
 
 /* The numbers of connected daemons that do and do not present one of a set of keys. */
@@ -21,7 +21,7 @@ struct census {
 	char names[400]; /* the daemons without a key, e.g. "dispatcher d1, worker w1"; may be truncated */
 };
 
-/* Reads the running dispatchers and workers. Call key_daemons_free() even after an error. */
+/* Reads the running dispatchers, workers and stores. Call key_daemons_free() even after an error. */
 int key_daemons_read(struct zkq_call *call, struct daemons *daemons);
 /* Releases the lists of key_daemons_read(). */
 void key_daemons_free(struct daemons *daemons);

@@ -110,7 +110,8 @@ store_discover(struct store_client *client)
 	call_set_timeout(call, timeout_ms);
 	arena_release(&call->arena, mark);
 	if (error == ZKQ_ESTOREDOWN)
-		return FAIL(client, error, "the file store is unavailable: no zkq-store is running; see 'zkq doctor'");
+		return FAIL(client, error,
+		    "the file store is unavailable: no zkq-store is running for this queue; see 'zkq doctor'");
 	return fail_plainly(client, error);
 }
 
