@@ -192,14 +192,15 @@ struct zkq_task {
 	const char *name;        /* default: the base name of argv[0] */
 	const char *cwd;         /* default: the worker's work directory */
 	const char *const *env;  /* "NAME=VALUE" strings; ends with NULL */
-	const void *input;       /* standard input, at most 64 KiB; default: empty */
+	const void *input;       /* standard input; more than 64 KiB needs zkq-store; default: empty */
 	size_t input_size;
 	const char *idempotency_key; /* a second task with this key is not submitted, and gets the id of the first */
 	int priority;                /* 1 to 9 (the highest), or ZKQ_PRIORITY_LOWEST; default: 5 */
 	int retries;                 /* further attempts after a failure */
 	int64_t time_limit_ms;       /* default: none */
 	const char *json;            /* an object with any other members of zkq-task(5) */
-	void *reserved[8];           /* must be zero */
+	const char *const *send;     /* local files and directories for its scratch directory; ends with NULL */
+	void *reserved[7];           /* must be zero */
 };
 
 /* The state of a task. It is allocated by the library; later versions may add members at the end. */

@@ -20,6 +20,9 @@
 #include "core/util/alloc.h"
 
 #define LIBRARY "libarchive.so.13"
+#define GZIP_MAGIC "\x1f\x8b\x08"
+#define TAR_MAGIC "ustar"
+#define TAR_MAGIC_AT 257
 #define NAME_COST 512 /* counted for each component of a name, so that the size limit also limits the inodes */
 
 /* ---- libarchive ---- */
@@ -65,6 +68,21 @@ tarball_error_of(struct archive *archive)
 	const char *text = libarchive.error_string(archive);
 
 	return text ? text : "unknown error";
+}
+
+bool
+tarball_is_compressed(const char *data, size_t len)
+{
+	return len >= strlen(GZIP_MAGIC) && memcmp(data, GZIP_MAGIC, strlen(GZIP_MAGIC)) == 0;
+}
+
+bool
+tarball_is_archive(const char *data, size_t len)
+{
+	/* The NUL in the header rules out text that happens to have the magic string. */
+	return tarball_is_compressed(data, len) ||
+	    (len >= TARBALL_HEADER_SIZE && memcmp(data + TAR_MAGIC_AT, TAR_MAGIC, strlen(TAR_MAGIC)) == 0 &&
+		memchr(data, '\0', TAR_MAGIC_AT));
 }
 
 struct archive *
@@ -178,6 +196,25 @@ tarball_resolve_link(const char *name, const char *text, size_t *base_len)
 	free(steps);
 	free(joined);
 	return resolved;
+}
+
+bool
+tarball_check_entry(struct archive_entry *entry, const char *name, struct tarball_report *report)
+{
+	const char *path = libarchive.entry_pathname(entry), *text = libarchive.entry_symlink(entry);
+	const mode_t type = libarchive.entry_filetype(entry);
+	size_t base_len;
+
+	if (!path || !tarball_path_is_below(path) || strlen(path) >= PATH_MAX || (!name[0] && type != AE_IFDIR))
+		return tarball_fail(report, TARBALL_INVALID, "invalid file name in the archive: '%.300s'",
+		    path ? path : "");
+	if ((type != AE_IFREG && type != AE_IFDIR && type != AE_IFLNK) || libarchive.entry_hardlink(entry))
+		return tarball_fail(report, TARBALL_INVALID, "%.300s in the archive is a hard link or a special file",
+		    path);
+	char *target = text ? tarball_resolve_link(name, text, &base_len) : NULL;
+	const bool safe = type != AE_IFLNK || target;
+	free(target);
+	return safe || tarball_fail(report, TARBALL_INVALID, "the symbolic link %.300s leads out of the archive", path);
 }
 
 bool

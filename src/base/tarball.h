@@ -15,6 +15,7 @@
 #include "base/members.h"
 
 #define TARBALL_MESSAGE_SIZE 512
+#define TARBALL_HEADER_SIZE 512
 #define TARBALL_SENT_MAX (64 * 1024) /* compressed size of sent files; every ZooKeeper server holds them in memory */
 #define TARBALL_UNPACKED_MAX (UINT64_C(64) << 20) /* unpacked size of sent files, near gzip's maximum ratio */
 #define TARBALL_RETURNED_MAX (UINT64_C(1) << 30)  /* size of returned files: a fifth of a worker's output quota */
@@ -73,7 +74,7 @@ void tarball_add_confined(struct tarball_writer *writer, const char *path);
 void tarball_add_program(struct tarball_writer *writer, const char *name, const char *data, size_t len);
 /* Like tarball_add_program(), with the contents and the time of a regular file. */
 void tarball_add_program_file(struct tarball_writer *writer, const char *name, const char *path);
-/* Adds those entries of a compressed archive in memory whose names have not been added. */
+/* Adds those entries of an archive in memory whose names have not been added. An unsafe entry is an error. */
 void tarball_add_archive(struct tarball_writer *writer, const char *data, size_t len);
 /* Completes the archive and frees the writer. Returns whether the report has no error. */
 bool tarball_finish(struct tarball_writer *writer);
@@ -83,6 +84,8 @@ bool tarball_finish(struct tarball_writer *writer);
  * directories; any other is reduced to its last component. The name of the current directory is "".
  */
 char *tarball_name_of(const char *path);
+/* Returns whether data begins like a tar archive, or like gzip data. */
+bool tarball_is_archive(const char *data, size_t len);
 /* Returns whether a path is relative and has no component "..". */
 bool tarball_path_is_below(const char *path);
 /* Returns whether a path has a component other than "." that begins with a dot. This includes "..". */

@@ -30,6 +30,7 @@ extern struct libarchive {
 /* Fills in libarchive. Returns false after reporting an error. */
 bool tarball_load_library(struct tarball_report *report);
 const char *tarball_error_of(struct archive *archive);
+bool tarball_is_compressed(const char *data, size_t len);
 /* Returns a new reader that has yet to be opened. */
 struct archive *tarball_new_reader(bool compressed);
 /* Records the first error. Returns false. */
@@ -45,6 +46,8 @@ char *tarball_normalize(const char *path);
  * Sets *base_len to the length of the directory in name that the leading ".." components of text lead to.
  */
 char *tarball_resolve_link(const char *name, const char *text, size_t *base_len);
+/* Reports an error and returns false unless an entry with this normalized name is safe to unpack. */
+bool tarball_check_entry(struct archive_entry *entry, const char *name, struct tarball_report *report);
 /* Adds the size of an entry to *total. Reports an error and returns false if the total exceeds the limit. */
 bool tarball_count_entry(const char *name, int64_t size, bool sent, uint64_t *total, struct tarball_report *report);
 

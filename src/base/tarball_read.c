@@ -7,7 +7,6 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <fnmatch.h>
-#include <limits.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -17,8 +16,6 @@
 
 #include "base/tarball_internal.h"
 #include "core/util/alloc.h"
-
-#define GZIP_MAGIC "\x1f\x8b\x08"
 
 /* A directory that was created. Its time is set last, because adding files changes it. */
 struct created_directory {
@@ -121,13 +118,13 @@ static bool
 validate_link(struct pass *pass)
 {
 	const char *text = libarchive.entry_symlink(pass->entry);
-	char *name = tarball_resolve_link(pass->name, text ? text : "", &pass->follow_len);
+	char *name = tarball_resolve_link(pass->name, text, &pass->follow_len);
 	/* Files are written through a link that the user names, so a script must not choose where it leads. */
 	const bool is_followed = is_named(pass, strlen(pass->name), false);
 
-	if (!name || !matches_pattern(is_followed ? unconfined_patterns(pass->target) : pass->target->patterns, name))
-		tarball_fail(pass->report, TARBALL_INVALID, "the symbolic link %.300s leads out of the archive",
-		    pass->name);
+	if (!matches_pattern(is_followed ? unconfined_patterns(pass->target) : pass->target->patterns, name))
+		tarball_fail(pass->report, TARBALL_INVALID,
+		    "the symbolic link %.300s leads to a file that was not requested", pass->name);
 	const bool valid = !pass->report->status && !skip_hidden(pass, name);
 	free(name);
 	return valid;
@@ -138,11 +135,8 @@ validate_entry(struct pass *pass, const char *path)
 {
 	const mode_t type = libarchive.entry_filetype(pass->entry);
 
-	if (!tarball_path_is_below(path) || strlen(path) >= PATH_MAX || (!pass->name[0] && type != AE_IFDIR))
-		return tarball_fail(pass->report, TARBALL_INVALID, "invalid file name in the archive: '%.300s'", path);
-	if ((type != AE_IFREG && type != AE_IFDIR && type != AE_IFLNK) || libarchive.entry_hardlink(pass->entry))
-		return tarball_fail(pass->report, TARBALL_INVALID,
-		    "%.300s in the archive is a hard link or a special file", path);
+	if (!tarball_check_entry(pass->entry, pass->name, pass->report))
+		return false;
 	if (!matches_pattern(pass->target->patterns, pass->name))
 		return tarball_fail(pass->report, TARBALL_INVALID,
 		    "the archive contains %.300s, which was not requested", path);
@@ -462,7 +456,7 @@ tarball_unpack_stream(int fd, uint64_t size, const struct tarball_target *target
 	if (!tarball_load_library(report))
 		return false;
 	fill_block(&stream);
-	pass.archive = tarball_new_reader(target->sent && memcmp(stream.block, GZIP_MAGIC, strlen(GZIP_MAGIC)) == 0);
+	pass.archive = tarball_new_reader(target->sent && tarball_is_compressed(stream.block, stream.len));
 	run_pass(&pass, libarchive.read_open(pass.archive, &stream, NULL, on_read, NULL));
 	/* Padding may follow the end of the archive. */
 	for (stream.len = 0; stream.left > 0 && !report->status; stream.len = 0)

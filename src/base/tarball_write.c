@@ -25,11 +25,12 @@
 #include "base/tarball_internal.h"
 #include "core/util/alloc.h"
 
-#define RECORD_SIZE 512 /* of the tar format */
 /* A file of this size shares no piece with its header or other files. For less, two more requests do not pay off. */
 #define LARGE_FILE_BYTES (1 << 20)
 #define AVERAGE_PIECE_BYTES (2 << 20) /* of small files: about this much is uploaded again when one of them changes */
+#define COPIED_NAME_FACTOR 16         /* turns the size limit of 1 GiB into 64 MiB of memory for names */
 #define PROGRAM_MODE (S_IFREG | 0755)
+#define DIGEST_MODE_MASK (S_IFMT | 0755) /* two checkouts of a repository differ in the rest if their umasks do */
 
 struct added_name {
 	char *name;
@@ -52,6 +53,7 @@ struct tarball_writer {
 	struct tarball_checksum checksum;   /* of the current file */
 	uint8_t digest[SHA256_DIGEST_SIZE]; /* the exclusive or of the hashes of the entries */
 	json_t *checksums;
+	json_t *directories; /* the set of those in the digest */
 
 	tarball_piece_fn *on_piece; /* NULL = the archive is written to fd */
 	void *context;
@@ -121,6 +123,7 @@ open_writer(struct tarball_writer settings)
 
 	*writer = settings;
 	writer->roots = xcheck(json_object());
+	writer->directories = xcheck(json_object());
 	writer->parents = xcheck(json_object());
 	if (!tarball_load_library(report))
 		return writer;
@@ -156,7 +159,7 @@ tarball_create_pieces(tarball_piece_fn *on_piece, void *context, struct tarball_
 void
 tarball_end_pieces(struct tarball_writer *writer)
 {
-	static const char end[2 * RECORD_SIZE];
+	static const char end[2 * TARBALL_HEADER_SIZE];
 
 	assert(writer->on_piece);
 	append_to_pieces(writer, end, sizeof end);
@@ -199,7 +202,7 @@ begin_entry(struct tarball_writer *writer, const struct entry *entry)
 
 	/* The entry alone decides whether a piece begins here, so that a change does not shift all later pieces. */
 	const int64_t position = (int64_t)(crc32_z(0, (const Bytef *)name, strlen(name)) % AVERAGE_PIECE_BYTES);
-	if (size < LARGE_FILE_BYTES && position < size + 2 * RECORD_SIZE)
+	if (size < LARGE_FILE_BYTES && position < size + 2 * TARBALL_HEADER_SIZE)
 		flush_piece(writer);
 
 	struct archive_entry *header = xcheck(libarchive.entry_new());
@@ -227,29 +230,53 @@ write_data(struct tarball_writer *writer, const char *data, size_t len)
 	libarchive.write_data(writer->archive, data, len);
 }
 
+/* Takes ownership of the description of an entry. _upload.py of the Python package computes the same digest. */
+static void
+add_to_digest(struct tarball_writer *writer, char *description)
+{
+	uint8_t digest[SHA256_DIGEST_SIZE];
+	struct sha256_ctx hash;
+
+	sha256_init(&hash);
+	sha256_update(&hash, strlen(description), (const uint8_t *)description);
+	sha256_digest(&hash, sizeof digest, digest);
+	memxor(writer->digest, digest, sizeof digest);
+	free(description);
+}
+
+/* A directory counts once, whether it has an entry or only appears in the names of others. */
+static void
+add_directory_to_digest(struct tarball_writer *writer, const char *name, size_t len)
+{
+	if (json_object_getn(writer->directories, name, len))
+		return;
+	json_object_setn_new_nocheck(writer->directories, name, len, json_true());
+	add_to_digest(writer, xasprintf("%.*s/", (int)len, name));
+}
+
 static void
 end_entry(struct tarball_writer *writer, const struct entry *entry)
 {
 	char checksum[TARBALL_DIGEST_SIZE];
-	uint8_t digest[SHA256_DIGEST_SIZE];
-	struct sha256_ctx hash;
 
 	if (writer->in_large_file)
 		flush_piece(writer);
 	writer->in_large_file = false;
 	libarchive.write_finish_entry(writer->archive);
+	if (!writer->to_send)
+		return;
+	for (const char *slash = entry->name; (slash = strchr(slash, '/')); slash++)
+		add_directory_to_digest(writer, entry->name, (size_t)(slash - entry->name));
+	if (S_ISDIR(entry->stat.st_mode)) {
+		add_directory_to_digest(writer, entry->name, strlen(entry->name));
+		return;
+	}
 	if (entry->link)
 		tarball_checksum_update(&writer->checksum, entry->link, strlen(entry->link));
 	tarball_checksum_finish(&writer->checksum, checksum);
-	if (writer->checksums && !S_ISDIR(entry->stat.st_mode))
+	if (writer->checksums)
 		json_object_set_new_nocheck(writer->checksums, entry->name, json_string(checksum));
-
-	char *line = xasprintf("%o %s %s", entry->stat.st_mode & (S_IFMT | ACCESSPERMS), checksum, entry->name);
-	sha256_init(&hash);
-	sha256_update(&hash, strlen(line), (const uint8_t *)line);
-	sha256_digest(&hash, sizeof digest, digest);
-	memxor(writer->digest, digest, sizeof digest);
-	free(line);
+	add_to_digest(writer, xasprintf("%o %s %s", entry->stat.st_mode & DIGEST_MODE_MASK, checksum, entry->name));
 }
 
 void
@@ -264,9 +291,10 @@ tarball_add_program(struct tarball_writer *writer, const char *name, const char 
 }
 
 static void
-copy_entry(struct tarball_writer *writer, struct archive *reader, struct archive_entry *header)
+copy_entry(struct tarball_writer *writer, struct archive *reader, struct archive_entry *header, uint64_t *total)
 {
-	char block[BLOCK_SIZE], *name = tarball_normalize(libarchive.entry_pathname(header));
+	const char *path = libarchive.entry_pathname(header);
+	char block[BLOCK_SIZE], *name = tarball_normalize(path ? path : "");
 	const struct entry entry = {
 		.name = name,
 		.stat.st_mode = libarchive.entry_filetype(header) | libarchive.entry_perm(header),
@@ -275,8 +303,15 @@ copy_entry(struct tarball_writer *writer, struct archive *reader, struct archive
 		.link = libarchive.entry_symlink(header),
 	};
 
-	if (name[0] && begin_entry(writer, &entry)) {
-		for (la_ssize_t len; (len = libarchive.read_data(reader, block, sizeof block)) > 0;)
+	/* The archive may be hostile, and each directory in a name takes memory. */
+	for (const char *slash = name; (slash = strchr(slash, '/')); slash++)
+		*total += COPIED_NAME_FACTOR * (uint64_t)(slash - name);
+	*total += COPIED_NAME_FACTOR * (strlen(name) + sizeof(struct added_name));
+	if (tarball_check_entry(header, name, writer->report) &&
+	    tarball_count_entry(name, entry.stat.st_size, false, total, writer->report) && name[0] &&
+	    begin_entry(writer, &entry)) {
+		for (la_ssize_t len;
+		     !writer->report->status && (len = libarchive.read_data(reader, block, sizeof block)) > 0;)
 			write_data(writer, block, (size_t)len);
 		end_entry(writer, &entry);
 	}
@@ -287,15 +322,16 @@ void
 tarball_add_archive(struct tarball_writer *writer, const char *data, size_t len)
 {
 	struct archive_entry *header;
+	uint64_t total = 0;
 
 	if (writer->report->status)
 		return;
-	struct archive *reader = tarball_new_reader(true);
+	struct archive *reader = tarball_new_reader(tarball_is_compressed(data, len));
 	int status = libarchive.read_open_memory(reader, data, len);
-	while (status == ARCHIVE_OK || status == ARCHIVE_WARN) {
+	while ((status == ARCHIVE_OK || status == ARCHIVE_WARN) && !writer->report->status) {
 		status = libarchive.read_next_header(reader, &header);
-		if ((status == ARCHIVE_OK || status == ARCHIVE_WARN) && libarchive.entry_pathname(header))
-			copy_entry(writer, reader, header);
+		if (status == ARCHIVE_OK || status == ARCHIVE_WARN)
+			copy_entry(writer, reader, header, &total);
 	}
 	if (status != ARCHIVE_EOF)
 		tarball_fail(writer->report, TARBALL_INVALID, "invalid archive: %.300s", tarball_error_of(reader));
@@ -319,7 +355,8 @@ write_contents(struct tarball_writer *writer, int fd, const char *path, const st
 	if (len < 0 || fstat(fd, &after) != 0)
 		tarball_fail(writer->report, TARBALL_INVALID, "cannot read %.300s: %m", path);
 	else if (left != 0 || after.st_mtime != before->st_mtime || after.st_mtim.tv_nsec != before->st_mtim.tv_nsec)
-		tarball_fail(writer->report, TARBALL_INVALID, "%.300s changed while it was being read", path);
+		tarball_fail(writer->report, TARBALL_INVALID,
+		    "%.300s changed while it was being read; wait until it is complete", path);
 }
 
 static bool
@@ -562,6 +599,7 @@ tarball_finish(struct tarball_writer *writer)
 	tarball_format_digest(writer->digest, report->digest);
 	json_decref(writer->roots);
 	json_decref(writer->parents);
+	json_decref(writer->directories);
 	free(writer->piece);
 	free(writer);
 	return report->status == TARBALL_OK;

@@ -76,7 +76,9 @@ libclient_a_SOURCES = \
 	%D%/methods/schedule/record.c %D%/methods/schedule/record.h \
 	%D%/methods/schedule/workers.c %D%/methods/schedule/workers.h \
 	%D%/methods/schedule/zones.c %D%/methods/schedule/zones.h \
+	%D%/methods/store/attach.c %D%/methods/store/attach.h \
 	%D%/methods/store/client.c %D%/methods/store/client.h \
+	%D%/methods/store/input.c %D%/methods/store/input.h \
 	%D%/methods/store/http.c %D%/methods/store/http.h \
 	%D%/methods/store/records.c %D%/methods/store/records.h \
 	%D%/methods/store/tls.c %D%/methods/store/tls.h \

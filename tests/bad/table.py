@@ -464,8 +464,8 @@ for text in ("", "/", "//", "a", "/a/", "/a//b", "/a/.", "/a/..", "/\n", "/zooke
 
 section("command line: standard input and files")
 Command("input closed", "exec $ZKQ submit --dry-run -i - true <&-", 74, "cannot read standard input: Bad file descriptor")
-Command("input from /dev/zero", "exec $ZKQ submit --dry-run -i - true < /dev/zero", 65, "standard input: more than 64 KiB: let the task download the input")
-Command("input of 64 KiB + 1", ["$ZKQ", "submit", "--dry-run", "-i", "-", "true"], 65, "more than 64 KiB", stdin=b"x" * 65537)
+Command("input from /dev/zero", "exec $ZKQ submit --dry-run -i - true < /dev/zero", 65, "standard input: more than 64 KiB from a device")
+Command("input of 64 KiB + 1", ["$ZKQ", "submit", "--dry-run", "-i", "-", "true"], 0, None, out='"as":"stdin","size":65537', stdin=b"x" * 65537)
 Command("input of 64 KiB", ["$ZKQ", "submit", "--dry-run", "-i", "-", "true"], 0, None, out='"stdin":"x{65536}"', stdin=b"x" * 65536)
 Command("input of 64 KiB of NUL", ["$ZKQ", "submit", "--dry-run", "-i", "-", "true"], 0, None, out='"stdin_base64":"A', stdin=b"\0" * 65536)
 Command("input that comes slowly", "(printf a; sleep 0.2; printf b) | $ZKQ submit --dry-run -i - true", 0, None, out='"stdin":"ab"')

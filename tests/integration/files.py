@@ -207,7 +207,7 @@ class Files(unittest.TestCase):
         self.assertRegex(client.zkq("show", "--json", job).stdout, r'"max_running": ?4')
         client.zkq("wait", job)
         for options, code, message in (
-                (["--send", "random"], 65, "64 KiB after compression; use --here"), (["--send", "missing"], 66, "No such file"),
+                (["--send", "random"], 65, "enable --now zkq-store"), (["--send", "missing"], 66, "No such file"),
                 (["--send", "fifo"], 66, "neither a regular file"), (["--send", "a"], 66, "circular"),
                 (["--send", client.path("a/same"), "--send", client.path("b/same")], 66, "would have the name same"),
                 (["--script", "missing"], 66, "No such file"), (["--return", "../x"], 64, "below the task's working"),

@@ -106,6 +106,7 @@ EXTRA_DIST += \
 	%D%/status.py \
 	%D%/storeaccess.py \
 	%D%/storecleanup.py \
+	%D%/storeinput.py \
 	%D%/storeserver.py \
 	%D%/stories.py \
 	%D%/tasklog.py \

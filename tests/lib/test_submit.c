@@ -119,12 +119,12 @@ check_sizes(int argument, int input)
 	    escaped);
 }
 
-/* A task may have 64 KiB of JSON and 64 KiB of standard input, however JSON encodes that. */
+/* A task may have 64 KiB of JSON and 64 KiB of standard input, however JSON encodes that. More input is stored. */
 START_TEST(size_limits)
 {
 	ck_assert_int_eq(check_sizes(65000, 65536), ZKQ_OK);
-	ck_assert_int_eq(check_sizes(65000, 65537), ZKQ_EINVAL);
-	ck_assert_str_eq(error_as("field"), "stdin");
+	ck_assert_int_eq(check_sizes(65000, 65537), ZKQ_OK);
+	ck_assert_int_eq(get_count(get_element(json_object_get(item_at(0), "task"), "inputs", 0), "size"), 65537);
 	ck_assert_int_eq(check_sizes(65536, 1), ZKQ_ESIZE);
 	ck_assert_ptr_nonnull(strstr(error_as("message"), "at most 65536"));
 }

@@ -61,6 +61,23 @@ START_TEST(input_may_have_any_bytes)
 }
 END_TEST
 
+START_TEST(files_are_sent_by_their_paths)
+{
+	static const char large[64 * 1024 + 1];
+	const char *paths[] = { "/etc/passwd", NULL };
+
+	ck_assert_uint_eq(strlen(submit_and_show((struct zkq_task){ .send = paths }, "task.files_digest")), 64);
+	paths[0] = "/no/such/file";
+	ck_assert_int_eq(zkq_submit(handle, &(struct zkq_task){ command, .send = paths }, id), ZKQ_ENOFILE);
+	ck_assert_ptr_nonnull(strstr(zkq_last_error(), paths[0]));
+	paths[0] = "/proc/self/exe";
+	ck_assert_int_eq(zkq_submit(handle, &(struct zkq_task){ command, .send = paths }, id), ZKQ_ENOSTORE);
+	ck_assert_int_eq(zkq_submit(handle, &(struct zkq_task){ command, .input = large, .input_size = sizeof large },
+			     id),
+	    ZKQ_ENOSTORE);
+}
+END_TEST
+
 /* An easy mistake in a language binding. */
 START_TEST(null_arguments)
 {
@@ -86,7 +103,7 @@ START_TEST(rejected_tasks)
 	ck_assert_int_eq(zkq_submit(handle, &(struct zkq_task){ command, .env = command }, id), ZKQ_EINVAL);
 	ck_assert_int_eq(zkq_submit(handle, &(struct zkq_task){ command, .priority = 10 }, id), ZKQ_EINVAL);
 	ck_assert_int_eq(zkq_submit(handle, &(struct zkq_task){ command, .queue = "nosuch" }, NULL), ZKQ_ENOQUEUE);
-	ck_assert_int_eq(zkq_submit(handle, &(struct zkq_task){ command, .reserved[7] = id }, id), ZKQ_EINVAL);
+	ck_assert_int_eq(zkq_submit(handle, &(struct zkq_task){ command, .reserved[6] = id }, id), ZKQ_EINVAL);
 	ck_assert_int_eq(zkq_open(&(struct zkq_options){ .reserved[4] = id }, &(struct zkq *){ NULL }), ZKQ_ECONFIG);
 }
 END_TEST
@@ -166,6 +183,6 @@ END_TEST
 int
 main(void)
 {
-	return RUN_TESTS("typed", zero_is_the_default, members_of_a_task, input_may_have_any_bytes, null_arguments,
-	    rejected_tasks, wait_get_and_cancel, configuration);
+	return RUN_TESTS("typed", zero_is_the_default, members_of_a_task, input_may_have_any_bytes,
+	    files_are_sent_by_their_paths, null_arguments, rejected_tasks, wait_get_and_cancel, configuration);
 }

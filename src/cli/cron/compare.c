@@ -127,13 +127,17 @@ compare_records(json_t *existing, json_t *wanted, char differences[COMPARE_TEXT]
 {
 	json_t *old_task = json_object_get(existing, "task"), *new_task = json_object_get(wanted, "task");
 	struct comparison options = { .differences = differences }, variables = options;
+	char ignored[KEY_SIZE];
 
 	*differences = '\0';
 	if (!is_equal(command_of(old_task), command_of(new_task)) || !is_same_member(old_task, new_task, "stdin") ||
 	    !is_same_member(old_task, new_task, "stdin_base64"))
 		return MATCH_NONE;
 	compare_objects(&options, existing, wanted, "v by at task rule exceptions");
-	compare_objects(&options, old_task, new_task, options_given("name") ? "v env" : "v env name");
+	/* With a digest, the archives need not be compared, and they contain modification times. */
+	snprintf(ignored, sizeof ignored, "v env%s%s", options_given("name") ? "" : " name",
+	    get_string(new_task, "files_digest") ? " files_base64 inputs" : "");
+	compare_objects(&options, old_task, new_task, ignored);
 	compare_objects(&variables, json_object_get(old_task, "env"), json_object_get(new_task, "env"), "");
 	if (json_object_get(old_task, "where") && json_object_get(new_task, "where") &&
 	    !is_same_member(old_task, new_task, "where"))

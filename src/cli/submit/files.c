@@ -16,6 +16,7 @@
 #include <unistd.h>
 
 #include "base/exit_codes.h"
+#include "base/size.h"
 #include "base/tarball.h"
 #include "base/words.h"
 #include "core/util/alloc.h"
@@ -23,6 +24,18 @@
 #define ELF_MAGIC "\177ELF"
 #define BYTE_ORDER_MARK "\xef\xbb\xbf"
 
+#define PROGRESS_TERMINAL_MS 500
+#define PROGRESS_LOG_MS 5000 /* elsewhere, each report takes a line */
+
+static struct {
+	int64_t shown_ms; /* or when the transfer began */
+	int width;        /* of the unfinished line on the terminal */
+} progress;
+static struct {
+	char *queue;
+	bool dry_run;
+	bool is_set; /* by files_set_queue() */
+} destination;
 static json_t *sent_checksums; /* of the files that this command has sent, by their names */
 
 static void
@@ -32,13 +45,43 @@ on_file(void *names, const char *name)
 }
 
 static void
-warn_about_hidden(const struct tarball_report *report, const char *option)
+warn_about_hidden(const char *name, const char *option)
 {
-	if (report->hidden[0])
+	if (name[0])
 		cli_message_once(
 		    "warning: --%s in a script leaves out hidden files, such as %s; to include them, give the "
 		    "option on the command line",
-		    option, report->hidden);
+		    option, name);
+}
+
+/* ---- progress ---- */
+
+/* Removes the report from the terminal, and delays the next one. Call this before and after a transfer. */
+static void
+reset_progress(void)
+{
+	if (progress.width)
+		fprintf(stderr, "\r%*s\r", progress.width, "");
+	progress.width = 0;
+	progress.shown_ms = cli_now();
+}
+
+static void
+show_progress(const char *verb, const char *name, int64_t bytes, int64_t expected_bytes)
+{
+	const bool terminal = isatty(STDERR_FILENO);
+	char size[SIZE_TEXT], total[SIZE_TEXT] = "";
+
+	if (settings.quiet || cli_now() - progress.shown_ms < (terminal ? PROGRESS_TERMINAL_MS : PROGRESS_LOG_MS))
+		return;
+	reset_progress();
+	size_short((uint64_t)bytes, size);
+	if (expected_bytes >= bytes)
+		size_short((uint64_t)expected_bytes, total);
+	if (terminal)
+		progress.width = fprintf(stderr, "%s %.40s: %s%s%s", verb, name, size, *total ? " of " : "", total);
+	else
+		cli_message("%s %s: %s%s%s", verb, name, size, *total ? " of " : "", total);
 }
 
 /* ---- sending ---- */
@@ -70,53 +113,105 @@ check_script(const struct script *script)
 	return 0;
 }
 
-static int
-report_packing_error(const json_t *task, const struct tarball_report *report)
+void
+files_set_queue(const char *queue, bool dry_run)
 {
-	if (report->status == TARBALL_TOO_LARGE && get_string(task, "cwd"))
-		return cli_fail(EXIT_DATA, "TooLarge", NULL, false,
-		    "cannot send the script and files: %s; to run a script from a shared file system without a copy, "
-		    "write 'env' before it",
-		    report->message);
-	if (report->status == TARBALL_TOO_LARGE)
-		return cli_fail(EXIT_DATA, "TooLarge", NULL, false,
-		    "cannot send the script and files: %s; use --here on a shared file system, or let the task "
-		    "download them (see 'zkq help cookbook')",
-		    report->message);
-	return cli_fail(report->status == TARBALL_INVALID ? EXIT_NO_INPUT : EXIT_IO, "Invalid", NULL, false,
-	    "cannot send the files: %s", report->message);
+	free(destination.queue);
+	destination.queue = xstrdup(queue);
+	destination.dry_run = dry_run;
+	destination.is_set = true;
+}
+
+void
+files_set_default_queue(const char *queue, bool dry_run)
+{
+	if (destination.is_set)
+		return;
+	files_set_queue(queue, dry_run);
+	destination.is_set = false;
+}
+
+static void
+on_progress(void *verb, json_t *item)
+{
+	show_progress(verb, get_string(item, "name"), get_count(item, "bytes"), get_count(item, "expected_bytes"));
+}
+
+/* Completes the request of task.attach, of which it takes ownership, and replaces the contents of the task. */
+static int
+attach(json_t *task, json_t *request)
+{
+	const bool dry_run = destination.dry_run;
+	json_t *reply;
+
+	put_value(request, "task", json_incref(task));
+	put_string(request, "queue", destination.queue);
+	put_bool(request, "dry_run", dry_run);
+	put_bool(request, "progress", true);
+	reset_progress();
+	const int error = cli_try("task.attach", request, on_progress, dry_run ? "reading" : "sending", &reply);
+	reset_progress();
+	if (error != ZKQ_OK)
+		return cli_report(reply);
+	warn_about_hidden(get_string_or(reply, "hidden", ""), "send");
+	if (sent_checksums)
+		json_object_update(sent_checksums, json_object_get(reply, "checksums"));
+	else
+		sent_checksums = json_incref(json_object_get(reply, "checksums"));
+	json_object_clear(task);
+	json_object_update(task, json_object_get(reply, "task"));
+	return 0;
 }
 
 int
 files_send(json_t *task, const struct script *script, const struct option_list *paths)
 {
-	static char archive[TARBALL_SENT_MAX];
-	struct tarball_report report = { 0 };
-	int code = 0;
+	json_auto_t *files = json_array();
 
-	for (const struct script *each = script; each && code == 0; each = each->next)
-		code = check_script(each);
-	if (code || (!script && paths->count == 0))
-		return code;
-	const int fd = memfd_create("files", MFD_CLOEXEC);
-	struct tarball_writer *writer = tarball_create(fd, true, &report);
-	sent_checksums = sent_checksums ? sent_checksums : json_object();
-	tarball_collect_checksums(writer, sent_checksums);
+	for (const struct script *each = script; each; each = each->next) {
+		json_t *file = add_value(files, json_object());
+		const int code = check_script(each);
+
+		if (code)
+			return code;
+		put_string(file, "name", each->name);
+		put_string(file, "path", each->source);
+		if (!each->source)
+			put_bytes(file, "data", each->data, each->len);
+	}
 	for (int i = 0; i < paths->count; i++)
-		tarball_declare(writer, paths->items[i]);
-	for (const struct script *each = script; each; each = each->next)
-		tarball_add_program(writer, each->name, each->data, each->len);
-	for (int i = 0; i < paths->count; i++)
-		(script && i < script->send_count ? tarball_add_confined : tarball_add)(writer, paths->items[i]);
-	warn_about_hidden(&report, "send");
-	if (!tarball_finish(writer))
-		code = report_packing_error(task, &report);
-	else if (pread(fd, archive, report.bytes, 0) != (ssize_t)report.bytes)
-		code = cli_fail_file(EXIT_IO, "read", "the archive");
-	else
-		put_bytes(task, "files", archive, report.bytes); /* gzip data is never UTF-8 */
-	close(fd);
-	return code;
+		put_string(add_value(files, json_pack("{sb}", "confined", script && i < script->send_count)), "path",
+		    paths->items[i]);
+	if (json_array_size(files) == 0)
+		return 0;
+	return attach(task, json_pack("{sO sb}", "files", files, "checksums", true));
+}
+
+int
+files_send_stdin(json_t *task, int fd)
+{
+	return attach(task, json_pack("{si}", "stdin_fd", fd));
+}
+
+bool
+files_are_sent(const json_t *task)
+{
+	EACH_ITEM (input, json_object_get(task, "inputs"))
+		if (has_string(input, "as", "archive"))
+			return true;
+	return json_object_get(task, "files_base64") != NULL;
+}
+
+void
+files_remove_sent(json_t *task)
+{
+	json_t *inputs = json_object_get(task, "inputs");
+
+	json_object_del(task, "files_base64");
+	json_object_del(task, "files_digest");
+	for (size_t i = json_array_size(inputs); i-- > 0;)
+		if (has_string(json_array_get(inputs, i), "as", "archive"))
+			json_array_remove(inputs, i);
 }
 
 /* Returns a descriptor of the archive that is sent with a task, or -1 if there is none. task may be NULL. */
@@ -143,6 +238,8 @@ files_list_sent(const json_t *task)
 	};
 	const int fd = open_sent(task);
 
+	EACH_ITEM (input, json_object_get(task, "inputs"))
+		add_string(target.context, get_string_or(input, "name", ""));
 	if (fd >= 0) {
 		tarball_unpack(fd, &target, &(struct tarball_report){ 0 });
 		close(fd);
@@ -166,10 +263,19 @@ lists_path(const json_t *array, const char *path)
 	return found;
 }
 
+/* A directory of the name may have been sent as a symbolic link. */
+static bool
+has_sent_file(const char *name)
+{
+	for (const char *slash = name; (slash = strchr(slash, '/')); slash++)
+		if (json_object_getn(sent_checksums, name, (size_t)(slash - name)))
+			return true;
+	return json_object_get(sent_checksums, name) != NULL;
+}
+
 void
 files_warn_if_unsent(const json_t *task, char *const *arguments)
 {
-	json_t *sent = NULL;
 	struct stat file;
 
 	for (; *arguments && !settings.quiet && !json_object_get(task, "cwd"); arguments++) {
@@ -177,8 +283,10 @@ files_warn_if_unsent(const json_t *task, char *const *arguments)
 
 		if (path[0] == '/' || stat(path, &file) != 0 || !S_ISREG(file.st_mode))
 			continue;
-		sent = sent ? sent : files_list_sent(task);
-		if (lists_path(sent, path) || lists_path(json_object_get(task, "return"), path))
+		char *name = tarball_name_of(path);
+		const bool sent = tarball_path_is_below(path) && files_are_sent(task) && has_sent_file(name);
+		free(name);
+		if (sent || lists_path(json_object_get(task, "return"), path))
 			continue;
 		cli_message(
 		    "warning: the task will not find your local file %s; send it with --send, or use --here on a "
@@ -186,7 +294,6 @@ files_warn_if_unsent(const json_t *task, char *const *arguments)
 		    path);
 		break;
 	}
-	json_decref(sent);
 }
 
 /* Returns a copy of the first word of a shell command if it is a relative path to a local file, else NULL. */
@@ -239,6 +346,7 @@ on_data(void *file, json_t *item)
 	char *data = get_bytes(item, "data", &len);
 
 	fwrite(data, 1, len, file);
+	show_progress("receiving", "files", ftello(file), 0);
 	free(data);
 }
 
@@ -261,7 +369,10 @@ files_download(const char *id, const char *stream, FILE *file)
 
 	if (settings.timeout_given)
 		put_ms(request, "timeout_seconds", cli_left());
-	if (cli_try("task.output", request, on_data, file, &reply) != ZKQ_OK)
+	reset_progress();
+	const int error = cli_try("task.output", request, on_data, file, &reply);
+	reset_progress();
+	if (error != ZKQ_OK)
 		return cli_report(reply);
 	const json_t *problem = json_object_get(reply, "incomplete");
 	if (problem)
@@ -285,7 +396,7 @@ unpack(const char *id, FILE *archive, const struct receive_options *options, str
 	target.originals = sent_checksums;
 	tarball_unpack(fileno(archive), &target, &report);
 	free(patterns);
-	warn_about_hidden(&report, "return");
+	warn_about_hidden(report.hidden, "return");
 	if (report.status == TARBALL_EXISTS)
 		return cli_fail(EXIT_NO, "Exists", id, true,
 		    "%s: %s, so nothing was written; use --force to replace it, or choose another --directory", id,
@@ -324,5 +435,63 @@ files_receive(const json_t *ended, const struct receive_options *options, json_t
 	if (archive)
 		fclose(archive);
 	close(fd);
+	return code;
+}
+
+/* ---- reading the input of an existing task ---- */
+
+int
+files_download_input(const char *queue, const json_t *input, FILE *file)
+{
+	json_t *request = json_pack("{ss si}", "queue", queue, "fd", fileno(file));
+
+	return cli_call("input.get", copy_members(request, input, "name size sha256"), NULL);
+}
+
+static int
+extract_archive(int fd, const struct tarball_target *target)
+{
+	struct tarball_report report = { 0 };
+	const off_t size = lseek(fd, 0, SEEK_END);
+
+	lseek(fd, 0, SEEK_SET);
+	if (tarball_unpack_stream(fd, (uint64_t)size, target, &report))
+		return 0;
+	return cli_fail(EXIT_IO, "IO", NULL, false, "cannot unpack the sent files: %s", report.message);
+}
+
+static int
+extract_input(const char *queue, const json_t *input, const struct tarball_target *target)
+{
+	if (!has_string(input, "as", "archive"))
+		return cli_fail(EXIT_DATA, "Invalid", NULL, false,
+		    "input %s is not an archive; read it with the method input.get of zkq-api(7)",
+		    get_string(input, "name"));
+	FILE *file = open_temporary(target->directory_fd);
+	if (!file)
+		return cli_fail_file(EXIT_IO, "create", "a temporary file");
+	int code = files_download_input(queue, input, file);
+	if (code == 0)
+		code = extract_archive(fileno(file), target);
+	fclose(file);
+	return code;
+}
+
+int
+files_extract(const char *queue, const json_t *task, int directory_fd, json_t *names)
+{
+	const struct tarball_target target = {
+		.directory_fd = directory_fd, .sent = true, .on_file = on_file, .context = names
+	};
+	const int fd = open_sent(task);
+	int code = 0;
+
+	EACH_ITEM (input, json_object_get(task, "inputs"))
+		if (code == 0 && !has_string(input, "as", "stdin"))
+			code = extract_input(queue, input, &target);
+	if (code == 0 && get_string(task, "files_base64"))
+		code = extract_archive(fd, &target);
+	if (fd >= 0)
+		close(fd);
 	return code;
 }

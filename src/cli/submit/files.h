@@ -1,23 +1,35 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * files.h: sends local files with a task, and receives the files that it returns. Functions that return an int return
- * 0, or the exit code after printing an error.
+ * 0, or the exit code after printing an error. They call methods, which releases the previous reply.
  */
 #pragma once
 
 #include "cli/common/call.h"
 #include "cli/submit/script.h"
 
-/* Packs the paths and the list of scripts, which may be NULL, into the task. Does nothing if there is neither. */
+/* Sets where large input is uploaded from now on. With dry_run, nothing is. */
+void files_set_queue(const char *queue, bool dry_run);
+/* Like files_set_queue(), unless that has been called. */
+void files_set_default_queue(const char *queue, bool dry_run);
+/* Adds the paths and the list of scripts, which may be NULL, to the files of the task. */
 int files_send(json_t *task, const struct script *script, const struct option_list *paths);
+/* Appends the rest of fd to the standard input of the task. */
+int files_send_stdin(json_t *task, int fd);
+bool files_are_sent(const json_t *task);
+void files_remove_sent(json_t *task);
 /* Warns if one of the NULL-terminated arguments names a local file that the task will not find. */
 void files_warn_if_unsent(const json_t *task, char *const *arguments);
 /* Like files_warn_if_unsent(), for the program at the start of a shell command. command may be NULL. */
 void files_warn_of_shell(const json_t *task, const char *command);
 /* Warns if a hook of a task or of a queue's settings begins with a relative path to a local file. */
 void files_warn_of_hooks(const json_t *object);
-/* Returns a new array of the names of the files that are sent with a task. */
+/* Returns a new array of the names of the files that are sent with a task. A stored input has one name. */
 json_t *files_list_sent(const json_t *task);
+/* Unpacks the files that are sent with a task, replacing existing ones, and appends their names to the array names. */
+int files_extract(const char *queue, const json_t *task, int directory_fd, json_t *names);
+/* Writes an element of a task's "inputs" to the descriptor of a regular file. */
+int files_download_input(const char *queue, const json_t *input, FILE *file);
 
 #define FILES_KEPT (-1)
 

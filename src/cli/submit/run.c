@@ -51,8 +51,8 @@ const struct command command_run = {
 	.examples = "zkq run -- uname -a\n"
 		    "zkq run --send in.csv --return 'out/*' ./job.py in.csv\n"
 		    "ls *.log | zkq run --here --each - -j 4 -- gzip -kf {}",
-	.notes = "Prints the id on standard error. A file or pipe on standard input is sent with the task (at most "
-		 "64 KiB). Ctrl-C cancels the task. --timeout limits how long to wait for it. Exit status: that of "
+	.notes = "Prints the id on standard error. A file or pipe on standard input is sent with the task. "
+		 "Ctrl-C cancels the task. --timeout limits how long to wait for it. Exit status: that of "
 		 "the task, 128+n after signal n, 124 after --timeout, 125 if zkq itself fails or the output is "
 		 "incomplete.",
 	.options = options,

@@ -22,6 +22,7 @@
 #include "base/words.h"
 #include "cli/common/call.h"
 #include "cli/common/cli.h"
+#include "cli/submit/files.h"
 #include "core/util/alloc.h"
 
 #define BLANK " \t\r"
@@ -29,6 +30,7 @@
 /* A word that is not certainly executed is usually data, of which a job may have a lot, so the search is bounded. */
 #define DATA_PEEK_BYTES 4096
 #define DATA_WORDS_MAX 10000
+#define LOADED_BYTES (1 << 20) /* how much of a sent script is searched for directives and mistakes */
 #define REPORTED_FILES_MAX 5
 /* The scripts below these directories are installed programs, which need the files around them. */
 #define SYSTEM_DIRECTORIES "bin etc lib nix opt sbin snap usr"
@@ -347,7 +349,22 @@ find_script(const char *program, const char *directory, char **path)
 	return 0;
 }
 
-/* Reads the script, up to one byte more than can be sent, so that an oversized one is detected. */
+/* An archive needs the size of a file first, so a long script from a pipe is copied to a temporary file. */
+static int
+spool_script(struct script *script, FILE *in)
+{
+	FILE *copy = tmpfile(); /* stays open until the command ends */
+	char block[BUFSIZ];
+
+	if (!copy)
+		return cli_fail_file(EXIT_IO, "create", "a temporary file");
+	fwrite(script->data, 1, script->len, copy);
+	for (size_t len; !ferror(copy) && (len = fread(block, 1, sizeof block, in)) > 0;)
+		fwrite(block, 1, len, copy);
+	script->source = xasprintf("/proc/self/fd/%d", fileno(copy));
+	return fflush(copy) != 0 || ferror(copy) ? cli_fail_file(EXIT_IO, "write", "a temporary file") : 0;
+}
+
 static int
 read_script(struct script *script)
 {
@@ -356,8 +373,8 @@ read_script(struct script *script)
 
 	if (!in)
 		return cli_fail_file(EXIT_NO_INPUT, "open", script->path);
-	char *data = xmalloc(TARBALL_UNPACKED_MAX + 1);
-	script->len = fread(data, 1, TARBALL_UNPACKED_MAX + 1, in);
+	char *data = xmalloc(LOADED_BYTES);
+	script->len = fread(data, 1, LOADED_BYTES, in);
 	script->data = xrealloc(data, script->len + 1);
 	script->data[script->len] = '\0';
 	script->name = from_stdin ? xstrdup("script") : tarball_name_of(script->path);
@@ -365,7 +382,14 @@ read_script(struct script *script)
 		free(script->path);
 		script->path = xstrdup("standard input");
 	}
-	const int code = ferror(in) ? cli_fail_file(EXIT_NO_INPUT, "read", script->path) : 0;
+	int code = 0;
+	if (!from_stdin && is_regular(script->path))
+		script->source = realpath(script->path, NULL); /* the directory may change before it is sent */
+	if (!script->source && script->len == LOADED_BYTES &&
+	    (has_prefix(script->data, "#!") || has_prefix(script->data, "\177ELF")))
+		code = spool_script(script, in);
+	if (code == 0 && ferror(in))
+		code = cli_fail_file(EXIT_NO_INPUT, "read", script->path);
 	if (!from_stdin)
 		fclose(in);
 	return code;
@@ -596,7 +620,7 @@ script_load_line(json_t *task, const char *directory, struct script **scripts)
 	int position = 1;
 
 	/* A line with its own archive needs no local file. */
-	if (!program || json_object_get(task, "files_base64") || json_object_get(task, "script"))
+	if (!program || files_are_sent(task) || json_object_get(task, "script"))
 		return 0;
 	if (get_string(task, "cwd"))
 		directory = get_string(task, "cwd");
@@ -627,6 +651,7 @@ script_free_list(struct script *scripts)
 		next = scripts->next;
 		free(scripts->path);
 		free(scripts->name);
+		free(scripts->source);
 		free(scripts->data);
 		free(scripts);
 	}

@@ -13,8 +13,9 @@
 #include "base/options.h"
 
 struct script {
-	char *path; /* the local file; NULL = there is no script */
-	char *name; /* the path in the task's scratch directory */
+	char *path;   /* the local file; NULL = there is no script */
+	char *name;   /* the path in the task's scratch directory */
+	char *source; /* the regular file that is sent, of which data may be only the start; NULL = data is sent */
 	char *data;
 	size_t len;
 	bool explicit;    /* named by --script, so the operands are only its arguments */

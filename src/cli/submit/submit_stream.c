@@ -24,6 +24,7 @@
 #include "cli/submit/task_options.h"
 #include "core/util/alloc.h"
 
+#define SCRIPTS_KEPT 100             /* packed scripts, of up to 86 kB each */
 #define BATCH_TASKS 500              /* lines in one call */
 #define BATCH_BYTES (256 * 1024)     /* a batch must not time out while those before it are written */
 #define BATCHES_OPEN 4               /* calls at once: keeps the servers busy and memory small */
@@ -155,6 +156,7 @@ static struct {
 	int64_t last_line;         /* the last line whose outcome was printed */
 	bool cut;                  /* some lines were not sent */
 	char last_id[ZKQ_ID_SIZE]; /* the last id that was accepted */
+	json_t *scripts;           /* the fields for each version of a script that was packed */
 	int64_t began_ms, shown_ms;
 	int code; /* the exit code for a task that was not accepted; nothing more is sent */
 } state;
@@ -198,6 +200,29 @@ check_output_file(const json_t *task, const char *field, int64_t number)
 	return writer != number ? EXIT_DATA : 0;
 }
 
+/* Many lines run the same script, which is packed again only if it has changed. */
+static int
+send_script(json_t *task, const struct script *script)
+{
+	struct stat file;
+
+	if (json_object_get(task, "inputs") || stat(script->path, &file) != 0)
+		return files_send(task, script, &(struct option_list){ 0 });
+	char *key = xasprintf("%lld.%ld %lld %s", (long long)file.st_ctime, file.st_ctim.tv_nsec,
+	    (long long)file.st_size, script->path);
+	json_t *fields = json_object_get(state.scripts, key);
+	int code = 0;
+	if (!fields) {
+		if (json_object_size(state.scripts) == SCRIPTS_KEPT)
+			json_object_clear(state.scripts);
+		json_object_set_new_nocheck(state.scripts, key, fields = json_object());
+		code = files_send(fields, script, &(struct option_list){ 0 });
+	}
+	json_object_update(task, fields);
+	free(key);
+	return code;
+}
+
 /* Appends a line to the batch, with the local script that it runs. Returns 0, or the exit code. */
 static int
 add_line(struct batch *batch, const char *line, int64_t number)
@@ -209,8 +234,8 @@ add_line(struct batch *batch, const char *line, int64_t number)
 
 	script_note_in_place();
 
-	if (code == 0)
-		code = files_send(task, script, &(struct option_list){ 0 });
+	if (code == 0 && script)
+		code = send_script(task, script);
 	if (code == 0)
 		code = task_resolve_line_output(task, NULL);
 	for (int i = 0; code == 0 && i < 2; i++)
@@ -492,6 +517,8 @@ send_lines(struct lines *lines, bool checked)
 	int code = 0;
 
 	state.began_ms = cli_now();
+	files_set_queue(state.queue, false);
+	json_object_clear(state.scripts);
 	while (!code && !state.code && result != LINES_END) {
 		struct batch *batch = read_batch(lines, !state.first, &result, &code);
 		const int invalid = checked || json_array_size(batch->tasks) == 0 ? 0 : check_batch(batch);
@@ -580,8 +607,11 @@ submit_stream(const char *file, const char *queue, bool hold, bool dry)
 	/* If the ids go to the same terminal, they show the progress. */
 	state.terminal = isatty(STDERR_FILENO) && !isatty(STDOUT_FILENO) && !settings.quiet;
 	state.writers = json_object();
+	state.scripts = json_object();
+	files_set_queue(queue, true); /* until the lines have been validated */
 	const int code = submit_lines(&lines, dry);
 	json_decref(state.writers);
+	json_decref(state.scripts);
 	free(lines.data);
 	if (!is_stdin)
 		close(lines.fd);

@@ -349,9 +349,10 @@ read_input(int fd, const char *name, bool implicit, json_t *task)
 {
 	static char data[INPUT_MAX + 1];
 	size_t size = 0;
+	struct stat input;
 	bool announced = !implicit;
 
-	for (;;) {
+	while (size <= INPUT_MAX) {
 		const bool silent = !wait_for_input(fd);
 
 		if (silent && implicit && size == 0) {
@@ -375,14 +376,16 @@ read_input(int fd, const char *name, bool implicit, json_t *task)
 		if (n == 0)
 			break;
 		size += (size_t)n;
-		if (size > INPUT_MAX)
-			return cli_fail(EXIT_DATA, "TooLarge", NULL, false,
-			    "%s: more than 64 KiB: let the task download the input (see 'zkq help cookbook')%s", name,
-			    implicit ? ", or use --no-stdin if it is not meant for the task" : "");
 	}
+	/* A device such as /dev/zero would fill the store. */
+	if (size > INPUT_MAX && fstat(fd, &input) == 0 && S_ISCHR(input.st_mode) && !isatty(fd))
+		return cli_fail(EXIT_DATA, "TooLarge", NULL, false,
+		    "%s: more than 64 KiB from a device that may never end; limit it with 'head -c'%s", name,
+		    implicit ? ", or use --no-stdin if it is not meant for the task" : "");
 	if (size || !implicit)
 		task_set_input(task, data, size);
-	return implicit ? script_check_command(task, get_string(task, "cwd")) : 0;
+	const int code = implicit || size > INPUT_MAX ? script_check_command(task, get_string(task, "cwd")) : 0;
+	return code == 0 && size > INPUT_MAX ? files_send_stdin(task, fd) : code;
 }
 
 static int
@@ -657,7 +660,7 @@ const struct option_row task_options[] = {
 	{ .name = "script", .argument = "FILE", .kind = OPTION_TEXT, .into = &script_option,
 	    .help = "send this script and run it; '-' is standard input" },
 	{ .name = "send", .directive = DIRECTIVE_READS, .argument = "FILE", .kind = OPTION_LIST, .into = &sent_paths,
-	    .help = "send a file or directory (64 KiB in total)" },
+	    .help = "send a file or directory" },
 	{ .name = "here", .kind = OPTION_FLAG, .into = &here,
 	    .help = "run in the current directory and environment, on a shared file system" },
 	{ .letter = 'Q', .name = "queue", .argument = "QUEUE", .kind = OPTION_TEXT, .into = &queue,
@@ -775,6 +778,7 @@ task_options_default_queue(const char *name)
 {
 	if (name && !options_given("queue"))
 		queue = name;
+	files_set_queue(task_options_queue(), options_given("dry-run"));
 	return cli_check_queue(task_options_queue());
 }
 
@@ -794,7 +798,7 @@ task_options_load_script(char **operands)
 int
 task_options_send_line_scripts(json_t *defaults, json_t *tasks)
 {
-	const bool had_files = json_object_get(defaults, "files_base64") != NULL;
+	const bool had_files = files_are_sent(defaults);
 	json_t *task;
 	size_t i;
 	int code = 0;
@@ -805,8 +809,9 @@ task_options_send_line_scripts(json_t *defaults, json_t *tasks)
 		return code;
 	/* Files would change the working directory of the other lines to a scratch directory. */
 	json_array_foreach (had_files ? NULL : tasks, i, task)
-		if (!get_bool(task, "script") && !json_object_get(task, "files_base64"))
+		if (!get_bool(task, "script") && !files_are_sent(task))
 			put_value(task, "files_base64", json_null());
+	files_remove_sent(defaults);
 	return files_send(defaults, script.path ? &script : script.next, &sent_paths);
 }
 
@@ -1007,6 +1012,7 @@ task_options_make(char **operands, json_t *task)
 		put_string(task, "mode", non_exclusive ? "non-exclusive" : "at-most-once");
 	if (code == 0)
 		code = cli_check_queue(queue);
+	files_set_default_queue(task_options_queue(), options_given("dry-run"));
 	/* These come first, so that --env and --chdir override them. */
 	if (code == 0 && here)
 		code = add_own_environment(task);

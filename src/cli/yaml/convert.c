@@ -206,6 +206,8 @@ share_files(const struct conversion *conversion, struct script *script)
 		return false;
 	while (script && *shared && strcmp((*shared)->name, script->name) != 0)
 		shared = &(*shared)->next;
+	if (script && *shared && script->source && (*shared)->source)
+		return strcmp((*shared)->source, script->source) == 0;
 	if (script && *shared)
 		return (*shared)->len == script->len && memcmp((*shared)->data, script->data, script->len) == 0;
 	if (script) {
@@ -436,9 +438,9 @@ convert_pipeline(json_t *root, const char *path, json_t *job)
 	int code = convert_read_pipeline(definition, root, path, task_starts);
 
 	if (code == 0)
-		code = read_command_line(definition, defaults);
-	if (code == 0)
 		code = task_options_default_queue(definition_text(definition, "queue", "value"));
+	if (code == 0)
+		code = read_command_line(definition, defaults);
 	given_files = copy_members(json_object(), defaults, FILE_MEMBERS);
 	if (code == 0)
 		code = convert_definition(definition, task_starts, NULL, request);

@@ -22,6 +22,8 @@
 	X(cluster_ping) \
 	X(dispatcher_list) \
 	X(failure_list) \
+	X(input_get) \
+	X(input_put) \
 	X(job_get) \
 	X(job_submit) \
 	X(limit_list) \
@@ -40,6 +42,7 @@
 	X(schedule_resume) \
 	X(schedule_run) \
 	X(schedule_set) \
+	X(task_attach) \
 	X(task_cancel) \
 	X(task_discard) \
 	X(task_explain) \

@@ -86,6 +86,21 @@ describe_command(json_t *object, const struct zkq_task *task)
 	return NULL;
 }
 
+/* Replaces *object by a task that has the files, or by NULL after an error. */
+static int
+attach_files(struct zkq *handle, const struct zkq_task *task, json_t **object)
+{
+	json_t *request = json_pack("{so s[]}", "task", *object, "files");
+	json_auto_t *reply = NULL;
+
+	put_string(request, "queue", task->queue);
+	for (const char *const *path = task->send; *path; path++)
+		put_string(add_value(json_object_get(request, "files"), json_object()), "path", *path);
+	const int error = call_sync(handle, "task.attach", request, 0, &reply);
+	*object = error ? NULL : json_incref(json_object_get(reply, "task"));
+	return error;
+}
+
 int
 zkq_submit(struct zkq *handle, const struct zkq_task *task, char *id)
 {
@@ -99,10 +114,13 @@ zkq_submit(struct zkq *handle, const struct zkq_task *task, char *id)
 		json_decref(object);
 		return error_remember(ZKQ_EINVAL, "%s", problem);
 	}
+	int error = task->send ? attach_files(handle, task, &object) : ZKQ_OK;
+	if (error != ZKQ_OK)
+		return error;
 	json_t *request = json_object();
 	put_string(request, "queue", task->queue);
 	add_value(put_value(request, "tasks", json_array()), object);
-	const int error = call_for_item(handle, "task.submit", request, 0, &item);
+	error = call_for_item(handle, "task.submit", request, 0, &item);
 	if (id && get_string(item, "id"))
 		snprintf(id, ZKQ_ID_SIZE, "%s", get_string(item, "id"));
 	json_decref(item);

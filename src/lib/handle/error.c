@@ -48,7 +48,7 @@ static const struct error_row {
 	    "not accepted: a ZooKeeper quota is exhausted; see listquota and setquota in zkCli.sh" },
 	{ ZKQ_EREQUEST, "Usage", false, "invalid request, or a synchronous call from a callback" },
 	{ ZKQ_ESASL, "SaslRequired", true, ZK_SASL_MESSAGE },
-	{ ZKQ_ESIZE, "TooLarge", false, "larger than the limit: 64 KiB of JSON, and 64 KiB of standard input" },
+	{ ZKQ_ESIZE, "TooLarge", false, "larger than the limit of 64 KiB of JSON" },
 	{ ZKQ_ESTOREDOWN, "StoreDown", true, "the file store is unavailable" },
 	{ ZKQ_ESTOREFULL, "StoreFull", true, "the file store is full" },
 	{ ZKQ_ESYSTEM, "System", true, "out of system resources" },

@@ -15,6 +15,7 @@
 #include "base/conf.h"
 #include "core/model/numbers.h"
 #include "core/util/alloc.h"
+#include "lib/methods/store/input.h"
 #include "lib/methods/task/submit.h"
 
 #define LABEL_CHARACTERS "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789_-."
@@ -148,7 +149,6 @@ drop_replaced_defaults(json_t *task, const json_t *given)
 {
 	static const char *const groups[][5] = {
 		{ "argv", "argv_base64", "noop", "script" },
-		{ "stdin", "stdin_base64" },
 		{ "start_at", "start_in" },
 	};
 
@@ -180,14 +180,17 @@ static json_t *
 apply_defaults(const struct graph *graph, json_t *given)
 {
 	json_t *task = xcheck(graph->defaults ? json_copy(graph->defaults) : json_object());
-	json_t *files = json_object_get(task, "files_base64"), *value;
 	const char *key;
+	json_t *value;
 
-	if (files && !json_object_get(given, "files_base64")) {
-		put_value(graph->shared, "files_base64", json_incref(files));
-		json_object_del(task, "files_base64");
+	if (inputs_include(given, INPUT_ARCHIVE)) {
+		inputs_move(task, INPUT_ARCHIVE, NULL);
+	} else if (inputs_include(task, INPUT_ARCHIVE)) {
+		inputs_move(task, INPUT_ARCHIVE, graph->shared);
 		put_bool(task, "job_files", true);
 	}
+	if (inputs_include(given, INPUT_STDIN))
+		inputs_move(task, INPUT_STDIN, NULL);
 	drop_replaced_defaults(task, given);
 	if (get_bool(given, "final"))
 		json_object_del(task, "start_by");
@@ -197,6 +200,8 @@ apply_defaults(const struct graph *graph, json_t *given)
 
 		if (json_is_object(base) && json_is_object(value))
 			json_object_update(put_value(task, key, json_copy(base)), value);
+		else if (json_is_array(value) && strcmp(key, "inputs") == 0)
+			inputs_append(task, value);
 		else if (base && !json_is_null(base) && !json_is_null(value) && has_word("secrets mutex", key))
 			put_value(task, key, join_names(base, value));
 		else

@@ -17,6 +17,7 @@
 #include "lib/methods/job/graph.h"
 #include "lib/methods/job/output_files.h"
 #include "lib/methods/job/workers.h"
+#include "lib/methods/store/attach.h"
 #include "lib/methods/task/dependencies.h"
 #include "lib/reader/describe.h"
 
@@ -256,6 +257,22 @@ run_steps(struct job_submission *job, enum job_step_kind kind, int first, int co
 }
 
 static int
+check_inputs(const struct job_submission *job)
+{
+	const struct job_plan *plan = job->plan;
+	json_auto_t *found = json_object();
+
+	inputs_find(plan->shared, found);
+	for (const struct job_part *part = plan->parts; part < plan->parts + plan->part_count; part++) {
+		for (int i = 0; i < part->block_count; i++)
+			inputs_find(part->blocks[i].text, found);
+		for (int i = 0; i < part->member_count; i++)
+			inputs_find(part->members[i].text, found);
+	}
+	return inputs_check(job->call, job->queue, found);
+}
+
+static int
 create_job(struct job_submission *job)
 {
 	const int parts = job->plan->part_count;
@@ -289,6 +306,8 @@ job_submit(struct zkq_call *call, const char *queue, const struct job_plan *plan
 	int error = call_connect(call);
 	if (error == ZKQ_OK)
 		error = read_key(&job);
+	if (error == ZKQ_OK && !job.existed)
+		error = check_inputs(&job);
 	if (error == ZKQ_OK && !job.existed)
 		error = create_job(&job);
 	if (error == ZKQ_EFULL)
@@ -364,6 +383,8 @@ run_submit(struct zkq_call *call, const json_t *request)
 	if (get_bool(request, "hold"))
 		put_bool(job, "hold", true);
 	int error = job_expand_workers(call, queue, job);
+	if (error == ZKQ_OK)
+		error = attach_spill(call, queue, job, get_bool(request, "dry_run"));
 	if (error == ZKQ_OK)
 		error = job_prepare(call, job, TASK_NEW, &plan, &numbered);
 	if (error == ZKQ_OK)

@@ -15,6 +15,7 @@
 #include "lib/methods/schedule/list.h"
 #include "lib/methods/schedule/record.h"
 #include "lib/methods/schedule/workers.h"
+#include "lib/methods/store/input.h"
 #include "lib/methods/task/manual_runs.h"
 #include "lib/methods/task/submit.h"
 
@@ -208,6 +209,25 @@ comparable_record(struct arena *arena, const char *text, size_t len)
 	return record_encode(arena, &record, &len);
 }
 
+/*
+ * Returns whether an existing record can stay in place of the wanted one. Their files may differ in the modification
+ * times, unless the store has lost the older ones.
+ */
+static bool
+is_equivalent(struct edit *edit, const char *old, const char *wanted)
+{
+	if (strcmp(old, wanted) == 0)
+		return true;
+	json_auto_t *one = json_loads(old, JSON_ALLOW_NUL, NULL), *other = json_loads(wanted, JSON_ALLOW_NUL, NULL);
+	task_strip_archives(one);
+	task_strip_archives(other);
+	if (!json_equal(one, other))
+		return false;
+	const bool lost = inputs_check_text(edit->call, edit->queue, old) == ZKQ_EINVAL;
+	json_object_clear(edit->call->error);
+	return !lost;
+}
+
 static int
 store_record(struct edit *edit, const char *text, bool *changed)
 {
@@ -219,7 +239,7 @@ store_record(struct edit *edit, const char *text, bool *changed)
 		if (error != ZKQ_OK)
 			return error;
 		const char *old = edit->text ? comparable_record(arena, edit->text, edit->len) : NULL;
-		const bool same = old && strcmp(old, wanted) == 0 && !edit->unprotected;
+		const bool same = old && !edit->unprotected && is_equivalent(edit, old, wanted);
 		*changed = !same || edit->maybe_written;
 		if (!same && edit->base && (!old || strcmp(old, edit->base) != 0))
 			return call_fail(edit->call, ZKQ_EBUSY,
@@ -295,11 +315,13 @@ add_fields(json_t *fields, json_t *object)
 	const char *key;
 	json_t *value;
 
+	EACH_ITEM (input, json_object_get(object, "inputs"))
+		add_field(fields, input_is(input, INPUT_STDIN) ? "stdin" : "files", input);
 	json_object_foreach (object, key, value) {
-		if (has_word("v stages shared schedule job_files job_size script script_returns", key))
+		if (has_word("v inputs stages shared schedule job_files job_size script script_returns", key))
 			continue;
 		char *name = xstrdup(key), *encoding = strrchr(name, '_');
-		if (encoding && strcmp(encoding, "_base64") == 0)
+		if (encoding && has_word("_base64 _digest", encoding))
 			*encoding = '\0';
 		add_field(fields, name, value);
 		free(name);
@@ -308,14 +330,16 @@ add_fields(json_t *fields, json_t *object)
 
 /* Returns a new object with the fields of a schedule's record and those of its task or job. */
 static json_t *
-list_fields(const json_t *record)
+list_fields(const json_t *stored)
 {
 	static const char *const members[][2] = { { "times", "times" }, { "zone", "zone" }, { "zone", "rule" },
 		{ "zone", "exceptions" }, { "overlap", "overlap" }, { "catch_up", "catch_up" },
 		{ "start_within", "start_within" } };
+	json_auto_t *record = json_deep_copy(stored);
 	json_t *fields = json_object(), *job = json_object_get(record, "job"), *stage;
 	size_t i;
 
+	task_strip_archives(record);
 	for (i = 0; i < sizeof members / sizeof *members; i++)
 		add_field(fields, members[i][0], json_object_get(record, members[i][1]));
 	add_fields(fields, json_object_get(record, "task"));
@@ -381,6 +405,8 @@ set_schedule(struct edit *edit)
 
 	if (error == ZKQ_OK)
 		error = schedule_encode(call, call->request, &text);
+	if (error == ZKQ_OK && !edit->base && !get_bool(call->request, "dry_run"))
+		error = inputs_check_text(call, edit->queue, text);
 	if (error == ZKQ_OK)
 		error = store_record(edit, text, &changed);
 	if (error == ZKQ_OK && get_bool(call->request, "check_workers"))

@@ -15,6 +15,7 @@
 #include "lib/methods/job/output_files.h"
 #include "lib/methods/job/submit.h"
 #include "lib/methods/schedule/zones.h"
+#include "lib/methods/store/attach.h"
 #include "lib/methods/task/submit.h"
 
 #define UPCOMING_SHOWN 3
@@ -346,8 +347,12 @@ schedule_encode(struct zkq_call *call, const json_t *request, const char **text)
 		if (has_string(request, "catch_up", catch_up_word((enum catch_up)i)))
 			record.schedule.catch_up = (enum catch_up)i;
 	int error = encode_times(call, request, &record.schedule, &calendar);
+	json_auto_t *spilled = xcheck(json_copy((json_t *)request));
 	if (error == ZKQ_OK)
-		error = (json_object_get(request, "job") ? encode_job : encode_task)(call, request, &record.schedule);
+		error = attach_spill(call, get_string_or(request, "queue", "default"), spilled,
+		    call->reads || get_bool(request, "dry_run"));
+	if (error == ZKQ_OK)
+		error = (json_object_get(request, "job") ? encode_job : encode_task)(call, spilled, &record.schedule);
 	if (error != ZKQ_OK)
 		return error;
 	*text = record_encode(&call->arena, &record, &len);

@@ -11,6 +11,7 @@
 #include "base/duration.h"
 #include "lib/handle/connect.h"
 #include "lib/handle/method.h"
+#include "lib/methods/store/attach.h"
 #include "lib/methods/task/dependencies.h"
 #include "lib/reader/describe.h"
 #include "lib/reader/get.h"
@@ -71,6 +72,16 @@ on_answer(void *context, const struct answer *answer)
 		put_format(object, "message", "queue %s is full; try again later", outcomes->queue);
 }
 
+static int
+check_inputs(struct zkq_call *call, const char *queue, const struct submit_task *tasks, int count)
+{
+	json_auto_t *found = json_object();
+
+	for (int i = 0; i < count; i++)
+		inputs_find(tasks[i].text, found);
+	return inputs_check(call, queue, found);
+}
+
 json_t *
 submit_tasks(struct zkq_call *call, const char *queue, const struct submit_task *tasks, int count, int *errors)
 {
@@ -84,8 +95,11 @@ submit_tasks(struct zkq_call *call, const char *queue, const struct submit_task 
 	json_t *items = json_array();
 	struct outcomes outcomes = { call, queue, tasks, items, errors };
 	struct submission submission = { 0 };
+	const char *why = NULL;
 	int error = call_check(call);
 
+	if (error == ZKQ_OK && (error = check_inputs(call, queue, tasks, count)) != ZKQ_OK)
+		why = get_string(call->error, "message");
 	for (int i = 0; i < count; i++)
 		add_value(items, json_null());
 	if (error == ZKQ_OK)
@@ -105,7 +119,7 @@ submit_tasks(struct zkq_call *call, const char *queue, const struct submit_task 
 		if (!json_is_null(json_array_get(items, (size_t)i)))
 			continue;
 		errors[i] = error == ZKQ_ETIMEOUT ? ZKQ_EUNREACHABLE : error;
-		json_array_set_new(items, (size_t)i, error_item(call->handle, NULL, errors[i], NULL));
+		json_array_set_new(items, (size_t)i, error_item(call->handle, NULL, errors[i], why));
 	}
 	return items;
 }
@@ -142,6 +156,9 @@ prepare_all(struct zkq_call *call, struct submit_task *prepared)
 	json_auto_t *tasks = json_copy(json_object_get(call->request, "tasks")), *found = json_object();
 	int error = dependencies_find(call, tasks, found);
 
+	if (error == ZKQ_OK)
+		error = attach_spill(call, get_string_or(call->request, "queue", "default"), tasks,
+		    get_bool(call->request, "dry_run"));
 	for (size_t i = 0; error == ZKQ_OK && i < json_array_size(tasks); i++) {
 		error = dependencies_expand(call, tasks, i, found);
 		if (error == ZKQ_OK)

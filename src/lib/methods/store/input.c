@@ -1,0 +1,351 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * input.c: uploads and checks stored inputs; the methods input.put and input.get.
+ */
+#include "config.h"
+
+#include "lib/methods/store/input.h"
+
+#include <assert.h>
+#include <limits.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/param.h>
+#include <unistd.h>
+
+#include "core/util/alloc.h"
+#include "core/util/utf8.h"
+#include "lib/handle/connect.h"
+#include "lib/handle/method.h"
+
+#define LINE_SIZE (SHA256_HEX_SIZE + sizeof "8388608\n")
+
+/* ---- the fields of a task ---- */
+
+static const char *const inline_fields[][3] = {
+	[INPUT_ARCHIVE] = { "files_base64", "files_digest" },
+	[INPUT_STDIN] = { "stdin", "stdin_base64" },
+	[INPUT_FILE] = { NULL },
+};
+
+bool
+input_is(const json_t *input, enum input_kind kind)
+{
+	return has_string(input, "as", input_kind_name(kind));
+}
+
+bool
+inputs_include(const json_t *task, enum input_kind kind)
+{
+	bool found = false;
+
+	for (const char *const *key = inline_fields[kind]; *key; key++)
+		found |= json_object_get(task, *key) != NULL;
+	EACH_ITEM (input, json_object_get(task, "inputs"))
+		found |= input_is(input, kind);
+	return found;
+}
+
+void
+inputs_append(json_t *task, const json_t *inputs)
+{
+	const json_t *old = json_object_get(task, "inputs");
+
+	/* An invalid field stays, so that the codec reports it. */
+	if (!json_array_size(inputs) || (old && !json_is_array(old) && !json_is_null(old)))
+		return;
+	json_t *joined = json_array();
+	EACH_ITEM (input, old) {
+		bool repeated = false;
+
+		for (size_t i = 0; i < INPUTS_MAX; i++)
+			repeated |= json_equal(input, json_array_get(inputs, i));
+		if (!repeated)
+			json_array_append(joined, input);
+	}
+	json_array_extend(put_value(task, "inputs", joined), (json_t *)inputs);
+}
+
+void
+inputs_move(json_t *task, enum input_kind kind, json_t *to)
+{
+	json_auto_t *kept = json_array(), *moved = json_array();
+
+	for (const char *const *key = inline_fields[kind]; *key; key++) {
+		if (to)
+			copy_members(to, task, *key);
+		json_object_del(task, *key);
+	}
+	EACH_ITEM (input, json_object_get(task, "inputs"))
+		json_array_append(input_is(input, kind) ? moved : kept, input);
+	if (json_array_size(moved) == 0)
+		return;
+	json_object_del(task, "inputs");
+	inputs_append(task, kept);
+	if (to)
+		inputs_append(to, moved);
+}
+
+/* ---- uploading ---- */
+
+void
+upload_init(struct upload *upload, struct zkq_call *call, const char *queue, bool dry_run)
+{
+	*upload = (struct upload){ .dry_run = dry_run, .list = "" };
+	store_client_init(&upload->client, call, queue, STORE_INPUT);
+}
+
+void
+upload_begin(struct upload *upload, const char *name, int64_t expected_size)
+{
+	utf8_copy(name, strlen(name), upload->name, sizeof upload->name);
+	const bool printable = utf8_printable(upload->name);
+	for (char *at = upload->name; !printable && *at; at++)
+		if (*at < ' ' || *at > '~')
+			*at = '?';
+	upload->size = 0;
+	upload->list_len = 0;
+	upload->expected_size = expected_size;
+}
+
+static int
+ensure_piece(struct upload *upload, const char *data, size_t len, const char *sha256)
+{
+	struct store_client *client = &upload->client;
+
+	call_progress(client->call);
+	if (upload->dry_run)
+		return call_yield(client->call);
+	int error = client->count ? ZKQ_OK : call_connect(client->call);
+	if (error != ZKQ_OK)
+		return error;
+	error = store_has_piece(client, sha256);
+	if (error == ZKQ_ENOENT)
+		error = store_put_piece(client, sha256, data, len);
+	if (error == ZKQ_ENOSTORE)
+		return call_fail(client->call, error, "the input exceeds the 64 KiB that fit in a task, and %s",
+		    client->why);
+	/* Without a message, the error reply suggests a queue with a similar name. */
+	if (error == ZKQ_OK || error == ZKQ_ENOQUEUE)
+		return error;
+	return call_fail(client->call, error, "cannot send %s: %s", upload->name, client->why);
+}
+
+int
+upload_piece(struct upload *upload, const char *data, size_t len, const char *sha256)
+{
+	struct zkq_call *call = upload->client.call;
+
+	assert(len > 0 && len <= PIECE_MAX);
+	if (upload->error == ZKQ_OK && upload->list_len + LINE_SIZE > PIECE_MAX)
+		upload->error = call_fail(call, ZKQ_ESIZE,
+		    "cannot send %s: it has too many pieces; send it as several paths", upload->name);
+	if (upload->error != ZKQ_OK || (upload->error = ensure_piece(upload, data, len, sha256)) != ZKQ_OK)
+		return upload->error;
+	if (upload->list_len + LINE_SIZE > upload->list_room) {
+		upload->list_room = 2 * upload->list_room + LINE_SIZE;
+		upload->list = memcpy(arena_alloc(&call->arena, upload->list_room), upload->list, upload->list_len);
+	}
+	upload->list_len += (size_t)sprintf(upload->list + upload->list_len, "%s %zu\n", sha256, len);
+	upload->size += (int64_t)len;
+	if (upload->progress)
+		call_emit(call,
+		    json_pack("{ss sI sI}", "name", upload->name, "bytes", (json_int_t)upload->size, "expected_bytes",
+			(json_int_t)upload->expected_size));
+	return ZKQ_OK;
+}
+
+int
+upload_bytes(struct upload *upload, const char *data, size_t len)
+{
+	char sha256[SHA256_HEX_SIZE];
+
+	for (size_t part; len > 0 && upload->error == ZKQ_OK; data += part, len -= part) {
+		part = MIN(len, PIECE_MAX);
+		sha256_hex(data, part, sha256);
+		upload_piece(upload, data, part, sha256);
+	}
+	return upload->error;
+}
+
+int
+upload_end(struct upload *upload, enum input_kind kind, json_t *task)
+{
+	char sha256[SHA256_HEX_SIZE];
+
+	if (upload->error != ZKQ_OK)
+		return upload->error;
+	sha256_hex(upload->list, upload->list_len, sha256);
+	json_auto_t *inputs = json_pack("[{ss ss sI ss}]", "name", upload->name, "as", input_kind_name(kind), "size",
+	    (json_int_t)upload->size, "sha256", sha256);
+	inputs_append(task, inputs);
+	return upload->error = ensure_piece(upload, upload->list, upload->list_len, sha256);
+}
+
+/* ---- checking ---- */
+
+static void
+find_in_value(json_t *value, json_t *found)
+{
+	char identity[SHA256_HEX_SIZE + sizeof "-9223372036854775808"];
+	const char *key;
+	json_t *member;
+
+	EACH_ITEM (input, json_object_get(value, "inputs")) {
+		if (!sha256_ok(get_string_or(input, "sha256", "")))
+			continue;
+		snprintf(identity, sizeof identity, "%s %lld", get_string(input, "sha256"), get_count(input, "size"));
+		json_object_set(found, identity, input);
+	}
+	EACH_ITEM (element, value)
+		find_in_value(element, found);
+	json_object_foreach (value, key, member)
+		find_in_value(member, found);
+}
+
+void
+inputs_find(const char *text, json_t *found)
+{
+	/* Most tasks have no inputs, and need not be parsed again. */
+	json_auto_t *value = text && strstr(text, "\"inputs\"") ? json_loads(text, JSON_ALLOW_NUL, NULL) : NULL;
+
+	find_in_value(value, found);
+}
+
+/* Reads the piece list of an input into the arena of the call. Returns as the functions of client.h do. */
+static int
+read_pieces(struct store_client *client, const json_t *input, struct piece **pieces, int *count)
+{
+	char *text = xmalloc(PIECE_MAX);
+	size_t len;
+	const int error = store_get_piece(client, get_string(input, "sha256"), text, PIECE_MAX, &len);
+
+	*count = error ? 0 : piece_list_parse(&client->call->arena, text, len, get_count(input, "size"), pieces);
+	free(text);
+	if (*count >= 0)
+		return error;
+	snprintf(client->why, sizeof client->why, "sha256 does not name a piece list of this size");
+	return ZKQ_EINVAL;
+}
+
+static int
+check_input(struct store_client *client, const json_t *input)
+{
+	const struct arena_mark mark = arena_mark(&client->call->arena);
+	const char *name = get_string_or(input, "name", "");
+	struct piece *pieces = NULL;
+	int count = 0, error = store_has_piece(client, get_string(input, "sha256"));
+
+	if (error == ZKQ_OK)
+		error = read_pieces(client, input, &pieces, &count);
+	for (int i = 0; error == ZKQ_OK && i < count; i++)
+		error = store_has_piece(client, pieces[i].sha256);
+	arena_release(&client->call->arena, mark);
+	if (error == ZKQ_ENOENT || error == ZKQ_EDAMAGED)
+		return call_fail(client->call, ZKQ_EINVAL, "input %s: %s; submit the task with its files again", name,
+		    client->why);
+	return error ? call_fail(client->call, error, "input %s: %s", name, client->why) : ZKQ_OK;
+}
+
+int
+inputs_check(struct zkq_call *call, const char *queue, json_t *found)
+{
+	struct store_client client;
+	const json_t *input;
+	const char *key;
+
+	if (json_object_size(found) == 0)
+		return ZKQ_OK;
+	int error = call_connect(call);
+	store_client_init(&client, call, queue, STORE_INPUT);
+	json_object_foreach (found, key, input)
+		error = error ? error : check_input(&client, input);
+	return error;
+}
+
+int
+inputs_check_text(struct zkq_call *call, const char *queue, const char *text)
+{
+	json_auto_t *found = json_object();
+
+	inputs_find(text, found);
+	return inputs_check(call, queue, found);
+}
+
+/* ---- the methods ---- */
+
+static const char *
+check_sha256(const char *text)
+{
+	return sha256_ok(text) ? NULL : "64 lowercase hexadecimal digits";
+}
+
+static int
+run_put(struct zkq_call *call, const json_t *request)
+{
+	const char *sha256 = get_string(request, "sha256");
+	struct store_client client;
+	size_t len;
+	char *data = get_bytes(request, "data", &len);
+
+	if (get_string(request, "data_base64") && (!data || len > PIECE_MAX)) {
+		free(data);
+		return call_fail(call, ZKQ_EREQUEST, "data_base64: expected at most 8 MiB in base64");
+	}
+	store_client_init(&client, call, get_string_or(request, "queue", "default"), STORE_INPUT);
+	int error = data ? store_put_piece(&client, sha256, data, len) : store_has_piece(&client, sha256);
+	free(data);
+	put_bool(call->reply, "stored", error == ZKQ_OK);
+	if (error == ZKQ_OK || error == ZKQ_ENOENT)
+		return ZKQ_OK;
+	return store_fail(&client, error == ZKQ_EDAMAGED ? ZKQ_EINVAL : error, "cannot send input of more than 64 KiB");
+}
+
+const struct method method_input_put = {
+	.name = "input.put",
+	.params =
+	    (const struct param[]){
+		{ "queue", PARAM_STRING, .check = check_queue_name },
+		{ "sha256", PARAM_STRING, .required = true, .check = check_sha256 },
+		{ "data_base64", .type = PARAM_STRING },
+		{ 0 },
+	    },
+	.run = run_put,
+};
+
+static int
+run_get(struct zkq_call *call, const json_t *request)
+{
+	struct store_client client;
+	struct piece *pieces = NULL;
+	char *data = xmalloc(PIECE_MAX);
+	bool written = true;
+	size_t len;
+	int count;
+
+	store_client_init(&client, call, get_string_or(request, "queue", "default"), STORE_READ);
+	int error = read_pieces(&client, request, &pieces, &count);
+	for (int i = 0; error == ZKQ_OK && written && i < count; i++) {
+		error = store_get_piece(&client, pieces[i].sha256, data, pieces[i].size, &len);
+		written = error || write((int)get_count(request, "fd"), data, len) == (ssize_t)len;
+	}
+	free(data);
+	if (!written)
+		return call_fail(call, ZKQ_EIO, "cannot write the downloaded input; check that the disk has room");
+	return error ? store_fail(&client, error, get_string_or(request, "name", "input")) : ZKQ_OK;
+}
+
+const struct method method_input_get = {
+	.name = "input.get",
+	.params =
+	    (const struct param[]){
+		{ "queue", PARAM_STRING, .check = check_queue_name },
+		{ "name", .type = PARAM_STRING },
+		{ "sha256", PARAM_STRING, .required = true, .check = check_sha256 },
+		{ "size", PARAM_INTEGER, .required = true, .max = INT64_C(1) << 53 },
+		{ "fd", PARAM_INTEGER, .required = true, .max = INT_MAX },
+		{ 0 },
+	    },
+	.run = run_get,
+	.reads = true,
+};

@@ -1,0 +1,53 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * input.h: uploads the inputs of tasks (codec/input.h), and checks that they exist.
+ *
+ * The functions block the call, and connect it when they first need the store. They return ZKQ_OK, or an error of
+ * client.h after call_fail().
+ */
+#pragma once
+
+#include "codec/input.h"
+#include "lib/methods/store/client.h"
+
+#define INPUT_NAME_SIZE 129 /* as for the name of a task */
+
+/* Uploads one input after another. It owns only memory in the arena of the call. */
+struct upload {
+	struct store_client client;
+	bool dry_run;  /* only compute the checksums */
+	bool progress; /* emit an item for each piece */
+	int error;     /* the first one; nothing is uploaded after it */
+
+	/* The current input: */
+	char name[INPUT_NAME_SIZE];
+	int64_t size, expected_size;
+	char *list;
+	size_t list_len, list_room;
+};
+
+void upload_init(struct upload *upload, struct zkq_call *call, const char *queue, bool dry_run);
+/* Begins an input. name is for messages, and may be any bytes. expected_size is 0 if it is unknown. Does not block. */
+void upload_begin(struct upload *upload, const char *name, int64_t expected_size);
+/* Appends a piece of 1 to PIECE_MAX bytes, and uploads it unless the store has it. */
+int upload_piece(struct upload *upload, const char *data, size_t len, const char *sha256);
+/* Appends any number of bytes as pieces. */
+int upload_bytes(struct upload *upload, const char *data, size_t len);
+/* Stores the piece list, and adds the input to the task, whose old array "inputs" is not modified. */
+int upload_end(struct upload *upload, enum input_kind kind, json_t *task);
+
+/* Returns whether an element of "inputs" is of this kind. */
+bool input_is(const json_t *input, enum input_kind kind);
+/* Returns whether a task has an input of this kind, inline or stored. */
+bool inputs_include(const json_t *task, enum input_kind kind);
+/* Removes the inline and stored inputs of a kind from the task, and adds them to the object to unless it is NULL. */
+void inputs_move(json_t *task, enum input_kind kind, json_t *to);
+/* Appends an array, which may be NULL, to a copy of the task's "inputs". An input that is repeated moves to the end. */
+void inputs_append(json_t *task, const json_t *inputs);
+
+/* Adds the inputs that the valid JSON of a task, job or schedule names to the object found. text may be NULL. */
+void inputs_find(const char *text, json_t *found);
+/* Checks that the store has every piece of those inputs, which postpones their deletion. If not, gives ZKQ_EINVAL. */
+int inputs_check(struct zkq_call *call, const char *queue, json_t *found);
+/* Combines the two for one text. */
+int inputs_check_text(struct zkq_call *call, const char *queue, const char *text);

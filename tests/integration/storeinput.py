@@ -1,0 +1,177 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Input that does not fit in a task, from the client's side: packing, uploading, and checking that it exists."""
+import hashlib
+import json
+import os
+import random
+import signal
+import subprocess
+import unittest
+
+import files
+import stories
+
+MIB = 1 << 20
+
+
+def sha256(data):
+    return hashlib.sha256(data).hexdigest()
+
+
+def is_uploading(pid):
+    """Returns whether a client has the file "data" open, and has already found that it is too large for the task."""
+    names = subprocess.run(["ls", "-l", "/proc/%d/fd" % pid], capture_output=True, text=True, check=False).stdout
+    return "/data\n" in names and "memfd:files" not in names
+
+
+class Input(unittest.TestCase):
+    @classmethod
+    def setUpClass(cls):
+        cls.cluster = stories.Cluster().__enter__()
+        cls.addClassCleanup(cls.cluster.__exit__, None, None, None)
+        cls.cluster.dispatcher("d1")
+        cls.cluster.worker("w1", 4)
+        cls.cluster.ready(1)
+        cls.store = cls.cluster.store()
+
+    def setUp(self):
+        self.client = files.Client(self.cluster, self.id())
+        self.random = random.Random(self.id())
+        self.known = set(self.cluster.objects.names())
+
+    def create(self, name, size):
+        data = self.random.randbytes(size)
+        self.client.write(name, data)
+        return sha256(data)
+
+    def take_uploaded(self):
+        """Returns the number of bytes of input that were stored since the last call."""
+        new = {name for name in self.cluster.objects.names() if "/in/" in name} - self.known
+        self.known |= new
+        return sum(len(self.cluster.objects.read(name)) for name in new)
+
+    def lose(self, checksum):
+        name, = (name for name in self.cluster.objects.names() if name.endswith(checksum))
+        self.cluster.objects.remove(name)
+
+    @stories.sanitized
+    def test_only_changes_are_uploaded(self):
+        client, checksum = self.client, self.create("project/data", 9 * MIB)
+        for number in range(150):
+            self.create("project/small/%d" % number, 100000)
+        client.write("job.sh", "#!/bin/sh\nsha256sum <$1")
+        command = ("--send=project", "./job.sh", "project/data")
+        client.write("job.yaml", "send: project\nstages:\n  a: {script: ./job.sh}\n")
+        client.zkq("submit", "--dry-run", "--file=job.yaml")
+        for arguments in (["submit"], ["submit", "--array=1-2", "-i", "project/data"], ["cron", "set", "dry", "--at=@yearly"]):
+            client.zkq(*arguments, "--dry-run", *command)
+        self.assertEqual(self.take_uploaded(), 0)
+        done = client.zkq("run", *command)
+        self.assertEqual((done.stdout, "warning" in done.stderr), (checksum + "  -\n", False))
+        self.assertGreater(self.take_uploaded(), 23 * MIB)
+        client.write("job.sh", "#!/bin/sh\nwc -c <$1")
+        os.utime(client.path("project/data"), (1, 1))
+        self.assertEqual(client.zkq("run", *command).stdout, "%d\n" % (9 * MIB))
+        self.assertLess(self.take_uploaded(), 20000)
+        self.create("project/small/0", 200000)
+        client.zkq("run", *command)
+        self.assertLess(self.take_uploaded(), 5 * MIB)
+
+    def test_modes_times_and_links_are_kept(self):
+        files.check_round_trip(self, self.client, self.random.randbytes(MIB + 1))
+
+    def test_many_paths(self):
+        names = ["in/%d\n\udcff" % number for number in range(300)]
+        for name in names:
+            self.create(name, 1000)
+        done = self.client.zkq("run", *("--send=" + name for name in names[:1] + names), "--shell", "cat in/* | wc -c")
+        self.assertEqual(done.stdout, "300000\n")
+
+    @stories.sanitized
+    def test_standard_input(self):
+        for size in 65536, 65537, 8 * MIB, 8 * MIB + 1:
+            text = self.random.randbytes(size).hex()[:size]
+            self.assertEqual(self.client.zkq("run", "-i-", "sha256sum", text=text).stdout[:64], sha256(text.encode()))
+            self.assertEqual(self.take_uploaded() > 0, size > 65536)
+
+    def test_large_programs(self):
+        client = self.client
+        with open("/bin/echo", "rb") as program:
+            client.write("tool", program.read() + self.random.randbytes(2 * MIB))
+        client.write("lines", '{"argv":["./tool","a"]}\n{"argv":["./tool","b"]}\n')
+        client.zkq("submit", "--dry-run", "--stream=lines")
+        self.assertEqual(self.take_uploaded(), 0)
+        tasks = client.submit("--stream=lines").split()
+        self.assertEqual([self.cluster.result(task)["tail"] for task in tasks], ["a\n", "b\n"])
+        self.assertEqual(client.zkq("run", "--keep-order", "--file=lines").stdout, "a\nb\n")
+        self.assertEqual(client.zkq("run", "--script=-", text="#!/bin/sh\n#%s\necho end" % self.random.randbytes(MIB).hex()).stdout, "end\n")
+
+    @stories.sanitized
+    def test_members_override_files_and_input_separately(self):
+        self.create("data", 100000)
+        self.create("input", 200000)
+        own = files.archive(("own", b"0", b""))
+        lines = [{"argv": ["sh", "-c", "echo $(ls) $(wc -c)"], **fields}
+                 for fields in ({}, {"stdin": "x"}, {"stdin": "x" * 70000}, {"files_base64": own})]
+        self.client.write("lines", "\n".join(map(json.dumps, lines)))
+        options = ("--send=data", "--stdin=input", "--file=lines")
+        expected = ["data 200000", "data 1", "data 70000", "own 200000"]
+        self.assertEqual(self.client.zkq("run", "--keep-order", *options).stdout.splitlines(), expected)
+        self.client.zkq("cron", "set", "members", "--at=@yearly", *options)
+        self.assertCountEqual(self.client.zkq("cron", "run", "--follow", "members").stdout.splitlines()[-4:], expected)
+
+    def test_modification_times_are_no_change(self):
+        client = self.client
+        for size, job in (10, []), (11, ["--array=1"]), (MIB, []), (MIB + 1, ["--array=1"]):
+            name, command = "times%d" % size, (*job, "--send=data", "true")
+
+            def set_schedule():
+                reply = json.loads(client.zkq("cron", "set", name, "--json", "--at=@yearly", *command).stdout)
+                return reply["changed"], reply.get("changes")
+
+            self.create("data", size)
+            set_schedule()
+            task = client.submit("--idempotency-key", name, *command)
+            os.utime(client.path("data"), (1, 1))
+            self.assertEqual((set_schedule(), client.submit("--idempotency-key", name, *command)), ((False, []), task))
+            for change in (lambda: self.create("data", size)), (lambda: os.chmod(client.path("data"), 0o700)):
+                change()
+                self.assertEqual(set_schedule(), (True, ["files"]))
+                client.zkq("submit", "--idempotency-key", name, *command, code=65)
+            os.unlink(client.path("data"))
+
+    def test_lost_input_is_refused_until_it_is_sent_again(self):
+        client, checksum = self.client, self.create("data", MIB)
+        command = ("--send=data", "test", "!", "-e", "data")
+        definition = client.submit("--dry-run", *command)
+        tasks = [client.submit(*job, *command) for job in ([], ["--array=1"])]
+        client.zkq("cron", "set", "lost", "--at=@yearly", *command)
+        client.zkq("wait", *tasks, code=1)
+        self.lose(checksum)
+        for arguments in ["submit", "--stream=-"], ["submit", "--file=-"], ["cron", "run", "lost"]:
+            self.assertIn("input data: missing", client.zkq(*arguments, text=definition, code=65).stderr)
+        for task in tasks[1:]:
+            self.assertIn("input data: missing", client.zkq("retry", task, code=1).stderr)
+        self.lose(json.loads(definition)["inputs"][0]["sha256"])
+        os.utime(client.path("data"), (1, 1))
+        client.zkq("cron", "set", "lost", "--at=@yearly", *command)
+        client.zkq("cron", "run", "--follow", "lost", code=1)
+
+    def test_file_that_changes_is_refused(self):
+        self.create("data", 9 * MIB)
+        self.store.suspend()
+        try:
+            process = subprocess.Popen(self.cluster.program("zkq") + ["submit", "--send=data", "true"], stdin=subprocess.DEVNULL,
+                                       stderr=subprocess.PIPE, text=True, cwd=self.client.directory, env=self.cluster.environment)
+            self.cluster.wait(lambda: is_uploading(process.pid), 60, "the upload begins")
+            self.create("data", 9 * MIB)
+        finally:
+            self.store.signal(signal.SIGCONT)
+        self.assertIn("data changed while it was being read", process.communicate(timeout=120)[1])
+        self.assertEqual(process.returncode, 66)
+
+    def test_unchanged_files_do_not_undo_local_edits(self):
+        for name in "edited", "changed":
+            self.create(name, 8 * MIB + 1)
+        self.client.zkq("run", "--send=.", "--return=.", "--shell", "echo mine >%s; echo >>changed" % self.client.path("edited"))
+        self.assertEqual([os.path.getsize(self.client.path(name)) for name in ("edited", "changed")], [5, 8 * MIB + 2])
