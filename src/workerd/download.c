@@ -104,7 +104,7 @@ send_input(struct feed *feed, const json_t *input)
 	    error =
 		feed_begin(feed, (enum object_kind)get_count(input, "kind"), get_string_or(input, "name", ""), size);
 
-	/* A cached piece needs the name of its space, but no running store. A request waits until a new queue has one. */
+	/* A cached piece needs a space, but no running store. A request waits until a new queue has its space. */
 	if (error == ZKQ_OK && !feed->store.space[0])
 		store_discover(&feed->store);
 	if (error == ZKQ_OK && !feed->store.space[0])
