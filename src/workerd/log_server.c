@@ -44,7 +44,8 @@
 struct attempt_log {
 	char key[KEY_SIZE];
 	bool running;
-	UT_hash_handle hh; /* ordered by the time of the last begin or end message */
+	bool has_file[CAPTURE_STREAMS]; /* the file has been created */
+	UT_hash_handle hh;              /* ordered by the time of the last begin or end message */
 };
 
 /* The file of a struct log_part. */
@@ -284,6 +285,18 @@ open_parts(struct reader *reader)
 	return log_response_seek(&reader->response);
 }
 
+/* Returns false if the attempt is unknown, or a requested file has been removed and would look like empty output. */
+static bool
+has_output(const struct reader *reader)
+{
+	const struct attempt_log *attempt = find_attempt(reader->server, reader->key);
+
+	for (int i = 0; attempt && i < CAPTURE_STREAMS; i++)
+		if (reader->response.parts[i].name && attempt->has_file[i] && reader->parts[i].fd < 0)
+			return false;
+	return attempt || reader->parts[0].fd >= 0 || reader->parts[1].fd >= 0;
+}
+
 /* Opens the output directory if it is not open yet. Metrics and health are served even if this fails. */
 static void
 open_logs(struct log_server *server)
@@ -320,7 +333,7 @@ serve_log(struct log_server *server, struct http_request *request)
 	} else if (!open_parts(reader)) {
 		snprintf(text, sizeof text, "the output cannot be read now: %s\n", strerror(errno));
 		http_reply(request, 503, text);
-	} else if (reader->parts[0].fd < 0 && reader->parts[1].fd < 0 && !find_attempt(server, reader->key)) {
+	} else if (!has_output(reader)) {
 		http_reply(request, 404, "no such log\n");
 	} else {
 		log_response_add_headers(&reader->response, request);
@@ -424,8 +437,11 @@ on_frame(void *context, const char *data, size_t len)
 	if (message.kind != MSG_LOG_BEGIN && message.kind != MSG_LOG_FILE && message.kind != MSG_LOG_END)
 		return;
 	snprintf(key, sizeof key, "%s/%u", message.log.subdirectory ? message.log.subdirectory : "", message.log.run);
+	struct attempt_log *attempt = find_attempt(server, key);
 	if (message.kind != MSG_LOG_FILE)
 		record_attempt(server, key, message.kind == MSG_LOG_BEGIN);
+	else if (attempt && message.log.stream < CAPTURE_STREAMS)
+		attempt->has_file[message.log.stream] = true;
 	wake(server, key);
 }
 

@@ -266,10 +266,8 @@ read_from_worker(struct zkq_call *call, struct fetch *fetch, const struct fetch_
 			error = receive_all(call, fetch, FINAL_SILENCE_MS);
 	} while (!check_sizes(fetch, facts) && error == ZKQ_OK && fetch->items->file && fetch->http.state != HTTP_END &&
 	    fetch_position(fetch) > before);
-	/* A worker that has lost its files may answer as if the attempt had written nothing. */
-	const bool store_may_have_more =
-	    facts->stored && (fetch->store_error == ZKQ_OK || fetch_store_has_failed(fetch));
-	if (!facts->sizes && store_may_have_more && fetch_position(fetch) == start)
+	/* The store has more than it could deliver, so the worker's copy is truncated. */
+	if (!facts->sizes && fetch->store_error == ZKQ_EDAMAGED && fetch_position(fetch) == start)
 		fetch_expect_more(fetch);
 	return error;
 }

@@ -280,12 +280,7 @@ read_attempt(struct output *output, const char *worker, int attempt)
 	if (!worker)
 		worker = has_delivered(output, attempt) ? output->fetch.worker : get_string_or(record, "worker", "");
 	select_attempt(output, worker, attempt);
-	bool complete = download_rest(output, &facts);
-	if (!complete && !*worker) {
-		const bool may_be_empty = !fetch_store_has_failed(&output->fetch);
-
-		complete = download_from_any_worker(output, attempt) && (may_be_empty || output->fetch.delivered);
-	}
+	const bool complete = download_rest(output, &facts) || (!*worker && download_from_any_worker(output, attempt));
 	if (output->fetch.truncated)
 		return SOURCE_PARTIAL;
 	if (complete)
