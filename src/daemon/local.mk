@@ -11,4 +11,5 @@ libdaemon_a_SOURCES = \
 	%D%/options.c %D%/options.h \
 	%D%/service_manager.c %D%/service_manager.h \
 	%D%/snapshot.c %D%/snapshot.h \
+	%D%/stored_output.h \
 	%D%/web.c %D%/web.h

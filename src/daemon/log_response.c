@@ -99,7 +99,7 @@ find_last_lines(const struct log_response *response, int part, long lines)
 	if (size <= 0)
 		return size;
 	while (end > 0 && size - end < LINES_SPAN) {
-		size_t want = end < PIECE ? (size_t)end : PIECE;
+		size_t want = (size_t)((end - 1) % PIECE) + 1; /* aligned, so that the read is not short */
 		ssize_t got = response->read(response->context, part, piece, want, (uint64_t)end - want);
 
 		if (got < 0)

@@ -47,7 +47,10 @@ struct log_part {
 };
 
 struct log_response {
-	/* Set by the server. A missing file counts as empty. Both return -1 after an error. */
+	/*
+	 * Set by the server. A missing file counts as empty, and a read may stop at a multiple of HTTP_PIECE_MAX. Both
+	 * return -1 after an error.
+	 */
 	ssize_t (*read)(void *context, int part, void *data, size_t len, uint64_t offset);
 	off_t (*size)(void *context, int part);
 	void *context;

@@ -8,6 +8,7 @@ zkq_store_SOURCES = \
 	%D%/health.c %D%/health.h \
 	%D%/input.c \
 	%D%/main.c \
+	%D%/output.c \
 	%D%/references.c %D%/references.h \
 	%D%/routes.c %D%/routes.h \
 	%D%/session.c %D%/session.h \

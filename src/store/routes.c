@@ -17,6 +17,8 @@ static const struct route {
 } routes[] = {
 	{ "GET", "/in/", input_get },
 	{ "PUT", "/in/", input_put },
+	{ "GET", "/log/", output_get },
+	{ "PUT", "/out/", output_put },
 };
 
 static const struct route *
