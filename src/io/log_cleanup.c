@@ -7,16 +7,23 @@
 #include "io/log_cleanup.h"
 
 #include <dirent.h>
+#include <errno.h>
 #include <fcntl.h>
 #include <stdbool.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 #include <sys/stat.h>
 #include <time.h>
 #include <unistd.h>
 
-#define STEPS 16             /* histogram buckets per doubling of age, so ages are accurate to 1/16 */
-#define BUCKETS (48 * STEPS) /* fixed, so memory use does not depend on the number of tasks */
+#include "core/util/alloc.h"
+#include "io/directory.h"
+
+#define STEPS 16              /* histogram buckets per doubling of age, so ages are accurate to 1/16 */
+#define BUCKETS (48 * STEPS)  /* fixed, so memory use does not depend on the number of tasks */
+#define EXPIRED (BUCKETS - 1) /* the bucket of output that has exceeded its maximum age */
 
 /*
  * State of one cleanup, which scans the directory twice. The first scan builds a histogram of disk usage by age, from
@@ -25,6 +32,8 @@
 struct pass {
 	struct log_cleanup *logs;
 	int64_t now_ms;
+	char **kept; /* sorted names of the subdirectories that must stay */
+	size_t kept_count;
 	struct sum {
 		uint64_t bytes, inodes;
 	} sums[BUCKETS]; /* disk usage by age bucket, youngest first */
@@ -117,11 +126,67 @@ compare_by_name(const void *a, const void *b)
 	return strcmp(*(const char *const *)a, *(const char *const *)b);
 }
 
-static bool
-in_use(const struct log_cleanup *logs, const char *name)
+static void
+add_kept(struct pass *pass, const char *name)
 {
-	return logs->in_use_count &&
-	    bsearch(&name, logs->in_use, (size_t)logs->in_use_count, sizeof *logs->in_use, compare_by_name);
+	if (powerof2(pass->kept_count))
+		pass->kept = xrealloc(pass->kept, (2 * pass->kept_count + 1) * sizeof *pass->kept);
+	pass->kept[pass->kept_count++] = xcheck(strndup(name, strcspn(name, ",")));
+}
+
+/* Lists the tasks that are in use or wait for their upload. Returns false if the latter are unknown. */
+static bool
+list_kept(struct pass *pass)
+{
+	DIR *uploads = open_directory(pass->logs->fd, LOG_UPLOADS);
+
+	if (!uploads && errno != ENOENT)
+		return false;
+	for (const struct dirent *entry; uploads && (entry = readdir(uploads));)
+		add_kept(pass, entry->d_name);
+	if (uploads)
+		closedir(uploads);
+	for (int i = 0; i < pass->logs->in_use_count; i++)
+		add_kept(pass, pass->logs->in_use[i]);
+	if (pass->kept)
+		qsort(pass->kept, pass->kept_count, sizeof *pass->kept, compare_by_name);
+	return true;
+}
+
+static bool
+is_kept(const struct pass *pass, const char *name)
+{
+	return pass->kept && bsearch(&name, pass->kept, pass->kept_count, sizeof *pass->kept, compare_by_name);
+}
+
+/* The id of a task begins with the name of its queue and a dot. */
+static const char *
+name_age_file(const char *id, char name[NAME_MAX + 1])
+{
+	snprintf(name, NAME_MAX + 1, ".keep.%.*s", (int)strcspn(id, "."), id);
+	return name;
+}
+
+void
+log_cleanup_set_age(int logs_fd, const char *queue, int64_t age_s)
+{
+	char name[NAME_MAX + 1], text[24];
+
+	snprintf(text, sizeof text, "%lld\n", (long long)age_s);
+	if (age_s)
+		directory_write(logs_fd, name_age_file(queue, name), text);
+	else
+		unlinkat(logs_fd, name_age_file(queue, name), 0);
+}
+
+static int64_t
+read_age_max_s(const struct log_cleanup *logs, const char *id)
+{
+	char name[NAME_MAX + 1], text[24];
+	const int64_t age_s =
+	    directory_read(logs->fd, name_age_file(id, name), text, sizeof text) > 0 ? atoll(text) : 0;
+
+	return age_s > 0 ? age_s : logs->age_max_s;
 }
 
 /*
@@ -139,11 +204,12 @@ scan_tasks(struct pass *pass, bool removing, int from)
 		struct measure measure = { 0 };
 
 		/* Skip an unreadable directory, because its age is unknown. */
-		if (entry->d_name[0] == '.' || in_use(logs, entry->d_name) ||
+		if (entry->d_name[0] == '.' || is_kept(pass, entry->d_name) ||
 		    !walk_directory(logs->fd, entry->d_name, false, &measure) ||
 		    (measure.newest_ms >= pass->now_ms && measure.newest_ms <= file_clock_ms()))
 			continue;
-		int bucket = bucket_of(pass->now_ms - measure.newest_ms);
+		const int64_t age_ms = pass->now_ms - measure.newest_ms;
+		const int bucket = age_ms / 1000 >= read_age_max_s(logs, entry->d_name) ? EXPIRED : bucket_of(age_ms);
 		if (!removing) {
 			pass->sums[bucket].bytes += measure.sum.bytes;
 			pass->sums[bucket].inodes += measure.sum.inodes;
@@ -161,7 +227,7 @@ static int
 first_bucket_to_remove(const struct pass *pass)
 {
 	const struct log_cleanup *logs = pass->logs;
-	int from = bucket_of(logs->age_max_s * 1000);
+	int from = EXPIRED;
 	uint64_t total = 0, bytes = 0, inodes = 0;
 
 	for (int i = 0; i < from; i++) {
@@ -184,10 +250,13 @@ log_cleanup_run(struct log_cleanup *logs)
 	struct pass pass = { .logs = logs, .now_ms = file_clock_ms() };
 
 	logs->removed = logs->removed_bytes = 0;
-	if (logs->in_use_count)
-		qsort(logs->in_use, (size_t)logs->in_use_count, sizeof *logs->in_use, compare_by_name);
+	if (!list_kept(&pass))
+		return;
 	scan_tasks(&pass, false, 0);
 	scan_tasks(&pass, true, first_bucket_to_remove(&pass));
+	for (size_t i = 0; i < pass.kept_count; i++)
+		free(pass.kept[i]);
+	free(pass.kept);
 }
 
 void

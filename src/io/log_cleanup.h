@@ -7,18 +7,26 @@
 
 #include <stdint.h>
 
+/* The output of a task is kept while this subdirectory has an entry whose name is the task's id, a comma and more. */
+#define LOG_UPLOADS ".uploads"
+
 struct log_cleanup {
-	int fd; /* the directory to clean */
-	int64_t age_max_s;
+	int fd;                           /* the directory to clean */
+	int64_t age_max_s;                /* the default; see log_cleanup_set_age() */
 	uint64_t bytes_max;               /* limit of the total disk usage, including the subdirectories themselves */
 	uint64_t free_bytes, free_inodes; /* minimum amounts to free, as far as possible */
-	const char **in_use;              /* names of subdirectories to keep; log_cleanup_run() sorts this array */
+	const char **in_use;              /* names of subdirectories to keep */
 	int in_use_count;
 	uint64_t removed, removed_bytes; /* result: subdirectories and bytes removed by the last run */
 };
 
 /* Performs one cleanup, which may block on the disk for a long time. Subdirectories written to meanwhile are kept. */
 void log_cleanup_run(struct log_cleanup *logs);
+/*
+ * Records the maximum age for the tasks of one queue in the directory, so that it also applies after a restart.
+ * 0 = the default. Errors are ignored. May block on the disk.
+ */
+void log_cleanup_set_age(int logs_fd, const char *queue, int64_t age_s);
 /*
  * Removes the files of all attempts up to and including last from the directory of one task below logs_fd. Their names
  * begin with the attempt number and a dot. Errors are ignored. May block on the disk.

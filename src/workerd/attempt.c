@@ -26,7 +26,9 @@
 #include "io/timer.h"
 #include "workerd/attempt_outcome.h"
 #include "workerd/attempt_start.h"
+#include "workerd/stager_client.h"
 #include "workerd/terminate.h"
+#include "workerd/uploads.h"
 #include "workerd/watchdog_client.h"
 
 #define REUSE_GROUP_SECONDS 0.1   /* a longer task gains nothing from reusing a cgroup */
@@ -243,6 +245,8 @@ release_resources(struct attempt *attempt)
 	staging_end(attempt);
 	transfer_abort(attempt->transfer);
 	attempt->transfer = NULL;
+	upload_detach(attempt->upload);
+	attempt->upload = NULL;
 	task_io_abandon(attempt->io);
 	attempt->io = NULL;
 	spawn_release(attempt->main.error);
@@ -302,6 +306,36 @@ attempt_free(struct attempt *attempt)
 	free(attempt->message);
 	free(attempt->tail);
 	free(attempt);
+}
+
+/* ---- UPLOADING ---- */
+
+static void
+on_upload_over(void *context)
+{
+	struct attempt *attempt = context;
+
+	assert(attempt->state.phase == ATTEMPT_UPLOADING);
+	attempt->upload = NULL;
+	end_attempt(attempt);
+}
+
+/* The result waits only for data that it refers to, and not if the attempt is to be stopped quickly. */
+static void
+upload_and_end(struct attempt *attempt, const struct upload_marker *marker)
+{
+	struct outcome *outcome = &attempt->outcome;
+	const bool stopped = attempt->forgotten || outcome->state == STATE_LOST || outcome->state == STATE_CANCELLED;
+
+	outcome->stored = marker != NULL;
+	if (marker && (outcome->files_bytes || outcome->result_withheld_bytes) && !stopped) {
+		attempt_state_enter(&attempt->state, ATTEMPT_UPLOADING);
+		attempt->upload = upload_start(marker, on_upload_over, attempt);
+		return;
+	}
+	if (marker)
+		upload_start(marker, NULL, NULL);
+	end_attempt(attempt);
 }
 
 /* ---- PREPARING and UNPACKING ---- */
@@ -379,8 +413,9 @@ on_io_event(void *context, enum task_io_event event)
 	} else if (event == TASK_IO_FINISHED) {
 		copy_message(attempt);
 		attempt_outcome_add_output(attempt);
+		const struct upload_marker *marker = task_io_upload(attempt->io);
 		attempt->io = NULL;
-		end_attempt(attempt);
+		upload_and_end(attempt, marker);
 	} else {
 		notify_host(attempt, event == TASK_IO_STDOUT ? NEWS_STDOUT : NEWS_STDERR);
 	}
@@ -472,6 +507,8 @@ finish_output(struct attempt *attempt)
 {
 	attempt->transfer = NULL;
 	attempt_state_enter(&attempt->state, ATTEMPT_FINISHING);
+	if (stager_client_has_store())
+		task_io_plan_upload(attempt->io, &attempt->outcome);
 	task_io_finish(attempt->io);
 }
 
@@ -619,6 +656,9 @@ attempt_stop(struct attempt *attempt, enum task_state state, enum end_reason rea
 		break;
 	case ACTION_KILL:
 		kill_processes(attempt, STOP_KILLED);
+		break;
+	case ACTION_DETACH_UPLOAD:
+		end_attempt(attempt);
 		break;
 	case ACTION_ABORT_PACKING:
 		transfer_abort(attempt->transfer);

@@ -36,6 +36,7 @@ struct task_io;
 struct termination;
 struct timer;
 struct transfer;
+struct upload;
 struct users;
 struct watchdog_client;
 
@@ -128,9 +129,10 @@ struct attempt {
 	int orphan_count;                /* processes that outlived the main one and had to be killed */
 
 	/* Files */
-	struct task_io *io;          /* NULL when ENDED */
+	struct task_io *io;          /* NULL from UPLOADING on */
 	struct staging *staging;     /* NULL unless UNPACKING */
 	struct transfer *transfer;   /* NULL unless PACKING */
+	struct upload *upload;       /* NULL unless UPLOADING */
 	const char *output_files[2]; /* absolute paths of --stdout and --stderr, in spec_arena; may be NULL */
 	char *message;               /* the last progress message; NULL = none */
 	char *tail;                  /* the last bytes of output, which outcome.tail points to; NULL = none */
@@ -161,8 +163,8 @@ struct process_family attempt_family(const struct attempt *attempt);
 /*
  * Sends SIGTERM to all processes of the attempt, and SIGKILL grace_ms later (< 0 = the task's own grace period, 0 =
  * immediately). state and reason become the outcome. A paused attempt is killed immediately. An attempt that has
- * no process yet ends immediately, so the host may have freed it on return. A second call keeps the first reason, and
- * can only shorten the grace period.
+ * no process yet, or is UPLOADING, ends immediately, so the host may have freed it on return. A second call keeps the
+ * first reason, and can only shorten the grace period.
  */
 void attempt_stop(struct attempt *attempt, enum task_state state, enum end_reason reason, int64_t grace_ms);
 /*

@@ -62,6 +62,8 @@ attempt_state_may_enter(const struct attempt_state *state, enum attempt_phase ph
 	case ATTEMPT_PACKING:
 		return phase == ATTEMPT_FINISHING;
 	case ATTEMPT_FINISHING:
+		return phase == ATTEMPT_UPLOADING || phase == ATTEMPT_ENDED;
+	case ATTEMPT_UPLOADING:
 		return phase == ATTEMPT_ENDED;
 	case ATTEMPT_ENDED:
 		break;
@@ -126,6 +128,8 @@ attempt_state_stop(struct attempt_state *state, enum task_state end, enum end_re
 			break;
 		attempt_state_impose(state, verdict);
 		return ACTION_ABORT_PACKING;
+	case ATTEMPT_UPLOADING:
+		return ACTION_DETACH_UPLOAD;
 	case ATTEMPT_CONFIRMING:
 	case ATTEMPT_FINISHING:
 	case ATTEMPT_ENDED:
@@ -151,7 +155,7 @@ attempt_state_poll(struct attempt_state *state)
 		return poll_files(state, PREPARE_POLLS, ACTION_END);
 	if (state->phase == ATTEMPT_FINISHING)
 		return poll_files(state, FINISH_POLLS, ACTION_ABANDON_OUTPUT);
-	/* Transfers and the connection to the watchdog have timeouts of their own. */
+	/* Transfers, uploads and the connection to the watchdog have timeouts of their own. */
 	if (!attempt_state_has_processes(state))
 		return ACTION_NONE;
 	if (state->stop >= STOP_KILLED)

@@ -3,10 +3,10 @@
  * attempt_state.h: the state machine of one attempt in the runner. It has no clock and no I/O; attempt.c executes the
  * actions that it returns. The state has three parts: the phase, the stop level and the verdict.
  *
- *     PREPARING ─▶ [UNPACKING] ─▶ RUNNING ─▶ CLEARING ─▶ [CONFIRMING] ─▶ [PACKING] ─▶ FINISHING ─▶ ENDED
- *         │             │           ▲ ▼         ▲                                                    ▲
- *         │             │          PAUSED ──────┘                                                    │
- *         └─────────────┴────────── stopped, or cannot be started ───────────────────────────────────┘
+ *     PREPARING ─▶ [UNPACKING] ─▶ RUNNING ─▶ CLEARING ─▶ [CONFIRMING] ─▶ [PACKING] ─▶ FINISHING ─▶ [UPLOADING] ─▶ ENDED
+ *         │             │           ▲ ▼         ▲                                                                   ▲
+ *         │             │          PAUSED ──────┘                                                                   │
+ *         └─────────────┴────────── stopped, or cannot be started ──────────────────────────────────────────────────┘
  *
  * The phases in brackets are skipped if they have nothing to do.
  *
@@ -28,6 +28,7 @@ enum attempt_phase {
 	ATTEMPT_CONFIRMING, /* no process is left; waiting for the watchdog's last reports */
 	ATTEMPT_PACKING,    /* a transfer packs the returned files */
 	ATTEMPT_FINISHING,  /* the thread writes the rest of the output */
+	ATTEMPT_UPLOADING,  /* the returned files are on their way to the store (uploads.h) */
 	ATTEMPT_ENDED       /* the outcome is complete */
 };
 
@@ -70,6 +71,7 @@ enum attempt_action {
 	ACTION_TERMINATE,         /* set or shorten the kill grace, and send SIGTERM unless it has been sent */
 	ACTION_KILL,              /* send SIGKILL */
 	ACTION_ABORT_PACKING,     /* kill the transfer, and finish without the returned files */
+	ACTION_DETACH_UPLOAD,     /* end the attempt with its own outcome, and let the upload continue */
 	ACTION_TERMINATE_GROUP,   /* signal the process group if the thread that sends SIGTERM has not done so */
 	ACTION_REPORT_UNKILLABLE, /* a process has survived SIGKILL for a minute */
 	ACTION_RESTORE_MARKS,     /* mark stray processes (strays.h), so that they are found even if the runner dies */
@@ -96,7 +98,7 @@ bool attempt_state_escalate(struct attempt_state *state, enum stop_level level);
 bool attempt_state_impose(struct attempt_state *state, struct verdict verdict);
 /*
  * Handles a request to stop, in any phase. end and reason become the verdict unless the command has already ended by
- * itself. at_once means that there is no kill grace. Returns ACTION_NONE, _END, _TERMINATE, _KILL or _ABORT_PACKING.
+ * itself. at_once means that there is no kill grace. Returns one of the actions up to ACTION_DETACH_UPLOAD.
  */
 enum attempt_action attempt_state_stop(struct attempt_state *state, enum task_state end, enum end_reason reason,
     bool at_once);

@@ -70,6 +70,7 @@
 #define SWEEP_PAUSE_MS 5 /* interval between scans for the processes of an earlier incarnation */
 #define SWEEP_WARN_PASSES 200
 #define TAG_STORE UINT32_MAX /* differs from the tags of the state machine's requests */
+#define TAG_RETENTION (TAG_STORE - 1)
 /*
  * The descriptors that the runner needs. A task has up to 17 for its I/O thread, pipes and files, and a few more while
  * it starts or stops. The runner itself has about 30, and more while it checks directories or restarts a helper.
@@ -687,13 +688,40 @@ track_store(struct coordinator *c, const struct core_event *event)
 	return true;
 }
 
+/*
+ * Passes the retention time of each queue that the state machine reads on to the runner. After a change, the state
+ * machine would read the queue again only for its next task. Returns true if the event concerns nothing else.
+ */
+static bool
+track_retention(struct coordinator *c, const struct core_event *event)
+{
+	const struct zk_reply *reply = &event->reply;
+
+	if (event->kind == EV_WATCH && event->watch.node.kind == NODE_QUEUE)
+		link_request(c->driver.link,
+		    &(struct zk_request){ .kind = REQ_GET,
+			.tag = TAG_RETENTION,
+			.node = event->watch.node,
+			.record_kind = REC_QUEUE,
+			.watch = true });
+	if (event->kind != EV_REPLY)
+		return false;
+	if (reply->kind == REQ_GET && reply->rc == RC_OK && !reply->bad && reply->record.kind == REC_QUEUE) {
+		struct message message = { .kind = MSG_KEEP, .keep.age_ms = reply->record.queue.retain_age_ms };
+
+		strcpy(message.keep.queue, reply->node.queue);
+		send_to_runner(c, &message);
+	}
+	return reply->tag == TAG_RETENTION;
+}
+
 static void
 on_link(void *context, const struct core_event *event)
 {
 	struct coordinator *c = context;
 	struct core_event copy = *event;
 
-	if (track_store(c, event))
+	if (track_store(c, event) || track_retention(c, event))
 		return;
 	if (event->kind == EV_CONNECTED) {
 		char uuid[UUID_LEN + 1];
@@ -1014,6 +1042,11 @@ handle_message(struct coordinator *c, const struct message *message)
 		event.kind = EV_QUEUES;
 		event.queues = message->queues;
 		restrict_to_key(c, &event.queues);
+		break;
+	case MSG_UPLOADING:
+		if (c->worker)
+			worker_set_uploading(c->worker, message->number);
+		event.kind = EV_TICK;
 		break;
 	case MSG_DISK_FREE:
 		c->disk = message->disk;

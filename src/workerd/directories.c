@@ -22,6 +22,7 @@
 
 #include "base/trusted_path.h"
 #include "core/limits.h"
+#include "core/util/alloc.h"
 #include "core/util/arena.h"
 #include "core/util/array.h"
 #include "io/clock.h"
@@ -36,7 +37,7 @@
 #define RECHECK_MS 200        /* delay before the next check if an error was reported during a check */
 #define CHECK_TIMEOUT_MS 5000 /* a check that takes longer indicates a hung mount, which would block tasks too */
 #define CLEAN_EVERY_MS (10 * 60 * 1000)
-#define OLD_AGE_S (7 * 24 * 3600)
+#define AGE_MIN_S (24 * 3600) /* a later stage of a job may need returned files after a short retention time */
 #define OLD_BYTES (5ULL * 1024 * 1024 * 1024)
 /*
  * Old output is removed when the free space falls below these thresholds (on a small disk, below an eighth of its
@@ -45,6 +46,13 @@
 #define SPACE_BYTES (64ULL * 1024 * 1024)
 #define SPACE_INODES 2000
 #define WHY_SIZE (DIRECTORY_PROBLEM_SIZE - 180) /* leaves room for the path and the rest of the message */
+
+/* The arguments of log_cleanup_set_age(). Entries are only added, so the cleaner thread can read the list. */
+struct queue_age {
+	char *queue;
+	_Atomic int64_t age_s;
+	struct queue_age *next;
+};
 
 struct directories {
 	struct directories_conf conf;
@@ -55,6 +63,8 @@ struct directories {
 	/* A check or cleanup is running; again = another check was requested while one was running. */
 	bool checking, cleaning, again;
 	int64_t checked_ms, cleaned_ms;
+	struct queue_age *_Atomic ages;
+	bool ages_changed; /* since the last cleanup began */
 	/* Owned by the checker thread while a check runs. */
 	const char *_Atomic at;   /* the path that is being checked, for the timeout message */
 	bool test_write, renewed; /* this check includes a test write; it found the state directory replaced */
@@ -387,6 +397,8 @@ clean_logs(void *context)
 	const bool is_short = dirs->old.free_bytes || dirs->old.free_inodes;
 	const uint64_t freed = cache_trim(dirs->state_fd, is_short ? UINT64_MAX : dirs->conf.min_free_bytes);
 	dirs->old.free_bytes -= MIN(freed, dirs->old.free_bytes);
+	for (const struct queue_age *age = dirs->ages; age; age = age->next)
+		log_cleanup_set_age(dirs->logs_fd, age->queue, age->age_s);
 	log_cleanup_run(&dirs->old);
 }
 
@@ -411,17 +423,38 @@ clean_when_due(struct directories *dirs)
 		return;
 	uint64_t bytes = amount_to_free(space->bytes, space->bytes_total, SPACE_BYTES, wanted > least ? wanted : least);
 	uint64_t inodes = amount_to_free(space->inodes, space->inodes_total, SPACE_INODES, 0);
-	if (!bytes && !inodes && dirs->cleaned_ms && clock_boot_ms() < dirs->cleaned_ms + CLEAN_EVERY_MS)
+	if (!bytes && !inodes && !dirs->ages_changed && dirs->cleaned_ms &&
+	    clock_boot_ms() < dirs->cleaned_ms + CLEAN_EVERY_MS)
 		return;
+	dirs->ages_changed = false;
 	arena_reset(&dirs->names);
 	dirs->old = (struct log_cleanup){ .fd = dirs->logs_fd,
-		.age_max_s = OLD_AGE_S,
+		.age_max_s = RETAIN_AGE_MS / 1000,
 		.bytes_max = OLD_BYTES,
 		.free_bytes = bytes,
 		.free_inodes = inodes };
 	dirs->conf.running(dirs->conf.context);
 	dirs->cleaning = true;
 	thread_call_send(dirs->cleaner);
+}
+
+void
+directories_set_age(struct directories *dirs, const char *queue, int64_t age_ms)
+{
+	const int64_t age_s = age_ms == RETAIN_AGE_MS ? 0 : MAX(age_ms / 1000, AGE_MIN_S);
+	struct queue_age *age = dirs->ages;
+
+	while (age && strcmp(age->queue, queue) != 0)
+		age = age->next;
+	if (!age) {
+		age = xmalloc(sizeof *age);
+		*age = (struct queue_age){ .queue = xstrdup(queue), .age_s = age_s, .next = dirs->ages };
+		dirs->ages = age;
+		dirs->ages_changed |= age_s != 0;
+	}
+	dirs->ages_changed |= atomic_exchange(&age->age_s, age_s) != age_s;
+	if (dirs->ages_changed)
+		directories_check(dirs, true); /* a cleanup follows */
 }
 
 static void

@@ -66,3 +66,5 @@ void directories_check(struct directories *dirs, bool now);
  * running() callback.
  */
 void directories_keep(struct directories *dirs, const char *name);
+/* Sets how long the output of the tasks of a queue is kept. */
+void directories_set_age(struct directories *dirs, const char *queue, int64_t age_ms);

@@ -27,6 +27,7 @@ librunner_a_SOURCES = \
 	%D%/task_io.c %D%/task_io.h \
 	%D%/terminate.c %D%/terminate.h \
 	%D%/transfer.c %D%/transfer.h \
+	%D%/uploads.c %D%/uploads.h \
 	%D%/users.c %D%/users.h \
 	%D%/watchdog.c %D%/watchdog.h \
 	%D%/watchdog_client.c %D%/watchdog_client.h
@@ -44,7 +45,8 @@ zkq_worker_SOURCES = \
 	%D%/main.c \
 	%D%/options.c %D%/options.h \
 	%D%/service.c %D%/service.h \
-	%D%/stager.c %D%/stager.h
+	%D%/stager.c %D%/stager.h \
+	%D%/uploader.c
 zkq_worker_LDADD = librunner.a libclient.a $(DAEMON_LIBS)
 
 EXTRA_DIST += %D%/README

@@ -397,6 +397,12 @@ walk_message(struct walk *walk, struct message *message)
 	case MSG_LIMIT:
 		FIELD(walk, message->limit);
 		break;
+	case MSG_KEEP:
+		FIELD(walk, message->keep.queue);
+		FIELD(walk, message->keep.age_ms);
+		walk->failed |= !IS_TERMINATED(message->keep.queue) || !queue_name_ok(message->keep.queue);
+		break;
+	case MSG_UPLOADING:
 	case MSG_FORGET:
 	case MSG_EXIT:
 	case MSG_STARTED:

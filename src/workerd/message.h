@@ -64,6 +64,9 @@ enum message_kind {
 	MSG_LOG_END,   /* log: the attempt has ended, and its files are complete */
 	/* coordinator to runner */
 	MSG_STORE, /* store: sent in each new session, and after a change */
+	MSG_KEEP,  /* keep: how long a queue keeps its results */
+	/* runner to coordinator */
+	MSG_UPLOADING, /* number: uploads_are_advancing(), which is false for a new coordinator */
 	MESSAGES
 };
 
@@ -91,6 +94,10 @@ struct message {
 		} attach;
 		struct disk_space disk;
 		struct store_access store;
+		struct {
+			char queue[QUEUE_NAME_MAX + 1];
+			int64_t age_ms;
+		} keep;
 		struct fx_lease lease;
 		struct fx_thaw thaw;
 		struct {

@@ -34,6 +34,7 @@
 #include "workerd/gpus.h"
 #include "workerd/scratch.h"
 #include "workerd/secrets.h"
+#include "workerd/uploads.h"
 #include "workerd/users.h"
 #include "workerd/watchdog_client.h"
 
@@ -207,6 +208,8 @@ send_hello(struct runner *runner, const char *address)
 	send_message(runner, &message);
 	arena_free(&arena);
 	free(held);
+	if (uploads_are_advancing())
+		send_number(runner, MSG_UPLOADING, true);
 	runner_send_queues(runner);
 	for (const struct attempt *attempt = runner->attempts.all; attempt; attempt = attempt->hh.next) {
 		if (!attempt_state_is_alive(&attempt->state))
@@ -475,6 +478,7 @@ handle_message(struct runner *runner, const struct message *message)
 	case MSG_STOP:
 	case MSG_SETTINGS:
 	case MSG_SERVE:
+	case MSG_KEEP:
 	case MSG_STORE:
 		if (runner->conf.on_request)
 			runner->conf.on_request(runner->conf.context, message);

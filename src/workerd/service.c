@@ -49,6 +49,7 @@
 #include "workerd/runner.h"
 #include "workerd/scratch.h"
 #include "workerd/stager_client.h"
+#include "workerd/uploads.h"
 #include "workerd/users.h"
 
 #define LEAVE_MS 5000 /* time for the coordinator to close its session, or to react to a second stop signal */
@@ -112,6 +113,12 @@ on_task_error(void *context)
 {
 	(void)context;
 	directories_check(dirs, true);
+}
+
+static void
+on_uploads_changed(void)
+{
+	runner_send(runner, &(struct message){ .kind = MSG_UPLOADING, .number = uploads_are_advancing() });
 }
 
 static bool
@@ -243,6 +250,10 @@ on_request(void *context, const struct message *message)
 	}
 	if (message->kind == MSG_STORE) {
 		stager_client_configure(&message->store);
+		return;
+	}
+	if (message->kind == MSG_KEEP) {
+		directories_set_age(dirs, message->keep.queue, message->keep.age_ms);
 		return;
 	}
 	if (message->kind == MSG_SERVE) {
@@ -383,6 +394,7 @@ open_runner(const char *log_token, const char *scratch_path, const char *logind_
 		return false;
 	log_feed_begin(loop, runner);
 	stager_client_begin(loop, directories_state(dirs), worker_options_arguments);
+	uploads_begin(loop, directories_logs(dirs), on_uploads_changed);
 	shutdown_timer = timer_new(loop, on_shutdown_timeout, NULL);
 	service_manager_begin(loop);
 	return worker_health_begin(loop, runner) && loop_signal(loop, SIGTERM, on_stop_signal, NULL) == 0 &&
@@ -443,6 +455,7 @@ service_run(void)
 	users_free(users);
 	timer_free(shutdown_timer);
 	runner_free(runner);
+	uploads_end();
 	stager_client_end();
 	loop_free(loop);
 	return code;

@@ -26,10 +26,12 @@
 #include "io/self.h"
 #include "lib/handle/method.h"
 #include "workerd/stager_client.h"
+#include "workerd/uploads.h"
 #include "workerd/users.h"
 
 static const struct method *const methods[] = {
 	&stager_download,
+	&method_output_upload,
 	NULL,
 };
 

@@ -19,6 +19,7 @@
 
 #include "codec/path.h"
 #include "core/limits.h"
+#include "core/model/record.h"
 #include "core/util/alloc.h"
 #include "core/util/arena.h"
 #include "io/log_cleanup.h"
@@ -30,6 +31,7 @@
 #include "workerd/progress.h"
 #include "workerd/scratch.h"
 #include "workerd/secrets.h"
+#include "workerd/uploads.h"
 #include "workerd/users.h"
 
 #define LOG_HEAD_BYTES (64ULL * 1024 * 1024) /* the first bytes of each output stream that are written to its file */
@@ -41,6 +43,13 @@
 enum request {
 	REQUEST_OPEN,
 	REQUEST_FINISH
+};
+
+enum upload_rule {
+	UPLOAD_NEVER,
+	UPLOAD_UNLESS_IN_TAIL, /* the attempt is the last one, so the result has the end of its output */
+	UPLOAD_UNLESS_EMPTY,
+	UPLOAD_ALWAYS
 };
 
 /* Passes a set of events to another thread's loop. */
@@ -70,6 +79,8 @@ struct task_io {
 	char file_tail[TAIL_OTHER_BYTES];
 	size_t file_tail_len;
 	bool file_tail_last;
+	enum upload_rule upload_rule;
+	struct upload_marker marker; /* the thread adds the size */
 	/* Written by the thread before the event that announces them. */
 	struct task_io_setup setup;
 	struct capture_result result;
@@ -306,6 +317,21 @@ mask_tail(struct task_io *io)
 	}
 }
 
+static bool
+needs_upload(const struct task_io *io)
+{
+	const uint64_t out = io->result.bytes[CAPTURE_STDOUT], err = io->result.bytes[CAPTURE_STDERR];
+
+	if (io->upload_rule == UPLOAD_NEVER)
+		return false;
+	if (io->upload_rule == UPLOAD_ALWAYS || io->result_withheld)
+		return true;
+	if (io->upload_rule == UPLOAD_UNLESS_EMPTY)
+		return out || err;
+	/* The tail does not separate the streams. */
+	return out + err > TAIL_DONE_BYTES || (out && err) || io->result.tail_masked;
+}
+
 static void
 close_files(struct task_io *io)
 {
@@ -318,6 +344,9 @@ close_files(struct task_io *io)
 	join_tails(io);
 	mask_tail(io);
 	close_scratch(io);
+	io->marker.output_bytes = io->result.bytes[CAPTURE_STDOUT] + io->result.bytes[CAPTURE_STDERR];
+	if (needs_upload(io))
+		upload_marker_create(io->conf.logs_fd, &io->marker, io->owner);
 	capture_free(io->capture);
 	io->capture = NULL;
 	if (io->setup.archive_fd >= 0)
@@ -426,6 +455,7 @@ task_io_open(struct event_base *base, const struct task_io_conf *conf)
 	idle = io->next_idle;
 	io->finishing = false;
 	io->file_tail_len = 0;
+	io->upload_rule = UPLOAD_NEVER;
 	io->conf = *conf;
 	io->runner_base = base;
 	arena_reset(&io->arena);
@@ -468,6 +498,27 @@ task_io_add_tail(struct task_io *io, const char *data, size_t len, bool last)
 	memcpy(io->file_tail, data, len);
 	io->file_tail_len = len;
 	io->file_tail_last = last;
+}
+
+void
+task_io_plan_upload(struct task_io *io, const struct outcome *outcome)
+{
+	assert(!io->finishing);
+	io->marker = (struct upload_marker){ .run = io->conf.run, .started_wall_ms = outcome->started_wall_ms };
+	strcpy(io->marker.id, io->id);
+	if (outcome->files_bytes)
+		io->upload_rule = UPLOAD_ALWAYS;
+	else if (outcome->state == STATE_DONE && !io->conf.service)
+		io->upload_rule = UPLOAD_UNLESS_IN_TAIL;
+	else
+		io->upload_rule = UPLOAD_UNLESS_EMPTY;
+}
+
+const struct upload_marker *
+task_io_upload(const struct task_io *io)
+{
+	assert(io->finishing);
+	return needs_upload(io) ? &io->marker : NULL;
 }
 
 void

@@ -17,8 +17,10 @@
 
 struct confinement;
 struct event_base;
+struct outcome;
 struct secrets;
 struct task_io;
+struct upload_marker;
 struct user;
 
 /* Events, in the order in which they are delivered. */
@@ -76,6 +78,8 @@ void task_io_mask(const struct task_io *io, char *text);
  * output if last is set and otherwise before it. len is at most TAIL_OTHER_BYTES, and only then may data be truncated.
  */
 void task_io_add_tail(struct task_io *io, const char *data, size_t len, bool last);
+/* Before task_io_finish(): requests an upload marker (uploads.h), unless the task's result will hold everything. */
+void task_io_plan_upload(struct task_io *io, const struct outcome *outcome);
 /*
  * Call this when the task's processes are gone. Reads the remaining output and closes all files and pipes.
  * TASK_IO_FINISHED follows.
@@ -88,5 +92,7 @@ const struct capture_result *task_io_result(const struct task_io *io);
  * large, or -1 if it cannot be read or stored.
  */
 ssize_t task_io_result_file(const struct task_io *io, const char **data);
+/* Valid when task_io_result() is: returns the marker that was created, or NULL. */
+const struct upload_marker *task_io_upload(const struct task_io *io);
 /* As task_io_finish(), but there are no more callbacks, and io must not be used again. io may be NULL. */
 void task_io_abandon(struct task_io *io);

@@ -107,6 +107,7 @@ EXTRA_DIST += \
 	%D%/storeaccess.py \
 	%D%/storecleanup.py \
 	%D%/storeinput.py \
+	%D%/storeoutput.py \
 	%D%/storeserver.py \
 	%D%/storeworker.py \
 	%D%/stories.py \

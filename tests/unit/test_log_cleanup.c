@@ -112,6 +112,31 @@ START_TEST(by_age)
 }
 END_TEST
 
+START_TEST(by_age_of_queue)
+{
+	log_cleanup_set_age(logs, "long", 30 * DAY);
+	log_cleanup_set_age(logs, "short", DAY);
+	put("long.0.a", 4096, 30 * DAY - 3600);
+	put("longer.0.a", 4096, 8 * DAY);
+	put("short.0.a", 4096, 2 * DAY);
+	ck_assert_int_eq(run((struct log_cleanup){ .bytes_max = 1 << 30 }), 2);
+	ck_assert(there("long.0.a"));
+	log_cleanup_set_age(logs, "long", 0);
+	ck_assert_int_eq(run((struct log_cleanup){ .bytes_max = 1 << 30 }), 1);
+}
+END_TEST
+
+START_TEST(pending_uploads_are_kept)
+{
+	put("q.0.a", 4096, 8 * DAY);
+	put("q.0.ab", 4096, 8 * DAY);
+	ck_assert_int_eq(mkdirat(logs, LOG_UPLOADS, 0700), 0);
+	ck_assert_int_eq(mknodat(logs, LOG_UPLOADS "/q.0.ab,1,5,4096", S_IFREG | 0600, 0), 0);
+	ck_assert_int_eq(run((struct log_cleanup){ .free_bytes = 1 << 30 }), 1);
+	ck_assert(there("q.0.ab"));
+}
+END_TEST
+
 /* One every 50 minutes, the youngest first. */
 static void
 put_many(void)
@@ -186,6 +211,8 @@ main(void)
 
 	tcase_add_checked_fixture(tcase, setup, teardown);
 	tcase_add_test(tcase, by_age);
+	tcase_add_test(tcase, by_age_of_queue);
+	tcase_add_test(tcase, pending_uploads_are_kept);
 	tcase_add_test(tcase, by_size);
 	tcase_add_test(tcase, by_free_space);
 	tcase_add_test(tcase, unreadable_logs_are_kept);

@@ -2237,6 +2237,32 @@ START_TEST(drained_and_resumed)
 }
 END_TEST
 
+/* The wait ends with the uploads, or shortly after the deadline. */
+START_TEST(drain_waits_for_uploads)
+{
+	struct node children[] = { live(1) };
+
+	hello_of(NULL, 0, 0);
+	connect_session(SESSION, true);
+	answer(REQ_GET, NODE_ASSIGNMENT, RC_NONODE);
+	answer(REQ_GET, NODE_WORKER, RC_NONODE);
+	answer(REQ_MULTI, NODE_WORKER, RC_OK);
+	answer_list(NODE_ASSIGNMENT, children, 1);
+	worker_set_uploading(worker, true);
+	answer_drain(&(struct rec_drain){ .mode = DRAIN_FINISH, .then_exit = true, .deadline_ms = 10000 }, now);
+	answer_list(NODE_ASSIGN, NULL, 0);
+	const int64_t begin_ms = now, end_ms = _i ? 12000 : 5000;
+	while (open_request(REQ_MULTI, NODE_WORKER) < 0 && now < begin_ms + 20000) {
+		if (open_request(REQ_MULTI, NODE_ASSIGNMENT) >= 0)
+			answer(REQ_MULTI, NODE_ASSIGNMENT, RC_OK);
+		worker_set_uploading(worker, _i || now < begin_ms + end_ms);
+		tick(100);
+	}
+	ck_assert_int_ge(now, begin_ms + end_ms);
+	ck_assert_int_lt(now, begin_ms + end_ms + 1000);
+}
+END_TEST
+
 /* The tasks are stopped after a warning, or at once. */
 START_TEST(drain_stops_running_tasks)
 {
@@ -2906,6 +2932,7 @@ main(void)
 	tcase_add_test(tests, sigterm_drains_the_worker);
 	tcase_add_test(tests, claims_during_shutdown_are_returned);
 	tcase_add_test(tests, drained_and_resumed);
+	tcase_add_loop_test(tests, drain_waits_for_uploads, 0, 2);
 	tcase_add_test(tests, drain_stops_running_tasks);
 	tcase_add_test(tests, drained_before_startup);
 	tcase_add_test(tests, unhealthy_beyond_limits);

@@ -95,7 +95,7 @@ static const struct option_row set_options[] = {
 	    .into = &keep_ms,
 	    .min = 60000,
 	    .max = 3660LL * 86400000,
-	    .help = "keep results and dead letters: 30d, 12h" },
+	    .help = "keep results, output and returned files: 30d, 12h" },
 	HOOK_OPTIONS,
 	{ 0 },
 };

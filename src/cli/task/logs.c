@@ -227,8 +227,7 @@ const struct command command_logs = {
 	.everyday = "Options: follow lines attempt only-stdout only-stderr timestamps",
 	.examples = "zkq logs last\n"
 		    "zkq logs -f --lines=20 db-backup",
-	.notes = "The output is stored on the worker that ran the task, so this machine must be able to reach that "
-		 "worker.",
+	.notes = "The output comes from the task's worker or, after the task has ended, from the file store.",
 	.options = logs_options,
 	.hints = logs_hints,
 	.reads = true,

@@ -298,7 +298,7 @@ print_task(const json_t *task, bool first)
 	else if (!has_string(task, "state", "done"))
 		print_causes(task);
 	if (json_object_get(task, "result_withheld_bytes"))
-		puts("Result    contains part of a secret; 'zkq get --result' fetches it from the worker");
+		puts("Result    contains part of a secret; 'zkq get --result' fetches it");
 	wrap_end(); /* the output of the task is shown as it was written */
 	print_block("Result:", task, "result");
 	print_block(get_bool(task, "tail_masked") ? "End of output, with secrets masked:" : "End of output:", task,

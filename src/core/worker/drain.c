@@ -11,6 +11,7 @@
 #define STOP_UNREACHABLE_MS 10000 /* how long a stopping worker waits for an unreachable ZooKeeper */
 #define FETCH_START_MS 3000       /* time for a waiting client to see the result and request the files */
 #define FETCH_BYTES_PER_MS 10000  /* the slowest download that an exiting worker waits for: 10 MB/s */
+#define LATE_UPLOAD_MS 2000       /* after a deadline: time to upload the output of the attempts that it has stopped */
 
 /* ---- running attempts ---- */
 
@@ -251,6 +252,26 @@ drain_note_files(struct worker *worker, uint64_t bytes)
 		worker->stop.serve_until_ms = until_ms;
 }
 
+void
+worker_set_uploading(struct worker *worker, bool uploading)
+{
+	worker->stop.uploading = uploading;
+}
+
+static bool
+waits_for_uploads(struct worker *worker)
+{
+	struct stop *stop = &worker->stop;
+	const bool stop_is_due =
+	    stop->now || (stop->wanted && !stop->idle && stop->deadline_ms >= 0 && stop->by_ms == NEVER);
+
+	if (!stop->uploading || !(stop_is_due || (worker->drain.exists && worker->drain.deadline_passed)))
+		return stop->uploading;
+	if (!stop->upload_until_ms)
+		stop->upload_until_ms = worker->now_ms + LATE_UPLOAD_MS;
+	return !step_due(worker, stop->upload_until_ms);
+}
+
 static void
 enforce_deadlines(struct worker *worker)
 {
@@ -335,6 +356,8 @@ drain_drive(struct worker *worker)
 	if ((!worker->stop.wanted && !worker->drain.then_exit) || !may_deregister(worker))
 		return true;
 	if (!worker->stop.now && worker->stop.serve_until_ms && !step_due(worker, worker->stop.serve_until_ms))
+		return true;
+	if (waits_for_uploads(worker))
 		return true;
 	deregister_begin(worker);
 	return false;

@@ -91,6 +91,7 @@ current_values(const struct worker *worker)
 	const bool idle = worker->draining || worker->health.disk_full || health_is_unhealthy(worker);
 	const double extra_ms = report_is_streaming(worker) ? STREAM_EXTRA_MS : 0;
 	struct reported_values now = { .draining = worker->draining,
+		.uploading = worker->drain.exists && !worker->drain.deadline_passed && worker->stop.uploading,
 		.disk_full = worker->health.disk_full,
 		.load = worker->load,
 		.returned_total = worker->resolved.returned_total,
@@ -175,6 +176,7 @@ report_write(struct worker *worker, struct rec_report *report, const struct reso
 	fill_unstarted(worker, report);
 	pending->unstarted = count_unstarted(worker);
 	report->draining = pending->draining;
+	report->uploading = pending->uploading;
 	report->disk_full = pending->disk_full;
 	report->unhealthy_reason = pending->unhealthy_reason[0] ? arena_string(arena, pending->unhealthy_reason) : NULL;
 	report->keys = worker->keys[0] ? arena_string(arena, worker->keys) : NULL;
@@ -303,9 +305,10 @@ report_due(struct worker *worker)
 		plan_wake(worker->plan, worker->report.started_ms + PREFETCH_WORK_MS); /* see expected_run_seconds() */
 	if (worker->starting.late_ms && !report_servers_ms(worker))
 		return true;
-	if (reported->draining != now.draining || reported->disk_full != now.disk_full ||
-	    !reported->unhealthy_reason[0] != !now.unhealthy_reason[0] || reported->failing != now.failing ||
-	    reported->keys_version != now.keys_version || (reported->prefetch == 0 && now.prefetch > 0) ||
+	if (reported->draining != now.draining || reported->uploading != now.uploading ||
+	    reported->disk_full != now.disk_full || !reported->unhealthy_reason[0] != !now.unhealthy_reason[0] ||
+	    reported->failing != now.failing || reported->keys_version != now.keys_version ||
+	    (reported->prefetch == 0 && now.prefetch > 0) ||
 	    now.clock_ahead_ms > reported->clock_ahead_ms + CLOCK_WRONG_MS)
 		return true;
 	/*

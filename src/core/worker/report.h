@@ -19,7 +19,7 @@ struct claim;
 struct reported_values {
 	int prefetch;
 	int unstarted; /* number of claims that are waiting for capacity */
-	bool draining, disk_full;
+	bool draining, uploading, disk_full;
 	char unhealthy_reason[UNHEALTHY_REASON_SIZE];
 	int failing; /* from failure_streak_failing() */
 	uint64_t returned_total;

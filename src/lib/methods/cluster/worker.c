@@ -67,6 +67,8 @@ add_report(json_t *item, const struct tree *tree, const struct worker *worker, c
 		if (workload_blames(tree, worker, &report->streaks[i]))
 			put_string(item, "failing", report->streaks[i].queue);
 	put_string(item, "host", report->process.host);
+	if (report->uploading)
+		put_bool(item, "uploading", true);
 	put_words(item, "keys", report->keys);
 	if (report->load1 >= 0)
 		put_real(item, "load1", report->load1);
@@ -390,8 +392,8 @@ find_unfinished(const json_t *request, const json_t *workers)
 
 		EACH_ITEM (worker, workers) {
 			/* A worker can get tasks until it has reported that it drains. */
-			const bool stopped =
-			    has_string(worker, "state", "draining") && !has_string(request, "then", "exit");
+			const bool stopped = has_string(worker, "state", "draining") &&
+			    !get_bool(worker, "uploading") && !has_string(request, "then", "exit");
 
 			if (has_string(worker, "name", name))
 				busy |= get_count(worker, "claims") > 0 || (has_session(worker) && !stopped);

@@ -1,0 +1,225 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * uploader.c: the stager's method that uploads the files of one attempt (daemon/stored_output.h), and then removes its
+ * marker (uploads.h). Its items report progress, as the number of pieces that the store has accepted.
+ */
+#include "config.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <inttypes.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/param.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include "codec/input.h"
+#include "codec/path.h"
+#include "core/util/alloc.h"
+#include "daemon/stored_output.h"
+#include "io/directory.h"
+#include "io/log_cleanup.h"
+#include "lib/handle/method.h"
+#include "lib/methods/store/client.h"
+#include "workerd/stager.h"
+#include "workerd/uploads.h"
+
+#define PROGRESS_MS 1000
+
+/* What earlier calls have read from ZooKeeper about a queue, so that most uploads cost no request there. */
+struct known_queue {
+	struct store_client store;
+	uint32_t seg; /* this segment belongs to store.space */
+	struct known_queue *next;
+};
+
+struct uploader {
+	struct zkq_call *call;
+	struct store_client store;
+	struct upload_marker marker;
+	int logs_fd;
+	bool distinct; /* the names of the objects include the start time */
+	int pieces;
+	int64_t reported_ms;
+};
+
+static struct known_queue *
+find_queue(const char *queue)
+{
+	static struct known_queue *queues;
+	struct known_queue *known;
+
+	for (known = queues; known; known = known->next)
+		if (strcmp(known->store.queue, queue) == 0)
+			return known;
+	known = xcalloc(1, sizeof *known);
+	store_client_init(&known->store, NULL, queue, STORE_OUTPUT);
+	known->next = queues;
+	return queues = known;
+}
+
+static void
+on_progress(void *context)
+{
+	struct uploader *uploader = context;
+
+	if (link_now_ms() < uploader->reported_ms + PROGRESS_MS)
+		return;
+	uploader->reported_ms = link_now_ms();
+	call_emit(uploader->call, json_pack("{si}", "pieces", uploader->pieces));
+}
+
+static int
+put_piece(struct uploader *uploader, const char *name, int number, const void *data, size_t size)
+{
+	const struct upload_marker *marker = &uploader->marker;
+	const char *path = arena_printf(&uploader->call->arena, "/out/%s/%u/%s?piece=%d&started=%" PRId64, marker->id,
+	    marker->run, name, number, uploader->distinct ? marker->started_wall_ms : 0);
+	const int error = store_send(&uploader->store,
+	    &(struct store_request){ .method = "PUT", .path = path, .body = data, .body_size = size });
+
+	uploader->pieces++;
+	return error == ZKQ_OK ? ZKQ_OK : store_fail(&uploader->store, error, name);
+}
+
+static int
+fail_reading(const struct uploader *uploader, const char *name)
+{
+	return call_fail(uploader->call, ZKQ_ESYSTEM, "cannot read the file %s: %s", name, strerror(errno));
+}
+
+static int
+put_contents(struct uploader *uploader, const char *name, int fd, off_t size, json_t *checksums)
+{
+	char *piece = xmalloc((size_t)MIN(size, STORED_PIECE)), sha256[SHA256_HEX_SIZE];
+	int error = ZKQ_OK;
+
+	for (off_t offset = 0; error == ZKQ_OK && offset < size; offset += STORED_PIECE) {
+		const size_t len = (size_t)MIN(size - offset, STORED_PIECE);
+
+		errno = EIO; /* for a short read */
+		if (pread(fd, piece, len, offset) != (ssize_t)len) {
+			error = fail_reading(uploader, name);
+			break;
+		}
+		for (size_t at = 0; at < len; at += STORED_BLOCK) {
+			sha256_hex(piece + at, MIN(len - at, STORED_BLOCK), sha256);
+			add_string(checksums, sha256);
+		}
+		error = put_piece(uploader, name, (int)(offset / STORED_PIECE), piece, len);
+	}
+	free(piece);
+	return error;
+}
+
+/* Uploads a file, and fills in its entry in the manifest. A missing file counts as empty. */
+static int
+put_file(struct uploader *uploader, const char *name, json_t *entry)
+{
+	const int fd = directory_open_file(uploader->logs_fd, uploader->marker.id,
+	    arena_printf(&uploader->call->arena, "%u.%s", uploader->marker.run, name));
+	struct stat file;
+	int error = ZKQ_OK;
+
+	put_int(entry, "size", 0);
+	if (fd < 0)
+		return errno == ENOENT || errno == ELOOP ? ZKQ_OK : fail_reading(uploader, name);
+	if (fstat(fd, &file) != 0) {
+		error = fail_reading(uploader, name);
+	} else if (S_ISREG(file.st_mode) && file.st_size > 0 && file.st_size / STORED_PIECE < STORED_PIECES_MAX) {
+		put_int(entry, "size", file.st_size);
+		put_int(entry, "time", timestamps_of_file(fd));
+		error = put_contents(uploader, name, fd, file.st_size, put_value(entry, "sha256", json_array()));
+	}
+	close(fd);
+	return error;
+}
+
+/* Returns ZKQ_ENOQUEUE if the task's segment is gone, because its results have expired or its queue was deleted. */
+static int
+check_segment(const struct uploader *uploader)
+{
+	struct zkq_call *call = uploader->call;
+	const struct task_id *id = &uploader->marker.task;
+	const struct zk_reply *live = call_exists(call, node_of_segment(NODE_SEGMENT, id->queue, id->seg));
+	const struct zk_reply *done = call_exists(call, node_of_segment(NODE_DONE_SEG, id->queue, id->seg));
+	const struct zk_reply *dead = call_exists(call, node_of_segment(NODE_DEAD_SEG, id->queue, id->seg));
+	const int error = call_await(call);
+
+	if (error == ZKQ_OK && live->rc == RC_NONODE && done->rc == RC_NONODE && dead->rc == RC_NONODE)
+		return ZKQ_ENOQUEUE;
+	return error;
+}
+
+static int
+put_attempt(struct uploader *uploader, struct known_queue *known)
+{
+	const struct upload_marker *marker = &uploader->marker;
+	json_auto_t *manifest = json_object();
+	uint64_t output_bytes = 0;
+	int error;
+
+	for (int i = 0; i < STORED_NAMES; i++) {
+		json_t *entry = put_value(manifest, stored_names[i], json_object());
+
+		if ((error = put_file(uploader, stored_names[i], entry)) != ZKQ_OK)
+			return error;
+		if (i < CAPTURE_STREAMS)
+			output_bytes += (uint64_t)get_count(entry, "size");
+	}
+	if (uploader->pieces == 0)
+		return ZKQ_OK; /* the files have been removed */
+	/* The output of a deleted queue must not become readable in a new one that has the same name. */
+	const bool checked = known->seg == marker->task.seg && strcmp(known->store.space, uploader->store.space) == 0;
+	if (!checked && (error = check_segment(uploader)) != ZKQ_OK)
+		return error;
+	known->store = uploader->store;
+	known->seg = marker->task.seg;
+
+	put_int(manifest, "started", marker->started_wall_ms);
+	put_bool(manifest, "complete", output_bytes == marker->output_bytes);
+	char *text = xcheck(json_dumps(manifest, JSON_COMPACT));
+	error = put_piece(uploader, STORED_MANIFEST, 0, text, strlen(text));
+	free(text);
+	return error;
+}
+
+static int
+upload_attempt(struct zkq_call *call, const json_t *request)
+{
+	const struct stager_files *files = call->context;
+	const char *name = get_string(request, "marker");
+	struct uploader uploader = { .call = call, .reported_ms = link_now_ms() };
+
+	if (!upload_marker_parse(name, &uploader.marker))
+		return ZKQ_EREQUEST;
+	uploader.logs_fd = openat(files->state_fd, "logs", O_PATH | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC);
+	if (uploader.logs_fd < 0)
+		return fail_reading(&uploader, "logs");
+	struct known_queue *known = find_queue(uploader.marker.task.queue);
+	uploader.store = known->store;
+	uploader.store.call = call;
+	uploader.store.on_progress = on_progress;
+	uploader.store.context = &uploader;
+
+	int error = put_attempt(&uploader, known);
+	if (error == ZKQ_EEXIST) {
+		uploader.distinct = true;
+		error = put_attempt(&uploader, known);
+	}
+	if (error == ZKQ_ENOSTORE || (error != ZKQ_OK && check_segment(&uploader) == ZKQ_ENOQUEUE))
+		error = ZKQ_OK; /* the upload is no longer needed */
+	if (error == ZKQ_OK)
+		unlinkat(uploader.logs_fd, arena_printf(&call->arena, LOG_UPLOADS "/%s", name), 0);
+	close(uploader.logs_fd);
+	return error;
+}
+
+const struct method method_output_upload = {
+	.name = UPLOAD_METHOD,
+	.params = (const struct param[]){ { "marker", PARAM_STRING, .required = true }, { 0 } },
+	.run = upload_attempt,
+	.reads = true,
+	.items = true,
+};
