@@ -123,6 +123,13 @@ write_storekey(struct out *out, const struct node *node)
 }
 
 static void
+write_file_key(struct out *out, const struct node *node)
+{
+	write_worker(out, node);
+	out_word(out, ".files");
+}
+
+static void
 write_dir(struct out *out, const struct node *node)
 {
 	write_worker(out, node);
@@ -633,6 +640,14 @@ read_storekey(struct in in, struct node *node)
 }
 
 static bool
+read_file_key(struct in in, struct node *node)
+{
+	struct in worker;
+
+	return in_until(&in, '.', &worker) && read_worker(worker, node) && in_is(in, "files");
+}
+
+static bool
 read_dir(struct in in, struct node *node)
 {
 	struct in worker;
@@ -929,6 +944,7 @@ static const struct {
 	[NODE_REPORTED] = { NODE_HOOKS, NULL, write_reported, read_reported },
 	[NODE_LOGKEYS] = { NODE_QUEUE, "logkeys", NULL, NULL },
 	[NODE_LOGKEY] = { NODE_LOGKEYS, NULL, write_worker, read_worker },
+	[NODE_FILEKEY] = { NODE_LOGKEYS, NULL, write_file_key, read_file_key },
 	[NODE_STOREKEYS] = { NODE_QUEUE, "storekeys", NULL, NULL },
 	[NODE_STOREKEY_READ] = { NODE_STOREKEYS, NULL, write_storekey, read_storekey },
 	[NODE_STOREKEY_INPUT] = { NODE_STOREKEYS, NULL, write_storekey, read_storekey },

@@ -10,6 +10,7 @@
 
 #include <errno.h>
 #include <fcntl.h>
+#include <fnmatch.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -345,16 +346,21 @@ serve_log(struct log_server *server, struct http_request *request)
 	free_reader(reader);
 }
 
-/* Returns whether the request has the token of the queue that its task belongs to. */
+/* Returns whether the request has a token of its task's queue that is valid for the requested file. */
 static bool
 is_authorized(const struct log_server *server, struct http_request *request, const char *queue)
 {
-	char token[TRUST_MAC_SIZE];
+	char token[TRUST_MAC_SIZE], scope[QUEUE_NAME_MAX + sizeof FILES_TOKEN_SUFFIX];
 
 	if (!server->token)
 		return false;
 	trust_output_token(server->token, queue, token);
-	return http_bearer_is(request, token);
+	if (http_bearer_is(request, token))
+		return true;
+	snprintf(scope, sizeof scope, "%s" FILES_TOKEN_SUFFIX, queue);
+	trust_output_token(server->token, scope, token);
+	return fnmatch("/log/*/*/files", http_path(request), FNM_PATHNAME) == 0 && !http_query(request, "stderr") &&
+	    http_bearer_is(request, token);
 }
 
 static void

@@ -95,6 +95,7 @@ static const struct {
 	[NODE_REPORTED]       = { QUEUE,   { 0,           R,             R } },
 	[NODE_LOGKEYS]        = { QUEUE,   { C | D | R,   R,             R } },
 	[NODE_LOGKEY]         = { QUEUE,   { 0,           R,             R } },
+	[NODE_FILEKEY]        = { QUEUE,   { R,           R,             R } },
 	[NODE_STOREKEYS]      = { QUEUE,   { R,           R,             R } },
 	[NODE_STOREKEY_READ]  = { QUEUE,   { 0,           R,             R } },
 	[NODE_STOREKEY_INPUT] = { QUEUE,   { 0,           R,             0 } },

@@ -128,6 +128,7 @@ node_word(enum node_kind kind)
 		[NODE_WORKER] = "worker",
 		[NODE_LOGKEYS] = "logkeys",
 		[NODE_LOGKEY] = "logkey",
+		[NODE_FILEKEY] = "filekey",
 		[NODE_STORE] = "store",
 		[NODE_STOREKEYS] = "storekeys",
 		[NODE_ASSIGN] = "assign",

@@ -115,6 +115,7 @@ static const struct {
 	{ "/zkq/queues/render/schedules/nightly.runs" },
 	{ "/zkq/limits" },
 	{ "/zkq/limits/db" },
+	{ "/zkq/queues/q/logkeys/W-1_a.files" },
 };
 
 START_TEST(every_kind_round_trips)

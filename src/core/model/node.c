@@ -93,6 +93,15 @@ node_logkey(const char *queue, const char *worker)
 }
 
 struct node
+node_filekey(const char *queue, const char *worker)
+{
+	struct node node = node_logkey(queue, worker);
+
+	node.kind = NODE_FILEKEY;
+	return node;
+}
+
+struct node
 node_assignment(const char *worker, const char *inc)
 {
 	struct node node = node_of_worker(NODE_ASSIGNMENT, worker);
@@ -305,7 +314,8 @@ node_of_text(enum node_kind kind, const char *queue, uint32_t seg, const char *t
 bool
 node_has_token(enum node_kind kind)
 {
-	return kind == NODE_LOGKEY || (kind >= NODE_STOREKEY_READ && kind <= NODE_STOREKEY_OUTPUT);
+	return kind == NODE_LOGKEY || kind == NODE_FILEKEY ||
+	    (kind >= NODE_STOREKEY_READ && kind <= NODE_STOREKEY_OUTPUT);
 }
 
 uint32_t

@@ -73,6 +73,7 @@ enum node_kind {
 	NODE_REPORTED,        /* .../hooks/<subject>.<problem>.<hash>: a target knows of a problem */
 	NODE_LOGKEYS,         /* R/queues/<queue>/logkeys */
 	NODE_LOGKEY,          /* .../logkeys/<worker>: ephemeral; the address and token for reading task output */
+	NODE_FILEKEY,         /* .../logkeys/<worker>.files: likewise, only for returned files; for other workers */
 	NODE_STOREKEYS,       /* R/queues/<queue>/storekeys: data = the id of the queue's files in the store */
 	NODE_STOREKEY_READ,   /* .../storekeys/<instance>.read: ephemeral; the address and a token of zkq-store */
 	NODE_STOREKEY_INPUT,  /* .../storekeys/<instance>.input */
@@ -224,6 +225,9 @@ struct node node_plain(enum node_kind kind);
 struct node node_of_worker(enum node_kind kind,
     const char *worker); /* WORKER DRAIN_WORKER ROSTER_WORKER STORE_INSTANCE */
 struct node node_logkey(const char *queue, const char *worker);
+/* The token in this znode is derived from the name of the queue and FILES_TOKEN_SUFFIX. */
+#define FILES_TOKEN_SUFFIX "/files"
+struct node node_filekey(const char *queue, const char *worker);
 struct node node_assignment(const char *worker, const char *inc);
 struct node node_hour(int64_t time_ms); /* the NODE_HOUR that contains this time */
 struct node node_live(const char *worker, const char *inc, uint32_t r);

@@ -47,12 +47,25 @@ log_tokens_publish(struct worker *worker, const char *queue)
 	find_token(&worker->log_tokens, queue)->wanted = worker->log_tokens.due = true;
 }
 
+static void
+add_token(struct worker *worker, struct zk_request *multi, struct node node, const char *scope, bool replace)
+{
+	struct record record = { .kind = REC_BYTES };
+	char text[LOG_TOKEN_MAX + 1];
+
+	worker->log_tokens.derive(worker->log_tokens.secret, scope, text);
+	record.bytes.data =
+	    arena_printf(&worker->plan->arena, "{\"v\":1,\"log\":\"%s\",\"token\":\"%s\"}", worker->self.log, text);
+	record.bytes.len = strlen(record.bytes.data);
+	if (replace)
+		add_delete(worker->plan, multi, node, ANY_VERSION);
+	add_create(worker->plan, multi, node, CREATE_EPHEMERAL, &record);
+}
+
 void
 log_tokens_drive(struct worker *worker)
 {
 	struct log_tokens *tokens = &worker->log_tokens;
-	struct record record = { .kind = REC_BYTES };
-	char text[LOG_TOKEN_MAX + 1];
 	int i = 0;
 
 	assert(worker->reg.state == REG_DONE);
@@ -63,17 +76,12 @@ log_tokens_drive(struct worker *worker)
 	if (!(tokens->busy = tokens->due = i < tokens->count))
 		return;
 	struct log_token *token = &tokens->list[i];
-	const struct node node = node_logkey(token->queue, worker->name);
-	tokens->derive(tokens->secret, token->queue, text);
-	record.bytes.data =
-	    arena_printf(&worker->plan->arena, "{\"v\":1,\"log\":\"%s\",\"token\":\"%s\"}", worker->self.log, text);
-	record.bytes.len = strlen(record.bytes.data);
 	/* Only the watch matters: the queue may not exist yet, or may be deleted and created again. */
 	plan_exists(worker->plan, TAG_SYNC, 0, node_of_queue(NODE_LOGKEYS, token->queue), true);
 	struct zk_request *multi = step_txn(worker, "log-key", TAG_LOGKEY, (uint64_t)i);
-	if (token->replace)
-		add_delete(worker->plan, multi, node, ANY_VERSION);
-	add_create(worker->plan, multi, node, CREATE_EPHEMERAL, &record);
+	add_token(worker, multi, node_logkey(token->queue, worker->name), token->queue, token->replace);
+	add_token(worker, multi, node_filekey(token->queue, worker->name),
+	    arena_printf(&worker->plan->arena, "%s" FILES_TOKEN_SUFFIX, token->queue), token->replace_files);
 	token->wanted = false;
 }
 
@@ -86,12 +94,16 @@ log_tokens_reply(struct worker *worker, const struct zk_reply *reply)
 	assert(tokens->busy && tokens->due);
 	tokens->busy = false;
 	if (reply->rc == RC_OK) {
-		token->replace = true;
+		token->replace = token->replace_files = true;
 		renew_confirmed(worker, reply->sent_ms);
 	} else if (step_unanswered(reply)) {
 		token->wanted = true; /* if the request was applied, the retry replaces its znode */
+	} else if (reply_refused(reply, OP_CREATE, NODE_FILEKEY, RC_NODEEXISTS) ||
+	    reply_refused(reply, OP_DELETE, NODE_FILEKEY, RC_NONODE)) {
+		token->replace_files = reply->rc == RC_NODEEXISTS;
+		token->wanted = true;
 	} else if (reply->rc == RC_NODEEXISTS || reply_refused(reply, OP_DELETE, NODE_LOGKEY, RC_NONODE)) {
-		token->replace = reply->rc == RC_NODEEXISTS;
+		token->replace = token->replace_files = reply->rc == RC_NODEEXISTS;
 		token->wanted = true;
 	} else if (!reply_refused(reply, OP_CREATE, NODE_LOGKEY, RC_NONODE) && worker->reg.state == REG_DONE) {
 		plan_note(worker->plan, NOTE_WARNING,

@@ -3,6 +3,8 @@
  * log_tokens.h: publishes the address of the worker's HTTP process, and a token for reading task output, below each
  * queue that the worker serves. A token is valid only for the tasks of its queue, and only that queue's keys can read
  * it. The address is stored with it, because the workers of other queues could replace workers/<w> to capture tokens.
+ *
+ * A second token, in NODE_FILEKEY, admits only to returned files. Other workers use it for tasks that receive them.
  */
 #pragma once
 
@@ -10,8 +12,9 @@
 
 struct log_token {
 	char queue[QUEUE_NAME_MAX + 1];
-	bool wanted;  /* the znode must be written */
-	bool replace; /* the znode probably exists */
+	bool wanted;        /* the znode must be written */
+	bool replace;       /* the znode probably exists */
+	bool replace_files; /* likewise for NODE_FILEKEY */
 };
 
 struct log_tokens {

@@ -144,7 +144,7 @@ static void
 report_old_token(struct sweep *sweep, const char *path, const struct node *node)
 {
 	struct arena *arena = &sweep->call->arena;
-	const char *daemon = node->kind == NODE_LOGKEY ? "worker" : "store";
+	const char *daemon = node->kind == NODE_LOGKEY || node->kind == NODE_FILEKEY ? "worker" : "store";
 	const char *problem = arena_printf(arena,
 	    "%s %s still accepts its old output token for queue %s: restart it; if there is no such %s, a "
 	    "holder of a %s key has forged this znode",

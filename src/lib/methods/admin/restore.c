@@ -662,6 +662,7 @@ emit_one(struct restore *restore, int index)
 	case NODE_CANDIDATE: /* belongs to a daemon of the old cluster */
 	case NODE_WORKER:
 	case NODE_LOGKEY:
+	case NODE_FILEKEY:
 	case NODE_STOREKEY_READ:
 	case NODE_STOREKEY_INPUT:
 	case NODE_STOREKEY_OUTPUT:

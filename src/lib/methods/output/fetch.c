@@ -43,7 +43,10 @@ read_address(struct zkq_call *call, struct fetch *fetch)
 	struct task_id id;
 
 	id_parse(fetch->options->id, &id);
-	const struct zk_reply *znode = call_get(call, node_logkey(id.queue, fetch->worker), REC_BYTES);
+	const bool is_worker = fetch->options->store->right == STORE_OUTPUT;
+	const struct node node =
+	    is_worker ? node_filekey(id.queue, fetch->worker) : node_logkey(id.queue, fetch->worker);
+	const struct zk_reply *znode = call_get(call, node, REC_BYTES);
 	const int error = call_await(call);
 	json_auto_t *record = json_loadb(znode->record.bytes.data, znode->record.bytes.len, 0, NULL);
 	const char *token = get_string(record, "token"), *address = get_string(record, "log");
