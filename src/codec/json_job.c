@@ -24,6 +24,8 @@ write_data(struct text *text, const void *record)
 	text_json(text, "shared", data->shared);
 	text_json(text, "stages", data->stages);
 	text_json(text, "outline", data->outline);
+	text_string(text, "numbers", data->numbers);
+	text_string(text, "retry_of", data->retry_of);
 	text_string(text, "sig", data->signature);
 }
 
@@ -47,6 +49,8 @@ read_data(struct reader *reader, void *record)
 	data->shared = read_json(reader, "shared", JSON_OBJECT);
 	data->stages = read_json(reader, "stages", JSON_ARRAY);
 	data->outline = read_json(reader, "outline", JSON_ARRAY);
+	data->numbers = read_string(reader, "numbers");
+	data->retry_of = read_string(reader, "retry_of");
 	data->signature = read_string(reader, "sig");
 }
 

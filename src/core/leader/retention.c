@@ -11,6 +11,9 @@
  * Otherwise one large batch would replace the history of a whole week. The timestamps of done/<seg> identify a burst
  * without further reads.
  *
+ * Results whose files an unfinished task is to receive (CONDITION_KEEP) are exempt from the limits of the queue, and do
+ * not count towards them. Only the memory budget can remove them, because any team can write such a condition.
+ *
  * done/<seg> is "stamped" with the number and size of its results when the segment is deleted (data version 1). It is
  * "marked" (data version 2 or more) before any child of it or of dead/<seg> is deleted, so that a submitter resolving
  * an unknown outcome can distinguish "never accepted" from "already removed". A mark written only for dead letters has
@@ -24,6 +27,7 @@
 #include "core/leader/sweep.h"
 #include "core/leader/txn.h"
 #include "core/tree/awaited.h"
+#include "core/tree/condition.h"
 #include "core/tree/queue.h"
 #include "core/tree/read.h"
 #include "core/tree/segment.h"
@@ -56,6 +60,7 @@ struct old_results {
 	int64_t zxid, time_ms; /* the last write to the data of done/<seg> */
 	int64_t not_before_ms;
 	bool quiet;     /* the segment was in use for QUIET_SPAN_MS or longer */
+	bool kept;      /* an unfinished task has a CONDITION_KEEP for the segment; set by find_kept_results() */
 	bool by_age;    /* for a live segment: remove only the results that exceed the age limit */
 	bool live;      /* the segment still exists */
 	uint32_t tasks; /* if live: the segment's number of tasks when count was read */
@@ -167,6 +172,13 @@ count_results(const struct old_results *old)
 	const struct segment *segment = old->live ? segment_find(old->queue, old->seg) : NULL;
 
 	return old->count + (segment && segment->task_count < old->tasks ? old->tasks - segment->task_count : 0);
+}
+
+/* Returns whether the number of results is known, and there is something to remove. */
+static bool
+is_counted(const struct old_results *old)
+{
+	return old->read && (old->live ? count_results(old) > 0 : old->version >= 1);
 }
 
 /* Makes the next pass read done/<seg> again. */
@@ -322,6 +334,47 @@ warn_of_early_removal(struct dispatcher *d, struct retention *retention, const s
 	    (double)retention->queue->retain_age_ms / 3600000);
 }
 
+static void
+find_kept_results(const struct retention *retention)
+{
+	const char *previous = "";
+	uint32_t first, last;
+
+	for (struct old_results *old = retention->old; old; old = old->hh.next)
+		old->kept = false;
+	for (const struct condition_znode *znode = retention->queue->keeps; znode; znode = znode->waiting_next) {
+		/* Many consecutive tasks often receive from the same source. */
+		if (!znode->conditions->task || strcmp(znode->value.text, previous) == 0)
+			continue;
+		previous = znode->value.text;
+		keep_condition_parse(previous, &first, &last);
+		for (struct old_results *old = retention->old; old; old = old->hh.next)
+			old->kept |= old->seg >= first && old->seg <= last && !old->removing;
+	}
+}
+
+/*
+ * Returns the memory that kept results use. Sets *oldest to those of them that would be removed first, or to NULL if
+ * none can be removed now.
+ */
+static int64_t
+measure_kept_results(const struct dispatcher *d, const struct retention *retention, struct old_results **oldest)
+{
+	int64_t bytes = 0;
+
+	*oldest = NULL;
+	for (struct old_results *old = retention->old; old; old = old->hh.next) {
+		if (!old->kept || !is_counted(old))
+			continue;
+		bytes +=
+		    count_results(old) * ZNODE_BYTES + (old->live ? count_results(old) * RESULT_BYTES : old->bytes);
+		if ((!*oldest || old->seg < (*oldest)->seg) && old->not_before_ms <= d->now_ms &&
+		    !awaited_needs(d->tree, retention->queue, old->seg))
+			*oldest = old;
+	}
+	return bytes;
+}
+
 /*
  * Starts to remove the results of one segment, if a retention limit is exceeded. Runs when all done/<seg> znodes have
  * been read, and again after each removal.
@@ -330,13 +383,15 @@ static void
 expire_results(struct dispatcher *d, struct retention *retention)
 {
 	const struct queue *queue = retention->queue;
-	struct old_results *oldest = NULL, *oldest_burst = NULL, *victim = NULL;
+	struct old_results *oldest = NULL, *oldest_burst = NULL, *victim = NULL, *oldest_kept;
 	int64_t count = 0, bytes = 0, live = 0, quiet = 0;
 
 	if (retention_busy(retention))
 		return;
+	find_kept_results(retention);
+	const int64_t kept_bytes = measure_kept_results(d, retention, &oldest_kept);
 	for (struct old_results *old = retention->old; old; old = old->hh.next) {
-		if (!old->read || (old->live ? !count_results(old) : old->version < 1))
+		if (old->kept || !is_counted(old))
 			continue;
 		if (old->live) {
 			live += count_results(old);
@@ -357,8 +412,15 @@ expire_results(struct dispatcher *d, struct retention *retention)
 	}
 	bytes += live * (count ? bytes / count : RESULT_BYTES);
 	count += live;
-	retention->queue->rules->retention.results_bytes = bytes + count * ZNODE_BYTES;
+	retention->queue->rules->retention.results_bytes = kept_bytes + bytes + count * ZNODE_BYTES;
 	const bool by_age = victim && !victim->removing;
+	if (!victim && oldest_kept && kept_bytes > bytes + count * ZNODE_BYTES && results_over_budget(d, queue)) {
+		victim = oldest_kept;
+		plan_note(d->plan, NOTE_WARNING,
+		    "queue %s: removing the results of segment %u, although a task is to receive their files; "
+		    "raise --tree-memory",
+		    queue->name, victim->seg);
+	}
 	if (!victim && oldest &&
 	    (count > queue->retain_count || bytes > queue->retain_bytes || results_over_budget(d, queue))) {
 		/*

@@ -73,7 +73,22 @@ data_record(struct arena *arena, const struct job_plan *job, uint32_t seg, const
 		    .part_count = count,
 		    .shared = arena_string(arena, job->shared),
 		    .stages = arena_string(arena, job->stages),
+		    .numbers = arena_string(arena, job->numbers),
+		    .retry_of = arena_string(arena, job->retry_of),
 		    .outline = arena_string(arena, job->outline) } };
+}
+
+/* Adds the condition that keeps the results of the job's own members, whose segments are known only now. */
+static void
+add_keep_condition(struct plan *plan, struct zk_request *multi, const struct task_id *id, const struct job_plan *job,
+    const struct rec_job_data *data)
+{
+	const struct condition keep = keep_condition(&plan->arena, job_first_segment(data), id->seg);
+
+	for (int i = 0; i < job->condition_count; i++)
+		if (condition_same(&job->conditions[i], &keep))
+			return;
+	add_create(plan, multi, node_condition(id->queue, id->seg, id->token, keep), 0, NULL);
 }
 
 void
@@ -104,6 +119,8 @@ add_job_commit(struct plan *plan, struct zk_request *multi, const char *queue, u
 	for (int i = 0; i < job->condition_count; i++)
 		add_create(plan, multi, condition_copy(plan, queue, seg, token, job->conditions[i]), 0,
 		    job->conditions[i].kind == CONDITION_HOLD ? &remark : NULL);
+	if (job->passes_files)
+		add_keep_condition(plan, multi, &record.job.id, job, &data.job_data);
 }
 
 bool
@@ -112,7 +129,8 @@ job_fits_transaction(const struct job_plan *job)
 	const int own_ops = 16; /* for the records of the job and its schedule, and the checks */
 	size_t ops = (size_t)(own_ops + job->condition_count);
 	size_t bytes = job->entry.len + (job->shared ? strlen(job->shared) : 0) +
-	    (job->stages ? strlen(job->stages) : 0) + (job->outline ? strlen(job->outline) : 0);
+	    (job->stages ? strlen(job->stages) : 0) + (job->outline ? strlen(job->outline) : 0) +
+	    (job->numbers ? strlen(job->numbers) : 0);
 	uint64_t class_hash = job->entry.class_hash;
 
 	for (const struct job_part *part = job->parts; part < job->parts + job->part_count; part++) {
@@ -138,6 +156,8 @@ job_data_copy(struct arena *arena, const struct rec_job_data *data)
 		.shared = arena_string(arena, data->shared),
 		.stages = arena_string(arena, data->stages),
 		.outline = arena_string(arena, data->outline),
+		.numbers = arena_string(arena, data->numbers),
+		.retry_of = arena_string(arena, data->retry_of),
 		.signature = arena_string(arena, data->signature),
 	};
 }
@@ -168,4 +188,15 @@ job_segment_of(const struct rec_job_data *data, uint32_t number)
 			high = middle;
 	}
 	return data->part_count ? data->parts[low].seg : 0;
+}
+
+uint32_t
+job_first_segment(const struct rec_job_data *data)
+{
+	uint32_t first = UINT32_MAX;
+
+	for (int i = 0; i < data->part_count; i++)
+		if (data->parts[i].seg < first)
+			first = data->parts[i].seg;
+	return first;
 }

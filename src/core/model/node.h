@@ -107,6 +107,7 @@ enum condition_kind {
 	CONDITION_AFTER,      /* the named task has succeeded */
 	CONDITION_AFTER_ANY,  /* the named task has ended in any state */
 	CONDITION_AFTER_FAIL, /* the named task has ended, and at least one after-fail dependency has failed */
+	CONDITION_KEEP,       /* always met: retention keeps the results of these segments, which the task receives */
 	/* For a member of a job: */
 	CONDITION_NEEDS,     /* the members with these numbers have succeeded */
 	CONDITION_NEEDS_ANY, /* the members with these numbers have ended in any state */
@@ -121,7 +122,7 @@ struct condition {
 	int64_t time_ms; /* AT, START_BY: since 1970, server clock */
 	/*
 	 * Borrowed. TO, ON: worker name; DRAIN: the tag of the drain (see struct rec_drain); AFTER*: task id; NEEDS*,
-	 * MAX*: numbers; UNKNOWN: the unparsed text.
+	 * MAX*: numbers; KEEP: "FIRST-LAST"; UNKNOWN: the unparsed text.
 	 */
 	const char *text;
 };

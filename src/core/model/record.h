@@ -239,6 +239,8 @@ struct rec_job_data {
 	/* JSON array of the stages, for retrying the job; only the final stages if too large; or NULL */
 	const char *stages;
 	const char *outline;   /* all stages without commands and items, which are kept after a success; or NULL */
+	const char *numbers;   /* the numbers of all members; NULL if that list exceeds MEMBER_LISTS_MAX */
+	const char *retry_of;  /* the id of the job that this one continues, which has the other members; or NULL */
 	const char *signature; /* proves shared and stages (codec/signature.h); may be NULL */
 };
 

@@ -5,6 +5,8 @@
 #include "core/model/start_rule.h"
 
 #include <assert.h>
+#include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 
 #include "core/time/date.h"
@@ -85,6 +87,23 @@ start_rule_conditions(struct arena *arena, const struct start_rule *when, int64_
 	add_ids(arena, list, &count, CONDITION_AFTER_FAIL, when->after_fail);
 	assert(count <= max_count);
 	return count;
+}
+
+struct condition
+keep_condition(struct arena *arena, uint32_t first, uint32_t last)
+{
+	return (struct condition){ CONDITION_KEEP, 0, arena_printf(arena, "%u-%u", first, last) };
+}
+
+bool
+keep_condition_parse(const char *text, uint32_t *first, uint32_t *last)
+{
+	char *end, canonical[sizeof "4294967295-4294967295"];
+
+	*first = (uint32_t)strtoul(text, &end, 10);
+	*last = *end ? (uint32_t)strtoul(end + 1, NULL, 10) : 0;
+	snprintf(canonical, sizeof canonical, "%u-%u", *first, *last);
+	return strcmp(text, canonical) == 0;
 }
 
 const char *

@@ -114,6 +114,8 @@ remove_znode(struct tree *tree, struct conditions *conditions, struct condition_
 	conditions->segment->condition_count--;
 	if (znode->value.kind == CONDITION_TO || znode->value.kind == CONDITION_ON)
 		update_worker_lists(tree, conditions);
+	else if (znode->value.kind == CONDITION_KEEP)
+		DL_DELETE2(conditions->segment->queue->keeps, znode, waiting_prev, waiting_next);
 	awaited_remove(tree, znode);
 	if (znode->value.time_ms)
 		update_timer(tree, conditions);
@@ -136,6 +138,8 @@ add_znode(struct tree *tree, struct conditions *conditions, const struct conditi
 	znode->conditions = conditions;
 	if (condition->kind == CONDITION_TO || condition->kind == CONDITION_ON)
 		update_worker_lists(tree, conditions);
+	else if (condition->kind == CONDITION_KEEP)
+		DL_APPEND2(conditions->segment->queue->keeps, znode, waiting_prev, waiting_next);
 	else if (condition_is_dependency(condition) && !tree->once)
 		awaited_add(tree, znode);
 	if (condition->time_ms)

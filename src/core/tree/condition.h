@@ -20,7 +20,7 @@ struct condition_znode {
 	/* The set of conditions that this one belongs to. The members below it are used only by dependencies. */
 	struct conditions *conditions;
 	struct awaited *awaited;                             /* the task that the dependency names */
-	struct condition_znode *waiting_prev, *waiting_next; /* awaited.waiting */
+	struct condition_znode *waiting_prev, *waiting_next; /* awaited.waiting; for CONDITION_KEEP, queue.keeps */
 	bool settling;                                       /* leader/dependency.c is deleting this znode */
 	bool relaxing; /* that transaction also creates an after-any condition in its place */
 };

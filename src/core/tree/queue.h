@@ -60,7 +60,8 @@ struct queue {
 	bool tail_lost;                         /* the missing znodes include the tail segment */
 	struct segment *segments;
 	struct class *classes;
-	struct job *jobs; /* hash by token */
+	struct job *jobs;              /* hash by token */
+	struct condition_znode *keeps; /* list of the CONDITION_KEEP znodes in its segments */
 	struct requests requests;
 	/* Numbers of tasks by phase, and totals for metrics: */
 	uint32_t waiting, claimed, held, blocked, delayed, bound;

@@ -254,7 +254,8 @@ condition_check_entry(struct step *step, const struct task *entry, const struct 
 	for (const struct task_condition *condition = entry->conditions; condition; condition = condition->next)
 		if (condition->time_ms)
 			check_time(step, member, condition, claim->run);
-		else if (condition->kind != CONDITION_MAX_RUNNING && condition->kind != CONDITION_MAX_FAILS)
+		else if (condition->kind != CONDITION_MAX_RUNNING && condition->kind != CONDITION_MAX_FAILS &&
+		    condition->kind != CONDITION_KEEP)
 			finding_fault(step, "J1", "member %s is assigned while its job has the condition %s",
 			    audit_task_id(member), condition->word);
 }
@@ -280,7 +281,8 @@ condition_check_claim(struct step *step, const struct task *task, const struct n
 			check_time(step, task, condition, node->run);
 		else if (condition->kind == CONDITION_DRAIN)
 			check_empty(step, task, node);
-		else if (!names_worker(condition->word, node->worker) && !names_members(condition->kind))
+		else if (!names_worker(condition->word, node->worker) && !names_members(condition->kind) &&
+		    condition->kind != CONDITION_KEEP)
 			finding_fault(step, "I4", "task %s is assigned to worker %s while it has the condition %s",
 			    audit_task_id(task), node->worker, condition->word);
 	if (task->hold_wanted && !task->by_hand)
