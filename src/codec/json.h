@@ -68,6 +68,12 @@ struct task_spec {
 	bool script;                /* argv[0] is relative to the scratch directory */
 	const char *const *returns; /* NULL-terminated patterns of the files to return; NULL = none */
 	int script_returns;         /* the first patterns, this many, come from a script and select no hidden files */
+	/*
+	 * A JSON object with the fields that select the files to receive: "receive", "receive_each" and
+	 * "receive_stages", and the "job_id" and "index" that they refer to. NULL = the task receives nothing.
+	 */
+	const char *receive;
+	bool receives_stages; /* decoded only: the task has "receive_stages" */
 	/* The PLAIN fields of task_fields.h. An absent text is NULL. A negative duration means "use the default". */
 	TASK_FIELDS(TASK_MEMBER, TASK_SKIP, TASK_SKIP, TASK_SKIP)
 	int warn_signal;            /* signal number; 0 = none */

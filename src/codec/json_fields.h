@@ -318,3 +318,9 @@ const char *const *block_member_texts(struct arena *arena, const char *data, siz
 /* Encode and decode the field "job" of a struct rec_result. */
 void encode_job_result(struct text *text, const void *record);
 void decode_job_result(struct reader *reader, void *record);
+
+/* The fields "receive", "receive_each" and "receive_stages" of a struct task_spec. */
+void encode_receive(struct text *text, const void *record);
+void decode_receive(struct reader *reader, void *record);
+/* Adds the tasks in "receive" to when->after. Call it after the dependencies have been decoded. */
+void imply_dependencies(struct reader *reader, struct start_rule *when);

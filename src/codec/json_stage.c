@@ -662,6 +662,26 @@ outline_stages(struct arena *arena, const json_t *stages, size_t max_bytes)
 	return len <= max_bytes ? text : NULL;
 }
 
+/* Returns the member numbers as ranges with steps, or NULL if that list exceeds MEMBER_LISTS_MAX. */
+static const char *
+format_numbers(const struct compiler *c)
+{
+	const struct job_member *end = c->members + c->member_count, *last;
+	struct text list = { .arena = c->arena };
+
+	for (const struct job_member *first = c->members; first < end && list.len <= MEMBER_LISTS_MAX;
+	     first = last + 1) {
+		const uint32_t step = first + 1 < end ? first[1].number - first->number : 1;
+
+		for (last = first; last + 1 < end && last[1].number - last->number == step;)
+			last++;
+		text_append(&list, arena_printf(c->arena, list.len ? ",%u" : "%u", first->number));
+		if (last > first)
+			text_append(&list, arena_printf(c->arena, step > 1 ? "-%u:%u" : "-%u", last->number, step));
+	}
+	return list.len <= MEMBER_LISTS_MAX ? list.data : NULL;
+}
+
 /* Compiles all stages. Returns NULL, or an error message with the position of the invalid stage in *index. */
 static const char *
 add_stages(struct compiler *c, const json_t *stages, struct job_plan *plan, int *index)
@@ -683,6 +703,7 @@ add_stages(struct compiler *c, const json_t *stages, struct job_plan *plan, int 
 		if (!why && stage.spec.final && json_array_append(final, json_array_get(stages, i)) != 0)
 			out_of_memory();
 		why = why ? why : add_stage(c, &stage);
+		plan->passes_files |= !why && stage.spec.receives_stages;
 		*index = why ? (int)i : -1;
 	}
 	const json_t *kept = !why && c->stage_bytes <= STAGES_BYTES_MAX ? stages : final;
@@ -795,5 +816,7 @@ job_compile(struct arena *arena, json_t *job, int64_t submitted_ms, struct job_p
 	close_unit(&c);
 	plan->parts = c.parts;
 	plan->part_count = c.part_count;
+	plan->numbers = format_numbers(&c);
+	plan->retry_of = arena_string(arena, json_string_value(json_object_get(job, "retry_of")));
 	return make_entry(&c, job, plan);
 }

@@ -813,6 +813,9 @@ read_task(struct reader *reader, struct task_spec *spec)
 
 	fields_read(reader, task_fields, spec);
 	fields_read(reader, start_fields, spec);
+	/* A member has explicit dependencies, which may be those of its job. */
+	if (spec->receive && !spec->job_size)
+		imply_dependencies(reader, &spec->when);
 	if (spec->name && !spec->name[0])
 		spec->name = NULL; /* treat an empty name as absent */
 	if (when->at_ms && when->in_ms)

@@ -16,6 +16,7 @@ libcodec_a_SOURCES = \
 	%D%/json_policy.c \
 	%D%/json_queue.c \
 	%D%/json_read.c \
+	%D%/json_receive.c \
 	%D%/json_report.c \
 	%D%/json_result.c \
 	%D%/json_schedule.c \

@@ -64,6 +64,13 @@
 	    .name = "return", .directive = DIRECTIVE_WRITES, .argument = "GLOB", \
 	    .help = "return the output files that match GLOB") \
 	INTERNAL("script_returns", (MEMBER(FIELD_INT, script_returns), .most = RETURN_PATTERNS_MAX)) \
+	CUSTOM("receive", LIST, add_dependencies, (.write = encode_receive, .read = decode_receive), \
+	    .name = "receive", .directive = DIRECTIVE_ALLOWED, .argument = "ID,...", \
+	    .help = "start after these tasks have succeeded, with the files that they have returned") \
+	CUSTOM("receive_each", LIST, add_dependencies, (), \
+	    .name = "receive-each", .directive = DIRECTIVE_ALLOWED, .argument = "ID,...", \
+	    .help = "like --receive, but each member of an array gets the files of the member with its index") \
+	INTERNAL("receive_stages", ()) \
 	PLAIN("stdout", TEXT, stdout_path, 0, 0, (.ok = output_path_ok, .phrase = OUTPUT_PATH_PHRASE), \
 	    .name = "stdout", .directive = DIRECTIVE_ALLOWED, .argument = "FILE", \
 	    .help = "write standard output to FILE on a shared file system: 'logs/{name}-{id}.out'") \

@@ -90,6 +90,7 @@ libclient_a_SOURCES = \
 	%D%/methods/task/get_selected.c \
 	%D%/methods/task/manual_runs.c %D%/methods/task/manual_runs.h \
 	%D%/methods/task/prepare.c \
+	%D%/methods/task/receive.c %D%/methods/task/receive.h \
 	%D%/methods/task/request.c \
 	%D%/methods/task/request_group.c %D%/methods/task/request_group.h \
 	%D%/methods/task/request_wait.c \
@@ -116,6 +117,7 @@ libclient_a_SOURCES = \
 	%D%/reader/results.c %D%/reader/results.h \
 	%D%/reader/retry_key.c %D%/reader/retry_key.h \
 	%D%/reader/select.c %D%/reader/select.h \
+	%D%/reader/sources.c %D%/reader/sources.h \
 	%D%/reader/totals.c %D%/reader/totals.h
 
 dist_doc_DATA += %D%/api/openapi.json

@@ -89,7 +89,7 @@ attempt_start_io(struct attempt *attempt, void (*on_event)(void *context, enum t
 		.scratch_fd = host->scratch_fd,
 		.scratch_path = host->scratch_path,
 		.confinement = &attempt->confinement,
-		.needs_directory = task_has_files(spec) || (spec->returns && !spec->cwd),
+		.needs_directory = task_has_files(spec) || spec->receive || (spec->returns && !spec->cwd),
 		.needs_cache = staging_is_needed(spec),
 		.needs_stdin = staging_has_stdin(spec),
 		.returns_files = spec->returns != NULL,

@@ -15,6 +15,7 @@
 #include "core/util/alloc.h"
 #include "lib/handle/method.h"
 #include "workerd/feed.h"
+#include "workerd/receive.h"
 #include "workerd/stager.h"
 
 #define DOWNLOADS_MAX 4 /* at once; each holds a piece in memory */
@@ -132,6 +133,8 @@ run_download(struct zkq_call *call, const json_t *request)
 		error = feed_expect(&feed, bytes);
 	for (size_t i = 0; i < json_array_size(inputs) && error == ZKQ_OK; i++)
 		error = send_input(&feed, json_array_get(inputs, i));
+	if (error == ZKQ_OK && get_string(request, "receive"))
+		error = receive_feed(&feed, get_string(request, "receive"), get_count(request, "attempt"));
 	feed_close(&feed);
 	return error;
 }
@@ -139,6 +142,8 @@ run_download(struct zkq_call *call, const json_t *request)
 static const struct param params[] = {
 	{ .name = "queue", .type = PARAM_STRING, .required = true },
 	{ .name = "inputs", .type = PARAM_ARRAY },
+	{ .name = "receive", .type = PARAM_STRING },
+	{ .name = "attempt", .type = PARAM_INTEGER, .max = UINT32_MAX },
 	{ 0 },
 };
 

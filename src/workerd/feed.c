@@ -9,6 +9,7 @@
 #include <assert.h>
 #include <errno.h>
 #include <fcntl.h>
+#include <limits.h>
 #include <nettle/base16.h>
 #include <nettle/sha2.h>
 #include <string.h>
@@ -219,7 +220,7 @@ download_blob(struct feed *feed, const struct blob *blob, const char *name, int 
 int
 feed_fetch(struct feed *feed, const struct blob *blob, int *fd)
 {
-	char name[STORE_SPACE_SIZE + STORE_DIGEST_SIZE];
+	char name[NAME_MAX + 1];
 	struct turn turn;
 
 	if (!sha256_ok(blob->sha256))

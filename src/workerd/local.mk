@@ -18,6 +18,7 @@ librunner_a_SOURCES = \
 	%D%/log_server.c %D%/log_server.h \
 	%D%/message.c %D%/message.h \
 	%D%/progress.c %D%/progress.h \
+	%D%/receive.c %D%/receive.h \
 	%D%/runner.c %D%/runner.h \
 	%D%/scratch.c %D%/scratch.h \
 	%D%/secrets.c %D%/secrets.h \

@@ -291,6 +291,7 @@ walk_spec(struct walk *walk, struct task_spec *task)
 	walk_inputs(walk, task);
 	walk_flag(walk, &task->script);
 	walk_strings(walk, &task->returns);
+	walk_string(walk, &task->receive);
 	TASK_FIELDS(TASK_WALK, TASK_SKIP, TASK_SKIP, TASK_SKIP)
 	FIELD(walk, task->warn_signal);
 	FIELD(walk, task->warn_before_ms);

@@ -35,7 +35,7 @@ struct staging {
 bool
 staging_is_needed(const struct task_spec *spec)
 {
-	return spec->input_count > 0;
+	return spec->input_count > 0 || spec->receive;
 }
 
 bool
@@ -154,6 +154,8 @@ build_params(const struct attempt *attempt)
 	json_t *params = json_object();
 
 	put_string(params, "queue", attempt->claim.queue);
+	put_string(params, "receive", spec->receive);
+	put_int(params, "attempt", attempt->claim.run);
 	for (int i = 0; i < spec->input_count; i++) {
 		json_t *input = add_value(ensure_array(params, "inputs"), json_object());
 

@@ -83,6 +83,20 @@ unpack_object(const struct transfer_object *object, const struct tarball_target 
 	}
 }
 
+/* The name of the object is the id of the task that has returned it. */
+static void
+unpack_received(const struct transfer_object *object, int directory_fd, struct tarball_report *report)
+{
+	const struct tarball_target target = { .directory_fd = directory_fd, .existing = TARBALL_EXCLUSIVE };
+	char why[sizeof report->message];
+
+	if (tarball_unpack_stream(FEED_FD, object->size, &target, report))
+		return;
+	memcpy(why, report->message, sizeof why);
+	snprintf(report->message, sizeof report->message, "from %.80s: %.320s%s", object->name, why,
+	    report->status == TARBALL_EXISTS ? "; sent and received files must not have the same path" : "");
+}
+
 /* Returns false at the end of the stream, if there is none, or after an error. */
 static bool
 next_object(struct transfer_object *object, const struct tarball_report *report)
@@ -105,7 +119,7 @@ unpack(struct tarball_report *report)
 	if (report->status != TARBALL_OK || (!is_empty && !tarball_unpack(ARCHIVE_FD, &target, report)))
 		return;
 	for (; more; more = next_object(&object, report))
-		unpack_object(&object, &target, report);
+		unpack_received(&object, target.directory_fd, report);
 }
 
 /* Calls add for the files that match pattern. Returns whether there was a match. */

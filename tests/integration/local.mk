@@ -108,6 +108,7 @@ EXTRA_DIST += \
 	%D%/storecleanup.py \
 	%D%/storeinput.py \
 	%D%/storeoutput.py \
+	%D%/storereceive.py \
 	%D%/storeserver.py \
 	%D%/storeworker.py \
 	%D%/stories.py \

@@ -16,6 +16,7 @@ LIBRARY_TESTS = \
 	%D%/test_output \
 	%D%/test_problems \
 	%D%/test_race \
+	%D%/test_receive \
 	%D%/test_request \
 	%D%/test_retry \
 	%D%/test_schedule \
@@ -39,6 +40,7 @@ TESTS += $(LIBRARY_TESTS)
 %C%_test_output_LDADD = %D%/libfixture.a $(LDADD)
 %C%_test_problems_LDADD = %D%/libfixture.a $(LDADD)
 %C%_test_race_LDADD = %D%/libfixture.a $(LDADD)
+%C%_test_receive_LDADD = %D%/libfixture.a $(LDADD)
 %C%_test_request_LDADD = %D%/libfixture.a $(LDADD)
 %C%_test_retry_LDADD = %D%/libfixture.a $(LDADD)
 %C%_test_schedule_LDADD = %D%/libfixture.a $(LDADD)

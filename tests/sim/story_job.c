@@ -203,6 +203,30 @@ START_TEST(a_failure_is_remembered_until_the_job_ends)
 }
 END_TEST
 
+/* The source is in a segment that is deleted long before the receiver starts. The limit is on age, or on the number. */
+START_TEST(results_are_kept_for_their_receiver)
+{
+	char path[100];
+
+	begin(1, 4, 1);
+	person_configure(cluster, "default", _i ? "{\"v\":1,\"retain_age\":1}" : "{\"v\":1,\"retain_count\":1}");
+	user_submit_job(s1,
+	    "{'stages':[{'numbers':'1-2','task':{" SUCCEEDS "}},{'numbers':'301-302','task':{" SUCCEEDS "}},"
+	    "{'numbers':'601-602','task':{" SUCCEEDS "}},{'numbers':'901','task':{'start_in':300,'job_size':7,"
+	    "'needs':'1-2','receive_stages':[{'numbers':'1-2'}]}}]}");
+	story_run_ms(story, 60000);
+	snprintf(path, sizeof path, SIM_ROOT "/queues/default/done/%s", id_of(2) + strlen("default."));
+	*strchr(path, '.') = '/';
+	strike(_i);
+	story_run_ms(story, 120000);
+	ck_assert(tree_find(ensemble_tree(cluster->ensemble), path));
+	story_run_ms(story, 300000);
+	ck_assert(!tree_find(ensemble_tree(cluster->ensemble), path));
+	story_drain(story);
+	story_end(story);
+}
+END_TEST
+
 /* In the last three runs the job is held, which does not keep its final task from cleaning up. */
 START_TEST(one_request_cancels_a_job)
 {
@@ -352,6 +376,7 @@ story_job(void)
 	tcase_add_loop_test(tcase, partly_submitted_job_never_runs, 0, 6);
 	tcase_add_loop_test(tcase, max_fails_stops_a_job_but_not_its_final_task, 0, 4);
 	tcase_add_loop_test(tcase, a_failure_is_remembered_until_the_job_ends, 0, 3);
+	tcase_add_loop_test(tcase, results_are_kept_for_their_receiver, 0, 3);
 	tcase_add_loop_test(tcase, killed_orphans_are_remembered_until_the_job_ends, 0, 3);
 	tcase_add_loop_test(tcase, one_request_cancels_a_job, 0, 6);
 	tcase_add_test(tcase, a_job_that_never_started_is_cancelled_with_its_final_task);

@@ -108,6 +108,8 @@ static const struct definition_row {
 	{ "Variables", "env", "" },
 	{ "Secrets", "secrets", "" },
 	{ "Image", "image", "" },
+	{ "Receives", "receive", "" },
+	{ "By index", "receive_each", "" },
 	{ "Returns", "return", "" },
 	{ "Stdout", "stdout", "" },
 	{ "Stderr", "stderr", "" },

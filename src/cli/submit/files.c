@@ -278,6 +278,9 @@ files_warn_if_unsent(const json_t *task, char *const *arguments)
 {
 	struct stat file;
 
+	/* The names of received files are not known yet. */
+	if (json_object_get(task, "receive") || json_object_get(task, "receive_each"))
+		return;
 	for (; *arguments && !settings.quiet && !json_object_get(task, "cwd"); arguments++) {
 		const char *path = *arguments;
 

@@ -242,6 +242,9 @@ add_lines(json_t *job, json_t *tasks)
 	json_t *probe = json_copy(json_object_get(job, "defaults"));
 	if (!json_object_get(probe, "argv") && !json_object_get(probe, "argv_base64"))
 		task_set_command(probe, (const char *[]){ "true", NULL });
+	/* These can be checked only with the queue and the lines. */
+	json_object_del(probe, "receive");
+	json_object_del(probe, "receive_each");
 	int code = task_options_check(probe);
 	json_decref(probe);
 	if (code == 0)

@@ -244,7 +244,8 @@ add_line(struct batch *batch, const char *line, int64_t number)
 	if (code == 0)
 		add_value(batch->tasks, script || redirects ? json_incref(task) : json_string_nocheck(line));
 	batch->alone |= json_object_get(task, "after") || json_object_get(task, "after_any") ||
-	    json_object_get(task, "after_fail") || json_object_get(task, "idempotency_key");
+	    json_object_get(task, "after_fail") || json_object_get(task, "receive") ||
+	    json_object_get(task, "idempotency_key");
 	script_free_list(script);
 	return code;
 }

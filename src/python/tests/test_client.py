@@ -24,6 +24,14 @@ def test_submit_wait_and_output(client):
     assert task.wait(0).ok
 
 
+def test_receive(client):
+    parts = client.array("echo {} >n{}", range(3), shell=True, returns="n{}")
+    twice = client.array("cat n* n* >m{}", range(3), shell=True, receive_each=parts, returns="m{}")
+    assert client.run("cat m*", shell=True, receive=twice, check=True).output().split() == b"0 0 1 1 2 2".split()
+    assert client.graph([dict(label="a", command=["touch", "x"], returns="x"),
+                         dict(receive="a", command=["cat", "x", "n2"])], receive=parts).wait().ok
+
+
 def test_output_and_files_wait_for_the_end(client):
     held = client.submit(["echo", "late"], hold=True)
     assert held.output(wait=False) == b""

@@ -159,8 +159,8 @@ class Client:
     async def graph(self, /, tasks: Iterable[Mapping[str, Any]], *, queue: str = "default", **options: Any) -> Job:
         """Submit tasks that depend on each other as one job; see GRAPHS in zkq-jobs(7).
 
-        Each task is a mapping with "command", the options of submit(), and optionally "label", "after", "items",
-        "array" and "final". The options of this method are as for map(), and are defaults for all tasks.
+        Each task is a mapping with "command", the options of submit(), and optionally "label", "after", "receive",
+        "items", "array" and "final". The options of this method are as for map(), and are defaults for all tasks.
         """
         shell = options.pop("shell", None)
         members = [make_task({"shell": shell, **task}, options) for task in tasks]

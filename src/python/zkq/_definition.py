@@ -28,7 +28,7 @@ ALTERNATIVES = {
 }
 DURATIONS = {"kill_grace", "pause_limit", "retry_delay", "retry_max_delay", "start_in", "time_limit", "warn_before"}
 LISTS = {"after", "after_any", "after_fail", "ids", "no_retry_on", "not_on", "notify", "retry_on", "return", "secrets"}
-LISTS |= {"send", "states"}
+LISTS |= {"receive", "receive_each", "send", "states"}
 # These fields apply to a job as a whole, and all others to each of its members.
 JOB_FIELDS = {"after", "after_any", "after_fail", "hold", "idempotency_key", "max_fails", "max_running", "name"}
 JOB_FIELDS |= {"all_workers", "drained", "notify", "on_done", "on_end", "on_fail", "start_at", "start_in"}
@@ -149,7 +149,7 @@ def make_task(options: Mapping[str, Any], defaults: Mapping[str, Any] | None = N
         task["cwd"] = os.path.join(os.getcwd(), task["cwd"])
     if isinstance(task.get("mem"), str):
         task["mem"] = _to_size(task["mem"])
-    for name in "after", "after_any":
+    for name in "after", "after_any", "receive", "receive_each":
         if task.get(name) == []:
             del task[name]
     data = task.get("stdin")

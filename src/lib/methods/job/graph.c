@@ -17,10 +17,16 @@
 #include "core/util/alloc.h"
 #include "lib/methods/store/input.h"
 #include "lib/methods/task/submit.h"
+#include "lib/reader/sources.h"
 
 #define LABEL_CHARACTERS "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789_-."
 #define LABEL_BYTES_MAX 64
-#define CYCLE_SHOWN 20 /* labels of a cycle in the error message */
+#define CYCLE_SHOWN 20         /* labels of a cycle in the error message */
+#define RECEIVE_NAMES_MAX 1000 /* per task; not many more fit into its JSON */
+
+/* The fields that name other tasks. */
+static const char *const edge_keys[] = { "receive", "receive_each", "after", "after_any", "after_fail", NULL };
+static const char *const receive_keys[] = { "receive", "receive_each", NULL };
 
 struct vertex {
 	json_t *given;
@@ -29,9 +35,10 @@ struct vertex {
 		VERTEX_OPEN, /* the vertex is on the current path of the search */
 		VERTEX_NUMBERED,
 	} state;
-	size_t edge;           /* the next of its dependencies to visit */
+	size_t field, edge;    /* the next dependency to visit: its position in edge_keys, and in that field */
 	struct vertex *parent; /* on the path: the task that waits for it */
 	uint32_t first, last;  /* the numbers of its members */
+	const json_t *stage;   /* once it is numbered */
 };
 
 struct graph {
@@ -101,7 +108,7 @@ check_dependencies(const struct graph *graph, const struct vertex *vertex, const
 
 	if (names && !json_is_array(names) && !json_is_null(names))
 		return reject(graph, vertex, "%s: must be an array of labels or ids, such as [\"extract\"]", key);
-	if (json_array_size(names) && get_bool(vertex->given, "final") && strcmp(key, "after_any") != 0)
+	if (json_array_size(names) && get_bool(vertex->given, "final") && has_word("after after_fail", key))
 		return reject(graph, vertex, "%s: a final task runs in any case, so it can only have after_any", key);
 	EACH_ITEM (name, names) {
 		const struct vertex *source = find_label(graph, name);
@@ -123,12 +130,13 @@ check_dependencies(const struct graph *graph, const struct vertex *vertex, const
 static int
 check_task(const struct graph *graph, const struct vertex *vertex)
 {
-	static const char *const keys[] = { "after", "after_any", "after_fail" };
 	const json_t *array = json_object_get(vertex->given, "array"), *items = json_object_get(vertex->given, "items");
 	int error = ZKQ_OK;
 
 	if (json_object_get(vertex->given, "needs") || json_object_get(vertex->given, "needs_any"))
 		return reject(graph, vertex, "needs: is set by zkq; use after or after_any with labels");
+	if (json_object_get(vertex->given, "receive_stages"))
+		return reject(graph, vertex, "receive_stages: is set by zkq; use receive with labels");
 	if (array && items)
 		return reject(graph, vertex, "array: cannot be combined with items");
 	if (array && (!json_is_string(array) || numbers_count(json_string_value(array)) == 0))
@@ -136,8 +144,8 @@ check_task(const struct graph *graph, const struct vertex *vertex)
 		    "array: must be ascending numbers and ranges up to 9999999, such as \"1,5-9,20-100:5\"");
 	if (items && json_array_size(items) == 0)
 		return reject(graph, vertex, "items: must be an array that is not empty");
-	for (size_t i = 0; error == ZKQ_OK && i < sizeof keys / sizeof *keys; i++)
-		error = check_dependencies(graph, vertex, keys[i]);
+	for (size_t i = 0; error == ZKQ_OK && edge_keys[i]; i++)
+		error = check_dependencies(graph, vertex, edge_keys[i]);
 	return error;
 }
 
@@ -174,7 +182,7 @@ join_names(json_t *first, json_t *second)
 
 /*
  * Returns a new task. Objects such as env and limits are merged by name, and so are secrets and mutex, which add to
- * those two. The files of the defaults are stored once, in shared.
+ * those two, and the tasks to receive from. The files of the defaults are stored once, in shared.
  */
 static json_t *
 apply_defaults(const struct graph *graph, json_t *given)
@@ -202,7 +210,8 @@ apply_defaults(const struct graph *graph, json_t *given)
 			json_object_update(put_value(task, key, json_copy(base)), value);
 		else if (json_is_array(value) && strcmp(key, "inputs") == 0)
 			inputs_append(task, value);
-		else if (base && !json_is_null(base) && !json_is_null(value) && has_word("secrets mutex", key))
+		else if (base && !json_is_null(base) && !json_is_null(value) &&
+		    has_word("secrets mutex receive receive_each", key))
 			put_value(task, key, join_names(base, value));
 		else
 			put_value(task, key, json_incref(value));
@@ -246,6 +255,93 @@ replace_labels(const struct graph *graph, json_t *task, const char *key, const c
 	if (json_array_size(put_value(task, key, ids)) == 0)
 		json_object_del(task, key);
 	free(ranges);
+}
+
+/* Adds a name to a list of dependencies, without changing the original array, which belongs to the request. */
+static void
+add_dependency(json_t *object, const char *key, json_t *name)
+{
+	json_t *names = json_object_get(object, key);
+
+	if (!names || json_is_null(names))
+		put_value(object, key, json_pack("[O]", name));
+	else if (json_is_string(name) && !contains_string(names, json_string_value(name)))
+		put_value(object, key, join_names(names, name));
+}
+
+static bool
+has_same_indexes(const json_t *stage, const json_t *other)
+{
+	struct numbers ours = { .rest = get_string(stage, "numbers") },
+		       theirs = { .rest = get_string(other, "numbers") };
+	bool same = get_bool(other, "expand") && numbers_count(ours.rest) == numbers_count(theirs.rest);
+	uint32_t our, their;
+
+	while (same && numbers_next(&ours, &our) && numbers_next(&theirs, &their))
+		same = our - get_count(stage, "offset") == their - get_count(other, "offset");
+	return same;
+}
+
+/* Handles one name in the field "key" of the task, which is one of receive_keys. An id is put back into that field. */
+static int
+add_source(const struct graph *graph, const struct vertex *vertex, json_t *task, const char *key, json_t *name)
+{
+	const struct vertex *source = find_label(graph, name);
+	const char *text = json_is_string(name) ? json_string_value(name) : "";
+	const bool each = strcmp(key, "receive_each") == 0;
+	const bool optional = get_bool(task, "final") || contains_string(json_object_get(task, "after_any"), text);
+
+	if (each && !get_bool(vertex->stage, "expand"))
+		return reject(graph, vertex, "%s: is only for arrays; use receive to get the files of all members",
+		    key);
+	if (contains_string(json_object_get(graph->defaults, key), text)) {
+		add_value(ensure_array(task, key), json_incref(name));
+		return ZKQ_OK; /* the whole job waits for it */
+	}
+	add_dependency(task, optional ? "after_any" : "after", name);
+	if (!source && optional)
+		return reject(graph, vertex, "%s: requires that %s succeeds, which contradicts final and after_any",
+		    key, text);
+	if (!source) {
+		add_value(ensure_array(task, key), json_incref(name));
+		return ZKQ_OK;
+	}
+	if (json_array_size(json_object_get(json_object_get(source->stage, "task"), "return")) == 0)
+		return reject(graph, vertex, "%s: %s " NO_FILES_MESSAGE, key, text);
+	if (each && !has_same_indexes(vertex->stage, source->stage))
+		return reject(graph, vertex, "%s: %s must be an array with the same indexes; items count from 1", key,
+		    text);
+	json_t *entry = add_value(ensure_array(task, "receive_stages"), json_pack("{sO}", "label", name));
+	copy_members(entry, source->stage, each ? "numbers offset" : "numbers");
+	if (optional)
+		put_bool(entry, "optional", true);
+	return ZKQ_OK;
+}
+
+/* Moves the labels that the task receives from to "receive_stages", and makes the task wait for all its sources. */
+static int
+add_sources(const struct graph *graph, const struct vertex *vertex, json_t *task)
+{
+	int64_t count = 0;
+	int error = ZKQ_OK;
+
+	for (const char *const *key = receive_keys; *key; key++) {
+		json_auto_t *names = json_incref(json_object_get(task, *key));
+
+		if (json_array_size(names) > RECEIVE_NAMES_MAX)
+			return reject(graph, vertex, "%s: at most %d names are allowed; make these tasks an array",
+			    *key, RECEIVE_NAMES_MAX);
+		if (json_is_array(names))
+			json_object_del(task, *key);
+		EACH_ITEM (name, names)
+			if (error == ZKQ_OK)
+				error = add_source(graph, vertex, task, *key, name);
+	}
+	EACH_ITEM (entry, json_object_get(task, "receive_stages"))
+		count += json_object_get(entry, "offset") ? 1 : numbers_count(get_string_or(entry, "numbers", ""));
+	if (error == ZKQ_OK && count > SOURCES_MAX)
+		return reject(graph, vertex, TOO_MANY_SOURCES_MESSAGE, SOURCES_MAX);
+	return error;
 }
 
 /* Returns the indices plus offset, as a new string. */
@@ -294,14 +390,18 @@ add_stage(struct graph *graph, struct vertex *vertex)
 	graph->last = vertex->last;
 	put_int(stage, "index", vertex - graph->vertices);
 	json_t *task = put_value(stage, "task", apply_defaults(graph, vertex->given));
-	replace_labels(graph, task, "after", "needs");
-	replace_labels(graph, task, "after_any", "needs_any");
 	if (array || items) {
 		put_bool(stage, "expand", true);
 		put_int(stage, "offset", offset);
 	}
 	if (items)
 		put_value(stage, "items", json_incref(items));
+	vertex->stage = stage;
+	const int error = add_sources(graph, vertex, task);
+	if (error != ZKQ_OK)
+		return error;
+	replace_labels(graph, task, "after", "needs");
+	replace_labels(graph, task, "after_any", "needs_any");
 	graph->call->json_bytes += estimate_memory(stage);
 	return call_check_memory(graph->call);
 }
@@ -312,17 +412,15 @@ add_stage(struct graph *graph, struct vertex *vertex)
 static struct vertex *
 next_dependency(const struct graph *graph, struct vertex *vertex)
 {
-	const json_t *after = json_object_get(vertex->given, "after");
-	const json_t *after_any = json_object_get(vertex->given, "after_any");
-	const size_t split = json_array_size(after);
+	for (; edge_keys[vertex->field]; vertex->field++, vertex->edge = 0) {
+		const json_t *names = json_object_get(vertex->given, edge_keys[vertex->field]);
 
-	while (vertex->edge < split + json_array_size(after_any)) {
-		const size_t i = vertex->edge++;
-		struct vertex *source =
-		    find_label(graph, i < split ? json_array_get(after, i) : json_array_get(after_any, i - split));
+		while (vertex->edge < json_array_size(names)) {
+			struct vertex *source = find_label(graph, json_array_get(names, vertex->edge++));
 
-		if (source && source->state != VERTEX_NUMBERED)
-			return source;
+			if (source && source->state != VERTEX_NUMBERED)
+				return source;
+		}
 	}
 	return NULL;
 }
@@ -403,6 +501,13 @@ graph_number(struct zkq_call *call, json_t *job)
 
 	if (graph.defaults && !json_is_object(graph.defaults))
 		return submit_reject(call, "defaults: must be an object");
+	for (const char *const *key = receive_keys; *key; key++)
+		EACH_ITEM (id, json_object_get(graph.defaults, *key)) {
+			if (!json_is_string(id) || !looks_like_id(json_string_value(id)) || id_index == AFTER_MAX)
+				return submit_reject(call,
+				    "receive: as a default for all tasks, it takes at most 100 ids, and no labels");
+			add_dependency(job, "after", id);
+		}
 	graph.stages = put_value(job, "stages", json_array());
 	graph.shared = put_value(job, "shared", json_object());
 	graph.labels = json_object();

@@ -19,6 +19,7 @@
 #include "lib/methods/job/workers.h"
 #include "lib/methods/store/attach.h"
 #include "lib/methods/task/dependencies.h"
+#include "lib/methods/task/receive.h"
 #include "lib/reader/describe.h"
 
 /*
@@ -387,6 +388,8 @@ run_submit(struct zkq_call *call, const json_t *request)
 		error = attach_spill(call, queue, job, get_bool(request, "dry_run"));
 	if (error == ZKQ_OK)
 		error = job_prepare(call, job, TASK_NEW, &plan, &numbered);
+	if (error == ZKQ_OK)
+		error = receive_prepare_job(call, queue, numbered, &plan);
 	if (error == ZKQ_OK)
 		warn_about_templates(call, json_object_get(request, "job"));
 	if (error == ZKQ_OK && get_bool(request, "members"))

@@ -59,7 +59,7 @@ archive_read(struct store_client *store, const struct returned_archive *archive,
 		return explain(&fetch, ZKQ_ENOENT, "", " does not have its files any more");
 	if (fetch_store_has_failed(&fetch))
 		return explain(&fetch, ZKQ_ESTOREDOWN, "", " cannot be reached");
-	return explain(&fetch, ZKQ_ESTOREDOWN, "its files are on ",
+	return explain(&fetch, ZKQ_EBUSY, "its files are on ",
 	    ", which has stopped or cannot be reached; start it or check it with 'zkq doctor'");
 }
 

@@ -22,7 +22,8 @@ struct returned_archive {
  *
  *     ZKQ_ENOENT       neither the store nor the worker has the archive
  *     ZKQ_EDAMAGED     it does not match the result
- *     ZKQ_ESTOREDOWN   the store or the worker may have it, but is unavailable; the worker may be gone for good
+ *     ZKQ_ESTOREDOWN   the store may have it but is unavailable, or the worker has too many downloads
+ *     ZKQ_EBUSY        only the worker can have it, and cannot be reached; it may be gone for good
  */
 int archive_read(struct store_client *store, const struct returned_archive *archive, struct output_items *items);
 /* Like archive_read(), but appends the archive to the file fd. Returns ZKQ_ESYSTEM if that fails. */

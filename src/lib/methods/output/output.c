@@ -747,7 +747,7 @@ read_archive(struct output *output, json_t *reply)
 		put_problem(reply, "OutputIncomplete", "%s", why);
 	else if (error == ZKQ_ENOENT)
 		put_problem(reply, "NotFound", "%s", why);
-	else if (error == ZKQ_ESTOREDOWN)
+	else if (error == ZKQ_ESTOREDOWN || error == ZKQ_EBUSY)
 		put_problem(reply, "WorkerUnreachable", "%s, then run 'zkq get %s'", why, archive.id);
 	else
 		set_error(output, error);

@@ -225,7 +225,7 @@ check_repeatable(struct zkq_call *call, const char *field, const char *key, bool
 	if (has_start_rule)
 		return reject(call, field,
 		    "the schedule decides when its tasks start (see start_within): "
-		    "omit hold, start_at, start_in, start_by and after");
+		    "omit hold, start_at, start_in, start_by and after, and receive only from its own stages");
 	return ZKQ_OK;
 }
 

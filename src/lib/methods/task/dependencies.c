@@ -24,10 +24,13 @@ static const struct kind {
 	const char *field;
 	const char *shell_operator; /* the shell operator with the same meaning */
 	bool may_be_gone;           /* a task that is gone has ended, but its outcome is unknown */
+	bool repeats_after;         /* its ids may also be in "after", so they are counted separately */
 } kinds[] = {
-	{ "after", " &&", false },
-	{ "after_any", ";", true },
-	{ "after_fail", " ||", false },
+	{ "receive", " &&", false, true },
+	{ "receive_each", " &&", false, true },
+	{ "after", " &&", false, false },
+	{ "after_any", ";", true, false },
+	{ "after_fail", " ||", false, false },
 };
 
 /* Returns the task as a new object that may be changed, or NULL if it certainly has no valid dependencies. */
@@ -191,11 +194,12 @@ dependencies_expand(struct zkq_call *call, json_t *tasks, size_t index, const js
 {
 	json_t *given = json_array_get(tasks, index);
 	json_auto_t *task = json_object_size(found) ? copy_as_object(given) : NULL;
-	size_t total = 0;
+	size_t awaited = 0, received = 0;
 	int error = ZKQ_OK;
 
 	for (const struct kind *kind = kinds; error == ZKQ_OK && kind < kinds + KINDS; kind++)
-		error = expand_member(call, task, index, kind, found, &total);
+		error = expand_member(call, task, index, kind, found, kind->repeats_after ? &received : &awaited);
+	const size_t total = awaited + received;
 	if (total && json_is_string(given)) {
 		char *text = xcheck(json_dumps(task, JSON_COMPACT | JSON_REAL_PRECISION(15)));
 

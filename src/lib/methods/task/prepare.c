@@ -93,7 +93,7 @@ submit_check_scratch_output(struct arena *arena, const struct task_spec *spec)
 	const char *const paths[2] = { spec->stdout_path, spec->stderr_path };
 	const char *files[2];
 
-	if (spec->cwd || (!spec->returns && !task_has_files(spec) && !spec->job_files))
+	if (spec->cwd || (!spec->returns && !spec->receive && !task_has_files(spec) && !spec->job_files))
 		return NULL;
 	task_output_files(arena, spec, &id, 1, NULL, files);
 	/* In the template of a member, the path may begin with an item that is absolute. */

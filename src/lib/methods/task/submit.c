@@ -13,6 +13,7 @@
 #include "lib/handle/method.h"
 #include "lib/methods/store/attach.h"
 #include "lib/methods/task/dependencies.h"
+#include "lib/methods/task/receive.h"
 #include "lib/reader/describe.h"
 #include "lib/reader/get.h"
 
@@ -163,6 +164,9 @@ prepare_all(struct zkq_call *call, struct submit_task *prepared)
 		error = dependencies_expand(call, tasks, i, found);
 		if (error == ZKQ_OK)
 			error = submit_prepare(call, json_array_get(tasks, i), TASK_NEW, &prepared[i]);
+		if (error == ZKQ_OK)
+			error =
+			    receive_prepare_task(call, get_string_or(call->request, "queue", "default"), &prepared[i]);
 		if (error != ZKQ_OK)
 			put_int(call->error, "index", (int64_t)i);
 		else if (get_bool(call->request, "hold"))

@@ -1,0 +1,241 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * receive.c: refuses a submission that could never receive its files. The worker checks the sources again.
+ */
+#include "config.h"
+
+#include "lib/methods/task/receive.h"
+
+#include <stdlib.h>
+#include <string.h>
+#include <sys/param.h>
+
+#include "core/model/numbers.h"
+#include "core/util/alloc.h"
+#include "core/util/json_scan.h"
+#include "lib/handle/connect.h"
+#include "lib/reader/get.h"
+#include "lib/reader/sources.h"
+
+#define RANGES_MAX 16 /* each range of kept segments is a znode; with more, the last range is widened */
+
+struct check {
+	struct sources sources;
+	struct segment_range {
+		uint32_t first, last;
+	} ranges[RANGES_MAX];
+	int range_count;
+	bool has_job;    /* the current source is a job */
+	bool may_return; /* one of its stages has "return", or its stages are not known */
+};
+
+/* ---- kept segments ---- */
+
+static void
+keep_segments(struct check *check, uint32_t first, uint32_t last)
+{
+	for (int i = check->range_count - 1; i >= 0; i--) {
+		struct segment_range *range = &check->ranges[i];
+
+		if (check->range_count < RANGES_MAX && (range->last + 1 < first || last + 1 < range->first))
+			continue;
+		first = MIN(first, range->first);
+		last = MAX(last, range->last);
+		*range = check->ranges[--check->range_count];
+	}
+	check->ranges[check->range_count++] = (struct segment_range){ first, last };
+}
+
+static void
+on_job(void *context, const struct job_info *job)
+{
+	struct check *check = context;
+	json_auto_t *stages = job->data.stages ? json_loads(job->data.stages, 0, NULL) : NULL;
+	int64_t defined = 0;
+
+	keep_segments(check, MIN(job_first_segment(&job->data), job->id.seg), job->id.seg);
+	EACH_ITEM (stage, stages) {
+		check->may_return |= json_object_get(json_object_get(stage, "task"), "return") != NULL;
+		defined += numbers_count(get_string_or(stage, "numbers", ""));
+	}
+	check->has_job = true;
+	check->may_return |= defined < job->size;
+}
+
+static void
+begin_check(struct check *check, struct zkq_call *call, const char *queue)
+{
+	*check = (struct check){ .sources = { .call = call, .queue = queue, .on_job = on_job, .context = check } };
+}
+
+/* Replaces a list of conditions by one that also keeps the segments of the sources. */
+static void
+finish_check(struct check *check, const struct condition **conditions, int *count)
+{
+	struct arena *arena = &check->sources.call->arena;
+	struct condition *list = arena_alloc(arena, (size_t)(*count + check->range_count + 1) * sizeof *list);
+
+	*conditions = memcpy(list, *conditions, (size_t)*count * sizeof *list);
+	for (int i = 0; i < check->range_count; i++)
+		list[(*count)++] = keep_condition(arena, check->ranges[i].first, check->ranges[i].last);
+	free(check->sources.list);
+}
+
+/* ---- sources that are named by id ---- */
+
+/* Like sources_add(), but replaces the earlier sources. */
+static int
+select_sources(struct check *check, const char *id, const char *numbers)
+{
+	const int error = call_connect(check->sources.call);
+
+	check->sources.count = 0;
+	check->has_job = check->may_return = false;
+	return error == ZKQ_OK ? sources_add(&check->sources, id, numbers) : error;
+}
+
+/* A source that has failed is no error: the receiver is skipped, as for "after", and can be retried with it. */
+static int
+check_source(struct check *check, const char *id, const char *numbers)
+{
+	struct zkq_call *call = check->sources.call;
+	json_auto_t *task = NULL;
+	int error = select_sources(check, id, numbers);
+
+	if (error != ZKQ_OK)
+		return error;
+	if (!check->has_job)
+		keep_segments(check, check->sources.list[0].id.seg, check->sources.list[0].id.seg);
+	error = get_task(call, id, &task);
+	if (error == ZKQ_ENOENT || has_string(task, "state", "done"))
+		return sources_read(&check->sources, 0, id, false);
+	const json_t *definition = json_object_get(task, "task");
+	if (!check->has_job)
+		check->may_return = !definition || json_object_get(definition, "return");
+	if (error == ZKQ_OK && !check->may_return)
+		return call_fail(call, ZKQ_EINVAL, "receive: %s " NO_FILES_MESSAGE, id);
+	return error;
+}
+
+int
+receive_prepare_task(struct zkq_call *call, const char *queue, struct submit_task *task)
+{
+	struct check check;
+	int error = ZKQ_OK;
+
+	if (!json_scan_has(task->text, task->len, "receive"))
+		return ZKQ_OK;
+	json_auto_t *fields = json_loadb(task->text, task->len, JSON_ALLOW_NUL, NULL);
+	begin_check(&check, call, queue);
+	EACH_ITEM (id, json_object_get(fields, "receive"))
+		if (error == ZKQ_OK)
+			error = check_source(&check, json_string_value(id), NULL);
+	finish_check(&check, &task->conditions, &task->condition_count);
+	return error;
+}
+
+/* ---- jobs ---- */
+
+/* Returns the indexes of the members of a stage, plus offset, in the arena of the call. */
+static const char *
+list_indexes(struct zkq_call *call, const json_t *stage, int64_t offset)
+{
+	const uint32_t shift = (uint32_t)(offset - get_int(stage, "offset", 0));
+	const int64_t index = get_int(json_object_get(stage, "task"), "index", -1);
+	struct number_list indexes = { 0 };
+	uint32_t number;
+
+	/* A retry may have a stage for each member. */
+	if (!get_bool(stage, "expand") && index >= 0)
+		return arena_printf(&call->arena, "%lld", (long long)(index + offset));
+	for (struct numbers each = { .rest = get_string(stage, "numbers") }; numbers_next(&each, &number);)
+		numbers_add(&call->arena, &indexes, number + shift, number + shift);
+	return indexes.text;
+}
+
+/* Checks an id in "receive_each". Only a retry may leave out some members of that job. */
+static int
+check_counterparts(struct check *check, const json_t *stage, const char *id, bool is_retry)
+{
+	struct zkq_call *call = check->sources.call;
+	const int size = (int)numbers_count(get_string(stage, "numbers"));
+	const int error = is_retry ? ZKQ_OK : select_sources(check, id, NULL);
+
+	if (error != ZKQ_OK)
+		return error;
+	if (!is_retry && (!check->has_job || check->sources.count != size))
+		return call_fail(call, ZKQ_EINVAL,
+		    "receive_each: %s is not an array of %d members; both arrays must have the same indexes", id, size);
+	return check_source(check, id, list_indexes(call, stage, 0));
+}
+
+static void
+mark_numbers(bool *marks, const char *numbers, bool value)
+{
+	uint32_t number;
+
+	for (struct numbers each = { .rest = numbers }; numbers_next(&each, &number);)
+		marks[number] = value;
+}
+
+/* Checks the members that a retry receives from but does not repeat. */
+static int
+check_earlier_members(struct check *check, const json_t *stages, const struct job_plan *plan)
+{
+	const char *retry_of = plan->retry_of;
+	struct zkq_call *call = check->sources.call;
+	bool *wanted = xcalloc(MEMBER_NUMBER_MAX + 1, sizeof *wanted);
+	struct number_list numbers = { 0 };
+
+	EACH_ITEM (stage, stages)
+		EACH_ITEM (source, json_object_get(json_object_get(stage, "task"), "receive_stages")) {
+			const int64_t offset = get_int(source, "offset", -1);
+
+			mark_numbers(wanted,
+			    offset < 0 ? get_string(source, "numbers") : list_indexes(call, stage, offset), true);
+		}
+	mark_numbers(wanted, plan->numbers, false);
+	for (uint32_t number = 0; number <= MEMBER_NUMBER_MAX; number++)
+		if (wanted[number])
+			numbers_add(&call->arena, &numbers, number, number);
+	free(wanted);
+	if (!numbers.text)
+		return ZKQ_OK;
+	int error = select_sources(check, retry_of, numbers.text);
+	if (error == ZKQ_OK)
+		error = sources_read(&check->sources, 0, retry_of, true);
+	if (error == ZKQ_ENOENT)
+		put_format(call->error, "hint", "to repeat its stage too: zkq retry --from STAGE %s", retry_of);
+	return error;
+}
+
+int
+receive_prepare_job(struct zkq_call *call, const char *queue, const json_t *job, struct job_plan *plan)
+{
+	const json_t *stages = json_object_get(job, "stages");
+	json_auto_t *checked = json_object();
+	struct check check;
+	int error = ZKQ_OK;
+
+	if (plan->passes_files && !plan->numbers)
+		return call_fail(call, ZKQ_EINVAL,
+		    "receive: the member numbers of the job are too scattered to be recorded; submit it with ranges");
+	begin_check(&check, call, queue);
+	EACH_ITEM (stage, stages) {
+		const json_t *task = json_object_get(stage, "task");
+
+		EACH_ITEM (id, json_object_get(task, "receive")) {
+			if (error == ZKQ_OK && !get_bool(checked, json_string_value(id)))
+				error = check_source(&check, json_string_value(id), NULL);
+			put_bool(checked, json_string_value(id), true);
+		}
+		EACH_ITEM (id, json_object_get(task, "receive_each"))
+			if (error == ZKQ_OK)
+				error =
+				    check_counterparts(&check, stage, json_string_value(id), plan->retry_of != NULL);
+	}
+	if (error == ZKQ_OK && plan->passes_files && plan->retry_of)
+		error = check_earlier_members(&check, stages, plan);
+	finish_check(&check, &plan->conditions, &plan->condition_count);
+	return error;
+}

@@ -1,0 +1,285 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * sources.c: resolves the ids and member numbers that a task receives from, and reads their results.
+ */
+#include "config.h"
+
+#include "lib/reader/sources.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "core/model/numbers.h"
+#include "core/util/alloc.h"
+#include "core/util/array.h"
+
+#define CHAIN_MAX 1000 /* jobs along retry_of; forged results can form a cycle */
+#define EXPIRED_MESSAGE "receive: %s has no result; if it has expired, run that task again"
+
+/* ---- ids ---- */
+
+enum mark {
+	MARK_NONE,
+	MARK_WANTED,
+	MARK_FOUND
+};
+
+struct selection {
+	uint8_t *marks;  /* an enum mark for each member number */
+	int64_t missing; /* how many are MARK_WANTED; negative = every member is wanted */
+};
+
+static int
+append_source(struct sources *sources, const struct task_id *id)
+{
+	if (sources->count == SOURCES_MAX)
+		return call_fail(sources->call, ZKQ_EINVAL, TOO_MANY_SOURCES_MESSAGE, SOURCES_MAX);
+	struct source *source = array_add(&sources->list, &sources->count, &sources->room, sizeof *source);
+	source->id = *id;
+	return ZKQ_OK;
+}
+
+/* Appends the selected members of one job, unless a newer job has replaced them. */
+static int
+take_members(struct sources *sources, const struct job_info *job, struct selection *selection)
+{
+	struct numbers numbers = { .rest = job->data.numbers };
+	struct task_id id;
+	uint32_t number;
+	int error = ZKQ_OK;
+
+	if (!numbers.rest || (int)numbers_count(numbers.rest) != job->size || job->data.part_count == 0)
+		return call_fail(sources->call, ZKQ_EINVAL,
+		    "receive: the member numbers of %s are too scattered to be recorded; submit it again with ranges",
+		    job->name);
+	if (sources->on_job)
+		sources->on_job(sources->context, job);
+	while (error == ZKQ_OK && selection->missing != 0 && numbers_next(&numbers, &number)) {
+		if (selection->marks[number] != (selection->missing < 0 ? MARK_NONE : MARK_WANTED))
+			continue;
+		selection->marks[number] = MARK_FOUND;
+		selection->missing--;
+		job_member_id(job, number, &id);
+		error = append_source(sources, &id);
+	}
+	return error;
+}
+
+static int
+parse_id(const struct sources *sources, const char *text, struct task_id *id)
+{
+	if (id_parse(text, id) && strcmp(id->queue, sources->queue) == 0)
+		return ZKQ_OK;
+	return call_fail(sources->call, ZKQ_EINVAL,
+	    "receive: %s is not a task of queue %s; submit both tasks to the same queue", text, sources->queue);
+}
+
+/* Replaces *job by the job that it continues. */
+static int
+read_earlier_job(const struct sources *sources, struct job_info *job)
+{
+	const char *name = arena_string(&sources->call->arena, job->data.retry_of);
+	struct task_id id;
+	int error = parse_id(sources, name, &id);
+
+	if (error == ZKQ_OK)
+		error = job_read(sources->call, &id, job);
+	return error == ZKQ_ENOENT ? call_fail(sources->call, error, EXPIRED_MESSAGE, name) : error;
+}
+
+static int
+follow_chain(struct sources *sources, struct job_info *job, const char *name, const char *numbers)
+{
+	struct selection selection = { xcalloc(MEMBER_NUMBER_MAX + 1, 1), numbers ? 0 : -1 };
+	uint32_t number;
+
+	for (struct numbers each = { .rest = numbers }; numbers && numbers_next(&each, &number); selection.missing++)
+		selection.marks[number] = MARK_WANTED;
+	int error = take_members(sources, job, &selection);
+	for (int length = 1; error == ZKQ_OK && selection.missing != 0 && job->data.retry_of; length++) {
+		if (length == CHAIN_MAX)
+			error = call_fail(sources->call, ZKQ_EINVAL,
+			    "receive: %s has too many retries; submit it again", name);
+		else
+			error = read_earlier_job(sources, job);
+		if (error == ZKQ_OK)
+			error = take_members(sources, job, &selection);
+	}
+	if (error == ZKQ_OK && selection.missing > 0)
+		error = call_fail(sources->call, ZKQ_EINVAL,
+		    "receive_each: %s has no member %td; both arrays must have the same indexes", name,
+		    (uint8_t *)memchr(selection.marks, MARK_WANTED, MEMBER_NUMBER_MAX + 1) - selection.marks);
+	free(selection.marks);
+	return error;
+}
+
+int
+sources_add(struct sources *sources, const char *text, const char *numbers)
+{
+	struct job_info job = { 0 };
+	struct task_id id;
+	int error = parse_id(sources, text, &id);
+
+	if (error == ZKQ_OK)
+		error = job_read(sources->call, &id, &job);
+	if (error == ZKQ_OK)
+		error = follow_chain(sources, &job, text, numbers);
+	else if (error == ZKQ_ENOENT && numbers)
+		call_fail(sources->call, error, "receive: %s: " NO_JOB_MESSAGE, text);
+	else if (error == ZKQ_ENOENT)
+		error = append_source(sources, &id);
+	job_info_free(&job);
+	return error;
+}
+
+/* ---- results ---- */
+
+static void
+on_result(void *context, const struct zk_reply *reply)
+{
+	struct source *source = &((struct sources *)context)->list[reply->arg];
+	const struct rec_result *result = &reply->record.result;
+
+	if (reply->rc == RC_NONODE)
+		return;
+	/* A worker key may not read a dead letter, but the refusal shows that it exists. */
+	if (reply->rc != RC_OK && reply->node.kind != NODE_DEAD)
+		source->state = SOURCE_DENIED;
+	else if (!has_record(reply) || result->outcome.state != STATE_DONE || result->outcome.files_incomplete)
+		source->state = SOURCE_UNSUCCESSFUL;
+	else
+		source->state = SOURCE_DONE;
+	if (source->state != SOURCE_DONE)
+		return;
+	source->attempt = result->attempt;
+	source->started_wall_ms = result->outcome.started_wall_ms;
+	source->stored = result->outcome.stored;
+	source->bytes = result->outcome.files_bytes;
+	snprintf(source->worker, sizeof source->worker, "%s", result->worker ? result->worker : "");
+	memcpy(source->sha256, result->outcome.files_sha256, sizeof source->sha256);
+}
+
+/* Reads the znodes of one kind for the missing sources from position first on, a slice at a time to bound memory. */
+static int
+read_missing(struct sources *sources, int first, enum node_kind kind)
+{
+	struct plan *plan = &sources->call->plan;
+	int error = ZKQ_OK;
+
+	for (int i = first; error == ZKQ_OK && i < sources->count; i++) {
+		const struct task_id *id = &sources->list[i].id;
+
+		if (sources->list[i].state == SOURCE_MISSING)
+			plan_get(plan, 0, (uint64_t)i, node_of_token(kind, id->queue, id->seg, id->token), REC_RESULT,
+			    false);
+		if (plan->count == REQUESTS_MAX || i + 1 == sources->count)
+			error = call_read(sources->call, on_result, sources);
+	}
+	return error;
+}
+
+static int
+check_source(struct zkq_call *call, const struct source *source, bool optional)
+{
+	char id[ID_MAX + 1];
+
+	id_write(&source->id, id);
+	if (source->state == SOURCE_MISSING)
+		return call_fail(call, ZKQ_ENOENT, EXPIRED_MESSAGE, id);
+	if (source->state == SOURCE_DENIED)
+		return call_fail(call, ZKQ_ENOAUTH, "receive: permission denied for the result of %s", id);
+	if (source->state == SOURCE_UNSUCCESSFUL && !optional)
+		return call_fail(call, ZKQ_EINVAL, "receive: %s has not succeeded; retry it first", id);
+	return ZKQ_OK;
+}
+
+int
+sources_read(struct sources *sources, int first, const char *name, bool optional)
+{
+	/* A dead letter that is discarded meanwhile becomes a result. */
+	static const enum node_kind places[] = { NODE_RESULT, NODE_DEAD, NODE_RESULT };
+	int error = ZKQ_OK, count = first;
+
+	for (size_t i = 0; error == ZKQ_OK && i < sizeof places / sizeof *places; i++)
+		error = read_missing(sources, first, places[i]);
+	for (int i = first; error == ZKQ_OK && i < sources->count; i++) {
+		error = check_source(sources->call, &sources->list[i], optional);
+		if (sources->list[i].bytes)
+			sources->list[count++] = sources->list[i];
+	}
+	sources->count = count;
+	if (error == ZKQ_OK && count == first && !optional)
+		return call_fail(sources->call, ZKQ_EINVAL, "receive: %s " NO_FILES_MESSAGE, name);
+	return error;
+}
+
+/* ---- the sources of a task ---- */
+
+static int
+find_in(struct sources *sources, const char *id, const char *numbers, bool optional)
+{
+	const int first = sources->count, error = sources_add(sources, id, numbers);
+
+	return error == ZKQ_OK ? sources_read(sources, first, id, optional) : error;
+}
+
+/* Returns the number of the member that corresponds to the task's index, as text in the arena of the call. */
+static const char *
+format_counterpart(struct zkq_call *call, const json_t *task, int64_t offset)
+{
+	return arena_printf(&call->arena, "%lld", get_count(task, "index") + offset);
+}
+
+static int
+compare_sources(const void *a, const void *b)
+{
+	const struct task_id *one = &((const struct source *)a)->id, *other = &((const struct source *)b)->id;
+
+	if (one->seg != other->seg)
+		return one->seg < other->seg ? -1 : 1;
+	return strverscmp(one->token, other->token);
+}
+
+/* A task that is named twice, for example by itself and through its job, must not conflict with its own files. */
+static void
+remove_duplicates(struct sources *sources)
+{
+	int count = 0;
+
+	if (sources->count > 1)
+		qsort(sources->list, (size_t)sources->count, sizeof *sources->list, compare_sources);
+	for (int i = 0; i < sources->count; i++)
+		if (count == 0 || compare_sources(&sources->list[count - 1], &sources->list[i]) != 0)
+			sources->list[count++] = sources->list[i];
+	sources->count = count;
+}
+
+int
+sources_find(struct sources *sources, const char *receive)
+{
+	struct zkq_call *call = sources->call;
+	json_auto_t *task = xcheck(json_loads(receive, JSON_ALLOW_NUL, NULL));
+
+	/* The task was assigned through another session, whose server may be ahead of ours. */
+	plan_sync(&call->plan, 0, 0, node_plain(NODE_ROOT));
+	int error = call_await(call);
+
+	EACH_ITEM (id, json_object_get(task, "receive"))
+		if (error == ZKQ_OK)
+			error = find_in(sources, json_string_value(id), NULL, false);
+	EACH_ITEM (id, json_object_get(task, "receive_each"))
+		if (error == ZKQ_OK)
+			error = find_in(sources, json_string_value(id), format_counterpart(call, task, 0), false);
+	EACH_ITEM (stage, json_object_get(task, "receive_stages")) {
+		const int64_t offset = get_int(stage, "offset", -1);
+		const char *numbers =
+		    offset < 0 ? get_string(stage, "numbers") : format_counterpart(call, task, offset);
+
+		if (error == ZKQ_OK)
+			error = find_in(sources, get_string_or(task, "job_id", "its job"), numbers,
+			    get_bool(stage, "optional"));
+	}
+	remove_duplicates(sources);
+	return error;
+}

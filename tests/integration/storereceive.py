@@ -1,0 +1,187 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Files between tasks and stages: --receive, from the store and from the workers."""
+import hashlib
+import json
+import shutil
+import unittest
+import urllib.error
+import urllib.request
+
+import stories
+import teams
+from files import Client
+from stories import Cluster
+
+
+def stage(label, script, returns=None, **fields):
+    task = {"label": label, "argv": ["sh", "-ec", script], **fields}
+    return json.dumps({**task, "return": [returns]} if returns else task) + "\n"
+
+
+def destroy(worker):
+    worker.kill()
+    shutil.rmtree(worker.state_dir)
+
+
+class LostWorkers(unittest.TestCase):
+    def test_pipeline(self):
+        """Each stage runs on a worker of its own, which is gone with its disk before the next one starts."""
+        with Cluster() as cluster:
+            client = Client(cluster, "desk")
+            cluster.dispatcher("d1")
+            worker = cluster.worker("w1")
+            cluster.ready(1)
+            cluster.store()
+            client.write("pipeline", stage("extract", "seq 300000 >rows", "rows") +
+                         stage("parts", "split -n l/{}/20 rows | tr 0 x >part{}", "part{}", array="1-20",
+                               receive=["extract"], not_on=["w1"]) +
+                         stage("merge", "cat $(ls -v part*) | sha256sum", receive=["parts"], not_on=["w1", "w2"]))
+            job = client.submit("--file", "pipeline")
+            for members, name in ("[1]", "w2"), ("[2-21]", "w3"):
+                client.zkq("wait", job + members)
+                destroy(worker)
+                worker = cluster.worker(name, 4)
+            client.zkq("wait", job)
+            rows = "".join("%d\n" % row for row in range(1, 300001)).replace("0", "x")
+            self.assertIn(hashlib.sha256(rows.encode()).hexdigest(), client.zkq("logs", job + "[22]").stdout)
+
+    def test_store_is_down_or_damaged(self):
+        with Cluster() as cluster:
+            client = Client(cluster, "desk")
+            cluster.dispatcher("d1")
+            worker = cluster.worker("w1")
+            cluster.ready(1)
+            store = cluster.store()
+            sources = [client.submit("--wait", "--return", "a", "--shell", "echo payload >a") for _ in range(3)]
+            name, = [name for name in cluster.objects.names() if sources[2].split(".")[2] in name and name.endswith("/files")]
+            cluster.objects.write(name, cluster.objects.read(name).replace(b"payload", b"PAYLOAD"))
+            store.terminate()
+            self.assertEqual(client.zkq("run", "--receive", sources[0], "cat", "a").stdout, "payload\n")
+            worker.terminate()
+            shutil.rmtree(worker.state_dir)
+            cluster.worker("w2")
+            waiting = client.submit("--receive", sources[1], "cat", "a")
+            cluster.wait(lambda: "InputUnavailable" in client.zkq("show", "--json", waiting).stdout, 90, "the task waits")
+            cluster.store("s2")
+            client.zkq("wait", waiting)
+            result = cluster.result(client.submit("--receive", sources[2], "cat", "a"), 90)
+            self.assertEqual(result["reason_code"], "InputLost")
+            self.assertIn(sources[2], result["reason"])
+
+    @stories.slow
+    def test_only_copy_is_lost(self):
+        with Cluster() as cluster:
+            cluster.dispatcher("d1")
+            worker = cluster.worker("w1")
+            cluster.ready(1)
+            source = cluster.submit("--wait", "--return", "a", "touch", "a")
+            destroy(worker)
+            cluster.worker("w2")
+            result = cluster.result(cluster.submit("--receive", source, "true"), 600)
+            self.assertEqual(result["reason_code"], "InputLost")
+            self.assertIn("worker w1", result["reason"])
+
+
+class Receive(unittest.TestCase):
+    @classmethod
+    def setUpClass(cls):
+        cls.cluster = Cluster().__enter__()
+        cls.cluster.dispatcher("d1")
+        cls.cluster.worker("w1", 4)
+        cls.cluster.ready(1)
+        cls.cluster.store()
+
+    @classmethod
+    def tearDownClass(cls):
+        cls.cluster.__exit__(None, None, None)
+
+    def setUp(self):
+        self.client = Client(self.cluster, self.id())
+
+    def assert_never_starts(self, task, reason):
+        result = self.cluster.result(task, 90)
+        self.assertEqual((result["state"], result.get("exit")), ("failed", None))
+        self.assertRegex(result["reason"], reason)
+
+    def test_nothing_is_overwritten(self):
+        client = self.client
+        parts = client.submit("--array", "1-2", "--return", "job.sh", "--shell", "echo true >job.sh")
+        self.assert_never_starts(client.submit("--receive", parts, "true"), "job.sh.*same path")
+        client.write("job.sh", "#!/bin/sh\n")
+        self.assert_never_starts(client.submit("--receive", parts + "[1]", "./job.sh"), "job.sh.*same path")
+        shared = client.submit("--array", "1-2", "--return", "out", "--shell", "mkdir out; echo {} >out/{}")
+        self.assertEqual(client.zkq("run", "--receive", "%s,%s[2]" % (shared, shared), "ls", "out").stdout, "1\n2\n")
+
+    def test_incomplete_files_are_not_passed_on(self):
+        source = self.client.submit("--return", "a", "--return", "b", "touch", "a")
+        self.assertEqual(self.cluster.result(self.client.submit("--receive", source, "true"))["state"], "skipped")
+
+    def test_worker_checks_the_queue(self):
+        client = self.client
+        source = client.submit("--wait", "--return", "a", "touch", "a")
+        client.zkq("queue", "create", "other")
+        self.cluster.worker("w2", queues="other")
+        self.cluster.client.create(self.cluster.root + "/queues/other/inbox/t-",
+                                   json.dumps({"argv": ["true"], "receive": [source]}).encode(), sequence=True)
+        self.cluster.wait_ended(1, 90, "other")
+        self.assertIn("not a task of queue other", client.zkq("results", "-Q", "other", "--json").stdout)
+
+    def test_schedule_with_a_final_stage(self):
+        client = self.client
+        client.write("pipeline", stage("parts", "touch p{}; test {} != 2", "p{}", array="1-3") +
+                     stage("report", "echo p*", receive=["parts"], final=True))
+        client.zkq("cron", "set", "nightly", "--at", "@yearly", "--file", "pipeline")
+        job = client.zkq("cron", "run", "nightly").stdout.strip()
+        client.zkq("wait", job, code=1)
+        self.assertEqual(client.zkq("logs", job + "[4]").stdout, "p1 p3\n")
+
+    def test_retries(self):
+        client = self.client
+        client.write("pipeline", stage("extract", "echo $RUN >rows", "rows") +
+                     stage("parts", "test {}$RUN != 2a; echo $(cat rows)$RUN >p{}", "p{}", array="1-3", receive=["extract"]) +
+                     stage("copies", "cp p* c{}", "c{}", array="1-3", receive_each=["parts"]) +
+                     stage("merge", "cat c*; test $RUN = d", receive=["copies"]))
+        job = client.submit("-e", "RUN=a", "--file", "pipeline")
+        client.zkq("wait", job, code=1)
+        for run, options, merged in ("b", [], "aa ab aa"), ("c", ["--from", "parts"], "ac ac ac"), ("d", [], "ac ac ac"):
+            job = client.zkq("retry", "-e", "RUN=" + run, *options, job).stdout.strip()
+            client.zkq("wait", job, code=int(run != "d"))
+            self.assertEqual(client.zkq("logs", job + "[8]").stdout.split(), merged.split())
+        self.assertEqual(client.zkq("run", "--receive", job, "cat", "rows", "p2").stdout, "a\nac\n")
+
+    def test_retry_of_separate_submissions(self):
+        client = self.client
+        parts = client.submit("--array", "1-3", "--return", "p{}", "--shell", 'test {}$RUN != 2 && echo {}$RUN >p{}')
+        copies = client.submit("--array", "1-3", "--receive-each", parts, "--return", "c{}", "--shell", "cp p* c{}")
+        merge = client.submit("--receive", copies, "--shell", "cat c*")
+        self.cluster.result(merge)
+        client.zkq("retry", "--wait", "-e", "RUN=b", parts)
+        again = json.loads(client.zkq("show", "--json", merge).stdout)["items"][0]["retried_as"]
+        self.assertEqual(client.zkq("logs", "-f", again).stdout, "1\n2b\n3\n")
+
+    @stories.slow
+    def test_merge_of_thousands(self):
+        self.client.zkq("queue", "set", "default", "--keep", "1s")
+        self.addCleanup(self.client.zkq, "queue", "set", "default", "--keep", "7d")
+        self.client.write("pipeline", stage("parts", "echo {} >p{}", "p{}", array="1-2000") +
+                          stage("merge", "test $(sort -u p* | wc -l) = 2000", receive=["parts"]))
+        self.assertEqual(self.cluster.result(self.client.submit("--file", "pipeline"), 900)["state"], "done")
+
+
+class WorkerKeys(teams.TeamCase):
+    def test_between_workers_without_a_store(self):
+        with self.begin("render.worker") as cluster:
+            cluster.dispatcher("d1")
+            for name in "w1", "w2":
+                cluster.worker(name, queues="render", extra=["--auth-file=" + self.keys + "render.worker"])
+            cluster.ready(2)
+            source = self.submit("render", "render", "--not-on=w2", "--return=a", "--shell", "echo text | tee a")
+            parts = self.submit("render", "render", "--not-on=w2", "--array=1-2", "--return=p{}", "--shell", "echo {} >p{}")
+            merged = self.zkq("render", "run", "-Q", "render", "--not-on=w1", "--receive", source + "," + parts, "--shell", "cat *")
+            self.assertEqual(merged, "text\n1\n2\n")
+            record = cluster.record(self.root + "/queues/render/logkeys/w1.files")
+            for path in "stdout", "result", "stdout/files", "files?stderr=0":
+                request = urllib.request.Request("http://%s/log/%s/1/%s" % (record["log"], source, path),
+                                                 headers={"Authorization": "Bearer " + record["token"]})
+                with self.assertRaises(urllib.error.HTTPError, msg=path):
+                    urllib.request.urlopen(request, timeout=60)
