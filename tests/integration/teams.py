@@ -35,7 +35,7 @@ TASK = "5.878c2267bd76dfe7.-.%s-0000000017" % TOKEN
 SAMPLES = {"candidate": "0" * 32 + "-n_0000000001", "w": "w1", "inc": "abcd1234", "r": "1", "n": "1", "verb": "kill",
            "claim": "1:render:0:%s:1:%s" % (TASK, "0" * 31 + "1"), "name": "x", "hour": "2026-12-24T18", "q": "render",
            "hash": "878c2267bd76dfe7", "2hex": "87", "shard": "x", "seg": "0", "task": TASK, "batch": TOKEN, "token": TOKEN,
-           "member": TOKEN + "_1", "job": TOKEN, "i": "s1", "code": "NoMatch", "h": "878c2267bd76dfe7"}
+           "member": TOKEN + "_1", "job": TOKEN, "i": "s1", "code": "NoMatch", "h": "878c2267"}
 
 
 def read_source(path):
