@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """Tests commands on a real cluster started by zkq dev, and checks that zkq dev leaves no files or processes behind."""
 import datetime
+import glob
 import json
 import os
 import re
@@ -252,11 +253,14 @@ class Commands(unittest.TestCase):
             waiting = dev.run("submit", "true").stdout.strip()
             self.assertIn("has not started", dev.run("logs", waiting, code=1).stderr)
             dev.run("queue", "resume", "default")
+            manifest, = wait_until(lambda: glob.glob("%s/*/store/*/out/*/%s/1/manifest" % (dev.folder, one.split(".")[2])), 20, "the upload")
             self.follow_over_workers(dev)
-            # The worker of the first task is away: only the end of its output is left.
+            # The worker of the first task is away. Without the store, only the end of its output is left.
             worker = json.loads(dev.run("show", "--json", one).stdout)["items"][0]["worker"]
             if running(dev.pids[worker]):
                 dev.kill(worker)
+            self.assertEqual(dev.run("logs", one).stdout, "".join(wanted[:1000]))
+            os.remove(manifest)
             wait_until(lambda: not conditions.succeeds("zkq", "logs", "--only-stdout", one, env=dev.environment), 20,
                        "its HTTP process has exited")
             done = dev.run("logs", "--only-stdout", one, code=1)

@@ -2,9 +2,11 @@
 """Tasks, jobs, schedules, output, files and errors, in the plain and the await form."""
 import asyncio
 import datetime
+import glob
 import os
 import pickle
 import subprocess
+import tempfile
 import threading
 
 import pytest
@@ -369,5 +371,8 @@ def test_result_data_with_a_secret(client, tmp_path, name):
                 assert executor.submit(pow, 2, 10).result() == 1024
         finally:
             worker.terminate()
+    assert task.result_data == b"axb"
+    stored, = glob.glob(f"{tempfile.gettempdir()}/zkq-dev-*/store/*/out/*/{task.id.split('.')[2]}/1/result")
+    os.remove(stored)
     with pytest.raises(zkq.OutputIncomplete, match="part of a secret"):
         task.result_data

@@ -90,7 +90,7 @@ class Task:
     def result_data(self) -> bytes | None:
         """What the ended task has written to $ZKQ_RESULT_FILE.
 
-        Data that contains part of a secret is fetched from the worker. Raise OutputIncomplete if that fails.
+        Data that contains part of a secret is fetched like output. Raise OutputIncomplete if that fails.
         """
         return run_blocking(self._read_result_data())
 
@@ -136,7 +136,7 @@ class Task:
     async def output(self, stream: OutputStream = "stdout", *, wait: bool = True) -> bytes:
         """Wait until the task has ended, and return its output. With wait=False, return what it has written so far.
 
-        Raise OutputIncomplete if the worker cannot deliver all of it, or if the task writes it to a file.
+        Raise OutputIncomplete if not all of it can be fetched, or if the task writes it to a file.
         """
         _check_stream(stream)
         if wait and not self.ended:

@@ -713,7 +713,7 @@ read_result_data(struct output *output, json_t *reply)
 		return SOURCE_WORKER;
 	if (size && worker)
 		put_problem(reply, "WorkerUnreachable",
-		    "its result data contains part of a secret, so it is stored only on worker %s, which cannot be "
+		    "its result data contains part of a secret, so it is not in ZooKeeper; worker %s cannot be "
 		    "reached or does not have it any more",
 		    worker);
 	else
