@@ -15,4 +15,5 @@ EXTRA_DIST += \
 	%D%/peers.py \
 	%D%/run \
 	%D%/timings.py \
+	%D%/transfer.py \
 	%D%/wide.py
