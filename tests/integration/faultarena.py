@@ -3,6 +3,7 @@
 
 This module also writes the history of a run; see HISTORY in the README.
 """
+import contextlib
 import glob
 import json
 import os
@@ -17,10 +18,11 @@ import diskimage
 import stories
 import zkserver
 from proxy import Forwarder
-from stories import Daemon, Dispatcher, Worker
+from stories import Daemon, Dispatcher, Store, Worker
 
 DISPATCHERS = ("d1", "d2")
 WORKERS = ("w1", "w2", "w3")
+STORES = ("st1", "st2")     # on one directory
 FREEZABLE_WORKER = "w2"     # its state directory is on a disk image if a planned fault needs that
 ZONES = {"w1": "a", "w2": "b", "w3": "a"}
 SLOTS = 5
@@ -208,6 +210,17 @@ def children(pid):
     return found + [one for child in found for one in children(child)]
 
 
+def listening_port(pid):
+    """Returns the TCP port on which the process listens, or 1, where nothing does."""
+    sockets = set()
+    for path in glob.glob("/proc/%d/fd/*" % pid):
+        with contextlib.suppress(OSError):
+            sockets.add(os.readlink(path))
+    with open("/proc/net/tcp", encoding="ascii") as file:
+        rows = map(str.split, file)
+        return next((int(row[1].partition(":")[2], 16) for row in rows if row[3] == "0A" and "socket:[%s]" % row[9] in sockets), 1)
+
+
 def preload():
     """faketime's library, or None."""
     return next(iter(glob.glob("/usr/lib/*/faketime/libfaketimeMT.so.1")), None)
@@ -229,6 +242,8 @@ class Arena(stories.Cluster):
         self.mounted = []
         self.freezable = None   # mount point of the disk image
         self.ended = False
+        # Clients and workers reach each store through one of these.
+        self.store_links = {name: Forwarder(lambda name=name: ("127.0.0.1", listening_port(self.now[name].pid))) for name in STORES}
 
     # ---- daemons ----
 
@@ -244,7 +259,11 @@ class Arena(stories.Cluster):
                     FAKETIME_DONT_FAKE_MONOTONIC="1", ASAN_OPTIONS=self.environment["ASAN_OPTIONS"] + ":verify_asan_link_order=0")
 
     def command(self, name):
-        common = ["--zk=" + self.ensemble.hosts(name), "--root=" + self.root, "--name=" + name, "--session-timeout=%gs" % self.session_s, "-v"]
+        common = ["--zk=" + self.ensemble.hosts(name), "--root=" + self.root, "--session-timeout=%gs" % self.session_s, "-v"]
+        if name in STORES:
+            return self.program("zkq-store") + common + ["--open", "--directory=%s/state-store" % self.folder, "--http-address=127.0.0.1:0",
+                                                         "--announce-address=" + self.store_links[name].endpoint]
+        common.append("--name=" + name)
         if name in DISPATCHERS:
             return self.program("zkq-dispatcher") + common + ["--open"]
         return self.program("zkq-worker") + common + [
@@ -264,7 +283,7 @@ class Arena(stories.Cluster):
         with self.lock:
             if name in self.now and self.now[name].alive() or self.ended:
                 return
-            kind = Dispatcher
+            kind = Store if name in STORES else Dispatcher
             if name in WORKERS:
                 kind = Worker
                 for folder in ("work-", "state-"):
@@ -280,7 +299,7 @@ class Arena(stories.Cluster):
             self.daemons.append(daemon)
 
     def start_all(self):
-        for name in DISPATCHERS + WORKERS:
+        for name in DISPATCHERS + WORKERS + STORES:
             self.start(name)
 
     def kill(self, name, number=signal.SIGKILL):
@@ -317,6 +336,8 @@ class Arena(stories.Cluster):
             diskimage.thaw(self.freezable)
             self.freezable = None
         super().stop()
+        for link in self.store_links.values():
+            link.stop()
         self.unmount()
         self.history.close()
 

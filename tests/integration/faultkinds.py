@@ -15,7 +15,7 @@ import time
 import diskimage
 import faultarena
 import zkserver
-from faultarena import DISPATCHERS, FREEZABLE_WORKER, WORKERS, children, limit_files
+from faultarena import DISPATCHERS, FREEZABLE_WORKER, STORES, WORKERS, children, limit_files
 from proxy import BOTH, DOWN, UP
 from stories import KazooException, NoNodeError, processes_in, running
 
@@ -610,6 +610,33 @@ def all_slow(arena, rng, seconds):
         link.delay(0)
 
 
+# ---- the file store; each fault hits one instance or both ----
+
+def store_kill(arena, rng, seconds):
+    names = rng.sample(STORES, rng.randint(1, 2))
+    for name in names:
+        arena.kill(name)
+    yield {"target": " ".join(names)}
+    for name in names:
+        arena.start(name)
+
+
+def store_link_fault(how, from_zookeeper=False):
+    def kind(arena, rng, seconds):
+        names = rng.sample(STORES, rng.randint(1, 2))
+        links = [link for name in names for link in (arena.ensemble.link(name) if from_zookeeper else [arena.store_links[name]])]
+        for link in links:
+            how(link, rng)
+        yield {"target": " ".join(names)}
+        for link in links:
+            link.forward()
+    return kind
+
+
+def mid_transfer(link, rng):
+    link.reset_after(rng.randrange(100000), rng.choice([UP, DOWN]))
+
+
 # ---- strangers in the tree ----
 
 def poison(arena, rng, seconds):
@@ -725,4 +752,10 @@ KINDS = {
     "all-slow": Kind(all_slow, "F14", (0.5, 3)),
     "poison": Kind(poison, "F24", (0.5, 3)),
     "by-hand": Kind(by_hand, "F25", (0, 0)),
+    "store-kill": Kind(store_kill, "F33", (0.3, 4)),
+    "store-cut": Kind(store_link_fault(cut), "F33", (0.3, 4)),
+    "store-one-way": Kind(store_link_fault(one_way), "F33", (0.3, 4)),
+    "store-transfer-cut": Kind(store_link_fault(mid_transfer), "F33", (1, 4)),
+    "store-zookeeper-cut": Kind(store_link_fault(swallow, from_zookeeper=True), "F33", (0.3, 4)),
 }
+STORE_KINDS = sorted(name for name in KINDS if name.startswith("store-"))     # every run has one

@@ -419,7 +419,7 @@ class PlanTest(unittest.TestCase):
         with open(os.path.join(HERE, "README"), encoding="utf-8") as file:
             text = file.read()
         rows = {row.split("\t")[0]: row for row in text.split("\n") if row.startswith("F") and "\t" in row}
-        self.assertEqual(len(rows), 32)
+        self.assertEqual(len(rows), 33)
         for name, kind in self.faults.KINDS.items():
             for number in kind.numbers:
                 self.assertIn(name, re.findall("[a-z0-9-]+", rows[number]), number)

@@ -1,6 +1,8 @@
 # SPDX-License-Identifier: Apache-2.0
 """The clients of a fault run. Their requests are derived from a seed, and the replies are recorded in the history."""
 import datetime
+import filecmp
+import hashlib
 import json
 import os
 import random
@@ -31,6 +33,8 @@ REQUESTS = ({"cpus": 2}, {"cpus": 0.5}, {"resources": {"licence": 1}}, {"cpus": 
           {"spread": {"zone": 3}}, {"group": "one"}, {"group": "two"})
 LARGE_JOB = 300         # members: two parts
 LARGE_JOB_BYTES = 40000 # about what its submitter sends
+# Exits with 9, which the checker does not expect, unless the input has the SHA-256 in $0.
+COPIES_INPUT = 'cat state-files/* > copy; echo "$0  copy" | sha256sum -c --status || exit 9; seq 5000; exec "$@"'
 CHANGED_LIMIT = "db"    # while the run lasts; the others are as the tasks say, and judged
 
 
@@ -44,6 +48,7 @@ class Traffic:
         self.pace_s = 8.0       # in which the goal is reached when nothing is broken
         self.accepted = set()   # ids, and names of the inbox
         self.recent = []        # ids of late
+        self.sent = {}          # id: the file that was sent with it
         self.odd = []           # answers that no fault explains
         self.closing = threading.Event()
         self.reached = threading.Event()
@@ -52,7 +57,7 @@ class Traffic:
         self.effect = [effect, arena.ledger]
         self.threads = [threading.Thread(target=self.guarded, args=(work, "s%d" % (number + 1)), daemon=True) for number, work in enumerate(
             (self.batches, self.batches, self.singles, self.singles, self.inbox, self.cancels, self.persons, self.longest, self.operator,
-             self.waiters, self.schedules, self.jobs, self.broken_submitters))]
+             self.waiters, self.schedules, self.jobs, self.broken_submitters, self.senders))]
 
     def start(self):
         for thread in self.threads:
@@ -401,6 +406,36 @@ class Traffic:
             process.kill()
         assert forwarder.swallowed, "zkq submit hangs"
         return subprocess.CompletedProcess(command, UNKNOWN, "", "killed")
+
+    # ---- files ----
+
+    def senders(self, who, rng):
+        """Submits tasks whose input, output and returned file are too large for ZooKeeper."""
+        os.mkdir(self.arena.folder + "/state-files")
+        while not self.pause(rng.uniform(0.1, 0.5)):
+            n, data = self.history.number(), rng.randbytes(rng.choice((100000, 100000, 400000, 1500000)))
+            path, say = "state-files/%d" % n, {"name": "%d-0" % n, "noop": False, "exit": 0}
+            with open(os.path.join(self.arena.folder, path), "wb") as file:
+                file.write(data)
+            self.history.tell(who, "submit", "invoke", n, door="single", queue="default", tasks=[say])
+            done = self.zkq("submit", "--name=" + say["name"], "--send=" + path, "--return=copy", "--priority=8", "--", "sh", "-c",
+                            COPIES_INPUT, hashlib.sha256(data).hexdigest(), *self.effect, "%.3f" % rng.uniform(0, 0.5), "0")
+            self.answer_of_submit(who, n, done, 1)
+            self.sent.update(dict.fromkeys(done.stdout.split(), file.name))
+
+    def check_transfers(self):
+        """Compares the output and the returned file of each such task that has succeeded. Returns their number."""
+        results = {one: self.arena.record(self.arena.result_path(one)) or {} for one in self.sent}
+        self.odd += ["%s: %s" % (one, result["reason"]) for one, result in results.items() if result.get("reason_code") == "InputLost"]
+        done = [one for one, result in results.items() if result.get("state") == "done"]
+        for one in done:
+            directory = self.sent[one] + ".returned"
+            got, logs = self.arena.zkq("get", "--directory=" + directory, one), self.arena.zkq("logs", one)
+            if got.returncode != OK or not filecmp.cmp(self.sent[one], directory + "/copy", shallow=False):
+                self.odd.append("%s: its returned file is missing or differs: %s" % (one, got.stderr[-300:]))
+            if results[one]["log_complete"] and logs.stdout.split() != [str(number) for number in range(1, 5001)]:
+                self.odd.append("%s: its output is incomplete: %s" % (one, logs.stderr[-300:]))
+        return len(done)
 
     # ---- who runs the cluster ----
 
