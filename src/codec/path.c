@@ -301,6 +301,7 @@ static const struct condition_word {
 	[CONDITION_AFTER_ANY] = { "after-any.", A_TASK },
 	[CONDITION_AFTER_FAIL] = { "after-fail.", A_TASK },
 	[CONDITION_KEEP] = { "keep.", A_SEGMENT_RANGE },
+	[CONDITION_TURN] = { "turn.", A_WORKER }, /* a schedule name has the same syntax */
 	[CONDITION_NEEDS] = { "needs.", A_RANGE_LIST },
 	[CONDITION_NEEDS_ANY] = { "needs-any.", A_RANGE_LIST },
 	[CONDITION_FINAL] = { "final", NO_ARGUMENT },
@@ -427,7 +428,7 @@ write_claim(struct out *out, const struct node *claim)
 	out_word(out, ":");
 	out_task(out, &node->task, false);
 	fence_write(node->fence, fence);
-	out_add(out, ":%" PRIu32 ":%s", node->run, fence);
+	out_add(out, ":%s%" PRIu32 ":%s", node->job_failed ? "f" : "", node->run, fence);
 }
 
 static void
@@ -831,6 +832,7 @@ read_claim(struct in in, struct node *node)
 	    (many && (!in_number(numbers, node->n + 1, UINT64_MAX, &last) || last - node->n >= MULTI_TASKS_MAX)))
 		return false;
 	node->range_size = (uint16_t)(many ? last - node->n + 1 : 0);
+	node->job_failed = in_skip(&run, "f");
 	return in_queue(queue, node->queue) && in_segment(seg, &node->seg) && in_task(name, &node->task) &&
 	    in_number32(run, 1, UINT32_MAX, &node->run) && in_fence(in, &node->fence) && claim_many_ok(node);
 }

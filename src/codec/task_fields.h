@@ -207,6 +207,8 @@
 	INTERNAL("schedule", (MEMBER(FIELD_STRING, schedule))) \
 	INTERNAL("scheduled_time", (MEMBER(FIELD_STRING, scheduled_time))) \
 	INTERNAL("missed", (MEMBER(FIELD_INT64, missed))) \
+	INTERNAL("turn", (MEMBER(FIELD_STRING, when.turn), .ok = worker_name_ok, \
+	    .phrase = "must be the name of a schedule")) \
 	INTERNAL("sig", (.read = read_signature))
 
 /* The fields that determine when a task may start. A schedule's task has none of them, and a retry replaces them. */

@@ -25,7 +25,7 @@
 static const char *const inherited[] = { "PATH", "LANG", "TZ", "HOME", "USER", "LOGNAME", "SHELL" };
 #define FIRST_USER_VARIABLE 3 /* index of the first inherited variable that is taken from the task's user */
 #define INHERITED_COUNT (sizeof inherited / sizeof *inherited)
-#define OWN_COUNT (21 + RESOURCES_MAX)
+#define OWN_COUNT (22 + RESOURCES_MAX)
 
 static bool
 same_name(const char *entry, const char *name)
@@ -117,6 +117,8 @@ environment_build(struct arena *arena, const struct node *claim, const struct gr
 		list[count++] = arena_printf(arena, "ZKQ_JOB_ID=%s", spec->job_id ? spec->job_id : id_text);
 	if (spec->job_size)
 		list[count++] = arena_printf(arena, "ZKQ_JOB_SIZE=%d", spec->job_size);
+	if (spec->final)
+		list[count++] = arena_printf(arena, "ZKQ_JOB_FAILED=%d", claim->job_failed);
 	if (spec->schedule) {
 		list[count++] = arena_printf(arena, "ZKQ_SCHEDULE=%s", spec->schedule);
 		list[count++] = arena_printf(arena, "ZKQ_INSTANT=%s", spec->scheduled_time ? spec->scheduled_time : "");

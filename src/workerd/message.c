@@ -304,6 +304,7 @@ walk_spec(struct walk *walk, struct task_spec *task)
 	FIELD(walk, task->index);
 	walk_string(walk, &task->job_id);
 	FIELD(walk, task->job_size);
+	FIELD(walk, task->final);
 	walk_string(walk, &task->hook_of);
 	walk_string(walk, &task->hook_name);
 	walk_string(walk, &task->hook_state);

@@ -17,6 +17,7 @@
 #include "core/tree/claim.h"
 #include "core/tree/class.h"
 #include "core/tree/counters.h"
+#include "core/tree/job.h"
 #include "core/tree/match.h"
 #include "core/tree/queue.h"
 #include "core/tree/read.h"
@@ -193,6 +194,7 @@ send_assignments(struct dispatcher *d, struct worker *worker)
 		assert(claim->phase == CLAIM_SENDING && claim->worker == worker);
 		txn_item(txn, claim);
 		txn_check(txn, task_node(claim->task), ANY_VERSION);
+		claim->job_failed = job_failed_before_final(claim->task);
 		claim->fence =
 		    (struct fence){ .leader = d->rules.fence.number, .counter = ++d->rules.assign.fence_counter };
 	}

@@ -121,6 +121,7 @@ run_queue(struct dispatcher *d, struct queue *queue)
 	if (!queue->rules->inbox)
 		start_queue_rules(d, queue);
 	inbox_run(d, queue);
+	schedule_check_turns(d, queue);
 	request_apply_run(d, queue);
 	if (queue->deleting)
 		return;

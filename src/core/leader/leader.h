@@ -214,6 +214,8 @@ void schedule_start(struct dispatcher *d, struct queue *queue);
 void schedule_end(struct dispatcher *d, struct queue *queue);
 void schedule_notify(struct dispatcher *d, struct queue *queue);
 void schedule_run(struct dispatcher *d, struct queue *queue);
+/* Makes the schedules due whose retried runs may be able to start, and skips the retried runs of removed ones. */
+void schedule_check_turns(struct dispatcher *d, struct queue *queue);
 bool schedule_idle(const struct queue *queue); /* true if none of its transactions is pending */
 /* Returns whether the queue is known to have no schedule with this name. */
 bool schedule_is_absent(const struct queue *queue, const char *name);

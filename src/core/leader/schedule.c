@@ -21,6 +21,7 @@
 #include "core/time/schedule.h"
 #include "core/time/schedule_run.h"
 #include "core/tree/class.h"
+#include "core/tree/condition.h"
 #include "core/tree/job.h"
 #include "core/tree/queue.h"
 #include "core/tree/read.h"
@@ -31,6 +32,7 @@
 #define CHECKS_MAX 16            /* concurrent checks per queue; a new leader has more urgent reads */
 #define REREAD_INTERVAL_MS 60000 /* a manual change that does not write to schedules/ takes effect within this time */
 #define CHANGES_MS 1000          /* changes in quick succession are read together */
+#define TURN_INTERVAL_MS 250 /* the longest gap between the end of a run and the start of a retried one */
 #define CLOCK_MOVED_MS 1000      /* a larger jump of the clock makes all schedules due for a check */
 /*
  * The time of a task's success is saved in the cursor with the next run, to avoid a write, unless that run is further
@@ -55,6 +57,7 @@ struct schedule {
 	bool logged;          /* the current problem has been logged */
 	struct task_id waits; /* the next run is delayed until this task ends, without further reads; token "" = none */
 	int64_t waits_until_ms; /* the end of that wait: the next scheduled time, on the servers' clock */
+	struct task_id delays_turn; /* retried runs need no check before this task has ended; token "" = none */
 	/* a request named after the task to cancel exists, so the cancel request needs another name */
 	bool request_exists;
 	struct read *record, *cursor;
@@ -95,6 +98,7 @@ struct schedules {
 	struct schedule *due; /* list: the schedules not being checked, in order of check_ms */
 	int checks;           /* the number of checks in progress */
 	int64_t round_ms;     /* when all records are read again */
+	int64_t turns_ms; /* when the retried runs are checked again */
 	int64_t parent_znode_mzxid;
 	int64_t ahead_ms; /* the offset of the servers' clock from now_ms with which the check times were computed */
 };
@@ -312,7 +316,7 @@ add_missed(struct dispatcher *d, struct txn *txn, const struct schedule *schedul
 	txn_create(txn, node, &hook);
 }
 
-static void
+static struct txn *
 send_runs(struct dispatcher *d, struct schedule *schedule, const struct zk_reply *reply,
     const struct schedule_run_decision *decided)
 {
@@ -338,6 +342,7 @@ send_runs(struct dispatcher *d, struct schedule *schedule, const struct zk_reply
 	schedule->sent = decided->cursor.id;
 	schedule->next_ms = decided->next_ms;
 	schedule->check = CHECK_SENT;
+	return txn;
 }
 
 /* ---- checking a schedule ---- */
@@ -406,15 +411,10 @@ prepare_classes(struct dispatcher *d, struct queue *queue, const struct rec_sche
 	return ready;
 }
 
-/*
- * Completes the input for schedule_run_decide() with the state of the earlier tasks, the queue and the classes. Returns
- * false if any of that is not known yet.
- */
+/* Adds the state of the earlier tasks to the input for schedule_run_decide(). Returns false if it is not known yet. */
 static bool
-complete_input(struct dispatcher *d, struct schedule *schedule, struct schedule_run_input *input)
+find_live_task(struct dispatcher *d, struct schedule *schedule, struct schedule_run_input *input)
 {
-	const int size = input->schedule->job ? input->schedule->job->size : 1;
-	struct queue *queue = schedule->queue;
 	bool sure;
 
 	const struct task *last = last_task(d, schedule, &sure);
@@ -428,6 +428,17 @@ complete_input(struct dispatcher *d, struct schedule *schedule, struct schedule_
 		input->blocked = last && previous;
 		sure &= unfinished->phase != TASK_READING; /* its number of attempts is not known yet */
 	}
+	return sure;
+}
+
+/* Like find_live_task(), but also adds the state of the queue and the classes. */
+static bool
+complete_input(struct dispatcher *d, struct schedule *schedule, struct schedule_run_input *input)
+{
+	const int size = input->schedule->job ? input->schedule->job->size : 1;
+	struct queue *queue = schedule->queue;
+	const bool sure = find_live_task(d, schedule, input);
+
 	input->queue_full = queue->rules->memory_budget.full || (int64_t)queue->waiting + size > queue->waiting_max;
 	if (input->queue_full)
 		input->error = "the queue was full";
@@ -443,6 +454,51 @@ static bool
 is_set_back(const struct dispatcher *d, const struct schedule *schedule)
 {
 	return schedule->ahead_ms && d->now_ms >= schedule->ahead_ms + REREAD_INTERVAL_MS;
+}
+
+/* A retried run that still waits for something else must not keep the scheduled runs from starting. */
+static bool
+waits_only_for_turn(const struct dispatcher *d, const struct task *task)
+{
+	return task && task->phase == TASK_BLOCKED && !condition_has_dependency(task) &&
+	    !condition_start_ms(d->tree, task);
+}
+
+static bool
+is_older(const struct task *a, const struct task *b)
+{
+	return a->segment == b->segment ? a->seq < b->seq : a->segment->seg < b->segment->seg;
+}
+
+/*
+ * Lets the oldest retried run start if the overlap policy allows it. The run becomes the schedule's last task, so the
+ * policy also protects it from later runs. Returns whether a transaction was sent.
+ */
+static bool
+give_turn(struct dispatcher *d, struct schedule *schedule, const struct zk_reply *reply,
+    struct schedule_run_input input, struct schedule_run_decision decided)
+{
+	const struct condition_znode *first = NULL;
+
+	for (const struct condition_znode *turn = schedule->queue->turns; turn; turn = turn->waiting_next)
+		if (strcmp(turn->value.text, schedule->name) == 0 && waits_only_for_turn(d, turn->conditions->task) &&
+		    (!first || is_older(turn->conditions->task, first->conditions->task)))
+			first = turn;
+	schedule->delays_turn.token[0] = '\0';
+	if (!first || !find_live_task(d, schedule, &input))
+		return false;
+	if (input.live_task && input.schedule->overlap != OVERLAP_ALLOW) {
+		schedule->delays_turn = *input.live_task;
+		return false;
+	}
+	struct node node = condition_node(first->conditions, first);
+
+	node.condition.text = arena_string(&d->plan->arena, node.condition.text);
+	decided.cursor.id = task_id_of(node.queue, node.seg, node.task.token);
+	decided.cursor.before = (struct task_id){ 0 };
+	decided.changed = true;
+	txn_delete(send_runs(d, schedule, reply, &decided), node, ANY_VERSION);
+	return true;
 }
 
 static void
@@ -513,6 +569,8 @@ decide_runs(struct dispatcher *d, struct schedule *schedule, const struct zk_rep
 		send_runs(d, schedule, reply, &decided);
 		return;
 	}
+	if (give_turn(d, schedule, reply, input, decided))
+		return;
 	const struct task_id waits = decided.waits_until_ms ? *input.live_task : (struct task_id){ 0 };
 	set_next_check_at(d, schedule, decided.next_ms);
 	schedule->waits = waits;
@@ -862,6 +920,37 @@ follow_clock(struct dispatcher *d, struct schedules *schedules)
 	schedules->ahead_ms = ahead_ms;
 	DL_FOREACH (schedules->due, schedule)
 		schedule->check_ms = schedule->check_ms == NEVER ? NEVER : d->now_ms;
+}
+
+void
+schedule_check_turns(struct dispatcher *d, struct queue *queue)
+{
+	struct schedules *schedules = queue->rules->schedule;
+	const bool due = d->now_ms >= schedules->turns_ms;
+
+	if (!queue->turns || !schedules->list->answered)
+		return;
+	if (due)
+		schedules->turns_ms = d->now_ms + TURN_INTERVAL_MS;
+	plan_wake(d->plan, schedules->turns_ms);
+	for (const struct condition_znode *turn = queue->turns; turn && due; turn = turn->waiting_next) {
+		struct schedule *schedule;
+
+		if (!waits_only_for_turn(d, turn->conditions->task))
+			continue;
+		HASH_FIND_STR(schedules->all, turn->value.text, schedule);
+		/* Without their schedule, the waiting runs could only start all at once. */
+		if (!schedule || queue->deleting) {
+			task_end(d->tree, turn->conditions->task, STATE_SKIPPED, "its schedule was removed");
+			continue;
+		}
+		const struct task_id *other = &schedule->delays_turn;
+		const struct segment *segment = other->token[0] ? segment_find(queue, other->seg) : NULL;
+
+		if (schedule->check == CHECK_IDLE && schedule->check_ms > d->now_ms &&
+		    !(segment && segment_by_token(segment, other->token)))
+			set_next_check(schedule, d->now_ms);
+	}
 }
 
 void

@@ -156,7 +156,7 @@ claim_follows(const struct node *a, const struct node *b)
 	    b->fence.leader == a->fence.leader && b->fence.counter == a->fence.counter + 1;
 	const bool first_runs = a->run == 1 && b->run == 1;
 	const bool alike = b->task.priority == a->task.priority && b->task.class_hash == a->task.class_hash &&
-	    b->task.key_hash == a->task.key_hash && b->task.whole == a->task.whole;
+	    b->task.key_hash == a->task.key_hash && b->task.whole == a->task.whole && b->job_failed == a->job_failed;
 
 	if (!consecutive || !first_runs || !alike || a->seg != b->seg || strcmp(a->queue, b->queue) != 0)
 		return false;

@@ -108,6 +108,7 @@ enum condition_kind {
 	CONDITION_AFTER_ANY,  /* the named task has ended in any state */
 	CONDITION_AFTER_FAIL, /* the named task has ended, and at least one after-fail dependency has failed */
 	CONDITION_KEEP,       /* always met: retention keeps the results of these segments, which the task receives */
+	CONDITION_TURN,       /* the overlap policy of the named schedule allows another run */
 	/* For a member of a job: */
 	CONDITION_NEEDS,     /* the members with these numbers have succeeded */
 	CONDITION_NEEDS_ANY, /* the members with these numbers have ended in any state */
@@ -122,7 +123,7 @@ struct condition {
 	int64_t time_ms; /* AT, START_BY: since 1970, server clock */
 	/*
 	 * Borrowed. TO, ON: worker name; DRAIN: the tag of the drain (see struct rec_drain); AFTER*: task id; NEEDS*,
-	 * MAX*: numbers; KEEP: "FIRST-LAST"; UNKNOWN: the unparsed text.
+	 * MAX*: numbers; KEEP: "FIRST-LAST"; TURN: schedule name; UNKNOWN: the unparsed text.
 	 */
 	const char *text;
 };
@@ -199,6 +200,7 @@ struct node {
 	struct fence fence;         /* NODE_CLAIM */
 	uint16_t range_size;        /* NODE_CLAIM: number of claims in the same znode; 0 or 1 = only this one */
 	uint16_t range_index;       /* NODE_CLAIM: index of this claim within that znode, from 0 */
+	bool job_failed;            /* NODE_CLAIM of a final member: its job can no longer succeed */
 	enum verb verb;             /* NODE_ORDER */
 	struct condition condition; /* NODE_CONDITION */
 	uint64_t hash;              /* NODE_CLASS, NODE_KEY_DIR, NODE_KEY, NODE_REPORTED */

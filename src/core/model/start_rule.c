@@ -17,7 +17,7 @@
 char *
 start_rule_copy(const struct start_rule *when, struct start_rule *copy)
 {
-	const char **strings[] = { &copy->after, &copy->after_any, &copy->after_fail, &copy->on, &copy->drain, NULL };
+	const char **strings[] = { &copy->after, &copy->after_any, &copy->after_fail, &copy->on, &copy->drain, &copy->turn, NULL };
 	size_t size = 1;
 
 	*copy = *when;
@@ -67,7 +67,7 @@ start_rule_conditions(struct arena *arena, const struct start_rule *when, int64_
     const struct condition **conditions)
 {
 	const int64_t at_ms = when->in_ms ? submitted_ms + when->in_ms : when->at_ms;
-	const int max_count = 5 + count_ids(when->after) + count_ids(when->after_any) + count_ids(when->after_fail);
+	const int max_count = 6 + count_ids(when->after) + count_ids(when->after_any) + count_ids(when->after_fail);
 	struct condition *list = arena_alloc(arena, (size_t)max_count * sizeof *list);
 	int count = 0;
 
@@ -82,6 +82,8 @@ start_rule_conditions(struct arena *arena, const struct start_rule *when, int64_
 		list[count++] = (struct condition){ CONDITION_ON, 0, arena_string(arena, when->on) };
 	if (when->drain)
 		list[count++] = (struct condition){ CONDITION_DRAIN, 0, arena_string(arena, when->drain) };
+	if (when->turn)
+		list[count++] = (struct condition){ CONDITION_TURN, 0, arena_string(arena, when->turn) };
 	add_ids(arena, list, &count, CONDITION_AFTER, when->after);
 	add_ids(arena, list, &count, CONDITION_AFTER_ANY, when->after_any);
 	add_ids(arena, list, &count, CONDITION_AFTER_FAIL, when->after_fail);

@@ -21,6 +21,7 @@ struct start_rule {
 	const char *on;         /* run only on this worker; NULL = any worker */
 	/* first drain that worker; the value is the drain's tag (struct rec_drain); NULL = no drain */
 	const char *drain;
+	const char *turn; /* start when the overlap policy of this schedule allows it; NULL = no such rule */
 };
 
 /* Copies a rule with all its strings. Returns the memory that holds the strings, which the caller frees. */

@@ -28,6 +28,7 @@ claim_node(const struct claim *claim)
 
 	node.range_size = claim->range_size;
 	node.range_index = claim->range_index;
+	node.job_failed = claim->job_failed;
 	return node;
 }
 

@@ -116,6 +116,8 @@ remove_znode(struct tree *tree, struct conditions *conditions, struct condition_
 		update_worker_lists(tree, conditions);
 	else if (znode->value.kind == CONDITION_KEEP)
 		DL_DELETE2(conditions->segment->queue->keeps, znode, waiting_prev, waiting_next);
+	else if (znode->value.kind == CONDITION_TURN)
+		DL_DELETE2(conditions->segment->queue->turns, znode, waiting_prev, waiting_next);
 	awaited_remove(tree, znode);
 	if (znode->value.time_ms)
 		update_timer(tree, conditions);
@@ -140,6 +142,8 @@ add_znode(struct tree *tree, struct conditions *conditions, const struct conditi
 		update_worker_lists(tree, conditions);
 	else if (condition->kind == CONDITION_KEEP)
 		DL_APPEND2(conditions->segment->queue->keeps, znode, waiting_prev, waiting_next);
+	else if (condition->kind == CONDITION_TURN)
+		DL_APPEND2(conditions->segment->queue->turns, znode, waiting_prev, waiting_next);
 	else if (condition_is_dependency(condition) && !tree->once)
 		awaited_add(tree, znode);
 	if (condition->time_ms)
@@ -235,13 +239,19 @@ condition_holds(const struct task *task)
 }
 
 bool
-condition_blocks(const struct task *task)
+condition_has_dependency(const struct task *task)
 {
 	for (const struct condition_znode *znode = task->conditions ? task->conditions->znodes : NULL; znode;
 	     znode = znode->next)
 		if (condition_is_dependency(&znode->value))
 			return true;
 	return false;
+}
+
+bool
+condition_blocks(const struct task *task)
+{
+	return condition_has_dependency(task) || condition_find(task->conditions, CONDITION_TURN);
 }
 
 bool

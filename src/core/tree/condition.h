@@ -20,7 +20,7 @@ struct condition_znode {
 	/* The set of conditions that this one belongs to. The members below it are used only by dependencies. */
 	struct conditions *conditions;
 	struct awaited *awaited;                             /* the task that the dependency names */
-	struct condition_znode *waiting_prev, *waiting_next; /* awaited.waiting; for CONDITION_KEEP, queue.keeps */
+	struct condition_znode *waiting_prev, *waiting_next; /* awaited.waiting, queue.keeps or queue.turns */
 	bool settling;                                       /* leader/dependency.c is deleting this znode */
 	bool relaxing; /* that transaction also creates an after-any condition in its place */
 };
@@ -65,6 +65,8 @@ void condition_remove(struct tree *tree, struct segment *segment, const struct n
 /* Returns whether the task is on hold, either by a user or because of a condition that this version does not know. */
 bool condition_holds(const struct task *task);
 /* Returns whether the task depends on another task. */
+bool condition_has_dependency(const struct task *task);
+/* Returns whether the task has a dependency, or waits for its turn among the runs of a schedule. */
 bool condition_blocks(const struct task *task);
 /* Returns the name of the only worker that the task may be assigned to (CONDITION_ON or CONDITION_TO), or NULL. */
 const char *condition_bound_worker(const struct task *task);

@@ -177,6 +177,17 @@ job_stops(const struct task *task)
 	return stop->state && !(stop->spares_final && condition_find(task->conditions, CONDITION_FINAL));
 }
 
+bool
+job_failed_before_final(const struct task *task)
+{
+	if (!task->job || !condition_find(task->conditions, CONDITION_FINAL))
+		return false;
+	for (int state = STATE_FAILED; state < STATES; state++)
+		if (task->job->marks[state])
+			return true;
+	return task->job->stop.state != STATE_WAITING;
+}
+
 struct rec_job *
 job_result(struct arena *arena, const struct job *job)
 {

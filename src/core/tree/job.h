@@ -132,6 +132,8 @@ struct rec_job job_summary(const struct job *job);
 bool job_is_drained(const struct job *job);
 /* Returns whether a member must end because of job.stop. */
 bool job_stops(const struct task *task);
+/* Returns whether the task is a final member, and its job is cancelled or has a member that did not succeed. */
+bool job_failed_before_final(const struct task *task);
 /*
  * Returns the summary for the result of a job whose members have all ended, including the numbers of the unsuccessful
  * members. It is allocated in arena.

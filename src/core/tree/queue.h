@@ -62,6 +62,7 @@ struct queue {
 	struct class *classes;
 	struct job *jobs;              /* hash by token */
 	struct condition_znode *keeps; /* list of the CONDITION_KEEP znodes in its segments */
+	struct condition_znode *turns; /* list of the conditions of the kind CONDITION_TURN */
 	struct requests requests;
 	/* Numbers of tasks by phase, and totals for metrics: */
 	uint32_t waiting, claimed, held, blocked, delayed, bound;

@@ -409,7 +409,7 @@ park_task(struct tree *tree, struct task *task, enum phase phase)
 	assert(task->conditions);
 	assert(list);
 	task_move(tree, task, phase);
-	if (condition_blocks(task))
+	if (condition_has_dependency(task))
 		awaited_inspect(tree, task->conditions);
 	tree->place_due |= phase == TASK_BOUND;
 	if (list->watch || tree->once)

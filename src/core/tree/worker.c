@@ -226,6 +226,7 @@ adopt_claim(struct tree *tree, struct worker *worker, const struct node *node)
 	claim->seen = true;
 	claim->range_size = node->range_size;
 	claim->range_index = node->range_index;
+	claim->job_failed = node->job_failed;
 	task_check_requests(tree, task);
 }
 

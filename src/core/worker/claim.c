@@ -52,6 +52,7 @@ claim_add(struct worker *worker, const struct node *node, enum claim_state state
 	step_add(&claims->list, &claims->count, &claims->room, claim);
 	claim->node =
 	    node_claim(worker->name, worker->inc, node->n, node->queue, node->seg, &node->task, node->run, node->fence);
+	claim->node.job_failed = node->job_failed;
 	claim->node.range_size = node->range_size;
 	claim->node.range_index = node->range_index;
 	claim->seen_ms = worker->now_ms;

@@ -32,7 +32,7 @@
 
 #define JOB_MEMBERS \
 	"name max_running max_fails after after_any after_fail start_at start_in start_by hold idempotency_key " \
-	"on_fail on_done on_end notify retry_of removed_workers by at schedule scheduled_time missed stages shared"
+	"on_fail on_done on_end notify retry_of removed_workers by at schedule scheduled_time missed turn stages shared"
 
 static int
 check_members(struct zkq_call *call, json_t *job)
