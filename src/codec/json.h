@@ -87,6 +87,7 @@ struct task_spec {
 	struct placing placing; /* placement constraints; need.slots is 0 if unset */
 	const char *affinity;   /* affinity key; NULL = none */
 	const char *by;         /* the submitter; NULL = unset */
+	const char *source;     /* for a job: its file on the submitter's machine; NULL = none */
 	const char *retry_of;   /* the id of the retried task; NULL = none */
 	/* for a job: the workers that retries have left out, separated by spaces; NULL = none */
 	const char *removed_workers;

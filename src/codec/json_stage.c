@@ -14,6 +14,7 @@
 #include "codec/hash.h"
 #include "codec/json.h"
 #include "codec/json_fields.h"
+#include "codec/path.h"
 #include "codec/signature.h"
 #include "codec/template.h"
 #include "core/model/job.h"
@@ -21,12 +22,13 @@
 #include "core/util/alloc.h"
 #include "core/util/utf8.h"
 
-#define STAGE_BYTES 96         /* overhead of a stage in a block, excluding its task, numbers and items */
-#define NUMBER_BYTES 8         /* maximum encoded size of one member number in a block */
-#define PART_CREATES_MAX 1000  /* znodes created per part; keeps the listing of a segment short */
-#define FINAL_BYTES_MAX 262144 /* limit for the final stages, which are copied into the job's result */
-#define STAGES_BYTES_MAX 65536 /* up to this size, all stages are copied into the result */
-#define NEEDS_NAME_MAX 100     /* maximum length of the number list in one condition's znode name */
+#define STAGE_BYTES 96          /* overhead of a stage in a block, excluding its task, numbers and items */
+#define NUMBER_BYTES 8          /* maximum encoded size of one member number in a block */
+#define PART_CREATES_MAX 1000   /* znodes created per part; keeps the listing of a segment short */
+#define FINAL_BYTES_MAX 262144  /* limit for the final stages, which are copied into the job's result */
+#define STAGES_BYTES_MAX 65536  /* up to this size, all stages are copied into the result */
+#define UNSTORED_BYTES_MAX 4096 /* beyond this size, "unstored_after_any" also covers the gaps between its stages */
+#define NEEDS_NAME_MAX 100      /* maximum length of the number list in one condition's znode name */
 #define NEEDS_CONDITIONS_MAX 200
 /*
  * A daemon decodes a template once for each member of a block, without returning to its event loop. Many small JSON
@@ -360,6 +362,12 @@ struct compiler {
 	bool has_shared;
 	struct number_list regular; /* the range from 0 to the last non-final member */
 	size_t stage_bytes;         /* estimated size of all stages as JSON */
+	/* For a retry; see "Dead letters and retries" in PROTOCOL.md. */
+	const json_t *definition;   /* the stages to store in place of the compiled ones, or NULL */
+	struct condition never_met; /* for the members that are left out */
+	struct numbers left_out;
+	int64_t next_left_out;                 /* the number that was read last from left_out, or -1 */
+	struct number_list unstored_after_any; /* members that have needs_any, and whose stage is not stored */
 	struct job_member *members;
 	struct job_block *blocks;
 	struct job_part *parts;
@@ -588,6 +596,17 @@ make_conditions(struct compiler *c, const struct stage *stage, struct job_stage 
 
 /* ---- the whole job ---- */
 
+/* The numbers of successive calls must ascend. */
+static bool
+is_left_out(struct compiler *c, uint32_t number)
+{
+	uint32_t next;
+
+	while (c->left_out.rest && c->next_left_out < number && numbers_next(&c->left_out, &next))
+		c->next_left_out = next;
+	return c->next_left_out == number;
+}
+
 static const char *
 add_stage(struct compiler *c, const struct stage *stage)
 {
@@ -603,8 +622,12 @@ add_stage(struct compiler *c, const struct stage *stage)
 	common->key_hash = affinity_hash(stage->spec.affinity);
 	c->fingerprint = (c->fingerprint * 31 + task_fingerprint(&c->scratch, &stage->spec)) * 31 +
 	    text_hash(stage->numbers, strlen(stage->numbers));
+	struct job_stage *skipped = (void *)arena_copy(c->arena, common, sizeof *common);
+
+	skipped->conditions = (void *)arena_copy(c->arena, &c->never_met, sizeof c->never_met);
+	skipped->condition_count = 1;
 	for (uint32_t position = 0; !why && numbers_next(&numbers, &number); position++)
-		why = add_member(c, stage, common, position, number);
+		why = add_member(c, stage, is_left_out(c, number) ? skipped : common, position, number);
 	close_stage(c);
 	return why;
 }
@@ -682,13 +705,63 @@ format_numbers(const struct compiler *c)
 	return list.len <= MEMBER_LISTS_MAX ? list.data : NULL;
 }
 
+/*
+ * Returns a new array with the last stages of a job that is too large to be stored whole: the final ones, and as many
+ * dependent ones as fit. A stage waits only for earlier ones, so a retry can repeat all that follows these.
+ */
+static json_t *
+choose_last_stages(struct compiler *c, const json_t *stages)
+{
+	struct number_list *unstored = &c->unstored_after_any;
+	json_t *kept = xcheck(json_array());
+	size_t count = json_array_size(stages), bytes = 0;
+	struct stage stage;
+
+	for (; count > 0; count--) {
+		json_t *last = json_array_get(stages, count - 1);
+
+		read_stage(&c->scratch, last, &stage);
+		bytes += json_dumpb(last, NULL, 0, JSON_COMPACT);
+		if (!stage.spec.final && (bytes > STAGES_BYTES_MAX || (!stage.spec.needs && !stage.spec.needs_any)))
+			break;
+		if (json_array_insert(kept, 0, last) != 0)
+			out_of_memory();
+	}
+	for (size_t i = 0; i < count; i++) {
+		if (!json_object_get(json_object_get(json_array_get(stages, i), "task"), "needs_any"))
+			continue;
+		arena_reset(&c->scratch);
+		read_stage(&c->scratch, json_array_get(stages, i), &stage);
+		numbers_add(c->arena, unstored, unstored->len > UNSTORED_BYTES_MAX ? unstored->last + 1 : stage.first,
+		    stage.last);
+	}
+	return kept;
+}
+
+/* Sets the stages and the outline that are stored with the job. Returns NULL or an error message. */
+static const char *
+store_stages(struct compiler *c, const json_t *stages, struct job_plan *plan)
+{
+	json_auto_t *last = c->definition || c->stage_bytes <= STAGES_BYTES_MAX ? NULL : choose_last_stages(c, stages);
+	const json_t *kept = last ? last : stages;
+	size_t len = 0;
+
+	if (c->definition)
+		kept = c->definition;
+	plan->stages = json_array_size(kept) ? jansson_format(c->arena, kept, &len) : NULL;
+	if (kept != stages && len + STAGES_BYTES_MAX <= FINAL_BYTES_MAX)
+		plan->outline = outline_stages(c->arena, stages, STAGES_BYTES_MAX);
+	else if (kept == stages && json_array_size(stages) > 1)
+		plan->outline = outline_stages(c->arena, stages, OUTLINE_BYTES_MAX);
+	return len <= FINAL_BYTES_MAX ? NULL : "final: the final tasks are larger than 256 KiB together";
+}
+
 /* Compiles all stages. Returns NULL, or an error message with the position of the invalid stage in *index. */
 static const char *
 add_stages(struct compiler *c, const json_t *stages, struct job_plan *plan, int *index)
 {
-	json_t *final = xcheck(json_array());
 	const char *why = NULL;
-	size_t len = 0;
+	bool has_final = false;
 
 	for (size_t i = 0; !why && i < json_array_size(stages); i++) {
 		struct stage stage;
@@ -698,23 +771,14 @@ add_stages(struct compiler *c, const json_t *stages, struct job_plan *plan, int 
 			why = "numbers: must be above those of the previous stage";
 		else if (!why && stage.spec.job_files && !c->has_shared)
 			why = "job_files: requires the member \"shared\" of the job";
-		else if (!why && !stage.spec.final && json_array_size(final))
+		else if (!why && !stage.spec.final && has_final)
 			why = "final: only final tasks can follow a final task";
-		if (!why && stage.spec.final && json_array_append(final, json_array_get(stages, i)) != 0)
-			out_of_memory();
+		has_final |= stage.spec.final;
 		why = why ? why : add_stage(c, &stage);
 		plan->passes_files |= !why && stage.spec.receives_stages;
 		*index = why ? (int)i : -1;
 	}
-	const json_t *kept = !why && c->stage_bytes <= STAGES_BYTES_MAX ? stages : final;
-
-	plan->stages = json_array_size(kept) ? jansson_format(c->arena, kept, &len) : NULL;
-	if (!why && kept == final && len + STAGES_BYTES_MAX <= FINAL_BYTES_MAX)
-		plan->outline = outline_stages(c->arena, stages, STAGES_BYTES_MAX);
-	else if (!why && kept == stages && json_array_size(stages) > 1)
-		plan->outline = outline_stages(c->arena, stages, OUTLINE_BYTES_MAX);
-	json_decref(final);
-	return why || len <= FINAL_BYTES_MAX ? why : "final: the final tasks are larger than 256 KiB together";
+	return why ? why : store_stages(c, stages, plan);
 }
 
 /* Reads "max_fails", which is a number or a percentage of the members. Returns -1 if it is absent. */
@@ -759,7 +823,7 @@ make_entry_conditions(struct compiler *c, json_t *job, struct job_plan *plan)
 json_t *
 job_entry_of(const json_t *job)
 {
-	static const char *const not_of_entry[] = { "stages", "shared", "max_running", "max_fails" };
+	static const char *const not_of_entry[] = { "stages", "definition", "shared", "max_running", "max_fails" };
 	json_t *entry = xcheck(json_copy((json_t *)job));
 
 	for (size_t i = 0; i < sizeof not_of_entry / sizeof *not_of_entry; i++)
@@ -771,10 +835,13 @@ job_entry_of(const json_t *job)
 static const char *
 make_entry(struct compiler *c, json_t *job, struct job_plan *plan)
 {
-	const json_t *shared = json_object_get(job, "shared");
+	json_auto_t *shared = xcheck(json_object());
 	json_t *entry = job_entry_of(job);
 	size_t len;
 
+	json_object_update(shared, json_object_get(job, "shared"));
+	if (c->unstored_after_any.text)
+		jansson_set(shared, "unstored_after_any", json_string(c->unstored_after_any.text));
 	json_object_del(entry, "hold");
 	const char *text = jansson_format(c->arena, entry, &len);
 	json_decref(entry);
@@ -800,10 +867,17 @@ job_compile(struct arena *arena, json_t *job, int64_t submitted_ms, struct job_p
 		.proceed = proceed,
 		.context = context,
 		.submitted_ms = submitted_ms,
+		.definition = json_object_get(job, "definition"),
+		.next_left_out = -1,
 		.block = -1,
 		.items.arena = arena };
 	const json_t *stages = json_object_get(job, "stages");
+	const char *retry_of = json_string_value(json_object_get(job, "retry_of"));
 
+	if (retry_of && id_parse(retry_of, &(struct task_id){ 0 })) {
+		c.never_met = (struct condition){ CONDITION_AFTER, 0, arena_string(arena, retry_of) };
+		c.left_out.rest = json_string_value(json_object_get(json_object_get(job, "shared"), "left_out"));
+	}
 	c.has_shared = json_object_size(json_object_get(job, "shared")) > 0;
 	*plan = (struct job_plan){ 0 };
 	*index = -1;

@@ -1012,7 +1012,7 @@ task_fingerprint(struct arena *arena, const struct task_spec *spec)
 	qsort(env, count, sizeof *env, compare_strings);
 	canonical.env = env;
 	canonical.name = task_label(spec);
-	canonical.by = NULL;
+	canonical.by = canonical.source = NULL;
 	canonical.at_wall_ms = canonical.when.at_ms = canonical.when.in_ms = canonical.when.by_ms = 0;
 	if (spec->files_digest) {
 		canonical.files = NULL;

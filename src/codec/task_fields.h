@@ -198,6 +198,7 @@
 	INTERNAL("job_files", (MEMBER(FIELD_BOOL, job_files))) \
 	INTERNAL("job_id", (MEMBER(FIELD_STRING, job_id))) \
 	INTERNAL("job_size", (MEMBER(FIELD_INT, job_size), .most = INT32_MAX)) \
+	INTERNAL("source", (MEMBER(FIELD_STRING, source))) \
 	INTERNAL("retry_of", (MEMBER(FIELD_STRING, retry_of))) \
 	INTERNAL("removed_workers", (MEMBER(FIELD_STRING, removed_workers))) \
 	INTERNAL("hook_of", (MEMBER(FIELD_STRING, hook_of), .ok = task_name_ok, \

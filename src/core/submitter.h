@@ -24,8 +24,6 @@ enum call_kind {
 	 * accepted. Pass one id, the one that JOB_BEGIN returned. This call has no answer.
 	 */
 	CALL_ABANDON,
-	/* Release the retry lock if it is still held. Pass one id, with the token of the holder. No answer. */
-	CALL_UNLOCK,
 	/*
 	 * Abort the call with this call.id. In the same step, each of its tasks gets a final answer:
 	 * REFUSED_NOTSENT if it was certainly not stored, otherwise ANSWER_UNKNOWN. Calls that only wait get no answer.
@@ -56,8 +54,6 @@ struct job_step {
 	size_t data_bytes; /* PART: copy of part->data_bytes, because the part may be freed before the reply arrives */
 };
 
-#define RETRY_LOCK_TOKEN "retry0000000" /* see "lock-retry" in PROTOCOL.md */
-
 struct submit_task {
 	const char *text; /* the task as one line of JSON; the caller has validated its contents and size */
 	size_t len;
@@ -76,8 +72,6 @@ struct submit_task {
 	 * discarded. Such tasks are submitted one by one.
 	 */
 	const struct rec_result *letter;
-	/* The token of a holder of the retry lock, or NULL. The task is refused if that holder has lost the lock. */
-	const char *lock;
 	struct job_step job;
 };
 

@@ -68,8 +68,11 @@ libclient_a_SOURCES = \
 	%D%/methods/output/items.c %D%/methods/output/items.h \
 	%D%/methods/output/lines.c %D%/methods/output/lines.h \
 	%D%/methods/output/output.c \
+	%D%/methods/retry/changes.c %D%/methods/retry/changes.h \
 	%D%/methods/retry/job.c %D%/methods/retry/job.h \
+	%D%/methods/retry/order.c %D%/methods/retry/order.h \
 	%D%/methods/retry/retry_set.c %D%/methods/retry/retry_set.h \
+	%D%/methods/retry/selection.c %D%/methods/retry/selection.h \
 	%D%/methods/retry/tasks.c \
 	%D%/methods/schedule/edit.c \
 	%D%/methods/schedule/list.c %D%/methods/schedule/list.h \

@@ -112,9 +112,8 @@ environment_build(struct arena *arena, const struct node *claim, const struct gr
 	list[count++] = arena_printf(arena, "ZKQ_CPUS=%s", format_amount(arena, grant->need.slots));
 	if (spec->has_index)
 		list[count++] = arena_printf(arena, "ZKQ_INDEX=%d", spec->index);
-	/* A member that is retried on its own belongs to no job. */
-	if (spec->job_id || spec->job_size)
-		list[count++] = arena_printf(arena, "ZKQ_JOB_ID=%s", spec->job_id ? spec->job_id : id_text);
+	if (spec->job_id)
+		list[count++] = arena_printf(arena, "ZKQ_JOB_ID=%s", spec->job_id);
 	if (spec->job_size)
 		list[count++] = arena_printf(arena, "ZKQ_JOB_SIZE=%d", spec->job_size);
 	if (spec->final)

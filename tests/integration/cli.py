@@ -640,7 +640,7 @@ def retrying():
            out="default.1.tok000000001\ndefault.1.tok000000002\n",
            err_has="2 retried")
     expect("retry: runs", run(["retry", "default.1.hhhhhhhhhhhh"]), 1, out="",
-           err_has="has not ended: nothing to retry")
+           err_has="not retried: it has not ended")
     expect("retry: done", run(["retry", "default.1.aaaaaaaaaaaa"], tasks="default.1.aaaaaaaaaaaa|x|done|0|||"), 1,
            out="",
            err_has="not retried: it succeeded")

@@ -64,17 +64,18 @@ class Failures(unittest.TestCase):
         run("queue", "pause", "default")
         self.assertEqual(len(run("retry", "--failed", "--schedule=import").split()), 1)
         self.assertEqual(call("failure.list")["tasks"], 5)
-        self.assertEqual(group["command"], ["zkq", "retry", job, single])
+        self.assertEqual(group["command"][:4], ["zkq", "retry", "--error", group["error_hash"]])
         self.assertEqual(len(run(*call("failure.list")["groups"][0]["command"][1:]).split()), 1)
         run("discard", slow, job, single)
         self.assertEqual(call("failure.list")["groups"], [])
         run("cancel", "--queue=default")
         run("queue", "resume", "default")
 
-        # A retry of the member alone would leave the skipped ones undone.
+        # The proposed retry includes the skipped members.
         stopped = run("submit", "--array=1-3", "--max-running=1", "--max-fails=0", "--", "false").strip()
         cluster.zkq("wait", stopped)
-        self.assertEqual([group["command"] for group in call("failure.list")["groups"]], [["zkq", "retry", stopped]])
+        group, = call("failure.list")["groups"]
+        self.assertEqual(run(*group["command"][1:], "--dry-run"), stopped + "  would run false (3)\n")
 
     def check_lines(self, cluster, call, worker):
         # The kernel reports the order of writes but not their sizes, so the order is exact only with one line in each.

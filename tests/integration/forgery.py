@@ -92,7 +92,7 @@ class Forgery(unittest.TestCase):
         cluster.wait(lambda: cluster.record(QUEUE + "/moved/x/by-hand"), 20, "the task leaves the inbox")
         job, = cluster.submit("--array=1-3", "--", "test", "{}", "=", "2")
         cluster.result(job)
-        for task_id in updated, cluster.record(QUEUE + "/moved/x/by-hand")["id"], job + "[1]", job:
+        for task_id in updated, cluster.record(QUEUE + "/moved/x/by-hand")["id"], job + "[1]":
             for _ in range(2):
                 cluster.zkq("wait", task_id)
                 task_id = self.retry(task_id)

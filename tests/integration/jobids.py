@@ -6,7 +6,6 @@ import subprocess
 import unittest
 from concurrent.futures import ThreadPoolExecutor
 
-import conditions
 import stories
 from files import Client
 from stories import Cluster, Ledger
@@ -85,7 +84,8 @@ class JobIds(unittest.TestCase):
         self.assertEqual(zkq("get", job + "[3]").stdout, "out.txt\n")
         self.assertEqual(zkq("get", "--result", job + "[1,3]").stdout, "r1\nr3\n")
         # The retry of a member gets the script of its job, and fails again.
-        self.assertEqual(self.cluster.result(zkq("retry", job + "[2]").stdout.strip())["exit"], 3)
+        job, merge = zkq("retry", job + "[2]").stdout.split()
+        zkq("wait", job, code=3)
         client.write("fixed", "")
         again, new_merge = zkq("retry", job).stdout.split()
         zkq("wait", new_merge)
@@ -204,24 +204,15 @@ class JobIds(unittest.TestCase):
             self.client.write(ledger.path + ".go", "")
             return job
 
-        ledgers, lock = [], stories.ROOT + "/queues/default/jobs/retry0000000"
+        ledgers = []
         job = failed_job()
-        created = self.client.zkq("retry", job + "[1]", job, code=1).stdout.split()
+        created = self.client.zkq("retry", job + "[1]", job).stdout.split()
         job = failed_job()
-        self.cluster.client.create(lock, ephemeral=True)
-        try:
-            for target in (job, job + "[1]"):
-                done = conditions.with_short_timeout(lambda timeout: self.cluster.zkq("retry", "--timeout=" + timeout, target),
-                                                     lambda done: "another retry" in done.stderr)
-                self.assertIn("another retry", done.stderr)
-        finally:
-            self.cluster.client.delete(lock)
         with ThreadPoolExecutor() as pool:
             for done in pool.map(lambda target: self.cluster.zkq("retry", target), (job, job + "[1]")):
                 created += done.stdout.split()
         self.client.zkq("wait", *created)
         self.assertEqual([len(ledger.lines()) for ledger in ledgers], [2, 2])
-        self.assertIsNone(self.cluster.client.exists(lock))
         self.cluster.audit()
 
     def test_start_time_of_a_member(self):

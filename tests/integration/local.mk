@@ -31,6 +31,7 @@ EXTRA_DIST += \
 	%D%/consolelimits.py \
 	%D%/containers.py \
 	%D%/cookbook.py \
+	%D%/corrections.py \
 	%D%/cron.py \
 	%D%/croncli.py \
 	%D%/deadletters.py \

@@ -145,13 +145,11 @@ class Problems(unittest.TestCase):
             stages = democlusters.json_lines([{"label": "extract", "argv": command},
                                               {"label": "load", "after": ["extract"], "argv": ["true"]}])
             jobs = [run_to_end(cluster, "--file=-", text=stages) for _ in range(3)]
-            single = run_to_end(cluster, *command)
+            run_to_end(cluster, *command)
             open(command[1], "wb").close()
             zkq(cluster, "retry", "--wait", "--members", "--state=failed", jobs[0])
-            commands = [row["command"] for row in status_problems(cluster)]
-            self.assertCountEqual([set(words[2:]) for words in commands], [{jobs[0]}, {*jobs[1:], single}])
-            for words in commands:
-                zkq(cluster, *words[1:], "--wait")
+            problem, = status_problems(cluster)
+            zkq(cluster, *problem["command"][1:], "--wait")
             self.assertEqual(status_problems(cluster), [])
             loads = json.loads(zkq(cluster, "status", "--json", "--members", "--state=done", "--name=load"))
             self.assertEqual(len(loads["items"]), 3)

@@ -107,8 +107,9 @@ class Rolling(unittest.TestCase):
             job = done.stdout.strip()
             self.assertEqual((done.returncode, cluster.result(job)["job"]["members"]), (125, {"failed": "1", "skipped": "2"}))
             self.assertRegex(done.stderr, "FAILED .*let systemd start the daemon, with systemctl or systemd-run")
-            for selected in job + "[1]", job:
-                self.assertEqual(cluster.zkq("wait", retry(cluster, selected)).returncode, 125)
+            for members in "[1]", "":
+                job = retry(cluster, job + members)
+                self.assertEqual(cluster.zkq("wait", job).returncode, 125)
             self.assertEqual(ledger.lines(), [["w1"]] * 3)
             done = cluster.zkq("run", "--quiet", "--all-workers", *command)
             self.assertEqual((done.returncode, len(re.findall("warning: .*systemd-run", done.stderr))), (125, 2), done.stderr)
@@ -214,10 +215,7 @@ class Rolling(unittest.TestCase):
             self.assertEqual(cluster.zkq("cancel", job).returncode, 0)
             self.assertIn("w1 stays drained", cluster.zkq("wait", job).stderr)
             os.unlink(busy)
-            done = cluster.zkq("retry", job + "[1-3]")
-            self.assertEqual((done.returncode, done.stdout), (1, ""), done.stderr)
-            self.assertIn("zkq retry " + job, done.stderr)
-            self.assertEqual(cluster.zkq("wait", retry(cluster, job + "[1]")).returncode, 0)
+            self.assertEqual(cluster.result(retry(cluster, job + "[1]"))["job"]["counts"], {"done": 1, "skipped": 2})
             self.assertEqual(ledger.lines(), [["start", "w1"]] + in_turn("w1"))
             self.assertEqual(cluster.zkq("worker", "drain", "--wait", "w2").returncode, 0)
             job = retry(cluster, job)

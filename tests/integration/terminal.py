@@ -107,11 +107,10 @@ class Terminal(unittest.TestCase):
         job = self.submit("-n", "parts", "--array=1-3", "--shell", "echo {}; test -e " + self.client.path("ok{}"))
         self.zkq("wait", job, code=1)
         self.client.write("ok1", "")
-        for member, code in (1, 0), (2, 1):
-            self.zkq("retry", "-w", "parts[%d]" % member, code=code)
-            self.assertEqual(self.column("id", "parts"), job)
-            self.assertEqual(self.zkq("logs", "parts[3]").stdout, "3\n")
-        self.zkq("retry", "-w", "parts[3]", code=1)
+        for member in 1, 2, 3:
+            latest = self.cluster.zkq("retry", "-w", "parts[%d]" % member).stdout.strip()
+            self.assertEqual(self.column("id", "parts"), latest)
+            self.assertEqual(self.zkq("logs", "parts[%d]" % member).stdout, "%d\n" % member)
 
         for name, options in ("single", []), ("several", ["--array=1-2"]):
             failed = self.submit("-n", name, *options, "--shell", "test -e %s && sleep 600" % self.client.path(name))

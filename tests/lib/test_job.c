@@ -300,38 +300,109 @@ fail_graph(bool has_members)
 	end_job(has_members);
 }
 
+/* more has further members of the request. */
+static const char *
+retry_with(const char *suffix, const char *more, const char *paths)
+{
+	ck_assert_int_eq(invoke("task.retry", "{'ids':['%s%s']%s}", job, suffix, more), ZKQ_OK);
+	return items_as(paths);
+}
+
 static const char *
 retry(const char *suffix, const char *paths)
 {
-	ck_assert_int_eq(invoke("task.retry", "{'ids':['%s%s']}", job, suffix), ZKQ_OK);
-	return items_as(paths);
+	return retry_with(suffix, "", paths);
+}
+
+/* Ends the members from 1 on as done (d), failed (f) or skipped (s), and then the job. "-" stands for no member. */
+static void
+end_all(const char *letters)
+{
+	for (uint32_t i = 0; letters[i]; i++)
+		if (letters[i] == 'd')
+			end_member(i + 1, STATE_DONE);
+		else if (letters[i] != '-')
+			end_member(i + 1, letters[i] == 'f' ? STATE_FAILED : STATE_SKIPPED);
+	end_job(true);
+}
+
+static void
+continue_job(const char *suffix, const char *more)
+{
+	ck_assert_str_eq(retry_with(suffix, more, "existed error.message"), "false:-");
+	adopt(items_as("retried_as"));
 }
 
 START_TEST(retry_repeats_what_is_not_done)
 {
 	char retried_as[ZKQ_ID_SIZE];
 
-	fail_graph(true);
-	remove_result(2);
-	ck_assert_str_eq(retry("", "existed error.message"), "false:-");
-	strcpy(retried_as, get_string(item_at(0), "retried_as"));
-	ck_assert_str_eq(retry("", "existed"), "true");
-	ck_assert_str_eq(get("[4]", "", "state"), "discarded");
-	check_contains(retry("[4]", "error.message"), "its job was retried as");
-	adopt(retried_as);
-	ck_assert_str_eq(get("[*]", "", "member command needs"), "2:a x:- 4:a z:- 5:merge:1-4 6:cleanup:-");
-	ck_assert_str_eq(get("", "", "name job.max_running"), "nightly:2");
+	for (int has_members = 0; has_members < 2; has_members++) {
+		fail_graph(has_members);
+		if (has_members)
+			remove_result(2);
+		check_contains(retry("", "error.message"), "its final stage 'cleanup' has run");
+		ck_assert_str_eq(retry_with("", ",'from':['cleanup']", "existed error.message"), "false:-");
+		strcpy(retried_as, get_string(item_at(0), "retried_as"));
+		ck_assert_str_eq(retry("", "existed"), "true");
+		ck_assert_str_eq(get("[4]", "", "state"), "discarded");
+		ck_assert_str_eq(retry("[4]", "existed"), "true");
+		ck_assert_str_eq(retry_with("", ",'again':true", "error.code"), "NotEnded");
+		adopt(retried_as);
+		ck_assert_str_eq(get("[*]", "", "member command needs"), "2:a x:- 4:a z:- 5:merge:1-4 6:cleanup:-");
+		ck_assert_str_eq(get("", "", "name job.max_running"), "nightly:2");
+	}
 }
 END_TEST
 
+/* The stage "big" has two members, and is too large for the job's result. It has the given fields. */
+static void
+submit_large_job(const char *fields)
+{
+	submit_job(arena_printf(&arena,
+	    "'tasks':[{'label':'a','argv':['a']},{'label':'big','argv':['b'],'items':['%040000d','%040000d']%s},"
+	    "{'label':'sum','argv':['sum'],'after_any':['big']}]",
+	    1, 2, fields));
+}
+
 START_TEST(retry_from_the_results_of_members)
 {
-	fail_graph(false);
-	adopt(retry("", "retried_as"));
-	ck_assert_str_eq(get("[*]", "", "member command"), "2:stored 2 4:stored 4 5:stored 5 6:cleanup");
-	fail_graph(false);
+	submit_large_job("");
+	end_all("dfdd");
+	check_contains(retry_with("", ",'from':['big']", "error.message"), "holds no stage named 'big'");
+	check_contains(retry_with("", ",'changes':{'argv':['x','{}']}", "error.message"), "lose the old arguments");
+	continue_job("", ",'changes':{'time_limit':7}");
+	ck_assert_str_eq(get("[*]", "", "member command task.time_limit"), "2:stored 2:7 4:sum:-");
+	end_all("-f-f");
 	remove_result(2);
-	check_contains(retry("", "error.message"), "1 of its 3 unsuccessful members");
+	check_contains(retry("", "error.message"), "1 of its 2 unsuccessful members");
+
+	submit_large_job(",'after_any':['a']");
+	end_all("fddd");
+	check_contains(retry("", "error.message"), "member 2 may have run on incomplete input");
+}
+END_TEST
+
+#define PIPELINE \
+	"'tasks':[{'label':'a','argv':['a']},{'label':'b','argv':['b'],'array':'1-2','after':['a'],'mem':2097152}," \
+	"{'label':'c','argv':['c'],'after_any':['b']},{'label':'d','argv':['d'],'after':['b']}]"
+
+START_TEST(corrections_last_and_earlier_stages_stay_available)
+{
+	submit_job(PIPELINE);
+	end_all("ddfds");
+	writes_sent = 0;
+	ck_assert_str_eq(retry_with("", ",'dry_run':true", "retried_as stages.a stages.b stages.c"), "-:-:1:1");
+	check_contains(retry_with("", ",'changes':{'mem':5}", "error.message"), "too little");
+	check_contains(retry_with("", ",'from':['a'],'changes':{'argv':['x']}", "error.message"), "several different");
+	check_contains(retry_with("", ",'job':{'tasks':[{'argv':['x']}]}", "error.message"), "has other stages");
+	ck_assert_int_eq(invoke("task.retry", "{'ids':['%s'],'changes':{'queue':'other'}}", job), ZKQ_EINVAL);
+	ck_assert_int_eq(writes_sent, 0);
+	continue_job("", ",'changes':{'mem':4194304,'env':{'V':'1'},'argv':['fixed']}");
+	ck_assert_str_eq(get("[*]", "", "member command task.env.V"), "3:fixed:1 4:c:1 5:d:1");
+	end_all("--ddf");
+	continue_job("", ",'from':['a']");
+	ck_assert_str_eq(get("[*]", "", "command task.resources.mem"), "a:- fixed:4194304 fixed:4194304 c:- d:-");
 }
 END_TEST
 
@@ -365,16 +436,26 @@ START_TEST(retry_leaves_out_removed_workers)
 }
 END_TEST
 
-START_TEST(retry_respects_the_retry_of_a_member)
+START_TEST(retry_of_some_members_carries_the_others)
 {
-	fail_graph(true);
-	strcpy(id, retry("[2]", "retried_as"));
-	check_contains(retry("", "error.message"), "member 2 is being retried");
-	remove_result(2);
-	check_contains(retry("", "error.message"), "member 2 is being retried");
-	finish(id, STATE_DONE, 0, "", 1, false);
-	adopt(retry("", "retried_as"));
-	ck_assert_str_eq(get("[*]", "", "member"), "4 5 6");
+	char first[ZKQ_ID_SIZE];
+
+	submit_job(PIPELINE);
+	strcpy(first, job);
+	end_member(2, STATE_FAILED);
+	ck_assert_str_eq(retry("[2]", "error.code"), "NotEnded");
+	end_all("d-fds");
+	check_contains(retry("[1,5]", "error.message"), "have succeeded, do not exist, or need members");
+	continue_job("[2]", "");
+	ck_assert_str_eq(items_as("left_out stages.b stages.c stages.d"), "3:1:1:-");
+	check_contains(get("[3]", "", "after"), first);
+	invoke("task.retry", "{'ids':['%s[3]']}", first);
+	ck_assert_str_eq(items_as("error.code"), "NotEnded");
+	end_all("-dsds");
+	strcpy(job, first);
+	ck_assert_str_eq(retry("[2]", "existed"), "true");
+	continue_job("[3]", "");
+	ck_assert_str_eq(get("[*]", "", "member after"), "3:- 4:- 5:-");
 }
 END_TEST
 
@@ -390,7 +471,7 @@ START_TEST(forged_job_is_not_retried)
 			summary.data.stages = "[{\"task\":{\"argv\":[\"evil\"]},\"numbers\":\"0\"}]";
 		end_job(true);
 		check_contains(retry("", "error.message"), "no valid signature");
-		check_contains(retry("[0]", "error.message"), "no valid signature");
+		check_contains(retry_with("[0]", ",'changes':{'nice':1}", "error.message"), "no valid signature");
 	}
 }
 END_TEST
@@ -398,7 +479,8 @@ END_TEST
 START_TEST(forged_member_is_not_retried)
 {
 	kept_as_is = true;
-	fail_graph(false);
+	submit_large_job("");
+	end_all("dfdd");
 	kept_as_is = false;
 	check_contains(retry("", "error.message"), "member 2: its stored definition has no valid signature");
 	check_contains(retry("[2]", "error.message"), "no valid signature");
@@ -502,7 +584,7 @@ START_TEST(stages_of_a_large_definition)
 	ck_assert_int_eq(zkq_call_sync(handle, "job.submit", text, 0, &answer), ZKQ_OK);
 	json_t *accepted = json_loads(answer, 0, NULL);
 	adopt(get_string(accepted, "id"));
-	ck_assert_ptr_null(summary.data.stages);
+	ck_assert_ptr_null(strstr(summary.data.stages, "items"));
 	ck_assert_str_eq(get_stages("", "name size"), "a:100 b:1");
 	json_decref(accepted);
 	json_decref(request);
@@ -591,8 +673,8 @@ main(void)
 	    members_by_number, a_job_is_one_item, member_of_a_large_held_job_is_held,
 	    failures_are_found_without_reading_other_results, removed_results_are_reported, wait_reports_progress,
 	    changes_go_to_the_job_or_to_its_members, retry_repeats_what_is_not_done, retry_from_the_results_of_members,
-	    retry_leaves_out_removed_workers, retry_respects_the_retry_of_a_member, forged_job_is_not_retried,
-	    forged_member_is_not_retried, import_keeps_jobs_and_their_failures, stages_have_a_character_for_each_member,
-	    stages_of_a_large_definition, a_square_of_a_large_job_has_the_worst_state,
-	    timeline_has_the_mean_of_the_running_members);
+	    retry_leaves_out_removed_workers, retry_of_some_members_carries_the_others,
+	    corrections_last_and_earlier_stages_stay_available, forged_job_is_not_retried, forged_member_is_not_retried,
+	    import_keeps_jobs_and_their_failures, stages_have_a_character_for_each_member, stages_of_a_large_definition,
+	    a_square_of_a_large_job_has_the_worst_state, timeline_has_the_mean_of_the_running_members);
 }

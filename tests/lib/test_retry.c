@@ -160,7 +160,7 @@ START_TEST(dead_letter)
 }
 END_TEST
 
-/* Each costs one read, and all reads are pipelined. */
+/* Each costs two reads, for its key and its result, and all reads are pipelined. */
 START_TEST(tasks_that_were_retried)
 {
 	char list[MANY * (ZKQ_ID_SIZE + 3)] = "";
@@ -183,7 +183,7 @@ START_TEST(tasks_that_were_retried)
 	ck_assert_ptr_null(strstr(items_as("existed"), "false"));
 	ck_assert_str_eq(items_as("id retried_as error"), created);
 	ck_assert_int_eq(writes_sent, 0);
-	ck_assert_int_eq(reads_sent, MANY + 2); /* and a sync, and the signing key */
+	ck_assert_int_eq(reads_sent, 2 * MANY + 2); /* and a sync, and the signing key */
 	ck_assert_int_lt(link_now_ms() - began_ms, 20);
 	free(created);
 }

@@ -190,8 +190,8 @@ START_TEST(schedules_are_judged_by_their_last_runs)
 		{ "dmd", "" },
 		{ "dds", "" },
 		{ "fdf", "ScheduleFailed:1" },
-		{ "ffn", "AlwaysFails:2" },
-		{ "fdfsfmf", "AlwaysFails:3" },
+		{ "ffn", "AlwaysFails:1" },
+		{ "fdfsfmf", "AlwaysFails:1" },
 		{ "ddm", "ScheduleMissed:-" },
 	};
 

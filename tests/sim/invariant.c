@@ -75,6 +75,8 @@ struct itask {
 	bool held;                    /* c.<token>.hold is there */
 	char on[WORKER_NAME_MAX + 1]; /* of its condition; "" = it has none */
 	bool drains;
+	char turn[SCHEDULE_NAME_MAX + 1]; /* the schedule whose run it retries, and since when */
+	int64_t turn_zxid;
 	int64_t start_ms, start_by_ms; /* the times of its conditions; 0 = none */
 	int64_t freed_ms;              /* when a condition last came or went */
 	struct wait *waits;
@@ -1296,11 +1298,22 @@ look_at_job_task(struct invariant *invariant, struct itask *task)
 		task->by_hand = task->job->abandoned = true;
 }
 
+static bool
+has_lost_schedule(const struct invariant *invariant, const struct itask *task)
+{
+	if (!task->turn[0])
+		return false;
+	const struct node node = node_schedule(NODE_SCHEDULE, "default", task->turn);
+	const struct znode *znode = find_node(invariant, &node);
+
+	return !znode || znode->stat.czxid > task->turn_zxid;
+}
+
 /* Only the leader deletes such conditions: when they are met, or with their task. */
 static void
 look_at_waits(struct invariant *invariant, struct itask *task)
 {
-	bool hopeless = false;
+	bool hopeless = has_lost_schedule(invariant, task);
 
 	for (const struct wait *wait = task->waits; wait; wait = wait->next) {
 		hopeless |= is_hopeless(invariant, task, wait);
@@ -1447,6 +1460,10 @@ look_at_change(struct invariant *invariant, const struct change *change, const s
 			task_touch(invariant, &node)->held = create;
 		if (node.condition.kind == CONDITION_ON)
 			strcpy(task_touch(invariant, &node)->on, create ? node.condition.text : "");
+		if (node.condition.kind == CONDITION_TURN && create) {
+			strcpy(task_touch(invariant, &node)->turn, node.condition.text);
+			task_touch(invariant, &node)->turn_zxid = txn->zxid;
+		}
 		if (node.condition.kind == CONDITION_DRAIN)
 			task_touch(invariant, &node)->drains = create;
 		if (node.condition.kind == CONDITION_AT)

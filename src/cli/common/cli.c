@@ -581,6 +581,13 @@ cli_check_directive(const char *where, const struct option_list *words, option_s
 	char *program = xasprintf("%s: %s", parsed.program, where);
 	struct options screened = parsed;
 
+	if (running->directives_of) {
+		const struct command *other = running->directives_of;
+		const struct option_row *tables[OPTION_TABLES_MAX] = { other->options, other->task_options,
+			other->task_starts, other->job_options };
+
+		memcpy(screened.tables, tables, sizeof tables);
+	}
 	screened.program = program;
 	screened.named = false;
 	screened.without_files = true;

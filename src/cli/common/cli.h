@@ -27,8 +27,10 @@ struct command {
 	const struct option_row *task_options; /* options that describe a task; may be NULL */
 	const struct option_row *task_starts;  /* options for the start time and dependencies; may be NULL */
 	const struct option_row *job_options;  /* options that describe a job; may be NULL */
-	const struct option_hint *hints;       /* see struct options */
-	const struct option_hint *more_hints;  /* see struct options */
+	/* The command for which a script's directives are written; NULL = this one. Those that it lacks are ignored. */
+	const struct command *directives_of;
+	const struct option_hint *hints;      /* see struct options */
+	const struct option_hint *more_hints; /* see struct options */
 	bool runs;    /* The operands are the user's command, so option parsing stops at the first one. */
 	bool named;   /* The first operand is a name, such as that of a schedule, and options may follow it. */
 	bool as_task; /* The command exits with the task's exit code, so its own errors become EXIT_ZKQ_ERROR. */

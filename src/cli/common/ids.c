@@ -139,15 +139,6 @@ get_retry_of(const json_t *task)
 	return get_string(json_object_get(task, "task"), "retry_of");
 }
 
-/* A successful result has no definition, but it keeps the item of the member. */
-static bool
-is_retry_of_member(const json_t *task)
-{
-	const char *token = get_retry_of(task) ? find_token(get_retry_of(task)) : NULL;
-
-	return json_object_get(task, "item") || (token && strchr(token, '_'));
-}
-
 /* Continues the lookup among the jobs alone, if one has the name. */
 static void
 prefer_job(struct lookup *lookup)
@@ -186,11 +177,6 @@ check_other_tasks(struct lookup *lookup)
 {
 	struct matches usable = search(lookup, json_pack("{so}", "states", split_list(lookup->states)));
 
-	/* A command that does not apply to the job, such as cancel, may apply to the retry of a member. */
-	if (!usable.latest && lookup->jobs_only) {
-		lookup->jobs_only = false;
-		usable = search(lookup, json_pack("{so}", "states", split_list(lookup->states)));
-	}
 	/* A failure stays open while its retry is unfinished or cancelled. */
 	const bool is_open =
 	    usable.latest && get_retry_of(lookup->task) && !has_any(lookup->task, "state", "done discarded");
@@ -279,8 +265,7 @@ resolve_name(const char *word, bool has_members, const char *states, const json_
 	find_by_name(&lookup);
 	if (!lookup.task)
 		return lookup.code;
-	/* The retry of a member has the name of its job, but does not replace the job. */
-	if (!json_object_get(lookup.task, "job") && (has_members || is_retry_of_member(lookup.task)))
+	if (!json_object_get(lookup.task, "job") && has_members)
 		prefer_job(&lookup);
 	if (get_string(known, word))
 		lookup.doubt = "it is also the beginning of an id";

@@ -173,7 +173,7 @@ add_selector(const struct request_command *command, char **operands, json_t *req
 	if (code == EXIT_OK && !operands[0] && (command->confirm || request_reason_part))
 		code = resolve_selector(command, selector);
 	json_object_update_new(request, selector);
-	return code;
+	return code == EXIT_OK && command->complete ? command->complete(request) : code;
 }
 
 /* ---- the command ---- */

@@ -27,6 +27,8 @@ struct request_command {
 	const char *scope;
 	/* Exit with 0 if no task matches, unless the selector has a value that may be mistyped, such as a name. */
 	bool may_be_empty;
+	/* Completes the request once it has the selector, and returns 0 or the exit code. May be NULL. */
+	int (*complete)(json_t *request);
 	/* Prints an item, unless --json is given, and returns its exit code. NULL = request_report(). */
 	int (*report)(const json_t *item);
 };

@@ -247,9 +247,8 @@ files_list_sent(const json_t *task)
 	return target.context;
 }
 
-/* Returns whether the array has the path, or a pattern that matches it. */
-static bool
-lists_path(const json_t *array, const char *path)
+bool
+files_match(const json_t *array, const char *path)
 {
 	char *name = tarball_name_of(path);
 	bool found = false;
@@ -289,7 +288,7 @@ files_warn_if_unsent(const json_t *task, char *const *arguments)
 		char *name = tarball_name_of(path);
 		const bool sent = tarball_path_is_below(path) && files_are_sent(task) && has_sent_file(name);
 		free(name);
-		if (sent || lists_path(json_object_get(task, "return"), path))
+		if (sent || files_match(json_object_get(task, "return"), path))
 			continue;
 		cli_message(
 		    "warning: the task will not find your local file %s; send it with --send, or use --here on a "

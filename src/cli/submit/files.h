@@ -30,6 +30,8 @@ json_t *files_list_sent(const json_t *task);
 int files_extract(const char *queue, const json_t *task, int directory_fd, json_t *names);
 /* Writes an element of a task's "inputs" to the descriptor of a regular file. */
 int files_download_input(const char *queue, const json_t *input, FILE *file);
+/* Returns whether the array has the path, or a pattern that matches it. */
+bool files_match(const json_t *array, const char *path);
 
 #define FILES_KEPT (-1)
 

@@ -336,3 +336,19 @@ job_options_warn_left_out(const json_t *reply)
 		cli_message("warning: skipping workers that are %s: %s", reason, json_string_value(names));
 	json_decref(groups);
 }
+
+void
+job_options_set_file(const char *path)
+{
+	file = path;
+}
+
+void
+job_options_add_source(json_t *job)
+{
+	char *path = file && !job_input_is_stdin(file) ? realpath(file, NULL) : NULL;
+
+	if (path && utf8_printable(path))
+		put_string(job, "source", path);
+	free(path);
+}

@@ -28,3 +28,7 @@ int job_options_from_command(char **operands, json_t *job);
 int job_options_report(json_t *reply);
 /* Names the workers that a reply of job.submit has left out, even with --quiet. */
 void job_options_warn_left_out(const json_t *reply);
+/* Sets --file, for a command that has no other job options. path must stay valid. */
+void job_options_set_file(const char *path);
+/* Records the absolute path of --file in a job, so that a retry can notice changes. */
+void job_options_add_source(json_t *job);

@@ -187,7 +187,7 @@ screen_option(void *context, const struct option_row *row, const char *argument)
 	const bool overridden = get_bool(directives->overridden, row->name) || get_bool(directives->overridden, key);
 
 	free(key);
-	if (overridden && row->directive != DIRECTIVE_REFUSED)
+	if ((overridden || options_find(cli_options(), row->name) != row) && row->directive != DIRECTIVE_REFUSED)
 		return NULL;
 	option_list_add(&directives->words,
 	    xasprintf("--%s%s%s", row->name, argument ? "=" : "", argument ? argument : ""));

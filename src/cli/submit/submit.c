@@ -307,6 +307,8 @@ submit_command(char **operands, enum submit_then then, bool pass_stdin)
 	int code = (is_job ? convert_job_options : task_options_make)(operands, definition);
 	json_t *task = is_job ? json_object_get(definition, "defaults") : definition;
 
+	if (is_job && then != SUBMIT_DRY)
+		job_options_add_source(definition);
 	if (code == 0 && pass_stdin)
 		code = task_options_pass_stdin(task);
 	if (code == 0)

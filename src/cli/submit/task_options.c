@@ -46,6 +46,7 @@ static json_t *software_variables; /* those of --here that only a task without a
 static struct option_list sent_paths;
 static struct script script;
 static struct task_source *source; /* NULL = the command line */
+static bool only_changes;          /* the options correct an existing task */
 static bool bare_limit;            /* the time limit has no unit, which other schedulers would read as minutes */
 static const char *current_option; /* the option being converted */
 
@@ -850,12 +851,19 @@ task_options_reads_stdin(void)
 	return input && strcmp(input, "-") == 0 ? "stdin" : NULL;
 }
 
+/* A command may have an option of the same name with another meaning, such as the selector --name. */
+static bool
+is_given(const struct option_row *row)
+{
+	return options_given(row->name) && options_find(cli_options(), row->name) == row;
+}
+
 const char *
 task_options_used(void)
 {
 	for (const struct table_pair *table = tables; table->options; table++)
 		for (const struct option_row *row = table->options; row->name; row++)
-			if (options_given(row->name) && row->into != &queue)
+			if (is_given(row) && row->into != &queue)
 				return row->name;
 	return NULL;
 }
@@ -940,7 +948,7 @@ add_command(json_t *task, char **operands)
 	}
 	if (shell && operands[0])
 		return cli_usage("--shell takes the whole command; unexpected argument '%s'", operands[0]);
-	if (!shell && !operands[0] && source && source->needs_no_command)
+	if (!shell && !operands[0] && (only_changes || (source && source->needs_no_command)))
 		return 0;
 	if (!shell && !operands[0]) /* with --file or --commands, each line has its own command */
 		return options_given("file") || options_given("commands") ? 0 : cli_usage("a command is missing");
@@ -1022,7 +1030,7 @@ task_options_make(char **operands, json_t *task)
 		code = add_env_file(task);
 	for (const struct table_pair *table = tables; table->options; table++)
 		for (int i = 0; code == 0 && table->fields[i].key; i++)
-			if (options_given(table->options[i].name))
+			if (is_given(&table->options[i]))
 				code = add_option(task, &table->options[i], &table->fields[i]);
 	if (!options_given("file"))
 		task_options_add_software(task, NULL);
@@ -1038,6 +1046,13 @@ task_options_make(char **operands, json_t *task)
 		cli_message("the time limit is %s, because a number without a unit means seconds",
 		    duration_exact(get_ms(task, "time_limit", 0), limit));
 	return code ? code : check_combinations(task);
+}
+
+int
+task_options_make_changes(json_t *task)
+{
+	only_changes = true;
+	return task_options_make((char *[]){ NULL }, task);
 }
 
 int

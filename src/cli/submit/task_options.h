@@ -50,6 +50,8 @@ const char *task_options_used(void);
  * only the syntax of the options; the methods validate the task.
  */
 int task_options_make(char **operands, json_t *task);
+/* Like task_options_make() without operands, for the changes to an existing task, which need no command. */
+int task_options_make_changes(json_t *task);
 /*
  * With --here, adds PATH and the other variables that locate installed software to those tasks that have no image. Call
  * this after reading the lines of --file into the array tasks; otherwise task_options_make() does it.

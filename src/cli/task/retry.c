@@ -1,17 +1,36 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * zkq retry: resubmits tasks that have ended, as new tasks.
+ * zkq retry: continues tasks and jobs that have not succeeded, and may correct them.
  */
 #include "config.h"
+
+#include <ftw.h>
+#include <libgen.h>
+#include <limits.h>
+#include <stdlib.h>
+#include <string.h>
 
 #include "base/exit_codes.h"
 #include "base/last_id.h"
 #include "base/output.h"
+#include "base/words.h"
 #include "cli/common/request.h"
 #include "cli/common/task_view.h"
+#include "cli/submit/files.h"
+#include "cli/submit/job_options.h"
+#include "cli/submit/task_options.h"
 #include "cli/task/wait.h"
+#include "cli/yaml/convert.h"
+#include "core/util/alloc.h"
 
-static bool again, no_deps, allow_unsigned, wait_for;
+#define WALK_DESCRIPTORS 16  /* directories that nftw() keeps open */
+#define STAGES_TEXT_SIZE 200 /* the list of the stages that run is cut after a few lines */
+
+extern const struct command command_submit;
+
+static bool again, all_runs, as_submitted, dry_run, no_deps, allow_unsigned, wait_for;
+static struct option_list from;
+static const char *file;
 
 static const struct option_row options[] = {
 	{ .name = "failed",
@@ -21,6 +40,26 @@ static const struct option_row options[] = {
 	SELECTOR_ROWS,
 	REASON_CONTAINS_ROW,
 	{ .name = "again", .kind = OPTION_FLAG, .into = &again, .help = "include tasks that were already retried" },
+	{ .name = "all-runs",
+	    .kind = OPTION_FLAG,
+	    .into = &all_runs,
+	    .help = "repeat every selected run of a schedule, not only the latest" },
+	{ .name = "from",
+	    .argument = "STAGE",
+	    .kind = OPTION_LIST,
+	    .into = &from,
+	    .help = "also repeat this stage of the job, and all that depends on it" },
+	{ .name = "file",
+	    .argument = "FILE",
+	    .kind = OPTION_TEXT,
+	    .into = &file,
+	    .once = true,
+	    .help = "take the stages of the job and their scripts from this corrected file" },
+	{ .name = "as-submitted",
+	    .kind = OPTION_FLAG,
+	    .into = &as_submitted,
+	    .help = "use the sent files although your local copies are newer" },
+	{ .name = "dry-run", .kind = OPTION_FLAG, .into = &dry_run, .help = "show what would run, and change nothing" },
 	{ .letter = 'w',
 	    .name = "wait",
 	    .kind = OPTION_FLAG,
@@ -37,18 +76,128 @@ static const struct option_row options[] = {
 	{ 0 },
 };
 
-static const struct option_hint hints[] = {
-	{ "mem cpus gpus res time-limit t priority p retries r env e where not-on",
-	    "a retry repeats the task unchanged; to change it, submit a new task with 'zkq submit'" },
-	{ 0 },
-};
-
 static struct {
 	bool by_options; /* the tasks are selected by options instead of ids */
 	bool sent_files; /* a new task has the files of the old one */
-	int items, dependents, before, refused;
+	bool new_files;  /* the request replaces files */
+	int items, dependents, before, refused, superseded;
 	json_t *created; /* pairs of an old and a new id */
 } state;
+
+/* ---- corrections ---- */
+
+/* The context of on_local_file(), for which nftw() has no argument. */
+static struct {
+	int64_t submitted_ms;
+	const json_t *ignored; /* patterns of the files that are sent again, or that the task returns */
+	size_t prefix_len;     /* of the directory that the names are relative to */
+} walk;
+
+static int
+on_local_file(const char *path, const struct stat *status, int type, struct FTW *position)
+{
+	const int64_t modified_ms = status->st_mtim.tv_sec * INT64_C(1000) + status->st_mtim.tv_nsec / 1000000;
+
+	return type == FTW_F && modified_ms > walk.submitted_ms && !files_match(walk.ignored, path + walk.prefix_len);
+}
+
+/* Returns the first of the names that is, or contains, a file that was modified after the submission, or NULL. */
+static const char *
+find_modified(const char *directory, const json_t *names)
+{
+	char path[PATH_MAX];
+
+	EACH_ITEM (element, names) {
+		const char *name = json_string_value(element);
+
+		walk.prefix_len = name[0] == '/' ? 0 : strlen(directory) + 1;
+		if (name[0] && !contains_string(walk.ignored, name) &&
+		    snprintf(path, sizeof path, "%s/%s", walk.prefix_len ? directory : "", name) < PATH_MAX &&
+		    nftw(path, on_local_file, WALK_DESCRIPTORS, 0) > 0)
+			return name;
+	}
+	return NULL;
+}
+
+static void
+list_files(const json_t *task, json_t *sent, json_t *returned)
+{
+	json_auto_t *names = files_list_sent(task);
+
+	json_array_extend(sent, names);
+	json_array_extend(returned, json_object_get(task, "return"));
+}
+
+/* A user who has just corrected a script expects the retry to run it. resent has the names of the new files. */
+static int
+check_local_files(const json_t *item, json_t *resent)
+{
+	const json_t *job = json_object_get(item, "job");
+	const char *source = get_string(job, "source");
+	json_auto_t *sent = json_array(), *ignored = json_copy(resent);
+
+	walk.submitted_ms = get_time(item, "submitted");
+	walk.ignored = ignored;
+	if (!walk.submitted_ms)
+		return EXIT_OK;
+	list_files(job ? json_object_get(job, "shared") : json_object_get(item, "task"), sent, ignored);
+	EACH_ITEM (stage, json_object_get(job, "stages"))
+		list_files(json_object_get(stage, "task"), sent, ignored);
+	const char *modified = find_modified(".", sent), *option = "send", *argument = modified;
+
+	if (!modified && source) {
+		char *copy = xstrdup(source);
+
+		add_string(sent, source);
+		modified = find_modified(dirname(copy), sent);
+		option = "file";
+		argument = source;
+		free(copy);
+	}
+	if (!modified)
+		return EXIT_OK;
+	return cli_fail(EXIT_NO, "Invalid", get_string(item, "id"), true,
+	    "%s: not retried: %s has changed since the submission; add --%s=%s to use the new version, or "
+	    "--as-submitted for the old one",
+	    TASK_ID(item), modified, option, argument);
+}
+
+/* Adds the corrections to the request. A dry run shows the old files, and the queue that stores the new ones. */
+static int
+add_corrections(json_t *request)
+{
+	const bool checks_files = !state.by_options && !as_submitted && !file;
+	json_auto_t *items = json_array();
+	json_t *reply;
+
+	if (checks_files || file || task_options_used()) {
+		json_t *preview = json_copy(request);
+
+		put_bool(preview, "dry_run", true);
+		put_bool(preview, "no_deps", true);
+		if (cli_try("task.retry", preview, NULL, NULL, &reply) != ZKQ_OK)
+			return cli_report(reply);
+		json_array_extend(items, json_object_get(reply, "items"));
+	}
+	files_set_queue(task_options_queue(), true);
+	EACH_ITEM (item, items)
+		if (get_string(item, "queue"))
+			files_set_queue(get_string(item, "queue"), dry_run);
+	json_t *definition = put_value(request, file ? "job" : "changes", json_object());
+
+	job_options_set_file(file);
+	job_options_add_source(definition);
+	int code = file ? convert_job_options((char *[]){ NULL }, definition) : task_options_make_changes(definition);
+	json_auto_t *resent = files_list_sent(definition);
+
+	EACH_ITEM (item, items)
+		if (code == EXIT_OK && checks_files)
+			code = check_local_files(item, resent);
+	state.new_files = file || json_array_size(resent);
+	return code;
+}
+
+/* ---- outcomes ---- */
 
 static void
 print_failure(const json_t *item)
@@ -56,13 +205,42 @@ print_failure(const json_t *item)
 	const char *id = TASK_ID(item), *message = get_string(json_object_get(item, "error"), "message");
 
 	if (get_string(item, "unconfirmed_id"))
-		cli_message("%s: outcome unknown: %s; look for %s", id, message, get_string(item, "unconfirmed_id"));
-	else if (request_has_error(item, "NotEnded"))
-		cli_message("%s: has not ended: nothing to retry", id);
+		cli_message("%s: %s%s; look for %s", id,
+		    has_prefix(message, "outcome unknown") ? "" : "outcome unknown: ", message,
+		    get_string(item, "unconfirmed_id"));
 	else if (request_has_error(item, "NotFound"))
 		cli_message("%s: %s", id, message);
 	else
 		cli_message("%s: not retried: %s", id, message);
+}
+
+static void
+print_retry(const json_t *item)
+{
+	json_t *stages = json_object_get(item, "stages"), *count;
+	char list[STAGES_TEXT_SIZE] = "";
+	const char *name;
+
+	json_object_foreach (stages, name, count)
+		append_format(list, sizeof list, ", ", "%s (%lld)", name, (long long)json_integer_value(count));
+	if (dry_run)
+		request_print(item, "would run %s",
+		    stages ? list : get_string_or(json_object_get(item, "task"), "name", "again"));
+	else if (!settings.json)
+		puts(get_string(item, "retried_as"));
+	fflush(stdout);
+	if (!dry_run && !settings.quiet && !settings.json && json_object_size(stages) > 1)
+		cli_message("continuing with %s", list);
+	if (get_string(item, "left_out"))
+		cli_message("warning: %s has other unsuccessful members, which are skipped, so the new job will end as "
+			    "FAILED; retry it afterwards to run them",
+		    TASK_ID(item));
+	if (get_string(item, "removed_workers"))
+		cli_message("warning: leaving out removed workers: %s", get_string(item, "removed_workers"));
+	if (get_string(item, "changed_schedule"))
+		cli_message_once("warning: schedule %s has changed, but a retry has the old command and files; "
+				 "'zkq cron run' uses the new ones",
+		    get_string(item, "changed_schedule"));
 }
 
 static int
@@ -75,16 +253,18 @@ report_retry(const json_t *item)
 	state.items++;
 	if (error && !settings.json)
 		print_failure(item);
+	if (get_bool(item, "superseded")) {
+		state.superseded++;
+		return EXIT_OK;
+	}
 	if (!error && !get_bool(item, "existed")) {
-		cli_accepted();
-		add_value(state.created, json_pack("[ss]", get_string(item, "id"), new_id));
+		if (!dry_run) {
+			cli_accepted();
+			add_value(state.created, json_pack("[ss]", get_string(item, "id"), new_id));
+		}
 		state.dependents += dependent;
 		state.sent_files |= get_bool(item, "sent_files");
-		if (!settings.json)
-			puts(new_id);
-		fflush(stdout);
-		if (get_string(item, "removed_workers"))
-			cli_message("warning: leaving out removed workers: %s", get_string(item, "removed_workers"));
+		print_retry(item);
 		return EXIT_OK;
 	}
 	/* A dependent task that another failure still blocks, or that was just retried, is no error of this command. */
@@ -123,12 +303,17 @@ print_summary(void)
 {
 	const size_t created = json_array_size(state.created);
 
-	if (state.dependents)
+	if (dry_run)
+		cli_message("nothing was submitted");
+	else if (state.dependents)
 		cli_message("%zu retried, including %d that had been skipped as a result", created, state.dependents);
 	else
 		cli_message("%zu retried", created);
 	if (state.before)
 		cli_message("%d had already been retried; use --again to include them", state.before);
+	if (state.superseded)
+		cli_message("only the latest run of a schedule is repeated; use --all-runs to include %d more",
+		    state.superseded);
 	if (state.refused)
 		cli_message("%d not retried", state.refused);
 }
@@ -155,10 +340,15 @@ cmd_retry(int argc, char **argv)
 	const struct request_command command = { .method = "task.retry",
 		.scope = "failed",
 		.may_be_empty = argc == 0 && (choice.failed || choice.since),
+		.complete = add_corrections,
 		.report = report_retry };
 
 	if (wait_for)
 		cli_set_as_task();
+	int code = task_options_load_script((char *[]){ NULL });
+
+	if (code != EXIT_OK)
+		return code;
 	if (choice.failed && argc > 0)
 		return cli_usage("--failed selects all failed tasks; unexpected argument '%s'", argv[0]);
 	if (allow_unsigned && argc == 0)
@@ -167,15 +357,19 @@ cmd_retry(int argc, char **argv)
 		choice.states = FAILED_STATES;
 	json_t *request = json_object();
 	put_bool(request, "again", again);
+	put_bool(request, "all_runs", all_runs || argc > 0);
+	put_bool(request, "dry_run", dry_run);
+	for (int i = 0; i < from.count; i++)
+		add_string(ensure_array(request, "from"), from.items[i]);
 	put_bool(request, "no_deps", no_deps);
 	put_bool(request, "unsigned", allow_unsigned);
 	state.by_options = argc == 0;
 	state.created = json_array();
-	int code = request_run(&command, argv, request);
+	code = request_run(&command, argv, request);
 	keep_new_ids();
 	if (!settings.json && !settings.quiet && state.items > (state.by_options ? 0 : 1))
 		print_summary();
-	if (!settings.json && !settings.quiet && state.sent_files)
+	if (!settings.json && !settings.quiet && state.sent_files && !state.new_files)
 		cli_message("the retry uses the script and files as they were submitted");
 	if (!cli_signal)
 		code =
@@ -186,18 +380,21 @@ cmd_retry(int argc, char **argv)
 
 const struct command command_retry = {
 	.name = "retry",
-	.about = "submit failed tasks again",
+	.about = "continue failed tasks and jobs, with corrections",
 	.usage = "zkq retry [OPTIONS] ID...\n"
 		 "zkq retry --failed [--since=TIME] [-Q QUEUE] [--name=PATTERN] [-s STATE]",
-	.everyday = "Options: failed again wait\n"
+	.everyday = "Options: failed from dry-run wait\n"
+		    "Corrections: send file mem time-limit\n"
 		    "Selection: queue name since",
-	.examples = "zkq retry last\n"
+	.examples = "zkq retry --mem=8G last\n"
+		    "zkq retry --send=transform.sh last\n"
 		    "zkq retry --failed --since=1h",
 	.notes = "ID may be a name, 'last', or '-' for stdin. Prints the ids of the new tasks. Exit status: 0 if all "
 		 "were retried, 1 if some have not ended, do not exist or were already retried, 75 if the outcome "
 		 "is unknown; with --wait, that of zkq wait.",
 	.options = options,
-	.hints = hints,
+	.task_options = task_options,
+	.directives_of = &command_submit,
 	.states = FAILED_STATES ",cancelled,skipped,discarded",
 	.run = cmd_retry,
 };

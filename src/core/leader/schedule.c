@@ -32,7 +32,7 @@
 #define CHECKS_MAX 16            /* concurrent checks per queue; a new leader has more urgent reads */
 #define REREAD_INTERVAL_MS 60000 /* a manual change that does not write to schedules/ takes effect within this time */
 #define CHANGES_MS 1000          /* changes in quick succession are read together */
-#define TURN_INTERVAL_MS 250 /* the longest gap between the end of a run and the start of a retried one */
+#define TURN_INTERVAL_MS 250     /* the longest gap between the end of a run and the start of a retried one */
 #define CLOCK_MOVED_MS 1000      /* a larger jump of the clock makes all schedules due for a check */
 /*
  * The time of a task's success is saved in the cursor with the next run, to avoid a write, unless that run is further
@@ -56,7 +56,7 @@ struct schedule {
 	bool has_manual_runs; /* whether it showed schedules/<name>.runs */
 	bool logged;          /* the current problem has been logged */
 	struct task_id waits; /* the next run is delayed until this task ends, without further reads; token "" = none */
-	int64_t waits_until_ms; /* the end of that wait: the next scheduled time, on the servers' clock */
+	int64_t waits_until_ms;     /* the end of that wait: the next scheduled time, on the servers' clock */
 	struct task_id delays_turn; /* retried runs need no check before this task has ended; token "" = none */
 	/* a request named after the task to cancel exists, so the cancel request needs another name */
 	bool request_exists;
@@ -98,7 +98,7 @@ struct schedules {
 	struct schedule *due; /* list: the schedules not being checked, in order of check_ms */
 	int checks;           /* the number of checks in progress */
 	int64_t round_ms;     /* when all records are read again */
-	int64_t turns_ms; /* when the retried runs are checked again */
+	int64_t turns_ms;     /* when the retried runs are checked again */
 	int64_t parent_znode_mzxid;
 	int64_t ahead_ms; /* the offset of the servers' clock from now_ms with which the check times were computed */
 };
@@ -928,7 +928,8 @@ schedule_check_turns(struct dispatcher *d, struct queue *queue)
 	struct schedules *schedules = queue->rules->schedule;
 	const bool due = d->now_ms >= schedules->turns_ms;
 
-	if (!queue->turns || !schedules->list->answered)
+	/* Only a current listing shows that a schedule is gone. */
+	if (!queue->turns || schedules->list->dirty || schedules->list->busy)
 		return;
 	if (due)
 		schedules->turns_ms = d->now_ms + TURN_INTERVAL_MS;

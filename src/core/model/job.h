@@ -53,7 +53,6 @@ struct job_plan {
 	const char *numbers, *retry_of;        /* likewise */
 	bool passes_files;                     /* members receive the files of other members */
 	uint64_t fingerprint;                  /* as in struct rec_key */
-	const char *lock;                      /* as in struct submit_task */
 };
 
 /*

@@ -17,7 +17,8 @@
 char *
 start_rule_copy(const struct start_rule *when, struct start_rule *copy)
 {
-	const char **strings[] = { &copy->after, &copy->after_any, &copy->after_fail, &copy->on, &copy->drain, &copy->turn, NULL };
+	const char **strings[] = { &copy->after, &copy->after_any, &copy->after_fail, &copy->on, &copy->drain,
+		&copy->turn, NULL };
 	size_t size = 1;
 
 	*copy = *when;

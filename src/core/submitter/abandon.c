@@ -1,7 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * abandon.c: deletes the ephemeral znode of a job whose submission has failed, so that the leader removes its members.
- * It releases the retry lock in the same way.
  *
  * The end of the session does that too, but a program may keep its session for months. A submission often fails because
  * the connection is down, so the request is repeated until it has an answer.
@@ -15,7 +14,6 @@
 struct abandoned {
 	struct abandoned *next;
 	struct node node;
-	bool holds_lock; /* the retry lock exists as long as the znode does, and is deleted with it */
 	uint64_t series; /* 0 = no request in flight */
 };
 
@@ -26,13 +24,6 @@ abandon_job(struct submitter *s, const char *queue, const char *token)
 
 	job->node = node_job(NODE_JOB, queue, token);
 	LL_PREPEND(s->abandoned, job);
-}
-
-void
-abandon_lock(struct submitter *s, const char *queue, const char *token)
-{
-	abandon_job(s, queue, token);
-	s->abandoned->holds_lock = true;
 }
 
 /*
@@ -49,8 +40,6 @@ abandon_pump(struct submitter *s, struct plan *plan)
 		struct zk_request *multi = plan_multi(plan, "abandon-job", TAG_ABANDON, job->series);
 
 		add_delete(plan, multi, job->node, 0);
-		if (job->holds_lock)
-			add_delete(plan, multi, node_job(NODE_JOB, job->node.queue, RETRY_LOCK_TOKEN), 0);
 	}
 }
 

@@ -77,13 +77,13 @@ has_class(const struct group *group, uint64_t hash)
 }
 
 /*
- * Returns true if the task needs a transaction of its own. Its idempotency key, dead letter, lock or job can make the
+ * Returns true if the task needs a transaction of its own. Its idempotency key, dead letter or job can make the
  * transaction fail, and that must not affect other tasks.
  */
 static bool
 needs_own_transaction(const struct item *item)
 {
-	return item->key || item->dead_letter || item->lock || item->job.kind;
+	return item->key || item->dead_letter || item->job.kind;
 }
 
 static size_t
@@ -326,8 +326,6 @@ add_submit(struct plan *plan, struct zk_request *multi, const struct group *grou
 	multi->item = -1;
 	if (first->key)
 		add_key(plan, multi, group, first);
-	if (first->lock)
-		add_check(plan, multi, node_job(NODE_JOB, queue, first->lock), 0);
 	if (first->job.kind) {
 		add_job_step(plan, multi, group, first);
 		return;
@@ -480,9 +478,6 @@ on_submit_refused(struct submitter *s, struct group *group, const struct core_ev
 		    node_of_hash(NODE_KEY_DIR, group->queue->name, group->items[0]->idempotency_hash), plan);
 	} else if (reply_refused(reply, OP_CREATE, NODE_JOB, RC_NONODE)) {
 		create_parent(s, group, node_of_queue(NODE_JOBS, group->queue->name), plan);
-	} else if (group->items[0]->lock && reply_refused(reply, OP_CHECK, NODE_JOB, RC_NONODE)) {
-		group_refuse(s, group, REFUSED_NOTSENT,
-		    "the ZooKeeper session ended before the retry was submitted; try again", plan);
 	} else if (reply->refused.node == NODE_JOB && reply->rc == RC_NONODE) {
 		group_refuse(s, group, REFUSED_NOTSENT,
 		    "the ZooKeeper session ended before the job was fully submitted, so none of its tasks will run;"

@@ -106,7 +106,6 @@ void submit_forget(struct submitter *s, uint64_t call_id, struct plan *plan);
 void submit_free(struct submitter *s);
 
 void abandon_job(struct submitter *s, const char *queue, const char *token);
-void abandon_lock(struct submitter *s, const char *queue, const char *token);
 void abandon_pump(struct submitter *s, struct plan *plan);
 void abandon_reply(struct submitter *s, const struct core_event *event);
 void abandon_free(struct submitter *s);

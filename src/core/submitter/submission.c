@@ -30,7 +30,6 @@ submit_job_step(enum job_step_kind kind, const struct job_plan *plan, const char
 	if (kind == JOB_COMMIT) {
 		task.key = plan->entry.key;
 		task.idempotency_hash = plan->entry.idempotency_hash;
-		task.lock = plan->lock;
 		task.fingerprint = plan->fingerprint;
 	}
 	return task;
@@ -56,7 +55,6 @@ copy_item(struct submission *owner, struct item *item, const struct submit_task 
 	item->text = arena_copy(&owner->arena, task->text, task->len);
 	item->class_text = arena_string(&owner->arena, task->class_text);
 	item->key = arena_string(&owner->arena, task->key);
-	item->lock = arena_string(&owner->arena, task->lock);
 	item->conditions = arena_alloc(&owner->arena, ((size_t)task->condition_count + 1) * sizeof *item->conditions);
 	for (int i = 0; i < task->condition_count; i++) {
 		item->conditions[i] = task->conditions[i];

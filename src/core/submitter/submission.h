@@ -18,7 +18,7 @@ struct item {
 	size_t len;
 	int priority;
 	uint64_t class_hash, key_hash, idempotency_hash, fingerprint;
-	const char *class_text, *key, *lock;
+	const char *class_text, *key;
 	struct condition *conditions;
 	int condition_count;
 	struct rec_result *dead_letter; /* dead letter that this task replaces, or NULL */

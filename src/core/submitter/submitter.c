@@ -47,9 +47,6 @@ dispatch_call(struct submitter *s, const struct core_event *event, struct plan *
 	case CALL_WAIT:
 		wait_call(s, event);
 		break;
-	case CALL_UNLOCK:
-		abandon_lock(s, call->ids.ids->queue, call->ids.ids->token);
-		break;
 	case CALL_ABANDON:
 		abandon_job(s, call->ids.ids->queue, call->ids.ids->token);
 		break;

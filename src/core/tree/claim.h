@@ -33,7 +33,7 @@ struct claim {
 	uint8_t started;
 	uint8_t orders;                   /* pending orders, as a bit set of enum verb */
 	uint16_t range_size, range_index; /* as in struct node */
-	bool job_failed; /* as in struct node */
+	bool job_failed;                  /* as in struct node */
 	bool seen;                        /* present in the listing that is being processed */
 	bool any; /* until the claim is written, its task may be swapped for one of the same class and priority */
 	int64_t assigned_ms; /* when the leader created the claim, or found it in a listing */

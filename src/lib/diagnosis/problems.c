@@ -237,8 +237,6 @@ diagnosis_run(struct zkq_call *call, int schedules_max, struct diagnosis *diagno
 	problem_sort(&list);
 	for (const struct problem *problem = list.first; problem; problem = problem->next)
 		add_value(diagnosis->problems, describe_problem(&list, problem));
-	EACH_ITEM (row, diagnosis->problems)
-		failures_propose_job_retry(&diagnosis->failures, row);
 	return error;
 }
 

@@ -316,8 +316,6 @@ pass_members(struct scan *scan, uint32_t end)
 			seen = scan->sightings[at].number == scan->next;
 			matches |= seen && may_match(scan, &scan->sightings[at]);
 		}
-		if (!seen && search->with_removed && scan->states[scan->next] > STATE_DONE)
-			matches = result_may_match(scan, scan->next);
 		if (matches && job_member_id(search->job, scan->next, &id))
 			error = search->each(search->context, &id);
 		scan->seen += seen;

@@ -55,7 +55,6 @@ struct member_search {
 	const struct job_info *job;
 	const char *numbers;         /* valid for numbers_count(); NULL = all */
 	const struct filter *filter; /* only its states are used */
-	bool with_removed;           /* also find the unsuccessful members whose results retention has removed */
 	/* The function may block. Unless it returns ZKQ_OK, the search ends with that result. */
 	int (*each)(void *context, const struct task_id *id);
 	void *context;

@@ -79,6 +79,13 @@ def test_failure_and_retry(client):
     assert client.submit("kill -9 $$", shell=True).wait().exit_code == -9
 
 
+def test_retry_with_corrections(client):
+    task = client.submit(["sh", "run", "kept"], files={"run": "exit 3", "kept": "old "}).wait()
+    assert task.retry(files={"run": "cat $1; echo $V"}, env={"V": "new"}, time_limit="1h").wait().output() == b"old new\n"
+    with pytest.raises(zkq.Invalid, match="already retried"):
+        task.retry(mem="1G")
+
+
 def test_idempotency_key(client, name):
     first, second = (client.submit(["true"], key=name, files={"a": "b"}) for _ in range(2))
     assert (second.id, second.existed) == (first.id, True)

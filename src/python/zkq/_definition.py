@@ -28,7 +28,7 @@ ALTERNATIVES = {
 }
 DURATIONS = {"kill_grace", "pause_limit", "retry_delay", "retry_max_delay", "start_in", "time_limit", "warn_before"}
 LISTS = {"after", "after_any", "after_fail", "ids", "no_retry_on", "not_on", "notify", "retry_on", "return", "secrets"}
-LISTS |= {"receive", "receive_each", "send", "states"}
+LISTS |= {"from", "receive", "receive_each", "send", "states"}
 # These fields apply to a job as a whole, and all others to each of its members.
 JOB_FIELDS = {"after", "after_any", "after_fail", "hold", "idempotency_key", "max_fails", "max_running", "name"}
 JOB_FIELDS |= {"all_workers", "drained", "notify", "on_done", "on_end", "on_fail", "start_at", "start_in"}

@@ -11,7 +11,7 @@ from typing import IO, TYPE_CHECKING, Any, AsyncGenerator, AsyncIterator, Genera
 
 from . import _archive
 from ._async import Stream, operation, run_blocking
-from ._definition import Duration, decode, to_request, to_seconds
+from ._definition import Duration, decode, make_task, to_request, to_seconds
 from ._errors import Error, Invalid, Json, OutputIncomplete, TaskFailed, Timeout, Unreachable, check_item, make_error
 
 if TYPE_CHECKING:
@@ -257,11 +257,17 @@ class Task:
 
     @operation
     async def retry(self, /, **options: Any) -> Task:
-        """Submit the failed task again, or the members of a job that are not done, and return the new task or job.
+        """Continue the failed task or job, and return the new one; see zkq-retry(1).
 
-        The options are again and no_deps; see zkq-retry(1).
+        The options are again, no_deps, unsigned and from_stage, which takes one or more labels. All others are
+        corrections: command, and the options of Client.submit(), such as mem, env and send.
         """
-        return await self._client.task.aio((await self._call("task.retry", **options))["retried_as"])
+        request = {name: options.pop(name, None) for name in ("again", "no_deps", "unsigned")}
+        request["from"] = options.pop("from_stage", None)
+        item = await self._call("task.retry", changes=make_task(options), **request)
+        if item["existed"] and (options or request["from"]):
+            raise Invalid(f"{self.id}: already retried as {item['retried_as']}; correct that one, or pass again=True")
+        return await self._client.task.aio(item["retried_as"])
 
     async def _call(self, method: str, **request: Any) -> Json:
         """Call a method for this task, and return the first item. Raise the error of any item."""

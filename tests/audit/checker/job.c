@@ -13,8 +13,6 @@
 #include "tests/audit/checker/record.h"
 #include "tests/audit/checker/session.h"
 
-#define RETRY_LOCK "retry0000000" /* see "lock-retry" in PROTOCOL.md */
-
 enum job_phase {
 	JOB_UNKNOWN, /* the log has not shown jobs/<job> */
 	JOB_SUBMITTING,
@@ -146,7 +144,7 @@ record_created(struct step *step, struct job *job, const struct change *change, 
 {
 	const bool replaces = step_find(step, CHANGE_DELETE, NODE_JOB, node->queue, UINT32_MAX, node->task.token);
 
-	if (job->phase != JOB_UNKNOWN && !replaces && !(change->ephemeral && strcmp(node->task.token, RETRY_LOCK) == 0))
+	if (job->phase != JOB_UNKNOWN && !replaces)
 		finding_fault(step, "J2", "job %s is created a second time", job->name);
 	job->complete |= !replaces && step->actor != ACTOR_IMPORT;
 	set_phase(step->audit, job, change->ephemeral ? JOB_SUBMITTING : JOB_ACCEPTED);

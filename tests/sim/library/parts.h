@@ -35,9 +35,14 @@ struct known_task {
 	struct known_task *job;   /* of a member, once the job is accepted */
 	uint32_t number;          /* of a member */
 	struct known_task *retry; /* the task that has this id as its "retry_of" */
-	int retry_calls;          /* calls of task.retry that name it, less those that reported no new task */
-	enum task_state end;      /* in its first result; STATE_WAITING = it has none */
-	int64_t accepted_zxid;    /* for a member, that of its job; 0 = not accepted */
+	struct known_task *retry_of;
+	bool restarted;      /* for the first job of a chain: a call has named a stage to start from */
+	uint32_t conditions; /* a bit for each enum condition_kind that it has ever had */
+	bool assigned;
+	struct known_schedule *schedule; /* of a run of a program's schedule */
+	int retry_calls;                 /* calls of task.retry that name it, less those that reported no new task */
+	enum task_state end;             /* in its first result; STATE_WAITING = it has none */
+	int64_t accepted_zxid;           /* for a member, that of its job; 0 = not accepted */
 	int64_t ended_zxid;
 	int64_t hold_request_zxids[2]; /* of the last two requests to hold or release it, the newer one first */
 	struct fact held, dead, has_result;
@@ -131,6 +136,8 @@ void submit_on_accepted(struct library *library, const struct known_task *task, 
 
 action_fn act_retry;
 void retry_on_accepted(struct library *library, struct known_task *old, struct known_task *new);
+void retry_on_assigned(struct library *library, const struct known_task *task, const struct node *claim);
+void retry_on_done(struct library *library, const struct known_task *task);
 void retry_on_job_znode(struct library *library, const struct txn *txn, const struct change *change);
 
 /* ---- requests.c ---- */
@@ -147,6 +154,8 @@ action_fn act_get, act_list, act_view;
 /* ---- schedules.c ---- */
 
 action_fn act_schedule;
+/* Returns NULL for the schedules that no program has created. */
+struct known_schedule *schedules_find(struct library *library, const char *name);
 void schedules_on_change(struct library *library, const struct txn *txn, const struct change *change,
     const struct node *node);
 

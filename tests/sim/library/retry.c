@@ -3,49 +3,121 @@
  * task.retry, without "again". The rules:
  *
  *     - Only a task that has ended without success is retried, and only once.
- *     - A member is not retried alone after its job was.
- *     - The retry of a job has exactly the members that have succeeded neither directly nor in a retry of their own,
- *       and no such retry is still running.
+ *     - Members are retried only as a job. It has all unsuccessful members, and keeps the limit on running ones.
+ *     - Without "from", it repeats no success that waits for nothing, and does not follow a final member.
+ *     - If it is done, the last version of each member is done, and has ended after all that it waits for.
+ *     - The claim of a final member shows whether another member has not succeeded.
+ *     - The scheduled and retried runs of a schedule do not overlap.
  *     - A reply names the retry that is in the tree. After any error but "Unknown", the call creates none.
  *     - A client deletes no ephemeral znode in "jobs" that belongs to another client.
  */
 #include "parts.h"
 
 static bool
-has_member(const struct library *library, const struct known_task *job, uint32_t number)
+has_condition(const struct known_task *task, enum condition_kind kind)
+{
+	return task->conditions & 1u << kind;
+}
+
+static bool
+waits_for_members(const struct known_task *member)
+{
+	return has_condition(member, CONDITION_NEEDS) || has_condition(member, CONDITION_NEEDS_ANY);
+}
+
+/* Returns the task itself, or the first job of its chain, because a call may continue a later job than it names. */
+static struct known_task *
+find_origin(const struct known_task *task)
+{
+	if (task->job)
+		task = task->job;
+	while (task->is_job && task->retry_of)
+		task = task->retry_of;
+	return (struct known_task *)task;
+}
+
+/* Returns the member of the job, or else of the latest job before it that has this number. */
+static const struct known_task *
+find_last_version(const struct library *library, const struct known_task *job, uint32_t number)
 {
 	EACH_KNOWN_TASK (library, task)
 		if (task->job == job && task->number == number)
-			return true;
-	return false;
+			return task;
+	return find_last_version(library, need(job->retry_of), number);
 }
 
 static void
 check_member(struct library *library, const struct known_task *member, const struct known_task *new_job)
 {
-	const bool repeated = has_member(library, new_job, member->number);
-	const struct known_task *latest = member;
-	bool traceable = true; /* without the result of a retry, a client cannot know how it has ended */
+	const bool repeated = find_last_version(library, new_job, member->number) != member;
 
-	while (latest->retry) {
-		latest = latest->retry;
-		traceable &= !tasks_is_removed(latest);
-	}
-	/* The retry of a retry is an ordinary task, which may begin at any time. */
-	if (repeated && traceable && latest == member->retry && (!latest->end || latest->end == STATE_DONE))
-		VIOLATION(library, "member %s is retried as %s, and again in job %s", member->id, latest->id,
-		    new_job->id);
-	if (repeated && member->end == STATE_DONE)
-		VIOLATION(library, "member %s has succeeded, but job %s repeats it", member->id, new_job->id);
-	if (!repeated && latest->end != STATE_DONE)
+	if (!repeated && member->end != STATE_DONE)
 		VIOLATION(library, "member %s has not succeeded, but job %s omits it", member->id, new_job->id);
+	if (member->end != STATE_DONE || find_origin(member)->restarted)
+		return;
+	if (repeated && !waits_for_members(member))
+		VIOLATION(library, "member %s has succeeded, but job %s repeats it", member->id, new_job->id);
+	if (has_condition(member, CONDITION_FINAL))
+		VIOLATION(library, "job %s continues after the final member %s", new_job->id, member->id);
+}
+
+void
+retry_on_done(struct library *library, const struct known_task *job)
+{
+	int64_t input_zxid = 0;
+
+	if (!job->is_job || !job->retry_of)
+		return;
+	/* The members that wait come last, in their order. */
+	for (int waits = 0; waits <= 1; waits++)
+		EACH_KNOWN_TASK (library, first) {
+			if (first->job != find_origin(job) || waits_for_members(first) != waits)
+				continue;
+			const struct known_task *member = find_last_version(library, job, first->number);
+
+			if (member->end != STATE_DONE || (waits && member->ended_zxid < input_zxid))
+				VIOLATION(library, "job %s is done with a stale or missing result of %s", job->id,
+				    member->id);
+			if (member->ended_zxid > input_zxid)
+				input_zxid = member->ended_zxid;
+		}
+}
+
+/* Manual runs ignore the policy, and a schedule that is created again does not know the earlier runs. */
+static bool
+obeys_overlap(const struct known_task *task)
+{
+	const struct known_task *earliest = task->retry_of ? task->retry_of : task;
+
+	return task->schedule && (task->retry_of || !task->is_own) && task->schedule->exists.value &&
+	    earliest->accepted_zxid > task->schedule->exists.changed_zxid;
+}
+
+void
+retry_on_assigned(struct library *library, const struct known_task *task, const struct node *claim)
+{
+	const struct known_task *job = task->job;
+
+	if (job && job->retry_of && has_condition(find_origin(job), CONDITION_MAX_RUNNING) &&
+	    !has_condition(job, CONDITION_MAX_RUNNING))
+		VIOLATION(library, "job %s has lost the limit of the job that it continues", job->id);
+	if (!has_condition(task, CONDITION_FINAL) && !obeys_overlap(task))
+		return;
+	EACH_KNOWN_TASK (library, other) {
+		if (job && other->job == job && !has_condition(other, CONDITION_FINAL) && other->end > STATE_DONE &&
+		    !claim->job_failed)
+			VIOLATION(library, "the claim of %s does not show the failure of %s", task->id, other->id);
+		if (other != task && other->schedule == task->schedule && obeys_overlap(other) && other->assigned &&
+		    !other->end)
+			VIOLATION(library, "the runs %s and %s overlap", other->id, task->id);
+	}
 }
 
 /* A skipped task is also retried without being named, together with its dependency. */
 static void
 check_requested(struct library *library, const struct known_task *task)
 {
-	if (task->retry && !task->retry_calls && task->end != STATE_SKIPPED)
+	if (task->retry && !find_origin(task)->retry_calls && task->end != STATE_SKIPPED)
 		VIOLATION(library, "task %s is retried as %s, although every call has failed", task->id,
 		    task->retry->id);
 }
@@ -57,9 +129,9 @@ retry_on_accepted(struct library *library, struct known_task *old, struct known_
 		VIOLATION(library, "task %s is retried as %s, but has not failed", old->id, new->id);
 	if (old->retry)
 		VIOLATION(library, "task %s is retried twice: as %s and as %s", old->id, old->retry->id, new->id);
-	if (old->job && old->job->retry && !tasks_is_removed(old->job))
-		VIOLATION(library, "member %s is retried in job %s, and again as %s", old->id, old->job->retry->id,
-		    new->id);
+	if (old->job)
+		VIOLATION(library, "member %s is retried outside its job, as %s", old->id, new->id);
+	new->retry_of = old;
 	old->retry = new;
 	check_requested(library, old);
 	EACH_KNOWN_TASK (library, member)
@@ -96,7 +168,7 @@ check_retry(struct operation *operation, int error, const json_t *reply)
 				VIOLATION(library, "L%d reports a retry of %s that the tree does not have",
 				    operation->number, task->id);
 		} else if (!has_error(item, ZKQ_EUNKNOWN) && !get_bool(item, "dependent")) {
-			task->retry_calls--;
+			find_origin(task)->retry_calls--;
 			check_requested(library, task);
 		}
 	}
@@ -108,14 +180,20 @@ start_retry(struct library *library, struct program *program, struct rng *rng, s
 	json_t *request = make_json("{'ids':['%s']}", task->id);
 
 	put_bool(request, "no_deps", odds(rng, 70));
-	task->retry_calls++;
+	if ((task->job || task->is_job) && odds(rng, 25)) {
+		put_value(request, "from", make_json("['%s']", odds(rng, 50) ? "first" : "second"));
+		find_origin(task)->restarted = true;
+	}
+	if (odds(rng, 20))
+		put_value(request, "changes", make_json("{'env':{'FIXED':'1'}}"));
+	find_origin(task)->retry_calls++;
 	operation_start(library, program, rng, "task.retry", request, check_retry);
 }
 
 static bool
 needs_retry(const struct known_task *task)
 {
-	return task->end > STATE_DONE && !task->retry && !(task->job && task->job->retry);
+	return task->end > STATE_DONE && !task->retry && (!task->job || task->job->end);
 }
 
 /* Often, a second call retries the same task or its job at the same time. */
@@ -125,7 +203,11 @@ act_retry(struct library *library, struct program *program, struct rng *rng)
 	struct known_task *task = tasks_pick(library, rng, odds(rng, 85) ? needs_retry : NULL);
 	struct program *rival = &library->users[pick(rng, 0, USERS - 1)];
 
-	if (!task)
+	/* The failed runs of a schedule are retried together, so that they compete for their turns. */
+	EACH_KNOWN_TASK (library, run)
+		if (run->schedule && needs_retry(run) && !run->retry_calls && program_is_running(program))
+			start_retry(library, program, rng, run);
+	if (!task || !program_is_running(program))
 		return;
 	start_retry(library, program, rng, task);
 	if (program_is_running(rival) && odds(rng, 60))

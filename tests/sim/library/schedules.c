@@ -26,9 +26,8 @@ enum setting {
 
 static const char *const setting_names[] = { "task", "times", "start_within_seconds" };
 
-/* Returns NULL for the schedules that no program has created. */
-static struct known_schedule *
-find_schedule(struct library *library, const char *name)
+struct known_schedule *
+schedules_find(struct library *library, const char *name)
 {
 	int number;
 
@@ -70,7 +69,7 @@ void
 schedules_on_change(struct library *library, const struct txn *txn, const struct change *change,
     const struct node *node)
 {
-	struct known_schedule *schedule = find_schedule(library, node->schedule);
+	struct known_schedule *schedule = schedules_find(library, node->schedule);
 
 	if (!schedule)
 		return;
@@ -106,7 +105,7 @@ static void
 check_change(struct operation *operation, int error, const json_t *reply)
 {
 	struct library *library = operation->library;
-	const struct known_schedule *schedule = find_schedule(library, get_string(operation->request, "name"));
+	const struct known_schedule *schedule = schedules_find(library, get_string(operation->request, "name"));
 	/* A partial change of a missing schedule is an invalid request. */
 	const bool missing = error == ZKQ_ENOENT || error == ZKQ_EREQUEST;
 

@@ -105,8 +105,13 @@ act_submit_job(struct library *library, struct program *program, struct rng *rng
 	put_string(first, "label", "first");
 	/* Members with distant numbers are in different blocks, which take one transaction each. */
 	put_string(first, "array", odds(rng, 50) ? "1-2" : "1,300,600");
-	if (odds(rng, 40))
-		put_value(add_value(tasks, draw_task(rng)), "after", make_json("['first']"));
+	/* retry.c relies on each later stage waiting for the one before it. */
+	for (int i = 1; i <= 2 && odds(rng, 50); i++)
+		json_object_update_new(add_value(tasks, draw_task(rng)),
+		    make_json("{'label':'%s','%s':['%s']}", i == 1 ? "second" : "third",
+			odds(rng, 50) ? "after" : "after_any", i == 1 ? "first" : "second"));
+	if (odds(rng, 25))
+		put_bool(add_value(tasks, draw_task(rng)), "final", true);
 	if (odds(rng, 30))
 		put_int(job, "max_running", 1);
 	if (odds(rng, 20))

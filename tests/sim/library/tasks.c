@@ -100,6 +100,7 @@ on_task_created(struct library *library, const struct txn *txn, const struct cha
 	task->accepted_zxid = txn->zxid;
 	task->is_own = actor_kind(client_context(txn->client)) == ACTOR_PROGRAM;
 	task->is_job = node->task.job;
+	task->schedule = schedules_find(library, get_string_or(definition, "schedule", ""));
 	if (task->is_job)
 		accept_members(library, task);
 	if (task->is_own && old)
@@ -122,6 +123,8 @@ on_result_changed(struct library *library, const struct txn *txn, const struct c
 	    record_decode(&arena, REC_RESULT, change->blob->data, change->blob->len, &record, &why)) {
 		task->end = record.result.outcome.state;
 		task->ended_zxid = txn->zxid;
+		if (task->end == STATE_DONE)
+			retry_on_done(library, task);
 	}
 	arena_free(&arena);
 }
@@ -129,6 +132,12 @@ on_result_changed(struct library *library, const struct txn *txn, const struct c
 void
 tasks_on_change(struct library *library, const struct txn *txn, const struct change *change, const struct node *node)
 {
+	if (node->kind == NODE_CONDITION)
+		find_or_add(library, node)->conditions |= 1u << node->condition.kind;
+	if (node->kind == NODE_CLAIM && change->kind == CHANGE_CREATE) {
+		retry_on_assigned(library, find_or_add(library, node), node);
+		find_or_add(library, node)->assigned = true;
+	}
 	if (node->kind == NODE_TASK && change->kind == CHANGE_CREATE)
 		on_task_created(library, txn, change, node);
 	else if (node->kind == NODE_RESULT || node->kind == NODE_DEAD)

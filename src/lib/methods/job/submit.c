@@ -32,7 +32,8 @@
 
 #define JOB_MEMBERS \
 	"name max_running max_fails after after_any after_fail start_at start_in start_by hold idempotency_key " \
-	"on_fail on_done on_end notify retry_of removed_workers by at schedule scheduled_time missed turn stages shared"
+	"on_fail on_done on_end notify retry_of removed_workers by at schedule scheduled_time missed " \
+	"source stages shared"
 
 static int
 check_members(struct zkq_call *call, json_t *job)
@@ -170,7 +171,7 @@ job_prepare(struct zkq_call *call, const json_t *given, enum task_source source,
 
 	if (error == ZKQ_OK && !json_is_array(json_object_get(job, "stages")))
 		error = call_fail(call, ZKQ_EINVAL, "stages: must be an array");
-	if (error == ZKQ_OK)
+	if (error == ZKQ_OK && source != TASK_STORED)
 		error = check_members(call, job);
 	if (error == ZKQ_OK)
 		error = normalize_job(call, job, source);

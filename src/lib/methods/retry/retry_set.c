@@ -44,6 +44,26 @@ retry_set_add(struct retry_set *set, const struct task_id *id)
 	return task;
 }
 
+void
+retry_set_answer(struct retry_set *set, struct retry_task *task, int error, const char *why)
+{
+	if (task->answered)
+		return;
+	task->answered = true;
+	task->error = error;
+	task->why = arena_string(&set->call->arena, why);
+}
+
+void
+retry_set_free(struct retry_set *set)
+{
+	EACH_RETRY_TASK (set, task) {
+		json_decref(task->members);
+		json_decref(task->details);
+	}
+	HASH_CLEAR(hh, set->tasks);
+}
+
 /* ---- signing keys ---- */
 
 #define NO_SIGNING_KEY_MESSAGE \
@@ -68,9 +88,11 @@ find_signing_key(const struct retry_set *set, const char *queue)
 }
 
 const char *
-retry_set_signing_key(const struct retry_set *set, const char *queue)
+retry_set_signing_key(const struct retry_set *set, const struct retry_task *task)
 {
-	return find_signing_key(set, queue)->key;
+	if (task->named && get_bool(set->call->request, "unsigned"))
+		return NULL;
+	return find_signing_key(set, task->id.queue)->key;
 }
 
 /* Requests the signing key of the task's queue, unless that has been done. */
@@ -123,7 +145,7 @@ decode_result(const struct retry_set *set, struct retry_task *task, const char *
 	}
 	const bool verified = signature_verify_task(key->key, &task->id, task->result.task);
 
-	if (!verified && !task->allow_unsigned) {
+	if (!verified && retry_set_signing_key(set, task)) {
 		if (key->denied)
 			refuse(task, ZKQ_ENOAUTH, NULL);
 		else
@@ -136,19 +158,15 @@ decode_result(const struct retry_set *set, struct retry_task *task, const char *
 	task->error = ZKQ_OK;
 	task->when = spec.when;
 	task->result.schedule = spec.schedule; /* unlike that of the result, the signature covers it */
-	task->has_needs = spec.needs || spec.needs_any || spec.final;
 	task->submitted_ms = spec.at_wall_ms;
-	task->key_hash = affinity_hash(spec.affinity);
-	task->class_text = class_text_of(arena, &spec);
-	task->class_hash = text_hash(task->class_text, strlen(task->class_text));
 	/*
 	 * The class is normally derived from the task. If the stored hash differs, as for a task created by hand, the
 	 * class is read from the tree. The signature does not cover the stored hash, so a signed task never uses it.
 	 */
-	if (!verified && task->result.class_hash && task->result.class_hash != task->class_hash) {
+	const char *derived = verified ? NULL : class_text_of(arena, &spec);
+
+	if (derived && task->result.class_hash != text_hash(derived, strlen(derived)))
 		task->class_hash = task->result.class_hash;
-		task->class_text = NULL;
-	}
 }
 
 /* ---- reading ---- */
@@ -211,14 +229,16 @@ read_records(struct slice *slice)
 	struct location places[SLICE_MAX] = { 0 };
 
 	for (int i = 0; i < slice->count; i++)
-		if (slice->tasks[i]->again || !slice->tasks[i]->retried_as.token[0])
+		if (slice->tasks[i]->named || !slice->tasks[i]->retried_as.token[0])
 			places[i].id = slice->tasks[i]->id;
 	const int error = locate_tasks(slice->call, places, slice->count, REC_BYTES, on_record, slice);
 
 	for (int i = 0; i < slice->count; i++) {
 		slice->tasks[i]->live = places[i].place == LOCATION_LIVE;
 		if (places[i].place == LOCATION_LIVE)
-			refuse(slice->tasks[i], ZKQ_EBUSY, "it has not ended");
+			refuse(slice->tasks[i], ZKQ_EBUSY,
+			    places[i].name.job ? "the job has not ended; wait for it or cancel it first"
+					       : "it has not ended");
 		else if (places[i].place == LOCATION_DENIED)
 			refuse(slice->tasks[i], ZKQ_ENOAUTH, NULL);
 	}
@@ -243,7 +263,7 @@ read_classes(struct slice *slice)
 	for (int i = 0; i < slice->count; i++) {
 		const struct retry_task *task = slice->tasks[i];
 
-		if (task->error == ZKQ_OK && !task->class_text)
+		if (task->error == ZKQ_OK && task->class_hash)
 			plan_get(&slice->call->plan, 0, (uint64_t)i,
 			    node_of_hash(NODE_CLASS, task->id.queue, task->class_hash), REC_CLASS, false);
 	}

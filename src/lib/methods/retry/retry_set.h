@@ -13,30 +13,31 @@
 struct retry_task {
 	struct task_id id;
 	char name[ID_MAX + 1]; /* the id as text */
-	bool again;            /* read its result even if it was retried before */
-	bool allow_unsigned;   /* accept it without a valid signature */
+	bool named;            /* the request selects it or its members; the corrections and "unsigned" apply to it */
 	UT_hash_handle hh;
 
 	/* Set by retry_set_read(). */
 	bool read;
 	bool key_used; /* this call has given the retry key of the task to a new task */
-	/* the task that an earlier call created to replace it; token "" = none. If set, the members below are not. */
+	/* Its retry by an earlier call; token "" = none. If set, the members below are set only if it is named. */
 	struct task_id retried_as;
 	bool live, ended, dead;
 	struct rec_result result; /* if ended; its state is STATES if it cannot be decoded */
-	int error;       /* why it cannot be retried; with ZKQ_OK, the members from when to has_needs are set */
+	int error;       /* why it cannot be retried; with ZKQ_OK, the members from when to class_hash are set */
 	const char *why; /* details of error, or NULL */
 	struct start_rule when;
 	int64_t submitted_ms;
-	const char *class_text;
-	uint64_t class_hash, key_hash;
-	bool has_needs; /* the task is a member of a job and waits for other members */
+	const char *class_text; /* set only if the class does not follow from the task */
+	uint64_t class_hash;
 
-	/* For retry.c. */
-	bool named, selected, answered;
-	bool existed;                  /* new_id was created by an earlier call, or has been reported already */
+	/* Set while the call proceeds. */
+	json_t *members; /* for a job: the set of the selected member numbers; NULL = the whole job */
+	bool selected;   /* this call is to retry it */
+	bool answered;   /* error and why are its outcome */
+	bool reported;
+	bool existed;                  /* new_id was created by an earlier call */
 	struct retry_task *retried_by; /* the selected task whose retry replaces this one, usually itself; or NULL */
-	const char *removed_workers;   /* the workers that the new job leaves out, or NULL */
+	json_t *details;               /* further members of its item, or NULL */
 	char new_id[ID_MAX + 1];       /* once answered without an error, or with ZKQ_EUNKNOWN */
 };
 
@@ -44,6 +45,8 @@ struct retry_set {
 	struct zkq_call *call;    /* the call, whose arena owns the tasks */
 	struct retry_task *tasks; /* hash by name, in the order of their addition */
 	struct signing_key *keys; /* the keys of the queues, as far as they have been read */
+	bool no_deps, dry_run;    /* from the request */
+	const char *why;          /* details of the error that ends the call, or NULL */
 };
 
 #define UNSIGNED_MESSAGE \
@@ -58,5 +61,8 @@ struct retry_task *retry_set_find(const struct retry_set *set, const struct task
 struct retry_task *retry_set_add(struct retry_set *set, const struct task_id *id);
 /* Reads all unread tasks. Returns ZKQ_OK or an error of call_read(). */
 int retry_set_read(struct retry_set *set);
-/* Returns the signing key of a queue from which a task has been read; "" if the queue has none. */
-const char *retry_set_signing_key(const struct retry_set *set, const char *queue);
+/* Returns the key that verifies a task that has been read: "" if its queue has none, NULL if it needs no signature. */
+const char *retry_set_signing_key(const struct retry_set *set, const struct retry_task *task);
+/* Records the outcome of a task, unless it has one. why may be NULL, and is copied. */
+void retry_set_answer(struct retry_set *set, struct retry_task *task, int error, const char *why);
+void retry_set_free(struct retry_set *set);

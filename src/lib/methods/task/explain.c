@@ -270,11 +270,11 @@ static const char *
 dependency_remedy(struct arena *arena, const struct found_task *found)
 {
 	const struct condition *const first = first_dependency(found->task), *last = first;
-	const struct task *other = found->task;
+	const struct task *other = found->task, *run = other->job && other->job->entry ? other->job->entry : other;
 	const char *needed = "end", *state = "has ended, but there is no leader";
 
-	if (!first && condition_find((other->job && other->job->entry ? other->job->entry : other)->conditions, CONDITION_TURN))
-		return "the unfinished run of its schedule must end, because the runs must not overlap; see zkq cron list";
+	if (!first && condition_find(run->conditions, CONDITION_TURN))
+		return "the unfinished run of its schedule must end, because the runs must not overlap";
 	if (!first)
 		return "the members that it waits for, or the dependencies of its job, must end";
 	for (int i = 0;

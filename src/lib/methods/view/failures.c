@@ -29,8 +29,6 @@
 #define DRAIN_FAILURES_MIN 3
 /* Cancelled retries of one task that are followed. Idempotency keys that were written by hand can form a cycle. */
 #define RETRIES_FOLLOWED 10
-/* Keeps a command within a few lines. Once it has run, the next ids are proposed. */
-#define IDS_PROPOSED 20
 
 /* What has become of a failure. A member shares the fate of its job if that is further down. */
 enum fate {
@@ -262,8 +260,32 @@ add_open_failure(struct open_failures *open, const struct ended *ended, const st
 		.retried = ended->fate == FAILURE_IS_RETRIED };
 	if (job)
 		facts->job = job->failure.id;
-	if (job && (job->failure.has_skipped || job->failure.schedule))
-		put_bool(open->whole_jobs, job->key, true);
+}
+
+/* A retry repeats only the latest failed run of a schedule, so it also stands for earlier runs with that error. */
+static void
+share_fate_of_latest_run(struct grouping *grouping)
+{
+	json_auto_t *latest = json_object(); /* by schedule and error: an index into grouping->ended */
+
+	for (int pass = 0; pass < 2; pass++)
+		for (int i = 0; i < grouping->ended_count; i++) {
+			struct ended *ended = &grouping->ended[i];
+			const struct failure *failure = &ended->failure;
+			const struct ended *job = find_job(grouping, &failure->id);
+
+			if (!failure->schedule || failure->dismissed ||
+			    (job && (job == ended || job->failure.dismissed)))
+				continue;
+			const char *key = arena_printf(&grouping->call->arena, "%s/%s/%s", failure->id.queue,
+			    failure->schedule, failure->hash);
+			const struct ended *other = &grouping->ended[get_int(latest, key, i)];
+
+			if (pass == 1)
+				ended->fate = MAX(ended->fate, other->fate);
+			else if (failure->attempt.ended_wall_ms >= other->failure.attempt.ended_wall_ms)
+				put_int(latest, key, i);
+		}
 }
 
 static void
@@ -274,13 +296,16 @@ collect_open_failures(struct grouping *grouping, struct open_failures *open)
 	for (int i = 0; i < grouping->ended_count; i++) {
 		struct ended *ended = &grouping->ended[i], *job = find_job(grouping, &ended->failure.id);
 
-		if (ended->failure.kind == FAILURE_JOB)
-			continue;
-		if (job) {
+		if (job && job != ended) {
 			job->follows_members |= ended->fate != FAILURE_IS_CLOSED || !job->failure.has_skipped;
 			ended->fate = MAX(ended->fate, job->fate);
 		}
-		if (ended->fate == FAILURE_IS_CLOSED)
+	}
+	share_fate_of_latest_run(grouping);
+	for (int i = 0; i < grouping->ended_count; i++) {
+		const struct ended *ended = &grouping->ended[i], *job = find_job(grouping, &ended->failure.id);
+
+		if (ended->failure.kind == FAILURE_JOB || ended->fate == FAILURE_IS_CLOSED)
 			continue;
 		add_to_group(grouping, &ended->failure);
 		add_open_failure(open, ended, job, arena_string(arena, ended->failure.hash));
@@ -328,40 +353,6 @@ describe_last(const struct grouping *grouping, const struct failure *last)
 	if (last->kind == FAILURE_FINAL)
 		put_string(object, "state", task_state_word(last->task_state));
 	return object;
-}
-
-/* Adds the whole jobs that have the error, or else the other tasks that have it. */
-static void
-add_retry_ids(const struct open_failures *failures, const char *hash, bool of_jobs, json_t *ids)
-{
-	char key[ID_MAX + 1], id[ID_MAX + 1];
-
-	for (int i = 0; i < failures->count && json_array_size(ids) < IDS_PROPOSED; i++) {
-		const struct failure_facts *failure = &failures->list[i];
-
-		if (failure->retried || strcmp(failure->error_hash, hash) != 0 ||
-		    get_bool(failures->whole_jobs, job_lookup_key(&failure->id, key)) != of_jobs)
-			continue;
-		id_write(of_jobs ? &failure->job : &failure->id, id);
-		if (!contains_string(ids, id))
-			add_string(ids, id);
-	}
-}
-
-void
-failures_propose_job_retry(const struct open_failures *failures, json_t *row)
-{
-	const char *hash = get_string(row, "error_hash");
-	json_auto_t *ids = json_array();
-
-	if (hash)
-		add_retry_ids(failures, hash, true, ids);
-	if (json_array_size(ids) == 0)
-		return;
-	add_retry_ids(failures, hash, false, ids);
-	PUT_COMMAND(row, "zkq", "retry");
-	json_array_extend(json_object_get(row, "command"), ids);
-	put_action(row, "task.retry", json_pack("{sO}", "ids", ids), 0);
 }
 
 static void
@@ -416,6 +407,9 @@ describe_group(const struct grouping *grouping, const struct group *group)
 		put_int(object, "done", group->done);
 		put_int(object, "live", group->live);
 		propose_drain(group, object);
+	} else if (token_is_member(group->last.id.token, NULL, NULL) && !find_job(grouping, &group->last.id)) {
+		/* A member cannot be retried before its job has ended. */
+		PUT_COMMAND(object, "zkq", "show", get_string(json_object_get(object, "last"), "id"));
 	} else {
 		propose_retry(grouping, group, object);
 	}
@@ -506,11 +500,8 @@ read_failures(struct zkq_call *call, int64_t period_ms, struct open_failures *op
 		failure_scan_each(&scan, keep_failure, &grouping);
 		error = read_fates(&grouping);
 	}
-	open->whole_jobs = json_object();
 	collect_open_failures(&grouping, open);
 	describe_groups(&grouping, FAILURE_FINAL, reply);
-	EACH_ITEM (group, json_object_get(reply, "groups"))
-		failures_propose_job_retry(open, group);
 	describe_groups(&grouping, FAILURE_ATTEMPT, reply);
 	put_int(reply, "examined", scan.examined);
 	put_int(reply, "unexamined", scan.unexamined + denied);
@@ -551,7 +542,6 @@ void
 open_failures_free(struct open_failures *failures)
 {
 	json_decref(failures->reply);
-	json_decref(failures->whole_jobs);
 	free(failures->list);
 }
 

@@ -11,7 +11,6 @@ struct open_failures {
 	json_t *reply; /* as of failure.list, without outputs */
 	struct failure_facts *list;
 	int count, room;
-	json_t *whole_jobs; /* the set of those jobs in the list that must be retried as a whole, by job_lookup_key() */
 };
 
 /*
@@ -20,9 +19,4 @@ struct open_failures {
  * error of tree_snapshot_load(), or ZKQ_ENOQUEUE. In any case, call open_failures_free() and tree_snapshot_free().
  */
 int failures_load_with_snapshot(struct zkq_call *call, struct open_failures *failures, struct tree_snapshot *snapshot);
-/*
- * A retry by error runs members alone, which neither starts the skipped members of their job nor counts as a run of
- * its schedule. If such a job has the "error_hash" of the row, this replaces the row's next step by a retry of ids.
- */
-void failures_propose_job_retry(const struct open_failures *failures, json_t *row);
 void open_failures_free(struct open_failures *failures);

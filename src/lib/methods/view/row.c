@@ -103,7 +103,8 @@ put_retry_step(json_t *row, const struct problem_list *list, const struct proble
 	    arena_printf(list->arena, "%lldh", (long long)((list->now_ms - problem->since_ms) / HOUR_MS + 1));
 	json_t *request;
 
-	if (problem->retried == problem->count) {
+	/* A problem names a member only while its job is unfinished, and so cannot be retried. */
+	if (problem->retried == problem->count || token_is_member(problem->id.token, NULL, NULL)) {
 		PUT_COMMAND(row, "zkq", "show", id);
 		return;
 	}
@@ -120,7 +121,8 @@ put_retry_step(json_t *row, const struct problem_list *list, const struct proble
 		PUT_COMMAND(row, "zkq", "retry", id);
 		request = json_pack("{s[s]}", "ids", id);
 	}
-	put_action(row, "task.retry", request, problem->count - problem->retried);
+	put_action(row, "task.retry", request,
+	    problem->code == PROBLEM_ALWAYS_FAILS ? 1 : problem->count - problem->retried);
 }
 
 static void
