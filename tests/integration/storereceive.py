@@ -74,10 +74,10 @@ class LostWorkers(unittest.TestCase):
             cluster.dispatcher("d1")
             worker = cluster.worker("w1")
             cluster.ready(1)
-            source = cluster.submit("--wait", "--return", "a", "touch", "a")
+            source, = cluster.submit("--wait", "--return", "a", "touch", "a")
             destroy(worker)
             cluster.worker("w2")
-            result = cluster.result(cluster.submit("--receive", source, "true"), 600)
+            result = cluster.result(cluster.submit("--receive", source, "true")[0], 600)
             self.assertEqual(result["reason_code"], "InputLost")
             self.assertIn("worker w1", result["reason"])
 
@@ -111,6 +111,12 @@ class Receive(unittest.TestCase):
         self.assert_never_starts(client.submit("--receive", parts + "[1]", "./job.sh"), "job.sh.*same path")
         shared = client.submit("--array", "1-2", "--return", "out", "--shell", "mkdir out; echo {} >out/{}")
         self.assertEqual(client.zkq("run", "--receive", "%s,%s[2]" % (shared, shared), "ls", "out").stdout, "1\n2\n")
+
+    def test_directories_modes_and_links(self):
+        parts = self.client.submit("--array", "1-2", "--return", "out", "--shell",
+                                   "mkdir out; touch -d @1000000 out/f{}; chmod 750 out/f{}; ln -s f{} out/l{}; chmod 555 out")
+        done = self.client.zkq("run", "--receive", parts, "--shell", "stat -c '%a %Y' out/f*; readlink out/l*")
+        self.assertEqual(done.stdout, "750 1000000\n750 1000000\nf1\nf2\n")
 
     def test_incomplete_files_are_not_passed_on(self):
         source = self.client.submit("--return", "a", "--return", "b", "touch", "a")
@@ -159,13 +165,24 @@ class Receive(unittest.TestCase):
         again = json.loads(client.zkq("show", "--json", merge).stdout)["items"][0]["retried_as"]
         self.assertEqual(client.zkq("logs", "-f", again).stdout, "1\n2b\n3\n")
 
+
+class Retention(unittest.TestCase):
     @stories.slow
     def test_merge_of_thousands(self):
-        self.client.zkq("queue", "set", "default", "--keep", "1s")
-        self.addCleanup(self.client.zkq, "queue", "set", "default", "--keep", "7d")
-        self.client.write("pipeline", stage("parts", "echo {} >p{}", "p{}", array="1-2000") +
-                          stage("merge", "test $(sort -u p* | wc -l) = 2000", receive=["parts"]))
-        self.assertEqual(self.cluster.result(self.client.submit("--file", "pipeline"), 900)["state"], "done")
+        """While the merge is held, retention removes later results, but not those of its sources."""
+        with Cluster() as cluster:
+            cluster.dispatcher("d1")
+            cluster.worker("w1", 8)
+            cluster.ready(1)
+            cluster.store()
+            parts, = cluster.submit("--array", "1-3000", "--return", "p{}", "--shell", "echo {} >p{}")
+            merge, = cluster.submit("--hold", "--receive", parts, "--shell", "test $(sort -u p* | wc -l) = 3000")
+            later = cluster.submit_many([{"noop": True}] * 2500)[1000]
+            cluster.result(later, 900)
+            cluster.client.set(cluster.root + "/queues/default", b'{"v":1,"retain_count":1}')
+            cluster.wait(lambda: not cluster.client.exists(cluster.result_path(later)), 120, "a later result is removed")
+            cluster.zkq("release", merge)
+            self.assertEqual(cluster.result(merge, 900)["state"], "done")
 
 
 class WorkerKeys(teams.TeamCase):
