@@ -105,24 +105,20 @@ class Tasks(unittest.TestCase):
     @recipe("A three-stage pipeline")
     def test_pipeline(self, site):
         site.workers("node07", "node08")
-        log = site.share("log")
-        site.replacements["chown zkq-task"] = "chown " + site.task_user
-        write(site.srv + "/etl/orders.csv", "".join("%d,%s\n" % (i, "abc"[i % 3]) for i in range(40)))
-        write(site.srv + "/etl/clean7", "left by an earlier run\n")
-        site.install("cut", 'echo $3 >>$SRV/log/calls\n[ $3 != part2 ] || [ -e $SRV/log/fixed ] || exit 3\n'
-                     'exec %s "$@"' % shutil.which("cut"))
+        log, home = site.share("log"), site.desk.home
+        write(home + "/orders.csv", "".join("%d,%s\n" % (i, "abc"[i % 3]) for i in range(40)))
+        site.install("cut", 'echo $3 >>$SRV/log/calls\n[ $3$FIXED != part2 ] || exit 3\nexec %s "$@"' % shutil.which("cut"))
         site.save()
         site.save()
         site.run(failing=("zkq wait", 3))
-        self.assertFalse(os.path.exists(site.srv + "/etl/customers.txt"))
-        write(log + "/fixed", "")
+        write(home + "/etl.sh", read(home + "/etl.sh").replace("cut ", "FIXED=yes cut "))
         site.run()
         self.assertEqual(sorted(read(log + "/calls").split()), ["part0", "part1", "part2", "part2", "part3"])
-        self.assertEqual(read(site.srv + "/etl/customers.txt"), "a\nb\nc\n")
+        self.assertEqual(read(home + "/6/customers.txt"), "a\nb\nc\n")
+        write(home + "/orders.csv", "1,d\n")
         site.run()
-        write(site.srv + "/etl/orders.csv", "1,d\n")
-        site.desk.output("zkq cron run --wait etl && zkq cron remove etl")
-        self.assertEqual(read(site.srv + "/etl/customers.txt"), "d\n")
+        site.desk.output("rm -r [1-6] && zkq cron run --wait etl && zkq get last && zkq cron remove etl")
+        self.assertEqual(read(home + "/6/customers.txt"), "d\n")
 
     @recipe("A nightly backup with an alert")
     def test_backup(self, site):
