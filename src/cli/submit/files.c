@@ -272,14 +272,28 @@ has_sent_file(const char *name)
 	return json_object_get(sent_checksums, name) != NULL;
 }
 
+/* With a directory of its own, the command might read an old file there in place of the received one. */
+static void
+warn_about_received(const json_t *task)
+{
+	static bool warned;
+
+	if (warned || settings.quiet || !json_object_get(task, "cwd"))
+		return;
+	cli_message("warning: received files are in $ZKQ_SCRATCH, not in the directory of --here or --chdir");
+	warned = true;
+}
+
 void
 files_warn_if_unsent(const json_t *task, char *const *arguments)
 {
 	struct stat file;
 
 	/* The names of received files are not known yet. */
-	if (json_object_get(task, "receive") || json_object_get(task, "receive_each"))
+	if (json_object_get(task, "receive") || json_object_get(task, "receive_each")) {
+		warn_about_received(task);
 		return;
+	}
 	for (; *arguments && !settings.quiet && !json_object_get(task, "cwd"); arguments++) {
 		const char *path = *arguments;
 
