@@ -10,6 +10,7 @@ import urllib.request
 import stories
 import teams
 from files import Client
+from httpclient import serve
 from stories import Cluster
 
 
@@ -103,6 +104,10 @@ class Receive(unittest.TestCase):
         self.assertEqual((result["state"], result.get("exit")), ("failed", None))
         self.assertRegex(result["reason"], reason)
 
+    def output_of_retry(self, task):
+        again = json.loads(self.client.zkq("show", "--json", task).stdout)["items"][0]["retried_as"]
+        return self.client.zkq("logs", "-f", again).stdout
+
     def test_nothing_is_overwritten(self):
         client = self.client
         parts = client.submit("--array", "1-2", "--return", "job.sh", "--shell", "echo true >job.sh")
@@ -162,8 +167,38 @@ class Receive(unittest.TestCase):
         merge = client.submit("--receive", copies, "--shell", "cat c*")
         self.cluster.result(merge)
         client.zkq("retry", "--wait", "-e", "RUN=b", parts)
-        again = json.loads(client.zkq("show", "--json", merge).stdout)["items"][0]["retried_as"]
-        self.assertEqual(client.zkq("logs", "-f", again).stdout, "1\n2b\n3\n")
+        self.assertEqual(self.output_of_retry(merge), "1\n2b\n3\n")
+
+    def test_retry_of_a_task_and_of_a_member(self):
+        client = self.client
+        for options, member in ([], ""), (["--array", "1-2"], "[2]"):
+            source = client.submit(*options, "--return", "a", "--shell", 'echo x$RUN >a; test "$RUN"')
+            receiver = client.submit("--receive", source + member, "cat", "a")
+            self.cluster.result(source)
+            self.cluster.result(receiver)
+            client.zkq("retry", "--wait", "-e", "RUN=b", source)
+            self.assertEqual(self.output_of_retry(receiver), "xb\n")
+
+    def test_partial_merge_is_repeated(self):
+        client = self.client
+        client.write("pipeline", stage("parts", "touch p{}; test {}$RUN != 2", "p{}", array="1-3") +
+                     stage("merge", "echo p*", receive=["parts"], after_any=["parts"]))
+        self.assertEqual(client.zkq("run", "--file", "pipeline", code=1).stdout, "p1 p3\n")
+        job = client.zkq("retry", "--wait", "-e", "RUN=b", "last").stdout.strip()
+        self.assertEqual(client.zkq("logs", job + "[4]").stdout, "p1 p2 p3\n")
+
+    def test_other_directory(self):
+        source = self.client.submit("--return", "a", "touch", "a")
+        done = self.client.zkq("run", "--here", "--receive", source, "--shell", "test -e $ZKQ_SCRATCH/a -a ! -e a")
+        self.assertIn("received files are in $ZKQ_SCRATCH", done.stderr)
+
+
+class Http(unittest.TestCase):
+    def test_query_parameter(self):
+        with serve() as (cluster, web):
+            source, = cluster.submit("--return", "a", "--shell", "echo payload >a")
+            done = web.curl("/v1/queues/default/run?receive=" + source, "--data-binary", "@-", text="#!/bin/sh\ncat a\n")
+            self.assertIn("\npayload\n", done.stdout)
 
 
 class Retention(unittest.TestCase):
