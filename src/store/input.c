@@ -7,7 +7,6 @@
  */
 #include "config.h"
 
-#include <nettle/base16.h>
 #include <nettle/sha2.h>
 #include <stdio.h>
 #include <string.h>
@@ -17,8 +16,6 @@
 #include "store/health.h"
 #include "store/routes.h"
 #include "store/sweep.h"
-
-#define DIGEST_LEN (STORE_DIGEST_SIZE - 1)
 
 struct download {
 	struct object_info info;
@@ -49,12 +46,10 @@ parse_path(struct exchange *exchange, const char *path)
 static bool
 matches_name(struct sha256_ctx *hash, const char *name)
 {
-	uint8_t digest[SHA256_DIGEST_SIZE];
-	char text[DIGEST_LEN];
+	char text[SHA256_HEX_SIZE];
 
-	sha256_digest(hash, sizeof digest, digest);
-	base16_encode_update(text, sizeof digest, digest);
-	return memcmp(text, strrchr(name, '/') + 1, DIGEST_LEN) == 0;
+	sha256_finish(hash, text);
+	return strcmp(text, strrchr(name, '/') + 1) == 0;
 }
 
 static void
