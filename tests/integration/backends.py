@@ -101,6 +101,8 @@ def run_with_server(weed, *command):
     with tempfile.TemporaryDirectory(prefix="zkq-s3-") as directory, open(directory + "/log", "w+", encoding="utf-8") as log:
         with open(directory + "/s3.json", "w", encoding="ascii") as file:
             json.dump({"identities": [identity]}, file)
+        # By default, the first write creates seven volumes, which blocks the second write for 20 s on a new server.
+        os.environ["WEED_MASTER_VOLUME_GROWTH_COPY_1"] = "1"
         server = subprocess.Popen(
             [os.path.abspath(weed), "server", "-ip=127.0.0.1", "-ip.bind=127.0.0.1", "-dir=.", "-s3", "-s3.config=s3.json",
              "-s3.port.iceberg=0", "-master.telemetry=false", "-volume.max=100", *("-%s=%d" % item for item in ports.items())],
@@ -108,7 +110,7 @@ def run_with_server(weed, *command):
         try:
             url = "http://127.0.0.1:%d/zkq" % ports["s3.port"]
             wait_until(lambda: try_put(url), 120, "the S3 server has created the bucket")
-            wait_until(lambda: try_put(url + "/ready", "--json", "{}"), 120, "the S3 server accepts objects")
+            wait_until(lambda: all(try_put(url + name, "--json", "{}") for name in ("/1", "/2")), 120, "the S3 server accepts objects")
             return subprocess.call(command, env=dict(os.environ, ZKQ_TEST_BUCKET=url))
         except TimeoutError:
             log.seek(0)
