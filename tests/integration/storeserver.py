@@ -16,10 +16,12 @@ import unittest
 import backends
 import diskimage
 import stories
-from proxy import Forwarder
+from proxy import DOWN, UP, Forwarder
 from stories import Cluster
+from zkserver import free_port
 
 PIECE_MAX = 8 << 20
+TLS = ["--tls-cert=cert", "--tls-key=key"]
 LARGE = random.Random(1).randbytes(PIECE_MAX)
 
 
@@ -78,6 +80,11 @@ def started(objects=None):
         yield cluster, store, Client(cluster, store)
 
 
+def create_certificate(cluster):
+    subprocess.run("openssl req -x509 -newkey ed25519 -nodes -subj /CN=store -keyout key -out cert".split(),
+                   cwd=cluster.folder, capture_output=True, check=True)
+
+
 def peak_memory(store):
     with open("/proc/%d/status" % store.pid, encoding="ascii") as file:
         return int(re.search(r"VmHWM:\s*(\d+)", file.read())[1]) << 10
@@ -105,6 +112,39 @@ class Server(unittest.TestCase):
                 store.kill()
             self.assertTrue(all(map(second.has, pieces)))
             self.assertTrue(sorted(map(cluster.objects.read, cluster.objects.names())) == sorted(pieces))
+
+    def test_instances_die_during_transfers(self):
+        """One dies within a piece of the client's upload, one in the worker's download, and one in the worker's upload."""
+        with Cluster() as cluster, contextlib.ExitStack() as stack:
+            def run_and_kill(way, *command):
+                for proxy in stores:
+                    proxy.swallow_after(1 << 20, way)
+                with concurrent.futures.ThreadPoolExecutor() as pool:
+                    running = pool.submit(cluster.zkq, *command)
+                    used = cluster.wait(lambda: next((one for one in stores if one.swallowed), None), 60, "a transfer stalls")
+                    for proxy in stores.keys() - {used}:
+                        proxy.forward()
+                    stores.pop(used).kill()
+                    used.cut()
+                self.assertEqual(running.result().returncode, 0, running.result().stderr)
+                return running.result().stdout.strip()
+            create_certificate(cluster)
+            cluster.dispatcher("d1")
+            worker, stores, files = cluster.worker("w1"), {}, backends.Directory(cluster.folder)
+            cluster.ready()
+            for name in "s1", "s2", "s3", "s4":
+                port = free_port("127.0.0.1")
+                proxy = stack.enter_context(Forwarder(("127.0.0.1", port)))
+                stores[proxy] = cluster.store(name, twin=False, extra=[
+                    *TLS, "--http-address=127.0.0.1:%d" % port, "--announce-address=" + proxy.endpoint])
+            files.write("data", LARGE + b"end")
+            first = run_and_kill(UP, "submit", "--hold", "--send=data", "--", "test", "-s", "data")
+            run_and_kill(DOWN, "release", first)
+            self.assertEqual(cluster.result(first)["state"], "done")
+            second = run_and_kill(UP, "submit", "--wait", "--send=data", "--return=copy", "--", "cp", "data", "copy")
+            worker.terminate()
+            self.assertEqual(cluster.zkq("get", second).returncode, 0)
+            self.assertTrue(files.read("copy") == files.read("data"))
 
     def test_asking_keeps_a_piece_and_damage_heals(self):
         with started() as (cluster, _, client):
@@ -226,15 +266,12 @@ class Server(unittest.TestCase):
     @stories.sanitized
     def test_tls_and_new_certificate(self):
         with Cluster() as cluster:
-            def create_certificate():
-                subprocess.run("openssl req -x509 -newkey ed25519 -nodes -subj /CN=store -keyout key -out cert".split(),
-                               cwd=cluster.folder, capture_output=True, check=True)
-            create_certificate()
+            create_certificate(cluster)
             cluster.dispatcher("d1")
-            store = cluster.ready(0).store(extra=["--tls-cert=cert", "--tls-key=key"])
+            store = cluster.ready(0).store(extra=TLS)
             client = Client(cluster, store)
             self.assertEqual((client.put(LARGE), client.put(bytes(100000)), client.put(LARGE + b"x")), (200, 200, 413))
-            create_certificate()
+            create_certificate(cluster)
             store.signal(signal.SIGHUP)
             cluster.wait(lambda: Client(cluster, store).record["certificate"] != client.record["certificate"], 60, "the reload")
             self.assertTrue(Client(cluster, store).has(LARGE))
