@@ -145,7 +145,7 @@ class Identity(TeamCase):
             self.assert_refused(self.start_elsewhere("empty", wait=False), "no store id")
             self.assertIn("still running", self.zkq(None, "admin", "reset-store", code=1))
             first.terminate()
-            self.assertEqual(store_findings(cluster), {"StoreDown"})
+            cluster.wait(lambda: store_findings(cluster) == {"StoreDown"}, 60, "the announcements are gone")
             self.zkq(None, "admin", "reset-store")
             self.assertEqual(store_findings(cluster), {"NoStore"})
             self.start_elsewhere("new")
@@ -160,6 +160,7 @@ class Identity(TeamCase):
             self.assertIn("does not include the file store", export.stderr)
             for command, has_files in ("import", True), ("init", False):
                 store.terminate()
+                cluster.wait(lambda: not cluster.children("/zkq/store"), 60, "the announcements are gone")
                 cluster.client.delete("/zkq", recursive=True)
                 self.zkq(None, "admin", command, text=export.stdout)
                 store = cluster.store(command)
