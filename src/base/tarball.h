@@ -21,6 +21,8 @@
 #define TARBALL_RETURNED_MAX (UINT64_C(1) << 30)  /* size of returned files: a fifth of a worker's output quota */
 #define TARBALL_PIECE_MAX (8 << 20)               /* PIECE_MAX of codec/input.h */
 #define TARBALL_DIGEST_SIZE 65                    /* a SHA-256 in hexadecimal, with its NUL */
+/* The start of a digest that is derived from those of several archives, so that equal files may have another one. */
+#define TARBALL_DIGEST_MERGED "00000000"
 
 enum tarball_status {
 	TARBALL_OK,
@@ -37,7 +39,10 @@ struct tarball_report {
 	uint64_t bytes;                     /* size of the archive that was written */
 	uint32_t left_out; /* number of files that were skipped; with TARBALL_OK, message is about the first */
 	char hidden[TARBALL_MESSAGE_SIZE / 2]; /* no error: the name of a hidden file that was left out, or "" */
-	/* Identifies the names, modes and contents of the files to be sent, but not their times or order. */
+	/*
+	 * Identifies the names, modes and contents of the files to be sent, but not their times or order. The first
+	 * half covers only what git keeps: no directories, and of the mode only the owner's execute permission.
+	 */
 	char digest[TARBALL_DIGEST_SIZE];
 };
 

@@ -32,6 +32,11 @@
 #define PROGRAM_MODE (S_IFREG | 0755)
 #define DIGEST_MODE_MASK (S_IFMT | 0755) /* two checkouts of a repository differ in the rest if their umasks do */
 
+enum digest_half {
+	DIGEST_AS_IN_GIT,
+	DIGEST_COMPLETE,
+};
+
 struct added_name {
 	char *name;
 	dev_t device;
@@ -232,7 +237,7 @@ write_data(struct tarball_writer *writer, const char *data, size_t len)
 
 /* Takes ownership of the description of an entry. _upload.py of the Python package computes the same digest. */
 static void
-add_to_digest(struct tarball_writer *writer, char *description)
+add_to_digest(struct tarball_writer *writer, enum digest_half half, char *description)
 {
 	uint8_t digest[SHA256_DIGEST_SIZE];
 	struct sha256_ctx hash;
@@ -240,7 +245,7 @@ add_to_digest(struct tarball_writer *writer, char *description)
 	sha256_init(&hash);
 	sha256_update(&hash, strlen(description), (const uint8_t *)description);
 	sha256_digest(&hash, sizeof digest, digest);
-	memxor(writer->digest, digest, sizeof digest);
+	memxor(writer->digest + half * sizeof digest / 2, digest, sizeof digest / 2);
 	free(description);
 }
 
@@ -251,7 +256,7 @@ add_directory_to_digest(struct tarball_writer *writer, const char *name, size_t 
 	if (json_object_getn(writer->directories, name, len))
 		return;
 	json_object_setn_new_nocheck(writer->directories, name, len, json_true());
-	add_to_digest(writer, xasprintf("%.*s/", (int)len, name));
+	add_to_digest(writer, DIGEST_COMPLETE, xasprintf("%.*s/", (int)len, name));
 }
 
 static void
@@ -276,7 +281,10 @@ end_entry(struct tarball_writer *writer, const struct entry *entry)
 	tarball_checksum_finish(&writer->checksum, checksum);
 	if (writer->checksums)
 		json_object_set_new_nocheck(writer->checksums, entry->name, json_string(checksum));
-	add_to_digest(writer, xasprintf("%o %s %s", entry->stat.st_mode & DIGEST_MODE_MASK, checksum, entry->name));
+	add_to_digest(writer, DIGEST_AS_IN_GIT,
+	    xasprintf("%o %s %s", entry->stat.st_mode & (S_IFMT | S_IXUSR), checksum, entry->name));
+	add_to_digest(writer, DIGEST_COMPLETE,
+	    xasprintf("%o %s %s", entry->stat.st_mode & DIGEST_MODE_MASK, checksum, entry->name));
 }
 
 void

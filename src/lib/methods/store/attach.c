@@ -160,6 +160,22 @@ merge_inline(const json_t *task, const json_t *newer, json_t *merged)
 	return report.status == TARBALL_OK;
 }
 
+/* As in a plain digest, the first half depends only on what git keeps. */
+static void
+put_merged_digest(struct arena *arena, json_t *task, const char *older, const char *newer)
+{
+	const int half = TARBALL_DIGEST_SIZE / 2;
+	char hashes[2][SHA256_HEX_SIZE];
+
+	for (int i = 0; i < 2; i++) {
+		const char *both = arena_printf(arena, "%.*s %.*s", half * (i + 1), older, half * (i + 1), newer);
+
+		sha256_hex(both, strlen(both), hashes[i]);
+	}
+	memcpy(hashes[0], TARBALL_DIGEST_MERGED, strlen(TARBALL_DIGEST_MERGED));
+	put_format(task, "files_digest", "%.*s%.*s", half, hashes[0], half, hashes[1]);
+}
+
 static bool
 has_stored_files(const json_t *task)
 {
@@ -175,7 +191,6 @@ merge_archives(struct upload *upload, json_t *task, const json_t *newer)
 {
 	json_auto_t *old = json_object(), *merged = copy_members(json_object(), newer, "files_base64 files_digest");
 	const char *old_digest = get_string(task, "files_digest"), *new_digest = get_string(newer, "files_digest");
-	char digest[SHA256_HEX_SIZE];
 	int error = ZKQ_OK;
 
 	if (get_string(task, "files_base64")) {
@@ -189,12 +204,8 @@ merge_archives(struct upload *upload, json_t *task, const json_t *newer)
 	/* It is unknown which of the stored files remain visible, so the digest covers both sets in their order. */
 	if (has_stored_files(task)) {
 		json_object_del(merged, "files_digest");
-		if (old_digest && new_digest) {
-			const char *both = arena_printf(&upload->client.call->arena, "%s %s", old_digest, new_digest);
-
-			sha256_hex(both, strlen(both), digest);
-			put_string(merged, "files_digest", digest);
-		}
+		if (old_digest && new_digest)
+			put_merged_digest(&upload->client.call->arena, merged, old_digest, new_digest);
 	}
 	json_object_del(task, "files_digest");
 	json_object_update(task, merged);
