@@ -76,6 +76,7 @@ libclient_a_SOURCES = \
 	%D%/methods/retry/tasks.c \
 	%D%/methods/schedule/edit.c \
 	%D%/methods/schedule/list.c %D%/methods/schedule/list.h \
+	%D%/methods/schedule/merge.c %D%/methods/schedule/merge.h \
 	%D%/methods/schedule/record.c %D%/methods/schedule/record.h \
 	%D%/methods/schedule/workers.c %D%/methods/schedule/workers.h \
 	%D%/methods/schedule/zones.c %D%/methods/schedule/zones.h \

@@ -142,7 +142,7 @@ check_trust(const struct checker *checker)
 		REPORT(checker, LEVEL_WARNING, "OpenSchedules", "{path}",
 		    "a client without the access key can change this schedule, which then stops ({count} such "
 		    "{count|schedule|schedules})<; also {more}>",
-		    "if it is yours, replace it with zkq cron set; otherwise zkq cron remove",
+		    "if it is yours, replace it with zkq cron set --replace; otherwise zkq cron remove",
 		    .values = { ZNODES(facts->open_schedules) });
 	if (facts->unchecked_acls)
 		REPORT(checker, LEVEL_NOTE, "AclsNotChecked", "ACLs",

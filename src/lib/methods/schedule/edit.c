@@ -13,6 +13,7 @@
 #include "lib/methods/cluster/worker.h"
 #include "lib/methods/job/submit.h"
 #include "lib/methods/schedule/list.h"
+#include "lib/methods/schedule/merge.h"
 #include "lib/methods/schedule/record.h"
 #include "lib/methods/schedule/workers.h"
 #include "lib/methods/store/input.h"
@@ -261,7 +262,13 @@ store_record(struct edit *edit, const char *text, bool *changed)
 	}
 }
 
-/* Completes a request without a task from the existing schedule. */
+static bool
+has_command(const json_t *request)
+{
+	return json_object_get(request, "task") || json_object_get(request, "job");
+}
+
+/* Completes a request without a task, or with "keep", from the existing schedule. */
 static int
 inherit_settings(struct edit *edit)
 {
@@ -282,13 +289,19 @@ inherit_settings(struct edit *edit)
 		return ZKQ_ENOENT;
 	/* All settings must come from the record that store_record() compares, and edit->before may be older. */
 	describe_schedule_settings(settings, &record.schedule);
+	put_string(call->request, "queue", edit->queue);
 	edit->base = comparable_record(&call->arena, edit->text, edit->len);
+	json_object_update_missing_new(call->request,
+	    copy_members(json_object(), settings, "times zone overlap catch_up start_within_seconds"));
+	if (has_command(call->request)) {
+		json_auto_t *stored = xcheck(json_loads(edit->base, JSON_ALLOW_NUL, NULL));
+
+		return merge_definition(call, edit->queue, stored);
+	}
 	if (record.schedule.job)
 		put_json(call->request, "job", record.schedule.job_text, strlen(record.schedule.job_text));
 	else
 		put_bytes(call->request, "task", record.schedule.task.text, record.schedule.task.len);
-	json_object_update_missing_new(call->request,
-	    copy_members(json_object(), settings, "times zone overlap catch_up start_within_seconds"));
 	return ZKQ_OK;
 }
 
@@ -388,24 +401,20 @@ describe_changes(json_t *reply, const json_t *before)
 	}
 }
 
-static bool
-has_command(const json_t *request)
-{
-	return json_object_get(request, "task") || json_object_get(request, "job");
-}
-
 static int
 set_schedule(struct edit *edit)
 {
 	struct zkq_call *call = edit->call;
 	const bool existed = edit->before && !get_bool(edit->before, "removed");
 	const char *text;
+	const bool checks_inputs = get_bool(call->request, "check_inputs") ||
+	    (has_command(call->request) && !get_bool(call->request, "dry_run"));
 	bool changed = false;
-	int error = has_command(call->request) ? ZKQ_OK : inherit_settings(edit);
+	int error = has_command(call->request) && !get_string(call->request, "keep") ? ZKQ_OK : inherit_settings(edit);
 
 	if (error == ZKQ_OK)
 		error = schedule_encode(call, call->request, &text);
-	if (error == ZKQ_OK && !edit->base && !get_bool(call->request, "dry_run"))
+	if (error == ZKQ_OK && checks_inputs)
 		error = inputs_check_text(call, edit->queue, text);
 	if (error == ZKQ_OK)
 		error = store_record(edit, text, &changed);
@@ -421,7 +430,7 @@ set_schedule(struct edit *edit)
 static int
 run_set(struct zkq_call *call, const json_t *request)
 {
-	if (has_command(request) && !json_object_get(request, "queue"))
+	if (has_command(request) && !get_string(request, "keep") && !json_object_get(request, "queue"))
 		put_string(call->request, "queue", "default");
 	return run_edit(call, set_schedule, false);
 }
@@ -482,16 +491,24 @@ run_resume(struct zkq_call *call, const json_t *request)
 /* ---- schedule.run ---- */
 
 static int
-submit_job_run(struct edit *edit, const char *text)
+submit_job_run(struct edit *edit, const char *text, int64_t scheduled_ms)
 {
 	json_t *job = json_loads(text, 0, NULL), *run = json_pack("{ss}", "schedule", edit->name);
 	struct job_plan plan;
 
-	put_time(run, "scheduled_time", link_wall_ms() / 1000 * 1000);
+	put_time(run, "scheduled_time", scheduled_ms);
 	json_object_update(job, run);
 	json_object_update_missing(run, json_object_get(job, "shared"));
 	put_value(job, "shared", run);
-	const int error = job_prepare(edit->call, job, TASK_STORED, &plan, NULL);
+	int error = ZKQ_OK;
+	if (get_element(edit->call->request, "args", 0) && get_element(job, "stages", 1))
+		error = call_fail(edit->call, ZKQ_EINVAL,
+		    "%s runs several stages; pass a variable instead of arguments", edit->name);
+	EACH_ITEM (stage, json_object_get(job, "stages"))
+		if (error == ZKQ_OK)
+			error = merge_run_options(edit->call, edit->queue, json_object_get(stage, "task"));
+	if (error == ZKQ_OK)
+		error = job_prepare(edit->call, job, TASK_STORED, &plan, NULL);
 	json_decref(job);
 	return error == ZKQ_OK ? job_submit(edit->call, edit->queue, &plan, edit->call->reply) : error;
 }
@@ -512,13 +529,18 @@ submit_run(struct edit *edit)
 		return call_fail(call, ZKQ_EINVAL, "%s: invalid schedule: %s", edit->name, why);
 	if (record.schedule.removed)
 		return ZKQ_ENOENT;
+	int64_t scheduled_ms;
+	if ((error = schedule_find_run(call, &record.schedule, &scheduled_ms)) != ZKQ_OK)
+		return error;
 	if (record.schedule.job)
-		return submit_job_run(edit, record.schedule.job_text);
+		return submit_job_run(edit, record.schedule.job_text, scheduled_ms);
 	task.task = record.schedule.task;
 	task.task.schedule = edit->name;
-	task.task.scheduled_ms = link_wall_ms();
-	json_auto_t *text = json_string_nocheck(record_encode(&call->arena, &task, &len));
-	error = submit_prepare(call, text, TASK_STORED, &prepared);
+	task.task.scheduled_ms = scheduled_ms;
+	json_auto_t *object = json_loads(record_encode(&call->arena, &task, &len), JSON_ALLOW_NUL, NULL);
+	error = merge_run_options(call, edit->queue, object);
+	if (error == ZKQ_OK)
+		error = submit_prepare(call, object, TASK_STORED, &prepared);
 	if (error != ZKQ_OK)
 		return error;
 	json_auto_t *items = submit_tasks(call, edit->queue, &prepared, 1, &error);
@@ -636,15 +658,31 @@ const struct method method_schedule_pause = {
 
 const struct method method_schedule_remove = { .name = "schedule.remove", .params = name_params, .run = run_remove };
 const struct method method_schedule_resume = { .name = "schedule.resume", .params = name_params, .run = run_resume };
-const struct method method_schedule_run = { .name = "schedule.run", .params = name_params, .run = run_run };
+
+const struct method method_schedule_run = {
+	.name = "schedule.run",
+	.params =
+	    (const struct param[]){
+		{ "name", PARAM_STRING, .required = true, .check = check_worker_name },
+		{ "queue", PARAM_STRING, .check = check_queue_name },
+		{ "args", .type = PARAM_STRINGS },
+		{ "day", .type = PARAM_TIME },
+		{ "env", .type = PARAM_OBJECT },
+		{ "scheduled_time", .type = PARAM_TIME },
+		{ 0 },
+	    },
+	.run = run_run,
+};
 
 const struct method method_schedule_set = {
 	.name = "schedule.set",
 	.params =
 	    (const struct param[]){
 		SCHEDULE_PARAMS,
+		{ "check_inputs", .type = PARAM_BOOLEAN },
 		{ "check_workers", .type = PARAM_BOOLEAN },
 		{ "dry_run", .type = PARAM_BOOLEAN },
+		{ "keep", PARAM_STRING, .words = "all settings" },
 		{ "queue", PARAM_STRING, .check = check_queue_name },
 		{ 0 },
 	    },

@@ -19,6 +19,7 @@
 #include "lib/methods/task/submit.h"
 
 #define UPCOMING_SHOWN 3
+#define DAY_SECONDS 86400
 
 /* ---- times ---- */
 
@@ -118,6 +119,40 @@ put_upcoming(json_t *object, const struct calendar *calendar, int64_t after_ms, 
 			put_clock_change(run, calendar, after_s, at_s);
 		after_s = at_s;
 	}
+}
+
+static int64_t
+local_day(const struct zone *zone, int64_t at_s)
+{
+	return local_seconds(zone, at_s) / DAY_SECONDS;
+}
+
+int
+schedule_find_run(struct zkq_call *call, const struct rec_schedule *record, int64_t *wall_ms)
+{
+	const int64_t day_s = get_time(call->request, "day") / 1000,
+		      given_ms = get_time(call->request, "scheduled_time");
+	const char *name = get_string(call->request, "name");
+	int64_t at_s = (given_ms ? given_ms : link_wall_ms()) / 1000;
+	char why[CRON_EXPR_WHY_SIZE], date[64];
+	struct calendar calendar;
+	const struct zone *zone = &calendar.zone;
+	int runs = 0;
+
+	if (!schedule_calendar(record, name, &calendar.times, &calendar.zone, why))
+		return call_fail(call, ZKQ_EINVAL, "%s: invalid schedule: %s", name, why);
+	for (int64_t next_s = day_s - 1; day_s && runs < 2; runs++) {
+		next_s = calendar_next(&calendar.times, zone, next_s);
+		if (next_s == CALENDAR_NEVER || local_day(zone, next_s) != local_day(zone, day_s))
+			break;
+		at_s = next_s;
+	}
+	if (day_s && runs != 1)
+		return call_fail(call, ZKQ_EINVAL, "%s has %s on that day; add the time of day, as in '%s'", name,
+		    runs ? "several runs" : "no run", format_local(local_seconds(zone, day_s), "%F 12:00", date));
+	*wall_ms = at_s * 1000;
+	put_zoned_time(call->reply, "scheduled_time", *wall_ms, zone);
+	return ZKQ_OK;
 }
 
 /* ---- the record ---- */

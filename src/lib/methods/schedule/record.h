@@ -41,3 +41,8 @@ const char *schedule_keep_creation(struct arena *arena, const char *text, const 
 void put_zoned_time(json_t *object, const char *key, int64_t wall_ms, const struct zone *zone);
 /* Adds "upcoming", the first count runs after after_ms. */
 void put_upcoming(json_t *object, const struct calendar *calendar, int64_t after_ms, int count);
+/*
+ * Sets *wall_ms to the scheduled time that the request of schedule.run asks for, and adds it to the reply. Returns
+ * ZKQ_OK or ZKQ_EINVAL.
+ */
+int schedule_find_run(struct zkq_call *call, const struct rec_schedule *record, int64_t *wall_ms);
