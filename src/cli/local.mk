@@ -28,10 +28,11 @@ libcli_a_SOURCES = \
 	%D%/common/spill.c %D%/common/spill.h \
 	%D%/common/task_detail.c %D%/common/task_detail.h \
 	%D%/common/task_view.c %D%/common/task_view.h \
-	%D%/cron/compare.c %D%/cron/compare.h \
+	%D%/cron/apply.c %D%/cron/apply.h \
 	%D%/cron/cron.c %D%/cron/cron.h \
 	%D%/cron/crontab.c %D%/cron/crontab.h \
 	%D%/cron/dialect.c %D%/cron/dialect.h \
+	%D%/cron/export.c \
 	%D%/cron/import.c \
 	%D%/cron/list.c \
 	%D%/cron/logs.c \

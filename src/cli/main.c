@@ -30,7 +30,7 @@
 	X(submit) X(run) X(status) X(show) X(explain) X(logs) X(get) \
 	X(wait) X(cancel) X(update) X(hold) X(release) X(migrate) \
 	X(cron_set) X(cron_list) X(cron_show) X(cron_logs) X(cron_run) X(cron_pause) \
-	X(cron_resume) X(cron_remove) X(cron_import) \
+	X(cron_resume) X(cron_remove) X(cron_apply) X(cron_export) X(cron_import) \
 	X(retry) X(discard) \
 	X(results) X(notify) \
 	X(worker_list) X(worker_show) X(worker_drain) X(worker_resume) X(worker_remove) \

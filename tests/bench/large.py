@@ -165,8 +165,9 @@ def schedules(table, quick):
         arena.worker("w1", 8, queues=",".join(queues))
         begun = time.monotonic()
         with concurrent.futures.ThreadPoolExecutor(len(queues)) as pool:
-            for done in pool.map(lambda queue: arena.zkq("cron", "import", "-Q", queue, "--tz=UTC", "--overlap=allow", "--catch-up=all", "-",
-                                                         text=lines, seconds=600), queues):
+            files = [arena.zkq("cron", "import", "-Q", queue, "--tz=UTC", "--overlap=allow", "--catch-up=all", "-", text=lines).stdout
+                     for queue in queues]
+            for done in pool.map(lambda text: arena.zkq("cron", "apply", "-q", "-", text=text, seconds=600), files):
                 assert done.returncode == 0, done.stderr
         imported = time.monotonic() - begun
         due = (time.time() // every_s + 1) * every_s

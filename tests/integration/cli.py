@@ -1165,10 +1165,8 @@ def schedules():
     year = datetime.datetime.now(zoneinfo.ZoneInfo("Europe/Berlin")).year + 1
     days = [datetime.date(year + offset, 1, 1).strftime("%a %F 00:00") for offset in range(3)]
     first = "next in Europe/Berlin: " + ", ".join(days)
-    nightly = ["cron", "set", "nightly", "--at", "0 0 1 1 *", "--tz=Europe/Berlin"]
+    nightly = ["cron", "set", "nightly", "--replace", "--at", "0 0 1 1 *", "--tz=Europe/Berlin"]
     yearly = ["--at=@yearly", "--tz=Europe/Berlin", "true"]
-    replaced = ("zkq cron: warning: with a command, the whole schedule nightly is replaced; to keep the removed settings, "
-                "repeat the command with their options\n")
     stored("cron set", [*nightly, "--", "./backup.sh", "--all"], "nightly", {"times": "0 0 1 1 *", "overlap": "skip",
         "catch_up": "last", "name": "nightly", "start_within": None}, err_has=["zkq cron: nightly: changed",
             "; " + first + "\n"])
@@ -1197,14 +1195,16 @@ def schedules():
            "caught up: there was no leader at that time\n")
     expect("cron set: overdue, same times", cron([*nightly, "--start-within=10m", "true"], late=True, leaders=1), 0,
            err="zkq cron: nightly: changed: command; removed: kill_grace, retries; " + first +
-           "\n" + replaced)
-    expect("cron set: what has changed", cron(["cron", "set", "nightly", "--start-within=10m", *yearly], leaders=1), 0,
+           "\n")
+    expect("cron set: what has changed", cron(["cron", "set", "nightly", "--replace", "--start-within=10m", *yearly], leaders=1), 0,
            err="zkq cron: nightly: changed: times, command; removed: kill_grace, retries; " + first +
-           "\n" + replaced)
+           "\n")
     for job in ([], ["--array=1-3"]):
         tree = Tree(CLUSTER, leaders=1)
         run(["cron", "set", "b", *job, "--notify=mailto:a@b.c", "--where=a==b", "-r1", *yearly], tree=tree)
-        expect("cron set: removed settings", run(["cron", "set", "b", *job, "-r2", *yearly], tree=tree), 0,
+        expect("cron set: kept settings", run(["cron", "set", "b", *job, "-r3", "true"], tree=tree), 0,
+               err_has=["b: changed: retries; kept: ", "notify", "where", "--replace"])
+        expect("cron set: removed settings", run(["cron", "set", "b", "--replace", *job, "-r2", *yearly], tree=tree), 0,
                err_has="b: changed: retries; removed: notify, where; next")
     for options, remedy in ((["--where=role==replica"], "a worker must have the label role"),
                             (["--where=role==replica", "--array=1-3"], "a worker must have the label role"),
@@ -1212,8 +1212,8 @@ def schedules():
                             (["--cpus=1000"], "start a larger worker")):
         expect("cron set: no worker", cron(["cron", "set", "new", *options, *yearly], leaders=1), 0,
                err_has=["new: set; ", "warning: no worker can run the tasks of new now: " + remedy])
-    expect("cron import: no worker", run(["cron", "import", "--tz=UTC", "--where=role==replica"], stdin="@daily a\n"), 0,
-           err_has="warning: no worker can run the imported jobs now: a worker must have the label role")
+    expect("cron apply: no worker", run(["cron", "apply", "-"], stdin="schedules: {a: {at: daily, tz: UTC, shell: a, where: role==b}}"), 0,
+           err_has="warning: no worker can run the tasks of a now: a worker must have the label role")
     expect("cron set: paused", cron(["cron", "set", "hourly", "--at=@daily", "true"], leaders=1), 0,
            err_has="the schedule is paused; to resume it: zkq cron resume hourly")
     table(cron, [
@@ -1222,6 +1222,7 @@ def schedules():
         (["cron", "set", "nightly", "--at=@daily", "--tz=Berlin", "true"], 64, "option '--tz': "),
         (["cron", "set", "nightly", "--tz=GMT+8"], 64, "8 hours ahead of UTC all year is Etc/GMT-8"),
         (["cron", "set", "new", "--at=@daily"], 64, "a command is missing: there is no schedule new"),
+        (["cron", "set", "new", "true"], 64, "--at is missing"),
         (["cron", "logs", "hourly"], 1, "hourly: no recent run"),
         (["cron", "set", "a.b", "--at=@daily", "true"], 64, "invalid name 'a.b': expected at most 64 letters"),
         (["cron", "set", "nightly", "--at=@daily", "-Q", "defaul", "true"], 65, "no such queue; did you mean 'default'?"),
@@ -1313,14 +1314,15 @@ def schedules():
 
 def crontabs():
     """What cron import makes of a table, line by line."""
-    def taken(title, text, said, code=0, arguments=(), inject="", stored={}, **output):
+    def taken(title, text, said, code=0, arguments=(), stored={}, **output):
         """stored: the expected fields of schedules and of their tasks, by name."""
         tree = Tree(CLUSTER, leaders=1, more=schedules_fixture())
-        done = run(["cron", "import", *(arguments or ["--tz=Europe/Berlin"])], inject, tree, stdin=text)
+        done = run(["cron", "import", *(arguments or ["--tz=Europe/Berlin"])], "", tree, stdin=text)
         done.stderr, _, general = done.stderr.partition(b"zkq cron: these jobs may run on any worker")
         if general and b"a run starts again if its worker is lost" not in general:
             failures.append("cron import: %s: %r" % (title, general))
         expect("cron import: " + title, done, code, err=said, **output)
+        expect("cron apply: " + title, run(["cron", "apply", "-"], tree=tree, stdin=done.stdout))
         for name, record in stored.items():
             found = tree.record(QUEUE + "/schedules/" + name)
             found.update(found["task"])
@@ -1333,49 +1335,9 @@ def crontabs():
     taken("no jobs", "# nothing yet\nA=1\n", "zkq cron: standard input contains no job to import\n")
     taken("times and names", "# m h  dom mon dow   command\n1 2 * * * /usr/bin/a.sh -x\n\n# nightly\n@daily  b\n"
           "#@daily c\n1\t2  * * * cd / && X=1 nice -n 5 a >/dev/null\n",
-          "zkq cron: line 5: schedule nightly runs another command; it is kept, and this line becomes nightly-2\n",
-          stored={"a": shell("1 2 * * *", "/usr/bin/a.sh -x"), "nightly-2": shell("@daily", "b"),
-                  "a-2": shell("1 2 * * *", "cd / && X=1 nice -n 5 a >/dev/null")},
-          out="LINE  SCHEDULE   CHANGE  TIMES      ZONE           COMMAND\n"
-              "   2  a          new     1 2 * * *  Europe/Berlin  /usr/bin/a.sh -x\n"
-              "   5  nightly-2  new     @daily     Europe/Berlin  b\n"
-              "   7  a-2        new     1 2 * * *  Europe/Berlin  cd / && X=1 nice -n 5 a >/dev/null\n")
-    tree = Tree(CLUSTER, leaders=1)
-
-    def again(title, text, changes, said="", options=(), code=0):
-        """Imports into the same tree each time. changes: the expected names and changes."""
-        done = run(["cron", "import", "--tz=UTC", "--no-header", "-o", "name,change", *options], tree=tree, stdin=text)
-        expect("cron import: " + title, done, code, **({"err_has": said} if said else {"err": ""}))
-        if done.stdout.decode().split() != changes.split():
-            failures.append("cron import: %s: %r" % (title, done.stdout))
-
-    first, second, third = "1 1 * * * job a\n", "2 2 * * * job b\n", "3 3 * * * job b\n"
-    again("first import", first + second + third, "job new job-2 new job-3 new",
-          ["may run on any worker of the queue default", "run as the queue's user", "--overlap", "--catch-up"])
-    again("other order, one line gone", third + first, "job-3 unchanged job unchanged")
-    again("one more before", "4 4 * * * job b\n" + second + third, "job-4 new job-2 unchanged job-3 unchanged",
-          "line 1: schedule job runs another command; it is kept, and this line becomes job-4\n")
-    again("other input", "1 1 * * * job a%b\n", "job-5 new", "runs another command")
-    again("other times", "DB=b\n5 5 * * * job a\n", "job-6 new",
-          "schedule job runs the same command but differs in times, DB; it is kept")
-    again("other variables", "DB=c\n" + first, "", "differs in DB; use --replace or --keep-both", code=1)
-    again("--keep-both", "DB=c\n" + first, "job-7 new", "it is kept", ["--keep-both"])
-    again("after --keep-both", "DB=c\n" + first, "job-7 unchanged")
-    again("task options", second, "job-2 changed", "changed schedule job-2: retries", ["-r3", "--where=worker==a"])
-    again("added settings stay", second, "job-2 unchanged", "schedule job-2 keeps its own retries")
-    again("contradicting option", second, "", "use --replace", ["-r0"], code=1)
-    again("another machine", second, "job-8 new", "it is kept", ["--where=worker==b"])
-    again("--replace", "6 6 * * * job b\n" + second + third, "job-4 changed job-2 unchanged job-3 unchanged",
-          "changed schedule job-4: times\n", ["--replace"])
-    found = [tree.record(QUEUE + "/schedules/" + name) for name in ("job-2", "job-4")]
-    if (found[0]["times"], found[0]["task"].get("retries"), found[1]["times"]) != ("2 2 * * *", 3, "6 6 * * *"):
-        failures.append("cron import: after several imports: %r" % found)
-    for name, command in (("remote", ["ssh", "db1"]), ("other-user", ["su", "-c"])):
-        expect("cron set " + name, run(["cron", "set", name, "--at=01:00", "--", *command, "/opt/" + name], tree=tree))
-        again("only the last argument is equal", "0 3 * * * /opt/%s\n" % name, name + "-2 new", "runs another command",
-              ["--replace"])
-    again("background job", "@daily a & b\n", "a new", "waits for the background")
-    again("another shell", "SHELL=/bin/fish\n@daily a & b\n", "a changed", "changed schedule a: argv", ["--replace"])
+          "",
+          stored={"a": shell("1 2 * * *", "/usr/bin/a.sh -x"), "nightly": shell("@daily", "b"),
+                  "a-2": shell("1 2 * * *", "cd / && X=1 nice -n 5 a >/dev/null")})
     taken("variables and input", "SHELL=/bin/bash\nA = 'b c'\nA=d\nHOME=/usr\n@daily mail%one\\%%two\n",
           "", stored={"mail": {"argv": ["/bin/bash", "-c", "mail"], "cwd": "/usr", "stdin": "one%\ntwo\n",
                                "env": {"SHELL": "/bin/bash", "A": "d", "HOME": "/usr"}}})
@@ -1397,28 +1359,27 @@ def crontabs():
           "uses local time, so remove this line if the crontab comes from Debian or Ubuntu\n",
           stored={"a": {"zone": "Europe/Rome"}, "b": {"zone": "Asia/Tokyo"}, "c": {"zone": "Europe/Rome"}})
     taken("what cannot be", "@reboot a\n1 2 * *\n1 2 * * *\n0 0 30 2 * a\n@daily good\n", code=1,
-          out_has="   5  good      new", said=
+          out_has="schedules:\n  good:\n", said=
           "zkq cron: line 1: not imported: @reboot is not a time; leave this job to cron or systemd on that machine\n"
           "zkq cron: line 2: not imported: expected the time fields and a command\n"
           "zkq cron: line 3: not imported: expected the time fields and a command\n"
           "zkq cron: line 4: '0 0 30 2 *' never matches a date, so the line needs no schedule\n")
-    taken("the system's", "@daily root a\n@daily root b\n@daily www c\n", arguments=["--system", "--dry-run"],
-          out_has="  a  ", said="".join(
+    taken("the system's", "@daily root a\n@daily root b\n@daily www c\n", arguments=["--system"],
+          out_has="  a:", said="".join(
         "zkq cron: line %d: runs as the user of the queue default, not as %s: see USERS in zkq-worker(8)\n" % line
         for line in ((1, "root"), (3, "www"))))
     taken("the system's without --system", "@daily root apt update\n@daily root -x\n@daily root\n@daily /root x\n"
           "@daily no-such-user x\n", code=1,
-          out_has=["   2  root ", "   3  root-2 ", "   4  root-3 "],
+          out_has=["  root:", "  root-2:", "  root-3:"],
           said="zkq cron: line 1: not imported: 'root' is a user; use --system for a crontab with users, or give the "
           "command's full path\n"
           "zkq cron: line 5: 'no-such-user' is not a command on this machine; if it is a user, import with --system\n")
-    taken("@every", "@every 90m a b\n@every\t1h  c\n", out_has=["a         new     @every 90m  Europe/Berlin  a b",
-        "c         new     @every 1h "], said="")
-    taken("an error ends the import", "@daily a\n@daily b\n", code=77, inject="schedule.set=ENOAUTH",
-          said="zkq cron: line 1: not allowed\n")
+    taken("@every", "@every 90m a b\n@every\t1h  c\n", "", stored={"a": shell("@every 90m", "a b"), "c": shell("@every 1h", "c")})
     table(run, [
         (["cron", "import", "/nonexistent"], 66, "cannot open /nonexistent"),
-        (["cron", "import", "-Qnone", "-"], 65, "none: no such queue"),
+        (["cron", "apply", "-Qnone", "-"], 65, "none: no such queue", {"stdin": "schedules: {}"}),
+        (["cron", "apply", "-"], 77, "stopped at the schedule a",
+         {"inject": "schedule.set=ENOAUTH", "stdin": "schedules: {a: {at: daily, tz: UTC, shell: a}}"}),
     ])
 
 

@@ -419,6 +419,14 @@ class Operations(unittest.TestCase):
         self.assertIn("burst-", site.desk.output("zkq run -q -Q burst printenv ZKQ_WORKER"))
         site.desk.output("systemctl disable --now zkq-scaler")
 
+    @recipe("Keeping schedules in git")
+    def test_schedules_in_git(self, site):
+        site.workers("node07")
+        site.save()
+        site.save()
+        site.run()
+        site.run()
+
     @recipe("Moving from cron")
     def test_cron(self, site):
         site.workers("node07")

@@ -19,11 +19,11 @@ class Cron(unittest.TestCase):
                 self.assertIn("several runs would write /o/", done.stderr)
 
             for options in ["--stdout=/o/out"], ["--stderr=/o/{name}"], ["--array=1-2", "--stdout=/o/{}"]:
-                assert_refused("--at=@yearly", *options, "true")
-                self.assertEqual(cluster.zkq("cron", "set", "report", "--at=@yearly", *options, "true").returncode, 0)
+                assert_refused("--replace", "--at=@yearly", *options, "true")
+                self.assertEqual(cluster.zkq("cron", "set", "report", "--replace", "--at=@yearly", *options, "true").returncode, 0)
                 assert_refused()
             for options in ["--stdout=/o/{id}", "--stderr=/dev/null"], ["--array=1-2", "--stdout=/o/%A-%a"]:
-                done = cluster.zkq("cron", "set", "report", "--at=@yearly", "--overlap=allow", *options, "true")
+                done = cluster.zkq("cron", "set", "report", "--replace", "--at=@yearly", "--overlap=allow", *options, "true")
                 self.assertEqual(done.returncode, 0, done.stderr)
 
     @stories.sanitized
@@ -72,14 +72,16 @@ class Cron(unittest.TestCase):
             self.assertIn("0 dead letters, 1 schedule;", done.stderr)
             zkq("remove", "o")
             self.assertEqual(cluster.zkq("queue", "remove", "other").returncode, 0)
-            self.assertIn("new", zkq("import", "-", text="@yearly true\n").stdout)
-            self.assertIn("unchanged", zkq("import", "-", text="@yearly true\n").stdout)
-            other = "PATH=/bin\n@yearly true 'é'%input\n"
-            self.assertIn("true-2    new", zkq("import", "-", text=other).stdout)
-            self.assertIn("true-2    unchanged", zkq("import", "-", text=other).stdout)
-            self.assertIn("true-2    changed", zkq("import", "--replace", text=other.replace("yearly", "monthly")).stdout)
+
+            def apply(crontab):
+                return zkq("apply", "-", text=zkq("import", text=crontab).stdout).stdout
+
+            crontab = "@yearly true\nPATH=/bin\n@yearly true 'é'%input\n"
+            self.assertRegex(apply(crontab), "(?s)^true: new.*true-2: new")
+            self.assertEqual(apply(crontab), "")
+            self.assertEqual(apply(crontab.replace("'é'", "b")), "true-2: changed\n  - shell: true 'é'\n  + shell: true b\n")
             # A task that waits for background processes keeps their output and the shell's exit code.
-            zkq("import", text="# background\n@yearly ( (while kill -0 $$; do sleep .05; done; echo late) 2>&- & ); exit 3\n")
+            apply("# background\n@yearly ( (while kill -0 $$; do sleep .05; done; echo late) 2>&- & ); exit 3\n")
             self.assertTrue(zkq("run", "-f", "background", code=3).stdout.endswith("\nlate\n"))
             for name in ("nightly", "true", "true-2", "background"):
                 self.assertIn(name + ": removed", zkq("remove", name).stderr)

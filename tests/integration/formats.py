@@ -26,7 +26,8 @@ class Format(unittest.TestCase):
             "results " + task,
             "cron set nightly --at=@daily true", "cron list", "cron show nightly",
             "cron run nightly", "cron logs nightly",
-            "cron pause nightly", "cron resume nightly", "cron remove nightly", "cron import " + folder + "/crontab",
+            "cron pause nightly", "cron resume nightly", "cron remove nightly", "cron export",
+            "cron apply " + folder + "/schedules",
             "discard " + task,
             "worker list", "worker drain w1", "worker resume w1",
             "queue list", "queue show default", "queue create other", "queue pause default", "queue resume default",
@@ -82,7 +83,7 @@ class Format(unittest.TestCase):
             done = cluster.zkq("admin", "init", "--keep-tree", "--auth-file=" + cluster.folder + "/keys")
             self.assertEqual(done.returncode, 0, done.stderr)
             export = cluster.zkq("admin", "export").stdout
-            for name, text in ("export", export), ("tasks", '{"argv":["true"]}\n'), ("crontab", "@daily true\n"):
+            for name, text in ("export", export), ("tasks", '{"argv":["true"]}\n'), ("schedules", "schedules: {}"):
                 with open(cluster.folder + "/" + name, "w", encoding="utf-8") as file:
                     file.write(text)
             # A later format may also have a root record of a later version.

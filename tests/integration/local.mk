@@ -34,6 +34,7 @@ EXTRA_DIST += \
 	%D%/corrections.py \
 	%D%/cron.py \
 	%D%/croncli.py \
+	%D%/cronfiles.py \
 	%D%/deadletters.py \
 	%D%/debiancron.py \
 	%D%/deferred.py \

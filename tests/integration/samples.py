@@ -11,6 +11,7 @@ An example is a literal display (.Bd, .Dl, or between ``` in the README). Its te
     import zkq                  Python; its output is compared with the comments "# prints ..."
     [section]                   configuration; checked by --check-config, or by systemd-analyze for a unit
     name:                       a pipeline in YAML; zkq submit --file=- --dry-run must accept it
+    queue:                      schedules in YAML; zkq cron apply must accept them
     groups:, scrape_configs:    Prometheus configuration; checked by promtool
 
 Only ids, times, sizes, process ids and host names may differ in the output (PATTERNS), and "..." matches any text. An
@@ -131,7 +132,7 @@ class Sample:
     def kind(self):
         first = self.text.split("\n")[0]
         for pattern, kind in ((r"\$ ", "session"), (r'\{"(argv|noop|v)"', "tasks"), (r"(addauth|create|get|ls|set|delete) ", "cli"),
-                              (r"\[[\w ]+\]$", "conf"), (r"(groups|scrape_configs):", "prometheus"), ("name:", "pipeline"),
+                              (r"\[[\w ]+\]$", "conf"), (r"(groups|scrape_configs):", "prometheus"), ("name:", "pipeline"), ("queue:", "schedules"),
                               (r"(sudo )?zkq\b", "commands"), ("import zkq$", "python")):
             if "#include" in self.text:
                 return "program"
@@ -288,7 +289,7 @@ class Place(Transcript):
                            ("check.sh", "#!/bin/sh\necho all 40 tests passed\n"),
                            *[("job.sh", "#!/bin/sh\necho 2 of 40 tests failed; exit 3\n")] * (page == "zkq-http.7"),
                            ("tasks.jsonl", '{"argv":["true"]}\n' * 20),
-                           ("pipeline.jsonl", '{"label":"a","argv":["true"]}\n{"after":["a"],"argv":["true"]}\n'),
+                           ("pipeline.yaml", "command: 'true'\nstages: {a: {}, b: {after: a}}\n"),
                            ("frames.jsonl", "".join('{"argv":["./frame.sh","%d"]}\n' % i for i in (17, 18)))):
             with open(os.path.join(self.folder, name), "w", encoding="utf-8") as file:
                 file.write(text)
@@ -416,8 +417,11 @@ class Place(Transcript):
         if code != 0:
             raise AssertionError("%s: %s" % (sample, output))
 
-    def pipeline(self, sample):
-        code, output = self.bash("zkq submit --file=- --dry-run", sample.text + "\n")
+    def schedules(self, sample):
+        self.pipeline(sample, "zkq cron apply -")
+
+    def pipeline(self, sample, command="zkq submit --file=- --dry-run"):
+        code, output = self.bash(command, sample.text + "\n")
         if code != 0:
             raise AssertionError("%s: %s" % (sample, output))
 

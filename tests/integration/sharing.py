@@ -58,8 +58,8 @@ class Sharing(unittest.TestCase):
         """One queue has all the schedules that it may have, and idempotency keys that exceed the memory budget."""
         with Cluster() as cluster:
             self.start(cluster, "--tree-memory=1M")
-            crontab = "".join("@yearly echo %d\n" % number for number in range(1000))
-            self.assertEqual(cluster.zkq("cron", "import", "--tz=UTC", "-", text=crontab, seconds=120).returncode, 0)
+            text = "schedules:\n" + "".join("  s%d: {at: '@yearly', tz: UTC, shell: echo}\n" % number for number in range(1000))
+            self.assertEqual(cluster.zkq("cron", "apply", "-", text=text, seconds=120).returncode, 0)
             self.assertIn("maximum of 1000 schedules", cluster.zkq("cron", "set", "extra", "--at=@yearly", "true").stderr)
             for batch in range(10):
                 tasks = [{"noop": True, "idempotency_key": "%0100d" % (batch * 300 + number)} for number in range(300)]

@@ -1,23 +1,111 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * cron.c: requests, hints and time formatting shared by the zkq cron commands.
+ * cron.c: options, requests, hints and time formatting shared by the zkq cron commands.
  */
 #include "config.h"
 
 #include "cli/cron/cron.h"
 
+#include <stdlib.h>
 #include <time.h>
 
+#include "base/conf.h"
+#include "base/duration.h"
+#include "base/exit_codes.h"
+#include "cli/cron/dialect.h"
+#include "cli/submit/task_options.h"
+#include "core/util/keywords.h"
+
 const char *cron_queue;
+static const char *times, *zone, *overlap, *catch_up;
+static int64_t every_ms, start_within_ms;
+
+static const char *
+check_overlap(const char *text)
+{
+	return text[0] && has_word(OVERLAP_KEYWORDS(KEYWORD_TEXT), text) ? NULL
+									 : "must be skip, allow, queue or replace";
+}
+
+static const char *
+check_catch_up(const char *text)
+{
+	return text[0] && has_word(CATCH_UP_KEYWORDS(KEYWORD_TEXT), text) ? NULL : "must be last, all or none";
+}
+
+const struct option_row cron_options[] = {
+	{ .name = "at",
+	    .argument = "TIMES",
+	    .kind = OPTION_TEXT,
+	    .into = &times,
+	    .help = "when to run: '30 2 * * *', @daily, 02:30 or 'mon..fri 08:00'" },
+	{ .name = "every",
+	    .argument = "TIME",
+	    .kind = OPTION_TIME,
+	    .into = &every_ms,
+	    .min = 1000,
+	    .max = 366 * 86400000LL,
+	    .help = "run at this interval instead: 5m, 1h30m" },
+	{ .name = "tz",
+	    .argument = "ZONE",
+	    .kind = OPTION_TEXT,
+	    .into = &zone,
+	    .help = "time zone, such as Europe/Berlin (default: local)" },
+	{ .name = "overlap",
+	    .argument = "WHAT",
+	    .words = OVERLAP_KEYWORDS(KEYWORD_TEXT),
+	    .kind = OPTION_TEXT,
+	    .into = &overlap,
+	    .check = check_overlap,
+	    .help = "if the previous run is still active: skip, allow, queue or replace (default: skip)" },
+	{ .name = "catch-up",
+	    .argument = "WHICH",
+	    .words = CATCH_UP_KEYWORDS(KEYWORD_TEXT),
+	    .kind = OPTION_TEXT,
+	    .into = &catch_up,
+	    .check = check_catch_up,
+	    .help = "which runs to catch up on after an outage: last, all or none (default: last)" },
+	{ .name = "start-within",
+	    .argument = "TIME",
+	    .kind = OPTION_TIME,
+	    .into = &start_within_ms,
+	    .min = 1,
+	    .max = 1000000000000,
+	    .help = "do not start a task more than TIME late" },
+	{ 0 },
+};
 
 const struct option_hint cron_hints[] = {
 	{ "after after-any after-fail dependency",
-	    "a schedule cannot wait for a task or another schedule; run the steps in one task, as in "
-	    "--shell='./extract && ./load'" },
+	    "a schedule cannot wait for a task or another schedule; run the steps as a pipeline, with --file" },
 	{ "start-by", "--start-within limits how late a task of a schedule may start" },
 	{ "hold", "'zkq cron pause' stops a schedule from creating tasks" },
 	{ 0 },
 };
+
+int
+cron_add_options(json_t *request)
+{
+	char interval[DURATION_SIZE], *advice = NULL;
+
+	if (every_ms && times)
+		return cli_usage("--at and --every cannot be combined; use one of them");
+	if (every_ms % 1000)
+		return cli_option_error("every", "must be a whole number of seconds");
+	if (every_ms)
+		put_format(request, "times", "@every %s", duration_exact(every_ms, interval));
+	char *translated = times ? dialect_translate(times, &advice) : NULL;
+	const int code = advice ? cli_option_error("at", "%s", advice) : EXIT_OK;
+	put_string(request, "times", translated);
+	put_string(request, "zone", zone);
+	put_string(request, "overlap", overlap);
+	put_string(request, "catch_up", catch_up);
+	if (start_within_ms)
+		put_ms(request, "start_within_seconds", start_within_ms);
+	free(translated);
+	free(advice);
+	return code;
+}
 
 json_t *
 cron_request(const char *name)
@@ -27,6 +115,50 @@ cron_request(const char *name)
 	put_string(request, "name", name);
 	put_string(request, "queue", cron_queue);
 	return request;
+}
+
+int
+cron_select_queue(void)
+{
+	const int code = task_options_default_queue(cron_queue);
+
+	cron_queue = task_options_queue();
+	return code;
+}
+
+int
+cron_list_existing(json_t *schedules)
+{
+	json_t *reply;
+	const int code = cli_call("schedule.list", json_pack("{ss si}", "queue", cron_queue, "history", 0), &reply);
+
+	EACH_ITEM (schedule, code ? NULL : json_object_get(reply, "items"))
+		if (!get_bool(schedule, "removed"))
+			json_object_set(schedules, get_string(schedule, "name"), schedule);
+	return code;
+}
+
+int
+cron_find(const char *name, json_t **schedule)
+{
+	json_t *request = cron_request(name), *reply;
+
+	put_int(request, "history", 0);
+	const int error = cli_try("schedule.list", request, NULL, NULL, &reply);
+	*schedule = json_incref(get_element(reply, "items", 0));
+	return error == ZKQ_OK || error == ZKQ_ENOENT ? 0 : cli_report(reply);
+}
+
+void
+cron_print_yaml(const char *text)
+{
+	json_auto_t *reply = json_pack("{ss ss}", "schema", "zkq.cron.yaml/1", "yaml", text);
+
+	put_time(reply, "time", cli_wall());
+	if (settings.json)
+		cli_print_json(reply);
+	else
+		fputs(text, stdout);
 }
 
 static const char *

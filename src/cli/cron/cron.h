@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * cron.h: code that the commands for schedules share.
+ * cron.h: code that the commands for schedules share. Functions that return an int return 0, or the exit code after
+ * printing an error.
  */
 #pragma once
 
@@ -9,6 +10,7 @@
 #define CRON_TEXT 40
 /* The number of past runs that a schedule records. */
 #define CRON_HISTORY 20
+#define CRON_SCHEDULES_MAX 1000 /* the library's limit for one queue */
 
 /* The value of --queue for commands that describe no task; NULL = any. */
 extern const char *cron_queue;
@@ -18,11 +20,30 @@ extern const char *cron_queue;
 		.help = "only schedules of this queue" \
 	}
 
+/* For commands that work on exactly one queue, and call cron_select_queue(). */
+#define CRON_DEFAULT_QUEUE_ROW \
+	{ \
+		.letter = 'Q', .name = "queue", .argument = "QUEUE", .kind = OPTION_TEXT, .into = &cron_queue, \
+		.env = "ZKQ_QUEUE", .section = "client", .help = "queue of the schedules" \
+	}
+
+/* The options that decide when a schedule runs. */
+extern const struct option_row cron_options[];
 /* Hints for the options of zkq submit that do not apply to schedules. */
 extern const struct option_hint cron_hints[];
 
 /* Returns a new request with cron_queue and the name, which may be NULL. */
 json_t *cron_request(const char *name);
+/* Adds the given cron_options to a request for schedule.set. */
+int cron_add_options(json_t *request);
+/* Validates cron_queue, or sets it to the default queue. */
+int cron_select_queue(void);
+/* Adds the items of schedule.list for cron_queue to an object, by name. */
+int cron_list_existing(json_t *schedules);
+/* Sets *schedule to a new reference to the item of schedule.list, or to NULL if there is none. */
+int cron_find(const char *name, json_t **schedule);
+/* Prints YAML, or with --json an object that contains it. */
+void cron_print_yaml(const char *text);
 /*
  * Formats a timestamp from a reply as local time in the schedule's zone: "Thu 2026-12-24 02:30". Returns NULL if time
  * is NULL.

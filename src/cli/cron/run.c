@@ -5,14 +5,22 @@
 #include "config.h"
 
 #include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <time.h>
 
 #include "base/exit_codes.h"
 #include "base/last_id.h"
+#include "base/timestamp.h"
+#include "base/words.h"
 #include "cli/cron/cron.h"
 #include "cli/submit/follow.h"
 #include "cli/submit/follow_job.h"
+#include "cli/submit/task_options.h"
 
 static bool wait_for, follow;
+static const char *date;
+static struct option_list variables;
 
 static const struct option_row options[] = {
 	{ .letter = 'w',
@@ -25,21 +33,73 @@ static const struct option_row options[] = {
 	    .kind = OPTION_FLAG,
 	    .into = &follow,
 	    .help = "like --wait, and show its output" },
+	{ .name = "date",
+	    .argument = "WHEN",
+	    .kind = OPTION_TEXT,
+	    .into = &date,
+	    .help = "repeat an earlier run: 2026-12-22, 'last tue' or 'yesterday 14:00'" },
+	{ .letter = 'e',
+	    .name = "env",
+	    .argument = "VARIABLE[=VALUE]",
+	    .kind = OPTION_LIST,
+	    .into = &variables,
+	    .help = "set an environment variable for this run" },
 	CRON_QUEUE_ROW,
 	{ 0 },
 };
 
+/* Like all times of a schedule, the date is in the schedule's time zone. */
+static int
+add_date(json_t *request)
+{
+	json_auto_t *schedule = NULL;
+	const char *text = has_prefix(date, "last ") ? date + strlen("last ") : date;
+	int64_t wall_ms, today_ms;
+	const int code = cron_find(get_string(request, "name"), &schedule);
+
+	if (code)
+		return code;
+	setenv("TZ", get_string_or(schedule, "zone", "UTC"), true);
+	tzset();
+	/* On a Tuesday, "last tuesday" is a week ago. */
+	timestamp_parse("today", false, cli_wall(), &today_ms);
+	const char *why = timestamp_parse(text, false, text == date ? cli_wall() : today_ms - 1, &wall_ms);
+	if (why || wall_ms <= 0)
+		return cli_option_error("date", "'%s': %s", date, why ? why : "too early");
+	timestamp_parse("today", false, wall_ms, &today_ms);
+	put_time(request, wall_ms == today_ms && !strchr(text, ':') ? "day" : "scheduled_time", wall_ms);
+	return 0;
+}
+
+static int
+add_options(json_t *request, char **arguments)
+{
+	int code = task_add_variables(request, &variables);
+
+	for (; code == 0 && *arguments; arguments++)
+		if (json_array_append_new(ensure_array(request, "args"), json_string(*arguments)) != 0)
+			code = cli_usage("the argument '%s' is not UTF-8", *arguments);
+	return code == 0 && date ? add_date(request) : code;
+}
+
 static int
 cmd_cron_run(int argc, char **argv)
 {
-	char id[ZKQ_ID_SIZE];
+	char id[ZKQ_ID_SIZE], time[CRON_TEXT];
 	json_t *reply;
 
 	if (wait_for || follow)
 		cli_set_as_task();
-	const int code = cli_call("schedule.run", cron_request(argv[0]), &reply);
-	if (code != EXIT_OK)
+	if (argc < 1)
+		return cli_usage("the name of a schedule is missing");
+	if (argc > 1 && !cli_has_separator(argv + 1))
+		return cli_usage("specify only one schedule; arguments for its command must follow '--'");
+	json_auto_t *request = cron_request(argv[0]);
+	int code = add_options(request, argv + 1);
+	if (code || (code = cli_call("schedule.run", json_incref(request), &reply)))
 		return code;
+	if (date && !settings.quiet)
+		cli_message("%s: running for %s", argv[0], cron_clock(get_string(reply, "scheduled_time"), time));
 	snprintf(id, sizeof id, "%s", get_string(reply, "id"));
 	const bool is_job = json_object_get(reply, "size") != NULL;
 	if (settings.json)
@@ -58,11 +118,12 @@ cmd_cron_run(int argc, char **argv)
 const struct command command_cron_run = {
 	.name = "cron run",
 	.about = "run the command of a schedule now",
-	.usage = "zkq cron run [OPTIONS] SCHEDULE",
-	.examples = "zkq cron run --follow nightly",
-	.notes = "Prints the id of the task. The scheduled runs are not affected, and a paused schedule stays "
+	.usage = "zkq cron run [OPTIONS] SCHEDULE [-- ARG...]",
+	.examples = "zkq cron run --follow nightly\n"
+		    "zkq cron run --date 'last tue' -e REGION=eu report -- --draft",
+	.notes = "The task gets the date in $ZKQ_INSTANT, and the arguments after its own. "
+		 "Prints the id of the task. The scheduled runs are not affected, and a paused schedule stays "
 		 "paused.",
 	.options = options,
-	.operand = "schedule",
 	.run = cmd_cron_run,
 };

@@ -7,66 +7,28 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "base/duration.h"
 #include "base/exit_codes.h"
 #include "base/words.h"
 #include "cli/cron/cron.h"
-#include "cli/cron/dialect.h"
+#include "cli/submit/files.h"
 #include "cli/submit/job_options.h"
 #include "cli/submit/script.h"
 #include "cli/submit/task_options.h"
 #include "cli/yaml/convert.h"
 #include "core/util/alloc.h"
-#include "core/util/keywords.h"
 
-static const char *times, *zone, *overlap, *catch_up;
-static int64_t every_ms, start_within_ms;
-static bool dry;
+static bool dry, replace;
+static bool has_command; /* the command line says what to run */
 
 static const struct option_row options[] = {
-	{ .name = "at",
-	    .argument = "TIMES",
-	    .kind = OPTION_TEXT,
-	    .into = &times,
-	    .help = "when to run: '30 2 * * *', @daily, 02:30 or 'mon..fri 08:00'" },
-	{ .name = "every",
-	    .argument = "TIME",
-	    .kind = OPTION_TIME,
-	    .into = &every_ms,
-	    .min = 1000,
-	    .max = 366 * 86400000LL,
-	    .help = "run at this interval instead: 5m, 1h30m" },
-	{ .name = "tz",
-	    .argument = "ZONE",
-	    .kind = OPTION_TEXT,
-	    .into = &zone,
-	    .help = "time zone, such as Europe/Berlin (default: local)" },
-	{ .name = "overlap",
-	    .argument = "WHAT",
-	    .words = OVERLAP_KEYWORDS(KEYWORD_TEXT),
-	    .kind = OPTION_TEXT,
-	    .into = &overlap,
-	    .help = "if the previous run is still active: skip, allow, queue or replace (default: skip)" },
-	{ .name = "catch-up",
-	    .argument = "WHICH",
-	    .words = CATCH_UP_KEYWORDS(KEYWORD_TEXT),
-	    .kind = OPTION_TEXT,
-	    .into = &catch_up,
-	    .help = "which runs to catch up on after an outage: last, all or none (default: last)" },
-	{ .name = "start-within",
-	    .argument = "TIME",
-	    .kind = OPTION_TIME,
-	    .into = &start_within_ms,
-	    .min = 1,
-	    .max = 1000000000000,
-	    .help = "do not start a task more than TIME late" },
+	{ .name = "replace", .kind = OPTION_FLAG, .into = &replace, .help = "reset all settings that are not given" },
 	{ .name = "dry-run", .kind = OPTION_FLAG, .into = &dry, .help = "show the next runs, and change nothing" },
 	{ 0 },
 };
 
 /* Reports invalid times or an invalid zone as a mistake in their option. */
 static int
-report_error(json_t *reply)
+report_error(json_t *reply, const char *times)
 {
 	const json_t *error = json_object_get(reply, "error");
 	const char *problem = strchrnul(get_string(error, "message"), ':');
@@ -105,6 +67,7 @@ print_outcome(const char *name, const json_t *reply)
 		fputs("unchanged", out);
 	print_fields(out, ": ", json_object_get(reply, "changes"));
 	print_fields(out, "; removed: ", json_object_get(reply, "removed_fields"));
+	print_fields(out, "; kept: ", has_command ? json_object_get(reply, "kept_fields") : NULL);
 	fprintf(out, "; next in %s", get_string(reply, "zone"));
 	EACH_ITEM (run, runs)
 		fprintf(out, "%s%s", run_index ? ", " : ": ", cron_clock(get_string(run, "at"), time));
@@ -119,10 +82,8 @@ print_warnings(const char *name, const json_t *reply)
 	const char *used = get_string(reply, "zone");
 	char time[CRON_TEXT];
 
-	if (json_array_size(json_object_get(reply, "removed_fields")))
-		cli_message("warning: with a command, the whole schedule %s is replaced; to keep the removed settings, "
-			    "repeat the command with their options",
-		    name);
+	if (has_command && json_object_get(reply, "kept_fields"))
+		cli_message("%s: to remove the settings that were kept, repeat the command with --replace", name);
 	if (has_prefix(used, "Etc/GMT") && (used[7] == '+' || used[7] == '-') && used[8] != '0')
 		cli_message("%s: %s is %s hours %s UTC: the sign in these zone names is inverted", name, used, used + 8,
 		    used[7] == '+' ? "behind" : "ahead of");
@@ -140,67 +101,81 @@ print_warnings(const char *name, const json_t *reply)
 		cli_message("%s: no dispatcher is the leader; tasks will be created once there is one", name);
 }
 
-/* Without a command, the given options of an existing schedule change, and its task stays. */
 static int
-check_partial_change(const char *name)
-{
-	if (task_options_used())
-		return cli_usage(
-		    "option '--%s' changes the task, which is replaced as a whole: repeat the command and its "
-		    "other options, which 'zkq cron show %s' prints",
-		    task_options_used(), name);
-	if (!times && !every_ms && !zone && !overlap && !catch_up && !start_within_ms)
-		return cli_usage(
-		    "--at and a command are missing, as in zkq cron set %s --at '30 2 * * *' -- ./backup.sh", name);
-	return EXIT_OK;
-}
-
-static int
-add_job(json_t *request, const char *name, char **command)
+add_job(json_t *request, char **command)
 {
 	json_t *job = put_value(request, "job", json_object());
 	const int code = convert_job_options(command, job);
 
-	if (!options_given("name"))
-		put_string(job, "name", name);
+	if (!options_given("name") && !get_string(job_options_input()->document, "name"))
+		json_object_del(job, "name");
 	return code;
 }
 
+/* Adds the task or job, or the part of it that the options describe. */
 static int
-add_task(json_t *request, const char *name, char **command)
+add_definition(json_t *request, char **command)
 {
-	char path[PATH_MAX];
+	json_auto_t *job = json_object();
 
-	if (!times && !every_ms)
-		return cli_usage("--at is missing; give the times to run, such as --at='30 2 * * *' or --at=@daily");
-	if (command[0] && !options_name_is_certain() && (strchr(name, '/') || cli_in_path(name, path)))
-		return cli_usage("'%s' is a program, so the name of the schedule seems to be missing; "
-				 "put the name first, as in zkq cron set NAME --at=TIMES -- %s ...",
-		    name, name);
 	task_options_warn_unsent_input(false);
-	if (job_options_used())
-		return add_job(request, name, command);
-	json_t *task = put_value(request, "task", json_object());
-	const int code = task_options_make(command, task);
-	return code == EXIT_OK ? task_options_check(task) : code;
+	task_options_allow_no_command();
+	if (job_options_have_source())
+		return add_job(request, command);
+	/* Options such as -j alone change an existing job. */
+	const int code = job_options_from_command(command, job);
+	json_t *task = put_value(request, "task", json_incref(json_object_get(job, "defaults")));
+	json_object_del(job, "defaults");
+	json_object_update(task, job);
+	return code == 0 && has_command && !job_options_used() ? task_options_check(task) : code;
+}
+
+/* A new command keeps the sent files, unless it names its own, or the only file is the script that it replaces. */
+static bool
+keeps_files(const json_t *record)
+{
+	const json_t *job = json_object_get(record, "job");
+	const json_t *task = json_object_get(job ? get_element(job, "stages", 0) : record, "task");
+	const json_t *holder = job ? json_object_get(job, "shared") : task;
+
+	if (!has_command)
+		return true;
+	if (options_given("send") || job_options_input()->document)
+		return false;
+	json_auto_t *names = files_list_sent(holder);
+	return !get_bool(task, "script") || json_array_size(names) != 1 || json_object_get(holder, "inputs");
 }
 
 static int
-add_times(json_t *request)
+make_request(const char *name, char **command, json_t *request)
 {
-	char interval[DURATION_SIZE], *advice = NULL;
+	json_auto_t *existing = NULL;
+	const bool changes_task = task_options_used() || job_options_used();
+	int code = cron_add_options(request);
 
-	if (every_ms && times)
-		return cli_usage("--at and --every cannot be combined; use one of them");
-	if (every_ms % 1000)
-		return cli_usage("option '--every': must be a whole number of seconds");
-	if (every_ms)
-		put_format(request, "times", "@every %s", duration_exact(every_ms, interval));
-	char *translated = times ? dialect_translate(times, &advice) : NULL;
-	const int code = advice ? cli_usage("option '--at': %s", advice) : EXIT_OK;
-	put_string(request, "times", translated);
-	free(translated);
-	free(advice);
+	if (code == 0 && !has_command && !changes_task && json_object_size(request) == 0)
+		return cli_usage(
+		    "--at and a command are missing, as in zkq cron set %s --at '30 2 * * *' -- ./backup.sh", name);
+	/* A pipeline file can name the queue. Without a command, it is that of the existing schedule. */
+	if (code == 0 && has_command)
+		code = add_definition(request, command);
+	cron_queue = has_command || options_given("queue") ? task_options_queue() : NULL;
+	if (code || (code = cron_find(name, &existing)))
+		return code;
+	const bool is_new =
+	    replace || !existing || get_bool(existing, "removed") || get_string(existing, "invalid_reason");
+	const json_t *record = is_new ? NULL : json_object_get(existing, "schedule");
+	if (is_new && has_command && !get_string(request, "times"))
+		return cli_usage("--at is missing; give the times to run, such as --at='30 2 * * *' or --at=@daily");
+	if (job_options_used() && !job_options_have_source() && !json_object_get(record, "job"))
+		return cli_usage("--%s requires a job: add --array, --each, --commands or --file", job_options_used());
+	if (!is_new)
+		put_string(request, "keep", keeps_files(record) ? "all" : "settings");
+	if (!is_new && !has_command && changes_task) {
+		files_set_queue(get_string(existing, "queue"), dry);
+		code = add_definition(request, command);
+	}
+	json_object_update_new(request, cron_request(name));
 	return code;
 }
 
@@ -221,15 +196,10 @@ store(const char *name, json_t *request)
 {
 	json_t *reply;
 
-	put_string(request, "zone", zone);
-	put_string(request, "overlap", overlap);
-	put_string(request, "catch_up", catch_up);
-	if (start_within_ms)
-		put_ms(request, "start_within_seconds", start_within_ms);
 	put_bool(request, "dry_run", dry);
 	put_bool(request, "check_workers", true);
 	if (cli_try("schedule.set", json_incref(request), NULL, NULL, &reply) != ZKQ_OK)
-		return report_error(reply);
+		return report_error(reply, get_string(request, "times"));
 	if (settings.json) {
 		cli_print_json(reply);
 	} else if (!settings.quiet) {
@@ -247,6 +217,8 @@ store(const char *name, json_t *request)
 static int
 cmd_cron_set(int argc, char **argv)
 {
+	char path[PATH_MAX];
+
 	if (argc < 1)
 		return cli_usage("the name of the schedule is missing, as in "
 				 "zkq cron set nightly --at '30 2 * * *' -- ./backup.sh");
@@ -254,15 +226,16 @@ cmd_cron_set(int argc, char **argv)
 	int code = task_options_load_script(command);
 	if (code != EXIT_OK)
 		return code;
-	const bool has_command = command[0] || options_given("shell") || options_given("script") || job_options_used();
-
-	cron_queue = has_command || options_given("queue") ? task_options_queue() : NULL;
-	json_auto_t *request = cron_request(argv[0]);
-	code = add_times(request);
-	if (code == EXIT_OK && has_command)
-		code = add_task(request, argv[0], command);
-	else if (code == EXIT_OK)
-		code = check_partial_change(argv[0]);
+	has_command = command[0] || options_given("shell") || options_given("script") || options_given("file") ||
+	    options_given("commands");
+	if (command[0] && !options_name_is_certain() && (strchr(argv[0], '/') || cli_in_path(argv[0], path)))
+		return cli_usage("'%s' is a program, so the name of the schedule seems to be missing; "
+				 "put the name first, as in zkq cron set NAME --at=TIMES -- %s ...",
+		    argv[0], argv[0]);
+	if (replace && !has_command)
+		return cli_usage("--replace requires the whole definition, with the times and the command");
+	json_auto_t *request = json_object();
+	code = make_request(argv[0], command, request);
 	if (code == EXIT_OK)
 		script_note_in_place();
 	if (code == EXIT_OK)
@@ -276,16 +249,16 @@ const struct command command_cron_set = {
 	.usage = "zkq cron set SCHEDULE --at=TIMES [OPTIONS] [--] COMMAND [ARG]...\n"
 		 "zkq cron set SCHEDULE --every=TIME [OPTIONS] [--] COMMAND [ARG]...\n"
 		 "zkq cron set SCHEDULE --at=TIMES [OPTIONS] --commands=FILE|--file=FILE\n"
-		 "zkq cron set SCHEDULE [--at=TIMES | --every=TIME] [--tz=ZONE]",
+		 "zkq cron set SCHEDULE OPTIONS",
 	.everyday = "Schedule: at every tz overlap dry-run\n"
 		    "Task: queue time-limit retries where notify",
 	.examples = "zkq cron set nightly --at '30 2 * * *' -- ./backup.sh\n"
 		    "zkq cron set sync --every 15m -- rsync -a src:/data /data",
-	.notes = "With a command, an existing schedule of that name is replaced. Without one, only the given "
-		 "schedule options change. The tasks are named NAME unless --name is given. --idempotency-key cannot "
-		 "be used.",
+	.notes = "In an existing schedule, only what is given changes, unless you add --replace. The tasks are named "
+		 "after the schedule unless --name is given. --idempotency-key cannot be used.",
 	.options = options,
 	.task_options = task_options,
+	.task_starts = cron_options,
 	.job_options = job_options,
 	.hints = task_hints + TASK_START_HINTS, /* skips the hints about the start time of a single task */
 	.more_hints = cron_hints,

@@ -98,6 +98,15 @@ job_options_used(void)
 	return NULL;
 }
 
+bool
+job_options_have_source(void)
+{
+	for (const struct option_row *row = job_options; row->name; row++)
+		if (options_given(row->name) && row->into != &max_running && row->into != &max_fails)
+			return true;
+	return false;
+}
+
 static int
 check_combinations(char **operands)
 {
@@ -137,7 +146,7 @@ job_options_from_command(char **operands, json_t *job)
 	copy_members(job, defaults, JOB_LEVEL_MEMBERS);
 	delete_members(defaults, JOB_LEVEL_MEMBERS);
 	put_string(job, "name", get_string(defaults, "name"));
-	if (max_running)
+	if (options_given("max-running"))
 		put_int(job, "max_running", max_running);
 	if (max_fails)
 		put_value(job, "max_fails",

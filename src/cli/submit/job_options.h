@@ -14,6 +14,8 @@ extern const struct option_row job_options[];
 
 /* Returns the name of the first job option that was given, or NULL. */
 const char *job_options_used(void);
+/* Returns whether a job option was given that does more than limit the members of an existing job. */
+bool job_options_have_source(void);
 /*
  * Fills in job, a JSON object as for job.submit, from the options, the NULL-terminated operands and the input file. Its
  * "tasks" are empty if the input is. This checks only the syntax; the method validates the job. Commands call

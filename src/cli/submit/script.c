@@ -286,6 +286,12 @@ peek_file(const char *path, size_t len)
 	return text;
 }
 
+bool
+script_has_directives(const char *path)
+{
+	return directive_in_text(peek_file(path, PEEK_BYTES));
+}
+
 static bool
 is_script(const char *path)
 {
@@ -298,7 +304,7 @@ has_directives(const char *program, char path[PATH_MAX])
 {
 	if (strchr(program, '/') || !cli_in_path(program, path))
 		snprintf(path, PATH_MAX, "%s", program);
-	return directive_in_text(peek_file(path, PEEK_BYTES));
+	return script_has_directives(path);
 }
 
 static bool

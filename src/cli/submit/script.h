@@ -32,6 +32,8 @@ struct script {
 int script_load(const char *option, const char *program, const char *directory, struct script *script);
 /* Parses the command line again with the directives of a loaded script, so call this before using any other option. */
 int script_apply_directives(struct script *script);
+/* Returns whether path is a readable file with directives. */
+bool script_has_directives(const char *path);
 /* Frees what a loaded script owns, and zeroes it. */
 void script_clear(struct script *script);
 /*

@@ -197,6 +197,17 @@ add_variable(json_t *task, const char *key, const char *text)
 	return set_member(ensure_object(task, key), text, len, json_string(value));
 }
 
+int
+task_add_variables(json_t *task, const struct option_list *variables)
+{
+	int code = 0;
+
+	current_option = "env";
+	for (int i = 0; code == 0 && i < variables->count; i++)
+		code = add_variable(task, "env", variables->items[i]);
+	return code;
+}
+
 static void
 warn_about_functions(void)
 {
@@ -777,7 +788,7 @@ task_options_set_source(struct task_source *new_source)
 int
 task_options_default_queue(const char *name)
 {
-	if (name && !options_given("queue"))
+	if (name && !(queue && options_given("queue")))
 		queue = name;
 	files_set_queue(task_options_queue(), options_given("dry-run"));
 	return cli_check_queue(task_options_queue());
@@ -948,7 +959,7 @@ add_command(json_t *task, char **operands)
 	}
 	if (shell && operands[0])
 		return cli_usage("--shell takes the whole command; unexpected argument '%s'", operands[0]);
-	if (!shell && !operands[0] && (only_changes || (source && source->needs_no_command)))
+	if (!shell && !operands[0] && (source ? source->needs_no_command : only_changes))
 		return 0;
 	if (!shell && !operands[0]) /* with --file or --commands, each line has its own command */
 		return options_given("file") || options_given("commands") ? 0 : cli_usage("a command is missing");
@@ -1046,6 +1057,12 @@ task_options_make(char **operands, json_t *task)
 		cli_message("the time limit is %s, because a number without a unit means seconds",
 		    duration_exact(get_ms(task, "time_limit", 0), limit));
 	return code ? code : check_combinations(task);
+}
+
+void
+task_options_allow_no_command(void)
+{
+	only_changes = true;
 }
 
 int

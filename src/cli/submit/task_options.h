@@ -50,6 +50,8 @@ const char *task_options_used(void);
  * only the syntax of the options; the methods validate the task.
  */
 int task_options_make(char **operands, json_t *task);
+/* Declares that the command line changes an existing task or job, and so needs no command. */
+void task_options_allow_no_command(void);
 /* Like task_options_make() without operands, for the changes to an existing task, which need no command. */
 int task_options_make_changes(json_t *task);
 /*
@@ -59,6 +61,8 @@ int task_options_make_changes(json_t *task);
 void task_options_add_software(json_t *defaults, json_t *tasks);
 /* Resolves the relative output files of a line of --file or --stream like those of --stdout. defaults may be NULL. */
 int task_resolve_line_output(json_t *task, const json_t *defaults);
+/* Adds arguments of --env to the member "env". */
+int task_add_variables(json_t *task, const struct option_list *variables);
 /* Sets the command of a task. argv is NULL-terminated, and may hold any bytes. */
 void task_set_command(json_t *task, const char *const *argv);
 void task_set_input(json_t *task, const char *data, size_t len);

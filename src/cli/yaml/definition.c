@@ -60,7 +60,7 @@ static const struct option_hint hints[] = {
 
 /* Only one field of each group can apply. */
 static const char *const alternatives[] = { "command argv shell script", "at every", "stdin stdin-text",
-	"array each items", "at-most-once non-exclusive", "file stages" };
+	"array each items", "at-most-once non-exclusive" };
 
 json_t *
 definition_get(const json_t *definition, const char *field, const char *member)
@@ -84,8 +84,8 @@ definition_fail(const json_t *definition, const char *field, const char *problem
 	return document_fail(location ? location : definition_text(definition, "", "location"), field, "%s", problem);
 }
 
-static char *
-join_path(const char *directory, const char *path)
+char *
+definition_join_path(const char *directory, const char *path)
 {
 	return path[0] == '/' ? xstrdup(path) : xasprintf("%s/%s", directory, path);
 }
@@ -139,7 +139,7 @@ read_scalar(const struct field *field, json_t *value)
 		return reject(field, "contains a NUL byte");
 	const char *why = options_validate(row, text);
 	if (row->directive == DIRECTIVE_READS || has_word("script commands file local-dir", row->name)) {
-		char *path = join_path(field->directory, text);
+		char *path = definition_join_path(field->directory, text);
 
 		why = text[0] && access(path, R_OK) == 0 ? NULL : strerror(text[0] ? errno : ENOENT);
 		free(path);
@@ -313,7 +313,7 @@ definition_read(json_t *definition, json_t *mapping, const char *location, const
 
 	if (!json_is_object(mapping))
 		return document_fail(location, NULL, "expected indented fields, such as 'command: ./report.sh'");
-	char *own_directory = local ? join_path(directory, local) : xstrdup(directory);
+	char *own_directory = local ? definition_join_path(directory, local) : xstrdup(directory);
 	const struct field self = { .location = location, .directory = own_directory, .entries = json_array() };
 	add_entry(&self, mapping);
 	put_value(definition, "", self.entries);

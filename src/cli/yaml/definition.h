@@ -16,6 +16,8 @@ struct definition_kind {
 	const char *fields;              /* fields that are no options, separated by spaces */
 };
 
+/* Returns path, which is absolute or relative to directory, as a new string. */
+char *definition_join_path(const char *directory, const char *path);
 /* Returns the new absolute path of the directory of a file. For a pipe, that is the current directory. */
 char *definition_directory_of(const char *path);
 /*

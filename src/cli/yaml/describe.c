@@ -135,3 +135,152 @@ describe_task(const json_t *task, json_t *mapping)
 	put_string(mapping, "json", json_object_size(rest) ? text : NULL);
 	free(text);
 }
+
+/* ---- schedules ---- */
+
+static void
+omit_default(json_t *mapping, const char *field, const char *value)
+{
+	if (value && has_string(mapping, field, value))
+		json_object_del(mapping, field);
+}
+
+/* Returns whether the first member of a stage is within ranges such as "1,5-9", which may be NULL. */
+static bool
+is_needed(const json_t *stage, const char *ranges)
+{
+	const long number = atol(get_string_or(stage, "numbers", ""));
+
+	for (char *end; ranges; ranges = *end == ',' ? end + 1 : NULL) {
+		const long first = strtol(ranges, &end, 10), last = *end == '-' ? strtol(end + 1, &end, 10) : first;
+
+		if (first <= number && number <= last)
+			return true;
+	}
+	return false;
+}
+
+/* Turns the member numbers that a task waits for back into labels. */
+static void
+restore_labels(json_t *task, const json_t *stages)
+{
+	EACH_ITEM (source, json_object_get(task, "receive_stages"))
+		json_array_append(ensure_array(task, json_object_get(source, "offset") ? "receive_each" : "receive"),
+		    json_object_get(source, "label"));
+	EACH_ITEM (stage, stages) {
+		const char *label = get_string_or(json_object_get(stage, "task"), "label", "");
+
+		if (is_needed(stage, get_string(task, "needs_any")))
+			add_string(ensure_array(task, "after_any"), label);
+		if (is_needed(stage, get_string(task, "needs")) &&
+		    !contains_string(json_object_get(task, "receive"), label) &&
+		    !contains_string(json_object_get(task, "receive_each"), label))
+			add_string(ensure_array(task, "after"), label);
+	}
+}
+
+/* The indices of an array are the numbers of its members minus the offset. Steps follow a colon, and stay. */
+static void
+describe_array(const json_t *stage, json_t *mapping)
+{
+	char separator[2] = "", *end;
+
+	for (const char *at = get_string(stage, "numbers"); at; at = *end ? end + 1 : NULL) {
+		const long long number = strtoll(at, &end, 10) - (separator[0] == ':' ? 0 : get_count(stage, "offset"));
+
+		put_format(mapping, "array", "%s%s%lld", get_string_or(mapping, "array", ""), separator, number);
+		separator[0] = *end;
+	}
+}
+
+static json_t *
+describe_stage(const json_t *stage, const json_t *stages)
+{
+	json_auto_t *task = json_deep_copy(json_object_get(stage, "task"));
+	json_t *mapping = copy_members(json_object(), task, "label final");
+	const char *program = json_string_value(get_element(task, "argv", 0));
+
+	omit_default(task, "name", get_string_or(task, "label", program ? basename(program) : NULL));
+	restore_labels(task, stages);
+	delete_members(task, "label final needs needs_any receive_stages");
+	describe_task(task, mapping);
+	omit_default(mapping, "priority", task_options_find_field("priority")->preset);
+	if (json_object_get(stage, "items"))
+		copy_members(mapping, stage, "items");
+	else if (get_bool(stage, "expand"))
+		describe_array(stage, mapping);
+	return mapping;
+}
+
+static void
+describe_job(const json_t *job, json_t *mapping)
+{
+	json_auto_t *entry = copy_members(json_copy((json_t *)job), json_object_get(job, "shared"), FILE_MEMBERS);
+	json_auto_t *labeled = json_object();
+
+	delete_members(entry, "stages shared max_running max_fails");
+	describe_task(entry, mapping);
+	if (get_count(job, "max_running"))
+		put_format(mapping, "max-running", "%lld", get_count(job, "max_running"));
+	json_object_set_new(mapping, "max-fails", format_value(json_object_get(job, "max_fails")));
+	json_t *stages = ensure_array(mapping, "stages");
+	EACH_ITEM (stage, json_object_get(job, "stages")) {
+		json_t *described = add_value(stages, describe_stage(stage, json_object_get(job, "stages")));
+
+		if (get_string(described, "label"))
+			json_object_del(put_value(labeled, get_string(described, "label"), json_copy(described)),
+			    "label");
+		if (json_object_get(described, "files"))
+			ensure_object(mapping, "files");
+	}
+	if (json_object_size(labeled) == json_array_size(stages))
+		json_object_set(mapping, "stages", labeled);
+}
+
+json_t *
+describe_schedule(const char *name, const json_t *record)
+{
+	json_t *mapping =
+	    json_pack("{ss* ss ss* ss*}", "at", get_string(record, "times"), "tz", get_string_or(record, "zone", "UTC"),
+		"overlap", get_string(record, "overlap"), "catch-up", get_string(record, "catch_up"));
+	char time[DURATION_SIZE];
+
+	if (get_ms(record, "start_within", 0))
+		put_string(mapping, "start-within", duration_exact(get_ms(record, "start_within", 0), time));
+	if (json_object_get(record, "job"))
+		describe_job(json_object_get(record, "job"), mapping);
+	else
+		describe_task(json_object_get(record, "task"), mapping);
+	omit_default(mapping, "name", name);
+	omit_default(mapping, "overlap", "skip");
+	omit_default(mapping, "catch-up", "last");
+	omit_default(mapping, "priority", task_options_find_field("priority")->preset);
+	return mapping;
+}
+
+static int
+visit_files(json_t *mapping, const char *stage, describe_files_fn *visit, void *context)
+{
+	json_auto_t *files = json_incref(json_object_get(mapping, "files"));
+
+	json_object_del(mapping, "files");
+	return files ? visit(mapping, stage, files, context) : 0;
+}
+
+int
+describe_each_files(json_t *mapping, describe_files_fn *visit, void *context)
+{
+	json_t *stages = json_object_get(mapping, "stages"), *stage;
+	json_auto_t *list = json_is_array(stages) ? json_incref(stages) : json_array();
+	int code = visit_files(mapping, NULL, visit, context);
+	const char *label;
+	char number[24];
+
+	json_object_foreach (stages, label, stage)
+		json_array_append(list, stage);
+	EACH_ITEM (item, list) {
+		snprintf(number, sizeof number, "%zu", item_index + 1);
+		code = code ? code : visit_files(item, number, visit, context);
+	}
+	return code;
+}

@@ -12,3 +12,13 @@
 
 /* Adds the fields of a task to mapping. */
 void describe_task(const json_t *task, json_t *mapping);
+/* Returns the new mapping of a valid schedule record. Records with the same meaning give equal mappings. */
+json_t *describe_schedule(const char *name, const json_t *record);
+
+/* stage is NULL for the schedule itself, and otherwise the position of a stage. Returns 0 to continue. */
+typedef int describe_files_fn(json_t *mapping, const char *stage, const json_t *files, void *context);
+/*
+ * Removes "files" from the mapping of a schedule and then from those of its stages, and passes each to visit. A job is
+ * also visited if only its stages have files. Returns the first result other than 0.
+ */
+int describe_each_files(json_t *mapping, describe_files_fn *visit, void *context);

@@ -1,0 +1,436 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * zkq cron apply: makes the schedules of a queue match a YAML file.
+ */
+#include "config.h"
+
+#include "cli/cron/apply.h"
+
+#include <fcntl.h>
+#include <ftw.h>
+#include <stdlib.h>
+#include <string.h>
+#include <unistd.h>
+
+#include "base/exit_codes.h"
+#include "base/tarball.h"
+#include "base/words.h"
+#include "cli/submit/files.h"
+#include "cli/yaml/convert.h"
+#include "cli/yaml/describe.h"
+#include "core/util/alloc.h"
+
+#define OPEN_DIRECTORIES_MAX 16 /* for nftw(), which only gets slower in deeper trees */
+#define WORKER_CHECKS_MAX 20    /* each one reads all workers, which would make a large file slow */
+
+static bool dry, prune;
+
+static const struct option_row options[] = {
+	{ .name = "dry-run",
+	    .kind = OPTION_FLAG,
+	    .into = &dry,
+	    .help = "only show the differences; exit with 1 if there are any" },
+	{ .name = "prune",
+	    .kind = OPTION_FLAG,
+	    .into = &prune,
+	    .help = "remove the queue's schedules that the file does not have" },
+	CRON_DEFAULT_QUEUE_ROW,
+	{ 0 },
+};
+
+/* ---- differences ---- */
+
+/* Returns the new text of a value of describe.h. */
+static char *
+format_value(json_t *value)
+{
+	char *text = json_is_string(value) ? xstrdup(json_string_value(value)) : document_format(value);
+
+	if (!json_is_string(value))
+		text[strcspn(text, "\n")] = '\0';
+	return text;
+}
+
+/* Adds the values below a mapping to fields, under paths such as "stages.load.mem". */
+static void
+flatten(json_t *fields, const char *prefix, json_t *mapping)
+{
+	const char *key;
+	json_t *value;
+
+	json_object_foreach (mapping, key, value) {
+		char *path = xasprintf("%s%s%s", prefix, prefix[0] ? "." : "", key);
+		json_auto_t *numbered = json_object();
+
+		EACH_ITEM (stage, strcmp(key, "stages") == 0 ? value : NULL) {
+			char number[24];
+
+			snprintf(number, sizeof number, "%zu", stage_index + 1);
+			json_object_set(numbered, number, stage);
+		}
+		if (json_object_size(numbered) || json_is_object(value))
+			flatten(fields, path, json_is_object(value) ? value : numbered);
+		else
+			json_object_set(fields, path, value);
+		free(path);
+	}
+}
+
+static int
+on_temporary_file(const char *path, const struct stat *file, int kind, struct FTW *position)
+{
+	remove(path);
+	return 0;
+}
+
+/* Archives that were merged, or packed by another program, have no comparable digest. Packs them again into task. */
+static int
+repack_files(const json_t *files, json_t *task)
+{
+	char *directory = xasprintf("%s/zkq-XXXXXX", getenv("TMPDIR") ? getenv("TMPDIR") : "/var/tmp");
+	const int fd = mkdtemp(directory) ? open(directory, O_RDONLY | O_CLOEXEC) : -1;
+	const int previous_fd = open(".", O_PATH | O_CLOEXEC);
+	json_auto_t *names = json_array();
+	int code = fd >= 0 && fchdir(fd) == 0 ? files_extract(cron_queue, files, fd, names)
+					      : cli_fail_file(EXIT_IO, "create", directory);
+
+	files_set_queue(cron_queue, true);
+	if (code == 0)
+		code = files_send(task, NULL, &(struct option_list){ (const char *[]){ "." }, 1 });
+	if (fchdir(previous_fd) != 0 && code == 0)
+		code = cli_fail_file(EXIT_IO, "return to", "the current directory");
+	if (fd >= 0) {
+		nftw(directory, on_temporary_file, OPEN_DIRECTORIES_MAX, FTW_DEPTH | FTW_PHYS);
+		close(fd);
+	}
+	close(previous_fd);
+	free(directory);
+	return code;
+}
+
+/* Every checkout changes the modification times in an archive, so only the first half of its digest is compared. */
+static int
+summarize_files(json_t *mapping, const char *stage, const json_t *files, void *wanted)
+{
+	json_auto_t *task = copy_members(json_object(), files, "files_digest");
+	const char *digest = get_string_or(files, "files_digest", TARBALL_DIGEST_MERGED), *field;
+	bool repacks = wanted && files_are_sent(files) && has_prefix(digest, TARBALL_DIGEST_MERGED);
+	json_t *value;
+
+	json_object_foreach (wanted, field, value)
+		repacks &=
+		    !json_is_string(value) || strncmp(json_string_value(value), digest, TARBALL_DIGEST_SIZE / 2) != 0;
+	const int code = repacks ? repack_files(files, task) : 0;
+	if (files_are_sent(files))
+		put_format(mapping, "files", "%.*s", TARBALL_DIGEST_SIZE / 2,
+		    get_string_or(task, "files_digest", "unknown"));
+	EACH_ITEM (input, json_object_get(files, "inputs"))
+		if (!has_string(input, "as", "archive"))
+			add_string(ensure_array(mapping, get_string_or(input, "as", "")),
+			    get_string_or(input, "sha256", ""));
+	return code;
+}
+
+/* wanted has the fields with which a stored record will be compared. If it is NULL, no files are read. */
+static int
+list_fields(const char *name, const json_t *record, json_t *wanted, json_t *fields)
+{
+	json_auto_t *mapping = describe_schedule(name, record);
+	const int code = describe_each_files(mapping, summarize_files, wanted);
+	const char *label;
+	json_t *stage;
+
+	flatten(fields, "", mapping);
+	/* The order of the stages decides which of them start first. */
+	json_object_foreach (json_object_get(mapping, "stages"), label, stage)
+		add_string(ensure_array(fields, "stages"), label);
+	return code;
+}
+
+static int
+has_inputs(json_t *mapping, const char *stage, const json_t *files, void *context)
+{
+	return json_object_get(files, "inputs") != NULL;
+}
+
+/* Returns whether the file store has lost a file of a schedule, which applying the same definition repairs. */
+static bool
+has_lost_input(const char *name, const json_t *stored)
+{
+	json_auto_t *mapping = describe_schedule(name, stored), *request = cron_request(name);
+
+	put_bool(request, "dry_run", true);
+	put_bool(request, "check_inputs", true);
+	return describe_each_files(mapping, has_inputs, NULL) &&
+	    cli_try("schedule.set", json_incref(request), NULL, NULL, NULL) == ZKQ_EINVAL;
+}
+
+static void
+put_side(json_t *difference, const char *side, json_t *value)
+{
+	char *text = value ? format_value(value) : NULL;
+
+	if (text)
+		put_format(difference, side, "%s", text);
+	free(text);
+}
+
+/* Returns whether a new version of tzdata has changed the zone. Exceptions that have passed do not count. */
+static bool
+has_new_rules(const json_t *stored, const json_t *wanted)
+{
+	bool differs = strcmp(get_string_or(stored, "rule", ""), get_string_or(wanted, "rule", "")) != 0;
+
+	EACH_ITEM (exception, json_object_get(wanted, "exceptions")) {
+		bool known = get_time(exception, "from") <= cli_wall();
+
+		EACH_ITEM (old, json_object_get(stored, "exceptions"))
+			known |= json_equal(old, exception);
+		differs |= !known;
+	}
+	return differs && has_string(stored, "zone", get_string(wanted, "zone"));
+}
+
+/* Appends {"field", "old", "new"} to differences. The record "stored" may be NULL. */
+static int
+compare_records(const char *name, const json_t *stored, const json_t *wanted, json_t *differences)
+{
+	json_auto_t *old = json_object(), *new = json_object(), *both = json_object();
+	const bool is_lost = stored && has_lost_input(name, stored);
+	const char *field;
+	json_t *value;
+
+	list_fields(name, wanted, NULL, new);
+	const int code = stored ? list_fields(name, stored, is_lost ? NULL : new, old) : 0;
+	put_string(old, "files", is_lost ? "missing from the file store" : NULL);
+	json_object_update(both, new);
+	json_object_update(both, old);
+	json_object_foreach (both, field, value) {
+		if (json_equal(json_object_get(old, field), json_object_get(new, field)))
+			continue;
+		json_t *difference = add_value(differences, json_pack("{ss}", "field", field));
+		put_side(difference, "old", json_object_get(old, field));
+		put_side(difference, "new", json_object_get(new, field));
+	}
+	if (has_new_rules(stored, wanted))
+		add_value(differences,
+		    json_pack("{ss ss}", "field", "tz", "new", "the rules of this machine's tzdata"));
+	return code;
+}
+
+/* ---- planning ---- */
+
+/* Adds the pipeline of the field "file", which overrides the defaults but not the fields of the schedule itself. */
+static int
+read_pipeline(json_t *definition, const json_t *schedule)
+{
+	const char *name = definition_text(schedule, "file", "value");
+	char *path = definition_join_path(definition_text(schedule, "file", "directory"), name);
+	json_t *root;
+	int code = document_load(path, &root);
+
+	if (code == 0)
+		code = convert_read_pipeline(definition, root, path, cron_options);
+	if (code == 0 && get_string(root, "queue") && !has_string(root, "queue", cron_queue))
+		code = definition_fail(definition, "queue", "must be the queue of the schedule that runs this file");
+	free(path);
+	return code;
+}
+
+static int
+make_request(json_t *top, const char *name, json_t *request)
+{
+	static const struct definition_kind kind = { cron_options, "file stages" };
+	json_t *schedules = definition_get(top, "schedules", "value"), *mapping = json_object_get(schedules, name);
+	const char *location = document_locate(schedules, name), *directory = definition_text(top, "", "directory");
+	json_auto_t *own = json_object(), *definition = json_copy(top);
+	int code = definition_read(own, mapping, location, directory, &kind);
+	const bool has_file = json_object_get(own, "file");
+
+	json_object_del(definition, "schedules");
+	if (code == 0 && has_file && json_object_get(own, "stages"))
+		code = definition_fail(own, "stages", "cannot be combined with 'file'");
+	if (code == 0 && has_file)
+		code = read_pipeline(definition, own);
+	/* The scripts of a pipeline must have the same names as when its file is run directly. */
+	json_auto_t *pipeline = has_file ? json_incref(json_object_get(definition, "")) : NULL;
+	if (code == 0)
+		code = definition_read(definition, mapping, location, directory, &kind);
+	if (code == 0 && !json_object_get(definition, "at") && !json_object_get(definition, "every"))
+		code = definition_fail(definition, "at", "missing; write the times to run, such as 'at: 02:30'");
+	json_object_set(definition, "", pipeline);
+	if (code == 0)
+		code = convert_definition(definition, cron_options, cron_add_options, request);
+	if (!json_object_get(definition, "name"))
+		json_object_del(json_object_get(request, "job"), "name");
+	return code;
+}
+
+/* existing is the item of schedule.list, or NULL. */
+static int
+plan_schedule(json_t *top, const char *name, const json_t *existing, json_t *step)
+{
+	json_t *request = put_value(step, "request", cli_request("name", name)), *reply;
+	const json_t *stored = get_string(existing, "invalid_reason") ? NULL : json_object_get(existing, "schedule");
+
+	/* Otherwise, applying the file on a machine in another time zone would move every run. */
+	put_string(request, "zone", stored ? get_string(existing, "zone") : NULL);
+	int code = make_request(top, name, request);
+	if (code)
+		return code;
+	if (cli_try("schedule.check", json_deep_copy(request), NULL, NULL, &reply) != ZKQ_OK)
+		return convert_report(reply);
+	put_string(step, "change", existing ? "changed" : "new");
+	json_auto_t *wanted = json_incref(json_object_get(reply, "schedule"));
+	code = compare_records(name, stored, wanted, ensure_array(step, "differences"));
+	if (!get_element(step, "differences", 0))
+		put_string(step, "change", "unchanged");
+	return code;
+}
+
+static int
+read_top_level(const char *path, json_t *top)
+{
+	static const struct definition_kind kind = { cron_options, "queue schedules" };
+	char *directory = definition_directory_of(path);
+	json_t *root;
+	int code = document_load(path, &root);
+
+	if (code == 0 && !json_is_object(json_object_get(root, "schedules")))
+		code = document_fail(document_locate(root, json_object_get(root, "schedules") ? "schedules" : ""), NULL,
+		    "expected 'schedules:', and below it each name with its fields; see zkq-yaml(5)");
+	if (code == 0)
+		code = definition_read(top, root, document_locate(root, ""), directory, &kind);
+	free(directory);
+	if (code)
+		return code;
+	const char *queue = get_string(root, "queue");
+	if (queue && options_given("queue") && strcmp(queue, cron_queue) != 0)
+		return definition_fail(top, "queue", "differs from --queue; leave out one of them");
+	/* The default queue depends on the environment, and may hold the schedules of another file. */
+	if (prune && !queue && !options_given("queue"))
+		return definition_fail(top, "queue", "missing; --prune requires this field or --queue");
+	cron_queue = queue ? queue : cron_queue;
+	return cron_select_queue();
+}
+
+int
+apply_plan(const char *path, bool dry_run, json_t *plan)
+{
+	json_auto_t *top = json_object(), *existing = json_object();
+	int code = read_top_level(path, top);
+	json_t *schedules = definition_get(top, "schedules", "value"), *value;
+	const char *name;
+
+	if (code || (code = cron_list_existing(existing)))
+		return code;
+	json_object_foreach (existing, name, value)
+		if (!json_object_get(schedules, name))
+			add_value(plan, json_pack("{ss ss}", "name", name, "change", "removed"));
+	if (json_object_size(schedules) + (prune ? 0 : json_array_size(plan)) > CRON_SCHEDULES_MAX)
+		return definition_fail(top, "schedules", "a queue can have at most 1000; use several queues");
+	json_object_foreach (schedules, name, value) {
+		files_set_queue(cron_queue, dry_run);
+		if (code == 0)
+			code = plan_schedule(top, name, json_object_get(existing, name),
+			    add_value(plan, cli_request("name", name)));
+	}
+	return code;
+}
+
+/* ---- changing ---- */
+
+static void
+print_side(const json_t *difference, const char *side, char sign)
+{
+	if (!get_string(difference, side))
+		return;
+	printf("  %c ", sign);
+	terminal_print(get_string(difference, "field"));
+	fputs(": ", stdout);
+	terminal_print(get_string(difference, side));
+	putchar('\n');
+}
+
+static void
+print_step(const json_t *step)
+{
+	printf("%s: %s%s\n", get_string(step, "name"), dry ? "would be " : "", get_string(step, "change"));
+	EACH_ITEM (difference, json_object_get(step, "differences")) {
+		print_side(difference, "old", '-');
+		print_side(difference, "new", '+');
+	}
+	fflush(stdout);
+}
+
+static int
+execute_step(const json_t *step, bool check_workers)
+{
+	const bool removes = has_string(step, "change", "removed");
+	const char *name = get_string(step, "name");
+	json_t *request = cron_request(name), *reply;
+
+	json_object_update(request, json_object_get(step, "request"));
+	if (!removes)
+		put_bool(request, "check_workers", check_workers);
+	const int code = cli_call(removes ? "schedule.remove" : "schedule.set", request, &reply);
+	if (code) {
+		cli_message("stopped at the schedule %s; apply the file again to make the remaining changes", name);
+		return code;
+	}
+	if (get_string(reply, "no_worker"))
+		cli_message("warning: no worker can run the tasks of %s now: %s", name, get_string(reply, "no_worker"));
+	if (get_bool(reply, "paused") && !settings.quiet)
+		cli_message("%s: the schedule stays paused", name);
+	if (!get_bool(reply, "has_leader") && !settings.quiet)
+		cli_message_once("no dispatcher is the leader; the changes take effect once there is one");
+	return 0;
+}
+
+/* The plan begins with the removals, so that a renamed schedule never exists twice. */
+static int
+cmd_cron_apply(int argc, char **argv)
+{
+	json_auto_t *plan = json_array(), *reply = cli_request("schema", "zkq.cron.apply/1");
+	const bool prints = !settings.json && !settings.quiet;
+	int code = apply_plan(argv[0], dry, plan), changed = 0;
+
+	if (code)
+		return code;
+	EACH_ITEM (step, plan) {
+		if (has_string(step, "change", "removed") && !prune) {
+			put_string(step, "change", "kept");
+			if (prints)
+				cli_message("%s is not in the file; --prune removes it", get_string(step, "name"));
+		} else if (!has_string(step, "change", "unchanged")) {
+			if (!dry && (code = execute_step(step, changed < WORKER_CHECKS_MAX)))
+				return code;
+			changed++;
+			if (prints)
+				print_step(step);
+		}
+		json_object_del(step, "request");
+	}
+	put_time(reply, "time", cli_wall());
+	put_string(reply, "queue", cron_queue);
+	json_object_set(reply, "items", plan);
+	if (settings.json)
+		cli_print_json(reply);
+	if (prints)
+		cli_message("queue %s: %d of %zu schedules %schanged", cron_queue, changed, json_array_size(plan),
+		    dry ? "would be " : "");
+	return dry && changed ? EXIT_NO : EXIT_OK;
+}
+
+const struct command command_cron_apply = {
+	.name = "cron apply",
+	.about = "create and change schedules to match a YAML file",
+	.usage = "zkq cron apply [OPTIONS] FILE",
+	.examples = "zkq cron apply --prune --dry-run schedules.yaml",
+	.notes =
+	    "'zkq help yaml' describes the file; '-' is standard input. Pauses and the history of runs are kept. A "
+	    "file with an error changes nothing.",
+	.options = options,
+	.operand = "file",
+	.run = cmd_cron_apply,
+};

@@ -1,0 +1,229 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * zkq cron export: writes the schedules of a queue as YAML, and their files into directories beside it.
+ */
+#include "config.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include "base/exit_codes.h"
+#include "base/words.h"
+#include "cli/cron/apply.h"
+#include "cli/submit/files.h"
+#include "cli/yaml/describe.h"
+#include "cli/yaml/document.h"
+#include "core/util/alloc.h"
+
+static bool force;
+static char *path, *directory; /* the YAML file, and its directory with a final slash; NULL = standard output */
+
+static const struct option_row options[] = {
+	{ .name = "force", .kind = OPTION_FLAG, .into = &force, .help = "overwrite existing files" },
+	CRON_DEFAULT_QUEUE_ROW,
+	{ 0 },
+};
+
+/* Each schedule has its own directory, because two of them may store different versions of one script. */
+static char *
+format_directory(const char *schedule, const char *stage)
+{
+	return xasprintf("%s%s%s%s", directory, schedule, stage ? "/stage-" : "", stage ? stage : "");
+}
+
+static int
+check_unused(const char *target)
+{
+	if (force || access(target, F_OK) != 0)
+		return 0;
+	return cli_fail(EXIT_NO, "Exists", NULL, true, "%s exists, so nothing was written; use --force to overwrite it",
+	    target);
+}
+
+static int
+check_directory(json_t *mapping, const char *stage, const json_t *files, void *schedule)
+{
+	if (!path)
+		return cli_usage("the schedule %s has files, which cannot be printed; name a file to write, as in "
+				 "zkq cron export schedules.yaml",
+		    (char *)schedule);
+	char *target = format_directory(schedule, NULL);
+	const int code = check_unused(target);
+	free(target);
+	return code;
+}
+
+/* Opens a directory, which is created if necessary. An exported link must not lead later files elsewhere. */
+static int
+open_directory(const char *target)
+{
+	return mkdir(target, 0777) == 0 || errno == EEXIST
+	    ? open(target, O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC)
+	    : -1;
+}
+
+static int
+write_stdin(json_t *mapping, const json_t *input, int directory_fd)
+{
+	static const char name[] = "standard-input";
+	const int fd = openat(directory_fd, name, O_WRONLY | O_CREAT | O_TRUNC | O_NOFOLLOW | O_CLOEXEC, 0666);
+
+	if (fd < 0)
+		return cli_fail_file(EXIT_IO, "create", name);
+	FILE *out = xcheck(fdopen(fd, "w"));
+	const int code = files_download_input(cron_queue, input, out);
+	put_string(mapping, "stdin", name);
+	return fclose(out) != 0 && code == 0 ? cli_fail_file(EXIT_IO, "write", name) : code;
+}
+
+/* Lists the top-level files in "send", unless there is only the script. */
+static void
+put_sent(json_t *mapping, const char *target, const json_t *names)
+{
+	const char *program = json_string_value(get_element(mapping, "command", 0));
+
+	EACH_ITEM (item, names) {
+		const char *name = json_string_value(item);
+		char *top = xstrndup(name, strcspn(name, "/")), *file = xasprintf("%s/%s", target, name);
+		const bool is_script = program && has_prefix(program, "./") && strcmp(program + 2, name) == 0;
+
+		if (!(is_script && json_array_size(names) == 1) &&
+		    !contains_string(json_object_get(mapping, "send"), top))
+			add_string(ensure_array(mapping, "send"), top);
+		/* The fields already have the effect of these lines, which may name files that were not sent. */
+		if ((is_script || !program) && script_has_directives(file))
+			put_bool(mapping, "ignore-directives", true);
+		free(file);
+		free(top);
+	}
+}
+
+static int
+write_files(json_t *mapping, const char *stage, const json_t *files, void *schedule)
+{
+	json_auto_t *names = json_array();
+	char *target = format_directory(schedule, stage);
+	const int fd = open_directory(target);
+	int code = fd < 0 ? cli_fail_file(EXIT_IO, "create", target) : files_extract(cron_queue, files, fd, names);
+
+	put_string(mapping, "local-dir", basename(target));
+	put_sent(mapping, target, names);
+	EACH_ITEM (input, json_object_get(files, "inputs"))
+		if (code == 0 && has_string(input, "as", "stdin"))
+			code = write_stdin(mapping, input, fd);
+	if (fd >= 0)
+		close(fd);
+	free(target);
+	return code;
+}
+
+static int
+write_document(const char *text)
+{
+	FILE *out = fopen(path, "we");
+
+	if (!out)
+		return cli_fail_file(EXIT_IO, "create", path);
+	const bool written = fputs(text, out) >= 0;
+	return fclose(out) == 0 && written ? 0 : cli_fail_file(EXIT_IO, "write", path);
+}
+
+/* Makes sure that applying the export would change nothing. */
+static int
+verify_export(void)
+{
+	json_auto_t *plan = json_array();
+	const int code = apply_plan(path, true, plan);
+
+	EACH_ITEM (step, code ? NULL : plan)
+		if (!has_string(step, "change", "unchanged"))
+			return cli_fail(EXIT_NO, "Invalid", NULL, true,
+			    "the export of %s differs from the cluster; its directory may have older files; see "
+			    "'zkq cron apply --dry-run %s'",
+			    get_string(step, "name"), path);
+	return code;
+}
+
+static int
+export_schedules(json_t *existing)
+{
+	json_auto_t *root = cli_request("queue", cron_queue);
+	json_t *schedules = ensure_object(root, "schedules"), *value;
+	int code = path ? check_unused(path) : 0;
+	const char *name;
+
+	json_object_foreach (code ? NULL : existing, name, value) {
+		if (get_string(value, "invalid_reason"))
+			return cli_fail(EXIT_DATA, "Invalid", NULL, true,
+			    "%s: invalid schedule (%s); replace or remove it first", name,
+			    get_string(value, "invalid_reason"));
+		json_auto_t *probe = json_deep_copy(put_value(schedules, name,
+		    describe_schedule(name, json_object_get(value, "schedule"))));
+		if ((code = describe_each_files(probe, check_directory, (char *)name)))
+			return code;
+	}
+	if (code == 0 && path && access(directory, F_OK) != 0 && mkdir(directory, 0777) != 0)
+		code = cli_fail_file(EXIT_IO, "create", directory);
+	json_object_foreach (schedules, name, value)
+		if (code == 0)
+			code = describe_each_files(value, write_files, (char *)name);
+	char *text = code ? NULL : document_format(root);
+	if (text && path && (code = write_document(text)) == 0)
+		code = verify_export();
+	if (code == 0 && (!path || settings.json))
+		cron_print_yaml(text);
+	free(text);
+	return code;
+}
+
+static void
+on_any_schedule(void *context, json_t *schedule)
+{
+	const char *queue = get_string(schedule, "queue");
+
+	if (strcmp(queue, cron_queue) != 0)
+		cli_message_once("the schedules of the queue %s are not included; export them with -Q %s", queue,
+		    queue);
+}
+
+static int
+cmd_cron_export(int argc, char **argv)
+{
+	json_auto_t *existing = json_object();
+	struct stat file;
+
+	if (argc > 1)
+		return cli_usage("specify only one file");
+	if (argc == 1 && argv[0][0] && strcmp(argv[0], "-") != 0) {
+		const bool is_directory = !basename(argv[0])[0] || (stat(argv[0], &file) == 0 && S_ISDIR(file.st_mode));
+
+		path = xasprintf("%s%s%s", argv[0], is_directory && basename(argv[0])[0] ? "/" : "",
+		    is_directory ? "schedules.yaml" : "");
+		directory = strchr(path, '/') ? xstrndup(path, (size_t)(basename(path) - path)) : xstrdup("./");
+	}
+	int code = cron_select_queue();
+	if (code == 0 && (code = cron_list_existing(existing)) == 0)
+		code = export_schedules(existing);
+	const size_t count = json_object_size(existing);
+	if (code == 0 && path && !settings.quiet)
+		cli_message("queue %s: wrote %zu schedule%s to %s", cron_queue, count, plural(count), path);
+	if (code == 0 && !options_given("queue"))
+		cli_try("schedule.list", json_pack("{si}", "history", 0), on_any_schedule, NULL, NULL);
+	return code;
+}
+
+const struct command command_cron_export = {
+	.name = "cron export",
+	.about = "write the schedules of a queue as YAML, with their scripts",
+	.usage = "zkq cron export [OPTIONS] [FILE]",
+	.examples = "zkq cron export ops/schedules.yaml",
+	.notes = "The files of each schedule go into a directory with its name, beside FILE. Without FILE, the YAML is "
+		 "printed, which is possible only if no schedule has files.",
+	.options = options,
+	.reads = true,
+	.run = cmd_cron_export,
+};

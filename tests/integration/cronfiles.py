@@ -1,0 +1,163 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Tests schedules in YAML files, partial changes of schedules, and manual runs with options."""
+import json
+import pathlib
+import random
+import shlex
+import shutil
+import unittest
+
+import stories
+
+SCRIPT = '#!/bin/sh\necho one "$@" $A\n'
+PIPELINE = """\
+max-fails: 10%
+stages:
+  merge: {receive: parts, shell: cat part* lib/text own, send: own}
+  parts: {array: '0-4:2,7', after: first, shell: 'echo {} >part{}', return: 'part{}'}
+  first: {command: ./first.sh, items: [a, [b, c]]}
+  clean: {final: true, after-any: merge, command: 'true'}
+"""
+
+
+class Files(unittest.TestCase):
+    def setUp(self):
+        self.cluster = self.enterContext(stories.Cluster())
+        self.cluster.dispatcher("d1")
+        self.cluster.worker("w1", 4)
+        self.cluster.ready(1)
+        self.top = pathlib.Path(self.cluster.folder)
+        self.write("job.sh", SCRIPT)
+        self.write("lib/text", "library\n")
+
+    def write(self, name, text):
+        (self.top / name).parent.mkdir(parents=True, exist_ok=True)
+        (self.top / name).write_text(text)
+
+    def cron(self, line, code=0):
+        done = self.cluster.zkq("cron", *shlex.split(line))
+        self.assertEqual(done.returncode, code, done.stdout + done.stderr)
+        return done
+
+    def output(self, line):
+        return self.cron("run -f " + line).stdout.partition("\n")[2]
+
+    def records(self):
+        return {item["name"]: item["schedule"] for item in json.loads(self.cron("list --json").stdout)["items"]}
+
+    def check_export(self):
+        """Applies a copy that has lost what git loses: times, most permissions, and empty directories."""
+        before = self.records()
+        self.cron("export out/")
+        for path in filter(pathlib.Path.is_file, (self.top / "out").rglob("*")):
+            copy = self.top / "checkout" / path.relative_to(self.top / "out")
+            copy.parent.mkdir(parents=True, exist_ok=True)
+            shutil.copyfile(path, copy).chmod(path.stat().st_mode & 0o700)
+        for option in "--dry-run", "--prune":
+            self.assertEqual(self.cron("apply checkout/schedules.yaml " + option).stdout, "")
+        self.assertEqual(self.records(), before)
+
+    @stories.sanitized
+    @stories.short
+    def test_apply_and_export(self):
+        text = "queue: default\nat: '@yearly'\nschedules:\n" + "".join("  s%d: {command: ./job.sh %d}\n" % (i, i) for i in range(20))
+        self.write("s.yaml", "tz: Asia/Tokyo\n" + text)
+        self.cluster.zkq("queue", "create", "other")
+        self.cron("set -Q other foreign --at=@yearly true")
+        self.assertIn("s19: would be new\n", self.cron("apply --dry-run s.yaml", 1).stdout)
+        self.cron("apply s.yaml")
+        task = self.cron("run -w s1").stdout.strip()
+        self.cron("pause s1")
+        before = self.records()
+        text = text.replace("job.sh 1}", "job.sh 1, mem: 1G}").replace("  s2:", "#")
+        for line, message in (("z: {shell: a, at: 61 * * * *}", "line 24: at: "), ("z: {shell: a, tz: Mars}", "line 24: tz: "),
+                              ("a.b: {shell: a}", "line 24: "), ("z: {shell: a, restart: always}", "line 24: restart: "),
+                              ("z: {shell: a, after: s1}", "line 24: after: "), ("z: {file: s.yaml}", "line 3: schedules: ")):
+            self.write("s.yaml", text + "  " + line)
+            self.assertIn(message, self.cron("apply --prune s.yaml", 65).stderr)
+        self.write("s.yaml", text.partition("\n")[2])
+        self.assertIn("queue: missing", self.cron("apply --prune s.yaml", 65).stderr)
+        self.assertEqual(self.records(), before)
+        self.write("s.yaml", text)
+        self.assertEqual(self.cron("apply s.yaml").stdout, "s1: changed\n  + mem: 1G\n")
+        self.assertEqual(self.cron("apply --prune --dry-run s.yaml", 1).stdout, "s2: would be removed\n")
+        self.cron("apply --prune s.yaml")
+        self.assertEqual(set(before) - set(self.records()), {"s2"})
+        self.assertRegex(self.cron("show s1").stdout, "(?s)paused.*" + task)
+        self.write("job.sh", SCRIPT.replace("one", "two"))
+        self.assertIn("  + files: ", self.cron("apply s.yaml").stdout)
+        self.assertEqual(self.output("s3"), "two 3\n")
+        self.check_export()
+        self.assertIn("--force", self.cron("export out/", 1).stderr)
+        self.assertIn("has files", self.cron("export", 64).stderr)
+
+    def test_export_of_every_kind(self):
+        self.write("lines.sh", "#!/bin/sh\n#ZKQ --send lib --where a --return x --each items --notify mailto:a@b.c\n")
+        self.write("items", "no\n1.10\n")
+        self.write("binary", "a\0\n b \n\n")
+        self.write("tasks", '{"noop":true}\n{"argv":["./job.sh"],"stdout":"o","return":["o"],"on":"w1"}\n')
+        (self.top / "lib/empty").mkdir()
+        for number, options in enumerate((
+                "./lines.sh", "--commands=items -j1 --max-fails=0", "--file=tasks", "--array=5-9 -n x ./job.sh {}",
+                "-C / ./absent '' ' #' \udcff", "-i binary -eA= -eB='a: b\n' --at-most-once --umask=027 --shell='a\n  b\n'",
+                "--mem=1500000 --gpus=0.5 --mutex=m --limit=l:2 --spread=zone:1 --where=a --where=b -t90s500ms --warn-signal=USR1@5s "
+                "-r2 --retry-on=1-3,timeout --secret=S -p0 --overlap=queue --start-within=1h --near=/eu --preemptible true")):
+            self.cron("set s%d --every=300d %s" % (number, options))
+        for name, text in ("p.yaml", PIPELINE), ("own", "own\n"), ("first.sh", SCRIPT):
+            self.write("sub/" + name, text)
+        self.write("s.yaml", "send: lib\nschedules:\n  etl: {at: '@yearly', file: sub/p.yaml}\n")
+        self.cron("apply s.yaml")
+        self.check_export()
+        self.cron("remove etl")
+        self.cron("apply checkout/schedules.yaml")
+        self.assertIn("0\n2\n4\n7\nlibrary\nown\n", self.output("etl"))
+        self.write("out/s0/lib/stale", "")
+        self.assertIn("the export of s0 differs", self.cron("export --force out", 1).stderr)
+
+    def test_large_files(self):
+        self.cluster.store()
+        self.write("lib/large", random.Random(1).randbytes(1500000).hex())
+        self.cron("set a --at=@yearly --send=lib -i lib/large --shell='cmp - lib/large'")
+        self.cron("set b --at=@yearly --send=lib --array=1-2 ./job.sh")
+        self.write("job.sh", SCRIPT + "wc -c <lib/large\n")
+        self.cron("set b ./job.sh")
+        self.write("sub/p.yaml", "command: ../job.sh")
+        self.write("s.yaml", "schedules:\n  c: {at: '@yearly', send: lib/large, file: sub/p.yaml}")
+        self.cron("apply s.yaml")
+        (self.top / "lib/large").chmod(0o600)
+        self.cron("apply --dry-run s.yaml")
+        self.check_export()
+        for name in self.cluster.objects.names():
+            if "/in/" in name:
+                self.cluster.objects.remove(name)
+        self.cron("apply --dry-run checkout/schedules.yaml", 1)
+        self.assertEqual([name for name in self.cluster.objects.names() if "/in/" in name], [])
+        self.cron("apply checkout/schedules.yaml")
+        self.assertEqual((self.output("a"), self.output("b")), ("", "one\n3000000\n" * 2))
+
+    def test_set_changes_only_what_is_given(self):
+        self.write("job.sh", SCRIPT + "cat lib/text\n")
+        self.cron("set s --at=@yearly --tz=Asia/Tokyo --overlap=queue --notify=mailto:a@b.c -eA=a --mem=64M --send=lib ./job.sh x")
+        for options, output in (("-eB=b --mem=128M", "x a"), ("./job.sh y", "y a"), ("--array=1", "y a"), ("-j1 -eA=c", "y c"),
+                                ("./job.sh {}", "1 c"), ("--array=2 --mem=256M", "2 c")):
+            self.cron("set s " + options)
+            self.assertEqual(self.output("s"), "one %s\nlibrary\n" % output)
+            self.assertIn("s: unchanged", self.cron("set s " + options).stderr)
+        self.write("p.yaml", "stages:\n  a: {shell: echo $B, mem: 32M}\n  b: {shell: echo $A, after: a}\n")
+        self.cron("set s --file=p.yaml")
+        self.assertEqual(self.output("s -eA=d"), "b\nd\n")
+        self.assertRegex(self.cron("export").stdout, "(?s)Asia/Tokyo.*overlap: queue.*mailto:a@b.c.*max-running: 1.*32M.*256M")
+        self.cron("set s true", 65)
+        self.cron("set s --replace --at=@yearly --tz=UTC ./job.sh")
+        self.cron("set s --shell=pwd")
+        self.assertEqual(self.cron("export").stdout, "queue: default\nschedules:\n  s:\n    at: '@yearly'\n    tz: UTC\n    shell: pwd\n")
+
+    def test_run_with_options(self):
+        self.cron("set s --at='30 0 22 7 *' --tz=Europe/Berlin -eA=a --shell='echo $ZKQ_INSTANT $A \"$@\"'")
+        self.assertEqual(self.output("s --date=2025-07-22 -eA=b -- -x y"), "2025-07-21T22:30:00Z b -x y\n")
+        self.assertEqual(self.output("s --date='2025-01-02 00:00'"), "2025-01-01T23:00:00Z a\n")
+        self.assertIn("no run on that day", self.cron("run s --date=2025-07-21", 65).stderr)
+        self.cron("run s -eZKQ_ID=1", 65)
+        self.cron("set s --at='* * 22 7 *' --shell=true")
+        self.assertIn("several runs", self.cron("run s --date=2025-07-22", 65).stderr)
+        self.assertIn("would ignore the arguments", self.cron("run s -- x", 65).stderr)
