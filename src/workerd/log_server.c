@@ -346,21 +346,40 @@ serve_log(struct log_server *server, struct http_request *request)
 	free_reader(reader);
 }
 
+/* Returns the first segment that the request's token claims to be valid for; see core/worker/log_tokens.h. */
+static unsigned
+find_first_segment(const struct http_request *request)
+{
+	const char *header = http_request_header(request, "Authorization"), *dot = header ? strchr(header, '.') : NULL;
+
+	return dot ? (unsigned)strtoul(dot + 1, NULL, 10) : 0;
+}
+
+/* kind is "" or FILES_TOKEN_SUFFIX. */
+static bool
+has_token(const struct log_server *server, const struct http_request *request, const char *queue, const char *kind)
+{
+	const unsigned first_segment = find_first_segment(request);
+	char suffix[sizeof ".4294967295"] = "", token[TRUST_MAC_SIZE + sizeof suffix];
+	char scope[QUEUE_NAME_MAX + sizeof FILES_TOKEN_SUFFIX + sizeof suffix];
+
+	if (!server->token)
+		return false;
+	if (first_segment)
+		snprintf(suffix, sizeof suffix, ".%u", first_segment);
+	snprintf(scope, sizeof scope, "%s%s%s", queue, kind, suffix);
+	trust_output_token(server->token, scope, token);
+	return http_bearer_is(request, strcat(token, suffix));
+}
+
 /* Returns whether the request has a token of its task's queue that is valid for the requested file. */
 static bool
 is_authorized(const struct log_server *server, struct http_request *request, const char *queue)
 {
-	char token[TRUST_MAC_SIZE], scope[QUEUE_NAME_MAX + sizeof FILES_TOKEN_SUFFIX];
-
-	if (!server->token)
-		return false;
-	trust_output_token(server->token, queue, token);
-	if (http_bearer_is(request, token))
+	if (has_token(server, request, queue, ""))
 		return true;
-	snprintf(scope, sizeof scope, "%s" FILES_TOKEN_SUFFIX, queue);
-	trust_output_token(server->token, scope, token);
 	return fnmatch("/log/*/*/files", http_path(request), FNM_PATHNAME) == 0 && !http_query(request, "stderr") &&
-	    http_bearer_is(request, token);
+	    has_token(server, request, queue, FILES_TOKEN_SUFFIX);
 }
 
 static void
@@ -368,10 +387,13 @@ on_request(void *context, struct http_request *request)
 {
 	struct log_server *server = context;
 	char queue[QUEUE_NAME_MAX + 1] = "";
+	unsigned long long segment = 0;
 
-	sscanf(http_path(request), "/log/%32[^.]", queue);
+	sscanf(http_path(request), "/log/%32[^.].%18llu", queue, &segment);
 	if (!is_authorized(server, request, queue))
 		http_reply(request, 401, "the bearer token of the task's queue is needed\n");
+	else if (segment < find_first_segment(request))
+		http_reply(request, 404, "no such log\n");
 	else if (!http_hold(request, queue))
 		http_reply(request, 503, "too many downloads are running, in total or for this queue\n");
 	else

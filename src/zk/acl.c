@@ -104,6 +104,7 @@ static const struct {
 	[NODE_STORE_INSTANCE] = { CLUSTER, { R,           R,             R } },
 	[NODE_DRAIN]          = { CLUSTER, { R,           R,             R } }, /* see acl_rights() */
 	[NODE_DRAIN_WORKER]   = { CLUSTER, { R,           R,             R } },
+	[NODE_RETIRED]        = { CLUSTER, { R,           0,             0 } },
 	[NODE_LIMITS]         = { CLUSTER, { R,           R,             R } },
 	[NODE_LIMIT]          = { CLUSTER, { R,           R,             R } },
 	[NODE_ROSTER]         = { CLUSTER, { R,           R,             R } }, /* see acl_rights() */

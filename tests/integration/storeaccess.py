@@ -1,15 +1,21 @@
 # SPDX-License-Identifier: Apache-2.0
 """The store and the tree: which keys reach which files, the identity of the backend, and the client's failover."""
 import contextlib
+import hashlib
+import http.server
 import json
+import random
 import signal
+import ssl
+import threading
 
 import backends
 import stories
+from httpaccess import make_certificate
 from proxy import Forwarder
 from storeserver import Client
 from stories import Cluster
-from teams import TeamCase
+from teams import GROUP, TeamCase
 
 from kazoo.exceptions import NoAuthError
 
@@ -26,6 +32,12 @@ def connect(cluster, store, right="input", queue="default"):
 
 def store_findings(cluster):
     return {item["code"] for item in json.loads(cluster.zkq("doctor", "--json").stdout)["items"] if "Store" in item["code"]}
+
+
+def write_large_file(cluster):
+    with open(cluster.folder + "/large", "wb") as file:
+        file.write(random.Random(1).randbytes(3 << 20))
+    return file.name
 
 
 class Isolation(TeamCase):
@@ -56,6 +68,8 @@ class Isolation(TeamCase):
                 self.assertEqual(render.request("GET", "/in/render/../../../" + stored)[0], 400)
             for right in "read", "output":
                 self.assertEqual(connect(cluster, store, right, "sales").put(ABSENT), 403)
+            for key in "render", "sales.read", "store":
+                self.refused(key, "sales", "submit", "-Q", "sales", "--send", write_large_file(cluster), "--", "true")
             self.assertEqual(cluster.objects.names(), [stored])
             self.refused("store", "admin", "admin", "reset-store")
             self.assertNotIn(sales.record["token"], self.zkq(None, "admin", "export"))
@@ -79,6 +93,26 @@ class Isolation(TeamCase):
                 store.signal(signal.SIGCONT)
                 self.assertFalse(connect(cluster, store, queue="again").has(SECRET))
                 self.assertEqual(old.put(SECRET), 401)
+
+    def test_worker_withholds_the_output_of_a_deleted_queue(self):
+        with self.begin() as cluster:
+            cluster.dispatcher("d1")
+            cluster.worker("w1", queues="again")
+
+            def run_in_new_queue(*options):
+                self.zkq(None, "queue", "create", "again", *options)
+                task = self.submit(None, "again", "--", "seq", "10000")
+                self.zkq(None, "wait", task)
+                return task, cluster.wait(lambda: cluster.record("/zkq/queues/again/logkeys/w1"), 60, "the token")
+            old, record = run_in_new_queue()
+            self.assertEqual(self.request_output(record, old), 200)
+            self.zkq(None, "queue", "remove", "--force", "again")
+            cluster.wait(lambda: not cluster.client.exists("/zkq/queues/again"), 60, "the queue is gone")
+            new, record = run_in_new_queue("--unix-group", GROUP)
+            self.assertEqual(len(self.zkq("again", "logs", new).split()), 10000)
+            self.assertEqual(self.request_output(record, old), 404)
+            for suffix in "", ".0", ".4294967296":
+                self.assertEqual(self.request_output(dict(record, token=record["token"].partition(".")[0] + suffix), old), 401)
 
     @stories.slow
     def test_revocation(self):
@@ -166,3 +200,73 @@ class Identity(TeamCase):
                 store = cluster.store(command)
                 self.assertEqual(connect(cluster, store).has(SECRET), has_files)
                 self.assertEqual("StoreOfOtherTree" in store_findings(cluster), not has_files)
+
+
+class Impostor(http.server.BaseHTTPRequestHandler):
+    """A fake instance. It answers uploads with the next of server.statuses, where None breaks the connection."""
+
+    def do_HEAD(self):
+        self.server.requests += 1
+        self.reply(200 if self.path in self.server.pieces else 404, self.server.pieces.get(self.path, b""))
+
+    do_GET = do_HEAD
+
+    def do_PUT(self):
+        self.server.requests += 1
+        status = self.server.statuses.pop(0) if self.server.statuses else 200
+        if status:
+            data = self.rfile.read(int(self.headers["Content-Length"]))
+            if status == 200 and self.path.endswith(hashlib.sha256(data).hexdigest()):
+                self.server.pieces[self.path] = data
+            self.reply(status, b"the reason\n")
+
+    def reply(self, status, body):
+        self.wfile.write(b"HTTP/1.1 %d X\r\nContent-Length: %d\r\n\r\n%s" % (status, len(body), body * (self.command != "HEAD")))
+
+
+class Failover(TeamCase):
+    def setUp(self):
+        self.pieces = {}
+
+    def announce(self, name, statuses=(), certificate=None):
+        server = http.server.HTTPServer(("127.0.0.1", 0), Impostor)
+        server.statuses, server.requests, server.pieces = list(statuses), 0, self.pieces
+        if certificate:
+            context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+            context.load_cert_chain(self.cluster.folder + "/cert.pem", self.cluster.folder + "/key.pem")
+            server.socket = context.wrap_socket(server.socket, server_side=True)
+        threading.Thread(target=server.serve_forever, args=(0.05,)).start()
+        self.addCleanup(server.server_close)
+        self.addCleanup(server.shutdown)
+        for path in "/zkq/store", "/zkq/queues/default/storekeys":
+            self.cluster.client.set(path, b'{"id":"0123456789abcdef"}')
+        record = {"address": "127.0.0.1:%d" % server.server_port, "token": "t", "certificate": certificate}
+        self.cluster.client.create("/zkq/queues/default/storekeys/%s.input" % name, json.dumps(record).encode(), ephemeral=True)
+        return server
+
+    def send(self, code=0):
+        self.pieces.clear()
+        return self.zkq(None, "submit", "--send", write_large_file(self.cluster), "--", "true", code=code)
+
+    def test_failures_are_retried_or_reported(self):
+        with self.begin() as cluster:
+            server = self.announce("a", [507])
+            self.assertIn("the reason", self.send(code=69))
+            self.assertFalse(cluster.live())
+            for status in None, 401, 429, 503:
+                server.statuses = [status]
+                self.send()
+                self.assertEqual(server.statuses, [])
+            server.statuses = [None] * 1000
+            self.announce("b")
+            self.send()
+
+    def test_only_the_announced_certificate_gets_the_token(self):
+        with self.begin() as cluster:
+            make_certificate(cluster.folder)
+            wrong = self.announce("a", certificate="0" * 64)
+            self.assertIn("certificate is not the announced one", self.send(code=69))
+            with open(cluster.folder + "/cert.pem", encoding="ascii") as file:
+                self.announce("b", [200, None], hashlib.sha256(ssl.PEM_cert_to_DER_cert(file.read())).hexdigest())
+            self.send()
+            self.assertEqual(wrong.requests, 0)

@@ -48,14 +48,17 @@ log_tokens_publish(struct worker *worker, const char *queue)
 }
 
 static void
-add_token(struct worker *worker, struct zk_request *multi, struct node node, const char *scope, bool replace)
+add_token(struct worker *worker, struct zk_request *multi, struct node node, uint32_t first_segment, bool replace)
 {
+	const char *suffix = first_segment ? arena_printf(&worker->plan->arena, ".%u", (unsigned)first_segment) : "";
+	const char *scope = arena_printf(&worker->plan->arena, "%s%s%s", node.queue,
+	    node.kind == NODE_FILEKEY ? FILES_TOKEN_SUFFIX : "", suffix);
 	struct record record = { .kind = REC_BYTES };
 	char text[LOG_TOKEN_MAX + 1];
 
 	worker->log_tokens.derive(worker->log_tokens.secret, scope, text);
-	record.bytes.data =
-	    arena_printf(&worker->plan->arena, "{\"v\":1,\"log\":\"%s\",\"token\":\"%s\"}", worker->self.log, text);
+	record.bytes.data = arena_printf(&worker->plan->arena, "{\"v\":1,\"log\":\"%s\",\"token\":\"%s%s\"}",
+	    worker->self.log, text, suffix);
 	record.bytes.len = strlen(record.bytes.data);
 	if (replace)
 		add_delete(worker->plan, multi, node, ANY_VERSION);
@@ -78,11 +81,23 @@ log_tokens_drive(struct worker *worker)
 	struct log_token *token = &tokens->list[i];
 	/* Only the watch matters: the queue may not exist yet, or may be deleted and created again. */
 	plan_exists(worker->plan, TAG_SYNC, 0, node_of_queue(NODE_LOGKEYS, token->queue), true);
-	struct zk_request *multi = step_txn(worker, "log-key", TAG_LOGKEY, (uint64_t)i);
-	add_token(worker, multi, node_logkey(token->queue, worker->name), token->queue, token->replace);
-	add_token(worker, multi, node_filekey(token->queue, worker->name),
-	    arena_printf(&worker->plan->arena, "%s" FILES_TOKEN_SUFFIX, token->queue), token->replace_files);
+	plan_get(worker->plan, TAG_LOGKEY, (uint64_t)i, node_of_queue(NODE_RETIRED, token->queue), REC_TAIL, false);
 	token->wanted = false;
+}
+
+static void
+on_retired_read(struct worker *worker, struct log_token *token, const struct zk_reply *reply)
+{
+	const uint32_t first_segment = reply->rc == RC_OK && !reply->bad ? reply->record.tail.tail : 0;
+
+	/* If the secret has changed since the read, that may be for the key of a newer queue. */
+	token->wanted |= worker->reg.state != REG_DONE;
+	if (token->wanted)
+		return;
+	struct zk_request *multi = step_txn(worker, "log-key", TAG_LOGKEY, reply->arg);
+	add_token(worker, multi, node_logkey(token->queue, worker->name), first_segment, token->replace);
+	add_token(worker, multi, node_filekey(token->queue, worker->name), first_segment, token->replace_files);
+	worker->log_tokens.busy = true;
 }
 
 void
@@ -93,7 +108,9 @@ log_tokens_reply(struct worker *worker, const struct zk_reply *reply)
 
 	assert(tokens->busy && tokens->due);
 	tokens->busy = false;
-	if (reply->rc == RC_OK) {
+	if (reply->kind == REQ_GET && (reply->rc == RC_OK || reply->rc == RC_NONODE)) {
+		on_retired_read(worker, token, reply);
+	} else if (reply->rc == RC_OK) {
 		token->replace = token->replace_files = true;
 		renew_confirmed(worker, reply->sent_ms);
 	} else if (step_unanswered(reply)) {

@@ -5,6 +5,9 @@
  * it. The address is stored with it, because the workers of other queues could replace workers/<w> to capture tokens.
  *
  * A second token, in NODE_FILEKEY, admits only to returned files. Other workers use it for tasks that receive them.
+ *
+ * The output of a deleted queue remains on the worker. The tokens of a later queue with that name therefore end in
+ * ".<its first segment>", which is also part of their derivation, and admit to no earlier segment.
  */
 #pragma once
 
@@ -23,13 +26,13 @@ struct log_tokens {
 	struct log_token *list;         /* every queue that this process has served, because its output remains */
 	int count, room;
 	bool due;  /* some token may be wanted */
-	bool busy; /* a transaction is in flight */
+	bool busy; /* a request is in flight */
 };
 
 /* Schedules the publication of all tokens. Call this after each registration. */
 void log_tokens_publish_all(struct worker *worker);
 /* Schedules the publication of one token. Call this when the queue has been created or deleted. */
 void log_tokens_publish(struct worker *worker, const char *queue);
-/* Sends the next transaction, if one is due. The worker must be registered. */
+/* Sends the next request, if one is due. The worker must be registered. */
 void log_tokens_drive(struct worker *worker);
 void log_tokens_reply(struct worker *worker, const struct zk_reply *reply);
