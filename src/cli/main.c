@@ -93,7 +93,7 @@ print_all_commands(void)
 	      "Commands:\n",
 	    stdout);
 	for (int i = 0; i < COMMANDS; i++)
-		printf("  %-15s%s\n", commands[i]->name, commands[i]->about);
+		printf("  %-17s  %s\n", commands[i]->name, commands[i]->about);
 	fputs("\nTopics: " TOPICS "\nManual: zkq(1), zkq(7)\n", stdout);
 }
 
@@ -169,7 +169,7 @@ print_group_help(const char *word)
 	printf("Usage: zkq %s COMMAND [OPTIONS] [ARGUMENTS]\n\nCommands:\n", word);
 	for (int i = 0; i < COMMANDS; i++)
 		if (begins_with(commands[i]->name, word))
-			printf("  %-15s%s\n", commands[i]->name, commands[i]->about);
+			printf("  %-17s  %s\n", commands[i]->name, commands[i]->about);
 	printf("\nMore: zkq help %s COMMAND. Manual: zkq-%s(1)\n", word, word);
 }
 

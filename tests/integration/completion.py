@@ -54,7 +54,7 @@ class Completion(unittest.TestCase):
         self.assertIn(held, self.zkq("status", "--name", "a\\[1]"))
 
         # Every command completes these options, whichever table they come from.
-        for name in re.findall(r"(?m)^  ([a-z]+(?: [a-z]+)?)  ", self.zkq("--help-all")):
+        for name in re.findall(r"(?m)^  ([a-z]+(?: [a-z-]+)?)  ", self.zkq("--help-all")):
             options = self.offered("zkq %s --" % name)
             for option, wanted in {"--queue=": queues, "--worker=": {"w1"}, "--schedule=": schedules}.items():
                 if option in options:
