@@ -94,25 +94,33 @@ class Isolation(TeamCase):
                 self.assertFalse(connect(cluster, store, queue="again").has(SECRET))
                 self.assertEqual(old.put(SECRET), 401)
 
-    def test_worker_withholds_the_output_of_a_deleted_queue(self):
+    def test_worker_withholds_the_files_of_a_deleted_queue(self):
         with self.begin() as cluster:
             cluster.dispatcher("d1")
-            cluster.worker("w1", queues="again")
+            cluster.worker("w1", queues="again,render")
+            cluster.store()
 
-            def run_in_new_queue(*options):
+            def run_in_new_queue(sent, *options):
                 self.zkq(None, "queue", "create", "again", *options)
-                task = self.submit(None, "again", "--", "seq", "10000")
+                task = self.submit(None, "again", *sent, "--", "seq", "10000")
                 self.zkq(None, "wait", task)
                 return task, cluster.wait(lambda: cluster.record("/zkq/queues/again/logkeys/w1"), 60, "the token")
-            old, record = run_in_new_queue()
+            old, record = run_in_new_queue(["--send", write_large_file(cluster)])
             self.assertEqual(self.request_output(record, old), 200)
+            planned = self.submit(None, "again", "--hold", "--send", cluster.folder + "/large", "--", "true")
+            inputs = json.loads(self.zkq(None, "show", "--json", planned))["items"][0]["task"]["inputs"]
             self.zkq(None, "queue", "remove", "--force", "again")
             cluster.wait(lambda: not cluster.client.exists("/zkq/queues/again"), 60, "the queue is gone")
-            new, record = run_in_new_queue("--unix-group", GROUP)
+            new, record = run_in_new_queue([], "--unix-group", GROUP)
             self.assertEqual(len(self.zkq("again", "logs", new).split()), 10000)
             self.assertEqual(self.request_output(record, old), 404)
             for suffix in "", ".0", ".4294967296":
                 self.assertEqual(self.request_output(dict(record, token=record["token"].partition(".")[0] + suffix), old), 401)
+            for queue in "again", "render":     # the input is still in the worker's cache
+                parent = "/zkq/queues/" + queue
+                self.connect(queue).create(parent + "/inbox/theft", json.dumps({"argv": ["true"], "inputs": inputs}).encode())
+                moved = cluster.wait(lambda: cluster.record(parent + "/moved/x/theft"), 60, "the task is accepted")
+                self.assertEqual(cluster.result(moved["id"]).get("reason_code"), "InputLost")
 
     @stories.slow
     def test_revocation(self):
