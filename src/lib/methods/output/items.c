@@ -26,6 +26,8 @@ emit(struct output_items *items, int stream, const char *data, size_t size)
 	json_t *item = json_object();
 	put_string(item, "stream", items->file ? items->file : output_stream_names[stream]);
 	put_bytes(item, "data", data, size);
+	if (items->tail)
+		put_bool(item, "tail", true);
 	call_emit(items->call, item);
 }
 

@@ -17,6 +17,7 @@ struct output_items {
 	const char *file;           /* "files" or "result" for these streams, which require raw; else NULL */
 	struct sha256_ctx hash;     /* the checksum of that file */
 	bool received;              /* any data has been added */
+	bool tail;                  /* the data is the end of the output, and does not continue earlier items */
 	bool raw;                   /* emit each piece as it is, without looking at its characters */
 	struct output_lines *lines; /* if not NULL, the items are numbered lines */
 	size_t prefix;              /* with lines: the length of the timestamp before each line of the data */

@@ -354,6 +354,7 @@ deliver_last_attempt(struct output *output, const char *tail, size_t len)
 		return SOURCE_DROPPED;
 	if (fetch->delivered)
 		return deliver_rest(output, tail, len) ? SOURCE_WORKER : SOURCE_PARTIAL;
+	output->items.tail = !tail_is_all;
 	deliver_tail(output, tail, len);
 	/* Numbered lines do not depend on their timestamps. */
 	if ((tail_is_all && output->items.lines) || (!(wanted[0] && sizes[0]) && !(wanted[1] && sizes[1])))
@@ -653,9 +654,13 @@ explain_source(const struct output *output, enum source source, json_t *reply)
 static void
 explain_store(const struct output *output, json_t *problem)
 {
-	if (problem)
-		put_format(problem, "message", "%s%s", get_string(problem, "message"),
-		    fetch_describe_store(output->call, &output->fetch));
+	if (!problem)
+		return;
+	put_format(problem, "message", "%s%s", get_string(problem, "message"),
+	    fetch_describe_store(output->call, &output->fetch));
+	if (!fetch_is_complete(&output->fetch) &&
+	    (output->fetch.store_error == ZKQ_ESTOREDOWN || is_worker_busy(output)))
+		put_bool(problem, "retry_safe", true);
 }
 
 /*
@@ -751,6 +756,8 @@ read_archive(struct output *output, json_t *reply)
 		put_problem(reply, "WorkerUnreachable", "%s, then run 'zkq get %s'", why, archive.id);
 	else
 		set_error(output, error);
+	if (error == ZKQ_ESTOREDOWN)
+		put_bool(json_object_get(reply, "incomplete"), "retry_safe", true);
 	return output->items.received ? SOURCE_PARTIAL : SOURCE_NONE;
 }
 
