@@ -7,11 +7,14 @@ dist_zkqpython_DATA = \
 	%D%/zkq/_client.py \
 	%D%/zkq/_definition.py \
 	%D%/zkq/_dev.py \
+	%D%/zkq/_download.py \
 	%D%/zkq/_errors.py \
 	%D%/zkq/_executor.py \
 	%D%/zkq/_http.py \
 	%D%/zkq/_library.py \
+	%D%/zkq/_outage.py \
 	%D%/zkq/_payload.py \
+	%D%/zkq/_proxy.py \
 	%D%/zkq/_runner.py \
 	%D%/zkq/_schedule.py \
 	%D%/zkq/_script.py \

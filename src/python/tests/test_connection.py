@@ -193,7 +193,7 @@ def test_wait_continues_after_a_broken_connection(cluster, caplog, until):
     with contextlib.closing(Proxy(address, b"task.wait", True)) as proxy:
         task = zkq.Client("http://" + proxy.address).submit(["true"])
         threading.Thread(target=lambda: (until(lambda: caplog.records), proxy.heal())).start()
-        assert task.wait().ok and "trying to reconnect" in caplog.text
+        assert task.wait().ok and "will try again" in caplog.text
 
 
 def test_wait_needs_no_reply_after_the_last_item(cluster, monkeypatch):
@@ -205,9 +205,9 @@ def test_wait_needs_no_reply_after_the_last_item(cluster, monkeypatch):
 
 
 @contextlib.contextmanager
-def start_server(directory, *options):
+def start_server(directory, *options, port=0):
     """Runs another zkq-web, and yields its port."""
-    command = ["zkq-web", "--http-address=127.0.0.1:0", f"--link-key-file={directory}/key", *options]
+    command = ["zkq-web", f"--http-address=127.0.0.1:{port}", f"--link-key-file={directory}/key", *options]
     with subprocess.Popen(command, stdout=subprocess.PIPE, text=True) as server:
         try:
             yield urllib.parse.urlsplit(next(line for line in server.stdout if "/#key=" in line).strip()).port
@@ -263,7 +263,7 @@ def test_one_warning_for_many_waits(cluster, closed_port, caplog):
         return await asyncio.gather(*(task.wait.aio(0.3) for task in tasks), return_exceptions=True)
 
     assert all(isinstance(error, zkq.Timeout) for error in asyncio.run(main(zkq.Client("http://" + closed_port))))
-    assert caplog.text.count("trying to reconnect") <= 1
+    assert caplog.text.count("will try again") <= 1
 
 
 def test_stopping_server_counts_as_unreachable(cluster, tmp_path):

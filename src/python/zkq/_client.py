@@ -14,19 +14,16 @@ import warnings
 import weakref
 from typing import Any, AsyncGenerator, Callable, Iterable, Mapping
 
-from ._async import Stream, operation, sleep
+from ._async import Stream, operation
 from ._definition import Command, Duration, make_job, make_single_stage_job, make_task, to_json, to_request, to_seconds
-from ._errors import Error, Invalid, Json, NotFound, OutcomeUnknown, Timeout, Unreachable, check_item, make_error
+from ._errors import Error, Invalid, Json, NotFound, OutcomeUnknown, Timeout, check_item, make_error
 from ._http import HttpTransport
 from ._library import LibraryTransport
+from ._outage import Backoff, is_temporary
 from ._schedule import Schedule
 from ._task import Job, Task, make_handle
 from ._transport import Call, Transport, get_ids
 
-# The pause before an interrupted wait is continued.
-RECONNECT_DELAY_S = 1.0
-# An outage interrupts all waits of a client, which warns about it only once in this time.
-WARNING_INTERVAL_S = 60
 # Longer timeouts, such as infinity, would overflow the timers of Python. This is about 30 years.
 WAIT_MAX_S = 1e9
 
@@ -70,7 +67,7 @@ class Client:
             raise ValueError("timeout must be greater than 0")
         self._over_http = url is not None
         self._address = urllib.parse.urlsplit(url).netloc if url else hosts or os.environ.get("ZKQ_ZK")
-        self._next_warning = 0.0
+        self._next_warnings: dict[type, float] = {}  # of Backoff
         self._open: Callable[[], Transport]
         if url is None:
             self._open = lambda: LibraryTransport(settings, timeout)
@@ -231,26 +228,25 @@ class Client:
         The "id" of an item is the element of ids, which may have the form JOB[17].
         """
         deadline = None if timeout is None else time.monotonic() + min(timeout, WAIT_MAX_S)
-        warned = False
+        backoff = Backoff(self, deadline)
         while ids:
             try:
                 async for item in _read(self._get_transport().start_wait(sorted(ids)), deadline):
                     for id in ids & get_ids(item):
                         ids.remove(id)
+                        backoff.reset()
                         yield {**item, "id": id}
                 if ids:
                     raise NotFound(f"{min(ids)}: no such task")
-            except (Unreachable, Timeout) as error:
+            except Error as error:
                 if not ids:  # only the reply was missing
                     return
-                remaining = RECONNECT_DELAY_S if deadline is None else deadline - time.monotonic()
-                if remaining <= 0:
-                    raise Timeout(f"task {min(ids)} has not ended within {timeout:g} s; it continues") from None
-                if not warned and time.monotonic() >= self._next_warning:
-                    self._next_warning = time.monotonic() + WARNING_INTERVAL_S
-                    log.warning("still waiting for task %s, and trying to reconnect: %s", min(ids), error)
-                warned = True
-                await sleep(min(remaining, RECONNECT_DELAY_S))
+                try:
+                    await backoff.pause(f"wait for task {min(ids)}", error)
+                except Error:
+                    if is_temporary(error):
+                        raise Timeout(f"task {min(ids)} has not ended within {timeout:g} s; it continues") from None
+                    raise
 
     # ---- schedules ----
 

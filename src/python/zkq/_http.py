@@ -12,6 +12,7 @@ import http.client
 import io
 import json
 import os
+import re
 import socket
 import ssl
 import threading
@@ -21,6 +22,7 @@ from typing import Any, cast
 
 from ._async import run_blocking
 from ._errors import ConfigError, Json, Timeout
+from ._proxy import find_proxy
 from ._transport import Call, get_ids
 
 # The server sends an empty line every 15 seconds, so a longer silence than this means that the connection is dead.
@@ -38,6 +40,8 @@ REGROUP_S, REGROUP_PER_TASK_S = 0.2, 0.002
 READING = {"check", "explain", "get", "list", "output", "ping", "select", "wait"}
 # These methods have no timeout by default, and the client's timeout does not apply to them.
 WAITING = {"task.output", "task.wait"}
+# The error codes for the statuses below 500 with which a proxy refuses a request. The others mean Config.
+PROXY_ERRORS = {408: "Unreachable", 413: "TooLarge", 429: "Unreachable"}
 
 
 class HttpTransport:
@@ -64,11 +68,21 @@ class HttpTransport:
         self._address = parts.hostname, parts.port or (443 if parts.scheme == "https" else 80)
         self._tls = ssl.create_default_context() if parts.scheme == "https" else None
         self._timeout = timeout
+        self._proxy = find_proxy(parts.scheme, *self._address)
+        if self._proxy:
+            self.url += f" (through the proxy {self._proxy.host}:{self._proxy.port})"
+        if self._proxy and not self._tls:
+            self.path = f"http://{parts.netloc.rpartition('@')[2]}{self.path}"
+            self.headers.update(self._proxy.headers)
 
     def make_connection(self, timeout: float) -> http.client.HTTPConnection:
-        if self._tls:
-            return http.client.HTTPSConnection(*self._address, timeout=timeout, context=self._tls)
-        return http.client.HTTPConnection(*self._address, timeout=timeout)
+        address = (self._proxy.host, self._proxy.port) if self._proxy else self._address
+        if not self._tls:
+            return http.client.HTTPConnection(*address, timeout=timeout)
+        connection = http.client.HTTPSConnection(*address, timeout=timeout, context=self._tls)
+        if self._proxy:
+            connection.set_tunnel(*self._address, self._proxy.headers)
+        return connection
 
     def start(self, method: str, request: Json) -> Call:
         is_long = method in ("task.wait", "cluster.watch") or request.get("follow") or request.get("wait")
@@ -280,7 +294,7 @@ class _HttpCall(Call):
             status = f"the response is not from zkq: {response.status} {response.reason}"
             if response.status >= 500:  # from a proxy, which may have passed the request on
                 raise http.client.HTTPException(status)
-            self.fail("TooLarge" if response.status == 413 else "Config", f"{self._transport.url}: {status}")
+            self.fail(PROXY_ERRORS.get(response.status, "Config"), f"{self._transport.url}: {status}")
             return
         for line in response:
             if not line.isspace():
@@ -301,5 +315,7 @@ class _HttpCall(Call):
             self.fail("Cancelled", "the client is closed")
         elif isinstance(error, ssl.SSLCertVerificationError):
             self.fail("Config", f"{url}: {error.verify_message}; set SSL_CERT_FILE to the certificate of its authority")
+        elif status := re.match(r"Tunnel connection failed: ([34]\d\d)", str(error)):  # it has no attribute for this
+            self.fail(PROXY_ERRORS.get(int(status[1]), "Config"), f"{url}: {error}; check HTTPS_PROXY and NO_PROXY")
         else:
             self.fail("Unreachable", f"{url}: {error}")

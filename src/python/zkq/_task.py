@@ -2,7 +2,6 @@
 """Task and Job: handles for what has been submitted."""
 from __future__ import annotations
 
-import collections
 import contextlib
 import os
 import tempfile
@@ -12,6 +11,7 @@ from typing import IO, TYPE_CHECKING, Any, AsyncGenerator, AsyncIterator, Genera
 from . import _archive
 from ._async import Stream, operation, run_blocking
 from ._definition import Duration, decode, make_task, to_request, to_seconds
+from ._download import Download
 from ._errors import Error, Invalid, Json, OutputIncomplete, TaskFailed, Timeout, Unreachable, check_item, make_error
 
 if TYPE_CHECKING:
@@ -200,27 +200,8 @@ class Task:
             file.seek(0)
             yield file
 
-    async def _download(self, stream: str, follow: bool = False) -> AsyncGenerator[bytes, None]:
-        request = {"id": self.id, "raw": True, "follow": follow, "stream": None if stream == "both" else stream}
-        received: collections.Counter[str] = collections.Counter()
-        async for message in self._client._messages("task.output", request):
-            if "attempt" in message:  # the result has the sizes of the last attempt only
-                received.clear()
-            if data := decode(message, "data"):
-                received[message["stream"]] += len(data)
-                yield data
-        self.info = message.get("task", self.info)
-        if "incomplete" in message:
-            raise make_error({"id": self.id, **message["incomplete"]}, OutputIncomplete)
-        for name in ("stdout", "stderr") if stream == "both" else (stream,):
-            size = self.info.get("result_withheld_bytes" if name == "result" else name + "_bytes")
-            if file := self.info.get(name + "_file"):
-                text = f"its {name} goes to the file {file}; read that file"
-            elif (name in ("files", "result") or self.info.get("log_complete")) and received[name] != size:
-                text = f"received {received[name]} bytes of {name}, but the result records {size}; try again"
-            else:
-                continue
-            raise make_error({"id": self.id, "code": "OutputIncomplete", "message": text}, OutputIncomplete)
+    def _download(self, stream: str, follow: bool = False) -> AsyncGenerator[bytes, None]:
+        return Download(self, stream, follow).read()
 
     # ---- changes ----
 

@@ -12,7 +12,7 @@ import uuid
 import zlib
 from typing import Any, Coroutine, TypeVar
 
-from ._client import RECONNECT_DELAY_S, Client, log
+from ._client import Client, log
 from ._definition import decode
 from ._errors import Error, Json, OutcomeUnknown, RemoteError, Timeout, Unreachable, check_item
 from ._runner import VALUES_FILE
@@ -21,6 +21,8 @@ from ._transport import SIGNAL_CHECK_S
 
 T = TypeVar("T")
 
+# The pause before a submission or a cancellation is repeated.
+RECONNECT_DELAY_S = 1.0
 # Single calls are submitted together up to this size, which is half of the default --max-body of zkq-web.
 BATCH_BYTES_MAX = 512 << 10
 # Large values are downloaded this many at a time, to spare the workers and the connections of zkq-web.
