@@ -256,7 +256,7 @@ add_lines(json_t *job, json_t *tasks)
 	json_object_del(probe, "receive_each");
 	int code = task_options_check(probe);
 	json_decref(probe);
-	if (code == 0)
+	if (code == 0 && !file)
 		code = job_input_read(&input, tasks);
 	if (code || (file && input.document))
 		return code;
@@ -279,14 +279,19 @@ job_options_make(char **operands, json_t *job)
 		input.kind = commands ? INPUT_COMMANDS : INPUT_TASKS;
 		input.path = commands ? commands : file;
 	}
+	json_t *tasks = put_value(job, "tasks", json_array());
 	int code = check_combinations(operands);
 
+	/* A YAML file may name the queue to which the files of the command line are uploaded. */
+	if (code == 0 && file)
+		code = job_input_read(&input, tasks);
+	if (code == 0 && file && input.document)
+		code = task_options_default_queue(get_string(input.document, "queue"));
 	if (code == 0)
 		code = job_options_from_command(operands, job);
 	json_t *defaults = json_object_get(job, "defaults");
 	if (code)
 		return code;
-	json_t *tasks = put_value(job, "tasks", json_array());
 	if (array || each)
 		warn_about_unreplaced(defaults);
 	if (array)
