@@ -21,6 +21,7 @@ dist_zkqpython_DATA = \
 	%D%/zkq/_task.py \
 	%D%/zkq/_tracker.py \
 	%D%/zkq/_transport.py \
+	%D%/zkq/_upload.py \
 	%D%/zkq/airflow.py \
 	%D%/zkq/dask.py \
 	%D%/zkq/py.typed \

@@ -311,8 +311,6 @@ def test_any_method(client):
         (zkq.Invalid, "relative", lambda c: c.submit(["true"], files={"../a": ""})),
         (zkq.Invalid, "name", lambda c: c.tasks(name=None)),
         (zkq.Invalid, "times", lambda c: c.set_schedule("bad", "sometimes", ["true"])),
-        (zkq.TooLarge, "64 KiB", lambda c: c.submit(["true"], files={"a": os.urandom(70_000)})),
-        (zkq.TooLarge, "input", lambda c: c.submit(["true"], input=bytes(70_000))),
         (TypeError, "shell=True", lambda c: c.submit("ls -l")),
         (TypeError, "collection", lambda c: c.map(["true"], "abc")),
         (FileNotFoundError, "missing", lambda c: c.submit(["true"], send="missing")),
@@ -357,7 +355,6 @@ def test_errors_name_the_problem(client):
         (zkq.Invalid, "stdout, stderr, both", lambda: job.output("junk")),
         (zkq.Invalid, "'A-B' is invalid", lambda: client.submit(["true"], env={"A-B": ""})),
         (zkq.Invalid, "B is not a string", lambda: client.submit(["true"], env={"A": "", "B": 1})),
-        (zkq.TooLarge, "input: 80000 bytes", lambda: client.submit(["cat"], input="é" * 40_000)),
     ):
         with pytest.raises(kind, match=text):
             action()

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import base64
+import contextlib
 import filecmp
 import fnmatch
 import gzip
@@ -10,11 +11,12 @@ import io
 import os
 import re
 import shutil
+import stat
 import tarfile
 import tempfile
 import warnings
 from pathlib import Path, PurePosixPath
-from typing import IO, Iterator, Mapping
+from typing import IO, Iterator, Mapping, cast
 
 from ._errors import Invalid, Json, TooLarge
 
@@ -30,6 +32,20 @@ def name_of(path: str | os.PathLike[str], directory: str = ".") -> str:
     """Return the name of a sent file on the worker: its path below the directory, or else its base name."""
     relative = Path(os.path.relpath(path, directory))
     return os.path.basename(os.path.abspath(path)) if ".." in relative.parts else str(relative)
+
+
+def check_name(name: str) -> None:
+    """Raise Invalid unless a file can be sent under this name."""
+    if not _is_below(name):
+        raise Invalid(f"file {name!r}: the name must be a relative path without '..'")
+
+
+def resolve_link(name: str, text: str) -> PurePosixPath | None:
+    """Return the name that a symbolic link refers to, or None unless it is safe as src/base/tarball.h defines it."""
+    base, steps = PurePosixPath(name).parent.parts, PurePosixPath(text).parts
+    while base and steps[:1] == ("..",):
+        base, steps = base[:-1], steps[1:]
+    return None if not text or text.startswith("/") or ".." in steps else PurePosixPath(*base, *steps)
 
 
 def collect(paths: list[str], contents: Mapping[str, str | bytes], directory: str = ".") -> dict[str, bytes]:
@@ -55,8 +71,7 @@ def pack(files: Mapping[str, bytes]) -> str:
     buffer = io.BytesIO()
     with tarfile.open(fileobj=buffer, mode="w", format=tarfile.GNU_FORMAT) as archive:
         for name, data in sorted(files.items()):
-            if not _is_below(name):
-                raise Invalid(f"file {name!r}: the name must be a relative path without '..'")
+            check_name(name)
             entry = tarfile.TarInfo(name)
             entry.size, entry.mode = len(data), 0o755
             archive.addfile(entry, io.BytesIO(data))
@@ -66,17 +81,26 @@ def pack(files: Mapping[str, bytes]) -> str:
     return base64.b64encode(packed).decode()
 
 
+def _list_entries(archive: tarfile.TarFile) -> list[tarfile.TarInfo]:
+    """Return the entries of a returned archive, which is not trusted."""
+    entries = [entry for entry in archive if entry.name != "."]
+    for entry in entries:
+        is_safe_link = entry.issym() and resolve_link(entry.name, entry.linkname)
+        if not (entry.isreg() or entry.isdir() or is_safe_link) or not _is_below(entry.name):
+            raise Invalid(f"returned file {entry.name!r}: not a regular file or a safe link with a relative path")
+    return entries
+
+
 def unpack(file: IO[bytes]) -> Iterator[tuple[tarfile.TarInfo, IO[bytes]]]:
-    """Yield the regular files of a returned archive, which is not trusted."""
+    """Yield the regular files of a returned archive, and the links to them."""
     with tarfile.open(fileobj=file, mode="r:") as archive:
-        entries = [entry for entry in archive if not entry.isdir()]
-        for entry in entries:
-            if not entry.isreg() or not _is_below(entry.name):
-                raise Invalid(f"returned file {entry.name!r}: not a regular file with a relative path")
-        for entry in entries:
-            content = archive.extractfile(entry)
-            assert content
-            yield entry, content
+        for entry in _list_entries(archive):
+            try:
+                content = archive.extractfile(entry)
+            except (KeyError, RecursionError):  # a broken or circular link
+                continue
+            if content:
+                yield entry, content
 
 
 def extract(file: IO[bytes], directory: Path, return_spec: Json, replace: bool) -> tuple[list[Path], list[Path]]:
@@ -89,31 +113,64 @@ def extract(file: IO[bytes], directory: Path, return_spec: Json, replace: bool) 
     paths: list[Path] = []
     kept: list[Path] = []
     errors = []
-    for entry, content in [pair for pair in unpack(file) if _is_wanted(pair[0].name, directory, return_spec)]:
-        try:
-            (paths if _write(entry, content, directory, replace) else kept).append(directory / entry.name)
-        except (OSError, Invalid) as error:
-            errors.append(error)
+    with tarfile.open(fileobj=file, mode="r:") as archive:
+        entries = [entry for entry in _list_entries(archive) if _is_entry_wanted(entry, directory, return_spec)]
+        new_directories = [entry for entry in entries if entry.isdir() and not os.path.lexists(directory / entry.name)]
+        # Links come last, so that no file is written through them.
+        for entry in sorted(entries, key=tarfile.TarInfo.issym):
+            try:
+                written = _write(archive, entry, directory, replace)
+            except (OSError, Invalid) as error:
+                errors.append(error)
+            else:
+                if not entry.isdir():
+                    (paths if written else kept).append(directory / entry.name)
     if errors:
         raise errors[0]
+    for entry in new_directories:
+        _set_attributes(directory / entry.name, entry, 0o700 | (directory / entry.name).stat().st_mode & stat.S_ISGID)
     return paths, kept
 
 
-def _write(entry: tarfile.TarInfo, content: IO[bytes], directory: Path, replace: bool) -> bool:
+def _set_attributes(path: Path, entry: tarfile.TarInfo, added_mode: int) -> None:
+    with contextlib.suppress(OSError, OverflowError):  # some file systems store neither modes nor times
+        if not entry.issym():
+            path.chmod(entry.mode & 0o777 | added_mode)
+        if entry.mtime > 0:
+            os.utime(path, (entry.mtime, entry.mtime), follow_symlinks=False)
+
+
+def _write(archive: tarfile.TarFile, entry: tarfile.TarInfo, directory: Path, replace: bool) -> bool:
     """Write one returned file. Return False if an existing file with other contents is kept."""
     path = directory / entry.name
     if not path.parent.resolve().is_relative_to(directory.resolve()):
         raise Invalid(f"returned file {entry.name!r}: a symbolic link leads out of {directory}")
-    path.parent.mkdir(parents=True, exist_ok=True)
+    if entry.issym() and path.parent.resolve() != (directory.resolve() / entry.name).parent:
+        raise Invalid(f"returned link {entry.name!r}: its directory is a symbolic link, which changes where it leads")
+    (path if entry.isdir() else path.parent).mkdir(parents=True, exist_ok=True)
+    if entry.isdir():
+        return True
     with tempfile.TemporaryDirectory(dir=path.parent, prefix=".zkq-") as temporary:
         partial = Path(temporary, path.name)
-        partial.touch(0o777 if entry.mode & 0o100 else 0o666)
-        with partial.open("wb") as target:
-            shutil.copyfileobj(content, target)
+        if entry.issym():
+            partial.symlink_to(entry.linkname)
+        else:
+            with partial.open("wb") as target:
+                shutil.copyfileobj(cast(IO[bytes], archive.extractfile(entry)), target)
         if not replace and os.path.lexists(path):
+            if entry.issym():
+                return path.is_symlink() and os.readlink(path) == entry.linkname
             return path.is_file() and filecmp.cmp(partial, path, shallow=False)
+        _set_attributes(partial, entry, stat.S_IRUSR)
         partial.replace(path)
     return True
+
+
+def _is_entry_wanted(entry: tarfile.TarInfo, directory: Path, return_spec: Json) -> bool:
+    """Like _is_wanted(). A link may only lead to a file that the archive could have written itself."""
+    if not _is_wanted(entry.name, directory, return_spec):
+        return False
+    return not entry.issym() or _is_wanted(str(resolve_link(entry.name, entry.linkname)), directory, return_spec)
 
 
 def _is_wanted(name: str, directory: Path, return_spec: Json) -> bool:
@@ -123,7 +180,7 @@ def _is_wanted(name: str, directory: Path, return_spec: Json) -> bool:
         return True
     if not any(_matches(pattern, name) for pattern in patterns):
         raise Invalid(f"returned file {name!r}: it matches none of the task's patterns, so nothing was written")
-    resolved = os.path.relpath((directory / name).parent.resolve(), directory.resolve())
+    resolved = os.path.relpath((directory / PurePosixPath(name).parent).resolve(), directory.resolve())
     if any(part.startswith(".") for part in PurePosixPath(name).parts + Path(resolved).parts):
         warnings.warn(f"returned file {name!r} is not written: the patterns of a script select no hidden files")
         return False

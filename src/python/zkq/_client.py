@@ -23,6 +23,7 @@ from ._outage import Backoff, is_temporary
 from ._schedule import Schedule
 from ._task import Job, Task, make_handle
 from ._transport import Call, Transport, get_ids
+from ._upload import upload_input
 
 # Longer timeouts, such as infinity, would overflow the timers of Python. This is about 30 years.
 WAIT_MAX_S = 1e9
@@ -170,6 +171,7 @@ class Client:
         return Job(self, {"id": reply["id"], "state": "waiting", "job": {"size": reply["size"]}}, reply["existed"])
 
     async def _submit(self, method: str, request: Json, definition: Json) -> Json:
+        await upload_input(self, request["queue"], definition)
         # The server chooses the id, so only a key can identify the task if the response is lost.
         if self._over_http:
             definition.setdefault("idempotency_key", uuid.uuid4().hex)
@@ -266,6 +268,7 @@ class Client:
             request["job"] = make_single_stage_job({"command": command, **options})
         else:
             request["task"] = make_task({"command": command, **options})
+        await upload_input(self, queue, request.get("job") or request["task"])
         await self._call("schedule.set", {"name": name, "queue": queue, "times": times, **request})
         return await self.schedule.aio(name, queue=queue)
 

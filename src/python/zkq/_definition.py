@@ -12,7 +12,8 @@ from datetime import datetime, timedelta, timezone
 from typing import Any, Mapping, Sequence, Union
 
 from . import _archive, _script
-from ._errors import Invalid, Json, TooLarge
+from ._errors import Invalid, Json
+from ._upload import INPUT_MAX, Files
 
 Argument = Union[str, bytes, int, float, "os.PathLike[str]"]
 Command = Union[str, Sequence[Argument]]
@@ -32,7 +33,6 @@ LISTS |= {"from", "receive", "receive_each", "send", "states"}
 # These fields apply to a job as a whole, and all others to each of its members.
 JOB_FIELDS = {"after", "after_any", "after_fail", "hold", "idempotency_key", "max_fails", "max_running", "name"}
 JOB_FIELDS |= {"all_workers", "drained", "notify", "on_done", "on_end", "on_fail", "start_at", "start_in"}
-INPUT_MAX = 64 << 10  # the limit of a task's standard input
 SECONDS = {"ms": 0.001, "s": 1, "m": 60, "h": 3600, "d": 86400}
 NUMBER = r"(\d+(?:\.\d+)?)"
 
@@ -137,6 +137,7 @@ def make_task(options: Mapping[str, Any], defaults: Mapping[str, Any] | None = N
     """Return a task of zkq-task(5). options are as for Client.submit(), and may include the command.
 
     defaults are the options of the task's job, which affect where its script is found and what is sent with it.
+    If the options have input or files, the result must pass through _upload.upload_input().
     """
     task = to_request(options)
     inherited = to_request({name: (defaults or {}).get(name) for name in ("cwd", "files", "send")})
@@ -153,10 +154,10 @@ def make_task(options: Mapping[str, Any], defaults: Mapping[str, Any] | None = N
         if task.get(name) == []:
             del task[name]
     data = task.get("stdin")
-    size = len(data.encode(errors="replace") if isinstance(data, str) else data if isinstance(data, bytes) else b"")
-    if size > INPUT_MAX:
-        raise TooLarge(f"input: {size} bytes exceed the limit of {INPUT_MAX}; pass the path or URL of the data instead")
-    if isinstance(data, bytes):
+    raw = data.encode(errors="surrogateescape") if isinstance(data, str) else data
+    if isinstance(raw, bytes) and len(raw) > INPUT_MAX:
+        task["stdin"] = raw
+    elif isinstance(data, bytes):
         task["stdin_base64"] = encode(task.pop("stdin"))
     if "items" in task:
         if not isinstance(task["items"], list):
@@ -164,11 +165,12 @@ def make_task(options: Mapping[str, Any], defaults: Mapping[str, Any] | None = N
         task["items"] = [to_item(item) for item in task["items"]]
     if isinstance(task.get("array"), list):
         task["array"] = _format_indexes(task["array"])
-    files = _archive.collect(task.pop("send", []), task.pop("files", {}))
-    text = os.fsdecode(data) if isinstance(data, (str, bytes)) else ""
+    script = os.path.normpath(argv[0]) if argv and task.get("script") else None
+    files = Files(task.pop("send", []), task.pop("files", {}), script)
+    text = os.fsdecode(raw[:INPUT_MAX]) if isinstance(raw, bytes) else ""
     _script.check(argv, task.get("items", []), task.get("cwd", inherited.get("cwd")), text, files)
-    if files:
-        task["files_base64"] = _archive.pack(files)
+    if files.description:
+        task.update(files.pack_inline() or {"send": files})
     return task
 
 

@@ -36,8 +36,8 @@ SHORT_CALLS_MAX, LONG_CALLS_MAX = 32, 64
 SHARING_FROM = 16
 # The shared wait is restarted for new tasks after this time, plus a time for each task that the server must read again.
 REGROUP_S, REGROUP_PER_TASK_S = 0.2, 0.002
-# The methods with these last names change nothing, so a broken connection leaves no doubt about their outcome.
-READING = {"check", "explain", "get", "list", "output", "ping", "select", "wait"}
+# The methods with these last names change no state of the cluster, so they are safe to repeat after a failure.
+READING = {"check", "explain", "get", "list", "output", "ping", "put", "select", "wait"}
 # These methods have no timeout by default, and the client's timeout does not apply to them.
 WAITING = {"task.output", "task.wait"}
 # The error codes for the statuses below 500 with which a proxy refuses a request. The others mean Config.

@@ -20,8 +20,8 @@ from pathlib import Path
 from typing import Any, Iterator
 
 from . import _archive, _runner
-from ._definition import INPUT_MAX
 from ._errors import TooLarge
+from ._upload import INPUT_MAX
 
 Files = frozenset[tuple[str, bytes]]  # names and contents
 

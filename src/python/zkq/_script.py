@@ -12,6 +12,7 @@ import warnings
 from typing import Any, Iterator
 
 from ._errors import Invalid
+from ._upload import Files
 
 PEEK_BYTES = 64 << 10
 # A word that is not certainly executed is usually data, of which a job may have a lot, so the search is bounded.
@@ -97,7 +98,7 @@ def _find_words(argv: list[str], stdin: str) -> Iterator[tuple[str, bool]]:
         _check_text("input", stdin)
 
 
-def check(argv: list[str], items: list[Any], cwd: str | None, stdin: str, files: dict[str, bytes]) -> None:
+def check(argv: list[str], items: list[Any], cwd: str | None, stdin: str, files: Files) -> None:
     """Raise Invalid if the command runs a script that has directives.
 
     Warn if it only names such a script, and about the remains of Slurm.
@@ -108,7 +109,7 @@ def check(argv: list[str], items: list[Any], cwd: str | None, stdin: str, files:
             expanded = [argument.replace("{}", item) for argument in argv]
             words.update(dict.fromkeys(_find_words(expanded if expanded != argv else [*argv, item], "")))
     for word, executed in words:
-        _check_text(word, os.fsdecode(files.get(os.path.normpath(word), b"").partition(b"\0")[0]), executed)
+        _check_text(word, os.fsdecode(files.peek(os.path.normpath(word), PEEK_BYTES).partition(b"\0")[0]), executed)
         installed = shutil.which(word) if executed and "/" not in word else None
         for path in [installed] if installed else {word, os.path.join(cwd or "", word)}:
             _check_text(word, _peek(path, PEEK_BYTES if executed else DATA_PEEK_BYTES), executed)
