@@ -84,7 +84,7 @@ class Tasks(unittest.TestCase):
         self.assertEqual([read("%s/mp3/%s.mp3" % (site.srv, name)) for name in names], ["mp3 of %s\n" % name for name in names])
         self.assertEqual(len(read(log + "/calls").splitlines()), count + 2)
 
-    @recipe("Input larger than 64 KiB")
+    @recipe("Large input files")
     def test_large_input(self, site):
         site.workers("node07")
         home, rng = site.desk.home, random.Random(1)
@@ -92,12 +92,8 @@ class Tasks(unittest.TestCase):
         for name, lines in rows.items():
             write("%s/input/%s" % (home, name), "".join(lines))
         for options in ("--send input/may.csv", "--stdin input/may.csv"):
-            self.assertIn("zkq help cookbook", site.desk.bash("zkq run %s true" % options)[1])
-        command = site.take()[2:].replace("8000", "--bind 127.0.0.1 0")
-        server = stories.Daemon("http", shlex.split(command), dict(site.desk.environment, PYTHONUNBUFFERED="1"), home)
-        site.daemons.append(server)
-        site.replacements["desk3:8000"] = site.until(lambda: re.search(r"127\.0\.0\.1:\d+", server.log()), "it serves")[0]
-        site.save()
+            self.assertIn("zkq-store", site.desk.bash("zkq run %s true" % options)[1])
+        site.store()
         site.run()
         for output, name in (("out.csv", "may.csv"), ("sorted-may.csv", "may.csv"), ("sorted-june.csv", "june.csv")):
             self.assertTrue(read("%s/%s" % (home, output)) == "".join(sorted(rows[name])), output)
