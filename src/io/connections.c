@@ -13,6 +13,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 #include <sys/socket.h>
 #include <sys/stat.h>
 #include <utlist.h>
@@ -41,6 +42,7 @@ struct connection {
 	ino_t inode;
 	enum connection_state state;
 	int64_t since_ms;
+	size_t received; /* bytes since then */
 	int requests;
 	const struct evbuffer *input, *output; /* evhttp may have freed them, unless is_connected() */
 	struct http_framing framing;
@@ -65,6 +67,7 @@ enter_state(struct connections *c, struct connection *connection, enum connectio
 {
 	connection->state = state;
 	connection->since_ms = clock_boot_ms();
+	connection->received = 0;
 	DL_APPEND(c->lists[state], connection);
 	c->in_list[state]++;
 }
@@ -225,8 +228,12 @@ on_accept_error(struct evconnlistener *listener, void *context)
 static void
 drop_late(struct connections *c, enum connection_state state, int64_t limit_ms)
 {
-	while (c->lists[state] && clock_boot_ms() - c->lists[state]->since_ms >= limit_ms)
-		drop_connection(c, c->lists[state]);
+	struct connection *connection, *next;
+
+	DL_FOREACH_SAFE (c->lists[state], connection, next)
+		if (clock_boot_ms() - connection->since_ms >=
+		    limit_ms + (int64_t)(connection->received / UPLOAD_BYTES_PER_MS))
+			drop_connection(c, connection);
 }
 
 /* Drops the oldest large responses beyond UNSENT_MAX. Closed connections must have been forgotten. */
@@ -315,6 +322,23 @@ connections_framing(struct connections *c, const struct evbuffer *buffer)
 	struct connection *connection = find_by_buffer(c, buffer);
 
 	return connection ? &connection->framing : NULL;
+}
+
+void
+connections_received(struct connections *c, const struct evbuffer *input, size_t len, size_t kept_max)
+{
+	struct connection *connection, *largest = c->lists[IDLE];
+	size_t total = 0;
+
+	DL_FOREACH (c->lists[IDLE], connection) {
+		if (connection->input == input)
+			connection->received = MIN(connection->received + len, kept_max);
+		if (connection->received > largest->received)
+			largest = connection;
+		total += connection->received;
+	}
+	if (total > INCOMPLETE_MAX)
+		drop_connection(c, largest);
 }
 
 int

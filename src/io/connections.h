@@ -6,6 +6,7 @@
 #pragma once
 
 #include <stdbool.h>
+#include <stddef.h>
 #include <stdint.h>
 
 #define CONNECTIONS_MAX 256 /* connection limit of a daemon, which has few scrapers and log readers */
@@ -15,6 +16,8 @@
 /* bytes of responses that clients have not read yet; a stream with flow control never has more than UNSENT_SMALL */
 #define UNSENT_MAX (256 << 20)
 #define UNSENT_SMALL (1 << 20)
+#define INCOMPLETE_MAX (256 << 20) /* bytes of requests that are still arriving, and so not yet authenticated */
+#define UPLOAD_BYTES_PER_MS 64     /* a request that arrives at least this fast may take longer than WAIT_S */
 
 struct bufferevent;
 struct connections;
@@ -37,6 +40,11 @@ void connections_accepted(struct connections *connections, struct bufferevent *b
  * pointer is valid until the caller returns to the event loop.
  */
 struct http_framing *connections_framing(struct connections *connections, const struct evbuffer *buffer);
+/*
+ * Reports len more bytes in this input buffer, of which the server keeps at most kept_max for one request. Drops the
+ * largest incomplete request if they exceed INCOMPLETE_MAX together.
+ */
+void connections_received(struct connections *connections, const struct evbuffer *input, size_t len, size_t kept_max);
 /* Reports a request on fd. Returns the number of requests on that connection, including this one. */
 int connections_request_seen(struct connections *connections, int fd);
 /*

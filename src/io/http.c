@@ -98,6 +98,8 @@ on_input_added(struct evbuffer *input, const struct evbuffer_cb_info *change, vo
 		framing->hides_body = server->conf.bodies_on_demand;
 		http_framing_scan(framing, piece.iov_base, piece.iov_len);
 	}
+	if (framing)
+		connections_received(server->connections, input, change->n_added, server->conf.body_max);
 }
 
 /*
@@ -463,6 +465,22 @@ http_body(const struct http_request *request, size_t *len)
 
 	*len = evbuffer_get_length(body);
 	return *len ? xcheck(evbuffer_pullup(body, -1)) : "";
+}
+
+size_t
+http_body_size(const struct http_request *request)
+{
+	return evbuffer_get_length(evhttp_request_get_input_buffer(request->request));
+}
+
+char *
+http_take_body(struct http_request *request, size_t *len)
+{
+	*len = http_body_size(request);
+	char *body = xmalloc(*len + 1);
+
+	evbuffer_remove(evhttp_request_get_input_buffer(request->request), body, *len);
+	return body;
 }
 
 uint64_t

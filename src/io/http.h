@@ -73,6 +73,9 @@ const char *http_query_at(const struct http_request *request, int index, const c
 const char *http_request_header(const struct http_request *request, const char *name);
 /* Returns the body, which is not NUL-terminated. */
 const char *http_body(const struct http_request *request, size_t *len);
+size_t http_body_size(const struct http_request *request);
+/* Like http_body(), but the caller frees the body, and the request no longer has it. */
+char *http_take_body(struct http_request *request, size_t *len);
 /* With bodies_on_demand: returns the number of bytes that http_receive() has yet to read. */
 uint64_t http_unread(const struct http_request *request);
 /* Returns whether the request has "Authorization: Bearer TOKEN". The time taken reveals only the token's length. */

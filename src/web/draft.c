@@ -8,6 +8,7 @@
 
 #include <assert.h>
 #include <fcntl.h>
+#include <malloc.h>
 #include <stdlib.h>
 #include <string.h>
 #include <time.h>
@@ -20,8 +21,9 @@
 #include "web/routes.h"
 #include "web/settings.h"
 
-#define SMALL_BODY_MAX 4096   /* holds an ordinary task or selector */
-#define CPU_MAX_S 20          /* enough to compress the files of thousands of tasks */
+#define SMALL_BODY_MAX 4096          /* holds an ordinary task or selector */
+#define QUEUED_BYTES_MAX (256 << 20) /* of the bodies that wait for a thread */
+#define CPU_MAX_S 20                 /* enough to compress the files of thousands of tasks */
 #define MEMORY_DIVISOR 4      /* libzkq needs several times the memory of a request, and would refuse a larger one */
 #define STACK_BYTES (2 << 20) /* the JSON parser recurses up to 2,048 levels deep */
 
@@ -174,11 +176,21 @@ drafts_open(void)
 void
 draft_start(struct exchange *exchange, draft_build_fn *build, draft_done_fn *on_done, exchange_step_fn *next_step)
 {
-	struct draft *draft = xcalloc(1, sizeof *draft);
-	const char *body = http_body(exchange->http, &draft->body_len);
+	size_t queued = 0;
+	struct draft *draft;
 
 	assert(!exchange->state && !exchange->warnings);
-	draft->body = xmemdup(body, draft->body_len);
+	DL_FOREACH (drafts, draft)
+		queued += draft->body_len;
+	if (queued > QUEUED_BYTES_MAX && http_body_size(exchange->http) > settings.max_body) {
+		exchange_fail(exchange, "Overloaded", "too many archives are being submitted; try again later");
+		return;
+	}
+	draft = xcalloc(1, sizeof *draft);
+	draft->body = http_take_body(exchange->http, &draft->body_len);
+	/* A large body has arrived in small blocks, which would stay resident beside its copies. */
+	if (draft->body_len > settings.max_body)
+		malloc_trim(0);
 	draft->parameters = json_deep_copy(exchange->parameters);
 	draft->idempotency_key = xstrdup(http_request_header(exchange->http, "Idempotency-Key"));
 	draft->method = exchange->route->method;

@@ -68,17 +68,28 @@ make_error(const char *code, const char *message)
 	return reply;
 }
 
+const char *
+describe_body_limit(char text[BODY_LIMIT_TEXT])
+{
+	char body[SIZE_TEXT], archive[SIZE_TEXT];
+
+	snprintf(text, BODY_LIMIT_TEXT,
+	    "the request body is larger than %s (--max-body); files may be sent as a tar "
+	    "archive of up to %s, see zkq-http(7)",
+	    size_short(settings.max_body, body), size_short(settings.max_archive, archive));
+	return text;
+}
+
 char *
 format_http_error(int status, const char *why)
 {
 	json_auto_t *reply = make_error(status == 405 ? "MethodNotAllowed" : "Usage", why);
 	json_t *error = json_object_get(reply, "error");
-	char size[SIZE_TEXT];
+	char text[BODY_LIMIT_TEXT];
 
 	if (status == 413) {
 		put_string(error, "code", "TooLarge");
-		put_format(error, "message", "the request body is larger than %s (--max-body)",
-		    size_short(settings.max_body, size));
+		put_string(error, "message", describe_body_limit(text));
 	}
 
 	return format_json(reply);

@@ -82,3 +82,7 @@ int reply_status(const json_t *reply);
 char *format_json(const json_t *value);
 /* For http_conf.format_error. */
 char *format_http_error(int status, const char *why);
+
+#define BODY_LIMIT_TEXT 256
+/* Formats the message for a request body that is too large. Returns text. Any thread may call it. */
+const char *describe_body_limit(char text[BODY_LIMIT_TEXT]);

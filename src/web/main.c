@@ -41,6 +41,8 @@
 /* The memory for one request. It holds an array of a million tasks, or a body full of ordinary ones. */
 #define EXPANDED_MIN (256 << 20)
 #define EXPANDED_PER_BYTE 64
+#define BODY_DEFAULT (1 << 20)      /* the preset of --max-body; a lower value also limits archives */
+#define ARCHIVE_BODY_MAX (36 << 20) /* a checkout of 32 MiB, with the headers of thousands of files */
 /* Probes find clients that have vanished during a long poll, and keep NAT entries alive while a task is silent. */
 #define KEEPALIVE_S 60
 /* After a signal, the requests in progress have this long to send their last line or error. */
@@ -390,7 +392,7 @@ static int
 serve(int fd, const char *key)
 {
 	const struct http_conf conf = { .headers_max = HEADERS_MAX,
-		.body_max = settings.max_body,
+		.body_max = settings.max_archive,
 		.connections_max = settings.max_connections,
 		.new_buffer = settings.tls_cert ? tls_new_buffer : NULL,
 		.format_error = format_http_error };
@@ -452,6 +454,8 @@ run_server(int argc, char **argv)
 	notify_open();
 	gethostname(settings.host, sizeof settings.host - 1);
 	settings.user = user ? xstrdup(user->pw_name) : xasprintf("%u", geteuid());
+	settings.max_archive =
+	    settings.max_body < BODY_DEFAULT ? settings.max_body : MAX(settings.max_body, ARCHIVE_BODY_MAX);
 	settings.max_expanded = MIN(MAX(EXPANDED_MIN, EXPANDED_PER_BYTE * settings.max_body), SIZE_MAX);
 	settings.data_directory = find_data_directory();
 	if (!settings.print_link && !load_files())

@@ -14,6 +14,7 @@
 #include "web/layout.h"
 #include "web/request.h"
 #include "web/routes.h"
+#include "web/settings.h"
 #include "web/spec.h"
 
 /* The items of one reply, as text: about 100,000 tasks. The output of a task could otherwise exhaust the memory. */
@@ -21,7 +22,24 @@
 /* While all replies together are larger than the first size, only those below the second one may grow. */
 #define ALL_ITEMS_BYTES_MAX (256 << 20)
 #define FEW_ITEMS_BYTES (1 << 20)
+#define PIECE_BODY_MAX (11 << 20) /* 8 MiB in base64 */
+#define PIECE_MEMBERS_MAX 8       /* more than input.put has */
 #define JSON_LINES "application/x-ndjson"
+
+/* A body beyond --max-body may hold a piece of input, but not many values, which take much more memory. */
+static bool
+check_body_size(struct draft *draft)
+{
+	char text[BODY_LIMIT_TEXT];
+	size_t commas = 0;
+
+	if (draft->body_len <= settings.max_body)
+		return true;
+	for (size_t i = 0; i < draft->body_len; i++)
+		commas += draft->body[i] == ',';
+	return (commas < PIECE_MEMBERS_MAX && draft->body_len <= PIECE_BODY_MAX) ||
+	    draft_fail(draft, "TooLarge", "%s", describe_body_limit(text));
+}
 
 /* An empty body counts as {}. */
 static bool
@@ -162,7 +180,7 @@ build_method_request(struct draft *draft)
 		return draft_fail(draft, "Usage",
 		    "only /v1/queues/QUEUE/tasks and /run support Idempotency-Key; a task or job can also have "
 		    "idempotency_key");
-	return parse_body(draft) && request_prepare(draft);
+	return check_body_size(draft) && parse_body(draft) && request_prepare(draft);
 }
 
 static void

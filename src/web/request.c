@@ -111,9 +111,15 @@ add_file(struct tarball_writer *writer, const json_t *files, const char *path, j
 	return problem;
 }
 
-/* Returns false after draft_fail(). task may be NULL or invalid, which libzkq reports. */
 static bool
-pack_files(struct draft *draft, json_t *task, json_t *scripts)
+on_checked_piece(void *draft, const char *data, size_t len, const char *sha256)
+{
+	(void)data, (void)len, (void)sha256;
+	return draft_charge(draft, 0);
+}
+
+bool
+request_set_archive(struct draft *draft, json_t *task, const char *data, size_t len)
 {
 	static const char *const codes[] = { [TARBALL_OK] = "System",
 		[TARBALL_INVALID] = "Invalid",
@@ -121,30 +127,70 @@ pack_files(struct draft *draft, json_t *task, json_t *scripts)
 		[TARBALL_TOO_LARGE] = "TooLarge",
 		[TARBALL_FAILED] = "System" };
 	char archive[TARBALL_SENT_MAX];
+	const int fd = memfd_create("files", MFD_CLOEXEC);
+	struct tarball_report report = { 0 };
+	struct tarball_writer *writer = tarball_create(fd, true, &report);
+
+	tarball_add_archive(writer, data, len);
+	const bool fits = tarball_finish(writer) && pread(fd, archive, report.bytes, 0) == (ssize_t)report.bytes;
+	close(fd);
+	/* libzkq uploads a larger archive as it is. This pass validates it, and computes its digest. */
+	if (!fits) {
+		report = (struct tarball_report){ 0 };
+		writer = tarball_create_pieces(on_checked_piece, draft, &report);
+		tarball_add_archive(writer, data, len);
+		if (!tarball_finish(writer))
+			return !draft->error_code &&
+			    draft_fail(draft, codes[report.status], "cannot send the files: %s", report.message);
+	}
+	put_string(task, "files_digest", report.digest);
+	if (fits)
+		put_value(task, "files_base64", encode_base64(archive, report.bytes));
+	else
+		put_value(task, "files", json_stringn_nocheck(data, len));
+	return draft_charge(draft, fits ? report.bytes : len);
+}
+
+static bool
+on_piece(void *file, const char *data, size_t len, const char *sha256)
+{
+	(void)sha256;
+	return fwrite(data, 1, len, file) == len;
+}
+
+/* Returns false after draft_fail(). task may be NULL or invalid, which libzkq reports. */
+static bool
+pack_files(struct draft *draft, json_t *task, json_t *scripts)
+{
 	const bool has_script = get_string(task, "script") || get_string(task, "script_base64");
 	json_t *files = json_object_get(task, "files"), *file;
 	struct tarball_report report = { 0 };
 	const char *path;
+	char *archive;
+	size_t len;
 
 	if (!has_script && !files)
 		return true;
 	if ((files && !json_is_object(files)) || json_object_get(task, "files_base64"))
 		return draft_fail(draft, "Invalid",
 		    "files: must be an object; neither it nor the text of a script can be combined with files_base64");
-	const int fd = memfd_create("files", MFD_CLOEXEC);
-	struct tarball_writer *writer = tarball_create(fd, true, &report);
+	FILE *out = xcheck(open_memstream(&archive, &len));
+	struct tarball_writer *writer = tarball_create_pieces(on_piece, out, &report);
 	const char *problem = has_script ? add_script(writer, task, draft->warnings) : NULL;
 	json_object_foreach (files, path, file)
 		problem = problem ? problem : add_file(writer, files, path, file, scripts);
-	const bool packed = tarball_finish(writer) && pread(fd, archive, report.bytes, 0) == (ssize_t)report.bytes;
-	close(fd);
-	if (problem)
-		return draft_fail(draft, "Invalid", "%s", problem);
-	if (!packed)
-		return draft_fail(draft, codes[report.status], "cannot send the script and files: %s", report.message);
+	tarball_end_pieces(writer);
+	bool packed = tarball_finish(writer);
+	fclose(out);
 	json_object_del(task, "files");
-	put_bytes(task, "files", archive, report.bytes); /* gzip data is never UTF-8, so this sets files_base64 */
-	return draft_charge(draft, report.bytes);
+	if (problem)
+		packed = draft_fail(draft, "Invalid", "%s", problem);
+	else if (!packed)
+		draft_fail(draft, "System", "cannot send the script and files: %s", report.message);
+	else
+		packed = request_set_archive(draft, task, archive, len);
+	free(archive);
+	return packed;
 }
 
 /* The parts of a request that concern each of its tasks. */

@@ -11,3 +11,5 @@
  * thread of the draft. Returns false after draft_fail().
  */
 bool request_prepare(struct draft *draft);
+/* Validates a tar archive, and makes a copy of it the files of the task. Runs and returns as request_prepare() does. */
+bool request_set_archive(struct draft *draft, json_t *task, const char *data, size_t len);

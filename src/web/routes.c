@@ -11,6 +11,7 @@
 #include "base/words.h"
 #include "web/access.h"
 #include "web/handlers.h"
+#include "web/settings.h"
 #include "web/spec.h"
 
 #define API "/v1"
@@ -128,10 +129,19 @@ on_granted(struct exchange *exchange)
 		exchange->route->serve(exchange);
 }
 
+/* Such a route checks itself that only files make the body larger than --max-body. */
+static bool
+takes_files(const struct exchange *exchange)
+{
+	return exchange->route->serve == serve_submit || exchange->route->serve == serve_run ||
+	    has_string(exchange->parameters, "method", "input.put");
+}
+
 void
 routes_on_request(void *context, struct http_request *http)
 {
 	struct exchange *exchange = exchange_new(http);
+	char text[BODY_LIMIT_TEXT];
 
 	(void)context;
 	http_header(http, "Content-Security-Policy", CONTENT_SECURITY_POLICY);
@@ -140,7 +150,9 @@ routes_on_request(void *context, struct http_request *http)
 	http_header(http, "Referrer-Policy", "no-referrer");
 	if (!access_check_site(exchange) || !find_route(exchange))
 		return;
-	if (exchange->route->public)
+	if (http_body_size(http) > settings.max_body && !takes_files(exchange))
+		exchange_fail(exchange, "TooLarge", "%s", describe_body_limit(text));
+	else if (exchange->route->public)
 		exchange->route->serve(exchange);
 	else
 		access_authenticate(exchange, on_granted);

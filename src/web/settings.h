@@ -13,6 +13,7 @@ struct web_settings {
 	bool allow_actions, behind_proxy, print_link;
 	int max_connections, max_sessions, max_viewers;
 	uint64_t max_body;
+	size_t max_archive;  /* bytes of a body that is an archive; follows from max_body */
 	size_t max_expanded; /* bytes of memory for one request; follows from max_body */
 
 	/* Derived from the options and the environment: */

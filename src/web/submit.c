@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * submit.c: POST /v1/queues/QUEUE/tasks and /run. The body is a script, a task, a job, or one task per line.
+ * submit.c: POST /v1/queues/QUEUE/tasks and /run. The body is a script, an archive, a job, or tasks.
  */
 #include "config.h"
 
@@ -8,9 +8,11 @@
 #include <string.h>
 
 #include "base/conf.h"
+#include "base/tarball.h"
 #include "core/util/alloc.h"
 #include "web/handlers.h"
 #include "web/request.h"
+#include "web/settings.h"
 
 /* The parameters that control the request. All others are fields of the task. */
 #define CONTROL_PARAMETERS "queue dry_run wait follow"
@@ -25,6 +27,10 @@ read_definitions(struct draft *draft)
 	json_t *definitions = json_array();
 	json_error_t error;
 
+	if (tarball_is_archive(body, len)) {
+		add_value(definitions, json_object());
+		return definitions;
+	}
 	if (len >= 2 && memcmp(body, "#!", 2) == 0) {
 		put_bytes(add_value(definitions, json_object()), "script", body, len);
 		return definitions;
@@ -42,7 +48,8 @@ read_definitions(struct draft *draft)
 
 		if (!json_is_object(definition)) {
 			draft_fail(draft, "Usage",
-			    "the body must be a script that begins with #!, or JSON objects; object %zu: %s",
+			    "the body must be a script that begins with #!, a tar archive, or JSON objects; "
+			    "object %zu: %s",
 			    json_array_size(definitions) + 1, definition ? "found an array" : error.text);
 			json_decref(definition);
 			json_decref(definitions);
@@ -169,11 +176,27 @@ on_submitted(struct exchange *exchange, json_t *reply)
 		send_submission(exchange);
 }
 
+/* The body is an archive, and the query has the command. */
+static bool
+prepare_archive_task(struct draft *draft, json_t *task)
+{
+	if (!json_object_get(task, "args"))
+		return draft_fail(draft, "Usage",
+		    "an archive needs a command to run in it, such as ?arg=make&arg=check");
+	json_object_set(task, "argv", json_object_get(task, "args"));
+	json_object_del(task, "args");
+	return request_prepare(draft) && request_set_archive(draft, task, draft->body, draft->body_len);
+}
+
 static bool
 build_submission(struct draft *draft)
 {
-	json_t *definitions = read_definitions(draft);
+	const bool is_archive = tarball_is_archive(draft->body, draft->body_len);
+	char text[BODY_LIMIT_TEXT];
 
+	if (!is_archive && draft->body_len > settings.max_body)
+		return draft_fail(draft, "TooLarge", "%s", describe_body_limit(text));
+	json_t *definitions = read_definitions(draft);
 	if (!definitions)
 		return false;
 	json_t *first = json_array_get(definitions, 0);
@@ -185,7 +208,7 @@ build_submission(struct draft *draft)
 	    get_bool(draft->parameters, "dry_run"), is_job ? "job" : "tasks", is_job ? first : definitions);
 	const bool completed = complete_definitions(draft, definitions);
 	json_decref(definitions);
-	return completed && request_prepare(draft);
+	return completed && (is_archive ? prepare_archive_task(draft, first) : request_prepare(draft));
 }
 
 void

@@ -4,6 +4,7 @@ import ctypes
 import json
 import os
 import select
+import tempfile
 import unittest
 
 import stories
@@ -110,6 +111,8 @@ class Api(unittest.TestCase):
                 lines = [item["line"] for item in call("admin.export", progress=True)["items"] if "line" in item]
                 call("admin.fsck")
                 call("admin.reset_store")
+                cluster.store()
+                self.use_store(call)
             with Client(self, cluster, "/copy") as call:
                 call("task.list", error="NoTree")
                 call("admin.import", lines=lines)
@@ -118,6 +121,14 @@ class Api(unittest.TestCase):
                 self.assertEqual(len(call("admin.keys")["items"]), 1)
         self.assertEqual(self.problems, [])
         self.assertEqual(self.called, set(schema.OPERATIONS))
+
+    def use_store(self, call):
+        with tempfile.TemporaryFile() as sent, tempfile.TemporaryFile() as fetched:
+            os.pwrite(sent.fileno(), b"x" * 70000, 0)
+            stored, = call("task.attach", task={}, stdin_fd=sent.fileno(), progress=True)["task"]["inputs"]
+            self.assertTrue(call("input.put", sha256=stored["sha256"])["stored"])
+            call("input.get", sha256=stored["sha256"], size=stored["size"], fd=fetched.fileno())
+            self.assertEqual(os.pread(fetched.fileno(), 80000, 0), b"x" * 70000)
 
     def use_tasks(self, call):
         tasks = [{"argv": ["echo", "hello"]}, {"argv": ["false"], "retries": 1, "retry_delay": 0},

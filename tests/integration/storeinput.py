@@ -1,15 +1,20 @@
 # SPDX-License-Identifier: Apache-2.0
 """Input that does not fit in a task, from the client's side: packing, uploading, and checking that it exists."""
+import base64
+import contextlib
 import hashlib
 import json
 import os
 import random
+import select
 import signal
+import socket
 import subprocess
 import unittest
 
 import files
 import stories
+from httpclient import Web
 
 MIB = 1 << 20
 
@@ -120,6 +125,16 @@ class Input(unittest.TestCase):
         self.client.zkq("cron", "set", "members", "--at=@yearly", *options)
         self.assertCountEqual(self.client.zkq("cron", "run", "--follow", "members").stdout.splitlines()[-4:], expected)
 
+    def test_files_go_to_the_queue_of_a_yaml_file(self):
+        for name in "given", "named":
+            self.create(name, MIB)
+        self.client.zkq("queue", "create", "other")
+        self.client.write("job.yaml", "queue: other\nsend: named\nstages:\n  a: {command: ls}\n")
+        options = ("--idempotency-key=yaml", "--send=given", "--file=job.yaml")
+        job = self.client.submit(*options)
+        os.utime(self.client.path("given"), (1, 1))
+        self.assertEqual((job.partition(".")[0], self.client.submit(*options)), ("other", job))
+
     def test_modification_times_are_no_change(self):
         client = self.client
         for size, job in (10, []), (11, ["--array=1"]), (MIB, []), (MIB + 1, ["--array=1"]):
@@ -175,3 +190,49 @@ class Input(unittest.TestCase):
             self.create(name, 8 * MIB + 1)
         self.client.zkq("run", "--send=.", "--return=.", "--shell", "echo mine >%s; echo >>changed" % self.client.path("edited"))
         self.assertEqual([os.path.getsize(self.client.path(name)) for name in ("edited", "changed")], [5, 8 * MIB + 2])
+
+    def test_archive_over_http(self):
+        web = Web(self.cluster, "--allow-actions")
+        before = web.peak_memory_kb()
+
+        def pack(*options):
+            return subprocess.check_output(["tar", "-c", *options, "."], cwd=self.client.directory)
+
+        for size, options in (32 * MIB, []), (10, []), (MIB, ["-z"]):
+            checksum = self.create("src/data", size)
+            query, key = "?arg=sha256sum&arg=src/data&wait=1m", "archive%d" % size
+            self.assertEqual(web.submit(pack(*options), query, Idempotency_Key=key)["task"]["tail"][:64], checksum)
+            self.assertEqual(self.take_uploaded() > 0, size > 10)
+            os.utime(self.client.path("src/data"), (1, 1))
+            web.submit(pack(*options), query, 200, Idempotency_Key=key)
+            self.take_uploaded()
+        if not web.is_sanitized():
+            self.assertLess(web.peak_memory_kb() - before, 100000)
+        text = self.random.randbytes(100000).hex()
+        task = {"script": "#!/bin/sh\ncat a - | wc -c", "files": {"a": text}, "stdin": text}
+        web.submit(task, "?dry_run=1", 200)
+        web.submit(pack(), status=400)
+        for options in [], ["-z"]:
+            self.assertEqual(web.submit(pack(*options)[:MIB // 2], "?arg=true", None).code, "Invalid")
+        os.symlink("/etc/passwd", self.client.path("link"))
+        self.assertIn(b"link leads out", web.submit(pack(), "?arg=true", None).body)
+        self.assertEqual(self.take_uploaded(), 0)
+        self.assertEqual(web.submit(task, "?wait=1m")["task"]["tail"], "400000\n")
+        piece = bytes(2 * MIB)
+        web("POST", "/v1/input.put", {"sha256": sha256(piece), "data_base64": base64.b64encode(piece).decode()})
+        self.assertEqual(web("POST", "/v1/input.put", {"sha256": sha256(b""), "data_base64": "AAAA"}, None).code, "Invalid")
+        web("POST", "/v1/input.put", {"sha256": [[]] * MIB}, 413)
+        web("POST", "/v1/task.list", {"name": "x" * MIB}, 413)
+        for method in "task.attach", "input.get":
+            web("POST", "/v1/" + method, {}, 404)
+
+    def test_incomplete_requests_have_a_memory_limit(self):
+        web = Web(self.cluster)
+        sockets = [self.enterContext(socket.create_connection(("127.0.0.1", web.port))) for _ in range(9)]
+        for sock in sockets:
+            with contextlib.suppress(ConnectionError):
+                sock.sendall(b"POST / HTTP/1.1\r\nHost: localhost\r\nContent-Length: %d\r\n\r\n" % (33 * MIB) + bytes(32 * MIB))
+        # The server closes a silent connection, too, so the others keep sending.
+        self.cluster.wait(lambda: select.select(sockets, [], [], 0)[0] or not [sock.send(b"x") for sock in sockets], 60,
+                          "a connection is dropped")
+        web("GET", "/v1/queues")

@@ -49,6 +49,9 @@ has_large_stdin(const json_t *task)
 static bool
 has_large_archive(const json_t *task)
 {
+	if (get_string(task, "files"))
+		return tarball_is_archive(get_string(task, "files"),
+		    json_string_length(json_object_get(task, "files")));
 	return inline_size(task, "files", "files_base64") > TARBALL_SENT_MAX;
 }
 
@@ -213,16 +216,18 @@ merge_archives(struct upload *upload, json_t *task, const json_t *newer)
 }
 
 static int
-merge(struct upload *upload, json_t *task, const json_t *newer)
+merge(struct upload *upload, json_t *task, const json_t *given)
 {
-	const bool adds_files = get_string(newer, "files_base64") || has_stored_files(newer);
-	const int error = adds_files ? merge_archives(upload, task, newer) : ZKQ_OK;
+	json_auto_t *newer = xcheck(json_copy((json_t *)given));
+	int error = spill(upload, newer);
 
+	if (error == ZKQ_OK && (get_string(newer, "files_base64") || has_stored_files(newer)))
+		error = merge_archives(upload, task, newer);
 	if (inputs_include(newer, INPUT_STDIN))
 		inputs_move(task, INPUT_STDIN, NULL);
 	inputs_append(task, json_object_get(newer, "inputs"));
 	copy_members(task, newer, "stdin stdin_base64");
-	return error ? error : spill(upload, task);
+	return error;
 }
 
 int
