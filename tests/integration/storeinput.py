@@ -165,12 +165,21 @@ class Input(unittest.TestCase):
         self.lose(checksum)
         for arguments in ["submit", "--stream=-"], ["submit", "--file=-"], ["cron", "run", "lost"]:
             self.assertIn("input data: missing", client.zkq(*arguments, text=definition, code=65).stderr)
-        for task in tasks[1:]:
+        for task in tasks:
             self.assertIn("input data: missing", client.zkq("retry", task, code=1).stderr)
         self.lose(json.loads(definition)["inputs"][0]["sha256"])
         os.utime(client.path("data"), (1, 1))
         client.zkq("cron", "set", "lost", "--at=@yearly", *command)
         client.zkq("cron", "run", "--follow", "lost", code=1)
+
+    def test_retry_with_another_script_keeps_stored_files(self):
+        self.create("data", MIB)
+        for job in [], ["--array=1"]:
+            self.client.write("job.sh", "#!/bin/sh\nfalse")
+            task = self.client.submit(*job, "--send=data", "./job.sh")
+            self.client.zkq("wait", task, code=1)
+            self.client.write("job.sh", "#!/bin/sh\ntest -s data")
+            self.client.zkq("wait", self.client.zkq("retry", "--script=job.sh", task).stdout.strip())
 
     def test_file_that_changes_is_refused(self):
         self.create("data", 9 * MIB)

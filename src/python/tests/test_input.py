@@ -52,6 +52,14 @@ def test_large_input_of_jobs_and_schedules(client, name):
     schedule.remove()
 
 
+def test_retry_replaces_single_files(client):
+    """The new version and the files that stay are inline or stored, in every combination."""
+    task = client.run("cat a b | wc -c; false", shell=True, files={"a": "x", "b": "y"})
+    for size in 2, 100_000, 200_000, 3, 4, 100_000:
+        task = task.retry(files={"a": random.Random(size).randbytes(size)}).wait()
+        assert int(task.output()) == size + 1
+
+
 def test_bytes_become_a_file(client):
     inputs = [run_blocking(_upload.upload_bytes(client, "default", data, name))
               for name, data in (("a", b"x" * 600_000), ("empty", b""))]

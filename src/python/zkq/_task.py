@@ -13,6 +13,7 @@ from ._async import Stream, operation, run_blocking
 from ._definition import Duration, decode, make_task, to_request, to_seconds
 from ._download import Download
 from ._errors import Error, Invalid, Json, OutputIncomplete, TaskFailed, Timeout, Unreachable, check_item, make_error
+from ._upload import upload_input
 
 if TYPE_CHECKING:
     from ._client import Client
@@ -245,7 +246,9 @@ class Task:
         """
         request = {name: options.pop(name, None) for name in ("again", "no_deps", "unsigned")}
         request["from"] = options.pop("from_stage", None)
-        item = await self._call("task.retry", changes=make_task(options), **request)
+        changes = make_task(options)
+        await upload_input(self._client, self.id.partition(".")[0], changes)
+        item = await self._call("task.retry", changes=changes, **request)
         if item["existed"] and (options or request["from"]):
             raise Invalid(f"{self.id}: already retried as {item['retried_as']}; correct that one, or pass again=True")
         return await self._client.task.aio(item["retried_as"])
