@@ -270,6 +270,7 @@ request_prepare(struct draft *draft)
 	inherit_files(job);
 	struct packing packing = { draft, json_object_get(job, "defaults"), json_object() };
 	const bool packed = pack_task(&packing, json_object_get(request, "task")) &&
+	    pack_task(&packing, json_object_get(request, "changes")) &&
 	    pack_tasks(&packing, json_object_get(request, "tasks")) && pack_task(&packing, packing.defaults) &&
 	    pack_tasks(&packing, json_object_get(job, "tasks"));
 	json_decref(packing.scripts);

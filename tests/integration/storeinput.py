@@ -227,6 +227,9 @@ class Input(unittest.TestCase):
         self.assertIn(b"link leads out", web.submit(pack(), "?arg=true", None).body)
         self.assertEqual(self.take_uploaded(), 0)
         self.assertEqual(web.submit(task, "?wait=1m")["task"]["tail"], "400000\n")
+        failed = web.submit({"argv": ["wc", "-c", "a"]}, "?wait=1m")["id"]
+        retried = web("POST", "/v1/task.retry", {"ids": [failed], "changes": {"files": {"a": text}}})["items"][0]
+        self.assertEqual(self.cluster.result(retried["retried_as"])["tail"], "200000 a\n")
         piece = bytes(2 * MIB)
         web("POST", "/v1/input.put", {"sha256": sha256(piece), "data_base64": base64.b64encode(piece).decode()})
         self.assertEqual(web("POST", "/v1/input.put", {"sha256": sha256(b""), "data_base64": "AAAA"}, None).code, "Invalid")

@@ -12,7 +12,7 @@
 #include "lib/methods/job/submit.h"
 #include "lib/methods/store/attach.h"
 
-#define FILE_FIELDS "files_base64 files_digest inputs"
+#define FILE_FIELDS "files files_base64 files_digest inputs"
 #define HOOK_FIELDS "on_fail on_done on_end notify"
 #define COMMAND_FIELDS "argv argv_base64 script"
 #define OPTION_KEY(key, ...) key " "
@@ -168,6 +168,8 @@ changes_apply_to_job(struct zkq_call *call, const char *queue, json_t *job, cons
 	json_auto_t *common = copy_members(json_object(), changes, "env secrets cwd");
 	int error = check_command(call, json_object_get(job, "stages"), chosen, specific);
 
+	if (error == ZKQ_OK)
+		error = attach_spill(call, queue, specific, get_bool(call->request, "dry_run"));
 	inputs_move(specific, INPUT_ARCHIVE, files);
 	copy_members(job, changes, HOOK_FIELDS);
 	delete_members(specific, HOOK_FIELDS);

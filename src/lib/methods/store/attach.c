@@ -221,6 +221,8 @@ merge(struct upload *upload, json_t *task, const json_t *given)
 	json_auto_t *newer = xcheck(json_copy((json_t *)given));
 	int error = spill(upload, newer);
 
+	if (error == ZKQ_OK && json_object_get(newer, "files"))
+		return call_fail(upload->client.call, ZKQ_EINVAL, "files: unknown field; see zkq-task(5)");
 	if (error == ZKQ_OK && (get_string(newer, "files_base64") || has_stored_files(newer)))
 		error = merge_archives(upload, task, newer);
 	if (inputs_include(newer, INPUT_STDIN))
