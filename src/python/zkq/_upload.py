@@ -114,8 +114,10 @@ class Files:
         """The field files_digest, once all pieces have been generated."""
         return f"{self._digest:064x}"
 
-    def _add_to_digest(self, description: str) -> None:
-        self._digest ^= int(hashlib.sha256(os.fsencode(description)).hexdigest(), 16)
+    def _add_to_digest(self, description: str, as_in_git: bool = False) -> None:
+        """The first half of the digest covers only what git keeps."""
+        half = int(hashlib.sha256(os.fsencode(description)).hexdigest()[:32], 16)
+        self._digest ^= half << 128 if as_in_git else half
 
     def generate_pieces(self) -> Iterator[bytes]:
         """Yield the tar archive in pieces, most of which stay the same when some files change."""
@@ -148,7 +150,8 @@ class Files:
             if header.size >= PIECE_BYTES:
                 yield None
             if not header.isdir():
-                self._add_to_digest(f"{entry.kind | header.mode & DIGEST_MODE_MASK:o} {checksum.hexdigest()} {name}")
+                for mask, as_in_git in (stat.S_IXUSR, True), (DIGEST_MODE_MASK, False):
+                    self._add_to_digest(f"{entry.kind | header.mode & mask:o} {checksum.hexdigest()} {name}", as_in_git)
         yield bytes(2 * tarfile.BLOCKSIZE)
 
     def _make_header(self, name: str, entry: _Entry) -> tarfile.TarInfo:
