@@ -113,6 +113,12 @@ groups:
         annotations:
           summary: "The store at {{ $labels.instance }} has less than 5 GB of disk space left."
 
+      - alert: ZkqUploadBacklog
+        expr: zkq_worker_oldest_upload_seconds > 900
+        labels: {severity: warning}
+        annotations:
+          summary: "Output on {{ $labels.instance }} has not reached the store for 15 minutes. See the worker's log."
+
       - alert: ZkqStoreDamaged
         expr: increase(zkq_store_damaged_pieces_total[1h]) > 0
         labels: {severity: warning}

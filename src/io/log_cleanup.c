@@ -22,8 +22,14 @@
 #include "io/directory.h"
 
 #define STEPS 16              /* histogram buckets per doubling of age, so ages are accurate to 1/16 */
-#define BUCKETS (48 * STEPS)  /* fixed, so memory use does not depend on the number of tasks */
+#define AGES (48 * STEPS)     /* fixed, so memory use does not depend on the number of tasks */
+#define BUCKETS (2 * AGES)    /* the ages of pending output, followed by those of other output */
 #define EXPIRED (BUCKETS - 1) /* the bucket of output that has exceeded its maximum age */
+
+struct task_set {
+	char **ids;
+	size_t count;
+};
 
 /*
  * State of one cleanup, which scans the directory twice. The first scan builds a histogram of disk usage by age, from
@@ -32,11 +38,10 @@
 struct pass {
 	struct log_cleanup *logs;
 	int64_t now_ms;
-	char **kept; /* sorted names of the subdirectories that must stay */
-	size_t kept_count;
+	struct task_set in_use, pending;
 	struct sum {
 		uint64_t bytes, inodes;
-	} sums[BUCKETS]; /* disk usage by age bucket, youngest first */
+	} sums[BUCKETS]; /* disk usage by bucket; the last one is removed first */
 };
 
 struct measure {
@@ -68,7 +73,7 @@ bucket_of(int64_t age_ms)
 		return age_ms < 0 ? 0 : (int)age_ms;
 	int doublings = 63 - __builtin_clzll((unsigned long long)age_ms) - 4; /* 4 = log2(STEPS) */
 	int bucket = doublings * STEPS + (int)(age_ms >> doublings);
-	return bucket < BUCKETS ? bucket : BUCKETS - 1;
+	return MIN(bucket, AGES - 1);
 }
 
 static void
@@ -127,36 +132,52 @@ compare_by_name(const void *a, const void *b)
 }
 
 static void
-add_kept(struct pass *pass, const char *name)
+add_task(struct task_set *set, const char *name)
 {
-	if (powerof2(pass->kept_count))
-		pass->kept = xrealloc(pass->kept, (2 * pass->kept_count + 1) * sizeof *pass->kept);
-	pass->kept[pass->kept_count++] = xcheck(strndup(name, strcspn(name, ",")));
+	if (powerof2(set->count))
+		set->ids = xrealloc(set->ids, (2 * set->count + 1) * sizeof *set->ids);
+	set->ids[set->count++] = xcheck(strndup(name, strcspn(name, ",")));
+}
+
+static void
+sort_tasks(struct task_set *set)
+{
+	if (set->ids)
+		qsort(set->ids, set->count, sizeof *set->ids, compare_by_name);
+}
+
+/* The set must be sorted. */
+static bool
+has_task(const struct task_set *set, const char *id)
+{
+	return set->ids && bsearch(&id, set->ids, set->count, sizeof *set->ids, compare_by_name);
+}
+
+static void
+free_tasks(struct task_set *set)
+{
+	for (size_t i = 0; i < set->count; i++)
+		free(set->ids[i]);
+	free(set->ids);
 }
 
 /* Lists the tasks that are in use or wait for their upload. Returns false if the latter are unknown. */
 static bool
-list_kept(struct pass *pass)
+list_tasks(struct pass *pass)
 {
 	DIR *uploads = open_directory(pass->logs->fd, LOG_UPLOADS);
 
 	if (!uploads && errno != ENOENT)
 		return false;
 	for (const struct dirent *entry; uploads && (entry = readdir(uploads));)
-		add_kept(pass, entry->d_name);
+		add_task(&pass->pending, entry->d_name);
 	if (uploads)
 		closedir(uploads);
 	for (int i = 0; i < pass->logs->in_use_count; i++)
-		add_kept(pass, pass->logs->in_use[i]);
-	if (pass->kept)
-		qsort(pass->kept, pass->kept_count, sizeof *pass->kept, compare_by_name);
+		add_task(&pass->in_use, pass->logs->in_use[i]);
+	sort_tasks(&pass->pending);
+	sort_tasks(&pass->in_use);
 	return true;
-}
-
-static bool
-is_kept(const struct pass *pass, const char *name)
-{
-	return pass->kept && bsearch(&name, pass->kept, pass->kept_count, sizeof *pass->kept, compare_by_name);
 }
 
 /* The id of a task begins with the name of its queue and a dot. */
@@ -189,9 +210,17 @@ read_age_max_s(const struct log_cleanup *logs, const char *id)
 	return age_s > 0 ? age_s : logs->age_max_s;
 }
 
+static int
+choose_bucket(const struct pass *pass, const char *id, int64_t age_ms)
+{
+	if (has_task(&pass->pending, id))
+		return bucket_of(age_ms);
+	return age_ms / 1000 >= read_age_max_s(pass->logs, id) ? EXPIRED : AGES + bucket_of(age_ms);
+}
+
 /*
  * Scans all task directories that are not in use. Adds them to the histogram or, if removing is set, deletes those in
- * bucket from or older. A directory modified since the cleanup began may belong to a new task and is skipped.
+ * bucket from or later. A directory modified since the cleanup began may belong to a new task and is skipped.
  */
 static void
 scan_tasks(struct pass *pass, bool removing, int from)
@@ -204,17 +233,17 @@ scan_tasks(struct pass *pass, bool removing, int from)
 		struct measure measure = { 0 };
 
 		/* Skip an unreadable directory, because its age is unknown. */
-		if (entry->d_name[0] == '.' || is_kept(pass, entry->d_name) ||
+		if (entry->d_name[0] == '.' || has_task(&pass->in_use, entry->d_name) ||
 		    !walk_directory(logs->fd, entry->d_name, false, &measure) ||
 		    (measure.newest_ms >= pass->now_ms && measure.newest_ms <= file_clock_ms()))
 			continue;
-		const int64_t age_ms = pass->now_ms - measure.newest_ms;
-		const int bucket = age_ms / 1000 >= read_age_max_s(logs, entry->d_name) ? EXPIRED : bucket_of(age_ms);
+		const int bucket = choose_bucket(pass, entry->d_name, pass->now_ms - measure.newest_ms);
 		if (!removing) {
 			pass->sums[bucket].bytes += measure.sum.bytes;
 			pass->sums[bucket].inodes += measure.sum.inodes;
 		} else if (bucket >= from && walk_directory(logs->fd, entry->d_name, true, NULL)) {
 			logs->removed++;
+			logs->removed_pending += bucket < AGES;
 			logs->removed_bytes += measure.sum.bytes;
 		}
 	}
@@ -222,7 +251,7 @@ scan_tasks(struct pass *pass, bool removing, int from)
 		closedir(directory);
 }
 
-/* Returns the youngest bucket that must be removed to satisfy the age limit, size limit and free space targets. */
+/* Returns the first bucket that must be removed to satisfy the age limit, size limit and free space targets. */
 static int
 first_bucket_to_remove(const struct pass *pass)
 {
@@ -249,14 +278,13 @@ log_cleanup_run(struct log_cleanup *logs)
 {
 	struct pass pass = { .logs = logs, .now_ms = file_clock_ms() };
 
-	logs->removed = logs->removed_bytes = 0;
-	if (!list_kept(&pass))
+	logs->removed = logs->removed_bytes = logs->removed_pending = 0;
+	if (!list_tasks(&pass))
 		return;
 	scan_tasks(&pass, false, 0);
 	scan_tasks(&pass, true, first_bucket_to_remove(&pass));
-	for (size_t i = 0; i < pass.kept_count; i++)
-		free(pass.kept[i]);
-	free(pass.kept);
+	free_tasks(&pass.in_use);
+	free_tasks(&pass.pending);
 }
 
 void

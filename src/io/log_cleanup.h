@@ -7,7 +7,10 @@
 
 #include <stdint.h>
 
-/* The output of a task is kept while this subdirectory has an entry whose name is the task's id, a comma and more. */
+/*
+ * The output of a task is pending while this subdirectory has an entry whose name is the task's id, a comma and more.
+ * Pending output has no maximum age, and is removed only if removing all other output does not meet the targets.
+ */
 #define LOG_UPLOADS ".uploads"
 
 struct log_cleanup {
@@ -18,6 +21,7 @@ struct log_cleanup {
 	const char **in_use;              /* names of subdirectories to keep */
 	int in_use_count;
 	uint64_t removed, removed_bytes; /* result: subdirectories and bytes removed by the last run */
+	uint64_t removed_pending;        /* result: how many of those subdirectories were pending */
 };
 
 /* Performs one cleanup, which may block on the disk for a long time. Subdirectories written to meanwhile are kept. */

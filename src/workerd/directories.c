@@ -20,6 +20,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "base/log.h"
 #include "base/trusted_path.h"
 #include "core/limits.h"
 #include "core/util/alloc.h"
@@ -468,6 +469,10 @@ on_cleaned(void *context)
 	dirs->conf.stale(dirs->conf.context, dirs->stale);
 	if (!dirs->old.removed)
 		return;
+	if (dirs->old.removed_pending)
+		log_warning("removed the output of %llu tasks before it reached the store, to free disk space; "
+			    "run 'zkq doctor', and check --max-stored of the queues",
+		    (unsigned long long)dirs->old.removed_pending);
 	dirs->conf.removed(dirs->conf.context, dirs->old.removed, dirs->old.removed_bytes);
 	directories_check(dirs, true); /* report the space that was freed */
 }

@@ -23,6 +23,7 @@
 #include "io/listener.h"
 #include "workerd/options.h"
 #include "workerd/runner.h"
+#include "workerd/uploads.h"
 
 #define DEFAULT_PORT 9797
 #define QUEUE_MAX (8 * 1024 * 1024) /* the HTTP process is restarted if it leaves more bytes than this unread */
@@ -96,6 +97,7 @@ collect_metrics(void *context, struct snapshot *snapshot)
 	(void)context;
 	snapshot_check(snapshot, "coordinator process", runner_attached(runner), "is not running");
 	worker_counters_collect(runner_counts(runner), &snapshot->metrics);
+	uploads_collect(&snapshot->metrics);
 }
 
 static void

@@ -19,6 +19,7 @@
 
 #include "base/log.h"
 #include "core/util/alloc.h"
+#include "daemon/metrics.h"
 #include "io/directory.h"
 #include "io/log_cleanup.h"
 #include "io/timer.h"
@@ -42,6 +43,7 @@ struct upload {
 	struct upload_queue *queue;
 	enum upload_state state;
 	int64_t pieces;    /* the most that any try has reported */
+	int64_t queued_at; /* in polls */
 	int64_t failed_at; /* the poll of its first failure since it last advanced; 0 = none */
 	void (*on_over)(void *context);
 	void *context;
@@ -298,6 +300,7 @@ upload_start(const struct upload_marker *marker, void (*on_over)(void *context),
 
 	*upload = (struct upload){ .queue = find_queue(marker->id),
 		.state = on_over ? UPLOAD_AWAITED : UPLOAD_BACKGROUND,
+		.queued_at = polls,
 		.on_over = on_over,
 		.context = context };
 	format_marker(marker, upload->name);
@@ -312,6 +315,21 @@ bool
 uploads_are_advancing(void)
 {
 	return advancing;
+}
+
+void
+uploads_collect(struct metrics *metrics)
+{
+	int64_t count = 0, oldest = polls;
+
+	for (const struct upload_queue *queue = queues; queue; queue = queue->next) {
+		count += queue->count;
+		for (enum upload_state state = 0; state < UPLOAD_STATES; state++)
+			for (const struct upload *upload = queue->lists[state]; upload; upload = upload->next)
+				oldest = MIN(oldest, upload->queued_at);
+	}
+	metrics_value(metrics, METRIC_UPLOADS_PENDING, (double)count);
+	metrics_value(metrics, METRIC_UPLOAD_WAIT, (double)(polls - oldest) * POLL_MS / 1000);
 }
 
 void

@@ -3,8 +3,8 @@
  * uploads.h: the attempts whose output and returned files have yet to reach the store. The runner schedules the
  * uploads and repeats them until they succeed; the stager performs them (uploader.c).
  *
- * Each pending upload has a marker: an empty file in LOG_UPLOADS, whose name describes the attempt. It protects the
- * output from removal (io/log_cleanup.h), and lets the next run of the worker continue.
+ * Each pending upload has a marker: an empty file in LOG_UPLOADS, whose name describes the attempt. It postpones the
+ * removal of the output (io/log_cleanup.h), and lets the next run of the worker continue.
  */
 #pragma once
 
@@ -13,6 +13,7 @@
 #define UPLOAD_METHOD "output.upload"
 
 struct event_base;
+struct metrics;
 struct owner;
 struct upload;
 
@@ -40,6 +41,8 @@ bool upload_marker_parse(const char *name, struct upload_marker *marker);
 void uploads_begin(struct event_base *base, int logs_fd, void (*on_change)(void));
 /* Returns whether uploads are pending and have not stalled, so that a drain should wait. */
 bool uploads_are_advancing(void);
+/* Appends the size and the age of the backlog to metrics. */
+void uploads_collect(struct metrics *metrics);
 /* Call this before the loop is freed. Logs how many uploads are left. */
 void uploads_end(void);
 

@@ -214,6 +214,7 @@ tests:
       - {series: 'zkq_store_up{instance="s1"}', values: 1x4 0x9}
       - {series: 'zkq_store_backend_up{instance="s1"}', values: 1x4 0x9}
       - {series: 'zkq_store_free_bytes{instance="s1"}', values: 6000000000x4 4000000000x9}
+      - {series: 'zkq_worker_oldest_upload_seconds{instance="w1"}', values: 600+60x13}
       - {series: 'zkq_store_damaged_pieces_total{instance="s1"}', values: 0x4 1x9}
     alert_rule_test:
       - {eval_time: 6m, alertname: ZkqStoreDown, exp_alerts: []}
@@ -237,6 +238,13 @@ tests:
           - exp_labels: {severity: warning, instance: s1}
             exp_annotations:
               summary: "The store at s1 has less than 5 GB of disk space left."
+      - {eval_time: 5m, alertname: ZkqUploadBacklog, exp_alerts: []}
+      - eval_time: 6m
+        alertname: ZkqUploadBacklog
+        exp_alerts:
+          - exp_labels: {severity: warning, instance: w1}
+            exp_annotations:
+              summary: "Output on w1 has not reached the store for 15 minutes. See the worker's log."
       - {eval_time: 4m, alertname: ZkqStoreDamaged, exp_alerts: []}
       - eval_time: 5m
         alertname: ZkqStoreDamaged

@@ -24,7 +24,7 @@ from zkserver import free_port
 HERE = os.path.dirname(os.path.abspath(__file__))
 FAKETIME = "".join(glob.glob("/usr/lib/*/faketime/libfaketimeMT.so.1")[:1])
 # The values that Grafana would substitute. Prometheus scrapes twice a second in these tests.
-STORE_ALERTS = {"ZkqStoreDamaged", "ZkqStoreDiskLow", "ZkqStoreDown", "ZkqStoreFailing"}
+STORE_ALERTS = {"ZkqStoreDamaged", "ZkqStoreDiskLow", "ZkqStoreDown", "ZkqStoreFailing", "ZkqUploadBacklog"}
 VARIABLES = {"$job": "zkq", "$queue": ".*", "$__rate_interval": "1m", "$__range": "1h"}
 
 
@@ -50,6 +50,7 @@ class Prometheus:
         config = re.sub(r"targets: .*", "targets: " + json.dumps(list(self.addresses.values())),
                         read_shipped("zkq-prometheus.yml").replace("15s", "500ms"))
         rules = re.sub(r"(?m)^ +for: .*\n", "", read_shipped("zkq-alerts.yml"))
+        rules = rules.replace("upload_seconds > 900", "upload_seconds > 1")
         for name, text in ("prometheus.yml", config), ("zkq-alerts.yml", rules):
             with open(os.path.join(cluster.folder, name), "w", encoding="utf-8") as file:
                 file.write(text)
@@ -166,13 +167,17 @@ class Monitoring(unittest.TestCase):
     @stories.slow
     def test_store_fires_alerts(self):
         with diskimage.mounted() as disk, Cluster(own_server=True, session_s=8) as cluster:
-            prometheus, cluster.objects = Prometheus(cluster, ["d1", "s1"]), backends.Directory(disk)
+            prometheus, cluster.objects = Prometheus(cluster, ["d1", "s1", "w1"]), backends.Directory(disk)
             cluster.dispatcher("d1", extra=[prometheus.option("d1")])
             client = storeserver.Client(cluster, cluster.ready(0).store(extra=[prometheus.option("s1")]))
             cluster.wait(lambda: prometheus.firing() & STORE_ALERTS == {"ZkqStoreDiskLow"}, 60, "only one alert fires")
             client.put(b"data")
             cluster.objects.write(cluster.objects.names()[0], b"damaged")
             self.assertFalse(client.has(b"data"))
+            cluster.zkq("queue", "create", "small")
+            cluster.zkq("queue", "set", "small", "--max-stored=1M")
+            cluster.worker("w1", queues="small", extra=[prometheus.option("w1")])
+            cluster.result(cluster.submit("--queue=small", "--", "seq", "300000")[0])
             cluster.objects.remove("id")
             prometheus.wait("zkq_store_backend_up == 0")
             cluster.ensemble.halt()

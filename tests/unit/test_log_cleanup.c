@@ -126,14 +126,23 @@ START_TEST(by_age_of_queue)
 }
 END_TEST
 
-START_TEST(pending_uploads_are_kept)
+START_TEST(pending_uploads_go_last)
 {
-	put("q.0.a", 4096, 8 * DAY);
+	put("q.0.a", 4096, 3600);
 	put("q.0.ab", 4096, 8 * DAY);
+	put("q.0.old", 4096, 16 * DAY);
 	ck_assert_int_eq(mkdirat(logs, LOG_UPLOADS, 0700), 0);
 	ck_assert_int_eq(mknodat(logs, LOG_UPLOADS "/q.0.ab,1,5,4096", S_IFREG | 0600, 0), 0);
-	ck_assert_int_eq(run((struct log_cleanup){ .free_bytes = 1 << 30 }), 1);
+	ck_assert_int_eq(mknodat(logs, LOG_UPLOADS "/q.0.old,1,5,4096", S_IFREG | 0600, 0), 0);
+	ck_assert_int_eq(run((struct log_cleanup){ .bytes_max = 1 << 30 }), 0);
+	ck_assert_int_eq(run((struct log_cleanup){ .bytes_max = 2 * size_of("q.0.ab") }), 1);
+	ck_assert(!there("q.0.a"));
+	ck_assert_int_eq(run((struct log_cleanup){ .bytes_max = size_of("q.0.ab") }), 1);
 	ck_assert(there("q.0.ab"));
+
+	struct log_cleanup full_disk = { .fd = logs, .bytes_max = 1 << 30, .free_bytes = 1 };
+	log_cleanup_run(&full_disk);
+	ck_assert_int_eq(full_disk.removed_pending, 1);
 }
 END_TEST
 
@@ -212,7 +221,7 @@ main(void)
 	tcase_add_checked_fixture(tcase, setup, teardown);
 	tcase_add_test(tcase, by_age);
 	tcase_add_test(tcase, by_age_of_queue);
-	tcase_add_test(tcase, pending_uploads_are_kept);
+	tcase_add_test(tcase, pending_uploads_go_last);
 	tcase_add_test(tcase, by_size);
 	tcase_add_test(tcase, by_free_space);
 	tcase_add_test(tcase, unreadable_logs_are_kept);
