@@ -33,6 +33,7 @@
 #define RECONNECT_PAUSE_MS 250 /* the longest pause between requests to a worker that answers */
 #define SILENCE_MS 3000        /* after this much silence, check whether the attempt still runs */
 #define NUMBER_MAX 1000000
+#define UNKNOWN_TIME "-                        " /* as a worker writes it, in the width of a timestamp */
 
 enum source {
 	SOURCE_NONE,    /* no output was found */
@@ -300,6 +301,20 @@ find_last_lines(const char *text, size_t len, int lines)
 	return 0;
 }
 
+static void
+deliver_with_unknown_times(struct output_items *items, int stream, const char *text, size_t len)
+{
+	for (size_t at = 0, line_len; at < len; at += line_len) {
+		const char *newline = memchr(text + at, '\n', len - at);
+		const size_t prefix = strlen(UNKNOWN_TIME);
+
+		line_len = newline ? (size_t)(newline + 1 - text) - at : len - at;
+		char *line = arena_alloc(&items->call->arena, prefix + line_len);
+		memcpy(mempcpy(line, UNKNOWN_TIME, prefix), text + at, line_len);
+		output_items_add(items, stream, line, prefix + line_len);
+	}
+}
+
 /* The tail does not separate the streams, so a mix of both counts as standard output. */
 static void
 deliver_tail(struct output *output, const char *tail, size_t len)
@@ -312,8 +327,13 @@ deliver_tail(struct output *output, const char *tail, size_t len)
 			return;
 	output->items.skip -= MIN(before, output->items.skip);
 	output->items.prefix = 0;
-	if (len)
-		output_items_add(&output->items, stream_size(output, 0) ? 0 : 1, tail + start, len - start);
+	if (len == 0)
+		return;
+	const int stream = stream_size(output, 0) ? 0 : 1;
+	if (output->options.timestamps && !output->items.lines && !output->items.tail)
+		deliver_with_unknown_times(&output->items, stream, tail + start, len - start);
+	else
+		output_items_add(&output->items, stream, tail + start, len - start);
 }
 
 /* Completes a broken download from the tail, if that reaches back far enough and has only one stream. */
@@ -356,8 +376,7 @@ deliver_last_attempt(struct output *output, const char *tail, size_t len)
 		return deliver_rest(output, tail, len) ? SOURCE_WORKER : SOURCE_PARTIAL;
 	output->items.tail = !tail_is_all;
 	deliver_tail(output, tail, len);
-	/* Numbered lines do not depend on their timestamps. */
-	if ((tail_is_all && output->items.lines) || (!(wanted[0] && sizes[0]) && !(wanted[1] && sizes[1])))
+	if (tail_is_all || (!(wanted[0] && sizes[0]) && !(wanted[1] && sizes[1])))
 		return SOURCE_WORKER;
 	return tail ? SOURCE_TAIL : SOURCE_ALTERED;
 }
