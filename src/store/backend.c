@@ -56,10 +56,11 @@ compare_object(const char *name, const char *data, size_t len)
 }
 
 enum backend_status
-backend_put_once(const char *name, const void *data, size_t len)
+backend_put_once(const char *name, const void *data, size_t len, bool *created)
 {
 	enum backend_status status = backend.put(name, data, len);
 
+	*created = status == BACKEND_OK;
 	if (status == BACKEND_EXISTS)
 		status = compare_object(name, data, len);
 	if (status == BACKEND_MISSING)

@@ -60,8 +60,11 @@ extern struct backend backend;
 bool backend_open_directory(const char *path);
 bool backend_open_bucket(const char *url); /* takes the credentials from the environment */
 
-/* Like put(), but also succeeds if the object exists with the same contents, so that it can be repeated. */
-enum backend_status backend_put_once(const char *name, const void *data, size_t len);
+/*
+ * Like put(), but also succeeds if the object exists with the same contents, so that it can be repeated. Sets *created
+ * to whether this call has written the object.
+ */
+enum backend_status backend_put_once(const char *name, const void *data, size_t len, bool *created);
 
 /* Returns why the last operation of this thread failed. The text names no object, so any client may see it. */
 const char *backend_error(void);

@@ -13,5 +13,5 @@ bool cleanup_init(struct event_base *base, struct session *session, struct zkq *
 void cleanup_request(void);
 /* Returns whether the queue stays within its limit if it gets that many more bytes. */
 bool cleanup_has_room(const struct store_grant *grant, uint64_t bytes);
-/* Counts an upload. Those of other instances count only from the next cleanup on. */
+/* Counts a new object. Those of other instances count only from the next cleanup on. */
 void cleanup_count_upload(const struct store_grant *grant, uint64_t bytes);

@@ -158,6 +158,9 @@ on_work_done(void *context)
 
 	thread->transfer = NULL;
 	transfer->phase = PHASE_NETWORK;
+	if (exchange->created)
+		cleanup_count_upload(&exchange->grant, exchange->len);
+	exchange->created = false;
 	if (failed)
 		health_report_failure(transfer->text);
 	if (!exchange->request)
@@ -258,7 +261,6 @@ on_body_received(void *context)
 {
 	struct transfer *transfer = context;
 
-	cleanup_count_upload(&transfer->exchange.grant, transfer->exchange.len);
 	health_counters.received_bytes += transfer->exchange.len;
 	exchange_run(&transfer->exchange, transfer->work, transfer->next_step);
 }

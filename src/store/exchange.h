@@ -24,6 +24,7 @@ struct exchange {
 	enum backend_status status;   /* the result of the last work */
 	char *data;                   /* see exchange_receive() and exchange_send() */
 	size_t len;
+	bool created; /* set by work that has stored data as a new object, which counts toward the queue's limit */
 };
 
 typedef void exchange_step_fn(struct exchange *exchange);

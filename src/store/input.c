@@ -136,11 +136,11 @@ write_piece(struct exchange *exchange)
 		return BACKEND_MISSING;
 	enum backend_status status = sweep_keep_piece(exchange->name);
 	if (status == BACKEND_OK || status == BACKEND_MISSING)
-		status = backend_put_once(exchange->name, exchange->data, exchange->len);
+		status = backend_put_once(exchange->name, exchange->data, exchange->len, &exchange->created);
 	if (status != BACKEND_EXISTS)
 		return status;
 	remove_damaged(exchange->name);
-	return backend_put_once(exchange->name, exchange->data, exchange->len);
+	return backend_put_once(exchange->name, exchange->data, exchange->len, &exchange->created);
 }
 
 static void

@@ -73,7 +73,7 @@ is_stored_name(const char *name)
 static enum backend_status
 write_piece(struct exchange *exchange)
 {
-	return backend_put_once(exchange->name, exchange->data, exchange->len);
+	return backend_put_once(exchange->name, exchange->data, exchange->len, &exchange->created);
 }
 
 static void

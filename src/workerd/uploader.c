@@ -40,9 +40,13 @@ struct uploader {
 	struct upload_marker marker;
 	int logs_fd;
 	bool distinct; /* the names of the objects include the start time */
+	json_t *files; /* for each name, its "size" and the "sha256" of the blocks that the store has accepted */
 	int pieces;
 	int64_t reported_ms;
 };
+
+/* For the marker of each failed upload: its "files" and "distinct", from which the next call continues. */
+static json_t *interrupted;
 
 static struct known_queue *
 find_queue(const char *queue)
@@ -79,7 +83,7 @@ put_piece(struct uploader *uploader, const char *name, int number, const void *d
 	const int error = store_send(&uploader->store,
 	    &(struct store_request){ .method = "PUT", .path = path, .body = data, .body_size = size });
 
-	uploader->pieces++;
+	uploader->pieces += error == ZKQ_OK;
 	return error == ZKQ_OK ? ZKQ_OK : store_fail(&uploader->store, error, name);
 }
 
@@ -89,6 +93,7 @@ fail_reading(const struct uploader *uploader, const char *name)
 	return call_fail(uploader->call, ZKQ_ESYSTEM, "cannot read the file %s: %s", name, strerror(errno));
 }
 
+/* Uploads the pieces that checksums does not cover yet, and extends it. */
 static int
 put_contents(struct uploader *uploader, const char *name, int fd, off_t size, json_t *checksums)
 {
@@ -98,19 +103,34 @@ put_contents(struct uploader *uploader, const char *name, int fd, off_t size, js
 	for (off_t offset = 0; error == ZKQ_OK && offset < size; offset += STORED_PIECE) {
 		const size_t len = (size_t)MIN(size - offset, STORED_PIECE);
 
+		if ((size_t)(offset / STORED_BLOCK) < json_array_size(checksums)) {
+			uploader->pieces++;
+			continue;
+		}
 		errno = EIO; /* for a short read */
 		if (pread(fd, piece, len, offset) != (ssize_t)len) {
 			error = fail_reading(uploader, name);
 			break;
 		}
-		for (size_t at = 0; at < len; at += STORED_BLOCK) {
+		error = put_piece(uploader, name, (int)(offset / STORED_PIECE), piece, len);
+		for (size_t at = 0; error == ZKQ_OK && at < len; at += STORED_BLOCK) {
 			sha256_hex(piece + at, MIN(len - at, STORED_BLOCK), sha256);
 			add_string(checksums, sha256);
 		}
-		error = put_piece(uploader, name, (int)(offset / STORED_PIECE), piece, len);
 	}
 	free(piece);
 	return error;
+}
+
+/* Returns the checksums of the uploaded blocks of a file, which starts again if its size has changed. */
+static json_t *
+find_checksums(struct uploader *uploader, const char *name, off_t size)
+{
+	json_t *file = json_object_get(uploader->files, name);
+
+	if (get_int(file, "size", -1) != size)
+		file = put_value(uploader->files, name, json_pack("{sIs[]}", "size", (json_int_t)size, "sha256"));
+	return json_object_get(file, "sha256");
 }
 
 /* Uploads a file, and fills in its entry in the manifest. A missing file counts as empty. */
@@ -128,9 +148,12 @@ put_file(struct uploader *uploader, const char *name, json_t *entry)
 	if (fstat(fd, &file) != 0) {
 		error = fail_reading(uploader, name);
 	} else if (S_ISREG(file.st_mode) && file.st_size > 0 && file.st_size / STORED_PIECE < STORED_PIECES_MAX) {
+		json_t *checksums =
+		    put_value(entry, "sha256", json_incref(find_checksums(uploader, name, file.st_size)));
+
 		put_int(entry, "size", file.st_size);
 		put_int(entry, "time", timestamps_of_file(fd));
-		error = put_contents(uploader, name, fd, file.st_size, put_value(entry, "sha256", json_array()));
+		error = put_contents(uploader, name, fd, file.st_size, checksums);
 	}
 	close(fd);
 	return error;
@@ -185,6 +208,18 @@ put_attempt(struct uploader *uploader, struct known_queue *known)
 	return error;
 }
 
+static void
+restore_progress(struct uploader *uploader, const char *marker)
+{
+	if (!interrupted)
+		interrupted = json_object();
+	const json_t *progress = json_object_get(interrupted, marker);
+
+	uploader->files = progress ? json_incref(json_object_get(progress, "files")) : json_object();
+	uploader->distinct = get_bool(progress, "distinct");
+	json_object_del(interrupted, marker);
+}
+
 static int
 upload_attempt(struct zkq_call *call, const json_t *request)
 {
@@ -203,15 +238,21 @@ upload_attempt(struct zkq_call *call, const json_t *request)
 	uploader.store.on_progress = on_progress;
 	uploader.store.context = &uploader;
 
+	restore_progress(&uploader, name);
 	int error = put_attempt(&uploader, known);
-	if (error == ZKQ_EEXIST) {
+	if (error == ZKQ_EEXIST && !uploader.distinct) {
 		uploader.distinct = true;
+		json_object_clear(uploader.files);
 		error = put_attempt(&uploader, known);
 	}
 	if (error == ZKQ_ENOSTORE || (error != ZKQ_OK && check_segment(&uploader) == ZKQ_ENOQUEUE))
 		error = ZKQ_OK; /* the upload is no longer needed */
 	if (error == ZKQ_OK)
 		unlinkat(uploader.logs_fd, arena_printf(&call->arena, LOG_UPLOADS "/%s", name), 0);
+	else if (uploader.pieces > 0)
+		put_value(interrupted, name,
+		    json_pack("{sOsb}", "files", uploader.files, "distinct", uploader.distinct));
+	json_decref(uploader.files);
 	close(uploader.logs_fd);
 	return error;
 }

@@ -151,3 +151,8 @@ class Cleanup(unittest.TestCase):
             self.zkq("queue", "set", "default", "--max-stored=2M")
             cluster.wait(lambda: client.put(b"more") == 200, 60, "the new limit applies")
             self.assertEqual(client.put(b"x" * (1 << 20)), 507)
+            piece = b"y" * (400 << 10)
+            for _ in range(4):      # repeated and refused uploads take no room
+                self.assertEqual(client.put(piece), 200)
+                self.assertEqual(client.request("PUT", client.path(b"other"), piece)[0], 422)
+            self.assertEqual(client.put(b"z" * (700 << 10)), 507)

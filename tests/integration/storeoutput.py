@@ -9,12 +9,14 @@ import shutil
 import signal
 import socket
 import subprocess
+import sys
 import time
 import unittest
 
 import files
 import storeserver
 import stories
+import web
 from stories import Cluster
 
 
@@ -90,6 +92,7 @@ class StoredOutput(unittest.TestCase):
             self.assertTrue(self.client.read("data") == numbers(1000000))
             self.assertFalse(select.select([silent], [], [], 0)[0], "a reader has tried the dead worker")
         self.assertEqual((self.zkq("logs", short).stdout, self.stored(short)), ("short\n", []))
+        self.assertEqual(self.zkq("logs", "--timestamps", short).stdout, "-".ljust(25) + "short\n")
 
     @stories.sanitized
     def test_damage_is_never_delivered(self):
@@ -137,6 +140,40 @@ class StoredOutput(unittest.TestCase):
         self.assertEqual(self.zkq("logs", task).stdout, numbers(3000))
         self.zkq("logs", cut, code=1)
         self.zkq("logs", "--attempt=1", cut, code=1)
+
+    def test_upload_continues_after_the_limit_is_raised(self):
+        """The new limit has room for the last piece, but not for sending the first one again."""
+        self.zkq("queue", "set", "default", "--max-stored=5M")
+        self.store.terminate()
+        self.cluster.store("s2", twin=False)
+        self.start_worker()
+        task = self.run_task("seq 900000")
+        address = self.cluster.record(self.cluster.root + "/workers/w1")["log"]
+        self.cluster.wait(lambda: "--max-stored" in self.worker.log(), 60, "the upload fails")
+        self.cluster.wait(lambda: web.metrics_of(address)["zkq_worker_oldest_upload_seconds"], 60, "the backlog ages")
+        self.assertEqual(web.metrics_of(address)["zkq_worker_uploads_pending"], 1)
+        self.zkq("queue", "set", "default", "--max-stored=7M")
+        self.cluster.wait(lambda: not web.metrics_of(address)["zkq_worker_uploads_pending"], 60, "the upload")
+        self.erase_worker()
+        self.assertTrue(self.zkq("logs", task).stdout == numbers(900000))
+
+    def test_python_waits_for_the_store(self):
+        self.start_worker()
+        task = self.run_task("seq 3000 | tee data", "--return=data")
+        self.erase_worker()
+        self.store.terminate()
+        environment = dict(self.cluster.environment, PYTHONPATH=stories.OPTIONS.build + "/python")
+        program = "import zkq; print(zkq.Client().task(%r).%s.decode(), end='')"
+        readers = [self.enterContext(subprocess.Popen(
+            [sys.executable, "-Bc", program % (task, call)], env=environment, text=True, stdout=subprocess.PIPE,
+            stderr=subprocess.PIPE)) for call in ("output()", "files()['data']")]
+        for reader in readers:
+            self.addCleanup(reader.kill)
+        for reader in readers:
+            self.assertIn("will try again", reader.stderr.readline())
+        self.cluster.store("s2")
+        for reader in readers:
+            self.assertTrue(reader.communicate(timeout=120)[0] == numbers(3000))
 
     def test_result_and_drain_wait_for_the_store(self):
         self.store.terminate()
