@@ -2,7 +2,6 @@
 """Downloads continue after outages, and HTTP proxies are used."""
 import contextlib
 import os
-import socket
 import subprocess
 
 import pytest
@@ -68,7 +67,6 @@ class HttpProxy(Proxy):
                 head = b"".join(iter(lambda: file.readline() or b"\r\n", b"\r\n"))
             if b"Proxy-Authorization: Basic bWU6cEBzcw==" not in head:
                 source.sendall(b"HTTP/1.1 407 Denied\r\n\r\n")
-                source.shutdown(socket.SHUT_WR)
             elif head.startswith(b"CONNECT 192.0.2.1:443 ") and b"Bearer" not in head:
                 source.sendall(b"HTTP/1.1 200 OK\r\n\r\n")
             elif b" http://192.0.2.1/" in head:
