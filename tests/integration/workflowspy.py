@@ -6,6 +6,7 @@ ZKQ_TEST_TOOLS names a Python environment that has dask-jobqueue and Airflow 3.
 import glob
 import json
 import os
+import re
 import signal
 import textwrap
 import unittest
@@ -28,6 +29,32 @@ class PythonWorkflow(workflows.Workflow):
         super().setUp()
         self.environment.update(PATH="%s/bin:%s" % (PREFIX, self.environment["PATH"]), HOME=self.cluster.folder,
                                 PYTHONPATH=stories.OPTIONS.build + "/python")
+        self.web_command = ["zkq", "web", "--http-address=127.0.0.1:%d" % free_port("127.0.0.1"), "--allow-actions",
+                            "--link-key-file=%s/link-key" % self.cluster.folder]
+
+    def web_link(self):
+        """Returns the URL with its key, and leaves the server stopped."""
+        server = self.start_web()
+        link = self.wait(lambda: re.search(r"(http://\S+#key=\S+)\s", server.log()), "the link is printed")[1]
+        server.kill()
+        return link
+
+    def start_web(self):
+        server = self.start(*self.web_command)
+        self.addCleanup(server.kill)
+        return server
+
+    def wait_log(self, tool, text):
+        self.wait(lambda: text in tool.log() or not tool.alive(), "the log has '%s'" % text)
+        self.assertIn(text, tool.log())
+
+    def replace_worker(self, meanwhile=lambda: None):
+        """Scales in and out again."""
+        self.cluster.zkq("worker", "drain", "--mode=requeue", "w1")
+        self.wait(lambda: not self.cluster.claims(), "the worker has returned its tasks")
+        self.worker.terminate()
+        meanwhile()
+        self.cluster.worker("w2", 4, extra=["--resource=mem(16G)"])
 
 
 class Dask(PythonWorkflow):
@@ -119,10 +146,55 @@ tasks = zkq.Client()
             cluster, client = start(n_workers=1, python="/no/such/python")
             wait(lambda: tasks.tasks(states=["failed"]) and not cluster.workers)
             other = ZkqCluster(cores=1, memory="1GiB", queue="nowhere", n_workers=1)
-            wait(lambda: other.workers)
+            wait(lambda: other.workers and all(job._runner.done() for job in other.workers.values()))
             """), 0)
         self.assertRegex(output, "Dask worker .* failed.*/no/such/python")
         self.assertRegex(output, "cannot submit Dask worker .*nowhere")
+
+    def test_missing_module_fails_the_call(self):
+        output = self.finish(self.python("""
+            import dask, sys, types
+            sys.modules["nowhere"] = module = types.ModuleType("nowhere")
+            exec("def answer(): return 42", vars(module))
+            dask.config.set({"distributed.scheduler.allowed-failures": 1})
+            cluster, client = start(n_workers=1)
+            assert client.submit(module.answer).exception()
+            assert client.submit(abs, -1).result() == 1
+            """), 0)
+        self.assertRegex(output, "Dask worker .*No module named 'nowhere'")
+
+    def test_adapt_replaces_every_ended_job(self):
+        self.finish(self.python("""
+            cluster, client = start(walltime=0.1, job_script_prologue=["exec sleep 600"])
+            cluster.adapt(minimum=1, maximum=1, interval="1ms")
+            wait(lambda: len(tasks.tasks(states=["timeout"])) >= 30)
+            """), 0)
+
+    def test_outage_and_scale_in(self):
+        program = self.python("""
+            import dask
+            dask.config.set({"distributed.deploy.lost-worker-timeout": "1s"})
+            cluster, client = start(n_workers=1, client=zkq.Client(%r))
+            command = "echo $ZKQ_ID >> '{0}/started'; until [ -e '{0}/go' ]; do sleep 0.1; done".format(os.getcwd())
+            assert client.submit(subprocess.call, command, shell=True).result() == 0
+            print("computed", flush=True)
+            wait(lambda: os.path.exists("close"))
+            cluster.scale(0)
+            wait(lambda: not cluster.workers)
+            print("scaled", flush=True)
+            wait(lambda: not tasks.tasks())
+            """ % self.web_link())
+        self.wait_log(program, "cannot submit a Dask job at present")
+        server = self.start_web()
+        self.wait_started(1)
+        self.replace_worker(lambda: self.wait_log(program, "1 Dask jobs have not started"))
+        self.write("go", "")
+        self.wait_log(program, "computed\n")
+        server.kill()
+        self.write("close", "")
+        self.wait_log(program, "scaled\n")
+        self.start_web()
+        self.finish(program, 0)
 
     def test_interrupt(self):
         """Ctrl-C cancels the running and the waiting tasks, even if the program never closes the cluster."""
@@ -139,7 +211,7 @@ tasks = zkq.Client()
 class Airflow(PythonWorkflow):
     """One test, because Airflow's scheduler and API server take long to start."""
     DAGS = """
-import os
+import os, zkq
 from datetime import timedelta
 from airflow.sdk import DAG
 from zkq.airflow import ZkqOperator
@@ -148,16 +220,26 @@ def record_pid(context):
     with open(DIRECTORY + "/" + context["ti"].dag_id + ".pids", "a") as file:
         print(os.getpid(), file=file)
 
+def lose_first_reply(context):
+    def fail(*args, **options):
+        zkq.Client.submit = submit
+        args[0].submit(*args[1:], **options).wait()
+        raise zkq.OutcomeUnknown("no reply")
+    submit, zkq.Client.submit = vars(zkq.Client)["submit"], fail
+
 def define(name, command, **options):
     with DAG(name) as globals()[name]:
         ZkqOperator(task_id="t", command="echo $ZKQ_ID >> {{ dag.dag_id }}.started; " + command,
-                    task_options={"cwd": DIRECTORY, "cpus": 0.25}, retry_delay=timedelta(0),
-                    on_execute_callback=record_pid, **options)
+                    task_options={"cwd": DIRECTORY, "cpus": "{{ 1 / 4 }}", "time_limit": "{{ 60 * 60 }}",
+                                  "priority": "{{ 10 / 2 }}", "hold": "{{ 1 > 2 }}", "umask": "022"},
+                    retry_delay=timedelta(0), on_execute_callback=record_pid, **options)
 
 WAIT = "echo first line; until [ -e {{ dag.dag_id }}.go ]; do sleep 0.1; done; printf 'last line'"
 define("flaky", "echo try $TRY; [ $TRY != 1 ] || exit 3", env={"TRY": "{{ ti.try_number }}"}, retries=1, conn_id="zkq")
 define("reattach", WAIT, retries=1)
 define("unnoticed", WAIT, retries=1)
+define("outage", WAIT, conn_id="web")
+define("unconfirmed", "true", pre_execute=lose_first_reply)
 define("stopped", WAIT)
 define("cancelled", WAIT)
 define("timeout", WAIT, execution_timeout=timedelta(seconds=20))
@@ -176,6 +258,7 @@ define("timeout", WAIT, execution_timeout=timedelta(seconds=20))
         self.environment.update({"AIRFLOW__" + name: value for name, value in settings.items()},
                                 AIRFLOW_HOME=self.cluster.folder + "/airflow",
                                 AIRFLOW_CONN_ZKQ=json.dumps({"conn_type": "generic", "extra": {"timeout": 60}}))
+        self.environment["AIRFLOW_CONN_WEB"] = json.dumps({"conn_type": "generic", "extra": {"url": self.web_link()}})
         self.write("dags.py", "DIRECTORY = %r\n%s" % (self.directory, self.DAGS))
         self.write("example.py", example("from airflow.sdk"))
         self.finish(self.start("airflow", "db", "migrate"), 0)
@@ -223,7 +306,7 @@ define("timeout", WAIT, execution_timeout=timedelta(seconds=20))
 
     def test_operator(self):
         for scenario in (self.check_example, self.check_retry_and_clear, self.check_restart,
-                         self.check_success_while_down, self.check_cancels):
+                         self.check_success_while_down, self.check_cancels, self.check_lost_reply, self.check_outages):
             with self.subTest(scenario.__name__):
                 scenario()
         self.assertEqual(self.cluster.live(), [])
@@ -282,3 +365,24 @@ define("timeout", WAIT, execution_timeout=timedelta(seconds=20))
 
         self.wait_state("timeout", "failed", 1)
         self.assertEqual(self.cluster.result(self.started("timeout")[0])["state"], "cancelled")
+
+    def check_lost_reply(self):
+        self.trigger("unconfirmed")
+        self.wait_state("unconfirmed", "success", 1)
+        self.assertIn("no reply", self.log("unconfirmed", 1))
+        self.assertEqual(len(self.started("unconfirmed")), 1)
+
+    def check_outages(self):
+        def wait_log(text, count=1):
+            self.wait(lambda: self.log("outage", 1).count(text) >= count, "the log has '%s'" % text)
+        self.trigger("outage")
+        wait_log("cannot submit the task at present")
+        server = self.start_web()
+        wait_log('"first line"')
+        server.kill()
+        self.start_web()
+        self.replace_worker(lambda: wait_log("task %s: " % self.started("outage")[0]))
+        wait_log('"first line"', 2)
+        self.write("outage.go", "")
+        self.wait_state("outage", "success", 1)
+        self.assertEqual([self.log("outage", 1).count(line) for line in ('"first line"', '"last line"')], [2, 1])

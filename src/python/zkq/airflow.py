@@ -10,15 +10,21 @@ ended, so an instance never has two live tasks.
 from __future__ import annotations
 
 import codecs
+import functools
 import itertools
+import re
+import threading
+import time
 from datetime import datetime
 from typing import Any, Mapping
 
 from airflow.sdk import BaseOperator, Connection, Context
 
+from ._async import run_blocking
 from ._client import Client
-from ._definition import Command
-from ._errors import Conflict, NotFound, OutputIncomplete
+from ._definition import DURATIONS, Command
+from ._errors import Conflict, Error, NotFound, OutcomeUnknown, OutputIncomplete
+from ._outage import Backoff, repeat, report_waiting
 from ._task import Task
 
 __all__ = ["ZkqOperator"]
@@ -27,6 +33,11 @@ __all__ = ["ZkqOperator"]
 NAME_MAX = 100
 # Output without line breaks is logged in pieces of about this many characters.
 LINE_MAX = 65536
+# A cancellation is repeated for this long, which outlasts a restart of a server. Airflow may kill the process sooner.
+CANCEL_WAIT_S = 60
+# Templates render as strings. These options need numbers, or collections of them, and these need booleans.
+NUMBERS = DURATIONS | {"cpus", "limits", "mem", "nice", "no_retry_on", "priority", "resources", "retries", "retry_on"}
+FLAGS = {"hold", "preemptible"}
 
 
 class ZkqOperator(BaseOperator):
@@ -81,6 +92,8 @@ class ZkqOperator(BaseOperator):
             if self._killed:
                 self.on_kill()
             context["ti"].xcom_push("zkq_id", task.id)
+            reporter = report_waiting(task, lambda text: self.log.warning("%s", text))
+            threading.Thread(target=run_blocking, args=[reporter], name="zkq-explain", daemon=True).start()
             self._log_output(task)
             result = task.wait(check=True).result_data
         try:
@@ -91,21 +104,40 @@ class ZkqOperator(BaseOperator):
     def on_kill(self) -> None:
         """Cancel the zkq task."""
         self._killed = True
-        if self._zkq_id:
-            # This is a signal handler, which may have interrupted a call of the other client.
-            with Client(**self._settings) as client:
-                client.task(self._zkq_id).cancel("stopped by Airflow", wait=False)
+        if not self._zkq_id:
+            return
+        # This is a signal handler, which may have interrupted a call of the other client.
+        with Client(**self._settings) as client:
+            task = Task(client, {"id": self._zkq_id})
+            cancel = functools.partial(task.cancel.aio, "stopped by Airflow", wait=False)
+            try:
+                run_blocking(repeat(client, f"cancel task {task.id}", cancel, time.monotonic() + CANCEL_WAIT_S))
+            except Error as error:
+                self.log.error("The zkq task may still be running; use 'zkq cancel %s': %s", task.id, error)
+                raise
+
+    def _submit(self, client: Client, key: str, options: Mapping[str, Any]) -> tuple[Task, bool]:
+        """Return the task of a key, and whether an unconfirmed submission of this try may have created it."""
+        backoff, unconfirmed = Backoff(client), False
+        while not self._killed or unconfirmed:
+            try:
+                shell = isinstance(self.command, str)
+                return client.submit(self.command, shell=shell, queue=self.zkq_queue, key=key, **options), unconfirmed
+            except Error as error:
+                unconfirmed |= isinstance(error, OutcomeUnknown)
+                run_blocking(backoff.pause("submit the task", error))
+        raise Error("Airflow has stopped the task instance before its zkq task was submitted")
 
     def _find_or_submit(self, client: Client, context: Context) -> Task:
         instance = context["ti"]
         prefix = f"{self.key_prefix}/{instance.dag_id}/{instance.run_id}/{instance.task_id}/{instance.map_index}"
         name = f"{instance.dag_id}.{instance.task_id}".encode()[-NAME_MAX:].decode(errors="ignore")
         options = {"env": self.env, **(self.task_options or {}), "name": f"{name}#{instance.try_number}"}
+        options = {option: _convert_rendered(option, value) for option, value in options.items()}
         keys = (f"{prefix}/{number}" for number in itertools.count(1))
         while True:
             try:
-                task = client.submit(self.command, shell=isinstance(self.command, str), queue=self.zkq_queue,
-                                     key=next(keys), **options)
+                task, unconfirmed = self._submit(client, next(keys), options)
                 if not task.existed:
                     self.log.info("Submitted zkq task %s", task.id)
                     return task
@@ -114,11 +146,14 @@ class ZkqOperator(BaseOperator):
                 # The key belongs to an earlier try, whose task has another name.
                 if not error.existing_id:
                     raise
-                task_id = error.existing_id
+                task_id, unconfirmed = error.existing_id, False
             try:
-                task = client.task(task_id)
+                task = run_blocking(repeat(client, f"read task {task_id}", lambda: client.task.aio(task_id)))
             except NotFound:
                 continue  # retention has removed the result
+            if unconfirmed and not _precedes_run(task, context):
+                self.log.info("Submitted zkq task %s", task.id)
+                return task
             if task.state == "stopping" or task.info.get("reason_code") == "Cancelling":
                 self.log.info("Waiting for the end of zkq task %s, which is being stopped", task.id)
                 task.wait()
@@ -134,9 +169,7 @@ class ZkqOperator(BaseOperator):
         # Clearing an instance sets max_tries to the number of its past tries plus retries.
         first_try = instance.max_tries - (self.retries or 0) + 1
         submitting_try = int(str(task.name).rpartition("#")[2])
-        # A DAG run that was deleted and created again has the same id.
-        ended = datetime.fromisoformat(task.info["ended"].replace("Z", "+00:00"))
-        return bool(first_try <= submitting_try < instance.try_number and ended >= context["dag_run"].start_date)
+        return bool(first_try <= submitting_try < instance.try_number and not _precedes_run(task, context))
 
     def _log_output(self, task: Task) -> None:
         decoder, rest = codecs.getincrementaldecoder("utf-8")("replace"), ""
@@ -152,3 +185,26 @@ class ZkqOperator(BaseOperator):
             self.log.warning("%s", error)
         if rest:
             self.log.info("%s", rest)
+
+
+def _precedes_run(task: Task, context: Context) -> bool:
+    """Whether the task ended before the DAG run began. A run that was deleted and created again has the same id."""
+    if not task.ended:
+        return False
+    return bool(datetime.fromisoformat(task.info["ended"].replace("Z", "+00:00")) < context["dag_run"].start_date)
+
+
+def _convert_rendered(option: str, value: Any) -> Any:
+    """Give a rendered template the type that an option needs. Invalid values are left for the submission to refuse."""
+    if isinstance(value, Mapping):
+        return {name: _convert_rendered(option, member) for name, member in value.items()}
+    if isinstance(value, (list, tuple)):
+        return [_convert_rendered(option, element) for element in value]
+    if option == "env" and isinstance(value, (int, float)):  # from render_template_as_native_obj
+        return str(value)
+    if option in FLAGS and isinstance(value, str):
+        return {"true": True, "false": False}.get(value.strip().lower(), value)
+    if option in NUMBERS and isinstance(value, str) and re.fullmatch(r"-?\d+(\.\d+)?", value.strip()):
+        number = float(value)
+        return int(number) if number.is_integer() else number
+    return value

@@ -5,8 +5,11 @@ from __future__ import annotations
 import asyncio
 import logging
 import os
+import re
 import shlex
 import signal
+import uuid
+import weakref
 from typing import Any, Mapping
 
 import dask.config
@@ -14,8 +17,9 @@ from distributed.core import Status
 from distributed.deploy.spec import ProcessInterface
 
 from ._client import Client
-from ._errors import Error, TaskFailed
-from ._task import Task
+from ._errors import Error, OutcomeUnknown
+from ._outage import EXPLAIN_MAX_S, EXPLAIN_MIN_S, Backoff, explain_wait, repeat
+from ._task import Task, make_failure
 
 # Importing dask-jobqueue installs a handler that makes Ctrl-C exit silently with status 0. Keep the previous one.
 _interrupt_handler = signal.getsignal(signal.SIGINT)
@@ -29,6 +33,10 @@ __all__ = ["ZkqCluster"]
 # A worker that was killed starts again before Dask gives up on it, which it does after 15 seconds. One that exits does
 # not: it has been retired, cannot start, or has lost its scheduler.
 RETRY_OPTIONS = {"retries": 3, "retry_on": ["SIGKILL"], "retry_delay": 1}
+# Closing a job blocks all scaling, so after this time the cancellation continues in the background.
+CLOSE_WAIT_S = 15
+# A Dask worker that exits after an error has logged it within this many last lines.
+LOG_LINES = 200
 
 log = logging.getLogger("zkq.dask")
 
@@ -57,6 +65,7 @@ class ZkqJob(Job):
         scheduler: str | None = None,
         name: str | None = None,
         *,
+        owner: weakref.ref[ZkqCluster],
         client: Client,
         queue: str | None = None,
         walltime: Any = None,
@@ -67,9 +76,10 @@ class ZkqJob(Job):
         if self.job_extra_directives:
             raise ValueError("job_extra_directives is not supported; use task_options, such as {'where': 'ssd'}")
         self.job_header = ""
-        self._client = client
-        self._task: Task | None = None
-        self._watcher: asyncio.Task[None] | None = None
+        self.task: Task | None = None
+        self.removal: Mapping[str, Any] = {}  # the scheduler's event for the last of its workers that has left
+        self._owner, self._client = owner, client
+        self._runner: asyncio.Task[None] | None = None
         settings = dask.config.get(f"jobqueue.{self.config_name}")
         self._options = {
             "name": self.job_name,
@@ -83,45 +93,84 @@ class ZkqJob(Job):
             path = os.path.join(os.path.abspath(self.log_directory), "{name}-{id}.log")
             self._options.update(stdout=path, stderr=path)
         self._options.update(task_options or {})
+        if reserved := {"key", "idempotency_key"} & self._options.keys():
+            raise ValueError(f"task_options must not contain {min(reserved)}, because each job needs its own")
 
     async def start(self) -> None:
-        """Submit the task."""
-        command = [*shlex.split(self.shebang.removeprefix("#!")), "-c", self.job_script()]
-        try:
-            self._task = await self._client.submit.aio(command, **self._options)
-        except Error as error:
-            # Dask scales in the background, where an exception would go unnoticed.
-            log.error("cannot submit Dask worker %s: %s", self.name, error)
-            self.status = Status.failed
-            raise
-        self.job_id = self._task.id
-        self._watcher = asyncio.create_task(self._watch(self._task))
+        """Submit the task in the background, because Dask can neither scale nor close until this method returns."""
         await ProcessInterface.start(self)
-
-    async def _watch(self, task: Task) -> None:
-        """Report a task that ends by itself, and remove it from the cluster so that scaling can replace it."""
-        try:
-            await task.wait.aio(check=True)
-        except TaskFailed as error:
-            log.error("Dask worker %s: %s", self.name, error)
-        except Error as error:
-            log.warning("Dask worker %s: cannot watch task %s: %s", self.name, task.id, error)
-            return
-        self._watcher = None
-        cluster = self._cluster() if hasattr(self, "_cluster") else None
-        if cluster is not None and cluster.status == Status.running:
-            await cluster.scale_down([self.name])
+        self._runner = asyncio.create_task(self._run())
 
     async def close(self) -> None:
-        """Cancel the task, and wait for its end for at most the client's timeout."""
-        if self._watcher:
-            self._watcher.cancel()
-        if self._task and not self._task.ended:
-            try:
-                await self._task.cancel.aio("Dask has closed this worker")
-            except Error as error:
-                log.warning("Dask worker %s: %s; cancel it with 'zkq cancel %s'", self.name, error, self._task.id)
+        """Cancel the task, and wait for its end for at most CLOSE_WAIT_S."""
+        if self.status == Status.closed:
+            return
         await ProcessInterface.close(self)
+        # Dask closes a job whose worker has been away for 15 seconds, but does not start another.
+        if (cluster := self._owner()) and cluster._is_planned(self):
+            log.warning("Dask worker %s has not returned; replacing task %s", self.name, self.job_id)
+            cluster._remove_job(self, replace=True)
+        if self._runner:
+            await asyncio.wait([self._runner], timeout=CLOSE_WAIT_S)
+            if not self._runner.done():
+                log.warning("Dask worker %s is not cancelled yet; if this program ends first, use 'zkq cancel %s'",
+                            self.name, self.job_id or self._options["name"])
+
+    async def _run(self) -> None:
+        try:
+            task = self.task = await self._submit()
+        except Exception as error:
+            # The job stays in the cluster, because adapt() would otherwise repeat the error in every interval.
+            log.error("cannot submit Dask worker %s: %s", self.name, error)
+            return
+        if not task:
+            return
+        self.job_id = task.id
+        watcher = asyncio.create_task(self._watch(task))
+        await self.finished()
+        watcher.cancel()
+        try:
+            if not task.ended:
+                reason = "Dask has closed this worker"
+                await repeat(self._client, f"cancel task {task.id}", lambda: task.cancel.aio(reason))
+        except Error as error:
+            log.warning("Dask worker %s: %s; cancel it with 'zkq cancel %s'", self.name, error, task.id)
+
+    async def _submit(self) -> Task | None:
+        """Return the task, or None if the job was closed and certainly has none."""
+        command = [*shlex.split(self.shebang.removeprefix("#!")), "-c", self.job_script()]
+        key, backoff, may_exist = uuid.uuid4().hex, Backoff(self._client), False
+        while self.status == Status.running or may_exist:
+            try:
+                return await self._client.submit.aio(command, key=key, **self._options)
+            except Error as error:
+                may_exist |= isinstance(error, OutcomeUnknown)
+                await backoff.pause("submit a Dask job", error)
+        return None
+
+    async def _watch(self, task: Task) -> None:
+        """Report a task that ends by itself, and remove the job from the cluster."""
+        try:
+            await task.wait.aio()
+            problem = await self._explain_exit(task) if task.ok else str(make_failure(task))
+        except Error as error:
+            problem = f"cannot watch task {task.id}: {error}"
+        cluster = self._owner()
+        if not cluster or not cluster._is_planned(self):
+            return
+        is_retired = task.ok and self.removal.get("expected")
+        if not is_retired:
+            log.error("Dask worker %s: %s", self.name, problem)
+        # Dask fails a call only after it has crashed several workers, so without replacements it would wait forever.
+        has_crashed = task.state in ("done", "failed") and not is_retired and bool(self.removal.get("processing-tasks"))
+        cluster._remove_job(self, replace=has_crashed or task.state == "lost")
+
+    async def _explain_exit(self, task: Task) -> str:
+        """A Dask worker also exits with status 0 after an error, such as a missing module."""
+        reply = await self._client.call.aio("task.output", id=task.id, lines=LOG_LINES)
+        errors = re.findall(r"^[\w.]+Error: .*", "".join(item.get("data", "") for item in reply["items"]), re.MULTILINE)
+        detail = f" after {errors[-1]}" if errors else ""
+        return f"task {task.id} has exited{detail}; see 'zkq logs {task.id}'"
 
 
 class ZkqCluster(JobQueueCluster):
@@ -131,7 +180,7 @@ class ZkqCluster(JobQueueCluster):
 
         queue         the zkq queue
         walltime      the time limit of each task, such as "2h" or "02:00:00"; by default there is none
-        task_options  further options of Client.submit(), such as {"gpus": 1, "where": "ssd"}
+        task_options  further options of Client.submit(), such as {"resources": {"gpu": 1}, "where": "ssd"}
         client        the zkq.Client to use; by default, a new one with the settings of the zkq command
     """
 
@@ -139,7 +188,59 @@ class ZkqCluster(JobQueueCluster):
 
     def __init__(self, *args: Any, client: Client | None = None, **options: Any) -> None:
         self.status = Status.created  # the finalizer of the base class reads it if Client() raises an exception
-        super().__init__(*args, client=client or Client(), **options)
+        self._reporter: asyncio.Task[None] | None = None
+        super().__init__(*args, owner=weakref.ref(self), client=client or Client(), **options)
+
+    def new_worker_spec(self) -> Any:
+        """Never reuse a name, because Dask would take a job that it has not closed yet for the new one."""
+        spec = super().new_worker_spec()
+        self._i += 1
+        return spec
+
+    async def _start(self) -> None:
+        await super()._start()
+        self._reporter = self._reporter or asyncio.create_task(self._report_waiting())
+
+    async def _close(self) -> None:
+        if self._reporter:
+            self._reporter.cancel()
+        await super()._close()
+
+    def _is_planned(self, job: ZkqJob) -> bool:
+        return bool(self.status == Status.running and job.name in self.worker_spec)
+
+    def _remove_job(self, job: ZkqJob, replace: bool) -> None:
+        del self.worker_spec[job.name]
+        if replace:
+            self.worker_spec.update(self.new_worker_spec())
+        elif not self.worker_spec and not getattr(self, "_adaptive", None):
+            log.warning("the Dask cluster has no workers left; computations wait until you call scale() or adapt()")
+        self.loop.add_callback(self._correct_state)
+
+    def _find_job(self, worker: Mapping[str, Any]) -> ZkqJob | None:
+        """The workers of a job with several processes are named JOB-0, JOB-1 and so on."""
+        name = str(worker["name"])
+        job: ZkqJob | None = self.workers.get(name) or self.workers.get(name.rpartition("-")[0])
+        return job
+
+    def _update_worker_status(self, op: str, msg: Any) -> None:
+        if op == "remove" and (job := self._find_job(self.scheduler_info["workers"][msg])):
+            for _, event in self.scheduler.get_events(msg):
+                if isinstance(event, dict) and event.get("action") == "remove-worker":
+                    job.removal = event
+        super()._update_worker_status(op, msg)
+
+    async def _report_waiting(self) -> None:
+        """Log why jobs do not start. All have the same requirements, so the newest one stands for the others."""
+        reported = None
+        while True:
+            await asyncio.sleep(EXPLAIN_MAX_S if reported else EXPLAIN_MIN_S)
+            connected = {self._find_job(worker) for worker in self.scheduler_info["workers"].values()}
+            tasks = [job.task for job in self.workers.values() if job.task and job not in connected]
+            reason = await explain_wait(tasks[-1]) if tasks else None
+            if reason and reason != reported:
+                log.warning("%d Dask jobs have not started; task %s: %s", len(tasks), tasks[-1].id, reason)
+            reported = reason
 
 
 def _convert_walltime(walltime: Any) -> Any:
