@@ -36,9 +36,9 @@ struct known_task {
 	uint32_t number;          /* of a member */
 	struct known_task *retry; /* the task that has this id as its "retry_of" */
 	struct known_task *retry_of;
-	bool restarted;      /* for the first job of a chain: a call has named a stage to start from */
-	uint32_t conditions; /* a bit for each enum condition_kind that it has ever had */
-	bool assigned;
+	bool restarted;                  /* for the first job of a chain: a call has named a stage to start from */
+	uint32_t conditions;             /* a bit for each enum condition_kind that it has ever had */
+	bool admitted;                   /* a run that its schedule has created or given its turn */
 	struct known_schedule *schedule; /* of a run of a program's schedule */
 	int retry_calls;                 /* calls of task.retry that name it, less those that reported no new task */
 	enum task_state end;             /* in its first result; STATE_WAITING = it has none */
@@ -137,6 +137,7 @@ void submit_on_accepted(struct library *library, const struct known_task *task, 
 action_fn act_retry;
 void retry_on_accepted(struct library *library, struct known_task *old, struct known_task *new);
 void retry_on_assigned(struct library *library, const struct known_task *task, const struct node *claim);
+void retry_on_admitted(struct library *library, struct known_task *run);
 void retry_on_done(struct library *library, const struct known_task *task);
 void retry_on_job_znode(struct library *library, const struct txn *txn, const struct change *change);
 

@@ -94,6 +94,17 @@ obeys_overlap(const struct known_task *task)
 }
 
 void
+retry_on_admitted(struct library *library, struct known_task *run)
+{
+	if (run->end || !obeys_overlap(run))
+		return;
+	EACH_KNOWN_TASK (library, other)
+		if (other->schedule == run->schedule && obeys_overlap(other) && other->admitted && !other->end)
+			VIOLATION(library, "the runs %s and %s overlap", other->id, run->id);
+	run->admitted = true;
+}
+
+void
 retry_on_assigned(struct library *library, const struct known_task *task, const struct node *claim)
 {
 	const struct known_task *job = task->job;
@@ -101,16 +112,13 @@ retry_on_assigned(struct library *library, const struct known_task *task, const 
 	if (job && job->retry_of && has_condition(find_origin(job), CONDITION_MAX_RUNNING) &&
 	    !has_condition(job, CONDITION_MAX_RUNNING))
 		VIOLATION(library, "job %s has lost the limit of the job that it continues", job->id);
-	if (!has_condition(task, CONDITION_FINAL) && !obeys_overlap(task))
+	if (obeys_overlap(task) && !task->admitted)
+		VIOLATION(library, "the run %s is assigned before its turn", task->id);
+	if (!has_condition(task, CONDITION_FINAL) || claim->job_failed)
 		return;
-	EACH_KNOWN_TASK (library, other) {
-		if (job && other->job == job && !has_condition(other, CONDITION_FINAL) && other->end > STATE_DONE &&
-		    !claim->job_failed)
+	EACH_KNOWN_TASK (library, other)
+		if (other->job == job && !has_condition(other, CONDITION_FINAL) && other->end > STATE_DONE)
 			VIOLATION(library, "the claim of %s does not show the failure of %s", task->id, other->id);
-		if (other != task && other->schedule == task->schedule && obeys_overlap(other) && other->assigned &&
-		    !other->end)
-			VIOLATION(library, "the runs %s and %s overlap", other->id, task->id);
-	}
 }
 
 /* A skipped task is also retried without being named, together with its dependency. */
