@@ -250,7 +250,7 @@ class Tasks(unittest.TestCase):
             web.submit({"defaults": {"script": script}, "tasks": [{"array": "1-2"}]}, "?wait=1m")
             action = web("POST", "/v1/failure.list")["groups"][0]["action"]
             retried = [item for item in web("POST", "/v1/task.retry", action["request"])["items"] if "error" not in item]
-            self.assertEqual((action["count"], len(retried)), (8, 8))
+            self.assertEqual((action["count"], sum(sum(item.get("stages", {"": 1}).values()) for item in retried)), (8, 8))
             web.submit(HELD)
             cluster.submit("--hold", "--array=1-5", "true")
             self.assertEqual([row["action"]["count"] for row in web("POST", "/v1/cluster.overview")["manual"]], [6])
