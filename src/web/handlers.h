@@ -12,6 +12,8 @@
 void serve_method(struct exchange *exchange);
 /* Calls the route's method with the parameters and the body, and passes on its reply. */
 void serve_call(struct exchange *exchange);
+/* Stores the body as a piece of input. */
+void serve_piece(struct exchange *exchange);
 /* The same for one object: an error of the first item is the error of the request. */
 void serve_action(struct exchange *exchange);
 /* The same, but the response is the first item. */

@@ -14,7 +14,6 @@
 #include "web/layout.h"
 #include "web/request.h"
 #include "web/routes.h"
-#include "web/settings.h"
 #include "web/spec.h"
 
 /* The items of one reply, as text: about 100,000 tasks. The output of a task could otherwise exhaust the memory. */
@@ -22,24 +21,8 @@
 /* While all replies together are larger than the first size, only those below the second one may grow. */
 #define ALL_ITEMS_BYTES_MAX (256 << 20)
 #define FEW_ITEMS_BYTES (1 << 20)
-#define PIECE_BODY_MAX (11 << 20) /* 8 MiB in base64 */
-#define PIECE_MEMBERS_MAX 8       /* more than input.put has */
+#define PIECE_BYTES_MAX (8 << 20) /* the limit of input.put */
 #define JSON_LINES "application/x-ndjson"
-
-/* A body beyond --max-body may hold a piece of input, but not many values, which take much more memory. */
-static bool
-check_body_size(struct draft *draft)
-{
-	char text[BODY_LIMIT_TEXT];
-	size_t commas = 0;
-
-	if (draft->body_len <= settings.max_body)
-		return true;
-	for (size_t i = 0; i < draft->body_len; i++)
-		commas += draft->body[i] == ',';
-	return (commas < PIECE_MEMBERS_MAX && draft->body_len <= PIECE_BODY_MAX) ||
-	    draft_fail(draft, "TooLarge", "%s", describe_body_limit(text));
-}
 
 /* An empty body counts as {}. */
 static bool
@@ -180,7 +163,7 @@ build_method_request(struct draft *draft)
 		return draft_fail(draft, "Usage",
 		    "only /v1/queues/QUEUE/tasks and /run support Idempotency-Key; a task or job can also have "
 		    "idempotency_key");
-	return check_body_size(draft) && parse_body(draft) && request_prepare(draft);
+	return parse_body(draft) && request_prepare(draft);
 }
 
 static void
@@ -258,6 +241,22 @@ void
 serve_call(struct exchange *exchange)
 {
 	draft_start(exchange, build_resource_request, exchange_call, on_call_reply);
+}
+
+static bool
+build_piece_request(struct draft *draft)
+{
+	if (draft->body_len == 0 || draft->body_len > PIECE_BYTES_MAX)
+		return draft_fail(draft, draft->body_len ? "TooLarge" : "Usage", "a piece has from 1 byte to 8 MiB");
+	draft->request = json_copy(draft->parameters);
+	put_value(draft->request, "data", json_stringn_nocheck(draft->body, draft->body_len));
+	return true;
+}
+
+void
+serve_piece(struct exchange *exchange)
+{
+	draft_start(exchange, build_piece_request, exchange_call, on_call_reply);
 }
 
 /* The id of a job can stand for many members, so all items count. */

@@ -135,12 +135,17 @@ on_task_read(struct exchange *exchange, json_t *reply)
 
 	if (exchange_pass_error(exchange, reply))
 		return;
+	download->length = find_length(exchange->parameters, get_element(reply, "items", 0));
+	exchange->on_item = on_data;
+	if (has_string(exchange->parameters, "stream", "files")) {
+		exchange_call(exchange, "task.files", copy_members(json_object(), exchange->parameters, "id"),
+		    on_download_end);
+		return;
+	}
 	json_t *request = json_copy(exchange->parameters);
-	download->length = find_length(request, get_element(reply, "items", 0));
 	put_bool(request, "raw", true);
 	if (download->length)
 		json_object_del(request, "follow"); /* the task has ended */
-	exchange->on_item = on_data;
 	exchange_call(exchange, "task.output", request, on_download_end);
 }
 

@@ -58,6 +58,7 @@ static const struct route routes[] = {
 	{ "POST", API "/queues/{queue}/resume", serve_call, .method = "queue.resume" },
 	{ "POST", API "/queues/{queue}/tasks", serve_submit, .method = "task.submit" },
 	{ "POST", API "/queues/{queue}/run", serve_run, .method = "task.submit" },
+	{ "PUT", API "/queues/{queue}/pieces/{sha256}", serve_piece, .method = "input.put" },
 	{ "GET", API "/queues/{queue}/schedules", serve_call, .method = "schedule.list" },
 	{ "GET", API "/queues/{queue}/schedules/{name}", serve_item, .method = "schedule.list" },
 	{ "PUT", API "/queues/{queue}/schedules/{name}", serve_call, .method = "schedule.set" },
@@ -134,7 +135,7 @@ static bool
 takes_files(const struct exchange *exchange)
 {
 	return exchange->route->serve == serve_submit || exchange->route->serve == serve_run ||
-	    has_string(exchange->parameters, "method", "input.put");
+	    exchange->route->serve == serve_piece;
 }
 
 void

@@ -131,13 +131,15 @@ class Api(unittest.TestCase):
             self.assertEqual(os.pread(fetched.fileno(), 80000, 0), b"x" * 70000)
 
     def use_tasks(self, call):
-        tasks = [{"argv": ["echo", "hello"]}, {"argv": ["false"], "retries": 1, "retry_delay": 0},
+        tasks = [{"argv": ["sh", "-c", "echo hello; printf '\\377' >a"], "return": ["a"]},
+                 {"argv": ["false"], "retries": 1, "retry_delay": 0},
                  {"argv": ["sleep", "600"]}, {"argv": ["true"], "start_in": 600}]
         done, dead, running, delayed = [item["id"] for item in call("task.submit", tasks=tasks)["items"]]
         call("task.submit", tasks=[{"argv": ["true"], "where": "("}], error="Invalid")
         members = call("job.submit", job={"tasks": [{"argv": ["echo"], "items": ["a"]}]}, dry_run=True, members=True)["items"]
         self.assertEqual([member["command"] for member in members], ["echo a"])
         self.assertEqual("".join(item["data"] for item in call("task.output", id=done, follow=True)["items"]), "hello\n")
+        self.assertTrue(any("data_base64" in item for item in call("task.files", id=done)["items"]))
         self.assertEqual({item["state"] for item in call("task.wait", ids=[done, dead])["items"]}, {"done", "dead"})
         call("cluster.watch", method="task.list", request={"ids": [running]}, interval_seconds=0.1, until=lambda update: any(
             task["state"] == "running" and not task["reason"] for task in update.get("reply", {}).get("items", ())))

@@ -231,7 +231,10 @@ class Input(unittest.TestCase):
         retried = web("POST", "/v1/task.retry", {"ids": [failed], "changes": {"files": {"a": text}}})["items"][0]
         self.assertEqual(self.cluster.result(retried["retried_as"])["tail"], "200000 a\n")
         piece = bytes(2 * MIB)
-        web("POST", "/v1/input.put", {"sha256": sha256(piece), "data_base64": base64.b64encode(piece).decode()})
+        for body, status in (b"", 400), (piece * 5, 413), (piece, 200):
+            web("PUT", "/v1/queues/default/pieces/" + sha256(body), body, status)
+        self.assertEqual(web("PUT", "/v1/queues/default/pieces/" + sha256(b""), b"\xff", None).code, "Invalid")
+        web("POST", "/v1/input.put", {"sha256": sha256(b"\xff"), "data_base64": base64.b64encode(b"\xff").decode()})
         self.assertEqual(web("POST", "/v1/input.put", {"sha256": sha256(b""), "data_base64": "AAAA"}, None).code, "Invalid")
         web("POST", "/v1/input.put", {"sha256": [[]] * MIB}, 413)
         web("POST", "/v1/task.list", {"name": "x" * MIB}, 413)

@@ -77,6 +77,7 @@ compare_method(const struct method *method)
 {
 	static const char *const types[] = { [PARAM_ARRAY] = "array",
 		[PARAM_BOOLEAN] = "boolean",
+		[PARAM_BYTES] = "string",
 		[PARAM_INTEGER] = "integer",
 		[PARAM_OBJECT] = "object",
 		[PARAM_SECONDS] = "number",

@@ -63,8 +63,14 @@ static void
 pass_item(void *context, json_t *item)
 {
 	const struct text_callbacks *callbacks = context;
-	char *text = dump_json(item);
+	json_auto_t *data = json_incref(json_object_get(item, "data"));
 
+	/* The items of task.files have bytes that JSON text cannot hold. */
+	if (json_is_string(data) && has_string(item, "stream", "files")) {
+		json_object_del(item, "data");
+		put_bytes(item, "data", json_string_value(data), json_string_length(data));
+	}
+	char *text = dump_json(item);
 	callbacks->on_item(callbacks->context, text);
 	free(text);
 }

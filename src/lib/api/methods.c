@@ -46,6 +46,7 @@
 	X(task_cancel) \
 	X(task_discard) \
 	X(task_explain) \
+	X(task_files) \
 	X(task_get) \
 	X(task_hold) \
 	X(task_list) \

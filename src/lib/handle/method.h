@@ -11,6 +11,7 @@
 enum param_type {
 	PARAM_ARRAY,
 	PARAM_BOOLEAN,
+	PARAM_BYTES,   /* a string with any bytes */
 	PARAM_INTEGER, /* from min to max */
 	PARAM_OBJECT,
 	PARAM_SECONDS, /* a duration; from min to max milliseconds if max is not 0, else not negative */

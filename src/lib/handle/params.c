@@ -73,6 +73,8 @@ validate_value(struct zkq_call *call, const struct param *param, const json_t *v
 	case PARAM_BOOLEAN:
 		return json_is_boolean(value) ? ZKQ_OK
 					      : call_fail(call, ZKQ_EREQUEST, "%s: expected true or false", name);
+	case PARAM_BYTES:
+		return json_is_string(value) ? ZKQ_OK : call_fail(call, ZKQ_EREQUEST, "%s: expected a string", name);
 	case PARAM_INTEGER: {
 		const double real = json_real_value(value);
 

@@ -20,7 +20,7 @@ def break_downloads(client, monkeypatch):
         messages, limits = client._messages, list(range(count, 0, -1))
 
         async def disturb(method, request):
-            left = limits.pop() if limits and method == "task.output" else -1
+            left = limits.pop() if limits and method in ("task.files", "task.output") else -1
             async for message in messages(method, request):
                 yield message
                 left -= "stream" in message

@@ -17,7 +17,7 @@ MISSED_ATTEMPTS_MAX = 10
 
 
 class Download:
-    """One download of the stream "stdout", "stderr", "both", "files" or "result"."""
+    """One download of the stream "stdout", "stderr", "both" or "result"."""
 
     def __init__(self, task: Task, stream: str, follow: bool) -> None:
         self._task, self._stream, self._follow = task, stream, follow
@@ -93,7 +93,7 @@ class Download:
         for name in self._names:
             if file := info.get(name + "_file"):
                 text = f"its {name} goes to the file {file}; read that file"
-            elif (name in ("files", "result") or info.get("log_complete")) and not self._has_all(name):
+            elif (name == "result" or info.get("log_complete")) and not self._has_all(name):
                 count = self._delivered[self._attempt, name]
                 text = f"received {count} bytes of {name}, but the result records {self._get_size(name)}; try again"
             else:

@@ -27,6 +27,8 @@ from ._transport import Call, get_ids
 
 # The server sends an empty line every 15 seconds, so a longer silence than this means that the connection is dead.
 SILENCE_MAX_S = 45
+# A download is read in blocks of this size, which makes the cost of each item negligible.
+BLOCK_BYTES = 512 << 10
 # The default timeout of libzkq.
 DEFAULT_TIMEOUT_S = 10
 # The most calls that run at once. Together they stay below the 128 requests that zkq-web admits by default. Calls that
@@ -37,9 +39,9 @@ SHARING_FROM = 16
 # The shared wait is restarted for new tasks after this time, plus a time for each task that the server must read again.
 REGROUP_S, REGROUP_PER_TASK_S = 0.2, 0.002
 # The methods with these last names change no state of the cluster, so they are safe to repeat after a failure.
-READING = {"check", "explain", "get", "list", "output", "ping", "put", "select", "wait"}
+READING = {"check", "explain", "files", "get", "list", "output", "ping", "put", "select", "wait"}
 # These methods have no timeout by default, and the client's timeout does not apply to them.
-WAITING = {"task.output", "task.wait"}
+WAITING = {"task.files", "task.output", "task.wait"}
 # The error codes for the statuses below 500 with which a proxy refuses a request. The others mean Config.
 PROXY_ERRORS = {408: "Unreachable", 413: "TooLarge", 429: "Unreachable"}
 
@@ -242,6 +244,12 @@ class _HttpCall(Call):
     def __init__(self, transport: HttpTransport, method: str, request: Json, timeout: float) -> None:
         super().__init__(method, request)
         self._transport, self._timeout = transport, timeout
+        self._verb, self._route = "POST", [method]
+        if method == "task.files":
+            self._verb, self._route, self.body = "GET", ["tasks", request["id"], "files"], b""
+        elif self.data is not None:
+            self._verb, self.body = "PUT", self.data
+            self._route = ["queues", request.get("queue", "default"), "pieces", request["sha256"]]
         self._socket: socket.socket | None = None
         self._aborted = self._sent = False
         self._may_read = threading.Event()
@@ -281,15 +289,25 @@ class _HttpCall(Call):
             self._transport.calls.discard(self)
 
     def _send(self, connection: http.client.HTTPConnection) -> None:
-        path = self._transport.path + urllib.parse.quote(self.method, safe="")
+        path = self._transport.path + "/".join(urllib.parse.quote(part, safe="") for part in self._route)
         # A server that refuses the request may close the connection early. Its response has the reason.
         with contextlib.suppress(ConnectionError):
             # A file is sent in blocks, so the timeout applies to each block and not to the whole body.
             headers = {**self._transport.headers, "Content-Length": str(len(self.body))}
-            connection.request("POST", path, io.BytesIO(self.body), headers)
+            if self.data is not None:
+                headers["Content-Type"] = "application/octet-stream"
+            connection.request(self._verb, path, io.BytesIO(self.body), headers)
             self._sent = True
 
     def _receive(self, response: http.client.HTTPResponse) -> None:
+        if response.headers.get_content_type() == "application/x-tar":
+            while block := response.read(BLOCK_BYTES):
+                self.put({"stream": "files", "data": block})
+                self._may_read.wait()
+            if response.length:
+                raise http.client.HTTPException("the response is incomplete")
+            self.put({"schema": "zkq.task.files/1"})
+            return
         if response.headers.get_content_type() not in ("application/json", "application/x-ndjson"):
             status = f"the response is not from zkq: {response.status} {response.reason}"
             if response.status >= 500:  # from a proxy, which may have passed the request on

@@ -16,7 +16,7 @@ import select
 import shutil
 import socket
 import threading
-from ctypes import CFUNCTYPE, POINTER, byref, c_char_p, c_int, c_void_p
+from ctypes import CFUNCTYPE, POINTER, byref, c_char_p, c_int, c_size_t, c_void_p
 from typing import Callable
 
 from ._errors import ConfigError, Json, make_error
@@ -27,6 +27,8 @@ PROBE_SERVERS = 2  # ZKQ_PROBE_SERVERS of zkq.h
 
 _ItemFunction = CFUNCTYPE(None, c_void_p, c_char_p)
 _ReplyFunction = CFUNCTYPE(None, c_void_p, c_int, c_char_p)
+_JsonItemFunction = CFUNCTYPE(None, c_void_p, c_void_p)
+_JsonReplyFunction = CFUNCTYPE(None, c_void_p, c_int, c_void_p)
 
 
 class _Options(ctypes.Structure):
@@ -72,11 +74,20 @@ def _load_library() -> ctypes.CDLL:
         ("zkq_timeout", c_int, [c_void_p]),
         ("zkq_dispatch", None, [c_void_p]),
         ("zkq_call", c_int, [c_void_p, c_char_p, c_char_p, _ItemFunction, _ReplyFunction, c_void_p, POINTER(c_void_p)]),
+        ("zkq_call_json", c_int, [c_void_p, c_char_p, c_void_p, c_void_p, c_void_p, c_void_p, POINTER(c_void_p)]),
         ("zkq_call_cancel", None, [c_void_p]),
         ("zkq_call_pause", None, [c_void_p, c_int]),
         ("zkq_error_code", c_char_p, [c_int]),
         ("zkq_strerror", c_char_p, [c_int]),
         ("zkq_last_error", c_char_p, []),
+        # These are functions of Jansson, to which libzkq is linked.
+        ("json_dumpb", c_size_t, [c_void_p, c_char_p, c_size_t, c_size_t]),
+        ("json_loads", c_void_p, [c_char_p, c_size_t, c_void_p]),
+        ("json_object_get", c_void_p, [c_void_p, c_char_p]),
+        ("json_object_set_new", c_int, [c_void_p, c_char_p, c_void_p]),
+        ("json_string_length", c_size_t, [c_void_p]),
+        ("json_string_value", c_void_p, [c_void_p]),
+        ("json_stringn_nocheck", c_void_p, [c_char_p, c_size_t]),
     ):
         function = getattr(library, name)
         function.restype, function.argtypes = result, arguments
@@ -111,7 +122,8 @@ class LibraryTransport:
         self._calls: dict[int, _LibraryCall] = {}
         self._work: collections.deque[Callable[[], object]] = collections.deque()
         self._closed = False
-        self._on_item, self._on_reply = _ItemFunction(self._deliver_item), _ReplyFunction(self._deliver_reply)
+        self._text_callbacks = _ItemFunction(self._deliver_item), _ReplyFunction(self._deliver_reply)
+        self._json_callbacks = _JsonItemFunction(self._deliver_bytes), _JsonReplyFunction(self._deliver_json_reply)
         self._wake_reader, self._wake_writer = socket.socketpair()
         self._wake_writer.setblocking(False)
         self._thread = threading.Thread(target=self._run, name="zkq-library", daemon=True)
@@ -159,10 +171,14 @@ class LibraryTransport:
             self._work.popleft()()
 
     def _begin(self, call: _LibraryCall) -> None:
-        library = self._library
-        error = library.zkq_call(
-            self._handle, call.method.encode(), call.body, self._on_item, self._on_reply, id(call), byref(call.pointer)
-        )
+        library, method, context = self._library, call.method.encode(), (id(call), byref(call.pointer))
+        if call.data is None and call.method != "task.files":
+            error = library.zkq_call(self._handle, method, call.body, *self._text_callbacks, *context)
+        else:  # JSON as text would need Base64
+            request = library.json_loads(call.body, 0, None)
+            if call.data is not None:
+                library.json_object_set_new(request, b"data", library.json_stringn_nocheck(call.data, len(call.data)))
+            error = library.zkq_call_json(self._handle, method, request, *self._json_callbacks, *context)
         if error:
             call.fail(library.zkq_error_code(error).decode(), f"{call.method}: {library.zkq_strerror(error).decode()}")
         else:
@@ -170,6 +186,16 @@ class LibraryTransport:
 
     def _deliver_item(self, context: int, item: bytes) -> None:
         self._calls[context].put(json.loads(item))
+
+    def _deliver_bytes(self, context: int, item: int) -> None:
+        string = self._library.json_object_get(item, b"data")
+        data = ctypes.string_at(self._library.json_string_value(string), self._library.json_string_length(string))
+        self._calls[context].put({"stream": "files", "data": data})
+
+    def _deliver_json_reply(self, context: int, error: int, reply: int) -> None:
+        text = ctypes.create_string_buffer(self._library.json_dumpb(reply, None, 0, 0))
+        self._library.json_dumpb(reply, text, len(text), 0)
+        self._deliver_reply(context, error, text.raw)
 
     def _deliver_reply(self, context: int, error: int, reply: bytes) -> None:
         call = self._calls.pop(context)

@@ -13,6 +13,7 @@ from ._async import Stream, operation, run_blocking
 from ._definition import Duration, decode, make_task, to_request, to_seconds
 from ._download import Download
 from ._errors import Error, Invalid, Json, OutputIncomplete, TaskFailed, Timeout, Unreachable, check_item, make_error
+from ._outage import repeat
 from ._upload import upload_input
 
 if TYPE_CHECKING:
@@ -193,13 +194,31 @@ class Task:
 
     @contextlib.asynccontextmanager
     async def _fetch_archive(self) -> AsyncIterator[IO[bytes]]:
-        if not self.ended:
+        if "files_bytes" not in self.info or not self.ended:
             await self.wait.aio()
         with tempfile.TemporaryFile() as file:
-            async for piece in self._download("files"):
-                file.write(piece)
+            await repeat(self._client, f"download the files of task {self.id}", lambda: self._save_archive(file))
             file.seek(0)
             yield file
+
+    async def _save_archive(self, file: IO[bytes]) -> None:
+        size = self.info.get("files_bytes", 0)
+        file.truncate(file.seek(0))
+        try:
+            async for message in self._client._messages("task.files", {"id": self.id}):
+                file.write(message.get("data", b""))
+        except Error as error:
+            if not self._client._over_http:
+                raise
+            # HTTP can only abort a download, which looks like an outage. This request gets only the reason.
+            message = await self._client._call("task.output", {"id": self.id, "stream": "files", "from": size})
+            if "incomplete" not in message:
+                raise Unreachable(str(error)) if error.code == "WorkerUnreachable" else error
+        if "incomplete" in message:
+            raise make_error({"id": self.id, **message["incomplete"]}, OutputIncomplete)
+        if file.tell() != size:
+            text = f"received {file.tell()} bytes of files, but the result records {size}; try again"
+            raise make_error({"id": self.id, "code": "OutputIncomplete", "message": text}, OutputIncomplete)
 
     def _download(self, stream: str, follow: bool = False) -> AsyncGenerator[bytes, None]:
         return Download(self, stream, follow).read()

@@ -30,6 +30,10 @@ class Call:
 
     def __init__(self, method: str, request: Json) -> None:
         self.method = method
+        self.data: bytes | None = None  # a piece for input.put, which both transports pass without encoding
+        if method == "input.put" and isinstance(request.get("data"), bytes):
+            request = dict(request)
+            self.data = request.pop("data")
         self.body = json.dumps(request, separators=(",", ":"), allow_nan=False).encode()
         self._pid = os.getpid()
         # Unlike a Condition, a SimpleQueue stays consistent if KeyboardInterrupt is raised inside it.
@@ -110,7 +114,7 @@ class Transport(Protocol):
     """A connection to a cluster. All threads of the process that has opened it may use it."""
 
     def start(self, method: str, request: Json) -> Call:
-        """Start a call without blocking."""
+        """Start a call without blocking. In the items of task.files, "data" has the type bytes."""
 
     def start_wait(self, ids: list[str]) -> Call:
         """Start task.wait for complete ids. Only the items and the error of the reply are meaningful."""

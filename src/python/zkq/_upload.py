@@ -24,8 +24,10 @@ from ._errors import Invalid, Json
 if TYPE_CHECKING:
     from ._client import Client
 
+Pieces = list[tuple[str, int]]  # checksums and sizes
+
 INPUT_MAX = 64 << 10  # the limit of the standard input within a task
-PIECE_BYTES = 512 << 10  # fits, in Base64, into the 1 MiB that proxies commonly allow
+PIECE_BYTES = 512 << 10  # fits into the 1 MiB that proxies commonly allow
 # The number of pieces is limited, so they are larger from this offset on.
 LARGE_PIECES_FROM, LARGE_PIECE_BYTES = 1 << 30, 4 << 20
 CHECKSUM_BYTES = 8 << 20  # the parts of a file that files_digest hashes separately
@@ -197,26 +199,41 @@ def _read_blocks(source: str | bytes, size: int, checksum: Any) -> Iterator[byte
             raise Invalid(f"send: {source!r} changed while it was being read; wait until it is complete")
 
 
-def _split(data: bytes) -> Iterator[bytes]:
-    return (data[start : start + PIECE_BYTES] for start in range(0, len(data), PIECE_BYTES))
+def _split(data: bytes, size: int = PIECE_BYTES) -> Iterator[bytes]:
+    return (data[start : start + size] for start in range(0, len(data), size))
+
+
+def split_data(client: Client, data: bytes) -> Iterator[bytes]:
+    """Cut data into pieces. Large ones need fewer requests, but a proxy may refuse them."""
+    return _split(data, PIECE_BYTES if client._over_http and len(data) < LARGE_PIECES_FROM else LARGE_PIECE_BYTES)
 
 
 async def _put_piece(client: Client, queue: str, piece: bytes) -> str:
     request = {"queue": queue, "sha256": hashlib.sha256(piece).hexdigest()}
     if not (await client._call("input.put", request))["stored"]:
-        await client._call("input.put", {**request, "data_base64": base64.b64encode(piece).decode()})
+        await client._call("input.put", {**request, "data": piece})
     return request["sha256"]
 
 
-async def _upload_pieces(client: Client, queue: str, pieces: Iterable[bytes], name: str, kind: str) -> Json:
-    lines, size, reported = [], 0, time.monotonic()
+async def put_pieces(client: Client, queue: str, pieces: Iterable[bytes], name: str) -> Pieces:
+    """Store the pieces that the store lacks. name is for the progress messages."""
+    stored, reported = [], time.monotonic()
     for piece in pieces:
-        lines.append(f"{await _put_piece(client, queue, piece)} {len(piece)}\n")
-        size += len(piece)
+        stored.append((await _put_piece(client, queue, piece), len(piece)))
         if time.monotonic() - reported >= PROGRESS_S:
-            log.info("sending %s: %d MiB", name, size >> 20)
+            log.info("sending %s: %d MiB", name, sum(size for _, size in stored) >> 20)
             reported = time.monotonic()
-    return {"name": name, "as": kind, "size": size, "sha256": await _put_piece(client, queue, "".join(lines).encode())}
+    return stored
+
+
+async def put_list(client: Client, queue: str, pieces: Pieces, name: str, kind: str) -> Json:
+    """Like upload_bytes(), for the concatenation of stored pieces."""
+    sha256 = await _put_piece(client, queue, "".join("%s %d\n" % piece for piece in pieces).encode())
+    return {"name": name, "as": kind, "size": sum(size for _, size in pieces), "sha256": sha256}
+
+
+async def _upload_pieces(client: Client, queue: str, pieces: Iterable[bytes], name: str, kind: str) -> Json:
+    return await put_list(client, queue, await put_pieces(client, queue, pieces, name), name, kind)
 
 
 async def upload_bytes(client: Client, queue: str, data: bytes, name: str, kind: str = "file") -> Json:

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * output.c: the method task.output.
+ * output.c: the methods task.output and task.files.
  *
  * An attempt writes its output to the disk of its worker, which serves it over HTTP, and later uploads it to the store
  * if there is one. The result contains only the tail, which is used if both fail, or if it holds the whole output.
@@ -820,10 +820,17 @@ choose_lines(struct output *output, const json_t *request)
 		.last = first && count ? first + count - 1 : INT64_MAX };
 }
 
-/* ---- the method ---- */
+/* ---- the methods ---- */
+
+static void
+emit_unencoded(void *call, const char *data, size_t size)
+{
+	if (size)
+		call_emit(call, json_pack("{ss so}", "stream", "files", "data", json_stringn_nocheck(data, size)));
+}
 
 static int
-get_output(struct zkq_call *call, const json_t *request)
+deliver_output(struct zkq_call *call, const json_t *request, bool unencoded)
 {
 	static const char *const source_words[] = { [SOURCE_NONE] = "none",
 		[SOURCE_WORKER] = "worker",
@@ -844,6 +851,8 @@ get_output(struct zkq_call *call, const json_t *request)
 		.items = { .call = call,
 		    .file = is_file ? get_string(request, "stream") : NULL,
 		    .raw = is_file || get_bool(request, "raw"),
+		    .sink = unencoded ? emit_unencoded : NULL,
+		    .context = call,
 		    .skip = (uint64_t)get_int(request, "from", 0) } };
 	const bool numbered = get_bool(request, "numbered");
 	enum source source = SOURCE_NONE;
@@ -896,6 +905,30 @@ get_output(struct zkq_call *call, const json_t *request)
 	put_string(call->error, "id", output.options.id);
 	json_decref(output.task);
 	return output.error;
+}
+
+static int
+get_files(struct zkq_call *call, const json_t *request)
+{
+	json_auto_t *complete = json_pack("{ss ss}", "id", get_string(request, "id"), "stream", "files");
+
+	/* Items that are collected in the reply must be valid JSON. */
+	return deliver_output(call, complete, call->on_item != NULL);
+}
+
+const struct method method_task_files = {
+	.name = "task.files",
+	.params = (const struct param[]){ { "id", PARAM_STRING, .required = true }, { 0 } },
+	.run = get_files,
+	.reads = true,
+	.items = true,
+	.timeout_ms = -1,
+};
+
+static int
+get_output(struct zkq_call *call, const json_t *request)
+{
+	return deliver_output(call, request, false);
 }
 
 const struct method method_task_output = {

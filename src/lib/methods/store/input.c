@@ -288,9 +288,9 @@ run_put(struct zkq_call *call, const json_t *request)
 	size_t len;
 	char *data = get_bytes(request, "data", &len);
 
-	if (get_string(request, "data_base64") && (!data || len > PIECE_MAX)) {
+	if (data ? len > PIECE_MAX : get_string(request, "data_base64") != NULL) {
 		free(data);
-		return call_fail(call, ZKQ_EREQUEST, "data_base64: expected at most 8 MiB in base64");
+		return call_fail(call, ZKQ_EREQUEST, "the piece is larger than 8 MiB, or data_base64 is invalid");
 	}
 	store_client_init(&client, call, get_string_or(request, "queue", "default"), STORE_INPUT);
 	int error = data ? store_put_piece(&client, sha256, data, len) : store_has_piece(&client, sha256);
@@ -307,6 +307,7 @@ const struct method method_input_put = {
 	    (const struct param[]){
 		{ "queue", PARAM_STRING, .check = check_queue_name },
 		{ "sha256", PARAM_STRING, .required = true, .check = check_sha256 },
+		{ "data", .type = PARAM_BYTES },
 		{ "data_base64", .type = PARAM_STRING },
 		{ 0 },
 	    },
