@@ -4,14 +4,17 @@ dist_zkqpython_DATA = \
 	%D%/zkq/__init__.py \
 	%D%/zkq/_archive.py \
 	%D%/zkq/_async.py \
+	%D%/zkq/_batch.py \
 	%D%/zkq/_client.py \
 	%D%/zkq/_definition.py \
 	%D%/zkq/_dev.py \
 	%D%/zkq/_download.py \
 	%D%/zkq/_errors.py \
 	%D%/zkq/_executor.py \
+	%D%/zkq/_future.py \
 	%D%/zkq/_http.py \
 	%D%/zkq/_library.py \
+	%D%/zkq/_modules.py \
 	%D%/zkq/_outage.py \
 	%D%/zkq/_payload.py \
 	%D%/zkq/_proxy.py \
@@ -20,6 +23,7 @@ dist_zkqpython_DATA = \
 	%D%/zkq/_script.py \
 	%D%/zkq/_task.py \
 	%D%/zkq/_tracker.py \
+	%D%/zkq/_transfer.py \
 	%D%/zkq/_transport.py \
 	%D%/zkq/_upload.py \
 	%D%/zkq/airflow.py \

@@ -42,6 +42,7 @@ EXTRA_DIST += \
 	%D%/diskimage.py \
 	%D%/doctor.py \
 	%D%/drain.py \
+	%D%/executor.py \
 	%D%/externalclients.py \
 	%D%/failover.py \
 	%D%/failures.py \

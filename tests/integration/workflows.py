@@ -17,9 +17,9 @@ TOOLS = samples.TOP + "/etc/workflows"
 SECONDS = 180
 
 
-def example(first_words):
-    """Returns the example of zkq-workflows(7) that starts with these words."""
-    found, _ = samples.samples_of(samples.TOP + "/man/zkq-workflows.7")
+def example(first_words, page="zkq-workflows.7"):
+    """Returns the example of a manual page that starts with these words."""
+    found, _ = samples.samples_of(samples.TOP + "/man/" + page)
     text, = (sample.text for sample in found if sample.text.startswith(first_words))
     return text + "\n"
 

@@ -98,6 +98,10 @@ tasks = zkq.Client()
         self.assertIn("328350\n", self.finish(self.start("python", "program.py"), 0))
         self.assertEqual((len(self.tasks()), self.cluster.live()), (2, []))
 
+    def test_example_of_an_executor(self):
+        self.write("program.py", example("from dask.distributed", "zkq-python.7"))
+        self.assertIn("[1, 2]\n", self.finish(self.start("python", "program.py"), 0))
+
     def test_scale_and_adapt(self):
         output = self.finish(self.python("""
             cluster, client = start(walltime="01:30:00", task_options={"env": {"COLOUR": "red"}})

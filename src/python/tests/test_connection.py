@@ -146,7 +146,6 @@ def test_executor_repeats_a_cancel_after_an_outage(client, monkeypatch, until):
             raise outages.pop()
         return await call(method, request)
 
-    monkeypatch.setattr(zkq._tracker, "RECONNECT_DELAY_S", 0)
     monkeypatch.setattr(client, "_call", disturb)
     with zkq.Executor(client=client) as executor:
         future = executor.submit(time.sleep, 20)
@@ -162,6 +161,8 @@ def test_executor_resolves_an_unknown_outcome(client, url, name, monkeypatch, un
     call, methods, futures = client._call, [], []
 
     async def disturb(method, request):
+        if method != "task.submit":
+            return await call(method, request)
         methods.append(method)
         if len(methods) == 2:
             raise zkq.Unreachable("outage")
@@ -175,7 +176,6 @@ def test_executor_resolves_an_unknown_outcome(client, url, name, monkeypatch, un
             error.items = [{**item, "error": {"code": "OutcomeUnknown", "message": "no answer"}} for item in items]
         raise error
 
-    monkeypatch.setattr(zkq._tracker, "RECONNECT_DELAY_S", 0)
     monkeypatch.setattr(client, "_call", disturb)
     with executor:
         if case == "cancelled":

@@ -58,8 +58,7 @@ def test_exceptions_are_not_blamed_on_the_worker(executor):
     raising, other = executor.submit(int, "a typo"), executor.submit(os._exit, 1)
     assert isinstance(raising.exception(), ValueError) and other.exception()
     assert (raising.task.exit_code, other.task.exit_code) == (65, 1)
-    first, second = (executor._make_task(function, set())[0]["argv"] for function in (int, float))
-    assert first != second
+    assert raising.task.refresh().info["task"]["argv"] != other.task.refresh().info["task"]["argv"]
 
 
 def test_exception_after_the_last_retry(cluster):
@@ -107,34 +106,36 @@ def test_remaining_thread_does_not_delay_the_value(plain):
 
 
 def test_arguments_that_cannot_be_sent(plain):
-    with pytest.raises(zkq.TooLarge, match="shared file"):
-        plain.submit(len, os.urandom(70_000))
     with pytest.raises(TypeError, match="pickle"):
         plain.submit(len, threading.Lock())
-    assert list(plain.map(len, [os.urandom(40_000), os.urandom(40_001)], chunksize=2)) == [40_000, 40_001]
+
+
+def test_large_arguments(executor):
+    data, items = os.urandom(5_000_000), [os.urandom(1000) for _ in range(2000)]
+    assert executor.submit(lambda: data[::-1]).result() == data[::-1]
+    assert list(executor.map(bytes, items, chunksize=2000)) == items
 
 
 @pytest.mark.short
-def test_map_is_one_job_of_chunks(executor, client, name):
-    assert list(executor.map(pow, range(100), [2] * 100, chunksize=40)) == [x * x for x in range(100)]
-    [job] = client.tasks(name=name, scope="all")
-    assert job.wait().size == 3
+def test_map_with_chunks(executor):
+    results = executor.map(pow, range(100), [2] * 100, chunksize=40)
+    assert list(results) == [x * x for x in range(100)]
+    assert len({task.id for task in results.tasks}) == 3
     assert list(executor.map(abs, [])) == []
 
 
-def test_default_chunks_follow_the_slots(plain):
-    with zkq.Client() as client:
-        slots = client.call("worker.list")["items"][0]["slots"]
-    assert len(set(plain.map(lambda _: os.environ["ZKQ_ID"], range(40 * slots)))) == 4 * slots
+def test_max_workers_follows_the_slots(cluster):
+    slots = zkq.Client().call("queue.list", queue="default")["items"][0]["slots"]
+    executors = zkq.Executor(), zkq.Executor(cpus=2), zkq.Executor(100)
+    assert [executor._max_workers for executor in executors] == [slots, slots // 2, 100]
 
 
-def test_map_stops_at_the_first_exception(executor, client, name):
+def test_map_stops_at_the_first_exception(executor, until):
     results = executor.map(lambda x: time.sleep(x - 1) or x, [1, 0, 600], chunksize=2)
-    assert next(results) == 1
+    assert next(results) == 1 and until(lambda: results.tasks[2])
     with pytest.raises(ValueError):
         next(results)
-    [job] = client.tasks(name=name, scope="all")
-    assert [member.state for member in job.wait().members()] == ["failed", "cancelled"]
+    assert [task.wait().state for task in results.tasks[1:]] == ["failed", "cancelled"]
 
 
 @pytest.mark.short
@@ -226,6 +227,56 @@ def test_invalid_options(cluster):
         zkq.Executor(stderr="{id}.err")
 
 
+def test_files_that_a_call_writes(cluster, tmp_path, recwarn):
+    def save():
+        os.mkdir("models")
+        with open("models/1", "w") as file:
+            file.write("weights")
+
+    for options in {}, {"cwd": tmp_path}:
+        with zkq.Executor(returns="models/*", **options) as executor:
+            future = executor.submit(save)
+        assert future.result() is None and future.task.files() == {"models/1": b"weights"}
+    assert os.listdir(tmp_path) == ["models"] and not recwarn
+    with pytest.warns(RuntimeWarning, match="save.* has left files .*: models/1;"):
+        zkq.Executor().submit(save).result()
+    with pytest.raises(zkq.TaskFailed, match="nothing"):
+        zkq.Executor(returns="nothing").submit(int).result()
+    with pytest.raises(zkq.RemoteError, match="cwd /missing: No such"):
+        zkq.Executor(cwd="/missing").submit(int).result()
+
+
+def test_threads_follow_the_cpus(cluster):
+    with zkq.Executor(cpus=2, env={"MKL_NUM_THREADS": "5"}) as executor:
+        assert list(executor.map(os.getenv, ["OPENBLAS_NUM_THREADS", "MKL_NUM_THREADS"], chunksize=2)) == ["2", "5"]
+
+
+def test_installed_copy_never_replaces_a_local_module(script, tmp_path):
+    files = {f"old/{name}.py": "VALUE = 'old'" for name in ("named", "computed", "spaced/__init__", "spaced/part")}
+    files |= {f"{name}.py": "VALUE = 'new'" for name in ("named", "computed", "spaced/part", "app/sibling")}
+    files |= {
+        "rates.py": "import pathlib\nVALUE = (pathlib.Path(__file__).parent / 'rates.csv').read_text()",
+        "rates.csv": "new",
+        "app-2.dist-info/METADATA": "Name: app\nVersion: 2\n",
+        "app/__init__.py": "import importlib.metadata\nVERSION = importlib.metadata.version('app')",
+        "app/__main__.py": """if True:
+            import importlib, os, zkq
+            def read():
+                import rates, spaced.part
+                from . import VERSION, sibling
+                return VERSION, *(one.VALUE for one in (rates, spaced.part, sibling, importlib.import_module("named")))
+            with zkq.Executor(env={"PYTHONPATH": os.path.abspath("old")}) as executor:
+                print(*executor.submit(read).result())
+                print(executor.submit(importlib.import_module, "COMPUTED".lower()).exception())
+            """,
+    }
+    for path, text in files.items():
+        (tmp_path / path).parent.mkdir(exist_ok=True)
+        (tmp_path / path).write_text(text)
+    output, errors = script("import runpy; runpy.run_module('app', run_name='__main__')").communicate()
+    assert output.startswith("2 new new new new\nthe local module 'computed' was not sent"), errors
+
+
 def test_initializer(cluster):
     with zkq.Executor(initializer=os.chdir, initargs=["/usr"]) as executor:
         assert list(executor.map(os.path.abspath, ["a"])) == ["/usr/a"]
@@ -282,11 +333,12 @@ def test_main_and_local_modules_on_a_worker_with_only_python(script, tmp_path):
     value, missing, large, cached = output.splitlines()
     assert value == "True 9 1"
     assert "has no module 'installed'; install it there" in missing
-    assert "too large to be sent: large" in large
+    assert large == "None"
     assert "from the main script into a module" in cached
 
 
 @pytest.mark.slow
-def test_more_futures_than_the_server_has_connections(executor):
-    futures = [executor.submit(abs, -number) for number in range(300)]
+def test_more_futures_than_the_server_has_connections(client):
+    with zkq.Executor(client=client, mode="at-most-once") as executor:
+        futures = [executor.submit(abs, -number) for number in range(300)]
     assert [future.result() for future in futures] == list(range(300))

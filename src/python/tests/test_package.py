@@ -37,7 +37,7 @@ def test_examples_of_the_manual(cluster, tmp_path, monkeypatch):
 
 
 def test_fixtures_in_the_build_tree(tmp_path):
-    [example] = [block for block in read_examples() if not block.startswith(">>>")]
+    [example] = [block for block in read_examples() if block.startswith("def test_")]
     # The program must also end although these calls outlast the cluster.
     pending = """
 def test_pending_calls(zkq_cluster):
@@ -64,7 +64,7 @@ def test_wheel_and_its_fixtures(tmp_path):
     run(python, *pip[1:], "install", "--no-index", "--no-compile", "--ignore-installed", wheel, **options)
     [installed] = tmp_path.glob("venv/lib/*/site-packages/zkq")
     assert set(os.listdir(installed)) == set(os.listdir(SOURCE / "zkq")) - {"__pycache__"}
-    [example] = [block for block in read_examples() if not block.startswith(">>>")]
+    [example] = [block for block in read_examples() if block.startswith("def test_")]
     (tmp_path / "test_example.py").write_text(f"import zkq\nassert zkq.__path__ == [{str(installed)!r}]\n{example}")
     assert "1 passed" in run(python, "-m", "pytest", "test_example.py", **options)
 

@@ -27,9 +27,9 @@ from ._errors import (
     Unreachable,
 )
 from ._executor import Executor
+from ._future import Future
 from ._schedule import Schedule
 from ._task import Job, Task
-from ._tracker import Future
 
 __version__ = "1.0.0"
 

@@ -2,12 +2,9 @@
 """The tar archives in which files travel to and from tasks."""
 from __future__ import annotations
 
-import base64
 import contextlib
 import filecmp
 import fnmatch
-import gzip
-import io
 import os
 import re
 import shutil
@@ -16,14 +13,14 @@ import tarfile
 import tempfile
 import warnings
 from pathlib import Path, PurePosixPath
-from typing import IO, Iterator, Mapping, cast
+from typing import IO, Iterator, cast
 
-from ._errors import Invalid, Json, TooLarge
+from ._errors import Invalid, Json
+from ._runner import VALUES_FILE
 
 # The limits of zkq-task(5) for files_base64.
 SENT_MAX = 64 << 10
 UNPACKED_MAX = 64 << 20
-TOO_LARGE = "the files to send exceed 64 KiB after compression; use a shared file system, or let the task download them"
 CHARACTER_CLASSES = {"alnum": "A-Za-z0-9", "alpha": "A-Za-z", "digit": "0-9", "lower": "a-z", "upper": "A-Z"}
 CHARACTER_CLASSES |= {"blank": " \t", "punct": ":-@!-/[-`{-~", "space": " \t-\r", "xdigit": "0-9A-Fa-f"}
 
@@ -36,7 +33,7 @@ def name_of(path: str | os.PathLike[str], directory: str = ".") -> str:
 
 def check_name(name: str) -> None:
     """Raise Invalid unless a file can be sent under this name."""
-    if not _is_below(name):
+    if not is_below(name):
         raise Invalid(f"file {name!r}: the name must be a relative path without '..'")
 
 
@@ -48,45 +45,12 @@ def resolve_link(name: str, text: str) -> PurePosixPath | None:
     return None if not text or text.startswith("/") or ".." in steps else PurePosixPath(*base, *steps)
 
 
-def collect(paths: list[str], contents: Mapping[str, str | bytes], directory: str = ".") -> dict[str, bytes]:
-    """Return the files that the options "send" and "files" describe, by their names on the worker.
-
-    Relative paths start at the directory.
-    """
-    files = {name: data.encode() if isinstance(data, str) else data for name, data in contents.items()}
-    size = 0
-    for top in (Path(directory, path) for path in paths):
-        for path in filter(Path.is_file, top.rglob("*")) if top.is_dir() else [top]:
-            size += path.stat().st_size
-            if size > UNPACKED_MAX:
-                raise TooLarge(TOO_LARGE)
-            name, data = str(name_of(top, directory) / path.relative_to(top)), path.read_bytes()
-            if files.setdefault(name, data) != data:
-                raise Invalid(f"send: two different files would both be named {name} on the worker; rename one")
-    return files
-
-
-def pack(files: Mapping[str, bytes]) -> str:
-    """Return the field files_base64. The same files give the same text, as idempotency keys require."""
-    buffer = io.BytesIO()
-    with tarfile.open(fileobj=buffer, mode="w", format=tarfile.GNU_FORMAT) as archive:
-        for name, data in sorted(files.items()):
-            check_name(name)
-            entry = tarfile.TarInfo(name)
-            entry.size, entry.mode = len(data), 0o755
-            archive.addfile(entry, io.BytesIO(data))
-    packed = gzip.compress(buffer.getvalue(), mtime=0)
-    if len(packed) > SENT_MAX or buffer.tell() > UNPACKED_MAX:
-        raise TooLarge(TOO_LARGE)
-    return base64.b64encode(packed).decode()
-
-
 def _list_entries(archive: tarfile.TarFile) -> list[tarfile.TarInfo]:
-    """Return the entries of a returned archive, which is not trusted."""
-    entries = [entry for entry in archive if entry.name != "."]
+    """Return the entries of a returned archive, which is not trusted, except for the values of an Executor."""
+    entries = [entry for entry in archive if entry.name not in (".", VALUES_FILE)]
     for entry in entries:
         is_safe_link = entry.issym() and resolve_link(entry.name, entry.linkname)
-        if not (entry.isreg() or entry.isdir() or is_safe_link) or not _is_below(entry.name):
+        if not (entry.isreg() or entry.isdir() or is_safe_link) or not is_below(entry.name):
             raise Invalid(f"returned file {entry.name!r}: not a regular file or a safe link with a relative path")
     return entries
 
@@ -206,6 +170,6 @@ def _matches_component(pattern: str, name: str) -> bool:
     return fnmatch.fnmatchcase(name, re.sub(r"\\(.)|\[([!^]?)(\]?(?:\[:\w+:\]|[^]])*)\]", translate, pattern))
 
 
-def _is_below(name: str) -> bool:
+def is_below(name: str) -> bool:
     path = PurePosixPath(name)
     return bool(path.parts) and not path.is_absolute() and ".." not in path.parts

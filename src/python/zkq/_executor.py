@@ -1,9 +1,10 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Executor: runs Python functions as tasks. _payload.py packs the calls, and _tracker.py follows their tasks."""
+"""Executor: runs Python functions as tasks. It pickles the calls, and passes them to _tracker.py."""
 from __future__ import annotations
 
 import atexit
 import concurrent.futures
+import contextlib
 import functools
 import math
 import os
@@ -11,36 +12,32 @@ import re
 import sys
 import threading
 import time
-import uuid
+import types
 import weakref
-from typing import Any, Callable, Iterable, Iterator, TypeVar
+from typing import Any, Callable, Hashable, Iterable, Sequence, TypeVar
 
-from . import _archive, _payload, _runner
+from ._async import run_blocking
+from ._batch import TASKS_MIN, Call, Function, Owner, Settings
 from ._client import INTERRUPTIONS, Client
-from ._definition import encode, make_job, make_task, to_request
-from ._errors import Json, TooLarge
-from ._tracker import Future, Tracker, Work
+from ._definition import make_task, to_request
+from ._errors import Error
+from ._future import Future, Outcomes, Results
+from ._modules import Bundle, FileOptions, Snapshot, import_cloudpickle
+from ._payload import Blob, Pickled, compress_within, get_data, pickle_objects
+from ._tracker import Tracker
+from ._transfer import Sender
 
 T = TypeVar("T")
 
-# Several chunks for each slot even out calls of different length. multiprocessing.Pool.map() uses the same number.
-CHUNKS_PER_SLOT = 4
-# A chunk costs the start of an interpreter, about 0.1 s. This many are cheap, and can use workers that join later.
-CHUNKS_MIN = 16
+INLINE_CALL_MAX = 63 << 10  # the standard input of a task, less room for the plan
 NAME_MAX = 32  # characters of a function's name; at most 128 bytes, which is the limit of a task's name
 # The executor sets these fields itself, or they would not work for many tasks.
-RESERVED = {"argv", "command", "cwd", "idempotency_key", "restart", "return", "script", "shell", "stdin"}
+RESERVED = {"argv", "command", "idempotency_key", "restart", "script", "shell", "stdin"}
 RESERVED |= {"argv_base64", "files_base64", "noop", "stdin_base64"}
-# Arguments: the runner, the client's version, the function's name, and the interpreters to try. The name only makes the
-# calls of each function a separate command, for which the workers count failures separately.
-LAUNCHER = (
-    'r=$0 v=$1; shift 2; for p; do command -v "$p" >/dev/null && exec "$p" -B "$r" "$v"; done; '
-    'echo "no Python interpreter found; tried: $*" >&2; exit 127'
-)
 
 
 class Executor(concurrent.futures.Executor):
-    """A concurrent.futures.Executor that runs each call, or each chunk of map(), as a task in a new Python process.
+    """A concurrent.futures.Executor that runs each call, or a batch of short calls, as a task in a new process.
 
     Args:
         max_workers: the most tasks of this executor that run at once. The default is no limit.
@@ -49,7 +46,7 @@ class Executor(concurrent.futures.Executor):
         python: the interpreter on the workers, which must have the same minor version as this one. The default is the
             path of this interpreter if it exists there, and otherwise python3.N or python3 in the worker's PATH.
         initializer: a function that each process calls with initargs before its calls.
-        options: as for Client.submit(), such as cpus, mem, env, time_limit, retries or send.
+        options: as for Client.submit(), such as cpus, mem, env, time_limit, retries, cwd, send or returns.
 
     Functions and local modules are sent with the tasks, and installed packages are not. Values come back as pickles,
     so the workers are trusted to run code in this process.
@@ -68,38 +65,48 @@ class Executor(concurrent.futures.Executor):
     ) -> None:
         if max_workers is not None and max_workers <= 0:
             raise ValueError("max_workers must be greater than 0")
-        _payload.import_cloudpickle()
+        import_cloudpickle()
         options = to_request(options)
         if RESERVED & options.keys():
             raise TypeError(f"an Executor does not accept {', '.join(sorted(RESERVED & options.keys()))}")
         for stream in "stdout", "stderr":
             if not re.search(r"\{id\}|%j|^/dev/null$", str(options.get(stream, os.devnull)).replace("%%", "_")):
                 raise ValueError(f"{stream}: all calls would overwrite the same file; put {{id}} into its name")
-        send, files = options.pop("send", []), options.pop("files", {})
-        self._read_files = functools.partial(_archive.collect, send, files, os.getcwd() if send else ".")
-        self._read_files()  # reports a missing file early
-        if max_workers:
-            options["limits"] = {**options.get("limits", {}), f"python-{uuid.uuid4().hex[:12]}": max_workers}
-        default_pythons = [sys.executable, "python%d.%d" % sys.version_info[:2], "python3"]
-        self._pythons = [os.fspath(python)] if python else default_pythons
-        self._template = make_task({**options, "command": self._make_command(""), "return": _runner.VALUES_FILE})
-        self._max_workers, self._queue = max_workers, queue
-        self._client = client or _get_default_client()
-        self._client.call("task.submit", tasks=[self._template], queue=queue, dry_run=True)  # validates the options
-        self._setup = initializer and functools.partial(initializer, *initargs)
+        send = [os.path.abspath(path) for path in options.pop("send", [])]
+        self._file_options = FileOptions(send, options.pop("files", {}), os.getcwd() if send else ".")
+        modules: set[str] = set()
+        setup = pickle_objects([functools.partial(initializer, *initargs)], modules, True) if initializer else None
+        self._snapshot = Snapshot(modules, self._file_options)  # reports a missing file early
+        pythons = [os.fspath(python)] if python else [sys.executable, "python%d.%d" % sys.version_info[:2], "python3"]
+        self._settings = Settings(make_task(options), pythons, max_workers, setup)
+        self._client, self._queue = client or _get_default_client(), queue
+        example = {**self._settings.task, "argv": self._settings.make_command("")}
+        self._client.call("task.submit", tasks=[example], queue=queue, dry_run=True)  # validates the options
+        self._may_lack_store = True
         self._tracker: Tracker | None = None
         self._shut_down = False
 
-    def submit(self, fn: Callable[..., T], /, *args: Any, **kwargs: Any) -> Future[T]:
-        """Schedule fn(*args, **kwargs), and return its future without waiting for the cluster.
+    @property
+    def _max_workers(self) -> int:
+        """Libraries such as Dask read this attribute of the standard executors, and keep that many calls running."""
+        slots = 0
+        if not self._settings.max_workers:
+            with contextlib.suppress(Error):
+                slots = self._client.call("queue.list", queue=self._queue)["items"][0].get("slots", 0)
+        return self._settings.get_capacity(slots) if slots else self._settings.max_workers or TASKS_MIN
 
-        The call is pickled immediately. TooLarge is raised if it exceeds 64 KiB after compression.
+    def submit(self, fn: Callable[..., T], /, *args: Any, **kwargs: Any) -> Future[T]:
+        """Schedule fn(*args, **kwargs), and return its future without waiting for the call to be accepted.
+
+        The call is pickled immediately. TooLarge is raised if it needs a file store, and the cluster has none.
         """
         modules: set[str] = set()
-        data = _payload.pickle_calls((self._setup, fn, [args], kwargs), modules)
-        task, unsent_modules = self._make_task(fn, modules)
+        arguments = self._pickle([fn, *args, *kwargs.values()], modules)
+        function = Function(*_identify(fn), self._pack_files(modules), None, None, time.monotonic())
         future: Future[T] = Future()
-        self._add(Work({**task, "stdin_base64": encode(data)}, [future], unsent_modules))
+        tracker = self._add(future, [Call(function, arguments, tuple(kwargs), future, 0)])
+        future._explain_delay = tracker.explain_delay
+        future.add_done_callback(tracker.on_future_done)
         return future
 
     def map(
@@ -108,30 +115,23 @@ class Executor(concurrent.futures.Executor):
         *iterables: Iterable[Any],
         timeout: float | None = None,
         chunksize: int | None = None,
-    ) -> Iterator[T]:
-        """Like the built-in map(), but submit all calls now, as one job with a task for each chunk of calls.
+    ) -> Results[T]:
+        """Like the built-in map(), but schedule all calls now. chunksize replaces the automatic size of the batches.
 
-        By default, there are four chunks for each slot of the queue, and at least 16. A chunk that is too large for a
-        task is split. The iterator raises the exception of the first call that fails, or TimeoutError after timeout
-        seconds; the remaining chunks are then cancelled.
+        The iterator raises the exception of the first call that fails, or TimeoutError after timeout seconds; the
+        remaining calls are then cancelled.
         """
         if chunksize is not None and chunksize < 1:
             raise ValueError("chunksize must be >= 1.")
         self._check_open()
-        deadline = None if timeout is None else time.monotonic() + timeout
-        calls = list(zip(*iterables))
-        if not calls:
-            return iter(())
-        size = chunksize or self._choose_chunksize(len(calls))
+        deadline = math.inf if timeout is None else time.monotonic() + timeout
         modules: set[str] = set()
-        chunks = []
-        for first in range(0, len(calls), size):
-            chunks += self._pickle_chunk(fn, calls[first : first + size], modules)
-        defaults, unsent_modules = self._make_task(fn, modules)
-        members = [{"name": defaults["name"], "stdin_base64": encode(data)} for data in chunks]
-        futures: list[Future[Any]] = [Future() for _ in members]
-        self._add(Work(make_job(members, defaults), futures, unsent_modules))
-        return _iterate_results(futures[::-1], deadline)
+        mapped = self._pickle([fn], modules)
+        items = [self._pickle(args, modules) for args in zip(*iterables)]
+        function = Function(*_identify(fn), self._pack_files(modules), mapped, chunksize, time.monotonic())
+        outcomes = Outcomes(len(items))
+        tracker = self._add(outcomes, [Call(function, item, (), outcomes, index) for index, item in enumerate(items)])
+        return Results(outcomes, deadline, functools.partial(tracker.cancel, outcomes))
 
     def shutdown(self, wait: bool = True, *, cancel_futures: bool = False) -> None:
         """Accept no more calls. cancel_futures cancels those that have not started; Ctrl-C cancels all."""
@@ -158,40 +158,58 @@ class Executor(concurrent.futures.Executor):
         if _exiting:
             raise RuntimeError("cannot schedule new futures after interpreter shutdown")
 
-    def _add(self, work: Work) -> None:
+    def _add(self, owner: Owner, calls: list[Call]) -> Tracker:
+        self._check_sizes(calls)
         with _lock:
             self._check_open()
             if self._tracker is None or self._tracker not in _trackers:  # at first, after fork() or cancel_calls()
-                self._tracker = Tracker(self._client, self._queue)
+                self._tracker = Tracker(self._client, self._queue, self._settings)
                 _trackers.add(self._tracker)
                 weakref.finalize(self, _close_abandoned, self._tracker)
-            self._tracker.add(work)
+            self._tracker.add(owner, calls)
+            return self._tracker
 
-    def _make_command(self, name: str) -> list[str]:
-        return ["/bin/sh", "-c", LAUNCHER, _payload.RUNNER, _runner.get_version(), name, *self._pythons]
+    def _pickle(self, objects: Sequence[Any], modules: set[str]) -> Pickled:
+        return pickle_objects(objects, modules, self._settings.setup is not None)
 
-    def _make_task(self, fn: Callable[..., Any], modules: set[str]) -> tuple[Json, list[str]]:
-        """Return a task without its input, and the local modules that it lacks."""
-        archive, unsent_modules = _payload.pack_files(modules, self._read_files())
-        name = str(getattr(getattr(fn, "func", fn), "__name__", type(fn).__name__))[:NAME_MAX]
-        task = {"name": name, **self._template, "argv": self._make_command(name), "files_base64": archive}
-        return task, unsent_modules
+    def _pack_files(self, modules: set[str]) -> Bundle:
+        """Return the files for a call. They include the modules of earlier calls, so that all can share a batch."""
+        snapshot = self._snapshot
+        if not snapshot.covers(modules):
+            snapshot = Snapshot(snapshot.modules | modules, self._file_options, snapshot)
+        if not snapshot.bundle.inline:
+            self._require_store(f"the local modules and files ({', '.join(snapshot.bundle.names)})")
+        self._snapshot = snapshot
+        return snapshot.bundle
 
-    def _pickle_chunk(self, fn: Callable[..., Any], calls: list[tuple[Any, ...]], modules: set[str]) -> list[bytes]:
-        """Return the input for one task, or for several if the calls do not fit into one."""
-        try:
-            return [_payload.pickle_calls((self._setup, fn, calls, {}), modules)]
-        except TooLarge:
-            if len(calls) == 1:
-                raise
-        half = len(calls) // 2
-        return self._pickle_chunk(fn, calls[:half], modules) + self._pickle_chunk(fn, calls[half:], modules)
+    def _check_sizes(self, calls: list[Call]) -> None:
+        setup = self._settings.setup
+        for call in calls:
+            if not self._may_lack_store:
+                return
+            parts = call.get_parts() + (setup.parts + setup.buffers if setup else ())
+            if sum(len(get_data(part)) for part in parts) > INLINE_CALL_MAX:
+                self._require_store(f"{call.function.name}() with its global variables and arguments", parts)
 
-    def _choose_chunksize(self, count: int) -> int:
-        if count <= CHUNKS_MIN:
-            return 1
-        slots = self._max_workers or self._client.call("queue.list", queue=self._queue)["items"][0].get("slots", 0)
-        return math.ceil(count / max(CHUNKS_MIN, CHUNKS_PER_SLOT * slots))
+    def _require_store(self, subject: str, parts: Sequence[bytes | Blob] = ()) -> None:
+        """Raise TooLarge if the cluster has no file store, unless compression makes the parts small enough."""
+        if not self._may_lack_store:
+            return
+        error = None
+        with contextlib.suppress(Error):  # the tracker waits for the end of an outage, and reports other errors
+            error = run_blocking(Sender(self._client, self._queue).probe_store())
+        self._may_lack_store = error is not None
+        if error and not (parts and compress_within(parts, INLINE_CALL_MAX)):
+            error.args = (f"{subject}: {error}",)
+            raise error
+
+
+def _identify(fn: Any) -> tuple[str, Hashable]:
+    """Return the name of a function, and a key that is the same for each of its closures and partial applications."""
+    fn = fn.func if isinstance(fn, functools.partial) else fn
+    name = str(getattr(fn, "__name__", type(fn).__name__))[:NAME_MAX]
+    code = fn.__code__ if isinstance(fn, types.FunctionType) else None
+    return name, (name, code and (code.co_filename, code.co_firstlineno, code.co_code))
 
 
 _default_clients: weakref.WeakValueDictionary[frozenset[tuple[str, str]], Client] = weakref.WeakValueDictionary()
@@ -201,22 +219,6 @@ def _get_default_client() -> Client:
     """Return a shared client for the current environment. It stays open while an executor or a future uses it."""
     key = frozenset(item for item in os.environ.items() if item[0].startswith("ZKQ_"))
     return _default_clients.get(key) or _default_clients.setdefault(key, Client())
-
-
-def _iterate_results(futures: list[Future[Any]], deadline: float | None) -> Iterator[Any]:
-    """Yield the values of the chunks, whose futures are in reverse order. Keep no reference to what was yielded."""
-    try:
-        while futures:
-            values, error = futures[-1].result(None if deadline is None else deadline - time.monotonic())
-            futures.pop()
-            values.reverse()
-            while values:
-                yield values.pop()
-            if error is not None:
-                raise error
-    finally:
-        for future in futures:
-            future.cancel()
 
 
 # ---- the end of the program, and fork ----

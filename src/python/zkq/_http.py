@@ -23,12 +23,10 @@ from typing import Any, cast
 from ._async import run_blocking
 from ._errors import ConfigError, Json, Timeout
 from ._proxy import find_proxy
-from ._transport import Call, get_ids
+from ._transport import BLOCK_BYTES, Call, get_ids
 
 # The server sends an empty line every 15 seconds, so a longer silence than this means that the connection is dead.
 SILENCE_MAX_S = 45
-# A download is read in blocks of this size, which makes the cost of each item negligible.
-BLOCK_BYTES = 512 << 10
 # The default timeout of libzkq.
 DEFAULT_TIMEOUT_S = 10
 # The most calls that run at once. Together they stay below the 128 requests that zkq-web admits by default. Calls that

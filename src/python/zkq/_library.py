@@ -20,7 +20,7 @@ from ctypes import CFUNCTYPE, POINTER, byref, c_char_p, c_int, c_size_t, c_void_
 from typing import Callable
 
 from ._errors import ConfigError, Json, make_error
-from ._transport import Call
+from ._transport import BLOCK_BYTES, Call
 
 SONAME = "libzkq.so.0"
 PROBE_SERVERS = 2  # ZKQ_PROBE_SERVERS of zkq.h
@@ -99,6 +99,12 @@ class _LibraryCall(Call):
         super().__init__(method, request)
         self._transport = transport
         self.pointer = c_void_p()  # NULL, which libzkq ignores, unless the call is running
+        self.block = bytearray()  # of task.files, not delivered yet
+
+    def deliver_block(self) -> None:
+        if self.block:
+            self.put({"stream": "files", "data": self.block})
+            self.block = bytearray()
 
     def set_paused(self, paused: bool) -> None:
         self._transport.post(lambda: _load_library().zkq_call_pause(self.pointer, paused))
@@ -188,11 +194,14 @@ class LibraryTransport:
         self._calls[context].put(json.loads(item))
 
     def _deliver_bytes(self, context: int, item: int) -> None:
-        string = self._library.json_object_get(item, b"data")
-        data = ctypes.string_at(self._library.json_string_value(string), self._library.json_string_length(string))
-        self._calls[context].put({"stream": "files", "data": data})
+        library, call = self._library, self._calls[context]
+        string = library.json_object_get(item, b"data")
+        call.block += ctypes.string_at(library.json_string_value(string), library.json_string_length(string))
+        if len(call.block) >= BLOCK_BYTES:
+            call.deliver_block()
 
     def _deliver_json_reply(self, context: int, error: int, reply: int) -> None:
+        self._calls[context].deliver_block()
         text = ctypes.create_string_buffer(self._library.json_dumpb(reply, None, 0, 0))
         self._library.json_dumpb(reply, text, len(text), 0)
         self._deliver_reply(context, error, text.raw)

@@ -1,59 +1,96 @@
 # SPDX-License-Identifier: Apache-2.0
-"""What an Executor sends to a worker: the pickled calls, _runner.py, cloudpickle and the local modules that they need.
-
-A local module is one that is neither part of Python nor installed in site-packages, such as a file next to the script.
-"""
+"""Pickles the calls of an Executor so that large data, which many calls may share, is kept and sent only once."""
 from __future__ import annotations
 
-import ast
-import dis
 import functools
-import importlib.machinery
-import io
-import os
-import site
-import sys
-import sysconfig
+import hashlib
+import itertools
+import pickle
 import types
+import weakref
 import zlib
-from pathlib import Path
-from typing import Any, Iterator
+from typing import Any, Iterable, NamedTuple, Sequence
 
-from . import _archive, _runner
-from ._errors import TooLarge
-from ._upload import INPUT_MAX
+from . import _runner
+from ._modules import find_imports, import_cloudpickle
 
-Files = frozenset[tuple[str, bytes]]  # names and contents
-
-RUNNER = "zkq_runner.py"
-# A package above this size is not read, because it would not fit into the sent files even after compression.
-PACKAGE_MAX = 8 * _archive.SENT_MAX
+BLOB_MIN = 32 << 10  # smaller data is not worth requests of its own to the file store
+FRAME_MAX = 256 << 10  # a pickler writes frames of about 64 KiB, and larger strings separately
+ALIGNMENT = 64  # of the arrays that the runner maps into memory
+SAMPLE_BYTES = 256
+COMPRESS_STEP = 64 << 10
 
 
-def import_cloudpickle() -> Any:
-    """Return cloudpickle, which only the Executor needs."""
-    try:
-        import cloudpickle
-    except ImportError:
-        raise ImportError(
-            "zkq.Executor needs cloudpickle on this machine: apt-get install python3-cloudpickle, or pip install "
-            "cloudpickle",
-            name="cloudpickle",
-        ) from None
-    return cloudpickle
+class Blob:
+    """An immutable copy of large data, padded to ALIGNMENT. There is one blob for each content."""
+
+    _by_sample: weakref.WeakValueDictionary[tuple[int, bytes], Blob] = weakref.WeakValueDictionary()
+    _by_checksum: weakref.WeakValueDictionary[tuple[int, bytes], Blob] = weakref.WeakValueDictionary()
+
+    def __init__(self, data: memoryview) -> None:
+        self.size = len(data)
+        self.data = b"".join([data, bytes(-self.size % ALIGNMENT)])
+
+    @classmethod
+    def of(cls, data: memoryview) -> Blob:
+        # Comparing all bytes with the most likely candidate is several times faster than a checksum.
+        sample = len(data), bytes(data[:: len(data) // SAMPLE_BYTES | 1])
+        blob = cls._by_sample.get(sample)
+        if blob is None or not blob.data.startswith(data):
+            blob = cls(data)
+            blob = cls._by_checksum.setdefault((blob.size, hashlib.sha256(blob.data).digest()), blob)
+            cls._by_sample[sample] = blob
+        return blob
 
 
-def pickle_calls(calls: tuple[Any, ...], modules: set[str]) -> bytes:
-    """Return the input that _runner.py describes, and add the modules that it refers to. Raise TooLarge."""
-    buffer = io.BytesIO()
-    _get_pickler_class()(buffer, modules).dump(calls)
-    data = zlib.compress(buffer.getvalue())
-    if len(data) > INPUT_MAX:
-        raise TooLarge(
-            f"the function, its global variables and its arguments take {len(data) >> 10} KiB after compression, but "
-            f"a task can carry {INPUT_MAX >> 10} KiB; store the data in a shared file, and pass its path or URL"
-        )
-    return data
+class Pickled(NamedTuple):
+    """Consecutive pickles with a common memo, and their out-of-band buffers."""
+
+    objects: int
+    parts: tuple[bytes | Blob, ...]
+    buffers: tuple[Blob, ...]
+
+
+def get_data(part: bytes | Blob) -> bytes:
+    """Return the bytes that are sent for a part."""
+    return part if isinstance(part, bytes) else part.data
+
+
+def pickle_objects(objects: Sequence[Any], modules: set[str], with_namespaces: bool) -> Pickled:
+    """Copy the present state of the objects, and add the modules that they refer to.
+
+    with_namespaces adds an object with the global variables and the classes that were pickled by value.
+    """
+    chunks = _runner.Chunks()
+    parts: list[bytes | Blob] = []
+    buffers: list[Blob] = []
+
+    def keep_in_band(buffer: pickle.PickleBuffer) -> bool:
+        if len(buffer.raw()) < BLOB_MIN:
+            return True
+        buffers.append(Blob.of(buffer.raw()))
+        return False
+
+    pickler = _get_pickler_class()(chunks, _runner.PROTOCOL, keep_in_band)
+    pickler.modules, pickler.classes = modules, []
+    if with_namespaces:
+        objects = [*objects, (pickler.globals_ref, pickler.classes)]
+    # Each object begins a new frame, so its bytes do not depend on the length of the arguments before it.
+    for value in objects:
+        pickler.dump(value)
+        parts += (bytes(part) if len(part) < BLOB_MIN else Blob.of(memoryview(part)) for part in _join(chunks.parts))
+        chunks.parts.clear()
+    return Pickled(len(objects), tuple(parts), tuple(buffers))
+
+
+def _join(chunks: list[Any]) -> list[Any]:
+    """Join the frames of a pickle, except for the outer two, which differ for objects such as (index, large_list)."""
+    if len(chunks) == 1:
+        return chunks
+    parts = chunks[:1]
+    for are_frames, run in itertools.groupby(chunks[1:-1], lambda chunk: len(chunk) <= FRAME_MAX):
+        parts += [b"".join(run)] if are_frames else run
+    return parts + chunks[-1:]
 
 
 @functools.lru_cache(maxsize=None)
@@ -61,126 +98,30 @@ def _get_pickler_class() -> Any:
     base: Any = import_cloudpickle().CloudPickler
 
     class Pickler(base):  # type: ignore[misc]
-        def __init__(self, file: io.BytesIO, modules: set[str]) -> None:
-            super().__init__(file, _runner.PROTOCOL)
-            self.modules = modules
-
         def reducer_override(self, value: object) -> Any:
             if isinstance(value, types.ModuleType):
                 self.modules.add(value.__name__)
             elif isinstance(value, types.CodeType):
-                self.modules.update(_find_imports(value))
-            elif callable(value):
-                self.modules.add(str(getattr(value, "__module__", "")))
-            return super().reducer_override(value)
+                self.modules.update(find_imports(value))
+            else:
+                self.modules.add(str(getattr(value if callable(value) else type(value), "__module__", "")))
+            if isinstance(value, types.FunctionType):  # for relative imports under "python -m"
+                self.modules.add(value.__globals__.get("__package__") or "")
+            reduced = super().reducer_override(value)
+            if isinstance(value, type) and reduced is not NotImplemented:
+                self.classes.append(value)
+            return reduced
 
     return Pickler
 
 
-@functools.lru_cache(maxsize=1024)
-def _find_imports(code: types.CodeType) -> set[str]:
-    """Return the modules that code and its nested functions import."""
-    names = {step.argval for step in dis.get_instructions(code) if step.opname == "IMPORT_NAME"}
-    return names.union(*(_find_imports(inner) for inner in code.co_consts if isinstance(inner, types.CodeType)))
-
-
-def pack_files(modules: set[str], extra: dict[str, bytes]) -> tuple[str, list[str]]:
-    """Return the field files_base64, and the names of the local modules that are left out because of their size.
-
-    The files are read each time, because they may have changed. Only the compression is cached.
-    """
-    packages = frozenset((name, frozenset(files.items())) for name, files in _read_local_packages(modules).items())
-    return _pack_contents(packages, frozenset(extra.items()))
-
-
-@functools.lru_cache(maxsize=16)
-def _pack_contents(contents: frozenset[tuple[str, Files]], extra: Files) -> tuple[str, list[str]]:
-    packages = {name: dict(files) for name, files in contents}
-    sent = sorted(filter(packages.get, packages), key=lambda name: sum(map(len, packages[name].values())))
-    while True:
-        files = {path: data for name in sent for path, data in packages[name].items()}
-        try:
-            return _archive.pack({**files, **dict(extra), **_read_support_files()}), sorted(packages.keys() - sent)
-        except TooLarge:
-            if not sent:
-                raise
-            sent.pop()
-
-
-def _read_local_packages(modules: set[str]) -> dict[str, dict[str, bytes]]:
-    """Return the files of the local top-level modules among these and their imports; none if a package is too large."""
-    packages: dict[str, dict[str, bytes]] = {}
-    pending, seen = set(modules), {"", "__main__", "cloudpickle"}
-    while pending:
-        name = pending.pop().partition(".")[0]
-        path = None if name in seen else _find_local(name)
-        seen.add(name)
-        if path:
-            packages[name] = _read_package(path)
-            for file, data in packages[name].items():
-                pending |= _parse_imports(data) if file.endswith(".py") else set()
-    return packages
-
-
-@functools.lru_cache(maxsize=1024)
-def _parse_imports(source: bytes) -> set[str]:
-    try:
-        nodes = list(ast.walk(ast.parse(source)))
-    except (SyntaxError, ValueError):  # the file fails only if something imports it
-        return set()
-    names = {alias.name for node in nodes if isinstance(node, ast.Import) for alias in node.names}
-    return names | {node.module or "" for node in nodes if isinstance(node, ast.ImportFrom) and not node.level}
-
-
-def _find_local(name: str) -> Path | None:
-    """Return the file or directory of a top-level module, if it is local."""
-    spec = getattr(sys.modules.get(name), "__spec__", None) or importlib.machinery.PathFinder.find_spec(name)
-    places = list(spec.submodule_search_locations or [spec.origin] * spec.has_location) if spec else []
-    if not places:
-        return None
-    path = Path(os.path.abspath(places[0]))
-    if {"site-packages", "dist-packages"} & set(path.parts) or any(map(path.is_relative_to, _get_installed())):
-        return None
-    return path if path.exists() else None
-
-
-@functools.lru_cache(maxsize=None)
-def _get_installed() -> list[str]:
-    return [sysconfig.get_path("stdlib"), sysconfig.get_path("platstdlib"), *site.getsitepackages()]
-
-
-def _read_package(top: Path) -> dict[str, bytes]:
-    files: dict[str, bytes] = {}
-    size = 0
-    for path in _walk(top):
-        size += path.stat().st_size
-        if size > PACKAGE_MAX:
-            return {}
-        files[str(path.relative_to(top.parent))] = path.read_bytes()
-    return files
-
-
-def _walk(path: Path) -> Iterator[Path]:
-    if path.is_file():
-        yield path
-    elif path.is_dir():
-        for child in path.iterdir():
-            if child.name != "__pycache__" and not child.name.startswith("."):
-                yield from _walk(child)
-
-
-@functools.lru_cache(maxsize=None)
-def _read_support_files() -> dict[str, bytes]:
-    """Return the runner and cloudpickle. Sending cloudpickle also guarantees that both sides have the same version."""
-    directory = Path(import_cloudpickle().__file__).parent
-    paths = {RUNNER: Path(_runner.__file__), **{f"cloudpickle/{path.name}": path for path in directory.glob("*.py")}}
-    return {name: _strip_comments(path.read_bytes()) for name, path in paths.items()}
-
-
-def _strip_comments(source: bytes) -> bytes:
-    """Remove comments and docstrings, which are two thirds of what every task would otherwise store in ZooKeeper."""
-    tree = ast.parse(source)
-    for node in ast.walk(tree):
-        if isinstance(node, ast.Expr) and isinstance(node.value, ast.Constant):
-            node.value.value = ""
-    return ast.unparse(tree).encode()
+def compress_within(parts: Iterable[bytes | Blob], limit: int) -> bytes | None:
+    """Return the compressed parts, or None as soon as they exceed the limit."""
+    compressor, packed = zlib.compressobj(), b""
+    for data in map(get_data, parts):
+        for start in range(0, len(data), COMPRESS_STEP):
+            packed += compressor.compress(data[start : start + COMPRESS_STEP])
+            if len(packed) > limit:
+                return None
+    packed += compressor.flush()
+    return packed if len(packed) <= limit else None

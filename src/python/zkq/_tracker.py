@@ -1,92 +1,91 @@
 # SPDX-License-Identifier: Apache-2.0
-"""The background thread of an Executor: it submits tasks, waits for them, cancels them, and completes their futures."""
+"""The background thread of an Executor: it submits batches, waits for them, cancels them, and finishes their calls.
+
+An unfinished call is either held back by the planner, or in exactly one batch. When the task of a batch has ended:
+
+    the call has a record           it is finished; if it raised an exception and has retries, it is repeated alone
+    the runner ended before it      it is held back again, as it is if the executor has cancelled the task
+    the runner died in it           it is repeated alone, and fails if it was alone; later calls are held back again
+    the outcome is lost             it is held back again, unless it must not run twice
+
+Every request is repeated for as long as its error is temporary.
+"""
 from __future__ import annotations
 
 import asyncio
-import concurrent.futures
-import dataclasses
+import contextlib
 import json
-import pickle
 import threading
-import uuid
-import zlib
-from typing import Any, Coroutine, TypeVar
+import time
+import warnings
+from typing import Any, Coroutine, Iterable
 
-from ._client import Client, log
-from ._definition import decode
-from ._errors import Error, Json, OutcomeUnknown, RemoteError, Timeout, Unreachable, check_item
-from ._runner import VALUES_FILE
+from ._batch import TASKS_MAX, Batch, Call, Owner, Planner, Settings, State
+from ._client import Client
+from ._errors import Error, Invalid, Json, NotFound, OutcomeUnknown, OutputIncomplete, check_item
+from ._future import CallTask
+from ._outage import EXPLAIN_MAX_S, EXPLAIN_MIN_S, Backoff, explain_wait, is_temporary, log
 from ._task import Task, make_failure
+from ._transfer import Outcome, Sender, fetch_outcome, make_exception
 from ._transport import SIGNAL_CHECK_S
 
-T = TypeVar("T")
-
-# The pause before a submission or a cancellation is repeated.
-RECONNECT_DELAY_S = 1.0
-# Single calls are submitted together up to this size, which is half of the default --max-body of zkq-web.
-BATCH_BYTES_MAX = 512 << 10
-# Large values are downloaded this many at a time, to spare the workers and the connections of zkq-web.
-DOWNLOADS_MAX = 4
-
-
-class Future(concurrent.futures.Future[T]):
-    """The future of Executor.submit(). Unlike in a process pool, cancel() also stops a call that is running.
-
-    Attributes:
-        task: the Task that runs the call, or None until the cluster has accepted it.
-    """
-
-    task: Task | None = None
-
-    def running(self) -> bool:
-        """Ask the cluster whether a worker is running the call."""
-        task = None if self.done() else self.task
-        # refresh() could replace the result that the tracker has just stored with an older state.
-        return task is not None and task._client.task(task.id).state == "running"
-
-
-class RemoteTraceback(Exception):
-    """The cause of an exception that was raised on a worker. Its text is the traceback there."""
-
-
-@dataclasses.dataclass
-class Work:
-    """A task with its future, or a job with a future for each member."""
-
-    definition: Json
-    futures: list[Future[Any]]
-    unsent_modules: list[str]
-    unconfirmed: bool = False  # a submission ended with OutcomeUnknown, so the task may exist
-
-    @property
-    def is_job(self) -> bool:
-        return "tasks" in self.definition
+REQUEST_BYTES_MAX = 512 << 10  # half of the default --max-body of zkq-web
+REQUEST_TASKS_MAX = 100  # a larger request would hardly be cheaper for each task
+REQUEST_DELAY_S = 1.0  # how long a task waits for the uploads of the others in its request
+QUEUED_BYTES_MAX = 8 << 20  # of the tasks in ZooKeeper, so that most of a queue's room remains for other users
+DOWNLOADS_MAX = 4  # at a time, to spare the workers and the connections of zkq-web
+# How long a value is awaited from an unreachable worker: for a restart, or for a reboot if the call must not run again.
+RESTART_S, REBOOT_S = 10, 600
+DOWNLOAD_PAUSE_S = 1.0
+LOSSES_MAX = 3  # a value that is lost more often points to a lasting problem, such as a firewall
+SURVEY_INTERVAL_S = 3.0  # of reading the number of slots while calls are held back
+NOT_STARTED = "waiting", "held", "blocked", "delayed"
+CRASHED = "done", "failed", "timeout", "lost", "dead"  # the states that a call can cause by ending its process
 
 
 class Tracker:
     """Runs an event loop in a thread. Its public methods may be called by any thread, the others only by that one."""
 
-    def __init__(self, client: Client, queue: str) -> None:
-        self.client, self._queue = client, queue
-        self._unsent: list[Work] = []
-        self._open: dict[Future[Any], tuple[bool, list[str]]] = {}  # is_job and unsent_modules of unfinished futures
-        self._by_id: dict[str, Future[Any]] = {}
+    def __init__(self, client: Client, queue: str, settings: Settings) -> None:
+        self.client, self._queue, self._settings = client, queue, settings
+        self._planner, self._sender = Planner(settings.may_batch), Sender(client, queue)
+        self._open: dict[Owner, dict[int, Call]] = {}  # the unfinished calls
+        self._unsent: list[Batch] = []  # NEW and UNCONFIRMED
+        self._live: dict[str, Batch] = {}  # LIVE and CANCELLING, the oldest first
+        self._live_bytes = 0
+        self._ended_batches: set[Batch] = set()
         self._to_cancel: list[str] = []
         self._waits: list[tuple[set[str], asyncio.Task[None]]] = []
         self._activities: set[asyncio.Task[None]] = set()
         self._closing = self._cancel_waiting = self._cancel_all = False
+        self._obstacle: str | None = None  # why nothing has advanced since _advanced_at
+        self._advanced_at = self._next_survey = time.monotonic()
+        self._backoff = Backoff(client)
         self._loop = asyncio.new_event_loop()
         self._ready, self._ended = threading.Event(), threading.Event()
         self._thread = threading.Thread(target=self._run, name="zkq-executor", daemon=True)
         self._thread.start()
         self._ready.wait()
 
-    def add(self, work: Work) -> None:
-        """Submit the work, and complete its futures when their tasks end."""
-        self._post(self._accept, work)
+    def add(self, owner: Owner, calls: list[Call]) -> None:
+        """Run all calls of a future or of a map()."""
+        if calls:
+            self._post(self._accept, owner, calls)
+
+    def cancel(self, owner: Owner) -> None:
+        """Cancel those of them that are unfinished."""
+        self._post(lambda: self._cancel_calls(self._open.get(owner, {}).values()))
+
+    def on_future_done(self, future: Any) -> None:
+        if future.cancelled():
+            self.cancel(future)
+
+    def explain_delay(self) -> str:
+        """Return why calls wait in the executor."""
+        return self._obstacle or f"waiting in the executor, which has {len(self._live)} tasks in queue {self._queue}"
 
     def close(self, cancel_waiting: bool = False, cancel_all: bool = False) -> None:
-        """Let the thread end when all futures are done."""
+        """Let the thread end when all calls are finished."""
         self._post(self._begin_closing, cancel_waiting, cancel_all)
 
     def join(self) -> None:
@@ -99,12 +98,15 @@ class Tracker:
     def _post(self, function: Any, *args: Any) -> None:
         def run() -> None:
             function(*args)
-            self._changed.set()
+            self._notify()
 
-        try:
+        with contextlib.suppress(RuntimeError):  # the loop has ended, so all calls are finished
             self._loop.call_soon_threadsafe(run)
-        except RuntimeError:
-            pass  # the loop has ended, so all futures are done
+
+    def _notify(self) -> None:
+        self._may_submit.set()
+        if self._closing or self._to_cancel:
+            self._changed.set()
 
     def _run(self) -> None:
         try:
@@ -115,23 +117,23 @@ class Tracker:
             self._ended.set()
 
     async def _serve(self) -> None:
-        self._changed, self._downloads = asyncio.Event(), asyncio.Semaphore(DOWNLOADS_MAX)
+        self._changed, self._may_submit = asyncio.Event(), asyncio.Event()
+        self._downloads = asyncio.Semaphore(DOWNLOADS_MAX)
         self._ready.set()
+        self._spawn(self._keep_submitting())
+        self._spawn(self._keep_checking())
         while True:
             self._changed.clear()
-            if self._cancel_waiting:
-                await self._cancel_waiting_futures()
-            elif self._to_cancel:
+            if self._to_cancel:
                 await self._cancel_tasks()
-            elif self._unsent:
-                await self._submit(self._take_batch())
-            elif self._closing and not self._open:
+            elif self._closing and not self._open and all(batch.state is State.NEW for batch in self._unsent):
                 break
             else:
                 await self._changed.wait()
         for activity in self._activities:
             activity.cancel()
         await asyncio.gather(*self._activities, return_exceptions=True)
+        self._planner.held.clear()
 
     def _spawn(self, coroutine: Coroutine[Any, Any, None]) -> asyncio.Task[None]:
         activity = self._loop.create_task(coroutine)
@@ -139,77 +141,189 @@ class Tracker:
         activity.add_done_callback(self._activities.discard)
         return activity
 
+    # ---- reporting delays ----
+
     def _should_repeat(self, error: Exception) -> bool:
-        """Whether a request has failed because of an outage. Ctrl-C ends the repetitions, so that it always works."""
-        return isinstance(error, (OutcomeUnknown, Timeout, Unreachable)) and not self._cancel_all
+        """Whether the cause of an error can pass. Ctrl-C ends the repetitions, so that it always works."""
+        return is_temporary(error) and not self._cancel_all
+
+    async def _pause(self, error: Exception) -> None:
+        self._obstacle = str(error)
+        await self._backoff.pause("submit or cancel calls", error)
+
+    def _note_progress(self) -> None:
+        self._obstacle, self._advanced_at, self._planner.is_stalled = None, time.monotonic(), False
+
+    async def _keep_checking(self) -> None:
+        reported = None
+        while True:
+            # The longer nothing happens, the less often it is checked.
+            idle_s = time.monotonic() - self._advanced_at if self._live else 0
+            await asyncio.sleep(min(max(EXPLAIN_MIN_S, idle_s), EXPLAIN_MAX_S))
+            if not self._live or time.monotonic() - self._advanced_at < EXPLAIN_MIN_S:
+                continue
+            self._planner.is_stalled = True
+            self._notify()
+            oldest = Task(self.client, next(iter(self._live.values())).info)
+            reason = await explain_wait(oldest)
+            self._obstacle = reason and f"task {oldest.id}: {reason}"
+            if reason and reason != reported:
+                log.warning("the calls of an executor have not started: %s", self._obstacle)
+                reported = reason
+
+    # ---- calls ----
+
+    def _accept(self, owner: Owner, calls: list[Call]) -> None:
+        if not self._open:
+            self._note_progress()
+        self._open[owner] = {call.index: call for call in calls}
+        self._planner.held.extend(calls)
+
+    def _release(self, call: Call) -> Owner:
+        """Mark a call as finished, and return its owner, which still needs the outcome."""
+        owner, call.owner, call.arguments = call.owner, None, None
+        assert owner
+        del self._open[owner][call.index]
+        if not self._open[owner]:
+            del self._open[owner]
+        if call.batch:
+            call.batch.unfinished -= 1
+            call.batch = None
+        self._notify()
+        return owner
+
+    def _fail(self, calls: Iterable[Call], error: BaseException) -> None:
+        for call in calls:
+            if not call.finished:
+                self._release(call)._set_outcome(call.index, None, error)
+
+    def _hold_back(self, calls: list[Call]) -> None:
+        """Take calls out of their batch, and make them the next to be submitted."""
+        for call in reversed(calls):
+            if call.owner:
+                call.batch = call.task = None
+                call.owner._set_task(call.index, None)
+                self._planner.held.appendleft(call)
+        if self._cancel_waiting:
+            self._cancel_calls(call for call in calls if not call.alone and not call.losses)
+        self._notify()
 
     # ---- submitting ----
 
-    def _accept(self, work: Work) -> None:
-        # The key makes it safe to repeat an unconfirmed submission. A lookup by id would not do: HTTP may lose the id,
-        # and the transaction of an earlier session may still be in flight.
-        work.definition["idempotency_key"] = uuid.uuid4().hex
-        self._unsent.append(work)
-        for future in work.futures:
-            self._open[future] = work.is_job, work.unsent_modules
-            future.add_done_callback(self._on_done)
+    async def _keep_submitting(self) -> None:
+        while True:
+            self._may_submit.clear()
+            try:
+                await self._plan()
+            except Exception as error:
+                if self._should_repeat(error):
+                    await self._pause(error)
+                    continue
+                while self._planner.held:
+                    self._fail([self._planner.held.popleft()], error)
+            if self._unsent:
+                await self._submit()
+            else:
+                await self._may_submit.wait()
 
-    def _take_batch(self) -> list[Work]:
-        """Return one job, or consecutive single tasks."""
-        count = size = 0
-        for work in self._unsent:
-            size += 0 if work.is_job else len(json.dumps(work.definition))
-            if count and (work.is_job or self._unsent[0].is_job or size > BATCH_BYTES_MAX):
+    async def _plan(self) -> None:
+        planner = self._planner
+        if self._unsent or not planner.held:
+            return
+        if time.monotonic() >= self._next_survey:
+            queue = check_item((await self.client._call("queue.list", {"queue": self._queue}))["items"][0])
+            planner.capacity = self._settings.get_capacity(queue.get("slots", 0))
+            planner.tasks_max = min(TASKS_MAX, max(1, (queue.get("max_waiting") or 2 * TASKS_MAX) // 2))
+            if not self._sender.has_store:
+                await self._sender.probe_store()
+            self._next_survey = time.monotonic() + SURVEY_INTERVAL_S
+        if self._live_bytes < QUEUED_BYTES_MAX:
+            self._unsent = planner.take(len(self._live) + len(self._ended_batches), REQUEST_TASKS_MAX)
+        for batch in self._unsent:
+            for call in batch.calls:
+                call.batch = batch
+
+    async def _prepare(self, batch: Batch) -> None:
+        """Make the definition of a new batch, and upload its input."""
+        parts = self._settings.make_input(batch)
+        while not self._sender.has_store and len(batch.calls) > 1 and not self._sender.compress(parts):
+            batch.unfinished = half = len(batch.calls) // 2
+            batch.calls, rest = batch.calls[:half], batch.calls[half:]
+            self._hold_back(rest)
+            parts = self._settings.make_input(batch)
+        bundle = batch.calls[0].function.bundle
+        batch.definition = await self._sender.attach(self._settings.make_task(batch), bundle, parts)
+        batch.size = len(json.dumps(batch.definition))
+
+    async def _prepare_request(self) -> list[Batch]:
+        """Return the first unsent batches. A cancellation may remove any new one while another is uploaded."""
+        batches: list[Batch] = []
+        deadline = time.monotonic() + REQUEST_DELAY_S
+        for batch in list(self._unsent):
+            try:
+                if not batch.definition and batch in self._unsent:
+                    await self._prepare(batch)
+            except Exception as error:
+                if self._should_repeat(error):
+                    await self._pause(error)
+                    break
+                self._reject(batch, error)
+            batches.append(batch)
+            if sum(one.size for one in batches) > REQUEST_BYTES_MAX or time.monotonic() > deadline:
                 break
-            count += 1
-        batch, self._unsent = self._unsent[:count], self._unsent[count:]
-        return [work for work in batch if work.unconfirmed or not all(future.cancelled() for future in work.futures)]
+        return [batch for batch in batches if batch in self._unsent]
 
-    async def _submit(self, batch: list[Work]) -> None:
+    async def _submit(self) -> None:
+        had_uploads = bool(self._sender.uploaded)
+        batches = await self._prepare_request()
+        states = [batch.state for batch in batches]
+        for batch in batches:
+            batch.state = State.UNCONFIRMED
         failure: Exception = Error("the reply is incomplete")
+        request = {"queue": self._queue, "tasks": [batch.definition for batch in batches]}
         try:
-            items = await self._send(batch) if batch else []
+            items = (await self.client._call("task.submit", request))["items"] if batches else []
         except Exception as error:
             failure, items = error, error.items if isinstance(error, Error) else []
-        ids: set[str] = set()
-        again = []
-        for number, work in enumerate(batch):
+        obstacle = None
+        for number, batch in enumerate(batches):
             try:
                 if number >= len(items):
                     raise failure
-                ids |= self._adopt(work, check_item(items[number])["id"])
+                self._adopt(batch, check_item(items[number])["id"])
             except Exception as error:
-                work.unconfirmed |= isinstance(error, OutcomeUnknown)
-                if work.unconfirmed and self._should_repeat(error):
-                    again.append(work)
-                    continue
-                if work.unconfirmed:
-                    log.warning("the task of a call may have been accepted, but cannot be followed: %s", error)
-                for future in work.futures:
-                    self._finish(future, error=error)
-        self._start_wait(ids)
-        self._unsent[:0] = again
-        if again:
-            await asyncio.sleep(RECONNECT_DELAY_S)
+                if not isinstance(error, OutcomeUnknown):
+                    batch.state = states[number]
+                if self._should_repeat(error):
+                    obstacle = error
+                elif isinstance(error, Invalid) and had_uploads and batch.state is State.NEW:
+                    self._sender.uploaded.clear()  # the store deletes input that no task has needed for some time
+                    batch.definition = {}
+                else:
+                    self._reject(batch, error)
+            self._apply_cancellations(batch)
+        self._start_wait({batch.info["id"] for batch in batches if batch.info})
+        self._notify()
+        if obstacle:
+            await self._pause(obstacle)
 
-    async def _send(self, batch: list[Work]) -> list[Json]:
-        """Return an item with an id or an error for each element of the batch."""
-        if batch[0].is_job:
-            return [{"id": (await self.client._submit_job(self._queue, batch[0].definition)).id}]
-        request = {"queue": self._queue, "tasks": [work.definition for work in batch]}
-        return list((await self.client._call("task.submit", request))["items"])
+    def _reject(self, batch: Batch, error: Exception) -> None:
+        if batch.state is State.UNCONFIRMED:
+            log.warning("the task of a call may have been accepted, but cannot be followed: %s", error)
+        if batch in self._unsent:
+            self._unsent.remove(batch)
+            self._fail(batch.calls, error)
 
-    def _adopt(self, work: Work, id: str) -> set[str]:
-        """Give the futures their tasks, and return the ids to wait for."""
-        ids = set()
-        for number, future in enumerate(work.futures, 1):
-            future.task = Task(self.client, {"id": f"{id}[{number}]" if work.is_job else id, "state": "waiting"})
-            if future in self._open:
-                self._by_id[future.task.id] = future
-                ids.add(future.task.id)
-            else:  # cancelled during the submission
-                self._to_cancel.append(future.task.id)
-        return ids
+    def _adopt(self, batch: Batch, id: str) -> None:
+        self._unsent.remove(batch)
+        batch.state, batch.definition, batch.info = State.LIVE, {}, {"id": id, "state": "waiting"}
+        self._backoff.reset()
+        self._live[id] = batch
+        self._live_bytes += batch.size
+        for call in batch.calls:
+            if call.owner:
+                call.task = CallTask(self.client, batch.info, returns=self._settings.task["return"])
+                call.owner._set_task(call.index, call.task)
 
     # ---- waiting ----
 
@@ -223,86 +337,138 @@ class Tracker:
         if ids:
             self._waits.append((ids, self._spawn(self._wait(ids))))
 
+    def _end(self, id: str) -> Batch:
+        batch = self._live.pop(id)
+        self._live_bytes -= batch.size
+        self._note_progress()
+        return batch
+
     async def _wait(self, ids: set[str]) -> None:
         try:
             async for item in self.client._await_ends(ids):
-                if item["id"] in self._by_id:
-                    self._spawn(self._complete(self._by_id.pop(item["id"]), item))
+                batch = self._end(item["id"])
+                self._spawn(self._complete(batch, item, batch.state is State.CANCELLING))
+                batch.state = State.ENDED
+                self._ended_batches.add(batch)
         except Exception as error:
-            for id in ids & self._by_id.keys():
-                self._finish(self._by_id.pop(id), error=error)
-            ids.clear()
+            while ids:
+                self._fail(self._end(ids.pop()).calls, error)
 
-    async def _complete(self, future: Future[Any], item: Json) -> None:
-        assert future.task
-        task = future.task
+    async def _complete(self, batch: Batch, item: Json, was_cancelled: bool) -> None:
         try:
-            task.info = check_item(item)
-            data = decode(item, "result")
-            if not data and "result_withheld_bytes" in item:
-                async with self._downloads:
-                    data = await task._read_result_data()
-            if not data and "files_bytes" in item:
-                async with self._downloads:
-                    data = (await task.files.aio()).get(VALUES_FILE)
-            if not data and task.ok:
-                problem = RemoteError(f"task {task.id}: the process exited with code 0 before the function returned")
-                problem.id = task.id
-                raise problem
-            if not data:
-                raise make_failure(task)
-            is_job, unsent_modules = self._open.get(future, (False, []))
-            values, error = _load_outcome(task, data, unsent_modules)
-        except Exception as failure:
-            self._finish(future, error=failure)
-            return
-        if is_job:
-            self._finish(future, (values, error))
-        else:
-            self._finish(future, values[0] if values else None, error)
+            task = Task(self.client, check_item(item))
+            for call in batch.calls:
+                if call.task:
+                    call.task.info = item
+            self._distribute(batch, task, await self._download(batch, task), was_cancelled)
+        except (NotFound, OutputIncomplete) as error:
+            for call in batch.calls:
+                call.losses += 1
+                if call.losses > LOSSES_MAX or not self._settings.may_repeat:
+                    self._fail([call], error)
+            if batch.unfinished:
+                log.warning("running %d calls again, because their values are lost: %s", batch.unfinished, error)
+            self._hold_back(batch.calls)
+        except Exception as error:
+            self._fail(batch.calls, error)
+        self._ended_batches.remove(batch)
+        self._notify()
 
-    def _finish(self, future: Future[Any], value: object = None, error: BaseException | None = None) -> None:
-        self._changed.set()
-        # For a cancelled future, this also wakes concurrent.futures.wait().
-        if self._open.pop(future, None) is None or not future.set_running_or_notify_cancel():
-            return
-        if error is None:
-            future.set_result(value)
+    async def _download(self, batch: Batch, task: Task) -> Outcome:
+        patience_s = RESTART_S if self._settings.may_repeat else REBOOT_S
+        deadline = None
+        while batch.unfinished:
+            try:
+                async with self._downloads:
+                    return await fetch_outcome(task)
+            except OutputIncomplete as error:
+                if error.code != "WorkerUnreachable" or deadline and time.monotonic() > deadline:
+                    raise
+                if deadline is None:
+                    deadline = time.monotonic() + patience_s
+                    log.warning("waiting up to %d s for the values of task %s: %s", patience_s, task.id, error)
+            await asyncio.sleep(DOWNLOAD_PAUSE_S)
+        return Outcome()
+
+    def _distribute(self, batch: Batch, task: Task, outcome: Outcome, was_cancelled: bool) -> None:
+        """Finish the calls of a batch, or hold them back, as the table at the top of this file describes."""
+        last, is_shared = outcome.last or {}, len(batch.calls) > 1
+        self._planner.measure(batch, [report["seconds"] for report, _, _ in outcome.calls], last.get("startup", 0))
+        if last.get("left"):
+            _warn_of_left_files(batch.calls[0].function.name, last["left"])
+        for call, (report, value, error) in zip(batch.calls, outcome.calls):
+            if call.finished:
+                continue
+            assert call.task
+            call.task._output = report["output"]
+            if report["failure"] and is_shared and self._settings.task.get("retries"):
+                call.alone, call.attempts = True, 1
+            elif error is None and task.info.get("reason_code") == "ReturnFailed":
+                self._fail([call], make_failure(task))
+            else:
+                self._release(call)._set_outcome(call.index, value, error)
+        if "startup" not in last and not was_cancelled:
+            self._handle_crash(batch, task, outcome)
+        self._hold_back(batch.calls)
+
+    def _handle_crash(self, batch: Batch, task: Task, outcome: Outcome) -> None:
+        """Deal with the calls without a record, after a task that has not ended regularly."""
+        rest = batch.calls[len(outcome.calls) :]
+        if len(batch.calls) > 1 and task.state in CRASHED:
+            # Without records, the position of the runner may be unknown.
+            is_known = outcome.calls or task.info.get("files_bytes") and not task.info.get("files_incomplete")
+            for call in rest[:1] if is_known else rest:
+                call.alone = True
+        elif outcome.last:
+            self._fail(rest, make_exception(task, outcome.last["failure"]))
+        elif task.ok:
+            message = "the process exited with code 0 before the function returned"
+            self._fail(rest, make_exception(task, (None, message, "")))
         else:
-            future.set_exception(error)
+            self._fail(rest, make_failure(task))
 
     # ---- cancelling ----
 
-    def _on_done(self, future: concurrent.futures.Future[Any]) -> None:
-        if future.cancelled():
-            self._post(self._forget, future)
+    def _cancel_calls(self, calls: Iterable[Call]) -> None:
+        unfinished = [call for call in calls if not call.finished]
+        batches = {call.batch for call in unfinished if call.batch}
+        for call in unfinished:
+            self._release(call)._set_cancelled(call.index)
+        for batch in batches:
+            self._apply_cancellations(batch)
 
-    def _forget(self, future: Future[Any]) -> None:
-        if future.task and self._by_id.pop(future.task.id, None):
-            self._to_cancel.append(future.task.id)
-        self._finish(future)
+    def _apply_cancellations(self, batch: Batch) -> None:
+        """Stop a batch that has a cancelled call. Its other calls will be held back again."""
+        if batch.unfinished == len(batch.calls):
+            return
+        if batch.state is State.NEW and batch in self._unsent:
+            self._unsent.remove(batch)
+            self._hold_back(batch.calls)
+        elif batch.state is State.LIVE:
+            batch.state = State.CANCELLING
+            self._to_cancel.append(batch.info["id"])
+            self._notify()
 
     def _begin_closing(self, cancel_waiting: bool, cancel_all: bool) -> None:
         self._closing = True
         self._cancel_waiting |= cancel_waiting
         self._cancel_all |= cancel_all
-        for future in list(self._open) if cancel_all else []:
-            future.cancel()
+        if cancel_all:
+            self._cancel_calls(call for calls in self._open.values() for call in calls.values())
+        elif cancel_waiting:
+            self._cancel_calls([*self._planner.held, *(call for batch in self._unsent for call in batch.calls)])
+            self._spawn(self._cancel_waiting_tasks())
 
-    async def _cancel_waiting_futures(self) -> None:
-        self._cancel_waiting = False
-        ids = list(self._by_id)
-        futures = [future for work in self._unsent for future in work.futures]
+    async def _cancel_waiting_tasks(self) -> None:
+        ids = list(self._live)
         try:
             items = (await self.client._call("task.get", {"ids": ids, "literal_ids": True}))["items"] if ids else []
         except Error as error:
             log.warning("cannot find the calls that have not started, so they are not cancelled: %s", error)
             items = []
         for id, item in zip(ids, items):
-            if id in self._by_id and item.get("state") in ("waiting", "held", "blocked", "delayed"):
-                futures.append(self._by_id[id])
-        for future in futures:
-            future.cancel()
+            if id in self._live and item.get("state") in NOT_STARTED:
+                self._cancel_calls(self._live[id].calls)
 
     async def _cancel_tasks(self) -> None:
         ids, self._to_cancel = self._to_cancel, []
@@ -314,30 +480,14 @@ class Tracker:
         except Error as error:
             if self._should_repeat(error):
                 self._to_cancel += ids
-                await asyncio.sleep(RECONNECT_DELAY_S)
+                await self._pause(error)
                 return
             log.warning("cannot cancel %d tasks, such as %s; use 'zkq cancel': %s", len(ids), ids[0], error)
 
 
-def _load_outcome(task: Task, data: bytes, unsent_modules: list[str]) -> tuple[list[Any], BaseException | None]:
-    """Return the values that the runner has written, and the exception of the call that followed them."""
-    where = f"task {task.id} on worker {task.worker}"
-    try:
-        values, failure = pickle.loads(zlib.decompress(data))
-    except Exception as problem:
-        raise RemoteError(f"{where}: cannot load the returned value: {problem!r}") from problem
-    if failure is None:
-        return values, None
-    pickled, message, trace = failure
-    if unsent_modules:
-        message += f" (these local modules are too large to be sent: {', '.join(unsent_modules)})"
-    error: BaseException = RemoteError(f"{where}: {message}")
-    setattr(error, "id", task.id)
-    if pickled:
-        try:
-            error = pickle.loads(pickled)
-        except Exception:
-            pass  # the RemoteError has the name and the text of the exception
-    if trace:
-        error.__cause__ = RemoteTraceback(f"{where}\n{trace.rstrip()}")
-    return values, error
+def _warn_of_left_files(function: str, names: list[str]) -> None:
+    warnings.warn(
+        f"{function}() has left files in its scratch directory, which the worker has deleted: {', '.join(names)}; "
+        "keep them with Executor(returns=...), or with cwd=... on a shared file system",
+        RuntimeWarning,
+    )

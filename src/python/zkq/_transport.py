@@ -18,6 +18,8 @@ BACKLOG_MAX = 64
 # A signal does not interrupt a wait for a lock if it arrives just before the wait or in another thread. Python runs
 # its handler only when the wait ends, so no single wait is longer than this.
 SIGNAL_CHECK_S = 0.5
+# Returned files are passed on in blocks of about this size, because each item costs a switch between threads.
+BLOCK_BYTES = 1 << 20
 
 
 def get_ids(item: Json) -> set[str]:
@@ -114,7 +116,7 @@ class Transport(Protocol):
     """A connection to a cluster. All threads of the process that has opened it may use it."""
 
     def start(self, method: str, request: Json) -> Call:
-        """Start a call without blocking. In the items of task.files, "data" has the type bytes."""
+        """Start a call without blocking. In the items of task.files, "data" has bytes instead of text."""
 
     def start_wait(self, ids: list[str]) -> Call:
         """Start task.wait for complete ids. Only the items and the error of the reply are meaningful."""

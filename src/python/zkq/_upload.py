@@ -47,18 +47,28 @@ class _Entry:
 class Files:
     """The files that the options "send" and "files" describe. Their contents are read when they are packed."""
 
-    def __init__(self, paths: list[str], contents: Mapping[str, str | bytes], script: str | None = None) -> None:
-        """script is the name of the file that the task executes."""
+    def __init__(
+        self, paths: list[str], contents: Mapping[str, str | bytes], script: str | None = None, directory: str = "."
+    ) -> None:
+        """script is the name of the file that the task executes. The names of paths are relative to directory."""
         self.description = ", ".join([*paths, *contents])
         self._script, self._digest = script, 0
         self._entries: dict[str, _Entry] = {}
-        self._roots = {_archive.name_of(path): path for path in paths}
+        self._roots = {_archive.name_of(path, directory): path for path in paths}
         self._parents = {str(parent) for name in [*self._roots, *contents] for parent in PurePosixPath(name).parents}
         for name, data in contents.items():
             _archive.check_name(name)
             self._add(os.path.normpath(name), _Entry(stat.S_IFREG, data.encode() if isinstance(data, str) else data))
         for path in paths:
-            self._walk(_archive.name_of(path), path, [])
+            self._walk(_archive.name_of(path, directory), path, [])
+
+    def add_missing(self, name: str, path: str) -> None:
+        """Add a regular file, unless there is one with that name."""
+        self._entries.setdefault(name, _Entry(stat.S_IFREG, path))
+
+    def list_paths(self) -> list[str]:
+        """Return the local files and directories."""
+        return [entry.source for entry in self._entries.values() if isinstance(entry.source, str)]
 
     def _add(self, name: str, entry: _Entry) -> None:
         old = self._entries.setdefault(name, entry)

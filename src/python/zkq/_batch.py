@@ -1,0 +1,289 @@
+# SPDX-License-Identifier: Apache-2.0
+"""The calls of an Executor, and how they are grouped into batches. A batch is one task. This module does no I/O."""
+from __future__ import annotations
+
+import collections
+import enum
+import math
+import os
+import pickle
+import time
+import uuid
+from typing import Any, Hashable, NamedTuple, Union
+
+from . import _runner
+from ._errors import Json
+from ._future import CallTask, Future, Outcomes
+from ._modules import RUNNER, Bundle
+from ._payload import Blob, Pickled, get_data
+
+Owner = Union[Future[Any], Outcomes]  # receives the outcome of a call
+
+BATCH_S = 1.0  # several times the cost of a task, and still a short delay for the first value
+# A batch is longer if imports and the initializer would otherwise take more than a quarter of its time.
+STARTUP_FACTOR, BATCH_MAX_S = 3, 30.0
+OVERRUN_FACTOR = 2  # a batch starts no more calls after this multiple of its planned time
+TIME_LIMIT_SHARE = 0.25  # nor after this share of the time limit, so that the last call has most of it
+WARM_UP_S = 5.0  # the first call of a process may spend this long on imports and caches
+PROBE_BACKLOG = 8  # calls for each slot, from which it pays to measure a second call in one process
+BATCH_CALLS_MAX = 10_000  # bounds the work that one lost batch repeats
+BATCH_BYTES_MAX = 64 << 20  # of the arguments that further calls add to those of the first
+TASKS_PER_SLOT = 2  # one runs, and one is ready to start
+TASKS_MIN = 16  # once tasks stay for a while, this many show an autoscaler that there is work
+TASKS_MAX = 10_000  # see also QUEUED_BYTES_MAX in _tracker.py
+DEFAULT_RETRY_DELAY_S = 10  # as in zkq-task(5)
+# With these options, the task of a call cannot be shared or repeated without changing their meaning.
+SINGLE_OPTIONS = {"limits", "mutex", "no_retry_on", "notify", "on_done", "on_end", "on_fail", "retry_on", "return"}
+SINGLE_OPTIONS |= {"hold", "spread", "warn_signal"}
+RETRY_OPTIONS = {"retries", "retry_delay", "retry_max_delay"}
+# Arguments: the runner, the client's version, the function's name, and the interpreters to try. The name only makes the
+# calls of each function a separate command, for which the workers count failures separately.
+LAUNCHER = (
+    'r=$0 v=$1; shift 2; for p; do command -v "$p" >/dev/null && exec "$p" -Bu "$r" "$v"; done; '
+    'echo "no Python interpreter found; tried: $*" >&2; exit 127'
+)
+
+
+class Function(NamedTuple):
+    """What the calls of one map() have in common."""
+
+    name: str
+    key: Hashable  # calls with the same key are expected to take similar times
+    bundle: Bundle
+    mapped: Pickled | None  # None after submit(), whose function is pickled with its arguments
+    chunksize: int | None
+    submitted: float  # by time.monotonic()
+
+
+class Call:
+    """A call is held back while it has no batch. It is finished once it has no arguments."""
+
+    __slots__ = "function", "arguments", "keywords", "owner", "index", "batch", "task", "alone", "attempts", "losses"
+
+    def __init__(
+        self, function: Function, arguments: Pickled, keywords: tuple[str, ...], owner: Owner, index: int
+    ) -> None:
+        self.function, self.keywords, self.index = function, keywords, index
+        self.arguments: Pickled | None = arguments
+        self.owner: Owner | None = owner
+        self.batch: Batch | None = None
+        self.task: CallTask | None = None
+        self.alone = False  # it has failed in a batch, or may have caused a batch to fail
+        self.attempts = 0  # failures in batches that count against its retries
+        self.losses = 0  # how often its value was lost
+
+    @property
+    def finished(self) -> bool:
+        return self.arguments is None
+
+    def get_parts(self) -> tuple[bytes | Blob, ...]:
+        """Return the data of an unfinished call."""
+        assert self.arguments
+        mapped = self.function.mapped
+        return self.arguments.parts + self.arguments.buffers + (mapped.parts + mapped.buffers if mapped else ())
+
+
+class State(enum.Enum):
+    """The states of a batch, in their order."""
+
+    NEW = enum.auto()  # there is certainly no task
+    UNCONFIRMED = enum.auto()  # the task may exist, so the same definition must be submitted until that is known
+    LIVE = enum.auto()
+    CANCELLING = enum.auto()  # one of its calls was cancelled
+    ENDED = enum.auto()  # its outcome is being downloaded
+
+
+class Batch:
+    def __init__(self, calls: list[Call], budget_s: float = math.inf) -> None:
+        self.calls, self.budget_s = calls, budget_s
+        self.unfinished = len(calls)
+        self.state = State.NEW
+        self.definition: Json = {}
+        self.size = 0  # of the definition as JSON
+        self.info: Json = {}  # shared with the handles of its task
+
+
+class Settings:
+    """The options of an executor, and the tasks that follow from them."""
+
+    def __init__(self, task: Json, pythons: list[str], max_workers: int | None, setup: Pickled | None) -> None:
+        self.task, self.max_workers, self.setup, self._pythons = dict(task), max_workers, setup, pythons
+        self.may_repeat = task.get("mode") != "at-most-once" and task.get("on_lost", "requeue") == "requeue"
+        self.may_batch = self.may_repeat and not any(map(task.get, SINGLE_OPTIONS))
+        # The task stays in its scratch directory, from which the values are returned, and the runner leaves it.
+        self._cwd = self.task.pop("cwd", None)
+        for stream in {"stdout", "stderr"} & task.keys() if self._cwd else ():
+            self.task[stream] = os.path.join(self._cwd.replace("%", "%%"), task[stream])
+        self._returns = task.get("return", [])
+        self.task["return"] = [*self._returns, _runner.VALUES_FILE]
+        if max_workers:
+            self.task["limits"] = {**task.get("limits", {}), f"python-{uuid.uuid4().hex[:12]}": max_workers}
+
+    def get_capacity(self, slots: float) -> int:
+        """Return how many tasks can run at once in a queue with these slots, but at least 1."""
+        count = max(1, int(slots / (self.task.get("cpus") or 1)))
+        return min(count, self.max_workers or count)
+
+    def make_command(self, name: str) -> list[str]:
+        return ["/bin/sh", "-c", LAUNCHER, RUNNER, _runner.get_version(), name, *self._pythons]
+
+    def make_task(self, batch: Batch) -> Json:
+        """Return the task of a batch, without its input and files."""
+        first = batch.calls[0]
+        task: Json = {"name": first.function.name, **self.task, "argv": self.make_command(first.function.name)}
+        # The key makes it safe to repeat an unconfirmed submission. A lookup by id would not do: HTTP may lose the id,
+        # and the transaction of an earlier session may still be in flight.
+        task["idempotency_key"] = uuid.uuid4().hex
+        delay = task.pop("start_in", 0) + max(call.function.submitted for call in batch.calls) - time.monotonic()
+        if first.attempts:
+            task["retries"] -= first.attempts
+            delay = min(task.get("retry_delay", DEFAULT_RETRY_DELAY_S), task.get("retry_max_delay", math.inf))
+        if round(delay, 3) > 0:
+            task["start_in"] = round(delay, 3)
+        if len(batch.calls) > 1 or task.get("retries") == 0:
+            return {name: value for name, value in task.items() if name not in RETRY_OPTIONS}
+        return task
+
+    def make_input(self, batch: Batch) -> list[bytes | Blob]:
+        """Return the parts of the input that _runner.py describes."""
+        places: dict[bytes | Blob, Any] = {}
+        end = 0
+
+        def place(part: bytes | Blob) -> Any:
+            nonlocal end
+            if isinstance(part, Blob) and part not in places:
+                places[part] = end, end + part.size
+                end += len(part.data)
+            return places.setdefault(part, part)  # equal bytes become one object, which is pickled once
+
+        def refer(pickled: Pickled | None) -> Any:
+            return pickled and (pickled.objects, tuple(map(place, pickled.parts)), tuple(map(place, pickled.buffers)))
+
+        plan = {
+            "setup": refer(self.setup),
+            "calls": [(refer(call.function.mapped), refer(call.arguments), call.keywords) for call in batch.calls],
+            "cwd": self._cwd,
+            "returns": self._returns,
+            "earlier_attempts": batch.calls[0].attempts,
+            "budget_s": batch.budget_s,
+            "warm_up_s": WARM_UP_S,
+            "latest_start_s": TIME_LIMIT_SHARE * self.task.get("time_limit", math.inf),
+        }
+        data = pickle.dumps(plan, _runner.PROTOCOL)
+        return [*(part for part in places if isinstance(part, Blob)), data + _runner.PLAN_SIZE.pack(len(data))]
+
+
+class Estimate(NamedTuple):
+    call_s: float
+    batch_s: float
+    is_warm: bool  # call_s is not only that of the first call of a process
+
+    @property
+    def is_long(self) -> bool:
+        return 2 * self.call_s > self.batch_s
+
+
+class Planner:
+    """Holds calls back in their order, and decides when they are submitted, and in which batches.
+
+    Only a few tasks are submitted ahead, so that the later calls profit from the measurements. That window grows
+    exponentially while the calls are too long for batches.
+    """
+
+    def __init__(self, may_batch: bool) -> None:
+        self.held: collections.deque[Call] = collections.deque()  # may contain finished calls
+        self.capacity = 1  # the tasks that can run at once
+        self.tasks_max = TASKS_MAX
+        self.is_stalled = False  # no task has ended for a while
+        self._may_batch = may_batch
+        self._estimates: dict[Hashable, Estimate] = {}
+        self._share = 0  # the most calls for each slot since the backlog began
+        self._long_calls = 0  # consecutive ones
+
+    def measure(self, batch: Batch, seconds: list[float], startup_s: float) -> None:
+        """Record the durations of the first calls of a batch."""
+        batch_s = min(max(BATCH_S, STARTUP_FACTOR * startup_s), BATCH_MAX_S)
+        durations = collections.defaultdict(list)
+        for call, duration in zip(batch.calls, seconds):
+            durations[call.function.key].append(duration)
+        for key, times in durations.items():
+            times = times[1:] or times
+            new = Estimate(sum(times) / len(times), batch_s, len(batch.calls) > 1 or times[0] > WARM_UP_S)
+            old = self._estimates.get(key, new)
+            if old.is_warm and not new.is_warm:
+                new = old._replace(call_s=min(old.call_s, new.call_s))
+            self._estimates[key] = new
+            self._long_calls = self._long_calls + 1 if new.is_warm and new.is_long else 0
+
+    def take(self, active: int, most: int) -> list[Batch]:
+        """Return at most that many batches to submit now, while a number of tasks are waiting or running."""
+        batches: list[Batch] = []
+        # Dividing only the remaining calls each time would end with ever smaller batches.
+        share = math.ceil(len(self.held) / self.capacity)
+        share = self._share = max(share, self._share) if share > 1 else share
+        while self.held and len(batches) < most and active + len(batches) < self.tasks_max:
+            if self.held[0].finished:
+                self.held.popleft()
+                continue
+            batch = self._propose(share, active + len(batches))
+            if batch is None:
+                break
+            while self.held.popleft() is not batch.calls[-1]:
+                pass
+            batches.append(batch)
+        if not self.held:
+            self._share = 0
+        return batches
+
+    def _propose(self, share: int, active: int) -> Batch | None:
+        """Return the next batch, or None if it should wait. share is the number of held calls for each slot."""
+        first = self.held[0]
+        if first.alone or not self._may_batch:
+            return Batch([first])
+        if first.function.chunksize:
+            return Batch(self._select(first.function.chunksize, math.inf))
+        estimate = self._estimates.get(first.function.key)
+        if active >= self._get_window(estimate, share):
+            return None
+        if estimate is None:
+            return Batch([first])
+        seconds = estimate.batch_s
+        if estimate.is_long:
+            if not estimate.is_warm and share >= PROBE_BACKLOG:
+                share, seconds = 2, 2 * WARM_UP_S
+        elif share * estimate.call_s <= OVERRUN_FACTOR * seconds:  # a remainder is not worth a further task
+            seconds *= OVERRUN_FACTOR
+        return Batch(self._select(share, seconds), OVERRUN_FACTOR * estimate.batch_s)
+
+    def _get_window(self, estimate: Estimate | None, share: int) -> int:
+        """Return the number of active tasks at which the next batch waits."""
+        window = TASKS_PER_SLOT * self.capacity
+        if estimate and estimate.is_long and estimate.is_warm:
+            window <<= min(self._long_calls // self.capacity, TASKS_MAX.bit_length())
+        if self.is_stalled:
+            return max(window, TASKS_MIN)
+        if estimate is None or share < BATCH_CALLS_MAX and share * estimate.call_s < estimate.batch_s:
+            return self.capacity  # the batch can still grow, so it waits for a free slot
+        return window
+
+    def _select(self, count: int, seconds: float) -> list[Call]:
+        """Return the first call, and those after it that fit into the same batch."""
+        function = self.held[0].function
+        calls: list[Call] = []
+        parts, size = set(self.held[0].get_parts()), 0
+        for call in self.held:
+            if call.finished:
+                continue
+            if function.chunksize or call.function.chunksize:
+                fits = call.function is function
+            else:
+                estimate = self._estimates.get(call.function.key)
+                seconds -= estimate.call_s if estimate else math.inf
+                fits = seconds >= 0 and call.function.bundle is function.bundle and len(calls) < BATCH_CALLS_MAX
+            for part in call.get_parts():
+                size += 0 if part in parts else len(get_data(part))
+                parts.add(part)
+            if calls and (not fits or call.alone or len(calls) == count or size > BATCH_BYTES_MAX):
+                break
+            calls.append(call)
+        return calls

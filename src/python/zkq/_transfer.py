@@ -1,0 +1,141 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Moves the data of a batch: its input into the task or the file store, and its outcome back; see _runner.py."""
+from __future__ import annotations
+
+import dataclasses
+import io
+import pickle
+import tarfile
+import weakref
+import zlib
+from typing import IO, Any, Sequence
+
+from . import _runner, _upload
+from ._client import Client
+from ._definition import encode
+from ._errors import Json, RemoteError, TooLarge
+from ._modules import Bundle
+from ._payload import Blob, compress_within
+from ._task import Task
+
+INLINE_MAX = 4 << 10  # with a file store, larger input stays out of ZooKeeper
+
+
+class Sender:
+    """Puts input and files into tasks, and uploads each blob and bundle only once."""
+
+    def __init__(self, client: Client, queue: str) -> None:
+        self._client, self._queue = client, queue
+        self.has_store = False  # according to the last probe
+        self.uploaded: weakref.WeakKeyDictionary[Blob | Bundle, _upload.Pieces] = weakref.WeakKeyDictionary()
+
+    async def probe_store(self) -> TooLarge | None:
+        """Update has_store. Return the error that explains that there is none. Raise Unreachable if it is down."""
+        try:
+            await self._client._call("input.put", {"queue": self._queue, "sha256": "0" * 64})
+        except TooLarge as error:
+            self.has_store = False
+            return error
+        self.has_store = True
+        return None
+
+    def compress(self, parts: list[bytes | Blob]) -> bytes | None:
+        """Return the input as standard input, or None if it needs the store."""
+        if not self.has_store:
+            return compress_within(parts, _upload.INPUT_MAX)
+        return compress_within(parts, INLINE_MAX) if len(parts) == 1 else None
+
+    async def attach(self, task: Json, bundle: Bundle, parts: list[bytes | Blob]) -> Json:
+        """Return the task with its files and input."""
+        task, inputs = dict(task), []
+        if bundle.inline and not self.has_store:
+            task.update(bundle.inline)
+        else:
+            inputs.append(await self._upload([bundle], "Python modules", "archive"))
+        if data := self.compress(parts):
+            task["stdin_base64"] = encode(data)
+        else:
+            inputs.append(await self._upload(parts, _runner.CALLS_FILE, "file"))
+        return {**task, "inputs": [*task.get("inputs", []), *inputs]} if inputs else task
+
+    async def _upload(self, parts: Sequence[bytes | Blob | Bundle], name: str, kind: str) -> Json:
+        """Each part begins a new piece, so that the store and the caches of the workers recognize it in any batch."""
+        client, queue = self._client, self._queue
+        pieces: _upload.Pieces = []
+        for part in parts:
+            if isinstance(part, bytes):
+                pieces += await _upload.put_pieces(client, queue, _upload.split_data(client, part), name)
+                continue
+            if part not in self.uploaded:
+                data = part.pieces if isinstance(part, Bundle) else _upload.split_data(client, part.data)
+                self.uploaded[part] = await _upload.put_pieces(client, queue, map(bytes, data), name)
+            pieces += self.uploaded[part]
+        return await _upload.put_list(client, queue, pieces, name, kind)
+
+
+class RemoteTraceback(Exception):
+    """The cause of an exception that was raised on a worker. Its text is the traceback there."""
+
+
+@dataclasses.dataclass
+class Outcome:
+    """The report, value and exception of each call that has ended, and the last report unless the runner died."""
+
+    calls: list[tuple[Json, Any, BaseException | None]] = dataclasses.field(default_factory=list)
+    last: Json | None = None
+
+
+async def fetch_outcome(task: Task) -> Outcome:
+    """Download and load what the runner of an ended task has written."""
+    try:
+        data = zlib.decompress(await task._read_result_data() or b"")
+        return _load_outcome(task, io.BytesIO(data), len(data))
+    except zlib.error:
+        pass  # the runner has not used the result file
+    if task.info.get("files_bytes"):
+        async with task._fetch_archive() as file:
+            with tarfile.open(fileobj=file, mode="r:") as archive:
+                entry = next((entry for entry in archive if entry.name == _runner.VALUES_FILE), None)
+            if entry:
+                file.seek(entry.offset_data)
+                return _load_outcome(task, file, entry.offset_data + entry.size)
+    return Outcome()
+
+
+def _load_outcome(task: Task, file: IO[bytes], end: int) -> Outcome:
+    outcome, offset = Outcome(), file.tell()
+    while offset + _runner.HEADER.size <= end:
+        file.seek(offset)
+        report_size, value_size = _runner.HEADER.unpack(file.read(_runner.HEADER.size))
+        offset += _runner.HEADER.size + report_size + value_size
+        if offset > end:  # the runner died while it wrote this record
+            break
+        report = pickle.loads(file.read(report_size))
+        if "last" in report:
+            outcome.last = report
+        elif report["failure"]:
+            outcome.calls.append((report, None, make_exception(task, report["failure"])))
+        else:
+            try:
+                outcome.calls.append((report, pickle.load(file), None))
+            except Exception as problem:
+                error = make_exception(task, (None, f"cannot load the returned value: {problem!r}", ""))
+                error.__cause__ = problem
+                outcome.calls.append((report, None, error))
+    return outcome
+
+
+def make_exception(task: Task, failure: _runner.Failure) -> BaseException:
+    """Return the exception that a call has raised, or else a RemoteError."""
+    pickled, message, trace = failure
+    where = f"task {task.id} on worker {task.worker}"
+    error: BaseException = RemoteError(f"{where}: {message}")
+    setattr(error, "id", task.id)
+    if pickled:
+        try:
+            error = pickle.loads(pickled)
+        except Exception:
+            pass  # the RemoteError has the name and the text of the exception
+    if trace:
+        error.__cause__ = RemoteTraceback(f"{where}\n{trace.rstrip()}")
+    return error
