@@ -9,6 +9,7 @@ EXTRA_DIST += \
 	%D%/RESULTS.md \
 	%D%/arena.py \
 	%D%/arrays.py \
+	%D%/compare.py \
 	%D%/executor.py \
 	%D%/large.py \
 	%D%/parts.py \

@@ -1,0 +1,134 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Numerical libraries give the same results with zkq.Executor as with a process pool.
+
+pytest runs this file only when it is named. "sh tests/run libraries" installs the libraries and does that.
+"""
+import asyncio
+import concurrent.futures
+import functools
+import multiprocessing
+
+import numpy as np
+import pytest
+
+import zkq
+
+
+def rosenbrock(x):
+    return float(np.sum(100 * (x[1:] - x[:-1] ** 2) ** 2 + (1 - x[:-1]) ** 2))
+
+
+def log_probability(theta, data):
+    return -0.5 * np.sum((data - theta[0]) ** 2 / theta[1] ** 2) - len(data) * np.log(abs(theta[1]))
+
+
+def summarize(frame):
+    return frame.x.mean()
+
+
+def use_asyncio(executor):
+    async def main():
+        loop = asyncio.get_running_loop()
+        return await asyncio.gather(*(loop.run_in_executor(executor, abs, -number) for number in range(20)))
+
+    return asyncio.run(main())
+
+
+def use_tqdm(executor):
+    from tqdm import tqdm
+
+    futures = [executor.submit(abs, -number) for number in range(20)]
+    return sorted(future.result() for future in tqdm(concurrent.futures.as_completed(futures), total=20))
+
+
+def use_dask_delayed(executor):
+    from dask import delayed
+
+    return delayed(sum)([delayed(abs)(number) for number in range(12)]).compute(scheduler=executor)
+
+
+def make_dask_array(shape, chunks):
+    import dask.array
+
+    return dask.array.random.default_rng(0).random(shape, chunks=chunks)
+
+
+def use_dask_reduction(executor):
+    return make_dask_array((2000, 2000), 1000).mean().compute(scheduler=executor)
+
+
+def use_dask_transpose(executor):
+    x = make_dask_array((1000, 1000), 500)
+    return (x + x.T).mean().compute(scheduler=executor)
+
+
+def use_xarray(executor):
+    import xarray
+
+    field = xarray.DataArray(make_dask_array((120, 90, 180), (30, 90, 180)), dims=("t", "y", "x"))
+    return float((field - field.mean("t")).std().compute(scheduler=executor))
+
+
+def use_pandas(executor):
+    import pandas
+
+    frame = pandas.DataFrame({"k": np.arange(100_000) % 4, "x": np.random.default_rng(0).random(100_000)})
+    return list(executor.map(summarize, [group for _, group in frame.groupby("k")]))
+
+
+def use_scipy(executor):
+    from scipy.optimize import differential_evolution
+
+    options = {"updating": "deferred", "maxiter": 4, "seed": 1, "polish": False}
+    return differential_evolution(rosenbrock, [(0, 2)] * 3, workers=executor.map, **options).fun
+
+
+def use_emcee(executor, points):
+    import emcee
+
+    np.random.seed(0)
+    generator = np.random.default_rng(0)
+    sampler = emcee.EnsembleSampler(8, 2, log_probability, args=[generator.normal(size=points)], pool=executor)
+    state = sampler.run_mcmc(1 + generator.random((8, 2)), 3)
+    return state.coords.tolist(), state.log_prob.tolist()
+
+
+def use_sklearn(executor, data_set):
+    import joblib
+    from sklearn import datasets, model_selection, svm
+
+    class Backend(joblib.ParallelBackendBase):
+        supports_retrieve_callback = True
+
+        def effective_n_jobs(self, n_jobs):
+            return 2
+
+        def submit(self, func, callback=None):
+            future = executor.submit(func)
+            future.add_done_callback(callback)
+            return future
+
+        def retrieve_result_callback(self, future):
+            return future.result()
+
+    data = getattr(datasets, "load_" + data_set)(return_X_y=True)
+    with joblib.parallel_config(backend=Backend(nesting_level=0)):
+        return model_selection.cross_val_score(svm.SVC(), *data, cv=3, n_jobs=2).tolist()
+
+
+CASES = [(use, ()) for use in (use_asyncio, use_tqdm, use_dask_delayed, use_dask_reduction, use_dask_transpose)]
+CASES += [(use, ()) for use in (use_xarray, use_pandas, use_scipy)]
+CASES += [(use_emcee, (points,)) for points in (1000, 10_000)]
+CASES += [(use_sklearn, (data_set,)) for data_set in ("iris", "digits", "breast_cancer")]
+
+
+@pytest.fixture(scope="session")
+def get_expected():
+    with concurrent.futures.ProcessPoolExecutor(2, multiprocessing.get_context("spawn")) as pool:
+        yield functools.cache(lambda use, arguments: use(pool, *arguments))
+
+
+@pytest.mark.parametrize("use, arguments", CASES)
+def test_same_result(client, get_expected, use, arguments):
+    with zkq.Executor(2, client=client) as executor:
+        assert use(executor, *arguments) == get_expected(use, arguments)
