@@ -26,9 +26,10 @@ def example(first_words, page="zkq-workflows.7"):
 
 class Workflow(unittest.TestCase):
     """A cluster with one worker of four slots, and a project directory from which a tool is run."""
+    own_server = False
 
     def setUp(self):
-        self.cluster = self.enterContext(Cluster())
+        self.cluster = self.enterContext(Cluster(own_server=self.own_server))
         self.cluster.dispatcher("d1")
         self.worker = self.cluster.worker("w1", 4, extra=["--resource=mem(16G)"])
         self.cluster.ready(1)

@@ -58,6 +58,7 @@ class PythonWorkflow(workflows.Workflow):
 
 
 class Dask(PythonWorkflow):
+    own_server = True
     PROLOGUE = """\
 import os, signal, subprocess, time
 import distributed, zkq
@@ -155,6 +156,29 @@ tasks = zkq.Client()
         self.assertRegex(output, "Dask worker .* failed.*/no/such/python")
         self.assertRegex(output, "cannot submit Dask worker .*nowhere")
 
+    def test_local_modules(self):
+        """A module reaches the worker within the task, through a shared directory, or through the store."""
+        program = """
+            import shutil, sys
+            os.makedirs("private")
+            with open("private/project.py", "w") as file:
+                print("def answer(): return 42 #", os.urandom(%d).hex(), file=file)
+            sys.path.insert(0, "private")
+            import project
+            cluster, client = start(n_workers=1, task_options={"hold": True})
+            wait(tasks.tasks)
+            if %r:
+                os.remove("private/project.py")
+            tasks.tasks()[0].release()
+            assert client.submit(project.answer).result() == 42
+            assert client.submit(os.getcwd).result() == os.getcwd()
+            shutil.rmtree("private")
+            """
+        self.assertNotIn("Dask worker", self.finish(self.python(program % (1, True)), 0))
+        self.assertIn("cannot send project", self.finish(self.python(program % (100000, False)), 0))
+        self.cluster.store()
+        self.assertNotIn("Dask worker", self.finish(self.python(program % (100000, True)), 0))
+
     def test_missing_module_fails_the_call(self):
         output = self.finish(self.python("""
             import dask, sys, types
@@ -198,6 +222,23 @@ tasks = zkq.Client()
         self.write("close", "")
         self.wait_log(program, "scaled\n")
         self.start_web()
+        self.finish(program, 0)
+
+    def test_zookeeper_outage(self):
+        program = self.python("""
+            cluster, client = start(n_workers=1)
+            client.wait_for_workers(1)
+            print("connected", flush=True)
+            wait(lambda: os.path.exists("halted"))
+            cluster.scale(2)
+            client.wait_for_workers(2)
+            assert client.submit(abs, -1).result() == 1
+            """)
+        self.wait_log(program, "connected\n")
+        self.cluster.ensemble.halt()
+        self.write("halted", "")
+        self.wait_log(program, "cannot submit a Dask job at present")
+        self.cluster.ensemble.start()
         self.finish(program, 0)
 
     def test_interrupt(self):

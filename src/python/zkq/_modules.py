@@ -186,17 +186,18 @@ def _find_local(name: str) -> list[Path]:
     if not spec:
         return []
     places = spec.submodule_search_locations or [str(spec.origin)] * spec.has_location
-    return [Path(os.path.abspath(path)) for path in places if not _is_installed(path)]
+    return [Path(os.path.abspath(path)) for path in places if not is_installed(path)]
 
 
 def _list_local_names() -> set[str]:
     """Return the local top-level modules that this process has imported or could import."""
-    directories = [os.path.abspath(path) for path in sys.path if not _is_installed(path)]
+    directories = [os.path.abspath(path) for path in sys.path if not is_installed(path)]
     names = {module.name for module in pkgutil.iter_modules(directories)}.union(list(sys.modules))
     return {name for name in names if name.isidentifier() and _find_local(name)}
 
 
-def _is_installed(path: str) -> bool:
+def is_installed(path: str) -> bool:
+    """Return whether a path belongs to Python or to an installed package."""
     path = os.path.abspath(path) + "/"
     return "/site-packages/" in path or "/dist-packages/" in path or path.startswith(_get_installed())
 

@@ -3,11 +3,13 @@
 from __future__ import annotations
 
 import asyncio
+import functools
 import logging
 import os
 import re
 import shlex
 import signal
+import sys
 import uuid
 import weakref
 from typing import Any, Mapping
@@ -17,9 +19,12 @@ from distributed.core import Status
 from distributed.deploy.spec import ProcessInterface
 
 from ._client import Client
-from ._errors import Error, OutcomeUnknown
+from ._definition import to_request
+from ._errors import Error, Json, OutcomeUnknown, TooLarge
+from ._modules import FileOptions, Snapshot, is_installed
 from ._outage import EXPLAIN_MAX_S, EXPLAIN_MIN_S, Backoff, explain_wait, repeat
 from ._task import Task, make_failure
+from ._upload import put_list, put_pieces
 
 # Importing dask-jobqueue installs a handler that makes Ctrl-C exit silently with status 0. Keep the previous one.
 _interrupt_handler = signal.getsignal(signal.SIGINT)
@@ -37,6 +42,10 @@ RETRY_OPTIONS = {"retries": 3, "retry_on": ["SIGKILL"], "retry_delay": 1}
 CLOSE_WAIT_S = 15
 # A Dask worker that exits after an error has logged it within this many last lines.
 LOG_LINES = 200
+# Its shutdown can raise further errors, so this many different ones are shown.
+ERRORS_MAX = 4
+# With these options, the user has chosen the working directory of the task.
+DIRECTORY_OPTIONS = {"cwd", "files", "receive", "returns", "send"}
 
 log = logging.getLogger("zkq.dask")
 
@@ -55,6 +64,40 @@ dask.config.update_defaults({"jobqueue": {"zkq": {
 }}})
 
 
+class _LocalModules:
+    """Sends the local modules that this process has imported, for workers that do not share its file system."""
+
+    def __init__(self) -> None:
+        self._snapshot: Snapshot | None = None
+        self._lock: asyncio.Lock | None = None
+        self._warned = False
+
+    async def attach(self, client: Client, options: Json) -> Json:
+        """Return the options of a job with one archive that has the modules, and the files of "send" and "files"."""
+        task = to_request(options)
+        own = FileOptions([os.path.abspath(path) for path in task.pop("send", [])], task.pop("files", {}), os.getcwd())
+        modules = {name.partition(".")[0] for name in list(sys.modules)} - {"zkq"}
+        if not self._snapshot or not self._snapshot.covers(modules):
+            self._snapshot = Snapshot(modules, own, self._snapshot)
+        bundle, queue, name = self._snapshot.bundle, options["queue"], "Python modules"
+        if not bundle.names:
+            return options
+        if bundle.inline:
+            return {**task, **bundle.inline}
+        self._lock = self._lock or asyncio.Lock()  # in Python 3.9, only the thread of the loop can create it
+        try:
+            async with self._lock:  # so that only the first job uploads
+                pieces = await put_pieces(client, queue, map(bytes, bundle.pieces), name)
+            archive = await put_list(client, queue, pieces, name, "archive")
+        except TooLarge as error:
+            if not self._warned:
+                names = ", ".join(bundle.names)
+                log.warning("cannot send %s, so Dask workers need a shared file system: %s", names, error)
+            self._warned = True
+            return options
+        return {**task, "inputs": [*task.get("inputs", []), archive]}
+
+
 class ZkqJob(Job):
     """One zkq task that runs Dask workers."""
 
@@ -66,6 +109,7 @@ class ZkqJob(Job):
         name: str | None = None,
         *,
         owner: weakref.ref[ZkqCluster],
+        modules: _LocalModules,
         client: Client,
         queue: str | None = None,
         walltime: Any = None,
@@ -75,10 +119,10 @@ class ZkqJob(Job):
         super().__init__(scheduler, name, **options)
         if self.job_extra_directives:
             raise ValueError("job_extra_directives is not supported; use task_options, such as {'where': 'ssd'}")
-        self.job_header = ""
+        self.job_header = _make_header(change_directory=DIRECTORY_OPTIONS.isdisjoint(task_options or {}))
         self.task: Task | None = None
         self.removal: Mapping[str, Any] = {}  # the scheduler's event for the last of its workers that has left
-        self._owner, self._client = owner, client
+        self._owner, self._modules, self._client = owner, modules, client
         self._runner: asyncio.Task[None] | None = None
         settings = dask.config.get(f"jobqueue.{self.config_name}")
         self._options = {
@@ -131,8 +175,8 @@ class ZkqJob(Job):
         watcher.cancel()
         try:
             if not task.ended:
-                reason = "Dask has closed this worker"
-                await repeat(self._client, f"cancel task {task.id}", lambda: task.cancel.aio(reason))
+                cancel = functools.partial(task.cancel.aio, "Dask has closed this worker")
+                await repeat(self._client, f"cancel task {task.id}", cancel)
         except Error as error:
             log.warning("Dask worker %s: %s; cancel it with 'zkq cancel %s'", self.name, error, task.id)
 
@@ -142,7 +186,9 @@ class ZkqJob(Job):
         key, backoff, may_exist = uuid.uuid4().hex, Backoff(self._client), False
         while self.status == Status.running or may_exist:
             try:
-                return await self._client.submit.aio(command, key=key, **self._options)
+                if not may_exist:  # the same key requires the same files
+                    options = await self._modules.attach(self._client, self._options)
+                return await self._client.submit.aio(command, key=key, **options)
             except Error as error:
                 may_exist |= isinstance(error, OutcomeUnknown)
                 await backoff.pause("submit a Dask job", error)
@@ -169,7 +215,7 @@ class ZkqJob(Job):
         """A Dask worker also exits with status 0 after an error, such as a missing module."""
         reply = await self._client.call.aio("task.output", id=task.id, lines=LOG_LINES)
         errors = re.findall(r"^[\w.]+Error: .*", "".join(item.get("data", "") for item in reply["items"]), re.MULTILINE)
-        detail = f" after {errors[-1]}" if errors else ""
+        detail = " after " + "; ".join(list(dict.fromkeys(errors))[-ERRORS_MAX:]) if errors else ""
         return f"task {task.id} has exited{detail}; see 'zkq logs {task.id}'"
 
 
@@ -189,7 +235,7 @@ class ZkqCluster(JobQueueCluster):
     def __init__(self, *args: Any, client: Client | None = None, **options: Any) -> None:
         self.status = Status.created  # the finalizer of the base class reads it if Client() raises an exception
         self._reporter: asyncio.Task[None] | None = None
-        super().__init__(*args, owner=weakref.ref(self), client=client or Client(), **options)
+        super().__init__(*args, owner=weakref.ref(self), modules=_LocalModules(), client=client or Client(), **options)
 
     def new_worker_spec(self) -> Any:
         """Never reuse a name, because Dask would take a job that it has not closed yet for the new one."""
@@ -241,6 +287,14 @@ class ZkqCluster(JobQueueCluster):
             if reason and reason != reported:
                 log.warning("%d Dask jobs have not started; task %s: %s", len(tasks), tasks[-1].id, reason)
             reported = reason
+
+
+def _make_header(change_directory: bool) -> str:
+    """Return the shell commands that give a worker the directory and the local modules of this process."""
+    paths = [os.path.abspath(path) for path in sys.path]
+    search_path = shlex.quote(":".join(path for path in paths if not is_installed(path)) or ".")
+    header = f'export PYTHONPATH={search_path}"${{ZKQ_SCRATCH:+:$ZKQ_SCRATCH}}${{PYTHONPATH:+:$PYTHONPATH}}"'
+    return header + (f"\ncd {shlex.quote(os.getcwd())} 2>/dev/null || :" if change_directory else "")
 
 
 def _convert_walltime(walltime: Any) -> Any:
