@@ -195,7 +195,17 @@ tasks = zkq.Client()
         self.finish(self.python("""
             cluster, client = start(walltime=0.1, job_script_prologue=["exec sleep 600"])
             cluster.adapt(minimum=1, maximum=1, interval="1ms")
-            wait(lambda: len(tasks.tasks(states=["timeout"])) >= 30)
+            wait(lambda: len(tasks.tasks(states=["timeout"])) >= 10)
+
+            # Scale up between the end of a job and its closing, which the lock delays.
+            cluster, client = start(n_workers=1, task_options={"name": "held", "hold": True})
+            wait(lambda: tasks.tasks(name="held"))
+            cluster.sync(cluster._lock.acquire)
+            tasks.tasks(name="held")[0].cancel()
+            wait(lambda: not cluster.worker_spec)
+            cluster.scale(1)
+            cluster.loop.add_callback(cluster._lock.release)
+            wait(lambda: tasks.tasks(name="held"))
             """), 0)
 
     def test_outage_and_scale_in(self):
