@@ -17,7 +17,6 @@ import urllib.request
 import zoneinfo
 
 import browser
-import conditions
 import democlusters
 import stories
 from browser import Browser, Keys
@@ -58,8 +57,12 @@ def office_views(office):
         "/task/" + ids["send-invoices"]: ["Failed", "sent 118 of 240"],
         "/task/%s%%5B3%%5D" % ids["media-transcode"]: ["Done", "part 3"],
         "/schedules": ["cert-renew", "db-vacuum"],
-        "/schedules?name=db-vacuum&queue=default": ["zkq cron run"],
+        "/schedules?name=db-vacuum&queue=default": ["Overlap", "Command"],
         "/workers": ["hb07", "read-only"],
+        "/worker/hb07": ["Unhealthy", "read-only", "Live tasks"],
+        "/worker/app01": ["Version", "Live tasks"],
+        "/queue/default": ["Retention", "Live tasks"],
+        "/queue/thumbs": ["Paused", "make-thumbnails"],
         "/failures": ["orders_2026_12", "smtp.example.org"],
     }
 
@@ -160,8 +163,10 @@ class Console(unittest.TestCase):
                 self.assertEqual(done.returncode, 0, done.stderr)
             # The import itself is still broken, so its retries fail again.
             page.wait(lambda: not re.search("cert-renew|gpu-train|hb07", page.text(".problems")), "three problems are gone")
-            page.click('.problems .run[aria-label$="resume thumbs"]')
-            page.wait_for_text("Succeeded", selector=".toast")
+            page.click('.problems .verb:has(+ [title$="resume thumbs"])')
+            page.wait_for_text("Resume queue thumbs", selector=".confirm .verb:enabled")
+            page.click(".confirm .verb")
+            page.wait_for_text("done.", selector=".outcomes")
             self.assertEqual(cluster.result(office.ids["make-thumbnails"], 120)["state"], "done")
             page.click("h1")    # rows stay in place while the pointer is on them
             page.wait(lambda: "thumbs" not in page.text(".problems"), "the pause is no longer a problem")
@@ -170,7 +175,7 @@ class Console(unittest.TestCase):
     @staticmethod
     def problem_commands(page):
         return page.run("return [...document.querySelectorAll('.problems tbody tr')]"
-                        ".map(row => row.querySelector('.command code')?.textContent)")
+                        ".map(row => row.querySelector('.copy')?.title.replace('Copy: ', ''))")
 
     def check_figures(self, cluster, page):
         """The figures of the overview and of the workers' view equal those that the commands print."""
@@ -218,7 +223,7 @@ class Console(unittest.TestCase):
             for path, texts in {**office_views(office), "/task/" + held: ["Held"]}.items():
                 page.visit(path, *texts)
                 lines.update(page.texts(COMMANDS))
-                self.assertEqual(page.texts(".command .run"), [], "a Run button without --allow-actions")
+                self.assertEqual(page.texts(".verb"), [], "a button without --allow-actions")
                 self.assertNotRegex(page.text(), r"undefined|NaN|\[object|\bnull\b|\bfalse\b")
                 for theme in ("dark", "light") if OPTIONS.all else ("light",):
                     page.set_theme(theme)
@@ -246,13 +251,10 @@ class Console(unittest.TestCase):
         """Runs the commands, those that end or replace tasks last."""
         order = {"retry": 1, "cancel": 2}
         for line in sorted(lines, key=lambda line: (order.get(line.split()[1], 0), line)):
-            # Following the output of a running task would not end.
-            done = conditions.with_short_timeout(
-                lambda timeout: run_shown(cluster, line.replace("logs -f", "logs -f --timeout=" + timeout)),
-                lambda done: "logs -f" not in line or done.returncode != 69)
+            done = run_shown(cluster, line)
             # Several commands may concern the same task, and only the first finds something to do.
             repeated = line.split()[1] in order and done.returncode == 1
-            if not repeated and not (line.startswith("zkq logs -f") and done.returncode in (75, 124)):
+            if not repeated:
                 # The doctor reports the failing import as an error.
                 self.assertEqual(done.returncode, int(line == "zkq doctor"), "%s: %s" % (line, done.stderr))
 
@@ -419,7 +421,8 @@ class Console(unittest.TestCase):
         with open_console(lambda _: None) as (_, _, page):
             defined = set(page.run("""
                 const paths = (value, path) => value?.constructor !== Object ? [path] :
-                    [path, ...Object.entries(value).flatMap(([key, child]) => paths(child, path + '.' + key))];
+                    [path, ...Object.entries(value).flatMap(([key, child]) =>
+                        paths(child, path + '.' + key.replaceAll('.', '_')))];
                 return importModule('strings.js').then(({ T }) => paths(T, 'T'));"""))
         tables = {path.rpartition(".")[0] for path in defined}
         named, computed = set(), {}     # computed: tables that are indexed or passed on, and the code that does so
@@ -528,6 +531,7 @@ class Hostile(unittest.TestCase):
             failed, stuck, running, job = content
             page.run("window.pwned = () => window.wasPwned = true")
             views = {"/?all=1": ATTACKS[:3], "/failures": ["error: "], "/workers": ATTACKS[:1], "/schedules": ["s9"],
+                     "/worker/w2": ATTACKS[:1], "/queue/default": ["Live tasks"], "/schedules?name=s9": ["Command"],
                      "/job/" + job: ATTACKS[2:3], "/task/" + running: [HOSTILE[-1]], "/task/%s#L1" % running: ATTACKS[:1],
                      "/task/" + stuck[0]: ATTACKS[:1], "/?q=pwned": ["found"],
                      **{"/jobs?from=%d" % start: ["pwned"] for start in (0, 100, 200, 300)}}

@@ -28,6 +28,7 @@ EXTRA_DIST += \
 	%D%/conditions.py \
 	%D%/config.py \
 	%D%/console.py \
+	%D%/consoleactions.py \
 	%D%/consolelimits.py \
 	%D%/containers.py \
 	%D%/cookbook.py \

@@ -5,13 +5,15 @@
 // describes its elements from their replies (see dom.js), or returns nothing until they have arrived.
 
 import { OVERVIEW_WATCHES, call, connect, connection, follow, latest, takeFirstEvents } from './api.js';
+import { confirmDialog } from './confirm.js';
 import { h, update } from './dom.js';
 import { SECOND, age, clock, duration, now, number, stopwatch, zoneName } from './format.js';
+import { forgetOutcomes, outcomeList } from './outcomes.js';
 import { address, amend, go, page, param, setQuery, toggled } from './page.js';
 import { T } from './strings.js';
 import { facts, link, notice } from './widgets.js';
 
-const VIEWS = ['overview', 'jobs', 'job', 'task', 'schedules', 'workers', 'failures'];
+const VIEWS = ['overview', 'jobs', 'job', 'task', 'schedules', 'workers', 'worker', 'queue', 'failures'];
 const TABS = { overview: '/', jobs: '/jobs', schedules: '/schedules', workers: '/workers', failures: '/failures' };
 const OLD = 10 * SECOND;
 const STALE = 30 * SECOND; // the header shows the age of old data, and stale data loses its colors
@@ -65,7 +67,7 @@ function clusterName({ cluster = '', host }) {
 }
 
 function header(viewName, summary) {
-	const current = { job: 'jobs', task: 'jobs' }[viewName] ?? viewName;
+	const current = { job: 'jobs', task: 'jobs', queue: 'jobs', worker: 'workers' }[viewName] ?? viewName;
 	const [color, text] = health(summary);
 	const { cluster } = page.status;
 	return h(
@@ -148,6 +150,7 @@ function redraw() {
 	const data = latest(wanted);
 	if (view) follow(wanted);
 
+	if (connection.unauthorized) forgetOutcomes();
 	const alert = connectionNotice(data);
 	const content = view?.render(data);
 	const main = connection.unauthorized
@@ -158,10 +161,12 @@ function redraw() {
 		h(
 			'body',
 			header(viewName, data.overview?.summary),
+			outcomeList(),
 			h('main', { key: location.pathname, tabindex: -1 }, main),
 			showsKeys
 				? keysDialog()
 				: (param('q') || views.search) && loadView('search')?.searchDialog(data.overview),
+			confirmDialog(),
 			h('p.toast', { role: 'status' }, page.toast),
 			h('p.unseen', { 'aria-live': 'polite' }, document.title),
 		).children,
@@ -170,7 +175,7 @@ function redraw() {
 	document.title = $('h1')?.textContent ?? 'zkq';
 	if ($('dialog:not([open])')) {
 		$('dialog').showModal();
-		$('dialog input')?.setSelectionRange(-1, -1);
+		$('dialog:not(.confirm) input')?.setSelectionRange(-1, -1);
 	}
 	view?.afterUpdate?.();
 	if (
@@ -203,14 +208,16 @@ const KEYS = {
 	ArrowDown: target => !target.closest('.output') && moveFocus(1),
 	ArrowUp: target => !target.closest('.output') && moveFocus(-1),
 	Enter: target => target.matches('tr') && target.querySelector('a, button')?.click(),
-	c: target => (target.closest('tr, .command') ?? $('main')).querySelector('.command button')?.click(),
+	c: target => (target.closest('tr, .command') ?? $('main')).querySelector('.copy')?.click(),
 	f: () => $('.output input')?.focus(),
+	x: target => target.closest('tr')?.querySelector('[type=checkbox]')?.click(),
 	u: () => go(toggled('utc'), true),
 };
 
 function onKey(event) {
 	const { key, target } = event;
-	if (event.ctrlKey || event.metaKey || event.altKey || target.closest('input, dialog')) return;
+	if (event.ctrlKey || event.metaKey || event.altKey || target.closest('input:not([type=checkbox]), dialog'))
+		return;
 	// Keys that are typed while the search dialog is loading belong to its query.
 	if (param('q') && key.length === 1) return setQuery(param('q').trimStart() + key);
 	if (param('keys') && key.length === 1) return;

@@ -53,7 +53,7 @@ function setAttributes(element, attributes) {
 	for (const name in { ...old, ...attributes }) {
 		const value = attributes[name];
 		if (value === old[name]) continue;
-		if (name.startsWith('on')) element[name] = value;
+		if (name.startsWith('on') || name === 'checked') element[name] = value;
 		else if (present(value)) element.setAttribute(name, visible(value));
 		else element.removeAttribute(name);
 	}

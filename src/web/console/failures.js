@@ -1,13 +1,14 @@
 // SPDX-License-Identifier: Apache-2.0
 // The failures of the last 24 hours, grouped by error. The group in ?error=, or else the first, shows its output.
 
+import { control } from './actions.js';
 import { styled } from './ansi.js';
 import { box, drawing, fit, horizontal } from './charts.js';
 import { h } from './dom.js';
 import { SECOND, ms, number, when } from './format.js';
 import { address, amend, param, taskAddress } from './page.js';
 import { T } from './strings.js';
-import { command, headline, joined, link, showsTable, table, tableSwitch, taskName, workerLink } from './widgets.js';
+import { headline, joined, link, showsTable, table, tableSwitch, taskName, workerLink } from './widgets.js';
 
 const S = T.failures;
 const C = T.column;
@@ -65,7 +66,7 @@ const groupTable = (groups, open, more) =>
 			[C.where, 130, '', where],
 			[C.lastDay, 182, 'wide', histogram],
 			[C.last, 86, 'second right', group => when(group.last.ended)],
-			[null, '27%', 'right below', command],
+			[null, '27%', 'right below', control],
 		],
 		groups,
 		group => group.error_hash,

@@ -1,14 +1,19 @@
 // SPDX-License-Identifier: Apache-2.0
 // One job: its stages as a graph of squares, how many tasks ran over time, and the tasks that stand out.
 
+import { controls, taskSteps } from './actions.js';
 import { box, drawing, fit, horizontal, pointable, textWidth, timeAxis, vertical } from './charts.js';
+import { alerts, filesLink, inputRows, resultRows } from './definition.js';
 import { h } from './dom.js';
 import { SECOND, date, duration, ms, now, number, stopwatch, sum, when } from './format.js';
-import { address, amend, page, param, pathId } from './page.js';
+import { address, amend, page, param, pathId, queueAddress } from './page.js';
 import { machines, memberAddress, memberAt, memberName, predecessors, scheduleWatch, squareMark } from './stages.js';
 import { T } from './strings.js';
+import { workerRefusals } from './tasks.js';
 import {
+	PAGE_SIZE,
 	chart,
+	factSection,
 	facts,
 	headline,
 	isLive,
@@ -22,7 +27,7 @@ import {
 	showsTable,
 	table,
 	tableSwitch,
-	taskCommands,
+	taskName,
 } from './widgets.js';
 
 const MAX_STAGES = 12; // a larger graph becomes an indented list
@@ -35,6 +40,22 @@ const S = T.job;
 const C = T.column;
 
 export const watches = ({ job }) => ({
+	explanation: ['task.explain', { ids: [pathId()] }],
+	member: job?.stages.length > 0 &&
+		job.kind !== 'task' && [
+			'task.get',
+			{ ids: [`${job.id}[${job.notable?.[0]?.member ?? job.stages[0].first}]`] },
+		],
+	returned: job &&
+		job.kind !== 'task' &&
+		!isLive(job.task) && [
+			'task.list',
+			{
+				ids: [job.id + '[*]'],
+				fields: ['id', 'name', 'member', 'files_bytes', 'files_incomplete'],
+				count: PAGE_SIZE,
+			},
+		],
 	job: [
 		'job.get',
 		{
@@ -299,10 +320,28 @@ const notableTable = job =>
 		task => task.member,
 	);
 
-export function render({ job, schedule: reply }) {
+/** What users have done to the job, the definition of one member, and the files of the first members. */
+function panels(job, task, member, returned = []) {
+	const files = returned.filter(item => item.files_bytes > 0).map(item => [taskName(item), filesLink(item)]);
+	const sections = [
+		[S.job, task ? [...resultRows(task), [T.definition.alerts, alerts(task.task)]] : []],
+		[
+			member && taskName(member),
+			[[T.task.command, member?.command && h('code', member.command)], ...inputRows(member?.task)],
+		],
+		[S.returned(job.size > PAGE_SIZE && PAGE_SIZE), files],
+	];
+	return h(
+		'div.panels',
+		sections.map(([title, rows]) => rows.some(([, value]) => value) && factSection(title, rows)),
+	);
+}
+
+export function render({ job, schedule: reply, explanation, member, returned }) {
 	if (!job) return null;
 	const { task, stages } = job;
 	const schedule = reply?.items[0];
+	const explained = explanation?.items[0];
 	const { max_running, max_fails } = task.job ?? {};
 	const has = pattern => stages.some(stage => pattern.test(stage.states));
 	const details = facts([
@@ -312,7 +351,7 @@ export function render({ job, schedule: reply }) {
 				? [T.schedule, ' ', link(scheduleAddress(task.schedule, task.queue), task.schedule)]
 				: task.submitter,
 		],
-		[C.queue, T.queue(task.queue, task.priority ?? stages[0]?.priority)],
+		[C.queue, link(queueAddress(task.queue), T.queue(task.queue, task.priority ?? stages[0]?.priority))],
 		[S.atOnce, S.limit(max_running)],
 		[
 			S.onFailure,
@@ -373,12 +412,7 @@ export function render({ job, schedule: reply }) {
 					h('a.switch', { href: address('/jobs', { job: job.id }) }, S.listTasks),
 				tableSwitch('graph'),
 			),
-			taskCommands(
-				task,
-				[job.kind === 'task' ? ['status'] : ['status', '-a', '--members']],
-				job.size - job.done - job.skipped - job.failed,
-				job.failed,
-			),
+			controls(taskSteps([task]), task.name),
 		),
 		job.timeline_start &&
 			chart(
@@ -394,5 +428,7 @@ export function render({ job, schedule: reply }) {
 				() => concurrencyTable(job),
 			),
 		job.notable?.length > 0 && notableTable(job),
+		explained?.next_member?.workers && workerRefusals(explained.next_member),
+		panels(job, explained, member?.items[0], returned?.items),
 	];
 }

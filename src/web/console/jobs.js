@@ -1,13 +1,13 @@
 // SPDX-License-Identifier: Apache-2.0
 // The list of jobs and single tasks, live ones first. The filters are parameters of the address.
 
+import { selection, taskSteps } from './actions.js';
 import { h } from './dom.js';
 import { DAY, HOUR, MINUTE, SECOND, duration, now, number, sum, when } from './format.js';
 import { amend, jobAddress, param, taskAddress } from './page.js';
 import { T } from './strings.js';
 import {
 	PAGE_SIZE,
-	command,
 	doneOf,
 	headline,
 	link,
@@ -78,7 +78,6 @@ const counts = ({ size, counts: { done, running, ...others } }) => ({
 export const itemAddress = item => (item.job ? jobAddress : taskAddress)(item.id);
 
 function filters() {
-	const worker = param('worker');
 	const active = FILTERS.filter(param);
 	return h(
 		'div.spread',
@@ -102,7 +101,7 @@ function filters() {
 				),
 			),
 		),
-		worker ? command({ command: ['zkq', 'worker', 'show', worker] }) : h('span.second.wide', S.hint),
+		h('span.second.wide', S.hint),
 	);
 }
 
@@ -120,6 +119,7 @@ export function render({ list, overview, errors }) {
 	const items = list.items.filter(item => !item.error);
 	const depth = Number(param('depth')) || MAX_EXAMINED;
 	const isSearching = list.unexamined > 0 && items.length < PAGE_SIZE;
+	const { checkbox, bar } = selection('task.cancel', items, item => item.id, taskSteps);
 	const isFiltered = param('state') || FILTERS.some(param);
 	const total = list.matching ?? (Number(param('from')) || 0) + items.length + (list.truncated ? 1 : 0);
 	return [
@@ -128,6 +128,7 @@ export function render({ list, overview, errors }) {
 			!isFiltered && overview && T.overview.totals(overview.summary),
 		),
 		filters(),
+		bar,
 		table(
 			'jobs stack',
 			[
@@ -135,7 +136,11 @@ export function render({ list, overview, errors }) {
 					C.name,
 					0,
 					'',
-					row => [mark(markOf(row.state)), nameLink(itemAddress(row), taskName(row))],
+					row => [
+						checkbox(row),
+						mark(markOf(row.state)),
+						nameLink(itemAddress(row), taskName(row)),
+					],
 				],
 				[C.state, 84, '', row => row.state],
 				[
@@ -174,11 +179,7 @@ export function render({ list, overview, errors }) {
 			],
 			items,
 			row => row.id,
-			isSearching && [
-				T.examined(list),
-				' ',
-				link(amend({ depth: 4 * depth }), T.searchFurther),
-			],
+			isSearching && [T.examined(list), ' ', link(amend({ depth: 4 * depth }), T.searchFurther)],
 		),
 		pager('from', total + (list.unexamined > 0 && !isSearching ? 1 : 0)),
 	];

@@ -1,9 +1,12 @@
 # The files of the web console. They are installed as they are.
 dist_console_DATA = \
+	%D%/actions.js \
 	%D%/ansi.js \
 	%D%/api.js \
 	%D%/app.js \
 	%D%/charts.js \
+	%D%/confirm.js \
+	%D%/definition.js \
 	%D%/dom.js \
 	%D%/failures.js \
 	%D%/format.js \
@@ -11,16 +14,22 @@ dist_console_DATA = \
 	%D%/index.html \
 	%D%/job.js \
 	%D%/jobs.js \
+	%D%/outcomes.js \
 	%D%/output.js \
 	%D%/overview.js \
 	%D%/page.js \
+	%D%/preview.js \
 	%D%/problems.js \
+	%D%/queue.js \
+	%D%/schedule.js \
 	%D%/schedules.js \
 	%D%/search.js \
 	%D%/stages.js \
 	%D%/strings.js \
 	%D%/style.css \
 	%D%/task.js \
+	%D%/tasks.js \
 	%D%/widgets.js \
+	%D%/worker.js \
 	%D%/workers.js
 EXTRA_DIST += %D%/README

@@ -1,11 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
 // The overview: what needs attention, how the last day went, what is running, and what is waiting and why.
 
+import { control } from './actions.js';
 import { OVERVIEW_WATCHES } from './api.js';
 import { box, drawing, fit, horizontal, pointable, textWidth, timeAxis, vertical } from './charts.js';
 import { h } from './dom.js';
 import { DAY, HOUR, MINUTE, SECOND, UNKNOWN, age, duration, ms, now, number, when } from './format.js';
-import { address, jobAddress, page, param, taskAddress, toggled } from './page.js';
+import { address, jobAddress, page, param, queueAddress, taskAddress, toggled } from './page.js';
 import { problemTable } from './problems.js';
 import { T } from './strings.js';
 import { chart, command, doneOf, headline, link, nameLink, notice, progress, table } from './widgets.js';
@@ -256,7 +257,7 @@ const queueTable = ({ queues, queues_more }, history) =>
 	table(
 		'queues',
 		[
-			[C.queue, 0, '', row => h('a', { href: address('/jobs', { queue: row.name }) }, row.name)],
+			[C.queue, 0, '', row => h('a', { href: queueAddress(row.name) }, row.name)],
 			[C.waiting, 62, 'right', row => number(row.unreadable ? null : row.waiting)],
 			[C.runningCount, 62, 'right', row => number(row.unreadable ? null : row.running)],
 			[C.oldest, 62, 'right second', row => duration(age(row.oldest)).replace(/ h .*/, ' h')],
@@ -280,7 +281,7 @@ const manualTable = ({ manual, manual_more }) =>
 			[C.by, 130, 'second', S.by],
 			[C.why, '22%', 'second below', row => row.reason],
 			[C.since, 90, 'second right', row => duration(age(row.since))],
-			[null, '33%', 'right below', command],
+			[null, '33%', 'right below', control],
 		],
 		manual,
 		row => row.code + row.subject,

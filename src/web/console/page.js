@@ -6,13 +6,13 @@ export const page = {
 	narrow: false, // the layout for phones
 	clockOffset: 0, // the cluster's clock minus the browser's, in milliseconds
 	status: {}, // the server's last status event
-	toast: '', // the result of the user's last action
+	toast: '', // confirms that a command was copied
 	redraw() {}, // set by app.js
 };
 
 export const param = name => new URLSearchParams(location.search).get(name) || undefined;
 
-/** The ID in /job/ID or /task/ID. Unlike decodeURIComponent(), this accepts invalid escapes. */
+/** The ID or name in a path such as /job/ID. Unlike decodeURIComponent(), this accepts invalid escapes. */
 export const pathId = () => new URLSearchParams('id=' + location.pathname.split('/')[2]).get('id');
 
 function queryString(params) {
@@ -24,6 +24,8 @@ function queryString(params) {
 export const address = (path, params) => path + queryString({ utc: param('utc'), keys: param('keys'), ...params });
 export const taskAddress = id => address('/task/' + encodeURIComponent(id));
 export const jobAddress = id => address('/job/' + encodeURIComponent(id));
+export const workerAddress = name => address('/worker/' + encodeURIComponent(name));
+export const queueAddress = name => address('/queue/' + encodeURIComponent(name));
 
 /** The current address with some parameters changed. A false value removes its parameter. */
 export const amend = params =>

@@ -1,11 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
 // Shows the problems that cluster.overview reports, each with the command that addresses it.
 
+import { control } from './actions.js';
 import { h } from './dom.js';
 import { age, duration, when } from './format.js';
-import { address, taskAddress } from './page.js';
+import { address, queueAddress, taskAddress, workerAddress } from './page.js';
 import { T } from './strings.js';
-import { command, mark, scheduleAddress, table } from './widgets.js';
+import { mark, scheduleAddress, table } from './widgets.js';
 
 const C = T.column;
 
@@ -17,9 +18,10 @@ export function problemMark({ code, level }) {
 export function problemAddress({ kind, subject, queue, id, code, error_hash }) {
 	if (error_hash) return address('/failures');
 	if (kind === 'schedule') return scheduleAddress(subject, queue);
+	if (code === 'NoWorker') return address('/workers');
 	if (id) return taskAddress(id);
 	if (code === 'DeadLetters') return address('/failures');
-	return kind === 'worker' ? address('/workers') : kind === 'queue' ? address('/jobs', { queue: subject }) : null;
+	return kind === 'worker' ? workerAddress(subject) : kind === 'queue' ? queueAddress(subject) : null;
 }
 
 export const problemTable = (problems, footer) =>
@@ -50,7 +52,7 @@ export const problemTable = (problems, footer) =>
 						? T.ago(duration(age(since)))
 						: T.since(when(since))),
 			],
-			[C.command, 0, 'right below', command],
+			[C.command, 0, 'right below', control],
 		],
 		problems,
 		row => row.code + row.subject + row.queue + (row.error_hash ?? row.id),

@@ -1,14 +1,14 @@
 // SPDX-License-Identifier: Apache-2.0
-// The schedules: one row each, with the runs of the last and the next 24 hours. With ?name=, also a list of the runs.
+// The schedules: one row each, with the runs of the last and the next 24 hours. With ?name=, the page of one schedule.
 
 import { box, drawing, horizontal, pointable, timeAxis, vertical } from './charts.js';
 import { h } from './dom.js';
 import { DAY, HOUR, MINUTE, SECOND, UNKNOWN, clock, duration, ms, now, sum, when, zone } from './format.js';
 import { address, page, param, taskAddress } from './page.js';
 import { problemTable } from './problems.js';
+import { scheduleDefinition, scheduleHeading } from './schedule.js';
 import { T } from './strings.js';
 import {
-	command,
 	headline,
 	legend,
 	link,
@@ -45,6 +45,8 @@ export const watches = () => ({
 			queue: param('queue'),
 		},
 	],
+	details: param('name') && ['schedule.list', { name: param('name'), queue: param('queue') }],
+	queues: param('name') && param('queue') && ['queue.list', { queue: param('queue') }],
 });
 
 function parseRun([seconds, start, end, state, reference]) {
@@ -186,7 +188,9 @@ const runTable = schedules =>
 	table(
 		'runs',
 		[
-			[C.schedule, 0, '', run => run.name],
+			schedules.length > 1
+				? [C.schedule, 0, '', run => run.name]
+				: [T.schedulePage.history, 0, 'second', run => run.id],
 			[C.due, 110, 'right', run => when(run.due)],
 			[C.started, 130, 'right second wide', run => when(run.start, 8)],
 			[
@@ -203,14 +207,23 @@ const runTable = schedules =>
 		run => run.id || run.name + run.due,
 	);
 
-export function render({ schedules: reply }) {
+const schedulePage = (row, schedule, queue) => [
+	scheduleHeading(schedule),
+	row.problem && problemTable([row.problem]),
+	calendar([row]),
+	scheduleDefinition(schedule, queue),
+	row.runs.length > 0 && runTable([row]),
+];
+
+export function render({ schedules: reply, details, queues }) {
 	if (!reply) return null;
 	const { items, total, attention } = reply;
 	const name = param('name');
+	if (name && items.length === 1)
+		return details?.items[0] && schedulePage(items[0], details.items[0], queues?.items[0]);
 	if (!total && !name)
 		return notice(S.none, [S.create, ['zkq', 'cron', 'set', 'hello', '--at', '*/5 * * * *', '--', 'date']]);
 	const recent = sum(items.map(({ runs }) => runs.map(parseRun).filter(run => run.start > now() - DAY).length));
-	const problems = items.map(item => item.problem).filter(Boolean);
 	return [
 		h(
 			'div.spread',
@@ -228,22 +241,10 @@ export function render({ schedules: reply }) {
 							),
 						),
 			),
-			legend(S.legend, !name && tableSwitch('runs')),
+			legend(S.legend, tableSwitch('runs')),
 		),
-		name && problems.length > 0 && problemTable(problems),
 		!showsTable('runs') && calendar(items),
-		name &&
-			h(
-				'div.inline.commands',
-				items.map(({ queue }) => [
-					command({ command: ['zkq', 'cron', 'show', '-Q', queue, name] }),
-					command({
-						command: ['zkq', 'cron', 'run', '-Q', queue, name],
-						action: { method: 'schedule.run', request: { name, queue } },
-					}),
-				]),
-			),
-		(name || showsTable('runs')) && runTable(items),
+		showsTable('runs') && runTable(items),
 		pager('from', total, items.length, MIN_COUNT),
 	];
 }

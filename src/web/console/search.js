@@ -5,7 +5,7 @@ import { call } from './api.js';
 import { h } from './dom.js';
 import { shellLine, when } from './format.js';
 import { itemAddress, listRequest } from './jobs.js';
-import { address, go, page, param, setQuery, taskAddress } from './page.js';
+import { address, go, page, param, queueAddress, setQuery, taskAddress, workerAddress } from './page.js';
 import { problemAddress, problemMark } from './problems.js';
 import { T } from './strings.js';
 import { WORKER_MARKS, copy, mark, markOf, scheduleAddress, second, taskName } from './widgets.js';
@@ -98,7 +98,7 @@ function results(overview, text, filters) {
 				WORKER_MARKS[state] ?? 'slot',
 				name,
 				`${state}, ${T.workers.slots(used, slots)}`,
-				address('/jobs', { worker: name }),
+				workerAddress(name),
 			],
 		),
 		queues: pick(
@@ -108,7 +108,7 @@ function results(overview, text, filters) {
 				row.paused ? 'warning' : 'done',
 				row.name,
 				T.overview.totals(row),
-				address('/jobs', { queue: row.name }),
+				queueAddress(row.name),
 			],
 		),
 		schedules: pick(

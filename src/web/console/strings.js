@@ -2,7 +2,7 @@
 // All text of the console, except what the API delivers. Functions build sentences from values.
 // Use the words of the command line. A state is shown as the API names it.
 
-import { MINUTE, duration, number, when } from './format.js';
+import { MINUTE, duration, number, when, zone } from './format.js';
 
 const count = (n, one, many = one + 's') => `${number(n)} ${n === 1 ? one : many}`;
 const tasks = n => count(n, 'task');
@@ -17,6 +17,8 @@ const sentences = parts =>
 const attention = (n, noun) => `${count(n, noun)} ${n === 1 ? 'needs' : 'need'} attention.`;
 const words = text => Object.fromEntries(text.split(' ').map(word => [word, word]));
 const atLeast = (isLowerBound, text) => (isLowerBound ? `at least ${text}` : text);
+const intervention = (what, user, time, reason) =>
+	T.remark(list([what, user && `by ${user}`, time && `at ${when(time)}`], ' '), reason);
 const pad = text => text.padStart(2, '0');
 
 export const T = {
@@ -50,14 +52,213 @@ export const T = {
 			? task.error_line
 			: list([...new Set([T.ending(task), task.error_line ?? task.reason])], ': '),
 
-	run: 'Run',
+	remark: (user, reason) => list([user, reason], ': '),
+	changed: (time, user) => list([when(time), user], ' by '),
 	copy: line => `Copy: ${line}`,
 	copied: line => `Copied: ${line}`,
 	copyManually: 'The browser denied access to the clipboard. Copy the command from here:',
-	confirm: (line, n) => `${line}\n\nThis affects ${tasks(n)}. Continue?`,
-	started: line => `Running: ${line}`,
-	succeeded: (line, id) => `Succeeded: ${line}` + (id ? ` (new task ${id})` : ''),
-	failed: (line, error) => `Failed: ${line}: ${list([error.message, error.hint], '; ')}`,
+
+	actions: {
+		verbs: {
+			'task.retry': 'Retry',
+			'task.discard': 'Dismiss',
+			'task.cancel': 'Cancel',
+			'task.hold': 'Hold',
+			'task.release': 'Release',
+			'schedule.run': 'Run now',
+			'schedule.pause': 'Pause',
+			'schedule.resume': 'Resume',
+			'queue.pause': 'Pause',
+			'queue.resume': 'Resume',
+			'queue.set': 'Remove limit',
+			'limit.remove': 'Remove limit',
+			'worker.drain': 'Drain',
+			'worker.resume': 'Resume',
+		},
+		effects: {
+			'task.retry': 'The work runs again under a new ID. A job keeps its successful members.',
+			'task.discard': 'The failures no longer count as problems, for all users. Their results stay.',
+			'task.cancel': 'Running tasks are stopped, and waiting tasks never start.',
+			'task.hold': 'Waiting tasks do not start until they are released.',
+			'task.release': 'The tasks start as soon as workers are free.',
+			'schedule.run': 'One additional run is submitted. Any unfinished runs are listed here.',
+			'schedule.pause': 'Runs are skipped until the schedule is resumed. Unfinished runs continue.',
+			'queue.pause': 'No task starts until the queue is resumed. Running tasks continue.',
+			'queue.resume': 'Waiting tasks start as soon as workers are free.',
+			'queue.set': 'The queue may then run any number of tasks at once.',
+			'limit.remove': 'The maximum that the tasks themselves specify applies again.',
+			'worker.drain': 'A drained worker gets no new tasks until it is resumed.',
+		},
+		fields: () => ({
+			reason: 'Reason (optional)',
+			mode: 'Running tasks',
+			args: 'Additional arguments, one per line (optional)',
+			env: 'Variables, one NAME=VALUE per line (optional)',
+			scheduled_time: `Run as if scheduled at this time (${zone()}, optional)`,
+		}),
+		drainModes: { finish: 'Let them finish', requeue: 'Stop them, and run them elsewhere' },
+		states: {
+			running: 'in progress…',
+			done: 'done.',
+			pending: 'requested, but not yet in effect.',
+			partial: 'partly failed.',
+			failed: 'failed.',
+			unknown: 'outcome unknown; check before you repeat it.',
+		},
+		title: (method, subject) =>
+			method === 'schedule.run' ? `Run ${subject} now` : `${T.actions.verbs[method]} ${subject}`,
+		subject({ workers, name, schedule, queue }) {
+			if (workers) return workers.length > 3 ? count(workers.length, 'worker') : list(workers);
+			return name ?? schedule ?? (queue ? `queue ${queue}` : 'tasks');
+		},
+		count(rows) {
+			const jobs = rows.filter(row => row.isJob).length;
+			return list(
+				[jobs && count(jobs, 'job'), rows.length > jobs && tasks(rows.length - jobs)],
+				' and ',
+			);
+		},
+		inQueue: (rows, queue) => `${T.actions.count(rows)} in queue ${queue}`,
+		taskState: ({ state, worker, job, retried_as }) =>
+			list([
+				list([state, T.on(worker)], ' '),
+				job && members(job.size),
+				job?.counts.running && `${number(job.counts.running)} running`,
+				retried_as && 'already retried',
+			]),
+		retryEffect({ existed, superseded, stages = {}, left_out, dependent, changed_schedule }) {
+			if (existed) return 'left out: already retried';
+			if (superseded) return 'left out: a later run is retried';
+			const repeated = Object.entries(stages).map(([name, n]) => `${name} (${members(n)})`);
+			return list(
+				[
+					`runs ${list(repeated) || 'again'}`,
+					left_out && `without the unsuccessful members ${left_out}`,
+					dependent && 'follows the task that it depends on',
+					changed_schedule && 'without the later changes to its schedule',
+				],
+				'; ',
+			);
+		},
+		error: ({ id, message, hint }) =>
+			list([!message.includes(id) && id, list([message, hint], '; ')], ': '),
+		invalidVariable: line => `"${line}" is not a variable; write NAME=VALUE.`,
+		select: name => `Select ${name}`,
+		selected: n => (n ? `${number(n)} selected` : 'Select all'),
+		checking: 'Checking what this affects…',
+		chooseQueues: 'These tasks are in several queues. Choose the queues to include.',
+		nothing: 'There is no task to which this applies.',
+		created: 'Created ',
+		back: 'Go back',
+		close: 'Close',
+	},
+
+	definition: {
+		script: 'Script',
+		scriptNotShown: 'binary, or too large to show',
+		sent: 'Sent files',
+		environment: 'Environment',
+		alerts: 'Alerts',
+		options: 'Options',
+		settings: 'Settings',
+		changed: 'Changed',
+		returned: 'Returned files',
+		result: 'Result',
+		cancelledBy: 'Cancelled by',
+		retryOf: 'Retry of',
+		download: (size, incomplete) => `Download (${list(['tar', size, incomplete && 'incomplete'])})`,
+	},
+
+	live: {
+		title: 'Live tasks',
+		all: 'List all, including ended tasks',
+		extent: (n, truncated) => (truncated ? `The first ${number(n)}. ` : !n && 'None. '),
+		refusal: ({ reason, detail }) => (reason ? list([reason, detail], ': ') : 'has free capacity'),
+		position: ({ workers, higher, before, limits = [] }) =>
+			sentences([
+				!workers.length && 'no worker is registered',
+				higher && `waiting with a higher priority: ${tasks(higher)}`,
+				before && `ahead of it in its queue: ${tasks(before)}`,
+				...limits.map(
+					({ name, running, max }) =>
+						`limit ${name ?? 'of the queue'}: ${running} of ${max}`,
+				),
+			]),
+	},
+
+	schedulePage: {
+		state: ({ invalid_reason, paused, paused_by, paused_at, paused_reason, next }) =>
+			sentences([
+				invalid_reason && `invalid: ${invalid_reason}`,
+				paused && intervention('paused', paused_by, paused_at, paused_reason),
+				!paused && next && `next run: ${when(next)}`,
+			]),
+		times: 'Times',
+		overlap: 'Overlap',
+		catchUp: 'Catch up',
+		queueAlerts: 'Queue alerts',
+		lastDone: 'Last success',
+		history: 'History',
+		allRuns: 'List all stored runs',
+		members: 'Members',
+		after: 'After members',
+	},
+
+	workerPage: {
+		state: ({ state, since, unhealthy_reason, drain, uploading, failing }) =>
+			sentences([
+				since && (state === 'up' || state === 'down')
+					? `${state} since ${when(since)}`
+					: T.remark(state, unhealthy_reason),
+				drain && intervention('drained', drain.by, drain.since, drain.reason),
+				uploading && 'still uploading output',
+				failing && 'recent tasks have all failed here',
+			]),
+		cpuUsage: ({ cpu_busy, load1 }) =>
+			list([
+				cpu_busy != null && `${Math.round(100 * cpu_busy)}% busy`,
+				`load average ${number(load1)}`,
+			]),
+		free: (free, all) => `${free} of ${all} free`,
+		load: 'Load',
+		slots: 'Slots',
+		cpu: 'CPU',
+		memory: 'Memory',
+		disk: 'Disk',
+		resources: 'Resources',
+		reported: 'Reported',
+		host: 'Host',
+		version: 'Version',
+		queues: 'Queues',
+		unserved: 'Not served',
+		labels: 'Labels',
+		users: 'Runs tasks as',
+		unenforced: 'Not enforced',
+	},
+
+	queuePage: {
+		state: ({ deleting, paused, paused_by, paused_at, paused_reason, paused_until }) =>
+			sentences([
+				deleting && 'being deleted',
+				paused && intervention('paused', paused_by, paused_at, paused_reason),
+				paused_until && `resumes at ${when(paused_until)}`,
+			]) || 'Active.',
+		capacity: ({ workers, slots, free_slots }) =>
+			`${number(workers)}, with ${number(free_slots)} of ${count(slots, 'slot')} free`,
+		atMost: n => (n ? `at most ${tasks(n)}` : 'no limit'),
+		kept: (time, n, size) => `${time}, at most ${count(n, 'result')} or ${size}`,
+		usage: 'Usage',
+		held: 'Held',
+		dead: 'Dead letters',
+		results: 'Results',
+		oldest: 'Oldest task',
+		limits: 'Limits',
+		stored: 'Stored files',
+		named: 'Named limits',
+		weight: 'Weight',
+		policy: 'Placement',
+		retention: 'Retention',
+	},
 
 	header: {
 		overview: 'Overview',
@@ -215,7 +416,8 @@ export const T = {
 				`Queue ${row.subject} is paused` + (until ? ` until ${until}` : ''),
 			QueueLimit: row => `Queue ${row.subject} is limited to ${count(row.count, 'running task')}`,
 			Limit: row => `Limit ${row.subject} is set to ${number(row.count)}`,
-			Drain: row => list([`Worker ${row.subject} is draining`, row.count && T.workers.claims(row.count)]),
+			Drain: row =>
+				list([`Worker ${row.subject} is draining`, row.count && T.workers.claims(row.count)]),
 			SchedulePaused: row => `Schedule ${row.subject} is paused`,
 			Held: row => `${tasks(row.count)} held in ${row.subject}`,
 		},
@@ -292,6 +494,9 @@ export const T = {
 		listTasks: 'list members',
 		lastRuns: 'Durations of the last runs',
 		concurrency: 'Running members, by stage',
+		job: 'Job',
+		returned: n =>
+			n ? `Returned files of ${members(n)}; the others are on their own pages` : 'Returned files',
 		from: 'From',
 		atOnce: 'At once',
 		onFailure: 'On failure',
@@ -503,6 +708,7 @@ export const T = {
 			'j k': 'Next and previous row',
 			enter: 'Open the row',
 			c: 'Copy the command',
+			x: 'Select the row',
 			f: 'Find in the output',
 			u: 'Switch between local time and UTC',
 			'?': 'Show this list',

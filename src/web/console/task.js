@@ -1,13 +1,16 @@
 // SPDX-License-Identifier: Apache-2.0
 // One task: its state and the reason for it, its attempts and its definition, beside its output.
 
+import { controls, taskSteps } from './actions.js';
 import { box, drawing, vertical } from './charts.js';
+import { alerts, inputRows, resultRows } from './definition.js';
 import { h } from './dom.js';
 import { SECOND, bytes, duration, ms, stopwatch, when } from './format.js';
 import { outputPane, outputWatch } from './output.js';
-import { address, go, jobAddress, page, param, pathId, taskAddress } from './page.js';
+import { address, go, jobAddress, page, param, pathId, queueAddress, taskAddress } from './page.js';
 import { memberName, predecessors, scheduleWatch } from './stages.js';
 import { T } from './strings.js';
+import { workerRefusals } from './tasks.js';
 import {
 	facts,
 	isLive,
@@ -19,7 +22,6 @@ import {
 	runTime,
 	scheduleAddress,
 	second,
-	taskCommands,
 	taskName,
 	workerLink,
 } from './widgets.js';
@@ -40,7 +42,7 @@ const shownAttempt = task => Number(param('attempt')) || attemptsOf(task)[0]?.at
 export function watches({ explanation }) {
 	const task = explanation?.items[0];
 	return {
-		explanation: ['task.explain', { ids: [pathId()], brief: true }],
+		explanation: ['task.explain', { ids: [pathId()] }],
 		job: task?.member != null && ['job.get', { id: task.id }],
 		schedule: scheduleWatch(task),
 		output: task && !task.job && outputWatch(task.id, shownAttempt(task)),
@@ -120,7 +122,9 @@ function details(task, job, stage) {
 		? [T.schedule, ' ', link(scheduleAddress(schedule, task.queue), schedule)]
 		: (task.submitter ?? job?.task.submitter);
 	return facts([
+		...resultRows(task),
 		[S.command, task.command && h('pre', { tabindex: 0 }, task.command)],
+		...inputRows(task.task),
 		[S.directory, code(cwd)],
 		[
 			S.needs,
@@ -135,13 +139,12 @@ function details(task, job, stage) {
 			),
 		],
 		[S.used, task.max_rss_bytes && S.usage(bytes(task.max_rss_bytes), duration(task.cpu_seconds * SECOND))],
-		[T.column.queue, T.queue(task.queue, task.priority)],
+		[T.column.queue, link(queueAddress(task.queue), T.queue(task.queue, task.priority))],
 		[
 			S.submitted,
 			(submitted || submitter) && [submitted && when(submitted, 8), submitter && [S.by, submitter]],
 		],
 		[S.startsAt, task.delayed_until && when(task.delayed_until, 8)],
-		[S.heldBy, task.held && joined([task.held.by, task.held.reason], ': ')],
 		[
 			S.after,
 			after &&
@@ -152,7 +155,7 @@ function details(task, job, stage) {
 		],
 		[S.requiredBy, later.length && link(jobAddress(job.id), later.map(other => other.name).join(', '))],
 		[S.ifLost, task.if_lost && S.lost(task.if_lost, duration(task.lost_after_seconds * SECOND))],
-		[S.retriedAs, task.retried_as && link(taskAddress(task.retried_as), task.retried_as)],
+		[T.definition.alerts, alerts(task.task)],
 		[S.id, code(task.id)],
 	]);
 }
@@ -189,22 +192,25 @@ export function render({ explanation, job, schedule, output, errors }) {
 			),
 			h('h1', stage ? memberName(stage, task.member) : taskName(task)),
 			stateLine(task),
+			controls(taskSteps([task]), taskName(task)),
 			markOf(task.state) === 'running' &&
 				(usual > 0 || limit > 0) &&
 				timeBar(runTime(task), usual, limit),
 			attempts.length > 0 && [h('h2', h('b', S.attempts)), attemptRows(attempts)],
 		),
-		outputPane(
-			task,
-			shownAttempt(task),
-			attempts,
-			output ?? (errors.output && { incomplete: errors.output }),
-		),
+		task.workers && attempts.length === 0
+			? h('div.explanation', workerRefusals(task))
+			: outputPane(
+					task,
+					shownAttempt(task),
+					attempts,
+					output ?? (errors.output && { incomplete: errors.output }),
+				),
 		h(
 			'section',
 			h('h2', h('b', S.task)),
 			details(task, job, stage),
-			taskCommands(task, [isLive(task) ? ['logs', '-f'] : ['logs'], ['explain']]),
+			task.workers && attempts.length > 0 && workerRefusals(task),
 		),
 	);
 }

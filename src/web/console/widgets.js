@@ -1,11 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 // The parts that several views use: headlines, state marks, tables, commands and progress bars.
 
-import { call } from './api.js';
 import { drawing } from './charts.js';
 import { h } from './dom.js';
 import { SECOND, age, number, shellLine } from './format.js';
-import { address, amend, page, param, toggled } from './page.js';
+import { address, amend, page, param, queueAddress, toggled, workerAddress } from './page.js';
 import { T } from './strings.js';
 
 export const PAGE_SIZE = 100; // rows; keeps the document under 3,000 elements
@@ -14,7 +13,8 @@ const TOAST_TIME = 8 * SECOND;
 export const second = (...content) => h('span.second', content);
 export const link = (href, ...content) => h('a.link', { href }, content);
 export const nameLink = (href, name) => h('a', { href }, h('b', name));
-export const workerLink = worker => link(address('/jobs', { worker }), worker);
+export const workerLink = worker => link(workerAddress(worker), worker);
+export const queueLink = queue => link(queueAddress(queue), queue);
 export const scheduleAddress = (name, queue) => address('/schedules', { name, queue });
 export const joined = (parts, separator = ' \xa0·\xa0 ') =>
 	parts
@@ -27,6 +27,11 @@ export const facts = rows =>
 		'dl',
 		rows.map(([name, value]) => (value ? [h('dt', name), h('dd', value)] : null)),
 	);
+
+export const factSection = (title, rows) => h('section', h('h2', h('b', title)), facts(rows));
+
+export const objectHeading = (crumbs, name, state, controls) =>
+	h('div.spread', h('div', h('p.crumbs.second', crumbs), headline(name, state)), controls);
 
 /** A state of the cluster or of the connection. Each step is [label, argv]. */
 export const notice = ([title, text], ...steps) =>
@@ -107,56 +112,19 @@ export async function copy(argv) {
 	}
 }
 
-async function run(line, { method, request, count }) {
-	if (count > 1 && !confirm(T.confirm(line, count))) return;
-	toast(T.started(line));
-	const reply = await call(method, request);
-	const error = reply.error ?? reply.items?.find(item => item.error)?.error;
-	toast(error ? T.failed(line, error) : T.succeeded(line, reply.id ?? reply.items?.[0]?.retried_as));
-}
+const COPY_ICON = 'M1 3.5h7.5V11H1zM3.5 1H11v7.5';
 
-/** The box for { command, action } from the API. A click copies it. A double click on Run counts as one. */
-export function command({ command: argv, action }) {
-	if (!argv) return null;
-	const line = shellLine(argv);
-	const icon = 'M1 3.5h7.5V11H1zM3.5 1H11v7.5';
-	return h(
-		'span.command',
-		h(
-			'button',
-			{ title: T.copy(line), onclick: () => copy(argv) },
-			h('code.cut', line),
-			h('svg', { width: 12, height: 12, 'aria-hidden': true }, h('path', { d: icon })),
-		),
-		action &&
-			page.status.allow_actions &&
-			h(
-				'button.run',
-				{
-					'aria-label': `${T.run} ${line}`,
-					onclick: event => event.detail < 2 && run(line, action),
-				},
-				T.run,
-			),
+export const copyButton = (argv, label) =>
+	h(
+		'button.copy',
+		{ title: T.copy(shellLine(argv)), onclick: () => copy(argv) },
+		label,
+		h('svg', { width: 12, height: 12, 'aria-hidden': true }, h('path', { d: COPY_ICON })),
 	);
-}
 
-/** The commands that apply to a task, or to a job with so many live and failed tasks. */
-export function taskCommands({ id, state, retried_as }, others, live = 1, failed = 1) {
-	const step = (verb, count) => ({
-		command: ['zkq', verb, id],
-		action: { method: 'task.' + verb, request: { ids: [id] }, count },
-	});
-	return h(
-		'div.inline.commands',
-		[
-			markOf(state) === 'failed' && !retried_as && step('retry', failed),
-			state === 'held' && step('release', live),
-			...others.map(words => ({ command: ['zkq', ...words, id] })),
-			isLive({ state }) && step('cancel', live),
-		].map(command),
-	);
-}
+/** The box for a command line. A click copies it. */
+export const command = ({ command: argv }) =>
+	argv && h('span.command', copyButton(argv, h('code.cut', shellLine(argv))));
 
 const textOf = content =>
 	[content]

@@ -1,16 +1,16 @@
 // SPDX-License-Identifier: Apache-2.0
 // The workers: their slots, which of them accept no tasks and why, rolling runs, and the use of slots over a day.
 
+import { control, selection, workerStep } from './actions.js';
 import { box, drawing, horizontal, pointable, timeAxis } from './charts.js';
 import { h } from './dom.js';
 import { DAY, HOUR, SECOND, age, ms, now, number, when } from './format.js';
-import { address, amend, jobAddress, page, param } from './page.js';
+import { amend, jobAddress, page, param, workerAddress } from './page.js';
 import { machines } from './stages.js';
 import { T } from './strings.js';
 import {
 	WORKER_MARKS,
 	chart,
-	command,
 	headline,
 	joined,
 	legend,
@@ -29,7 +29,6 @@ const S = T.workers;
 const C = T.column;
 
 const rollingRuns = overview => overview?.running.filter(row => row.kind === 'rolling').slice(0, MAX_ROLLING) ?? [];
-const tasksAddress = worker => address('/jobs', { worker });
 
 export const watches = ({ overview }) => ({
 	workers: ['worker.list', { brief: true, by: param('by') }],
@@ -51,7 +50,7 @@ function tile([name, state, slots, used, resource, percent]) {
 	const color = { up: 'second', lost: 'red', unhealthy: 'amber' }[state];
 	return h(
 		'a',
-		{ key: name, href: tasksAddress(name), title: name },
+		{ key: name, href: workerAddress(name), title: name },
 		h(
 			'div.spread',
 			h('b.cut', name),
@@ -84,26 +83,43 @@ function squares(workers) {
 			return (
 				name && {
 					title: `${name}: ${state}, ${S.slots(used, slots)}`,
-					href: tasksAddress(name),
+					href: workerAddress(name),
 				}
 			);
 		},
 	);
 }
 
-const workerTable = groups =>
-	table(
+function workerSteps(rows) {
+	const step = (verb, states) => {
+		const names = rows.filter(({ worker }) => states.includes(worker[1])).map(({ worker }) => worker[0]);
+		return names.length > 0 && workerStep(verb, names);
+	};
+	return [step('drain', ['up', 'unhealthy']), step('resume', ['draining'])];
+}
+
+function workerTable(groups) {
+	const rows = groups.flatMap(({ value, workers }) => workers.map(worker => ({ value, worker })));
+	const { checkbox, bar } = selection('worker.drain', rows, row => row.worker[0], workerSteps);
+	const list = table(
 		'list',
 		[
-			[C.Worker, 0, '', ({ worker }) => nameLink(tasksAddress(worker[0]), worker[0])],
+			[
+				C.Worker,
+				0,
+				'',
+				row => [checkbox(row), nameLink(workerAddress(row.worker[0]), row.worker[0])],
+			],
 			[C.group, 0, 'second wide', ({ value }) => value],
 			[C.state, 90, '', ({ worker }) => worker[1]],
 			[C.slots, 100, 'right', ({ worker }) => number(worker[3]) + T.of(worker[2])],
 			[C.usage, 100, 'right second wide', ({ worker }) => S.usage(worker[4], worker[5])],
 		],
-		groups.flatMap(({ value, workers }) => workers.map(worker => ({ value, worker }))),
+		rows,
 		row => row.worker[0],
 	);
+	return [bar, list];
+}
 
 /** With many workers, those with the same state and cause share a row, and a command if it can name them all. */
 function mergeRows(rows) {
@@ -140,7 +156,7 @@ const unavailableTable = (rows, more) =>
 				'',
 				row => [
 					mark(WORKER_MARKS[row.state]),
-					row.names ? h('b', row.name) : nameLink(tasksAddress(row.name), row.name),
+					row.names ? h('b', row.name) : nameLink(workerAddress(row.name), row.name),
 				],
 			],
 			[C.state, '14%', '', row => row.state],
@@ -150,12 +166,17 @@ const unavailableTable = (rows, more) =>
 				'second below',
 				({ unhealthy_reason, by, reason, claims }) =>
 					joined(
-						[unhealthy_reason, S.drainedBy(by), reason, claims > 0 && S.claims(claims)],
+						[
+							unhealthy_reason,
+							S.drainedBy(by),
+							reason,
+							claims > 0 && S.claims(claims),
+						],
 						'; ',
 					),
 			],
 			[C.since, 100, 'second right', row => when(row.since)],
-			[null, '31%', 'right below', command],
+			[null, '31%', 'right below', control],
 		],
 		rows,
 		row => row.names?.[0] ?? row.name,

@@ -1,0 +1,119 @@
+// SPDX-License-Identifier: Apache-2.0
+// The buttons that change the cluster. A step is { command, action: { method, request } }, as the API proposes it.
+
+import { beginAction } from './confirm.js';
+import { h } from './dom.js';
+import { amend, page } from './page.js';
+import { queueOf } from './preview.js';
+import { T } from './strings.js';
+import { command, copyButton, isLive, markOf } from './widgets.js';
+
+const S = T.actions;
+const TEAM_METHODS = /^(task\.|schedule\.|queue\.(pause|resume))/;
+const REPEATS_PAGE = /^zkq (show|logs|explain|(cron|queue|worker) show) /;
+
+/** The key of a team acts only on its own queue, and cannot change the settings of that. */
+function mayCall(method, queue) {
+	const { allow_actions, queue: ownQueue } = page.status;
+	return allow_actions && (!ownQueue || (TEAM_METHODS.test(method) && (queue ?? ownQueue) === ownQueue));
+}
+
+function isAllowed({ method, request }) {
+	const queues = request.ids?.map(queueOf) ?? [request.queue];
+	return queues.every(queue => mayCall(method, queue));
+}
+
+/** A double click counts as one. */
+const verbButton = (action, subject) =>
+	h(
+		'button.verb',
+		{ onclick: event => event.detail < 2 && beginAction(action, subject) },
+		S.verbs[action.method],
+	);
+
+/** The button of a step, and a second one that copies its command. A user who may not act gets only the command. */
+export function control({ command: argv, action }, subject) {
+	if (!argv || REPEATS_PAGE.test(argv.join(' '))) return null;
+	if (!action || !isAllowed(action)) return command({ command: argv });
+	return h(
+		'span.command',
+		{ key: action.method },
+		verbButton(action, subject),
+		copyButton(argv),
+		action.method === 'task.retry' && verbButton({ ...action, method: 'task.discard' }, subject),
+	);
+}
+
+export const controls = (steps, subject) =>
+	h(
+		'div.inline.commands',
+		steps.filter(Boolean).map(step => control(step, subject)),
+	);
+
+export const queueStep = (verb, queue) => ({
+	command: ['zkq', 'queue', verb, queue],
+	action: { method: 'queue.' + verb, request: { queue } },
+});
+
+export const scheduleStep = (verb, { name, queue }) => ({
+	command: ['zkq', 'cron', verb, '-Q', queue, name],
+	action: { method: 'schedule.' + verb, request: { name, queue } },
+});
+
+export const workerStep = (verb, workers) => ({
+	command: ['zkq', 'worker', verb, ...workers],
+	action: { method: 'worker.' + verb, request: { workers } },
+});
+
+const TASK_VERBS = {
+	retry: task => markOf(task.state) === 'failed' && !task.retried_as,
+	release: task => task.state === 'held',
+	hold: task => task.state !== 'held' && (task.job ? isLive(task) : markOf(task.state) === 'waiting'),
+	cancel: isLive,
+};
+
+/** The steps for some tasks or jobs. Each covers those whose state allows it. */
+export const taskSteps = tasks =>
+	Object.entries(TASK_VERBS).map(([verb, applies]) => {
+		const ids = tasks.filter(applies).map(task => task.id);
+		return (
+			ids.length > 0 && {
+				command: ['zkq', verb, ...ids],
+				action: { method: 'task.' + verb, request: { ids } },
+			}
+		);
+	});
+
+let selected = { address: null, keys: new Set() };
+
+/**
+ * Lets the user select among rows, until the address changes. Returns checkbox(row), and the bar that offers
+ * stepsOf(selected rows). Both are empty for a user who may not call the method.
+ */
+export function selection(method, rows, keyOf, stepsOf) {
+	const address = amend({ q: null });
+	if (selected.address !== address) selected = { address, keys: new Set() };
+	const { keys } = selected;
+	const selectable = rows.filter(row => mayCall(method, row.queue));
+	const chosen = selectable.filter(row => keys.has(keyOf(row)));
+	const box = (label, covered) =>
+		h('input', {
+			type: 'checkbox',
+			'aria-label': label,
+			checked: covered.every(row => keys.has(keyOf(row))),
+			onchange({ target }) {
+				covered.map(keyOf).forEach(key => (target.checked ? keys.add(key) : keys.delete(key)));
+				page.redraw();
+			},
+		});
+	return {
+		checkbox: row => selectable.includes(row) && box(S.select(keyOf(row)), [row]),
+		bar:
+			selectable.length > 0 &&
+			h(
+				'div.inline.selection',
+				h('label.second', box(null, selectable), S.selected(chosen.length)),
+				chosen.length > 0 && controls(stepsOf(chosen)),
+			),
+	};
+}

@@ -1,0 +1,143 @@
+// SPDX-License-Identifier: Apache-2.0
+// Rows for facts() that describe a task. Its definition (zkq-task(5)) may be any JSON that a user has written.
+
+import { h } from './dom.js';
+import { SECOND, bytes, shellLine, stopwatch } from './format.js';
+import { page, taskAddress } from './page.js';
+import { T } from './strings.js';
+import { link } from './widgets.js';
+
+const BLOCK = 512; // of a tar archive
+const MAX_UNPACKED = 1 << 20; // bytes; a small archive can expand a thousandfold
+const MAX_ARCHIVES = 64; // cached; more than one view shows
+const ALERTS = ['notify', 'on_fail', 'on_done', 'on_end'];
+/** Fields that have a row of their own, or that only zkq uses. */
+const NOT_OPTIONS = [
+	...ALERTS,
+	...'argv env name label script files_base64 files_digest inputs job_files job_size schedule by at sig v'.split(
+		' ',
+	),
+];
+const S = T.definition;
+
+const asText = value => (typeof value === 'string' ? value : JSON.stringify(value));
+const block = text => text && h('pre', { tabindex: 0 }, text);
+
+/** One line for each [name, value], or nothing if there are none. */
+export const pairs = (entries, separator = ': ') =>
+	block(entries.map(([name, value]) => name + separator + asText(value)).join('\n'));
+
+async function gunzip(base64) {
+	const packed = new Blob([Uint8Array.from(atob(base64), character => character.charCodeAt(0))]);
+	const reader = packed.stream().pipeThrough(new DecompressionStream('gzip')).getReader();
+	const chunks = [];
+	for (let size = 0; size < MAX_UNPACKED; size += chunks.at(-1).length) {
+		const { done, value } = await reader.read();
+		if (done) break;
+		chunks.push(value);
+	}
+	return new Blob(chunks).arrayBuffer();
+}
+
+/** Returns the regular files of a tar archive as { name, size, text }. Binary and incomplete files have no text. */
+function listFiles(archive) {
+	const read = (start, length) => new TextDecoder().decode(archive.slice(start, start + length));
+	const files = [];
+	let offset = 0;
+	while (offset < archive.byteLength) {
+		const field = (start, length) => read(offset + start, length).split('\0')[0];
+		const [name, size, type, prefix] = [
+			field(0, 100),
+			parseInt(field(124, 12), 8),
+			field(156, 1),
+			field(345, 155),
+		];
+		if (!(size >= 0)) break;
+		offset += BLOCK;
+		const text = read(offset, size);
+		const isText = offset + size <= archive.byteLength && !text.includes('\0');
+		if (type === '0') files.push({ name: prefix ? `${prefix}/${name}` : name, size, text: isText && text });
+		offset += Math.ceil(size / BLOCK) * BLOCK;
+	}
+	return files;
+}
+
+const archives = new Map();
+
+/** The files in a definition. The list is empty until they are unpacked, and if the archive is invalid. */
+function inlineFiles(base64) {
+	if (typeof base64 !== 'string') return [];
+	if (!archives.has(base64)) {
+		if (archives.size >= MAX_ARCHIVES) archives.clear();
+		archives.set(base64, []);
+		gunzip(base64).then(
+			archive => {
+				archives.set(base64, listFiles(archive));
+				page.redraw();
+			},
+			() => {},
+		);
+	}
+	return archives.get(base64);
+}
+
+/** The script, the sent files and the environment. */
+export function inputRows(definition) {
+	const { argv, script, files_base64, inputs, env } = definition ?? {};
+	const files = inlineFiles(files_base64);
+	const program = script && files.findLast(({ name }) => [name, './' + name].includes(argv?.[0]));
+	const others = files.concat(inputs ?? []).filter(file => file !== program && file?.name);
+	return [
+		[S.script, script && (block(program?.text) || S.scriptNotShown)],
+		[S.sent, pairs(others.map(file => [asText(file.name), bytes(Number(asText(file.size)))]))],
+		[S.environment, pairs(Object.entries(env ?? {}), '=')],
+	];
+}
+
+/** The hooks among the fields of a task, a job or a queue. */
+export const alerts = fields => pairs(Object.entries(fields ?? {}).filter(([name]) => ALERTS.includes(name)));
+
+function withUnit([name, value]) {
+	if (typeof value !== 'number') return [name, value];
+	if (name === 'mem') return [name, bytes(value)];
+	return [name, /_(limit|delay|grace|before|within)$/.test(name) ? stopwatch(value * SECOND) : value];
+}
+
+/** All other fields, so that none is hidden because the console does not know it. */
+export const options = (fields, shown = []) =>
+	pairs(
+		Object.entries(fields ?? {})
+			.filter(([name]) => !NOT_OPTIONS.includes(name) && !shown.includes(name))
+			.map(withUnit),
+	);
+
+function commandText(argv) {
+	const words = argv.map(asText);
+	return words.length === 3 && /^(\/bin\/)?sh$/.test(words[0]) && words[1] === '-c' ? words[2] : shellLine(words);
+}
+
+export const definitionRows = definition => [
+	[T.task.command, Array.isArray(definition.argv) && block(commandText(definition.argv))],
+	...inputRows(definition),
+	[S.alerts, alerts(definition)],
+	[S.options, options(definition)],
+];
+
+export const filesLink = task =>
+	h(
+		'a.link',
+		{ href: `/v1/tasks/${encodeURIComponent(task.id)}/files`, download: task.id + '.tar' },
+		S.download(bytes(task.files_bytes), task.files_incomplete),
+	);
+
+const taskLink = id => typeof id === 'string' && link(taskAddress(id), id);
+
+/** What a task or job has returned, and what users have done to it. */
+export const resultRows = task => [
+	[S.returned, task.files_bytes > 0 && filesLink(task)],
+	[S.result, block(task.result)],
+	[T.task.heldBy, task.held && T.remark(task.held.by, task.held.reason)],
+	[S.cancelledBy, task.cancelled_by && T.remark(task.cancelled_by, task.reason !== task.state && task.reason)],
+	[S.retryOf, taskLink(task.task?.retry_of)],
+	[T.task.retriedAs, taskLink(task.retried_as)],
+];

@@ -1,0 +1,91 @@
+// SPDX-License-Identifier: Apache-2.0
+// Performs actions, and shows their outcomes above every view until the user closes them.
+
+import { h } from './dom.js';
+import { clock, now } from './format.js';
+import { page, taskAddress } from './page.js';
+import { callPromptly } from './preview.js';
+import { T } from './strings.js';
+import { joined, link, mark, second } from './widgets.js';
+
+const MAX_DETAILS = 5; // links or errors of one outcome
+const MAX_SUCCESSES = 3; // older ones make room; failures always stay
+const MARKS = {
+	running: 'running',
+	done: 'done',
+	pending: 'waiting',
+	partial: 'failed',
+	failed: 'failed',
+	unknown: 'warning',
+};
+const S = T.actions;
+
+let outcomes = []; // newest first
+
+function addOutcome(title, state, errors = []) {
+	const old = outcomes.filter(outcome => outcome.state === 'done').slice(MAX_SUCCESSES - 1);
+	const outcome = { title, state, errors, created: [], time: now() };
+	outcomes = [outcome, ...outcomes.filter(other => !old.includes(other))];
+	page.redraw();
+	return outcome;
+}
+
+/** Reports an action that was not attempted. */
+export const reportFailure = (title, error) => addOutcome(title, 'failed', [error]);
+
+function stateOf(results, errors) {
+	// An error without a code comes from the browser, which cannot know whether the request has arrived.
+	if (errors.some(({ code }) => !code || code === 'OutcomeUnknown' || code === 'Timeout')) return 'unknown';
+	if (errors.length === results.length) return 'failed';
+	if (errors.length > 0) return 'partial';
+	return results.some(result => result.pending) ? 'pending' : 'done';
+}
+
+export async function perform(title, method, requests) {
+	const outcome = addOutcome(title, 'running');
+	let results = [];
+	for (const request of requests) {
+		const reply = await callPromptly(method, request);
+		results = results.concat(reply.items ?? [], reply.error || !reply.items ? reply : []);
+	}
+	outcome.errors = results.filter(result => result.error).map(({ id, error }) => ({ id, ...error }));
+	outcome.state = stateOf(results, outcome.errors);
+	if (results.length === 0) outcome.errors.push({ message: S.nothing });
+	outcome.created = results
+		.map(result => (method === 'schedule.run' ? result.id : !result.existed && result.retried_as))
+		.filter(Boolean);
+	page.redraw();
+}
+
+const firstFew = (items, describe) =>
+	joined([
+		...items.slice(0, MAX_DETAILS).map(describe),
+		items.length > MAX_DETAILS && T.more(items.length - MAX_DETAILS),
+	]);
+
+function outcomeRow(outcome) {
+	const { title, state, errors, created, time } = outcome;
+	const close = () => {
+		outcomes = outcomes.filter(other => other !== outcome);
+		page.redraw();
+	};
+	return h(
+		'div',
+		{ key: time },
+		mark(MARKS[state]),
+		h(
+			'p',
+			h('b', `${title}: ${S.states[state]} `),
+			created.length > 0 && [S.created, firstFew(created, id => link(taskAddress(id), id)), ' '],
+			firstFew(errors, S.error),
+		),
+		second(clock(time, 8)),
+		state !== 'running' && h('button.link', { onclick: close }, S.close),
+	);
+}
+
+export const outcomeList = () => h('div.outcomes', { role: 'status' }, outcomes.map(outcomeRow));
+
+export function forgetOutcomes() {
+	outcomes = [];
+}

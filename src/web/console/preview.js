@@ -1,0 +1,104 @@
+// SPDX-License-Identifier: Apache-2.0
+// Finds out what an action would do, and builds the requests that do no more than that.
+//
+// A preview is { error }, or { rows, note }. A row is { id, queue, name, effect }, and may be marked as isJob,
+// as isSkipped (the action leaves it alone), or as isDependent (it follows another row).
+
+import { call, connection } from './api.js';
+import { now, sum } from './format.js';
+import { T } from './strings.js';
+import { taskName } from './widgets.js';
+
+const IDS_PER_REQUEST = 1000; // keeps a request far below the server's limit on its size
+const OUTAGE_TIMEOUT_SECONDS = 1;
+const S = T.actions;
+
+export const queueOf = id => id.replace(/\.[^.]*\.[^.]*$/, '');
+export const changesTasks = method => method.startsWith('task.');
+
+/** Calls a method. During an outage it fails soon, instead of taking effect whenever ZooKeeper returns. */
+export const callPromptly = (method, request) =>
+	call(method, connection.zookeeperLost ? { ...request, timeout_seconds: OUTAGE_TIMEOUT_SECONDS } : request);
+
+const errorRow = ({ id, error }) => ({ id, queue: queueOf(id), name: id, effect: error.message, isSkipped: true });
+
+const taskRow = task => ({
+	id: task.id,
+	queue: task.queue,
+	name: taskName(task),
+	effect: S.taskState(task),
+	isJob: Boolean(task.job),
+	isSkipped: Boolean(task.retried_as),
+});
+
+const retryRow = item => ({
+	id: item.id,
+	queue: queueOf(item.id),
+	name: (item.task ?? item.job)?.name ?? item.id,
+	effect: S.retryEffect(item),
+	isJob: Boolean(item.job),
+	isSkipped: item.existed || item.superseded,
+	isDependent: item.dependent,
+});
+
+async function listRows(method, request, toRow = taskRow) {
+	const { error, items } = await callPromptly(method, request);
+	return error ? { error } : { rows: items.map(item => (item.error ? errorRow(item) : toRow(item))) };
+}
+
+async function previewRetry(request) {
+	// The end of the period excludes tasks that fail while the user reads the preview.
+	const until = request.ids ? undefined : (request.until ?? new Date(now()).toISOString());
+	return { until, ...(await listRows('task.retry', { ...request, until, dry_run: true }, retryRow)) };
+}
+
+async function previewQueue({ queue }) {
+	const { error, items } = await callPromptly('queue.list', { queue });
+	return error ? { error } : { rows: [], note: T.overview.totals({ ...items[0], failed: 0 }) };
+}
+
+async function previewDrain({ workers }) {
+	if (workers.length === 1) return listRows('task.list', { worker: workers[0], members: true });
+	const { error, items } = await callPromptly('worker.list', {});
+	if (error) return { error };
+	const claims = sum(items.filter(({ name }) => workers.includes(name)).map(worker => worker.claims));
+	return { rows: [], note: T.workers.claims(claims) };
+}
+
+const previewSchedule = ({ name, queue }) => listRows('task.list', { schedule: name, queue });
+
+/** Methods without a dry run are previewed by listing what they select. */
+const PREVIEWS = {
+	'task.retry': previewRetry,
+	'task.cancel': request => listRows('task.cancel', { ...request, dry_run: true }, item => taskRow(item.task)),
+	'task.discard': request => listRows('task.select', { ...request, scope: 'failed' }),
+	'task.hold': request => listRows('task.list', request),
+	'task.release': request => listRows('task.list', request.ids ? request : { ...request, states: ['held'] }),
+	'queue.pause': previewQueue,
+	'queue.resume': previewQueue,
+	'queue.set': previewQueue,
+	'schedule.pause': previewSchedule,
+	'schedule.run': previewSchedule,
+	'worker.drain': previewDrain,
+};
+
+export const loadPreview = async ({ method, request }) => PREVIEWS[method]?.(request) ?? { rows: [] };
+
+/** The rows that an action on tasks changes directly. */
+export const targets = preview => preview.rows.filter(row => !row.isSkipped && !row.isDependent);
+
+/** The requests that carry out a preview in the given queues. */
+export function buildRequests({ method, request }, preview, queues) {
+	if (!changesTasks(method)) return [request];
+	// The dry run of a retry names whole jobs even if only some members are selected, so its ids cannot be used.
+	if (method === 'task.retry') {
+		if (request.ids) return [{ ids: request.ids.filter(id => queues.includes(queueOf(id))) }];
+		return queues.map(queue => ({ ...request, queue, until: preview.until }));
+	}
+	const ids = targets(preview)
+		.filter(row => queues.includes(row.queue))
+		.map(row => row.id);
+	const requests = [];
+	while (ids.length > 0) requests.push({ ids: ids.splice(0, IDS_PER_REQUEST) });
+	return requests;
+}

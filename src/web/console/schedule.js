@@ -1,0 +1,67 @@
+// SPDX-License-Identifier: Apache-2.0
+// The heading and the definition on the page of one schedule. schedules.js adds its runs.
+
+import { controls, scheduleStep } from './actions.js';
+import { alerts, definitionRows, options } from './definition.js';
+import { h } from './dom.js';
+import { when } from './format.js';
+import { address } from './page.js';
+import { T } from './strings.js';
+import { factSection, link, objectHeading, queueLink } from './widgets.js';
+
+const MAX_STAGES = 30;
+const S = T.schedulePage;
+
+export const scheduleHeading = schedule =>
+	objectHeading(
+		link(address('/schedules'), T.schedules.all),
+		schedule.name,
+		S.state(schedule),
+		controls([scheduleStep('run', schedule), scheduleStep(schedule.paused ? 'resume' : 'pause', schedule)]),
+	);
+
+function stageSection({ task, numbers, needs }, shared) {
+	const definition = { ...shared, ...task, env: { ...shared?.env, ...task?.env } };
+	return factSection(
+		[T.column.stage, ' ', definition.name],
+		[[S.members, numbers], [S.after, needs], ...definitionRows(definition)],
+	);
+}
+
+/** schedule is a full item of schedule.list, and queue one of queue.list, if it has arrived. */
+export function scheduleDefinition(schedule, queue) {
+	const { task, job, ...settings } = schedule.invalid_reason ? {} : (schedule.schedule ?? {});
+	const stages = job?.stages ?? [];
+	return h(
+		'div.panels',
+		factSection(T.column.schedule, [
+			[S.times, schedule.times && [h('code', schedule.times), ' ', schedule.zone]],
+			[T.column.queue, queueLink(schedule.queue)],
+			[S.overlap, schedule.overlap],
+			[S.catchUp, schedule.catch_up],
+			[T.definition.alerts, alerts({ ...settings, ...job })],
+			[S.queueAlerts, alerts(queue?.config)],
+			[
+				T.definition.options,
+				options({ ...settings, ...job }, [
+					'times',
+					'zone',
+					'rule',
+					'overlap',
+					'catch_up',
+					'stages',
+					'shared',
+				]),
+			],
+			[S.lastDone, when(schedule.last_done)],
+			[T.definition.changed, T.changed(schedule.set, schedule.by)],
+			[
+				S.history,
+				link(address('/jobs', { schedule: schedule.name, queue: schedule.queue }), S.allRuns),
+			],
+		]),
+		task && factSection(T.task.task, definitionRows(task)),
+		stages.slice(0, MAX_STAGES).map(stage => stageSection(stage, job.shared)),
+		stages.length > MAX_STAGES && h('p.second', T.more(stages.length - MAX_STAGES)),
+	);
+}

@@ -1,0 +1,62 @@
+// SPDX-License-Identifier: Apache-2.0
+// Tables that several views share: the live tasks of a worker or a queue, and why a task does not start.
+
+import { selection, taskSteps } from './actions.js';
+import { duration, number } from './format.js';
+import { address, taskAddress } from './page.js';
+import { T } from './strings.js';
+import { link, mark, markOf, nameLink, queueLink, runTime, table, taskName, workerLink } from './widgets.js';
+
+const COUNT = 50;
+const FIELDS = 'id name queue state reason job member worker claimed started'.split(' ');
+const C = T.column;
+
+/** filter is { worker } or { queue }. */
+export const liveWatch = filter => [
+	'task.list',
+	{ ...filter, members: 'worker' in filter, fields: FIELDS, count: COUNT },
+];
+
+export function liveTasks(list, filter) {
+	const tasks = list.items.filter(item => !item.error);
+	const { checkbox, bar } = selection('task.cancel', tasks, task => task.id, taskSteps);
+	return [
+		bar,
+		table(
+			'live stack',
+			[
+				[
+					T.live.title,
+					0,
+					'',
+					task => [
+						checkbox(task),
+						mark(markOf(task.state)),
+						nameLink(taskAddress(task.id), taskName(task)),
+					],
+				],
+				[C.state, 84, '', task => task.state],
+				[null, '26%', 'second below', task => T.reasons[task.reason] ?? T.on(task.worker)],
+				[C.queueName, '12%', 'second wide', task => queueLink(task.queue)],
+				[C.time, 90, 'right second', task => duration(runTime(task))],
+			],
+			tasks,
+			task => task.id,
+			[T.live.extent(tasks.length, list.truncated), link(address('/jobs', filter), T.live.all)],
+		),
+	];
+}
+
+/** The table of zkq explain, for an item of task.explain. */
+export const workerRefusals = task =>
+	table(
+		'refusals stack',
+		[
+			[C.Worker, '25%', '', row => workerLink(row.worker)],
+			[C.why, 0, 'below', T.live.refusal],
+			[C.slots, 70, 'right second', row => number(row.running) + T.of(row.slots)],
+		],
+		task.workers,
+		row => row.worker,
+		T.live.position(task),
+	);

@@ -1,0 +1,257 @@
+# SPDX-License-Identifier: Apache-2.0
+"""The buttons of the web console in Chromium: what they show first, and their effect on the cluster."""
+import io
+import json
+import pathlib
+import tarfile
+import unittest
+
+import browser
+import teams
+from browser import Browser, Keys
+from console import open_console
+from democlusters import start_web, zkq
+
+FIND_BUTTON = """return [...document.querySelectorAll(arguments[0] + ' .verb')]
+    .find(each => each.textContent === arguments[1])"""
+FAIL = "--shell", "echo 'error: disk is full' >&2; exit 1"
+RARELY = "--at=0 3 29 2 *"
+
+
+def start(cluster):
+    cluster.dispatcher("d1")
+    cluster.worker("w1", slots=4, queues="default,sales", extra=["--http-address=127.0.0.1:0", "--label=rack=r7"])
+    cluster.ready(1)
+    zkq(cluster, "queue", "create", "sales")
+
+
+def items(cluster, *command):
+    return json.loads(cluster.zkq(*command, "--json").stdout)["items"]
+
+
+def status(cluster, task):
+    return items(cluster, "status", task)[0]
+
+
+def submit_and_wait(cluster, *arguments):
+    task, = cluster.submit(*arguments)
+    cluster.result(task, 120)
+    return task
+
+
+def press(page, verb, *preview, within="main"):
+    """Clicks on a button, and waits until the dialog shows the texts."""
+    page.wait(lambda: page.run(FIND_BUTTON, within, verb), "there is a button " + verb)
+    page.run(FIND_BUTTON, within, verb).click()
+    if preview:
+        page.wait_for_text(*preview, selector=".confirm")
+
+
+def confirm(page, **fields):
+    page.wait(lambda: page.text(".confirm .verb:enabled"), "the preview has arrived")
+    assert (problems := page.layout_problems((320, 1440))) == [], problems
+    for name, value in fields.items():
+        page.run("document.querySelector(arguments[0]).value = arguments[1]", ".confirm [name=%s]" % name, value)
+    page.click(".confirm .verb")
+
+
+def take_outcome(page, *texts):
+    """Checks and closes the outcome of an action. Returns the ids that it links to."""
+    page.wait(lambda: page.text(".outcomes button"), "the action has ended")
+    shown, created = page.text(".outcomes"), page.texts(".outcomes a")
+    assert all(text in shown for text in texts), shown
+    page.click(".outcomes button")
+    return created
+
+
+def act(page, verb, *preview, **fields):
+    press(page, verb, *preview)
+    confirm(page, **fields)
+    return take_outcome(page, ": done.")
+
+
+class Actions(unittest.TestCase):
+    def test_tasks(self):
+        with open_console(start, "--allow-actions") as (cluster, _, page):
+            self.check_queue_choice(cluster, page)
+            self.check_cancel(cluster, page)
+            self.check_selection(cluster, page)
+            self.check_job(cluster, page)
+
+    def check_queue_choice(self, cluster, page):
+        """An action covers only the chosen queues, and no task that has failed after its preview."""
+        ours, theirs = (submit_and_wait(cluster, "-Q", queue, *FAIL) for queue in ("default", "sales"))
+        page.visit("/failures", "2 tasks failed")
+        press(page, "Retry", "1 task in queue default", "1 task in queue sales")
+        self.assertEqual(page.texts(".confirm .verb:enabled"), [])
+        late = submit_and_wait(cluster, *FAIL)
+        page.click(".confirm [value=default]")
+        confirm(page)
+        retry, = take_outcome(page, "done.")
+        self.assertEqual([status(cluster, task).get("retried_as") for task in (ours, theirs, late)], [retry, None, None])
+
+        cluster.result(retry)
+        press(page, "Dismiss", "queue sales")
+        page.click(".confirm [value=default]")
+        confirm(page)
+        take_outcome(page, "Dismiss 2 tasks: done.")
+        self.assertEqual([item["id"] for item in items(cluster, "retry", "--failed", "--dry-run")
+                          if not item.get("existed")], [theirs])
+
+    def check_cancel(self, cluster, page):
+        task, = cluster.submit("--name=import", "-e", "REGION=north", "sleep", "1000")
+        page.visit("/task/" + task, "Running", "REGION=north")
+        press(page, "Cancel", "running on w1")
+        page.press(Keys.ESCAPE)
+        page.wait(lambda: not page.texts(".confirm"), "the dialog is closed")
+        self.assertEqual(status(cluster, task)["state"], "running")
+        act(page, "Cancel", "Cancel import?", reason="wrong input")
+        self.assertEqual(cluster.result(task)["state"], "cancelled")
+        page.wait_for_text("Cancelled by", "wrong input", selector="dl")
+
+    def check_selection(self, cluster, page):
+        tasks = [cluster.submit("--name=train", '--where=rack == "r8"', "true")[0] for _ in range(3)]
+
+        def states():
+            return [status(cluster, task)["state"] for task in tasks]
+
+        page.visit("/task/" + tasks[0])
+        page.wait_for_text("w1", "rack", selector=".refusals")
+        press(page, "Hold")
+        take_outcome(page, "Hold train: done.")
+        self.assertEqual(states(), ["held", "waiting", "waiting"])
+        page.visit("/jobs?name=train", "3 jobs and tasks", "held")
+        page.click(".selection input")
+        act(page, "Hold", "Hold 2 tasks?")
+        self.assertEqual(states(), ["held"] * 3)
+        page.click('[aria-label="Select %s"]' % tasks[1])
+        act(page, "Cancel", "Cancel 2 tasks?")
+        self.assertEqual(states(), ["cancelled", "held", "cancelled"])
+        page.visit("/task/" + tasks[1])
+        press(page, "Release")
+        take_outcome(page, "done.")
+        self.assertEqual(states()[1], "waiting")
+
+    def check_job(self, cluster, page):
+        fixed = pathlib.Path(cluster.folder, "fixed")
+        job = submit_and_wait(cluster, "--name=report", "--array=1-3", "--return=out.csv", "-e", "REGION=south", "--shell",
+                              "echo $ZKQ_INDEX >out.csv; [ $ZKQ_INDEX = 1 -o -e %s ]" % fixed)
+        page.visit("/job/" + job, "REGION=south", "Download")
+        archive = page.run("return fetch(document.querySelector('[download$=\"_1.tar\"]').href)"
+                           ".then(async response => [...new Uint8Array(await response.arrayBuffer())])")
+        with tarfile.open(fileobj=io.BytesIO(bytes(archive))) as files:
+            self.assertEqual(files.extractfile("out.csv").read(), b"1\n")
+        fixed.touch()
+        retry, = act(page, "Retry", "(2 members)")
+        self.assertEqual(cluster.result(retry)["state"], "done")
+        page.wait_for_text("Retried as", retry)
+
+    def test_objects(self):
+        with open_console(start, "--allow-actions") as (cluster, _, page):
+            self.check_schedule(cluster, page)
+            self.check_queue(cluster, page)
+            self.check_workers(cluster, page)
+            self.check_outage(cluster, page)
+
+    def check_schedule(self, cluster, page):
+        script = pathlib.Path(cluster.folder, "export.sh")
+        script.write_text('#!/bin/sh\necho "$1/$REGION/$ZKQ_INSTANT"\n', encoding="ascii")
+        zkq(cluster, "cron", "set", "export", RARELY, "--tz=UTC", "--on-fail=page-oncall", "--script", str(script))
+        page.visit("/schedules?name=export&queue=default&utc=1", 'echo "$1/$REGION', "page-oncall")
+        press(page, "Run now")
+        confirm(page, env="north")
+        page.wait_for_text("is not a variable", selector=".confirm")
+        confirm(page, env="REGION=a=b", args="two words", scheduled_time="2024-02-29T03:00")
+        run, = take_outcome(page, "Run export now: done.")
+        cluster.result(run)
+        self.assertIn("two words/a=b/2024-02-29T03:00", zkq(cluster, "logs", run))
+        page.wait_for_text(run, selector=".runs")
+        act(page, "Pause", reason="audit")
+        self.assertEqual(items(cluster, "cron", "list")[0]["paused_reason"], "audit")
+        page.wait_for_text("Paused by", "audit")
+        press(page, "Resume")
+        take_outcome(page, "done.")
+        self.assertFalse(items(cluster, "cron", "list")[0]["paused"])
+
+    def check_queue(self, cluster, page):
+        zkq(cluster, "queue", "set", "default", "--max-running=3")
+        zkq(cluster, "limit", "set", "database", "2")
+        page.visit("/queue/default", "at most 3 tasks", "database: 0 of 2")
+        act(page, "Pause", reason="migration")
+        task, = cluster.submit("true")
+        self.assertEqual(status(cluster, task)["reason_code"], "QueuePaused")
+        page.wait_for_text("migration", "the queue is paused")
+        act(page, "Resume", "1 waiting")
+        self.assertEqual(cluster.result(task)["state"], "done")
+        page.visit("/")
+        for name in "database", "default":
+            press(page, "Remove limit", name, within='.command:has([title*="%s"])' % name)
+            confirm(page)
+            take_outcome(page, "done.")
+        self.assertEqual((items(cluster, "limit", "list"), items(cluster, "queue", "list")[0]["max_running"]), ([], 0))
+
+    def check_workers(self, cluster, page):
+        def states():
+            return [worker["state"] for worker in items(cluster, "worker", "list")]
+
+        task, = cluster.submit("--name=encode", "sleep", "1000")
+        page.visit("/worker/w1", "rack=r7", "encode")
+        cluster.worker("w2")
+        cluster.ready(2)
+        act(page, "Drain", "encode", reason="kernel update")
+        self.assertEqual((states(), status(cluster, task)["worker"]), (["draining", "up"], "w1"))
+        page.wait_for_text("Drained by", "kernel update")
+        act(page, "Drain", "encode", mode="requeue")
+        cluster.wait(lambda: status(cluster, task).get("worker") == "w2", 60, "the task has moved")
+        press(page, "Resume")
+        take_outcome(page, "done.")
+        self.assertEqual(states(), ["up", "up"])
+        page.visit("/workers?table=workers", "2 workers accept")
+        page.click(".selection input")
+        act(page, "Drain", "1 claim")
+        self.assertEqual(states(), ["draining", "draining"])
+
+    def check_outage(self, cluster, page):
+        """Actions fail visibly if ZooKeeper stops before or after their preview, and do not take effect later."""
+        page.visit("/queue/sales")
+        press(page, "Pause", "0 waiting")
+        cluster.ensemble.kill_server(cluster.ensemble.servers[0])
+        page.wait_for_text("ZooKeeper is not responding.")
+        confirm(page)
+        take_outcome(page, "Pause queue sales: failed.", "ZooKeeper")
+        press(page, "Pause")
+        page.wait_for_text("failed.", selector=".outcomes")
+        cluster.ensemble.start()
+        page.visit("/schedules", "export")
+        take_outcome(page, "Pause queue sales: failed.")
+        self.assertEqual([queue["paused"] for queue in items(cluster, "queue", "list")], [False, False])
+
+
+class LimitedKeys(teams.TeamCase):
+    def test_rights(self):
+        browser.skip_unless_installed()
+        with self.begin("read") as cluster, Browser() as page:
+            self.start()
+            ours, theirs = (submit_and_wait(cluster, "-Q", queue, *FAIL) for queue in ("render", "sales"))
+            zkq(cluster, "cron", "set", "-Q", "render", "export", RARELY, "true")
+
+            page.sign_in(start_web(cluster, "--allow-actions", "--auth-file=" + self.keys + "read").link)
+            page.visit("/queue/render", "Retention")
+            press(page, "Pause")
+            confirm(page)
+            take_outcome(page, "failed.")
+
+            page.sign_in(start_web(cluster, "--allow-actions", "--auth-file=" + self.keys + "render", name="web2").link)
+            page.visit("/failures", "1 task failed")
+            retry, = act(page, "Retry", "1 task in queue render")
+            self.assertEqual([status(cluster, task).get("retried_as") for task in (ours, theirs)], [retry, None])
+            cluster.result(retry)
+            act(page, "Dismiss", "queue render")
+            page.wait_for_text("No tasks failed.")
+            page.visit("/schedules?name=export&queue=render")
+            act(page, "Pause")
+            self.assertTrue(items(cluster, "cron", "list")[0]["paused"])
+            page.visit("/queue/render", "Retention", "Live tasks")
+            self.assertEqual(page.texts(".notice"), [])
+            page.visit("/worker/w1", "Version", "Live tasks")
+            self.assertEqual(page.texts(".notice"), [])
