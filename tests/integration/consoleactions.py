@@ -110,7 +110,7 @@ class Actions(unittest.TestCase):
         page.wait_for_text("Cancelled by", "wrong input", selector="dl")
 
     def check_selection(self, cluster, page):
-        tasks = [cluster.submit("--name=train", '--where=rack == "r8"', "true")[0] for _ in range(3)]
+        tasks = [cluster.submit("--name=train", "--where=rack==r8", "true")[0] for _ in range(3)]
 
         def states():
             return [status(cluster, task)["state"] for task in tasks]
@@ -134,9 +134,11 @@ class Actions(unittest.TestCase):
 
     def check_job(self, cluster, page):
         fixed = pathlib.Path(cluster.folder, "fixed")
-        job = submit_and_wait(cluster, "--name=report", "--array=1-3", "--return=out.csv", "-e", "REGION=south", "--shell",
+        job, = cluster.submit("--hold", "--name=report", "--array=1-3", "--return=out.csv", "-e", "REGION=south", "--shell",
                               "echo $ZKQ_INDEX >out.csv; [ $ZKQ_INDEX = 1 -o -e %s ]" % fixed)
-        page.visit("/job/" + job, "REGION=south", "Download")
+        page.visit("/job/" + job, "REGION=south", "Held by")
+        act(page, "Release", "1 job in queue default", "3 members")
+        page.wait_for_text("REGION=south", "Download")
         archive = page.run("return fetch(document.querySelector('[download$=\"_1.tar\"]').href)"
                            ".then(async response => [...new Uint8Array(await response.arrayBuffer())])")
         with tarfile.open(fileobj=io.BytesIO(bytes(archive))) as files:
@@ -191,25 +193,25 @@ class Actions(unittest.TestCase):
         self.assertEqual((items(cluster, "limit", "list"), items(cluster, "queue", "list")[0]["max_running"]), ([], 0))
 
     def check_workers(self, cluster, page):
-        def states():
-            return [worker["state"] for worker in items(cluster, "worker", "list")]
+        def drained():
+            return ["drain" in worker for worker in items(cluster, "worker", "list")]
 
         task, = cluster.submit("--name=encode", "sleep", "1000")
         page.visit("/worker/w1", "rack=r7", "encode")
         cluster.worker("w2")
         cluster.ready(2)
         act(page, "Drain", "encode", reason="kernel update")
-        self.assertEqual((states(), status(cluster, task)["worker"]), (["draining", "up"], "w1"))
+        self.assertEqual((drained(), status(cluster, task)["worker"]), ([True, False], "w1"))
         page.wait_for_text("Drained by", "kernel update")
         act(page, "Drain", "encode", mode="requeue")
         cluster.wait(lambda: status(cluster, task).get("worker") == "w2", 60, "the task has moved")
         press(page, "Resume")
         take_outcome(page, "done.")
-        self.assertEqual(states(), ["up", "up"])
+        self.assertEqual(drained(), [False, False])
         page.visit("/workers?table=workers", "2 workers accept")
         page.click(".selection input")
         act(page, "Drain", "1 claim")
-        self.assertEqual(states(), ["draining", "draining"])
+        self.assertEqual(drained(), [True, True])
 
     def check_outage(self, cluster, page):
         """Actions fail visibly if ZooKeeper stops before or after their preview, and do not take effect later."""

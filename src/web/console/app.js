@@ -229,7 +229,8 @@ function onKey(event) {
 
 function onClick(event) {
 	const anchor = event.target.closest('a:not([download])');
-	if (event.target.matches('dialog')) event.target.close(); // its backdrop
+	// A click on the backdrop closes a dialog, unless it is part of the double click that has opened it.
+	if (event.target.matches('dialog') && event.detail < 2) event.target.close();
 	if (!anchor || event.ctrlKey || event.metaKey || event.shiftKey || event.altKey) return;
 	event.preventDefault();
 	scrollTarget = null;

@@ -65,7 +65,10 @@ async function previewDrain({ workers }) {
 	return { rows: [], note: T.workers.claims(claims) };
 }
 
-const previewSchedule = ({ name, queue }) => listRows('task.list', { schedule: name, queue });
+async function previewSchedule({ name, queue }) {
+	const preview = await listRows('task.list', { schedule: name, queue });
+	return { ...preview, note: preview.rows?.length > 0 && S.unfinishedRuns(preview.rows.length) };
+}
 
 /** Methods without a dry run are previewed by listing what they select. */
 const PREVIEWS = {

@@ -7,7 +7,7 @@ import { h } from './dom.js';
 import { when } from './format.js';
 import { address } from './page.js';
 import { T } from './strings.js';
-import { factSection, link, objectHeading, queueLink } from './widgets.js';
+import { command, factSection, link, objectHeading, queueLink } from './widgets.js';
 
 const MAX_STAGES = 30;
 const S = T.schedulePage;
@@ -20,11 +20,11 @@ export const scheduleHeading = schedule =>
 		controls([scheduleStep('run', schedule), scheduleStep(schedule.paused ? 'resume' : 'pause', schedule)]),
 	);
 
-function stageSection({ task, numbers, needs }, shared) {
+function stageSection({ task, numbers }, shared) {
 	const definition = { ...shared, ...task, env: { ...shared?.env, ...task?.env } };
 	return factSection(
 		[T.column.stage, ' ', definition.name],
-		[[S.members, numbers], [S.after, needs], ...definitionRows(definition)],
+		[[S.members, numbers], ...definitionRows(definition)],
 	);
 }
 
@@ -52,6 +52,10 @@ export function scheduleDefinition(schedule, queue) {
 					'stages',
 					'shared',
 				]),
+			],
+			[
+				S.yaml,
+				command({ command: ['zkq', 'cron', 'export', '-Q', schedule.queue, 'schedules.yaml'] }),
 			],
 			[S.lastDone, when(schedule.last_done)],
 			[T.definition.changed, T.changed(schedule.set, schedule.by)],

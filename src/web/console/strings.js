@@ -81,7 +81,7 @@ export const T = {
 			'task.cancel': 'Running tasks are stopped, and waiting tasks never start.',
 			'task.hold': 'Waiting tasks do not start until they are released.',
 			'task.release': 'The tasks start as soon as workers are free.',
-			'schedule.run': 'One additional run is submitted. Any unfinished runs are listed here.',
+			'schedule.run': 'One additional run is submitted.',
 			'schedule.pause': 'Runs are skipped until the schedule is resumed. Unfinished runs continue.',
 			'queue.pause': 'No task starts until the queue is resumed. Running tasks continue.',
 			'queue.resume': 'Waiting tasks start as soon as workers are free.',
@@ -145,6 +145,7 @@ export const T = {
 		invalidVariable: line => `"${line}" is not a variable; write NAME=VALUE.`,
 		select: name => `Select ${name}`,
 		selected: n => (n ? `${number(n)} selected` : 'Select all'),
+		unfinishedRuns: n => `This schedule has ${count(n, 'unfinished run')}.`,
 		checking: 'Checking what this affects…',
 		chooseQueues: 'These tasks are in several queues. Choose the queues to include.',
 		nothing: 'There is no task to which this applies.',
@@ -199,9 +200,9 @@ export const T = {
 		queueAlerts: 'Queue alerts',
 		lastDone: 'Last success',
 		history: 'History',
+		yaml: 'Export all',
 		allRuns: 'List all stored runs',
 		members: 'Members',
-		after: 'After members',
 	},
 
 	workerPage: {
