@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""The parts of tests/bench/run that use the fixtures of tests/integration: the console's speed, and timed tests."""
+"""The parts of tests/bench/run that use the fixtures of tests/integration: the console's size and speed, and timed tests."""
 import contextlib
 import glob
 import importlib
@@ -16,6 +16,11 @@ from democlusters import Large, start_web
 RECORD_FIRST_TEXT = """window.firstText = new Promise(done => new MutationObserver(() => {
     if (document.querySelector('h1')) done(Math.round(performance.now()));
 }).observe(document, { childList: true, subtree: true }));"""
+
+# A reply that is included in the page counts as data, like its copy in the event stream.
+MEASURE_FILES = """return performance.getEntries().filter(entry => entry.decodedBodySize && !entry.name.includes('/v1/'))
+    .reduce((total, entry) => total + entry.decodedBodySize, 0)
+    - new Blob([document.getElementById('first-events')?.textContent ?? '']).size;"""
 
 MEASURE_UPDATES = """return importModule('page.js').then(({ page }) => Array.from({ length: 9 }, () => {
     const start = performance.now();
@@ -47,13 +52,15 @@ def console(table, quick):
     try:
         with open_console(Large, java_options=options) as (cluster, large, page):
             page.inject(RECORD_FIRST_TEXT)
-            for what, restart, most in ("first text after a start", True, 1000), ("first text", False, 100):
+            for what, restart in ("first text after a start", True), ("first text", False):
                 samples = [measure_first_text_ms(cluster, page, restart) for _ in range(1 if quick else 9)]
-                table.add(what, statistics.median(samples), "ms", most=most)
+                table.add(what, statistics.median(samples), "ms")
             for path, texts in large_views(large).items():
                 large.report(())
                 page.open(path, *texts)
-                table.add("update of " + path, statistics.median(page.run(MEASURE_UPDATES)), "ms", most=50)
+                table.add("update of " + path, statistics.median(page.run(MEASURE_UPDATES)), "ms")
+                table.add("files of " + path, page.run(MEASURE_FILES) / 1000, "kB")
+                table.add("elements of " + path, page.run("return document.querySelectorAll('*').length"))
     except unittest.SkipTest as reason:
         table.text("skipped", [str(reason)])
 

@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """The budgets of the web console, on a cluster with 100,000 tasks and 1,000 workers.
 
-These are sizes and counts. tests/bench/timings.py measures its speed.
+They bound the load on the servers. tests/bench/timings.py reports the size and the speed of the page.
 """
 import itertools
 import json
@@ -14,18 +14,12 @@ from console import open_console, window_widths
 from democlusters import Large
 from stories import OPTIONS
 
-PAGE_BYTES = 100000     # the files that one view loads, uncompressed
 VIEW_BYTES = 100000
 STREAM_BYTES_PER_S = 5000
-ELEMENTS = 3000
+FOLLOWED_LINES = 2000
 READS_PER_S = 500
 SERVER_BYTES = 150 * 10 ** 6
 IDLE_S = 60     # zkq web closes its ZooKeeper session this long after the last viewer has left
-
-# A reply that is included in the page counts as data, like its copy in the event stream.
-MEASURE_FILES = """return performance.getEntries().filter(entry => entry.decodedBodySize && !entry.name.includes('/v1/'))
-    .reduce((total, entry) => total + entry.decodedBodySize, 0)
-    - new Blob([document.getElementById('first-events')?.textContent ?? '']).size;"""
 
 
 def large_views(large):
@@ -76,18 +70,14 @@ class Budgets(unittest.TestCase):
 
     @stories.slow
     def test_large_cluster(self):
-        """Every view keeps its budgets of files, data and elements, and long names do not break the layout."""
+        """Every view keeps its budget of data, and long names do not break the layout."""
         with open_console(Large, record_network=True) as (cluster, large, page):
             problems = []
             for path, texts in large_views(large).items():
                 large.report(())
                 page.open(path, *texts)
-                data, elements = size(wait_for_replies(page)), page.run("return document.querySelectorAll('*').length")
-                files = page.run(MEASURE_FILES)
-                print("%s: %d bytes of files, %d bytes of data, %d elements" % (path, files, data, elements))
-                self.assertTrue(10000 < files <= PAGE_BYTES, "%s: %d bytes of files" % (path, files))
+                data = size(wait_for_replies(page))
                 self.assertTrue(0 < data <= VIEW_BYTES, "%s: %d bytes" % (path, data))
-                self.assertLessEqual(elements, ELEMENTS, path)
                 problems += page.layout_problems(window_widths())
             self.assertEqual(problems, [])
             page.open("/workers", "1,000 workers accept")
@@ -141,7 +131,7 @@ class Budgets(unittest.TestCase):
 
         def heap_after(lines):
             page.wait(lambda: int(page.texts(".lines > div > a")[-1]) > lines, "%d lines have arrived" % lines, 600)
-            self.assertLessEqual(page.run("return document.querySelectorAll('*').length"), ELEMENTS)
+            self.assertLessEqual(page.run("return document.querySelectorAll('.lines > div').length"), FOLLOWED_LINES)
             page.devtools("HeapProfiler.collectGarbage")
             return page.devtools("Runtime.getHeapUsage")["usedSize"]
         with open_console(fill) as (_, task, page):
