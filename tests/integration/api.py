@@ -50,6 +50,8 @@ class Client:
 
     def __call__(self, method, /, error=None, until=None, **request):
         """Returns the reply with its items. until: the call is cancelled when this accepts an item."""
+        if isinstance(until, str):      # a time, for the request
+            request["until"], until = until, None
         items, replies, call = [], [], ctypes.c_void_p()
         on_item = OnItem(lambda _, text: items.append(json.loads(text)))
         on_reply = OnReply(lambda _, code, text: replies.append(json.loads(text)))

@@ -77,6 +77,13 @@ class Failures(unittest.TestCase):
         group, = call("failure.list")["groups"]
         self.assertEqual(run(*group["command"][1:], "--dry-run"), stopped + "  would run false (3)\n")
 
+        # A time range also limits the proposed retry.
+        cluster.zkq("run", "--", "false")
+        both, = call("failure.list")["groups"]
+        earlier, = call("failure.list", since="2000-01-01T00:00:00Z", until=both["last"]["ended"])["groups"]
+        self.assertEqual((earlier["count"], sum(earlier["histogram"])), (1, 1))
+        self.assertEqual(run(*earlier["command"][1:], "--dry-run"), stopped + "  would run false (3)\n")
+
     def check_lines(self, cluster, call, worker):
         # The kernel reports the order of writes but not their sizes, so the order is exact only with one line in each.
         script = r"""echo 1; echo 2; echo 3; echo warning >&2; printf '10%%\r99%%\r\n'
@@ -90,6 +97,10 @@ class Failures(unittest.TestCase):
         self.assertEqual(lines_of(last), followed[-2:])
         self.assertEqual({"time", "partial"} - set(last["items"][-1]["lines"][-1]), set())
         self.assertEqual(lines_of(call("task.output", id=task, numbered=True, first_line=4, lines=3)), followed[3:6])
+        for search, expected in (({"find": "WARN"}, [4]), ({"find_stream": "stderr"}, [4]), ({"find": "10%"}, []),
+                                 ({"find": "00", "lines": 2}, [100, 200]), ({"find": "n", "find_stream": "stdout"}, [301])):
+            found = lines_of(call("task.output", id=task, numbered=True, first_line=1, **search))
+            self.assertEqual(found, [followed[number - 1] for number in expected], search)
         skipped = call("task.output", id=task, stream="stderr", **{"from": 4})
         self.assertEqual([item["data"] for item in skipped["items"]], ["ing\n"])
         worker.terminate()

@@ -171,7 +171,9 @@ select_attempt(struct output *output, const char *worker, int attempt)
 	else if (fetch->attempt && fetch->attempt != attempt)
 		output->missed++;
 	if (lines && lines->attempt && lines->attempt != attempt)
-		*lines = (struct output_lines){ .call = output->call, .first = 1, .last = INT64_MAX };
+		*lines = (struct output_lines){
+			.call = output->call, .first = 1, .last = INT64_MAX, .filter = lines->filter
+		};
 	if (lines)
 		lines->attempt = attempt;
 	*fetch = (struct fetch){ .options = &output->options, .items = &output->items, .attempt = attempt };
@@ -801,6 +803,7 @@ choose_lines(struct output *output, const json_t *request)
 {
 	struct output_lines *lines = arena_alloc(&output->call->arena, sizeof *lines);
 	const int64_t first = get_int(request, "first_line", 0), count = output->options.lines;
+	const char *text = get_string(request, "find");
 
 	output->options.lines = 0;
 	output->items.lines = lines;
@@ -817,7 +820,12 @@ choose_lines(struct output *output, const json_t *request)
 	*lines = (struct output_lines){ .call = output->call,
 		.attempt = lines->attempt,
 		.first = first ? first : lines->count - count + 1,
-		.last = first && count ? first + count - 1 : INT64_MAX };
+		.last = INT64_MAX,
+		.filter = { .text = text,
+		    .text_len = text ? strlen(text) : 0,
+		    .omitted = { has_string(request, "find_stream", "stderr"),
+			has_string(request, "find_stream", "stdout") },
+		    .limit = first ? count : 0 } };
 }
 
 /* ---- the methods ---- */
@@ -869,6 +877,10 @@ deliver_output(struct zkq_call *call, const json_t *request, bool unencoded)
 		return call_fail(call, ZKQ_EINVAL, "from: cannot be combined with lines or timestamps");
 	if (json_object_get(request, "first_line") && !numbered)
 		return call_fail(call, ZKQ_EINVAL, "first_line: requires numbered");
+	if ((get_string(request, "find") || get_string(request, "find_stream")) && !get_count(request, "first_line"))
+		return call_fail(call, ZKQ_EINVAL, "find and find_stream: require first_line");
+	if (json_string_length(json_object_get(request, "find")) > LINE_FIND_MAX)
+		return call_fail(call, ZKQ_EINVAL, "find: expected at most %d bytes", LINE_FIND_MAX);
 	/* The timeout applies to the whole call. */
 	call->polling = true;
 	output.error = resolve_prefix(call, output.options.id, &output.id);
@@ -937,6 +949,8 @@ const struct method method_task_output = {
 	    (const struct param[]){
 		{ "id", PARAM_STRING, .required = true },
 		{ "attempt", PARAM_INTEGER, .min = 1, .max = INT32_MAX },
+		{ "find", PARAM_STRING, .console = true },
+		{ "find_stream", PARAM_STRING, .words = "stdout stderr", .console = true },
 		{ "first_line", PARAM_INTEGER, .min = 1, .max = INT32_MAX, .console = true },
 		{ "follow", .type = PARAM_BOOLEAN },
 		{ "from", PARAM_INTEGER, .min = 0, .max = INT64_MAX },

@@ -59,9 +59,11 @@ struct group {
 
 struct grouping {
 	struct zkq_call *call;
-	const char *queue;                    /* NULL = all */
-	int64_t period_ms, start_ms, step_ms; /* start_ms and step_ms are those of the histograms */
-	struct group *groups[2];              /* by FAILURE_FINAL and FAILURE_ATTEMPT: a hash by error hash */
+	const char *queue;         /* NULL = all */
+	int64_t period_ms;         /* 0 = the request has a start time instead */
+	int64_t start_ms, step_ms; /* of the histograms */
+	int64_t until_ms;          /* later failures are not listed, but they affect the fate of earlier ones */
+	struct group *groups[2];   /* by FAILURE_FINAL and FAILURE_ATTEMPT: a hash by error hash */
 	struct ended *ended;
 	int ended_count, ended_room;
 	struct ended *jobs; /* a hash of the jobs among them */
@@ -202,6 +204,8 @@ add_to_group(struct grouping *grouping, const struct failure *failure)
 	struct group *group;
 
 	assert(failure->kind != FAILURE_JOB);
+	if (ended_ms >= grouping->until_ms)
+		return;
 	HASH_FIND_STR(grouping->groups[failure->kind], failure->hash, group);
 	if (!group) {
 		group = arena_alloc(arena, sizeof *group);
@@ -344,8 +348,10 @@ describe_last(const struct grouping *grouping, const struct failure *last)
 	json_t *object = describe_attempt(&last->attempt);
 
 	put_id(object, "id", &last->id);
-	if (job)
+	if (job) {
 		put_id(object, "job_id", &job->failure.id);
+		put_string(object, "job_name", job->failure.name);
+	}
 	describe_member(object, &last->id);
 	put_string(object, "name", last->name);
 	put_string(object, "queue", last->id.queue);
@@ -366,8 +372,15 @@ propose_retry(const struct grouping *grouping, const struct group *group, json_t
 	snprintf(period, sizeof period, "%lld%s", (long long)(grouping->period_ms / (hours ? HOUR_MS : 1000)),
 	    hours ? "h" : "s");
 	put_time(request, "since", group->first_ms);
-	PUT_COMMAND(object, "zkq", "retry", "--error", hash, "--since", period, grouping->queue ? "--queue" : NULL,
+	if (grouping->until_ms != INT64_MAX)
+		put_time(request, "until", grouping->until_ms);
+	PUT_COMMAND(object, "zkq", "retry", "--error", hash, "--since",
+	    grouping->period_ms ? period : get_string(request, "since"), grouping->queue ? "--queue" : NULL,
 	    grouping->queue);
+	if (grouping->until_ms != INT64_MAX) {
+		add_string(json_object_get(object, "command"), "--until");
+		add_string(json_object_get(object, "command"), get_string(request, "until"));
+	}
 	put_action(object, "task.retry", request, group->count);
 }
 
@@ -476,25 +489,50 @@ read_outputs(struct zkq_call *call, json_t *groups)
 
 /* ---- the method ---- */
 
+static void
+find_earliest(void *context, const struct failure *failure)
+{
+	int64_t *earliest_ms = context;
+
+	*earliest_ms = MIN(*earliest_ms, failure->attempt.ended_wall_ms);
+}
+
+/* A start time may lie long before all results, so the histograms then begin at about the first failure. */
+static void
+scale_histograms(struct grouping *grouping, struct failure_scan *scan)
+{
+	const int64_t end_ms = MIN(grouping->until_ms, ensemble_clock_now(grouping->call->handle));
+	int64_t span_ms = grouping->period_ms, start_ms = scan->since_ms;
+
+	if (!span_ms) {
+		start_ms = end_ms;
+		failure_scan_each(scan, find_earliest, &start_ms);
+		span_ms = ((end_ms - start_ms) / HOUR_MS + 1) * HOUR_MS;
+		start_ms = end_ms - span_ms;
+	}
+	grouping->step_ms = span_ms / HISTOGRAM_STEPS;
+	grouping->start_ms = start_ms - start_ms % grouping->step_ms;
+}
+
+/* The range begins period_ms ago, or at since_ms if period_ms is 0. */
 static int
-read_failures(struct zkq_call *call, int64_t period_ms, struct open_failures *open)
+read_failures(struct zkq_call *call, int64_t period_ms, int64_t since_ms, int64_t until_ms, struct open_failures *open)
 {
 	const char *queue = get_string(call->request, "queue");
 	json_t *reply = open->reply;
-	struct failure_scan scan = {
-		.call = call, .queue = queue, .since_ms = ensemble_clock_now(call->handle) - period_ms
-	};
-	const int64_t step_ms = period_ms / HISTOGRAM_STEPS;
+	struct failure_scan scan = { .call = call,
+		.queue = queue,
+		.since_ms = period_ms ? ensemble_clock_now(call->handle) - period_ms : since_ms };
 	struct grouping grouping = { .call = call,
 		.queue = queue,
 		.period_ms = period_ms,
-		.start_ms = scan.since_ms - scan.since_ms % step_ms,
-		.step_ms = step_ms,
+		.until_ms = until_ms,
 		.keys = json_object(),
 		.wanted = json_object() };
 	int error = failure_scan_run(&scan);
 	const bool denied = error == ZKQ_ENOAUTH;
 
+	scale_histograms(&grouping, &scan);
 	/* A queue that may not be read must not hide the failures of the others. */
 	if (error == ZKQ_OK || denied) {
 		failure_scan_each(&scan, keep_failure, &grouping);
@@ -507,7 +545,7 @@ read_failures(struct zkq_call *call, int64_t period_ms, struct open_failures *op
 	put_int(reply, "unexamined", scan.unexamined + denied);
 	put_int(reply, "retried_unexamined", scan.unexamined + scan.unexamined_attempts);
 	put_time(reply, "histogram_start", grouping.start_ms);
-	put_ms(reply, "histogram_step_seconds", step_ms);
+	put_ms(reply, "histogram_step_seconds", grouping.step_ms);
 	HASH_CLEAR(hh, grouping.jobs);
 	free(grouping.ended);
 	json_decref(grouping.keys);
@@ -530,7 +568,7 @@ failures_load_with_snapshot(struct zkq_call *call, struct open_failures *failure
 	if (error != ZKQ_OK)
 		return error;
 	failures->reply = json_object();
-	error = read_failures(call, PROBLEM_PERIOD_MS, failures);
+	error = read_failures(call, PROBLEM_PERIOD_MS, 0, INT64_MAX, failures);
 	if (error == ZKQ_ENOAUTH)
 		json_object_clear(call->error);
 	else if (error != ZKQ_OK)
@@ -549,7 +587,10 @@ static int
 list_failures(struct zkq_call *call, const json_t *request)
 {
 	struct open_failures open = { .reply = json_incref(call->reply) };
-	const int error = read_failures(call, get_ms(request, "period_seconds", PROBLEM_PERIOD_MS), &open);
+	const int64_t period_ms =
+	    get_string(request, "since") ? 0 : get_ms(request, "period_seconds", PROBLEM_PERIOD_MS);
+	const int64_t until_ms = get_string(request, "until") ? get_time(request, "until") : INT64_MAX;
+	const int error = read_failures(call, period_ms, get_time(request, "since"), until_ms, &open);
 
 	open_failures_free(&open);
 	return error == ZKQ_OK ? read_outputs(call, json_object_get(call->reply, "groups")) : error;
@@ -561,6 +602,8 @@ const struct method method_failure_list = {
 	    (const struct param[]){
 		{ "period_seconds", PARAM_SECONDS, .min = 60000, .max = RETAIN_DEAD_AGE_MS },
 		{ "queue", PARAM_STRING, .check = check_queue_name },
+		{ "since", .type = PARAM_TIME },
+		{ "until", .type = PARAM_TIME },
 		{ 0 },
 	    },
 	.run = list_failures,
