@@ -18,6 +18,7 @@ const TABS = { overview: '/', jobs: '/jobs', schedules: '/schedules', workers: '
 const OLD = 10 * SECOND;
 const STALE = 30 * SECOND; // the header shows the age of old data, and stale data loses its colors
 const CONNECT_TIME = SECOND; // a new ZooKeeper session may take this long without being reported
+const MIN_WIDTH = 100; // of a chart; a window can be 1 pixel wide, for example during a screenshot
 const narrowScreen = matchMedia('(max-width: 999px)'); // as in style.css
 
 const $ = selector => document.querySelector(selector);
@@ -136,7 +137,7 @@ const keysDialog = () =>
 function measure() {
 	const oldWidth = page.width;
 	page.narrow = narrowScreen.matches;
-	page.width = document.body.clientWidth - (page.narrow ? 32 : 80);
+	page.width = Math.max(MIN_WIDTH, document.body.clientWidth - (page.narrow ? 32 : 80));
 	return page.width !== oldWidth;
 }
 
@@ -228,7 +229,7 @@ function onKey(event) {
 }
 
 function onClick(event) {
-	const anchor = event.target.closest('a:not([download])');
+	const anchor = event.target.closest('a:not([download], [target])');
 	// A click on the backdrop closes a dialog, unless it is part of the double click that has opened it.
 	if (event.target.matches('dialog') && event.detail < 2) event.target.close();
 	if (!anchor || event.ctrlKey || event.metaKey || event.shiftKey || event.altKey) return;

@@ -77,7 +77,7 @@ const STEPS = [SECOND, 5 * SECOND, 15 * SECOND, MINUTE, 5 * MINUTE, 15 * MINUTE,
 
 /** Maps times to pixels. Ticks follow the wall clock, so a day on which the clock changes has 23 or 25 hours. */
 export function timeAxis(start, end, left, right, spacing, short) {
-	const scale = (right - left) / (end - start);
+	const scale = Math.max(1, right - left) / Math.max(1, end - start);
 	const x = time => Math.round(10 * (left + scale * (Math.min(Math.max(time, start), end) - start))) / 10;
 	const step = STEPS.find(length => length * scale >= spacing) ?? DAY * Math.ceil(spacing / scale / DAY);
 	const grain = Math.min(step, 15 * MINUTE);
@@ -94,7 +94,8 @@ export function timeAxis(start, end, left, right, spacing, short) {
 		for (const tick of [...ticks].sort((a, b) => b.midnight - a.midnight)) {
 			const half = textWidth(tick.text) / 2;
 			if (tick.x - half < left || tick.x + half > right) continue;
-			if (taken.some(other => Math.abs(other.x - tick.x) < half + textWidth(other.text) / 2)) continue;
+			if (taken.some(other => Math.abs(other.x - tick.x) < half + textWidth(other.text) / 2))
+				continue;
 			taken.push(tick);
 			picture.label(tick.text, tick.x, y, tick.midnight && 'strong', 'middle');
 		}

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// The failures of the last 24 hours, grouped by error. The group in ?error=, or else the first, shows its output.
+// The failures of a time range, grouped by error. The group in ?error=, or else the first, shows its output.
 
 import { control } from './actions.js';
 import { styled } from './ansi.js';
@@ -7,13 +7,20 @@ import { box, drawing, fit, horizontal } from './charts.js';
 import { h } from './dom.js';
 import { SECOND, ms, number, when } from './format.js';
 import { address, amend, param, taskAddress } from './page.js';
+import { rangeControl, resolveTime } from './range.js';
 import { T } from './strings.js';
 import { headline, joined, link, showsTable, table, tableSwitch, taskName, workerLink } from './widgets.js';
 
 const S = T.failures;
 const C = T.column;
 
-export const watches = () => ({ failures: ['failure.list'] });
+/** Without a range, the list covers the same 24 hours as the count in the header. */
+const range = () => ({ since: param('since') ?? (param('until') && 'all'), until: param('until') });
+const listAddress = filter => address('/jobs', { ...filter, ...range(), since: range().since ?? '24h' });
+
+export const watches = () => ({
+	failures: ['failure.list', { since: resolveTime(range().since), until: resolveTime(range().until) }],
+});
 
 function histogram({ histogram: counts, count, first, last }) {
 	const picture = drawing();
@@ -32,7 +39,15 @@ function errorCell(group, isOpen) {
 			'div.cut',
 			h('a', { href: isOpen || !last.output ? lastTask : amend({ error }) }, h('code', group.title)),
 		),
-		h('div.cut.second', joined([T.ending(last), sources, group.done != null && S.outcome(group)])),
+		h(
+			'div.cut.second',
+			joined([
+				T.ending(last),
+				sources,
+				last.job_name && S.inJob(last.job_name),
+				group.done != null && S.outcome(group),
+			]),
+		),
 		isOpen &&
 			h(
 				'blockquote',
@@ -42,7 +57,7 @@ function errorCell(group, isOpen) {
 					link(lastTask, taskName(last)),
 					last.worker && [T.task.on, workerLink(last.worker)],
 					S.at(when(last.ended, 8)),
-					group.count > 1 && link(address('/jobs', { error }), S.listAll(group.count)),
+					group.count > 1 && link(listAddress({ error }), S.listAll(group.count)),
 				),
 				last.output
 					?.trimEnd()
@@ -64,13 +79,13 @@ const groupTable = (groups, open, more) =>
 			[C.tasks, 52, 'right', group => h('b', number(group.count))],
 			[C.error, 0, '', group => errorCell(group, group === open)],
 			[C.where, 130, '', where],
-			[C.lastDay, 182, 'wide', histogram],
+			[range().since ? C.time : C.lastDay, 182, 'wide', histogram],
 			[C.last, 86, 'second right', group => when(group.last.ended)],
 			[null, '27%', 'right below', control],
 		],
 		groups,
 		group => group.error_hash,
-		more > 0 && T.more(more),
+		more > 0 && link(listAddress({ state: 'failed' }), T.more(more)),
 	);
 
 const timeTable = ({ groups, retried, histogram_start: start, histogram_step_seconds: step }) =>
@@ -87,16 +102,23 @@ const timeTable = ({ groups, retried, histogram_start: start, histogram_step_sec
 		row => row.i + row.title,
 	);
 
-export function render({ failures }) {
-	if (!failures) return null;
-	const { groups, retried } = failures;
+const newestFirst = groups => [...groups].sort((a, b) => ms(b.last.ended) - ms(a.last.ended));
+
+export function render({ failures, errors }) {
+	if (!failures) return errors.failures && rangeControl('24h');
+	const [groups, retried] = [failures.groups, failures.retried].map(newestFirst);
 	const open = groups.find(group => group.error_hash === param('error')) ?? groups[0];
 	return [
 		h(
 			'div.spread',
-			headline(S.title(failures), S.summary, failures.unexamined > 0 && T.examined(failures)),
+			headline(
+				S.title(failures),
+				S.summary(range().since),
+				failures.unexamined > 0 && T.examined(failures),
+			),
 			groups.length + retried.length > 0 && tableSwitch('times'),
 		),
+		rangeControl('24h'),
 		showsTable('times')
 			? timeTable(failures)
 			: [

@@ -3,8 +3,9 @@
 
 import { selection, taskSteps } from './actions.js';
 import { h } from './dom.js';
-import { DAY, HOUR, MINUTE, SECOND, duration, now, number, sum, when } from './format.js';
+import { duration, number, sum, when } from './format.js';
 import { amend, jobAddress, param, taskAddress } from './page.js';
+import { rangeControl, resolveTime } from './range.js';
 import { T } from './strings.js';
 import {
 	PAGE_SIZE,
@@ -21,7 +22,7 @@ import {
 	taskName,
 } from './widgets.js';
 
-const FILTERS = ['queue', 'name', 'worker', 'user', 'schedule', 'error', 'since', 'until', 'job'];
+const FILTERS = ['queue', 'name', 'worker', 'user', 'schedule', 'error', 'job'];
 const FAILED = ['failed', 'timeout', 'lost', 'dead', 'expired'];
 const STATES = { running: ['running', 'stopping'], waiting: ['waiting', 'blocked', 'delayed', 'held'], failed: FAILED };
 const FIELDS = (
@@ -30,19 +31,6 @@ const FIELDS = (
 const MAX_EXAMINED = 500; // one second of the server's budget for reads; each round of a watch adds as many
 const S = T.jobs;
 const C = T.column;
-
-const times = new Map(); // a relative time is resolved once, so that the request stays the same
-
-/** Resolves a time such as "2h". Other values are left to the server. */
-function resolveTime(text) {
-	const [, count, unit] = /^(\d+)([smhd])$/.exec(text) ?? [];
-	if (unit && !times.has(text))
-		times.set(
-			text,
-			new Date(now() - count * { s: SECOND, m: MINUTE, h: HOUR, d: DAY }[unit]).toISOString(),
-		);
-	return times.get(text) ?? text;
-}
 
 /** The request of task.list for the filters that get(name) returns. */
 export const listRequest = (get, count) => ({
@@ -115,12 +103,12 @@ const readableQueues = ({ queues }) =>
 
 export function render({ list, overview, errors }) {
 	if (errors.list && overview?.queues.some(queue => queue.unreadable)) return readableQueues(overview);
-	if (!list) return null;
+	if (!list) return [!errors.list && headline(T.loading), filters(), rangeControl('all')];
 	const items = list.items.filter(item => !item.error);
 	const depth = Number(param('depth')) || MAX_EXAMINED;
 	const isSearching = list.unexamined > 0 && items.length < PAGE_SIZE;
 	const { checkbox, bar } = selection('task.cancel', items, item => item.id, taskSteps);
-	const isFiltered = param('state') || FILTERS.some(param);
+	const isFiltered = ['state', 'since', 'until', ...FILTERS].some(param);
 	const total = list.matching ?? (Number(param('from')) || 0) + items.length + (list.truncated ? 1 : 0);
 	return [
 		headline(
@@ -128,6 +116,7 @@ export function render({ list, overview, errors }) {
 			!isFiltered && overview && T.overview.totals(overview.summary),
 		),
 		filters(),
+		rangeControl('all'),
 		bar,
 		table(
 			'jobs stack',

@@ -21,6 +21,7 @@ dist_console_DATA = \
 	%D%/preview.js \
 	%D%/problems.js \
 	%D%/queue.js \
+	%D%/range.js \
 	%D%/schedule.js \
 	%D%/schedules.js \
 	%D%/search.js \

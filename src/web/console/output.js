@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// The output of one attempt. Memory holds up to MAX_LINES lines, and the document a window of them that moves as the
-// user scrolls. Lines of the window that are not in memory are fetched.
+// The output of one attempt. Every loaded line is in the document, so the browser's own keys, selection and find work.
+// A filter (?find=, ?stderr=) is applied to the whole output by the server, and the pane then lists the matching lines.
 
 import { styled } from './ansi.js';
 import { call } from './api.js';
@@ -10,216 +10,310 @@ import { amend, go, page, param, toggled } from './page.js';
 import { T } from './strings.js';
 import { isLive, link } from './widgets.js';
 
-const MAX_LINES = 5000;
-const BATCH = 500;
-const WINDOW = 200; // lines in the document; more than the tallest screen shows
-const SHIFT = 50;
-const MARGIN = 200; // the window moves by SHIFT lines when its edge is within MARGIN pixels
+const BATCH = 2000; // lines that are loaded at once
+const MAX_LINES = 10000; // in the document; with more, a change of the layout takes seconds
+const MAX_FIND_LENGTH = 80; // characters; in UTF-8 they fit the 256 bytes that task.output accepts
+const TYPING_PAUSE = 400; // milliseconds; each search reads the whole output
+const NO_FILTER = { find: null, stderr: null, from: null };
 const S = T.output;
 
+// lines: those in the document, in order, and consecutive unless there is a filter. tail: the last BATCH of the output.
 let log = {};
+let typingTimer;
 
 const scroller = () => document.querySelector('.lines');
-const targetLine = () => Number(/^#L(\d+)$/.exec(location.hash)?.[1]);
-const lastWindow = () => Math.max(1, log.last - WINDOW + 1);
+const targetLine = () => Number(/^#L(\d+)$/.exec(location.hash)?.[1]) || null;
+const isFiltered = () => Boolean(param('find') || param('stderr'));
+const lastNumber = lines => lines.at(-1)?.number ?? 0;
+const showsEnd = () => lastNumber(log.lines) >= lastNumber(log.tail);
 
-function store({ lines = [] }) {
-	for (const line of lines) {
-		log.lines.set(line.number, line);
-		log.last = Math.max(log.last, line.number);
+/** The address to which a line number is appended. It names the attempt, so that a link survives a retry. */
+const lineAddress = () => amend({ ...NO_FILTER, q: null, attempt: log.attempt }) + '#L';
+
+// ---- loading ----
+
+/** A line replaces an earlier version of itself, which had not ended or was sent before a reconnection. */
+function merge(lines, added) {
+	const byNumber = new Map([...lines, ...added].map(line => [line.number, line]));
+	return [...byNumber.values()].sort((a, b) => a.number - b.number);
+}
+
+/** Drops the lines before a gap. The stream skips lines if the task wrote many while the tab was hidden. */
+const afterLastGap = lines => lines.slice(lines.findLastIndex((line, i) => lines[i - 1]?.number !== line.number - 1));
+
+function onLines({ lines = [] }) {
+	log.tail = afterLastGap(merge(log.tail, lines)).slice(-BATCH);
+	if (log.following) {
+		log.lines = log.tail;
+	} else {
+		const first = log.lines[0]?.number;
+		log.lines = merge(log.lines, lines)
+			.filter(line => line.number >= first)
+			.filter((line, i) => line.number === first + i && i < MAX_LINES);
 	}
-	for (const number of log.lines.keys()) {
-		if (log.lines.size <= MAX_LINES) break;
-		if (log.following || Math.abs(number - log.top) > BATCH) log.lines.delete(number);
-	}
+}
+
+function onMatches({ lines = [] }) {
+	log.lines = merge(log.lines, lines);
 }
 
 export function outputWatch(id, attempt) {
-	if (log.id !== id || log.attempt !== attempt)
-		log = { id, attempt, lines: new Map(), last: 0, top: 1, following: true };
-	return attempt && ['task.output', { id, attempt, numbered: true, lines: BATCH, follow: true }, store];
+	const filter = isFiltered() && {
+		find: param('find'),
+		find_stream: param('stderr') && 'stderr',
+		first_line: Number(param('from')) || 1,
+	};
+	const request = { id, attempt, numbered: true, lines: BATCH, follow: true, ...filter };
+	const key = JSON.stringify(request);
+	if (log.key !== key) log = { key, id, attempt, lines: [], tail: [], following: !filter };
+	return attempt && ['task.output', request, filter ? onMatches : onLines];
 }
 
-async function load(first_line, lines) {
-	const current = log;
+/** Fetches lines, and shows what combine(lines) returns. A later call supersedes this one. */
+async function load(first_line, count, combine) {
 	const { id, attempt } = log;
-	if (log.loading || log.requested === first_line + ' ' + lines) return;
-	Object.assign(log, { loading: true, requested: first_line + ' ' + lines });
-	const reply = await call('task.output', { id, attempt, numbered: true, first_line, lines });
-	current.loading = false;
-	if (reply.error) {
-		current.requested = null; // the next redraw tries again
-		return;
-	}
-	if (current === log) reply.items?.forEach(store);
+	const loading = new AbortController();
+	log.loading?.abort();
+	Object.assign(log, { loading, following: false, problem: null });
+	const request = { id, attempt, numbered: true, first_line, lines: count };
+	const reply = await call('task.output', request, loading.signal);
+	if (log.loading !== loading) return;
+	Object.assign(log, { loading: null, problem: reply.error ?? reply.incomplete });
+	// The lines that a result keeps have other numbers than those of the whole output.
+	const items = reply.error || reply.source === 'tail' ? [] : reply.items;
+	const lines = items.flatMap(item => item.lines ?? []);
+	if (lines.length) log.lines = combine(merge([], lines));
+	else if (log.seeking) log.lines = log.tail;
+	redrawInPlace();
+}
+
+function loadEarlier() {
+	const end = log.lines[0].number;
+	const first = Math.max(1, end - BATCH);
+	load(first, end - first, lines => merge(lines, log.lines).slice(0, MAX_LINES));
 	page.redraw();
 }
 
-const matches = (line, text) =>
-	line.text
-		.replace(/\x1b\[[\d;]*m/g, '')
-		.toLowerCase()
-		.includes(text.toLowerCase());
-
-/** Runs a change of the window, and keeps the visible lines where they are on the screen. */
-function moveWindow(top) {
-	const element = scroller();
-	const anchor = element.children[top > log.top ? element.children.length - 2 : 0];
-	const before = anchor.offsetTop - element.scrollTop;
-	log.top = top;
+function loadLater() {
+	load(lastNumber(log.lines) + 1, BATCH, lines => merge(log.lines, lines).slice(-MAX_LINES));
 	page.redraw();
-	element.scrollTop = anchor.offsetTop - before;
+}
+
+// ---- scrolling ----
+
+/** Keeps the visible lines where they are on the screen while others are added or removed above them. */
+function redrawInPlace() {
+	const element = scroller();
+	if (!element || log.seeking) return page.redraw();
+	const anchor = [...element.querySelectorAll('div')].find(row => row.offsetTop >= element.scrollTop);
+	const distance = anchor?.offsetTop - element.scrollTop;
+	page.redraw();
+	if (anchor?.isConnected) element.scrollTop = anchor.offsetTop - distance;
+}
+
+/** Reacts to a new line number in the address. */
+function seekTarget() {
+	const target = targetLine();
+	if (target === log.target || !log.attempt || isFiltered()) return;
+	log.target = target;
+	if (!target) return;
+	log.loading?.abort();
+	Object.assign(log, { following: false, seeking: true, loading: null });
+	if (!log.lines.some(line => line.number === target))
+		load(Math.max(1, target - BATCH / 2), BATCH, lines => lines);
+}
+
+function goToEnd() {
+	log.loading?.abort();
+	Object.assign(log, { lines: log.tail, following: true, seeking: false, loading: null, problem: null });
+	go(amend({}), true);
 }
 
 function onScroll({ target: { scrollTop, scrollHeight, clientHeight } }) {
-	const below = scrollHeight - scrollTop - clientHeight;
+	if (isFiltered() || log.loading) return;
+	const isAtEnd = showsEnd() && scrollHeight - scrollTop - clientHeight < 4;
 	const wasFollowing = log.following;
-	log.following = (log.top >= lastWindow() && below < 4) || (wasFollowing && scrollTop >= log.scrollTop);
-	if (!log.following && scrollTop < MARGIN && log.top > 1) moveWindow(Math.max(1, log.top - SHIFT));
-	else if (!log.following && below < MARGIN && log.top < lastWindow())
-		moveWindow(Math.min(lastWindow(), log.top + SHIFT));
-	else if (log.following !== wasFollowing) page.redraw();
+	log.following = (isAtEnd && !log.target) || (wasFollowing && scrollTop >= log.scrollTop);
+	if (log.following !== wasFollowing) page.redraw();
+}
+
+function onKey(event) {
+	const { key, currentTarget: element } = event;
+	if (key === 'a' && (event.ctrlKey || event.metaKey)) {
+		getSelection().selectAllChildren(element);
+	} else if ((key === 'Home' || key === 'End') && !event.shiftKey) {
+		// The browser would animate this, and new output would interrupt the animation.
+		element.scrollTop = key === 'Home' ? 0 : element.scrollHeight;
+		onScroll({ target: element });
+	} else {
+		return;
+	}
+	event.preventDefault();
 }
 
 export function afterUpdate() {
 	const element = scroller();
-	const target = element?.querySelector('.target');
 	if (!element) return;
+	const field = document.querySelector('.output input');
+	if (field && !typingTimer && field.value !== (param('find') ?? '')) field.value = param('find') ?? '';
 	if (log.following) {
 		element.scrollTop = element.scrollHeight;
 		log.scrollTop = element.scrollTop;
-	} else if (log.seeking && target && !log.loading) {
-		element.scrollTop = target.offsetTop - element.clientHeight / 3;
+	} else if (log.seeking && !log.loading) {
+		const top = element.querySelector('.target')?.offsetTop;
 		log.seeking = false;
+		if (top === undefined)
+			log.following = true; // the output has no such line
+		else if (top < element.scrollTop || top > element.scrollTop + 0.9 * element.clientHeight)
+			element.scrollTop = top - element.clientHeight / 3;
 	}
 }
 
-/** Moves the window to the line in the address or to the end, fetches what it lacks, and returns its line numbers. */
-function windowNumbers() {
-	const target = targetLine();
-	const selection = getSelection();
-	if (target && target !== log.target && log.last) {
-		Object.assign(log, {
-			target,
-			following: false,
-			seeking: true,
-			top: Math.max(1, Math.min(target - WINDOW / 2, lastWindow())),
-		});
-	}
-	if (!selection.isCollapsed && scroller()?.contains(selection.anchorNode)) log.following = false;
-	if (log.following) log.top = lastWindow();
-	const numbers = Array.from({ length: Math.min(WINDOW, log.last - log.top + 1) }, (_, i) => log.top + i);
-	if (numbers.some(number => !log.lines.has(number))) load(Math.max(1, log.top - (BATCH - WINDOW) / 2), BATCH);
-	return numbers;
-}
+// ---- drawing ----
 
 function findField() {
-	const text = param('find');
-	const found = text ? [...log.lines.values()].filter(line => matches(line, text)).map(line => line.number) : [];
-	found.sort((a, b) => a - b);
-	const onkeydown = ({ key, shiftKey }) => {
-		const next = shiftKey
-			? (found.findLast(n => n < targetLine()) ?? found.at(-1))
-			: (found.find(n => n > targetLine()) ?? found[0]);
-		if (key === 'Enter' && next) go(amend({}) + '#L' + next, true);
-		if (key === 'Escape') scroller().focus();
+	const search = field => {
+		clearTimeout(typingTimer);
+		typingTimer = null;
+		const line = /^#(\d+)$/.exec(field.value)?.[1];
+		if (!field.isConnected) return;
+		if (line) go(lineAddress() + line);
+		else go(amend({ find: field.value, from: null }), isFiltered());
 	};
-	const onfocus = () =>
-		log.lines.size < Math.min(log.last, MAX_LINES) &&
-		load(Math.max(1, log.last - MAX_LINES + 1), MAX_LINES);
-	const oninput = ({ target }) => go(amend({ find: target.value }) + location.hash, true);
 	return h(
 		'label',
-		{ class: !text && 'wide' },
-		text && S.matches(found.length, log.lines.size, log.last),
-		h('input', { placeholder: S.find, 'aria-label': S.find, value: text, oninput, onkeydown, onfocus }),
-		h('kbd', 'f'),
+		h('input', {
+			placeholder: S.find,
+			'aria-label': S.find,
+			maxlength: MAX_FIND_LENGTH,
+			oninput({ target }) {
+				clearTimeout(typingTimer);
+				// A line number is complete only with Enter.
+				typingTimer = setTimeout(
+					() => /^#\d*$/.test(target.value) || search(target),
+					TYPING_PAUSE,
+				);
+			},
+			onkeydown({ key, target }) {
+				if (key === 'Enter') search(target);
+				if (key === 'Escape') scroller().focus();
+			},
+		}),
+		h('kbd.wide', 'f'),
 	);
 }
 
-function lineRow(number, started) {
-	const line = log.lines.get(number) ?? { text: '…' };
-	const text = param('find');
-	const time =
-		line.time &&
-		(param('time') ? '+' + stopwatch(Math.max(0, ms(line.time) - ms(started))) : clock(line.time, 12));
-	const classes = [line.stream, number === targetLine() && 'target', text && matches(line, text) && 'match'];
-	return h(
-		'div',
-		{ key: number, class: classes.filter(Boolean).join(' ') },
-		h('a', { href: amend({}) + '#L' + number, tabindex: -1 }, number),
-		h('time.wide', time),
-		h('span', styled(line.text), line.truncated && '…'),
-	);
+function rawLink(text, attributes = { target: '_blank' }) {
+	const stream = param('stderr') ? '&stream=stderr' : '';
+	const href = `/v1/tasks/${encodeURIComponent(log.id)}/output?attempt=${log.attempt}${stream}`;
+	return h('a', { href, ...attributes }, text);
+}
+
+/** update() skips a description that it has already applied, so each line keeps its own until a setting changes. */
+function lineRows(started) {
+	const address = lineAddress();
+	const formatTime = param('time')
+		? time => '+' + stopwatch(Math.max(0, ms(time) - ms(started)))
+		: time => clock(time, 12);
+	const describe = (line, marker = '') =>
+		h(
+			'div',
+			{ key: line.number, class: line.stream + marker },
+			h('a', { href: address + line.number, tabindex: isFiltered() ? null : -1 }, line.number),
+			h('time.wide', line.time && formatTime(line.time)),
+			h('span', styled(line.text), line.truncated && rawLink(S.truncated)),
+		);
+	if (log.settings !== address + started)
+		Object.assign(log, { settings: address + started, rows: new WeakMap() });
+	return log.lines.map(line => {
+		if (line.number === log.target) return describe(line, ' target');
+		if (!log.rows.has(line)) log.rows.set(line, describe(line));
+		return log.rows.get(line);
+	});
+}
+
+const loadButton = (text, onclick) =>
+	h('p.second', { key: text }, h('button.link', { onclick }, log.loading ? T.loading : text));
+
+function filterFooter(isOpen, end) {
+	const count = log.lines.length;
+	const isFull = count >= BATCH;
+	return [
+		h('span', end || isOpen || isFull ? S.matches(count, isFull || !end || end.incomplete, param('from')) : S.searching),
+		isFull && link(amend({ from: lastNumber(log.lines) + 1 }), T.next),
+		link(amend(NO_FILTER), S.allLines),
+	];
 }
 
 function footer(isOpen, end) {
-	const resume = () => {
-		Object.assign(log, { following: true, target: null });
-		go(amend({}), true);
-	};
 	if (!log.attempt) return S.notStarted;
-	if (end?.incomplete) return h('span.amber', end.source === 'tail' && S.tailOnly, end.incomplete.message);
-	if (!log.following) return h('button.link', { onclick: resume }, isOpen ? S.resume : S.toEnd);
-	return isOpen ? h('span', h('span.dot.blue'), S.following) : !end ? T.loading : log.last ? S.complete : S.empty;
+	if (isFiltered()) return filterFooter(isOpen, end);
+	if (!log.following) return h('button.link', { onclick: goToEnd }, isOpen ? S.resume : S.toEnd);
+	if (isOpen) return h('span', h('span.dot.blue'), S.following);
+	if (!end) return T.loading;
+	return !end.incomplete && (log.lines.length ? S.complete : S.empty);
+}
+
+function toolbar(attempts, shown) {
+	const option = (name, [label, set, unset]) =>
+		h('span.wide', label, link(toggled(name), param(name) ? set : unset));
+	const choice = (params, isCurrent, text) =>
+		h('a', { href: amend({ ...params, from: null }), 'aria-current': isCurrent || null }, text);
+	const isStderr = Boolean(param('stderr'));
+	return h(
+		'div.inline',
+		h('h2', h('b', S.title)),
+		attempts
+			.filter((each, i) => i < 3 || each === shown)
+			.map(each => choice({ attempt: each.attempt }, each === shown, S.attempt(each.attempt))),
+		log.tail.length > 0 && h('span', S.lines(lastNumber(log.tail))),
+		log.attempt && [
+			choice({ stderr: !isStderr && 1 }, isStderr, S.stderr(shown?.stderr_bytes)),
+			findField(),
+			option('time', S.time),
+			option('nowrap', S.wrap),
+			rawLink(S.raw),
+			rawLink(S.download, { download: `${log.id}.log` }),
+		],
+	);
 }
 
 /** attempts: latest first. end: the reply of task.output, once the output has ended. */
 export function outputPane(task, attempt, attempts, end) {
 	const shown = attempts.find(each => each.attempt === attempt);
 	const isOpen = !end && shown && isLive(shown);
-	const stderr = [...log.lines.values()].filter(line => line.stream === 'stderr').length;
-	const option = (name, [label, set, unset]) =>
-		h('span.wide', label, link(toggled(name), param(name) ? set : unset));
-	const download = `/v1/tasks/${encodeURIComponent(task.id)}/output?attempt=${attempt}`;
+	const selection = getSelection();
+	if (!selection.isCollapsed && scroller()?.contains(selection.anchorNode)) log.following = false;
+	seekTarget();
+	const hasEarlier = !isFiltered() && log.lines[0]?.number > 1;
+	const problem = end?.incomplete ?? log.problem;
 	return h(
 		'div.output',
-		h(
-			'div.inline',
-			h('h2', h('b', S.title)),
-			attempts
-				.filter((each, i) => i < 3 || each === shown)
-				.map(each =>
-					h(
-						'a',
-						{
-							href: amend({ attempt: each.attempt }),
-							'aria-current': each === shown,
-						},
-						S.attempt(each.attempt),
-					),
-				),
-			log.last > 0 &&
-				h(
-					'span.wide',
-					h('a', { href: amend({}) + '#L1' }, S.lines(log.last)),
-					stderr > 0 && [
-						', ',
-						h('span.stderr', S.stderr(stderr, log.lines.size < log.last)),
-					],
-				),
-			attempt && [
-				findField(),
-				option('time', S.time),
-				option('nowrap', S.wrap),
-				h('a', { href: download, download: `${task.id}.log` }, S.download),
-			],
-		),
+		toolbar(attempts, shown),
 		h(
 			'div.lines',
 			{
-				key: attempt,
+				key: log.key,
 				class: param('nowrap') && 'nowrap',
 				onscroll: onScroll,
+				onkeydown: onKey,
 				tabindex: 0,
 				role: 'region',
 				'aria-label': S.title,
 			},
-			windowNumbers().map(number => lineRow(number, shown?.started ?? shown?.claimed)),
-			attempt && !end && !log.last
+			hasEarlier && loadButton(S.earlier, loadEarlier),
+			lineRows(shown?.started ?? shown?.claimed),
+			!showsEnd() && loadButton(S.later, loadLater),
+			attempt && !end && !log.lines.length && !isFiltered()
 				? h('p.second', S.waiting)
-				: isOpen && log.top >= lastWindow() && h('span.cursor'),
+				: isOpen && showsEnd() && h('span.cursor'),
 		),
-		h('div.inline', footer(isOpen, end)),
+		h(
+			'div.inline',
+			problem && h('span.amber', end?.source === 'tail' && S.tailOnly, problem.message),
+			footer(isOpen, end),
+			hasEarlier &&
+				h('a.link', { href: lineAddress() + 1, onclick: () => (log.target = null) }, S.toStart),
+		),
 	);
 }

@@ -264,7 +264,7 @@ const queueTable = ({ queues, queues_more }, history) =>
 			[
 				C.rate,
 				72,
-				'right',
+				'right wide',
 				row => (history ? number(history.queues?.[row.name]?.done_per_minute ?? 0) : UNKNOWN),
 			],
 		],

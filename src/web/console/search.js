@@ -7,6 +7,7 @@ import { shellLine, when } from './format.js';
 import { itemAddress, listRequest } from './jobs.js';
 import { address, go, page, param, queueAddress, setQuery, taskAddress, workerAddress } from './page.js';
 import { problemAddress, problemMark } from './problems.js';
+import { resolveTime } from './range.js';
 import { T } from './strings.js';
 import { WORKER_MARKS, copy, mark, markOf, scheduleAddress, second, taskName } from './widgets.js';
 
@@ -178,7 +179,7 @@ export function searchDialog(overview) {
 		search = { initial: param('q').trimStart() };
 		fetchInto('workers', 'worker.list', { brief: true });
 		fetchInto('schedules', 'schedule.list', { brief: true, count: MAX_SCHEDULES });
-		fetchInto('failures', 'failure.list', {});
+		fetchInto('failures', 'failure.list', { since: resolveTime('all') });
 	}
 	const query = parse(param('q') ?? '');
 	const filters = taskFilters(query);

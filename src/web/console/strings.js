@@ -2,7 +2,7 @@
 // All text of the console, except what the API delivers. Functions build sentences from values.
 // Use the words of the command line. A state is shown as the API names it.
 
-import { MINUTE, duration, number, when, zone } from './format.js';
+import { MINUTE, bytes, duration, number, when, zone } from './format.js';
 
 const count = (n, one, many = one + 's') => `${number(n)} ${n === 1 ? one : many}`;
 const tasks = n => count(n, 'task');
@@ -550,17 +550,32 @@ export const T = {
 		lost: (state, time) => `${state === 'waiting' ? 'runs again' : `becomes ${state}`} after ${time}`,
 	},
 
+	range: {
+		presets: { '1h': 'last hour', '24h': '24 hours', '7d': '7 days', all: 'all history' },
+		since: 'from ',
+		until: 'to ',
+	},
 	output: {
 		title: 'Output',
-		find: 'Find in output',
+		find: 'Find text or #line',
+		raw: 'Raw',
 		download: 'Download',
 		time: ['time: ', 'since start', 'of day'],
 		wrap: ['wrap: ', 'off', 'on'],
 		attempt: n => `attempt ${n}`,
 		lines: n => count(n, 'line'),
-		stderr: (n, more) => `${number(n)}${more ? '+' : ''} on stderr`,
-		matches: (n, searched, all) =>
-			`${count(n, 'match', 'matches')}${searched < all ? ` in ${count(searched, 'line')}` : ''} `,
+		stderr: size => 'stderr only' + (size ? ` (${bytes(size)})` : ''),
+		matches: (n, more, from) =>
+			count(n, 'matching line') +
+			(from ? ` from line ${number(from)}` : '') +
+			(more ? ' so far.' : '.') +
+			(n ? ' A line number opens its context.' : ''),
+		searching: 'Searching the whole output…',
+		allLines: 'Show all lines',
+		earlier: 'Load earlier lines',
+		later: 'Load later lines',
+		truncated: '… (continued in the raw output)',
+		toStart: 'Go to the start',
 		following: 'Following the output. Scroll up to stop.',
 		resume: 'Follow the output',
 		toEnd: 'Go to the end',
@@ -666,7 +681,10 @@ export const T = {
 					: 'No tasks failed.'
 				: capitalize(atLeast(unexamined, tasks(n))) +
 					` failed, with ${count(causes, 'distinct error')}.`,
-		summary: 'In the last 24 hours. Errors that differ only in numbers, paths and IDs are grouped.',
+		inJob: name => `latest in job ${name}`,
+		summary: hasRange =>
+			(hasRange ? 'In the chosen period. ' : 'In the last 24 hours. ') +
+			'Errors that differ only in numbers, paths and IDs are grouped.',
 		retried: 'Failed attempts that were retried automatically',
 		latest: 'Latest: ',
 		at: time => ` at ${time}. `,

@@ -7,7 +7,7 @@ import { SECOND, age, number, shellLine } from './format.js';
 import { address, amend, page, param, queueAddress, toggled, workerAddress } from './page.js';
 import { T } from './strings.js';
 
-export const PAGE_SIZE = 100; // rows; keeps the document under 3,000 elements
+export const PAGE_SIZE = 100; // rows; a table is redrawn every second
 const TOAST_TIME = 8 * SECOND;
 
 export const second = (...content) => h('span.second', content);

@@ -1,0 +1,72 @@
+// SPDX-License-Identifier: Apache-2.0
+// The time range of a list: the parameters "since" and "until" of the address, and the control that sets them.
+
+import { h } from './dom.js';
+import { DAY, HOUR, MINUTE, SECOND, ms, now, wallTime } from './format.js';
+import { amend, go, param } from './page.js';
+import { T } from './strings.js';
+
+const UNITS = { s: SECOND, m: MINUTE, h: HOUR, d: DAY, w: 7 * DAY };
+const WEEKDAYS = ['sunday', 'monday', 'tuesday', 'wednesday', 'thursday', 'friday', 'saturday'];
+const S = T.range;
+
+const resolved = new Map(); // a relative time is resolved once, so that the request stays the same
+
+/** Converts between milliseconds and "2026-12-25T22:00" in the displayed time zone. */
+const formatLocal = time => new Date(wallTime(time)).toISOString().slice(0, 16);
+const parseLocal = text => ms(text + (param('utc') ? 'Z' : ''));
+
+/** Returns milliseconds, or NaN. A day stands for its beginning. */
+function parseTime(text) {
+	const [, count, unit] = /^(\d+)([smhdw])$/.exec(text) ?? [];
+	if (unit) return now() - count * UNITS[unit];
+	if (text === 'all') return DAY; // to the server, 0 means that no time is given
+	if (/^\d{4}-\d\d-\d\d(T\d\d:\d\d)?$/.test(text)) return parseLocal((text + 'T00:00').slice(0, 16));
+	for (let daysAgo = 0; daysAgo < WEEKDAYS.length; daysAgo++) {
+		const day = new Date(wallTime(now()) - daysAgo * DAY);
+		const weekday = WEEKDAYS[day.getUTCDay()];
+		if ([weekday, weekday.slice(0, 3), ['today', 'yesterday'][daysAgo]].includes(text.toLowerCase()))
+			return parseTime(day.toISOString().slice(0, 10));
+	}
+	return NaN;
+}
+
+/** Resolves "2h", "friday", "2026-12-25" or "all" to RFC 3339. Other values are left to the server. */
+export function resolveTime(text) {
+	const key = text + param('utc');
+	if (text && !resolved.has(key)) resolved.set(key, new Date(parseTime(text)).toJSON() ?? text);
+	return resolved.get(key);
+}
+
+/** The address gets the time in UTC, so that a link means the same in every time zone. */
+function timeField(name, label) {
+	const time = param(name) === 'all' ? NaN : ms(resolveTime(param(name)));
+	const value = time > 0 ? formatLocal(time) : '';
+	const apply = ({ target }) =>
+		target.value !== value && go(amend({ [name]: new Date(parseLocal(target.value)).toJSON(), from: 0 }));
+	// Every typed digit is a change, so the value is applied only when the user has finished.
+	const onkeydown = event => event.key === 'Enter' && event.target.blur();
+	const onblur = event => setTimeout(apply, 0, { target: event.target });
+	return h('label', label, h('input', { key: value, type: 'datetime-local', value, onblur, onkeydown }));
+}
+
+/** preset: the period that the view shows if the address has no range. */
+export function rangeControl(preset) {
+	const current = !param('until') && (param('since') ?? preset);
+	const choice = ([since, text]) =>
+		h(
+			'a',
+			{
+				href: amend({ since: since !== preset && since, until: null, from: 0 }),
+				'aria-current': since === current,
+				onclick: () => resolved.clear(),
+			},
+			text,
+		);
+	return h(
+		'div.range.inline.second',
+		Object.entries(S.presets).map(choice),
+		timeField('since', S.since),
+		timeField('until', S.until),
+	);
+}
