@@ -2,12 +2,13 @@
 # SPDX-License-Identifier: Apache-2.0
 """Prepared clusters for the tests of the web console, and for looking at the console by hand.
 
-    tests/integration/democlusters.py --build=BUILD [--allow-actions] office|large|empty
+    tests/integration/democlusters.py --build=BUILD [--allow-actions] office|day|large|empty
 
 starts one of them, prints its environment and the link to the console, and keeps it running until Ctrl-C.
 
 office  Real daemons and tasks: five queues, labelled workers, an array, a graph, a rolling run, schedules, a task with
         coloured output, and the five problems of PROBLEMS. Only the previous 24 hours are written as znodes.
+day     A day of ordinary random work, and some running jobs; see workday.py.
 large   100,000 tasks and 1,000 workers with names of 64 characters. All are znodes, and no daemon runs.
 empty   A dispatcher and a worker, and no task.
 """
@@ -386,19 +387,26 @@ def start_empty(cluster):
     cluster.ready(1)
 
 
+def start_day(cluster, seed=None):
+    from workday import Workday     # it imports this module
+    day = Workday(cluster, seed)
+    day.start_work()
+    return day
+
+
 def main():
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("--build", default=".", type=os.path.abspath, metavar="DIR", help="the build directory")
     parser.add_argument("--allow-actions", action="store_true", help="pass this option to zkq-web")
-    parser.add_argument("kind", choices=("office", "large", "empty"))
+    parser.add_argument("kind", choices=("office", "day", "large", "empty"))
     parser.parse_args(namespace=OPTIONS)
     logging.getLogger("kazoo").setLevel(logging.CRITICAL)
     for number in (signal.SIGINT, signal.SIGTERM, signal.SIGHUP):
         signal.signal(number, lambda *_: sys.exit(0))
     Cluster.log_level = "info"
     with Cluster() as cluster:
-        content = {"office": lambda _: Office(cluster, moving=True), "large": Large, "empty": start_empty}[
-            OPTIONS.kind](cluster)
+        content = {"office": lambda _: Office(cluster, moving=True), "day": start_day, "large": Large,
+                   "empty": start_empty}[OPTIONS.kind](cluster)
         ids = content.ids if content else {}
         print("export ZKQ_ZK=%s ZKQ_CONFIG=/dev/null" % cluster.ensemble.connect_string)
         print("".join("# %s: %s\n" % item for item in ids.items()) + "# logs: " + cluster.folder, flush=True)

@@ -30,6 +30,7 @@ EXTRA_DIST += \
 	%D%/console.py \
 	%D%/consoleactions.py \
 	%D%/consolelimits.py \
+	%D%/consolereading.py \
 	%D%/containers.py \
 	%D%/cookbook.py \
 	%D%/corrections.py \
@@ -126,6 +127,7 @@ EXTRA_DIST += \
 	%D%/users.py \
 	%D%/versions.py \
 	%D%/views.py \
+	%D%/workday.py \
 	%D%/web.py \
 	%D%/workflows.py \
 	%D%/workflowspy.py \
