@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 """Reading in the web console: long output, the history, and windows of any size."""
+import json
 import time
 import unittest
 
@@ -7,6 +8,7 @@ import democlusters
 import stories
 from browser import Keys
 from console import office_views, open_console
+from consoleactions import act
 from democlusters import DAY, iso
 from workday import Workday
 
@@ -106,9 +108,11 @@ class History(unittest.TestCase):
 
         def fill(cluster):
             return Workday(cluster, seed=1, days=6, submissions=8, failure_rate=0.7, schedules=())
-        with open_console(fill) as (_, day, page):
+        with open_console(fill, "--allow-actions") as (cluster, day, page):
             page.visit("/jobs")
             wait_for_runs(day.runs)
+            listed = json.loads(cluster.zkq("status", "--all", "--json").stdout)["items"]
+            self.assertEqual({item["started"] for item in listed}, {iso(run.start) for run in day.runs})
             midnight = (day.now // DAY - 3) * DAY
             page.visit("/jobs?utc=1&since=" + time.strftime("%A", time.gmtime(midnight)))
             wait_for_runs([run for run in day.runs if run.end >= midnight])
@@ -122,6 +126,9 @@ class History(unittest.TestCase):
                      iso(failed[0].end + 60)[:16])
             page.press(Keys.ENTER)
             page.wait_for_text("1 task failed", failed[0].kind.name)
+            retry, = act(page, "Retry", failed[0].kind.name)
+            self.assertEqual(cluster.result(retry, 120)["state"], "done")
+            page.visit("/failures?since=all", "%d tasks failed" % (len(failed) - 1))
 
 
 class Windows(unittest.TestCase):

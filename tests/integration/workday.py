@@ -103,7 +103,7 @@ class Workday:
             return ["sh", "-c", 'echo "part $1"; sleep $((3 + $1 * 7 % 9))', "sh", index]
         for kind in SUBMITTED:
             if kind.stages:
-                self.ids[kind.name] = self.submit(kind, command, "--max-running=5", scale=self.random.randint(6, 14))
+                self.ids[kind.name] = self.submit(kind, command, "--max-running=5", scale=self.random.randint(2, 6))
 
     def backdate(self, run):
         """The members of a stage start together, when the stage before it has ended."""
@@ -159,3 +159,8 @@ class Workday:
         for name in self.cluster.children(ROOT + "/history"):
             self.cluster.client.delete("%s/history/%s" % (ROOT, name))
         create_znodes(self.cluster, {path: {"steps": steps} for path, steps in hours.items()})
+        # Whatever the workers have counted beyond these totals appears in the current step.
+        totals = [{"queue": queue, **sum((step[queue] for step in self.steps.values()), collections.Counter())}
+                  for queue in QUEUES]
+        current = {"start": iso(time.time() // STEP_S * STEP_S), "slots": 0, "slots_used": 0, "queues": totals}
+        self.cluster.client.set(ROOT + "/history", clitree.encode({"steps": [current]}))
