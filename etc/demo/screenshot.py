@@ -30,7 +30,7 @@ def main():
     path = sys.argv[2] if sys.argv[2:] else HERE + "/console.png"
     with open_console(lambda cluster: start_day(cluster, SEED), "--allow-actions") as (_, _, page):
         page.devtools("Emulation.setScrollbarsHidden", hidden=True)
-        page.wait(lambda: re.search(r"\b[3-9]\d of", page.text("div.running")), "the jobs are under way", 300)
+        page.wait(lambda: re.search(r"\b\d\d of", page.text("div.running")), "the jobs are under way", 300)
         page.resize(WIDTH, page.run("return Math.ceil(document.body.getBoundingClientRect().height)"), SCALE)
         page.settle()
         page.driver.save_screenshot(path)
