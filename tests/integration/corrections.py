@@ -98,6 +98,22 @@ class Corrections(unittest.TestCase):
         self.assertEqual(json.loads(zkq("status", "--json").stdout)["problems"], [])
         self.cluster.audit()
 
+    @stories.sanitized
+    def test_output_includes_earlier_members(self):
+        zkq = self.client.zkq
+        zkq("submit", "-w", "--array=1-5", "--return=out", "-eTRY=0", "--shell",
+            "echo {}-$TRY | tee out; [ $TRY -ge $(({} % 3)) ]", code=1)
+        zkq("retry", "-w", "-eTRY=1", "last", code=1)
+        zkq("retry", "-w", "-eTRY=2", "last")
+        expected = ["1-1\n", "2-2\n", "3-0\n", "4-1\n", "5-2\n"]
+        zkq("get", "last")
+        self.assertEqual([self.client.read("%d/out" % number) for number in range(1, 6)], expected)
+        for members, lines in ("", expected), ("[3]", expected[2:3]), ("[4-9]", expected[3:]):
+            self.assertEqual(zkq("logs", "--no-header", "last" + members).stdout, "".join(lines))
+        self.assertEqual(zkq("results", "last").stdout.count(",done,"), 5)
+        zkq("results", "-s", "failed", "last", code=1)
+        zkq("get", "last[6]", code=1)
+
     def fail_runs(self, *options):
         self.client.zkq("cron", "set", "dump", "--at=0 0 1 1 *", *options, "--", "sh", "-c", RUN, self.client.directory)
         for _ in range(3):

@@ -187,7 +187,7 @@ cmd_get(int argc, char **argv)
 		return cli_usage("%s",
 		    argc ? "name one task or job at a time, and its directory with --directory"
 			 : "a task id is missing");
-	json_auto_t *request = json_pack("{sb}", "members", true);
+	json_auto_t *request = json_pack("{sb sb}", "members", true, "earlier_members", true);
 	int code = selector_request(argv, request);
 	const json_t *ids = json_object_get(request, "ids");
 

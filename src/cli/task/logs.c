@@ -198,7 +198,7 @@ logs_run(int argc, char **argv)
 {
 	if (argc == 0 && !selector_has_filter())
 		return selector_missing();
-	json_auto_t *request = json_pack("{ss}", "scope", "all");
+	json_auto_t *request = json_pack("{ss sb}", "scope", "all", "earlier_members", true);
 
 	if (argc == 0 && !choice.states)
 		choice.states = STARTED_STATES;

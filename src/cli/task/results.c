@@ -125,6 +125,7 @@ static int
 print_results(struct printer *printer, json_t *request)
 {
 	put_string(request, "scope", "all");
+	put_bool(request, "earlier_members", true);
 	put_bool(request, "newest_first", false);
 	printer->call = cli_start("task.list", json_incref(request), on_task, on_reply, printer);
 	while (!printer->reply)

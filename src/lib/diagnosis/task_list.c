@@ -223,6 +223,7 @@ const struct method method_task_list = {
 		TOTALS_PARAM,
 		{ "brief", .type = PARAM_BOOLEAN },
 		{ "count", .type = PARAM_INTEGER, .max = INT32_MAX },
+		{ "earlier_members", .type = PARAM_BOOLEAN },
 		{ "fields", PARAM_STRINGS, .max = FIELDS_MAX, .check = check_remark, .console = true },
 		{ "id_prefix", .type = PARAM_STRING, .console = true },
 		{ "max_examined", PARAM_INTEGER, .max = INT32_MAX, .console = true },

@@ -6,6 +6,7 @@
 
 #include "lib/reader/filter.h"
 
+#define RETRY_CHAIN_MAX 1000 /* jobs along retry_of; forged results can form a cycle */
 #define NO_JOB_MESSAGE "no such job, or its result was removed by retention"
 
 /*

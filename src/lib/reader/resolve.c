@@ -14,6 +14,7 @@
 
 #include "core/model/numbers.h"
 #include "core/util/alloc.h"
+#include "core/util/array.h"
 
 #define TOKEN_CHARACTERS "abcdefghijklmnopqrstuvwxyz0123456789_"
 /* A shorter word is more likely a mistake than a prefix. */
@@ -247,9 +248,8 @@ pass_problem(const struct resolver *resolver, const char *text, const char *prob
 }
 
 static int
-pass_member(void *context, const struct task_id *id)
+pass_member_of(struct resolver *resolver, const struct job_info *job, const struct task_id *id)
 {
-	struct resolver *resolver = context;
 	char text[ID_MAX + 1];
 
 	if (++resolver->members > resolver->filter->max_members && resolver->filter->max_members) {
@@ -259,7 +259,97 @@ pass_member(void *context, const struct task_id *id)
 	id_write(id, text);
 	return resolver->each(resolver->context,
 	    &(struct selected){
-		.text = text, .id = *id, .valid = true, .job_id = resolver->job.name, .implied = resolver->implied });
+		.text = text, .id = *id, .valid = true, .job_id = job->name, .implied = resolver->implied });
+}
+
+static int
+pass_member(void *context, const struct task_id *id)
+{
+	struct resolver *resolver = context;
+
+	return pass_member_of(resolver, &resolver->job, id);
+}
+
+/* A retry and the jobs that it continues. Each member number belongs to the newest job that has it. */
+struct chain {
+	struct job_info *jobs; /* newest first */
+	int count, room;
+	uint16_t *owners; /* by member number: the position in jobs, counted from 1; 0 = not found */
+	uint32_t found, highest;
+};
+
+/* Only successful members are missing from a retry. */
+static bool
+wants_earlier_members(const struct resolver *resolver)
+{
+	return resolver->job.data.retry_of && get_bool(resolver->call->request, "earlier_members") &&
+	    filter_allows_state(resolver->filter, "done");
+}
+
+static int
+on_chain_member(void *context, const struct task_id *id)
+{
+	struct chain *chain = context;
+	uint32_t number;
+
+	if (token_is_member(id->token, NULL, &number) && !chain->owners[number]) {
+		chain->owners[number] = (uint16_t)chain->count;
+		chain->found++;
+		chain->highest = number > chain->highest ? number : chain->highest;
+	}
+	return ZKQ_OK;
+}
+
+/* Returns ZKQ_ENOENT at the first job that has lost results, because those of an older job would be stale. */
+static int
+read_chain(const struct resolver *resolver, const char *numbers, struct chain *chain)
+{
+	const struct filter any_state = filter_parse(NULL, SELECT_ALL);
+	struct task_id id = resolver->job.id;
+
+	while (chain->count < RETRY_CHAIN_MAX) {
+		struct job_info *job = array_add(&chain->jobs, &chain->count, &chain->room, sizeof *job);
+		struct member_search search = {
+			.job = job, .numbers = numbers, .filter = &any_state, .each = on_chain_member, .context = chain
+		};
+		int error = job_read(resolver->call, &id, job);
+
+		if (error == ZKQ_OK)
+			error = job_members(resolver->call, &search);
+		if (error != ZKQ_OK || (numbers && chain->found == numbers_count(numbers)))
+			return error;
+		if (search.removed)
+			break;
+		if (!job->data.retry_of)
+			return ZKQ_OK;
+		if (!id_parse(job->data.retry_of, &id) || strcmp(id.queue, job->id.queue) != 0)
+			break;
+	}
+	return ZKQ_ENOENT;
+}
+
+/* Like job_members(), but includes the members that the retry has not repeated. */
+static int
+pass_chain(struct resolver *resolver, struct member_search *search)
+{
+	struct chain chain = { .owners = xcalloc(MEMBER_NUMBER_MAX + 1, sizeof *chain.owners) };
+	int error = read_chain(resolver, search->numbers, &chain);
+	struct task_id id;
+
+	search->removed = error == ZKQ_ENOENT;
+	if (search->removed)
+		error = ZKQ_OK;
+	for (uint32_t number = 0; error == ZKQ_OK && number <= chain.highest; number++) {
+		const struct job_info *job = chain.owners[number] ? &chain.jobs[chain.owners[number] - 1] : NULL;
+
+		if (job && job_member_id(job, number, &id))
+			error = pass_member_of(resolver, job, &id);
+	}
+	for (int i = 0; i < chain.count; i++)
+		job_info_free(&chain.jobs[i]);
+	free(chain.jobs);
+	free(chain.owners);
+	return error;
 }
 
 /* numbers is as for job_members(), and text is the id as the request has it. */
@@ -274,7 +364,8 @@ pass_members(struct resolver *resolver, const char *text, const char *numbers)
 	if (resolver->implied)
 		filter.states = filter.member_states;
 	resolver->members = 0;
-	const int error = job_members(resolver->call, &search);
+	const int error =
+	    wants_earlier_members(resolver) ? pass_chain(resolver, &search) : job_members(resolver->call, &search);
 
 	if (error != ZKQ_OK)
 		return error == MEMBERS_STOP ? ZKQ_OK : error;
@@ -316,7 +407,7 @@ resolve_members(struct resolver *resolver, const char *text, const char *job_id)
 	resolver->members = 0;
 	if (!brackets || strcmp(brackets, "[*]") == 0)
 		return pass_members(resolver, text, NULL);
-	if (parse_single(brackets, &number))
+	if (parse_single(brackets, &number) && !wants_earlier_members(resolver))
 		return job_member_id(job, number, &id) ? pass_member(resolver, &id)
 						       : pass_problem(resolver, text, "the job has no such member");
 	const size_t len = strlen(brackets) - 1;

@@ -24,6 +24,8 @@ typedef int selected_fn(void *context, const struct selected *task);
  * completed, unless the request has "literal_ids". "JOB[17]", "JOB[1-3,7]" and "JOB[*]" give members of a job, and so
  * does "JOB" if filter->members is set. Members that certainly do not match the filter may be left out. Returns
  * ZKQ_EAMBIGUOUS, before any task is passed on, if several ids have a prefix.
+ *
+ * If the request has "earlier_members", a retry also stands for the members that it did not have to repeat.
  */
 int resolve_ids(struct zkq_call *call, const struct filter *filter, selected_fn *each, void *context);
 /* Parses a complete id, or "JOB[17]" with the complete id of a job. Returns ZKQ_ENOENT if text is neither. */

@@ -14,7 +14,6 @@
 #include "core/util/alloc.h"
 #include "core/util/array.h"
 
-#define CHAIN_MAX 1000 /* jobs along retry_of; forged results can form a cycle */
 #define EXPIRED_MESSAGE "receive: %s has no result; if it has expired, run that task again"
 
 /* ---- ids ---- */
@@ -98,7 +97,7 @@ follow_chain(struct sources *sources, struct job_info *job, const char *name, co
 		selection.marks[number] = MARK_WANTED;
 	int error = take_members(sources, job, &selection);
 	for (int length = 1; error == ZKQ_OK && selection.missing != 0 && job->data.retry_of; length++) {
-		if (length == CHAIN_MAX)
+		if (length == RETRY_CHAIN_MAX)
 			error = call_fail(sources->call, ZKQ_EINVAL,
 			    "receive: %s has too many retries; submit it again", name);
 		else

@@ -296,14 +296,21 @@ class Job(Task):
 
     @operation
     async def members(self, states: str | list[str] | None = None) -> list[Task]:
-        """Return the members in the order of their numbers, optionally only those in certain states."""
-        reply = await self._client._call("task.get", to_request({"ids": f"{self.id}[*]", "states": states}))
-        return [Task(self._client, check_item(item)) for item in reply["items"]]
+        """Return the members in the order of their numbers, optionally only those in certain states.
+
+        For a retry, they include the members that had succeeded before, which size and counts do not.
+        """
+        return await self._select("*", states)
 
     @operation
     async def member(self, number: int) -> Task:
         """Return one member. Items and the tasks of a graph are numbered from 1, and an array by its indexes."""
-        return await self._client.task.aio(f"{self.id}[{number}]")
+        return (await self._select(str(number), None))[0]
+
+    async def _select(self, numbers: str, states: str | list[str] | None) -> list[Task]:
+        request = to_request({"ids": f"{self.id}[{numbers}]", "states": states, "earlier_members": True})
+        reply = await self._client._call("task.get", request)
+        return [Task(self._client, check_item(item)) for item in reply["items"]]
 
     def _fetch_archive(self) -> NoReturn:
         raise Invalid(f"{self.id} is a job, and only its members return files; use members() or member(number)")

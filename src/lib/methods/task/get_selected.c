@@ -54,7 +54,8 @@ get_selected(struct zkq_call *call, const json_t *request)
 
 const struct method method_task_get = {
 	.name = "task.get",
-	.params = (const struct param[]){ SELECTOR_PARAMS, TOTALS_PARAM, { 0 } },
+	.params = (const struct param[]){ SELECTOR_PARAMS, TOTALS_PARAM, { "earlier_members", .type = PARAM_BOOLEAN },
+	    { 0 } },
 	.run = get_selected,
 	.reads = true,
 	.items = true,
@@ -73,6 +74,7 @@ const struct method method_task_select = {
 	.params =
 	    (const struct param[]){
 		SELECTOR_PARAMS,
+		{ "earlier_members", .type = PARAM_BOOLEAN },
 		{ "scope", PARAM_STRING, .words = SCOPE_WORDS },
 		{ 0 },
 	    },
