@@ -68,7 +68,10 @@ class Corrections(unittest.TestCase):
         self.edit("etl/work.sh", "#!/bin/sh\n")
         for options in [], ["--send=etl/work.sh"]:
             self.assertIn("add --file=", self.client.zkq("retry", *options, "last", code=1).stderr)
+        for selector in "--failed", "--name=*", "--members --since=1h":
+            self.assertIn("add --file=", self.client.zkq("retry", *selector.split(), code=1).stderr)
         self.client.zkq("retry", "-w", "--file=etl/job.yaml", "last")
+        self.assertEqual(self.client.zkq("retry", "--failed").stdout, "")
 
     @stories.sanitized
     def test_script_keeps_arguments_and_files(self):

@@ -128,9 +128,12 @@ list_files(const json_t *task, json_t *sent, json_t *returned)
 	json_array_extend(returned, json_object_get(task, "return"));
 }
 
-/* A user who has just corrected a script expects the retry to run it. resent has the names of the new files. */
+/*
+ * A user who has just corrected a script expects the retry to run it. resent has the names of the new files. Thousands
+ * of tasks may have sent the same directory, so checked records the "files" and the "time" of the last search.
+ */
 static int
-check_local_files(const json_t *item, json_t *resent)
+check_local_files(const json_t *item, json_t *resent, json_t *checked)
 {
 	const json_t *job = json_object_get(item, "job");
 	const char *source = get_string(job, "source");
@@ -143,6 +146,12 @@ check_local_files(const json_t *item, json_t *resent)
 	list_files(job ? json_object_get(job, "shared") : json_object_get(item, "task"), sent, ignored);
 	EACH_ITEM (stage, json_object_get(job, "stages"))
 		list_files(json_object_get(stage, "task"), sent, ignored);
+	json_auto_t *files = json_pack("[o O s?]", json_copy(sent), ignored, source);
+
+	if (json_equal(files, json_object_get(checked, "files")) && walk.submitted_ms >= get_count(checked, "time"))
+		return EXIT_OK;
+	json_object_set(checked, "files", files);
+	put_int(checked, "time", walk.submitted_ms);
 	const char *modified = find_modified(".", sent), *option = "send", *argument = modified;
 
 	if (!modified && source) {
@@ -166,7 +175,7 @@ check_local_files(const json_t *item, json_t *resent)
 static int
 add_corrections(json_t *request)
 {
-	const bool checks_files = !state.by_options && !as_submitted && !file;
+	const bool checks_files = !as_submitted && !file;
 	json_auto_t *items = json_array();
 	json_t *reply;
 
@@ -188,11 +197,11 @@ add_corrections(json_t *request)
 	job_options_set_file(file);
 	job_options_add_source(definition);
 	int code = file ? convert_job_options((char *[]){ NULL }, definition) : task_options_make_changes(definition);
-	json_auto_t *resent = files_list_sent(definition);
+	json_auto_t *resent = files_list_sent(definition), *checked = json_object();
 
 	EACH_ITEM (item, items)
 		if (code == EXIT_OK && checks_files)
-			code = check_local_files(item, resent);
+			code = check_local_files(item, resent, checked);
 	state.new_files = file || json_array_size(resent);
 	return code;
 }
