@@ -114,6 +114,21 @@ class Files(unittest.TestCase):
         self.write("out/s0/lib/stale", "")
         self.assertIn("the export of s0 differs", self.cron("export --force out", 1).stderr)
 
+    def test_edit_of_exported_directives(self):
+        script = "#!/bin/sh\n#ZKQ -e A=%s\necho $A\n"
+        self.write("lines.sh", script % "old")
+        self.write("s.yaml", "at: '@yearly'\nschedules:\n  s: {command: ./lines.sh}\n"
+                   "  p: {stages: [{command: ./lines.sh}, {command: ./lines.sh, send: lib}, {command: ./job.sh}]}")
+        self.cron("apply s.yaml")
+        self.cron("export out/")
+        for name in "out/s/lines.sh", "out/p/lines.sh", "out/p/stage-2/lines.sh":
+            for text in script % "new", SCRIPT:
+                self.write(name, text)
+                self.assertIn("would have no effect", self.cron("apply out/schedules.yaml", 65).stderr)
+            self.write(name, script % "old" + "true\n")
+        self.write("out/p/job.sh", script % "added")
+        self.assertIn("+ stages.3.env.A: added", self.cron("apply out/schedules.yaml").stdout)
+
     def test_large_files(self):
         self.cluster.store()
         self.write("lib/large", random.Random(1).randbytes(1500000).hex())

@@ -82,22 +82,18 @@ write_stdin(json_t *mapping, const json_t *input, int directory_fd)
 
 /* Lists the top-level files in "send", unless there is only the script. */
 static void
-put_sent(json_t *mapping, const char *target, const json_t *names)
+put_sent(json_t *mapping, const json_t *names)
 {
 	const char *program = json_string_value(get_element(mapping, "command", 0));
 
 	EACH_ITEM (item, names) {
 		const char *name = json_string_value(item);
-		char *top = xstrndup(name, strcspn(name, "/")), *file = xasprintf("%s/%s", target, name);
+		char *top = xstrndup(name, strcspn(name, "/"));
 		const bool is_script = program && has_prefix(program, "./") && strcmp(program + 2, name) == 0;
 
 		if (!(is_script && json_array_size(names) == 1) &&
 		    !contains_string(json_object_get(mapping, "send"), top))
 			add_string(ensure_array(mapping, "send"), top);
-		/* The fields already have the effect of these lines, which may name files that were not sent. */
-		if ((is_script || !program) && script_has_directives(file))
-			put_bool(mapping, "ignore-directives", true);
-		free(file);
 		free(top);
 	}
 }
@@ -111,7 +107,7 @@ write_files(json_t *mapping, const char *stage, const json_t *files, void *sched
 	int code = fd < 0 ? cli_fail_file(EXIT_IO, "create", target) : files_extract(cron_queue, files, fd, names);
 
 	put_string(mapping, "local-dir", basename(target));
-	put_sent(mapping, target, names);
+	put_sent(mapping, names);
 	EACH_ITEM (input, json_object_get(files, "inputs"))
 		if (code == 0 && has_string(input, "as", "stdin"))
 			code = write_stdin(mapping, input, fd);
@@ -119,6 +115,32 @@ write_files(json_t *mapping, const char *stage, const json_t *files, void *sched
 		close(fd);
 	free(target);
 	return code;
+}
+
+/*
+ * Lists the directives of the scripts of a schedule or stage, whose "local-dir" is relative to parent. The fields
+ * already have the effect of these lines, which may name files that were not sent.
+ */
+static void
+put_directives(json_t *mapping, const char *parent)
+{
+	const char *program = json_string_value(get_element(mapping, "command", 0)), *label;
+	char *local = xasprintf("%s/%s", parent, get_string_or(mapping, "local-dir", "."));
+	json_t *stages = json_object_get(mapping, "stages"), *stage;
+
+	if (program && has_prefix(program, "./")) {
+		char *script = xasprintf("%s/%s", local, program);
+		json_auto_t *lines = script_list_directives(script);
+
+		if (json_array_size(lines))
+			json_object_set(mapping, "ignore-directives", lines);
+		free(script);
+	}
+	json_object_foreach (stages, label, stage)
+		put_directives(stage, local);
+	EACH_ITEM (item, stages)
+		put_directives(item, local);
+	free(local);
 }
 
 static int
@@ -169,8 +191,8 @@ export_schedules(json_t *existing)
 	if (code == 0 && path && access(directory, F_OK) != 0 && mkdir(directory, 0777) != 0)
 		code = cli_fail_file(EXIT_IO, "create", directory);
 	json_object_foreach (schedules, name, value)
-		if (code == 0)
-			code = describe_each_files(value, write_files, (char *)name);
+		if (code == 0 && path && (code = describe_each_files(value, write_files, (char *)name)) == 0)
+			put_directives(value, directory);
 	char *text = code ? NULL : document_format(root);
 	if (text && path && (code = write_document(text)) == 0)
 		code = verify_export();

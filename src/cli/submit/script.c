@@ -286,10 +286,20 @@ peek_file(const char *path, size_t len)
 	return text;
 }
 
-bool
-script_has_directives(const char *path)
+json_t *
+script_list_directives(const char *path)
 {
-	return directive_in_text(peek_file(path, PEEK_BYTES));
+	const char *line = peek_file(path, PEEK_BYTES);
+	json_t *lines = json_array();
+
+	while (*(line += strspn(line, BLANK "\n")) && directive_classify(line) != LINE_COMMAND) {
+		const size_t len = strcspn(line, "\n");
+
+		if (directive_classify(line) == LINE_DIRECTIVE)
+			add_value(lines, json_stringn_nocheck(line, len));
+		line += len;
+	}
+	return lines;
 }
 
 static bool
@@ -304,7 +314,7 @@ has_directives(const char *program, char path[PATH_MAX])
 {
 	if (strchr(program, '/') || !cli_in_path(program, path))
 		snprintf(path, PATH_MAX, "%s", program);
-	return script_has_directives(path);
+	return directive_in_text(peek_file(path, PEEK_BYTES));
 }
 
 static bool

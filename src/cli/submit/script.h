@@ -32,8 +32,8 @@ struct script {
 int script_load(const char *option, const char *program, const char *directory, struct script *script);
 /* Parses the command line again with the directives of a loaded script, so call this before using any other option. */
 int script_apply_directives(struct script *script);
-/* Returns whether path is a readable file with directives. */
-bool script_has_directives(const char *path);
+/* Returns a new array of the directive lines that apply to a file. It is empty if the file cannot be read. */
+json_t *script_list_directives(const char *path);
 /* Frees what a loaded script owns, and zeroes it. */
 void script_clear(struct script *script);
 /*

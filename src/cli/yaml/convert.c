@@ -227,6 +227,22 @@ add_json(const json_t *definition, json_t *object)
 	return 0;
 }
 
+/* An edit of the directives that a definition ignores would have no effect. */
+static int
+check_ignored_directives(const json_t *definition, const struct script *script)
+{
+	json_auto_t *listed = json_array(), *present = script_list_directives(script->path);
+
+	EACH_ITEM (entry, json_object_get(definition, "ignore-directives"))
+		json_array_append(listed, json_object_get(entry, "value"));
+	if (json_equal(listed, present))
+		return 0;
+	return document_fail(definition_text(definition, "ignore-directives", "location"), "ignore-directives",
+	    "the #ZKQ lines of %s differ from this list, and would have no effect; to use them, remove this field and "
+	    "the fields that they set; otherwise undo the edit and change the fields",
+	    script->path);
+}
+
 /* Sets "task" in the request, or "job" if there is an option such as --array. */
 static int
 make_task(struct conversion *conversion)
@@ -237,6 +253,8 @@ make_task(struct conversion *conversion)
 	conversion->source.ignore_directives = json_object_get(definition, "ignore-directives");
 	conversion->source.needs_no_command = json_object_get(definition, "json");
 	int code = task_options_load_script((char *[]){ NULL });
+	if (code == 0 && conversion->source.ignore_directives && conversion->source.script)
+		code = check_ignored_directives(definition, conversion->source.script);
 	if (code)
 		return code;
 	const bool is_job = job_options_used();

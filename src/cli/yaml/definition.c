@@ -30,7 +30,7 @@ static const struct option_row file_fields[] = {
 	{ .name = "args", .kind = OPTION_LIST },
 	{ .name = "stdin-text", .kind = OPTION_TEXT },
 	{ .name = "local-dir", .kind = OPTION_TEXT },
-	{ .name = "ignore-directives", .kind = OPTION_FLAG },
+	{ .name = "ignore-directives", .kind = OPTION_LIST },
 	{ .name = "json", .kind = OPTION_TEXT },
 	{ .name = "label", .kind = OPTION_TEXT },
 	{ .name = "final", .kind = OPTION_FLAG },
