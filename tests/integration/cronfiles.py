@@ -85,7 +85,7 @@ class Files(unittest.TestCase):
         self.assertEqual(set(before) - set(self.records()), {"s2"})
         self.assertRegex(self.cron("show s1").stdout, "(?s)paused.*" + task)
         self.write("job.sh", SCRIPT.replace("one", "two"))
-        self.assertIn("  + files: ", self.cron("apply s.yaml").stdout)
+        self.assertIn("s3: changed\n  + file: job.sh (modified)\ns4", self.cron("apply s.yaml").stdout)
         self.assertEqual(self.output("s3"), "two 3\n")
         self.check_export()
         self.assertIn("--force", self.cron("export out/", 1).stderr)
@@ -129,6 +129,15 @@ class Files(unittest.TestCase):
         self.write("out/p/job.sh", script % "added")
         self.assertIn("+ stages.3.env.A: added", self.cron("apply out/schedules.yaml").stdout)
 
+    @stories.sanitized
+    def test_changed_files_are_named(self):
+        self.write("s.yaml", "schedules:\n  s: {at: '@yearly', stages: {a: {command: ./job.sh}, b: {shell: ls, send: lib}}}")
+        self.assertIn("  + file: lib/text\n", self.cron("apply s.yaml").stdout)
+        (self.top / "lib/text").rename(self.top / "lib/moved")
+        self.assertEqual(self.cron("apply s.yaml").stdout, "s: changed\n  - file: lib/text\n  + file: lib/moved\n")
+        (self.top / "lib/moved").chmod(0o755)
+        self.assertIn("  + stages.b.files: ", self.cron("apply s.yaml").stdout)
+
     def test_large_files(self):
         self.cluster.store()
         self.write("lib/large", random.Random(1).randbytes(1500000).hex())
@@ -141,6 +150,8 @@ class Files(unittest.TestCase):
         self.cron("apply s.yaml")
         (self.top / "lib/large").chmod(0o600)
         self.cron("apply --dry-run s.yaml")
+        self.write("lib/large", random.Random(2).randbytes(1500000).hex())
+        self.assertEqual(self.cron("apply --dry-run s.yaml", 1).stdout, "c: would be changed\n  + file: lib/large (modified)\n")
         self.check_export()
         for name in self.cluster.objects.names():
             if "/in/" in name:

@@ -20,8 +20,10 @@
 #include "cli/yaml/describe.h"
 #include "core/util/alloc.h"
 
-#define OPEN_DIRECTORIES_MAX 16 /* for nftw(), which only gets slower in deeper trees */
-#define WORKER_CHECKS_MAX 20    /* each one reads all workers, which would make a large file slow */
+#define OPEN_DIRECTORIES_MAX 16        /* for nftw(), which only gets slower in deeper trees */
+#define WORKER_CHECKS_MAX 20           /* each one reads all workers, which would make a large file slow */
+#define NAMED_FILES_MAX 20             /* for each schedule; more would hide its other differences */
+#define COMPARED_BYTES_MAX (256 << 20) /* a larger input is not downloaded only to name its changed files */
 
 static bool dry, prune;
 
@@ -191,11 +193,69 @@ has_new_rules(const json_t *stored, const json_t *wanted)
 	return differs && has_string(stored, "zone", get_string(wanted, "zone"));
 }
 
-/* Appends {"field", "old", "new"} to differences. The record "stored" may be NULL. */
+static int
+read_checksums(json_t *mapping, const char *stage, const json_t *files, void *context)
+{
+	json_auto_t *task = json_object();
+
+	EACH_ITEM (input, json_object_get(files, "inputs"))
+		if (has_string(input, "as", "archive") && get_count(input, "size") > COMPARED_BYTES_MAX)
+			return EXIT_NO;
+	return files_are_sent(files) ? repack_files(files, task) : 0;
+}
+
+/*
+ * Appends a difference for each file whose checksum in the stored record, which may be NULL, is not the one in new.
+ * Returns false if it can name none, for example because only a permission has changed.
+ */
+static bool
+name_changed_files(const char *name, const json_t *stored, json_t *new, json_t *differences)
+{
+	json_auto_t *mapping = stored ? describe_schedule(name, stored) : json_object(), *both = json_object();
+	const int code = describe_each_files(mapping, read_checksums, NULL);
+	json_auto_t *old = files_take_checksums();
+	const char *file;
+	json_t *checksum;
+	int count = 0;
+
+	if (code)
+		return false;
+	json_object_update(both, old);
+	json_object_update(both, new);
+	json_object_foreach (both, file, checksum) {
+		if (json_equal(json_object_get(old, file), json_object_get(new, file)) || count++ >= NAMED_FILES_MAX)
+			continue;
+		json_t *difference = add_value(differences, cli_request("field", "file"));
+
+		if (get_string(new, file))
+			put_format(difference, "new", "%s%s", file, get_string(old, file) ? " (modified)" : "");
+		else
+			put_format(difference, "old", "%s", file);
+	}
+	if (count > NAMED_FILES_MAX)
+		put_format(add_value(differences, cli_request("field", "files")), "new", "%d more differ",
+		    count - NAMED_FILES_MAX);
+	return count > 0;
+}
+
+/* Returns whether a field of list_fields() is the digest of the files of a schedule or stage. */
+static bool
+is_digest(const char *field)
+{
+	const char *rest = has_prefix(field, "stages.") ? strchr(field + strlen("stages."), '.') : NULL;
+
+	return strcmp(rest ? rest + 1 : field, "files") == 0;
+}
+
+/*
+ * Appends {"field", "old", "new"} to differences. The record "stored" may be NULL. The files of "wanted" must be those
+ * of files_take_checksums().
+ */
 static int
 compare_records(const char *name, const json_t *stored, const json_t *wanted, json_t *differences)
 {
 	json_auto_t *old = json_object(), *new = json_object(), *both = json_object();
+	json_auto_t *checksums = files_take_checksums(), *digests = json_array();
 	const bool is_lost = stored && has_lost_input(name, stored);
 	const char *field;
 	json_t *value;
@@ -208,10 +268,13 @@ compare_records(const char *name, const json_t *stored, const json_t *wanted, js
 	json_object_foreach (both, field, value) {
 		if (json_equal(json_object_get(old, field), json_object_get(new, field)))
 			continue;
-		json_t *difference = add_value(differences, json_pack("{ss}", "field", field));
+		json_t *difference = add_value(is_digest(field) ? digests : differences, cli_request("field", field));
 		put_side(difference, "old", json_object_get(old, field));
 		put_side(difference, "new", json_object_get(new, field));
 	}
+	if (code == 0 && json_array_size(digests) &&
+	    (is_lost || !name_changed_files(name, stored, checksums, differences)))
+		json_array_extend(differences, digests);
 	if (has_new_rules(stored, wanted))
 		add_value(differences,
 		    json_pack("{ss ss}", "field", "tz", "new", "the rules of this machine's tzdata"));
@@ -275,6 +338,7 @@ plan_schedule(json_t *top, const char *name, const json_t *existing, json_t *ste
 
 	/* Otherwise, applying the file on a machine in another time zone would move every run. */
 	put_string(request, "zone", stored ? get_string(existing, "zone") : NULL);
+	json_decref(files_take_checksums()); /* those of the previous schedule */
 	int code = make_request(top, name, request);
 	if (code)
 		return code;

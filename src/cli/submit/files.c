@@ -187,6 +187,15 @@ files_send(json_t *task, const struct script *script, const struct option_list *
 	return attach(task, json_pack("{sO sb}", "files", files, "checksums", true));
 }
 
+json_t *
+files_take_checksums(void)
+{
+	json_t *checksums = sent_checksums;
+
+	sent_checksums = NULL;
+	return checksums;
+}
+
 int
 files_send_stdin(json_t *task, int fd)
 {

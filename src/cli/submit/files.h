@@ -14,6 +14,8 @@ void files_set_queue(const char *queue, bool dry_run);
 void files_set_default_queue(const char *queue, bool dry_run);
 /* Adds the paths and the list of scripts, which may be NULL, to the files of the task. */
 int files_send(json_t *task, const struct script *script, const struct option_list *paths);
+/* Returns the checksums, by name, of the files that were packed since the last call, or NULL. The caller owns them. */
+json_t *files_take_checksums(void);
 /* Appends the rest of fd to the standard input of the task. */
 int files_send_stdin(json_t *task, int fd);
 bool files_are_sent(const json_t *task);
