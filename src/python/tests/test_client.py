@@ -275,6 +275,24 @@ def test_graph(client, tmp_path, monkeypatch):
     assert (job.name, job.member(3).output()) == ("graph", b"x1\nx2\n")
 
 
+def test_run_of_schedule_with_options(client, name):
+    schedule = client.set_schedule(name, "30 0 22 7 *", 'echo $ZKQ_INSTANT $A "$@"', shell=True, zone="Asia/Tokyo")
+    local = datetime.datetime(2025, 7, 22, 0, 30)
+    for date in local.date(), local, datetime.datetime(2025, 7, 21, 15, 30, tzinfo=datetime.timezone.utc):
+        task = schedule.run(date=date, env={"A": "a"}, args=["-n", 1])
+        assert task.wait().output() == b"2025-07-21T15:30:00Z a -n 1\n"
+    with pytest.raises(zkq.Invalid, match="no run on that day"):
+        schedule.run(date=datetime.date(2025, 7, 21))
+    schedule.remove()
+
+
+def test_members_of_retry(client):
+    job = client.array("echo {}$A; [ {}$A != 2 ]", indexes=[1, 2, 3], shell=True).wait()
+    retry = job.retry(env={"A": "a"}).wait(check=True)
+    assert [member.output() for member in retry.members()] == [b"1\n", b"2a\n", b"3\n"]
+    assert retry.member(3).id == job.member(3).id
+
+
 @pytest.mark.short
 def test_schedules(client, name):
     schedule = client.set_schedule(name, "@yearly", ["echo", "hi"], zone="Europe/Paris", start_within="1h")

@@ -2,9 +2,13 @@
 """Schedule: a handle for a schedule of zkq-cron(1)."""
 from __future__ import annotations
 
+import datetime
+from collections.abc import Mapping, Sequence
 from typing import TYPE_CHECKING, Any
+from zoneinfo import ZoneInfo
 
 from ._async import operation
+from ._definition import to_item, to_request
 from ._errors import Json, NotFound, check_item
 from ._task import Task
 
@@ -49,14 +53,34 @@ class Schedule:
         await self._call("schedule.resume")
 
     @operation
-    async def run(self) -> Task:
-        """Submit the task or job of the schedule now, and return it."""
-        return await self._client.task.aio((await self._call("schedule.run"))["id"])
+    async def run(
+        self, *, date: datetime.date | None = None, env: Mapping[str, str] | None = None, args: Sequence[Any] = ()
+    ) -> Task:
+        """Submit the task or job of the schedule now, and return it.
+
+        Args:
+            date: the run to repeat, which the task gets in ZKQ_INSTANT: a datetime, or a date with exactly one run.
+                Without a time zone, it is in that of the schedule.
+            env: variables for this run.
+            args: arguments to append to the command.
+        """
+        if isinstance(args, (str, bytes)):
+            raise TypeError(f"args must be a list such as ['--draft']: {args!r}")
+        request: Json = {"env": env, "args": to_item(list(args)) or None}
+        if isinstance(date, datetime.datetime):
+            request["scheduled_time"] = date if date.tzinfo else date.replace(tzinfo=await self._read_zone())
+        elif date is not None:
+            request["day"] = datetime.datetime.combine(date, datetime.time(), await self._read_zone())
+        return await self._client.task.aio((await self._call("schedule.run", **to_request(request)))["id"])
 
     @operation
     async def remove(self) -> None:
         """Remove the schedule. The tasks that it has created continue."""
         await self._call("schedule.remove")
+
+    async def _read_zone(self) -> ZoneInfo:
+        await self.refresh.aio()
+        return ZoneInfo(self.info.get("zone") or "UTC")
 
     async def _call(self, method: str, **request: Any) -> Json:
         return await self._client._call(method, {"name": self.name, "queue": self.queue, **request})
