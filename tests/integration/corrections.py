@@ -149,6 +149,22 @@ class Corrections(unittest.TestCase):
         self.assertFalse(os.path.exists(self.client.path("overlap")))
         self.cluster.audit()
 
+    def test_manual_runs_take_turns(self):
+        zkq = self.client.zkq
+        self.fail_runs()
+        runs = zkq("cron", "run", "dump").stdout.split()
+        self.cluster.wait(self.logged, 60, "the manual run has started")
+        runs += zkq("retry", "--schedule=dump").stdout.split() + zkq("cron", "run", "dump").stdout.split()
+        zkq("cron", "set", "dump", "--array=1")
+        runs += zkq("cron", "run", "dump").stdout.split()
+        for run in runs[1:]:
+            self.assertIn("must not overlap", zkq("explain", run).stdout)
+        self.client.write("finish", "")
+        zkq("wait", *runs)
+        self.assertEqual([task.partition("_")[0] for task in self.logged()], runs)
+        self.assertFalse(os.path.exists(self.client.path("overlap")))
+        self.cluster.audit()
+
     def test_schedule_is_removed(self):
         self.fail_runs()
         first, second, _ = self.client.zkq("retry", "--all-runs", "--schedule=dump").stdout.split()

@@ -184,6 +184,8 @@ class Files(unittest.TestCase):
         self.assertEqual(self.output("s --date='2025-01-02 00:00'"), "2025-01-01T23:00:00Z a\n")
         self.assertIn("no run on that day", self.cron("run s --date=2025-07-21", 65).stderr)
         self.cron("run s -eZKQ_ID=1", 65)
+        self.cron("set job --at=@yearly --tz=UTC --array=1 --shell='echo $ZKQ_INSTANT'")
+        self.assertEqual(self.output("job --date=2025-01-01"), "2025-01-01T00:00:00Z\n")
         self.cron("set s --at='* * 22 7 *' --shell=true")
         self.assertIn("several runs", self.cron("run s --date=2025-07-22", 65).stderr)
         self.assertIn("would ignore the arguments", self.cron("run s -- x", 65).stderr)

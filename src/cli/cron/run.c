@@ -122,8 +122,8 @@ const struct command command_cron_run = {
 	.examples = "zkq cron run --follow nightly\n"
 		    "zkq cron run --date 'last tue' -e REGION=eu report -- --draft",
 	.notes = "The task gets the date in $ZKQ_INSTANT, and the arguments after its own. "
-		 "Prints the id of the task. The scheduled runs are not affected, and a paused schedule stays "
-		 "paused.",
+		 "Prints the id of the task. It waits for an unfinished run, unless the schedule allows "
+		 "overlaps. A paused schedule stays paused.",
 	.options = options,
 	.run = cmd_cron_run,
 };

@@ -32,7 +32,7 @@
 #define CHECKS_MAX 16            /* concurrent checks per queue; a new leader has more urgent reads */
 #define REREAD_INTERVAL_MS 60000 /* a manual change that does not write to schedules/ takes effect within this time */
 #define CHANGES_MS 1000          /* changes in quick succession are read together */
-#define TURN_INTERVAL_MS 250     /* the longest gap between the end of a run and the start of a retried one */
+#define TURN_INTERVAL_MS 250     /* the longest gap between the end of a run and the start of a waiting one */
 #define CLOCK_MOVED_MS 1000      /* a larger jump of the clock makes all schedules due for a check */
 /*
  * The time of a task's success is saved in the cursor with the next run, to avoid a write, unless that run is further
@@ -471,7 +471,7 @@ is_older(const struct task *a, const struct task *b)
 }
 
 /*
- * Lets the oldest retried run start if the overlap policy allows it. The run becomes the schedule's last task, so the
+ * Lets the oldest waiting run start if the overlap policy allows it. The run becomes the schedule's last task, so the
  * policy also protects it from later runs. Returns whether a transaction was sent.
  */
 static bool

@@ -7,7 +7,7 @@
  *     - Without "from", it repeats no success that waits for nothing, and does not follow a final member.
  *     - If it is done, the last version of each member is done, and has ended after all that it waits for.
  *     - The claim of a final member shows whether another member has not succeeded.
- *     - The scheduled and retried runs of a schedule do not overlap.
+ *     - The scheduled, manual and retried runs of a schedule do not overlap.
  *     - A reply names the retry that is in the tree. After any error but "Unknown", the call creates none.
  *     - A client deletes no ephemeral znode in "jobs" that belongs to another client.
  */
@@ -83,13 +83,13 @@ retry_on_done(struct library *library, const struct known_task *job)
 		}
 }
 
-/* Manual runs ignore the policy, and a schedule that is created again does not know the earlier runs. */
+/* A schedule that is created again does not know the earlier runs. */
 static bool
 obeys_overlap(const struct known_task *task)
 {
 	const struct known_task *earliest = task->retry_of ? task->retry_of : task;
 
-	return task->schedule && (task->retry_of || !task->is_own) && task->schedule->exists.value &&
+	return task->schedule && task->schedule->exists.value &&
 	    earliest->accepted_zxid > task->schedule->exists.changed_zxid;
 }
 

@@ -9,6 +9,7 @@
 #include <string.h>
 
 #include "base/conf.h"
+#include "codec/time.h"
 #include "core/util/alloc.h"
 #include "lib/methods/cluster/worker.h"
 #include "lib/methods/job/submit.h"
@@ -490,13 +491,25 @@ run_resume(struct zkq_call *call, const json_t *request)
 
 /* ---- schedule.run ---- */
 
-static int
-submit_job_run(struct edit *edit, const char *text, int64_t scheduled_ms)
+/* Makes the task or job of a manual run wait for the other runs, as a retry does. */
+static void
+add_turn(const struct edit *edit, const struct rec_schedule *schedule, json_t *run)
 {
-	json_t *job = json_loads(text, 0, NULL), *run = json_pack("{ss}", "schedule", edit->name);
-	struct job_plan plan;
+	if (schedule->overlap != OVERLAP_ALLOW)
+		put_string(run, "turn", edit->name);
+}
 
-	put_time(run, "scheduled_time", scheduled_ms);
+static int
+submit_job_run(struct edit *edit, const struct rec_schedule *schedule, int64_t scheduled_ms)
+{
+	json_t *job = json_loads(schedule->job_text, 0, NULL), *run = json_pack("{ss}", "schedule", edit->name);
+	struct job_plan plan;
+	char time[25];
+
+	/* As in a scheduled run, ZKQ_INSTANT has whole seconds. */
+	time_write(scheduled_ms, time);
+	put_format(run, "scheduled_time", "%.*sZ", (int)strcspn(time, "."), time);
+	add_turn(edit, schedule, job);
 	json_object_update(job, run);
 	json_object_update_missing(run, json_object_get(job, "shared"));
 	put_value(job, "shared", run);
@@ -533,11 +546,12 @@ submit_run(struct edit *edit)
 	if ((error = schedule_find_run(call, &record.schedule, &scheduled_ms)) != ZKQ_OK)
 		return error;
 	if (record.schedule.job)
-		return submit_job_run(edit, record.schedule.job_text, scheduled_ms);
+		return submit_job_run(edit, &record.schedule, scheduled_ms);
 	task.task = record.schedule.task;
 	task.task.schedule = edit->name;
 	task.task.scheduled_ms = scheduled_ms;
 	json_auto_t *object = json_loads(record_encode(&call->arena, &task, &len), JSON_ALLOW_NUL, NULL);
+	add_turn(edit, &record.schedule, object);
 	error = merge_run_options(call, edit->queue, object);
 	if (error == ZKQ_OK)
 		error = submit_prepare(call, object, TASK_STORED, &prepared);
