@@ -54,7 +54,8 @@ class Corrections(unittest.TestCase):
         zkq("retry", "-w", "--from=extract", "last", code=4)
         self.edit("etl.yaml", PIPELINE % 0)
         self.assertIn("add --file=" + client.path("etl.yaml"), zkq("retry", "--from=load", "last", code=1).stderr)
-        zkq("retry", "-w", "--from=load", log, "--file=etl.yaml", "last")
+        self.assertIn("keeping the results of extract, transform;",
+                      zkq("retry", "-w", "--from=load", log, "--file=etl.yaml", "last").stderr)
         self.assertEqual(" ".join(self.logged()), "extract failed=1 transform-one load failed=1 "
                                                   "extract transform-one load failed=1 load failed=0")
         self.assertIn("are not kept", zkq("retry", "--from=extract", "last", code=1).stderr)
@@ -107,7 +108,7 @@ class Corrections(unittest.TestCase):
         zkq("submit", "-w", "--array=1-5", "--return=out", "-eTRY=0", "--shell",
             "echo {}-$TRY | tee out; [ $TRY -ge $(({} % 3)) ]", code=1)
         zkq("retry", "-w", "-eTRY=1", "last", code=1)
-        zkq("retry", "-w", "-eTRY=2", "last")
+        self.assertIn("zkq get last", zkq("retry", "-w", "-eTRY=2", "last").stderr)
         expected = ["1-1\n", "2-2\n", "3-0\n", "4-1\n", "5-2\n"]
         zkq("get", "last")
         self.assertEqual([self.client.read("%d/out" % number) for number in range(1, 6)], expected)

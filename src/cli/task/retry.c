@@ -77,9 +77,11 @@ static const struct option_row options[] = {
 };
 
 static struct {
-	bool by_options; /* the tasks are selected by options instead of ids */
-	bool sent_files; /* a new task has the files of the old one */
-	bool new_files;  /* the request replaces files */
+	bool by_options;    /* the tasks are selected by options instead of ids */
+	bool sent_files;    /* a new task has the files of the old one */
+	bool new_files;     /* the request replaces files */
+	bool returns;       /* a selected task returns files */
+	json_t *new_stages; /* the tasks of --file, or NULL */
 	int items, dependents, before, refused, superseded;
 	json_t *created; /* pairs of an old and a new id */
 } state;
@@ -171,6 +173,16 @@ check_local_files(const json_t *item, json_t *resent, json_t *checked)
 	    TASK_ID(item), modified, option, argument);
 }
 
+/* item is an item of a dry run, or one of its stages. */
+static bool
+returns_files(const json_t *item)
+{
+	EACH_ITEM (stage, json_object_get(json_object_get(item, "job"), "stages"))
+		if (returns_files(stage))
+			return true;
+	return json_object_get(json_object_get(item, "task"), "return") != NULL;
+}
+
 /* Adds the corrections to the request. A dry run shows the old files, and the queue that stores the new ones. */
 static int
 add_corrections(json_t *request)
@@ -179,7 +191,7 @@ add_corrections(json_t *request)
 	json_auto_t *items = json_array();
 	json_t *reply;
 
-	if (checks_files || file || task_options_used()) {
+	if (checks_files || wait_for || file || task_options_used()) {
 		json_t *preview = json_copy(request);
 
 		put_bool(preview, "dry_run", true);
@@ -199,9 +211,12 @@ add_corrections(json_t *request)
 	int code = file ? convert_job_options((char *[]){ NULL }, definition) : task_options_make_changes(definition);
 	json_auto_t *resent = files_list_sent(definition), *checked = json_object();
 
-	EACH_ITEM (item, items)
+	EACH_ITEM (item, items) {
 		if (code == EXIT_OK && checks_files)
 			code = check_local_files(item, resent, checked);
+		state.returns |= returns_files(item);
+	}
+	state.new_stages = json_incref(json_object_get(definition, "tasks"));
 	state.new_files = file || json_array_size(resent);
 	return code;
 }
@@ -223,6 +238,19 @@ print_failure(const json_t *item)
 		cli_message("%s: not retried: %s", id, message);
 }
 
+/* The corrected file may also have changed a stage that does not run. running has the labels of those that do. */
+static void
+print_kept_stages(const json_t *running)
+{
+	char list[STAGES_TEXT_SIZE] = "";
+
+	EACH_ITEM (stage, state.new_stages)
+		if (get_string(stage, "label") && !json_object_get(running, get_string(stage, "label")))
+			append_format(list, sizeof list, ", ", "%s", get_string(stage, "label"));
+	if (list[0])
+		cli_message("keeping the results of %s; if you have changed such a stage, it needs --from=STAGE", list);
+}
+
 static void
 print_retry(const json_t *item)
 {
@@ -240,6 +268,8 @@ print_retry(const json_t *item)
 	fflush(stdout);
 	if (!dry_run && !settings.quiet && !settings.json && json_object_size(stages) > 1)
 		cli_message("continuing with %s", list);
+	if (!settings.quiet && !settings.json && !get_bool(item, "dependent"))
+		print_kept_stages(stages);
 	if (get_string(item, "left_out"))
 		cli_message("warning: %s has other unsuccessful members, which are skipped, so the new job will end as "
 			    "FAILED; retry it afterwards to run them",
@@ -340,6 +370,10 @@ wait_for_new_tasks(int code)
 	fflush(stdout);
 	const int result = wait_for_ids(ids);
 
+	/* Unlike zkq run, this leaves the files of the failed attempt in the user's directory. */
+	if (result == EXIT_OK && state.returns && !settings.quiet && !settings.json)
+		cli_message("to download the returned files: zkq get %s",
+		    json_array_size(state.created) == 1 ? "last" : "ID");
 	return code == EXIT_OK ? result : EXIT_ZKQ_ERROR;
 }
 
@@ -383,6 +417,7 @@ cmd_retry(int argc, char **argv)
 	if (!cli_signal)
 		code =
 		    wait_for && json_array_size(state.created) ? wait_for_new_tasks(code) : cli_error_exit_code(code);
+	json_decref(state.new_stages);
 	json_decref(state.created);
 	return code;
 }
