@@ -57,7 +57,7 @@ add_hook_record(struct plan *plan, struct zk_request *multi, const struct task_e
 
 	if (result->schedule && !member) {
 		hook->problem_subject = result->schedule;
-		hook->problem = PROBLEM_SCHEDULE_FAILED;
+		hook->problem = state == STATE_EXPIRED ? PROBLEM_SCHEDULE_MISSED : PROBLEM_SCHEDULE_FAILED;
 	}
 	/* Hook commands run as tasks, and must not add to a queue that has just rejected a task because it is full. */
 	if (!is_hook && result->outcome.reason_code != END_QUEUE_FULL) {
