@@ -19,7 +19,6 @@
 #include "codec/time.h"
 #include "core/model/numbers.h"
 #include "core/model/problem.h"
-#include "core/model/start_rule.h"
 
 static const char *const verb_words[VERBS] = {
 	[VERB_KILL] = "kill",
@@ -332,7 +331,7 @@ argument_ok(const struct condition_word *word, const char *text, int64_t *time_m
 	case A_RANGE_LIST:
 		return needs_ok(text);
 	case A_SEGMENT_RANGE:
-		return keep_condition_parse(text, &first, &last);
+		return segment_range_parse(text, &first, &last);
 	case A_COUNT:
 		return all_of(text, strlen(text), DIGITS, TOKEN_MAX - TOKEN_LEN - 1);
 	default:

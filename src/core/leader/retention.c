@@ -26,6 +26,7 @@
 
 #include "core/leader/sweep.h"
 #include "core/leader/txn.h"
+#include "core/model/numbers.h"
 #include "core/tree/awaited.h"
 #include "core/tree/condition.h"
 #include "core/tree/queue.h"
@@ -347,7 +348,7 @@ find_kept_results(const struct retention *retention)
 		if (!znode->conditions->task || strcmp(znode->value.text, previous) == 0)
 			continue;
 		previous = znode->value.text;
-		keep_condition_parse(previous, &first, &last);
+		segment_range_parse(previous, &first, &last);
 		for (struct old_results *old = retention->old; old; old = old->hh.next)
 			old->kept |= old->seg >= first && old->seg <= last && !old->removing;
 	}

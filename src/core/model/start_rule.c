@@ -98,17 +98,6 @@ keep_condition(struct arena *arena, uint32_t first, uint32_t last)
 	return (struct condition){ CONDITION_KEEP, 0, arena_printf(arena, "%u-%u", first, last) };
 }
 
-bool
-keep_condition_parse(const char *text, uint32_t *first, uint32_t *last)
-{
-	char *end, canonical[sizeof "4294967295-4294967295"];
-
-	*first = (uint32_t)strtoul(text, &end, 10);
-	*last = *end ? (uint32_t)strtoul(end + 1, NULL, 10) : 0;
-	snprintf(canonical, sizeof canonical, "%u-%u", *first, *last);
-	return strcmp(text, canonical) == 0;
-}
-
 const char *
 start_rule_time(struct arena *arena, int64_t time_ms)
 {
