@@ -317,7 +317,7 @@ Command("the first word of two options", ["$ZKQ", "submit", "--max", "x", "true"
         r"unknown option '--max' \(did you mean '--max-running' or '--max-fails'\?\)")
 Command("an abbreviation", ["$ZKQ", "submit", "--dry-run", "--time-l", "5s", "true"], 64, "unknown option '--time-l'")
 Command("an abbreviation after an operand", ["$ZKQ", "status", "last", "--mem"], 64, "unknown option '--mem'; try")
-Command("an option of submit for retry", ["$ZKQ", "retry", "--array", "1-2", "last"], 64, "there is no option '--array'")
+Command("an option of submit for retry", ["$ZKQ", "retry", "--array", "1-2", "last"], 64, "unknown option '--array'")
 Command("an option twice: the later one", ["$ZKQ", "submit", "--dry-run", "-t", "5s", "-t", "6s", "true"], 0, None, out='"time_limit":6.0')
 Command("options behind the command are the command's", ["$ZKQ", "submit", "--dry-run", "ls", "--bogus", "-l"], 0, None, out='"ls","--bogus","-l"')
 Command("-- before the command", ["$ZKQ", "submit", "--dry-run", "--", "-x", "--y"], 0, None, out='"argv":\\["-x","--y"\\]')

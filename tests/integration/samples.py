@@ -196,7 +196,7 @@ def check_config(folder, text, environment):
     with open(path, "w", encoding="utf-8") as file:
         file.write(text)
     environment = {name: value for name, value in environment.items() if not name.startswith("ZKQ_")}
-    for program in ("zkq", "zkq-dispatcher", "zkq-worker"):
+    for program in ("zkq", "zkq-dispatcher", "zkq-worker", "zkq-store"):
         done = subprocess.run([os.path.join(stories.OPTIONS.build, program), "--check-config", "--config=" + path],
                               env=environment, capture_output=True, text=True, timeout=SECONDS, check=False)
         if done.returncode != 0:
@@ -211,7 +211,7 @@ def described_metrics(page):
 def check_prometheus(folder, text):
     """promtool takes it, where it is there, and every metric in it is described."""
     used = set(re.findall(r"\bzkq_\w+", text))
-    known = described_metrics("zkq-dispatcher.8") | described_metrics("zkq-worker.8")
+    known = described_metrics("zkq-dispatcher.8") | described_metrics("zkq-worker.8") | described_metrics("zkq-store.8")
     unknown = [name for name in used if name not in known and re.sub(r"_(bucket|sum|count)$", "", name) not in known]
     if unknown:
         raise AssertionError("no such metrics: %s" % sorted(unknown))

@@ -387,7 +387,8 @@ START_TEST(worker_dropped_output)
 	make_ended(0, 0, 4);
 	ck_assert_str_eq(output(""), "worker: a\nb\n");
 	EXPECT({ "/1/stdout?from=0&ts=1", .headers = "" });
-	ck_assert_str_eq(output("'stream':'stdout','timestamps':true"), "tail OutputIncomplete: a\nb\n");
+	ck_assert_str_eq(output("'stream':'stdout','timestamps':true"),
+	    "worker: -                        a\n-                        b\n");
 }
 END_TEST
 
