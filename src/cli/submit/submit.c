@@ -25,6 +25,8 @@
 #define DRY_RUN_FORMATS "text dot"
 
 #define LONG_TIMEOUT_MS 300000 /* a --timeout this long was probably meant as the task's time limit */
+/* The link to the console is not worth a longer wait. */
+#define LINK_TIMEOUT_S 2
 
 static const char *stream, *dry;
 static bool wait_for, follow, hold;
@@ -187,6 +189,20 @@ print_start_time(const json_t *task)
 		cli_message("it starts at %s, in %s", cli_format_time(at_ms, time), duration_age(at_ms - now_ms, left));
 }
 
+/* Scripts do not pay for the lookup. view is "task" or "job". */
+static void
+print_console_link(const char *view, const char *id)
+{
+	json_t *reply;
+
+	if (settings.quiet || settings.json || !isatty(STDOUT_FILENO) || !isatty(STDERR_FILENO))
+		return;
+	cli_try("dispatcher.list", json_pack("{si}", "timeout_seconds", LINK_TIMEOUT_S), NULL, NULL, &reply);
+	const char *url = get_string(get_element(reply, "items", 0), "console_url");
+	if (url && *url)
+		cli_message("%s%s%s/%s", url, url[strlen(url) - 1] == '/' ? "" : "/", view, id);
+}
+
 /* Prints the id, and any warnings that the user should see before the wait begins. task may be a job. */
 static void
 announce(const json_t *task, const json_t *reply, const json_t *item, enum submit_then then)
@@ -199,6 +215,8 @@ announce(const json_t *task, const json_t *reply, const json_t *item, enum submi
 	if (!get_string(task, "idempotency_key"))
 		cli_accepted();
 	print_start_time(task);
+	if (then != SUBMIT_RUN)
+		print_console_link(item == reply ? "job" : "task", id);
 	submit_warn_if_stuck(id);
 	if (hold && !settings.quiet && then != SUBMIT_ONLY)
 		cli_message("it is held until it is released: zkq release %s", id);

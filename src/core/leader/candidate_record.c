@@ -39,6 +39,7 @@ candidate_record_own(const struct dispatcher *d)
 		.host = d->host,
 		.pid = d->pid,
 		.http = d->http,
+		.console_url = d->console_url,
 		.at_wall_ms = d->wall_ms,
 		.boot = d->boot,
 		.start = d->start,

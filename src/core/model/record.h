@@ -323,7 +323,8 @@ struct rec_candidate {
 	const char *name; /* display name of the dispatcher */
 	const char *host;
 	int64_t pid;
-	const char *http; /* address of its HTTP process, may be NULL */
+	const char *http;        /* address of its HTTP process, may be NULL */
+	const char *console_url; /* address of the web console, may be NULL */
 	int64_t at_wall_ms;
 	/* identifies the process together with host, pid and start (struct process_id); NULL = unknown */
 	const char *boot;

@@ -520,6 +520,7 @@ describe_candidate(const struct zk_reply *reply, bool is_leader)
 	put_bool(item, "is_leader", is_leader);
 	put_string(item, "host", record.host);
 	put_string(item, "http", record.http);
+	put_string(item, "console_url", record.console_url);
 	put_time(item, "since", reply->stat.ctime_ms);
 	put_words(item, "keys", record.keys);
 	for (int i = record.known_count - 1; i >= 0; i--)
