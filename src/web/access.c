@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * access.c: the Host and Origin checks, the cookie, and bearer tokens.
+ * access.c: the Host and Origin checks, and the authentication of requests.
  */
 #include "config.h"
 
@@ -16,20 +16,18 @@
 #include "base/words.h"
 #include "core/util/alloc.h"
 #include "io/timer.h"
+#include "web/handlers.h"
 #include "web/link_key.h"
+#include "web/routes.h"
 #include "web/settings.h"
 
 /* Unknown access keys are checked at this pace, so that guessing costs ZooKeeper at most 200 reads per second. */
 #define CHECK_INTERVAL_MS 5
 /* As for other requests; the default of admin.keys is meant for reading a whole tree. */
 #define CHECK_TIMEOUT_S 10
-/* The link key outlives a restart of the browser, so the cookie may, too: 30 days. */
-#define COOKIE_SECONDS 2592000
 /* A submitter has at most 256 bytes. */
 #define BY_SIZE 257
 #define KEY_NAME_MAX 64
-/* Holds any link key. An unauthenticated client must not keep the JSON parser busy. */
-#define SIGN_IN_BYTES_MAX 8192
 
 /* An access key that has no session and must be compared with the keys of the tree first. */
 struct key_check {
@@ -60,7 +58,7 @@ is_allowed_host(const char *host)
 	return false;
 }
 
-/* The port counts here: SameSite does not keep out a page from another port of the same host. */
+/* The port counts here: any local user can serve a page on another port of the same host. */
 static bool
 is_own_origin(const char *origin, const char *host)
 {
@@ -84,81 +82,6 @@ access_check_site(struct exchange *exchange)
 	return true;
 }
 
-/* ---- the cookie ---- */
-
-/* Browsers do not separate cookies by port, so the name does. */
-static char *
-make_cookie_prefix(const struct exchange *exchange)
-{
-	const char *host = http_request_header(exchange->http, "Host"), *colon = strrchr(host, ':');
-
-	return xasprintf("zkq_%d=", colon && !strchr(colon, ']') ? atoi(colon + 1) : 0);
-}
-
-static bool
-has_valid_cookie(const struct exchange *exchange)
-{
-	char *prefix = make_cookie_prefix(exchange);
-	bool valid = false;
-
-	link_key_refresh();
-	for (const char *at = http_request_header(exchange->http, "Cookie"); at && (at = strstr(at, prefix)); at++)
-		valid |= link_key_cookie_matches(at + strlen(prefix));
-	free(prefix);
-	return valid;
-}
-
-static void
-set_cookie(const struct exchange *exchange, const char *value)
-{
-	const char *origin = http_request_header(exchange->http, "Origin");
-	const bool secure = settings.tls_cert || (origin && has_prefix(origin, "https:"));
-	char *prefix = make_cookie_prefix(exchange);
-	char *header = xasprintf("%s%s; Path=/; Max-Age=%d; HttpOnly; SameSite=Strict%s", prefix, value,
-	    *value ? COOKIE_SECONDS : 0, secure ? "; Secure" : "");
-
-	http_header(exchange->http, "Set-Cookie", header);
-	free(header);
-	free(prefix);
-}
-
-static bool
-sign_in(struct exchange *exchange)
-{
-	size_t len;
-	const char *text = http_body(exchange->http, &len);
-	json_t *body = len <= SIGN_IN_BYTES_MAX ? json_loadb(text, len, JSON_REJECT_DUPLICATES, NULL) : NULL;
-
-	if (len && !body)
-		return exchange_fail(exchange, "Usage", "the request body must be a JSON object of at most %d bytes",
-		    SIGN_IN_BYTES_MAX);
-	link_key_refresh();
-	const bool given = get_string(body, "key"), valid = given && link_key_matches(get_string(body, "key"));
-	json_decref(body);
-	if (!valid)
-		return exchange_fail(exchange, "Unauthorized", "%s; 'zkq web --print-link' prints the link",
-		    given ? "wrong link key" : "the body must have the link key as its member \"key\"");
-	set_cookie(exchange, link_key_cookie());
-	return true;
-}
-
-void
-serve_session(struct exchange *exchange)
-{
-	const char *method = http_method(exchange->http);
-
-	if (strcmp(method, "GET") == 0 && !has_valid_cookie(exchange)) {
-		exchange_fail(exchange, "Unauthorized", "not signed in; open the link that zkq web has printed");
-		return;
-	}
-	if (strcmp(method, "POST") == 0 && !sign_in(exchange))
-		return;
-	if (strcmp(method, "DELETE") == 0)
-		set_cookie(exchange, "");
-	json_auto_t *reply = json_pack("{ss sb}", "schema", "zkq.session/1", "allow_actions", settings.allow_actions);
-	exchange_reply(exchange, 200, reply);
-}
-
 /* ---- sessions ---- */
 
 /* Returns false after ending the exchange. */
@@ -172,43 +95,58 @@ open_session(struct exchange *exchange, const struct identity *identity)
 	return exchange->session || exchange_fail(exchange, "Overloaded", "%s", why);
 }
 
-/*
- * Returns the identity of a request with the cookie or the link key. It points to by. Only browsers share the budget of
- * reads; a program with the link key reads like any other client.
- */
-static struct identity
-own_identity(const struct exchange *exchange, bool browser, char by[BY_SIZE])
+/* Only browsers have a budget of reads; a program reads like any other client. */
+static int
+find_flags(const struct exchange *exchange)
 {
-	const char *user = http_request_header(exchange->http, "X-Forwarded-User");
-	const int flags = (browser ? ZKQ_PACE_READS : 0) | (settings.allow_actions ? 0 : ZKQ_READ_ONLY);
+	const bool read_only = exchange->caller != CALLER_ACCESS_KEY && !settings.allow_actions;
 
-	/* All viewers share one session. Only a request that may be an action needs one in the name of its user. */
-	if (!settings.behind_proxy || !settings.allow_actions || strcmp(http_method(exchange->http), "GET") == 0)
-		user = NULL;
-	snprintf(by, BY_SIZE, "%.64s@%.64s (HTTP %s%s%.64s)", settings.user, settings.host, browser ? "console" : "API",
-	    user ? ", for " : "", user ? user : "");
-	return (struct identity){ .keys = link_key_access_keys(), .by = by, .flags = flags, .reserved = !user };
+	return (exchange->caller == CALLER_BROWSER ? ZKQ_PACE_READS : 0) | (read_only ? ZKQ_READ_ONLY : 0);
 }
 
+/* The viewers with one key share a session. Only a request that may be an action needs one in the name of its user. */
+static const char *
+find_proxy_user(const struct exchange *exchange)
+{
+	if (!settings.behind_proxy || !settings.allow_actions || exchange->caller == CALLER_ACCESS_KEY ||
+	    strcmp(http_method(exchange->http), "GET") == 0)
+		return NULL;
+	return http_request_header(exchange->http, "X-Forwarded-User");
+}
+
+/* name is that of a user or an access key, and ends at a colon. */
+static void
+format_submitter(const struct exchange *exchange, const char *name, char by[BY_SIZE])
+{
+	const char *user = find_proxy_user(exchange);
+
+	snprintf(by, BY_SIZE, "%.*s@%.64s (HTTP %s%s%.64s)", (int)MIN(strcspn(name, ":"), KEY_NAME_MAX), name,
+	    settings.host, exchange->caller == CALLER_BROWSER ? "console" : "API", user ? ", for " : "",
+	    user ? user : "");
+}
+
+/* Opens the session of the link key. Returns false after ending the exchange. */
 static bool
-open_own_session(struct exchange *exchange, bool browser)
+open_own_session(struct exchange *exchange)
 {
 	char by[BY_SIZE];
-	const struct identity identity = own_identity(exchange, browser, by);
 
-	exchange->by_link = true;
+	format_submitter(exchange, settings.user, by);
+	const struct identity identity = { .keys = link_key_access_keys(),
+		.by = by,
+		.flags = find_flags(exchange),
+		.reserved = !find_proxy_user(exchange) };
 	return open_session(exchange, &identity);
 }
 
-struct session *
-access_viewer_session(struct exchange *exchange)
+void
+access_describe(const struct exchange *exchange, json_t *object)
 {
-	char by[BY_SIZE];
-	const char *why;
+	const json_t *key = session_key(exchange->session);
 
-	exchange->by_link = has_valid_cookie(exchange);
-	const struct identity identity = own_identity(exchange, true, by);
-	return exchange->by_link ? session_open(&identity, &why) : NULL;
+	put_bool(object, "allow_actions", !(find_flags(exchange) & ZKQ_READ_ONLY) && !has_string(key, "role", "read"));
+	put_string(object, "key", get_string(key, "name"));
+	put_string(object, "queue", get_string(key, "queue"));
 }
 
 /* ---- access keys ---- */
@@ -242,14 +180,6 @@ parse_keys(const char *token, struct key_check *check)
 	return count <= CREDENTIAL_KEYS_MAX;
 }
 
-/* Names the submitter after an access key. name ends at a colon. */
-static void
-set_submitter(struct key_check *check, const char *name)
-{
-	snprintf(check->by, sizeof check->by, "%.*s@%.64s (HTTP API)", (int)MIN(strcspn(name, ":"), KEY_NAME_MAX), name,
-	    settings.host);
-}
-
 static void
 grant_key(struct exchange *exchange)
 {
@@ -275,26 +205,31 @@ on_tree_keys(struct exchange *exchange, json_t *reply)
 {
 	struct key_check *check = exchange->state;
 	const json_t *keys = json_object_get(reply, "items");
-	struct identity identity = { .keys = check->keys, .by = check->by };
-	bool known = false;
+	struct identity identity = { .keys = check->keys, .by = check->by, .flags = find_flags(exchange) };
+	bool suits_console = true;
 
 	if (exchange_pass_error(exchange, reply))
 		return;
 	/* A token may also contain wrong keys, whose names prove nothing. */
-	for (size_t i = 0; !known && i < json_array_size(keys); i++) {
-		const json_t *key = json_array_get(keys, i);
-
-		known = get_bool(key, "known");
-		if (known) {
-			set_submitter(check, get_string(key, "key"));
+	EACH_ITEM (key, keys) {
+		if (!get_bool(key, "known"))
+			continue;
+		if (!identity.key) {
+			format_submitter(exchange, get_string(key, "key"), check->by);
 			identity.owner = find_owner(key);
+			identity.key = key;
 		}
+		if (has_any(key, "role", "worker store") || !has_string(key, "name", get_string(identity.key, "name")))
+			suits_console = false;
 	}
 	if (json_array_size(keys) == 0)
 		exchange_fail(exchange, "Unauthorized",
 		    "the tree has no access keys; use the key in the link of zkq web as the bearer token");
-	else if (!known)
+	else if (!identity.key)
 		exchange_fail(exchange, "Unauthorized", "the bearer token is not an access key of this tree");
+	else if (exchange->caller == CALLER_BROWSER && !suits_console)
+		exchange_fail(exchange, "Forbidden",
+		    "the console needs exactly one of the access keys admin, read, QUEUE and QUEUE.read");
 	else if (open_session(exchange, &identity))
 		grant_key(exchange);
 }
@@ -344,11 +279,11 @@ authenticate_key(struct exchange *exchange, const char *token, access_granted_fn
 		    "of zkq web");
 		return;
 	}
-	const struct identity identity = { .keys = check->keys, .by = check->by };
+	const struct identity identity = { .keys = check->keys, .by = check->by, .flags = find_flags(exchange) };
 	bool was_valid = false;
 	/* Sessions are opened only in the name of a verified key, which may be any key of the token. */
 	for (const char *key = check->keys; key; key = strchr(key + 1, '\n')) {
-		set_submitter(check, strchr(key, ':') + 1);
+		format_submitter(exchange, strchr(key, ':') + 1, check->by);
 		exchange->session = session_find(&identity);
 		if (exchange->session) {
 			grant_key(exchange);
@@ -368,37 +303,84 @@ authenticate_key(struct exchange *exchange, const char *token, access_granted_fn
 	}
 }
 
-/* A form on another site can send a POST, but not with the type of JSON. */
-static bool
-may_come_from_form(const struct exchange *exchange)
-{
-	static const char json[] = "application/json";
-	const char *type = http_request_header(exchange->http, "Content-Type");
+/* ---- credentials ---- */
 
-	return strcmp(http_method(exchange->http), "POST") == 0 &&
-	    (!type || strncasecmp(type, json, strlen(json)) != 0);
+static bool
+is_link_key(const char *text)
+{
+	if (strchr(text, ':')) /* an access key */
+		return false;
+	link_key_refresh();
+	return link_key_matches(text);
+}
+
+void
+access_authenticate_browser(struct exchange *exchange, const char *key, access_granted_fn *on_granted)
+{
+	exchange->caller = CALLER_BROWSER;
+	if (!is_link_key(key))
+		authenticate_key(exchange, key, on_granted);
+	else if (open_own_session(exchange))
+		on_granted(exchange);
+}
+
+static void
+authenticate_login(struct exchange *exchange, const char *token, access_granted_fn *on_granted)
+{
+	char key[LOGIN_KEY_SIZE];
+
+	if (login_find(token, exchange->login, key))
+		access_authenticate_browser(exchange, key, on_granted);
+	else
+		exchange_fail(exchange, "Unauthorized", "the session has ended; sign in again");
+}
+
+/* A browser that navigates to a download without a valid ticket gets the console, which requests one. */
+static void
+authenticate_ticket(struct exchange *exchange, access_granted_fn *on_granted)
+{
+	const char *ticket = http_query(exchange->http, "ticket");
+	const char *destination = http_request_header(exchange->http, "Sec-Fetch-Dest");
+	char token[LOGIN_TOKEN_SIZE];
+
+	if (exchange->route->download && ticket && login_redeem_ticket(ticket, http_path(exchange->http), token))
+		authenticate_login(exchange, token, on_granted);
+	else if (exchange->route->download && destination && strcmp(destination, "document") == 0)
+		serve_index(exchange);
+	else
+		exchange_fail(exchange, "Unauthorized",
+		    "no credentials; send the header 'Authorization: Bearer KEY', or sign in to the console");
+}
+
+const char *
+access_bearer_token(const struct exchange *exchange)
+{
+	static const char scheme[] = "Bearer ";
+	const char *header = http_request_header(exchange->http, "Authorization");
+	const char *own_header = http_request_header(exchange->http, "Zkq-Session");
+
+	/* Other schemes belong to a proxy that authenticates its users. The console must not replace their header. */
+	if (own_header || !header || strncasecmp(header, scheme, strlen(scheme)) != 0)
+		return own_header;
+	header += strlen(scheme);
+	return header + strspn(header, " ");
 }
 
 void
 access_authenticate(struct exchange *exchange, access_granted_fn *on_granted)
 {
-	static const char scheme[] = "Bearer ";
-	const char *header = http_request_header(exchange->http, "Authorization");
-	/* Other schemes belong to a proxy that has authenticated its user. */
-	const char *token = header && strncasecmp(header, scheme, strlen(scheme)) == 0 ? header + strlen(scheme) : NULL;
+	const char *token = access_bearer_token(exchange);
 
-	if (token)
-		token += strspn(token, " ");
-	if (token && !strchr(token, ':')) /* not an access key */
-		link_key_refresh();
-	if (!token && !has_valid_cookie(exchange))
-		exchange_fail(exchange, "Unauthorized",
-		    "no credentials; send the header 'Authorization: Bearer KEY', or open the link that zkq web "
-		    "has printed");
-	else if (!token && may_come_from_form(exchange))
-		exchange_fail(exchange, "Forbidden", "a POST with the cookie needs Content-Type: application/json");
-	else if (token && !link_key_matches(token))
+	if (!token) {
+		authenticate_ticket(exchange, on_granted);
+	} else if (has_prefix(token, LOGIN_TOKEN_PREFIX)) {
+		authenticate_login(exchange, token, on_granted);
+	} else if (is_link_key(token)) {
+		exchange->caller = CALLER_LINK_KEY;
+		if (open_own_session(exchange))
+			on_granted(exchange);
+	} else {
+		exchange->caller = CALLER_ACCESS_KEY;
 		authenticate_key(exchange, token, on_granted);
-	else if (open_own_session(exchange, !token))
-		on_granted(exchange);
+	}
 }

@@ -4,7 +4,7 @@
  *
  *   an access key, as bearer token   acts in a session with exactly that key
  *   the link key, as bearer token    acts with the server's own access keys, and only reads without --allow-actions
- *   the cookie                       the same; a browser gets it in exchange for the link key
+ *   a session token or its ticket    stands for either key (login.h), and only reads without --allow-actions
  */
 #pragma once
 
@@ -16,7 +16,9 @@ typedef void access_granted_fn(struct exchange *exchange);
 bool access_check_site(struct exchange *exchange);
 /* Sets the session of the exchange and calls on_granted, now or later, or else ends the exchange with an error. */
 void access_authenticate(struct exchange *exchange, access_granted_fn *on_granted);
-/* Returns a reference to the console's session if the request has a valid cookie, or NULL. Never ends the exchange. */
-struct session *access_viewer_session(struct exchange *exchange);
-/* Serves /v1/session, which sets, checks and removes the cookie. */
-void serve_session(struct exchange *exchange);
+/* The same for a key with which a browser signs in. */
+void access_authenticate_browser(struct exchange *exchange, const char *key, access_granted_fn *on_granted);
+/* Returns the unverified token in the header Zkq-Session or Authorization, or NULL. */
+const char *access_bearer_token(const struct exchange *exchange);
+/* Adds the rights of an authenticated request to an object: allow_actions, and for an access key, key and queue. */
+void access_describe(const struct exchange *exchange, json_t *object);

@@ -16,6 +16,7 @@
 #include "io/clock.h"
 #include "io/share.h"
 #include "io/timer.h"
+#include "web/access.h"
 #include "web/handlers.h"
 #include "web/patch.h"
 #include "web/settings.h"
@@ -106,9 +107,9 @@ update_subscription(struct subscription *subscription, bool may_patch)
 static json_t *
 describe_status(const struct exchange *exchange, bool connected, int64_t as_of_ms, int64_t offset_ms)
 {
-	json_t *status = json_pack("{sb sn sb ss}", "connected", connected, "as_of", "allow_actions",
-	    settings.allow_actions || !exchange->by_link, "version", zkq_version());
+	json_t *status = json_pack("{sb sn ss}", "connected", connected, "as_of", "version", zkq_version());
 
+	access_describe(exchange, status);
 	put_time(status, "time", clock_wall_ms() + offset_ms);
 	put_time(status, "as_of", as_of_ms ? as_of_ms + offset_ms : 0);
 	put_format(status, "host", "%s", settings.host);
@@ -256,20 +257,6 @@ subscribe(struct viewer *viewer, json_t *wanted)
 		    json_incref(json_object_get(wanted, "request")), on_output_item, on_output_end, subscription));
 	else
 		subscription->watch = watch_acquire(session, wanted, on_watch_change);
-}
-
-json_t *
-prepare_watch(const struct exchange *exchange, struct session *session, const char *method)
-{
-	json_t *wanted = json_pack("{ss s{}}", "method", method, "request"), *events = NULL;
-	struct watch *watch = watch_acquire(session, wanted, on_watch_change);
-
-	if (watch->reply && !watch->disconnected)
-		events = json_pack("{so sO}", "status",
-		    describe_status(exchange, true, watch->as_of_ms, watch->clock_offset_ms), "reply", watch->reply);
-	watch_release(watch); /* it lingers */
-	json_decref(wanted);
-	return events;
 }
 
 static bool

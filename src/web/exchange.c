@@ -224,6 +224,16 @@ exchange_break_streams(struct session *session)
 			http_stream_break(exchange->http);
 }
 
+void
+exchange_break_login(const char *id)
+{
+	struct exchange *exchange;
+
+	DL_FOREACH (exchanges, exchange)
+		if (exchange->http && strcmp(exchange->login, id) == 0)
+			http_stream_break(exchange->http);
+}
+
 /* ---- responses ---- */
 
 void
@@ -263,7 +273,7 @@ exchange_pass_error(struct exchange *exchange, const json_t *object)
 	json_auto_t *reply = json_pack("{ss sO sO*}", "schema", "zkq.error/1", "error", error, "items",
 	    json_object_get(object, "items"));
 	if (has_string(error, "code", "ReadOnly"))
-		put_string(error, "hint", "restart zkq web with --allow-actions, or use an access key");
+		put_string(error, "hint", "restart zkq web with --allow-actions, or use an access key as bearer token");
 	exchange_reply(exchange, reply_status(reply), reply);
 	return true;
 }

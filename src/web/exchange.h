@@ -9,6 +9,7 @@
 #pragma once
 
 #include "io/http.h"
+#include "web/login.h"
 #include "web/session.h"
 
 struct exchange;
@@ -17,13 +18,20 @@ struct timer;
 
 typedef void exchange_step_fn(struct exchange *exchange, json_t *reply); /* reply is borrowed */
 
+enum caller {
+	CALLER_BROWSER,    /* the console, with any key */
+	CALLER_LINK_KEY,   /* a program with the link key */
+	CALLER_ACCESS_KEY, /* a program with an access key; --allow-actions does not apply */
+};
+
 struct exchange {
 	struct http_request *http; /* NULL after the client has gone */
 	const struct route *route;
-	json_t *parameters;      /* of the path and the query, by the member names of the method */
-	struct session *session; /* set by authentication */
-	bool by_link;            /* the credential is the link key or the cookie */
-	json_t *warnings;        /* about the submitted tasks; NULL until the draft is done */
+	json_t *parameters;        /* of the path and the query, by the member names of the method */
+	struct session *session;   /* set by authentication */
+	enum caller caller;        /* set by authentication */
+	char login[LOGIN_ID_SIZE]; /* the id of the browser's login, or "" */
+	json_t *warnings;          /* about the submitted tasks; NULL until the draft is done */
 	bool streaming;
 	int stream_status; /* the status with which a stream begins; 200 by default */
 
@@ -50,6 +58,8 @@ void exchange_cancel(struct exchange *exchange);
 bool exchange_cancel_all(void);
 /* Resets the connections of all streams that use the session. Their exchanges end later, in the event loop. */
 void exchange_break_streams(struct session *session);
+/* The same for all requests of the login with this id, including long polls. */
+void exchange_break_login(const char *id);
 
 /*
  * Replies with data of a media type, and ends the exchange. If a stream has begun, the data is its last piece,

@@ -45,12 +45,12 @@ bool require_chunks(struct exchange *exchange);
 /* events.c */
 
 void serve_events(struct exchange *exchange);
-/*
- * Starts the watch of a method without parameters, for an event stream that is expected within seconds. If the watch
- * already has a reply, returns a new object with the members "status" and "reply", as the stream would send them.
- * Otherwise returns NULL.
- */
-json_t *prepare_watch(const struct exchange *exchange, struct session *session, const char *method);
+
+/* signin.c */
+
+void serve_sign_in(struct exchange *exchange);
+void serve_sign_out(struct exchange *exchange);
+void serve_ticket(struct exchange *exchange);
 
 /* pages.c */
 

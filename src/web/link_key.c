@@ -21,6 +21,7 @@
 #include "core/util/alloc.h"
 #include "io/random.h"
 #include "web/settings.h"
+#include "web/state_file.h"
 
 #define KEY_LEN 32     /* of a generated key: at least 128 bits */
 #define KEY_LEN_MIN 16 /* of a key that an operator chose; guesses are not rate-limited */
@@ -29,7 +30,7 @@
 #define SERVICE_KEY_FILE "/var/lib/zkq-web/web-key" /* in the StateDirectory of zkq-web.service */
 #define MESSAGE_SIZE 1024
 
-static char key[KEY_LEN_MAX + 2], cookie[KEY_LEN + 1];
+static char key[KEY_LEN_MAX + 2];
 static char access_keys[CREDENTIAL_SIZE];
 
 static void
@@ -45,25 +46,14 @@ derive_secret(const char *secret, size_t len, const char *purpose, char out[KEY_
 	out[KEY_LEN] = '\0';
 }
 
-/* The file is linked into place, so that a concurrent start never reads a partial key. */
+/* If another server starts at the same time, both use the key that was written first. */
 static void
 create_key_file(const char *path)
 {
-	char *temporary = xasprintf("%s.XXXXXX", path);
-
-	for (char *slash = temporary; (slash = strchr(slash + 1, '/')); *slash = '/') {
-		*slash = '\0';
-		mkdir(temporary, 0700);
-	}
-	const int fd = mkostemp(temporary, O_CLOEXEC);
 	random_word(key, KEY_LEN);
-	if (fd < 0 || dprintf(fd, "%s\n", key) < 0 || fsync(fd) != 0 || (link(temporary, path) != 0 && errno != EEXIST))
-		log_error("%s: cannot create the link key: %s", path, strerror(errno));
-	if (fd >= 0) {
-		close(fd);
-		unlink(temporary);
-	}
-	free(temporary);
+	const int error = state_file_write(path, key, false);
+	if (error)
+		log_error("%s: cannot create the link key: %s", path, strerror(error));
 }
 
 static bool
@@ -94,15 +84,9 @@ read_key_file(const char *path)
 static char *
 find_default_key_file(void)
 {
-	const char *service = getenv("STATE_DIRECTORY"), *state = getenv("XDG_STATE_HOME"), *home = getenv("HOME");
-
-	if (service)
-		return xasprintf("%s/web-key", service);
-	if (settings.print_link && access(SERVICE_KEY_FILE, R_OK) == 0)
+	if (settings.print_link && !getenv("STATE_DIRECTORY") && access(SERVICE_KEY_FILE, R_OK) == 0)
 		return xstrdup(SERVICE_KEY_FILE);
-	if (state && *state)
-		return xasprintf("%s/zkq/web-key", state);
-	return xasprintf("%s/.local/state/zkq/web-key", home ? home : "");
+	return state_file_path("web-key");
 }
 
 static bool
@@ -153,7 +137,6 @@ use_access_keys(const struct credential *credential)
 	if (credential->count && !settings.link_key_file)
 		derive_secret(access_keys, strlen(access_keys),
 		    settings.allow_actions ? "web link with actions" : "web link", key);
-	derive_secret(key, strlen(key), "web cookie", cookie);
 }
 
 void
@@ -192,20 +175,8 @@ link_key_access_keys(void)
 	return access_keys[0] ? access_keys : NULL;
 }
 
-const char *
-link_key_cookie(void)
-{
-	return cookie;
-}
-
 bool
 link_key_matches(const char *text)
 {
 	return strlen(text) == strlen(key) && memeql_sec(text, key, strlen(key));
-}
-
-bool
-link_key_cookie_matches(const char *text)
-{
-	return strcspn(text, "; ") == KEY_LEN && memeql_sec(text, cookie, KEY_LEN);
 }

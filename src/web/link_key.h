@@ -13,8 +13,5 @@ const char *link_key_load(void);
 void link_key_refresh(void);
 /* Returns the access keys with which the link acts, one per line, or NULL if the server has none. */
 const char *link_key_access_keys(void);
-/* Returns the value of the cookie, from which the link key cannot be recovered. */
-const char *link_key_cookie(void);
-/* Compare text with the link key or the cookie, in a time that depends only on the lengths. */
+/* Compares text with the link key, in a time that depends only on the lengths. */
 bool link_key_matches(const char *text);
-bool link_key_cookie_matches(const char *text);

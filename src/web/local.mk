@@ -8,6 +8,7 @@ zkq_web_SOURCES = \
 	%D%/handlers.h \
 	%D%/layout.c %D%/layout.h \
 	%D%/link_key.c %D%/link_key.h \
+	%D%/login.c %D%/login.h \
 	%D%/main.c \
 	%D%/methods.c \
 	%D%/output.c \
@@ -17,7 +18,9 @@ zkq_web_SOURCES = \
 	%D%/routes.c %D%/routes.h \
 	%D%/session.c %D%/session.h \
 	%D%/settings.h \
+	%D%/signin.c \
 	%D%/spec.c %D%/spec.h \
+	%D%/state_file.c %D%/state_file.h \
 	%D%/submit.c \
 	%D%/tasks.c \
 	%D%/watch.c %D%/watch.h

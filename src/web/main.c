@@ -34,6 +34,7 @@
 #include "web/routes.h"
 #include "web/settings.h"
 #include "web/spec.h"
+#include "web/state_file.h"
 
 #define DEFAULT_PORT "8642"
 /* Browsers send the cookies of all other services on the same host, and the query of /v1/events contains JSON. */
@@ -138,7 +139,7 @@ static const struct option_row web_rows[] = {
 	    .min = 1,
 	    .max = 1000,
 	    .section = "web",
-	    .help = "maximum ZooKeeper sessions for bearer tokens" },
+	    .help = "maximum ZooKeeper sessions for clients' access keys" },
 	{ .name = "max-viewers",
 	    .argument = "N",
 	    .kind = OPTION_NUMBER,
@@ -388,6 +389,16 @@ tune_listener(int fd)
 		setrlimit(RLIMIT_NOFILE, &(struct rlimit){ files.rlim_max, files.rlim_max });
 }
 
+/* Each server has its own file. With port 0 there is none, because browsers would not find the restarted server. */
+static void
+open_logins(void)
+{
+	char *name = xasprintf("web-sessions-%s-%s", settings.host, settings.address);
+
+	logins_open(atoi(find_port(settings.address)) ? state_file_path(name) : NULL, exchange_break_login);
+	free(name);
+}
+
 static int
 serve(int fd, const char *key)
 {
@@ -406,6 +417,7 @@ serve(int fd, const char *key)
 	}
 	struct http_server *server = xcheck(http_server_new(settings.base, fd, &conf, routes_on_request, NULL));
 	http_server_on_answer(server, on_answer);
+	open_logins();
 	sessions_on_revoked(exchange_break_streams);
 	loop_signal(settings.base, SIGINT, on_stop, NULL);
 	loop_signal(settings.base, SIGTERM, on_stop, NULL);

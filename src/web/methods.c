@@ -169,7 +169,7 @@ build_method_request(struct draft *draft)
 static void
 call_method(struct exchange *exchange, const char *method, json_t *request, exchange_step_fn *next_step)
 {
-	if (exchange->by_link && strcmp(method, "cluster.doctor") == 0)
+	if (exchange->caller != CALLER_ACCESS_KEY && strcmp(method, "cluster.doctor") == 0)
 		put_bool(request, "dry_run", true);
 	copy_members(exchange->parameters, request, "brief by");
 	if (layout_prepare(method, request)) {

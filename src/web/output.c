@@ -177,6 +177,7 @@ serve_files(struct exchange *exchange)
 	if (!require_chunks(exchange))
 		return;
 	put_string(exchange->parameters, "stream", "files");
+	http_header(exchange->http, "Content-Disposition", "attachment");
 	begin_download(exchange, "application/x-tar");
 }
 

@@ -16,7 +16,6 @@
 #include "base/terminal.h"
 #include "base/words.h"
 #include "core/util/alloc.h"
-#include "web/access.h"
 #include "web/handlers.h"
 #include "web/routes.h"
 #include "web/settings.h"
@@ -105,28 +104,9 @@ find_version(void)
 	return version;
 }
 
-/* Writes a data block, which browsers do not execute. Without a literal "<", no text in it can end the block. */
-static void
-print_data_block(FILE *out, const json_t *data)
-{
-	char *json = format_json(data);
-
-	fputs("<script type=\"application/json\" id=\"first-events\">", out);
-	for (const char *at = json; *at; at++)
-		if (*at == '<')
-			fputs("\\u003c", out);
-		else
-			fputc(*at, out);
-	fputs("</script>\n", out);
-	free(json);
-}
-
-/*
- * Inserts the version into the addresses of the files, so that browsers can cache them and still notice a change.
- * events is borrowed, and may be NULL.
- */
-static void
-send_index(struct exchange *exchange, const json_t *events)
+/* Inserts the version into the addresses of the files, so that browsers can cache them and still notice a change. */
+void
+serve_index(struct exchange *exchange)
 {
 	const uint64_t version = find_version();
 	size_t len;
@@ -138,13 +118,7 @@ send_index(struct exchange *exchange, const json_t *events)
 	FILE *out = xcheck(open_memstream(&text, &len));
 	for (const char *found; (found = strstr(rest, CONSOLE)); rest = found + strlen(CONSOLE))
 		fprintf(out, "%.*s" CONSOLE "%" PRIx64 "/", (int)(found - rest), rest, version);
-	const char *head_end = strstr(rest, "</head>");
-	if (!head_end)
-		head_end = rest + strlen(rest);
-	fwrite(rest, 1, (size_t)(head_end - rest), out);
-	if (events)
-		print_data_block(out, events);
-	fputs(head_end, out);
+	fputs(rest, out);
 	if (fclose(out) != 0)
 		out_of_memory();
 	exchange_reply_as(exchange, 200, find_type(".html"), text, len);
@@ -152,33 +126,20 @@ send_index(struct exchange *exchange, const json_t *events)
 	free(html);
 }
 
-void
-serve_index(struct exchange *exchange)
-{
-	send_index(exchange, NULL);
-}
-
-/*
- * The overview is the page that is opened most, so the server does not wait until its scripts have run. The reading of
- * the cluster begins at once, or the page includes its result if that is known already. And the browser is told about
- * the modules that app.js would import one after the other.
- */
+/* The overview is opened most, so the response names the modules that app.js would import one after the other. */
 void
 serve_overview(struct exchange *exchange)
 {
 	static const char *const modules[] = { "overview.js", "problems.js" };
 	const uint64_t version = find_version();
-	struct session *session = access_viewer_session(exchange);
-	json_auto_t *events = session ? prepare_watch(exchange, session, "cluster.overview") : NULL;
 
-	session_release(session, 0);
 	for (size_t i = 0; i < sizeof modules / sizeof *modules; i++) {
 		char *link = xasprintf("<" CONSOLE "%" PRIx64 "/%s>; rel=modulepreload", version, modules[i]);
 
 		http_header(exchange->http, "Link", link);
 		free(link);
 	}
-	send_index(exchange, events);
+	serve_index(exchange);
 }
 
 /* A tab that was opened before an upgrade asks for an old version. It gets the current file, but must not cache it. */

@@ -12,6 +12,7 @@ struct route {
 	void (*serve)(struct exchange *exchange);
 	const char *method; /* the method of libzkq that serve() calls; may be NULL */
 	bool public;        /* needs no credentials */
+	bool download;      /* accepts a ticket as credential */
 };
 
 /* The handler for http_server_new(). */

@@ -34,6 +34,7 @@ struct session {
 	struct session *prev, *next;
 	uint8_t digest[SHA256_DIGEST_SIZE]; /* of the identity */
 	char owner[SHARE_OWNER_SIZE];
+	json_t *key;
 	bool reserved;
 	bool retired; /* not given to new requests */
 	int references;
@@ -85,6 +86,7 @@ close_session(struct session *session, bool in_background)
 	timer_free(session->dispatch);
 	timer_free(session->idle);
 	timer_free(session->key_check);
+	json_decref(session->key);
 	free(session);
 }
 
@@ -248,6 +250,7 @@ session_open(const struct identity *identity, const char **why)
 	}
 	session = xcalloc(1, sizeof *session);
 	*session = (struct session){ .reserved = identity->reserved,
+		.key = json_deep_copy(identity->key),
 		.handle = handle,
 		.readable =
 		    xcheck(event_new(settings.base, zkq_fd(handle), EV_READ | EV_PERSIST, on_readable, session)),
@@ -269,6 +272,12 @@ const char *
 session_owner(const struct session *session)
 {
 	return session->owner;
+}
+
+const json_t *
+session_key(const struct session *session)
+{
+	return session->key;
 }
 
 struct session *

@@ -220,6 +220,8 @@ spec_read_query(struct exchange *exchange, const char *path)
 	for (int i = 0; (name = http_query_at(exchange->http, i, &text)); i++) {
 		const json_t *parameter = find_parameter(operation, name);
 
+		if (exchange->login[0] && strcmp(name, "ticket") == 0)
+			continue;
 		if (!parameter)
 			return exchange_fail(exchange, "Usage",
 			    "%s /v1%s has no query parameter '%.80s'; see zkq-http(7)", http_method(exchange->http),

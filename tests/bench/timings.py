@@ -17,10 +17,8 @@ RECORD_FIRST_TEXT = """window.firstText = new Promise(done => new MutationObserv
     if (document.querySelector('h1')) done(Math.round(performance.now()));
 }).observe(document, { childList: true, subtree: true }));"""
 
-# A reply that is included in the page counts as data, like its copy in the event stream.
 MEASURE_FILES = """return performance.getEntries().filter(entry => entry.decodedBodySize && !entry.name.includes('/v1/'))
-    .reduce((total, entry) => total + entry.decodedBodySize, 0)
-    - new Blob([document.getElementById('first-events')?.textContent ?? '']).size;"""
+    .reduce((total, entry) => total + entry.decodedBodySize, 0);"""
 
 MEASURE_UPDATES = """return importModule('page.js').then(({ page }) => Array.from({ length: 9 }, () => {
     const start = performance.now();

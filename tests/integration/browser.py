@@ -6,6 +6,7 @@ import os
 import shutil
 import tempfile
 import unittest
+import urllib.parse
 
 from zkserver import PATIENCE, wait_until
 
@@ -33,6 +34,19 @@ addEventListener('error', event => pageErrors.push(event.error?.stack ?? event.m
 addEventListener('unhandledrejection', event => pageErrors.push(event.reason?.stack ?? String(event.reason)));
 addEventListener('securitypolicyviolation', event => pageErrors.push(`CSP: ${event.violatedDirective} ${event.blockedURI}`));
 """
+
+# DevTools does not report the events of a stream that is read with fetch(), so a copy of the latest one is kept.
+RECORD_STREAM = """{
+    const original = fetch;
+    window.fetch = async (url, options) => {
+        if (!String(url).startsWith('/v1/events')) return original(url, options);
+        const stream = window.latestStream = { url, started: performance.now(), text: '' };
+        const response = await original(url, options);
+        response.clone().body.pipeThrough(new TextDecoderStream())
+            .pipeTo(new WritableStream({ write: text => void (stream.text += text) })).catch(() => {});
+        return response;
+    };
+}"""
 
 # Imports one of the modules that the page itself uses. Their addresses contain a version.
 IMPORT_MODULE = "window.importModule = name => import(new URL(name, document.querySelector('script').src));"
@@ -94,6 +108,7 @@ class Browser:
         self.inject(RECORD_ERRORS + IMPORT_MODULE)
         self.resize(*self.size)
         if self.record_network:
+            self.inject(RECORD_STREAM)
             self.driver.get_log("performance")      # discard the events of the start page
         return self
 
@@ -125,13 +140,21 @@ class Browser:
     # ---- acting ----
 
     def sign_in(self, link):
-        """Opens the link that zkq web prints, and waits until the page has traded its key for the cookie."""
+        """Opens the link that zkq web prints, and waits for the session. An access key in the link is entered in the form."""
         self.origin = link.partition("/#")[0]
         self.devtools("Browser.grantPermissions", origin=self.origin,
                       permissions=["clipboardReadWrite", "clipboardSanitizedWrite"])
+        key = urllib.parse.unquote(link.partition("#key=")[2])
+        self.driver.get("about:blank")
+        self.devtools("Storage.clearDataForOrigin", origin=self.origin, storageTypes="local_storage")
         self.driver.get(link)
-        self.wait(self.driver.get_cookies, "the session cookie is set")
-        self.wait_for_text("zkq", selector="header")
+        if ":" in key:
+            self.enter_key(key)
+        self.wait_for_text("Sign out", selector="header")
+
+    def enter_key(self, key):
+        self.wait_for_text("Access key")
+        self.driver.find_element("id", "key").send_keys(key.strip(), Keys.ENTER)
 
     def open(self, path, *texts):
         """Loads a view, and waits until it shows all of the texts."""

@@ -13,7 +13,6 @@ import subprocess
 import time
 import unittest
 import urllib.parse
-import urllib.request
 import zoneinfo
 
 import browser
@@ -218,7 +217,6 @@ class Console(unittest.TestCase):
             held = office.submit("migrate-schema", "--hold", "true")
             page.wait_for_text("import-orders")
             page.open("/")
-            self.assertIn('"allow_actions":false', page.texts("#first-events")[0])
             lines, problems = set(), []
             for path, texts in {**office_views(office), "/task/" + held: ["Held"]}.items():
                 page.visit(path, *texts)
@@ -301,6 +299,9 @@ class Console(unittest.TestCase):
                       "the page is live again")
 
         with open_console(democlusters.start_empty, session_s=stories.SESSION_S) as (cluster, _, page):
+            cluster.web.kill()
+            cluster.web = start_web(cluster, port=cluster.web.port)     # with port 0, sessions are not saved
+            page.sign_in(cluster.web.link)
             page.open("/", "leader d1")
             page.run("window.notReloaded = true")
             with stories.report_duration("show the loss of the leader", 10):
@@ -325,10 +326,10 @@ class Console(unittest.TestCase):
             check_live("after-web")
             self.assertTrue(page.run("return window.notReloaded"))
 
-            page.driver.delete_all_cookies()
-            page.open("/jobs", "This page needs a key.")
+            page.run("localStorage.clear()")
+            page.open("/jobs", "Sign in.")
             self.assertNotIn("after-web", page.text())
-            self.check_link_command(cluster, page.texts(COMMANDS)[0])
+            self.check_link_command(cluster, page.text(".signin code"))
 
     def check_link_command(self, cluster, line):
         done = run_shown(cluster, line + " --link-key-file=web-key")
@@ -546,16 +547,6 @@ class Hostile(unittest.TestCase):
                 self.assertTrue(request["request"]["url"].startswith(page.origin + "/"), request["request"]["url"])
             self.check_quoting(cluster, page)
             self.check_objects(cluster, page)
-            self.check_first_events(page)
-
-    def check_first_events(self, page):
-        """While the overview is being watched, its reply is part of the page, but only for a viewer with the cookie."""
-        with urllib.request.urlopen(page.origin) as response:
-            self.assertNotIn("pwned", response.read().decode())
-        page.devtools("Network.setBlockedURLs", urls=["*/v1/events*"])
-        page.open("/?all=1", *ATTACKS[:3])
-        page.run("window.pwned = () => window.wasPwned = true")
-        self.check_page(page)
 
     def check_objects(self, cluster, page):
         """The result of an invalid task keeps its JSON, which can imitate the page's description of an element."""

@@ -243,7 +243,12 @@ class LimitedKeys(teams.TeamCase):
             confirm(page)
             take_outcome(page, "failed.")
 
-            page.sign_in(start_web(cluster, "--allow-actions", "--auth-file=" + self.keys + "render", name="web2").link)
+            web = start_web(cluster, "--allow-actions", name="web2")
+            page.sign_in(web.origin + "/#key=digest:" + self.secret("read"))
+            page.visit("/queue/render", "Retention")
+            self.assertFalse(page.run(FIND_BUTTON, "main", "Pause"))
+
+            page.sign_in(web.origin + "/#key=digest:" + self.secret("render"))
             page.visit("/failures", "1 task failed")
             retry, = act(page, "Retry", "1 task in queue render")
             self.assertEqual([status(cluster, task).get("retried_as") for task in (ours, theirs)], [retry, None])

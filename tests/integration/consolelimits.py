@@ -5,6 +5,7 @@ They bound the load on the servers. tests/bench/timings.py reports the size and 
 """
 import itertools
 import json
+import re
 import time
 import unittest
 import urllib.parse
@@ -36,14 +37,13 @@ def peak_memory(daemon):
 
 def latest_stream(page):
     """Returns the request of the page's latest event stream."""
-    return [event for event in page.network_events("Network.requestWillBeSent") if event["type"] == "EventSource"][-1]
+    return page.run("return { url: latestStream.url, started: latestStream.started }")
 
 
 def stream_events(page, *names):
     """Returns the events of these names that the page's latest event stream has received."""
-    stream = latest_stream(page)["requestId"]
-    events = page.network_events("Network.eventSourceMessageReceived")
-    return [event for event in events if event["requestId"] == stream and event["eventName"] in names]
+    events = re.findall(r"event: (\w+)\ndata: (.*)\n\n", page.run("return latestStream.text"))
+    return [{"eventName": name, "data": data} for name, data in events if name in names]
 
 
 def wait_for_replies(page):
@@ -53,7 +53,7 @@ def wait_for_replies(page):
     stream, and displays the old replies until that stream repeats them."""
     def complete_replies():
         stream = latest_stream(page)
-        query = urllib.parse.parse_qs(urllib.parse.urlsplit(stream["request"]["url"]).query)
+        query = urllib.parse.parse_qs(urllib.parse.urlsplit(stream["url"]).query)
         calls = [call for call in json.loads(query["watch"][0]) if call["method"] != "task.output"]     # sends only items
         replies = {json.loads(event["data"])["watch"]: event for event in reversed(stream_events(page, "reply"))}
         page.settle()

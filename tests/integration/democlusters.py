@@ -114,7 +114,7 @@ def start_web(cluster, *options, port=0, name="web", **environment):
     """Starts zkq-web, and returns its Daemon with the additional attributes link, origin, port and key."""
     web = stories.Daemon(name, cluster.program("zkq-web") + [
         "--http-address=127.0.0.1:%d" % port, "--link-key-file=%s/web-key" % cluster.folder, *options],
-        {**cluster.environment, **environment}, cluster.folder)
+        {**cluster.environment, "XDG_STATE_HOME": cluster.folder, **environment}, cluster.folder)
     cluster.daemons.append(web)
     web.link = cluster.wait(lambda: next((line for line in web.log().split("\n")[:-1] if "/#key=" in line), None), 60,
                             "zkq-web prints its link")

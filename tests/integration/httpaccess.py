@@ -51,36 +51,34 @@ def reset(sock):
 
 @stories.sanitized
 class Access(unittest.TestCase):
-    def test_early_reading(self):
-        """A request for the overview's page begins to read the cluster, but only if it has the cookie."""
+    def test_preloading(self):
+        """A request for the overview's page names its modules, and does not read the cluster."""
         with serve(workers=0) as (cluster, web):
-            console = web.sign_in()
             modules = re.findall(r"<(\S+)>; rel=modulepreload", str(web("GET", "/", token=None).headers))
             self.assertEqual(len(modules), 2)
             for path in modules:
                 self.assertIn("immutable", web("GET", path, token=None).headers["Cache-Control"])
             self.assertEqual(count_sessions(cluster, web), 0)
-            web("GET", "/", **console)
-            cluster.wait(lambda: count_sessions(cluster, web) == 1, 60, "zkq-web connects to ZooKeeper")
 
-    def test_cookie(self):
+    def test_session(self):
         with serve(workers=0) as (cluster, web):
+            web.kill()
+            web = Web(cluster, port=web.port)   # with port 0, sessions are not saved
             task = web.submit(HELD)["id"]
             web("POST", "/v1/session", {"key": "wrong"}, 401, token=None)
             signed_in = web("POST", "/v1/session", {"key": web.link_key}, token=None)
-            self.assertRegex(signed_in.headers["Set-Cookie"], r"^zkq_%d=\w{32};.* HttpOnly; SameSite=Strict$" % web.port)
+            self.assertIsNone(signed_in.headers["Set-Cookie"])
             self.assertIn("default-src 'none'", signed_in.headers["Content-Security-Policy"])
             console = web.sign_in()
-            for path in "/v1/tasks", "/v1/events", "/v1/session", "/plain", "/v1/tasks/%s/output" % task:
+            for path in "/v1/tasks", "/v1/events", "/plain", "/v1/tasks/%s/output" % task:
                 web("GET", path, status=401, token=None)
                 web("GET", path, status=401, token=None, Cookie="zkq_%d=%s" % (web.port, web.link_key))
             web("GET", "/v1/tasks", Origin=web.url, **console)
-            web("GET", "/v1/tasks", status=401, **dict(console, token="digest:ci:wrong"))
+            web("GET", "/v1/tasks", status=401, **dict(console, Zkq_Session="digest:ci:wrong"))
             for path in "/", "/v1/tasks":
                 web("GET", path, status=403, Host="evil.example:%d" % web.port, **console)
             for origin in "http://evil.example", "http://127.0.0.1:1", "null":
                 web("POST", "/v1/task.list", status=403, Origin=origin, **console)
-            web("POST", "/v1/task.list", status=403, **dict(console, Content_Type="text/plain"))
             for path in "/v1/task.cancel", "/v1/tasks/%s/cancel" % task:
                 self.assertEqual(web("GET", path, status=405, **console).headers["Allow"], "POST")
             self.assertEqual(web("GET", "/v1/openapi.json", token=None).json, schema.PUBLISHED)
@@ -107,7 +105,7 @@ class Access(unittest.TestCase):
             leader = {record.session for record in before if any("/candidates/" in op.path for op in record.ops)}
             self.assertLessEqual(writers, leader)
 
-            # The link and the cookie survive a restart, but not a change of rights.
+            # The link and the session survive a restart, but not a change of rights.
             printed = cluster.zkq("web", "--print-link", "--http-address=127.0.0.1:%d" % web.port).stdout
             self.assertEqual(printed, "%s/#key=%s\n" % (web.url, web.link_key))
             web.kill()
@@ -212,7 +210,7 @@ class Access(unittest.TestCase):
                 self.assertEqual((done.returncode, done.stdout), (code, ""))
                 self.assertIn(reason, done.stderr)
             web = Web(cluster, *options, context=context)
-            self.assertIn("; Secure", web("POST", "/v1/session", {"key": web.link_key}).headers["Set-Cookie"])
+            web("GET", "/v1/queues", **web.sign_in())
             for code in 0, 3:
                 done = web.curl("/v1/queues/default/run", "--cacert", cluster.folder + "/cert.pem", "--data-binary",
                                 "#!/bin/sh\nseq 50000\nexit %d\n" % code)

@@ -97,10 +97,10 @@ class Web(stories.Daemon):
     def submit(self, body, query="", status=201, **more):
         return self("POST", "/v1/queues/default/tasks" + query, body, status, **more)
 
-    def sign_in(self):
+    def sign_in(self, key=None):
         """Returns the arguments with which a request is made as the console makes it."""
-        cookie = self("POST", "/v1/session", {"key": self.link_key}, token=None).headers["Set-Cookie"]
-        return {"token": None, "Cookie": cookie.partition(";")[0], "Content_Type": "application/json"}
+        token = self("POST", "/v1/session", {"key": key or self.link_key}, token=None)["token"]
+        return {"token": None, "Zkq_Session": token}
 
     def raw(self, data):
         """Sends bytes on a new connection, and returns the validated response."""

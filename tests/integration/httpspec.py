@@ -67,7 +67,7 @@ def invalid_values(text):
 def invalid_bodies(one, task_id):
     """Yields each invalid body with the member that its error should name."""
     one = resolve(resolve(one).get("anyOf", [one])[0])
-    values = dict(VALID, id=task_id, ids=[task_id])
+    values = dict(VALID, id=task_id, ids=[task_id], path="/plain")
     valid = {name: values[name] for name in {*one.get("required", ()), "ids", "argv"} if name in one["properties"]}
     yield from ((value, "") for value in ("[]", "7", "{"))
     if one.get("additionalProperties") is False:

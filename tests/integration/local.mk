@@ -108,6 +108,7 @@ EXTRA_DIST += \
 	%D%/sharedserver.py \
 	%D%/sharing.py \
 	%D%/shutdown.py \
+	%D%/signin.py \
 	%D%/status.py \
 	%D%/storeaccess.py \
 	%D%/storecleanup.py \

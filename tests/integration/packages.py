@@ -5,6 +5,7 @@ The packages are built by etc/package and expected in --build, beside a copy of 
 and systemd-nspawn.
 """
 import glob
+import json
 import subprocess
 import tempfile
 import unittest
@@ -40,11 +41,12 @@ class Packages(unittest.TestCase):
         """The service serves the installed page and the cluster's data, is confined, and does not log its key."""
         self.assertEqual(machine.run("systemctl is-active zkq-web", check=False), "active\n")
         origin, _, key = machine.run("zkq web --print-link").strip().partition("/#key=")
-        curl = "curl -fsS --noproxy '*' -b /run/cookies -c /run/cookies "
+        curl = "curl -fsS --noproxy '*' "
         self.assertIn("/console/", machine.run(curl + origin))
         machine.run(curl + origin + "/console/style.css")
         self.assertIn(" 401 ", machine.run(curl + "-i --no-fail %s/plain" % origin).splitlines()[0])
-        machine.run(curl + "-H 'Origin: %s' --json '{\"key\":\"%s\"}' %s/v1/session" % (origin, key, origin))
+        session = machine.run(curl + "-H 'Origin: %s' --json '{\"key\":\"%s\"}' %s/v1/session" % (origin, key, origin))
+        curl += "-H 'Zkq-Session: %s' " % json.loads(session)["token"]
         self.assertIn(task, machine.run(curl + origin + "/v1/tasks"))
         machine.run(curl + "%s/v1/tasks/%s/output" % (origin, machine.run("zkq submit -w -- echo hello").strip()))
         self.assertNotIn(key, machine.run("journalctl -u zkq-web"))

@@ -22,18 +22,34 @@ export const OVERVIEW_WATCHES = {
 
 let watches = []; // { name, key, method, request, onItem }
 let replies = new Map(); // by key, so that a reply survives a change of the view
-let source;
+let source; // the AbortController of the stream
 let silenceTimer;
 let retryTimer;
 let frame;
 let releaseLock;
 let delay = FIRST_DELAY;
 
+/** The token is kept in localStorage, which unlike a cookie does not reach other ports of the host. */
+export const session = {
+	token: localStorage.getItem('session'),
+	store(token) {
+		session.token = token;
+		if (token) localStorage.setItem('session', token);
+		else localStorage.removeItem('session');
+	},
+	/** Follows another tab that has signed in or out. */
+	reloadIfChanged: () => session.token !== localStorage.getItem('session') && location.reload(),
+};
+
+/** Like fetch(), with the session token. */
+export const fetchApi = (path, options) =>
+	fetch(path, { ...options, headers: { ...options?.headers, 'Zkq-Session': session.token ?? '' } });
+
 /** Calls a method. Never throws: a failure is a reply with the member "error". */
 export async function call(method, request, signal) {
 	try {
 		const headers = { 'Content-Type': 'application/json' };
-		const response = await fetch('/v1/' + method, {
+		const response = await fetchApi('/v1/' + method, {
 			method: 'POST',
 			headers,
 			body: JSON.stringify(request),
@@ -74,7 +90,6 @@ const handlers = {
 		page.status = status;
 		page.clockOffset = ms(status.time) - Date.now();
 		connection.serverLost = null;
-		connection.unauthorized = false;
 		connection.zookeeperLost = status.connected ? null : (connection.zookeeperLost ?? now());
 		connection.asOf = status.as_of ?? connection.asOf;
 		if (![...replies.values()].some(reply => reply.error)) delay = FIRST_DELAY;
@@ -86,17 +101,36 @@ function reconnectLater() {
 	delay = Math.min(2 * delay, MAX_DELAY);
 }
 
-async function onBroken() {
-	const { status } = page;
-	source.close();
+/** error is the server's reason for refusing the stream, if it gave one. */
+function onBroken(error) {
+	source.abort();
 	clearTimeout(silenceTimer);
-	reconnectLater();
-	// EventSource does not report the HTTP status.
-	const response = await fetch('/v1/session', { signal: AbortSignal.timeout(SECOND) }).catch(() => null);
-	if (page.status !== status) return; // reconnected meanwhile
-	connection.unauthorized = response?.status === 401;
-	connection.serverLost ??= now();
+	connection.unauthorized = error?.code === 'Unauthorized';
+	connection.serverLost = error ? null : (connection.serverLost ?? now());
+	if (connection.unauthorized) replies.clear();
+	else reconnectLater();
+	if (error?.code === 'Unreachable') connection.zookeeperLost ??= now();
+	else if (error) watches.forEach(watch => watch.onItem || replies.set(watch.key, { error }));
 	page.redraw();
+}
+
+/** Reads server-sent events, because EventSource cannot send a header. Returns the error if they are refused. */
+async function readEvents(path, signal, onEvent) {
+	const response = await fetchApi(path, { signal }).catch(() => null);
+	if (!response?.ok) return asData(await response?.json().catch(() => null))?.error;
+	const reader = response.body.getReader();
+	const decoder = new TextDecoder();
+	for (let rest = ''; ;) {
+		const { value } = await reader.read().catch(() => ({}));
+		if (!value) return;
+		const events = (rest + decoder.decode(value, { stream: true })).split('\n\n');
+		rest = events.pop();
+		for (const event of events) {
+			if (signal.aborted) return;
+			const [, type, data] = event.match(/^event: (\w+)\ndata: (.*)/s);
+			onEvent(type, asData(JSON.parse(data)));
+		}
+	}
 }
 
 function expectEvent() {
@@ -107,37 +141,38 @@ function expectEvent() {
 /** With many visible windows, each closes its stream now and then, so that the others can load and make calls. */
 async function shareConnection(stream) {
 	if (!((await navigator.locks?.query())?.held.length >= MAX_CONNECTIONS) || stream !== source) return;
-	source.close();
+	source.abort();
 	clearTimeout(silenceTimer);
 	retryTimer ??= setTimeout(connect, SECOND * (1 + 2 * Math.random()));
 }
 
 /** Replaces the stream. A hidden tab has none. */
 export function connect() {
-	source?.close();
+	source?.abort();
 	clearTimeout(silenceTimer);
 	clearTimeout(retryTimer);
 	retryTimer = null;
 	releaseLock?.();
-	if (document.hidden) return;
+	if (!session.token) {
+		connection.unauthorized = true;
+		replies.clear();
+	}
+	if (document.hidden || connection.unauthorized) return;
 	const released = new Promise(resolve => (releaseLock = resolve));
 	navigator.locks?.request('window', { mode: 'shared' }, () => released); // only to count the visible windows
 	let statusCount = 0;
 	const list = JSON.stringify(watches.map(({ method, request }) => ({ method, request })));
-	source = new EventSource('/v1/events?watch=' + encodeURIComponent(list));
-	source.onerror = onBroken;
-	for (const [type, handle] of Object.entries(handlers)) {
-		source.addEventListener(type, event => {
-			const data = asData(JSON.parse(event.data));
-			handle(data, watches[data.watch]);
-			expectEvent();
-			if (type === 'status' && statusCount++ > 0) shareConnection(source);
-			cancelAnimationFrame(frame);
-			// The first reply does not wait for a frame. It is quick to draw, and often has the headline.
-			if (type === 'reply' && replies.size === 1) page.redraw();
-			else frame = requestAnimationFrame(page.redraw);
-		});
-	}
+	source = new AbortController();
+	const { signal } = source;
+	readEvents('/v1/events?watch=' + encodeURIComponent(list), signal, (type, data) => {
+		handlers[type](data, watches[data.watch]);
+		expectEvent();
+		if (type === 'status' && statusCount++ > 0) shareConnection(source);
+		cancelAnimationFrame(frame);
+		// The first reply does not wait for a frame. It is quick to draw, and often has the headline.
+		if (type === 'reply' && replies.size === 1) page.redraw();
+		else frame = requestAnimationFrame(page.redraw);
+	}).then(error => signal.aborted || onBroken(error));
 	expectEvent();
 }
 
@@ -157,16 +192,6 @@ export function follow(wanted) {
 	if (keys() === oldKeys) return;
 	replies = new Map([...replies].filter(([key]) => watches.some(watch => watch.key === key)));
 	connect();
-}
-
-/** Takes the first events of the overview from the page. The server includes them if it already has the reply. */
-export function takeFirstEvents() {
-	const block = document.getElementById('first-events');
-	if (!block) return;
-	const events = asData(JSON.parse(block.textContent));
-	const watch = watches.find(({ name }) => name === 'overview');
-	handlers.status(events.status);
-	handlers.reply(events, watch);
 }
 
 /** The latest replies of those calls by name, and in "errors" the errors by name. */

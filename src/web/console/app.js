@@ -4,12 +4,13 @@
 // A view is a module with watches(data), which names the calls that it follows (see api.js), and render(data), which
 // describes its elements from their replies (see dom.js), or returns nothing until they have arrived.
 
-import { OVERVIEW_WATCHES, call, connect, connection, follow, latest, takeFirstEvents } from './api.js';
+import { OVERVIEW_WATCHES, connect, connection, follow, latest, session } from './api.js';
 import { confirmDialog } from './confirm.js';
 import { h, update } from './dom.js';
 import { SECOND, age, clock, duration, now, number, stopwatch, zoneName } from './format.js';
 import { forgetOutcomes, outcomeList } from './outcomes.js';
-import { address, amend, go, page, param, setQuery, toggled } from './page.js';
+import { address, go, page, param, setQuery, toggled } from './page.js';
+import { followDownload, isDownload, resumeDownload, signInForm, signInWithLink, signOutButton } from './signin.js';
 import { T } from './strings.js';
 import { facts, link, notice } from './widgets.js';
 
@@ -101,6 +102,7 @@ function header(viewName, summary) {
 		),
 		h('span.leader.cut', { title: text }, h('span.dot', { class: color }), text),
 		h('a.wide', { href: toggled('utc'), title: T.keys.list.u }, `${clock(now(), 8)} ${zoneName()}`),
+		signOutButton(),
 	);
 }
 
@@ -154,9 +156,7 @@ function redraw() {
 	if (connection.unauthorized) forgetOutcomes();
 	const alert = connectionNotice(data);
 	const content = view?.render(data);
-	const main = connection.unauthorized
-		? notice(T.state.noKey, [T.state.printLink, ['zkq', 'web', '--print-link']])
-		: [alert, content ?? (!alert && h('p.second', T.loading))];
+	const main = connection.unauthorized ? signInForm() : [alert, content ?? (!alert && h('p.second', T.loading))];
 	update(
 		document.body,
 		h(
@@ -166,8 +166,10 @@ function redraw() {
 			h('main', { key: location.pathname, tabindex: -1 }, main),
 			showsKeys
 				? keysDialog()
-				: (param('q') || views.search) && loadView('search')?.searchDialog(data.overview),
-			confirmDialog(),
+				: !connection.unauthorized &&
+						(param('q') || views.search) &&
+						loadView('search')?.searchDialog(data.overview),
+			!connection.unauthorized && confirmDialog(),
 			h('p.toast', { role: 'status' }, page.toast),
 			h('p.unseen', { 'aria-live': 'polite' }, document.title),
 		).children,
@@ -229,11 +231,13 @@ function onKey(event) {
 }
 
 function onClick(event) {
-	const anchor = event.target.closest('a:not([download], [target])');
+	const anchor = event.target.closest('a');
 	// A click on the backdrop closes a dialog, unless it is part of the double click that has opened it.
 	if (event.target.matches('dialog') && event.detail < 2) event.target.close();
 	if (!anchor || event.ctrlKey || event.metaKey || event.shiftKey || event.altKey) return;
+	if (anchor.matches('[download], [target]') && !isDownload(anchor)) return;
 	event.preventDefault();
+	if (isDownload(anchor)) return followDownload(anchor);
 	scrollTarget = null;
 	go(anchor.href);
 }
@@ -243,16 +247,8 @@ function saveScrollPosition() {
 	if (scrollY !== (history.state?.scrollY ?? 0)) history.replaceState({ scrollY }, '');
 }
 
-/** Trades the key in the link for a cookie, and removes it from the address. */
-async function signIn() {
-	const key = new URLSearchParams(location.hash.slice(1)).get('key');
-	if (!key) return;
-	history.replaceState(null, '', amend({}));
-	await call('session', { key });
-	if (connection.unauthorized) connect();
-}
-
-await signIn();
+await signInWithLink();
+await resumeDownload();
 page.redraw = redraw;
 history.scrollRestoration = 'manual';
 addEventListener('keydown', onKey);
@@ -263,7 +259,9 @@ addEventListener('resize', () => {
 });
 // A scroll bar changes the width without a resize event.
 new ResizeObserver(() => measure() && requestAnimationFrame(redraw)).observe(document.body);
-addEventListener('hashchange', signIn);
+addEventListener('hashchange', async () => (await signInWithLink()) && location.reload());
+addEventListener('storage', session.reloadIfChanged);
+addEventListener('pageshow', session.reloadIfChanged);
 addEventListener('pagehide', saveScrollPosition);
 addEventListener('popstate', () => {
 	scrollTarget = history.state?.scrollY ?? 0;
@@ -271,9 +269,6 @@ addEventListener('popstate', () => {
 });
 document.addEventListener('visibilitychange', connect);
 setInterval(() => document.hidden || redraw(), SECOND);
-if (currentView() === 'overview') {
-	follow(OVERVIEW_WATCHES); // without waiting for its module
-	takeFirstEvents();
-}
+if (currentView() === 'overview') follow(OVERVIEW_WATCHES); // without waiting for its module
 measure();
 loadView(currentView());

@@ -25,6 +25,7 @@ dist_console_DATA = \
 	%D%/schedule.js \
 	%D%/schedules.js \
 	%D%/search.js \
+	%D%/signin.js \
 	%D%/stages.js \
 	%D%/strings.js \
 	%D%/style.css \

@@ -302,16 +302,25 @@ export const T = {
 	},
 
 	// A state is a headline and a text.
+	signIn: {
+		title: ['Sign in.', 'Your access key decides which queues you see. This browser does not keep it.'],
+		key: 'Access key',
+		submit: 'Sign in',
+		checking: 'Checking the key…',
+		wrongKey: 'This key is not valid here. It may be incomplete, or it may have been replaced.',
+		failed: reason => `Cannot sign in: ${reason}`,
+		whereKey: 'Paste the line of your key file, such as /etc/zkq/keys/QUEUE. It begins with “digest:”.',
+		whereLink: 'If you run this server, you can also open the link from ',
+		signOut: key => (key ? `Sign out (${key})` : 'Sign out'),
+		unconfirmed: 'This browser is signed out, but the server has not confirmed the end of the session.',
+	},
+
 	state: {
 		empty: ['No tasks yet.', 'Submitted tasks appear here immediately.'],
 		noLeader: [
 			'No dispatcher is the leader.',
 			'Running tasks continue, and you can submit new ones. ' +
 				'They start when a dispatcher is running; no task is lost.',
-		],
-		noKey: [
-			'This page needs a key.',
-			'Open the link that zkq web or zkq dev printed. It contains the key.',
 		],
 		unreadable: names => [
 			`Permission denied for ${count(names.length, 'queue')}.`,
@@ -340,7 +349,6 @@ export const T = {
 		check: 'Check each server',
 		checkKey: 'Check the access key',
 		ifStopped: 'If it was stopped',
-		printLink: 'Print the link again',
 	},
 
 	// Why a task waits, by the codes of zkq-status(1).
