@@ -67,6 +67,10 @@ void tarball_end_pieces(struct tarball_writer *writer);
 void tarball_collect_checksums(struct tarball_writer *writer, json_t *checksums);
 /* Announces a path that will be added. With several paths, call this for all of them first. */
 void tarball_declare(struct tarball_writer *writer, const char *path);
+/* Declares all entries added so far, so that tarball_add_archive() adds nothing to the directories among them. */
+void tarball_declare_added(struct tarball_writer *writer);
+/* Returns whether a name in the archive is that of a declared path, or below it. */
+bool tarball_is_declared(const struct tarball_writer *writer, const char *name);
 /*
  * Adds a file, or a directory with its contents, under tarball_name_of(path). Safe symbolic links into the declared
  * paths are kept, and others are followed. Unless the archive is to be sent, an entry that cannot be packed is no
@@ -79,7 +83,10 @@ void tarball_add_confined(struct tarball_writer *writer, const char *path);
 void tarball_add_program(struct tarball_writer *writer, const char *name, const char *data, size_t len);
 /* Like tarball_add_program(), with the contents and the time of a regular file. */
 void tarball_add_program_file(struct tarball_writer *writer, const char *name, const char *path);
-/* Adds those entries of an archive in memory whose names have not been added. An unsafe entry is an error. */
+/*
+ * Adds those entries of an archive in memory whose names have been neither added nor declared. An unsafe entry is an
+ * error.
+ */
 void tarball_add_archive(struct tarball_writer *writer, const char *data, size_t len);
 /* Completes the archive and frees the writer. Returns whether the report has no error. */
 bool tarball_finish(struct tarball_writer *writer);

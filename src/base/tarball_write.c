@@ -317,7 +317,7 @@ copy_entry(struct tarball_writer *writer, struct archive *reader, struct archive
 	*total += COPIED_NAME_FACTOR * (strlen(name) + sizeof(struct added_name));
 	if (tarball_check_entry(header, name, writer->report) &&
 	    tarball_count_entry(name, entry.stat.st_size, false, total, writer->report) && name[0] &&
-	    begin_entry(writer, &entry)) {
+	    !tarball_is_declared(writer, name) && begin_entry(writer, &entry)) {
 		for (la_ssize_t len;
 		     !writer->report->status && (len = libarchive.read_data(reader, block, sizeof block)) > 0;)
 			write_data(writer, block, (size_t)len);
@@ -432,6 +432,23 @@ find_declared(const struct tarball_writer *writer, const char *name)
 			return NULL;
 		len = slash ? (size_t)(slash - name) : 0;
 	}
+}
+
+void
+tarball_declare_added(struct tarball_writer *writer)
+{
+	for (const struct added_name *added = writer->names; added; added = added->hh.next)
+		tarball_declare(writer, added->name);
+}
+
+bool
+tarball_is_declared(const struct tarball_writer *writer, const char *name)
+{
+	char *path = find_declared(writer, name);
+	const bool found = path != NULL;
+
+	free(path);
+	return found;
 }
 
 /* Returns whether two paths lead to the same file, or both to none. */

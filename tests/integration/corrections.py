@@ -89,6 +89,24 @@ class Corrections(unittest.TestCase):
             zkq("retry", "-w", "--script=new.sh", "--send=data", "last")
             self.assertEqual(zkq("logs", "--no-header", "last").stdout, "word a b kept %d\n" % (2 * after))
 
+    def test_sent_paths_are_replaced(self):
+        """No old version stays in the task, whether the old and the new one are inline or in the store."""
+        client, zkq = self.client, self.client.zkq
+        self.cluster.store()
+        client.write("other", "")
+        for before, after in (1, 1), (1, 100000), (100000, 1), (100000, 100000):
+            old, new = "old%d-%d/data" % (before, after), "new%d-%d/data" % (before, after)
+            client.write(old + "/deleted", os.urandom(before).hex())
+            client.write(new + "/added", os.urandom(after).hex())
+            zkq("run", "--send=other", "--send=%s/../data" % old, "--shell", "echo o* data/*; test -e data/added", code=1)
+            zkq("retry", "-w", "--as-submitted", "--send=%s/../data" % new, "last")
+            self.assertEqual(zkq("logs", "--no-header", "last").stdout, "other data/added\n")
+        zkq("cron", "set", "s", "--at=@yearly", "--send=other", "--send=" + old, "true")
+        for _ in range(2):
+            client.write(old + "/deleted", os.urandom(100000).hex())
+            zkq("cron", "set", "s", "--send=" + old)
+        self.assertIn(" other, %s\n" % old, zkq("cron", "show", "s").stdout)
+
     def test_memory_for_some_members(self):
         zkq = self.client.zkq
         job = self.client.submit("--array=1-3", "--mem=50M", "--shell", """case {}-$ZKQ_MEM-$FIXED in

@@ -10,8 +10,8 @@
 #include "lib/methods/store/input.h"
 
 /*
- * Adds the files of the task newer to task, which may also be the member "shared" of a job. They replace files with
- * the same names. If newer has a standard input, it replaces that of task.
+ * Adds the files of the task newer to task, which may also be the member "shared" of a job. They replace files and
+ * directories with the same names. If newer has a standard input, it replaces that of task.
  */
 int attach_merge(struct zkq_call *call, const char *queue, json_t *task, const json_t *newer, bool dry_run);
 /* Moves inline input that exceeds its limit to the store, in a task, a job, a request, or an array of tasks. */
