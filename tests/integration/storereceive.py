@@ -117,6 +117,14 @@ class Receive(unittest.TestCase):
         shared = client.submit("--array", "1-2", "--return", "out", "--shell", "mkdir out; echo {} >out/{}")
         self.assertEqual(client.zkq("run", "--receive", "%s,%s[2]" % (shared, shared), "ls", "out").stdout, "1\n2\n")
 
+    def test_stage_refines_a_file(self):
+        chain = stage("a", "echo 1 >data", "data") + stage("b", "echo 2 >>data", "data", receive=["a"])
+        self.client.write("pipeline", chain)
+        self.client.zkq("run", "--file", "pipeline")
+        self.assertEqual(self.client.zkq("run", "--send=data", "cat", "data").stdout, "1\n2\n")
+        self.client.write("pipeline", chain + stage("c", "echo 3 >>data", "data", receive=["a"]))
+        self.assertIn("several members", self.client.zkq("run", "--file", "pipeline", code=125).stderr)
+
     def test_directories_modes_and_links(self):
         parts = self.client.submit("--array", "1-2", "--return", "out", "--shell",
                                    "mkdir out; touch -d @1000000 out/f{}; chmod 750 out/f{}; ln -s f{} out/l{}; chmod 555 out")

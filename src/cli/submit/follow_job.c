@@ -26,12 +26,12 @@
 static struct {
 	const char *id;
 	const struct follow_options *options;
-	json_t *members;  /* by number, ascending: {"tag", "return", "script_returns"}; NULL if not needed */
+	json_t *members;  /* by number, ascending: "tag" and some fields of the task; NULL if not needed */
 	void *next;       /* with keep_order, the iterator of members that is to be shown next */
 	json_t *ended;    /* the results of members that were not shown yet, by number, in the order of arrival */
 	json_t *job;      /* the last item of the wait for the job; NULL until then */
 	json_t *failure;  /* the reply of a wait that has failed */
-	json_t *received; /* the set of the names of returned files */
+	json_t *received; /* by the name of a returned file: the element of members that wrote it last */
 	int error, waits; /* the error code that goes with 'failure'; the number of waits still running */
 	int incomplete;   /* members whose output or files could not be fetched */
 	bool has_bar;     /* a progress bar is shown */
@@ -80,8 +80,7 @@ follow_job_add_member(void *context, json_t *member)
 	if (!state.members)
 		state.members = json_object();
 	json_t *known = put_value(state.members, number,
-	    json_pack("{sO* sO*}", "return", json_object_get(task, "return"), "script_returns",
-		json_object_get(task, "script_returns")));
+	    copy_members(json_object(), task, "return script_returns label index receive_stages"));
 	if (label && !item && json_object_get(task, "index"))
 		put_format(known, "tag", "%s[%lld]", tag, get_count(task, "index"));
 	else
@@ -178,8 +177,22 @@ show_output(const json_t *member, const char *tag)
 	output_stream_end();
 }
 
+/* Returns whether a member started with the files of another, so that its own versions of them are the newer ones. */
+static bool
+receives_from(const json_t *known, const json_t *source)
+{
+	EACH_ITEM (stage, json_object_get(known, "receive_stages")) {
+		const bool each = json_object_get(stage, "offset") != NULL;
+
+		if (has_string(stage, "label", get_string_or(source, "label", "")) &&
+		    (!each || get_count(known, "index") == get_count(source, "index")))
+			return true;
+	}
+	return false;
+}
+
 static void
-receive_files(const json_t *member, const json_t *known)
+receive_files(const json_t *member, json_t *known)
 {
 	json_auto_t *task = json_pack("{sO sO*}", "return", json_object_get(known, "return"), "script_returns",
 	    json_object_get(known, "script_returns"));
@@ -193,16 +206,17 @@ receive_files(const json_t *member, const json_t *known)
 	state.incomplete += failure && failure != FILES_KEPT;
 	EACH_ITEM (name, names) {
 		const char *path = json_string_value(name);
+		const json_t *earlier = json_object_get(state.received, path);
 
 		/* Invalid UTF-8 appears as question marks, so such names cannot be compared. */
-		if (json_object_get(state.received, path) && !strchr(path, '?') && !state.collided) {
+		if (earlier && !receives_from(known, earlier) && !strchr(path, '?') && !state.collided) {
 			cli_message(
 			    "several members have returned %s, and only the last one is kept; use a different name "
 			    "in each member, or fetch the files with 'zkq get %s'",
 			    path, state.id);
 			state.collided = true;
 		}
-		put_bool(state.received, path, true);
+		put_value(state.received, path, json_incref(known));
 	}
 }
 
@@ -223,7 +237,7 @@ show_next_member(void)
 	if (!entry)
 		return ordered && state.waits == 0;
 	const json_t *member = json_object_iter_value(entry);
-	const json_t *known = json_object_get(state.members, json_object_iter_key(entry));
+	json_t *known = json_object_get(state.members, json_object_iter_key(entry));
 	if (!output_broken())
 		show_output(member, state.options->tag ? get_string(known, "tag") : NULL);
 	if (state.options->owner && get_count(member, "files_bytes") > 0 && json_object_get(known, "return"))
