@@ -178,6 +178,25 @@ START_TEST(a_service_is_crashing_until_it_has_run_for_a_minute)
 }
 END_TEST
 
+START_TEST(a_task_never_gets_its_files)
+{
+	start_daemons();
+	for (int runs = 4; runs <= 5; runs++) {
+		const struct rec_attempt attempt = {
+			.number = runs, .worker = "w1", .end = ATTEMPT_RETURNED, .reason_code = END_INPUT_UNAVAILABLE
+		};
+
+		submit_json("'name':'huge'");
+		const struct node node = node_of_token(NODE_RETRY, "default", 0, strrchr(id, '.') + 1);
+		make_record(&node,
+		    &(struct record){ .kind = REC_RETRY,
+			.retry = { .runs = runs, .delay_ms = 60000, .attempts = &attempt, .attempt_count = 1 } });
+		ck_assert_str_eq(problems("code subject"), runs == 5 ? "NoMatch:huge" : "");
+	}
+	ck_assert_ptr_nonnull(strstr(problems("detail"), "disks"));
+}
+END_TEST
+
 START_TEST(full_queues)
 {
 	start_daemons();
@@ -223,6 +242,6 @@ main(void)
 	return RUN_TESTS("problems", failures_of_a_day_with_one_cause_are_one_problem,
 	    only_a_successful_retry_ends_the_problem, a_dismissal_keeps_the_result,
 	    a_job_is_one_problem_even_if_its_members_failed_long_before_its_end, a_misfit_is_found_behind_many_tasks,
-	    a_service_is_crashing_until_it_has_run_for_a_minute, full_queues, a_lost_worker,
-	    a_store_that_is_down_or_failing);
+	    a_service_is_crashing_until_it_has_run_for_a_minute, a_task_never_gets_its_files, full_queues,
+	    a_lost_worker, a_store_that_is_down_or_failing);
 }

@@ -21,6 +21,8 @@
 
 /* The share of max_waiting above which a queue is reported, so that there is time to add workers. */
 #define NEARLY_FULL_PERCENT 90
+/* With the delays between them, this many attempts to download a task's files outlast a restart of the store. */
+#define STARVED_ATTEMPTS 5
 
 /* ---- daemons ---- */
 
@@ -255,6 +257,12 @@ is_stranded(const struct tree *tree, const struct task *task)
 }
 
 static bool
+is_starved(const struct task *task)
+{
+	return task->phase == TASK_DELAYED && task->lacks_input && task->runs >= STARVED_ATTEMPTS;
+}
+
+static bool
 is_crashing(const struct problem_list *list, const struct tree *tree, const struct task *task)
 {
 	if (!task->crash_loop || task->phase == TASK_HELD)
@@ -287,13 +295,14 @@ flush_services(struct problem_list *list, struct affected *crashing, const struc
 static void
 check_each_task(struct problem_list *list, const struct tree *tree, const struct queue *queue)
 {
-	struct affected stranded = { 0 }, undelivered = { 0 }, crashing = { 0 };
+	struct affected stranded = { 0 }, starved = { 0 }, undelivered = { 0 }, crashing = { 0 };
 
 	for (const struct segment *segment = queue->segments; segment; segment = segment->hh.next)
 		for (uint32_t i = 0; i < segment->task_count; i++) {
 			const struct task *task = segment->tasks[i];
 
 			add_affected(&stranded, task, is_stranded(tree, task));
+			add_affected(&starved, task, is_starved(task));
 			add_affected(&undelivered, task, is_undelivered(task));
 			if (is_crashing(list, tree, task)) {
 				flush_services(list, &crashing, task);
@@ -305,6 +314,9 @@ check_each_task(struct problem_list *list, const struct tree *tree, const struct
 		report_tasks(list, PROBLEM_NO_MATCH, stranded, "task", "cannot start")->cause =
 		    arena_printf(list->arena, "it must run on worker %s, which cannot accept it",
 			condition_bound_worker(stranded.first));
+	if (starved.count)
+		report_tasks(list, PROBLEM_NO_MATCH, starved, "task", "cannot start")->cause =
+		    "its files do not fit on the workers' disks, or cannot be downloaded";
 	if (undelivered.count)
 		report_tasks(list, PROBLEM_NOTIFICATIONS_FAILING, undelivered, "notification",
 		    "could not be delivered yet")
@@ -318,7 +330,7 @@ has_special_tasks(const struct queue *queue)
 	for (const struct class *class = queue->classes; class; class = class->hh.next)
 		if (class->tasks && (class->service || class->round.place.placing.hook))
 			return true;
-	return queue->bound > 0;
+	return queue->bound > 0 || queue->delayed > 0;
 }
 
 /* ---- queues ---- */
