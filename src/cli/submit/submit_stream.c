@@ -293,6 +293,9 @@ check_batch(struct batch *batch)
 	const size_t valid = (size_t)get_int(error, "index", 0);
 	if (has_string(error, "field", "queue"))
 		put_string(error, "message", "queue: all lines must go to one queue; use --queue=NAME");
+	if (has_prefix(get_string_or(error, "message", ""), "stdin: longer than"))
+		put_format(error, "message", "%s; use --file, which uploads larger input",
+		    get_string(error, "message"));
 	if (json_object_get(error, "index"))
 		put_format(error, "message", "%s, line %lld: %s", state.name, (long long)batch->line[valid],
 		    get_string(error, "message"));
