@@ -33,7 +33,9 @@ def measure_first_text_ms(cluster, page, restart):
         page.driver.get("about:blank")
         cluster.web.terminate()
         cluster.web = start_web(cluster, port=cluster.web.port, name="web%d" % len(cluster.daemons))
-    page.open("/")
+        page.driver.get(cluster.web.link)       # a restart ends all sessions
+    else:
+        page.open("/")
     elapsed = page.run("return firstText")      # polling would compete with the page for the CPU
     assert "92,800 waiting" in page.text()
     page.wait_for_text("schedule-")
