@@ -7,6 +7,7 @@ import tarfile
 import unittest
 
 import browser
+import stories
 import teams
 from browser import Browser, Keys
 from console import open_console
@@ -147,6 +148,22 @@ class Actions(unittest.TestCase):
         retry, = act(page, "Retry", "(2 members)")
         self.assertEqual(cluster.result(retry)["state"], "done")
         page.wait_for_text("Retried as", retry)
+
+    @stories.slow
+    def test_scheduled_job(self):
+        """The failures of many members are retried and dismissed as one job."""
+        with open_console(start, "--allow-actions") as (cluster, _, page):
+            zkq(cluster, "cron", "set", "nightly", RARELY, "--array=1-120", "-e", "REGION=west", *FAIL)
+            page.visit("/schedules?name=nightly&queue=default", "1-120", "REGION=west", "disk is full")
+            run, = act(page, "Run now")
+            cluster.result(run, 120)
+            page.visit("/job/" + run, "120 failed", "REGION=west")
+            page.visit("/failures", "120 tasks failed")
+            retry, = act(page, "Retry", "1 job in queue default", "(120 members)")
+            cluster.result(retry, 120)
+            act(page, "Dismiss", "120 members")
+            page.wait_for_text("No tasks failed.")
+            page.visit("/schedules", "1 schedule, no problems.")
 
     def test_objects(self):
         with open_console(start, "--allow-actions") as (cluster, _, page):

@@ -7,7 +7,7 @@
 import { call, connection } from './api.js';
 import { now, sum } from './format.js';
 import { T } from './strings.js';
-import { taskName } from './widgets.js';
+import { markOf, taskName } from './widgets.js';
 
 const IDS_PER_REQUEST = 1000; // keeps a request far below the server's limit on its size
 const OUTAGE_TIMEOUT_SECONDS = 1;
@@ -52,6 +52,30 @@ async function previewRetry(request) {
 	return { until, ...(await listRows('task.retry', { ...request, until, dry_run: true }, retryRow)) };
 }
 
+/** A job stays a problem until it is dismissed itself, so it is included if all of its failed members are. */
+async function previewDismissal(request) {
+	const toRow = task => ({ ...taskRow(task), jobId: task.member != null && task.id.replace(/_\d+$/, '') });
+	const preview = await listRows('task.select', { ...request, scope: 'failed' }, toRow);
+	const memberCounts = new Map();
+	for (const { jobId } of preview.rows ?? [])
+		if (jobId) memberCounts.set(jobId, (memberCounts.get(jobId) ?? 0) + 1);
+	preview.rows?.forEach(row => memberCounts.delete(row.id));
+	if (memberCounts.size === 0) return preview;
+
+	const { error, items } = await callPromptly('task.get', { ids: [...memberCounts.keys()] });
+	if (error) return { error };
+	const countFailed = ({ counts }) =>
+		sum(
+			Object.keys(counts)
+				.filter(state => markOf(state) === 'failed')
+				.map(state => counts[state]),
+		);
+	const jobs = items.filter(
+		({ id, job, state }) => job && state === 'failed' && countFailed(job) === memberCounts.get(id),
+	);
+	return { rows: [...jobs.map(taskRow), ...preview.rows] };
+}
+
 async function previewQueue({ queue }) {
 	const { error, items } = await callPromptly('queue.list', { queue });
 	return error ? { error } : { rows: [], note: T.overview.totals({ ...items[0], failed: 0 }) };
@@ -74,7 +98,7 @@ async function previewSchedule({ name, queue }) {
 const PREVIEWS = {
 	'task.retry': previewRetry,
 	'task.cancel': request => listRows('task.cancel', { ...request, dry_run: true }, item => taskRow(item.task)),
-	'task.discard': request => listRows('task.select', { ...request, scope: 'failed' }),
+	'task.discard': previewDismissal,
 	'task.hold': request => listRows('task.list', request),
 	'task.release': request => listRows('task.list', request.ids ? request : { ...request, states: ['held'] }),
 	'queue.pause': previewQueue,
