@@ -1,6 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
 """The buttons of the web console in Chromium: what they show first, and their effect on the cluster."""
-import io
 import json
 import pathlib
 import tarfile
@@ -140,9 +139,11 @@ class Actions(unittest.TestCase):
         page.visit("/job/" + job, "REGION=south", "Held by")
         act(page, "Release", "1 job in queue default", "3 members")
         page.wait_for_text("REGION=south", "Download")
-        archive = page.run("return fetch(document.querySelector('[download$=\"_1.tar\"]').href)"
-                           ".then(async response => [...new Uint8Array(await response.arrayBuffer())])")
-        with tarfile.open(fileobj=io.BytesIO(bytes(archive))) as files:
+        downloads = pathlib.Path(cluster.folder, "downloads")
+        page.devtools("Browser.setDownloadBehavior", behavior="allow", downloadPath=str(downloads))
+        page.click('[download$="_1.tar"]')
+        page.wait(lambda: any(path.stat().st_size for path in downloads.glob("*.tar")), "the archive is downloaded")
+        with tarfile.open(next(downloads.glob("*.tar"))) as files:
             self.assertEqual(files.extractfile("out.csv").read(), b"1\n")
         fixed.touch()
         retry, = act(page, "Retry", "(2 members)")
