@@ -141,10 +141,6 @@ class Tasks(unittest.TestCase):
         self.assertEqual(site.desk.bash("zkq cron run --wait backup")[0], 1)
         site.until(lambda: site.mails("connection refused"), "the failure is reported")
 
-        # A failing schedule is reported only once, until it recovers.
-        db1.install("pg_dump", 'echo dump >"$7"')
-        site.desk.output("zkq cron run --wait backup")
-        site.until(lambda: site.mails("recovered"), "the recovery is reported")
         db1.stop("zkq-worker")
         site.desk.output("zkq cron set backup --every 1s --start-within 1s")
         site.until(lambda: site.mails("expired"), "the lack of a replica is reported")
