@@ -14,6 +14,18 @@ AC_PROG_LN_S
 AC_PROG_MKDIR_P
 PKG_PROG_PKG_CONFIG
 
+dnl ZKQ_MISSING(REQUIREMENT, DEBIAN-PACKAGE)
+AC_DEFUN([ZKQ_MISSING], [AC_MSG_ERROR([cannot find $1; on Debian 12 or later, install the package $2.
+If your system has no such version, use the binary archive; see man/zkq-install.7.])])
+dnl ZKQ_REQUIRE(VARIABLE-PREFIX, MODULES, DEBIAN-PACKAGE)
+AC_DEFUN([ZKQ_REQUIRE], [PKG_CHECK_MODULES([$1], [$2], [], [ZKQ_MISSING([$2], [$3])])])
+
+AS_IF([test -z "$PKG_CONFIG"], [ZKQ_MISSING([pkg-config], [pkg-config])])
+# Each of these is as new as anything else that the code requires. src/io/syscalls.h defines the later system calls.
+AC_CHECK_FUNC([statx], [], [ZKQ_MISSING([glibc >= 2.28], [libc6-dev])])
+AC_CHECK_DECL([SYS_rseq], [], [ZKQ_MISSING([the headers of Linux >= 4.18], [linux-libc-dev])], [#include <sys/syscall.h>])
+AC_SEARCH_LIBS([pthread_create], [pthread])
+
 AC_ARG_ENABLE([maintainer-build],
     [AS_HELP_STRING([--enable-maintainer-build], [turn warnings into errors])],
     [], [enable_maintainer_build=no])
@@ -53,34 +65,34 @@ AS_IF([test "x$enable_fuzzing" = xyes], [FUZZER_LIBS=-fsanitize=fuzzer])
 AC_SUBST([FUZZER_LIBS])
 AC_SUBST([ZKQ_CFLAGS])
 
-PKG_CHECK_MODULES([EVENT], [libevent_core >= 2.1 libevent_extra >= 2.1])
+ZKQ_REQUIRE([EVENT], [libevent_core >= 2.1 libevent_extra >= 2.1], [libevent-dev])
 # Only zkq-web and zkq-store link these.
-PKG_CHECK_MODULES([TLS], [libevent_openssl >= 2.1 openssl >= 1.1.1])
+ZKQ_REQUIRE([TLS], [libevent_openssl >= 2.1 openssl >= 1.1.1], [libssl-dev])
 # Only zkq-store links libcurl. Older versions cannot sign requests for S3.
 AC_ARG_WITH([s3], [AS_HELP_STRING([--without-s3], [build zkq-store without S3 support; default: use libcurl if found])])
 AS_IF([test "x$with_s3" != xno],
     [PKG_CHECK_MODULES([CURL], [libcurl >= 7.87], [with_s3=yes],
-        [AS_IF([test "x$with_s3" = xyes], [AC_MSG_ERROR([libcurl is missing: apt-get install libcurl4-openssl-dev])])
+        [AS_IF([test "x$with_s3" = xyes], [ZKQ_MISSING([libcurl >= 7.87], [libcurl4-openssl-dev])])
          with_s3=no])])
 AM_CONDITIONAL([HAVE_S3], [test "x$with_s3" = xyes])
 AC_MSG_NOTICE([S3 support: $with_s3])
-PKG_CHECK_MODULES([JANSSON], [jansson >= 2.14])
+ZKQ_REQUIRE([JANSSON], [jansson >= 2.14], [libjansson-dev])
 PKG_CHECK_MODULES([CHECK], [check >= 0.15], [have_check=yes], [have_check=no])
 AM_CONDITIONAL([HAVE_CHECK], [test "x$have_check" = xyes])
 
-AC_CHECK_HEADER([uthash.h], [], [AC_MSG_ERROR([uthash.h is missing: apt-get install uthash-dev])])
+AC_CHECK_HEADER([uthash.h], [], [ZKQ_MISSING([uthash.h], [uthash-dev])])
 
 # libarchive is loaded at run time (src/base/tarball.c), so only its headers are used here.
-PKG_CHECK_MODULES([ARCHIVE], [libarchive >= 3.3])
+ZKQ_REQUIRE([ARCHIVE], [libarchive >= 3.3], [libarchive-dev])
 AC_SEARCH_LIBS([dlopen], [dl])
-PKG_CHECK_MODULES([INIH], [inih])
-PKG_CHECK_MODULES([YAML], [yaml-0.1])
-PKG_CHECK_MODULES([ZLIB], [zlib])
-PKG_CHECK_MODULES([NETTLE], [nettle])
+ZKQ_REQUIRE([INIH], [inih], [libinih-dev])
+ZKQ_REQUIRE([YAML], [yaml-0.1], [libyaml-dev])
+ZKQ_REQUIRE([ZLIB], [zlib], [zlib1g-dev])
+ZKQ_REQUIRE([NETTLE], [nettle], [nettle-dev])
 
 # ZooKeeper's client ships no pkg-config file.
 AC_CHECK_HEADER([zookeeper/zookeeper.h], [],
-    [AC_MSG_ERROR([zookeeper/zookeeper.h is missing: apt-get install libzookeeper-mt-dev])])
+    [ZKQ_MISSING([zookeeper/zookeeper.h], [libzookeeper-mt-dev])])
 # Kerberos needs a client that was built with SASL, which may be static; see etc/packaging/build-zookeeper-client.
 PKG_CHECK_MODULES([KERBEROS], [libsasl2 mit-krb5-gssapi], [have_kerberos=yes], [have_kerberos=no])
 AS_IF([test "x$have_kerberos" = xyes],
@@ -90,12 +102,12 @@ AS_IF([test "x$have_kerberos" = xyes],
      CPPFLAGS="$CPPFLAGS $KERBEROS_CFLAGS"
      ZOOKEEPER_LIBS="-lzookeeper_mt $KERBEROS_LIBS -lm -lpthread"],
     [AC_CHECK_LIB([zookeeper_mt], [zoo_amulti], [ZOOKEEPER_LIBS="-lzookeeper_mt -lpthread"],
-        [AC_MSG_ERROR([libzookeeper_mt is missing: apt-get install libzookeeper-mt-dev])], [-lpthread])])
+        [ZKQ_MISSING([libzookeeper_mt], [libzookeeper-mt-dev])], [-lpthread])])
 AC_MSG_NOTICE([Kerberos support: $have_kerberos])
 zkq_save_LIBS=$LIBS
 LIBS="$ZOOKEEPER_LIBS $LIBS"
 AC_CHECK_FUNC([zoo_set_servers_resolution_delay], [],
-    [AC_MSG_ERROR([libzookeeper_mt is older than 3.7: zoo_set_servers_resolution_delay is missing])])
+    [ZKQ_MISSING([libzookeeper_mt >= 3.7], [libzookeeper-mt-dev])])
 LIBS=$zkq_save_LIBS
 AC_SUBST([ZOOKEEPER_LIBS])
 # The same list for -Wl, which keeps libtool from moving the libraries in front of the archives that need them.
@@ -117,7 +129,7 @@ AC_PATH_PROG([MANDOC], [mandoc], [no])
 # The build generates zkq-api(7) with Python.
 AC_PATH_PROG([PYTHON3], [python3], [no], [/usr/bin:$PATH])
 AS_IF(["$PYTHON3" -c 'import json, sys; sys.exit(sys.version_info < (3, 9))' 2> /dev/null], [],
-    [AC_MSG_ERROR([Python 3.9 or later is missing: apt-get install python3])])
+    [ZKQ_MISSING([Python 3.9 or later], [python3])])
 # Choose a directory below the prefix that the system's Python searches. AM_PATH_PYTHON does not do that on Debian.
 AC_ARG_WITH([pythondir],
     [AS_HELP_STRING([--with-pythondir=DIR], [install the Python package in DIR; default: below PREFIX/lib])],

@@ -162,8 +162,10 @@ offer_values(struct completion *completion, const struct option_row *row, const 
 		for (int64_t digit = row->min; digit <= row->max; digit++)
 			complete_offer((char[]){ (char)('0' + digit), '\0' }, NULL);
 	} else if (strcmp(completion->placeholder, "SIGNAL") == 0) {
+		static const char *const names[NSIG] = { SIGNAL_KEYWORDS(KEYWORD_AT) };
+
 		for (int number = 1; number < NSIG; number++)
-			complete_offer(sigabbrev_np(number), NULL);
+			complete_offer(names[number], NULL);
 	} else if (lookup) {
 		lookup(completion);
 	}

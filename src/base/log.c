@@ -77,12 +77,12 @@ struct lines {
 static struct lines buffers[2];
 
 static struct {
-	pthread_mutex_t lock; /* protects the members below and state.format */
-	pthread_cond_t changed;
-	struct lines *next; /* the buffer being filled; the thread writes the other one */
+	pthread_mutex_t lock;   /* protects the members below and state.format */
+	pthread_cond_t changed; /* initialized by start_writer() */
+	struct lines *next;     /* the buffer being filled; the thread writes the other one */
 	bool started, writing;
 	uint64_t dropped; /* total since the program started */
-} writer = { .lock = PTHREAD_MUTEX_INITIALIZER, .changed = PTHREAD_COND_INITIALIZER, .next = buffers };
+} writer = { .lock = PTHREAD_MUTEX_INITIALIZER, .next = buffers };
 
 /*
  * Writes a line, normally with one write(2), so that lines of processes sharing stderr do not interleave. Returns false
@@ -197,7 +197,7 @@ log_flush(void)
 	until.tv_sec += FLUSH_MS / 1000;
 	pthread_mutex_lock(&writer.lock);
 	while ((writer.next->len > 0 || writer.writing) &&
-	    pthread_cond_clockwait(&writer.changed, &writer.lock, CLOCK_MONOTONIC, &until) == 0)
+	    pthread_cond_timedwait(&writer.changed, &writer.lock, &until) == 0)
 		;
 	pthread_mutex_unlock(&writer.lock);
 }
@@ -217,8 +217,13 @@ start_writer(void)
 {
 	sigset_t all, before;
 	pthread_attr_t attr;
+	pthread_condattr_t monotonic;
 	pthread_t thread;
 
+	pthread_condattr_init(&monotonic);
+	pthread_condattr_setclock(&monotonic, CLOCK_MONOTONIC);
+	pthread_cond_init(&writer.changed, &monotonic);
+	pthread_condattr_destroy(&monotonic);
 	pthread_attr_init(&attr);
 	pthread_attr_setstacksize(&attr, WRITER_STACK);
 	pthread_attr_setdetachstate(&attr, PTHREAD_CREATE_DETACHED);

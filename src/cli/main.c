@@ -382,8 +382,16 @@ print_options(void)
 static int
 show_topic(const char *topic)
 {
-	char page[32];
+	const char *path = getenv("MANPATH");
+	char page[32], bin[PATH_MAX];
 
+	/* Prefer the pages of this installation, wherever it is. An empty element stands for the default path. */
+	if (cli_directory(bin)) {
+		char *joined = xasprintf("%s/../share/man:%s", bin, path ? path : "");
+
+		setenv("MANPATH", joined, 1);
+		free(joined);
+	}
 	snprintf(page, sizeof page, "zkq-%s", topic);
 	execlp("man", "man", page, (char *)NULL);
 	fprintf(stderr, "zkq: cannot show the manual page %s: man: %s; install the package man-db\n", page,

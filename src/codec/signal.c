@@ -7,14 +7,19 @@
 #include "codec/signal.h"
 
 #include <ctype.h>
+#include <signal.h>
 #include <stdlib.h>
 #include <string.h>
 #include <strings.h>
 
+#include "core/util/keywords.h"
+
 const char *
 signal_word(int number)
 {
-	return sigabbrev_np(number);
+	static const char *const words[SIGNAL_MAX + 1] = { SIGNAL_KEYWORDS(KEYWORD_AT) };
+
+	return number > 0 && number <= SIGNAL_MAX ? words[number] : NULL;
 }
 
 int

@@ -27,6 +27,7 @@ libio_a_SOURCES = \
 	%D%/self.c %D%/self.h \
 	%D%/share.h \
 	%D%/spawn.c %D%/spawn.h \
+	%D%/syscalls.h \
 	%D%/thread_call.c %D%/thread_call.h \
 	%D%/timer.c %D%/timer.h \
 	%D%/timestamp_writer.c %D%/timestamp_writer.h \

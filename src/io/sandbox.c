@@ -16,8 +16,9 @@
 #include <sys/ioctl.h>
 #include <sys/prctl.h>
 #include <sys/socket.h>
-#include <sys/syscall.h>
 #include <unistd.h>
+
+#include "io/syscalls.h"
 
 /* The filter assumes a little-endian 64-bit architecture. */
 #if defined(__x86_64__) && defined(__LP64__)
@@ -50,6 +51,7 @@ static const uint32_t harmless_calls[] = {
 	SYS_close,
 	SYS_epoll_ctl,
 	SYS_epoll_pwait,
+	SYS_epoll_pwait2,
 	SYS_exit,
 	SYS_exit_group,
 	SYS_fstat,
@@ -87,9 +89,6 @@ static const uint32_t harmless_calls[] = {
 	/* The log thread may still be starting. */
 	SYS_rseq,
 	SYS_set_robust_list,
-#ifdef SYS_epoll_pwait2
-	SYS_epoll_pwait2,
-#endif
 #ifdef __x86_64__
 	SYS_epoll_wait,
 	SYS_poll,

@@ -21,13 +21,13 @@
 #include <sys/prctl.h>
 #include <sys/resource.h>
 #include <sys/stat.h>
-#include <sys/syscall.h>
 #include <unistd.h>
 
 #include "core/util/alloc.h"
 #include "io/clock.h"
 #include "io/directory.h"
 #include "io/process.h"
+#include "io/syscalls.h"
 #include "io/vfork.h"
 
 #define CHILDREN_MAX 8192 /* concurrent children; a worker has tens or hundreds of slots */
@@ -229,10 +229,8 @@ close_from(int first)
 	struct dirent64 entries[8];
 	long len;
 
-#ifdef SYS_close_range
 	if (syscall(SYS_close_range, first, ~0u, 0) == 0)
 		return true;
-#endif
 	/* The call is missing before Linux 5.9, and seccomp may refuse it. opendir() would allocate memory. */
 	close(first); /* makes room in a full descriptor table */
 	const int list = open("/proc/self/fd", O_RDONLY | O_DIRECTORY | O_CLOEXEC);

@@ -7,7 +7,6 @@
 #include "io/vfork.h"
 
 #include <errno.h>
-#include <linux/sched.h>
 #include <sched.h>
 #include <semaphore.h>
 #include <signal.h>
@@ -15,9 +14,9 @@
 #include <stdint.h>
 #include <stdlib.h>
 #include <sys/mman.h>
-#include <sys/syscall.h>
 #include <unistd.h>
 
+#include "io/syscalls.h"
 #include "io/thread_call.h"
 
 #define CHILD_STACK (64 * 1024) /* enough for a path buffer and a few calls before execve(2) */
@@ -83,7 +82,7 @@ child_main(void *context)
 static pid_t
 clone_into_cgroup(struct child_start *start, char *stack)
 {
-	struct clone_args args = {
+	struct clone3_args args = {
 		.exit_signal = SIGCHLD, .flags = CLONE_INTO_CGROUP, .cgroup = (uint64_t)start->thread->cgroup_fd
 	};
 #ifdef __x86_64__

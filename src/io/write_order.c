@@ -10,6 +10,7 @@
 #include <signal.h>
 #include <stdbool.h>
 #include <sys/signalfd.h>
+#include <sys/syscall.h>
 #include <unistd.h>
 
 static _Thread_local int queue = -1;               /* the signalfd; -1 = not yet created, or unavailable */
@@ -57,7 +58,7 @@ read_queue(void)
 void
 write_order_watch(int fd)
 {
-	struct f_owner_ex owner = { .type = F_OWNER_TID, .pid = gettid() };
+	struct f_owner_ex owner = { .type = F_OWNER_TID, .pid = (pid_t)syscall(SYS_gettid) };
 
 	open_queue();
 	if (queue >= 0 && fcntl(fd, F_SETSIG, signal_number()) == 0 && fcntl(fd, F_SETOWN_EX, &owner) == 0)

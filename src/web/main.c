@@ -5,6 +5,7 @@
 #include "config.h"
 
 #include <errno.h>
+#include <libgen.h>
 #include <limits.h>
 #include <netinet/in.h>
 #include <netinet/tcp.h>
@@ -243,7 +244,14 @@ find_data_directory(void)
 	char path[PATH_MAX] = "";
 	const char *libs = readlink("/proc/self/exe", path, sizeof path - 1) > 0 ? strstr(path, "/.libs/") : NULL;
 
-	return libs ? xasprintf("%.*s/web-data", (int)(libs - path), path) : xstrdup(PKGDATADIR);
+	if (libs)
+		return xasprintf("%.*s/web-data", (int)(libs - path), path);
+	/* The installation may have been moved, or unpacked from an archive. */
+	char *relocated = xasprintf("%s/../share/zkq", dirname(path));
+	if (relocated[0] == '/' && access(relocated, X_OK) == 0)
+		return relocated;
+	free(relocated);
+	return xstrdup(PKGDATADIR);
 }
 
 /* Returns the port in an address, or NULL. */

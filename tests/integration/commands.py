@@ -534,5 +534,5 @@ class Development(unittest.TestCase):
         done = subprocess.run([build + "/zkq", *dev.arguments[1:]], env=dict(dev.environment, PATH=programs),
                               capture_output=True, text=True, timeout=120, check=False)
         self.assertEqual(done.returncode, 69, done.stderr)
-        self.assertIn("apt-get install zookeeper", done.stderr)
+        self.assertIn("install a Java runtime", done.stderr)
         shutil.rmtree(dev.folder)

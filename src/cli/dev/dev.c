@@ -9,6 +9,7 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <ftw.h>
+#include <glob.h>
 #include <limits.h>
 #include <linux/magic.h>
 #include <netinet/in.h>
@@ -33,8 +34,8 @@
 #define DIRECTORY_PREFIX "zkq-dev-" /* of the temporary directory; random letters follow */
 /* a directory whose lock file is newer than this is not stale: its creator may not have locked it yet */
 #define LOCK_GRACE_S 10
-#define JAR "/usr/share/java/zookeeper.jar"
-#define CLASSES ":" JAR ":/usr/share/java/slf4j-log4j12.jar:/usr/share/java/log4j-1.2.jar"
+#define DEBIAN_JAR "/usr/share/java/zookeeper.jar"
+#define DEBIAN_CLASSES DEBIAN_JAR ":/usr/share/java/slf4j-log4j12.jar:/usr/share/java/log4j-1.2.jar"
 #define READY_MS 40000 /* startup timeout; a JVM starts slowly on a busy machine */
 #define PORT_TRIES 3   /* another process may take the free port before ZooKeeper binds it */
 #define SESSION "2s"   /* short, so that the user soon sees the effect of killing a daemon */
@@ -85,6 +86,7 @@ static struct {
 	char directory[PATH_MAX];
 	char bin[PATH_MAX]; /* directory of zkq and its links */
 	char dispatcher[PATH_MAX], worker[PATH_MAX], java[PATH_MAX];
+	char *classes;                 /* the class path of ZooKeeper */
 	struct child_process *console; /* NULL = zkq-web is not installed or has not been started */
 	struct child_process *store;   /* the same for zkq-store */
 	char version[32];              /* of ZooKeeper */
@@ -118,6 +120,42 @@ find_daemon(const char *name, char path[PATH_MAX])
 	    dev.bin, dev.bin, SBINDIR);
 }
 
+/* Apache's releases have the server's jar in lib; Hadoop distributions have it in the top directory. */
+static bool
+has_zookeeper_jar(const char *home)
+{
+	char *pattern = xasprintf("%s/{lib/,}zookeeper*.jar", home);
+	glob_t matches = { 0 };
+	const bool found = glob(pattern, GLOB_BRACE, NULL, &matches) == 0;
+
+	globfree(&matches);
+	free(pattern);
+	return found;
+}
+
+static int
+find_zookeeper(void)
+{
+	const char *home = getenv("ZOOKEEPER_HOME");
+	char absolute[PATH_MAX];
+
+	if (home && *home) {
+		if (!realpath(home, absolute) || !has_zookeeper_jar(absolute))
+			return cli_fail(EXIT_UNAVAILABLE, "NoZooKeeper", NULL, true,
+			    "ZOOKEEPER_HOME: no zookeeper*.jar in %s or %s/lib; set it to an unpacked binary release "
+			    "of ZooKeeper",
+			    home, home);
+		dev.classes = xasprintf("%s/*:%s/lib/*", absolute, absolute);
+	} else if (access(DEBIAN_JAR, R_OK) == 0) {
+		dev.classes = xstrdup(DEBIAN_CLASSES);
+	} else {
+		return cli_fail(EXIT_UNAVAILABLE, "NoZooKeeper", NULL, true,
+		    "cannot find ZooKeeper; set ZOOKEEPER_HOME to an unpacked binary release, or on Debian and Ubuntu "
+		    "install the package zookeeper");
+	}
+	return 0;
+}
+
 static int
 find_programs(void)
 {
@@ -126,10 +164,10 @@ find_programs(void)
 		    strerror(errno));
 	if (find_daemon("zkq-dispatcher", dev.dispatcher) || find_daemon("zkq-worker", dev.worker))
 		return EXIT_CONFIG;
-	if (!cli_in_path("java", dev.java) || access(JAR, R_OK) != 0)
+	if (!cli_in_path("java", dev.java))
 		return cli_fail(EXIT_UNAVAILABLE, "NoZooKeeper", NULL, true,
-		    "ZooKeeper is not installed (java and " JAR "): apt-get install zookeeper");
-	return 0;
+		    "cannot find java in PATH; install a Java runtime, which ZooKeeper requires");
+	return find_zookeeper();
 }
 
 /* ---- temporary directory ---- */
@@ -304,7 +342,7 @@ server_is_serving(void)
 static struct child_process *
 launch_zookeeper(void)
 {
-	char classes[PATH_MAX + 256], config[PATH_MAX + 32];
+	char classes[3 * PATH_MAX + 32], config[PATH_MAX + 32];
 
 	if (!write_file("zoo.cfg",
 		"tickTime=%d\ninitLimit=10\nsyncLimit=5\nmaxSessionTimeout=40000\ndataDir=%s/zookeeper\n"
@@ -314,9 +352,14 @@ launch_zookeeper(void)
 	    !write_file("log4j.properties",
 		"log4j.rootLogger=INFO, OUT\nlog4j.appender.OUT=org.apache.log4j.ConsoleAppender\n"
 		"log4j.appender.OUT.layout=org.apache.log4j.PatternLayout\n"
-		"log4j.appender.OUT.layout.ConversionPattern=%%d{ISO8601} %%-5p %%c{1}: %%m%%n\n"))
+		"log4j.appender.OUT.layout.ConversionPattern=%%d{ISO8601} %%-5p %%c{1}: %%m%%n\n") ||
+	    /* Apache's releases use Logback since 3.8, which by default would log every request. */
+	    !write_file("logback.xml",
+		"<configuration><appender name='OUT' class='ch.qos.logback.core.ConsoleAppender'>\n"
+		"<encoder><pattern>%%d %%-5p %%c{0}: %%m%%n</pattern></encoder></appender>\n"
+		"<root level='INFO'><appender-ref ref='OUT'/></root></configuration>\n"))
 		return NULL;
-	snprintf(classes, sizeof classes, "%s" CLASSES, dev.directory);
+	snprintf(classes, sizeof classes, "%s:%s", dev.directory, dev.classes);
 	snprintf(config, sizeof config, "%s/zoo.cfg", dev.directory);
 	/* Files on tmpfs do not survive a reboot, so fsync would gain nothing. */
 	char *argv[] = { dev.java, "-Xms64m", "-Xmx512m", "-XX:+UseSerialGC", "-Dzookeeper.preAllocSize=4096",
@@ -620,13 +663,13 @@ run_until_stopped(bool command)
 	}
 }
 
-/* A build tree has the Python package beside zkq, where Python would not find it. */
+/* Adds a directory, relative to that of zkq, to PYTHONPATH if it contains the Python package. */
 static void
-export_python_path(void)
+export_python_path(const char *directory)
 {
 	const char *path = getenv("PYTHONPATH");
-	char *package = xasprintf("%s/python/zkq", dev.bin);
-	char *joined = xasprintf("%s/python%s%s", dev.bin, path && *path ? ":" : "", path ? path : "");
+	char *package = xasprintf("%s/%s/zkq", dev.bin, directory);
+	char *joined = xasprintf("%s/%s%s%s", dev.bin, directory, path && *path ? ":" : "", path ? path : "");
 
 	if (access(package, F_OK) == 0)
 		setenv("PYTHONPATH", joined, 1);
@@ -650,7 +693,8 @@ set_environment(void)
 	char *joined = xasprintf("%s:%s", dev.bin, path ? path : "/usr/bin:/bin");
 	setenv("PATH", joined, 1);
 	free(joined);
-	export_python_path();
+	export_python_path("python");        /* in a build tree */
+	export_python_path("../lib/python"); /* in the binary archive */
 	unsetenv("ZKQ_QUEUE");
 	unsetenv("ZKQ_WEB_LINK");
 	unsetenv("ZKQ_WEB_URL");

@@ -13,6 +13,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/param.h>
+#include <sys/syscall.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
@@ -53,7 +54,7 @@ static struct {
 
 /*
  * Cancels the task from another process, so that this one can follow it to its end. This is async-signal-safe: it uses
- * only alarm(), _Fork() and execve().
+ * only alarm(), clone(2) and execve().
  */
 static void
 request_cancel(const char *reason)
@@ -75,7 +76,8 @@ request_cancel(const char *reason)
 	argv[count++] = "--";
 	argv[count] = state.id;
 	alarm(state.cancel_s);
-	pid_t pid = _Fork();
+	/* fork() takes locks, and _Fork() requires glibc 2.34. */
+	pid_t pid = (pid_t)syscall(SYS_clone, (long)SIGCHLD, 0L, 0L, 0L, 0L);
 	if (pid != 0)
 		return;
 	signal(SIGINT, SIG_IGN);

@@ -28,6 +28,14 @@
 	X(WAITING, "waiting") X(HELD, "held") X(BLOCKED, "blocked") X(DELAYED, "delayed") X(RUNNING, "running") \
 	X(STOPPING, "stopping") X(DONE, "done") X(FAILED, "failed") X(TIMEOUT, "timeout") X(CANCELLED, "cancelled") \
 	X(EXPIRED, "expired") X(SKIPPED, "skipped") X(LOST, "lost") X(DEAD, "dead") X(DISCARDED, "discarded")
+#define SIGNAL_KEYWORDS(X) \
+	X(SIGHUP, "HUP") X(SIGINT, "INT") X(SIGQUIT, "QUIT") X(SIGILL, "ILL") X(SIGTRAP, "TRAP") \
+	X(SIGABRT, "ABRT") X(SIGBUS, "BUS") X(SIGFPE, "FPE") X(SIGKILL, "KILL") X(SIGUSR1, "USR1") \
+	X(SIGSEGV, "SEGV") X(SIGUSR2, "USR2") X(SIGPIPE, "PIPE") X(SIGALRM, "ALRM") X(SIGTERM, "TERM") \
+	X(SIGSTKFLT, "STKFLT") X(SIGCHLD, "CHLD") X(SIGCONT, "CONT") X(SIGSTOP, "STOP") X(SIGTSTP, "TSTP") \
+	X(SIGTTIN, "TTIN") X(SIGTTOU, "TTOU") X(SIGURG, "URG") X(SIGXCPU, "XCPU") X(SIGXFSZ, "XFSZ") \
+	X(SIGVTALRM, "VTALRM") X(SIGPROF, "PROF") X(SIGWINCH, "WINCH") X(SIGPOLL, "POLL") X(SIGPWR, "PWR") \
+	X(SIGSYS, "SYS")
 /* clang-format on */
 
 /* What a worker does when its drain is complete. These words have no enum. */

@@ -114,7 +114,7 @@ def test_http_needs_neither_libzkq_nor_cloudpickle(script, cluster, monkeypatch)
                 print(error)
         """
     state, library, executor = script(source, cluster.url).communicate()[0].splitlines()
-    assert state == "done" and "install the package libzkq0" in library and "python3-cloudpickle" in executor
+    assert state == "done" and "install zkq and add it to PATH" in library and "python3-cloudpickle" in executor
 
 
 def test_lost_reply_of_zookeeper_gives_the_id(cluster, name, until):

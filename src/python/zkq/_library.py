@@ -52,8 +52,12 @@ class _Options(ctypes.Structure):
 def _find_library() -> str:
     """Prefer the library that belongs to the zkq command in PATH, which may be in a build tree or a private prefix."""
     command = shutil.which("zkq")
-    for place in (".libs", "../lib") if command else ():
-        path = os.path.join(os.path.dirname(os.path.realpath(command or "")), place, SONAME)
+    places = [(command, ".libs"), (command, "../lib")] if command else []
+    # The binary archive has this package in lib/python/zkq.
+    if os.path.realpath(__file__).endswith("/lib/python/zkq/_library.py"):
+        places.insert(0, (__file__, "../.."))
+    for origin, place in places:
+        path = os.path.join(os.path.dirname(os.path.realpath(origin)), place, SONAME)
         if os.path.exists(path):
             return path
     return SONAME
@@ -65,7 +69,7 @@ def _load_library() -> ctypes.CDLL:
         library = ctypes.CDLL(os.environ.get("ZKQ_LIBRARY") or _find_library())
     except OSError as error:
         raise ConfigError(
-            f"cannot load libzkq ({error}); install the package libzkq0, set ZKQ_LIBRARY, or use Client(url=...)"
+            f"cannot load libzkq ({error}); install zkq and add it to PATH, set ZKQ_LIBRARY, or use Client(url=...)"
         ) from None
     for name, result, arguments in (
         ("zkq_open", c_int, [POINTER(_Options), POINTER(c_void_p)]),

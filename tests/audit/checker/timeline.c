@@ -6,6 +6,7 @@
 
 #include "tests/audit/checker/timeline.h"
 
+#include <signal.h>
 #include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -16,6 +17,7 @@
 #include "base/terminal.h"
 #include "base/timestamp.h"
 #include "core/util/alloc.h"
+#include "core/util/keywords.h"
 #include "tests/audit/checker/record.h"
 #include "tests/audit/checker/session.h"
 #include "tests/audit/checker/task.h"
@@ -63,6 +65,7 @@ timeline_add(const struct step *step, const struct task *task, const char *forma
 static char *
 describe_end(const json_t *record, const char *preceding, const char *otherwise)
 {
+	static const char *const names[NSIG] = { SIGNAL_KEYWORDS(KEYWORD_AT) };
 	const char *reason = json_string_value(json_object_get(record, "reason"));
 	const int code = (int)json_integer_value(json_object_get(record, "exit"));
 	const int signal = (int)json_integer_value(json_object_get(record, "signal"));
@@ -70,8 +73,8 @@ describe_end(const json_t *record, const char *preceding, const char *otherwise)
 
 	if (!reason || !*reason || strcmp(reason, preceding) == 0)
 		reason = otherwise;
-	if (signal && sigabbrev_np(signal))
-		snprintf(end, sizeof end, ", signal %s", sigabbrev_np(signal));
+	if (signal > 0 && signal < NSIG && names[signal])
+		snprintf(end, sizeof end, ", signal %s", names[signal]);
 	else if (signal || code)
 		snprintf(end, sizeof end, signal ? ", signal %d" : ", exit %d", signal ? signal : code);
 	return xasprintf("%s%s%s", *reason ? ": " : "", reason, end);
