@@ -10,6 +10,8 @@ EXTRA_DIST += \
 	%D%/admin.py \
 	%D%/alerts.yml \
 	%D%/api.py \
+	%D%/archive-tour \
+	%D%/archives.py \
 	%D%/arrays.py \
 	%D%/audit.py \
 	%D%/backends.py \

@@ -72,6 +72,7 @@ EXCEPTIONS = {  # page, begin of the sample: why it is not run
     ("zkq-install.7", "sh etc/package\n"): BUILD,
     ("zkq-install.7", "sh etc/package --kerberos"): BUILD,
     ("zkq-install.7", "sh etc/packaging/install-packages"): BUILD,
+    ("zkq-install.7", "tar xf zkq-"): BUILD,
     ("zkq-install.7", "kadmin "): "needs a KDC; secured.py has one",
     ("zkq-install.7", "[zookeeper]\nzk = zk1.example.org"): "needs a build with Kerberos; secured.py uses these settings",
     ("zkq-install.7", 'run="sudo podman'): "needs the container image; images.py runs the daemons in it",
