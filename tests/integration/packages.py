@@ -15,6 +15,12 @@ import units
 from stories import OPTIONS
 from zkserver import wait_until
 
+PIPELINE = """stages:
+  extract: {shell: seq 3000000 > rows, return: rows}
+  parts: {array: 1-20, receive: extract, shell: "split -n l/{}/20 rows | tr 0 x > part{}", return: "part{}"}
+  merge: {receive: parts, not-on: node, shell: cat $(ls -v part*) > merged, return: merged}
+"""
+
 
 class Packages(unittest.TestCase):
     def install(self, machine, packages):
@@ -122,7 +128,8 @@ class Packages(unittest.TestCase):
             head.run("mkdir project; head -c 300k /dev/urandom > project/code; seq 2700000 > orders.csv; "
                      "printf '#!/bin/sh\\nsha256sum project/code orders.csv > report; seq 30000' > report.sh")
             task = head.run("zkq submit -w --send project --send orders.csv --return report ./report.sh").strip()
-            head.run("zkq run --send orders.csv --array 1-20 -- grep -qx 2700000 orders.csv")
+            head.run("head -c 200M /dev/urandom > model; cksum model > sum; "
+                     "zkq run --send model --send sum --array 1-200 --shell 'cksum model | cmp - sum'", seconds=900)
 
             # The worker's disk is erased, and the store moves to another directory.
             node.run("dpkg --purge zkq-worker")
@@ -131,6 +138,16 @@ class Packages(unittest.TestCase):
             head.run("printf '[store]\\ndirectory = /srv/store\\n' >> /etc/zkq/zkq.conf; systemctl start zkq-store zkq-worker")
             head.run("zkq get {0}; sha256sum -c report; zkq logs {0} > log; seq 30000 | cmp - log".format(task))
             head.run("zkq run --receive %s --send project --send orders.csv -- sha256sum -c report" % task)
+
+    def test_pipeline_that_loses_a_machine(self):
+        with units.Machine() as head:
+            with units.Machine() as node:
+                self.start_two_machines(head, node)
+                head.run("cat > etl.yaml <<'END'\n%sEND" % PIPELINE)
+                job = head.run("zkq submit --file etl.yaml").strip()
+                head.run("zkq wait '%s[1-21]'" % job)
+                node.run("ip link set lan down")
+            head.run("systemctl start zkq-worker; zkq wait {0}; zkq get '{0}[22]'; seq 3000000 | tr 0 x | cmp - merged".format(job))
 
     def test_upgrade_and_downgrade_under_load(self):
         """Packages of an earlier commit (subdirectory "older") are upgraded and downgraded under load, while one

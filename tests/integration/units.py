@@ -127,9 +127,9 @@ class Machine:
         return ["nsenter", "-t", self.first() or "0", "-m", "-u", "-i", "-n", "-p", "-r", "-w", "sh", "-c",
                 'sudo() { "$@"; }; ' + self.before + line]
 
-    def run(self, line, check=True):
+    def run(self, line, check=True, seconds=120):
         """What a shell's command line prints in the container."""
-        done = subprocess.run(self.command(line), capture_output=True, text=True, check=False, timeout=120)
+        done = subprocess.run(self.command(line), capture_output=True, text=True, check=False, timeout=seconds)
         if check and done.returncode:
             raise AssertionError("%s: exit %d: %s%s" % (line, done.returncode, done.stdout, done.stderr))
         return done.stdout
