@@ -272,8 +272,15 @@ create_directory(struct pass *pass, int parent, const char *base)
 
 	if (mkdirat(parent, base, mode) != 0 || fstatat(parent, base, &created, AT_SYMLINK_NOFOLLOW) != 0)
 		return fail_to_write(pass);
-	if ((created.st_mode & ACCESSPERMS) != mode)
-		fchmodat(parent, base, mode | (created.st_mode & S_ISGID), AT_SYMLINK_NOFOLLOW);
+	if ((created.st_mode & ACCESSPERMS) != mode) {
+		/* fchmodat() supports AT_SYMLINK_NOFOLLOW only since glibc 2.32. */
+		const int fd = openat(parent, base, O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC);
+
+		if (fd >= 0) {
+			fchmod(fd, mode | (created.st_mode & S_ISGID));
+			close(fd);
+		}
+	}
 	struct created_directory *directory = xmalloc(sizeof *directory);
 	directory->name = xstrdup(pass->name);
 	directory->mtime = libarchive.entry_mtime(pass->entry);
