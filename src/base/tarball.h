@@ -4,6 +4,9 @@
  * symbolic links, with their permission bits and their modification times in seconds. A link is safe if it is relative,
  * has ".." only at its start, and stays within the archive.
  *
+ * A sent archive records which paths it stands for: a directory has an entry only if it was sent as a whole, and this
+ * includes ".". Programs, and paths outside the current directory, are marked as external: they are not part of ".".
+ *
  * The functions block, and load libarchive when they are first used. Only one thread of a process may unpack.
  */
 #pragma once
@@ -54,7 +57,10 @@ struct tarball_writer;
  * tarball_finish(). After an error, the functions below do nothing.
  */
 struct tarball_writer *tarball_create(int fd, bool to_send, struct tarball_report *report);
-/* Receives the next piece of an archive, and its SHA-256. Returns false to stop with TARBALL_FAILED. */
+/*
+ * Receives the next piece of an archive, and its SHA-256. data is NULL for a piece that tarball_copy() reuses. Returns
+ * false to stop with TARBALL_FAILED.
+ */
 typedef bool tarball_piece_fn(void *context, const char *data, size_t len, const char *sha256);
 /*
  * Starts a series of uncompressed archives of any size, which are to be sent and have no name in common. They are cut
@@ -67,10 +73,6 @@ void tarball_end_pieces(struct tarball_writer *writer);
 void tarball_collect_checksums(struct tarball_writer *writer, json_t *checksums);
 /* Announces a path that will be added. With several paths, call this for all of them first. */
 void tarball_declare(struct tarball_writer *writer, const char *path);
-/* Declares all entries added so far, so that tarball_add_archive() adds nothing to the directories among them. */
-void tarball_declare_added(struct tarball_writer *writer);
-/* Returns whether a name in the archive is that of a declared path, or below it. */
-bool tarball_is_declared(const struct tarball_writer *writer, const char *name);
 /*
  * Adds a file, or a directory with its contents, under tarball_name_of(path). Safe symbolic links into the declared
  * paths are kept, and others are followed. Unless the archive is to be sent, an entry that cannot be packed is no
@@ -83,10 +85,26 @@ void tarball_add_confined(struct tarball_writer *writer, const char *path);
 void tarball_add_program(struct tarball_writer *writer, const char *name, const char *data, size_t len);
 /* Like tarball_add_program(), with the contents and the time of a regular file. */
 void tarball_add_program_file(struct tarball_writer *writer, const char *name, const char *path);
+
+/* An existing archive, with or without gzip. */
+struct tarball_source {
+	const char *data; /* NULL = use read() and find_piece() */
+	size_t len;
+	/* Points *data to bytes at offset, valid until the next call. Returns their number; 0 = end or error. */
+	size_t (*read)(void *context, uint64_t offset, const void **data);
+	/* Returns the SHA-256 of the stored piece that has exactly this range, or NULL. */
+	const char *(*find_piece)(void *context, uint64_t offset, size_t len);
+	/* Returns whether to copy an entry. The name of "." is "". NULL = copy all. */
+	bool (*select)(void *context, const char *name, bool is_directory, bool is_external);
+	void *context;
+};
+
 /*
- * Adds those entries of an archive in memory whose names have been neither added nor declared. An unsafe entry is an
- * error.
+ * Adds the selected entries whose names have not been added yet. An unsafe entry or a truncated archive is an error.
+ * A writer of pieces does not read a large file whose pieces it can reuse.
  */
+void tarball_copy(struct tarball_writer *writer, const struct tarball_source *source);
+/* Like tarball_copy(), for all entries of an archive in memory. */
 void tarball_add_archive(struct tarball_writer *writer, const char *data, size_t len);
 /* Completes the archive and frees the writer. Returns whether the report has no error. */
 bool tarball_finish(struct tarball_writer *writer);

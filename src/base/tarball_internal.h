@@ -17,7 +17,8 @@
 	X(entry_filetype) X(entry_free) X(entry_hardlink) X(entry_mtime) X(entry_new) X(entry_pathname) X(entry_perm) \
 	X(entry_set_mode) X(entry_set_mtime) X(entry_set_pathname) X(entry_set_size) X(entry_set_symlink) \
 	X(entry_size) X(entry_symlink) X(error_string) X(read_append_filter) X(read_data) X(read_free) X(read_new) \
-	X(read_next_header) X(read_open) X(read_open_fd) X(read_open_memory) X(read_support_format_tar) \
+	X(read_next_header) X(read_open) X(read_open_fd) X(read_open2) X(read_support_format_tar) \
+	X(entry_gname) X(entry_set_gname) X(filter_bytes) X(read_header_position) \
 	X(write_add_filter_gzip) X(write_close) X(write_data) X(write_finish_entry) X(write_free) X(write_header) \
 	X(write_new) X(write_open) X(write_set_bytes_per_block) X(write_set_format_gnutar) X(write_set_options)
 /* clang-format on */

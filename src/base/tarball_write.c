@@ -12,6 +12,7 @@
 #include <fcntl.h>
 #include <fts.h>
 #include <limits.h>
+#include <nettle/base16.h>
 #include <nettle/memxor.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -29,6 +30,7 @@
 #define LARGE_FILE_BYTES (1 << 20)
 #define AVERAGE_PIECE_BYTES (2 << 20) /* of small files: about this much is uploaded again when one of them changes */
 #define COPIED_NAME_FACTOR 16         /* turns the size limit of 1 GiB into 64 MiB of memory for names */
+#define EXTERNAL_GROUP "zkq-external" /* the group name that marks an external entry; also in _upload.py */
 #define PROGRAM_MODE (S_IFREG | 0755)
 #define DIGEST_MODE_MASK (S_IFMT | 0755) /* two checkouts of a repository differ in the rest if their umasks do */
 
@@ -65,6 +67,7 @@ struct tarball_writer {
 	char *piece;
 	size_t piece_len;
 	bool in_large_file; /* the piece has only data of the current file */
+	uint64_t reused;    /* how many of the next bytes from libarchive only stand in for reused pieces */
 };
 
 /* ---- output ---- */
@@ -107,11 +110,13 @@ on_block(struct archive *archive, void *context, const void *data, size_t len)
 {
 	struct tarball_writer *writer = context;
 	struct tarball_report *report = writer->report;
+	const size_t reused = MIN(len, writer->reused);
 
 	(void)archive;
+	writer->reused -= reused;
 	report->bytes += len;
 	if (writer->on_piece)
-		append_to_pieces(writer, data, len);
+		append_to_pieces(writer, (const char *)data + reused, len - reused);
 	else if (writer->to_send && report->bytes > TARBALL_SENT_MAX)
 		tarball_fail(report, TARBALL_TOO_LARGE, "the files exceed the limit of 64 KiB after compression");
 	else if (report->status == TARBALL_OK && !tarball_write_all(writer->fd, data, len))
@@ -183,6 +188,7 @@ struct entry {
 	const char *name;
 	struct stat stat;
 	const char *link; /* the text of a symbolic link, or NULL */
+	bool external;
 };
 
 /* Writes the header of an entry. Returns false after an error, or if the archive already has this file. */
@@ -211,7 +217,8 @@ begin_entry(struct tarball_writer *writer, const struct entry *entry)
 		flush_piece(writer);
 
 	struct archive_entry *header = xcheck(libarchive.entry_new());
-	libarchive.entry_set_pathname(header, name);
+	libarchive.entry_set_pathname(header, name[0] ? name : ".");
+	libarchive.entry_set_gname(header, entry->external ? EXTERNAL_GROUP : "");
 	libarchive.entry_set_mode(header, stat->st_mode & (S_IFMT | ACCESSPERMS));
 	libarchive.entry_set_mtime(header, stat->st_mtime, 0);
 	libarchive.entry_set_size(header, size);
@@ -268,7 +275,7 @@ end_entry(struct tarball_writer *writer, const struct entry *entry)
 		flush_piece(writer);
 	writer->in_large_file = false;
 	libarchive.write_finish_entry(writer->archive);
-	if (!writer->to_send)
+	if (!writer->to_send || !entry->name[0])
 		return;
 	for (const char *slash = entry->name; (slash = strchr(slash, '/')); slash++)
 		add_directory_to_digest(writer, entry->name, (size_t)(slash - entry->name));
@@ -290,7 +297,9 @@ end_entry(struct tarball_writer *writer, const struct entry *entry)
 void
 tarball_add_program(struct tarball_writer *writer, const char *name, const char *data, size_t len)
 {
-	const struct entry entry = { .name = name, .stat = { .st_mode = PROGRAM_MODE, .st_size = (off_t)len } };
+	const struct entry entry = {
+		.name = name, .stat = { .st_mode = PROGRAM_MODE, .st_size = (off_t)len }, .external = true
+	};
 
 	if (!begin_entry(writer, &entry))
 		return;
@@ -298,10 +307,78 @@ tarball_add_program(struct tarball_writer *writer, const char *name, const char 
 	end_entry(writer, &entry);
 }
 
-static void
-copy_entry(struct tarball_writer *writer, struct archive *reader, struct archive_entry *header, uint64_t *total)
+/* ---- other archives ---- */
+
+struct copy {
+	const struct tarball_source *source;
+	struct archive *reader;
+	uint64_t offset;       /* of the next read */
+	uint64_t total;        /* for tarball_count_entry() */
+	bool has_plain_pieces; /* the source is stored and not compressed */
+};
+
+static la_ssize_t
+on_read(struct archive *archive, void *context, const void **data)
 {
-	const char *path = libarchive.entry_pathname(header);
+	struct copy *copy = context;
+	const struct tarball_source *source = copy->source;
+	size_t len = 0;
+
+	(void)archive;
+	if (!source->data) {
+		len = source->read(source->context, copy->offset, data);
+	} else if (copy->offset < source->len) {
+		*data = source->data + copy->offset;
+		len = source->len - copy->offset;
+	}
+	copy->offset += len;
+	return (la_ssize_t)len;
+}
+
+static la_int64_t
+on_skip(struct archive *archive, void *context, la_int64_t len)
+{
+	struct copy *copy = context;
+
+	(void)archive;
+	copy->offset += (uint64_t)len;
+	return len;
+}
+
+/* Passes on the pieces of the current file without reading them. Returns false if the writer would cut it otherwise. */
+static bool
+reuse_pieces(struct tarball_writer *writer, const struct copy *copy, uint64_t size)
+{
+	const struct tarball_source *source = copy->source;
+	const uint64_t start = (uint64_t)libarchive.filter_bytes(copy->reader, 0), end = start + size;
+
+	if (!writer->in_large_file || !copy->has_plain_pieces)
+		return false;
+	for (uint64_t at = start; at < end; at += TARBALL_PIECE_MAX)
+		if (!source->find_piece(source->context, at, MIN(end - at, TARBALL_PIECE_MAX)))
+			return false;
+	for (uint64_t at = start; at < end && !writer->report->status; at += TARBALL_PIECE_MAX) {
+		const size_t len = MIN(end - at, TARBALL_PIECE_MAX);
+		const char *sha256 = source->find_piece(source->context, at, len);
+		uint8_t digest[SHA256_DIGEST_SIZE];
+		size_t digest_len = sizeof digest;
+		struct base16_decode_ctx decoder;
+
+		base16_decode_init(&decoder);
+		base16_decode_update(&decoder, &digest_len, digest, 2 * sizeof digest, sha256);
+		sha256_update(&writer->checksum.pieces, sizeof digest, digest);
+		if (!writer->on_piece(writer->context, NULL, len, sha256))
+			tarball_fail(writer->report, TARBALL_FAILED, "cannot store the archive");
+	}
+	writer->reused = size; /* libarchive fills the entry with zeros */
+	return true;
+}
+
+static void
+copy_entry(struct tarball_writer *writer, struct copy *copy, struct archive_entry *header)
+{
+	const struct tarball_source *source = copy->source;
+	const char *path = libarchive.entry_pathname(header), *group = libarchive.entry_gname(header);
 	char block[BLOCK_SIZE], *name = tarball_normalize(path ? path : "");
 	const struct entry entry = {
 		.name = name,
@@ -309,17 +386,24 @@ copy_entry(struct tarball_writer *writer, struct archive *reader, struct archive
 		.stat.st_size = libarchive.entry_size(header),
 		.stat.st_mtime = libarchive.entry_mtime(header),
 		.link = libarchive.entry_symlink(header),
+		.external = group && strcmp(group, EXTERNAL_GROUP) == 0,
 	};
+	/* Stored files have no size limit, but what a small archive expands to has. */
+	const bool is_unlimited = copy->has_plain_pieces && (uint64_t)entry.stat.st_size <= source->len;
 
 	/* The archive may be hostile, and each directory in a name takes memory. */
 	for (const char *slash = name; (slash = strchr(slash, '/')); slash++)
-		*total += COPIED_NAME_FACTOR * (uint64_t)(slash - name);
-	*total += COPIED_NAME_FACTOR * (strlen(name) + sizeof(struct added_name));
+		copy->total += COPIED_NAME_FACTOR * (uint64_t)(slash - name);
+	copy->total += COPIED_NAME_FACTOR * (strlen(name) + sizeof(struct added_name));
 	if (tarball_check_entry(header, name, writer->report) &&
-	    tarball_count_entry(name, entry.stat.st_size, false, total, writer->report) && name[0] &&
-	    !tarball_is_declared(writer, name) && begin_entry(writer, &entry)) {
-		for (la_ssize_t len;
-		     !writer->report->status && (len = libarchive.read_data(reader, block, sizeof block)) > 0;)
+	    tarball_count_entry(name, is_unlimited ? 0 : entry.stat.st_size, false, &copy->total, writer->report) &&
+	    (!source->select || source->select(source->context, name, S_ISDIR(entry.stat.st_mode), entry.external)) &&
+	    begin_entry(writer, &entry)) {
+		const bool reused = reuse_pieces(writer, copy, (uint64_t)entry.stat.st_size);
+		la_ssize_t len;
+
+		while (!reused && !writer->report->status &&
+		    (len = libarchive.read_data(copy->reader, block, sizeof block)) > 0)
 			write_data(writer, block, (size_t)len);
 		end_entry(writer, &entry);
 	}
@@ -327,23 +411,37 @@ copy_entry(struct tarball_writer *writer, struct archive *reader, struct archive
 }
 
 void
-tarball_add_archive(struct tarball_writer *writer, const char *data, size_t len)
+tarball_copy(struct tarball_writer *writer, const struct tarball_source *source)
 {
 	struct archive_entry *header;
-	uint64_t total = 0;
+	const void *start = source->data;
 
 	if (writer->report->status)
 		return;
-	struct archive *reader = tarball_new_reader(tarball_is_compressed(data, len));
-	int status = libarchive.read_open_memory(reader, data, len);
+	const size_t len = start ? source->len : source->read(source->context, 0, &start);
+	const bool compressed = tarball_is_compressed(start, len);
+	struct archive *reader = tarball_new_reader(compressed);
+	struct copy copy = { .source = source, .reader = reader, .has_plain_pieces = !source->data && !compressed };
+	int status = libarchive.read_open2(reader, &copy, NULL, on_read, copy.has_plain_pieces ? on_skip : NULL, NULL);
 	while ((status == ARCHIVE_OK || status == ARCHIVE_WARN) && !writer->report->status) {
 		status = libarchive.read_next_header(reader, &header);
 		if (status == ARCHIVE_OK || status == ARCHIVE_WARN)
-			copy_entry(writer, reader, header, &total);
+			copy_entry(writer, &copy, header);
 	}
+	/* libarchive also reports a regular end if the data stops where a header would begin. */
 	if (status != ARCHIVE_EOF)
 		tarball_fail(writer->report, TARBALL_INVALID, "invalid archive: %.300s", tarball_error_of(reader));
+	else if (libarchive.filter_bytes(reader, 0) == libarchive.read_header_position(reader))
+		tarball_fail(writer->report, TARBALL_INVALID,
+		    "invalid archive: it is truncated (no end-of-archive marker)");
 	libarchive.read_free(reader);
+}
+
+void
+tarball_add_archive(struct tarball_writer *writer, const char *data, size_t len)
+{
+	assert(data);
+	tarball_copy(writer, &(struct tarball_source){ .data = data, .len = len });
 }
 
 /* ---- local files ---- */
@@ -376,10 +474,9 @@ is_script(int fd)
 }
 
 static void
-add_file(struct tarball_writer *writer, const char *name, const char *path, bool is_program)
+add_file(struct tarball_writer *writer, struct entry entry, const char *path, bool is_program)
 {
 	const int fd = open(path, O_RDONLY | O_NONBLOCK | O_CLOEXEC);
-	struct entry entry = { .name = name };
 
 	if (fd < 0) {
 		tarball_fail(writer->report, TARBALL_INVALID, "cannot read %.300s: %m", path);
@@ -404,7 +501,7 @@ add_file(struct tarball_writer *writer, const char *name, const char *path, bool
 void
 tarball_add_program_file(struct tarball_writer *writer, const char *name, const char *path)
 {
-	add_file(writer, name, path, true);
+	add_file(writer, (struct entry){ .name = name, .external = true }, path, true);
 }
 
 void
@@ -432,23 +529,6 @@ find_declared(const struct tarball_writer *writer, const char *name)
 			return NULL;
 		len = slash ? (size_t)(slash - name) : 0;
 	}
-}
-
-void
-tarball_declare_added(struct tarball_writer *writer)
-{
-	for (const struct added_name *added = writer->names; added; added = added->hh.next)
-		tarball_declare(writer, added->name);
-}
-
-bool
-tarball_is_declared(const struct tarball_writer *writer, const char *name)
-{
-	char *path = find_declared(writer, name);
-	const bool found = path != NULL;
-
-	free(path);
-	return found;
 }
 
 /* Returns whether two paths lead to the same file, or both to none. */
@@ -479,11 +559,11 @@ can_keep_link(const struct tarball_writer *writer, const char *path, const struc
 
 /* Adds a symbolic link as such. Returns false if the path is none, or if it must be followed. */
 static bool
-add_link(struct tarball_writer *writer, const char *name, const char *path)
+add_link(struct tarball_writer *writer, struct entry entry, const char *path)
 {
 	char text[PATH_MAX] = "";
-	struct entry entry = { .name = name, .link = text };
 
+	entry.link = text;
 	if (readlink(path, text, sizeof text - 1) < 0 || lstat(path, &entry.stat) != 0 ||
 	    !can_keep_link(writer, path, &entry))
 		return false;
@@ -494,18 +574,19 @@ add_link(struct tarball_writer *writer, const char *name, const char *path)
 }
 
 static void
-add_found(struct tarball_writer *writer, const FTSENT *found, const char *name)
+add_found(struct tarball_writer *writer, const FTSENT *found, struct entry entry)
 {
 	const char *path = found->fts_path;
-	const struct entry directory = { .name = name, .stat = *found->fts_statp };
 
 	switch (found->fts_info) {
 	case FTS_F:
-		add_file(writer, name, path, false);
+		add_file(writer, entry, path, false);
 		break;
 	case FTS_D:
-		if (name[0] && begin_entry(writer, &directory))
-			end_entry(writer, &directory);
+		/* The mode and time of "." are never unpacked, and would only make equal archives differ. */
+		entry.stat = entry.name[0] ? *found->fts_statp : (struct stat){ .st_mode = S_IFDIR | 0755 };
+		if ((entry.name[0] || writer->to_send) && begin_entry(writer, &entry))
+			end_entry(writer, &entry);
 		break;
 	case FTS_DP:
 		break;
@@ -567,6 +648,7 @@ add_tree(struct tarball_writer *writer, const char *path, bool confined)
 	while (!writer->report->status && (found = find_next(writer, walk, path))) {
 		char *joined = xasprintf("%s/%s", top, found->fts_path + strlen(path)),
 		     *name = tarball_normalize(joined);
+		const struct entry entry = { .name = name, .external = top[0] && !tarball_path_is_below(path) };
 		const struct tarball_report before = *writer->report;
 		const uint64_t total = writer->total;
 		const char *problem = confined ? tarball_check_confined(found->fts_path) : NULL;
@@ -576,10 +658,10 @@ add_tree(struct tarball_writer *writer, const char *path, bool confined)
 			fts_set(walk, found, FTS_SKIP);
 		} else if (problem) {
 			tarball_fail(writer->report, TARBALL_INVALID, "a script cannot send %.300s: %s", name, problem);
-		} else if (add_link(writer, name, found->fts_path)) {
+		} else if (add_link(writer, entry, found->fts_path)) {
 			fts_set(walk, found, FTS_SKIP);
 		} else {
-			add_found(writer, found, name);
+			add_found(writer, found, entry);
 		}
 		if (!writer->to_send && writer->report->status && writer->report->status != TARBALL_FAILED) {
 			leave_out_entry(writer, before);

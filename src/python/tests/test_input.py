@@ -68,6 +68,19 @@ def test_bytes_become_a_file(client):
         client.submit(["true"], inputs=[{**inputs[0], "sha256": "0" * 64}])
 
 
+@pytest.mark.parametrize("size", [10, 2 << 20])
+def test_correction_removes_deleted_files(client, tmp_path, size):
+    (tmp_path / "work/a/b").mkdir(parents=True)
+    os.chdir("work")
+    for path in "../outside", "top", "a/kept", "a/b/gone":
+        (tmp_path / "work" / path).write_bytes(random.Random(path).randbytes(size))
+    task = client.run("find * -type f; false", shell=True, send=["a", "top", "../outside"], files={"text": ""})
+    for deleted, sent, rest in ("a/b/gone", "a/b", [b"top"]), ("top", ".", []):
+        os.unlink(deleted)
+        task = task.retry(send=sent).wait()
+        assert task.output().split() == [b"a/kept", b"outside", b"text", *rest]
+
+
 def test_file_that_changes_is_refused(tmp_path):
     (tmp_path / "data").write_bytes(bytes(2 << 20))
     os.utime("data", (1, 1))

@@ -33,6 +33,7 @@ LARGE_PIECES_FROM, LARGE_PIECE_BYTES = 1 << 30, 4 << 20
 CHECKSUM_BYTES = 8 << 20  # the parts of a file that files_digest hashes separately
 NAME_BYTES_MAX = 128
 PROGRAM_MODE = 0o755
+EXTERNAL_GROUP = "zkq-external"  # marks the entries that a correction with "." does not remove
 DIGEST_MODE_MASK = 0o755
 PROGRESS_S = 5
 log = getLogger("zkq")
@@ -55,6 +56,8 @@ class Files:
         self._script, self._digest = script, 0
         self._entries: dict[str, _Entry] = {}
         self._roots = {_archive.name_of(path, directory): path for path in paths}
+        self._external = {name for name, path in self._roots.items()
+                          if os.path.abspath(path) != os.path.abspath(os.path.join(directory, name))}
         self._parents = {str(parent) for name in [*self._roots, *contents] for parent in PurePosixPath(name).parents}
         for name, data in contents.items():
             _archive.check_name(name)
@@ -148,6 +151,10 @@ class Files:
         self._digest = 0
         for name in (self._parents - {"."}).union(name for name, e in self._entries.items() if e.kind == stat.S_IFDIR):
             self._add_to_digest(name + "/")
+        if "." in self._roots:
+            root = tarfile.TarInfo(".")
+            root.type, root.mode = tarfile.DIRTYPE, 0o755
+            yield root.tobuf(tarfile.GNU_FORMAT)
         for name, entry in self._entries.items():
             header = self._make_header(name, entry)
             if zlib.crc32(os.fsencode(name)) % (2 * PIECE_BYTES) < header.size + 2 * tarfile.BLOCKSIZE:
@@ -168,6 +175,8 @@ class Files:
 
     def _make_header(self, name: str, entry: _Entry) -> tarfile.TarInfo:
         header = tarfile.TarInfo(name)
+        if isinstance(entry.source, bytes) or name == self._script or name.partition("/")[0] in self._external:
+            header.gname = EXTERNAL_GROUP
         if isinstance(entry.source, bytes):
             header.size, header.mode = len(entry.source), PROGRAM_MODE
             return header

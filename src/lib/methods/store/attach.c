@@ -6,7 +6,6 @@
 
 #include "lib/methods/store/attach.h"
 
-#include <fnmatch.h>
 #include <limits.h>
 #include <stdlib.h>
 #include <string.h>
@@ -17,11 +16,11 @@
 #include "base/tarball.h"
 #include "core/util/alloc.h"
 #include "lib/handle/method.h"
+#include "lib/methods/store/prune.h"
 
 /* Each path becomes an input, but the last of these takes all further paths. That leaves room for attach_merge(). */
 #define PATH_INPUTS_MAX (INPUTS_MAX / 4)
 #define STDIN_NAME "standard input"
-#define SPILLED_NAME "sent files"
 
 _Static_assert(TARBALL_PIECE_MAX == PIECE_MAX, "base cannot include codec");
 
@@ -67,7 +66,7 @@ spill_field(struct upload *upload, json_t *task, enum input_kind kind)
 
 	if (!plain && !decoded)
 		return call_fail(upload->client.call, ZKQ_EINVAL, "%s: must be base64", encoded_key);
-	upload_begin(upload, kind == INPUT_STDIN ? STDIN_NAME : SPILLED_NAME, (int64_t)len);
+	upload_begin(upload, kind == INPUT_STDIN ? STDIN_NAME : INPUT_SPILLED_NAME, (int64_t)len);
 	upload_bytes(upload, plain ? plain : decoded, len);
 	free(decoded);
 	json_object_del(task, plain ? key : encoded_key);
@@ -122,12 +121,6 @@ attach_spill(struct zkq_call *call, const char *queue, json_t *value, bool dry_r
 
 /* ---- merging ---- */
 
-/* What happens to a directory that both tasks have. */
-enum merge_mode {
-	MERGE_ADD,     /* it gets the files of both, which are parts of one submission */
-	MERGE_REPLACE, /* only the newer version stays */
-};
-
 static int
 report_packing(struct zkq_call *call, const struct tarball_report *report)
 {
@@ -152,59 +145,6 @@ finish_inline(struct tarball_writer *writer, int fd, struct tarball_report *repo
 	close(fd);
 }
 
-/*
- * Returns the name of the one file or directory that an input holds, which the caller frees. Returns NULL if the input
- * holds several, or if its name may have been altered for display; see begin_archive(). Python joins
- * several paths with commas.
- */
-static char *
-find_root(const json_t *input)
-{
-	const char *path = get_string_or(input, "name", "");
-
-	if (!input_is(input, INPUT_ARCHIVE) || strcmp(path, SPILLED_NAME) == 0 || strpbrk(path, "?,") ||
-	    strlen(path) + MB_LEN_MAX >= INPUT_NAME_SIZE || fnmatch("* and [0-9]* more", path, 0) == 0)
-		return NULL;
-	char *name = tarball_name_of(path);
-	if (name[0])
-		return name;
-	free(name);
-	return NULL;
-}
-
-/* The writer must already have the inline files of newer. */
-static void
-declare_newer(struct tarball_writer *writer, const json_t *newer)
-{
-	tarball_declare_added(writer);
-	EACH_ITEM (input, json_object_get(newer, "inputs")) {
-		char *root = find_root(input);
-
-		if (root)
-			tarball_declare(writer, root);
-		free(root);
-	}
-}
-
-/* Removes the inputs that declared paths replace. Otherwise each run would download all earlier versions of a file. */
-static void
-drop_replaced(const struct tarball_writer *writer, json_t *task)
-{
-	json_auto_t *kept = json_array();
-
-	if (!json_is_array(json_object_get(task, "inputs")))
-		return;
-	EACH_ITEM (input, json_object_get(task, "inputs")) {
-		char *root = find_root(input);
-
-		if (!root || !tarball_is_declared(writer, root))
-			json_array_append(kept, input);
-		free(root);
-	}
-	json_object_del(task, "inputs");
-	inputs_append(task, kept);
-}
-
 static void
 add_inline(struct tarball_writer *writer, const json_t *task)
 {
@@ -216,22 +156,15 @@ add_inline(struct tarball_writer *writer, const json_t *task)
 	free(archive);
 }
 
-/*
- * Removes the inputs of task that newer, which may be NULL, replaces. Returns whether the remaining inline files of
- * both are valid and fit into one archive, which is added to merged.
- */
+/* Returns whether the inline files of both are valid and fit into one archive, which is added to merged. */
 static bool
-merge_inline(json_t *task, const json_t *newer, enum merge_mode mode, json_t *merged)
+merge_inline(const json_t *task, const json_t *newer, json_t *merged)
 {
 	const int fd = memfd_create("files", MFD_CLOEXEC);
 	struct tarball_report report = { 0 };
 	struct tarball_writer *writer = tarball_create(fd, true, &report);
 
 	add_inline(writer, newer);
-	if (mode == MERGE_REPLACE) {
-		declare_newer(writer, newer);
-		drop_replaced(writer, task);
-	}
 	add_inline(writer, task);
 	finish_inline(writer, fd, &report, merged);
 	return report.status == TARBALL_OK;
@@ -264,22 +197,20 @@ has_stored_files(const json_t *task)
 
 /* Makes room for the archives of newer, and sets files_base64 and files_digest. */
 static int
-merge_archives(struct upload *upload, json_t *task, const json_t *newer, enum merge_mode mode)
+merge_archives(struct upload *upload, json_t *task, const json_t *newer)
 {
 	json_auto_t *old = json_object(), *merged = copy_members(json_object(), newer, "files_base64 files_digest");
 	const char *old_digest = get_string(task, "files_digest"), *new_digest = get_string(newer, "files_digest");
 	json_auto_t *both = json_object();
 	const bool has_inline = get_string(task, "files_base64") != NULL;
-	const bool fits = (has_inline || has_stored_files(task)) && merge_inline(task, newer, mode, both);
+	const bool fits = has_inline && merge_inline(task, newer, both);
 	int error = ZKQ_OK;
 
 	if (has_inline && (has_stored_files(newer) || !fits)) {
 		/* The inline archive is unpacked last, so it cannot keep the older files unless it gets the newer. */
-		copy_members(task, both, "files_base64");
 		error = spill_field(upload, task, INPUT_ARCHIVE);
 	} else if (has_inline) {
-		if (merge_inline(task, NULL, MERGE_ADD, old) &&
-		    has_string(both, "files_digest", get_string(old, "files_digest")))
+		if (merge_inline(task, NULL, old) && has_string(both, "files_digest", get_string(old, "files_digest")))
 			return ZKQ_OK;
 		json_object_update(merged, both);
 	}
@@ -294,16 +225,14 @@ merge_archives(struct upload *upload, json_t *task, const json_t *newer, enum me
 	return error;
 }
 
+/* Adds the files of newer to those of task. A directory that both have gets the files of both. */
 static int
-merge(struct upload *upload, json_t *task, const json_t *given, enum merge_mode mode)
+merge(struct upload *upload, json_t *task, const json_t *newer)
 {
-	json_auto_t *newer = xcheck(json_copy((json_t *)given));
-	int error = spill(upload, newer);
+	int error = ZKQ_OK;
 
-	if (error == ZKQ_OK && json_object_get(newer, "files"))
-		return call_fail(upload->client.call, ZKQ_EINVAL, "files: unknown field; see zkq-task(5)");
-	if (error == ZKQ_OK && (get_string(newer, "files_base64") || has_stored_files(newer)))
-		error = merge_archives(upload, task, newer, mode);
+	if (get_string(newer, "files_base64") || has_stored_files(newer))
+		error = merge_archives(upload, task, newer);
 	if (inputs_include(newer, INPUT_STDIN))
 		inputs_move(task, INPUT_STDIN, NULL);
 	inputs_append(task, json_object_get(newer, "inputs"));
@@ -312,12 +241,23 @@ merge(struct upload *upload, json_t *task, const json_t *given, enum merge_mode 
 }
 
 int
-attach_merge(struct zkq_call *call, const char *queue, json_t *task, const json_t *newer, bool dry_run)
+attach_merge(struct zkq_call *call, const char *queue, json_t *task, const json_t *given, json_t *cache, bool dry_run)
 {
+	json_auto_t *newer = xcheck(json_copy((json_t *)given)), *digest = json_object();
 	struct upload upload;
 
 	upload_init(&upload, call, queue, dry_run);
-	return merge(&upload, task, newer, MERGE_REPLACE);
+	int error = spill(&upload, newer);
+	if (error == ZKQ_OK && json_object_get(newer, "files"))
+		return call_fail(call, ZKQ_EINVAL, "files: unknown field; see zkq-task(5)");
+	if (error == ZKQ_OK && inputs_include(task, INPUT_ARCHIVE) && inputs_include(newer, INPUT_ARCHIVE)) {
+		error = prune_replaced(&upload, task, newer, cache);
+		copy_members(digest, task, "files_digest");
+	}
+	if (error == ZKQ_OK)
+		error = merge(&upload, task, newer);
+	json_object_update(task, digest);
+	return error;
 }
 
 /* ---- packing local files ---- */
@@ -467,7 +407,7 @@ attach_files(struct upload *upload, const json_t *files, json_t *task)
 	if (packing.report.hidden[0])
 		put_format(call->reply, "hidden", "%s", packing.report.hidden);
 	const int error = upload->error ? upload->error : report_packing(call, &packing.report);
-	return error ? error : merge(upload, task, packed, MERGE_ADD);
+	return error ? error : merge(upload, task, packed);
 }
 
 /* ---- standard input ---- */

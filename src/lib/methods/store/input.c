@@ -120,7 +120,7 @@ ensure_piece(struct upload *upload, const char *data, size_t len, const char *sh
 	if (error != ZKQ_OK)
 		return error;
 	error = store_has_piece(client, sha256);
-	if (error == ZKQ_ENOENT)
+	if (error == ZKQ_ENOENT && data)
 		error = store_put_piece(client, sha256, data, len);
 	if (error == ZKQ_ENOSTORE)
 		return call_fail(client->call, error, "the input exceeds the 64 KiB that fit in a task, and %s",
@@ -212,9 +212,8 @@ inputs_find(const char *text, json_t *found)
 	find_in_value(value, found);
 }
 
-/* Reads the piece list of an input into the arena of the call. Returns as the functions of client.h do. */
-static int
-read_pieces(struct store_client *client, const json_t *input, struct piece **pieces, int *count)
+int
+input_read_pieces(struct store_client *client, const json_t *input, struct piece **pieces, int *count)
 {
 	char *text = xmalloc(PIECE_MAX);
 	size_t len;
@@ -237,7 +236,7 @@ check_input(struct store_client *client, const json_t *input)
 	int count = 0, error = store_has_piece(client, get_string(input, "sha256"));
 
 	if (error == ZKQ_OK)
-		error = read_pieces(client, input, &pieces, &count);
+		error = input_read_pieces(client, input, &pieces, &count);
 	for (int i = 0; error == ZKQ_OK && i < count; i++)
 		error = store_has_piece(client, pieces[i].sha256);
 	arena_release(&client->call->arena, mark);
@@ -325,7 +324,7 @@ run_get(struct zkq_call *call, const json_t *request)
 	int count;
 
 	store_client_init(&client, call, get_string_or(request, "queue", "default"), STORE_READ);
-	int error = read_pieces(&client, request, &pieces, &count);
+	int error = input_read_pieces(&client, request, &pieces, &count);
 	for (int i = 0; error == ZKQ_OK && written && i < count; i++) {
 		error = store_get_piece(&client, pieces[i].sha256, data, pieces[i].size, &len);
 		written = error || write((int)get_count(request, "fd"), data, len) == (ssize_t)len;

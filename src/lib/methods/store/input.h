@@ -10,7 +10,8 @@
 #include "codec/input.h"
 #include "lib/methods/store/client.h"
 
-#define INPUT_NAME_SIZE 129 /* as for the name of a task */
+#define INPUT_NAME_SIZE 129             /* as for the name of a task */
+#define INPUT_SPILLED_NAME "sent files" /* of an inline archive that was moved to the store */
 
 /* Uploads one input after another. It owns only memory in the arena of the call. */
 struct upload {
@@ -29,7 +30,7 @@ struct upload {
 void upload_init(struct upload *upload, struct zkq_call *call, const char *queue, bool dry_run);
 /* Begins an input. name is for messages, and may be any bytes. expected_size is 0 if it is unknown. Does not block. */
 void upload_begin(struct upload *upload, const char *name, int64_t expected_size);
-/* Appends a piece of 1 to PIECE_MAX bytes, and uploads it unless the store has it. */
+/* Appends a piece of 1 to PIECE_MAX bytes, and uploads it unless the store has it. Without data, it must exist. */
 int upload_piece(struct upload *upload, const char *data, size_t len, const char *sha256);
 /* Appends any number of bytes as pieces. */
 int upload_bytes(struct upload *upload, const char *data, size_t len);
@@ -38,6 +39,8 @@ int upload_end(struct upload *upload, enum input_kind kind, json_t *task);
 
 /* Returns whether an element of "inputs" is of this kind. */
 bool input_is(const json_t *input, enum input_kind kind);
+/* Reads the piece list of an input into the arena of the call. Returns as the functions of client.h do. */
+int input_read_pieces(struct store_client *client, const json_t *input, struct piece **pieces, int *count);
 /* Returns whether a task has an input of this kind, inline or stored. */
 bool inputs_include(const json_t *task, enum input_kind kind);
 /* Removes the inline and stored inputs of a kind from the task, and adds them to the object to unless it is NULL. */
