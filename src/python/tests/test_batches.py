@@ -1,8 +1,11 @@
 # SPDX-License-Identifier: Apache-2.0
 """Batches and shared data. The tests that need a certain batch get it from chunksize or the fixture "together"."""
 import concurrent.futures
+import functools
 import os
 import pickle
+import signal
+import sys
 import time
 
 import pytest
@@ -140,6 +143,46 @@ def test_cancel_affects_only_its_call(together, until):
     assert waiting.cancel() and running.cancel()
     assert (before.result(), after.result()) == (1, 4)
     assert count_runs() == [1, 1, 0, 1]
+
+
+@pytest.mark.parametrize("end, status", [(int, 0), (lambda: sys.exit(3), 3), (lambda: 1 / 0, 1)])
+def test_forked_child_does_not_continue_the_batch(together, end, status):
+    futures, count_runs = together(lambda: os.wait()[1] >> 8 if os.fork() else end(), lambda: "next")
+    assert ([future.result() for future in futures], count_runs()) == ([status, "next"], [1, 1])
+
+
+def test_call_interrupted_by_another_cancellation_runs_again(together, until, tmp_path):
+    def train():
+        if (tmp_path / "started").exists():
+            return "complete"
+        signal.signal(signal.SIGTERM, signal.default_int_handler)
+        try:
+            (tmp_path / "started").touch()
+            while True:
+                time.sleep(0.01)
+        except KeyboardInterrupt:
+            return "partial"
+
+    (running, waiting), _ = together(train, int)
+    until((tmp_path / "started").exists)
+    assert waiting.cancel() and running.result() == "complete"
+
+
+@pytest.mark.parametrize("options", [{}, pytest.param({"retries": 1, "retry_delay": 0.01}, marks=pytest.mark.slow)])
+def test_value_after_the_time_limit_is_not_delivered(cluster, options):
+    def train():
+        signal.pthread_sigmask(signal.SIG_BLOCK, [signal.SIGTERM])
+        return signal.sigwait([signal.SIGTERM])
+
+    with zkq.Executor(time_limit=2, **options) as executor:
+        assert isinstance(executor.submit(train).exception(), zkq.TaskFailed)
+
+
+def test_each_call_gets_its_own_callable(cluster):
+    items = [1, 2]
+    with zkq.Executor() as executor:
+        for function in items.pop, functools.partial(list.pop, items), lambda index: items.pop(index):
+            assert list(executor.map(function, [0, 0], chunksize=2)) == [1, 1]
 
 
 def test_calls_see_what_the_initializer_has_set(script):

@@ -215,6 +215,33 @@ def test_changed_modules_and_files_are_sent(cluster, tmp_path, monkeypatch, name
     assert [future.result() for future in futures] == ["11", "22"]
 
 
+def test_edited_module_takes_effect_when_it_is_reloaded(cluster, tmp_path, monkeypatch, name, caplog):
+    monkeypatch.syspath_prepend(tmp_path)
+    (tmp_path / f"{name}.py").write_text("def read(): return 'imported'")
+    module = importlib.import_module(name)
+    with zkq.Executor() as executor:
+        (tmp_path / f"{name}.py").write_text("def read(): return 'edited'")
+        assert [executor.submit(module.read).result() for _ in range(2)] == ["imported"] * 2
+        assert executor.submit(importlib.reload(module).read).result() == "edited"
+    assert caplog.text.count("has changed since it was imported") == 1
+
+
+def test_outcomes_do_not_change_the_classes_of_the_script(script):
+    source = """
+        import zkq
+        class Model(Exception):
+            def get_rate(self):
+                return RATE
+            def fail(self):
+                raise self
+        with zkq.Executor() as executor:
+            for RATE in 1, 2:
+                rate, model = executor.submit(lambda: (Model().get_rate(), Model())).result()
+                print(rate, model.get_rate(), executor.submit(model.fail).exception().get_rate())
+        """
+    assert script(source).communicate() == ("1 1 1\n2 2 2\n", "")
+
+
 def test_invalid_options(cluster):
     for kind, options in (zkq.Invalid, {"cpu": 1}), (TypeError, {"cpus": print}), (TypeError, {"input": "a"}):
         with pytest.raises(kind):

@@ -6,6 +6,7 @@ A local module is one that is neither part of Python nor installed in site-packa
 from __future__ import annotations
 
 import ast
+import contextlib
 import dis
 import functools
 import importlib.util
@@ -22,6 +23,7 @@ from pathlib import Path
 from typing import Any, Iterator, Mapping, NamedTuple
 
 from . import _archive, _runner
+from ._outage import log
 from ._upload import Files
 
 RUNNER = "zkq_runner.py"
@@ -65,6 +67,40 @@ class Bundle:
         self.digest = files.digest
 
 
+class Imported(NamedTuple):
+    """The source of an imported module, as it was when this package first saw the module."""
+
+    name: str
+    spec: object  # importlib.reload() replaces it
+    source: bytes
+
+
+_imported: dict[Path, Imported] = {}
+
+
+def _get_spec(name: str) -> Any:
+    """Return the spec of an imported module or None, without triggering a lazy import."""
+    module = sys.modules.get(name)
+    if not issubclass(type(module), types.ModuleType):
+        return None
+    return object.__getattribute__(module, "__dict__").get("__spec__")
+
+
+def _record_imports() -> dict[Path, Imported]:
+    """Return the local modules that are imported, and remember the sources of new and reloaded ones."""
+    current = {}
+    for name in list(sys.modules):
+        spec = _get_spec(name)
+        origin = str(getattr(spec, "origin", ""))
+        if origin.endswith(".py") and spec.name == name and not is_installed(origin):
+            path = Path(os.path.abspath(origin))
+            with contextlib.suppress(OSError):
+                if path not in _imported or _imported[path].spec is not spec:
+                    _imported[path] = Imported(name, spec, path.read_bytes())
+                current[path] = _imported[path]
+    return current
+
+
 class Snapshot:
     """A bundle for a set of modules, and the state of the files from which it was made."""
 
@@ -76,11 +112,16 @@ class Snapshot:
         self._sources: dict[str, Path] = {}
         self._contents = {**contents, **_read_support_files()}
         self._watched: list[str] = []
+        self._imported = _record_imports()
+        self.edited: dict[Path, Imported] = {}  # these files differ from the modules that this process uses
         packages = self._add_modules(modules)
+        for path in self.edited.keys() - (old.edited if old else {}).keys():
+            log.warning("%s has changed since it was imported; workers use the imported version until you reload it "
+                        "with importlib.reload()", path)
         self._contents[_runner.LOCAL_NAMES_FILE] = "\n".join(sorted(_list_local_names().union(packages)))
         files = Files(sent, self._contents, directory=directory)
         for name, path in sorted(self._sources.items()):
-            files.add_missing(name, str(path))
+            files.add_missing(name, self.edited[path].source if path in self.edited else str(path))
         self._watched += files.list_paths()
         self._states = list(map(_get_state, self._watched))
         now = time.time_ns()
@@ -91,6 +132,8 @@ class Snapshot:
     def covers(self, modules: set[str]) -> bool:
         """Return whether the bundle has the current files for these modules."""
         if not self._is_settled or sys.path != self._search_path:
+            return False
+        if any(_get_spec(module.name) is not module.spec for module in self.edited.values()):
             return False
         if any(_find_local(name.partition(".")[0]) for name in modules - self.modules):
             return False
@@ -115,6 +158,9 @@ class Snapshot:
     def _scan_source(self, package: str, path: Path, root: Path) -> set[str]:
         """Add the data files and the metadata that a source file names, and return its imports."""
         source = path.read_bytes()
+        if path in self._imported and self._imported[path].source != source:
+            self.edited[path] = self._imported[path]
+            source = self.edited[path].source
         imports, strings = _parse(source)
         for name in strings if b"__file__" in source else ():
             if _archive.is_below(name) and "/." not in "/" + name and os.path.isfile(root / name):

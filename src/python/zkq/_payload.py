@@ -20,6 +20,8 @@ ALIGNMENT = 64  # of the arrays that the runner maps into memory
 SAMPLE_BYTES = 256
 COMPRESS_STEP = 64 << 10
 
+_sent_classes: weakref.WeakSet[type] = weakref.WeakSet()  # those that were pickled by value
+
 
 class Blob:
     """An immutable copy of large data, padded to ALIGNMENT. There is one blob for each content."""
@@ -110,9 +112,24 @@ def _get_pickler_class() -> Any:
             reduced = super().reducer_override(value)
             if isinstance(value, type) and reduced is not NotImplemented:
                 self.classes.append(value)
+                _sent_classes.add(value)
             return reduced
 
     return Pickler
+
+
+class OutcomeUnpickler(pickle.Unpickler):
+    """Loads a value or an exception without changing the classes that were sent with the call.
+
+    cloudpickle would overwrite their attributes with the worker's, and their methods with copies that no longer see
+    the global variables of this process.
+    """
+
+    def find_class(self, module: str, name: str) -> Any:
+        found = super().find_class(module, name)
+        if name == "_class_setstate" and module.startswith("cloudpickle."):
+            return lambda kind, state: kind if kind in _sent_classes else found(kind, state)
+        return found
 
 
 def compress_within(parts: Iterable[bytes | Blob], limit: int) -> bytes | None:

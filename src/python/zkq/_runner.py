@@ -21,6 +21,7 @@ import struct
 import sys
 import threading
 import time
+import types
 import zlib
 from typing import Any, Iterable, Optional, Tuple
 
@@ -190,7 +191,7 @@ class Caller:
 
     def __init__(self, source: Input) -> None:
         self._source, self._setup = source, source.plan["setup"]
-        self._directory = os.getcwd()
+        self._directory, self._pid = os.getcwd(), os.getpid()
         self._globals: dict[int, dict[str, Any]] = {}
         self._attributes: list[tuple[type, str, Any]] = []
         self._mapped: tuple[Any, list[Any]] = None, []
@@ -214,15 +215,32 @@ class Caller:
                     type.__setattr__(kind, name, value)
         return objects
 
+    def _load_mapped(self, mapped: Any) -> list[Any]:
+        """Load the function of map(). Only a plain function is reused, because a call may change an object."""
+        if mapped == self._mapped[0]:
+            return self._mapped[1]
+        (function,) = self._load(mapped)
+        if isinstance(function, types.FunctionType) and not function.__closure__:
+            self._mapped = mapped, [function]
+        return [function]
+
+    def _exit_if_forked(self, error: BaseException | None = None) -> None:
+        """End a child that a call has forked. It would repeat the rest of the batch, and add its own records."""
+        if os.getpid() == self._pid:
+            return
+        if isinstance(error, SystemExit) and isinstance(code := error.code or 0, int):
+            os._exit(code)
+        if error is not None:
+            sys.__excepthook__(type(error), error, error.__traceback__)
+        os._exit(int(error is not None))
+
     def call(self, mapped: Any, pickled: Any, keywords: tuple[str, ...]) -> tuple[list[Any], Failure | None]:
-        """Return the pickled value, or the failure. mapped is the function of map(), which is loaded only once."""
+        """Return the pickled value, or the failure. mapped is the function of map(), or None."""
         try:
             os.chdir(self._directory)
             if self._setup:
                 self._initialize()
-            if mapped != self._mapped[0]:
-                self._mapped = mapped, self._load(mapped) if mapped else []
-            function, *args = self._mapped[1] + self._load(pickled)
+            function, *args = (self._load_mapped(mapped) if mapped else []) + self._load(pickled)
             self.loaded_at = time.monotonic()
             count = len(args) - len(keywords)
             value = function(*args[:count], **dict(zip(keywords, args[count:])))
@@ -230,8 +248,10 @@ class Caller:
             self.status = 1
             return [], error.args[0]
         except BaseException as error:
+            self._exit_if_forked(error)
             self.status = EXIT_CALL_FAILED
             return [], describe(error)
+        self._exit_if_forked()
         try:
             return dump(value), None
         except Exception as error:

@@ -6,6 +6,7 @@ An unfinished call is either held back by the planner, or in exactly one batch. 
     the call has a record           it is finished; if it raised an exception and has retries, it is repeated alone
     the runner ended before it      it is held back again, as it is if the executor has cancelled the task
     the runner died in it           it is repeated alone, and fails if it was alone; later calls are held back again
+    the runner survived SIGTERM     as if the runner had died in it, because its value may be partial
     the outcome is lost             it is held back again, unless it must not run twice
 
 Every request is repeated for as long as its error is temporary.
@@ -15,6 +16,7 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import json
+import signal
 import threading
 import time
 import warnings
@@ -377,7 +379,7 @@ class Tracker:
     async def _download(self, batch: Batch, task: Task) -> Outcome:
         patience_s = RESTART_S if self._settings.may_repeat else REBOOT_S
         deadline = None
-        while batch.unfinished:
+        while batch.unfinished and not _has_survived_stop(task):
             try:
                 async with self._downloads:
                     return await fetch_outcome(task)
@@ -417,7 +419,7 @@ class Tracker:
         if len(batch.calls) > 1 and task.state in CRASHED:
             # Without records, the position of the runner may be unknown.
             is_known = outcome.calls or task.info.get("files_bytes") and not task.info.get("files_incomplete")
-            for call in rest[:1] if is_known else rest:
+            for call in rest[:1] if is_known and not _has_survived_stop(task) else rest:
                 call.alone = True
         elif outcome.last:
             self._fail(rest, make_exception(task, outcome.last["failure"]))
@@ -483,6 +485,12 @@ class Tracker:
                 await self._pause(error)
                 return
             log.warning("cannot cancel %d tasks, such as %s; use 'zkq cancel': %s", len(ids), ids[0], error)
+
+
+def _has_survived_stop(task: Task) -> bool:
+    """Whether the task was stopped, but SIGTERM did not end it. Any call may have handled that, and returned early."""
+    has_timed_out = task.state == "timeout" or task.state == "dead" and str(task.reason).endswith(": timeout")
+    return (has_timed_out or task.state == "cancelled") and task.exit_code != -signal.SIGTERM
 
 
 def _warn_of_left_files(function: str, names: list[str]) -> None:

@@ -15,7 +15,7 @@ from ._client import Client
 from ._definition import encode
 from ._errors import Json, RemoteError, TooLarge
 from ._modules import Bundle
-from ._payload import Blob, compress_within
+from ._payload import Blob, OutcomeUnpickler, compress_within
 from ._task import Task
 
 INLINE_MAX = 4 << 10  # with a file store, larger input stays out of ZooKeeper
@@ -117,7 +117,7 @@ def _load_outcome(task: Task, file: IO[bytes], end: int) -> Outcome:
             outcome.calls.append((report, None, make_exception(task, report["failure"])))
         else:
             try:
-                outcome.calls.append((report, pickle.load(file), None))
+                outcome.calls.append((report, OutcomeUnpickler(file).load(), None))
             except Exception as problem:
                 error = make_exception(task, (None, f"cannot load the returned value: {problem!r}", ""))
                 error.__cause__ = problem
@@ -133,7 +133,7 @@ def make_exception(task: Task, failure: _runner.Failure) -> BaseException:
     setattr(error, "id", task.id)
     if pickled:
         try:
-            error = pickle.loads(pickled)
+            error = OutcomeUnpickler(io.BytesIO(pickled)).load()
         except Exception:
             pass  # the RemoteError has the name and the text of the exception
     if trace:

@@ -65,9 +65,9 @@ class Files:
         for path in paths:
             self._walk(_archive.name_of(path, directory), path, [])
 
-    def add_missing(self, name: str, path: str) -> None:
-        """Add a regular file, unless there is one with that name."""
-        self._entries.setdefault(name, _Entry(stat.S_IFREG, path))
+    def add_missing(self, name: str, source: str | bytes) -> None:
+        """Add a regular file from its path or its contents, unless there is one with that name."""
+        self._entries.setdefault(name, _Entry(stat.S_IFREG, source))
 
     def list_paths(self) -> list[str]:
         """Return the local files and directories."""
