@@ -105,13 +105,14 @@ tasks = zkq.Client()
 
     def test_scale_and_adapt(self):
         output = self.finish(self.python("""
-            cluster, client = start(walltime="01:30:00", task_options={"env": {"COLOUR": "red"}})
+            cluster, client = start(walltime="01:30:00", task_options={"env": {"COLOUR": "red"}, "cwd": "/"})
             cluster.scale(5)
             client.wait_for_workers(4)
             wait(lambda: len(tasks.tasks()) == 5)
             task = tasks.task(tasks.tasks()[0].id).info["task"]
             assert (task["time_limit"], task["resources"]) == (5400, {"mem": 1 << 30}), task
             assert client.submit(os.getenv, "COLOUR").result() == "red"
+            assert set(client.nthreads().values()) == {1} and client.submit(os.getcwd).result() == "/"
             assert isinstance(client.submit(divmod, 1, 0).exception(), ZeroDivisionError)
             cluster.scale(0)
             wait(lambda: not tasks.tasks())
@@ -150,11 +151,53 @@ tasks = zkq.Client()
         output = self.finish(self.python("""
             cluster, client = start(n_workers=1, python="/no/such/python")
             wait(lambda: tasks.tasks(states=["failed"]) and not cluster.workers)
-            other = ZkqCluster(cores=1, memory="1GiB", queue="nowhere", n_workers=1)
-            wait(lambda: other.workers and all(job._runner.done() for job in other.workers.values()))
             """), 0)
         self.assertRegex(output, "Dask worker .* failed.*/no/such/python")
-        self.assertRegex(output, "cannot submit Dask worker .*nowhere")
+
+    def test_refused_submission_is_raised(self):
+        output = self.finish(self.python("""
+            import concurrent.futures, unittest
+            raises = unittest.TestCase().assertRaises
+            raises(zkq.NotFound, start, queue="nowhere")
+            raises(zkq.Invalid, start, task_options={"cpu": 1})
+            open("data", "w").close()
+            cluster, client = start(task_options={"send": "data"})
+            os.remove("data")
+            with raises(FileNotFoundError), cluster:
+                future = client.submit(abs, -1)
+                cluster.scale(1)
+                raises(FileNotFoundError, client.wait_for_workers, 1)
+                raises(concurrent.futures.CancelledError, future.result)
+                print("all have raised")
+            """), 0)
+        self.assertRegex(output, "cannot submit Dask worker .*data")
+        self.assertIn("all have raised", output)
+
+    def test_other_copies_of_a_module_are_not_used(self):
+        """The files change while the task is held, as if the worker had its own file system."""
+        program = """
+            from pathlib import Path
+            os.makedirs("installed", exist_ok=True)
+            for name in "stale", "absent", "shared":
+                Path(name + ".py").write_text("VALUE = 'right' # " + os.urandom(%d).hex())
+            import absent, shared, stale
+            options = {"hold": True, "env": {"PYTHONPATH": os.path.abspath("installed")}}
+            cluster, client = start(n_workers=1, task_options=options)
+            wait(tasks.tasks)
+            os.remove("absent.py")
+            for path in "stale.py", "installed/absent.py":
+                Path(path).write_text("VALUE = 'wrong'")
+            tasks.tasks()[0].release()
+            assert client.submit(lambda: shared.__file__).result() == shared.__file__
+            for future in client.map(lambda name: __import__(name).VALUE, ["stale", "absent"]):
+                print("outcome:", future.exception() or future.result())
+            Path("installed/shared.py").write_text("VALUE = 'uploaded'")
+            client.upload_file("installed/shared.py")
+            assert client.submit(lambda: shared.VALUE).result() == "uploaded"
+            """
+        for size, outcome in (1, "right"), (100000, "the local module"):
+            output = self.finish(self.python(program % size), 0)
+            self.assertEqual(output.count("outcome: " + outcome), 2, output)
 
     def test_local_modules(self):
         """A module reaches the worker within the task, through a shared directory, or through the store."""

@@ -114,11 +114,13 @@ class Snapshot:
         self._watched: list[str] = []
         self._imported = _record_imports()
         self.edited: dict[Path, Imported] = {}  # these files differ from the modules that this process uses
-        packages = self._add_modules(modules)
+        self.data_files: dict[str, set[str]] = {}  # those that the sources of each top-level module name
+        self.packages = packages = self._add_modules(modules)
+        self.local_paths = {name: _find_local(name) for name in sorted(_list_local_names().union(packages))}
         for path in self.edited.keys() - (old.edited if old else {}).keys():
             log.warning("%s has changed since it was imported; workers use the imported version until you reload it "
                         "with importlib.reload()", path)
-        self._contents[_runner.LOCAL_NAMES_FILE] = "\n".join(sorted(_list_local_names().union(packages)))
+        self._contents[_runner.LOCAL_NAMES_FILE] = "\n".join(self.local_paths)
         files = Files(sent, self._contents, directory=directory)
         for name, path in sorted(self._sources.items()):
             files.add_missing(name, self.edited[path].source if path in self.edited else str(path))
@@ -165,6 +167,7 @@ class Snapshot:
         for name in strings if b"__file__" in source else ():
             if _archive.is_below(name) and "/." not in "/" + name and os.path.isfile(root / name):
                 self._sources[os.path.normpath(name)] = root / name
+                self.data_files.setdefault(package, set()).add(str(root / name))
         if b"importlib" in source and b"metadata" in source:
             from importlib import metadata  # slow to import, and rarely needed
 

@@ -12,17 +12,19 @@ import signal
 import sys
 import uuid
 import weakref
+from pathlib import Path
 from typing import Any, Mapping
 
 import dask.config
 from distributed.core import Status
 from distributed.deploy.spec import ProcessInterface
 
+from . import _dask_worker
 from ._client import Client
-from ._definition import to_request
-from ._errors import Error, Json, OutcomeUnknown, TooLarge
+from ._definition import make_task, to_request
+from ._errors import Error, Json, OutcomeUnknown, TooLarge, check_item
 from ._modules import FileOptions, Snapshot, is_installed
-from ._outage import EXPLAIN_MAX_S, EXPLAIN_MIN_S, Backoff, explain_wait, repeat
+from ._outage import EXPLAIN_MAX_S, EXPLAIN_MIN_S, Backoff, explain_wait, is_temporary, repeat
 from ._task import Task, make_failure
 from ._upload import put_list, put_pieces
 
@@ -40,12 +42,15 @@ __all__ = ["ZkqCluster"]
 RETRY_OPTIONS = {"retries": 3, "retry_on": ["SIGKILL"], "retry_delay": 1}
 # Closing a job blocks all scaling, so after this time the cancellation continues in the background.
 CLOSE_WAIT_S = 15
+# How often wait_for_workers() looks for jobs that cannot be submitted.
+ERROR_CHECK_S = 0.2
 # A Dask worker that exits after an error has logged it within this many last lines.
 LOG_LINES = 200
 # Its shutdown can raise further errors, so this many different ones are shown.
 ERRORS_MAX = 4
 # With these options, the user has chosen the working directory of the task.
 DIRECTORY_OPTIONS = {"cwd", "files", "receive", "returns", "send"}
+LAUNCHER = "zkq_dask_worker.py"  # the name of _dask_worker.py on the worker
 
 log = logging.getLogger("zkq.dask")
 
@@ -75,13 +80,13 @@ class _LocalModules:
     async def attach(self, client: Client, options: Json) -> Json:
         """Return the options of a job with one archive that has the modules, and the files of "send" and "files"."""
         task = to_request(options)
-        own = FileOptions([os.path.abspath(path) for path in task.pop("send", [])], task.pop("files", {}), os.getcwd())
+        files = {**task.pop("files", {}), LAUNCHER: Path(_dask_worker.__file__).read_bytes()}
+        own = FileOptions([os.path.abspath(path) for path in task.pop("send", [])], files, os.getcwd())
         modules = {name.partition(".")[0] for name in list(sys.modules)} - {"zkq"}
         if not self._snapshot or not self._snapshot.covers(modules):
             self._snapshot = Snapshot(modules, own, self._snapshot)
         bundle, queue, name = self._snapshot.bundle, options["queue"], "Python modules"
-        if not bundle.names:
-            return options
+        task["env"] = {**task.get("env", {}), _dask_worker.MODULES_VARIABLE: self._describe(self._snapshot)}
         if bundle.inline:
             return {**task, **bundle.inline}
         self._lock = self._lock or asyncio.Lock()  # in Python 3.9, only the thread of the loop can create it
@@ -91,11 +96,23 @@ class _LocalModules:
             archive = await put_list(client, queue, pieces, name, "archive")
         except TooLarge as error:
             if not self._warned:
-                names = ", ".join(bundle.names)
+                names = ", ".join(self._snapshot.packages + own.send)
                 log.warning("cannot send %s, so Dask workers need a shared file system: %s", names, error)
             self._warned = True
-            return options
+            return {**task, "send": own.send, "files": files}
         return {**task, "inputs": [*task.get("inputs", []), archive]}
+
+    @staticmethod
+    def _describe(snapshot: Snapshot) -> str:
+        """Return the data from which a worker decides whether it shares each local module with this process."""
+        edited = {module.name.partition(".")[0] for module in snapshot.edited.values()}
+        modules = {}
+        for name in snapshot.local_paths.keys() - {"zkq"}:
+            paths, data = list(map(str, snapshot.local_paths[name])), list(snapshot.data_files.get(name, ()))
+            needed = name in snapshot.packages
+            fingerprint = None if name in edited else _dask_worker.make_fingerprint(paths + data, needed)
+            modules[name] = {"paths": paths, "data": data, "needed": needed, "fingerprint": fingerprint}
+        return _dask_worker.encode(modules)
 
 
 class ZkqJob(Job):
@@ -117,10 +134,15 @@ class ZkqJob(Job):
         **options: Any,
     ) -> None:
         super().__init__(scheduler, name, **options)
+        # With another worker_command, dask-jobqueue would omit the options for threads and memory.
+        command = options.get("worker_command") or dask.config.get(f"jobqueue.{self.config_name}.worker-command")
+        launch = f' "$ZKQ_SCRATCH/{LAUNCHER}" {command}'
+        self._command_template: str = self._command_template.replace(f" -m {command}", launch, 1)
         if self.job_extra_directives:
             raise ValueError("job_extra_directives is not supported; use task_options, such as {'where': 'ssd'}")
         self.job_header = _make_header(change_directory=DIRECTORY_OPTIONS.isdisjoint(task_options or {}))
         self.task: Task | None = None
+        self.error: Exception | None = None  # why the task cannot be submitted
         self.removal: Mapping[str, Any] = {}  # the scheduler's event for the last of its workers that has left
         self._owner, self._modules, self._client = owner, modules, client
         self._runner: asyncio.Task[None] | None = None
@@ -139,6 +161,18 @@ class ZkqJob(Job):
         self._options.update(task_options or {})
         if reserved := {"key", "idempotency_key"} & self._options.keys():
             raise ValueError(f"task_options must not contain {min(reserved)}, because each job needs its own")
+
+    async def validate(self) -> None:
+        """Raise the error for invalid options or a missing queue, unless an outage prevents the check."""
+        task = make_task({**self._options, "command": ["true"]})
+        queue = task.pop("queue")
+        try:
+            check_item((await self._client.call.aio("queue.list", queue=queue))["items"][0])
+            if "send" not in task and not isinstance(task.get("stdin"), bytes):  # these would need an upload
+                await self._client.call.aio("task.submit", tasks=[task], queue=queue, dry_run=True)
+        except Error as error:
+            if not is_temporary(error):
+                raise
 
     async def start(self) -> None:
         """Submit the task in the background, because Dask can neither scale nor close until this method returns."""
@@ -166,6 +200,7 @@ class ZkqJob(Job):
         except Exception as error:
             # The job stays in the cluster, because adapt() would otherwise repeat the error in every interval.
             log.error("cannot submit Dask worker %s: %s", self.name, error)
+            self.error = error
             return
         if not task:
             return
@@ -235,6 +270,7 @@ class ZkqCluster(JobQueueCluster):
     def __init__(self, *args: Any, client: Client | None = None, **options: Any) -> None:
         self.status = Status.created  # the finalizer of the base class reads it if Client() raises an exception
         self._reporter: asyncio.Task[None] | None = None
+        self._error: Exception | None = None  # why the cluster has closed itself
         super().__init__(*args, owner=weakref.ref(self), modules=_LocalModules(), client=client or Client(), **options)
 
     def new_worker_spec(self) -> Any:
@@ -243,7 +279,36 @@ class ZkqCluster(JobQueueCluster):
         self._i += 1
         return spec
 
+    def scale(self, *args: Any, **options: Any) -> Any:
+        if self._error and self.status == Status.closed:
+            raise self._error
+        return super().scale(*args, **options)
+
+    def __exit__(self, *details: Any) -> None:
+        super().__exit__(*details)
+        if self._error:
+            raise self._error
+
+    async def _wait_for_workers(self, n_workers: int = 0, timeout: Any = None) -> None:
+        """Raise the error of a job that cannot be submitted, if the others do not have enough workers."""
+        waiter = asyncio.create_task(super()._wait_for_workers(n_workers, timeout))
+        try:
+            while not self._error:
+                jobs = self.workers.values()
+                errors = [job.error for job in jobs if job.error]
+                if errors and sum(job.worker_processes for job in jobs if not job.error) < n_workers:
+                    raise errors[0]
+                if waiter.done():
+                    waiter.result()
+                    return
+                await asyncio.wait([waiter], timeout=ERROR_CHECK_S)
+            raise self._error
+        finally:
+            waiter.cancel()
+
     async def _start(self) -> None:
+        if self.status == Status.created:
+            await self._dummy_job.validate()
         await super()._start()
         self._reporter = self._reporter or asyncio.create_task(self._report_waiting())
 
@@ -276,11 +341,20 @@ class ZkqCluster(JobQueueCluster):
                     job.removal = event
         super()._update_worker_status(op, msg)
 
+    def _close_if_refused(self) -> None:
+        """Close a cluster that cannot get any worker, so that its computations fail instead of waiting forever."""
+        errors = [job.error for job in self.workers.values()]
+        if errors and all(errors) and not self.scheduler_info["workers"]:
+            self._error = errors[0]
+            log.error("closing the Dask cluster, because none of its jobs can be submitted: %s", self._error)
+            self.loop.add_callback(self._close)
+
     async def _report_waiting(self) -> None:
         """Log why jobs do not start. All have the same requirements, so the newest one stands for the others."""
         reported = None
         while True:
             await asyncio.sleep(EXPLAIN_MAX_S if reported else EXPLAIN_MIN_S)
+            self._close_if_refused()
             connected = {self._find_job(worker) for worker in self.scheduler_info["workers"].values()}
             tasks = [job.task for job in self.workers.values() if job.task and job not in connected]
             reason = await explain_wait(tasks[-1]) if tasks else None
