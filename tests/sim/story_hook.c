@@ -393,6 +393,10 @@ START_TEST(crash_loop_and_its_end_are_reported_once)
 	change_leader_at(_i ? has_hook_task : has_records);
 	for (int i = 0; i < 5; i++)
 		change_leader();
+	/* A held service no longer crashes, but it has not recovered. */
+	ck_assert(user_hold(user, 1));
+	story_run_ms(story, 200000);
+	ck_assert(user_release(user, 1));
 	ck_assert_int_eq(count_tasks("mailto:a", "\"exit\":1"), 1);
 	ck_assert_int_eq(count_events("mailto:a"), 1);
 	set_run_time(DAY_MS);
