@@ -31,7 +31,8 @@
 
 struct kerberos {
 	char *service, *keytab;
-	const char *names;
+	char *names;
+	pthread_mutex_t names_lock; /* the owner replaces names, and the I/O thread reads it */
 	char error[KERBEROS_ERROR_SIZE];
 	atomic_bool waiting; /* the I/O thread is getting a ticket */
 #ifdef HAVE_KERBEROS
@@ -60,6 +61,7 @@ kerberos_new(const char *service, const char *keytab)
 	struct kerberos *kerberos = xcalloc(1, sizeof *kerberos);
 	kerberos->service = xstrdup(service);
 	kerberos->keytab = xstrdup(keytab);
+	pthread_mutex_init(&kerberos->names_lock, NULL);
 	return kerberos;
 }
 
@@ -70,7 +72,20 @@ kerberos_free(struct kerberos *kerberos)
 		return;
 	free(kerberos->service);
 	free(kerberos->keytab);
+	free(kerberos->names);
+	pthread_mutex_destroy(&kerberos->names_lock);
 	free(kerberos);
+}
+
+void
+kerberos_set_names(struct kerberos *kerberos, const char *names)
+{
+	if (!kerberos)
+		return;
+	pthread_mutex_lock(&kerberos->names_lock);
+	free(kerberos->names);
+	kerberos->names = xstrdup(names);
+	pthread_mutex_unlock(&kerberos->names_lock);
 }
 
 const char *
@@ -184,7 +199,9 @@ import_server_name(struct exchange *exchange, const char *peer)
 	OM_uint32 minor;
 
 	address[strcspn(address, ";")] = ':';
+	pthread_mutex_lock(&exchange->kerberos->names_lock);
 	resolve_find_name(exchange->kerberos->names, address, &server);
+	pthread_mutex_unlock(&exchange->kerberos->names_lock);
 	free(address);
 	if (!is_principal)
 		exchange->principal = xasprintf("%s@%s", service, server.host);
@@ -335,7 +352,7 @@ kerberos_begin(struct kerberos *kerberos, const char *names)
 	if (!kerberos)
 		return NULL;
 	pthread_once(&once, register_plugin);
-	kerberos->names = names;
+	kerberos_set_names(kerberos, names);
 	atomic_store(&kerberos->waiting, false);
 	kerberos->callbacks[0] = (sasl_callback_t){ CALLBACK_ID, on_callback, kerberos };
 	strcpy(kerberos->error, "Kerberos authentication failed: cannot initialize the Cyrus SASL library");

@@ -36,9 +36,11 @@ struct kerberos *kerberos_new(const char *service, const char *keytab);
 void kerberos_free(struct kerberos *kerberos);
 /*
  * Prepares a new session, and returns the SASL callbacks for the client library. names comes from resolve_hosts(), and
- * must stay valid until the session is closed. Returns NULL if kerberos is NULL.
+ * is copied. Returns NULL if kerberos is NULL.
  */
 const struct sasl_callback *kerberos_begin(struct kerberos *kerberos, const char *names);
+/* Replaces the names while a session is open. Copies names. kerberos may be NULL. */
+void kerberos_set_names(struct kerberos *kerberos, const char *names);
 /* Returns true if the open session is waiting for a ticket from the KDC. kerberos may be NULL. */
 bool kerberos_is_waiting(const struct kerberos *kerberos);
 /* Returns why the authentication has failed. The text is valid from session_close() until the next session opens. */

@@ -4,6 +4,7 @@
  */
 #include "zk/resolve.h"
 
+#include <assert.h>
 #include <netdb.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -168,4 +169,61 @@ bool
 resolve_same(const char *a, const char *b)
 {
 	return contains_all(a, b) && contains_all(b, a);
+}
+
+/* Appends the addresses of a result of resolve_hosts() to servers, without duplicates and those in except. */
+static void
+split_servers(struct servers *servers, const char *text, const char *except)
+{
+	while (*text) {
+		const size_t len = strcspn(text, ",");
+		const char *rest = text + len + (text[len] == ',');
+
+		if (!contains_server(except, text, len) && !contains_server(rest, text, len)) {
+			assert(servers->count < SERVERS_MAX);
+			snprintf(servers->list[servers->count++], SERVER_SIZE, "%.*s", (int)len, text);
+		}
+		text = rest;
+	}
+}
+
+char *
+resolve_replace_moved(const char *servers, const char *found, const char *current)
+{
+	struct servers result = { 0 }, added = { 0 };
+	int used = 0;
+
+	if (!contains_server(servers, current, strlen(current)))
+		return NULL;
+	split_servers(&result, servers, "");
+	split_servers(&added, found, servers);
+	for (int i = 0; i < result.count && used < added.count; i++) {
+		char *address = result.list[i];
+
+		if (strcmp(address, current) != 0 && !contains_server(found, address, strlen(address)))
+			memcpy(address, added.list[used++], SERVER_SIZE);
+	}
+	if (used == 0)
+		return NULL;
+	/* One more address fits in place of the duplicate that makes the count odd. */
+	if (used < added.count && result.count % 2 == 0 && result.count < SERVERS_MAX)
+		memcpy(result.list[result.count++], added.list[used], SERVER_SIZE);
+	return join_servers(&result);
+}
+
+char *
+resolve_merge_names(const char *names, const char *old_names, const char *servers)
+{
+	char *merged = xmalloc(strlen(names) + strlen(old_names) + 1);
+	char *end = stpcpy(merged, names);
+
+	for (const char *line = old_names; *line; line += strcspn(line, "\n") + 1) {
+		char address[SERVER_SIZE];
+		struct server_name name;
+
+		snprintf(address, sizeof address, "%.*s", (int)strcspn(line, " "), line);
+		if (contains_server(servers, address, strlen(address)) && !resolve_find_name(names, address, &name))
+			end += sprintf(end, "%.*s\n", (int)strcspn(line, "\n"), line);
+	}
+	return merged;
 }

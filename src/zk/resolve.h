@@ -27,3 +27,12 @@ bool resolve_find_name(const char *names, const char *address, struct server_nam
 
 /* Returns true if two results of resolve_hosts() contain the same servers, in any order. */
 bool resolve_same(const char *a, const char *b);
+
+/*
+ * Returns a copy of servers in which addresses that are missing from found are replaced by the new ones of found. Both
+ * lists come from resolve_hosts(). The result has as many entries as servers, and still contains the address current.
+ * The caller frees it. Returns NULL if nothing can be replaced, or if current is not in servers.
+ */
+char *resolve_replace_moved(const char *servers, const char *found, const char *current);
+/* Returns the table names, extended by the entries of old_names that servers still needs. The caller frees it. */
+char *resolve_merge_names(const char *names, const char *old_names, const char *servers);

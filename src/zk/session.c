@@ -482,6 +482,26 @@ session_set_keys(struct session *session, const char *root, const struct keys *k
 	session->keys = keys;
 }
 
+bool
+session_set_servers(struct session *session, const char *servers)
+{
+	char current[INET6_ADDRSTRLEN + sizeof "[]:65535"];
+
+	snprintf(current, sizeof current, "%s", zoo_get_current_server(session->handle));
+	const bool ok = session_believes_connected(session) && zoo_set_servers(session->handle, servers) == ZOK;
+
+	/*
+	 * The library has shuffled the list and lost its position, so it might try the connected server first after
+	 * that has failed. Restore the position, in at most one step for each entry. This does not affect the socket.
+	 */
+	for (const char *entry = servers; ok && entry; entry = strchr(entry + 1, ',')) {
+		zoo_cycle_next_server(session->handle);
+		if (strcmp(zoo_get_current_server(session->handle), current) == 0)
+			break;
+	}
+	return ok;
+}
+
 int
 session_root_changes(struct session *session)
 {

@@ -97,6 +97,14 @@ struct session *session_open(const char *servers, int timeout_ms, const char *au
  * session_root_changes(). Must be called before any request is sent.
  */
 void session_set_keys(struct session *session, const char *root, const struct keys *keys);
+/*
+ * Replaces the addresses that the next reconnection will try. Returns false if the library is not connected or fails.
+ *
+ * servers must come from resolve_replace_moved(). If the list grew or lacked the connected server, the library would
+ * close its socket from this thread, while its I/O thread uses it, and would not complete the outstanding requests. The
+ * library also ignores a list of the same length from which no address was removed.
+ */
+bool session_set_servers(struct session *session, const char *servers);
 /* Returns the number of watch events for the root znode in this session. The count may increase at any moment. */
 int session_root_changes(struct session *session);
 /*

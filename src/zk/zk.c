@@ -48,6 +48,11 @@
 #define KERBEROS_POLL_MS 100   /* while connecting; see session_auth_failed() */
 #define RESOLVE_AGAIN_MS 30000 /* interval of DNS lookups while disconnected; the servers may have moved */
 /*
+ * While connected, the host names are resolved this many times per session timeout. A lookup after the disconnect would
+ * be too late: an old address that drops packets occupies the library for two thirds of the timeout.
+ */
+#define REFRESHES_PER_TIMEOUT 3
+/*
  * A session is abandoned after GIVE_UP_FACTOR session timeouts without a connection, but at least GIVE_UP_MS. It could
  * still be alive only if all servers were down together. Waiting for the expiry is not enough, because servers that
  * have lost their data reject the session without reporting it as expired.
@@ -87,7 +92,7 @@ struct zk {
 	int64_t retry_ms;  /* PHASE_WAITING: time of the next attempt */
 	unsigned failures; /* failed attempts since the last stable session */
 	bool resolving;    /* a host name lookup is in progress */
-	char *servers;     /* the addresses with which the session was opened */
+	char *servers;     /* the addresses that the session uses */
 	char *names;       /* their configured names; see resolve_find_name() */
 
 	struct session *session; /* set in PHASE_OPEN */
@@ -98,6 +103,7 @@ struct zk {
 	int32_t timeout_ms;
 	int64_t lost_ms;    /* while disconnected: time at which the connection was lost */
 	int64_t checked_ms; /* while disconnected: time of the last check_session() */
+	int64_t refresh_ms; /* while connected: time of the next host name lookup; INT64_MAX = none */
 	bool must_close;    /* close the session at the end of zk_dispatch() */
 	const char *why;    /* static reason for must_close, or NULL */
 	bool auth_failed;   /* the reason for must_close is a rejected credential */
@@ -452,6 +458,15 @@ on_reply(struct zk *zk, struct flight *flight)
 }
 
 static void
+schedule_refresh(struct zk *zk)
+{
+	if (resolve_is_literal(zk->hosts))
+		zk->refresh_ms = INT64_MAX;
+	else
+		zk->refresh_ms = zk_now_ms() + zk->timeout_ms / REFRESHES_PER_TIMEOUT;
+}
+
+static void
 on_connected(struct zk *zk, const struct state_post *post)
 {
 	bool fresh = zk->session_id != post->session_id;
@@ -465,8 +480,10 @@ on_connected(struct zk *zk, const struct state_post *post)
 	zk->connected = true;
 	zk->session_id = post->session_id;
 	zk->timeout_ms = post->timeout_ms;
-	if (fresh)
+	if (fresh) {
 		zk->begun_ms = zk_now_ms();
+		schedule_refresh(zk);
+	}
 	zk->state_pending = false;
 	request_keys(zk); /* must be the first request: no other reply is usable until the tree format is known */
 	report_state(zk, ZK_CONNECTED, fresh, zk_server(zk, server, sizeof server) ? server : NULL);
@@ -556,12 +573,37 @@ open_session(struct zk *zk, char *servers)
 	report_state(zk, ZK_UNRESOLVED, false, detail);
 }
 
+/* Gives the connected session the new addresses of servers that have moved, such as restarted Kubernetes pods. */
+static void
+follow_moved_servers(struct zk *zk, const struct resolution *resolution)
+{
+	char current[ZK_SERVER_SIZE];
+	char *names = resolve_merge_names(resolution->names, zk->names, zk->servers);
+
+	free(zk->names);
+	zk->names = names;
+	kerberos_set_names(zk->kerberos, names);
+	if (!session_server(zk->session, current, sizeof current))
+		return;
+	char *servers = resolve_replace_moved(zk->servers, resolution->servers, current);
+	if (!servers || !session_set_servers(zk->session, servers)) {
+		free(servers);
+		return;
+	}
+	free(zk->servers);
+	zk->servers = servers;
+}
+
 static void
 on_resolved(struct zk *zk, struct resolution *resolution)
 {
 	char *servers = resolution->servers;
 	const char *why = resolution->why;
+	/* A lookup that merely overlaps a disconnect must not end the session. */
+	const bool long_disconnected = zk->phase == PHASE_OPEN && !zk->connected && zk->checked_ms > zk->lost_ms;
 
+	if (zk->connected && servers)
+		follow_moved_servers(zk, resolution);
 	if (zk->phase == PHASE_RESOLVING) {
 		free(zk->names);
 		zk->names = xstrdup(resolution->names);
@@ -576,9 +618,8 @@ on_resolved(struct zk *zk, struct resolution *resolution)
 	if (zk->phase == PHASE_RESOLVING) {
 		wait_before_opening(zk, 0);
 		report_state(zk, ZK_UNRESOLVED, false, why);
-	} else if (zk->phase == PHASE_OPEN && !zk->connected && servers && !resolve_same(servers, zk->servers)) {
-		close_soon(zk,
-		    "the server addresses have changed"); /* result of a lookup repeated while disconnected */
+	} else if (long_disconnected && servers && !resolve_same(servers, zk->servers)) {
+		close_soon(zk, "the server addresses have changed");
 	}
 	free(servers);
 }
@@ -758,6 +799,11 @@ check_session(struct zk *zk)
 		zk->auth_failed = true;
 		close_soon(zk, kerberos_error(zk->kerberos));
 		return;
+	}
+	if (zk->connected && now >= zk->refresh_ms) {
+		schedule_refresh(zk);
+		if (!zk->resolving)
+			start_resolving(zk);
 	}
 	if (now < next_deadline(zk))
 		return;
@@ -944,6 +990,8 @@ zk_timeout(const struct zk *zk)
 		at = zk->refuse_ms;
 	if (zk->connected && !zk->keys_in_flight && !keys_current(zk) && zk->keys_retry_ms < at)
 		at = zk->keys_retry_ms;
+	if (zk->connected && zk->refresh_ms < at)
+		at = zk->refresh_ms;
 	if (awaits_kerberos(zk) && zk_now_ms() + KERBEROS_POLL_MS < at)
 		return KERBEROS_POLL_MS;
 	if (at == INT64_MAX)

@@ -9,6 +9,7 @@
  *
  * A handle resolves the host names before each new session, connects, and retries forever with jitter. When the session
  * expires, the handle completes outstanding requests with RC_UNKNOWN, reports ZK_EXPIRED and opens a new session.
+ * While connected, it repeats the lookup, so that the session survives if the servers move one after another.
  *
  * The client library never expires a session by itself: a disconnected session stays ZK_DISCONNECTED until a server
  * reports the expiry. The handle therefore also treats a session as expired if it has been disconnected for ten session

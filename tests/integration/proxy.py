@@ -214,9 +214,9 @@ class Forwarder:
     old one lives until it times out."""
     loop = None
 
-    def __init__(self, target, address="127.0.0.1", replace=None, restores=True):
+    def __init__(self, target, address="127.0.0.1", replace=None, restores=True, port=0):
         self.target, self.replace, self.restores = target, replace, restores
-        self.listener = socket.create_server((address, 0), backlog=64)
+        self.listener = socket.create_server((address, port), backlog=64)
         self.listener.setblocking(False)
         self.endpoint = "%s:%d" % self.listener.getsockname()[:2]
         self.pairs = set()

@@ -17,7 +17,9 @@ import unittest
 import unittest.mock
 
 import conditions
+import proxy
 import stories
+import zkserver
 from lease import BEAT, assert_no_overlap
 from stories import ROOT, Cluster, Ledger
 
@@ -334,6 +336,46 @@ class Recovery(unittest.TestCase):
             self.set_hosts(hosts, "127.0.0.1 localhost zk.story\n")
             cluster.ready(1, 60)
             cluster.judge(ids + self.works(cluster), {"done"})
+
+    @stories.slow
+    def test_servers_move_one_by_one(self):
+        """Sessions survive two rolling restarts in which each server gets a new address, and the old one is silent."""
+        conditions.require_mounts()
+        with Cluster(own_server=True, session_s=6, lost_after_s=20) as cluster:
+            hosts, port, pods = cluster.folder + "/hosts", zkserver.free_port("0.0.0.0"), {}
+            names = ("zk1.test", "zk2.test", "zk3.test")
+            addresses = ("127.0.77.%d" % number for number in range(1, 255))
+
+            def start_pod(name):
+                pods[name] = self.enterContext(proxy.Forwarder(cluster.ensemble.address, next(addresses), port=port))
+                self.set_hosts(hosts, "".join("%s %s\n" % (pods[one].endpoint.partition(":")[0], one) for one in pods))
+
+            def sessions():
+                return cluster.candidates(), cluster.client.exists(ROOT + "/workers/w1").ephemeralOwner
+
+            open(hosts, "wb").close()
+            for name in names:
+                start_pod(name)
+            servers = ",".join("%s:%d" % (name, port) for name in names)
+            script = "mount --bind '%s' /etc/hosts" % hosts
+            plain, cluster.program = cluster.program, lambda name: self.in_namespace(script, plain(name))
+            cluster.dispatcher("d1", servers)
+            cluster.worker("w1", hosts=servers)
+            cluster.program = plain
+            cluster.ready(1)
+            before, ids, stopped = sessions(), [], []
+            for name in 2 * names:
+                with proxy.Forwarder.loop.lock:
+                    pods[name].cut()
+                    pods[name].forward()
+                    pods[name].swallow()
+                stopped.append(pods[name])
+                ids += self.works(cluster)
+                start_pod(name)
+                pause(cluster.session_s)    # a session that was not restored expires in this time
+                self.assertEqual(sessions(), before)
+            self.assertEqual([pod.swallowed for pod in stopped], [0] * len(stopped), "a stopped server was tried")
+            cluster.judge(ids, {"done"})
 
     @staticmethod
     def set_hosts(path, text):

@@ -188,6 +188,13 @@ session_add_auth(struct session *which, const char *more)
 {
 	(void)which, (void)more;
 }
+bool
+session_set_servers(struct session *which, const char *servers)
+{
+	(void)which, (void)servers;
+	return true;
+}
+
 int
 session_root_changes(struct session *which)
 {

@@ -128,6 +128,13 @@ session_add_auth(struct session *which, const char *more)
 	presented++;
 }
 
+bool
+session_set_servers(struct session *which, const char *servers)
+{
+	(void)which, (void)servers;
+	return true;
+}
+
 int
 session_root_changes(struct session *which)
 {
@@ -809,6 +816,33 @@ START_TEST(address_literals)
 }
 END_TEST
 
+START_TEST(moved_servers_are_replaced)
+{
+	static const struct {
+		const char *servers, *found, *result;
+	} rows[] = {
+		{ "a:1,b:1,c:1", "c:1,b:1,a:1", NULL },
+		{ "a:1,b:1,c:1", "a:1,x:1,c:1", "a:1,x:1,c:1" },
+		{ "a:1,b:1,c:1", "a:1", NULL }, /* failed lookups remove nothing */
+		{ "a:1,b:1,c:1", "x:1,a:1,x:1", "a:1,x:1,c:1" },
+		{ "a:1,b:1,c:1", "x:1,y:1,z:1", "a:1,x:1,y:1" }, /* the connected server stays */
+		{ "a:1,b:1,c:1", "a:1,b:1,c:1,x:1,y:1", NULL },  /* the list never grows */
+		{ "b:1,a:1,b:1", "a:1,x:1,y:1", "a:1,x:1,y:1" },
+		{ "b:1", "x:1", NULL },
+	};
+
+	for (size_t i = 0; i < sizeof rows / sizeof *rows; i++) {
+		char *result = resolve_replace_moved(rows[i].servers, rows[i].found, "a:1");
+
+		ck_assert_pstr_eq(result, rows[i].result);
+		free(result);
+	}
+	char *names = resolve_merge_names("b:1 zk3\n", "a:1 zk1\nb:1 zk2\nc:1 zk3\n", "a:1,b:1,a:1");
+	ck_assert_str_eq(names, "b:1 zk3\na:1 zk1\n");
+	free(names);
+}
+END_TEST
+
 START_TEST(requests_measured_and_copied)
 {
 	static char big[REQUEST_BYTES_MAX];
@@ -876,6 +910,7 @@ main(void)
 	tcase_add_test(cases, sent_from_callbacks);
 	tcase_add_test(cases, throttled_request);
 	tcase_add_test(cases, address_literals);
+	tcase_add_test(cases, moved_servers_are_replaced);
 	tcase_add_test(cases, requests_measured_and_copied);
 	suite_add_tcase(suite, cases);
 	SRunner *runner = srunner_create(suite);

@@ -228,6 +228,13 @@ session_set_keys(struct session *session, const char *root, const struct keys *k
 	session->program->keys = keys;
 }
 
+bool
+session_set_servers(struct session *session, const char *servers)
+{
+	(void)session, (void)servers;
+	return true;
+}
+
 int
 session_root_changes(struct session *session)
 {
