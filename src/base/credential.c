@@ -123,7 +123,10 @@ load_file(struct credential *credential, int fd, const char *file, char *why, si
 	struct stat stat;
 
 	if (fstat(fd, &stat) == 0 && S_ISREG(stat.st_mode) && (stat.st_mode & (S_IROTH | S_IWOTH))) {
-		snprintf(why, why_size, "%s: key file is accessible to all users; run: chmod o= %s", file, file);
+		snprintf(why, why_size,
+		    "%s: key file is accessible to all users; run: chmod o= %s "
+		    "(for a Kubernetes Secret, set defaultMode: 0440)",
+		    file, file);
 		return EXIT_CONFIG;
 	}
 	ssize_t len = read_all(fd, text, sizeof text);

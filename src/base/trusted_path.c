@@ -67,7 +67,8 @@ check_entry(const struct walk *walk, const char *path, const struct stat *stat, 
 	}
 	if (is_writable_by_others(path, stat) && !passed_safely) {
 		snprintf(walk->why, walk->why_size,
-		    "%s is writable by other users, and this program runs as root; use another path, or chmod go-w",
+		    "%s is writable by other users, and this program runs as root; use another path, or chmod go-w "
+		    "(for a Kubernetes emptyDir, in an init container)",
 		    path);
 		errno = EPERM;
 		return TRUST_REFUSED;
