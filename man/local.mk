@@ -28,6 +28,7 @@ dist_man_MANS = \
 	%D%/zkq-hooks.7 \
 	%D%/zkq-http.7 \
 	%D%/zkq-install.7 \
+	%D%/zkq-kubernetes.7 \
 	%D%/zkq-jobs.7 \
 	%D%/zkq-python.7 \
 	%D%/zkq-workflows.7 \

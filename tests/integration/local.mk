@@ -79,6 +79,7 @@ EXTRA_DIST += \
 	%D%/keys.py \
 	%D%/kills.py \
 	%D%/knownfailures.py \
+	%D%/kubernetes.py \
 	%D%/leakcheck.py \
 	%D%/lease.py \
 	%D%/logins.py \

@@ -80,6 +80,7 @@ EXCEPTIONS = {  # page, begin of the sample: why it is not run
     ("zkq-install.7", "sudo tar"): ETC,
     ("zkq-submit.1", "#!/bin/sh"): "part of a script; files.py runs such scripts",
     ("zkq-jobs.7", "$ zkq run --all-workers"): "needs workers with a role; rolling.py runs it",
+    ("zkq-kubernetes.7", ""): "needs an API server; kubernetes.py takes these steps",
     ("zkq-notify.1", "zkq run -Q render"): "needs a mail server; notify.py has one",
     ("zkq-notify.1", "zkq show --name=notify"): "needs a notification that has failed; notify.py has one",
     ("zkq-python.7", ""): "src/python/tests/test_package.py runs these examples",
