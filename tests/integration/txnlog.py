@@ -65,7 +65,7 @@ class Record:
         if self.kind == CREATE_SESSION:
             what = "open session, %d ms" % self.timeout_ms
         elif self.kind == CLOSE_SESSION:
-            what = "close session: %s" % " ".join(self.closed)
+            what = "close session: %s" % " ".join(self.closed or ())
         else:
             what = ("" if self.applied else "refused: ") + "; ".join(repr(op) for op in self.ops)
         return "0x%x %d 0x%x %s" % (self.zxid, self.wall_ms, self.session & (2 ** 64 - 1), what)
@@ -157,7 +157,7 @@ def read_record(data):
             record.closed = [body.string() for _ in range(max(0, body.int()))]
         else:
             record.closed = None
-            if body.left() in (4, 0):
+            if body.left() == 4:    # an empty list; servers before 3.6 write no list at all
                 record.closed = []
     elif kind == MULTI:
         for _ in range(max(0, body.int())):

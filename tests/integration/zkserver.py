@@ -9,10 +9,11 @@ Tests use the class Ensemble. The file is also a command:
 prints the connect string on one line and runs until standard input is closed. With COMMAND, it runs the command with
 ZKQ_ZK set and exits with the command's status. It exits with 77 if Java or ZooKeeper is missing.
 
-    zkserver.py fetch DIRECTORY
+    zkserver.py fetch DIRECTORY [--suite NAME]
 
-downloads Debian 13's ZooKeeper into DIRECTORY unless it is already there, and exits with 77 without a network. If
-ZKQ_TEST_ZOOKEEPER names such a directory, all users of this module run that version instead of the system's.
+downloads the ZooKeeper of a Debian release (default: trixie) into DIRECTORY unless it is already there, and exits with
+77 without a network.
+If ZKQ_TEST_ZOOKEEPER names such a directory, all users of this module run that version instead of the system's.
 """
 import argparse
 import contextlib
@@ -34,7 +35,7 @@ SKIP = 77
 TICK_MS = 200   # of the shared server and of most private ones
 PATIENCE = 4    # a busy machine is so much slower
 JAVA = "/usr/share/java"
-DEBIAN_13 = "deb [signed-by=/usr/share/keyrings/debian-archive-keyring.gpg] http://deb.debian.org/debian trixie main\n"
+APT_SOURCE = "deb [signed-by=/usr/share/keyrings/debian-archive-keyring.gpg] http://deb.debian.org/debian %s main\n"
 NO_FSYNC = "-Dzookeeper.forceSync=no"
 # Must exceed the largest transaction. Otherwise ZooKeeper 3.9 can overwrite a byte of that transaction with padding when
 # it logs several at once, and the log then fails its checksum.
@@ -44,23 +45,24 @@ MAIN = "org.apache.zookeeper.server.quorum.QuorumPeerMain"
 
 def jars(folder):
     """The class path of the ZooKeeper in a folder. Its own parts go first: it names others by the system's paths."""
-    return ["%s/zookeeper-jute.jar" % folder, "%s/zookeeper.jar" % folder, JAVA + "/slf4j-log4j12.jar", JAVA + "/log4j-1.2.jar"]
+    jute = glob.glob(glob.escape(folder) + "/zookeeper-jute.jar")     # part of zookeeper.jar before 3.5
+    return [*jute, "%s/zookeeper.jar" % folder, JAVA + "/slf4j-api.jar", JAVA + "/slf4j-log4j12.jar", JAVA + "/log4j-1.2.jar"]
 
 
 JARS = jars(os.environ.get("ZKQ_TEST_ZOOKEEPER", JAVA))
 
 
-def fetch(folder):
-    """Debian 13's ZooKeeper, whose other parts are those of Debian 12: an exit code."""
+def fetch(folder, suite):
+    """Downloads the ZooKeeper of a Debian release, without its dependencies. Returns an exit status."""
     if os.path.exists(folder + "/zookeeper.jar"):
         return 0
     with tempfile.TemporaryDirectory(prefix="zkq-apt-") as work:
         os.makedirs(work + "/lists/partial")
         with open(work + "/sources.list", "w", encoding="ascii") as file:
-            file.write(DEBIAN_13)
+            file.write(APT_SOURCE % suite)
         options = ["-o", "Dir::Etc::SourceList=%s/sources.list" % work, "-o", "Dir::Etc::SourceParts=/dev/null", "-o", "Dir::State::Lists=%s/lists" % work,
                    "-o", "Dir::Cache=%s" % work, "-o", "APT::Sandbox::User=root", "-qq"]
-        for command in (["update"], ["download", "libzookeeper-java"]):
+        for command in (["update"], ["download", "libzookeeper-java/" + suite]):
             if subprocess.call(["apt-get", *options, *command], cwd=work):
                 return SKIP
         subprocess.run(["dpkg", "-x", *glob.glob(work + "/*.deb"), work + "/unpacked"], check=True)
@@ -404,13 +406,14 @@ def main():
     parser.add_argument("folder", nargs="?")
     parser.add_argument("-n", type=int, choices=[1, 3], default=1, help="servers")
     parser.add_argument("--tick", type=int, default=500, help="tickTime in ms")
+    parser.add_argument("--suite", default="trixie", help="the Debian release to fetch from")
     arguments, command = sys.argv[1:], []
     if "--" in arguments:
         at = arguments.index("--")
         arguments, command = arguments[:at], arguments[at + 1:]
     options = parser.parse_args(arguments)
     if options.verb == "fetch":
-        return fetch(options.folder)
+        return fetch(options.folder, options.suite)
     skip_unless_present()
     for number in (signal.SIGTERM, signal.SIGINT, signal.SIGHUP):
         signal.signal(number, lambda *_: sys.exit(1))

@@ -123,7 +123,7 @@ static const struct known_bug {
 	const char *problem, *upgrade;
 } known_bugs[] = {
 	{ { 0, 0, 0 }, { 3, 5, 0 }, LEVEL_ERROR, "too old: zkq needs 3.5", "3.8.5 or 3.9.4" },
-	{ { 3, 5, 0 }, { 3, 6, 0 }, LEVEL_WARNING, "not tested with zkq, and no longer maintained", "3.8.5 or 3.9.4" },
+	{ { 3, 5, 0 }, { 3, 6, 0 }, LEVEL_WARNING, "no longer maintained", "3.8.5 or 3.9.4" },
 	{ { 3, 6, 0 }, { 3, 8, 5 }, LEVEL_WARNING, "can lose committed writes when a server rejoins (ZOOKEEPER-4785)",
 	    "3.8.5 or 3.9.4" },
 	{ { 3, 9, 0 }, { 3, 9, 2 }, LEVEL_WARNING, "can lose committed writes when a server rejoins (ZOOKEEPER-4785)",
