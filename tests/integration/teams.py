@@ -776,6 +776,25 @@ class Teams(TeamCase):
             self.zkq(None, "retry", "--unsigned", twin)
             self.assertNotIn("retried_as", self.zkq(None, "show", "--json", dependent))
 
+    def test_views_omit_other_queues(self):
+        """Claims, drains and reports are readable with every key, but name the tasks and counts of all queues."""
+        with self.begin("read") as cluster:
+            self.start()
+            cluster.worker("w2", queues="sales")
+            cluster.ready(2)
+            self.zkq("sales", "run", "-Q", "sales", "--", "true")
+            self.submit("sales", "sales", "--all-workers", "--where=worker==w2", "--drained", "--", "sleep", "1000")
+            web = Web(cluster, "--config=" + cluster.environment["ZKQ_CONFIG"])
+
+            def view(key, method):
+                return json.dumps(web("POST", "/v1/" + method, {}, token="digest:" + self.secret(key)).json)
+
+            for method, text in (("cluster.overview", '"running": [{"id": "sales.'), ("cluster.overview", "sales"),
+                                 ("cluster.history", "sales"), ("worker.list", "sales.0.")):
+                for key in "sales", "read", "admin":
+                    cluster.wait(lambda: text in view(key, method), 120, "%s shows %s to %s" % (method, text, key))
+                self.assertNotIn(text, view("render", method))
+
     def test_planted_znodes_do_not_break_listings(self):
         """Wherever a team can create a znode, one that is unreadable or invalid is skipped, and fsck names it."""
         task = TASK.replace(TOKEN, "{token}")

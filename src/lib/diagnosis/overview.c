@@ -18,6 +18,7 @@
 #include "lib/diagnosis/doctor.h"
 #include "lib/diagnosis/problems.h"
 #include "lib/diagnosis/task_list.h"
+#include "lib/handle/connect.h"
 #include "lib/handle/loop.h"
 #include "lib/methods/view/progress.h"
 #include "lib/methods/view/row.h"
@@ -167,7 +168,7 @@ examine_tasks(void *context)
 
 	for (const struct queue *queue = tree_snapshot_tree(&overview->facts.list.snapshot)->queues; queue;
 	     queue = queue->hh.next)
-		if (!queue->gone)
+		if (!queue->gone && call_sees_queue(overview->call, queue->name))
 			examine_queue(overview, queue);
 }
 

@@ -5,7 +5,7 @@ import { controls, workerStep } from './actions.js';
 import { pairs } from './definition.js';
 import { h } from './dom.js';
 import { bytes, number, when } from './format.js';
-import { address, pathId } from './page.js';
+import { address, page, pathId } from './page.js';
 import { T } from './strings.js';
 import { liveTasks, liveWatch } from './tasks.js';
 import { factSection, joined, link, objectHeading, queueLink } from './widgets.js';
@@ -37,14 +37,16 @@ const load = worker =>
 		[S.reported, when(worker.reported, 8)],
 	]);
 
+const isOwnQueue = queue => queue === (page.status.queue ?? queue);
+
 const configuration = worker =>
 	factSection(T.definition.settings, [
 		[S.host, worker.host],
 		[S.version, worker.version],
-		[S.queues, worker.queues && joined(worker.queues.map(queueLink), ', ')],
+		[S.queues, worker.queues && joined(worker.queues.filter(isOwnQueue).map(queueLink), ', ')],
 		[S.unserved, worker.unserved],
 		[S.labels, pairs(Object.entries(worker.labels ?? {}), '=')],
-		[S.users, pairs(Object.entries(worker.users ?? {}))],
+		[S.users, pairs(Object.entries(worker.users ?? {}).filter(([queue]) => isOwnQueue(queue)))],
 		[S.unenforced, worker.unenforced],
 	]);
 

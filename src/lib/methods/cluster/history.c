@@ -5,13 +5,15 @@
 #include <string.h>
 #include <sys/param.h>
 
+#include "lib/handle/connect.h"
 #include "lib/handle/method.h"
 #include "lib/handle/snapshot.h"
 
 #define MINUTE_MS 60000
 
 struct history_reader {
-	const char *queue; /* NULL = all */
+	const struct zkq_call *call;
+	const char *queue; /* NULL = all that the caller may read */
 	int64_t since_ms;  /* the start of the first step that is wanted */
 	int64_t open_ms;   /* the start of the unfinished step; 0 = unknown */
 	json_t *steps;     /* an element for each step (time interval) from since_ms on; null = not recorded */
@@ -29,7 +31,7 @@ struct history_reader {
 static bool
 is_wanted(const struct history_reader *reader, const char *queue)
 {
-	return !reader->queue || strcmp(queue, reader->queue) == 0;
+	return reader->queue ? strcmp(queue, reader->queue) == 0 : call_sees_queue(reader->call, queue);
 }
 
 static void
@@ -207,7 +209,8 @@ static int
 describe_history(struct zkq_call *call, const char *queue, int64_t period_ms, json_t *reply)
 {
 	const int64_t now_ms = ensemble_clock_now(call->handle), since_ms = now_ms - period_ms;
-	struct history_reader reader = { .queue = queue,
+	struct history_reader reader = { .call = call,
+		.queue = queue,
 		.since_ms = since_ms - since_ms % HISTORY_STEP_MS,
 		.steps = json_array(),
 		.queues = put_value(reply, "queues", json_object()),

@@ -16,6 +16,7 @@
 #include "core/tree/workload.h"
 #include "core/util/alloc.h"
 #include "core/util/keywords.h"
+#include "lib/handle/connect.h"
 #include "lib/handle/method.h"
 #include "lib/methods/cluster/setting.h"
 
@@ -38,8 +39,16 @@ put_words(json_t *object, const char *key, const char *text)
 
 /* ---- workers ---- */
 
+const char *
+worker_drain_reason(const struct zkq_call *call, const struct rec_drain *drain)
+{
+	if (drain->task.token[0] && !call_sees_queue(call, drain->task.queue))
+		return "for a task of another queue";
+	return drain->reason;
+}
+
 static json_t *
-describe_drain(const struct rec_drain *drain, int64_t since_ms)
+describe_drain(const struct zkq_call *call, const struct rec_drain *drain, int64_t since_ms)
 {
 	json_t *object = json_object();
 
@@ -48,8 +57,8 @@ describe_drain(const struct rec_drain *drain, int64_t since_ms)
 	if (drain->deadline_ms)
 		put_ms(object, "deadline_seconds", drain->deadline_ms);
 	put_string(object, "by", drain->by);
-	put_string(object, "reason", drain->reason);
-	if (drain->task.token[0])
+	put_string(object, "reason", worker_drain_reason(call, drain));
+	if (drain->task.token[0] && call_sees_queue(call, drain->task.queue))
 		put_format(object, "task", "%s.%u.%s", drain->task.queue, drain->task.seg, drain->task.token);
 	if (drain->after_failure)
 		put_bool(object, "after_failure", true);
@@ -134,7 +143,7 @@ add_identity(json_t *item, const struct rec_worker *record)
 }
 
 static void
-add_record(json_t *item, const struct snapshot_record *seen, const struct worker *worker)
+add_record(const struct zkq_call *call, json_t *item, const struct snapshot_record *seen, const struct worker *worker)
 {
 	const struct rec_worker *record = &seen->record;
 
@@ -146,7 +155,7 @@ add_record(json_t *item, const struct snapshot_record *seen, const struct worker
 	put_string(item, "unenforced", record->unenforced);
 	add_resources(item, &record->resources, &worker->place.taken);
 	if (seen->drain.at_wall_ms)
-		put_value(item, "drain", describe_drain(&seen->drain, seen->drain.at_wall_ms));
+		put_value(item, "drain", describe_drain(call, &seen->drain, seen->drain.at_wall_ms));
 }
 
 static json_t *
@@ -177,7 +186,7 @@ describe_worker(const struct tree_snapshot *snapshot, const struct worker *worke
 	if (report)
 		add_report(item, tree_snapshot_tree(snapshot), worker, report);
 	if (record)
-		add_record(item, record, worker);
+		add_record(snapshot->call, item, record, worker);
 	return item;
 }
 
@@ -267,10 +276,10 @@ worker_add_down(struct zkq_call *call, json_t *array)
 }
 
 static void
-add_drain(json_t *workers, const struct zk_reply *reply)
+add_drain(const struct zkq_call *call, json_t *workers, const struct zk_reply *reply)
 {
 	json_auto_t *drain =
-	    describe_drain(reply->bad ? &(struct rec_drain){ 0 } : &reply->record.drain, reply->stat.mtime_ms);
+	    describe_drain(call, reply->bad ? &(struct rec_drain){ 0 } : &reply->record.drain, reply->stat.mtime_ms);
 	bool listed = false;
 
 	EACH_ITEM (worker, workers)
@@ -296,7 +305,7 @@ worker_add_drains(struct zkq_call *call, json_t *array)
 	error = call_await(call);
 	for (; *drains; drains++)
 		if ((*drains)->rc == RC_OK)
-			add_drain(array, *drains);
+			add_drain(call, array, *drains);
 	arena_release(&call->arena, mark);
 	return error;
 }

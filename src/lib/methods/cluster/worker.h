@@ -33,3 +33,5 @@ int64_t worker_down_ms(const struct zk_reply *entry);
  * of call_read(), ZKQ_ENOTREE or ZKQ_ENOAUTH.
  */
 int describe_dispatchers(struct zkq_call *call, json_t **array);
+/* Returns the reason of a drain, or NULL. A reason that names a task which the caller may not read is replaced. */
+const char *worker_drain_reason(const struct zkq_call *call, const struct rec_drain *drain);

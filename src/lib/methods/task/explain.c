@@ -83,12 +83,13 @@ add_live_paths(json_t *paths, const char *root, const struct found_task *found)
 /* ---- workers ---- */
 
 static const char *
-describe_drain(struct arena *arena, const struct rec_drain *drain)
+describe_drain(struct arena *arena, const struct zkq_call *call, const struct rec_drain *drain)
 {
+	const char *reason = worker_drain_reason(call, drain);
+
 	if (!drain->by)
-		return drain->reason;
-	return arena_printf(arena, "%s%sby %s", drain->reason ? drain->reason : "", drain->reason ? ", " : "",
-	    drain->by);
+		return reason;
+	return arena_printf(arena, "%s%sby %s", reason ? reason : "", reason ? ", " : "", drain->by);
 }
 
 /* Adds "reason", and the details of the refusal. */
@@ -105,7 +106,7 @@ put_refusal(json_t *object, struct arena *arena, const struct found_task *found,
 	const char *text = refusal_text(arena, &worker->place, &found->task->class->round.place, refusal, resource);
 
 	if (refusal == REFUSAL_DRAINING && record) {
-		text = describe_drain(arena, &record->drain);
+		text = describe_drain(arena, found->snapshot->call, &record->drain);
 		put_time(object, "since", record->drain.at_wall_ms);
 	} else if (refusal == REFUSAL_UNHEALTHY) {
 		text = tree_snapshot_unhealthy(found->snapshot, worker);
