@@ -69,7 +69,7 @@ class Output(unittest.TestCase):
             page.wait_for_text("Load later lines")
             page.click(".lines > p:last-child button")
             wait_for_lines(page, range(200, 4200))
-            page.press("f", "#30000", Keys.ENTER)
+            page.press("f", "#30,000", Keys.ENTER)
             wait_until_visible(page, 30000)
             page.visit(path + "#L99999999")
             wait_until_visible(page, count)

@@ -175,7 +175,7 @@ function findField() {
 	const search = field => {
 		clearTimeout(typingTimer);
 		typingTimer = null;
-		const line = /^#(\d+)$/.exec(field.value)?.[1];
+		const line = /^#(\d[\d,]*)$/.exec(field.value)?.[1].replaceAll(',', '');
 		if (!field.isConnected) return;
 		if (line) go(lineAddress() + line);
 		else go(amend({ find: field.value, from: null }), isFiltered());
@@ -190,7 +190,7 @@ function findField() {
 				clearTimeout(typingTimer);
 				// A line number is complete only with Enter.
 				typingTimer = setTimeout(
-					() => /^#\d*$/.test(target.value) || search(target),
+					() => /^#[\d,]*$/.test(target.value) || search(target),
 					TYPING_PAUSE,
 				);
 			},
@@ -239,7 +239,12 @@ function filterFooter(isOpen, end) {
 	const count = log.lines.length;
 	const isFull = count >= BATCH;
 	return [
-		h('span', end || isOpen || isFull ? S.matches(count, isFull || !end || end.incomplete, param('from')) : S.searching),
+		h(
+			'span',
+			end || isOpen || isFull
+				? S.matches(count, isFull || !end || end.incomplete, param('from'))
+				: S.searching,
+		),
 		isFull && link(amend({ from: lastNumber(log.lines) + 1 }), T.next),
 		link(amend(NO_FILTER), S.allLines),
 	];

@@ -177,7 +177,7 @@ function calendar(schedules) {
 			],
 			[calendarHeading(axis, width), 0, 'below', row => calendarRow(row, axis, width)],
 			[C.lastRun, 180, 'last', lastRun],
-			[C.next, 84, 'second right last', nextRun],
+			[C.next, 104, 'second right last', nextRun],
 		],
 		schedules,
 		row => row.queue + ' ' + row.name,
