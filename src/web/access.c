@@ -139,6 +139,18 @@ open_own_session(struct exchange *exchange)
 	return open_session(exchange, &identity);
 }
 
+/* name is read, QUEUE or QUEUE.read. This only selects the buttons; ZooKeeper enforces the rights. */
+static void
+describe_limited_link(const char *name, json_t *object)
+{
+	const bool reads_all = strcmp(name, "read") == 0;
+
+	if (reads_all || strchr(name, '.'))
+		put_bool(object, "allow_actions", false);
+	if (!reads_all)
+		put_format(object, "queue", "%.*s", (int)strcspn(name, "."), name);
+}
+
 void
 access_describe(const struct exchange *exchange, json_t *object)
 {
@@ -147,6 +159,8 @@ access_describe(const struct exchange *exchange, json_t *object)
 	put_bool(object, "allow_actions", !(find_flags(exchange) & ZKQ_READ_ONLY) && !has_string(key, "role", "read"));
 	put_string(object, "key", get_string(key, "name"));
 	put_string(object, "queue", get_string(key, "queue"));
+	if (!key && link_key_limited_name())
+		describe_limited_link(link_key_limited_name(), object);
 }
 
 /* ---- access keys ---- */

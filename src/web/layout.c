@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * layout.c: the squares and the timeline of a job, and the groups of workers.
+ * layout.c: the squares and the timeline of a job, the groups of workers, and the workers that refuse a task.
  */
 #include "config.h"
 
@@ -23,6 +23,7 @@
 #define TIMELINE_STAGES_MAX 24
 #define TIMELINE_STEPS_MAX 120
 #define UNAVAILABLE_MAX 25
+#define WORKERS_PER_REASON_MAX 20
 /* A label with more values than this, such as a host name, is not chosen for the groups. */
 #define GROUPS_MAX 12
 
@@ -202,11 +203,47 @@ lay_out_workers(json_t *workers, const char *by, json_t *reply)
 		add_int(reply, "unavailable_more", 1);
 }
 
+/* ---- task.explain ---- */
+
+/* Keeps some workers for each reason, so that a rare reason is not lost. task may be NULL. */
+static void
+shorten_refusals(json_t *task)
+{
+	json_auto_t *counts = json_object(), *kept = json_array();
+
+	EACH_ITEM (worker, json_object_get(task, "workers")) {
+		const char *reason = get_string_or(worker, "mismatch", get_string_or(worker, "reason", ""));
+
+		add_int(counts, reason, 1);
+		if (get_count(counts, reason) <= WORKERS_PER_REASON_MAX)
+			add_value(kept, json_incref(worker));
+		else
+			add_int(task, "workers_more", 1);
+	}
+	if (json_array_size(kept) > 0)
+		put_value(task, "workers", json_incref(kept));
+}
+
+static void
+lay_out_explanations(const json_t *tasks, json_t *page)
+{
+	json_t *copies = put_value(page, "items", json_array());
+
+	EACH_ITEM (task, tasks) {
+		json_t *copy = add_value(copies, json_deep_copy(task));
+
+		shorten_refusals(copy);
+		shorten_refusals(json_object_get(copy, "next_member"));
+	}
+}
+
 /* ---- the interface ---- */
 
 static bool
 has_layout(const char *method, const json_t *request)
 {
+	if (strcmp(method, "task.explain") == 0)
+		return get_bool(request, "compact");
 	return strcmp(method, "job.get") == 0 || (strcmp(method, "worker.list") == 0 && get_bool(request, "brief"));
 }
 
@@ -216,6 +253,7 @@ layout_prepare(const char *method, json_t *request)
 	if (!has_layout(method, request))
 		return false;
 	json_object_del(request, "by");
+	json_object_del(request, "compact");
 	return true;
 }
 
@@ -227,6 +265,8 @@ layout_apply(const char *method, const json_t *request, json_t *reply)
 	json_t *page = xcheck(json_copy(reply));
 	if (strcmp(method, "job.get") == 0)
 		lay_out_job(json_object_get(reply, "stages"), page);
+	else if (strcmp(method, "task.explain") == 0)
+		lay_out_explanations(json_object_get(reply, "items"), page);
 	else
 		lay_out_workers(json_object_get(reply, "items"), get_string(request, "by"), page);
 	return page;

@@ -7,7 +7,7 @@
 
 #include "base/members.h"
 
-/* Returns whether the reply to this request has a layout. If so, removes the member that libzkq does not know. */
+/* Returns whether the reply to this request has a layout. If so, removes the members that libzkq does not know. */
 bool layout_prepare(const char *method, json_t *request);
 /*
  * Returns a new reference to the reply as the console needs it. request is as it was before layout_prepare(). reply

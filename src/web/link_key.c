@@ -32,6 +32,7 @@
 
 static char key[KEY_LEN_MAX + 2];
 static char access_keys[CREDENTIAL_SIZE];
+static char *limited_name;
 
 static void
 derive_secret(const char *secret, size_t len, const char *purpose, char out[KEY_LEN + 1])
@@ -116,6 +117,24 @@ is_superseded(const struct credential *credential, int i)
 	return false;
 }
 
+/* Returns a new string, or NULL unless all access keys are versions of one limited key. */
+static char *
+find_limited_name(const struct credential *credential)
+{
+	int len, other_len;
+
+	if (!credential_is_limited(credential->keys))
+		return NULL;
+	const char *name = credential_name(credential, 0, &len);
+	for (int i = 1; i < credential->count; i++) {
+		const char *other = credential_name(credential, i, &other_len);
+
+		if (len != other_len || memcmp(name, other, (size_t)len) != 0)
+			return NULL;
+	}
+	return xasprintf("%.*s", len, name);
+}
+
 /*
  * A derived link acts with exactly the access keys that it is derived from. It thus grants nothing that these keys do
  * not, and loses its rights when they are revoked.
@@ -132,6 +151,10 @@ use_access_keys(const struct credential *credential)
 		if (settings.link_key_file || !is_superseded(credential, i))
 			end += sprintf(end, "%s%.*s", i ? "\n" : "", len, line);
 		line += len + 1;
+	}
+	if (credential->count) {
+		free(limited_name);
+		limited_name = find_limited_name(credential);
 	}
 	/* The link of a read-only server must not open one that has the same access key and allows actions. */
 	if (credential->count && !settings.link_key_file)
@@ -173,6 +196,12 @@ const char *
 link_key_access_keys(void)
 {
 	return access_keys[0] ? access_keys : NULL;
+}
+
+const char *
+link_key_limited_name(void)
+{
+	return limited_name;
 }
 
 bool

@@ -13,5 +13,7 @@ const char *link_key_load(void);
 void link_key_refresh(void);
 /* Returns the access keys with which the link acts, one per line, or NULL if the server has none. */
 const char *link_key_access_keys(void);
+/* If the link acts with one limited access key, returns its name, which is valid until a refresh. Otherwise NULL. */
+const char *link_key_limited_name(void);
 /* Compares text with the link key, in a time that depends only on the lengths. */
 bool link_key_matches(const char *text);

@@ -171,7 +171,7 @@ call_method(struct exchange *exchange, const char *method, json_t *request, exch
 {
 	if (exchange->caller != CALLER_ACCESS_KEY && strcmp(method, "cluster.doctor") == 0)
 		put_bool(request, "dry_run", true);
-	copy_members(exchange->parameters, request, "brief by");
+	copy_members(exchange->parameters, request, "brief by compact");
 	if (layout_prepare(method, request)) {
 		exchange_call(exchange, method, request, on_page_reply);
 		return;

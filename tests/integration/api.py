@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 """Calls every method of libzkq on a real cluster, and validates requests, items and replies against openapi.json."""
+import base64
 import ctypes
 import json
 import os
@@ -131,6 +132,8 @@ class Api(unittest.TestCase):
             self.assertTrue(call("input.put", sha256=stored["sha256"])["stored"])
             call("input.get", sha256=stored["sha256"], size=stored["size"], fd=fetched.fileno())
             self.assertEqual(os.pread(fetched.fileno(), 80000, 0), b"x" * 70000)
+            read = call("input.read", queue="default", sha256=stored["sha256"], size=stored["size"])
+            self.assertEqual(base64.b64decode(read["data_base64"]), b"x" * 70000)
 
     def use_tasks(self, call):
         tasks = [{"argv": ["sh", "-c", "echo hello; printf '\\377' >a"], "return": ["a"]},

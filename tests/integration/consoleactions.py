@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """The buttons of the web console in Chromium: what they show first, and their effect on the cluster."""
 import json
+import os
 import pathlib
 import tarfile
 import unittest
@@ -10,7 +11,7 @@ import stories
 import teams
 from browser import Browser, Keys
 from console import open_console
-from democlusters import start_web, zkq
+from democlusters import json_lines, start_web, zkq
 
 FIND_BUTTON = """return [...document.querySelectorAll(arguments[0] + ' .verb')]
     .find(each => each.textContent === arguments[1])"""
@@ -149,6 +150,7 @@ class Actions(unittest.TestCase):
         retry, = act(page, "Retry", "(2 members)")
         self.assertEqual(cluster.result(retry)["state"], "done")
         page.wait_for_text("Retried as", retry)
+        page.visit("/job/" + retry, "Retry of", job)
 
     @stories.slow
     def test_scheduled_job(self):
@@ -169,6 +171,7 @@ class Actions(unittest.TestCase):
     def test_objects(self):
         with open_console(start, "--allow-actions") as (cluster, _, page):
             self.check_schedule(cluster, page)
+            self.check_definitions(cluster, page)
             self.check_queue(cluster, page)
             self.check_workers(cluster, page)
             self.check_outage(cluster, page)
@@ -192,6 +195,20 @@ class Actions(unittest.TestCase):
         press(page, "Resume")
         take_outcome(page, "done.")
         self.assertFalse(items(cluster, "cron", "list")[0]["paused"])
+
+    def check_definitions(self, cluster, page):
+        """A schedule shows the order of its stages, and a script that is in the file store."""
+        zkq(cluster, "cron", "set", "stages", RARELY, "--file=-", text=json_lines([
+            {"label": "fetch", "array": "1-3", "argv": ["true"]}, {"label": "check", "argv": ["true"]},
+            {"label": "load", "after": ["fetch"], "argv": ["true"]}]))
+        page.visit("/schedules?name=stages&queue=default", "Stage load", "number 5\nAfter\nfetch\n")
+        cluster.store(wait=True)
+        script, model = pathlib.Path(cluster.folder, "train.sh"), pathlib.Path(cluster.folder, "model")
+        model.write_bytes(os.urandom(200000))
+        for version, options in ("first", ["--send", str(model)]), ("second", []):
+            script.write_text("#!/bin/sh\necho %s version\n" % version, encoding="ascii")
+            zkq(cluster, "cron", "set", "train", RARELY, *options, "--script", str(script))
+            page.visit("/schedules?name=train&queue=default", "echo %s version" % version, "model")
 
     def check_queue(self, cluster, page):
         zkq(cluster, "queue", "set", "default", "--max-running=3")
@@ -257,9 +274,9 @@ class LimitedKeys(teams.TeamCase):
 
             page.sign_in(start_web(cluster, "--allow-actions", "--auth-file=" + self.keys + "read").link)
             page.visit("/queue/render", "Retention")
-            press(page, "Pause")
-            confirm(page)
-            take_outcome(page, "failed.")
+            self.assertFalse(page.run(FIND_BUTTON, "main", "Pause"))
+            reply = page.run("return importModule('api.js').then(api => api.call('queue.pause', { queue: 'render' }))")
+            self.assertEqual(reply["error"]["code"], "NotAllowed")
 
             web = start_web(cluster, "--allow-actions", name="web2")
             page.sign_in(web.origin + "/#key=digest:" + self.secret("read"))
@@ -279,4 +296,5 @@ class LimitedKeys(teams.TeamCase):
             page.visit("/queue/render", "Retention", "Live tasks")
             self.assertEqual(page.texts(".notice"), [])
             page.visit("/worker/w1", "Version", "Live tasks")
+            self.assertNotIn("sales", page.text())
             self.assertEqual(page.texts(".notice"), [])

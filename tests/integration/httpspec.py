@@ -19,7 +19,7 @@ SELECTOR = {"$ref": "#/components/schemas/Selector"}
 TASK = {"argv": ["true"], "hold": True}
 # Valid values of the members that some operations need. A request is a valid one with exactly one mistake.
 VALID = {"queue": "default", "name": "nightly", "workers": ["w1"], "tasks": [TASK], "task": TASK, "job": {"tasks": [TASK]},
-         "times": "0 3 * * *", "max": 1, "signal": "USR1", "key": "x", "sha256": "0" * 64, "argv": ["true"]}
+         "times": "0 3 * * *", "max": 1, "signal": "USR1", "key": "x", "size": 1, "sha256": "0" * 64, "argv": ["true"]}
 OF_EVERY_TYPE = ("text", 7.5, True, ["text"], {"member": "text"})
 
 CLIENT = """

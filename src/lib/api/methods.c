@@ -24,6 +24,7 @@
 	X(failure_list) \
 	X(input_get) \
 	X(input_put) \
+	X(input_read) \
 	X(job_get) \
 	X(job_submit) \
 	X(limit_list) \

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Rows for facts() that describe a task. Its definition (zkq-task(5)) may be any JSON that a user has written.
 
+import { call } from './api.js';
 import { h } from './dom.js';
 import { SECOND, bytes, shellLine, stopwatch } from './format.js';
 import { page, taskAddress } from './page.js';
@@ -10,6 +11,8 @@ import { link } from './widgets.js';
 const BLOCK = 512; // of a tar archive
 const MAX_UNPACKED = 1 << 20; // bytes; a small archive can expand a thousandfold
 const MAX_ARCHIVES = 64; // cached; more than one view shows
+const GZIP_MAGIC = '\x1f\x8b';
+const SPILLED_NAME = 'sent files'; // of an inline archive that was moved to the file store
 const ALERTS = ['notify', 'on_fail', 'on_done', 'on_end'];
 /** Fields that have a row of their own, or that only zkq uses. */
 const NOT_OPTIONS = [
@@ -27,8 +30,10 @@ const block = text => text && h('pre', { tabindex: 0 }, text);
 export const pairs = (entries, separator = ': ') =>
 	block(entries.map(([name, value]) => name + separator + asText(value)).join('\n'));
 
-async function gunzip(base64) {
-	const packed = new Blob([Uint8Array.from(atob(base64), character => character.charCodeAt(0))]);
+async function decodeArchive(base64) {
+	const data = atob(base64);
+	const packed = new Blob([Uint8Array.from(data, character => character.charCodeAt(0))]);
+	if (!data.startsWith(GZIP_MAGIC)) return packed.arrayBuffer();
 	const reader = packed.stream().pipeThrough(new DecompressionStream('gzip')).getReader();
 	const chunks = [];
 	for (let size = 0; size < MAX_UNPACKED; size += chunks.at(-1).length) {
@@ -64,32 +69,48 @@ function listFiles(archive) {
 
 const archives = new Map();
 
-/** The files in a definition. The list is empty until they are unpacked, and if the archive is invalid. */
-function inlineFiles(base64) {
-	if (typeof base64 !== 'string') return [];
-	if (!archives.has(base64)) {
+/** Returns { files, note } for the archive that load() yields in base64. The note says why there are no files. */
+function cachedArchive(key, load) {
+	if (!archives.has(key)) {
 		if (archives.size >= MAX_ARCHIVES) archives.clear();
-		archives.set(base64, []);
-		gunzip(base64).then(
-			archive => {
-				archives.set(base64, listFiles(archive));
-				page.redraw();
-			},
-			() => {},
-		);
+		const archive = { files: [], note: T.loading };
+		archives.set(key, archive);
+		load()
+			.then(decodeArchive)
+			.then(data => Object.assign(archive, { files: listFiles(data), note: null }))
+			.catch(error => (archive.note = S.scriptFailed(error.message)))
+			.then(() => page.redraw());
 	}
-	return archives.get(base64);
+	return archives.get(key);
+}
+
+/** A script that was sent with large files has its own archive in the file store. */
+function storedArchive(inputs, isScript, queue) {
+	const { sha256, size } = inputs.findLast(input => isScript(input) || input.name === SPILLED_NAME) ?? {};
+	if (typeof sha256 !== 'string' || typeof size !== 'number' || size > MAX_UNPACKED) return null;
+	return cachedArchive(`${queue}/${sha256}`, async () => {
+		const { error, data_base64 } = await call('input.read', { queue, sha256, size });
+		if (error) throw new Error(error.message);
+		return data_base64;
+	});
 }
 
 /** The script, the sent files and the environment. */
-export function inputRows(definition) {
+export function inputRows(definition, queue) {
 	const { argv, script, files_base64, inputs, env } = definition ?? {};
-	const files = inlineFiles(files_base64);
-	const program = script && files.findLast(({ name }) => [name, './' + name].includes(argv?.[0]));
-	const others = files.concat(inputs ?? []).filter(file => file !== program && file?.name);
+	const isScript = ({ name }) => script && [name, './' + name].includes(argv?.[0]);
+	const stored = [inputs].flat().filter(input => typeof input?.name === 'string');
+	const inline = typeof files_base64 === 'string' ? cachedArchive(files_base64, async () => files_base64) : null;
+	// The inline archive is unpacked last, so its version of the script is the one that runs.
+	const isStored = script && !inline?.note && !inline?.files.some(isScript);
+	const source = isStored ? storedArchive(stored, isScript, queue) : inline;
+	const others = [...(inline?.files ?? []), ...stored].filter(file => !isScript(file));
 	return [
-		[S.script, script && (block(program?.text) || S.scriptNotShown)],
-		[S.sent, pairs(others.map(file => [asText(file.name), bytes(Number(asText(file.size)))]))],
+		[
+			S.script,
+			script && (block(source?.files.findLast(isScript)?.text) || source?.note || S.scriptNotShown),
+		],
+		[S.sent, pairs(others.map(file => [file.name, bytes(Number(asText(file.size)))]))],
 		[S.environment, pairs(Object.entries(env ?? {}), '=')],
 	];
 }
@@ -116,9 +137,9 @@ function commandText(argv) {
 	return words.length === 3 && /^(\/bin\/)?sh$/.test(words[0]) && words[1] === '-c' ? words[2] : shellLine(words);
 }
 
-export const definitionRows = definition => [
+export const definitionRows = (definition, queue) => [
 	[T.task.command, Array.isArray(definition.argv) && block(commandText(definition.argv))],
-	...inputRows(definition),
+	...inputRows(definition, queue),
 	[S.alerts, alerts(definition)],
 	[S.options, options(definition)],
 ];
@@ -133,11 +154,11 @@ export const filesLink = task =>
 const taskLink = id => typeof id === 'string' && link(taskAddress(id), id);
 
 /** What a task or job has returned, and what users have done to it. */
-export const resultRows = task => [
+export const resultRows = (task, retryOf = task.task?.retry_of) => [
 	[S.returned, task.files_bytes > 0 && filesLink(task)],
 	[S.result, block(task.result)],
 	[T.task.heldBy, task.held && T.remark(task.held.by, task.held.reason)],
 	[S.cancelledBy, task.cancelled_by && T.remark(task.cancelled_by, task.reason !== task.state && task.reason)],
-	[S.retryOf, taskLink(task.task?.retry_of)],
+	[S.retryOf, taskLink(retryOf)],
 	[T.task.retriedAs, taskLink(task.retried_as)],
 ];

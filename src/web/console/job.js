@@ -40,7 +40,7 @@ const S = T.job;
 const C = T.column;
 
 export const watches = ({ job }) => ({
-	explanation: ['task.explain', { ids: [pathId()] }],
+	explanation: ['task.explain', { ids: [pathId()], compact: true }],
 	member: job?.stages.length > 0 &&
 		job.kind !== 'task' && [
 			'task.get',
@@ -324,10 +324,13 @@ const notableTable = job =>
 function panels(job, task, member, returned = []) {
 	const files = returned.filter(item => item.files_bytes > 0).map(item => [taskName(item), filesLink(item)]);
 	const sections = [
-		[S.job, task ? [...resultRows(task), [T.definition.alerts, alerts(task.task)]] : []],
+		[S.job, task ? [...resultRows(task, job.retry_of), [T.definition.alerts, alerts(task.task)]] : []],
 		[
 			member && taskName(member),
-			[[T.task.command, member?.command && h('code', member.command)], ...inputRows(member?.task)],
+			[
+				[T.task.command, member?.command && h('code', member.command)],
+				...inputRows(member?.task, member?.queue),
+			],
 		],
 		[S.returned(job.size > PAGE_SIZE && PAGE_SIZE), files],
 	];

@@ -20,11 +20,31 @@ export const scheduleHeading = schedule =>
 		controls([scheduleStep('run', schedule), scheduleStep(schedule.paused ? 'resume' : 'pause', schedule)]),
 	);
 
-function stageSection({ task, numbers }, shared) {
+/** Converts member numbers such as "1-3,7" to pairs of the first and the last number. */
+const parseRanges = numbers =>
+	typeof numbers === 'string'
+		? [...numbers.matchAll(/(\d+)(?:-(\d+))?[^,]*/g)].map(([, first, last = first]) => [+first, +last])
+		: [];
+
+/** The names of the stages with a member that the definition waits for. */
+function earlierStages({ needs, needs_any }, stages) {
+	const needed = [needs, needs_any].flatMap(parseRanges);
+	const isNeeded = ([first, last]) => needed.some(([from, to]) => from <= last && first <= to);
+	return stages
+		.filter(stage => parseRanges(stage.numbers).some(isNeeded))
+		.map(stage => stage.task?.name)
+		.filter(name => typeof name === 'string');
+}
+
+function stageSection({ task, numbers }, { shared, stages }, queue) {
 	const definition = { ...shared, ...task, env: { ...shared?.env, ...task?.env } };
 	return factSection(
 		[T.column.stage, ' ', definition.name],
-		[[S.members, numbers], ...definitionRows(definition)],
+		[
+			[S.members, S.numbers(numbers)],
+			[S.after, earlierStages(definition, stages).join(', ')],
+			...definitionRows(definition, queue),
+		],
 	);
 }
 
@@ -64,8 +84,8 @@ export function scheduleDefinition(schedule, queue) {
 				link(address('/jobs', { schedule: schedule.name, queue: schedule.queue }), S.allRuns),
 			],
 		]),
-		task && factSection(T.task.task, definitionRows(task)),
-		stages.slice(0, MAX_STAGES).map(stage => stageSection(stage, job.shared)),
+		task && factSection(T.task.task, definitionRows(task, schedule.queue)),
+		stages.slice(0, MAX_STAGES).map(stage => stageSection(stage, job, schedule.queue)),
 		stages.length > MAX_STAGES && h('p.second', T.more(stages.length - MAX_STAGES)),
 	);
 }

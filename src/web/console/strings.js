@@ -157,6 +157,7 @@ export const T = {
 	definition: {
 		script: 'Script',
 		scriptNotShown: 'binary, or too large to show',
+		scriptFailed: message => `cannot be read (${message}); reload the page to try again`,
 		sent: 'Sent files',
 		environment: 'Environment',
 		alerts: 'Alerts',
@@ -175,9 +176,10 @@ export const T = {
 		all: 'List all, including ended tasks',
 		extent: (n, truncated) => (truncated ? `The first ${number(n)}. ` : !n && 'None. '),
 		refusal: ({ reason, detail }) => (reason ? list([reason, detail], ': ') : 'has free capacity'),
-		position: ({ workers, higher, before, limits = [] }) =>
+		position: ({ workers, workers_more, higher, before, limits = [] }) =>
 			sentences([
 				!workers.length && 'no worker is registered',
+				workers_more && `more workers with the same reasons: ${number(workers_more)}`,
 				higher && `waiting with a higher priority: ${tasks(higher)}`,
 				before && `ahead of it in its queue: ${tasks(before)}`,
 				...limits.map(
@@ -203,6 +205,8 @@ export const T = {
 		yaml: 'Export all',
 		allRuns: 'List all stored runs',
 		members: 'Members',
+		numbers: numbers => (/\D/.test(numbers) ? 'numbers ' : 'number ') + numbers,
+		after: 'After',
 	},
 
 	workerPage: {

@@ -42,7 +42,7 @@ const shownAttempt = task => Number(param('attempt')) || attemptsOf(task)[0]?.at
 export function watches({ explanation }) {
 	const task = explanation?.items[0];
 	return {
-		explanation: ['task.explain', { ids: [pathId()] }],
+		explanation: ['task.explain', { ids: [pathId()], compact: true }],
 		job: task?.member != null && ['job.get', { id: task.id }],
 		schedule: scheduleWatch(task),
 		output: task && !task.job && outputWatch(task.id, shownAttempt(task)),
@@ -124,7 +124,7 @@ function details(task, job, stage) {
 	return facts([
 		...resultRows(task),
 		[S.command, task.command && h('pre', { tabindex: 0 }, task.command)],
-		...inputRows(task.task),
+		...inputRows(task.task, task.queue),
 		[S.directory, code(cwd)],
 		[
 			S.needs,

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * input.c: uploads and checks stored inputs; the methods input.put and input.get.
+ * input.c: uploads and checks stored inputs; the methods input.put, input.get and input.read.
  */
 #include "config.h"
 
@@ -273,6 +273,8 @@ inputs_check_text(struct zkq_call *call, const char *queue, const char *text)
 
 /* ---- the methods ---- */
 
+#define READ_MAX (1 << 20) /* enough for a script, and small enough for one reply */
+
 static const char *
 check_sha256(const char *text)
 {
@@ -348,4 +350,40 @@ const struct method method_input_get = {
 	    },
 	.run = run_get,
 	.reads = true,
+};
+
+static int
+run_read(struct zkq_call *call, const json_t *request)
+{
+	const size_t size = (size_t)get_count(request, "size");
+	char *data = arena_alloc(&call->arena, size);
+	struct store_client client;
+	struct piece *pieces = NULL;
+	size_t used = 0, len = 0;
+	int count;
+
+	store_client_init(&client, call, get_string(request, "queue"), STORE_READ);
+	int error = input_read_pieces(&client, request, &pieces, &count);
+	for (int i = 0; error == ZKQ_OK && i < count; i++) {
+		error = store_get_piece(&client, pieces[i].sha256, data + used, size - used, &len);
+		used += len;
+	}
+	if (error != ZKQ_OK)
+		return store_fail(&client, error, "input");
+	put_value(call->reply, "data_base64", encode_base64(data, used));
+	return ZKQ_OK;
+}
+
+const struct method method_input_read = {
+	.name = "input.read",
+	.params =
+	    (const struct param[]){
+		{ "queue", PARAM_STRING, .required = true, .check = check_queue_name },
+		{ "sha256", PARAM_STRING, .required = true, .check = check_sha256 },
+		{ "size", PARAM_INTEGER, .required = true, .min = 1, .max = READ_MAX },
+		{ 0 },
+	    },
+	.run = run_read,
+	.reads = true,
+	.console = true,
 };

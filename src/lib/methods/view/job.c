@@ -500,6 +500,7 @@ inspect_job(struct zkq_call *call, const struct found_task *found, void *context
 	put_value(call->reply, "task", copy_members(json_object(), found->object, TASK_MEMBERS));
 	json_object_del(json_object_get(found->object, "job"), "members");
 	view->error = put_progress(call, call->reply, found->object, &view->job);
+	put_string(call->reply, "retry_of", view->job.data.retry_of);
 	view->live = found->task && found->task->is_job ? found->task->job : NULL;
 	view->ends = view->live ? NULL : job_member_states(&view->job);
 	if (view->error == ZKQ_OK && view->job.name[0])
