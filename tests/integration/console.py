@@ -380,7 +380,7 @@ class Console(unittest.TestCase):
             for zone, name in ("Asia/Kolkata", "GMT+5:30"), ("UTC", "UTC"):
                 local = submitted.astimezone(zoneinfo.ZoneInfo(zone))
                 page.wait_for_text(local.strftime("%H:%M:%S by"), name)
-                for selector in "header > :last-child", ".lines time":
+                for selector in "header > a.wide", ".lines time":
                     hours, minutes = map(int, page.text(selector).split(":")[:2])
                     self.assertLess(((hours - local.hour) * 60 + minutes - local.minute) % 1440, 5, selector)
                 page.press("u")
