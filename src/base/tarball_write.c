@@ -635,6 +635,9 @@ find_next(struct tarball_writer *writer, FTS *walk, const char *path)
 static void
 add_tree(struct tarball_writer *writer, const char *path, bool confined)
 {
+	/* The C library may leak a traversal that is closed before its first entry has been read. */
+	if (writer->report->status)
+		return;
 	FTS *walk = fts_open((char *[]){ (char *)path, NULL }, FTS_LOGICAL, compare_names);
 	FTSENT *found;
 
