@@ -316,6 +316,8 @@ class Place(Transcript):
         for name in filter(None, ("node07", SECOND.get(self.page))):
             extra = ("--state-dir=%s/%s" % (self.folder, name), "--work-dir=" + self.folder, *key)
             self.daemons.append(self.cluster.worker(name, slots=4, hosts=self.hosts, queues="default,render", extra=extra))
+        if self.page == "zkq-store.8":
+            self.daemons.append(self.cluster.store(hosts=self.hosts, wait=False))
 
     def prepare(self):
         commands = ["zkq ping --wait=30s", "zkq queue create render"]
@@ -325,6 +327,8 @@ class Place(Transcript):
             code, output = self.bash(command)
             if code != 0:
                 raise AssertionError("%s: %s: %s" % (self.page, command, output))
+        if self.page == "zkq-store.8":
+            self.cluster.wait(lambda: self.daemons[-1].address, SECONDS, "the store is ready")
 
     def real(self, text):
         """The sample's servers and ids replaced with ours."""
@@ -336,7 +340,7 @@ class Place(Transcript):
 
     def address(self, program):
         """Where a daemon serves HTTP, from its znode."""
-        where, field = ("workers", "log") if program == "zkq-worker" else ("candidates", "http")
+        where, field = {"zkq-worker": ("workers", "log"), "zkq-store": ("store", "address")}.get(program, ("candidates", "http"))
         client, folder = self.cluster.client, "/%s/zkq/%s" % (self.page, where)
         return json.loads(client.get("%s/%s" % (folder, min(client.get_children(folder))))[0])[field]
 
