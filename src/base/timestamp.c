@@ -42,17 +42,20 @@ static bool
 parse_zone(const char *text, struct tm *tm, bool utc, int64_t *wall_ms)
 {
 	struct tm offset = { 0 };
+	int64_t fraction_ms = 0;
 
-	if (*text == '.') /* skip fractional seconds, as in our JSON output */
-		text += 1 + strspn(text + 1, "0123456789");
+	/* Our JSON output and proposed commands have milliseconds. Further digits are ignored. */
+	if (*text == '.')
+		for (int unit_ms = 100; *++text >= '0' && *text <= '9'; unit_ms /= 10)
+			fraction_ms += (*text - '0') * unit_ms;
 	if (!*text) {
-		*wall_ms = to_wall_ms(tm, utc);
+		*wall_ms = to_wall_ms(tm, utc) + fraction_ms;
 		return true;
 	}
 	text = *text == 'Z' || *text == '+' || *text == '-' ? strptime(text, "%z", &offset) : NULL;
 	if (!text || *text || labs(offset.tm_gmtoff) >= 24 * 3600)
 		return false;
-	*wall_ms = to_wall_ms(tm, true) - (int64_t)offset.tm_gmtoff * 1000;
+	*wall_ms = to_wall_ms(tm, true) - (int64_t)offset.tm_gmtoff * 1000 + fraction_ms;
 	return true;
 }
 

@@ -139,6 +139,12 @@ START_TEST(parses_future_timestamps)
 	ms = -7;
 	for (size_t i = 0; i < sizeof wrong / sizeof wrong[0]; i++)
 		ck_assert_msg(timestamp_parse_next(wrong[i], true, now_ms, &ms) != NULL && ms == -7, "%s", wrong[i]);
+	int64_t exact_ms;
+
+	ck_assert_ptr_null(timestamp_parse("1970-01-01T00:00:01.2509Z", false, 9000, &exact_ms));
+	ck_assert_int_eq(exact_ms, 1250);
+	ck_assert_ptr_null(timestamp_parse("1970-01-01 00:00:01.5", true, 9000, &exact_ms));
+	ck_assert_int_eq(exact_ms, 1500);
 }
 END_TEST
 
