@@ -61,6 +61,32 @@ class Corrections(unittest.TestCase):
         self.assertIn("are not kept", zkq("retry", "--from=extract", "last", code=1).stderr)
         self.cluster.audit()
 
+    @stories.sanitized
+    def test_changed_successful_stage(self):
+        client, zkq = self.client, self.client.zkq
+        self.cluster.store()
+        pipeline = """{send: data, time-limit: 1m, env: {A: a}, stages: {
+            make: {command: ./make.sh data/, return: made}, copy: {receive: make, shell: cp made copy, return: copy},
+            use: {receive: copy, shell: cat copy; exit 3}}}"""
+        for size in 1, 100000:
+            files = {"p.yaml": pipeline, "make.sh": "#!/bin/sh\necho old >made\n", "data/in": "old" + os.urandom(size).hex()}
+            for name, text in files.items():
+                client.write(name, text)
+            zkq("run", "--file=p.yaml", code=3)
+            for name, old, new, stage in (("p.yaml", "A: a", "A: b", "make"), ("p.yaml", "cp ", "mv ", "copy"),
+                                          ("make.sh", "old", "new", "make"), ("data/in", "old", "new", "make")):
+                self.edit(name, files[name].replace(old, new))
+                self.assertIn("add --from=" + stage, zkq("retry", "--file=p.yaml", "last", code=1).stderr)
+                zkq("retry", "--dry-run", "--as-submitted", "--file=p.yaml", "last")
+                self.edit(name, files[name])
+            # New modification times and limits do not change a result.
+            self.edit("p.yaml", pipeline.replace("1m", "2m").replace("exit 3", "exit 4"))
+            zkq("retry", "-w", "--file=p.yaml", "last", code=4)
+            self.edit("make.sh", files["make.sh"].replace("old", "new"))
+            self.assertIn("make.sh has changed; add --from=make", zkq("retry", "--send=make.sh", "last", code=1).stderr)
+            zkq("retry", "-w", "--send=make.sh", "--from=make", "last", code=4)
+            self.assertEqual(zkq("logs", "--no-header", "last").stdout, "new\n")
+
     def test_pipeline_in_another_directory(self):
         os.mkdir(self.client.path("etl"))
         self.client.write("etl/job.yaml", "stages:\n  only: {command: ./work.sh}\n")

@@ -7,7 +7,6 @@
 #include "cli/cron/apply.h"
 
 #include <fcntl.h>
-#include <ftw.h>
 #include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
@@ -20,7 +19,6 @@
 #include "cli/yaml/describe.h"
 #include "core/util/alloc.h"
 
-#define OPEN_DIRECTORIES_MAX 16        /* for nftw(), which only gets slower in deeper trees */
 #define WORKER_CHECKS_MAX 20           /* each one reads all workers, which would make a large file slow */
 #define NAMED_FILES_MAX 20             /* for each schedule; more would hide its other differences */
 #define COMPARED_BYTES_MAX (256 << 20) /* a larger input is not downloaded only to name its changed files */
@@ -78,38 +76,6 @@ flatten(json_t *fields, const char *prefix, json_t *mapping)
 	}
 }
 
-static int
-on_temporary_file(const char *path, const struct stat *file, int kind, struct FTW *position)
-{
-	remove(path);
-	return 0;
-}
-
-/* Archives that were merged, or packed by another program, have no comparable digest. Packs them again into task. */
-static int
-repack_files(const json_t *files, json_t *task)
-{
-	char *directory = xasprintf("%s/zkq-XXXXXX", getenv("TMPDIR") ? getenv("TMPDIR") : "/var/tmp");
-	const int fd = mkdtemp(directory) ? open(directory, O_RDONLY | O_CLOEXEC) : -1;
-	const int previous_fd = open(".", O_PATH | O_CLOEXEC);
-	json_auto_t *names = json_array();
-	int code = fd >= 0 && fchdir(fd) == 0 ? files_extract(cron_queue, files, fd, names)
-					      : cli_fail_file(EXIT_IO, "create", directory);
-
-	files_set_queue(cron_queue, true);
-	if (code == 0)
-		code = files_send(task, NULL, &(struct option_list){ (const char *[]){ "." }, 1 });
-	if (fchdir(previous_fd) != 0 && code == 0)
-		code = cli_fail_file(EXIT_IO, "return to", "the current directory");
-	if (fd >= 0) {
-		nftw(directory, on_temporary_file, OPEN_DIRECTORIES_MAX, FTW_DEPTH | FTW_PHYS);
-		close(fd);
-	}
-	close(previous_fd);
-	free(directory);
-	return code;
-}
-
 /* Every checkout changes the modification times in an archive, so only the first half of its digest is compared. */
 static int
 summarize_files(json_t *mapping, const char *stage, const json_t *files, void *wanted)
@@ -122,7 +88,8 @@ summarize_files(json_t *mapping, const char *stage, const json_t *files, void *w
 	json_object_foreach (wanted, field, value)
 		repacks &=
 		    !json_is_string(value) || strncmp(json_string_value(value), digest, TARBALL_DIGEST_SIZE / 2) != 0;
-	const int code = repacks ? repack_files(files, task) : 0;
+	/* Archives that were merged, or packed by another program, have no comparable digest. */
+	const int code = repacks ? files_repack(cron_queue, files, task) : 0;
 	if (files_are_sent(files))
 		put_format(mapping, "files", "%.*s", TARBALL_DIGEST_SIZE / 2,
 		    get_string_or(task, "files_digest", "unknown"));
@@ -201,7 +168,7 @@ read_checksums(json_t *mapping, const char *stage, const json_t *files, void *co
 	EACH_ITEM (input, json_object_get(files, "inputs"))
 		if (has_string(input, "as", "archive") && get_count(input, "size") > COMPARED_BYTES_MAX)
 			return EXIT_NO;
-	return files_are_sent(files) ? repack_files(files, task) : 0;
+	return files_are_sent(files) ? files_repack(cron_queue, files, task) : 0;
 }
 
 /*

@@ -9,6 +9,7 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <fnmatch.h>
+#include <ftw.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/mman.h>
@@ -24,6 +25,7 @@
 #define ELF_MAGIC "\177ELF"
 #define BYTE_ORDER_MARK "\xef\xbb\xbf"
 
+#define OPEN_DIRECTORIES_MAX 16 /* for nftw(), which only gets slower in deeper trees */
 #define PROGRESS_TERMINAL_MS 500
 #define PROGRESS_LOG_MS 5000 /* elsewhere, each report takes a line */
 
@@ -518,5 +520,36 @@ files_extract(const char *queue, const json_t *task, int directory_fd, json_t *n
 		code = extract_archive(fd, &target);
 	if (fd >= 0)
 		close(fd);
+	return code;
+}
+
+static int
+on_temporary_file(const char *path, const struct stat *file, int kind, struct FTW *position)
+{
+	remove(path);
+	return 0;
+}
+
+int
+files_repack(const char *queue, const json_t *files, json_t *task)
+{
+	char *directory = xasprintf("%s/zkq-XXXXXX", getenv("TMPDIR") ? getenv("TMPDIR") : "/var/tmp");
+	const int fd = mkdtemp(directory) ? open(directory, O_RDONLY | O_CLOEXEC) : -1;
+	const int previous_fd = open(".", O_PATH | O_CLOEXEC);
+	json_auto_t *names = json_array();
+	int code = fd >= 0 && fchdir(fd) == 0 ? files_extract(queue, files, fd, names)
+					      : cli_fail_file(EXIT_IO, "create", directory);
+
+	files_set_queue(queue, true);
+	if (code == 0)
+		code = files_send(task, NULL, &(struct option_list){ (const char *[]){ "." }, 1 });
+	if (fchdir(previous_fd) != 0 && code == 0)
+		code = cli_fail_file(EXIT_IO, "return to", "the current directory");
+	if (fd >= 0) {
+		nftw(directory, on_temporary_file, OPEN_DIRECTORIES_MAX, FTW_DEPTH | FTW_PHYS);
+		close(fd);
+	}
+	close(previous_fd);
+	free(directory);
 	return code;
 }

@@ -30,6 +30,11 @@ void files_warn_of_hooks(const json_t *object);
 json_t *files_list_sent(const json_t *task);
 /* Unpacks the files that are sent with a task, replacing existing ones, and appends their names to the array names. */
 int files_extract(const char *queue, const json_t *task, int directory_fd, json_t *names);
+/*
+ * Unpacks the sent files of an existing task into a temporary directory, and packs them again into task, which gives
+ * their digest and their checksums. Nothing is uploaded from now on; see files_set_queue().
+ */
+int files_repack(const char *queue, const json_t *files, json_t *task);
 /* Writes an element of a task's "inputs" to the descriptor of a regular file. */
 int files_download_input(const char *queue, const json_t *input, FILE *file);
 /* Returns whether the array has the path, or a pattern that matches it. */

@@ -19,6 +19,7 @@
 #include "cli/submit/files.h"
 #include "cli/submit/job_options.h"
 #include "cli/submit/task_options.h"
+#include "cli/task/stale.h"
 #include "cli/task/wait.h"
 #include "cli/yaml/convert.h"
 #include "core/util/alloc.h"
@@ -58,7 +59,7 @@ static const struct option_row options[] = {
 	{ .name = "as-submitted",
 	    .kind = OPTION_FLAG,
 	    .into = &as_submitted,
-	    .help = "use the sent files although your local copies are newer" },
+	    .help = "keep the sent files and successful stages although you have changed them" },
 	{ .name = "dry-run", .kind = OPTION_FLAG, .into = &dry_run, .help = "show what would run, and change nothing" },
 	{ .letter = 'w',
 	    .name = "wait",
@@ -218,7 +219,7 @@ add_corrections(json_t *request)
 	}
 	state.new_stages = json_incref(json_object_get(definition, "tasks"));
 	state.new_files = file || json_array_size(resent);
-	return code;
+	return code || as_submitted ? code : stale_check(request, items);
 }
 
 /* ---- outcomes ---- */
@@ -238,7 +239,7 @@ print_failure(const json_t *item)
 		cli_message("%s: not retried: %s", id, message);
 }
 
-/* The corrected file may also have changed a stage that does not run. running has the labels of those that do. */
+/* stale_check() cannot know which files a script opens. running has the labels of the stages that run. */
 static void
 print_kept_stages(const json_t *running)
 {
@@ -248,7 +249,7 @@ print_kept_stages(const json_t *running)
 		if (get_string(stage, "label") && !json_object_get(running, get_string(stage, "label")))
 			append_format(list, sizeof list, ", ", "%s", get_string(stage, "label"));
 	if (list[0])
-		cli_message("keeping the results of %s; if you have changed such a stage, it needs --from=STAGE", list);
+		cli_message("keeping the results of %s; to repeat such a stage, use --from=STAGE", list);
 }
 
 static void

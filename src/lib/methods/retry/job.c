@@ -534,7 +534,7 @@ submit_job(const struct rebuild *rebuild, json_t *job, json_t *reply)
 	if (error == ZKQ_OK && (!rebuild->set->dry_run || rebuild->old->named))
 		error = receive_prepare_job(call, rebuild->old->id.queue, job, &plan);
 	describe_job(rebuild, job, rebuild->old->details);
-	delete_members(job, "definition idempotency_key");
+	json_object_del(job, "idempotency_key");
 	if (error != ZKQ_OK || rebuild->set->dry_run)
 		return error;
 	error = job_submit(call, rebuild->old->id.queue, &plan, reply);
