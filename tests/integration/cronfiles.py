@@ -100,6 +100,7 @@ class Files(unittest.TestCase):
         for number, options in enumerate((
                 "./lines.sh", "--commands=items -j1 --max-fails=0", "--file=tasks", "--array=5-9 -n x ./job.sh {}",
                 "-C / ./absent '' ' #' \udcff", "-i binary -eA= -eB='a: b\n' --at-most-once --umask=027 --shell='a\n  b\n'",
+                "--shell='set -e; a\nb'",
                 "--mem=1500000 --gpus=0.5 --mutex=m --limit=l:2 --spread=zone:1 --where=a --where=b -t90s500ms --warn-signal=USR1@5s "
                 "-r2 --retry-on=1-3,timeout --secret=S -p0 --overlap=queue --start-within=1h --near=/eu --preemptible true")):
             self.cron("set s%d --every=300d %s" % (number, options))

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * convert.c: turns each definition into a command line, and passes it to the code of "zkq submit" in the directory of
- * its file. A field therefore always means the same as its option.
+ * its file. A field therefore means the same as its option, except for SHELL_BLOCK_PREFIX.
  */
 #include "config.h"
 
@@ -58,6 +58,8 @@ add_option(struct conversion *conversion, const struct option_row *row, const js
 
 	if (!row->argument)
 		word = xasprintf("--%s", row->name);
+	else if (strcmp(row->name, "shell") == 0 && describe_is_shell_block(value))
+		word = xasprintf("--shell=" SHELL_BLOCK_PREFIX "%s", value);
 	else if (has_word("FILE DIR", row->argument) && value[0] != '/' && !is_on_worker &&
 	    !is_local(conversion, entry))
 		word = xasprintf("--%s=%s/%s", row->name, get_string(entry, "directory"), value);

@@ -61,12 +61,33 @@ decode_member(const json_t *object, const char *key)
 	return text;
 }
 
+bool
+describe_is_shell_block(const char *text)
+{
+	const char *newline = strchr(text, '\n');
+
+	return newline && newline[1];
+}
+
+/* Returns the value of the field "shell" that yields these arguments, or NULL. */
+static const char *
+find_shell_field(json_t *argv)
+{
+	const char *program, *option, *text;
+
+	if (json_unpack(argv, "[sss!]", &program, &option, &text) != 0 || strcmp(program, "/bin/sh") != 0 ||
+	    strcmp(option, "-c") != 0)
+		return NULL;
+	if (!describe_is_shell_block(text))
+		return text;
+	return has_prefix(text, SHELL_BLOCK_PREFIX) ? text + strlen(SHELL_BLOCK_PREFIX) : NULL;
+}
+
 static void
 describe_command(const json_t *task, json_t *mapping)
 {
 	json_auto_t *argv = json_array();
-	const char *program, *option;
-	json_t *text;
+	const char *program;
 
 	json_array_extend(argv, json_object_get(task, "argv"));
 	EACH_ITEM (word, json_object_get(task, "argv_base64")) {
@@ -78,9 +99,10 @@ describe_command(const json_t *task, json_t *mapping)
 		return;
 	if (get_bool(task, "script") && !has_prefix(program, "./"))
 		json_array_set_new(argv, 0, json_sprintf("./%s", program));
-	if (json_unpack(argv, "[sso!]", &program, &option, &text) == 0 && strcmp(program, "/bin/sh") == 0 &&
-	    strcmp(option, "-c") == 0)
-		json_object_set(mapping, "shell", text);
+	const char *shell = find_shell_field(argv);
+
+	if (shell)
+		put_value(mapping, "shell", json_string_nocheck(shell));
 	else if (get_bool(task, "script") || program[0] == '/' || !strpbrk(program, "/."))
 		json_object_set(mapping, "command", argv);
 	else

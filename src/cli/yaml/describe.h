@@ -10,6 +10,11 @@
 /* The members of a task that carry its files. */
 #define FILE_MEMBERS "files_base64 files_digest inputs"
 
+/* The start of the command for a field "shell" of several lines. It adds no line, so the shell's messages fit. */
+#define SHELL_BLOCK_PREFIX "set -e; "
+
+/* Returns whether a shell command has several lines. */
+bool describe_is_shell_block(const char *text);
 /* Adds the fields of a task to mapping. */
 void describe_task(const json_t *task, json_t *mapping);
 /* Returns the new mapping of a valid schedule record. Records with the same meaning give equal mappings. */
