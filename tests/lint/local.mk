@@ -2,7 +2,7 @@
 # Instrumented objects call their runtime library, which the checks would report.
 if !SANITIZERS
 if !COVERAGE
-TESTS += %D%/manual %D%/run %D%/selftest
+TESTS += %D%/manual %D%/run %D%/selftest %D%/version
 endif
 endif
 
@@ -34,4 +34,5 @@ EXTRA_DIST += \
 	%D%/selftest \
 	%D%/transactions \
 	%D%/units \
+	%D%/version \
 	%D%/words
