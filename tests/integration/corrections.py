@@ -87,6 +87,13 @@ class Corrections(unittest.TestCase):
             zkq("retry", "-w", "--send=make.sh", "--from=make", "last", code=4)
             self.assertEqual(zkq("logs", "--no-header", "last").stdout, "new\n")
 
+    def test_script_of_several_stages(self):
+        self.client.write("p.yaml", "stages: {a: {command: ./job.sh 0}, b: {after: a, command: ./job.sh 3}}")
+        self.client.write("job.sh", "#!/bin/sh\nexit $1\n")
+        self.client.zkq("run", "--file=p.yaml", code=3)
+        self.edit("job.sh", "#!/bin/sh\n")
+        self.assertIn("stage a keeps its result from the old job.sh", self.client.zkq("retry", "-w", "--send=job.sh", "last").stderr)
+
     def test_pipeline_in_another_directory(self):
         os.mkdir(self.client.path("etl"))
         self.client.write("etl/job.yaml", "stages:\n  only: {command: ./work.sh}\n")

@@ -12,6 +12,7 @@
 
 #include "base/exit_codes.h"
 #include "base/tarball.h"
+#include "base/words.h"
 #include "cli/common/task_view.h"
 #include "cli/submit/files.h"
 #include "core/util/alloc.h"
@@ -107,6 +108,19 @@ read_replaced_files(const char *queue, json_t *old, const json_t *new)
 	return code;
 }
 
+/* A script that serves several stages is usually corrected for one that runs. */
+static bool
+runs_script(const json_t *job, const char *name)
+{
+	EACH_ITEM (stage, json_object_get(job, "stages")) {
+		const char *program = json_string_value(get_element(json_object_get(stage, "task"), "argv", 0));
+
+		if (program && has_prefix(program, "./") && strcmp(program + strlen("./"), name) == 0)
+			return true;
+	}
+	return false;
+}
+
 static int
 refuse_stage(const json_t *item, const json_t *task, const char *what)
 {
@@ -141,8 +155,13 @@ check_stage(const json_t *item, const json_t *new_job, size_t index, bool has_ne
 	json_object_foreach (named, name, checksum) {
 		const json_t *earlier = json_object_get(json_object_get(old_files, "checksums"), name);
 
-		if (code == 0 && earlier && !json_equal(earlier, checksum))
+		if (code || !earlier || json_equal(earlier, checksum))
+			continue;
+		if (!runs_script(new_job, name))
 			return refuse_stage(item, old, name);
+		if (!settings.quiet)
+			cli_message("warning: stage %s keeps its result from the old %s; --from=%s would repeat it",
+			    get_string(old, "label"), name, get_string(old, "label"));
 	}
 	return code;
 }
