@@ -37,6 +37,7 @@ struct session {
 	bool owns_backend;
 	int64_t announced_session; /* the session that owns the announcement; 0 = none */
 	bool started;              /* on_ready has been called */
+	bool awaits_tree;          /* the tree was missing, and has not been readable since */
 	int64_t expiry_ms;         /* while disconnected: when the session may expire; otherwise NEVER */
 	unsigned keys_generation;
 	char keys_digest[TRUST_MAC_SIZE]; /* of the access keys under which the tokens were published */
@@ -235,9 +236,13 @@ run_pass(struct session *session)
 	const struct zk_reply *root = call_get(call, node_plain(NODE_ROOT), REC_ROOT);
 	int error = call_await_optional(call, store);
 
+	/* 'zkq admin init' creates the znodes first, and then sets their ACLs. */
+	if (error == ZKQ_ENOAUTH && session->awaits_tree && !session->handle->broken)
+		return postpone(session, "the new tree does not admit this instance; it needs the access key 'store'");
 	if (error != ZKQ_OK)
 		return error;
-	if (store->rc == RC_NONODE || !has_record(root) || root->record.root.format != TREE_FORMAT) {
+	session->awaits_tree = store->rc == RC_NONODE || !has_record(root) || root->record.root.format != TREE_FORMAT;
+	if (session->awaits_tree) {
 		session->announced_session = 0;
 		return postpone(session,
 		    "the tree is missing or incomplete: run 'zkq admin init', and start a dispatcher");

@@ -117,6 +117,12 @@ struct zk {
 	bool keys_in_flight; /* a request for the root znode is in flight */
 	bool format_ok;      /* the root has been read, and is either missing or in a supported format */
 	/*
+	 * The watch on a missing root is unreliable: only its creator can read a new root, and servers with the fix for
+	 * CVE-2024-23944 withhold the event from other clients. So the root is read again before a znode is created,
+	 * and after a reply shows that one exists.
+	 */
+	bool root_missing;
+	/*
 	 * The next request for the root: GET; EXISTS, to set a watch if it is missing; or ACL, if we have access keys.
 	 */
 	enum zk_request_kind keys_request;
@@ -192,6 +198,14 @@ keys_current(const struct zk *zk)
 }
 
 static void
+recheck_root(struct zk *zk)
+{
+	zk->keys_known = false;
+	zk->keys_retry_ms = 0;
+	mailbox_wake(zk->box);
+}
+
+static void
 close_soon(struct zk *zk, const char *why)
 {
 	if (zk->phase != PHASE_OPEN)
@@ -217,7 +231,13 @@ set_trust(struct zk *zk, enum tree_trust trust)
 	 * root's ACL. So report that result only when it is seen twice in a row.
 	 */
 	const bool confirmed = trust != TREE_FOREIGN || zk->trust == TREE_FOREIGN;
+	const bool is_new = zk->root_missing;
 
+	zk->root_missing = false;
+	if (is_new && trust == TREE_LOCKED) {
+		zk->keys_retry_ms = zk_now_ms() + RECHECK_PAUSE_MS; /* its creator has yet to add the limited keys */
+		return;
+	}
 	zk->trust = trust;
 	zk->keys_known = is_accepted(zk, trust);
 	zk->refusal = !zk->keys_known && confirmed ? trust : TREE_UNCHECKED;
@@ -279,6 +299,7 @@ on_root_reply(struct zk *zk, const struct flight *flight)
 		zk->keys_request = REQ_EXISTS;
 	} else if (flight->rc == RC_NONODE && flight->kind == REQ_EXISTS) {
 		set_trust(zk, TREE_UNCHECKED);
+		zk->root_missing = true;
 	} else if (flight->rc != RC_OK && flight->rc != RC_NONODE) {
 		set_trust(zk, *zk->auth ? TREE_LOCKED : TREE_UNCHECKED);
 	} /* Otherwise the root was created or deleted between two requests, and will be read again. */
@@ -310,6 +331,8 @@ report_reply(struct zk *zk, struct flight *flight)
 		session_free_flight(flight);
 		return;
 	}
+	if (zk->root_missing && (flight->rc == RC_OK || flight->rc == RC_NOAUTH))
+		recheck_root(zk);
 	if (flight->rc == RC_OK) {
 		raw.stat = flight->stat;
 		raw.data = flight->data;
@@ -417,6 +440,8 @@ zk_send(struct zk *zk, uint64_t cookie, const struct raw_request *raw)
 	flight->cookie = cookie;
 	flight->kind = raw->kind;
 	flight->bytes = request_bytes(raw);
+	if (zk->root_missing && flight->bytes > 0 && creates_znode(raw))
+		recheck_root(zk);
 	if (flight->bytes == 0) {
 		refuse_request(zk, flight, RC_INVALID);
 	} else if (!zk->connected) {
@@ -892,14 +917,6 @@ zk_new_session(struct zk *zk)
 		refuse_queued(zk);
 		close_soon(zk, "closed");
 	}
-}
-
-static void
-recheck_root(struct zk *zk)
-{
-	zk->keys_known = false;
-	zk->keys_retry_ms = 0;
-	mailbox_wake(zk->box);
 }
 
 void

@@ -278,3 +278,29 @@ class Failover(TeamCase):
                 self.announce("b", [200, None], hashlib.sha256(ssl.PEM_cert_to_DER_cert(file.read())).hexdigest())
             self.send()
             self.assertEqual(wrong.requests, 0)
+
+
+class BeforeTheTree(TeamCase):
+    def test_waiting_daemons_use_the_keys_of_the_new_tree(self):
+        """Their limited keys cannot read the root when it is created, so ZooKeeper withholds that watch event."""
+        with Cluster() as cluster:
+            self.cluster, self.keys = cluster, cluster.folder + "/keys/"
+            cluster.environment["ZKQ_CONFIG"] = cluster.folder + "/zkq.conf"
+            open(cluster.environment["ZKQ_CONFIG"], "wb").close()
+            self.zkq(None, "admin", "init", "--keep-tree")
+            cluster.client.add_auth("digest", self.secret("admin"))
+            store, worker = cluster.store(wait=False), cluster.worker("w1")
+            cluster.wait(lambda: "tree" in store.log() and "tree" in worker.log(), 60, "the daemons wait")
+            store.suspend()
+            self.zkq(None, "admin", "init")
+            # The store finds its znode as it is in the middle of that command.
+            acl, _ = cluster.client.get_acls("/zkq/store")
+            cluster.client.set_acls("/zkq/store", [entry for entry in acl if entry.id.id.startswith("admin:")])
+            store.signal(signal.SIGCONT)
+            cluster.wait(lambda: "does not admit" in store.log(), 60, "the store keeps waiting")
+            cluster.client.set_acls("/zkq/store", acl)
+            cluster.dispatcher("d1")
+            cluster.ready(1)
+            cluster.wait(lambda: store.address, 60, "the store is ready")
+            self.assertIn("0 errors", self.zkq(None, "admin", "fsck"))
+            self.zkq(None, "run", "--send", write_large_file(cluster), "--", "true")

@@ -699,8 +699,8 @@ START_TEST(creates_wait_for_the_keys)
 	next_is(REQ_GET, false, RC_OK, NULL);
 	next_is(REQ_EXISTS, true, RC_NONODE, NULL);
 	ck_assert_int_eq(zk_keys(zk)->count, 0);
-	next_is(REQ_MULTI, false, RC_OK, NULL);
-	next_is(REQ_GET, false, RC_OK, NULL);
+	next_is(REQ_MULTI, false, RC_NONODE, NULL);
+	next_is(REQ_GET, false, RC_NONODE, NULL);
 	ck_assert_int_eq(out_count, 0);
 	/* It is made, and at once changed. */
 	root_changes++;
@@ -721,7 +721,47 @@ START_TEST(creates_wait_for_the_keys)
 	ck_assert_int_eq(zk_keys(zk)->count, 2);
 	next_is(REQ_GET, true, RC_NOAUTH, NULL);
 	next_is(REQ_MULTI, false, RC_OK, NULL);
-	expect("ooooDco");
+	expect("oxxoDco");
+	end("");
+}
+END_TEST
+
+START_TEST(root_appears_without_a_watch_event)
+{
+	root = "/zkq";
+	begin();
+	next_is(REQ_GET, true, RC_NONODE, NULL);
+	next_is(REQ_EXISTS, true, RC_NONODE, NULL);
+	if (_i == 1) {
+		send_get();
+		next_is(REQ_GET, false, RC_OK, NULL);
+		wait_for(1, &out_count);
+	}
+	send_create();
+	next_is(REQ_GET, true, RC_OK, "{\"v\":1,\"format\":2,\"keys\":{\"admin\":[\"admin:new\"]}}");
+	ck_assert_int_eq(zk_keys(zk)->count, 1);
+	next_is(REQ_MULTI, false, RC_OK, NULL);
+	expect(_i == 1 ? "oo" : "o");
+	end("");
+}
+END_TEST
+
+START_TEST(new_root_is_refused_only_at_the_second_check)
+{
+	root = "/zkq";
+	begin();
+	zk_set_auth(zk, "digest:b:2");
+	zk_set_accept(zk, ZK_ACCEPT_CLOSED);
+	next_is(REQ_GET, true, RC_NONODE, NULL);
+	next_is(REQ_EXISTS, true, RC_NONODE, NULL);
+	root_changes++;
+	for (int check = 0; check < 2; check++) {
+		ck_assert_int_eq(zk_refusal(zk), TREE_UNCHECKED);
+		zk_dispatch(zk);
+		wait_for(1, &out_count);
+		next_is(REQ_GET, true, RC_NOAUTH, NULL);
+	}
+	ck_assert_int_eq(zk_refusal(zk), TREE_LOCKED);
 	end("");
 }
 END_TEST
@@ -902,6 +942,8 @@ main(void)
 	tcase_add_test(cases, requests_in_flight_are_limited);
 	tcase_add_test(cases, dispatch_is_bounded);
 	tcase_add_test(cases, creates_wait_for_the_keys);
+	tcase_add_test(cases, new_root_is_refused_only_at_the_second_check);
+	tcase_add_loop_test(cases, root_appears_without_a_watch_event, 0, 2);
 	tcase_add_test(cases, held_requests_do_not_reach_an_unchecked_tree);
 	tcase_add_test(cases, tree_of_another_format);
 	tcase_add_test(cases, no_write_to_another_format);
