@@ -6,6 +6,7 @@
 
 #include <errno.h>
 #include <locale.h>
+#include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -50,7 +51,9 @@ static const struct command *const commands[] = { EACH_COMMAND(LIST) };
 #define COMMANDS ((int)(sizeof commands / sizeof commands[0]))
 
 /* "zkq help TOPIC" shows the manual page zkq-TOPIC. */
-#define TOPICS "cookbook install jobs yaml hooks guarantees python workflows http api znodes"
+#define GUIDE_TOPICS "cookbook install kubernetes jobs yaml hooks guarantees"
+#define PROGRAMMING_TOPICS "python workflows http api znodes"
+#define TOPICS GUIDE_TOPICS " " PROGRAMMING_TOPICS
 
 /* tests/lint/options checks that this text names every command, and that it fits on a screen. */
 static void
@@ -94,7 +97,7 @@ print_all_commands(void)
 	    stdout);
 	for (int i = 0; i < COMMANDS; i++)
 		printf("  %-17s  %s\n", commands[i]->name, commands[i]->about);
-	fputs("\nTopics: " TOPICS "\nManual: zkq(1), zkq(7)\n", stdout);
+	fputs("\nTopics: " GUIDE_TOPICS "\n        " PROGRAMMING_TOPICS "\nManual: zkq(1), zkq(7)\n", stdout);
 }
 
 /* Returns whether word is the command name, or its first word, as "queue" is for "queue pause". */
@@ -393,6 +396,7 @@ show_topic(const char *topic)
 		free(joined);
 	}
 	snprintf(page, sizeof page, "zkq-%s", topic);
+	signal(SIGPIPE, SIG_DFL);
 	execlp("man", "man", page, (char *)NULL);
 	fprintf(stderr, "zkq: cannot show the manual page %s: man: %s; install the package man-db\n", page,
 	    strerror(errno));

@@ -298,7 +298,7 @@ print_next_steps(void)
 {
 	if (geteuid() == 0 && !settings.auth_file && !settings.config)
 		admin_key_print(
-		    "\nNext: sudo systemctl start zkq-dispatcher zkq-worker\n"
+		    "\nNext: sudo systemctl enable --now zkq-dispatcher zkq-worker\n"
 		    "For large files, on one machine: sudo systemctl enable --now zkq-store\n"
 		    "On other machines: install zkq, copy /etc/zkq with its permissions, and start the daemons.\n"
 		    "A machine that only runs a worker needs no key but keys/worker.\n");

@@ -120,11 +120,11 @@ find_daemon(const char *name, char path[PATH_MAX])
 	    dev.bin, dev.bin, SBINDIR);
 }
 
-/* Apache's releases have the server's jar in lib; Hadoop distributions have it in the top directory. */
+/* Apache's releases have the server's jar in lib, Kafka in libs, and Hadoop distributions in the top directory. */
 static bool
 has_zookeeper_jar(const char *home)
 {
-	char *pattern = xasprintf("%s/{lib/,}zookeeper*.jar", home);
+	char *pattern = xasprintf("%s/{lib/,libs/,}zookeeper*.jar", home);
 	glob_t matches = { 0 };
 	const bool found = glob(pattern, GLOB_BRACE, NULL, &matches) == 0;
 
@@ -145,7 +145,7 @@ find_zookeeper(void)
 			    "ZOOKEEPER_HOME: no zookeeper*.jar in %s or %s/lib; set it to an unpacked binary release "
 			    "of ZooKeeper",
 			    home, home);
-		dev.classes = xasprintf("%s/*:%s/lib/*", absolute, absolute);
+		dev.classes = xasprintf("%s/*:%s/lib/*:%s/libs/*", absolute, absolute, absolute);
 	} else if (access(DEBIAN_JAR, R_OK) == 0) {
 		dev.classes = xstrdup(DEBIAN_CLASSES);
 	} else {

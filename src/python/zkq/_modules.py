@@ -39,8 +39,8 @@ def import_cloudpickle() -> Any:
         import cloudpickle
     except ImportError:
         raise ImportError(
-            "zkq.Executor needs cloudpickle on this machine: apt-get install python3-cloudpickle, or pip install "
-            "cloudpickle",
+            "zkq.Executor needs cloudpickle on this machine: install the package python3-cloudpickle, or run "
+            "'pip install cloudpickle'",
             name="cloudpickle",
         ) from None
     return cloudpickle
