@@ -86,11 +86,19 @@ class Unpacked(ArchiveCase):
         self.shell("cp /usr/share/java/zookeeper.jar server/lib/zookeeper-3.jar")
         program = "import zkq; print(zkq.Executor().submit(pow, 2, 10).result())"
         self.assertIn("1024\n", self.shell(f"{dev} {sys.executable} -c '{program}'"))
+        self.shell(f"mv server/lib server/libs; {dev} true")
         self.assertIn("ZKQ-INSTALL(7)", self.shell("zkq/bin/zkq help install"))
+        self.assertIn("ZKQ-KUBERNETES(7)", self.shell("zkq/bin/zkq help kubernetes"))
+        self.assertEqual(self.shell("zkq/bin/zkq help cookbook | true"), "")
         for package in "inih jansson libcurl libevent libzlib nettle openssl uthash yaml zookeeper".split():
             self.shell(f"ls zkq/share/doc/zkq/licenses/{package}*/*")
         # A library must not load its configuration or modules from a directory that another user could create.
         self.shell(f"grep -rlF {find_built('x86_64')} zkq", 1)
+
+    def test_install_copies_only_the_files_of_the_archive(self):
+        self.unpack("original")
+        self.shell("""cp -a original 'in use'; mkdir 'in use/keys'; touch 'in use/keys/admin' 'in use/bin/ls'
+            DESTDIR=root 'in use/install'; diff -r --no-dereference original root/opt/zkq""")
 
 
 class Systemd(unittest.TestCase):
