@@ -77,6 +77,16 @@ class Completion(unittest.TestCase):
                 self.assertEqual(shell.complete("zkq logs --name n%02d\t" % number)[-1], "n%02d%s" % (number, name))
         self.assertFalse(os.path.exists(self.cluster.folder + "/hacked"))
 
+    def test_queues_take_turns(self):
+        """Each long queue has more tasks than are offered, all of them in its open segment."""
+        self.start()
+        for queue, count in ("first", 250), ("middle", 2), ("third", 250):
+            self.zkq("queue", "create", queue)
+            self.cluster.submit_many([{"noop": True, "name": "%s-%d" % (queue, number)} for number in range(count)],
+                                     "-Q", queue)
+        newest = {"%s-%d" % (queue, number) for queue in ("first", "third") for number in range(151, 250)}
+        self.assertEqual(self.offered("zkq logs --name "), newest | {"middle-0", "middle-1"})
+
     def test_many_tasks(self):
         self.start()
         tasks = [{"noop": True, "name": "task-%d" % number} for number in range(2500)]

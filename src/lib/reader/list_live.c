@@ -60,6 +60,19 @@ compare_segments(const void *a, const void *b)
 	return (one->seg > other->seg) - (one->seg < other->seg);
 }
 
+/* Returns the segments of the queue, the oldest first. The caller frees the array. */
+static const struct segment **
+sorted_segments(const struct queue *queue)
+{
+	const struct segment **segments = xcalloc(HASH_COUNT(queue->segments), sizeof *segments);
+	size_t count = 0;
+
+	for (const struct segment *segment = queue->segments; segment; segment = segment->hh.next)
+		segments[count++] = segment;
+	qsort(segments, count, sizeof *segments, compare_segments);
+	return segments;
+}
+
 /* Counts a task that may match, and keeps it unless it is certainly beyond the limit. */
 static void
 add_candidate(struct candidates *candidates, const struct task *task)
@@ -85,12 +98,9 @@ add_candidate(struct candidates *candidates, const struct task *task)
 static void
 add_queue(struct candidates *candidates, const struct queue *queue)
 {
-	const struct segment **segments = xcalloc(HASH_COUNT(queue->segments), sizeof *segments);
-	size_t count = 0;
+	const struct segment **segments = sorted_segments(queue);
+	const size_t count = HASH_COUNT(queue->segments);
 
-	for (const struct segment *segment = queue->segments; segment; segment = segment->hh.next)
-		segments[count++] = segment;
-	qsort(segments, count, sizeof *segments, compare_segments);
 	for (int priority = PRIORITY_MAX; priority >= PRIORITY_MIN; priority--)
 		for (size_t i = 0; i < count; i++)
 			for (uint32_t k = 0; k < segments[i]->task_count; k++) {
@@ -102,32 +112,58 @@ add_queue(struct candidates *candidates, const struct queue *queue)
 	free(segments);
 }
 
-static int
-compare_newest_first(const void *a, const void *b)
-{
-	const struct segment *one = *(const struct segment *const *)a, *other = *(const struct segment *const *)b;
-	const uint32_t one_age = one->queue->tail_seg - one->seg, other_age = other->queue->tail_seg - other->seg;
+/* Iterates over the tasks of one queue, the newest first. */
+struct queue_cursor {
+	const struct segment **segments; /* from sorted_segments() */
+	size_t segment;                  /* index of the current segment; initially their number */
+	uint32_t remaining;              /* tasks of the current segment that have not been visited */
+};
 
-	return (one_age > other_age) - (one_age < other_age);
+/* Returns the next task that may match, or NULL. */
+static const struct task *
+cursor_next(struct queue_cursor *cursor, const struct filter *filter)
+{
+	while (cursor->remaining > 0 || cursor->segment > 0) {
+		if (cursor->remaining == 0) {
+			cursor->remaining = cursor->segments[--cursor->segment]->task_count;
+			continue;
+		}
+		const struct task *task = cursor->segments[cursor->segment]->tasks[--cursor->remaining];
+
+		if (may_match(filter, task))
+			return task;
+	}
+	return NULL;
 }
 
-/* Visits the newest tasks of every queue first, so that a long queue does not fill a limited list. */
+/* Takes the newest remaining task from each queue in turn, so that a long queue does not fill a limited list. */
 static void
 add_newest_first(struct candidates *candidates, const struct queue *const *queues)
 {
-	const struct segment **segments = NULL;
+	struct queue_cursor *cursors = NULL;
 	int count = 0, room = 0;
 
-	for (; *queues; queues++)
-		for (const struct segment *segment = (*queues)->segments; segment; segment = segment->hh.next)
-			*(const struct segment **)array_add(&segments, &count, &room, sizeof *segments) = segment;
-	if (count)
-		qsort(segments, (size_t)count, sizeof *segments, compare_newest_first);
-	for (int i = 0; i < count; i++)
-		for (uint32_t k = segments[i]->task_count; k-- > 0;)
-			if (may_match(&candidates->list->filter, segments[i]->tasks[k]))
-				add_candidate(candidates, segments[i]->tasks[k]);
-	free(segments);
+	for (; *queues; queues++) {
+		struct queue_cursor *cursor = array_add(&cursors, &count, &room, sizeof *cursors);
+
+		*cursor = (struct queue_cursor){ sorted_segments(*queues), HASH_COUNT((*queues)->segments), 0 };
+	}
+	while (count > 0) {
+		int kept = 0;
+
+		for (int i = 0; i < count; i++) {
+			const struct task *task = cursor_next(&cursors[i], &candidates->list->filter);
+
+			if (task) {
+				add_candidate(candidates, task);
+				cursors[kept++] = cursors[i];
+			} else {
+				free(cursors[i].segments);
+			}
+		}
+		count = kept;
+	}
+	free(cursors);
 }
 
 static void
