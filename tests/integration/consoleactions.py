@@ -298,3 +298,85 @@ class LimitedKeys(teams.TeamCase):
             page.visit("/worker/w1", "Version", "Live tasks")
             self.assertNotIn("sales", page.text())
             self.assertEqual(page.texts(".notice"), [])
+
+
+class EveryAction(teams.TeamCase):
+    """Sends each action as its confirmation does, also where the page would not offer the button."""
+
+    def prepare(self):
+        """Returns the request of each method, and a function that tells whether it has taken effect."""
+        cluster, queue = self.cluster, {"queue": "render"}
+        self.start()
+        cluster.worker("w2")
+        cluster.ready(2)
+        retried, dismissed = (submit_and_wait(cluster, "-Q", "render", *FAIL) for _ in range(2))
+        cancelled, held, released = (self.submit(None, "render", *hold, "--where=rack==r8", "true")
+                                     for hold in ([], [], ["--hold"]))
+        for name in "run", "pause", "resume":
+            zkq(cluster, "cron", "set", "-Q", "render", name, RARELY, "true")
+        for command in ("cron pause -Q render resume", "queue pause sales", "queue set render --max-running=3",
+                        "limit set database 2", "worker drain w2"):
+            zkq(cluster, *command.split())
+
+        def find(kind, name):
+            return next(item for item in items(cluster, kind, "list") if item["name"] == name)
+
+        return {
+            "task.retry": ({"ids": [retried]}, lambda: "retried_as" in status(cluster, retried)),
+            "task.discard": ({"ids": [dismissed]},
+                             lambda: dismissed not in zkq(cluster, "retry", "--failed", "--dry-run", "--json")),
+            "task.cancel": ({"ids": [cancelled]}, lambda: status(cluster, cancelled)["state"] == "cancelled"),
+            "task.hold": ({"ids": [held]}, lambda: status(cluster, held)["state"] == "held"),
+            "task.release": ({"ids": [released]}, lambda: status(cluster, released)["state"] == "waiting"),
+            "schedule.run": (dict(queue, name="run"), lambda: items(cluster, "status", "-a", "--schedule=run")),
+            "schedule.pause": (dict(queue, name="pause"), lambda: find("cron", "pause")["paused"]),
+            "schedule.resume": (dict(queue, name="resume"), lambda: not find("cron", "resume")["paused"]),
+            "queue.pause": (queue, lambda: find("queue", "render")["paused"]),
+            "queue.resume": ({"queue": "sales"}, lambda: not find("queue", "sales")["paused"]),
+            "queue.set": (dict(queue, max_running=0), lambda: not find("queue", "render")["max_running"]),
+            "limit.remove": ({"name": "database"}, lambda: not items(cluster, "limit", "list")),
+            "worker.drain": ({"workers": ["w1"]}, lambda: "drain" in find("worker", "w1")),
+            "worker.resume": ({"workers": ["w2"]}, lambda: "drain" not in find("worker", "w2")),
+        }
+
+    @stories.slow
+    def test_keys_and_outage(self):
+        browser.skip_unless_installed()
+        with self.begin("read", own_server=True) as cluster, Browser() as page:
+            actions, web = self.prepare(), start_web(cluster, "--allow-actions")
+
+            def sign_in(key):
+                page.sign_in(web.origin + "/#key=digest:" + self.secret(key))
+
+            def perform(methods, *outcome):
+                for method in sorted(methods):
+                    page.run("importModule('outcomes.js').then(({ perform }) => perform(...arguments))",
+                             method, method, [actions[method][0]])
+                    take_outcome(page, method, *outcome)
+
+            def in_effect():
+                return {method for method, (_, check) in actions.items() if check()}
+
+            sign_in("admin")
+            self.assertCountEqual(actions, page.run("return importModule('strings.js').then(({ T }) => T.actions.verbs)"))
+            cluster.ensemble.kill_server(cluster.ensemble.servers[0])
+            page.wait_for_text("ZooKeeper is not responding.")
+            perform(actions, "failed.", "ZooKeeper")
+            cluster.ensemble.start()
+            page.visit("/schedules", "3 schedules")
+            cluster.ready(2)
+
+            allowed = {
+                "read": set(),
+                "sales": {"queue.resume"},
+                "render": {"queue.pause"} | {method for method in actions if method.startswith(("task.", "schedule."))},
+                "admin": set(actions),
+            }
+            done = set()
+            for key, methods in allowed.items():
+                sign_in(key)
+                perform(set(actions) - methods, "failed.")
+                self.assertEqual(in_effect(), done, key)
+                perform(methods - done, ": done.")
+                done |= methods
+                cluster.wait(lambda: in_effect() == done, 60, "the actions of key %s have taken effect" % key)
