@@ -185,7 +185,7 @@ def schedules(table, quick):
         arena.ensemble.halt()
         told = arena.audit()["servers"][0]["schedules"]     # valid: no instant twice, none early
     table.part("schedules: %s in ten queues, three servers that restart" % format(count, ",d"))
-    table.add("zkq cron import, ten at once", imported, "s")
+    table.add("zkq cron import and apply, ten at once", imported, "s")
     table.add("the servers are back, and all is settled after", settled, "s")
     for words, seconds in looks.items():
         table.add("zkq " + words, seconds, "s")
