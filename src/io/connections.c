@@ -6,16 +6,18 @@
 
 #include "io/connections.h"
 
+#include <errno.h>
 #include <event2/buffer.h>
 #include <event2/bufferevent.h>
 #include <event2/event.h>
 #include <event2/listener.h>
+#include <fcntl.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/param.h>
 #include <sys/socket.h>
 #include <sys/stat.h>
+#include <unistd.h>
 #include <utlist.h>
 
 #include "core/util/alloc.h"
@@ -25,9 +27,10 @@
 
 #define SWEEP_S 1
 #define ACCEPT_PAUSE_US 100000
+#define DISCARD_BYTES (1 << 20) /* for each read */
 
 enum connection_state {
-	IDLE,      /* no complete request has arrived */
+	IDLE,      /* waiting for the headers of a request, or lingering */
 	ANSWERING, /* a response is being prepared or written */
 	HELD,      /* like ANSWERING, but without a time limit and not dropped for new ones */
 	STATES
@@ -42,7 +45,8 @@ struct connection {
 	ino_t inode;
 	enum connection_state state;
 	int64_t since_ms;
-	size_t received; /* bytes since then */
+	size_t received;      /* see connections_receiving() */
+	struct event *linger; /* if set, fd is a duplicate that this module owns, and there are no buffers */
 	int requests;
 	const struct evbuffer *input, *output; /* evhttp may have freed them, unless is_connected() */
 	struct http_framing framing;
@@ -83,6 +87,10 @@ static void
 forget_connection(struct connections *c, struct connection *connection)
 {
 	unlink_connection(c, connection);
+	if (connection->linger) {
+		event_free(connection->linger);
+		close(connection->fd);
+	}
 	free(connection);
 }
 
@@ -231,8 +239,7 @@ drop_late(struct connections *c, enum connection_state state, int64_t limit_ms)
 	struct connection *connection, *next;
 
 	DL_FOREACH_SAFE (c->lists[state], connection, next)
-		if (clock_boot_ms() - connection->since_ms >=
-		    limit_ms + (int64_t)(connection->received / UPLOAD_BYTES_PER_MS))
+		if (clock_boot_ms() - connection->since_ms >= limit_ms)
 			drop_connection(c, connection);
 }
 
@@ -325,14 +332,14 @@ connections_framing(struct connections *c, const struct evbuffer *buffer)
 }
 
 void
-connections_received(struct connections *c, const struct evbuffer *input, size_t len, size_t kept_max)
+connections_receiving(struct connections *c, int fd, size_t len)
 {
-	struct connection *connection, *largest = c->lists[IDLE];
+	struct connection *connection, *largest = c->lists[HELD];
 	size_t total = 0;
 
-	DL_FOREACH (c->lists[IDLE], connection) {
-		if (connection->input == input)
-			connection->received = MIN(connection->received + len, kept_max);
+	DL_FOREACH (c->lists[HELD], connection) {
+		if (connection->fd == fd)
+			connection->received = len;
 		if (connection->received > largest->received)
 			largest = connection;
 		total += connection->received;
@@ -382,6 +389,37 @@ connections_answered(struct connections *c, int fd)
 		return;
 	unlink_connection(c, connection);
 	enter_state(c, connection, IDLE);
+	connection->framing = (struct http_framing){ 0 };
+}
+
+/* With MSG_TRUNC, TCP drops the data in the kernel, so it is neither copied nor decrypted. */
+static void
+on_unwanted_input(evutil_socket_t fd, short what, void *context)
+{
+	static char unused[DISCARD_BYTES];
+	const ssize_t len = recv(fd, unused, sizeof unused, MSG_TRUNC | MSG_DONTWAIT);
+
+	(void)what;
+	if (len == 0 || (len < 0 && errno != EAGAIN && errno != EINTR))
+		forget_connection(context, find_connection(context, fd));
+}
+
+void
+connections_linger(struct connections *c, int fd)
+{
+	struct connection *connection = find_connection(c, fd), *closed;
+	const int duplicate = connection ? fcntl(fd, F_DUPFD_CLOEXEC, 0) : -1;
+
+	connections_answered(c, fd);
+	if (duplicate < 0)
+		return;
+	if ((closed = find_connection(c, duplicate)))
+		forget_connection(c, closed);
+	connection->fd = duplicate;
+	connection->input = connection->output = NULL;
+	connection->linger = xcheck(event_new(evconnlistener_get_base(c->listener), duplicate, EV_READ | EV_PERSIST,
+	    on_unwanted_input, c));
+	event_add(connection->linger, NULL);
 }
 
 int

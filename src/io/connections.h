@@ -11,13 +11,12 @@
 
 #define CONNECTIONS_MAX 256 /* connection limit of a daemon, which has few scrapers and log readers */
 #define ACCEPTS_MAX 32      /* accepts per loop iteration, so that established connections are served in between */
-#define WAIT_S 30           /* seconds allowed to receive a whole request, from the accept or the previous response */
+#define WAIT_S 30           /* seconds allowed to receive the headers, from the accept or the previous response */
 #define ANSWER_S 30 /* seconds allowed to prepare and send a whole response, unless connections_hold() is used */
 /* bytes of responses that clients have not read yet; a stream with flow control never has more than UNSENT_SMALL */
 #define UNSENT_MAX (256 << 20)
 #define UNSENT_SMALL (1 << 20)
-#define INCOMPLETE_MAX (256 << 20) /* bytes of requests that are still arriving, and so not yet authenticated */
-#define UPLOAD_BYTES_PER_MS 64     /* a request that arrives at least this fast may take longer than WAIT_S */
+#define INCOMPLETE_MAX (256 << 20) /* bytes of bodies that are still arriving */
 
 struct bufferevent;
 struct connections;
@@ -41,10 +40,10 @@ void connections_accepted(struct connections *connections, struct bufferevent *b
  */
 struct http_framing *connections_framing(struct connections *connections, const struct evbuffer *buffer);
 /*
- * Reports len more bytes in this input buffer, of which the server keeps at most kept_max for one request. Drops the
- * largest incomplete request if they exceed INCOMPLETE_MAX together.
+ * Reports that len bytes of an incomplete body are in memory for fd, or 0 at its end. Drops the connection with the
+ * largest one if those of the held connections exceed INCOMPLETE_MAX together.
  */
-void connections_received(struct connections *connections, const struct evbuffer *input, size_t len, size_t kept_max);
+void connections_receiving(struct connections *connections, int fd, size_t len);
 /* Reports a request on fd. Returns the number of requests on that connection, including this one. */
 int connections_request_seen(struct connections *connections, int fd);
 /*
@@ -53,8 +52,14 @@ int connections_request_seen(struct connections *connections, int fd);
  * false if owner has used up its share of the held connections; see share.h.
  */
 bool connections_hold(struct connections *connections, int fd, const char *owner);
-/* Reports that the response on fd has been sent. */
+/* Reports that the response on fd has been sent, and resets the framing state for the next request. */
 void connections_answered(struct connections *connections, int fd);
+/*
+ * Reports that the last response on fd has been sent, and that the caller will close fd. Further input is discarded
+ * until the client disconnects, for at most WAIT_S. Many clients read the response only after they have sent the whole
+ * body, and would otherwise see a reset instead.
+ */
+void connections_linger(struct connections *connections, int fd);
 /* Returns the number of connections, including those that were closed within the last second. */
 int connections_count(const struct connections *connections);
 /* Returns how many connections were dropped to make room or because they were too slow. */

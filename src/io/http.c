@@ -28,6 +28,7 @@
 #include "io/http_framing.h"
 
 #define PLAIN "text/plain; charset=utf-8"
+#define DROPPED "the connection has been dropped"
 #define ERROR_PAGE_END "</BODY></HTML>\n" /* the end of the error pages that evhttp generates */
 /* All methods that evhttp parses, so that the response to an unsupported one can list the allowed ones. */
 #define METHODS \
@@ -48,17 +49,21 @@ struct http_request {
 	struct evhttp_request *request;
 	struct evkeyvalq query;
 	char *path;
-	int fd;        /* the socket of the request's connection */
-	bool failed;   /* a header could not be added, so the response would be wrong */
-	bool aborting; /* close the connection when the output has been written */
+	int fd;                      /* the socket of the request's connection */
+	int number;                  /* among the requests of its connection, from 1 */
+	bool failed;                 /* a header could not be added, so the response would be wrong */
+	bool aborting;               /* close the connection when the output has been written */
+	bool held;                   /* http_hold() has succeeded */
+	struct http_framing framing; /* continues that of the connection, which may be dropped at any time */
 	const struct http_stream_callbacks *callbacks;
 	void *context;
 	struct {
-		uint64_t unread;
-		char *next; /* where the next byte goes; NULL = discard it */
-		void (*on_received)(void *context);
+		char *data;
+		size_t len, capacity, max;
+		uint64_t allowed; /* how many more bytes may be consumed, including chunk headers */
+		http_received_fn *on_received;
 		bufferevent_event_cb on_event; /* evhttp's callback, while http_receive() has replaced it */
-	} body;                                /* only with bodies_on_demand */
+	} body;
 };
 
 static void
@@ -67,39 +72,29 @@ close_soon(struct bufferevent *buffer)
 	bufferevent_trigger_event(buffer, BEV_EVENT_READING | BEV_EVENT_ERROR, BEV_TRIG_DEFER_CALLBACKS);
 }
 
-/*
- * evhttp does not limit the length of a chunk's size line. If such a line fills the input buffer, nothing is consumed
- * and nothing more is read, and libevent calls the parser in an endless loop. No valid line is that long.
- */
+/* Scans the last len bytes of the input, before evhttp sees them. */
 static void
-on_input(struct evbuffer *input, const struct evbuffer_cb_info *change, void *buffer)
+scan_head(const struct http_server *server, struct evbuffer *input, size_t len)
 {
-	size_t input_max;
-
-	(void)change;
-	bufferevent_getwatermark(buffer, EV_READ, NULL, &input_max);
-	if (evbuffer_get_length(input) >= input_max && evbuffer_search(input, "\n", 1, NULL).pos < 0)
-		close_soon(buffer);
-}
-
-/* Runs before evhttp sees the new bytes. */
-static void
-on_input_added(struct evbuffer *input, const struct evbuffer_cb_info *change, void *context)
-{
-	const struct http_server *server = context;
-	struct http_framing *framing = change->n_added ? connections_framing(server->connections, input) : NULL;
+	struct http_framing dropped = { .problem = DROPPED },
+			    *framing = connections_framing(server->connections, input);
 	struct evbuffer_iovec piece;
 	struct evbuffer_ptr position;
 
-	for (size_t left = change->n_added; framing && left > 0; left -= piece.iov_len) {
-		evbuffer_ptr_set(input, &position, evbuffer_get_length(input) - left, EVBUFFER_PTR_SET);
+	framing = framing ? framing : &dropped;
+	for (; len > 0 && !framing->head_complete; len -= piece.iov_len) {
+		evbuffer_ptr_set(input, &position, evbuffer_get_length(input) - len, EVBUFFER_PTR_SET);
 		evbuffer_peek(input, 1, &position, &piece, 1);
-		assert(piece.iov_len > 0 && piece.iov_len <= left);
-		framing->hides_body = server->conf.bodies_on_demand;
-		http_framing_scan(framing, piece.iov_base, piece.iov_len);
+		assert(piece.iov_len > 0 && piece.iov_len <= len);
+		http_framing_scan_head(framing, piece.iov_base, piece.iov_len);
 	}
-	if (framing)
-		connections_received(server->connections, input, change->n_added, server->conf.body_max);
+}
+
+static void
+on_input(struct evbuffer *input, const struct evbuffer_cb_info *change, void *server)
+{
+	if (change->n_added)
+		scan_head(server, input, change->n_added);
 }
 
 /*
@@ -114,25 +109,24 @@ on_early_output(struct evbuffer *output, const struct evbuffer_cb_info *change, 
 	if (!change->n_added || evbuffer_search(output, ERROR_PAGE_END, strlen(ERROR_PAGE_END), NULL).pos < 0)
 		return;
 	const struct http_framing *framing = connections_framing(server->connections, output);
-	const char *problem = framing ? framing->problem : NULL;
-	/* evhttp also reports an invalid chunk as too large. */
-	const bool too_large = !problem && evbuffer_search(output, "<TITLE>413", 10, NULL).pos >= 0;
-	const int code = too_large ? HTTP_ENTITYTOOLARGE : HTTP_BADREQUEST;
-	char *body =
-	    server->conf.format_error(code, problem ? problem : "malformed HTTP request, or its headers are too long");
+	char *body = server->conf.format_error(HTTP_BADREQUEST,
+	    framing && framing->problem ? framing->problem : "malformed HTTP request, or its headers are too long");
 
 	/* The start of the buffer is frozen so that only the bufferevent can remove data. */
 	evbuffer_unfreeze(output, 1);
 	evbuffer_drain(output, evbuffer_get_length(output));
 	evbuffer_add_printf(output,
-	    "HTTP/1.1 %d %s\r\nContent-Type: application/json\r\nContent-Length: %zu\r\nConnection: close\r\n\r\n%s",
-	    code, code == HTTP_BADREQUEST ? "Bad Request" : "Content Too Large", strlen(body), body);
+	    "HTTP/1.1 400 Bad Request\r\nContent-Type: application/json\r\nContent-Length: %zu\r\n"
+	    "Connection: close\r\n\r\n%s",
+	    strlen(body), body);
 	free(body);
 }
 
 static void
-watch_early_output(struct http_server *server, struct bufferevent *buffer)
+await_head(struct http_server *server, struct bufferevent *buffer)
 {
+	/* Above the limit, so that evhttp refuses a line that is too long instead of waiting for its end. */
+	bufferevent_setwatermark(buffer, EV_READ, 0, 2 * server->conf.headers_max);
 	if (server->conf.format_error)
 		xcheck(evbuffer_add_cb(bufferevent_get_output(buffer), on_early_output, server));
 }
@@ -145,11 +139,9 @@ on_connection(struct event_base *base, void *context)
 	struct bufferevent *buffer =
 	    xcheck(conf->new_buffer ? conf->new_buffer(base) : bufferevent_socket_new(base, -1, BEV_OPT_CLOSE_ON_FREE));
 
-	xcheck(evbuffer_add_cb(bufferevent_get_input(buffer), on_input, buffer));
-	xcheck(evbuffer_add_cb(bufferevent_get_input(buffer), on_input_added, server));
-	/* evhttp leaves a body in the input buffer until it is complete. */
-	bufferevent_setwatermark(buffer, EV_READ, 0, 2 * conf->headers_max + conf->body_max);
-	watch_early_output(server, buffer);
+	xcheck(evbuffer_add_cb(bufferevent_get_input(buffer), on_input, server));
+	await_head(server, buffer);
+	bufferevent_set_max_single_write(buffer, UNSENT_SMALL); /* the default of 16 kB is slow for large files */
 	connections_accepted(server->connections, buffer);
 	return buffer;
 }
@@ -166,14 +158,25 @@ fd_of(struct evhttp_request *raw)
 	return bufferevent_getfd(buffer_of(raw));
 }
 
-/* The whole response has been written to the socket. */
+/* The whole response has been written to the socket. The input may already contain further requests. */
 static void
 on_answered(struct evhttp_request *raw, void *context)
 {
 	struct http_server *server = context;
+	struct evbuffer *input = bufferevent_get_input(buffer_of(raw));
 
-	watch_early_output(server, buffer_of(raw));
 	connections_answered(server->connections, fd_of(raw));
+	scan_head(server, input, evbuffer_get_length(input));
+	await_head(server, buffer_of(raw));
+}
+
+/* Like on_answered(), if evhttp is about to close a connection on which the client may still be sending. */
+static void
+on_last_answered(struct evhttp_request *raw, void *context)
+{
+	const struct http_server *server = context;
+
+	connections_linger(server->connections, fd_of(raw));
 }
 
 static void
@@ -181,7 +184,73 @@ free_request(struct http_request *request)
 {
 	evhttp_clear_headers(&request->query);
 	free(request->path);
+	free(request->body.data);
 	free(request);
+}
+
+/* ---- bodies ---- */
+
+static bool
+is_complete(const struct http_request *request)
+{
+	return request->framing.state == FRAMING_COMPLETE;
+}
+
+/* Also true if the current chunk is announced with a size that does not fit. */
+static bool
+is_too_large(const struct http_request *request)
+{
+	const uint64_t announced = request->framing.state == FRAMING_DATA ? request->framing.remaining : 0;
+
+	return announced > request->body.max - request->body.len || MAX(announced, 1) > request->body.allowed;
+}
+
+static bool
+wants_input(const struct http_request *request)
+{
+	return !is_complete(request) && !request->framing.problem && !is_too_large(request);
+}
+
+/* In FRAMING_DATA: makes room for the rest of the body or chunk, and returns where its next byte goes. */
+static char *
+reserve_data(struct http_request *request)
+{
+	const size_t needed = request->body.len + request->framing.remaining;
+
+	if (needed > request->body.capacity) {
+		request->body.capacity = MIN(MAX(needed, 2 * request->body.capacity), request->body.max);
+		request->body.data = xrealloc(request->body.data, request->body.capacity + 1);
+	}
+	return request->body.data + request->body.len;
+}
+
+/* Returns how many of the len bytes have been consumed. Those that are data count as stored. */
+static size_t
+advance_body(struct http_request *request, const char *bytes, size_t len)
+{
+	const bool is_data = request->framing.state == FRAMING_DATA;
+
+	len = http_framing_scan_body(&request->framing, bytes, len);
+	request->body.len += is_data ? len : 0;
+	request->body.allowed -= len;
+	return len;
+}
+
+/* Consumes the part of the body that has been read from the socket. */
+static void
+consume_input(struct http_request *request)
+{
+	struct evbuffer *input = bufferevent_get_input(buffer_of(request->request));
+	const size_t len = evbuffer_get_length(input);
+	const char *bytes = (const char *)evbuffer_pullup(input, -1);
+	size_t used = 0;
+
+	while (used < len && wants_input(request)) {
+		if (request->framing.state == FRAMING_DATA)
+			memcpy(reserve_data(request), bytes + used, MIN(len - used, request->framing.remaining));
+		used += advance_body(request, bytes + used, len - used);
+	}
+	evbuffer_drain(input, used);
 }
 
 /* ---- requests that never reach the handler ---- */
@@ -198,50 +267,26 @@ count_header(const struct http_request *request, const char *name)
 	return count;
 }
 
-static bool
-has_body(const struct http_request *request)
-{
-	const char *length = http_request_header(request, "Content-Length");
-
-	return count_header(request, "Transfer-Encoding") > 0 || (length && strcmp(length, "0") != 0) ||
-	    request->body.unread > 0;
-}
-
-/* Returns whether a proxy and evhttp could disagree about where the body ends. */
-static bool
-has_ambiguous_length(const struct http_request *request)
-{
-	const char *encoding = http_request_header(request, "Transfer-Encoding");
-
-	return count_header(request, "Transfer-Encoding") + count_header(request, "Content-Length") > 1 ||
-	    (encoding && (strcasecmp(encoding, "chunked") != 0 || !http_has_chunks(request)));
-}
-
-/* Returns NULL, or the reason for refusing the request. number counts the requests of its connection, from 1. */
+/* Returns NULL, or the reason for refusing the request. */
 static const char *
-find_problem(const struct http_request *request, int number, int *code)
+find_problem(const struct http_request *request, int *code)
 {
-	const struct http_framing *framing =
-	    connections_framing(request->server->connections, bufferevent_get_input(buffer_of(request->request)));
 	const char *method = http_method(request);
-	const bool reads = strcmp(method, "GET") == 0, may_write = request->server->conf.body_max > 0;
+	const bool reads = strcmp(method, "GET") == 0, may_write = request->server->conf.accepts_bodies;
 	const int hosts = count_header(request, "Host");
 
 	*code = HTTP_BADMETHOD;
 	if (!*method || (!reads && !may_write))
 		return may_write ? "unsupported request method" : "only GET and HEAD";
 	*code = HTTP_BADREQUEST;
-	/* evhttp would take the body of a HEAD request for the next request. */
-	if (reads && has_body(request))
+	if (request->framing.problem)
+		return request->framing.problem;
+	if (reads && !is_complete(request))
 		return "GET and HEAD requests must not have a body";
-	if (has_ambiguous_length(request))
-		return "a request needs either one Content-Length header or, in HTTP/1.1, Transfer-Encoding: chunked";
-	if (!framing || number > framing->valid_requests)
-		return framing && framing->problem ? framing->problem : "malformed HTTP request";
+	if (request->framing.body == BODY_CHUNKED && !http_has_chunks(request))
+		return "Transfer-Encoding: chunked requires HTTP/1.1";
 	if (hosts > 1 || (hosts == 0 && http_has_chunks(request)))
 		return "HTTP/1.1 requires exactly one Host header";
-	if (request->server->conf.bodies_on_demand && count_header(request, "Transfer-Encoding") > 0)
-		return "this server needs a Content-Length header instead of a chunked body";
 	return NULL;
 }
 
@@ -287,27 +332,13 @@ refuse_request(struct http_request *request, int code, const char *why)
 	const struct http_conf *conf = &request->server->conf;
 	char *body = conf->format_error ? conf->format_error(code, why) : xasprintf("%s\n", why);
 
-	http_header(request, "Connection", "close");
+	request->framing.problem = why;
 	if (code == HTTP_BADMETHOD)
-		http_header(request, "Allow", conf->body_max ? "GET, HEAD, POST, PUT, DELETE" : "GET, HEAD");
+		http_header(request, "Allow", conf->accepts_bodies ? "GET, HEAD, POST, PUT, DELETE" : "GET, HEAD");
 	free(request->path);
 	request->path = NULL;
 	http_reply_as(request, code, conf->format_error ? "application/json" : PLAIN, body, strlen(body));
 	free(body);
-}
-
-/* With bodies_on_demand, all further input of the connection is the body, which evhttp does not know about. */
-static void
-take_over_input(struct http_request *request)
-{
-	struct bufferevent *buffer = buffer_of(request->request);
-	struct evbuffer *input = bufferevent_get_input(buffer);
-	const struct http_framing *framing = connections_framing(request->server->connections, input);
-
-	request->body.unread = framing ? framing->hidden_length : 0;
-	evbuffer_remove_cb(input, on_input, buffer);
-	evbuffer_remove_cb(input, on_input_added, request->server);
-	bufferevent_set_max_single_write(buffer, UNSENT_SMALL); /* the default of 16 kB is slow for large files */
 }
 
 static void
@@ -315,25 +346,26 @@ on_request(struct evhttp_request *raw, void *context)
 {
 	struct http_server *server = context;
 	struct http_request *request = xcalloc(1, sizeof *request);
-	int requests = connections_request_seen(server->connections, fd_of(raw)), code;
+	struct bufferevent *buffer = buffer_of(raw);
+	const struct http_framing *framing = connections_framing(server->connections, bufferevent_get_input(buffer));
+	int code;
 
-	evhttp_request_set_on_complete_cb(raw, on_answered, server);
 	TAILQ_INIT(&request->query);
 	request->server = server;
 	request->request = raw;
 	request->fd = fd_of(raw);
-	evbuffer_remove_cb(bufferevent_get_output(buffer_of(raw)), on_early_output, server);
-	if (server->conf.bodies_on_demand)
-		take_over_input(request);
-	const char *problem = find_problem(request, requests, &code);
+	request->number = connections_request_seen(server->connections, request->fd);
+	request->framing = framing ? *framing : (struct http_framing){ .problem = DROPPED };
+	request->body.max = request->body.allowed = HTTP_UNAUTHENTICATED_MAX;
+	bufferevent_setwatermark(buffer, EV_READ, 0, HTTP_UNAUTHENTICATED_MAX);
+	evbuffer_remove_cb(bufferevent_get_output(buffer), on_early_output, server);
+	const char *problem = find_problem(request, &code);
 	if (!problem && !read_uri(request))
 		problem = "invalid path or query";
 	if (problem) {
 		refuse_request(request, code, problem);
 		return;
 	}
-	if (requests >= HTTP_REQUESTS_MAX || server->conf.bodies_on_demand)
-		http_header(request, "Connection", "close");
 	server->handle(server->context, request);
 }
 
@@ -358,9 +390,7 @@ http_server_new(struct event_base *base, int fd, const struct http_conf *conf, h
 	}
 	server->connections = connections_new(base, evhttp_bound_socket_get_listener(bound), conf->connections_max);
 	evhttp_set_max_headers_size(server->http, (ev_ssize_t)conf->headers_max);
-	evhttp_set_max_body_size(server->http, conf->body_max ? (ev_ssize_t)conf->body_max : HTTP_REFUSED_BODY_MAX);
-	/* Most clients read the response only after they have sent the whole body, so an oversized one is discarded. */
-	evhttp_set_flags(server->http, conf->body_max ? EVHTTP_SERVER_LINGERING_CLOSE : 0);
+	evhttp_set_max_body_size(server->http, 0); /* see http_framing.h */
 	evhttp_set_timeout(server->http, HTTP_QUIET_S);
 	evhttp_set_allowed_methods(server->http, METHODS);
 	evhttp_set_default_content_type(server->http, NULL);
@@ -458,35 +488,22 @@ http_request_header(const struct http_request *request, const char *name)
 	return evhttp_find_header(evhttp_request_get_input_headers(request->request), name);
 }
 
-const char *
-http_body(const struct http_request *request, size_t *len)
+uint64_t
+http_body_length(const struct http_request *request)
 {
-	struct evbuffer *body = evhttp_request_get_input_buffer(request->request);
-
-	*len = evbuffer_get_length(body);
-	return *len ? xcheck(evbuffer_pullup(body, -1)) : "";
-}
-
-size_t
-http_body_size(const struct http_request *request)
-{
-	return evbuffer_get_length(evhttp_request_get_input_buffer(request->request));
+	return request->framing.body == BODY_CHUNKED ? HTTP_LENGTH_UNKNOWN : request->framing.remaining;
 }
 
 char *
 http_take_body(struct http_request *request, size_t *len)
 {
-	*len = http_body_size(request);
-	char *body = xmalloc(*len + 1);
+	char *body = request->body.data ? request->body.data : xmalloc(1);
 
-	evbuffer_remove(evhttp_request_get_input_buffer(request->request), body, *len);
+	assert(is_complete(request));
+	*len = request->body.len;
+	request->body.data = NULL;
+	request->body.len = 0;
 	return body;
-}
-
-uint64_t
-http_unread(const struct http_request *request)
-{
-	return request->body.unread;
 }
 
 bool
@@ -514,6 +531,19 @@ http_header(struct http_request *request, const char *name, const char *value)
 		request->failed = true;
 }
 
+/* The connection can be reused if the whole request has arrived, even if the handler has not asked for its body. */
+static void
+decide_reuse(struct http_request *request)
+{
+	if (wants_input(request))
+		consume_input(request);
+	const bool reuses = is_complete(request) && !request->framing.problem && request->number < HTTP_REQUESTS_MAX;
+
+	if (!reuses)
+		http_header(request, "Connection", "close");
+	evhttp_request_set_on_complete_cb(request->request, reuses ? on_answered : on_last_answered, request->server);
+}
+
 /*
  * Adds the standard response headers and calls on_answer(). Returns false if any header of the response could not be
  * added; the request has then been answered with 503 and freed.
@@ -524,6 +554,7 @@ begin_answer(struct http_request *request, int code, const char *type)
 	const struct http_server *server = request->server;
 
 	evhttp_connection_set_closecb(evhttp_request_get_connection(request->request), NULL, NULL);
+	decide_reuse(request);
 	http_header(request, "Content-Type", type);
 	if (!evhttp_find_header(evhttp_request_get_output_headers(request->request), "Cache-Control"))
 		http_header(request, "Cache-Control", "no-store");
@@ -609,47 +640,49 @@ static void
 on_body_input(struct bufferevent *buffer, void *context)
 {
 	struct http_request *request = context;
-	struct evbuffer *input = bufferevent_get_input(buffer);
-	size_t len = MIN(evbuffer_get_length(input), request->body.unread);
-	char *next = request->body.next;
 
-	if (next)
-		evbuffer_copyout(input, next, len);
-	evbuffer_drain(input, len);
+	consume_input(request);
 	/* libevent reads only 4 kB at a time. If this read fails, so does libevent's next one. */
-	if (next && len < request->body.unread && !request->server->conf.new_buffer) {
-		const ssize_t more = recv(request->fd, next + len, request->body.unread - len, MSG_DONTWAIT);
+	if (wants_input(request) && request->framing.state == FRAMING_DATA && !request->server->conf.new_buffer) {
+		char *next = reserve_data(request);
+		const ssize_t len = recv(request->fd, next, request->framing.remaining, MSG_DONTWAIT);
 
-		len += (size_t)MAX(more, 0);
+		if (len > 0)
+			advance_body(request, next, (size_t)len);
 	}
-	request->body.next = next ? next + len : NULL;
-	request->body.unread -= len;
-	if (request->body.unread > 0)
+	connections_receiving(request->server->connections, request->fd, wants_input(request) ? request->body.len : 0);
+	if (wants_input(request))
 		return;
 	bufferevent_setcb(buffer, NULL, NULL, request->body.on_event, evhttp_request_get_connection(request->request));
+	bufferevent_setwatermark(buffer, EV_READ, 0, HTTP_UNAUTHENTICATED_MAX);
 	http_defer(request, request->callbacks, request->context);
-	request->body.on_received(request->context);
+	if (is_complete(request))
+		request->body.on_received(request->context, HTTP_BODY_COMPLETE);
+	else
+		request->body.on_received(request->context,
+		    request->framing.problem ? HTTP_BODY_MALFORMED : HTTP_BODY_TOO_LARGE);
 }
 
 void
-http_receive(struct http_request *request, char *data, void (*on_received)(void *context))
+http_receive(struct http_request *request, size_t max, http_received_fn *on_received)
 {
 	static const char proceed[] = "HTTP/1.1 100 Continue\r\n\r\n";
 	struct bufferevent *buffer = buffer_of(request->request);
 	const struct timeval quiet = { .tv_sec = HTTP_QUIET_S };
-	const bool client_waits = request->body.unread > 0 && http_request_header(request, "Expect");
 
-	assert(request->server->conf.bodies_on_demand && request->callbacks);
-	request->body.next = data;
+	assert(request->callbacks && !request->body.on_received);
+	request->body.max = max;
 	request->body.on_received = on_received;
+	if (request->held) {
+		request->body.allowed = UINT64_MAX;
+		bufferevent_setwatermark(buffer, EV_READ, 0, HTTP_PIECE_MAX);
+	}
 	bufferevent_getcb(buffer, NULL, NULL, &request->body.on_event, NULL);
 	bufferevent_setcb(buffer, on_body_input, NULL, on_body_event, request);
 	bufferevent_set_timeouts(buffer, &quiet, &quiet);
-	if (client_waits && data) {
+	if (wants_input(request) && http_has_chunks(request) && http_request_header(request, "Expect")) {
 		bufferevent_write(buffer, proceed, sizeof proceed - 1);
 		bufferevent_enable(buffer, EV_WRITE);
-	} else if (client_waits) {
-		request->body.unread = 0;
 	}
 	on_body_input(buffer, request);
 }
@@ -657,7 +690,8 @@ http_receive(struct http_request *request, char *data, void (*on_received)(void 
 bool
 http_hold(struct http_request *request, const char *owner)
 {
-	return connections_hold(request->server->connections, request->fd, owner);
+	request->held = connections_hold(request->server->connections, request->fd, owner);
+	return request->held;
 }
 
 bool

@@ -2,6 +2,9 @@
 /*
  * http.h: a small HTTP/1.1 server with immediate, deferred and streamed responses. Every part of a request has a limit;
  * connections.h limits the connections. Malformed requests are refused before they reach the handler.
+ *
+ * The handler is called as soon as the headers have arrived. It authenticates the request, calls http_hold(), and then
+ * reads the body with http_receive(). If it replies instead, the body is discarded and the connection is closed.
  */
 #pragma once
 
@@ -14,8 +17,9 @@
  * adds.
  */
 #define HTTP_HEADERS_MAX 8192
-/* bytes that a server without body support reads, so that it can explain its refusal */
-#define HTTP_REFUSED_BODY_MAX 4096
+/* bytes after the headers that are read without http_hold(): the start of the body, or pipelined requests */
+#define HTTP_UNAUTHENTICATED_MAX 4096
+#define HTTP_LENGTH_UNKNOWN UINT64_MAX
 #define HTTP_QUIET_S 30        /* the longest time without progress while reading a request or writing a response */
 #define HTTP_PIECE_MAX 65536   /* unsent bytes at which a stream should wait for ready(); bounds its memory */
 #define HTTP_REQUESTS_MAX 1000 /* requests per connection, so that no connection lasts forever */
@@ -27,13 +31,8 @@ struct http_server;
 
 struct http_conf {
 	size_t headers_max;  /* bytes, including the request line */
-	size_t body_max;     /* bytes; 0 = accept only GET and HEAD */
+	bool accepts_bodies; /* false = accept only GET and HEAD */
 	int connections_max; /* see connections.h */
-	/*
-	 * The handler is called as soon as the headers have arrived, so that it can check a request before the body
-	 * uses memory; see http_receive(). Each connection serves one request. Set body_max to HTTP_REFUSED_BODY_MAX.
-	 */
-	bool bodies_on_demand;
 	/* Creates the buffer of a connection, without a descriptor and with BEV_OPT_CLOSE_ON_FREE. NULL = plain TCP. */
 	struct bufferevent *(*new_buffer)(struct event_base *base);
 	/* Returns the JSON body for a request that is refused before the handler, to be freed. NULL = plain text. */
@@ -71,13 +70,10 @@ const char *http_query(const struct http_request *request, const char *name);
 const char *http_query_at(const struct http_request *request, int index, const char **value);
 /* Returns the first header with that name, or NULL. */
 const char *http_request_header(const struct http_request *request, const char *name);
-/* Returns the body, which is not NUL-terminated. */
-const char *http_body(const struct http_request *request, size_t *len);
-size_t http_body_size(const struct http_request *request);
-/* Like http_body(), but the caller frees the body, and the request no longer has it. */
+/* Before http_receive(): returns the declared bytes of the body, or HTTP_LENGTH_UNKNOWN if it is chunked. */
+uint64_t http_body_length(const struct http_request *request);
+/* After http_receive(): returns the body, which is not NUL-terminated, once. The caller frees it. */
 char *http_take_body(struct http_request *request, size_t *len);
-/* With bodies_on_demand: returns the number of bytes that http_receive() has yet to read. */
-uint64_t http_unread(const struct http_request *request);
 /* Returns whether the request has "Authorization: Bearer TOKEN". The time taken reveals only the token's length. */
 bool http_bearer_is(const struct http_request *request, const char *token);
 
@@ -97,11 +93,20 @@ struct http_stream_callbacks {
 
 /* Lets the handler return before it has replied. gone() is called if the connection closes before the reply. */
 void http_defer(struct http_request *request, const struct http_stream_callbacks *callbacks, void *context);
+
+enum http_body_status {
+	HTTP_BODY_COMPLETE,
+	HTTP_BODY_TOO_LARGE,
+	HTTP_BODY_MALFORMED, /* only a chunked one */
+};
+
+typedef void http_received_fn(void *context, enum http_body_status status);
+
 /*
- * With bodies_on_demand, after http_defer(): reads http_unread() bytes into data, or discards them if data is NULL.
- * Then calls on_received, possibly before it returns. A response that is sent before this may be lost.
+ * After http_defer(): reads a body of at most max bytes, and calls on_received, possibly before it returns. Without
+ * http_hold(), the body and its chunk headers are also limited to HTTP_UNAUTHENTICATED_MAX. Do not reply in between.
  */
-void http_receive(struct http_request *request, char *data, void (*on_received)(void *context));
+void http_receive(struct http_request *request, size_t max, http_received_fn *on_received);
 /*
  * Lets the response take longer than ANSWER_S, and keeps the connection from being dropped to make room for others.
  * Returns false if too many connections are already held in this way, in total or by this owner; see share.h.

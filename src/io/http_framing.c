@@ -13,6 +13,7 @@
 #include <sys/param.h>
 
 #define INVALID_CHUNK "invalid chunked encoding"
+#define INVALID_FIELDS "a request needs either one Content-Length header or Transfer-Encoding: chunked"
 #define INVALID_LENGTH "Content-Length: expected one decimal number"
 #define INVALID_NAME "each header line must begin with a name that is directly followed by a colon"
 /* Far above any limit for a body, and low enough that another digit cannot overflow. */
@@ -23,14 +24,6 @@ enter_state(struct http_framing *framing, unsigned state)
 {
 	framing->state = state;
 	framing->word_len = 0;
-}
-
-static void
-end_request(struct http_framing *framing)
-{
-	*framing = (struct http_framing){ .valid_requests = framing->valid_requests + 1,
-		.hides_body = framing->hides_body,
-		.hidden_length = framing->remaining };
 }
 
 static void
@@ -55,22 +48,23 @@ add_digit(struct http_framing *framing, unsigned base, unsigned char digit)
 	return framing->remaining > LENGTH_MAX ? "the length of the body is out of range" : NULL;
 }
 
-/* http.c refuses a request that has several of these fields, or another encoding than "chunked". */
 static const char *
-scan_name(struct http_framing *framing, char *byte)
+scan_name(struct http_framing *framing, char byte)
 {
-	if (*byte == ':' && framing->word_len > 0) {
-		if (word_is(framing, "Transfer-Encoding"))
-			framing->body = BODY_CHUNKED;
-		enter_state(framing, word_is(framing, "Content-Length") ? FRAMING_LENGTH : FRAMING_VALUE);
+	if (byte != ':' || framing->word_len == 0) {
+		add_to_word(framing, byte);
+		return isalnum((unsigned char)byte) || strchr("!#$%&'*+-.^_`|~", byte) ? NULL : INVALID_NAME;
+	}
+	const bool counted = word_is(framing, "Content-Length"), chunked = word_is(framing, "Transfer-Encoding");
+
+	if (framing->head_complete || (!counted && !chunked)) {
+		enter_state(framing, FRAMING_VALUE);
 		return NULL;
 	}
-	if (!isalnum((unsigned char)*byte) && !strchr("!#$%&'*+-.^_`|~", *byte))
-		return INVALID_NAME;
-	/* A proxy that removes a header such as X-Forwarded-User may pass on a trailer with that name. */
-	if (framing->body == BODY_ENDED)
-		*byte = '-';
-	add_to_word(framing, *byte);
+	if (framing->body != BODY_UNDECLARED)
+		return INVALID_FIELDS;
+	framing->body = counted ? BODY_COUNTED : BODY_CHUNKED;
+	enter_state(framing, counted ? FRAMING_LENGTH : FRAMING_ENCODING);
 	return NULL;
 }
 
@@ -81,20 +75,26 @@ scan_length(struct http_framing *framing, char *byte)
 
 	if (!isdigit(digit) || (framing->word_len > 0 && !isdigit((unsigned char)framing->previous)))
 		return isblank(digit) ? NULL : INVALID_LENGTH;
-	if (framing->hides_body)
-		*byte = '0';
+	*byte = '0';
 	return add_digit(framing, 10, digit);
 }
 
-static const char *
-scan_chunk_size(struct http_framing *framing, char *byte)
+static void
+scan_encoding(struct http_framing *framing, char *byte)
 {
-	if (framing->state == FRAMING_CHUNK_SIZE && isxdigit((unsigned char)*byte))
-		return add_digit(framing, 16, (unsigned char)*byte);
-	if (framing->word_len == 0 || !strchr("; \t", *byte))
+	if (!isblank((unsigned char)*byte) || (framing->word_len > 0 && !word_is(framing, "chunked")))
+		add_to_word(framing, *byte);
+	*byte = '-';
+}
+
+static const char *
+scan_chunk_size(struct http_framing *framing, char byte)
+{
+	if (framing->state == FRAMING_CHUNK_SIZE && isxdigit((unsigned char)byte))
+		return add_digit(framing, 16, (unsigned char)byte);
+	if (framing->word_len == 0 || !strchr("; \t", byte))
 		return INVALID_CHUNK;
-	framing->state = *byte == ';' ? FRAMING_CHUNK_EXTENSION : FRAMING_CHUNK_SPACE;
-	*byte = ' '; /* evhttp ignores the rest of the line after a space */
+	framing->state = byte == ';' ? FRAMING_CHUNK_EXTENSION : FRAMING_CHUNK_SPACE;
 	return NULL;
 }
 
@@ -107,12 +107,15 @@ scan_within_line(struct http_framing *framing, char *byte)
 		/* evhttp would go on parsing after it has refused such a request. */
 		return word_is(framing, "CONNECT ") ? "unsupported request method" : NULL;
 	case FRAMING_NAME:
-		return scan_name(framing, byte);
+		return scan_name(framing, *byte);
 	case FRAMING_LENGTH:
 		return scan_length(framing, byte);
+	case FRAMING_ENCODING:
+		scan_encoding(framing, byte);
+		return NULL;
 	case FRAMING_CHUNK_SIZE:
 	case FRAMING_CHUNK_SPACE:
-		return scan_chunk_size(framing, byte);
+		return scan_chunk_size(framing, *byte);
 	case FRAMING_CHUNK_END:
 		return INVALID_CHUNK;
 	default:
@@ -127,20 +130,17 @@ end_line(struct http_framing *framing)
 	case FRAMING_NAME:
 		if (framing->word_len > 0)
 			return INVALID_NAME;
-		if (framing->body == BODY_CHUNKED)
+		if (framing->body == BODY_CHUNKED && !framing->head_complete)
 			enter_state(framing, FRAMING_CHUNK_SIZE);
-		else if (framing->remaining > 0 && !framing->hides_body)
-			enter_state(framing, FRAMING_DATA);
 		else
-			end_request(framing);
+			enter_state(framing, framing->remaining > 0 ? FRAMING_DATA : FRAMING_COMPLETE);
+		framing->head_complete = true;
 		return NULL;
 	case FRAMING_CHUNK_SIZE:
 	case FRAMING_CHUNK_SPACE:
 	case FRAMING_CHUNK_EXTENSION:
 		if (framing->word_len == 0 || framing->state == FRAMING_CHUNK_SPACE)
 			return INVALID_CHUNK;
-		if (framing->remaining == 0)
-			framing->body = BODY_ENDED;
 		enter_state(framing, framing->remaining > 0 ? FRAMING_DATA : FRAMING_NAME);
 		return NULL;
 	case FRAMING_CHUNK_END:
@@ -149,6 +149,8 @@ end_line(struct http_framing *framing)
 	default:
 		if (framing->state == FRAMING_LENGTH && framing->word_len == 0)
 			return INVALID_LENGTH;
+		if (framing->state == FRAMING_ENCODING && !word_is(framing, "chunked"))
+			return INVALID_FIELDS;
 		enter_state(framing, FRAMING_NAME);
 		return NULL;
 	}
@@ -168,32 +170,32 @@ scan_byte(struct http_framing *framing, char *byte)
 	return scan_within_line(framing, byte);
 }
 
-/* Returns how many of the available bytes are data. */
-static size_t
-skip_data(struct http_framing *framing, size_t available)
+void
+http_framing_scan_head(struct http_framing *framing, char *data, size_t len)
 {
-	const size_t len = MIN(available, framing->remaining);
-
-	assert(len > 0);
-	framing->remaining -= len;
-	if (framing->remaining == 0 && framing->body == BODY_CHUNKED)
-		enter_state(framing, FRAMING_CHUNK_END);
-	else if (framing->remaining == 0)
-		end_request(framing);
-	return len;
+	for (char *byte = data; byte < data + len && !framing->head_complete; byte++) {
+		if (!framing->problem)
+			framing->problem = scan_byte(framing, byte);
+		framing->previous = *byte;
+		if (framing->problem)
+			*byte = '\n';
+	}
 }
 
-void
-http_framing_scan(struct http_framing *framing, char *data, size_t len)
+size_t
+http_framing_scan_body(struct http_framing *framing, const char *data, size_t len)
 {
-	for (size_t at = 0; at < len && !framing->problem;) {
-		if (framing->hides_body && framing->valid_requests > 0)
-			return;
-		if (framing->state == FRAMING_DATA) {
-			at += skip_data(framing, len - at);
-		} else {
-			framing->problem = scan_byte(framing, &data[at]);
-			framing->previous = data[at++];
-		}
+	assert(len > 0 && framing->head_complete && !framing->problem && framing->state != FRAMING_COMPLETE);
+	if (framing->state != FRAMING_DATA) {
+		char byte = *data;
+
+		framing->problem = scan_byte(framing, &byte);
+		framing->previous = byte;
+		return 1;
 	}
+	len = MIN(len, framing->remaining);
+	framing->remaining -= len;
+	if (framing->remaining == 0)
+		enter_state(framing, framing->body == BODY_CHUNKED ? FRAMING_CHUNK_END : FRAMING_COMPLETE);
+	return len;
 }

@@ -143,7 +143,7 @@ static void
 allow_calls(struct filter *filter, bool read_files)
 {
 	/* Allow only these commands: others, such as F_SETOWN or the ioctl TIOCSTI, can affect other processes. */
-	static const uint32_t fcntl_commands[] = { F_GETFD, F_SETFD, F_GETFL, F_SETFL };
+	static const uint32_t fcntl_commands[] = { F_GETFD, F_SETFD, F_GETFL, F_SETFL, F_DUPFD_CLOEXEC };
 
 	for (size_t i = 0; i < sizeof harmless_calls / sizeof *harmless_calls; i++)
 		allow(filter, harmless_calls[i]);

@@ -43,10 +43,9 @@ struct transfer {
 	void (*on_memory)(void *transfer);
 	size_t memory; /* the bytes that it needs in PHASE_NEEDS_MEMORY, and has afterwards */
 	int64_t memory_deadline_ms;
-	const char *type;              /* of exchange_send() */
-	uint64_t size, sent;           /* of exchange_send() */
-	int code;                      /* of exchange_reply() */
-	char text[BACKEND_ERROR_SIZE]; /* of exchange_reply(), or the error of the work */
+	const char *type;               /* of exchange_send() */
+	uint64_t size, sent;            /* of exchange_send() */
+	char error[BACKEND_ERROR_SIZE]; /* of the work */
 	struct transfer *prev, *next;
 };
 
@@ -95,20 +94,10 @@ on_gone(void *context)
 		free_transfer(transfer);
 }
 
-static void
-on_body_discarded(void *context)
-{
-	struct transfer *transfer = context;
-
-	http_reply(transfer->exchange.request, transfer->code, transfer->text);
-	free_transfer(transfer);
-}
-
 void
 exchange_reply(struct exchange *exchange, int code, const char *format, ...)
 {
 	struct transfer *transfer = (struct transfer *)exchange;
-	char line[sizeof transfer->text - 1];
 	va_list list;
 
 	if (transfer->sent > 0) {
@@ -116,11 +105,12 @@ exchange_reply(struct exchange *exchange, int code, const char *format, ...)
 		return;
 	}
 	va_start(list, format);
-	vsnprintf(line, sizeof line, format, list);
+	char *message = xvasprintf(format, list), *line = xasprintf("%s\n", message);
 	va_end(list);
-	snprintf(transfer->text, sizeof transfer->text, "%s\n", line);
-	transfer->code = code;
-	http_receive(exchange->request, NULL, on_body_discarded);
+	http_reply(exchange->request, code, line);
+	free(message);
+	free(line);
+	free_transfer(transfer);
 }
 
 /* ---- threads ---- */
@@ -145,7 +135,7 @@ run_work(void *context)
 	struct transfer *transfer = ((struct thread *)context)->transfer;
 
 	transfer->exchange.status = transfer->work(&transfer->exchange);
-	snprintf(transfer->text, sizeof transfer->text, "%s", backend_error());
+	snprintf(transfer->error, sizeof transfer->error, "%s", backend_error());
 }
 
 static void
@@ -162,11 +152,11 @@ on_work_done(void *context)
 		cleanup_count_upload(&exchange->grant, exchange->len);
 	exchange->created = false;
 	if (failed)
-		health_report_failure(transfer->text);
+		health_report_failure(transfer->error);
 	if (!exchange->request)
 		free_transfer(transfer);
 	else if (failed)
-		exchange_reply(exchange, exchange->status == BACKEND_FULL ? 507 : 502, "%s", transfer->text);
+		exchange_reply(exchange, exchange->status == BACKEND_FULL ? 507 : 502, "%s", transfer->error);
 	else
 		transfer->next_step(exchange);
 	assign_threads();
@@ -216,7 +206,6 @@ assign_memory(void *context)
 			continue;
 		if (has_memory_for(transfer)) {
 			transfer->phase = PHASE_NETWORK;
-			transfer->exchange.data = xmalloc(transfer->exchange.len);
 			transfer->on_memory(transfer);
 		} else if (now_ms >= transfer->memory_deadline_ms) {
 			transfer->phase = PHASE_NETWORK;
@@ -230,7 +219,7 @@ assign_memory(void *context)
 		timer_set(memory_timer, wait_ms);
 }
 
-/* Waits until bytes are available, allocates exchange.len of them as exchange.data, and calls on_memory. */
+/* Waits until bytes are available, and calls on_memory. */
 static void
 reserve_memory(struct transfer *transfer, size_t bytes, void (*on_memory)(void *transfer))
 {
@@ -257,10 +246,12 @@ exchanges_start(struct event_base *base)
 /* ---- uploads ---- */
 
 static void
-on_body_received(void *context)
+on_body_received(void *context, enum http_body_status status)
 {
 	struct transfer *transfer = context;
 
+	assert(status == HTTP_BODY_COMPLETE); /* its length was known */
+	transfer->exchange.data = http_take_body(transfer->exchange.request, &transfer->exchange.len);
 	health_counters.received_bytes += transfer->exchange.len;
 	exchange_run(&transfer->exchange, transfer->work, transfer->next_step);
 }
@@ -270,19 +261,24 @@ receive_body(void *context)
 {
 	struct transfer *transfer = context;
 
-	http_receive(transfer->exchange.request, transfer->exchange.data, on_body_received);
+	http_receive(transfer->exchange.request, transfer->exchange.len, on_body_received);
 }
 
 void
 exchange_receive(struct exchange *exchange, exchange_work_fn *work, exchange_step_fn *next)
 {
 	struct transfer *transfer = (struct transfer *)exchange;
+	const uint64_t len = http_body_length(exchange->request);
 
-	if (http_unread(exchange->request) > PIECE_MAX) {
+	if (len == HTTP_LENGTH_UNKNOWN) {
+		exchange_reply(exchange, 400, "this server needs a Content-Length header instead of a chunked body");
+		return;
+	}
+	if (len > PIECE_MAX) {
 		exchange_reply(exchange, 413, "the body exceeds %d MiB; send the file in pieces", PIECE_MAX >> 20);
 		return;
 	}
-	if (!cleanup_has_room(&exchange->grant, http_unread(exchange->request))) {
+	if (!cleanup_has_room(&exchange->grant, len)) {
 		exchange_reply(exchange, 507,
 		    "queue %s has reached its limit of %" PRIu64 " MiB; raise it with 'zkq queue set --max-stored'",
 		    exchange->grant.queue, exchange->grant.stored_max >> 20);
@@ -290,7 +286,7 @@ exchange_receive(struct exchange *exchange, exchange_work_fn *work, exchange_ste
 	}
 	transfer->work = work;
 	transfer->next_step = next;
-	exchange->len = http_unread(exchange->request);
+	exchange->len = len;
 	reserve_memory(transfer, exchange->len, receive_body);
 }
 
@@ -353,6 +349,15 @@ send_next(void *context)
 		end_response(transfer);
 }
 
+static void
+send_first(void *context)
+{
+	struct transfer *transfer = context;
+
+	transfer->exchange.data = xmalloc(transfer->exchange.len);
+	send_next(transfer);
+}
+
 void
 exchange_send(struct exchange *exchange, const char *type, uint64_t size, exchange_work_fn *fill)
 {
@@ -364,7 +369,7 @@ exchange_send(struct exchange *exchange, const char *type, uint64_t size, exchan
 	exchange->len = MIN(size, backend.read_size);
 	/* The data counts twice, because the connection keeps a copy. */
 	if (size > 0 && !http_is_head(exchange->request))
-		reserve_memory(transfer, 2 * exchange->len + exchange->state_bytes, send_next);
+		reserve_memory(transfer, 2 * exchange->len + exchange->state_bytes, send_first);
 	else
 		end_response(transfer);
 }

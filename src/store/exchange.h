@@ -36,7 +36,7 @@ bool exchanges_start(struct event_base *base);
 /* Takes over a request from the HTTP server. The caller continues as the first step. */
 struct exchange *exchange_new(struct http_request *request);
 
-/* Replies with one line of text, to which a newline is added. */
+/* Replies with one line of text, to which a newline is added, and ends the exchange. */
 void exchange_reply(struct exchange *exchange, int code, const char *format, ...) __attribute__((format(printf, 3, 4)));
 /* Calls work, and then next. */
 void exchange_run(struct exchange *exchange, exchange_work_fn *work, exchange_step_fn *next);

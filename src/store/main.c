@@ -276,9 +276,8 @@ static int
 serve(int fd)
 {
 	const struct http_conf conf = { .headers_max = HTTP_HEADERS_MAX,
-		.body_max = HTTP_REFUSED_BODY_MAX,
+		.accepts_bodies = true,
 		.connections_max = STORE_CONNECTIONS_MAX,
-		.bodies_on_demand = true,
 		.new_buffer = settings.tls_cert ? tls_new_buffer : NULL };
 
 	signal(SIGPIPE, SIG_IGN);

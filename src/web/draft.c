@@ -8,7 +8,6 @@
 
 #include <assert.h>
 #include <fcntl.h>
-#include <malloc.h>
 #include <stdlib.h>
 #include <string.h>
 #include <time.h>
@@ -182,15 +181,14 @@ draft_start(struct exchange *exchange, draft_build_fn *build, draft_done_fn *on_
 	assert(!exchange->state && !exchange->warnings);
 	DL_FOREACH (drafts, draft)
 		queued += draft->body_len;
-	if (queued > QUEUED_BYTES_MAX && http_body_size(exchange->http) > settings.max_body) {
+	if (queued > QUEUED_BYTES_MAX && exchange->body_len > settings.max_body) {
 		exchange_fail(exchange, "Overloaded", "too many archives are being submitted; try again later");
 		return;
 	}
 	draft = xcalloc(1, sizeof *draft);
-	draft->body = http_take_body(exchange->http, &draft->body_len);
-	/* A large body has arrived in small blocks, which would stay resident beside its copies. */
-	if (draft->body_len > settings.max_body)
-		malloc_trim(0);
+	draft->body = exchange->body;
+	draft->body_len = exchange->body_len;
+	exchange->body = NULL;
 	draft->parameters = json_deep_copy(exchange->parameters);
 	draft->idempotency_key = xstrdup(http_request_header(exchange->http, "Idempotency-Key"));
 	draft->method = exchange->route->method;

@@ -84,13 +84,6 @@ char *
 format_http_error(int status, const char *why)
 {
 	json_auto_t *reply = make_error(status == 405 ? "MethodNotAllowed" : "Usage", why);
-	json_t *error = json_object_get(reply, "error");
-	char text[BODY_LIMIT_TEXT];
-
-	if (status == 413) {
-		put_string(error, "code", "TooLarge");
-		put_string(error, "message", describe_body_limit(text));
-	}
 
 	return format_json(reply);
 }
@@ -116,6 +109,7 @@ release_exchange(struct exchange *exchange)
 	session_release(exchange->session, 0);
 	json_decref(exchange->parameters);
 	json_decref(exchange->warnings);
+	free(exchange->body);
 	free(exchange->state);
 	DL_DELETE(exchanges, exchange);
 	free(exchange);

@@ -27,7 +27,9 @@ enum caller {
 struct exchange {
 	struct http_request *http; /* NULL after the client has gone */
 	const struct route *route;
-	json_t *parameters;        /* of the path and the query, by the member names of the method */
+	json_t *parameters; /* of the path and the query, by the member names of the method */
+	char *body;         /* not NUL-terminated; set before the route's handler is called */
+	size_t body_len;
 	struct session *session;   /* set by authentication */
 	enum caller caller;        /* set by authentication */
 	char login[LOGIN_ID_SIZE]; /* the id of the browser's login, or "" */

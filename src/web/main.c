@@ -411,7 +411,7 @@ static int
 serve(int fd, const char *key)
 {
 	const struct http_conf conf = { .headers_max = HEADERS_MAX,
-		.body_max = settings.max_archive,
+		.accepts_bodies = true,
 		.connections_max = settings.max_connections,
 		.new_buffer = settings.tls_cert ? tls_new_buffer : NULL,
 		.format_error = format_http_error };

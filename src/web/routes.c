@@ -120,31 +120,50 @@ find_route(struct exchange *exchange)
 }
 
 static void
-on_granted(struct exchange *exchange)
+on_body(void *context, enum http_body_status status)
 {
-	const bool in_api = has_prefix(exchange->route->path, API "/");
+	struct exchange *exchange = context;
+	const struct route *route = exchange->route;
+	char text[BODY_LIMIT_TEXT];
 
-	/* Only authenticated clients may hold connections, so that others cannot use them up. */
-	if (!http_hold(exchange->http, session_owner(exchange->session)))
-		exchange_fail(exchange, "Overloaded",
-		    "too many requests are in progress, in total or for this access key (--max-connections)");
-	else if (!in_api || spec_read_query(exchange, exchange->route->path + strlen(API)))
-		exchange->route->serve(exchange);
+	if (status == HTTP_BODY_MALFORMED) {
+		exchange_fail(exchange, "Usage", "the request body has an invalid chunked encoding");
+	} else if (status == HTTP_BODY_TOO_LARGE && route->public) {
+		exchange_fail(exchange, "Usage", "%s takes a body of at most %d bytes", route->path,
+		    HTTP_UNAUTHENTICATED_MAX);
+	} else if (status == HTTP_BODY_TOO_LARGE) {
+		exchange_fail(exchange, "TooLarge", "%s", describe_body_limit(text));
+	} else {
+		exchange->body = http_take_body(exchange->http, &exchange->body_len);
+		if (route->public || !has_prefix(route->path, API "/") ||
+		    spec_read_query(exchange, route->path + strlen(API)))
+			route->serve(exchange);
+	}
 }
 
 /* Such a route checks itself that only files make the body larger than --max-body. */
 static bool
-takes_files(const struct exchange *exchange)
+takes_files(const struct route *route)
 {
-	return exchange->route->serve == serve_submit || exchange->route->serve == serve_run ||
-	    exchange->route->serve == serve_piece;
+	return route->serve == serve_submit || route->serve == serve_run || route->serve == serve_piece;
+}
+
+static void
+on_granted(struct exchange *exchange)
+{
+	/* Only authenticated clients may hold connections, so that others cannot use them up. */
+	if (!http_hold(exchange->http, session_owner(exchange->session)))
+		exchange_fail(exchange, "Overloaded",
+		    "too many requests are in progress, in total or for this access key (--max-connections)");
+	else
+		http_receive(exchange->http, takes_files(exchange->route) ? settings.max_archive : settings.max_body,
+		    on_body);
 }
 
 void
 routes_on_request(void *context, struct http_request *http)
 {
 	struct exchange *exchange = exchange_new(http);
-	char text[BODY_LIMIT_TEXT];
 
 	(void)context;
 	http_header(http, "Content-Security-Policy", CONTENT_SECURITY_POLICY);
@@ -153,10 +172,8 @@ routes_on_request(void *context, struct http_request *http)
 	http_header(http, "Referrer-Policy", "no-referrer");
 	if (!access_check_site(exchange) || !find_route(exchange))
 		return;
-	if (http_body_size(http) > settings.max_body && !takes_files(exchange))
-		exchange_fail(exchange, "TooLarge", "%s", describe_body_limit(text));
-	else if (exchange->route->public)
-		exchange->route->serve(exchange);
+	if (exchange->route->public)
+		http_receive(http, HTTP_UNAUTHENTICATED_MAX, on_body);
 	else
 		access_authenticate(exchange, on_granted);
 }

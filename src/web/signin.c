@@ -9,8 +9,6 @@
 #include "web/access.h"
 #include "web/handlers.h"
 
-/* An unauthenticated client must not keep the JSON parser busy. */
-#define BODY_BYTES_MAX 8192
 /* Holds the path of any download. */
 #define PATH_SIZE 512
 
@@ -18,9 +16,7 @@
 static const char *
 read_member(struct exchange *exchange, const char *name, size_t size)
 {
-	size_t len;
-	const char *text = http_body(exchange->http, &len);
-	json_auto_t *body = len <= BODY_BYTES_MAX ? json_loadb(text, len, JSON_REJECT_DUPLICATES, NULL) : NULL;
+	json_auto_t *body = json_loadb(exchange->body, exchange->body_len, JSON_REJECT_DUPLICATES, NULL);
 	const char *value = get_string(body, name);
 
 	if (!value || strlen(value) >= size) {

@@ -86,7 +86,7 @@ ROWS = [
     ("a chunk of -1", request(b"POST / HTTP/1.1", b"Host: x", b"Transfer-Encoding: chunked", body=b"-1\r\n"), {400, 405, 413}),
     ("a chunk of no number", request(b"POST / HTTP/1.1", b"Host: x", b"Transfer-Encoding: chunked", body=b"zz\r\n"),
      {400, 405, 413}),
-    ("an endless chunk size", request(b"POST / HTTP/1.1", b"Host: x", b"Transfer-Encoding: chunked", body=b"0" * 20000), {CLOSED}),
+    ("an endless chunk size", request(b"POST / HTTP/1.1", b"Host: x", b"Transfer-Encoding: chunked", body=b"0" * 20000), {405}),
     ("HEAD", request(b"HEAD /metrics HTTP/1.1", b"Host: x"), {200}),
     ("OPTIONS", request(b"OPTIONS * HTTP/1.1", b"Host: x"), {400, 405}),
     ("TRACE", request(b"TRACE /livez HTTP/1.1", b"Host: x"), {405}),

@@ -1,5 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """Who may use zkq-web, its limits, and its behaviour when clients, ZooKeeper or the server itself fail."""
+import contextlib
+import http.client
 import json
 import os
 import re
@@ -258,6 +260,54 @@ class Limits(unittest.TestCase):
             cluster.client.set(stories.QUEUE + "/tasks", json.dumps(dict(cluster.record(stories.QUEUE + "/tasks"), full=True)).encode())
             self.assertEqual(web.submit(TRUE, status=429, token=KEY + " digest:new:session").code, "QueueFull")
             web("POST", "/v1/tasks/%s/release" % task, {"timeout_seconds": 3}, 202)
+
+    def test_bodies_are_read_after_authentication(self):
+        start = b"POST /v1/task.list HTTP/1.1\r\nHost: localhost\r\n"
+        counted, chunked = b"Content-Length: %d\r\n\r\n" % (32 << 20), b"Transfer-Encoding: chunked\r\n\r\n"
+        expect = b"Expect: 100-continue\r\n"
+
+        with serve(workers=0) as (_, web):
+            def bytes_read():
+                with open("/proc/%d/io" % web.pid, encoding="ascii") as file:
+                    return int(re.search(r"rchar: (\d+)", file.read()).group(1))
+
+            def connect():
+                return socket.create_connection(("127.0.0.1", web.port), 60)
+
+            # The response neither waits for the body, nor is it lost if the client sends all of it first.
+            for head, status in ((start, 401), (start + b"Authorization: Bearer digest:wrong:key\r\n", 401),
+                                 (start.replace(b"task.list", b"session"), 400), (start.replace(b"v1", b"v0"), 404)):
+                for rest in (counted, expect + counted, counted + bytes(32 << 20), chunked + b"2000000\r\n",
+                             chunked + b"1\r\nx\r\n" * 1000000, chunked + b"1;" + b"x" * 5000000):
+                    before = bytes_read()
+                    with connect() as sock:
+                        sock.sendall(head + rest)
+                        response = b"".join(iter(lambda sock=sock: sock.recv(65536), b""))
+                    self.assertRegex(response, rb"(?s)^HTTP/1.1 %d .*Connection: close" % status)
+                    self.assertLess(bytes_read() - before, 100000, head + rest[:50])
+            # Input behind a response that is not ready stays in the socket.
+            task = web.submit(HELD)["id"]
+            credential = b"Authorization: Bearer %s\r\n" % KEY.encode()
+            with connect() as sock:
+                before = bytes_read()
+                sock.sendall(b"GET /v1/tasks/%s?wait=1h HTTP/1.1\r\nHost: localhost\r\n%s\r\n" % (task.encode(), credential))
+                sock.setblocking(False)
+                for _ in range(20):
+                    with contextlib.suppress(BlockingIOError):
+                        sock.send(start + counted + bytes(100000))
+                    web("GET", "/v1/queues", token=None, status=401)
+                self.assertLess(bytes_read() - before, 100000)
+            # An accepted request is invited to send its body, and its connection can be used again.
+            body = b"{}".ljust(900000)
+            chunks = b"".join(b"%x\r\n%s\r\n" % (len(piece), piece) for piece in (body[:1], body[1:5000], body[5000:], b""))
+            with connect() as sock:
+                for rest, data in ((b"Content-Length: %d\r\n\r\n" % len(body), body), (chunked, chunks)) * 2:
+                    sock.sendall(start + credential + expect + rest)
+                    self.assertEqual(sock.recv(100), b"HTTP/1.1 100 Continue\r\n\r\n")
+                    sock.sendall(data)
+                    response = http.client.HTTPResponse(sock)
+                    response.begin()
+                    self.assertEqual((response.status, len(json.load(response)["items"])), (200, 1))
 
     def test_ambiguous_framing(self):
         start = b"POST /v1/limit.list HTTP/1.1\r\nHost: localhost\r\n"
