@@ -23,7 +23,6 @@ noinst_LIBRARIES += %D%/libaudit.a
 	%D%/checker/step.c %D%/checker/step.h \
 	%D%/checker/task.c %D%/checker/task.h \
 	%D%/checker/task_state.c %D%/checker/task_state.h \
-	%D%/checker/timeline.c %D%/checker/timeline.h \
 	%D%/checker/tree.c %D%/checker/tree.h \
 	%D%/checker/txn.c %D%/checker/txn.h \
 	%D%/checker/txnlog.c %D%/checker/txnlog.h \
@@ -32,8 +31,7 @@ noinst_LIBRARIES += %D%/libaudit.a
 noinst_PROGRAMS += %D%/audit
 %C%_audit_SOURCES = \
 	%D%/checker/main.c \
-	%D%/checker/report.c %D%/checker/report.h \
-	%D%/checker/report_json.c
+	%D%/checker/report.c %D%/checker/report.h
 %C%_audit_LDADD = %D%/libaudit.a libbase.a libcodec.a libcore.a
 # "commands" checks in the link map that the checker shares no rules with the code that it checks.
 %C%_audit_LDFLAGS = $(AM_LDFLAGS) -Wl,-Map=$@.map
@@ -45,7 +43,6 @@ check_PROGRAMS += %D%/print
 %C%_print_SOURCES = %D%/print.c %D%/script.c %D%/script.h
 EXTRA_DIST += \
 	%D%/README \
-	%D%/attempts \
 	%D%/bad \
 	%D%/commands \
 	%D%/first.log \

@@ -51,7 +51,7 @@ LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 	}
 	audit_end(audit);
 	const struct audit_totals *totals = &audit->totals;
-	MUST(totals->txns == seen && totals->ours <= seen && totals->waiting >= 0 && totals->running >= 0);
+	MUST(totals->txns == seen && totals->ours <= seen);
 	MUST(audit_verdict(audit) != VERDICT_VALID || (totals->faults == 0 && totals->ours > 0));
 	for (int i = 0; i < audit->finding_count; i++)
 		MUST(audit->findings[i].text && audit->findings[i].rule[0]);

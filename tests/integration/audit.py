@@ -7,7 +7,7 @@ import subprocess
 
 def run(build, root, directories, options=(), environment=None):
     """Returns the checker's JSON report on the logs of all servers. root includes the chroot."""
-    done = subprocess.run([os.path.join(build, "tests/audit/audit"), "--json", "--root=" + root, *options, *directories],
+    done = subprocess.run([os.path.join(build, "tests/audit/audit"), "--root=" + root, *options, *directories],
                           capture_output=True, text=True, timeout=120, env=environment, check=False)
     if done.returncode not in (0, 1, 75):
         raise AssertionError("audit: exit %d: %s" % (done.returncode, done.stderr))

@@ -1,10 +1,10 @@
 #!/usr/bin/python3
 # SPDX-License-Identifier: Apache-2.0
-"""Checks one fault run against the servers' transaction log, the ledger of its tasks and the history of its clients.
+"""Checks that the tasks of one fault run were treated as their clients asked, according to the servers' transaction log.
 
     faultcheck.py RUN       prints the violations in a directory written by faults --keep
 
-The rules of the protocol itself are checked by tests/audit.
+tests/audit checks the rest: lost and duplicated tasks, the ledger of their processes, and the rules of the protocol.
 """
 import collections
 import json
@@ -19,52 +19,7 @@ import txnlog
 from txnlog import CREATE
 
 CLOCK_SLACK_MS = 50     # the servers' clock is that of the same machine; its times are whole milliseconds of before the commit
-WAKE_NS = 10 ** 9       # in which a runner that goes on after a stop has ended what it should have ended before
 STRANGE = "poison-"
-
-
-class Attempt:
-    """What the ledger says of one fence."""
-
-    def __init__(self, line):
-        self.id, self.number, self.fence, self.worker = line[2], int(line[3]), line[4], line[5]
-        self.starts = 0
-        self.began = self.last = int(line[9])
-        self.wall_ms = int(line[10]) // 1000000
-        self.code = None
-
-    def see(self, line):
-        self.starts += line[1] == "start"
-        self.last = int(line[9])
-        if line[1] == "end":
-            self.code = int(line[11])
-
-
-def read_ledger(path):
-    """fence: Attempt. ValueError when a line is not as README says."""
-    attempts = {}
-    if not os.path.exists(path):
-        return attempts
-    with open(path, "rb") as file:
-        data = file.read()
-    for at in range(0, len(data), 384):
-        text = data[at:at + 384].decode("ascii")
-        line = text.split()
-        if len(text) != 384 or text[-1] != "\n" or len(line) != 12 or line[0] != "zkq1":
-            raise ValueError("line %d of the ledger is damaged: %r" % (at // 384 + 1, text[:80]))
-        attempts.setdefault(line[4], Attempt(line)).see(line)
-    return attempts
-
-
-def joined(spans):
-    """Those that overlap are one: what is stopped twice goes on when both are over."""
-    found = []
-    for begin, end in sorted(spans):
-        if found and begin <= found[-1][1]:
-            found[-1] = found[-1][0], max(end, found[-1][1])
-        else:
-            found.append((begin, end))
-    return found
 
 
 def job_of(one):
@@ -81,35 +36,28 @@ def read_history(path):
 class Submit:
     """One task of one submit, as the client saw it."""
 
-    def __init__(self, say, n, door):
-        self.say, self.n, self.door = say, n, door
-        self.name, self.key = say["name"], say.get("key")
+    def __init__(self, say):
+        self.say, self.name = say, say["name"]
         self.answer, self.id = "info", None
 
 
 class Judge:
     """Look at wrong afterwards, and at the counters."""
 
-    def __init__(self, root, records, ledger, history):
+    def __init__(self, root, records, history):
         self.root, self.history = root, history
         self.log = tasklog.TaskLog(records, root)
         self.places = placementcheck.judge(records, root)
         self.wrong = list(self.places.wrong)
         self.tasks = {task.id: task for task in self.log.tasks.values() if STRANGE not in task.id}
-        self.attempts = ledger
         self.names = {}         # id: the name in its payload
         self.retry_of = {}      # id: the task in whose place it is
         self.results = {}       # id: its record
         self.payloads = {}      # id: as it was accepted
         self.ends = {}          # id: a timingcheck.End
         self.submits = self.read_submits()
-        self.stops = self.read_stops()
         self.read_payloads(records)
-        self.check_submits()
-        self.check_keys()
-        self.check_ends()
-        self.check_attempts()
-        self.check_overlap()
+        self.check_names()
         self.check_results()
         self.check_cancels()
         self.check_holds()
@@ -128,7 +76,7 @@ class Judge:
             if line["op"] != "submit":
                 continue
             if line["type"] == "invoke":
-                operations[line["n"]] = [Submit(say, line["n"], line["door"]) for say in line["tasks"]]
+                operations[line["n"]] = [Submit(say) for say in line["tasks"]]
                 submits += operations[line["n"]]
                 continue
             for i, submit in enumerate(operations[line["n"]]):
@@ -177,135 +125,32 @@ class Judge:
 
     # ---- what must hold ----
 
-    def check_submits(self):
-        ids = {}
-        for one, name in self.names.items():
-            if one not in self.retry_of:
-                ids.setdefault(name, []).append(one)
+    def check_names(self):
+        """An id that a client received belongs to the task that it submitted. tests/audit ignores tasks without a name."""
         for submit in self.submits:
-            found = ids.get(submit.name, [])
-            if submit.id and submit.id not in self.tasks:
-                self.fault("lost: %s was accepted as %s, which is not in the log" % (submit.name, submit.id))
-            elif submit.id and submit.key is None and found != [submit.id]:
-                self.fault("unexpected: %s was accepted as %s, and is %s" % (submit.name, submit.id, found))
-            elif submit.answer == "ok" and not found and submit.key is None:
-                self.fault("lost: %s was accepted, and is not in the log" % submit.name)
-            elif submit.answer == "fail" and found and submit.key is None:
-                self.fault("unexpected: %s was refused, and is %s" % (submit.name, found))
-            elif len(found) > 1:
-                self.fault("twice: %s is %s" % (submit.name, found))
-        asked = {submit.name for submit in self.submits}
-        for one, name in self.names.items():
-            if name not in asked:
-                self.fault("unexpected: %s, of the name %s, which nobody submitted" % (one, name))
-
-    def check_keys(self):
-        """Operations with the same key have the same name."""
-        keys = {}
-        for submit in self.submits:
-            if submit.key is not None and submit.id:
-                keys.setdefault(submit.key, set()).add(submit.id)
-        for key, ids in keys.items():
-            if len(ids) > 1:
-                self.fault("twice: key %s gave %s" % (key, sorted(ids)))
-
-    def check_ends(self):
-        for task in self.tasks.values():
-            if task.znodes:
-                self.fault("stuck: %s has not ended" % task.id)
-        self.wrong += ["stuck: %s is in the inbox" % path for path in sorted(self.log.inbox) if STRANGE not in path]
-
-    def check_attempts(self):
-        claims = {claim.fence: claim for claim in self.log.claimed}
-        for attempt in self.attempts.values():
-            claim = claims.get(attempt.fence)
-            if attempt.starts != 1:
-                self.fault("started: fence %s of %s was started %d times" % (attempt.fence, attempt.id, attempt.starts))
-            if claim is None or "%s.%s.%s" % (claim.queue, claim.seg, claim.token) != attempt.id:
-                self.fault("nowhere: %s ran under fence %s, which nobody assigned" % (attempt.id, attempt.fence))
-                continue
-            if claim.run != attempt.number:
-                self.fault("attempt: %s of fence %s saw %d, its claim says %d" % (attempt.id, attempt.fence, attempt.number, claim.run))
-            if claim.folder.rpartition("/")[2] != attempt.worker:
-                self.fault("nowhere: fence %s of %s ran on %s" % (attempt.fence, claim.folder, attempt.worker))
-            if attempt.wall_ms < claim.wall_ms - CLOCK_SLACK_MS:
-                self.fault("nowhere: %s started %d ms before it was assigned" % (attempt.id, claim.wall_ms - attempt.wall_ms))
-
-    def read_stops(self):
-        """worker: [(from, to)] in boot-time ns, when it stood still as a whole."""
-        found, ends = {}, {line["n"]: line["boottime"] for line in self.history if line["op"] == "fault" and line["type"] == "end"}
-        for line in self.history:
-            if line["op"] == "fault" and line["type"] == "begin":
-                for name in line.get("stops", ()):
-                    found.setdefault(name, []).append((line["boottime"], ends.get(line["n"], 2 ** 63)))
-        return {name: joined(stops) for name, stops in found.items()}
-
-    def check_overlap(self):
-        """No two attempts of one task make progress at once, unless a whole worker stood still. A paused copy writes no
-        beats, so it may exist beside its successor, but it must never be resumed."""
-        self.overlaps_excused = 0
-        of_task = {}
-        modes = {submit.name: submit.say.get("mode") for submit in self.submits}
-        for attempt in self.attempts.values():
-            of_task.setdefault(attempt.id, []).append(attempt)
-        for one, attempts in of_task.items():
-            attempts.sort(key=lambda attempt: attempt.began)
-            mode = modes.get(self.names.get(one))
-            if mode == "at-most-once" and len(attempts) > 1:
-                self.fault("at most once: %s started %d times" % (one, len(attempts)))
-            for i, first in enumerate(attempts):
-                for second in attempts[i + 1:]:
-                    self.check_two(one, mode, *sorted((first, second), key=lambda attempt: attempt.fence))
-
-    def check_two(self, one, mode, older, newer):
-        """Nothing is seen of the older attempt when the newer one has begun. A worker that stood still then may need a moment to
-        end the older one, even one that it had only just started."""
-        if older.last < newer.began or mode == "non-exclusive":
-            return
-        stops = self.stops.get(older.worker.split(".")[0], ())
-        if any(begin <= newer.began and end >= newer.began - WAKE_NS and older.last <= end + WAKE_NS for begin, end in stops):
-            self.overlaps_excused += 1
-        elif older.began > newer.began:
-            self.fault("fence: %s started with %s after %s" % (one, older.fence, newer.fence))
-        else:
-            self.fault("overlap: %s ran twice at once, on %s and %s, for %.3f s" % (
-                one, older.worker, newer.worker, (older.last - newer.began) / 1e9))
+            if submit.id in self.tasks and self.names.get(submit.id) != submit.name:
+                self.fault("name: %s was accepted as %s, which is %s" % (submit.name, submit.id, self.names.get(submit.id)))
+        self.wrong += ["name: %s has none" % one for one, name in self.names.items() if name is None]
 
     def check_results(self):
+        """The exit code is the one that the client chose for that attempt, and the state agrees with it."""
         by_name = {submit.name: submit.say for submit in self.submits}
+        attempts = {claim.fence: claim.run for claim in self.log.claimed}
         for one, result in self.results.items():
             say = by_name.get(self.names.get(one))
             if say is None or say["noop"] or result.get("exit") is None:
                 continue
-            attempt = self.attempts.get(result.get("fence"))
-            if attempt is None or attempt.code is None:
-                self.fault("result: %s is %s, and did not run to its end under fence %s" % (one, result["state"], result.get("fence")))
-                continue
             codes = say["exit"] if isinstance(say["exit"], list) else [say["exit"]]
-            wanted = codes[min(attempt.number, len(codes)) - 1]
-            if not result["exit"] == attempt.code == wanted:
-                self.fault("result: %s ended with %d, was to end with %d, and is recorded with %s" % (one, attempt.code, wanted, result["exit"]))
+            wanted = codes[min(attempts.get(result.get("fence"), 1), len(codes)) - 1]
+            if result["exit"] != wanted:
+                self.fault("result: %s was to end with %d, and is recorded with %s" % (one, wanted, result["exit"]))
             if result["state"] in ("done", "failed", "dead") and (result["state"] == "done") != (result["exit"] == 0):
                 self.fault("result: %s is %s with exit code %d" % (one, result["state"], result["exit"]))
 
     def check_cancels(self):
         for line in self.history:
-            if line["op"] != "cancel" or line["type"] != "ok":
-                continue
-            one = line["id"]
-            if self.results.get(one, {}).get("state") != "cancelled":
-                self.fault("cancel: %s was cancelled, and is %s" % (one, self.results.get(one, {}).get("state")))
-            for attempt in self.attempts.values():
-                if self.is_cancelled_with(attempt.id, one) and attempt.last > line["boottime"] and not self.excused(attempt, line["boottime"]):
-                    self.fault("cancel: %s lived on after it was cancelled" % one)
-
-    @staticmethod
-    def is_cancelled_with(one, cancelled):
-        """A cancel of a job is confirmed when all its members have ended, the final ones too."""
-        return one == cancelled or job_of(one) == cancelled.rpartition(".")[2]
-
-    def excused(self, attempt, when):
-        return any(begin <= when and end >= attempt.began for begin, end in self.stops.get(attempt.worker.split(".")[0], ()))
+            if (line["op"], line["type"]) == ("cancel", "ok") and (state := self.results.get(line["id"], {}).get("state")) != "cancelled":
+                self.fault("cancel: %s was cancelled, and is %s" % (line["id"], state))
 
     def check_holds(self):
         """Between the answer that a task is held and the first request to release it, it is not assigned. The final member
@@ -364,13 +209,13 @@ class Judge:
             members[job_of(one)][int(token.partition("_")[2])] = faultjobs.Member(claims[token], self.ends.get(one))
         asked = {submit.name: submit.say["job"] for submit in self.submits if "job" in submit.say}
         self.jobs = [self.job(one, asked[name], members.pop(one.rpartition(".")[2], {})) for one, name in self.names.items() if name in asked]
-        self.jobs += [faultjobs.Job(token, None, None, None, None, parts, [], False) for token, parts in members.items()]
+        self.abandoned = len(members)
         self.wrong += [text for job in self.jobs for text in faultjobs.judge(job)]
 
     def job(self, one, asked, members):
         requests = [line for line in self.history if line["type"] == "invoke" and line.get("id") == one]
         limits = [int(option[2:]) for line in requests for option in line.get("options", ()) if option.startswith("-j")]
-        return faultjobs.Job(one, asked, self.tasks[one].created_zxid, self.ends.get(one), self.results.get(one), members,
+        return faultjobs.Job(one, asked, self.ends.get(one), members,
                              [asked.get("max_running", 0)] + limits, any(line["op"] == "cancel" for line in requests))
 
     # ---- figures ----
@@ -393,17 +238,17 @@ class Judge:
         for one in accepted:
             state = self.results.get(one, {}).get("state")
             states[state] = states.get(state, 0) + 1
-        return {"tasks": len(accepted), "submits": answers, "states": states, "starts": len(self.attempts),
+        return {"tasks": len(accepted), "submits": answers, "states": states,
                 "cancels": sum(line["op"] == "cancel" and line["type"] == "ok" for line in self.history),
-                "holds": self.held, "most_taken": dict(self.places.most), "retried": len(self.retry_of), "overlaps_excused": self.overlaps_excused,
+                "holds": self.held, "most_taken": dict(self.places.most), "retried": len(self.retry_of),
                 "resumed": sum("paused_seconds" in result and result["state"] == "done" for result in self.results.values()),
-                "jobs": sum(job.accepted is not None for job in self.jobs), "abandoned": sum(job.accepted is None for job in self.jobs),
+                "jobs": len(self.jobs), "abandoned": self.abandoned,
                 **timingcheck.figures(self.timed)}
 
 
 def judge(folder, root, logs):
     """logs: the version-2 folders. What faults, and this, call."""
-    return Judge(root, txnlog.whole_history(logs), read_ledger(folder + "/ledger"), read_history(folder + "/history.jsonl"))
+    return Judge(root, txnlog.whole_history(logs), read_history(folder + "/history.jsonl"))
 
 
 def main():

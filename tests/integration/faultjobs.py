@@ -11,9 +11,9 @@ STOPPED = ("cancelled", "skipped")
 
 # claims: a list of (zxid of its creation, zxid of its end or None); end: a timing.End, or None
 Member = collections.namedtuple("Member", "claims end")
-# asked: the "job" of its submit; accepted: the zxid, or None; result: its record, or None; members: {number: Member};
+# asked: the "job" of its submit; end: as for a member; members: {number: Member};
 # limits: the values of -j that were asked for; cancelled: whether a cancel was asked for
-Job = collections.namedtuple("Job", "id asked accepted end result members limits cancelled")
+Job = collections.namedtuple("Job", "id asked end members limits cancelled")
 
 
 def claims_of(job):
@@ -25,11 +25,8 @@ def state_at(member, zxid):
     return member.end.state if member.end and member.end.zxid < zxid else None
 
 
-def check_acceptance(job):
-    for zxid, number in claims_of(job):
-        if job.accepted is None or zxid < job.accepted:
-            yield "job: member %d of %s was assigned, and the job was not accepted" % (number, job.id)
-    if job.accepted is not None and sorted(job.members) != list(range(1, job.asked["size"] + 1)):
+def check_size(job):
+    if sorted(job.members) != list(range(1, job.asked["size"] + 1)):
         yield "job: %s has %d members instead of %d" % (job.id, len(job.members), job.asked["size"])
 
 
@@ -70,16 +67,12 @@ def check_stopped(job):
 
 def check_result(job):
     states = collections.Counter(state_at(member, job.end.zxid + 1) for member in job.members.values())
-    counts = {state: count for state, count in job.result.get("job", {}).get("counts", {}).items() if count}
-    if counts != states:
-        yield "result: %s counts %s, and its members were %s" % (job.id, counts, dict(states))
-    elif (job.end.state == "done") != (set(states) == {"done"}) and not (job.cancelled and job.end.state == "cancelled"):
+    if set(states) == {"done"} and job.end.state != "done" and not (job.cancelled and job.end.state == "cancelled"):
         yield "result: %s is %s, and its members were %s" % (job.id, job.end.state, dict(states))
 
 
 def judge(job):
     """Returns the violations, as sentences."""
-    wrong = list(check_acceptance(job))
-    if wrong or job.accepted is None:
+    if wrong := list(check_size(job)):
         return wrong
     return [*check_limit(job), *check_order(job), *check_stopped(job), *(check_result(job) if job.end else ())]

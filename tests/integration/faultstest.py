@@ -38,20 +38,13 @@ def load(name):
     return module
 
 
-def line(what, one, fence, attempt=1, at=0.0, code="-", worker="w1.aaaaaaaa"):
-    """Of the ledger; at: seconds after the history's first transaction."""
-    text = "zkq1 %s %s %d %032x %s host boot 1 %d %d %s" % (what, one, attempt, fence, worker, at * SECOND, (2 + at) * SECOND, code)
-    return text.ljust(383) + "\n"
-
-
 class Bench:
     """A run of one task that is a process, assigned under fence 1; tests make it worse."""
 
     def __init__(self):
-        self.log, self.client, self.ledger = History(), [], []
+        self.log, self.client = History(), []
         self.submit(A, "1-0", 1)
         self.log.assign(1, A)
-        self.ledger += [line("start", ID_A, 1, at=0.1), line("end", ID_A, 1, at=0.5, code="3")]
 
     def say(self, op, event, n, **more):
         self.client.append({"boottime": int(more.pop("at", 0) * SECOND), "walltime": 2 * SECOND, "who": "s1", "op": op, "type": event, "n": n, **more})
@@ -73,20 +66,8 @@ class Bench:
         gone = [op.path for record in self.log.records for op in record.ops if op.kind == 2]
         return [path for path in made if path not in gone]
 
-    def again(self, fence, at=1.0, worker="w1.aaaaaaaa", attempt=1):
-        """The claim is given back, and the task assigned again."""
-        self.log.do(WORKER, check("/zkq/assign/w1.aaaaaaaa/live-1"), *[delete(path) for path in self.claims()])
-        self.log.assign(fence, A)
-        self.ledger += [line("start", ID_A, fence, attempt, at, worker=worker), line("end", ID_A, fence, attempt, at + 0.4, "3", worker)]
-
     def judge(self):
-        folder = tempfile.mkdtemp(prefix="zkq-judge-")
-        try:
-            with open(folder + "/ledger", "w", encoding="ascii") as file:
-                file.write("".join(self.ledger))
-            return faultcheck.Judge("/zkq", self.log.records, faultcheck.read_ledger(folder + "/ledger"), self.client)
-        finally:
-            shutil.rmtree(folder)
+        return faultcheck.Judge("/zkq", self.log.records, self.client)
 
 
 class TimingTest(unittest.TestCase):
@@ -118,21 +99,19 @@ class TimingTest(unittest.TestCase):
 
 class JobTest(unittest.TestCase):
     @staticmethod
-    def job(*members, accepted=1, state=None, counts=None, limit=0, **asked):
+    def job(*members, state=None, limit=0, **asked):
         """Each member is (zxid of its claim or None, zxid of its end, state)."""
         made = {number: faultjobs.Member([(claimed, ended)] if claimed else [], timingcheck.End(outcome, ended, 0))
                 for number, (claimed, ended, outcome) in enumerate(members, 1)}
-        return faultjobs.Job("j", {"size": len(members), **asked}, accepted, state and timingcheck.End(state, 20, 0), {"job": {"counts": counts}},
-                             made, [limit], False)
+        return faultjobs.Job("j", {"size": len(members), **asked}, state and timingcheck.End(state, 20, 0), made, [limit], False)
 
     def test_each_rule(self):
         job, done, failed, second, beside = self.job, (2, 4, "done"), (2, 4, "failed"), (5, 6, "done"), (3, 6, "done")
         skipped = (None, 5, "skipped")
         for word, one in (
-                ("", job(done, second, limit=1, needs={"2": [1]}, state="done", counts={"done": 2})),
+                ("", job(done, second, limit=1, needs={"2": [1]}, state="done")),
                 ("", job(failed, skipped, (6, 7, "done"), limit=1, max_fails=0, final=3)),
                 ("", job(failed, skipped, needs={"2": [1]})),
-                ("job", job(done, accepted=None)),
                 ("job", job(done, size=2)),
                 ("limit", job(done, beside, limit=1)),
                 ("limit", job(failed, second, limit=1, max_fails=0)),
@@ -140,8 +119,7 @@ class JobTest(unittest.TestCase):
                 ("order", job(done, beside, needs_any={"2": [1]})),
                 ("order", job(done, beside, final=2)),
                 ("order", job(done, skipped, needs={"2": [1]})),
-                ("result", job(failed, state="failed", counts={"done": 1})),
-                ("result", job(failed, state="done", counts={"failed": 1}))):
+                ("result", job(done, state="cancelled"))):
             self.assertEqual([text.partition(":")[0] for text in faultjobs.judge(one)], word.split(), one)
 
 
@@ -165,113 +143,13 @@ class JudgeTest(unittest.TestCase):
         found = self.good()
         self.assertEqual((found.figures()["tasks"], found.figures()["submits"]), (1, {"ok": 1, "info": 1}))
 
-    def test_stuck_task(self):
-        self.flagged("stuck")
+    def test_id_of_another_task(self):
+        self.bench.submit(A, "2-0", 2, in_tree=False)
+        self.flagged("name: 2-0")
 
-    def test_lost_task(self):
-        self.bench.finish()
-        self.bench.submit(B, "2-0", 2, 1, in_tree=False)
-        self.flagged("lost")
-
-    def test_refused_task_exists(self):
-        self.bench.finish()
-        self.bench.submit(B, "2-0", 2, 1, answer="fail")
-        self.flagged("unexpected")
-
-    def test_unknown_outcome_with_duplicate_task(self):
-        self.bench.finish()
-        self.bench.submit(B, "2-0", 2, 1, answer="info")
-        self.bench.log.do(300, check(Q + "/tasks/0", 0), create("%s/tasks/0/%s" % (Q, task_name("c" * 12, 2)), b'{"name":"2-0"}'))
-        self.flagged("twice: 2-0")
-
-    def test_task_that_was_never_submitted(self):
-        self.bench.finish()
-        self.bench.log.do(300, check(Q + "/tasks/0", 0), create("%s/tasks/0/%s" % (Q, task_name(B, 2)), b'{"name":"x"}'))
-        self.flagged("unexpected")
-
-    def test_duplicate_idempotency_key(self):
-        self.bench.finish()
-        for n, token in ((2, B), (3, "c" * 12)):
-            self.bench.submit(token, "2-0", n, n, key="k")
-        self.flagged("twice: key")
-
-    def test_execution_without_claim(self):
-        self.bench.ledger.append(line("start", ID_A, 77))
-        self.flagged("nowhere")
-
-    def test_execution_on_wrong_worker(self):
-        self.bench.ledger = [line("start", ID_A, 1, worker="w2.bbbbbbbb")]
-        self.flagged("nowhere")
-
-    def test_execution_before_assignment(self):
-        self.bench.ledger = [line("start", ID_A, 1, at=-1.5)]
-        self.flagged("nowhere")
-
-    def test_started_twice(self):
-        self.bench.ledger.append(line("start", ID_A, 1, at=0.9))
-        self.flagged("started")
-
-    def test_wrong_attempt(self):
-        self.bench.ledger = [line("start", ID_A, 1, 2)]
-        self.flagged("attempt")
-
-    def test_consecutive_attempts_are_valid(self):
-        self.bench.again(2, at=0.6)
-        self.bench.finish(fence=2)
-        self.good()
-
-    def test_overlapping_attempts(self):
-        self.bench.again(2, at=0.3)
-        self.flagged("overlap")
-
-    def test_overlap_with_stopped_worker_is_valid(self):
-        self.bench.again(2, at=0.3)
-        self.bench.finish(fence=2)
-        self.bench.say("fault", "begin", 9, kind="runner-pause", target="w1", stops=["w1"], at=0.2)
-        self.bench.say("fault", "end", 9, kind="runner-pause", at=0.4)
-        self.assertEqual(self.good().overlaps_excused, 1)
-        self.bench.client[-2]["stops"] = ["w2"]
-        self.flagged("overlap")
-
-    def test_attempt_starts_as_worker_is_stopped(self):
-        """The attempt writes its first line when the worker resumes, after the next attempt has started elsewhere."""
-        self.bench.again(2, at=1)
-        self.bench.finish(fence=2)
-        self.bench.ledger[:2] = [line("start", ID_A, 1, at=3)]
-        self.bench.say("fault", "begin", 9, kind="worker-freeze", target="w1", stops=["w1"], at=0.1)
-        self.bench.say("fault", "end", 9, kind="worker-freeze", at=2.9)
-        self.good()
-        self.bench.ledger.append(line("beat", ID_A, 1, at=4.5))
-        self.flagged("fence")
-
-    def test_worker_resumes_after_both_stops_end(self):
-        self.bench.again(2, at=1)
-        self.bench.finish(fence=2)
-        self.bench.ledger[:2] = [line("start", ID_A, 1, at=0.1), line("beat", ID_A, 1, at=4.5)]
-        for n, begin, end in (8, 0.2, 2), (9, 1.5, 4):
-            self.bench.say("fault", "begin", n, kind="worker-freeze", target="w1", stops=["w1"], at=begin)
-            self.bench.say("fault", "end", n, kind="worker-freeze", at=end)
-        self.assertEqual(self.good().overlaps_excused, 1)
-
-    def test_overlap_of_non_exclusive_task_is_valid(self):
-        self.bench.client[0]["tasks"][0]["mode"] = "non-exclusive"
-        self.bench.again(2, at=0.3)
-        self.bench.finish(fence=2)
-        self.good()
-
-    def test_at_most_once(self):
-        self.bench.client[0]["tasks"][0]["mode"] = "at-most-once"
-        self.bench.again(2, at=0.6)
-        self.flagged("at most once")
-
-    def test_older_fence_starts_later(self):
-        self.bench.again(2, at=0.05)
-        self.flagged("fence")
-
-    def test_result_without_an_end(self):
-        self.bench.ledger.pop()
-        self.bench.finish()
-        self.flagged("result")
+    def test_task_without_a_name(self):
+        self.bench.log.do(300, check(Q + "/tasks/0", 0), create("%s/tasks/0/%s" % (Q, task_name(B, 2)), b"{}"))
+        self.flagged("name: " + ID_B)
 
     def test_wrong_exit_code(self):
         self.bench.finish(code=4)
@@ -285,7 +163,7 @@ class JudgeTest(unittest.TestCase):
         self.bench.say("cancel", "invoke", 5, id=ID_A)
         self.bench.say("cancel", "ok", 5, id=ID_A, at=0.1)
         self.bench.finish()
-        self.flagged("cancel: %s was cancelled" % ID_A, "cancel: %s lived on" % ID_A)
+        self.flagged("cancel: %s was cancelled" % ID_A)
 
     def test_retried_twice(self):
         self.bench.finish()
@@ -316,10 +194,6 @@ class JudgeTest(unittest.TestCase):
         self.bench.say("release", "invoke", 6, id=ID_A)
         self.bench.client[-1]["walltime"] = SECOND // 2
         self.good()
-
-    def test_damaged_ledger(self):
-        self.bench.ledger[0] = self.bench.ledger[0][1:]
-        self.assertRaises(ValueError, self.bench.judge)
 
 
 class PlacesTest(unittest.TestCase):

@@ -109,7 +109,7 @@ class TaskLogTest(unittest.TestCase):
         history.move("t-0000000000", "cccccccccccc")
         log = history.read()
         self.assertEqual([(task.id, task.state) for task in log.ended()], [("default.0." + A, "done"), ("default.0." + B, "dead")])
-        self.assertEqual((log.waiting, log.inbox, log.claims), ({"default.0.cccccccccccc"}, {Q + "/inbox/t-0000000001"}, {}))
+        self.assertEqual((log.waiting, log.claims), ({"default.0.cccccccccccc"}, {}))
 
     def test_refused_multi_changes_nothing(self):
         history = self.good()

@@ -18,7 +18,7 @@ class Task:
         self.id = task_id
         self.znodes = set()     # its names below tasks/
         self.claims = set()     # the paths of its current claims
-        self.state = self.created_ms = self.created_zxid = self.ended_ms = None
+        self.state = self.created_ms = self.ended_ms = None
 
     def is_waiting(self):
         """The entry of a job does not count, because it is never assigned."""
@@ -49,7 +49,6 @@ class TaskLog:
     def __init__(self, records, root="/zkq"):
         self.root = root
         self.tasks = {}         # id: Task
-        self.inbox = set()      # the paths that are still in an inbox
         self.claimed = []       # every Claim, in order of creation
         self.claims = {}        # path: Claim, for those that still exist
         self.waiting = set()    # ids
@@ -81,10 +80,6 @@ class TaskLog:
         match op.path[len(self.root) + 1:].split("/"):
             case "assign", _, name if claims.ONE.match(name):
                 return self.read_claim(record, op)
-            case "queues", _, "inbox", _ if op.kind == CREATE:
-                self.inbox.add(op.path)
-            case "queues", _, "inbox", _:
-                self.inbox.discard(op.path)
             case "queues", queue, "tasks", seg, name if TASK.match(name):
                 task = self.task(queue, seg, TASK.match(name)[4])
                 if op.kind == DELETE:
@@ -92,7 +87,6 @@ class TaskLog:
                     return task
                 task.znodes.add(name)
                 task.created_ms = task.created_ms or record.wall_ms
-                task.created_zxid = task.created_zxid or record.zxid
                 return task
             case "queues", queue, "done" | "dead", seg, token if op.kind == CREATE and "." not in token:
                 task = self.task(queue, seg, token)

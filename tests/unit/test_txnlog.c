@@ -11,7 +11,6 @@
 #include <zlib.h>
 
 #include "core/util/alloc.h"
-#include "tests/audit/checker/finding.h"
 #include "tests/audit/checker/server.h"
 #include "tests/audit/checker/txnlog.h"
 
@@ -489,30 +488,13 @@ START_TEST(test_short_bodies)
 }
 END_TEST
 
-START_TEST(test_bounds)
-{
-	int64_t zxid, ms;
-
-	ck_assert(!finding_bound("0x10000002f", true, 0, &zxid, &ms) && zxid == 0x10000002f && ms == 0);
-	ck_assert(!finding_bound("2026-11-20 08:30", true, 0, &zxid, &ms) && zxid == 0 && ms == 1795163400000);
-	ck_assert(!finding_bound("2026-11-20T08:30:15Z", false, 0, &zxid, &ms) && ms == 1795163415000);
-	ck_assert(!finding_bound("2026-11-20", true, 0, &zxid, &ms) && ms == 1795132800000);
-	ck_assert(!finding_bound("2h", true, 10000000, &zxid, &ms) && ms == 2800000);
-	ck_assert(!finding_bound("-2h", true, 10000000, &zxid, &ms) && ms == 2800000);
-	static const char *const wrong[] = { "", "0x", "0xg", "0x11111111111111111", "0x0", "yesterday", "2026-13-01",
-		"2026-11-20 8", "--1h", "2026-11-20 08:30 " };
-	for (size_t i = 0; i < sizeof wrong / sizeof wrong[0]; i++)
-		ck_assert_msg(finding_bound(wrong[i], true, 10000000, &zxid, &ms) != NULL, "'%s'", wrong[i]);
-}
-END_TEST
-
 int
 main(void)
 {
 	const TTest *const tests[] = { test_complete_log, test_log_starts_with_a_populated_tree, test_zero_padding,
 		test_truncated_last_record, test_checksum_mismatch, test_no_log_files, test_gap, test_superseded,
 		test_repeated, test_purged_files, test_uncommitted_transaction, test_end_of_epoch, test_first_epoch,
-		test_short_bodies, test_bounds };
+		test_short_bodies };
 	Suite *suite = suite_create("txnlog");
 	TCase *cases = tcase_create("txnlog");
 	SRunner *runner = srunner_create(suite);

@@ -266,7 +266,6 @@ audit_change(struct step *step, const struct change *change, const struct node *
 static void
 check_child_count(struct step *step, const struct change *change, const struct node *node)
 {
-	struct audit_totals *totals = &step->audit->totals;
 	const char *slash = strrchr(change->path, '/');
 	char parent[PATH_BUFFER];
 
@@ -274,12 +273,7 @@ check_child_count(struct step *step, const struct change *change, const struct n
 		return;
 	memcpy(parent, change->path, (size_t)(slash - change->path));
 	parent[slash - change->path] = '\0';
-	const int children = tree_children(step->audit->tree, parent);
-	if (children <= totals->longest_folder_children)
-		return;
-	totals->longest_folder_children = children;
-	snprintf(totals->longest_folder, sizeof totals->longest_folder, "%s", parent);
-	if (children == CHILDREN_MAX + 1)
+	if (tree_children(step->audit->tree, parent) == CHILDREN_MAX + 1)
 		finding_fault(step, "I20", "%s has more than %d children", parent, CHILDREN_MAX);
 }
 
@@ -359,7 +353,7 @@ begin_epoch(struct step *step)
 	const int findings = audit->finding_count;
 	const int64_t digests = audit->tree->digests;
 
-	tree_apply(audit->tree, step->txn, on_contradiction, step);
+	audit_tree_apply(audit->tree, step->txn, on_contradiction, step);
 	audit->wrong_tree = false;
 	if (audit->tree->whole) {
 		audit->committed_zxid = audit->changed_zxid;
@@ -375,8 +369,7 @@ begin_epoch(struct step *step)
 		audit_begin(audit, false);
 	}
 	audit->totals.known_from_zxid = step->txn->zxid;
-	audit->totals.known_from_ms = step->txn->wall_ms;
-	tree_apply(audit->tree, step->txn, on_contradiction, step);
+	audit_tree_apply(audit->tree, step->txn, on_contradiction, step);
 }
 
 /*
@@ -427,11 +420,8 @@ audit_process(struct audit *audit, const struct txn *txn)
 	audit->now_ms = txn->wall_ms;
 	if (txn->wall_ms > audit->highest_ms)
 		audit->highest_ms = txn->wall_ms;
-	audit->totals.within += finding_within(audit, txn->zxid, txn->wall_ms);
-	if (!audit->totals.known_from_zxid) {
+	if (!audit->totals.known_from_zxid)
 		audit->totals.known_from_zxid = txn->zxid;
-		audit->totals.known_from_ms = txn->wall_ms;
-	}
 	if (txn->kind == TXN_REFUSED) {
 		count_refused(&step);
 		return;
@@ -454,7 +444,7 @@ audit_process(struct audit *audit, const struct txn *txn)
 		process_changes(&step);
 	bool whole = audit->tree->whole;
 	if (!first)
-		tree_apply(audit->tree, txn, on_contradiction, &step);
+		audit_tree_apply(audit->tree, txn, on_contradiction, &step);
 	if (whole && !audit->tree->whole) {
 		handle_digest_mismatch(audit);
 		return;
@@ -573,8 +563,6 @@ audit_why_unknown(const struct audit *audit)
 
 	if (audit->why_unknown)
 		return audit->why_unknown;
-	if (totals->txns && !totals->within)
-		return "the log has no transactions in the requested period";
 	if (!totals->ours)
 		return "nothing was changed below the root znode; check --root";
 	return totals->accepted + totals->preexisting == 0 ? "the log contains no tasks" : NULL;

@@ -20,7 +20,6 @@
 #include "tests/audit/checker/record.h"
 #include "tests/audit/checker/session.h"
 #include "tests/audit/checker/task.h"
-#include "tests/audit/checker/timeline.h"
 #include "tests/audit/checker/worker.h"
 
 static int
@@ -132,19 +131,8 @@ count_assigned(struct step *step, struct task *task)
 	struct audit_totals *totals = &step->audit->totals;
 
 	totals->claims++;
-	step->session->assigned++;
 	step->claimed = true;
-	if (!task->claimed_ms)
-		task->claimed_ms = step->txn->wall_ms;
-	if (task->claims_ever++ == 0)
-		return;
-	totals->again += task->claims_ever == 2;
-	totals->twice_lost_worker += task->before == BEFORE_LOST;
-	totals->twice_retried += task->before == BEFORE_RETRIED;
-	totals->twice_returned += task->before == BEFORE_RETURNED;
-	totals->twice_by_hand += task->before == BEFORE_HAND;
-	totals->twice_beside += task->before == BEFORE_NOTHING;
-	task->before = BEFORE_NOTHING;
+	totals->again += ++task->claims_ever == 2;
 }
 
 static void
@@ -172,8 +160,6 @@ claim_assigned(struct step *step, const struct change *change, const struct node
 		worker->highest_n = node->n;
 	order_claimed(step, task);
 	ledger_assigned(step, task, node);
-	timeline_add(step, task, "assigned to worker %s (%s), attempt %u", worker->name,
-	    worker->key + strlen(worker->name) + 1, node->run);
 }
 
 /* ---- claim deletion ---- */
@@ -228,34 +214,6 @@ deleted_by_worker(const struct step *step, const struct node *node, const struct
 	return step->worker == worker || !worker || !worker->lives;
 }
 
-/* Counts a claim that ended without ending its task, and adds it to the timeline. */
-static void
-count_deleted(struct step *step, struct task *task, const struct node *node, const struct worker *worker,
-    bool by_leader)
-{
-	struct audit_totals *totals = &step->audit->totals;
-	char words[WORKER_NAME_MAX + 64];
-
-	if (by_leader) {
-		totals->revoked++;
-		task->revoked++;
-		step->session->revoked++;
-		if (worker && worker->last_owner)
-			session_get(step->audit, worker->last_owner)->lost++;
-		task->before = BEFORE_LOST;
-		snprintf(words, sizeof words, "revoked from worker %s, whose session had ended", node->worker);
-		timeline_attempt(step, task, node, find_retry_record(step, node), words);
-		return;
-	}
-	totals->returned++;
-	task->returned++;
-	step->session->returned++;
-	task->before = step->worker == worker ? BEFORE_RETURNED : BEFORE_LOST;
-	snprintf(words, sizeof words, "returned by worker %s%s", node->worker,
-	    step->worker == worker ? "" : "'s next incarnation");
-	timeline_attempt(step, task, node, find_retry_record(step, node), words);
-}
-
 /* I9: an at-most-once task that was marked as started must not become waiting again. */
 static void
 check_at_most_once(struct step *step, const struct task *task, const struct claim *claim, const struct worker *worker,
@@ -286,12 +244,10 @@ check_deleted(struct step *step, const struct change *change, const struct node 
 			finding_fault(step, "I7", "%s is deleted by worker %s", change->path, step->worker->key);
 		else
 			session_by_hand(step, &task->by_hand, "I7", change->path, "deleted");
-		task->before = BEFORE_HAND;
-		timeline_add(step, task, "its claim by worker %s was deleted by hand", node->worker);
 		return;
 	}
-	if (!ends)
-		count_deleted(step, task, node, worker, by_leader);
+	step->audit->totals.revoked += !ends && by_leader;
+	step->audit->totals.returned += !ends && !by_leader;
 	if (claim && stays)
 		check_at_most_once(step, task, claim, worker, by_leader);
 }
@@ -348,11 +304,8 @@ claim_marked(struct step *step, const struct change *change, const struct node *
 	else if (strcmp(step->worker->name, node->worker) != 0 ||
 	    !has_worker_change(step, CHANGE_CHECK, NODE_LIVE, node))
 		finding_fault(step, "I7", "%s is marked as started by worker %s", change->path, step->worker->key);
-	if (!claim)
-		return;
-	if (!claim->version)
-		timeline_add(step, task, "marked as started");
-	claim->version = change->version;
+	if (claim)
+		claim->version = change->version;
 }
 
 void
@@ -414,11 +367,6 @@ claim_retry(struct step *step, const struct change *change, const struct node *n
 	task->retry_zxid = step->txn->zxid;
 	task->delay_ms =
 	    record_number(record, "delay", &number) && number > 0 && number < 1e9 ? (int64_t)(number * 1000) : 0;
-	if (record_number(record, "failures", &number) && number > task->failures) {
-		if (task->before == BEFORE_RETURNED)
-			task->before = BEFORE_RETRIED;
-		task->failures = (uint32_t)number;
-	}
 }
 
 /* ---- checks after the transaction ---- */
@@ -426,11 +374,9 @@ claim_retry(struct step *step, const struct change *change, const struct node *n
 void
 claim_check(struct step *step, struct task *task)
 {
-	if (task->claims && task->claims->next && !task->by_hand) {
-		step->audit->totals.doubled++;
+	if (task->claims && task->claims->next && !task->by_hand)
 		session_fault(step, "I4", "task %s has two claims: %s and %s", audit_task_id(task), task->claims->path,
 		    task->claims->next->path);
-	}
 	if (task->claims && !task->in_tasks && !task->by_hand && task->known)
 		session_fault(step, "I4", "%s claims a task that is not in tasks", task->claims->path);
 	if (task->claims && task->held_now)

@@ -113,8 +113,7 @@ compare_one(struct head *heads, struct server *servers, int count, bool *met, st
 			continue;
 		heads[i].lacking = true;
 		servers[i].missing++;
-		if (have > count / 2 && !servers[i].lost++)
-			servers[i].first_lost = zxid;
+		servers[i].lost += have > count / 2;
 	}
 	agreement->compared += have > 1;
 	if (differ && !agreement->different++)

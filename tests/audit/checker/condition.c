@@ -12,7 +12,6 @@
 #include "tests/audit/checker/finding.h"
 #include "tests/audit/checker/record.h"
 #include "tests/audit/checker/session.h"
-#include "tests/audit/checker/timeline.h"
 #include "tests/audit/checker/worker.h"
 
 #define START_GRACE_MS 100 /* tolerance for an assignment before the start time */
@@ -71,7 +70,6 @@ check_created(struct step *step, const struct change *change, const struct node 
 	if (step->actor == ACTOR_LEADER && node->condition.kind == CONDITION_HOLD)
 		task->held_now = true;
 	task->requested = true; /* exempt the task from the order check */
-	timeline_add(step, task, "condition %s added", word);
 	if (*at)
 		return;
 	*at = xcalloc(1, sizeof **at + strlen(word) + 1);
@@ -151,11 +149,8 @@ condition_changed(struct step *step, const struct change *change, const struct n
 	} else if (change->kind == CHANGE_SET) {
 		session_by_hand(step, NULL, "I6", change->path, "changed");
 	} else {
-		if (step->actor == ACTOR_OTHER && session_blame(step) == BLAME_HAND)
-			step->session->requests++;
-		else if (step->actor != ACTOR_LEADER)
+		if (step->actor != ACTOR_LEADER && (step->actor != ACTOR_OTHER || session_blame(step) != BLAME_HAND))
 			session_by_hand(step, NULL, "I6", change->path, "deleted");
-		timeline_add(step, task, "condition %s removed", word);
 		if (step->actor == ACTOR_LEADER && task->in_tasks && node->condition.kind >= CONDITION_AFTER &&
 		    node->condition.kind <= CONDITION_AFTER_FAIL)
 			check_met(step, task, &node->condition);
@@ -165,18 +160,6 @@ condition_changed(struct step *step, const struct change *change, const struct n
 }
 
 /* ---- requests ---- */
-
-static const char *
-request_kind(const json_t *record)
-{
-	const json_t *hold = json_object_get(record, "hold");
-
-	if (json_object_get(record, "end"))
-		return "cancel";
-	if (hold)
-		return json_is_true(hold) ? "hold" : "release";
-	return json_object_get(record, "worker") ? "move" : "change";
-}
 
 static void
 record_request(struct step *step, const struct change *change, const struct node *request, const char *token)
@@ -191,7 +174,6 @@ record_request(struct step *step, const struct change *change, const struct node
 	task->requested = true;
 	task->no_deps |= json_is_true(json_object_get(record, "no_deps"));
 	task->end_asked |= json_object_get(record, "end") != NULL;
-	timeline_add(step, task, "%s requested", request_kind(record));
 }
 
 void
@@ -211,7 +193,6 @@ condition_request(struct step *step, const struct change *change, const struct n
 			    change->kind == CHANGE_SET ? "changed" : "deleted");
 		return;
 	}
-	step->session->requests += step->actor == ACTOR_OTHER;
 	if (!tasks)
 		record_request(step, change, node, node->task.token);
 	json_array_foreach (tasks, i, token)

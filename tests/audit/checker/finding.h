@@ -15,7 +15,7 @@ struct step;
 enum blame {
 	BLAME_ZKQ,    /* a zkq program violated a rule */
 	BLAME_SERVER, /* ZooKeeper violated its guarantees, or the log contradicts itself */
-	BLAME_HAND,   /* an operator changed a znode reserved for daemons; allowed except with --strict */
+	BLAME_HAND,   /* an operator changed a znode reserved for daemons; allowed except in strict mode */
 };
 
 struct finding {
@@ -32,12 +32,5 @@ void finding_add(const struct step *step, enum blame blame, const char *rule, co
 /* Adds a violation that is detected at the end of the log. zxid is where it began; 0 means the last transaction. */
 void finding_end(struct audit *audit, const char *rule, int64_t zxid, const char *format, ...)
     __attribute__((format(printf, 4, 5)));
-/* Returns true if zxid and wall_ms are within the period given by --since and --until. */
-bool finding_within(const struct audit *audit, int64_t zxid, int64_t wall_ms);
-/*
- * Parses the argument of --since or --until, which is a zxid ("0x...") or a time for timestamp_parse(). Sets either
- * *zxid or *wall_ms, and the other to 0. Returns NULL, or a static error message.
- */
-const char *finding_bound(const char *text, bool utc, int64_t now_ms, int64_t *zxid, int64_t *wall_ms);
 /* Discards all findings except the first count. */
 void finding_drop(struct audit *audit, int count);

@@ -27,6 +27,7 @@ struct wanted {
 	char name[TASK_NAME_MAX + 1];
 	bool keyed;  /* has an idempotency key, so an earlier task may stand in for it */
 	bool writes; /* the task's command writes to the ledger */
+	bool once, exclusive;
 	enum client_outcome outcome;
 	char id[ID_MAX + 1];    /* the id that the client received */
 	char again[ID_MAX + 1]; /* a different id received for a second submission with the same key */
@@ -45,7 +46,7 @@ struct operation {
 struct stop {
 	char worker[WORKER_NAME_MAX + 1];
 	char key[64];
-	int64_t from_ms, to_ms; /* to_ms 0 = until the end of the history */
+	int64_t from_ms, to_ms; /* to_ms INT64_MAX = until the end of the history */
 	struct stop *next;
 };
 
@@ -114,10 +115,13 @@ record_request(struct audit *audit, const json_t *line)
 			wanted = xcalloc(1, sizeof *wanted);
 			strcpy(wanted->name, name);
 			HASH_ADD_STR(audit->history->wanted, name, wanted);
-			audit->totals.attempted++;
 		}
 		wanted->keyed = json_object_get(task, "key") != NULL;
 		wanted->writes = json_is_false(json_object_get(task, "noop"));
+		char mode[16] = "";
+		record_string(task, "mode", mode, sizeof mode);
+		wanted->once = strcmp(mode, "at-most-once") == 0;
+		wanted->exclusive = strcmp(mode, "non-exclusive") != 0;
 		*end = wanted;
 		end = &wanted->next;
 	}
@@ -133,7 +137,6 @@ record_answer(struct audit *audit, const json_t *line, enum client_outcome outco
 	for (struct wanted *wanted = operation_of(audit->history, line)->tasks; wanted; wanted = wanted->next) {
 		const char *id = json_string_value(json_array_get(ids, i++));
 
-		audit->totals.acknowledged += outcome == OUTCOME_OK;
 		if (id && strlen(id) <= ID_MAX)
 			strcpy(wanted->id[0] && strcmp(wanted->id, id) != 0 ? wanted->again : wanted->id, id);
 		if (wanted->outcome != OUTCOME_OK)
@@ -178,6 +181,7 @@ record_fault(struct history *history, const json_t *line, const char *type)
 		    json_string_value(worker) ? json_string_value(worker) : "");
 		strcpy(stop->key, key);
 		stop->from_ms = ms_of(line);
+		stop->to_ms = INT64_MAX;
 		stop->next = history->stops;
 		history->stops = stop;
 	}
@@ -282,8 +286,11 @@ note_name(const struct step *step, const json_t *payload, struct task *task)
 	if (!record_string(payload, "name", name, sizeof name))
 		return; /* not submitted by the recorded clients */
 	struct wanted *wanted = wanted_find(step->audit->history, name);
-	if (wanted && task)
+	if (wanted && task) {
 		task->writes = wanted->writes;
+		task->asked_once = wanted->once;
+		task->asked_exclusive = wanted->exclusive;
+	}
 	if (json_object_get(payload, "retry_of") || json_object_get(payload, "schedule") ||
 	    json_object_get(payload, "hook_of"))
 		return; /* retries and tasks of schedules or hooks are not client submissions */
@@ -291,7 +298,6 @@ note_name(const struct step *step, const json_t *payload, struct task *task)
 		wanted->seen++;
 		return;
 	}
-	step->audit->totals.unexpected++;
 	finding_fault(step, "I1", "a task named '%s' is accepted, but no client submitted it", name);
 }
 
@@ -325,17 +331,20 @@ history_dead_letter(const struct step *step, const struct change *change)
 		note_name(step, json_object_get(record_read(step->audit, change), "task"), NULL);
 }
 
-bool
-history_stopped(const struct audit *audit, const char *worker, int64_t from_ms, int64_t to_ms)
+int64_t
+history_stopped_until(const struct audit *audit, const char *worker, int64_t from_ms, int64_t to_ms)
 {
+	int64_t until_ms = 0;
+
 	for (const struct stop *stop = audit->history ? audit->history->stops : NULL; stop; stop = stop->next) {
 		size_t len = strlen(stop->worker);
 
 		if (strncmp(worker, stop->worker, len) == 0 && (worker[len] == '.' || worker[len] == '\0') &&
-		    stop->from_ms <= to_ms && (!stop->to_ms || stop->to_ms >= from_ms))
-			return true;
+		    stop->from_ms <= to_ms && stop->to_ms >= from_ms && stop->to_ms > until_ms)
+			until_ms = stop->to_ms;
 	}
-	return false;
+	/* A worker that was stopped twice resumes only when both stops have ended. */
+	return until_ms > to_ms ? history_stopped_until(audit, worker, until_ms, until_ms) : until_ms;
 }
 
 /*
@@ -350,7 +359,6 @@ check_acknowledged(struct audit *audit, const struct wanted *wanted, const char 
 	if (text[0] ? id_parse(text, &id) && task_find(audit, id.queue, id.seg, id.token)
 		    : wanted->seen || wanted->keyed)
 		return;
-	audit->totals.lost++;
 	finding_end(audit, "I1", 0, "task '%s' %s was acknowledged, but is not in the log", wanted->name, text);
 }
 
@@ -366,8 +374,6 @@ check_wanted(struct audit *audit, const struct wanted *wanted)
 	if (wanted->seen > 1)
 		finding_end(audit, wanted->outcome == OUTCOME_OK ? "I1" : "I2", 0,
 		    "task '%s' was submitted once, but is in the log %d times", wanted->name, wanted->seen);
-	if (wanted->seen && (wanted->outcome == OUTCOME_INFO || wanted->outcome == OUTCOME_NONE))
-		audit->totals.recovered++;
 }
 
 void

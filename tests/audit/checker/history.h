@@ -27,9 +27,9 @@ void history_accepted(const struct step *step, const struct node *node, const st
 /* Like history_accepted(), for an inbox task that became a dead letter immediately. */
 void history_dead_letter(const struct step *step, const struct change *change);
 /*
- * Returns true if the history shows that the worker's runner was suspended at any time between from_ms and to_ms.
- * worker includes the incarnation, as in "w1.aaaaaaaa".
+ * Returns when a worker that was suspended at some time between from_ms and to_ms resumed, or 0 if it was not
+ * suspended. worker is a name, optionally followed by a dot and an incarnation.
  */
-bool history_stopped(const struct audit *audit, const char *worker, int64_t from_ms, int64_t to_ms);
+int64_t history_stopped_until(const struct audit *audit, const char *worker, int64_t from_ms, int64_t to_ms);
 void history_end(struct audit *audit);
 void history_free(struct audit *audit);

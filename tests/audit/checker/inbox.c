@@ -44,11 +44,8 @@ check_move(struct step *step, const struct node *inbox)
 			    step_find(step, CHANGE_CREATE, NODE_DEAD, id.queue, id.seg, id.token) != NULL ||
 			    step_find(step, CHANGE_CHECK, NODE_KEY, id.queue, UINT32_MAX, NULL) != NULL;
 	}
-	if (entries == 1 && made == 1) {
-		step->audit->totals.moved++;
+	if (entries == 1 && made == 1)
 		return;
-	}
-	step->audit->totals.lost++;
 	finding_fault(step, "I3",
 	    "inbox task %s of queue %s is deleted with %d entries in moved and %d resulting tasks; expected one of "
 	    "each",
@@ -80,12 +77,9 @@ inbox_changed(struct step *step, const struct change *change, const struct node 
 		waiting->path = xstrdup(change->path);
 		waiting->zxid = step->txn->zxid;
 		HASH_ADD_KEYPTR(hh, audit->inbox, waiting->path, strlen(waiting->path), waiting);
-		step->session->submitted++;
 	} else if (change->kind == CHANGE_DELETE) {
 		if (step->actor == ACTOR_LEADER && !queue_may_be_deleted(audit, node->queue))
 			check_move(step, node);
-		else if (step->actor != ACTOR_LEADER)
-			audit->totals.withdrawn++;
 		if (waiting)
 			drop_task(audit, waiting);
 	}
@@ -94,7 +88,6 @@ inbox_changed(struct step *step, const struct change *change, const struct node 
 void
 audit_inbox_end(struct audit *audit)
 {
-	audit->totals.inbox = HASH_COUNT(audit->inbox);
 	for (const struct inbox_task *waiting = audit->options.drained ? audit->inbox : NULL; waiting;
 	     waiting = waiting->hh.next)
 		finding_end(audit, "I15", waiting->zxid, "%s is still in the inbox", waiting->path);

@@ -18,6 +18,8 @@
 #define LEDGER_LINE_MAX 4096
 #define NS_PER_MS 1000000
 #define EFFECT_GRACE_MS 1000 /* allowed difference between the clocks of a host and of the servers */
+#define EARLY_GRACE_MS 50    /* a transaction is stamped in whole milliseconds, before its commit */
+#define WAKE_MS 1000         /* time in which a runner that resumes kills the attempts whose lease has ended */
 
 /* A claim of a task, as recorded in the log. */
 struct assignment {
@@ -220,20 +222,13 @@ ledger_read(struct audit *audit, FILE *file)
 	return NULL;
 }
 
-/* Returns how often the task started, and stores the wall-clock time of its last start in *last_ms. */
 static int
-starts_of(const struct audit *audit, const char *id, int64_t *last_ms)
+count_starts(const struct effects *effects)
 {
-	struct effects *effects;
 	int starts = 0;
 
-	*last_ms = 0;
-	HASH_FIND_STR(audit->effects, id, effects);
-	for (const struct ran *effect = effects ? effects->first : NULL; effect; effect = effect->next) {
+	for (const struct ran *effect = effects->first; effect; effect = effect->next)
 		starts += effect->started;
-		if (effect->started && effect->from_wall_ns / NS_PER_MS > *last_ms)
-			*last_ms = effect->from_wall_ns / NS_PER_MS;
-	}
 	return starts;
 }
 
@@ -281,7 +276,7 @@ check_effect(struct audit *audit, const struct task *task, const struct ran *eff
 			    effect->pid);
 		return;
 	}
-	if (from_ms < assignment->from_ms - EFFECT_GRACE_MS)
+	if (from_ms < assignment->from_ms - EARLY_GRACE_MS)
 		finding_end(audit, "I8", task->created_zxid, "task %s ran %.1f s before its attempt %u was assigned",
 		    effect->id, (double)(assignment->from_ms - from_ms) / 1000, assignment->run);
 	if (effect->attempt != assignment->run || strcmp(effect->worker, assignment->worker) != 0)
@@ -289,38 +284,54 @@ check_effect(struct audit *audit, const struct task *task, const struct ran *eff
 		    "task %s ran as attempt %u on worker %s, but the log shows attempt %u on %s", effect->id,
 		    effect->attempt, effect->worker, assignment->run, assignment->worker);
 	if (assignment->to_ms && to_ms > assignment->to_ms + EFFECT_GRACE_MS &&
-	    !history_stopped(audit, effect->worker, assignment->to_ms, to_ms) && task_mode(audit, task) != MODE_OVERLAP)
+	    !history_stopped_until(audit, effect->worker, assignment->to_ms, to_ms) &&
+	    task_mode(audit, task) != MODE_OVERLAP)
 		finding_end(audit, "I12", task->created_zxid,
 		    "task %s: a process of attempt %u (pid %ld) was still running %.1f s after its claim ended",
 		    effect->id, assignment->run, effect->pid, (double)(to_ms - assignment->to_ms) / 1000);
 }
 
+/* Returns true if the ledger has a line of older from after the start of newer. */
 static bool
-overlap(const struct ran *a, const struct ran *b)
+outlives(const struct ran *older, const struct ran *newer)
 {
-	if (strcmp(a->boot, b->boot) == 0)
-		return a->from_ns < b->to_ns && b->from_ns < a->to_ns;
-	return a->from_wall_ns + EFFECT_GRACE_MS * NS_PER_MS < b->to_wall_ns &&
-	    b->from_wall_ns + EFFECT_GRACE_MS * NS_PER_MS < a->to_wall_ns;
+	if (strcmp(older->boot, newer->boot) == 0)
+		return older->to_ns >= newer->from_ns;
+	return older->to_wall_ns > newer->from_wall_ns + EFFECT_GRACE_MS * NS_PER_MS;
 }
 
-/* I11: checks that no two processes of an exclusive task ran at the same time. */
+/* I11: an attempt ends before one with a higher fencing token starts, unless its worker was suspended at that time. */
+static void
+check_successor(struct audit *audit, const struct task *task, const struct ran *older, const struct ran *newer)
+{
+	const int64_t start_ms = newer->from_wall_ns / NS_PER_MS;
+
+	if (!outlives(older, newer) || (task_mode(audit, task) == MODE_OVERLAP && !task->asked_exclusive))
+		return;
+	if (older->to_wall_ns / NS_PER_MS - WAKE_MS <=
+	    history_stopped_until(audit, older->worker, start_ms - WAKE_MS, start_ms))
+		audit->totals.overlaps++;
+	else
+		finding_end(audit, "I11", task->created_zxid,
+		    "task %s ran twice at once: attempt %u (pid %ld) ran after attempt %u (pid %ld) had started",
+		    older->id, older->attempt, older->pid, newer->attempt, newer->pid);
+}
+
 static void
 check_copies(struct audit *audit, const struct task *task, const struct effects *effects)
 {
+	char a_fence[33], b_fence[33];
+
 	for (const struct ran *a = effects->first; a; a = a->next)
 		for (const struct ran *b = a->next; b; b = b->next) {
-			const struct ran *older = a->from_wall_ns < b->from_wall_ns ? a : b;
-
-			if (!overlap(a, b) || task_mode(audit, task) == MODE_OVERLAP)
-				continue;
-			audit->totals.overlaps++;
-			if (history_stopped(audit, older->worker, older->from_wall_ns / NS_PER_MS,
-				older->to_wall_ns / NS_PER_MS))
-				continue;
-			finding_end(audit, "I11", task->created_zxid,
-			    "task %s ran twice at once: attempt %u (pid %ld) and attempt %u (pid %ld)", effects->id,
-			    a->attempt, a->pid, b->attempt, b->pid);
+			fence_write(a->fence, a_fence);
+			fence_write(b->fence, b_fence);
+			const int order = strcmp(a_fence, b_fence);
+			if (order == 0)
+				finding_end(audit, "I10", task->created_zxid,
+				    "task %s started twice with fencing token %s", effects->id, a_fence);
+			else
+				check_successor(audit, task, order < 0 ? a : b, order < 0 ? b : a);
 		}
 }
 
@@ -353,16 +364,31 @@ check_code(struct audit *audit, const struct task *task)
 		    "task %s is recorded with exit code %d, but that attempt never ran", id, evidence->exit_code);
 }
 
-static void
-check_cancelled(struct audit *audit, const struct cancelled *cancelled)
+/* Returns true if id is the cancelled task, or a member of the cancelled job. A member may be in a later segment. */
+static bool
+is_cancelled_with(const char *id, const char *cancelled)
 {
-	int64_t last_ms;
-	int starts = starts_of(audit, cancelled->id, &last_ms);
+	struct task_id task, job;
 
-	/* Only a start after the cancel counts: earlier attempts may have run. */
-	if (starts && last_ms > cancelled->at_ms)
-		finding_end(audit, "I13", 0, "task %s was cancelled%s, but started afterwards", cancelled->id,
-		    cancelled->running ? "" : " while it waited");
+	return strcmp(id, cancelled) == 0 ||
+	    (id_parse(id, &task) && id_parse(cancelled, &job) && token_is_member(task.token, NULL, NULL) &&
+		strlen(job.token) == TOKEN_LEN && strncmp(task.token, job.token, TOKEN_LEN) == 0);
+}
+
+/* I13: no process runs after its cancellation was confirmed. Earlier attempts may have run. */
+static void
+check_cancelled(struct audit *audit, const struct effects *effects, const struct cancelled *cancelled)
+{
+	for (const struct ran *effect = effects->first; effect; effect = effect->next) {
+		const int64_t from_ms = effect->from_wall_ns / NS_PER_MS;
+
+		if (from_ms > cancelled->at_ms)
+			finding_end(audit, "I13", 0, "task %s was cancelled%s, but started afterwards", effects->id,
+			    cancelled->running ? "" : " while it waited");
+		else if (effect->to_wall_ns / NS_PER_MS > cancelled->at_ms &&
+		    !history_stopped_until(audit, effect->worker, from_ms, cancelled->at_ms))
+			finding_end(audit, "I13", 0, "task %s was cancelled, but kept running", effects->id);
+	}
 }
 
 void
@@ -372,7 +398,6 @@ ledger_end(struct audit *audit)
 
 	for (const struct effects *effects = audit->effects; effects; effects = effects->hh.next) {
 		struct task *task = id_parse(effects->id, &id) ? task_find(audit, id.queue, id.seg, id.token) : NULL;
-		int64_t last_ms;
 
 		if (!task) {
 			if (audit->totals.whole)
@@ -382,12 +407,13 @@ ledger_end(struct audit *audit)
 		for (const struct ran *effect = effects->first; effect; effect = effect->next)
 			check_effect(audit, task, effect);
 		check_copies(audit, task, effects);
-		if (task_mode(audit, task) == MODE_AT_MOST_ONCE && starts_of(audit, effects->id, &last_ms) > 1)
+		if ((task_mode(audit, task) == MODE_AT_MOST_ONCE || task->asked_once) && count_starts(effects) > 1)
 			finding_end(audit, "I9", task->created_zxid, "at-most-once task %s started %d times",
-			    effects->id, starts_of(audit, effects->id, &last_ms));
+			    effects->id, count_starts(effects));
+		for (const struct cancelled *cancelled = audit->cancelled; cancelled; cancelled = cancelled->next)
+			if (is_cancelled_with(effects->id, cancelled->id))
+				check_cancelled(audit, effects, cancelled);
 	}
 	for (const struct task *task = audit->tasks; task; task = task->hh.next)
 		check_code(audit, task);
-	for (const struct cancelled *cancelled = audit->cancelled; cancelled; cancelled = cancelled->next)
-		check_cancelled(audit, cancelled);
 }

@@ -149,15 +149,8 @@ void
 order_pause(struct step *step)
 {
 	struct audit *audit = step->audit;
-	struct audit_totals *totals = &audit->totals;
 
 	if (audit->stalled_since_ms && (step->claimed || !audit->unclaimed)) {
-		const int64_t pause_ms = audit->now_ms - audit->stalled_since_ms;
-
-		if (pause_ms > totals->longest_pause_ms && finding_within(audit, audit->now_zxid, audit->now_ms)) {
-			totals->longest_pause_ms = pause_ms;
-			totals->longest_pause_at_ms = audit->stalled_since_ms;
-		}
 		if (since_heal(audit) > RECOVERY_MS)
 			finding_fault(step, "I16",
 			    "tasks waited, and none was assigned for %.0f s after the last fault",

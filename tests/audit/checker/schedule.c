@@ -75,27 +75,6 @@ read_cursor(struct audit *audit, const struct change *change, struct cursor_reco
 	return record_string(record, "times", cursor->times, sizeof cursor->times) && parse_at(record, &cursor->at_ms);
 }
 
-/* Counts a reason for a scheduled time without a task. Task ids are removed, so that equal reasons are merged. */
-static void
-count_reason(struct schedule *schedule, const json_t *run, int64_t count)
-{
-	const char *why = json_string_value(json_object_get(run, "detail"));
-	const char *code = json_string_value(json_object_get(run, "reason_code"));
-	char text[128];
-
-	if (code && strcmp(code, "Overlap") == 0)
-		why = "the last task had not ended";
-	snprintf(text, sizeof text, "%s", why ? why : "no reason is given");
-	struct reason **at = &schedule->reasons;
-	while (*at && strcmp((*at)->why, text) != 0)
-		at = &(*at)->next;
-	if (!*at) {
-		*at = xcalloc(1, sizeof **at + strlen(text) + 1);
-		strcpy((*at)->why, text);
-	}
-	(*at)->count += count;
-}
-
 /*
  * Checks the count scheduled times that this transaction handles, which must be later than from_ms. They are the last
  * entries of the cursor's list, which may hold fewer. made is the number that should have a task, 0 or 1.
@@ -118,8 +97,6 @@ check_runs(struct step *step, struct schedule *schedule, const struct cursor_rec
 			finding_fault(step, "I17", "schedule %s handles a scheduled time %lld ms too early",
 			    schedule->name, (long long)(at_ms - step->audit->highest_ms));
 		tasks += task;
-		if (!task)
-			count_reason(schedule, run, i == first ? 1 + count - (listed - first) : 1);
 	}
 	if (count && at_ms != cursor->at_ms)
 		finding_fault(step, "I17",
@@ -180,7 +157,6 @@ check_cursor(struct step *step, struct schedule *schedule, const struct change *
 	schedule->missed += missed;
 	check_task(step, schedule, change, made);
 	if (cursor->at_ms < schedule->at_ms && same) {
-		schedule->set_back++;
 		if (count || cursor->at_ms > step->txn->wall_ms + CLOCK_GRACE_MS ||
 		    schedule->at_ms <= step->txn->wall_ms)
 			finding_fault(step, "I17", "the cursor of schedule %s moves backwards", schedule->name);
@@ -247,12 +223,6 @@ schedule_free_all(struct audit *audit)
 
 	HASH_ITER (hh, audit->schedules, schedule, next) {
 		HASH_DEL(audit->schedules, schedule);
-		while (schedule->reasons) {
-			struct reason *reason = schedule->reasons;
-
-			schedule->reasons = reason->next;
-			free(reason);
-		}
 		free(schedule->name);
 		free(schedule);
 	}

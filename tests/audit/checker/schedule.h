@@ -10,13 +10,6 @@
 
 #include "tests/audit/checker/step.h"
 
-/* A reason why scheduled times produced no task, and how often it occurred. */
-struct reason {
-	struct reason *next;
-	int64_t count;
-	char why[];
-};
-
 struct schedule {
 	char *name; /* "default/nightly" */
 	UT_hash_handle hh;
@@ -25,8 +18,6 @@ struct schedule {
 	char times[256];                              /* time specification in that cursor */
 	int64_t last_made, last_skipped, last_missed; /* counters in that cursor */
 	int64_t created, skipped, missed;             /* totals within this log */
-	int64_t set_back;                             /* times that the cursor moved back with the servers' clock */
-	struct reason *reasons;
 };
 
 /* Checks a change to a schedule or to its cursor. */

@@ -26,10 +26,9 @@ struct server {
 	bool ends_early;        /* another server's log extends further */
 
 	/* The remaining members are set by compare_servers(), from the logs of the other servers. */
-	int64_t last_zxid; /* last zxid in any log; 0 = unknown */
-	int64_t missing;   /* zxids within this log's range that only other logs contain */
-	int64_t lost;      /* missing zxids that a majority of the logs contain, so they were committed */
-	int64_t first_lost;
+	int64_t last_zxid;   /* last zxid in any log; 0 = unknown */
+	int64_t missing;     /* zxids within this log's range that only other logs contain */
+	int64_t lost;        /* missing zxids that a majority of the logs contain, so they were committed */
 	struct zxids behind; /* zxids of this log that directly follow missing ones */
 	struct zxids joined; /* zxids that begin an epoch and have the same predecessor in another log */
 };

@@ -75,7 +75,7 @@ session_check_open(struct step *step)
 		    (unsigned long long)id);
 	} else if (session) {
 		session->closed = false;
-		session->closed_zxid = session->closed_ms = 0;
+		session->closed_zxid = 0;
 	}
 }
 
@@ -89,8 +89,7 @@ session_opens(struct step *step)
 		    (unsigned long long)session->id);
 	session->opened = true;
 	session->closed = false;
-	session->opened_zxid = step->txn->zxid;
-	session->opened_ms = session->last_ms = step->txn->wall_ms;
+	session->last_ms = step->txn->wall_ms;
 }
 
 static void
@@ -107,13 +106,6 @@ remember_closed(struct audit *audit, int64_t id, int64_t zxid)
 	closed->zxid = zxid;
 }
 
-/* Returns true if the session belongs to a daemon or an import, or changed the zkq tree. */
-static bool
-is_reported(const struct session *session)
-{
-	return session->role != ROLE_CLIENT || session->hand || session->submitted || session->requests;
-}
-
 void
 session_closes(struct step *step)
 {
@@ -122,8 +114,7 @@ session_closes(struct step *step)
 
 	session->closed = true;
 	session->closed_zxid = step->txn->zxid;
-	session->closed_ms = step->txn->wall_ms;
-	if (session->role != ROLE_CLIENT || session->hand || (audit->options.every_session && is_reported(session)))
+	if (session->role != ROLE_CLIENT || session->hand)
 		return;
 	remember_closed(audit, session->id, step->txn->zxid);
 	HASH_DEL(audit->sessions, session);
@@ -179,36 +170,10 @@ session_by_hand(const struct step *step, bool *by_hand, const char *rule, const 
 		return;
 	if (by_hand)
 		*by_hand = true;
-	if (!finding_within(step->audit, step->txn->zxid, step->txn->wall_ms))
-		return;
 	step->audit->totals.hand_changes++;
 	session->hand++;
 	if (!session->hand_sample)
 		session->hand_sample = xasprintf("%s is %s", path, what);
-}
-
-/* ---- reporting ---- */
-
-/* Returns true if the session existed during the period given by --since and --until. */
-static bool
-lived_within(const struct audit *audit, const struct session *session)
-{
-	const struct audit_options *options = &audit->options;
-
-	if (session->closed && (session->closed_zxid < options->since_zxid || session->closed_ms < options->since_ms))
-		return false;
-	return (!options->until_zxid || session->opened_zxid <= options->until_zxid) &&
-	    (!options->until_ms || session->opened_ms <= options->until_ms);
-}
-
-const struct session *
-session_next(const struct audit *audit, const struct session *before)
-{
-	const struct session *session = before ? before->hh.next : audit->sessions;
-
-	while (session && (!is_reported(session) || !lived_within(audit, session)))
-		session = session->hh.next;
-	return session;
 }
 
 void

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * session.h: tracks ZooKeeper sessions and counts what each one did.
+ * session.h: tracks ZooKeeper sessions and their manual changes.
  */
 #pragma once
 
@@ -19,14 +19,12 @@ struct session {
 	enum role role;
 	char name[WORKER_NAME_MAX + 1]; /* daemon name, or the name that a client reports; "" = unknown */
 	bool opened, closed;
-	int candidates, lives;          /* number of candidate and live- znodes that it owns now */
-	int64_t opened_zxid, opened_ms; /* 0 = before the log began */
-	int64_t closed_zxid, closed_ms; /* 0 = not closed */
-	int64_t last_ms;                /* time of its last transaction */
-	int64_t leads_from_ms;          /* when this dispatcher became the leader; 0 = never */
-	int64_t submitted, assigned, finished, returned, revoked, requests, hand;
-	int64_t lost;      /* claims revoked from this worker after it was lost */
-	char *hand_sample; /* description of its first manual change, or NULL */
+	int candidates, lives; /* number of candidate and live- znodes that it owns now */
+	int64_t closed_zxid;   /* 0 = not closed */
+	int64_t last_ms;       /* time of its last transaction */
+	int64_t leads_from_ms; /* when this dispatcher became the leader; 0 = never */
+	int64_t hand;          /* number of its manual changes */
+	char *hand_sample;     /* description of its first manual change, or NULL */
 	UT_hash_handle hh;
 };
 
@@ -57,9 +55,4 @@ enum blame session_blame_duplicate(const struct step *step);
  */
 void session_by_hand(const struct step *step, bool *by_hand, const char *rule, const char *path, const char *what);
 
-/*
- * Iterates over the sessions to report: those that changed the tree and existed in the period of --since and --until.
- * Pass NULL as before to get the first. Returns NULL after the last.
- */
-const struct session *session_next(const struct audit *audit, const struct session *before);
 void session_free_all(struct audit *audit);

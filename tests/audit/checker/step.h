@@ -21,56 +21,31 @@
 #define LEFT_GRACE_MS 60000 /* time allowed for the leader to remove obsolete znodes */
 
 struct audit_options {
-	const char *root;               /* root znode, such as "/zkq" */
-	const char *ledger, *history;   /* files to compare with; NULL = none */
-	bool strict;                    /* treat manual changes as violations */
-	bool drained;                   /* every task must have ended when the log ends */
-	bool whole;                     /* the log begins with an empty tree */
-	int64_t since_zxid, until_zxid; /* findings outside this range are not reported; 0 = no bound */
-	int64_t since_ms, until_ms;     /* the same range, by the servers' clock */
-	/* Also keep closed client sessions that only submitted tasks or requests. There may be one for each task. */
-	bool every_session;
-	struct timeline *timeline; /* collects the events of the task given with --task; NULL = none */
+	const char *root;             /* root znode, such as "/zkq" */
+	const char *ledger, *history; /* files to compare with; NULL = none */
+	bool strict;                  /* treat manual changes as violations */
+	bool drained;                 /* every task must have ended when the log ends */
+	bool whole;                   /* the log begins with an empty tree */
 };
 
 struct audit_totals {
-	int64_t txns, ours;      /* all transactions, and those that touch the zkq tree */
-	int64_t within;          /* transactions within --since and --until */
-	int64_t accepted, moved; /* accepted tasks; moved counts those that came from an inbox */
-	int64_t preexisting;     /* tasks that existed before the log began */
-	/* Ended tasks, by the state of their result. */
-	int64_t done, failed, timeout, cancelled, expired, skipped, lost_worker, discarded, dead;
-	int64_t removed;                          /* results removed by retention or with their queue */
-	int64_t with_queue;                       /* tasks that had not ended when their queue was deleted */
-	int64_t abandoned;                        /* members of jobs that were never accepted */
-	int64_t waiting, running;                 /* tasks in these states at the end of the log */
-	int64_t inbox;                            /* inbox tasks at the end of the log */
-	int64_t withdrawn;                        /* inbox tasks that a user removed */
-	int64_t lost;                             /* tasks that vanished without a result or a manual deletion */
-	int64_t by_hand;                          /* tasks deleted manually */
-	int64_t doubled;                          /* tasks that had two locations, two claims or two results */
-	int64_t unexpected;                       /* tasks or results without a matching submission */
+	int64_t txns, ours; /* all transactions, and those that touch the zkq tree */
+	int64_t accepted;
+	int64_t preexisting;                      /* tasks that existed before the log began */
 	int64_t claims, returned, revoked, again; /* again: tasks that were assigned more than once */
-	/* Repeated assignments, by how the previous claim ended. twice_beside: the previous claim still existed. */
-	int64_t twice_lost_worker, twice_retried, twice_returned, twice_by_hand, twice_beside;
-	int64_t refused_leader, refused_worker; /* transactions that ZooKeeper refused */
-	int64_t leaders;                        /* number of leader changes */
+	int64_t refused_leader, refused_worker;   /* transactions that ZooKeeper refused */
+	int64_t leaders;                          /* number of leader changes */
 	int64_t hand_changes;
-	int64_t longest_pause_ms, longest_pause_at_ms; /* longest time in which tasks waited and none was assigned */
-	int64_t faults, server_faults, notes;          /* findings by blame: zkq, ZooKeeper, manual */
-	int64_t hand_faults;                           /* faults that are manual changes (--strict) */
-	int64_t unended;                               /* faults that are unfinished tasks (--drained) */
-	bool fault_after_epoch; /* the first violation came soon after a ZooKeeper leader election */
+	int64_t faults, server_faults, notes; /* findings by blame: zkq, ZooKeeper, manual */
 	int64_t gaps;
-	int64_t known_from_zxid, known_from_ms; /* start of the audited part of the log */
-	char cluster[64];                       /* cluster name from the root record; "" = unknown */
-	int64_t digests;                        /* tree digests that matched the server's */
-	bool whole;                             /* the tree is known since its creation */
-	char longest_folder[1024];
-	int64_t longest_folder_children;
+	int64_t known_from_zxid; /* start of the audited part of the log */
+	char cluster[64];        /* cluster name from the root record; "" = unknown */
+	int64_t digests;         /* tree digests that matched the server's */
+	bool whole;              /* the tree is known since its creation */
 	/* The remaining members come from the client history and the ledger. */
 	bool has_history, has_ledger;
-	int64_t attempted, acknowledged, recovered, starts, overlaps;
+	int64_t starts;
+	int64_t overlaps; /* pairs of overlapping attempts that a stopped worker excuses */
 };
 
 struct audit {

@@ -83,17 +83,3 @@ task_is_marked(const struct audit *audit, const struct task *task)
 
 	return class && class->marks;
 }
-
-const char *
-task_place(const struct task *task)
-{
-	if (task->done)
-		return "done";
-	if (task->dead)
-		return "dead";
-	if (task->in_tasks)
-		return task->claims ? "running" : "waiting";
-	if (task->removed)
-		return "removed";
-	return task->by_hand ? "by hand" : "lost";
-}

@@ -7,15 +7,6 @@
 #include "tests/audit/checker/queue.h"
 #include "tests/audit/checker/step.h"
 
-/* How the previous claim of a task ended. */
-enum before {
-	BEFORE_NOTHING,
-	BEFORE_LOST,
-	BEFORE_RETRIED,
-	BEFORE_RETURNED,
-	BEFORE_HAND
-};
-
 struct task {
 	struct task_id key;
 	struct task_name name;
@@ -40,17 +31,17 @@ struct task {
 	bool counts_as_running; /* the task counts towards the max-running limit of its job */
 	/* the end state in the mark znode that this transaction creates for this job member, or 0 */
 	uint8_t marked_now;
-	enum before before;              /* how the last claim ended */
-	bool just_created, just_deleted; /* the task's znode was created or deleted in this transaction */
-	bool writes;                     /* according to the history, it writes to the ledger */
+	bool just_created, just_deleted;  /* the task's znode was created or deleted in this transaction */
+	bool writes;                      /* according to the history, it writes to the ledger */
+	bool asked_once, asked_exclusive; /* the mode that the history shows for its submission */
 	bool has_retry_record, runs_known;
 	uint32_t runs;                          /* number of attempts in the retry record */
 	int64_t retry_ms, retry_zxid, delay_ms; /* when the retry record was written, and its delay; 0 = none */
-	uint32_t claims_ever, revoked, returned, failures;
+	uint32_t claims_ever;
 	struct fence last_fence;
 	struct claim *claims;
 	char state[12]; /* state in its result */
-	int64_t created_zxid, created_ms, claimed_ms, ended_ms, ended_zxid;
+	int64_t created_zxid, created_ms, ended_ms, ended_zxid;
 	int64_t waiting_ms;        /* since when it has been assignable; 0 = it is not */
 	struct evidence *evidence; /* data for the comparison with the ledger */
 	struct waiters *waiters;   /* list in which it waits for its first claim, or NULL */
@@ -83,5 +74,3 @@ struct claim *task_claim(const struct audit *audit, const char *path);
 enum mode task_mode(const struct audit *audit, const struct task *task);
 /* Returns true if the task's claim must be marked when the task starts. */
 bool task_is_marked(const struct audit *audit, const struct task *task);
-/* Returns the task's location: "waiting", "running", "done", "dead", "removed", "lost" or "by hand". */
-const char *task_place(const struct task *task);

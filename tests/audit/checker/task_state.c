@@ -18,7 +18,6 @@
 #include "tests/audit/checker/record.h"
 #include "tests/audit/checker/session.h"
 #include "tests/audit/checker/task.h"
-#include "tests/audit/checker/timeline.h"
 #include "tests/audit/checker/worker.h"
 
 /* ---- tasks ---- */
@@ -50,32 +49,18 @@ check_renamed(struct step *step, struct task *task, const struct node *node)
 	if (task->claims && !task->by_hand)
 		finding_fault(step, "I4", "task %s is changed while it is claimed", audit_task_id(task));
 	task->name = node->task;
-	timeline_add(step, task, "changed: priority %u", node->task.priority);
-}
-
-/* Returns the timeline suffix for a task that was not submitted directly by a client, or "". */
-static const char *
-describe_origin(const struct step *step)
-{
-	if (step->actor != ACTOR_LEADER)
-		return step->actor == ACTOR_IMPORT ? ", from an export" : "";
-	if (step_find(step, CHANGE_DELETE, NODE_INBOX_TASK, NULL, UINT32_MAX, NULL))
-		return ", from the inbox";
-	return step_find(step, CHANGE_DELETE, NODE_HOOK, NULL, UINT32_MAX, NULL) ? ", for a hook" : ", from a schedule";
 }
 
 static void
 count_accepted(struct step *step, struct task *task, const struct node *node, const struct change *change)
 {
 	struct audit *audit = step->audit;
-	char of[ID_MAX + 1];
 
 	task->name = node->task;
 	task->created_zxid = step->txn->zxid;
 	task->created_ms = step->txn->wall_ms;
 	task->runs_known = true;
 	audit->totals.accepted++;
-	step->session->submitted += step->actor == ACTOR_OTHER || step->actor == ACTOR_IMPORT;
 	task->requested |= step->actor == ACTOR_IMPORT; /* exempt imported tasks from the order check */
 	struct segment *segment = queue_segment(audit, node->queue, node->seg);
 	if (node->task.seq < segment->last_seq)
@@ -86,9 +71,6 @@ count_accepted(struct step *step, struct task *task, const struct node *node, co
 	if (step->actor != ACTOR_IMPORT && !token_is_member(node->task.token, NULL, NULL))
 		history_accepted(step, node, change, task);
 	queue_check_open(step, change, node, &task->by_hand);
-	const bool again = record_string(record_read(audit, change), "retry_of", of, sizeof of);
-	timeline_add(step, task, "accepted, priority %u%s%s%s", node->task.priority, describe_origin(step),
-	    again ? ", a retry of " : "", again ? of : "");
 }
 
 static void
@@ -123,7 +105,6 @@ task_deleted(struct step *step, const struct change *change, const struct node *
 {
 	struct batch *batch = batch_of(step->audit, node);
 	struct segment *segment = queue_segment(step->audit, node->queue, node->seg);
-	const struct queue *queue = queue_get(step->audit, node->queue);
 
 	if (batch && batch->refs > 0)
 		batch->refs--;
@@ -133,22 +114,15 @@ task_deleted(struct step *step, const struct change *change, const struct node *
 		task->in_tasks--;
 	task->known = true;
 	task->just_deleted = true;
-	if (step->actor == ACTOR_LEADER && queue->deleted) {
-		task->removed = true;
-		step->audit->totals.with_queue++;
-		timeline_add(step, task, "removed with its queue");
-	} else if (step->actor == ACTOR_LEADER && queue_may_be_deleted(step->audit, node->queue)) {
+	if (step->actor == ACTOR_LEADER && queue_may_be_deleted(step->audit, node->queue)) {
 		task->removed = true;
 	} else if (step->actor == ACTOR_LEADER && job_is_abandoned(step->audit, task) &&
 	    !step_find_same(step, CHANGE_CREATE, NODE_TASK, node) &&
 	    !step_find_same(step, CHANGE_CREATE, NODE_RESULT, node) &&
 	    !step_find_same(step, CHANGE_CREATE, NODE_DEAD, node)) {
 		task->removed = true;
-		step->audit->totals.abandoned++;
-		timeline_add(step, task, "removed, because its job was never accepted");
 	} else if (step->actor != ACTOR_LEADER && step->actor != ACTOR_WORKER) {
 		session_by_hand(step, &task->by_hand, "I7", change->path, "deleted");
-		timeline_add(step, task, "deleted by hand");
 	}
 }
 
@@ -166,31 +140,10 @@ task_state_changed(struct step *step, const struct change *change, const struct 
 			session_by_hand(step, &task->by_hand, "I6", change->path, "changed");
 		else if (task->claims)
 			finding_fault(step, "I4", "task %s is changed while it is claimed", audit_task_id(task));
-		timeline_add(step, task, "changed");
 	}
 }
 
 /* ---- results and dead letters ---- */
-
-static int64_t *
-counter_of(struct audit_totals *totals, const char *state, bool dead)
-{
-	if (dead)
-		return &totals->dead;
-	if (strcmp(state, "failed") == 0)
-		return &totals->failed;
-	if (strcmp(state, "timeout") == 0)
-		return &totals->timeout;
-	if (strcmp(state, "cancelled") == 0)
-		return &totals->cancelled;
-	if (strcmp(state, "expired") == 0)
-		return &totals->expired;
-	if (strcmp(state, "skipped") == 0)
-		return &totals->skipped;
-	if (strcmp(state, "lost") == 0)
-		return &totals->lost_worker;
-	return strcmp(state, "discarded") == 0 ? &totals->discarded : &totals->done;
-}
 
 /* I7: a result is written by the incarnation that holds the claim. I10: it names the attempt of that claim. */
 static void
@@ -247,7 +200,6 @@ result_created(struct step *step, const struct change *change, const struct node
 		history_dead_letter(step, change);
 	}
 	if (!task->known && !from_inbox && totals->whole && step->actor != ACTOR_IMPORT) {
-		totals->unexpected++;
 		if (session_blame(step) == BLAME_ZKQ)
 			finding_fault(step, "I3", "task %s gets a result, but was never accepted", audit_task_id(task));
 	} else if (!task->known && !from_inbox) {
@@ -265,22 +217,11 @@ result_created(struct step *step, const struct change *change, const struct node
 	if (discard && strcmp(task->state, "discarded") != 0)
 		session_fault(step, "I5", "the dead letter of %s is replaced with a result in state '%s'",
 		    audit_task_id(task), task->state);
-	if (discard)
-		totals->dead--;
-	++*counter_of(totals, task->state, dead);
 	task->ended_ms = step->txn->wall_ms;
 	task->ended_zxid = step->txn->zxid;
-	if (discard)
-		step->session->requests++;
-	else
-		step->session->finished++;
 	if (step->actor == ACTOR_WORKER && step->worker)
 		worker_count(step, node->queue, !dead && strcmp(task->state, "done") == 0);
 	ledger_ended(step, task, change);
-	if (discard)
-		timeline_discarded(step, task, change);
-	else
-		timeline_end(step, task, change, dead);
 }
 
 /* A user may delete a dead letter, but must replace it with a result for as long as done/<seg> exists. */
@@ -294,13 +235,6 @@ dead_removed(struct step *step, const struct change *change, const struct node *
 		return;
 	if (step->actor != ACTOR_OTHER || segment->done_exists)
 		session_by_hand(step, &task->by_hand, "I6", change->path, "deleted");
-	else
-		step->session->requests++;
-	if (step_find(step, CHANGE_CREATE, NODE_TASK, NULL, UINT32_MAX, NULL))
-		timeline_add(step, task, "dead letter retried");
-	else
-		timeline_add(step, task,
-		    segment->done_exists ? "its dead letter was deleted by hand" : "dead letter discarded");
 }
 
 static void
@@ -314,14 +248,12 @@ result_deleted(struct step *step, const struct change *change, const struct node
 	else
 		task->done = false;
 	task->known = true;
-	step->audit->totals.removed++;
 	if (step->actor == ACTOR_LEADER) {
 		task->removed = true;
 		if (segment->done_exists && segment->known && segment->done_version < 2)
 			finding_fault(step, "I3",
 			    "the %s of %s is removed without a retention mark on its parent znode",
 			    dead ? "dead letter" : "result", audit_task_id(task));
-		timeline_add(step, task, "its %s was removed by retention", dead ? "dead letter" : "result");
 		return;
 	}
 	if (dead) {
@@ -330,7 +262,6 @@ result_deleted(struct step *step, const struct change *change, const struct node
 	}
 	task->removed = false;
 	session_by_hand(step, &task->by_hand, "I6", change->path, "deleted");
-	timeline_add(step, task, "its result was deleted by hand");
 }
 
 void
@@ -357,19 +288,13 @@ check_place(struct step *step, struct task *task)
 {
 	const int places = task->in_tasks + task->done + task->dead;
 
-	if (places > 1 && !task->by_hand) {
-		step->audit->totals.doubled++;
+	if (places > 1 && !task->by_hand)
 		finding_add(step, session_blame_duplicate(step), "I3", "task %s is in %d places", audit_task_id(task),
 		    places);
-	}
 	if (places || !task->known || task->loss_reported)
 		return;
-	if (task->by_hand || session_blame(step) == BLAME_HAND) {
-		step->audit->totals.by_hand += !task->removed;
-	} else if (!task->removed) {
-		step->audit->totals.lost++;
+	if (!task->by_hand && session_blame(step) != BLAME_HAND && !task->removed)
 		finding_fault(step, "I3", "task %s is lost: it is not in tasks, done or dead", audit_task_id(task));
-	}
 	task->loss_reported = true;
 }
 
@@ -393,17 +318,10 @@ task_state_check(struct step *step)
 void
 task_state_end(struct audit *audit)
 {
-	for (const struct task *task = audit->tasks; task; task = task->hh.next) {
-		if (!task->in_tasks)
-			continue;
-		if (task->claims)
-			audit->totals.running++;
-		else
-			audit->totals.waiting++;
-		if (audit->options.drained)
+	for (const struct task *task = audit->tasks; task; task = task->hh.next)
+		if (task->in_tasks && audit->options.drained)
 			finding_end(audit, "I15", task->created_zxid, "task %s has not ended: it %s",
 			    audit_task_id(task), task->claims ? "has a claim" : "is waiting");
-	}
 }
 
 /* ---- cleanup ---- */

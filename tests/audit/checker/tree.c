@@ -356,7 +356,7 @@ apply_close(const struct step *step)
 }
 
 void
-tree_apply(struct tree *tree, const struct txn *txn, tree_contradiction *contradict, void *context)
+audit_tree_apply(struct tree *tree, const struct txn *txn, tree_contradiction *contradict, void *context)
 {
 	const struct step step = { .tree = tree, .txn = txn, .contradict = contradict, .context = context };
 

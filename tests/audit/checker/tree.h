@@ -26,12 +26,12 @@ struct tree *tree_new(bool whole);
 void audit_tree_free(struct tree *tree);
 
 /*
- * tree_apply() applies a successful transaction. If a change contradicts the tree, it calls contradict with the path
- * and a description ("is ..."), and then applies the change anyway. A NULL description means that the digest differs,
- * so the log has missing or extra transactions.
+ * audit_tree_apply() applies a successful transaction. If a change contradicts the tree, it calls contradict with the
+ * path and a description ("is ..."), and then applies the change anyway. A NULL description means that the digest
+ * differs, so the log has missing or extra transactions.
  */
 typedef void tree_contradiction(void *context, const char *path, const char *what);
-void tree_apply(struct tree *tree, const struct txn *txn, tree_contradiction *contradict, void *context);
+void audit_tree_apply(struct tree *tree, const struct txn *txn, tree_contradiction *contradict, void *context);
 /* Returns the number of children of a znode, or -1 if the znode does not exist or predates the log. */
 int tree_children(const struct tree *tree, const char *path);
 /* tree_each_owned() calls visit for each ephemeral znode of a session, in no particular order. */
