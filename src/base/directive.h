@@ -1,8 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * directive.h: recognizes directives, the "#ZKQ" lines of a script. Only the zkq command applies them, and only to a
- * script that it is given as the command. Every other way to submit such a script must be refused, or get a warning
- * if it is uncertain whether the script is executed.
+ * script that it is given as the command. A command such as "bash job.sh" would ignore them, and is refused.
  */
 #pragma once
 
@@ -27,14 +26,11 @@ enum directive_line directive_classify(const char *text);
  */
 bool directive_in_text(const char *text);
 
+/* Inspects the file that a task runs, and returns whether the task must be refused. */
+typedef bool directive_lookup_fn(void *context, const char *word);
 /*
- * Inspects the file that a word of a command may name, and returns whether the task must be refused. executed: the word
- * is certainly executed, as the program or through an interpreter as in "sh job.sh".
- */
-typedef bool directive_lookup_fn(void *context, const char *word, bool executed);
-/*
- * Calls lookup for each word of a task's command (zkq-task(5)), for each of its "items" or the first index of its
- * "array". Stops at the word that lookup refuses, or at directives in a shell command or in the standard input of an
- * interpreter. Returns a name of that script for messages, which the caller frees, or NULL if there is none.
+ * Calls lookup once, for the program of a task's command (zkq-task(5)): the first word that is not a shell, an
+ * interpreter, a launcher such as env, or one of their options. If lookup refuses it, or a shell command or the input
+ * of an interpreter has directives, returns a name of that script for messages, which the caller frees. Otherwise NULL.
  */
 char *directive_find_script(const json_t *task, directive_lookup_fn *lookup, void *context);

@@ -201,22 +201,20 @@ struct packing {
 };
 
 static bool
-lookup_script(void *context, const char *word, bool executed)
+lookup_script(void *context, const char *word)
 {
 	const struct packing *packing = context;
 	char *name = tarball_name_of(word);
-	const char *text = word[0] == '/' && executed ? NULL : get_string(packing->scripts, name);
+	const char *text = word[0] == '/' ? NULL : get_string(packing->scripts, name);
 	const bool found = text && directive_in_text(text);
 
-	if (found && !executed)
-		foreign_warn(packing->draft->warnings, "%s: " DIRECTIVES_REFUSED, name);
-	if (text && (executed || has_prefix(text, "#!")))
+	if (text)
 		warn_about_slurm(packing->draft->warnings, name, text);
-	/* Many items may name one file, so keep only what the next lookup needs. */
+	/* Many tasks may run one file, so keep only what the next lookup needs. */
 	if (text)
 		put_string(packing->scripts, name, found ? DIRECTIVE_MARKER : "");
 	free(name);
-	return found && executed;
+	return found;
 }
 
 static bool

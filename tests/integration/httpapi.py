@@ -120,7 +120,6 @@ class Tasks(unittest.TestCase):
             self.assertRegex(run(json.dumps({"tasks": [TRUE, {"argv": ["false"]}]})).stdout, r"failed, exit code 1\n$")
             self.assertRegex(run("#!/bin/sh\n#SBATCH -t 5\necho $SLURM_JOB_ID\n").stdout,
                              r"warning: script: #SBATCH .*\n.*warning: script: SLURM_JOB_ID .*\n(.*\n)*.*done, exit code 0\n$")
-            self.assertIn("warning: a: #ZKQ", run(json.dumps({"argv": ["cat", "a"], "files": {"a": "#ZKQ -t 1"}})).stdout)
             for script, reason in (("echo hi\n", "begins with #!"), ("#!/bin/shecho hi", "--data-binary"),
                                    ("#!/bin/sh\r\n", "carriage return"), ("\ufeff#!/bin/sh\n", "byte order mark"),
                                    ("#!/bin/sh\n#ZKQ --cpus=2\n", "#ZKQ"), ("", "the body is empty"),

@@ -302,11 +302,6 @@ job_options_make(char **operands, json_t *job)
 		code = each ? add_items(defaults, tasks) : add_lines(job, tasks);
 	if (file || commands)
 		name_after_file(job, file ? file : commands);
-	if (code || (!array && !each))
-		return code;
-	json_auto_t *template = json_copy(defaults);
-	json_object_update(template, json_array_get(tasks, 0));
-	code = script_check_command(template, get_string(template, "cwd"));
 	return code;
 }
 

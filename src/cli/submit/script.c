@@ -27,11 +27,7 @@
 
 #define BLANK " \t\r"
 #define PEEK_BYTES (64 * 1024) /* how much of a file that is not sent is searched for directives */
-/* A word that is not certainly executed is usually data, of which a job may have a lot, so the search is bounded. */
-#define DATA_PEEK_BYTES 4096
-#define DATA_WORDS_MAX 10000
 #define LOADED_BYTES (1 << 20) /* how much of a sent script is searched for directives and mistakes */
-#define REPORTED_FILES_MAX 5
 /* The scripts below these directories are installed programs, which need the files around them. */
 #define SYSTEM_DIRECTORIES "bin etc lib nix opt sbin snap usr"
 
@@ -115,7 +111,6 @@ add_overridden(json_t *overridden, const char *name, const char *argument)
 		{ "at-most-once", "non-exclusive", "restart", "retries", "retry-on", "no-retry-on", "retry-delay",
 		    "retry-max-delay", "on-lost", "preemptible" },
 		{ "gpus", "res=gpu" },
-		{ "in", "start-at" },
 		{ "limit", "mutex=" },
 		{ "mem", "res=mem" },
 		{ "mutex", "limit=" },
@@ -130,7 +125,6 @@ add_overridden(json_t *overridden, const char *name, const char *argument)
 		{ "retries=0", "retry-on", "no-retry-on", "retry-delay", "retry-max-delay" },
 		{ "retry-on", "no-retry-on=" },
 		{ "rolling", "max-running" },
-		{ "start-at", "in" },
 	};
 	char *key = format_key(name, argument);
 
@@ -454,14 +448,6 @@ refuse_directives(const char *name)
 	    name);
 }
 
-/* The state of the search in one command. */
-struct inspection {
-	const char *directory; /* the task's working directory, or NULL */
-	const char *copy;      /* the word that runs the sent script, or NULL */
-	char *entered;         /* the directory of the last "cd", or NULL */
-	bool after_cd;         /* the previous word was "cd" */
-};
-
 static char *in_place; /* the first script below the current directory that a task runs without a copy */
 
 static void
@@ -485,105 +471,34 @@ script_note_in_place(void)
 		    in_place);
 }
 
-/* Prints the warnings about one file. Returns whether it is executed and has directives. */
+/* Prints the warnings about a program that is not sent, and returns whether it has directives. */
 static bool
-inspect_file(const char *path, bool executed, bool is_shared)
+inspect_program(void *directory, const char *program)
 {
-	static int reported;
-	const char *text = peek_file(path, executed ? PEEK_BYTES : DATA_PEEK_BYTES);
-	const bool is_text = *text && strncmp(text, "\177ELF", 4) != 0;
+	static json_t *checked; /* the set of accepted paths; many lines repeat one program */
+	char path[PATH_MAX];
 
-	if (directive_in_text(text)) {
-		if (!executed && reported++ < REPORTED_FILES_MAX)
-			cli_message_once(
-			    "warning: the #ZKQ lines of %s do not apply, because it is not the command; if "
-			    "the task runs it, submit the script itself, or give its options with the task",
-			    path);
-		return executed;
-	}
-	if (executed && is_text && is_shared)
-		remember_in_place(path);
-	if ((executed || has_prefix(text, "#!")) && (strstr(text, "#SBATCH") || strstr(text, "SLURM")) &&
-	    (path[0] != '/' || !is_installed(path)) && reported++ < REPORTED_FILES_MAX) {
-		char *copy = xstrdup(text);
-
-		scan_script(path, copy, NULL);
-		free(copy);
-	}
-	return false;
-}
-
-/* Returns the word as a new path: relative to base, and with a leading ~, $NAME or ${NAME} expanded. */
-static char *
-resolve_word(const char *base, const char *word)
-{
-	const char *rest = strchrnul(word, '/'), *start = word + strspn(word, "${");
-	char *name = xstrndup(start, strcspn(start, "}/"));
-	const char *value = NULL;
-
-	if (word[0] == '$')
-		value = strcmp(name, "PWD") == 0 ? base : getenv(name);
-	else if (word[0] == '~' && rest == word + 1)
-		value = getenv("HOME");
-	free(name);
-	if (value)
-		return xasprintf("%s%s", value, rest);
-	return strcmp(base, ".") == 0 && word[0] != '/' ? xstrdup(word) : xasprintf("%s/%s", base, word);
-}
-
-/* Returns the new path of the existing file that the word names, or NULL. */
-static char *
-locate_word(const struct inspection *inspection, const char *word, bool executed)
-{
-	const char *const bases[] = { inspection->entered, inspection->directory, "." };
-	char program[PATH_MAX];
-	const bool in_path = !strchr(word, '/') && cli_in_path(word, program);
-
-	if (in_path && executed)
-		return xstrdup(program);
-	if (word[0] == '/' && access(word, F_OK) == 0)
-		return xstrdup(word);
-	/* The word may also be the end of a path, as in "$(pwd)/job.sh". */
-	for (size_t i = 0; i < sizeof bases / sizeof *bases; i++) {
-		char *path = bases[i] ? resolve_word(bases[i], word) : NULL;
-
-		if (path && access(path, F_OK) == 0)
-			return path;
-		free(path);
-	}
-	return in_path ? xstrdup(program) : NULL;
-}
-
-static bool
-lookup_word(void *context, const char *word, bool executed)
-{
-	static json_t *checked; /* the set of words that need no second look; many lines repeat one program */
-	static int data_words;
-	struct inspection *inspection = context;
-	const char *directory = inspection->directory, *entered = inspection->entered;
-	struct stat file;
-
-	executed &= !inspection->copy;
-	if (!word[0] || word[0] == '-' || (inspection->copy && strcmp(word, inspection->copy) == 0) ||
-	    (!executed && data_words >= DATA_WORDS_MAX))
-		return false;
+	snprintf(path, sizeof path, "%s/%s", directory ? (char *)directory : ".", program);
 	if (!checked)
 		checked = json_object();
-	char *key = xasprintf("%d %s %s %s", executed, directory ? directory : "", entered ? entered : "", word);
-	const bool is_new = inspection->after_cd || !json_object_get(checked, key);
-	char *path = is_new ? locate_word(inspection, word, executed) : NULL;
-	const bool refused = path && inspect_file(path, executed, directory || path[0] == '/');
+	if (json_object_get(checked, path))
+		return false;
+	json_object_set_new_nocheck(checked, path, json_true());
+	/* The name of an installed program may also be that of a directory. */
+	if ((program[0] == '/' || !is_regular(path)) &&
+	    (strchr(program, '/') || is_regular(program) || !cli_in_path(program, path)))
+		snprintf(path, sizeof path, "%s", program);
+	char *text = xstrdup(peek_file(path, PEEK_BYTES));
+	const bool refused = directive_in_text(text);
 
-	data_words += is_new && !executed;
-	if (path && inspection->after_cd && stat(path, &file) == 0 && S_ISDIR(file.st_mode)) {
-		free(inspection->entered);
-		inspection->entered = xstrdup(path);
-	} else if (!refused) {
-		json_object_set_new_nocheck(checked, key, json_true());
+	if (refused) {
+		json_object_clear(checked);
+	} else if (*text && !has_prefix(text, "\177ELF") && (path[0] != '/' || !is_installed(path))) {
+		if (directory || path[0] == '/')
+			remember_in_place(path);
+		scan_script(path, text, NULL);
 	}
-	inspection->after_cd = has_word("cd pushd", word);
-	free(path);
-	free(key);
+	free(text);
 	return refused;
 }
 
@@ -591,14 +506,11 @@ int
 script_check_command(const json_t *task, const char *directory)
 {
 	const json_t *argv = json_object_get(task, "argv");
-	struct inspection inspection = { .directory = directory,
-		.copy = get_bool(task, "script") ? json_string_value(json_array_get(argv, 0)) : NULL };
-	char *name = directive_find_script(task, lookup_word, &inspection);
+	char *name = get_bool(task, "script") ? NULL : directive_find_script(task, inspect_program, (void *)directory);
 	const int code = name ? refuse_directives(name) : 0;
 	const char *word;
 
 	free(name);
-	free(inspection.entered);
 	for (size_t i = 0; (word = json_string_value(json_array_get(argv, i))); i++)
 		warn_about_variables("the command", word);
 	return code;

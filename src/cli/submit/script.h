@@ -47,10 +47,7 @@ bool script_split_words(char *line, struct option_list *words);
  */
 int script_load_line(json_t *task, const char *directory, struct script **scripts);
 void script_free_list(struct script *scripts);
-/*
- * Refuses a task that runs a script whose directives were not applied. Warns if the command only names such a script,
- * and about the remains of Slurm. The task may have "items" or "array".
- */
+/* Refuses a task whose program is a script with directives that were not applied. Warns about remains of Slurm. */
 int script_check_command(const json_t *task, const char *directory);
 /* Prints a note if a checked command runs a script below the current directory that was not copied. */
 void script_note_in_place(void);

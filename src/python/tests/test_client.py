@@ -196,14 +196,11 @@ def test_directives_are_refused(client, tmp_path, monkeypatch):
     text = "#!/bin/sh\n#ZKQ --cpus 2\n"
     (tmp_path / "job.sh").write_text(text)
     for command, options in ((["./job.sh"], {}), ([tmp_path / "job.sh"], {}), (["bash", "-e", "job.sh"], {}),
-                             ("date && ./job.sh", {"shell": True}), (["sh"], {"input": text}),
+                             ("./job.sh >log", {"shell": True}), (["sh"], {"input": text}),
                              (["./other"], {"files": {"other": text}})):
         with pytest.raises(zkq.Invalid, match="has #ZKQ lines"):
             client.submit(command, **options)
-    with pytest.raises(zkq.Invalid, match="has #ZKQ lines"):
-        client.map(["bash", "{}"], ["job.sh"])
-    with pytest.warns(UserWarning, match="has #ZKQ lines"):
-        assert client.run(["cat", "job.sh"], send="job.sh").output() == text.encode()
+    assert client.run(["cat", "job.sh"], send="job.sh").output() == text.encode()
     with pytest.warns(UserWarning, match=r"\{-1\} is not replaced"):
         client.map(["echo", "{-1}"], ["a"]).wait()
     (tmp_path / "job.sh").write_text("#!/bin/sh\necho $SLURM_JOB_ID\n")

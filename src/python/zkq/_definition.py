@@ -168,7 +168,7 @@ def make_task(options: Mapping[str, Any], defaults: Mapping[str, Any] | None = N
     script = os.path.normpath(argv[0]) if argv and task.get("script") else None
     files = Files(task.pop("send", []), task.pop("files", {}), script)
     text = os.fsdecode(raw[:INPUT_MAX]) if isinstance(raw, bytes) else ""
-    _script.check(argv, task.get("items", []), task.get("cwd", inherited.get("cwd")), text, files)
+    _script.check(argv, task.get("cwd", inherited.get("cwd")), text, files)
     if files.description:
         task.update(files.pack_inline() or {"send": files})
     return task
