@@ -101,9 +101,8 @@ skip_word(const char *text, const char *word)
 	return strncasecmp(text, word, len) == 0 ? text + len + strspn(text + len, " ") : NULL;
 }
 
-/* Reads "08:30", "08:30:05", "5pm", "5:30 pm", "noon" or "midnight" into the hour, minute and second of *clock. */
-static bool
-parse_time_of_day(const char *text, struct tm *clock)
+bool
+timestamp_parse_time_of_day(const char *text, struct tm *clock)
 {
 	static const char *const forms[] = { "%H:%M:%S", "%H:%M", "%I:%M:%S%n%p", "%I:%M%n%p", "%I%n%p" };
 	const bool noon = strcasecmp(text, "noon") == 0;
@@ -156,9 +155,9 @@ parse_day_and_time(const char *text, bool utc, int64_t now_ms, enum direction di
 	} else {
 		period = 1;
 	}
-	if (!rest && !parse_time_of_day(text, &clock))
+	if (!rest && !timestamp_parse_time_of_day(text, &clock))
 		return 0;
-	if (rest && *rest && (*rest != ' ' || !parse_time_of_day(rest + 1, &clock)))
+	if (rest && *rest && (*rest != ' ' || !timestamp_parse_time_of_day(rest + 1, &clock)))
 		return 0;
 	const int64_t found = time_on_day(&clock, days, utc, now_ms);
 	const bool wrong_side = direction == FUTURE ? found <= now_ms : found > now_ms;

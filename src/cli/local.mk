@@ -31,7 +31,6 @@ libcli_a_SOURCES = \
 	%D%/cron/apply.c %D%/cron/apply.h \
 	%D%/cron/cron.c %D%/cron/cron.h \
 	%D%/cron/crontab.c %D%/cron/crontab.h \
-	%D%/cron/dialect.c %D%/cron/dialect.h \
 	%D%/cron/export.c \
 	%D%/cron/import.c \
 	%D%/cron/list.c \
@@ -40,6 +39,7 @@ libcli_a_SOURCES = \
 	%D%/cron/run.c \
 	%D%/cron/set.c \
 	%D%/cron/shell_line.c %D%/cron/shell_line.h \
+	%D%/cron/times.c %D%/cron/times.h \
 	%D%/dev/children.c %D%/dev/children.h \
 	%D%/dev/dev.c \
 	%D%/main.c \

@@ -221,7 +221,7 @@ Command("a start time that daylight saving time skips", ["$ZKQ", "submit", "--dr
 section("times of a schedule")
 for text, why in (("", "0 fields instead of five"), ("60 * * * *", 'minute: "60" is not a number from 0 to 59'),
                   ("0 0 31 2 *", "no such day in this month"), ("*/90 * * * *", "step that is larger than its range"),
-                  ("0 0 2 * * ?", "the first of these fields is seconds"), ("0 0 * * 5#3", "is not supported"),
+                  ("0 0 2 * * ?", "seconds and years are not supported"), ("0 0 * * 5#3", "is not supported"),
                   ("0\uff0c30 * * * *", "byte 2 is not ASCII")):
     Command("times %r" % text, ["$ZKQ", "cron", "set", "x", "--at=" + text, "--", "true"], 64, "option '--at': .*" + why,
             real=True)

@@ -8,7 +8,7 @@
 #include <string.h>
 
 #include "cli/cron/crontab.h"
-#include "cli/cron/dialect.h"
+#include "cli/cron/times.h"
 #include "fuzz.h"
 
 static void
@@ -39,10 +39,8 @@ LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 			*end = '\0';
 		const enum crontab_kind kind = crontab_parse_line(&table, line, &entry);
 		MUST(kind != CRONTAB_INVALID || table.notes.count == 1);
-		char *advice, *times = dialect_translate(line, &advice);
-		MUST(!times != !advice);
-		free(times);
-		free(advice);
+		if (!times_find_mistake(line))
+			free(times_translate(line));
 		if (kind == CRONTAB_ENTRY)
 			look(&table, &entry);
 	}

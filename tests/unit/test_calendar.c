@@ -101,13 +101,6 @@ START_TEST(test_fields)
 		{ "@every 5400s", "@every 90m" },
 		{ "0 0 31 2 1", "0 0 31 feb mon" },
 		{ "@every 86400s", "@every 1d" },
-		{ "0 2 ? * mon", "0 2 * * mon" },
-		{ "0 2 1 * ?", "0 2 1 * *" },
-		{ "0/5 * * * *", "*/5 * * * *" },
-		{ "50/20 3/12 1/15 * *", "50 3,15 1,16,31 * *" },
-		{ "0 0 * * 1/2", "0 0 * * 1,3,5" },
-		{ "H H(0-7) H * *", "~ 0~7 ~ * *" },
-		{ "H/15 H(8-17)/2 * * 1-5", "~/15 8~17/2 * * 1-5" },
 	};
 
 	for (size_t i = 0; i < sizeof rows / sizeof *rows; i++) {
@@ -120,7 +113,7 @@ START_TEST(test_fields)
 	}
 	ck_assert(times_of("*/10 2 * * *", "x").each && times_of("0 */2 * * *", "x").each);
 	ck_assert(!times_of("0-59 0-23 * * *", "x").each);
-	follows("UTC0", "0 0 L * ?", "2028-01-30T00:00", "+1 00:00 +29 00:00 +31 00:00 +30 00:00");
+	follows("UTC0", "0 0 L * *", "2028-01-30T00:00", "+1 00:00 +29 00:00 +31 00:00 +30 00:00");
 	follows("UTC0", "0 0 15,L 2 *", "2027-02-14T00:00", "+1 00:00 +13 00:00");
 	ck_assert(times_of("0 0 1 * 1", "x").either && !times_of("0 0 */2 * 1", "x").either &&
 	    !times_of("0 0 1 * *", "x").either);
@@ -138,18 +131,16 @@ START_TEST(test_invalid_expressions)
 	} rows[] = {
 		{ "", "0 fields" FIVE },
 		{ "30", "1 field" FIVE },
-		{ "0 30 2 * * *", "6 fields" FIVE },
+		{ "0 30 2 * * *", "6 fields" FIVE "; seconds and years are not supported" },
 		{ "60 * * * *", "minute: \"60\" is not a number from 0 to 59" },
 		{ "0 24 * * *", "hour: \"24\" is not a number from 0 to 23" },
 		{ "0 0 0 * *", "day of month: \"0\" is not a number from 1 to 31" },
-		{ "? 0 * * *", "minute: \"?\" is not a number from 0 to 59" },
-		{ "H(5 * * * *", "minute: \"H(5\" is not a valid range: write H(0-29) or 0~29" },
-		{ "H H 1-7 * 1",
-		    "Jenkins requires both day fields to match, and cron only one of them: restrict only one, "
-		    "or write ~ instead of H for cron's meaning" },
+		{ "0 0 ? * 1", "day of month: \"?\" is not supported; write * instead" },
+		{ "H/15 * * * *", "minute: \"H/15\" is not supported; write ~ instead of H" },
+		{ "0/5 * * * *", "minute: \"0/5\" has a step but no range: write */10 or 5-59/10" },
 		{ "0 0 15W * ?", "day of month: \"15W\"" CHECK_DATE },
 		{ "0 0 L-3 * ?", "day of month: \"L-3\"" CHECK_DATE },
-		{ "0 0 ? * 5L", "day of week: \"5L\"" CHECK_DATE },
+		{ "0 0 * * 5L", "day of week: \"5L\"" CHECK_DATE },
 		{ "0 0 * sept *", "month: \"sept\" is neither a number from 1 to 12 nor a name from jan to dec" },
 		{ "0 0 * * 8", "day of week: \"8\" is neither a number from 0 to 7 nor a name from sun to sat" },
 		{ "0 0 * * mon#2", "day of week: \"mon#2\"" CHECK_DATE },

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Crontab lines and the schedule expressions of other dialects. tests/integration/debiancron.py asks cron itself. */
+/* Crontab lines and the short forms of times. tests/integration/debiancron.py asks cron itself. */
 #include "config.h"
 
 #include <check.h>
@@ -7,7 +7,7 @@
 #include <string.h>
 
 #include "cli/cron/crontab.h"
-#include "cli/cron/dialect.h"
+#include "cli/cron/times.h"
 #include "core/time/cron_expr.h"
 
 #define COUNT(rows) ((int)(sizeof(rows) / sizeof *(rows)))
@@ -71,11 +71,11 @@ END_TEST
 
 START_TEST(test_invalid_lines)
 {
-	parse("0 0 2 * * ? job", CRONTAB_INVALID, "write '0 2 * * *'");
-	parse("0 0 2 * * * job", CRONTAB_INVALID, "write '0 2 * * *'");
-	parse("* * * * * * * echo hi", CRONTAB_INVALID, "write '@every 1s'");
-	parse("0 15 10 * * MON-FRI job", CRONTAB_INVALID, "write '15 10 * * MON-FRI'");
-	parse("0 0 12 * * 1 2027 job", CRONTAB_INVALID, "a year field is not supported");
+	parse("0 0 2 * * ? job", CRONTAB_INVALID, "more than five time fields");
+	parse("0 0 2 * * * job", CRONTAB_INVALID, "more than five time fields");
+	parse("* * * * * * * echo hi", CRONTAB_INVALID, "more than five time fields");
+	parse("0 15 10 * * MON-FRI job", CRONTAB_INVALID, "more than five time fields");
+	parse("0 0 12 * * 1 2027 job", CRONTAB_INVALID, "years are not supported");
 	parse("0 0 12 * * H job", CRONTAB_INVALID, "more than five time fields");
 	parse("0 0 12 * * H(1-5) job", CRONTAB_INVALID, "more than five time fields");
 	parse("0 0 2 * * FRIL /x", CRONTAB_INVALID, "more than five time fields");
@@ -104,6 +104,8 @@ START_TEST(test_times)
 	ck_assert_str_eq(entry.times, "*/60 1,*/24 * * *");
 	parse("0-4/10\t*/2 * * 0-0 job", CRONTAB_ENTRY, "'0-4/10'");
 	ck_assert_str_eq(entry.times, "0-4/5 */2 * * 0-0");
+	parse("0/5 3/12 1/15 1/3 1/2 job", CRONTAB_ENTRY, NULL);
+	ck_assert_str_eq(entry.times, "0-59/5 3-23/12 1-31/15 1-12/3 1-6/2");
 	parse("0 0 * * fri-sun job", CRONTAB_ENTRY, "under Debian's cron it matches no day");
 	parse("0 0 * * 5-0/1 job", CRONTAB_ENTRY, "under Debian's cron it matches no day");
 	parse("0 0 * * 1,Fri-Sun/2 job", CRONTAB_ENTRY, "under Debian's cron it matches no day");
@@ -165,22 +167,15 @@ static const char *const translations[][2] = {
 	{ "daily 00:05", "5 0 * * *" },
 	{ "noon", "0 12 * * *" },
 	{ "12:30am", "30 0 * * *" },
-	{ "friday 5pm", "0 17 * * fri" },
-	{ "*-*-* 02:00:00", "0 2 * * *" },
-	{ "Mon..Fri 08:00", "0 8 * * mon-fri" },
-	{ "Sat,Sunday *-*-* 08..10:00,30", "0,30 8-10 * * sat,sun" },
-	{ "*:0/15", "0/15 * * * *" },
-	{ "OnCalendar=*-01,07-10", "0 0 10 1,7 *" },
-	{ "*-*~01 23:00", "0 23 L * *" },
 	{ "every 5m", "@every 5m" },
 };
 
 START_TEST(test_translation)
 {
-	char why[CRON_EXPR_WHY_SIZE], *advice, *times = dialect_translate(translations[_i][0], &advice);
+	char why[CRON_EXPR_WHY_SIZE], *times = times_translate(translations[_i][0]);
 	struct cron_expr parsed;
 
-	ck_assert_pstr_eq(advice, NULL);
+	ck_assert_pstr_eq(times_find_mistake(translations[_i][0]), NULL);
 	ck_assert_str_eq(times, translations[_i][1]);
 	ck_assert_msg(cron_expr_parse(times, "name", &parsed, why), "%s", why);
 	free(times);
@@ -188,38 +183,33 @@ START_TEST(test_translation)
 END_TEST
 
 static const char *const refusals[][2] = {
-	{ "0 0 2 * * ?", "is seconds, as in Quartz and Spring: write '0 2 * * *'" },
-	{ "0 0/5 * * * ?", "write '*/5 * * * *'" },
-	{ "0 15 10 ? * MON-FRI", "write '15 10 * * MON-FRI'" },
-	{ "0 0 8-16 ? * MON-FRI *", "write '0 8-16 * * MON-FRI'" },
-	{ "0 0 0 L * ? *", "write '0 0 L * *'" },
-	{ "0/5 * * * * ?", "write '@every 5s'" },
-	{ "30 0 2 * * ?", "a second other than 0" },
-	{ "0 0 12 ? * 2", "write '0 12 * * mon' for Quartz, '0 12 * * 2' for Spring" },
-	{ "0 0 12 ? * 2-6/2 *", "write '0 12 * * mon-fri/2'" },
-	{ "0 0 9 1-7 * MON", "write '0 9 1-7 * *' and let the command check the weekday" },
-	{ "0 0 12 ? * 5#3", "is not supported" },
-	{ "cron(0 12 * * ? *)", "as in AWS: write '0 12 * * *'" },
-	{ "0 12 ? * 1 *", "write '0 12 * * sun'" },
-	{ "rate(5 minutes)", "write '@every 5m'" },
-	{ "CRON_TZ=Asia/Shanghai 0 2 * * *", "--tz=Asia/Shanghai --at='0 2 * * *'" },
+	{ "0 0 2 * * ?", "seconds and years are not supported" },
+	{ "0 0 8-16 ? * MON-FRI *", "seconds and years are not supported" },
+	{ "cron(0 12 * * ? *)", "seconds and years are not supported" },
+	{ "rate(5 minutes)", "2 fields instead of five" },
+	{ "friday 5pm", "2 fields instead of five" },
+	{ "CRON_TZ=Asia/Shanghai 0 2 * * *", "--tz" },
 	{ "0 2 * * * /opt/backup", "put the command after '--'" },
-	{ "@at 2027-01-02T15:04:00Z", "zkq submit --start-at" },
-	{ "2027-01-02 15:04", "zkq submit --start-at" },
 	{ "weekly", "Monday in systemd but Sunday in cron" },
-	{ "Mon *-*-1..7 08:00", "both the weekday and the day" },
-	{ "*:*:0/15", "a second other than 0" },
-	{ "02:30,14:00", "list of hours" },
-	{ "02:00 Europe/Berlin", "--tz=Europe/Berlin" },
+	{ "Mon..Fri 08:00", "systemd are not supported" },
+	{ "mon 08:00", "systemd are not supported" },
+	{ "*-*-01", "systemd are not supported" },
+	{ "*:0/15", "systemd are not supported" },
+	{ "02:30:15", "systemd are not supported" },
+	{ "02:30,14:00", "systemd are not supported" },
+	{ "02:00 Europe/Berlin", "systemd are not supported" },
+	{ "2027-01-02 15:04", "systemd are not supported" },
 };
 
 START_TEST(test_advice)
 {
-	char *advice;
+	const char *mistake = times_find_mistake(refusals[_i][0]);
+	char why[CRON_EXPR_WHY_SIZE], *times = times_translate(refusals[_i][0]);
+	struct cron_expr parsed;
 
-	ck_assert_pstr_eq(dialect_translate(refusals[_i][0], &advice), NULL);
-	ck_assert_msg(strstr(advice, refusals[_i][1]), "%s", advice);
-	free(advice);
+	ck_assert(!cron_expr_parse(times, "name", &parsed, why));
+	ck_assert_msg(strstr(mistake ? mistake : why, refusals[_i][1]), "%s", mistake ? mistake : why);
+	free(times);
 }
 END_TEST
 

@@ -12,7 +12,7 @@
 #include "base/conf.h"
 #include "base/duration.h"
 #include "base/exit_codes.h"
-#include "cli/cron/dialect.h"
+#include "cli/cron/times.h"
 #include "cli/submit/task_options.h"
 #include "core/util/keywords.h"
 
@@ -38,7 +38,7 @@ const struct option_row cron_options[] = {
 	    .argument = "TIMES",
 	    .kind = OPTION_TEXT,
 	    .into = &times,
-	    .help = "when to run: '30 2 * * *', @daily, 02:30 or 'mon..fri 08:00'" },
+	    .help = "when to run: '30 2 * * *', daily or 02:30" },
 	{ .name = "every",
 	    .argument = "TIME",
 	    .kind = OPTION_TIME,
@@ -86,16 +86,18 @@ const struct option_hint cron_hints[] = {
 int
 cron_add_options(json_t *request)
 {
-	char interval[DURATION_SIZE], *advice = NULL;
+	const char *mistake = times ? times_find_mistake(times) : NULL;
+	char interval[DURATION_SIZE];
 
 	if (every_ms && times)
 		return cli_usage("--at and --every cannot be combined; use one of them");
+	if (mistake)
+		return cli_option_error("at", "%s", mistake);
 	if (every_ms % 1000)
 		return cli_option_error("every", "must be a whole number of seconds");
 	if (every_ms)
 		put_format(request, "times", "@every %s", duration_exact(every_ms, interval));
-	char *translated = times ? dialect_translate(times, &advice) : NULL;
-	const int code = advice ? cli_option_error("at", "%s", advice) : EXIT_OK;
+	char *translated = times ? times_translate(times) : NULL;
 	put_string(request, "times", translated);
 	put_string(request, "zone", zone);
 	put_string(request, "overlap", overlap);
@@ -103,8 +105,7 @@ cron_add_options(json_t *request)
 	if (start_within_ms)
 		put_ms(request, "start_within_seconds", start_within_ms);
 	free(translated);
-	free(advice);
-	return code;
+	return EXIT_OK;
 }
 
 json_t *

@@ -15,8 +15,8 @@
 
 #include "base/conf.h"
 #include "base/words.h"
-#include "cli/cron/dialect.h"
 #include "cli/cron/shell_line.h"
+#include "cli/cron/times.h"
 #include "core/util/alloc.h"
 
 #define BLANK " \t"
@@ -105,7 +105,7 @@ has_job_after_value(const char *value)
 		const char *field = word;
 		int count = 0;
 
-		for (; count < 3 && dialect_is_time_field(field, strcspn(field, BLANK)); count++)
+		for (; count < 3 && times_is_time_field(field, strcspn(field, BLANK)); count++)
 			field = skip_word(field);
 		if (*field && (count == 3 || (*word == '@' && *skip_word(word))))
 			return true;
@@ -282,6 +282,14 @@ adapt_range(struct crontab *table, const char *range, int field)
 		size = strtol(hyphen + 1, NULL, 10) % 100 - strtol(range, NULL, 10) % 100 + 1;
 	if (field == 4 && hyphen && !starts_with_sunday(range) && starts_with_sunday(hyphen + 1))
 		add_note(table, "'%s' is a range that ends on Sunday; under Debian's cron it matches no day", range);
+	if (slash && !hyphen && slash[1] && isdigit((unsigned char)*range) && !strchr(range, '~')) {
+		static const int lasts[] = { 59, 23, 31, 12, 6 };
+		const char *whole =
+		    crontab_keep(table, xasprintf("%.*s-%d%s", (int)(slash - range), range, lasts[field], slash));
+
+		/* Some crons read "5/15" as "5-59/15". */
+		return adapt_range(table, whole, field);
+	}
 	if (!slash || size <= 0 || strtol(slash + 1, NULL, 10) <= size)
 		return range;
 	add_note(table, "'%s' matches only the first value of its range, as under cron; for an interval, use @every",
@@ -293,14 +301,15 @@ adapt_range(struct crontab *table, const char *range, int field)
 static const char *
 adapt_times(struct crontab *table, char *times)
 {
-	char *adapted = crontab_keep(table, xcalloc(1, strlen(times) + 1)), *to = adapted;
+	/* No element grows to more than twice its length. */
+	char *adapted = crontab_keep(table, xcalloc(2, strlen(times) + 1)), *to = adapted;
 
 	for (int field = 0; field < 5;) {
 		const size_t len = strcspn(times, ", ");
 		const char separator = times[len];
 
 		times[len] = '\0';
-		to = stpcpy(to, adapt_range(table, times, field)); /* the result is never longer than the input */
+		to = stpcpy(to, adapt_range(table, times, field));
 		*to++ = separator;
 		times += len + 1;
 		field += separator != ',';
@@ -313,21 +322,13 @@ static bool
 check_field_count(struct crontab *table, const char *times, const char *rest)
 {
 	const size_t len = strcspn(rest, BLANK);
-	const char *end = skip_word(rest);
-	char *advice;
+	const bool is_field = *times != '@' && times_is_time_field(rest, len);
 
-	if (*rest != '*' && (*times == '@' || !dialect_is_time_field(rest, len)))
-		return true;
-	if (*times == '@' || !dialect_is_time_field(rest, len)) {
+	if (is_field)
+		add_note(table, "more than five time fields; seconds and years are not supported");
+	else if (*rest == '*')
 		add_note(table, "a command cannot begin with '*'");
-		return false;
-	}
-	if (dialect_is_time_field(end, strcspn(end, BLANK)))
-		end = skip_word(end);
-	free(dialect_translate(crontab_keep(table, xasprintf("%s %.*s", times, (int)(end - rest), rest)), &advice));
-	add_note(table, "more than five time fields%s%s", advice ? "; " : "", advice ? advice : "");
-	free(advice);
-	return false;
+	return !is_field && *rest != '*';
 }
 
 /* Skips the flags of the BSD crons: -n (mail only on failure), -q (no logging) and -s (no overlap). */

@@ -39,7 +39,6 @@ struct reader {
 	const char *p;
 	const struct field *field;
 	struct rng rng; /* source of the values for "~" */
-	bool jenkins;   /* "H" was used */
 	char *why;
 };
 
@@ -139,22 +138,6 @@ parse_value(struct reader *reader, int *value)
 	return range_error(reader, from);
 }
 
-/* Parses the optional range after the "H" of Jenkins, such as "(0-29)". */
-static bool
-parse_hash_range(struct reader *reader, int *first, int *last)
-{
-	const char *from = reader->p - 1;
-
-	reader->jenkins = true;
-	*last = reader->field->drawn_max;
-	if (!accept_char(reader, '('))
-		return true;
-	if (parse_value(reader, first) && accept_char(reader, '-') && parse_value(reader, last) &&
-	    accept_char(reader, ')'))
-		return true;
-	return parse_error(reader, from, "is not a valid range: write H(0-29) or 0~29");
-}
-
 /* Returns whether the next token is one of the unsupported Quartz forms "15W", "LW", "L-3", "5L" and "5#3". */
 static bool
 is_relative_day(const struct reader *reader)
@@ -167,17 +150,9 @@ is_relative_day(const struct reader *reader)
 	    (reader->p[len - 1] == 'L' || memchr(reader->p, '#', len));
 }
 
-static bool
-accept_star(struct reader *reader)
-{
-	const bool is_day = reader->field == &fields[DAY] || reader->field == &fields[WEEKDAY];
-
-	return accept_char(reader, '*') || (is_day && accept_char(reader, '?'));
-}
-
 /*
- * Parses one list element and adds its values to *set. The forms are "5", "1-5", "1-5/2", "5/10", "*" with an optional
- * step, "~", "10~20", "~20/5", "H" and "L".
+ * Parses one list element and adds its values to *set. The forms are "5", "1-5", "1-5/2", "*" with an optional step,
+ * "~", "10~20", "~20/5" and "L".
  */
 static bool
 parse_part(struct reader *reader, uint64_t *set)
@@ -194,11 +169,10 @@ parse_part(struct reader *reader, uint64_t *set)
 		*set |= LAST_DAY;
 		return true;
 	}
-	if (accept_char(reader, 'H')) {
-		drawn = true;
-		if (!parse_hash_range(reader, &first, &last))
-			return false;
-	} else if (!accept_star(reader)) {
+	if (*from == 'H' || *from == '?')
+		return parse_error(reader, from,
+		    *from == 'H' ? "is not supported; write ~ instead of H" : "is not supported; write * instead");
+	if (!accept_char(reader, '*')) {
 		if (*reader->p != '~' && !parse_value(reader, &first))
 			return false;
 		drawn = accept_char(reader, '~');
@@ -216,11 +190,11 @@ parse_part(struct reader *reader, uint64_t *set)
 		return parse_error(reader, from,
 		    "is a descending range: write the smaller number first, or two ranges with a comma");
 	if (accept_char(reader, '/')) {
-		if (single) /* the week ends on Saturday, or "1/2" would include Sunday as 7 */
-			last = field == &fields[WEEKDAY] && first < 7 ? 6 : field->max;
+		if (single)
+			return parse_error(reader, from, "has a step but no range: write */10 or 5-59/10");
 		if (!parse_number(reader, &step) || step == 0)
 			return parse_error(reader, from, "has an invalid step: write */10 for every tenth value");
-		if (step > (single ? field->max - field->min + 1 : last - first + 1))
+		if (step > last - first + 1)
 			return parse_error(reader, from,
 			    "has a step that is larger than its range; for long intervals, use @every 90m");
 	}
@@ -282,17 +256,23 @@ parse_fields(struct reader *reader, struct cron_expr *times)
 	uint64_t sets[FIELDS];
 	bool stars[FIELDS];
 
+	if (strchr(reader->p, ':') || strstr(reader->p, "..") || strstr(reader->p, "*-")) {
+		snprintf(reader->why, CRON_EXPR_WHY_SIZE,
+		    "calendar events as in systemd are not supported; write minute, hour, day of month, month and "
+		    "day of week, such as 0 8 * * mon-fri for 08:00 on weekdays");
+		return false;
+	}
 	if (count != FIELDS) {
 		snprintf(reader->why, CRON_EXPR_WHY_SIZE,
 		    "%d field%s instead of five: minute, hour, day of month, month, day of week, "
-		    "such as 30 2 * * * for 02:30 every day",
-		    count, count == 1 ? "" : "s");
+		    "such as 30 2 * * * for 02:30 every day%s",
+		    count, count == 1 ? "" : "s", count > FIELDS ? "; seconds and years are not supported" : "");
 		return false;
 	}
 	skip_blanks(reader);
 	for (int i = 0; i < FIELDS; i++) {
 		reader->field = &fields[i];
-		stars[i] = *reader->p == '*' || *reader->p == '?';
+		stars[i] = *reader->p == '*';
 		if (!parse_field(reader, &sets[i]))
 			return false;
 	}
@@ -303,12 +283,6 @@ parse_fields(struct reader *reader, struct cron_expr *times)
 	times->weekdays = (uint8_t)((sets[WEEKDAY] | sets[WEEKDAY] >> 7) & 0x7f);
 	times->either = !stars[DAY] && !stars[WEEKDAY];
 	times->each = stars[MINUTE] || stars[HOUR];
-	if (times->either && reader->jenkins) {
-		snprintf(reader->why, CRON_EXPR_WHY_SIZE,
-		    "Jenkins requires both day fields to match, and cron only one of them: restrict only one, "
-		    "or write ~ instead of H for cron's meaning");
-		return false;
-	}
 	if (times->either || days_exist(times))
 		return true;
 	times->no_such_date = true;

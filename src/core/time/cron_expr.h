@@ -30,8 +30,7 @@ struct cron_expr {
  * value from such a start. The value is derived from name, the name of the schedule, so it is the same on every machine
  * and after every restart, but differs between schedules. As a day of the month, "~" is at most 28.
  *
- * Extensions from other dialects: "H", "H/15" and "H(10-20)" are the same as "~"; "?" in a day field is "*"; "5/10" is
- * a step from 5 to the end of the range; "L" is the last day of the month.
+ * "L" is the last day of the month.
  *
  * Returns false if the expression is invalid. why then holds a message that names the field and the expected syntax.
  */
