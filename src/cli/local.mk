@@ -34,7 +34,6 @@ libcli_a_SOURCES = \
 	%D%/cron/export.c \
 	%D%/cron/import.c \
 	%D%/cron/list.c \
-	%D%/cron/logs.c \
 	%D%/cron/pause.c \
 	%D%/cron/run.c \
 	%D%/cron/set.c \
@@ -65,7 +64,7 @@ libcli_a_SOURCES = \
 	%D%/task/explain.c \
 	%D%/task/get.c \
 	%D%/task/hold.c \
-	%D%/task/logs.c %D%/task/logs.h \
+	%D%/task/logs.c \
 	%D%/task/migrate.c \
 	%D%/task/problems.c %D%/task/problems.h \
 	%D%/task/results.c \

@@ -30,7 +30,7 @@
 #define EACH_COMMAND(X) \
 	X(submit) X(run) X(status) X(show) X(explain) X(logs) X(get) \
 	X(wait) X(cancel) X(update) X(hold) X(release) X(migrate) \
-	X(cron_set) X(cron_list) X(cron_show) X(cron_logs) X(cron_run) X(cron_pause) \
+	X(cron_set) X(cron_list) X(cron_show) X(cron_run) X(cron_pause) \
 	X(cron_resume) X(cron_remove) X(cron_apply) X(cron_export) X(cron_import) \
 	X(retry) X(discard) \
 	X(results) X(notify) \
@@ -201,7 +201,6 @@ static const struct {
 	{ "config", "--check-config" },
 	{ " ls ps status", " list" },
 	{ " get describe info", " show" },
-	{ " log output tail", " logs" },
 	{ " add new make", " create" },
 	{ " stop suspend hold", " pause" },
 	{ " start unpause undrain continue", " resume" },
@@ -297,6 +296,8 @@ report_unknown_command(const char *word, const char *next, bool group)
 		fputs("zkq: no command 'cron next'; 'zkq cron list' shows the next run of each schedule, and "
 		      "'zkq cron show --count=N NAME' the next runs of one\n",
 		    stderr);
+	else if (group && strcmp(word, "cron") == 0 && next && has_word("log logs", next))
+		fprintf(stderr, "zkq: no command '%s'; 'zkq logs NAME' shows the latest run of a schedule\n", safe);
 	else if (*meant)
 		fprintf(stderr, "zkq: no command '%s'; did you mean 'zkq %s%s%s'? See zkq %s%s--help\n", safe,
 		    group ? word : "", group ? " " : "", meant, group ? word : "", group ? " " : "");
@@ -366,21 +367,6 @@ static const struct command command_check = {
 	.run = cmd_check,
 };
 
-/* Prints one line for each option of each command, for the checks in tests/lint. */
-static void
-print_options(void)
-{
-	cli_print_options("zkq", connection_options);
-	cli_print_options("zkq", common_options);
-	cli_print_options("zkq", check_options);
-	for (int i = 0; i < COMMANDS; i++) {
-		cli_print_options(commands[i]->name, commands[i]->task_options);
-		cli_print_options(commands[i]->name, commands[i]->task_starts);
-		cli_print_options(commands[i]->name, commands[i]->job_options);
-		cli_print_options(commands[i]->name, commands[i]->options);
-	}
-}
-
 /* Replaces this process with man(1). Returns only if that fails. */
 static int
 show_topic(const char *topic)
@@ -409,10 +395,6 @@ run_help(int argc, char **argv)
 	int words;
 	bool group;
 
-	if (argc == 1 && strcmp(argv[0], "--options") == 0) {
-		print_options();
-		return EXIT_OK;
-	}
 	if (argc == 0) {
 		print_help(stdout);
 		return EXIT_OK;

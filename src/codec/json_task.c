@@ -740,7 +740,7 @@ read_signature(struct reader *reader, void *record)
 
 _Static_assert(TASK_RETRIES_MAX == RETRIES_MAX, "the table cannot include core/limits.h");
 static const struct field task_fields[] = { TASK_FIELDS(TYPED_ROW, TYPED_ROW, CUSTOM_ROW, INTERNAL_ROW) END };
-static const struct field start_fields[] = { TASK_START_FIELDS(TYPED_ROW, CUSTOM_ROW) END };
+static const struct field start_fields[] = { TASK_START_FIELDS(CUSTOM_ROW, INTERNAL_ROW) END };
 
 const char *
 task_encode(struct arena *arena, const struct task_spec *spec, size_t *len)

@@ -213,13 +213,11 @@
 	INTERNAL("sig", (.read = read_signature))
 
 /* The fields that determine when a task may start. A schedule's task has none of them, and a retry replaces them. */
-#define TASK_START_FIELDS(BOUND, CUSTOM) \
+#define TASK_START_FIELDS(CUSTOM, INTERNAL) \
 	CUSTOM("start_at", TEXT, add_time, (MEMBER(FIELD_TIME, when.at_ms)), \
 	    .name = "start-at", .directive = DIRECTIVE_ALLOWED, .argument = "WHEN", \
-	    .help = "start time, such as 18:00 or 'tomorrow 03:00'") \
-	BOUND("start_in", DURATION, when.in_ms, 1, TASK_DURATION_MAX, (), \
-	    .name = "in", .directive = DIRECTIVE_ALLOWED, .argument = "TIME", \
-	    .help = "delay the start by TIME, such as 2h") \
+	    .help = "start time, such as 2h, 18:00 or 'tomorrow 03:00'") \
+	INTERNAL("start_in", (AS_DURATION(when.in_ms, 1, TASK_DURATION_MAX))) \
 	CUSTOM("start_by", TEXT, add_time, (MEMBER(FIELD_TIME, when.by_ms)), \
 	    .name = "start-by", .directive = DIRECTIVE_ALLOWED, .argument = "WHEN", \
 	    .help = "expire the task if it has not started by WHEN, such as 20:00 or 2h") \

@@ -535,10 +535,6 @@ for word in ("retry --failed", "discard --all --yes"):
     Command("%s: no such queue" % word, ["$ZKQ", *word.split(), "-Q", "nope"], 65, "nope: no such queue", tasks=TASKS)
 Command("dead: a former command", ["$ZKQ", "dead", "list"], 64, "no command 'dead'; list dead letters with 'zkq status -s dead'")
 Command("discard: --all with an id", ["$ZKQ", "discard", "--all", "--yes", ID], 64, "unexpected argument")
-for word in ("retry", "discard"):
-    Command("%s: a reason with an id" % word, ["$ZKQ", word, "--reason-contains=x", ID], 64, "cannot be combined with ids")
-for word in ("retry", "discard --yes"):
-    Command("%s: an empty reason" % word, ["$ZKQ", *word.split(), "--reason-contains", ""], 64, "must not be empty")
 Command("discard: no id", ["$ZKQ", "discard", "a..b"], 65, "invalid task id: 'a..b'", tasks=UNCHANGED)
 Command("discard: no terminal", ["$ZKQ", "discard", "--all"], 64, "without a terminal: use --yes; try", stdin=b"")
 Command("admin: without a word", ["$ZKQ", "admin"], 64, "no command 'admin'; the subcommands are init, ")

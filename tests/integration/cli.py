@@ -544,7 +544,7 @@ def cancelling():
         expect("%s: no such name" % words, run([*words, "--name=typo"]), 125 if words == ["wait"] else 1,
                err_has="no task matches")
     for words in (["retry", "--failed"], ["discard", "--all", "--yes"]):
-        expect("%s: no such reason" % words, run([*words, "--reason-contains=typo"]), 1, err_has="no task matches")
+        expect("%s: no such name" % words, run([*words, "--name=typo"]), 1, err_has="no task matches")
     tree, requests = Tree(CLUSTER, task={"by": "anna@desk3"}), QUEUE + "/requests"
     for user in ("anna", "anna@desk3"):
         expect("cancel --dry-run", run(["cancel", "--dry-run", "-u", user], tree=tree), 0, err="",
@@ -683,9 +683,9 @@ def retrying():
                out=out, err="")
     expect("show a dead letter", run(["show", dead]), 0, out_has=["DEAD", "Command   ./frame.sh"], err="")
     expect("retry a dead letter", run(["retry", dead]), 0, out="default.1.tok000000001\n", err="")
-    for words in (["-s", "dead"], ["--reason-contains=CRASH"]):
+    for words in (["-s", "dead"], ["--failed"]):
         expect("retry %s" % words, run(["retry", *words]), 0, out="default.1.tok000000001\n", err="zkq retry: 1 retried\n")
-    for words in ([dead], ["--all", "--yes"], ["-Qdefault", "-sdead", "--yes"], ["--all", "--yes", "--reason-contains=CRASH"]):
+    for words in ([dead], ["--all", "--yes"], ["-Qdefault", "-sdead", "--yes"]):
         expect("discard %s" % words, run(["discard", *words]), 0, out=dead + "  discarded\n", err="")
     tree = Tree(CLUSTER)
     for typed, code, out in (("\n", 1, "nothing was discarded"), ("y\n", 0, dead + "  discarded"), ("", 0, "no task matches")):
@@ -1223,7 +1223,6 @@ def schedules():
         (["cron", "set", "nightly", "--tz=GMT+8"], 64, "8 hours ahead of UTC all year is Etc/GMT-8"),
         (["cron", "set", "new", "--at=@daily"], 64, "a command is missing: there is no schedule new"),
         (["cron", "set", "new", "true"], 64, "--at is missing"),
-        (["cron", "logs", "hourly"], 1, "hourly: no recent run"),
         (["cron", "set", "a.b", "--at=@daily", "true"], 64, "invalid name 'a.b': expected at most 64 letters"),
         (["cron", "set", "nightly", "--at=@daily", "-Q", "defaul", "true"], 65, "no such queue; did you mean 'default'?"),
         (["cron", "set", "nightly", "--at=@daily", "true"], 77, "not allowed", {"inject": "schedule.set=ENOAUTH"}),

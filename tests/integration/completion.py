@@ -42,7 +42,7 @@ class Completion(unittest.TestCase):
         for line, wanted in {
                 "zkq queue pause ": queues, "zkq submit -Q r": {"render"}, "zkq-worker --queues=default,r": {"render"},
                 "zkq worker drain w1 ": {"w1"}, "zkq migrate --to=": {"w1"}, "zkq run --not-on ": {"w1"},
-                "zkq cron set ": schedules, "zkq cron show -Q render ": {"weekly"}, "zkq cron logs n": {"nightly"},
+                "zkq cron set ": schedules, "zkq cron show -Q render ": {"weekly"}, "zkq cron run n": {"nightly"},
                 "zkq limit remove ": {"db"}, "zkq submit --limit ": {"db:"}, "zkq submit --mutex=": {"db"},
                 "zkq logs ": {"last", "backup", "a[1]", "frame"}, "zkq show -Q render ": {"last", "frame"},
                 "zkq logs d": {done, held}, "zkq cancel d": {held}, "zkq logs b": {"backup"},

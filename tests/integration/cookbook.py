@@ -456,7 +456,7 @@ class Operations(unittest.TestCase):
         for theirs, ours in options:
             ours = ours.replace("ID", done).partition(" (")[0]
             if theirs in ("--wait", "--partition=render", "--hold", "--nice=100"):     # not part of the task's JSON
-                ours += " --in=1h" * (theirs != "--wait")
+                ours += " --start-at=1h" * (theirs != "--wait")
                 output = desk.bash("zkq submit %s --shell 'exit 3'; echo exit $?; zkq show --json last" % ours)[1]
             else:
                 output = desk.output("zkq submit %s %s" % (ours if ours == "--dry-run" else "--dry-run " + ours,
@@ -466,7 +466,7 @@ class Operations(unittest.TestCase):
         values = desk.output("zkq run -q --name n --array 7 --cpus 2 -- printenv " + " ".join(ours for _, ours in variables))
         self.assertRegex(values, r"^default\.\S+\nn\ndefault\ndefault\.\S+\n7\n1\n2\nnode07\n$")
 
-        task = desk.output("zkq submit -q --in 1h true").strip()
+        task = desk.output("zkq submit -q --start-at 1h true").strip()
         for _, ours in commands:
             desk.output(ours.replace("ID", task))
 

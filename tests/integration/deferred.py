@@ -17,7 +17,7 @@ class Deferred(unittest.TestCase):
             cluster.worker("w1", 1)
             cluster.ready(1)
             begun = time.time()
-            later = cluster.zkq("submit", "--in=4s", "--", "date", "+%s.%N").stdout.strip()
+            later = cluster.zkq("submit", "--start-at=4s", "--", "date", "+%s.%N").stdout.strip()
             never = cluster.zkq("submit", "--hold", "--start-by=2s", "--", "false").stdout.strip()
             soon = cluster.zkq("submit", "--start-at=tomorrow 23:59", "--", "true").stdout.strip()
             cluster.client.create(QUEUE + "/inbox/t-", b'{"argv":["true"],"start_in":3600}', sequence=True)
@@ -59,7 +59,7 @@ class Deferred(unittest.TestCase):
                 return cluster.submit(*options, "--shell=echo %s >> %s" % (word, ledger.path))[0]
             top, = cluster.submit("--hold", "--shell=kill -9 %d" % cluster.leader_pid())
             left, right = submit("side", "--after=" + top), submit("side", "--after=" + top)
-            bottom, rescue = submit("bottom", "--after=%s,%s" % (left, right)), submit("rescue", "--after-fail=" + left, "--in=1h")
+            bottom, rescue = submit("bottom", "--after=%s,%s" % (left, right)), submit("rescue", "--after-fail=" + left, "--start-at=1h")
             self.assertRegex(cluster.zkq("status").stdout, r"(?s)\(Dependency\) on %s.*4 waiting \(4 blocked\), 1 held" % top)
             told = cluster.zkq("explain", rescue).stdout
             self.assertIn("Starts    not before ", told)

@@ -253,7 +253,7 @@ class Office:
         self.submit("hbase-compact", "--all-workers", "--where=role==hbase", "--rolling=1", "sleep",
                     str(HOUR if self.moving else FOREVER))
         self.submit("purge-cdn", "--after=" + self.ids["media-transcode"], "true")
-        self.submit("rotate-keys", "--in=6h", "true")
+        self.submit("rotate-keys", "--start-at=6h", "true")
 
     def prepare_problems(self):
         """Adds the problems that the workers and the schedules do not have yet."""

@@ -25,7 +25,7 @@ class Format(unittest.TestCase):
             "hold " + task, "release " + task, "migrate --to=w1 " + task, "retry " + task,
             "results " + task,
             "cron set nightly --at=@daily true", "cron list", "cron show nightly",
-            "cron run nightly", "cron logs nightly",
+            "cron run nightly",
             "cron pause nightly", "cron resume nightly", "cron remove nightly", "cron export",
             "cron apply " + folder + "/schedules",
             "discard " + task,

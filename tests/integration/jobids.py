@@ -104,7 +104,7 @@ class JobIds(unittest.TestCase):
         self.assertIn("zkq release --members " + job, zkq("release", job, code=1).stderr)
         zkq("release", "--members", job)
         zkq("wait", job)
-        later = self.client.submit("--in=1h", "--array=1-2", "true")
+        later = self.client.submit("--start-at=1h", "--array=1-2", "true")
         self.assertIn("its job starts later", zkq("update", "--start-at=now", later + "[1]", code=1).stderr)
         blocked = self.client.submit("--after", later, "--array=1-2", "true")
         self.assertIn("its job waits for other tasks", zkq("update", "--no-deps", blocked + "[1]", code=1).stderr)

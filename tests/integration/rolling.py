@@ -293,7 +293,7 @@ class ScheduledJobs(unittest.TestCase):
             self.assertIn("unchanged", cluster.zkq("cron", "set", "nightly", "--at=@yearly", "--tz=UTC", "--file=-", text=text).stderr)
             self.assertIn("4 tasks", cluster.zkq("cron", "show", "nightly").stdout)
             self.assertEqual(cluster.zkq("cron", "run", "--wait", "nightly").returncode, 0)
-            self.assertEqual(cluster.zkq("cron", "logs", "nightly").stdout.count("==> "), 4)
+            self.assertEqual(cluster.zkq("logs", "nightly").stdout.count("==> "), 4)
             self.assertEqual(cluster.zkq("cron", "set", "nightly", "--every=1s").returncode, 0)
             cluster.wait(lambda: len(ledger.lines()) > 4, 30, "the leader has started the job")
             kill_leader(cluster)

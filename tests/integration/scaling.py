@@ -23,7 +23,7 @@ class Scaling(unittest.TestCase):
             cluster.ready(0)
             held, = cluster.submit("--hold", "true")
             cluster.submit("--after", held, "true")
-            cluster.submit("--in=1h", "true")
+            cluster.submit("--start-at=1h", "true")
             cluster.submit_many([{"argv": ["true"], "mutex": ["db"]}] * 5 + [{"argv": ["true"], "cpus": 2}] * 3)
             self.assertEqual(slots_wanted(cluster), 7)
             candidate = cluster.root + "/candidates/" + cluster.candidates()[0]

@@ -136,7 +136,7 @@ class Trust(unittest.TestCase):
             self.addCleanup(other.close)
             self.addCleanup(other.stop)
             cluster.client.add_auth("digest", KEY)
-            held, victim = cluster.submit("--in=1h", "true") + cluster.submit("--in=1h", "true")
+            held, victim = cluster.submit("--start-at=1h", "true") + cluster.submit("--start-at=1h", "true")
 
             request = "%s/requests/%s" % (QUEUE, held.partition(".")[2])
             cluster.client.create(request, b'{"hold":true}')

@@ -528,16 +528,6 @@ cli_help(const struct command *command)
 	help_print(&parsed, stdout);
 }
 
-void
-cli_print_options(const char *name, const struct option_row *rows)
-{
-	for (; rows && rows->name; rows++)
-		if (rows->letter)
-			printf("%s -%c --%s\n", name, rows->letter, rows->name);
-		else
-			printf("%s --%s\n", name, rows->name);
-}
-
 static int
 report_operand_error(const char *wanted, char **operands)
 {

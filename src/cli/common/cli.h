@@ -94,8 +94,6 @@ bool cli_directory(char directory[PATH_MAX]);
 bool cli_in_path(const char *name, char path[PATH_MAX]);
 /* Prints a JSON value on one line. Characters that could affect a terminal are escaped. */
 void cli_print_json(const struct json_t *value);
-/* Prints a line "name --option" or "name -o --option" for each row. rows may be NULL. */
-void cli_print_options(const char *name, const struct option_row *rows);
 
 /*
  * Formats the options that a daemon needs in order to use the same cluster as this command, such as "--zk zk1:2181",

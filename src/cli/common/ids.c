@@ -73,6 +73,8 @@ ids_name_pattern(const char *name)
 
 /* ---- names ---- */
 
+const char *ids_run_states;
+
 struct lookup {
 	const char *word, *states;
 	json_t *selector;
@@ -171,6 +173,28 @@ find_by_name(struct lookup *lookup)
 	find_latest(lookup);
 }
 
+/* If the name is that of a schedule, goes back to its latest run in ids_run_states, provided that there is one. */
+static void
+prefer_run(struct lookup *lookup, bool has_filter)
+{
+	json_auto_t *latest = lookup->task, *states = split_list(ids_run_states);
+	const char *state = get_string(latest, "state");
+	/* A task that waits for a retry has output, and the states may select members of a running job. */
+	const bool is_suitable = contains_string(states, state) ||
+	    (has_filter ? json_object_get(latest, "job") && has_any(latest, "state", "running stopping")
+			: get_int(latest, "attempt", 0) > 0);
+
+	lookup->task = NULL;
+	if (!is_suitable && get_string(latest, "schedule")) {
+		json_object_set(lookup->selector, "states", states);
+		find_latest(lookup);
+	}
+	if (lookup->task)
+		lookup->doubt = "it is not the latest run";
+	else
+		lookup->task = json_incref(latest);
+}
+
 /* Prefers the latest task that the command applies to, and records if another one may be meant. */
 static void
 check_other_tasks(struct lookup *lookup)
@@ -267,6 +291,8 @@ resolve_name(const char *word, bool has_members, const char *states, const json_
 		return lookup.code;
 	if (!json_object_get(lookup.task, "job") && has_members)
 		prefer_job(&lookup);
+	if (ids_run_states && !has_members)
+		prefer_run(&lookup, json_object_get(request, "states") != NULL);
 	if (get_string(known, word))
 		lookup.doubt = "it is also the beginning of an id";
 	if (states)

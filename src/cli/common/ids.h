@@ -19,3 +19,5 @@
 int ids_resolve(json_t *words, const char *states, bool inbox, json_t *request);
 /* Returns the pattern that matches only this name. The caller frees it. */
 char *ids_name_pattern(const char *name);
+/* If not NULL, the name of a schedule stands for its latest run in these comma-separated states, if it has one. */
+extern const char *ids_run_states;

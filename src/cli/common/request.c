@@ -16,8 +16,6 @@
 /* Progress is shown in steps of this many tasks. */
 #define PROGRESS_STEP 250
 
-const char *request_reason_part;
-
 static struct {
 	int items, not_requested;
 	int code;
@@ -134,10 +132,7 @@ static void
 on_candidate(void *context, json_t *task)
 {
 	struct candidates *candidates = context;
-	const char *reason = get_string(task, "reason");
 
-	if (request_reason_part && !(reason && strcasestr(reason, request_reason_part)))
-		return;
 	add_string(candidates->ids, get_string(task, "id"));
 	candidates->running += !task_has_ended(task) && get_string(task, "worker");
 }
@@ -155,22 +150,17 @@ resolve_selector(const struct request_command *command, json_t *selector)
 	if (cli_try("task.select", request, on_candidate, &candidates, &reply) != ZKQ_OK)
 		return cli_report(reply);
 	const int count = (int)json_array_size(candidates.ids);
-	return command->confirm && count ? command->confirm(count, candidates.running) : EXIT_OK;
+	return count ? command->confirm(count, candidates.running) : EXIT_OK;
 }
 
 static int
 add_selector(const struct request_command *command, char **operands, json_t *request)
 {
-	if (operands[0] && request_reason_part)
-		return cli_usage("--reason-contains selects tasks, and cannot be combined with ids");
-	/* An unset shell variable must not select every task. */
-	if (request_reason_part && !*request_reason_part)
-		return cli_usage("option '--reason-contains': must not be empty");
 	if (!operands[0] && !selector_has_filter())
 		return selector_missing();
 	json_t *selector = json_object();
 	int code = selector_request(operands, selector);
-	if (code == EXIT_OK && !operands[0] && (command->confirm || request_reason_part))
+	if (code == EXIT_OK && !operands[0] && command->confirm)
 		code = resolve_selector(command, selector);
 	json_object_update_new(request, selector);
 	return code == EXIT_OK && command->complete ? command->complete(request) : code;
@@ -193,9 +183,7 @@ request_run(const struct request_command *command, char **operands, json_t *requ
 	clear_progress();
 	if (error != ZKQ_OK && !state.items)
 		return cli_report(reply);
-	if (!state.items &&
-	    (!command->may_be_empty || choice.name || choice.user || choice.worker || choice.error ||
-		request_reason_part))
+	if (!state.items && (!command->may_be_empty || choice.name || choice.user || choice.worker || choice.error))
 		return cli_fail(EXIT_NO, "NotFound", NULL, true, "no task matches");
 	if (!state.items && !settings.quiet)
 		cli_message("no task matches");

@@ -6,13 +6,6 @@
 
 #include "cli/common/selector.h"
 
-#define REASON_CONTAINS_ROW \
-	{ \
-		.name = "reason-contains", .argument = "TEXT", .kind = OPTION_TEXT, .into = &request_reason_part, \
-		.once = true, .help = "tasks whose reason contains TEXT" \
-	}
-extern const char *request_reason_part;
-
 struct request_command {
 	const char *method;
 	/*
@@ -20,10 +13,7 @@ struct request_command {
 	 * were counted are changed. May be NULL.
 	 */
 	int (*confirm)(int count, int running);
-	/*
-	 * the tasks that the method applies to by default, passed to task.select; needed with confirm and
-	 * REASON_CONTAINS_ROW
-	 */
+	/* the tasks that the method applies to by default, passed to task.select; needed with confirm */
 	const char *scope;
 	/* Exit with 0 if no task matches, unless the selector has a value that may be mistyped, such as a name. */
 	bool may_be_empty;

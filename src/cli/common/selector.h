@@ -18,7 +18,7 @@ extern struct choice {
 	const char *schedule, *error;
 	const char *user; /* the submitter, "anna" or "anna@desk3" */
 	bool members;     /* select the member tasks of jobs instead of the jobs themselves */
-	bool failed;      /* the option --failed of status and retry */
+	bool failed;      /* the option --failed */
 	/* reject the names of inbox znodes as ids; set by a read-only command that needs a real task id */
 	bool no_inbox_names;
 } choice;

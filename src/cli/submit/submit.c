@@ -181,8 +181,7 @@ print_accepted(const json_t *reply, const json_t *item, enum submit_then then)
 static void
 print_start_time(const json_t *task)
 {
-	const int64_t now_ms = cli_wall(), in_ms = get_ms(task, "start_in", 0);
-	const int64_t at_ms = in_ms ? now_ms + in_ms : get_time(task, "start_at");
+	const int64_t now_ms = cli_wall(), at_ms = get_time(task, "start_at");
 	char time[32], left[DURATION_SIZE];
 
 	if (at_ms && !settings.quiet && isatty(STDERR_FILENO))

@@ -681,7 +681,7 @@ const struct option_row task_options[] = {
 };
 
 const struct option_row task_starts[] = {
-	TASK_START_FIELDS(TYPED_OPTION, CUSTOM_OPTION)
+	TASK_START_FIELDS(CUSTOM_OPTION, TASK_SKIP)
 	{ 0 },
 };
 
@@ -700,14 +700,15 @@ static const struct table_pair {
 } tables[] = {
 	{ task_options,
 	    (const struct field_option[]){ TASK_FIELDS(TYPED_FIELD, TYPED_FIELD, CUSTOM_FIELD, TASK_SKIP) { 0 } } },
-	{ task_starts, (const struct field_option[]){ TASK_START_FIELDS(TYPED_FIELD, CUSTOM_FIELD) { 0 } } },
+	{ task_starts, (const struct field_option[]){ TASK_START_FIELDS(CUSTOM_FIELD, TASK_SKIP) { 0 } } },
 	{ 0 },
 };
 /* clang-format on */
 
 const struct option_hint task_hints[] = {
 	{ "dependency depend-on d", "--after=ID starts it when another task is done" },
-	{ "at begin delay eta not-before countdown", "--in delays the start, and --start-at sets a start time" },
+	{ "at in begin delay eta not-before countdown",
+	    "--start-at delays the start: --start-at=2h, --start-at=18:00" },
 	{ "expires deadline not-after",
 	    "--start-by expires the task if it has not started by then; --time-limit limits its run time" },
 	{ "overlap", "--non-exclusive lets a second copy start while its worker is unreachable" },
@@ -912,14 +913,8 @@ add_option(json_t *task, const struct option_row *row, const struct field_option
 static int
 check_combinations(const json_t *task)
 {
-	const int64_t by_ms = get_time(task, "start_by");
-
 	if (non_exclusive && at_most_once)
 		return cli_usage("--non-exclusive and --at-most-once exclude each other: use one of them");
-	if (options_given("start-at") && options_given("in"))
-		return cli_usage("--start-at and --in both set the start time: use one of them");
-	if (by_ms && options_given("in") && by_ms <= cli_wall() + get_ms(task, "start_in", 0))
-		return cli_usage("option '--start-by': must not be before the start time set by --in");
 	EACH_ITEM (retried, json_object_get(task, "retry_on"))
 		EACH_ITEM (excluded, json_object_get(task, "no_retry_on"))
 			if (json_equal(retried, excluded))

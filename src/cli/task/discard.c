@@ -18,7 +18,6 @@ static const struct option_row options[] = {
 	    .into = &choice.failed,
 	    .help = "all failed tasks and jobs, including dead letters" },
 	SELECTOR_ROWS,
-	REASON_CONTAINS_ROW,
 	{ .letter = 'y', .name = "yes", .kind = OPTION_FLAG, .into = &yes, .help = "do not ask for confirmation" },
 	{ 0 },
 };
@@ -60,7 +59,7 @@ cmd_discard(int argc, char **argv)
 		return cli_usage("--all selects all dead letters; unexpected argument '%s'", argv[0]);
 	if (choice.failed && !choice.states && argc == 0)
 		choice.states = FAILED_STATES;
-	if ((all || request_reason_part) && !choice.states)
+	if (all && !choice.states)
 		choice.states = "dead";
 	if (argc == 0 && selector_has_filter() && !yes && !isatty(STDIN_FILENO))
 		return cli_usage("cannot ask for confirmation without a terminal: use --yes");
@@ -72,8 +71,8 @@ const struct command command_discard = {
 	.about = "dismiss failures, and discard dead letters",
 	.usage = "zkq discard [OPTIONS] ID...\n"
 		 "zkq discard --failed [--yes] [-Q QUEUE] [--error=HASH]\n"
-		 "zkq discard --all [--yes] [-Q QUEUE] [--reason-contains=TEXT]",
-	.everyday = "Options: failed all reason-contains yes\n"
+		 "zkq discard --all [--yes] [-Q QUEUE]",
+	.everyday = "Options: failed all yes\n"
 		    "Selection: queue name",
 	.examples = "zkq status --state=dead\n"
 		    "zkq discard --all --queue=render",

@@ -2,12 +2,11 @@
 /* zkq logs: prints the output of tasks. */
 #include "config.h"
 
-#include "cli/task/logs.h"
-
 #include <stdlib.h>
 
 #include "base/exit_codes.h"
 #include "base/output.h"
+#include "cli/common/ids.h"
 #include "cli/common/output_stream.h"
 #include "cli/common/selector.h"
 #include "cli/common/task_view.h"
@@ -20,8 +19,12 @@
 static bool follow, only_stdout, only_stderr, raw, times;
 static int lines, attempt;
 
-const struct option_row logs_options[] = {
+static const struct option_row options[] = {
 	SELECTOR_ROWS,
+	{ .name = "failed",
+	    .kind = OPTION_FLAG,
+	    .into = &choice.failed,
+	    .help = "failed tasks, or the latest failed run of a schedule" },
 	{ .letter = 'f',
 	    .name = "follow",
 	    .kind = OPTION_FLAG,
@@ -51,7 +54,7 @@ const struct option_row logs_options[] = {
 	{ 0 },
 };
 
-const struct option_hint logs_hints[] = {
+static const struct option_hint hints[] = {
 	{ "n tail", "--lines=N shows only the last N lines" },
 	{ "stdout stderr", "--only-stdout and --only-stderr select one stream" },
 	{ 0 },
@@ -141,8 +144,8 @@ report_output_file(const char *id, const json_t *reply, const char *stream, cons
 	return required ? EXIT_NO : EXIT_OK;
 }
 
-int
-logs_show(const char *id)
+static int
+show_output(const char *id)
 {
 	json_t *reply;
 
@@ -187,21 +190,25 @@ show_selected(const json_t *task)
 	else if (state.selected > 1)
 		print_heading(task);
 	state.shown++;
-	const int code = logs_show(get_string(task, "id"));
+	const int code = show_output(get_string(task, "id"));
 
 	state.untitled = NULL;
 	return code;
 }
 
-int
-logs_run(int argc, char **argv)
+static int
+cmd_logs(int argc, char **argv)
 {
+	if (choice.failed && !choice.states)
+		choice.states = FAILED_STATES;
 	if (argc == 0 && !selector_has_filter())
 		return selector_missing();
 	json_auto_t *request = json_pack("{ss sb}", "scope", "all", "earlier_members", true);
 
 	if (argc == 0 && !choice.states)
 		choice.states = STARTED_STATES;
+	if (choice.states || !follow)
+		ids_run_states = choice.states ? choice.states : STARTED_STATES;
 	choice.no_inbox_names = choice.members = true;
 	int code = selector_request(argv, request);
 
@@ -226,10 +233,11 @@ const struct command command_logs = {
 		 "zkq logs [OPTIONS] [-Q QUEUE] [--name=PATTERN] [-s STATE]",
 	.everyday = "Options: follow lines attempt only-stdout only-stderr timestamps",
 	.examples = "zkq logs last\n"
-		    "zkq logs -f --lines=20 db-backup",
+		    "zkq logs -f --lines=20 db-backup\n"
+		    "zkq logs --failed nightly",
 	.notes = "The output comes from the task's worker or, after the task has ended, from the file store.",
-	.options = logs_options,
-	.hints = logs_hints,
+	.options = options,
+	.hints = hints,
 	.reads = true,
-	.run = logs_run,
+	.run = cmd_logs,
 };

@@ -39,7 +39,6 @@ static const struct option_row options[] = {
 	    .into = &choice.failed,
 	    .help = "all failed tasks: not DONE, CANCELLED, SKIPPED or DISCARDED" },
 	SELECTOR_ROWS,
-	REASON_CONTAINS_ROW,
 	{ .name = "again", .kind = OPTION_FLAG, .into = &again, .help = "include tasks that were already retried" },
 	{ .name = "all-runs",
 	    .kind = OPTION_FLAG,
@@ -382,7 +381,6 @@ static int
 cmd_retry(int argc, char **argv)
 {
 	const struct request_command command = { .method = "task.retry",
-		.scope = "failed",
 		.may_be_empty = argc == 0 && (choice.failed || choice.since),
 		.complete = add_corrections,
 		.report = report_retry };
@@ -397,7 +395,7 @@ cmd_retry(int argc, char **argv)
 		return cli_usage("--failed selects all failed tasks; unexpected argument '%s'", argv[0]);
 	if (allow_unsigned && argc == 0)
 		return cli_usage("--unsigned requires the ids of the tasks; check each with 'zkq show' first");
-	if ((choice.failed || request_reason_part) && !choice.states)
+	if (choice.failed && !choice.states)
 		choice.states = FAILED_STATES;
 	json_t *request = json_object();
 	put_bool(request, "again", again);

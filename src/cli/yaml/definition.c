@@ -47,6 +47,7 @@ static const struct option_hint hints[] = {
 	{ "steps tasks jobs", "did you mean 'stages'?" },
 	{ "run cmd", "did you mean 'command' or 'shell'?" },
 	{ "needs depends-on depends_on", "did you mean 'after'?" },
+	{ "in start_in delay", "did you mean 'start-at'?" },
 	{ "timeout", "did you mean 'time-limit'?" },
 	{ "environment variables", "did you mean 'env'?" },
 	{ "files", "did you mean 'send'?" },
