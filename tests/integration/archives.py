@@ -100,6 +100,12 @@ class Unpacked(ArchiveCase):
         self.shell("""cp -a original 'in use'; mkdir 'in use/keys'; touch 'in use/keys/admin' 'in use/bin/ls'
             DESTDIR=root 'in use/install'; diff -r --no-dereference original root/opt/zkq""")
 
+    def test_install_refuses_files_that_others_can_change(self):
+        self.unpack("zkq")
+        for change in "chmod 777 opt/zkq/sbin", "chmod g+w opt", "chown nobody opt", "chown nobody opt/zkq/install":
+            self.shell(f"rm -rf root; DESTDIR=root zkq/install; cd root; {change}")
+            self.assertIn(change.split()[-1] + " can be changed", self.shell("DESTDIR=root zkq/install", 78))
+
 
 class Systemd(unittest.TestCase):
     def check_life_cycle(self, install, remove):
