@@ -191,7 +191,7 @@ load_found_file(struct credential *credential, const char *file, char *why, size
 	struct stat stat;
 	int code = EXIT_OK;
 
-	if (fd < 0 && errno == EACCES && !credential->closed[0])
+	if (fd < 0 && errno == EACCES && !credential->closed[0] && !credential->skip_limited)
 		snprintf(credential->closed, sizeof credential->closed, "%s", file);
 	if (fd < 0)
 		return EXIT_OK;

@@ -224,11 +224,17 @@ check_key_files(const char *who, const struct credential *credential)
 static bool
 check_key_present(const char *who, const struct credential *credential)
 {
+	const char *name = daemon_options.key_name;
 	char advice[WHY_SIZE];
 
 	if (credential->count || daemon_options.open)
 		return true;
-	if (credential->closed[0])
+	if (credential->closed[0] && name)
+		log_error(
+		    "%s: cannot read the access key: %s; this daemon needs keys/%s, readable by the group zkq-%s: "
+		    "copy that file and set its group, or create it with 'zkq admin key %s --new'",
+		    who, credential->closed, name, name, name);
+	else if (credential->closed[0])
 		log_error("%s: cannot read the access key: %s", who,
 		    credential_advice(credential, advice, sizeof advice));
 	else if (daemon_options.credential.count)

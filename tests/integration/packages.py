@@ -123,7 +123,8 @@ class Packages(unittest.TestCase):
             self.start_two_machines(head, node)
             self.assertIn("/var/lib/zkq-store at 192.0.2.1:9796", head.run("systemctl show -P StatusText zkq-store"))
             head.run("systemd-analyze security --threshold=15 zkq-store")
-            self.assertEqual(head.run("cd /proc/%s; stat -c %%U .; cat root/etc/zkq/keys/admin" % head.pid("zkq-store")), "zkq-store\n")
+            self.assertEqual(head.run("stat -c %%U /proc/%s" % head.pid("zkq-store")), "zkq-store\n")
+            self.assertEqual(head.run("runuser -u zkq-store -- find /etc/zkq/keys -type f -readable"), "/etc/zkq/keys/store\n")
 
             head.run("mkdir project; head -c 300k /dev/urandom > project/code; seq 2700000 > orders.csv; "
                      "printf '#!/bin/sh\\nsha256sum project/code orders.csv > report; seq 30000' > report.sh")

@@ -53,7 +53,7 @@ class SecuredCluster(stories.Cluster):
             servers.require_kerberos(self.ensemble, self.kdc)
             self.keytab = self.folder + "/zkq.keytab"
             self.kdc.add("zkq", self.keytab, "-maxlife", "%ds" % TICKET_S)
-            shutil.chown(self.keytab, group="zkq")
+            shutil.chown(self.keytab, group="zkq-keytab")
             os.chmod(self.keytab, 0o640)
             self.settings = {"kerberos-service": "zookeeper", "kerberos-keytab": self.keytab}
 
@@ -300,7 +300,7 @@ class Kerberos(unittest.TestCase):
             machine.run("""set -e; cd /opt/share
                 mkdir -p /etc/zkq /usr/local/etc && ln -sfT /etc/zkq /usr/local/etc/zkq
                 cat hosts > /etc/hosts; cp krb5.conf /etc; cp -r tls /etc/zkq
-                install -m 640 -g zkq zkq.keytab /etc/zkq
+                install -m 640 -g zkq-keytab zkq.keytab /etc/zkq
                 sed 's|^kerberos-keytab.*|kerberos-keytab = /etc/zkq/zkq.keytab|' zkq.conf > /etc/zkq/zkq.conf
                 printf '[worker]\\nname = w1\\nuser = zkq-task\\nhttp-address = 127.0.0.1\\n' >> /etc/zkq/zkq.conf
                 systemctl restart zkq-tunnel

@@ -43,10 +43,10 @@ def use_private_names(folder):
     """Adds hosts and users, for this process and its children only.
 
     The hosts are zk1.zkq.test to zk3.zkq.test, whose reverse lookups give other names. The user zkq-worker is in the
-    group zkq, as after an installation."""
+    group zkq-keytab, as after an installation."""
     conditions.use_private_mounts()
     added = {"hosts": "".join("127.0.0.{0} reverse{0}\n127.0.0.{0} zk{0}.zkq.test\n".format(number) for number in (1, 2, 3)),
-             "passwd": "zkq-worker:x:54100:54100::/:/bin/false\n", "group": "zkq:x:54101:zkq-worker\n"}
+             "passwd": "zkq-worker:x:54100:54100::/:/bin/false\n", "group": "zkq-keytab:x:54101:zkq-worker\n"}
     for name, lines in added.items():
         write("%s/%s" % (folder, name), lines + read("/etc/" + name))
         run("mount", "--bind", "%s/%s" % (folder, name), "/etc/" + name)

@@ -213,6 +213,28 @@ class Units(unittest.TestCase):
             self.assertIn("returned", machine.console().partition(task)[2][:300])
             self.assertRegex(machine.console(), r"(?m)^/tmp/saved")
 
+    def test_daemons_read_only_their_own_keys(self):
+        """Also after a rotation, which replaces the files, and inside as well as outside the units."""
+        with Machine() as machine:
+            machine.run("""set -e
+                mkdir -p /etc/zkq /usr/local/etc && ln -sfT /etc/zkq /usr/local/etc/zkq
+                printf '[zookeeper]\nzk = %s\n[worker]\nuser = zkq-task\n' > /etc/zkq/zkq.conf
+                zkq admin init
+                systemctl start zkq-dispatcher zkq-worker zkq-store zkq-web
+                zkq queue create store --timeout=60s
+                for key in default default.read default.worker store.read read admin store worker; do zkq admin key $key --new; done
+                systemctl reload zkq-dispatcher zkq-worker zkq-store zkq-web
+                for key in admin store worker; do zkq admin key $key --revoke-old --timeout=60s; done
+                head -c 1M /dev/urandom > /srv/input; cd /srv; zkq run --send=input -- test -s input""" % machine.install())
+            readable = "grep -rls ^digest: /etc/zkq/keys | sort | xargs -rn1 basename"
+            for unit, keys in (("zkq-worker", "default.worker worker"), ("zkq-store", "store"),
+                               ("zkq-web", "admin default default.read read store.read")):
+                status = dict(line.split(":", 1) for line in machine.run("cat /proc/%s/status" % machine.pid(unit)).splitlines())
+                identity = status["Uid"].split()[0], status["Gid"].split()[0], ",".join(status["Groups"].split())
+                self.assertEqual(machine.run("setpriv --reuid=%s --regid=%s --groups=%s " % identity + readable).split(), keys.split())
+            self.assertEqual(machine.run("runuser -u zkq-worker -- " + readable).split(), ["default.worker", "worker"])
+            self.assertEqual(machine.run("runuser -u zkq-store -- " + readable).split(), ["store"])
+
     def test_dispatcher_killed(self):
         """The parent process restarts the dispatcher and reports its status to systemd. Watchdog, reload and stop
         work."""

@@ -300,7 +300,7 @@ print_next_steps(void)
 		admin_key_print(
 		    "\nNext: sudo systemctl enable --now zkq-dispatcher zkq-worker\n"
 		    "For large files, on one machine: sudo systemctl enable --now zkq-store\n"
-		    "On other machines: install zkq, copy /etc/zkq with its permissions, and start the daemons.\n"
+		    "On other machines: install zkq, copy /etc/zkq with tar or rsync -a, and start the daemons.\n"
 		    "A machine that only runs a worker needs no key but keys/worker.\n");
 	else
 		admin_key_print("\nNext: copy the key file to the other machines, with the same path and permissions,\n"

@@ -25,13 +25,23 @@
 #include "cli/common/cli.h"
 #include "core/util/alloc.h"
 
-#define GROUP "zkq" /* the group of the dispatchers, and of the users who may use the cluster */
 #define SECRET_BYTES 16
 
 static bool
 is_admin(const char *name)
 {
 	return strcmp(name, "admin") == 0;
+}
+
+/* The worker and the store have groups of their own, so that their users can read no other key. */
+static const char *
+default_group(const char *name)
+{
+	const char *dot = strchr(name, '.');
+
+	if (strcmp(dot ? dot + 1 : name, "worker") == 0)
+		return "zkq-worker";
+	return strcmp(name, "store") == 0 ? "zkq-store" : "zkq";
 }
 
 /* Returns a new path for the file with this name in the same directory as path. */
@@ -249,7 +259,7 @@ set_permissions(int fd, const struct key_file *file, const struct group *group)
 
 	if (!file->group && file->credential.count && stat(file->path, &old) == 0)
 		return fchown(fd, old.st_uid, old.st_gid) == 0 && fchmod(fd, old.st_mode & 0660) == 0;
-	return fchmod(fd, group ? 0640 : 0600) == 0 && (!group || fchown(fd, (uid_t)-1, group->gr_gid) == 0);
+	return (!group || fchown(fd, (uid_t)-1, group->gr_gid) == 0) && fchmod(fd, group ? 0640 : 0600) == 0;
 }
 
 /* Lets the group of a key file find it in a key directory that is closed to other users. */
@@ -269,7 +279,7 @@ open_directory(const struct key_file *file)
 int
 key_file_write(struct key_file *file, bool new_key, int keep)
 {
-	const char *group_name = file->group ? file->group : GROUP;
+	const char *group_name = file->group ? file->group : default_group(file->name);
 	const struct group *group = file->group || geteuid() == 0 ? getgrnam(group_name) : NULL;
 	bool there = file->credential.count > 0;
 	int code = there ? key_file_check_contents(file) : make_directory(file->path);
