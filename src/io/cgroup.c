@@ -379,15 +379,31 @@ cgroup_has_controller(const struct cgroup *cgroup, const char *controller)
 	return file_contains(cgroup->fd, ".", "cgroup.subtree_control", controller);
 }
 
+/* Returns the number in this base that follows prefix in the cgroup path of a process, or 0. */
+static uint64_t
+read_path_number(pid_t pid, const char *prefix, int base)
+{
+	char path[32], content[2 * PATH_MAX];
+
+	snprintf(path, sizeof path, "/proc/%d/cgroup", (int)pid);
+	const char *found =
+	    directory_read(AT_FDCWD, path, content, sizeof content) > 0 ? strstr(content, prefix) : NULL;
+	return found ? strtoull(found + strlen(prefix), NULL, base) : 0;
+}
+
 uint64_t
 cgroup_number_of(const char *name, pid_t pid)
 {
-	char path[32], part[NAME_MAX + 3], content[2 * PATH_MAX];
+	char prefix[NAME_MAX + 3];
 
-	snprintf(path, sizeof path, "/proc/%d/cgroup", (int)pid);
-	snprintf(part, sizeof part, "/%s/", name);
-	const char *found = directory_read(AT_FDCWD, path, content, sizeof content) > 0 ? strstr(content, part) : NULL;
-	return found ? strtoull(found + strlen(part), NULL, 10) : 0;
+	snprintf(prefix, sizeof prefix, "/%s/", name);
+	return read_path_number(pid, prefix, 10);
+}
+
+uint64_t
+cgroup_login_session_of(pid_t pid)
+{
+	return read_path_number(pid, ".slice/session-", 36); /* such as session-7.scope or session-c12.scope */
 }
 
 /* Attaches a BPF program that makes bind(2) to port fail in the group and below. kind selects IPv4 or IPv6. */

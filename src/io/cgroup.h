@@ -38,6 +38,8 @@ bool cgroup_can_kill_any_user(const struct cgroup *cgroup);
 bool cgroup_has_controller(const struct cgroup *cgroup, const char *controller);
 /* Returns the number of the sub-group of the group name that contains a process, or 0. Any thread may call this. */
 uint64_t cgroup_number_of(const char *name, pid_t pid);
+/* Returns a number that identifies the session of systemd-logind that contains a process, or 0. Never blocks. */
+uint64_t cgroup_login_session_of(pid_t pid);
 /* Removes the group and its sub-groups if they are empty, and frees cgroup, which may be NULL. */
 void cgroup_free(struct cgroup *cgroup);
 /* Prevents processes in the sub-groups from binding to a port. Returns false and sets errno on failure. */

@@ -15,7 +15,6 @@ libio_a_SOURCES = \
 	%D%/kernel.c %D%/kernel.h \
 	%D%/listener.c %D%/listener.h \
 	%D%/log_cleanup.c %D%/log_cleanup.h \
-	%D%/logind.c %D%/logind.h \
 	%D%/loop.c %D%/loop.h \
 	%D%/machine.c %D%/machine.h \
 	%D%/pipes.c %D%/pipes.h \

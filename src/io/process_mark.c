@@ -17,7 +17,8 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/resource.h>
-#include <sys/syscall.h>
+#include <sys/stat.h>
+#include <sys/wait.h>
 #include <unistd.h>
 #include <utlist.h>
 
@@ -25,22 +26,36 @@
 #include "io/clock.h"
 #include "io/directory.h"
 #include "io/process.h"
+#include "io/syscalls.h"
 #include "io/thread_call.h"
 
 #define MARK_BIT (1ULL << 62) /* makes a mark larger than any realistic limit, but below RLIM_INFINITY */
 #define NUMBER_BITS 20
+#define UNIDENTIFIED ((1ULL << NUMBER_BITS) - 1) /* the number that no task has */
 #define ENVIRON_MAX (256 * 1024)
 
 uint64_t
 process_mark(const char *incarnation, uint64_t number)
 {
-	return MARK_BIT | strtoull(incarnation, NULL, 36) << NUMBER_BITS | (number & ((1 << NUMBER_BITS) - 1));
+	return MARK_BIT | strtoull(incarnation, NULL, 36) << NUMBER_BITS | number % UNIDENTIFIED;
+}
+
+uint64_t
+process_mark_unidentified(const char *incarnation)
+{
+	return process_mark(incarnation, 0) | UNIDENTIFIED;
 }
 
 bool
 process_mark_matches(uint64_t mark, const char *incarnation)
 {
 	return mark >> NUMBER_BITS == process_mark(incarnation, 0) >> NUMBER_BITS;
+}
+
+bool
+process_mark_identifies(uint64_t mark, const char *incarnation)
+{
+	return process_mark_matches(mark, incarnation) && mark != process_mark_unidentified(incarnation);
 }
 
 bool
@@ -79,16 +94,10 @@ is_mark(uint64_t value)
 	return value / MARK_BIT == 1;
 }
 
-void
-process_restore_mark(pid_t pid, uint64_t mark)
+static bool
+is_task_mark(uint64_t value)
 {
-	struct rlimit limit;
-
-	assert(pid > 0 && is_mark(mark));
-	if (prlimit(pid, RLIMIT_LOCKS, NULL, &limit) != 0 || is_mark(limit.rlim_cur))
-		return;
-	limit.rlim_cur = mark;
-	prlimit(pid, RLIMIT_LOCKS, &limit, NULL);
+	return is_mark(value) && (value & UNIDENTIFIED) != UNIDENTIFIED;
 }
 
 /* Returns whether an errno value reports a shortage in this process, and so proves nothing about another. */
@@ -108,7 +117,7 @@ read_mark(pid_t pid, uint64_t *mark)
 
 	if (!read_locks_limit(pid, mark))
 		return false;
-	if (is_mark(*mark))
+	if (is_task_mark(*mark))
 		return true;
 	/* Fall back to the environment: programs such as su reset all limits but keep it. */
 	snprintf(path, sizeof path, "/proc/%d/environ", (int)pid);
@@ -120,6 +129,73 @@ read_mark(pid_t pid, uint64_t *mark)
 	if (!is_mark(*mark))
 		*mark = 0;
 	return len >= 0 || !is_shortage(errno);
+}
+
+/* ---- restoring marks ---- */
+
+/* The processes whose limit only their own users may set. */
+struct restoration {
+	struct rlimit limit;
+	pid_t *pids;
+	int count;
+};
+
+/* Runs in a child, and uses raw system calls, because the C library would wait for the threads of the parent. */
+static _Noreturn void
+restore_as_owners(const struct restoration *restoration)
+{
+	struct stat owner;
+	sigset_t all;
+
+	sigfillset(&all);
+	sigprocmask(SIG_SETMASK, &all, NULL);
+	for (int i = 0; i < restoration->count; i++) {
+		char path[32];
+
+		snprintf(path, sizeof path, "/proc/%d", (int)restoration->pids[i]);
+		if (stat(path, &owner) == 0 && syscall(SETRESGID, owner.st_gid, -1, -1) == 0 &&
+		    syscall(SETRESUID, owner.st_uid, -1, -1) == 0)
+			prlimit(restoration->pids[i], RLIMIT_LOCKS, &restoration->limit, NULL);
+	}
+	_exit(0);
+}
+
+/*
+ * Root often lacks CAP_SYS_RESOURCE in a container, and prlimit(2) then requires the real ids of the target. Its user
+ * can signal a thread that has those ids, so a child assumes them. The child has no exit signal, and is not started by
+ * the main thread, where it would be taken for an adopted orphan.
+ */
+static void *
+run_restoration(void *context)
+{
+	const pid_t child = (pid_t)syscall(SYS_clone, 0L, 0L, 0L, 0L, 0L);
+	int status;
+
+	if (child == 0)
+		restore_as_owners(context);
+	while (child > 0 && TEMP_FAILURE_RETRY(waitpid(child, &status, __WALL | WUNTRACED)) == child &&
+	    WIFSTOPPED(status))
+		kill(child, SIGKILL);
+	return NULL;
+}
+
+void
+process_restore_marks(const pid_t *pids, int count, uint64_t mark)
+{
+	struct restoration denied = { .limit = { mark, RLIM_INFINITY },
+		.pids = xcalloc((size_t)count + 1, sizeof *pids) };
+	pthread_t thread;
+	uint64_t old;
+
+	assert(is_mark(mark));
+	for (int i = 0; i < count; i++) {
+		if (read_locks_limit(pids[i], &old) && old != mark && !is_task_mark(old) &&
+		    prlimit(pids[i], RLIMIT_LOCKS, &denied.limit, NULL) != 0 && errno == EPERM)
+			denied.pids[denied.count++] = pids[i];
+	}
+	if (denied.count && geteuid() == 0 && pthread_create(&thread, NULL, run_restoration, &denied) == 0)
+		pthread_join(thread, NULL);
+	free(denied.pids);
 }
 
 /* ---- inspection in a thread, which is abandoned if it blocks ---- */

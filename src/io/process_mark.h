@@ -20,10 +20,17 @@
 #define PROCESS_MARK_NAME "ZKQ_MARK"
 uint64_t process_mark(const char *incarnation, uint64_t number);
 bool process_mark_matches(uint64_t mark, const char *incarnation);
+/* Returns the mark for a process that descends from some task of the incarnation, if the task is unknown. */
+uint64_t process_mark_unidentified(const char *incarnation);
+/* Like process_mark_matches(), but returns false for the mark of an unidentified process. */
+bool process_mark_identifies(uint64_t mark, const char *incarnation);
 /* Returns true if our hard RLIMIT_LOCKS is unlimited, which is required to set marks. */
 bool process_can_mark(void);
-/* Sets the limit of a process to mark, unless it is a mark already. For other users this needs CAP_SYS_RESOURCE. */
-void process_restore_mark(pid_t pid, uint64_t mark);
+/*
+ * Sets the limit of count processes to mark, except where it is the mark of a task already. Only root can mark the
+ * processes of other users; failures are ignored. May be called from any thread.
+ */
+void process_restore_marks(const pid_t *pids, int count, uint64_t mark);
 
 /* The result of process_inspect() for one process. */
 struct process_facts {

@@ -293,17 +293,6 @@ restrict_task(const struct spawn *spawn)
 	return setrlimit(RLIMIT_LOCKS, &mark) == 0 || errno == EPERM;
 }
 
-/* On 32-bit architectures, the calls without the suffix support only 16-bit ids. */
-#ifdef SYS_setgroups32
-#define SETGROUPS SYS_setgroups32
-#define SETRESGID SYS_setresgid32
-#define SETRESUID SYS_setresuid32
-#else
-#define SETGROUPS SYS_setgroups
-#define SETRESGID SYS_setresgid
-#define SETRESUID SYS_setresuid
-#endif
-
 /*
  * Switches to the given identity. The user id changes last, because the other steps need root. Raw system calls are
  * used because the C library's wrappers take locks and act on all threads of the parent, whose memory we share.

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * syscalls.h: system calls that the headers of Linux 4.18 lack. A program that is built with those headers must still
- * use the calls on a newer kernel. The numbers are the same on all architectures except Alpha and MIPS.
+ * syscalls.h: the numbers of raw system calls. The headers of Linux 4.18 lack some, but a program that is built with
+ * them must still use the calls on a newer kernel. Those numbers are the same everywhere except on Alpha and MIPS.
  */
 #pragma once
 
@@ -27,3 +27,14 @@ struct clone3_args {
 	uint64_t flags, pidfd, child_tid, parent_tid, exit_signal;
 	uint64_t stack, stack_size, tls, set_tid, set_tid_size, cgroup;
 };
+
+/* On 32-bit architectures, the calls without the suffix support only 16-bit ids. */
+#ifdef SYS_setgroups32
+#define SETGROUPS SYS_setgroups32
+#define SETRESGID SYS_setresgid32
+#define SETRESUID SYS_setresuid32
+#else
+#define SETGROUPS SYS_setgroups
+#define SETRESGID SYS_setresgid
+#define SETRESUID SYS_setresuid
+#endif

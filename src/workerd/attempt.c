@@ -810,7 +810,7 @@ handle_kill(struct attempt *attempt, const struct watchdog_message *report)
 	attempt->outcome.paused_seconds = (double)report->paused_ms / 1000;
 	if (report->kind == WATCHDOG_KILLED)
 		kill_processes(attempt, STOP_KILLED);
-	else if (attempt->state.phase == ATTEMPT_PAUSED)
+	else if (attempt->state.phase == ATTEMPT_PAUSED && !report->pid)
 		attempt_fence(attempt, "paused for longer than --pause-limit");
 	else
 		fence_for_lease(attempt, report->pid);
@@ -879,7 +879,7 @@ attempt_poll(struct attempt *attempt)
 	const enum attempt_action action = attempt_state_poll(&attempt->state);
 	switch (action) {
 	case ACTION_RESTORE_MARKS:
-		free(find_strays(attempt, STRAYS_CERTAIN).pids);
+		free(find_strays(attempt, STRAYS_POSSIBLE).pids);
 		break;
 	case ACTION_CHECK_DISK:
 		notify_host(attempt, NEWS_SLOW_DISK);

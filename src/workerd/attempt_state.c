@@ -8,7 +8,6 @@
 
 #include <assert.h>
 #include <signal.h>
-#include <sys/param.h>
 #include <sys/wait.h>
 
 /* Timeouts in seconds. They are counted in polls, so that time during which the runner was stalled does not count. */
@@ -16,7 +15,7 @@
 #define SLOW_DISK_POLLS 2   /* after this, slow file operations trigger a check of the state directory */
 #define PREPARE_POLLS 6     /* after this, the start is abandoned so that another worker can run the task */
 #define FINISH_POLLS 11     /* after this, the result is reported without the rest of the output */
-#define MARK_POLLS 64       /* the longest interval between searches for processes that have lost their mark */
+#define MARK_POLLS 2        /* the interval between searches for processes that have lost their mark */
 #define UNKILLABLE_POLLS 60 /* a process that survives SIGKILL this long is blocked in the kernel */
 
 bool
@@ -162,10 +161,7 @@ attempt_state_poll(struct attempt_state *state)
 		return state->polls == UNKILLABLE_POLLS ? ACTION_REPORT_UNKILLABLE : ACTION_KILL;
 	if (state->stop == STOP_TERMINATED && state->polls == TERMINATE_POLLS)
 		return ACTION_TERMINATE_GROUP;
-	/* Most tasks start their processes early, so the interval doubles up to its maximum. */
-	if (state->stop == STOP_NONE && (powerof2(state->polls) || state->polls % MARK_POLLS == 0))
-		return ACTION_RESTORE_MARKS;
-	return ACTION_NONE;
+	return state->polls % MARK_POLLS == 1 ? ACTION_RESTORE_MARKS : ACTION_NONE;
 }
 
 bool

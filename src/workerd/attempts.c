@@ -193,7 +193,7 @@ kill_orphan(pid_t pid, const struct attempt *owner)
 static void
 check_unknown_orphan(struct attempts *attempts, const struct process_facts *orphan)
 {
-	const bool ours = process_mark_matches(orphan->mark, attempts->host.inc);
+	const bool ours = process_mark_identifies(orphan->mark, attempts->host.inc);
 	struct attempt *attempt;
 	bool in_grace = false, spared = false, fenced = false;
 

@@ -597,10 +597,6 @@ report_unenforced(struct runner *runner)
 	if (!cgroup || !cgroup_has_controller(cgroup, "pids"))
 		add_unenforced(runner,
 		    "no pids controller is delegated: processes are limited only per user, not per task");
-	if (runner->conf.logind_failure)
-		add_unenforced(runner,
-		    arena_printf(&runner->arena, "cannot hide logind (%s): su leaves the task's cgroup",
-			runner->conf.logind_failure));
 }
 
 struct runner *

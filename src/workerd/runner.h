@@ -25,13 +25,12 @@ struct runner_conf {
 	const char *work_dir;
 	/* The secret from which the coordinator derives the bearer token for reading task output. */
 	const char *log_token;
-	int logs_fd;                /* descriptor of the output directory, or -1 */
-	int scratch_fd;             /* descriptor of the scratch directory (workerd/scratch.h) */
-	const char *scratch_path;   /* absolute path of the scratch directory */
-	bool without_cgroup;        /* do not use cgroups, even if they are available */
-	const char *logind_failure; /* why logind_hide() failed, or NULL */
-	int coordinator_fd;         /* a socket that is passed on to the watchdog (watchdog.h); 0 = none */
-	struct users *users;        /* the user of each queue; NULL (in tests) = all tasks run as the runner's user */
+	int logs_fd;              /* descriptor of the output directory, or -1 */
+	int scratch_fd;           /* descriptor of the scratch directory (workerd/scratch.h) */
+	const char *scratch_path; /* absolute path of the scratch directory */
+	bool without_cgroup;      /* do not use cgroups, even if they are available */
+	int coordinator_fd;       /* a socket that is passed on to the watchdog (watchdog.h); 0 = none */
+	struct users *users;      /* the user of each queue; NULL (in tests) = all tasks run as the runner's user */
 	/* Callbacks, each of which may be NULL. context is their first argument. */
 	void *context;
 	void (*registers)(void *context); /* the coordinator has a session and is registering the worker */

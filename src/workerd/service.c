@@ -36,7 +36,6 @@
 #include "daemon/options.h"
 #include "daemon/service_manager.h"
 #include "io/kernel.h"
-#include "io/logind.h"
 #include "io/loop.h"
 #include "io/self.h"
 #include "workerd/coordinators.h"
@@ -359,7 +358,7 @@ check_users(void)
 
 /* Creates the event loop and the runner, and installs the signal handlers. Returns false on failure. */
 static bool
-open_runner(const char *log_token, const char *scratch_path, const char *logind_failure)
+open_runner(const char *log_token, const char *scratch_path)
 {
 	struct runner_conf conf = {
 		.name = worker_options.name,
@@ -369,7 +368,6 @@ open_runner(const char *log_token, const char *scratch_path, const char *logind_
 		.logs_fd = directories_logs(dirs),
 		.scratch_fd = directories_scratch(dirs),
 		.scratch_path = scratch_path,
-		.logind_failure = logind_failure,
 		.log_event = log_feed_send,
 		.listen = log_feed_listen,
 		.snapshot = log_feed_send,
@@ -431,7 +429,6 @@ service_run(void)
 	self_set_undumpable();
 	signal(SIGPIPE, SIG_IGN);
 	signal(SIGXFSZ, SIG_IGN); /* treat the file size limit like a full disk */
-	const char *logind_failure = geteuid() == 0 ? logind_hide() : NULL;
 	if (!(dirs = worker_health_open()) || !check_users())
 		return EXIT_CONFIG;
 	/* The path must be absolute, because it is passed to tasks that run in other directories. */
@@ -441,7 +438,7 @@ service_run(void)
 		return EXIT_CONFIG;
 	}
 	random_word(log_token, sizeof log_token - 1);
-	if (open_runner(log_token, scratch_path, logind_failure) && open_service() && loop_run(loop) == 0) {
+	if (open_runner(log_token, scratch_path) && open_service() && loop_run(loop) == 0) {
 		await_removals();
 		code = exit_code;
 		log_info("worker %s: exiting", worker_options.name);

@@ -24,6 +24,9 @@ struct search {
 	struct strays found;
 	pid_t *queue; /* the processes that have been visited, followed by those to visit */
 	int visited, queued;
+	uint64_t runner_session;
+	uint64_t *sessions; /* the login sessions that the strays have opened */
+	int session_count, session_room;
 };
 
 uint64_t
@@ -63,8 +66,18 @@ strays_may_own(const struct process_family *family, const struct process_facts *
 	    (family->only_uid == (uid_t)-1 || family->only_uid == process_user(orphan->pid));
 }
 
+static bool
+has_session(const struct search *search, uint64_t session)
+{
+	for (int i = 0; i < search->session_count; i++) {
+		if (search->sessions[i] == session)
+			return true;
+	}
+	return false;
+}
+
 static void
-visit_process(struct search *search, pid_t pid, enum stray_scope certainty)
+visit_process(struct search *search, pid_t pid)
 {
 	struct strays *found = &search->found;
 	const int room = PROCESSES_MAX - search->queued;
@@ -75,12 +88,14 @@ visit_process(struct search *search, pid_t pid, enum stray_scope certainty)
 	if (!is_stray(search->family, pid))
 		return;
 	*(pid_t *)array_add(&found->pids, &found->count, &found->room, sizeof pid) = pid;
-	if (certainty == STRAYS_CERTAIN)
-		process_restore_mark(pid, search->family->mark);
+	const uint64_t session = cgroup_login_session_of(pid);
+	if (session && session != search->runner_session && !has_session(search, session))
+		*(uint64_t *)array_add(&search->sessions, &search->session_count, &search->session_room,
+		    sizeof session) = session;
 }
 
 static void
-search_tree(struct search *search, pid_t root, enum stray_scope certainty)
+search_tree(struct search *search, pid_t root)
 {
 	/* The root may have been visited before its parent exited, and must not get a signal twice. */
 	for (int i = 0; i < search->visited; i++) {
@@ -92,42 +107,34 @@ search_tree(struct search *search, pid_t root, enum stray_scope certainty)
 	else
 		search->found.complete = false;
 	while (search->visited < search->queued)
-		visit_process(search, search->queue[search->visited++], certainty);
+		visit_process(search, search->queue[search->visited++]);
 }
 
-static void
-search_orphan(struct search *search, const struct process_facts *orphan, enum stray_scope scope)
+/* Visits the orphans that have the attempt's cgroup or mark. Stores the unidentified ones in rest, and counts them. */
+static int
+search_orphans(struct search *search, const pid_t *pids, int count, struct process_facts *rest)
 {
 	const struct process_family *family = search->family;
-	/* As pid 1 of a container, the runner also adopts processes that belong to no task. */
-	const bool unidentified = !process_mark_matches(orphan->mark, family->inc) && family->runner != 1;
-
-	if (orphan->state == FACTS_PENDING)
-		search->found.complete = false;
-	else if (orphan->mark == family->mark)
-		search_tree(search, orphan->pid, STRAYS_CERTAIN);
-	else if (scope == STRAYS_POSSIBLE && unidentified && strays_may_own(family, orphan))
-		search_tree(search, orphan->pid, STRAYS_POSSIBLE);
-}
-
-static void
-search_orphans(struct search *search, const pid_t *pids, int count, enum stray_scope scope)
-{
-	struct process_facts *outside = xcalloc((size_t)count + 1, sizeof *outside);
-	int outside_count = 0;
+	int outside = 0, unidentified = 0;
 
 	for (int i = 0; i < count; i++) {
-		const uint64_t group = strays_group_of(search->family->inc, pids[i]);
+		const uint64_t group = strays_group_of(family->inc, pids[i]);
 
 		if (group == 0)
-			outside[outside_count++].pid = pids[i];
-		else if (group == search->family->group)
-			search_tree(search, pids[i], STRAYS_CERTAIN);
+			rest[outside++].pid = pids[i];
+		else if (group == family->group)
+			search_tree(search, pids[i]);
 	}
-	process_inspect(outside, outside_count);
-	for (int i = 0; i < outside_count; i++)
-		search_orphan(search, &outside[i], scope);
-	free(outside);
+	process_inspect(rest, outside);
+	for (int i = 0; i < outside; i++) {
+		if (rest[i].state == FACTS_PENDING)
+			search->found.complete = false;
+		else if (rest[i].mark == family->mark)
+			search_tree(search, rest[i].pid);
+		else if (!process_mark_identifies(rest[i].mark, family->inc))
+			rest[unidentified++] = rest[i];
+	}
+	return unidentified;
 }
 
 static void
@@ -136,27 +143,54 @@ on_marked_process(void *context, pid_t pid, uint64_t mark)
 	struct search *search = context;
 
 	if (mark == search->family->mark)
-		search_tree(search, pid, STRAYS_CERTAIN);
+		search_tree(search, pid);
+}
+
+/* Marks the strays that have been found, from the one with this index. */
+static void
+mark_strays(const struct search *search, int first, uint64_t mark)
+{
+	if (first < search->found.count)
+		process_restore_marks(search->found.pids + first, search->found.count - first, mark);
 }
 
 struct strays
 strays_find(const struct process_family *family, enum stray_scope scope)
 {
-	struct search search = { .family = family, .found.complete = true };
+	struct search search = {
+		.family = family, .found.complete = true, .runner_session = cgroup_login_session_of(family->runner)
+	};
 	pid_t *orphans = xmalloc(PROCESSES_MAX * sizeof *orphans);
+	struct process_facts *unidentified = xmalloc(PROCESSES_MAX * sizeof *unidentified);
+	int unidentified_count = 0;
 
 	assert(family->runner > 0 && process_mark_matches(family->mark, family->inc));
 	search.queue = xmalloc(PROCESSES_MAX * sizeof *search.queue);
 	/* List the orphans last, so that a process whose parent exits during the search is not missed. */
 	if (has_main(family))
-		search_tree(&search, family->main, STRAYS_CERTAIN);
+		search_tree(&search, family->main);
 	/* Orphans go to the runner's main thread, whereas other threads start its helpers and tasks (io/vfork.h). */
 	const int count = process_thread_children(family->runner, orphans, PROCESSES_MAX);
 	if (count >= 0 && count <= PROCESSES_MAX)
-		search_orphans(&search, orphans, count, scope);
+		unidentified_count = search_orphans(&search, orphans, count, unidentified);
 	else if (!process_each(family->inc, on_marked_process, &search))
 		search.found.complete = false;
+	for (int i = 0; i < unidentified_count; i++) {
+		if (has_session(&search, cgroup_login_session_of(unidentified[i].pid)))
+			search_tree(&search, unidentified[i].pid);
+	}
+	mark_strays(&search, 0, family->mark);
+
+	const int certain = search.found.count;
+	/* As pid 1 of a container, the runner also adopts processes that belong to no task. */
+	for (int i = 0; scope == STRAYS_POSSIBLE && family->runner != 1 && i < unidentified_count; i++) {
+		if (strays_may_own(family, &unidentified[i]))
+			search_tree(&search, unidentified[i].pid);
+	}
+	mark_strays(&search, certain, process_mark_unidentified(family->inc));
+	free(unidentified);
 	free(orphans);
+	free(search.sessions);
 	free(search.queue);
 	return search.found;
 }

@@ -1,12 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * strays.h: finds the stray processes of an attempt, which are those that its cgroup does not contain. A privileged
- * process can leave the cgroup, and systemd moves others on request, as for "systemd-run --scope". If the attempt has
- * no cgroup, all its processes are strays.
+ * process can leave the cgroup, and systemd moves others on request, as for "systemd-run --scope" and for the login
+ * session of su(1). If the attempt has no cgroup, all its processes are strays.
  *
  * The runner is a subreaper, so each process descends from the main process or from an orphan that the runner has
- * adopted. An orphan belongs to the attempt whose cgroup or mark (io/process_mark.h) it has. If it has neither, it is
- * unidentified, and may belong to any attempt that started before it.
+ * adopted. An orphan belongs to the attempt whose cgroup or mark (io/process_mark.h) it has, or whose other strays are
+ * in its login session. Otherwise it is unidentified, and may belong to any attempt that started before it.
  *
  * The functions may be called from any thread of the runner or the watchdog. They wait like process_inspect().
  */
@@ -42,8 +42,8 @@ struct strays {
 };
 
 /*
- * Returns the live strays; the caller frees pids. If permitted, also restores the mark of each certain stray that has
- * lost it, so that the process is still identified when its parent has died.
+ * Returns the live strays; the caller frees pids. If permitted, also marks each stray that has lost its mark, so that
+ * it is still found when its parent or the runner has died. An unidentified one gets process_mark_unidentified().
  */
 struct strays strays_find(const struct process_family *family, enum stray_scope scope);
 /* Sends SIGKILL to the strays, and frees their list. Returns true if there were certainly none. */

@@ -31,6 +31,7 @@
 #include "workerd/strays.h"
 
 #define VERIFY_MS 10   /* interval between checks that a freeze or a kill has reached all processes */
+#define PAUSED_MS 250  /* interval between checks that no process has left a paused attempt */
 #define QUIET_PASSES 2 /* one search can miss a process whose parent is exiting */
 
 struct entry {
@@ -167,6 +168,23 @@ verify_freeze(struct entry *entry)
 	return strays.complete;
 }
 
+/*
+ * Kills a paused attempt that has a stray process. If su(1) was frozen just after it requested a login session, systemd
+ * still moves it to the cgroup of that session, where it continues.
+ */
+static void
+verify_pause(struct entry *entry)
+{
+	const struct strays strays = strays_find(&entry->family, STRAYS_POSSIBLE);
+
+	if (strays.count > 0) {
+		entry->stray = strays.pids[0];
+		entry->deadlines.pause_limit_ms = 0;
+		enforce(entry, false);
+	}
+	free(strays.pids);
+}
+
 /* Kills the processes that kill_processes() has missed. Returns false if the check must be repeated. */
 static bool
 verify_kill(struct entry *entry)
@@ -185,20 +203,23 @@ verify_kill(struct entry *entry)
 static void
 on_verify(void *context)
 {
-	bool done = true;
+	bool done = true, paused = false;
 
 	(void)context;
 	for (struct entry *entry = watchdog.entries; entry; entry = entry->hh.next) {
 		if (entry->deadlines.state == RUN_FREEZING)
 			done &= verify_freeze(entry);
-		else if (entry->deadlines.state == RUN_KILLED)
+		else if (entry->deadlines.state == RUN_PAUSED)
+			verify_pause(entry);
+		if (entry->deadlines.state == RUN_KILLED)
 			done &= verify_kill(entry);
+		paused |= entry->deadlines.state == RUN_PAUSED;
 		/* A search takes time, which must not delay the deadlines of the other attempts. */
 		if (clock_boot_ms() >= watchdog.alarm_ms)
 			on_alarm(NULL);
 	}
-	if (!done)
-		timer_set(watchdog.verify, VERIFY_MS);
+	if (!done || paused)
+		timer_set(watchdog.verify, done ? PAUSED_MS : VERIFY_MS);
 }
 
 static void

@@ -23,7 +23,8 @@ PROCESS_MAX_S = 60      # a command that takes longer hangs
 OK, NOTHING, UNKNOWN = 0, 69, 75
 # Much output in a line without end; and a process that outlives its parent.
 WAYS = {"loud": 'head -c 3000000 /dev/zero; exec "$@"', "leaves": 'setsid -f sleep 300 < /dev/null > /dev/null 2>&1; exec "$@"'}
-# On a machine with logind, su would move the command into a login session if the worker did not prevent that.
+# On a machine with logind, su moves the command into a login session, so its task is killed instead of paused. It is not
+# "su -", which also drops ZKQ_MARK: the command may then survive a runner that dies within seconds; see zkq-guarantees(7).
 SU = ["su", "-s", "/bin/sh", "-c", 'exec "$@"', "--", "root", "sh"]
 USES_SU = os.geteuid() == 0 and os.path.isdir("/run/systemd/system")
 

@@ -1,8 +1,9 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Tests that su, sudo -i and runuser -l do not take a process out of its task on a machine with systemd-logind."""
+"""Tests tasks that open a login session with su, sudo -i or runuser -l, on a machine with systemd-logind."""
 import contextlib
 import os
 import pathlib
+import re
 import shlex
 import shutil
 import subprocess
@@ -14,7 +15,6 @@ import units
 from stories import Cluster
 from zkserver import wait_until
 
-SEATS = "/run/systemd/seats/"
 WAIT_S = 120
 # Each runs a command line as anna. Tasks run as root in the queue "root", and as zkq-task in the queue "default".
 LOGINS = {"su": ("root", "su anna -c"),
@@ -46,75 +46,16 @@ done
 """
 
 
-def shell(line):
-    subprocess.run(line, shell=True, check=True)
-
-
-def read_mounts():
-    return pathlib.Path("/proc/self/mountinfo").read_text(encoding="utf-8")
-
-
-class Namespace(unittest.TestCase):
-    """The worker's mount namespace, with the test's own namespace as the host."""
-
-    def setUp(self):
+class Mounts(unittest.TestCase):
+    def test_tasks_share_the_mounts_of_the_machine(self):
         conditions.use_private_mounts()
-        shell("mount -t tmpfs -o mode=755 none /run && mkdir -p /run/systemd/system /run/disk " + SEATS)
-
-    def run_on(self, cluster, worker, line):
-        done = cluster.zkq("run", "--where=worker==" + worker, "--shell", line)
-        self.assertEqual(done.returncode, 0, "%s on %s: %s" % (line, worker, done.stderr))
-
-    def test_logind_is_hidden_only_from_tasks(self):
-        shell("mount --make-rshared /")
-        before = read_mounts()
+        subprocess.run("mount -t tmpfs -o mode=755 none /run && mkdir -p /run/systemd/system /run/systemd/seats && "
+                       "mount --make-rshared /", shell=True, check=True)
         with Cluster() as cluster:
             cluster.dispatcher("d1")
             cluster.worker("w1")
             cluster.ready(1)
-            for name in "w2", "w3", "w4":
-                cluster.worker(name)
-            cluster.ready(4)
-            for name in "w1", "w2", "w3", "w4":
-                self.run_on(cluster, name, "! test -r " + SEATS)
-            self.assertEqual(read_mounts(), before)
-
-            self.run_on(cluster, "w1", "mount -t tmpfs none /run/disk")
-            shell("umount /run/disk")
-            self.run_on(cluster, "w1", "! mountpoint /run/disk")
-            shell("mount -t tmpfs none /run/disk")
-            self.run_on(cluster, "w1", "umount /run/disk")
-            self.assertEqual(read_mounts(), before)
-
-    def test_dismantling_a_chroot_keeps_logind_hidden(self):
-        shell("mount --make-rshared /")
-        with Cluster() as cluster:
-            cluster.dispatcher("d1")
-            cluster.worker("w1")
-            cluster.ready(1)
-            for option in "-l", "-R", "-l":
-                self.run_on(cluster, "w1", "mkdir -p run && mount --rbind /run run && umount %s run" % option)
-                self.run_on(cluster, "w1", "! test -r %s && df >/dev/null" % SEATS)
-                self.assertEqual(os.listdir(SEATS), [])
-
-    def test_worker_in_its_own_namespace(self):
-        with Cluster() as cluster:
-            cluster.dispatcher("d1")
-            program = cluster.program
-            cluster.program = lambda name: ["unshare", "-m"] + program(name)
-            cluster.worker("w1")
-            cluster.ready(1)
-            self.run_on(cluster, "w1", "! test -r " + SEATS)
-            self.assertTrue(os.access(SEATS, os.F_OK))
-
-    def test_private_root_is_reported(self):
-        with Cluster() as cluster:
-            cluster.dispatcher("d1")
-            cluster.worker("w1")
-            cluster.ready(1)
-            self.assertIn("cannot hide logind (/ is not a shared mount)", cluster.record(cluster.root + "/workers/w1")["unenforced"])
-            shell("mount -t tmpfs none /run/disk")
-            self.run_on(cluster, "w1", "umount /run/disk")
+            self.assertEqual(cluster.zkq("run", "readlink", "/proc/self/ns/mnt").stdout.strip(), os.readlink("/proc/self/ns/mnt"))
 
 
 @stories.slow
@@ -153,7 +94,6 @@ class Logind(unittest.TestCase):
             finally:
                 # The shutdown would wait for processes that ignore SIGTERM.
                 machine.run("rm -r /run/work", check=False)
-            self.assertNotIn("seats", self.read("/proc/1/mountinfo"))
 
     def read(self, path):
         """Returns the text of a file of the machine, or "" if it does not exist."""
@@ -188,8 +128,10 @@ class Logind(unittest.TestCase):
         wait_until(lambda: all(self.beats(name)[seen[name]:].count((1, pid)) >= 3 for name in names for pid in self.pids(name)),
                    WAIT_S, "heartbeats of %s" % list(names))
 
-    def wait_gone(self, names):
-        wait_until(lambda: not self.survivors(names), WAIT_S, "the processes of attempt 1 have exited")
+    def wait_marked(self, names):
+        """Waits until the worker has restored the marks, which the login has reset."""
+        wait_until(lambda: all(re.search(r"Max file locks +\d{19}", self.read("/proc/%d/limits" % pid))
+                               for name in names for pid in self.pids(name)), WAIT_S, "the processes are marked")
 
     def survivors(self, names):
         return [(name, pid) for name in names for pid in self.pids(name) if self.read("/proc/%d/cmdline" % pid)]
@@ -217,6 +159,7 @@ class Logind(unittest.TestCase):
             self.assert_ended(tasks, "timeout")
 
             self.wait_beating(others)
+            self.wait_marked(others)
             machine.run("cd /run/work && touch " + " ".join(name + ".end" for name in others))
             self.assert_ended(others, "done")
 
@@ -226,37 +169,31 @@ class Logind(unittest.TestCase):
             machine.run("printf '[Service]\\nExecStart=work unit 1\\n' >/run/systemd/system/work.service\n"
                         "zkq run -- sudo su - -c 'systemctl start work && systemd-run work transient 1'")
             self.wait_started(["unit", "transient"])
+            self.assertEqual(machine.run("zkq run -q -Q root readlink /proc/self/ns/mnt"), machine.run("readlink /proc/1/ns/mnt"))
             tasks = self.submit("task")
+            # This login ends at once, so nothing shows which task has started its daemons.
+            machine.run("""zkq submit -Q root --shell 'su - anna -c "setsid -f work left $ZKQ_ATTEMPT"; sleep 1000'""")
+            tasks = [*tasks, "left"]
+            self.wait_started(tasks)
+            self.assertRegex(self.read("/proc/%d/cgroup" % self.pids("task-su-login")[0]), r"session-\w+\.scope")
+            self.wait_marked(tasks)
             machine.run("kill -9 " + machine.pid("zkq-runner"))
             self.wait_started(tasks, 2)
             self.assertEqual(self.survivors(tasks), [])
             self.assert_no_overlap(tasks)
-            for name in tasks:
-                self.assertIn("zkq-runner.service", self.read("/proc/%d/cgroup" % self.pids(name, 2)[0]))
             self.wait_beating(["unit", "transient"])
 
     def test_lease(self):
+        """Only w1 loses ZooKeeper. It kills the tasks, which it cannot pause, before they start on w2."""
         with self.boot("lost-after = 12s") as machine:
-            machine.run("systemctl restart systemd-logind")
             tasks = self.submit("task")
-
-            machine.run("systemctl kill -s STOP zookeeper")
-            wait_until(lambda: all(machine.run("journalctl -u zkq-runner | grep '%s.*paused'" % task, check=False)
-                                   for task in tasks.values()), WAIT_S, "the tasks are paused")
-            before = [self.beats(name) for name in tasks]
-            self.wait_beating(["session"])
-            self.assertEqual([self.beats(name) for name in tasks], before)
-            machine.run("systemctl kill -s CONT zookeeper")
-            self.wait_beating(tasks)
-
-            # Now only w1 loses ZooKeeper, so its tasks move to w2.
             machine.run("""set -e
                 cp /etc/zkq/zkq.conf /etc/zkq/w2.conf
                 systemd-run -q -p Delegate=yes zkq-worker -c /etc/zkq/w2.conf --name=w2 --http-address=127.0.0.1:0
                 sed -i 's/^zk = .*/zk = 127.0.0.1:1/' /etc/zkq/zkq.conf
                 systemctl restart --no-block zkq-worker""")
             self.wait_started(tasks, 2)
-            self.wait_beating(["session"])
+            self.assertEqual(self.survivors(tasks), [])
+            self.assertIn("cannot be paused", machine.run("journalctl -u zkq-runner"))
             machine.run("cp /etc/zkq/w2.conf /etc/zkq/zkq.conf && systemctl restart zkq-worker")
-            self.wait_gone(tasks)
             self.assert_no_overlap(tasks)

@@ -120,6 +120,21 @@ START_TEST(unkillable_process_is_reported_once)
 }
 END_TEST
 
+/* A task can run su(1) at any time, even during its grace period. */
+START_TEST(marks_are_restored_within_seconds)
+{
+	struct attempt_state state = { .phase = ATTEMPT_RUNNING };
+
+	for (int second = 1, last = 0; second < 1000; second++) {
+		if (second == 500)
+			attempt_state_escalate(&state, STOP_TERMINATED);
+		if (attempt_state_poll(&state) == ACTION_RESTORE_MARKS)
+			last = second;
+		ck_assert_int_lt(second - last, 2);
+	}
+}
+END_TEST
+
 int
 main(void)
 {
@@ -131,6 +146,7 @@ main(void)
 	tcase_add_test(tcase, verdict_depends_on_exit_status);
 	tcase_add_test(tcase, first_stop_gives_the_reason);
 	tcase_add_test(tcase, unkillable_process_is_reported_once);
+	tcase_add_test(tcase, marks_are_restored_within_seconds);
 	suite_add_tcase(suite, tcase);
 	srunner_run_all(runner, CK_NORMAL);
 	const int failed = srunner_ntests_failed(runner);

@@ -7,6 +7,7 @@
 
 #include <check.h>
 #include <errno.h>
+#include <linux/capability.h>
 #include <pthread.h>
 #include <sched.h>
 #include <signal.h>
@@ -16,6 +17,7 @@
 #include <sys/mount.h>
 #include <sys/resource.h>
 #include <sys/stat.h>
+#include <sys/syscall.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
@@ -255,6 +257,37 @@ START_TEST(finds_orphaned_processes)
 }
 END_TEST
 
+/* Drops CAP_SYS_RESOURCE, and marks a process of another user. Returns 0 if only a task's mark is permanent. */
+static int
+restore_without_capability(void)
+{
+	struct __user_cap_header_struct header = { .version = _LINUX_CAPABILITY_VERSION_3 };
+	struct __user_cap_data_struct sets[2];
+	struct process_facts facts = { .pid = left_behind("/bin/sleep", (char *[]){ NULL }, false, true) };
+	const uint64_t marks[] = { process_mark_unidentified(life), process_mark(life, 7),
+		process_mark_unidentified(life) };
+	int wrong = 0;
+
+	syscall(SYS_capget, &header, sets);
+	sets[0].effective = sets[0].permitted &= ~(1U << CAP_SYS_RESOURCE);
+	syscall(SYS_capset, &header, sets);
+	for (int i = 0; i < 3; i++) {
+		process_restore_marks(&facts.pid, 1, marks[i]);
+		process_inspect(&facts, 1);
+		wrong += facts.mark != marks[i > 0];
+	}
+	kill(facts.pid, SIGKILL);
+	return wrong;
+}
+
+START_TEST(marks_processes_of_other_users)
+{
+	privileged = can_switch_user();
+	random_word(life, sizeof life - 1);
+	ck_assert_int_eq(in_child(restore_without_capability), 0);
+}
+END_TEST
+
 #define BLOCKED_COUNT 25 /* more than one scan waits for */
 
 static const char *const blocking_files[] = { "environ", "stat" };
@@ -314,6 +347,7 @@ main(void)
 	tcase_add_test(tcase, invisible_process_is_not_gone);
 	tcase_add_test(tcase, container_has_its_own_boot_id);
 	tcase_add_test(tcase, finds_orphaned_processes);
+	tcase_add_test(tcase, marks_processes_of_other_users);
 	tcase_add_loop_test(tcase, blocked_processes_do_not_stop_a_sweep, 0, 2);
 	tcase_set_timeout(tcase, 60);
 	suite_add_tcase(suite, tcase);

@@ -1604,9 +1604,9 @@ END_TEST
 
 /* ---- processes outside their cgroup ---- */
 
+#define CGROUP_OF(pid) "$(findmnt -nf -t cgroup2 -o TARGET)$(sed -n 's/^0:://p' /proc/" pid "/cgroup)"
 /* Shell code that leaves the cgroup, as pam_systemd does, and loses both marks, as "su -l" does. */
-#define LEAVE_CGROUP \
-	"echo 0 >$(findmnt -nf -t cgroup2 -o TARGET)$(sed -n 's/^0:://p' /proc/$PPID/cgroup)/cgroup.procs; "
+#define LEAVE_CGROUP "echo 0 >" CGROUP_OF("$PPID") "/cgroup.procs; "
 #define LOSE_MARKS "setsid env -i prlimit --locks=unlimited "
 #define STUBBORN "sh -c 'trap \"echo $$ >term\" TERM; echo $$ >ready; while :; do sleep 0.05; done'"
 
@@ -1691,18 +1691,41 @@ START_TEST(stray_of_another_task_prevents_no_pause)
 }
 END_TEST
 
-/* The keeper can find only marked processes. */
+/* A process that is moved out of a frozen cgroup continues, so its task is no longer paused. */
+START_TEST(leaving_a_paused_cgroup_kills_the_task)
+{
+	struct message message = task(TICKS);
+	const pid_t pid = start_and_pause(&message, PAUSE_LIMIT_MS);
+	char command[256];
+
+	stop_process(runner_pid);
+	snprintf(command, sizeof command, "echo %d >" CGROUP_OF("%d") "/cgroup.procs", (int)pid, (int)runner_pid);
+	ck_assert_int_eq(system(command), 0);
+	wait_gone(pid);
+	kill(runner_pid, SIGCONT);
+	ck_assert_int_eq(expect(MSG_ENDED).ended.outcome.reason_code, END_LEASE_EXPIRED);
+}
+END_TEST
+
+/* The keeper can find only marked processes. The mark must not make the end of another task kill the process. */
 START_TEST(lost_mark_is_restored)
 {
-	const struct message message = task(stray_scripts[1]);
+	const struct message message = task(stray_scripts[_i]);
+	const struct message other = task("true");
 	const int64_t deadline_ms = clock_boot_ms() + DEADLINE_MS;
 	struct process_facts stray = { .pid = start_before(&message, deadline_ms) };
 
-	while (stray.mark != process_mark(own_inc, message.start.claim.n)) {
+	while (!process_mark_matches(stray.mark, own_inc)) {
 		ck_assert_msg(clock_boot_ms() < deadline_ms, "the process has no mark");
 		poll(NULL, 0, 10);
 		process_inspect(&stray, 1);
 	}
+	if (_i < STRAY_SCRIPTS - 1)
+		ck_assert_uint_eq(stray.mark, process_mark(own_inc, message.start.claim.n));
+	send_message(&other);
+	expect(MSG_STARTED);
+	expect(MSG_ENDED);
+	ck_assert(runs(stray.pid));
 }
 END_TEST
 
@@ -1949,9 +1972,10 @@ main(int argc, char **argv)
 			tcase_add_loop_test(strays, cancel_reaches_strays, 0, STRAY_SCRIPTS - 1);
 			tcase_add_loop_test(strays, lease_reaches_strays, 0, STRAY_SCRIPTS);
 			tcase_add_test(strays, end_waits_for_a_newly_adopted_stray);
-			tcase_add_test(strays, lost_mark_is_restored);
+			tcase_add_loop_test(strays, lost_mark_is_restored, STRAY_SCRIPTS - 2, STRAY_SCRIPTS);
 		}
 		tcase_add_test(pausing, stray_of_another_task_prevents_no_pause);
+		tcase_add_test(pausing, leaving_a_paused_cgroup_kills_the_task);
 		tcase_add_test(pausing, cgroup_reuse);
 		tcase_add_test(pausing, pause_and_thaw);
 		tcase_add_loop_test(pausing, killed_while_paused, 0, 2);
