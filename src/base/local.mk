@@ -4,6 +4,7 @@ libbase_a_SOURCES = \
 	%D%/callers.c %D%/callers.h \
 	%D%/complete.c %D%/complete.h \
 	%D%/conf.c %D%/conf.h \
+	%D%/confine.c %D%/confine.h \
 	%D%/credential.c %D%/credential.h \
 	%D%/directive.c %D%/directive.h \
 	%D%/duration.c %D%/duration.h \

@@ -42,6 +42,8 @@ struct tarball_report {
 	uint64_t bytes;                     /* size of the archive that was written */
 	uint32_t left_out; /* number of files that were skipped; with TARBALL_OK, message is about the first */
 	char hidden[TARBALL_MESSAGE_SIZE / 2]; /* no error: the name of a hidden file that was left out, or "" */
+	/* No error: the name of a protected file that was left out although it is new or has changed, or "". */
+	char refused[TARBALL_MESSAGE_SIZE / 2];
 	/*
 	 * Identifies the names, modes and contents of the files to be sent, but not their times or order. The first
 	 * half covers only what git keeps: no directories, and of the mode only the owner's execute permission.
@@ -71,12 +73,14 @@ struct tarball_writer *tarball_create_pieces(tarball_piece_fn *on_piece, void *c
 void tarball_end_pieces(struct tarball_writer *writer);
 /* Makes a writer of files to be sent add each file's checksum to this borrowed object, for tarball_target.originals. */
 void tarball_collect_checksums(struct tarball_writer *writer, json_t *checksums);
+/* Makes it an error to add a local file outside these borrowed roots; see confine.h. */
+void tarball_confine(struct tarball_writer *writer, const json_t *roots);
 /* Announces a path that will be added. With several paths, call this for all of them first. */
 void tarball_declare(struct tarball_writer *writer, const char *path);
 /*
  * Adds a file, or a directory with its contents, under tarball_name_of(path). Safe symbolic links into the declared
- * paths are kept, and others are followed. Unless the archive is to be sent, an entry that cannot be packed is no
- * error, but is counted in the report's left_out.
+ * paths are kept, and others are followed, but see tarball_confine(). Unless the archive is to be sent, an entry that
+ * cannot be packed is no error, but is counted in the report's left_out.
  */
 void tarball_add(struct tarball_writer *writer, const char *path);
 /* Like tarball_add(), but leaves out hidden files, and fails at any other that tarball_check_confined() refuses. */
@@ -92,7 +96,7 @@ struct tarball_source {
 	size_t len;
 	/* Points *data to bytes at offset, valid until the next call. Returns their number; 0 = end or error. */
 	size_t (*read)(void *context, uint64_t offset, const void **data);
-	/* Returns the SHA-256 of the stored piece that has exactly this range, or NULL. */
+	/* Returns the SHA-256 of the stored piece that has exactly this range, or NULL. May be NULL. */
 	const char *(*find_piece)(void *context, uint64_t offset, size_t len);
 	/* Returns whether to copy an entry. The name of "." is "". NULL = copy all. */
 	bool (*select)(void *context, const char *name, bool is_directory, bool is_external);
@@ -137,10 +141,21 @@ enum tarball_existing {
 struct tarball_target {
 	int directory_fd; /* -1 = only validate the archive and list its files */
 	bool sent;        /* the archive is compressed and has the limits of sent files */
+	bool stored;      /* with sent: it is from the file store, so it may be larger, and need not be compressed */
+	bool nested;      /* the directory is below the one that the user has named */
+	/*
+	 * Unless this is set, the files of confine_is_protected() are left out, and the archive must not expand far
+	 * beyond its own size. If it is set, the patterns that are not confined count as named.
+	 */
+	bool trusted;
 	enum tarball_existing existing;
 	const char *const *patterns; /* NULL-terminated; each name must match one or be below a match. NULL = any */
 	int confined_count;          /* a hidden file is left out unless it matches a pattern after this many */
-	bool follow_links; /* follow a link to a directory that such a later pattern names without wildcards */
+	/*
+	 * The NULL-terminated patterns that the user has given, or NULL. They permit hidden and protected files, and a
+	 * link to a directory is followed if one of them names it without wildcards.
+	 */
+	const char *const *named;
 	/*
 	 * The checksums of the files that were sent with the task, or NULL. A returned file that is identical to its
 	 * sent version never replaces an existing file.
@@ -151,14 +166,14 @@ struct tarball_target {
 };
 
 /*
- * Unpacks the archive in the seekable file fd. Nothing is written unless the whole archive is valid. No symbolic link
- * is followed without follow_links, and each file appears complete or not at all. A returned file that cannot be
- * written is an error, but the others are written. Returns whether the report has no error.
+ * Unpacks the archive in the seekable file fd. Nothing is written unless the whole archive is valid and fits into the
+ * free space. Only named symbolic links are followed, and each file appears complete or not at all. A returned file
+ * that cannot be written is an error, but the others are written. Returns whether the report has no error.
  */
 bool tarball_unpack(int fd, const struct tarball_target *target, struct tarball_report *report);
 /*
  * Like tarball_unpack(), in one pass over exactly the next size bytes of fd, which may be a socket. An error leaves the
- * earlier files in place; a short read gives TARBALL_FAILED. With target->sent, the archive has no size limit, and may
- * or may not be compressed.
+ * earlier files in place; a short read gives TARBALL_FAILED. With target->sent, the archive counts as stored. The
+ * target must be trusted, because the space that the files take is not checked.
  */
 bool tarball_unpack_stream(int fd, uint64_t size, const struct tarball_target *target, struct tarball_report *report);

@@ -4,18 +4,23 @@
  */
 #include "config.h"
 
+#include <assert.h>
 #include <errno.h>
 #include <fcntl.h>
 #include <fnmatch.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 #include <sys/stat.h>
 #include <unistd.h>
 #include <utlist.h>
 
+#include "base/confine.h"
 #include "base/tarball_internal.h"
 #include "core/util/alloc.h"
+
+#define EXPANSION_MAX 20 /* of an untrusted archive above TARBALL_UNPACKED_MAX; few real files compress better */
 
 /* A directory that was created. Its time is set last, because adding files changes it. */
 struct created_directory {
@@ -32,11 +37,16 @@ struct pass {
 	bool writing;
 	bool streaming;
 	struct created_directory *directories;
-	uint64_t total;
+	bool compressed;
+	uint64_t archive_size;
+	uint64_t total;        /* for tarball_count_entry() */
+	uint64_t files, bytes; /* the most that the entries so far can create */
+	char *previous;        /* the name of the previous entry, or NULL */
 	struct archive *archive;
 	struct archive_entry *entry;
 	char *name;        /* normalized name of the current entry */
 	size_t follow_len; /* how much of the name may lead through existing symbolic links */
+	bool refused;      /* the entry is a protected file, or a link to one */
 	bool skipped;      /* the entry was not placed, because the existing file is kept */
 };
 
@@ -54,7 +64,10 @@ fail_to_write(struct pass *pass)
 
 	if (conflict)
 		return tarball_fail(report, TARBALL_INVALID,
-		    "cannot write %.300s: a symbolic link, or a file of another type, is in the way", pass->name);
+		    "cannot write %.300s: a symbolic link, or a file of another type, is in the way%s", pass->name,
+		    errno == ENOTDIR && pass->target->patterns && !pass->target->trusted
+			? " (a link is followed only with --trust-file, or if --return names it)"
+			: "");
 	return tarball_fail(report, errno == ENAMETOOLONG ? TARBALL_INVALID : TARBALL_FAILED, "cannot write %.300s: %s",
 	    pass->name, strerror(errno));
 }
@@ -73,7 +86,7 @@ matches_pattern(const char *const *patterns, const char *name)
 	return matches;
 }
 
-/* Returns the patterns that the user has given, as opposed to a script. */
+/* Returns the patterns that do not come from a script. */
 static const char *const *
 unconfined_patterns(const struct tarball_target *target)
 {
@@ -82,6 +95,16 @@ unconfined_patterns(const struct tarball_target *target)
 	for (int i = 0; i < target->confined_count && *patterns; i++)
 		patterns++;
 	return patterns;
+}
+
+/* Returns the patterns that the user has given or trusts. The list may be empty, but is not NULL. */
+static const char *const *
+named_patterns(const struct tarball_target *target)
+{
+	static const char *const none[] = { NULL };
+	const char *const *patterns = target->trusted ? unconfined_patterns(target) : target->named;
+
+	return patterns ? patterns : none;
 }
 
 /* Returns whether a name is hidden, and only confined patterns request it. Records it in the report. */
@@ -94,6 +117,16 @@ skip_hidden(struct pass *pass, const char *name)
 	return true;
 }
 
+/* The name "" is the top directory itself, a link to which would give its hidden files other names. */
+static bool
+is_protected(const struct pass *pass, const char *name)
+{
+	const struct tarball_target *target = pass->target;
+
+	return !target->trusted && (name[0] ? confine_is_protected(name, !target->nested) : !target->nested) &&
+	    !matches_pattern(named_patterns(target), name);
+}
+
 /*
  * Returns whether one of the user's patterns begins with the first len bytes of the entry's name, and, with
  * must_match, also requests the entry.
@@ -103,7 +136,7 @@ is_named(const struct pass *pass, size_t len, bool must_match)
 {
 	bool named = false;
 
-	for (const char *const *each = unconfined_patterns(pass->target); each && *each && !named; each++) {
+	for (const char *const *each = named_patterns(pass->target); *each && !named; each++) {
 		char *pattern = tarball_normalize(*each);
 
 		named = strncmp(pattern, pass->name, len) == 0 && (pattern[len] == '/' || !pattern[len]) &&
@@ -119,15 +152,46 @@ validate_link(struct pass *pass)
 {
 	const char *text = libarchive.entry_symlink(pass->entry);
 	char *name = tarball_resolve_link(pass->name, text, &pass->follow_len);
-	/* Files are written through a link that the user names, so a script must not choose where it leads. */
+	/* Files are written through a link that the user names, so no other pattern may choose where it leads. */
 	const bool is_followed = is_named(pass, strlen(pass->name), false);
 
-	if (!matches_pattern(is_followed ? unconfined_patterns(pass->target) : pass->target->patterns, name))
+	if (!matches_pattern(is_followed ? named_patterns(pass->target) : pass->target->patterns, name))
 		tarball_fail(pass->report, TARBALL_INVALID,
 		    "the symbolic link %.300s leads to a file that was not requested", pass->name);
 	const bool valid = !pass->report->status && !skip_hidden(pass, name);
+	pass->refused |= is_protected(pass, name);
 	free(name);
 	return valid;
+}
+
+/* Returns how many of the directories in a name, and the file itself, the previous name does not have. */
+static uint64_t
+count_new_files(const char *name, const char *previous)
+{
+	uint64_t count = 1;
+
+	for (; previous && *name && *name == *previous; name++)
+		previous++;
+	name += previous && !*previous && *name == '/';
+	for (; (name = strchr(name, '/')); name++)
+		count++;
+	return count;
+}
+
+/* Stops sparse files, compression bombs and floods of directories before anything is written. */
+static bool
+check_space(struct pass *pass)
+{
+	const uint64_t limit = MAX(TARBALL_UNPACKED_MAX, EXPANSION_MAX * pass->archive_size);
+
+	pass->files += count_new_files(pass->name, pass->previous);
+	pass->bytes += MIN((uint64_t)libarchive.entry_size(pass->entry), INT64_MAX - pass->bytes);
+	if (pass->target->trusted ||
+	    (pass->bytes + pass->files * TARBALL_HEADER_SIZE <= limit &&
+		(pass->compressed || pass->bytes <= pass->archive_size)))
+		return true;
+	return tarball_fail(pass->report, TARBALL_TOO_LARGE,
+	    "%.200s: the files are much larger than their archive; if you trust them, add --trust-file", pass->name);
 }
 
 static bool
@@ -140,19 +204,20 @@ validate_entry(struct pass *pass, const char *path)
 	if (!matches_pattern(pass->target->patterns, pass->name))
 		return tarball_fail(pass->report, TARBALL_INVALID,
 		    "the archive contains %.300s, which was not requested", path);
-	if (!(pass->streaming && pass->target->sent) &&
+	if (!(pass->target->sent && (pass->streaming || pass->target->stored)) &&
 	    !tarball_count_entry(path, libarchive.entry_size(pass->entry), pass->target->sent, &pass->total,
 		pass->report))
 		return false;
 	pass->follow_len = SIZE_MAX;
-	return !skip_hidden(pass, pass->name) && (type != AE_IFLNK || validate_link(pass));
+	pass->refused = pass->name[0] && is_protected(pass, pass->name);
+	return check_space(pass) && !skip_hidden(pass, pass->name) && (type != AE_IFLNK || validate_link(pass));
 }
 
 /* Returns whether the first len bytes of the entry's name may be a symbolic link to a directory. */
 static bool
 may_follow(const struct pass *pass, size_t len)
 {
-	return pass->target->follow_links && len <= pass->follow_len && is_named(pass, len, true);
+	return len <= pass->follow_len && is_named(pass, len, true);
 }
 
 /* Opens the directory that contains the entry, and sets *base to the last component. Returns -1 with errno. */
@@ -167,7 +232,8 @@ open_parent(const struct pass *pass, const char **base)
 		const int parent = fd, nofollow = may_follow(pass, (size_t)(slash - pass->name)) ? 0 : O_NOFOLLOW;
 
 		*slash = '\0';
-		const bool exists = !pass->writing || mkdirat(parent, name, 0777) == 0 || errno == EEXIST;
+		const bool exists =
+		    !pass->writing || pass->refused || mkdirat(parent, name, 0777) == 0 || errno == EEXIST;
 		fd = exists ? openat(parent, name, flags | nofollow) : -1;
 		*slash = '/';
 		close(parent);
@@ -176,11 +242,22 @@ open_parent(const struct pass *pass, const char **base)
 	return fd;
 }
 
+/* Like archive_read_data(). left starts as the size of the entry, which a forged map of a sparse file can exceed. */
+static la_ssize_t
+read_block(struct pass *pass, char block[BLOCK_SIZE], uint64_t *left)
+{
+	const la_ssize_t len = *left ? libarchive.read_data(pass->archive, block, MIN(BLOCK_SIZE, *left)) : 0;
+
+	*left -= (uint64_t)MAX(len, 0);
+	return len;
+}
+
 /* Returns true if the current entry has the same contents as the file base in directory parent. Consumes the entry. */
 static bool
 has_same_contents(struct pass *pass, int parent, const char *base)
 {
 	char theirs[BLOCK_SIZE], ours[BLOCK_SIZE];
+	uint64_t left = (uint64_t)libarchive.entry_size(pass->entry);
 	la_ssize_t len;
 
 	if (libarchive.entry_filetype(pass->entry) == AE_IFLNK) {
@@ -192,7 +269,7 @@ has_same_contents(struct pass *pass, int parent, const char *base)
 	const int fd = openat(parent, base, O_RDONLY | O_NOFOLLOW | O_NONBLOCK | O_CLOEXEC);
 	if (fd < 0)
 		return false;
-	while ((len = libarchive.read_data(pass->archive, theirs, sizeof theirs)) > 0)
+	while ((len = read_block(pass, theirs, &left)) > 0)
 		if (read(fd, ours, (size_t)len) != len || memcmp(ours, theirs, (size_t)len) != 0)
 			break;
 	const bool same = len == 0 && read(fd, ours, 1) == 0;
@@ -214,6 +291,7 @@ static bool
 create_file(struct pass *pass, int parent, const char *name, struct tarball_checksum *checksum)
 {
 	char block[BLOCK_SIZE];
+	uint64_t left = (uint64_t)libarchive.entry_size(pass->entry);
 	la_ssize_t len;
 
 	if (libarchive.entry_filetype(pass->entry) == AE_IFLNK) {
@@ -226,8 +304,7 @@ create_file(struct pass *pass, int parent, const char *name, struct tarball_chec
 	const int fd = openat(parent, name, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, S_IRUSR | S_IWUSR);
 	if (fd < 0)
 		return fail_to_write(pass);
-	while ((len = libarchive.read_data(pass->archive, block, sizeof block)) > 0 &&
-	    tarball_write_all(fd, block, (size_t)len))
+	while ((len = read_block(pass, block, &left)) > 0 && tarball_write_all(fd, block, (size_t)len))
 		if (checksum)
 			tarball_checksum_update(checksum, block, (size_t)len);
 	if (len < 0)
@@ -334,13 +411,42 @@ place_in(struct pass *pass, int parent, const char *base)
 	return true;
 }
 
+/* Returns whether the current entry is identical to the file that was sent, or else to the local one. Consumes it. */
+static bool
+is_unchanged(struct pass *pass)
+{
+	const char *base, *original = json_string_value(json_object_get(pass->target->originals, pass->name));
+
+	if (original && libarchive.entry_filetype(pass->entry) == AE_IFREG) {
+		uint64_t left = (uint64_t)libarchive.entry_size(pass->entry);
+		char block[BLOCK_SIZE], text[TARBALL_DIGEST_SIZE];
+		struct tarball_checksum checksum;
+
+		tarball_checksum_init(&checksum);
+		for (la_ssize_t len; (len = read_block(pass, block, &left)) > 0;)
+			tarball_checksum_update(&checksum, block, (size_t)len);
+		tarball_checksum_finish(&checksum, text);
+		return strcmp(original, text) == 0;
+	}
+	const int parent = open_parent(pass, &base);
+	if (parent < 0)
+		return false;
+	const bool same = has_same_contents(pass, parent, base);
+	close(parent);
+	return same;
+}
+
 static bool
 place_entry(struct pass *pass)
 {
 	const char *base;
 
-	pass->skipped = false;
-	if (pass->target->directory_fd < 0 || !pass->name[0])
+	pass->skipped = pass->refused;
+	/* A checkout that is sent and returned has its ".git", which is no loss unless it has changed. */
+	if (pass->refused && pass->writing && !pass->report->refused[0] &&
+	    libarchive.entry_filetype(pass->entry) != AE_IFDIR && !is_unchanged(pass))
+		snprintf(pass->report->refused, sizeof pass->report->refused, "%s", pass->name);
+	if (pass->refused || pass->target->directory_fd < 0 || !pass->name[0])
 		return true;
 	const int parent = open_parent(pass, &base);
 	if (parent < 0)
@@ -372,7 +478,8 @@ read_entries(struct pass *pass)
 		if (validate_entry(pass, path) && place_entry(pass) && pass->writing && !pass->skipped &&
 		    target->on_file && libarchive.entry_filetype(pass->entry) != AE_IFDIR)
 			target->on_file(target->context, pass->name);
-		free(pass->name);
+		free(pass->previous);
+		pass->previous = pass->name;
 	}
 }
 
@@ -387,6 +494,7 @@ run_pass(struct pass *pass, int opened)
 	else
 		fail_to_read(pass);
 	libarchive.read_free(pass->archive);
+	free(pass->previous);
 	LL_FOREACH_SAFE(pass->directories, directory, next)
 	{
 		set_time(pass->target->directory_fd, directory->name, directory->mtime);
@@ -401,9 +509,19 @@ run_pass(struct pass *pass, int opened)
 static bool
 read_file(int fd, struct pass pass)
 {
-	pass.archive = tarball_new_reader(pass.target->sent);
+	char start[TARBALL_HEADER_SIZE] = "";
+
+	pass.compressed = pass.target->sent;
+	if (pass.target->stored)
+		pass.compressed = pread(fd, start, sizeof start, 0) > 0 && tarball_is_compressed(start, sizeof start);
+	pass.archive = tarball_new_reader(pass.compressed);
+	pass.archive_size = (uint64_t)lseek(fd, 0, SEEK_END);
 	lseek(fd, 0, SEEK_SET);
-	return run_pass(&pass, libarchive.read_open_fd(pass.archive, fd, BLOCK_SIZE));
+	if (!run_pass(&pass, libarchive.read_open_fd(pass.archive, fd, BLOCK_SIZE)))
+		return false;
+	return pass.writing || confine_has_room(pass.target->directory_fd, pass.files, pass.bytes) ||
+	    tarball_fail(pass.report, TARBALL_FAILED, "cannot write %llu files of %llu bytes: %s",
+		(unsigned long long)pass.files, (unsigned long long)pass.bytes, strerror(ENOSPC));
 }
 
 bool
@@ -460,6 +578,7 @@ tarball_unpack_stream(int fd, uint64_t size, const struct tarball_target *target
 	struct stream stream = { .fd = fd, .left = size, .report = report };
 	struct pass pass = { .target = target, .report = report, .writing = true, .streaming = true };
 
+	assert(target->trusted);
 	if (!tarball_load_library(report))
 		return false;
 	fill_block(&stream);

@@ -23,6 +23,7 @@
 #include <uthash.h>
 #include <zlib.h>
 
+#include "base/confine.h"
 #include "base/tarball_internal.h"
 #include "core/util/alloc.h"
 
@@ -52,9 +53,10 @@ struct tarball_writer {
 	bool to_send;
 	uint64_t total;
 	struct added_name *names;
-	json_t *roots;   /* the declared paths, by their names */
-	json_t *parents; /* the set of the directories above those names */
-	bool confined;   /* hidden files may be left out */
+	json_t *roots;        /* the declared paths, by their names */
+	json_t *parents;      /* the set of the directories above those names */
+	const json_t *within; /* the roots of confine.h; NULL = any local file can be added */
+	bool confined;        /* hidden files may be left out */
 	struct tarball_report *report;
 
 	struct tarball_checksum checksum;   /* of the current file */
@@ -180,6 +182,12 @@ void
 tarball_collect_checksums(struct tarball_writer *writer, json_t *checksums)
 {
 	writer->checksums = checksums;
+}
+
+void
+tarball_confine(struct tarball_writer *writer, const json_t *roots)
+{
+	writer->within = roots;
 }
 
 /* ---- entries ---- */
@@ -314,6 +322,7 @@ struct copy {
 	struct archive *reader;
 	uint64_t offset;       /* of the next read */
 	uint64_t total;        /* for tarball_count_entry() */
+	uint64_t stored;       /* the size of the files that total does not count */
 	bool has_plain_pieces; /* the source is stored and not compressed */
 };
 
@@ -352,7 +361,7 @@ reuse_pieces(struct tarball_writer *writer, const struct copy *copy, uint64_t si
 	const struct tarball_source *source = copy->source;
 	const uint64_t start = (uint64_t)libarchive.filter_bytes(copy->reader, 0), end = start + size;
 
-	if (!writer->in_large_file || !copy->has_plain_pieces)
+	if (!writer->in_large_file || !copy->has_plain_pieces || !source->find_piece)
 		return false;
 	for (uint64_t at = start; at < end; at += TARBALL_PIECE_MAX)
 		if (!source->find_piece(source->context, at, MIN(end - at, TARBALL_PIECE_MAX)))
@@ -389,8 +398,9 @@ copy_entry(struct tarball_writer *writer, struct copy *copy, struct archive_entr
 		.external = group && strcmp(group, EXTERNAL_GROUP) == 0,
 	};
 	/* Stored files have no size limit, but what a small archive expands to has. */
-	const bool is_unlimited = copy->has_plain_pieces && (uint64_t)entry.stat.st_size <= source->len;
+	const bool is_unlimited = copy->has_plain_pieces && (uint64_t)entry.stat.st_size <= source->len - copy->stored;
 
+	copy->stored += is_unlimited ? (uint64_t)entry.stat.st_size : 0;
 	/* The archive may be hostile, and each directory in a name takes memory. */
 	for (const char *slash = name; (slash = strchr(slash, '/')); slash++)
 		copy->total += COPIED_NAME_FACTOR * (uint64_t)(slash - name);
@@ -402,9 +412,12 @@ copy_entry(struct tarball_writer *writer, struct copy *copy, struct archive_entr
 		const bool reused = reuse_pieces(writer, copy, (uint64_t)entry.stat.st_size);
 		la_ssize_t len;
 
-		while (!reused && !writer->report->status &&
-		    (len = libarchive.read_data(copy->reader, block, sizeof block)) > 0)
+		/* The forged map of a sparse file can have more data than the header declares. */
+		for (off_t left = reused ? 0 : entry.stat.st_size; left > 0 && !writer->report->status; left -= len) {
+			if ((len = libarchive.read_data(copy->reader, block, (size_t)MIN(left, BLOCK_SIZE))) <= 0)
+				break;
 			write_data(writer, block, (size_t)len);
+		}
 		end_entry(writer, &entry);
 	}
 	free(name);
@@ -473,15 +486,28 @@ is_script(int fd)
 	return pread(fd, start, sizeof start, 0) == sizeof start && memcmp(start, "#!", sizeof start) == 0;
 }
 
+/* Returns -1 after reporting an error. It uses errno, so it must not be inlined. */
+static __attribute__((noinline)) int
+open_local(struct tarball_writer *writer, const char *path, int flags)
+{
+	const int fd = confine_open(writer->within, path, flags);
+
+	if (fd < 0 && errno == EXDEV)
+		tarball_fail(writer->report, TARBALL_INVALID,
+		    "%.150s leads " CONFINE_OUTSIDE "; to follow this link, add --send=%.150s or --trust-file", path,
+		    path);
+	else if (fd < 0)
+		tarball_fail(writer->report, TARBALL_INVALID, "cannot read %.300s: %m", path);
+	return fd;
+}
+
 static void
 add_file(struct tarball_writer *writer, struct entry entry, const char *path, bool is_program)
 {
-	const int fd = open(path, O_RDONLY | O_NONBLOCK | O_CLOEXEC);
+	const int fd = open_local(writer, path, O_RDONLY | O_NONBLOCK);
 
-	if (fd < 0) {
-		tarball_fail(writer->report, TARBALL_INVALID, "cannot read %.300s: %m", path);
+	if (fd < 0)
 		return;
-	}
 	if (fstat(fd, &entry.stat) != 0 || !S_ISREG(entry.stat.st_mode))
 		tarball_fail(writer->report, TARBALL_INVALID, "%.300s is not a regular file", path);
 	if (is_program) {
@@ -577,12 +603,16 @@ static void
 add_found(struct tarball_writer *writer, const FTSENT *found, struct entry entry)
 {
 	const char *path = found->fts_path;
+	int fd;
 
 	switch (found->fts_info) {
 	case FTS_F:
 		add_file(writer, entry, path, false);
 		break;
 	case FTS_D:
+		if ((fd = open_local(writer, path, O_PATH)) < 0)
+			break;
+		close(fd);
 		/* The mode and time of "." are never unpacked, and would only make equal archives differ. */
 		entry.stat = entry.name[0] ? *found->fts_statp : (struct stat){ .st_mode = S_IFDIR | 0755 };
 		if ((entry.name[0] || writer->to_send) && begin_entry(writer, &entry))

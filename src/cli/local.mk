@@ -21,6 +21,7 @@ libcli_a_SOURCES = \
 	%D%/common/configuration.c %D%/common/configuration.h \
 	%D%/common/ids.c %D%/common/ids.h \
 	%D%/common/line_reader.c %D%/common/line_reader.h \
+	%D%/common/local_files.c %D%/common/local_files.h \
 	%D%/common/number.c %D%/common/number.h \
 	%D%/common/output_stream.c %D%/common/output_stream.h \
 	%D%/common/request.c %D%/common/request.h \

@@ -87,7 +87,9 @@ unpack_object(const struct transfer_object *object, const struct tarball_target 
 static void
 unpack_received(const struct transfer_object *object, int directory_fd, struct tarball_report *report)
 {
-	const struct tarball_target target = { .directory_fd = directory_fd, .existing = TARBALL_EXCLUSIVE };
+	const struct tarball_target target = {
+		.directory_fd = directory_fd, .trusted = true, .existing = TARBALL_EXCLUSIVE
+	};
 	char why[sizeof report->message];
 
 	if (tarball_unpack_stream(FEED_FD, object->size, &target, report))
@@ -108,7 +110,9 @@ next_object(struct transfer_object *object, const struct tarball_report *report)
 static void
 unpack(struct tarball_report *report)
 {
-	const struct tarball_target target = { .directory_fd = open(".", O_PATH | O_DIRECTORY), .sent = true };
+	const struct tarball_target target = {
+		.directory_fd = open(".", O_PATH | O_DIRECTORY), .sent = true, .trusted = true
+	};
 	struct transfer_object object;
 	struct stat archive;
 	bool more;

@@ -77,8 +77,11 @@ unpack(int fd, bool sent)
 	const int directory = open(inside, O_PATH | O_DIRECTORY);
 	struct tarball_report report = { 0 };
 	const bool unpacked = tarball_unpack(fd,
-	    &(struct tarball_target){
-		.directory_fd = directory, .sent = sent, .existing = TARBALL_REFUSE, .on_file = on_file },
+	    &(struct tarball_target){ .directory_fd = directory,
+		.sent = sent,
+		.trusted = true,
+		.existing = TARBALL_REFUSE,
+		.on_file = on_file },
 	    &report);
 
 	MUST(unpacked == (report.message[0] == '\0'));

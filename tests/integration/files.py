@@ -164,7 +164,7 @@ class Files(unittest.TestCase):
             done = client.zkq("run", *options, "--return=.asked", "./job.sh", str(code), code=code)
             self.assertIn("leaves out hidden files", done.stderr)
             self.assertEqual(take(), [".asked", "job.sh", "out", "out/a"])
-            client.zkq("get", "last" + member)
+            client.zkq("get", "--trust-file", "last" + member)
             self.assertEqual(take(), [".asked", "job.sh", "out", "out/a"])
 
     def test_get_writes_only_requested_files(self):

@@ -29,6 +29,7 @@ EXTRA_DIST += \
 	%D%/completion.py \
 	%D%/conditions.py \
 	%D%/config.py \
+	%D%/confinement.py \
 	%D%/console.py \
 	%D%/consoleactions.py \
 	%D%/consolelimits.py \

@@ -55,6 +55,7 @@ struct settings {
 	bool timeout_given; /* --timeout was given, so it also limits waiting for tasks */
 	int session_ms;     /* the session timeout to request, set by commands; 0 = the library's default */
 	bool json, no_header, quiet, verbose, utc;
+	bool trust_file;    /* see local_files.h */
 	const char *fields; /* the argument of --output; NULL = the default columns */
 	enum color_when color;
 };

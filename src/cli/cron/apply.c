@@ -14,6 +14,7 @@
 #include "base/exit_codes.h"
 #include "base/tarball.h"
 #include "base/words.h"
+#include "cli/common/local_files.h"
 #include "cli/submit/files.h"
 #include "cli/yaml/convert.h"
 #include "cli/yaml/describe.h"
@@ -34,6 +35,7 @@ static const struct option_row options[] = {
 	    .kind = OPTION_FLAG,
 	    .into = &prune,
 	    .help = "remove the queue's schedules that the file does not have" },
+	TRUST_FILE_ROW,
 	CRON_DEFAULT_QUEUE_ROW,
 	{ 0 },
 };
@@ -82,14 +84,14 @@ summarize_files(json_t *mapping, const char *stage, const json_t *files, void *w
 {
 	json_auto_t *task = copy_members(json_object(), files, "files_digest");
 	const char *digest = get_string_or(files, "files_digest", TARBALL_DIGEST_MERGED), *field;
-	bool repacks = wanted && files_are_sent(files) && has_prefix(digest, TARBALL_DIGEST_MERGED);
+	bool is_unknown = wanted && files_are_sent(files) && has_prefix(digest, TARBALL_DIGEST_MERGED);
 	json_t *value;
 
 	json_object_foreach (wanted, field, value)
-		repacks &=
+		is_unknown &=
 		    !json_is_string(value) || strncmp(json_string_value(value), digest, TARBALL_DIGEST_SIZE / 2) != 0;
 	/* Archives that were merged, or packed by another program, have no comparable digest. */
-	const int code = repacks ? files_repack(cron_queue, files, task) : 0;
+	const int code = is_unknown ? files_read_digest(cron_queue, files, task) : 0;
 	if (files_are_sent(files))
 		put_format(mapping, "files", "%.*s", TARBALL_DIGEST_SIZE / 2,
 		    get_string_or(task, "files_digest", "unknown"));
@@ -97,7 +99,8 @@ summarize_files(json_t *mapping, const char *stage, const json_t *files, void *w
 		if (!has_string(input, "as", "archive"))
 			add_string(ensure_array(mapping, get_string_or(input, "as", "")),
 			    get_string_or(input, "sha256", ""));
-	return code;
+	/* Applying the file replaces an invalid archive. */
+	return code == FILES_INVALID ? 0 : code;
 }
 
 /* wanted has the fields with which a stored record will be compared. If it is NULL, no files are read. */
@@ -168,7 +171,7 @@ read_checksums(json_t *mapping, const char *stage, const json_t *files, void *co
 	EACH_ITEM (input, json_object_get(files, "inputs"))
 		if (has_string(input, "as", "archive") && get_count(input, "size") > COMPARED_BYTES_MAX)
 			return EXIT_NO;
-	return files_are_sent(files) ? files_repack(cron_queue, files, task) : 0;
+	return files_are_sent(files) ? files_read_digest(cron_queue, files, task) : 0;
 }
 
 /*
@@ -327,6 +330,7 @@ read_top_level(const char *path, json_t *top)
 	json_t *root;
 	int code = document_load(path, &root);
 
+	definition_confine(path);
 	if (code == 0 && !json_is_object(json_object_get(root, "schedules")))
 		code = document_fail(document_locate(root, json_object_get(root, "schedules") ? "schedules" : ""), NULL,
 		    "expected 'schedules:', and below it each name with its fields; see zkq-yaml(5)");

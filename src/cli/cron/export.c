@@ -13,6 +13,7 @@
 
 #include "base/exit_codes.h"
 #include "base/words.h"
+#include "cli/common/local_files.h"
 #include "cli/cron/apply.h"
 #include "cli/submit/files.h"
 #include "cli/yaml/describe.h"
@@ -20,25 +21,22 @@
 #include "core/util/alloc.h"
 
 static bool force;
+static bool incomplete;        /* a file of a schedule was left out */
 static char *path, *directory; /* the YAML file, and its directory with a final slash; NULL = standard output */
 
 static const struct option_row options[] = {
 	{ .name = "force", .kind = OPTION_FLAG, .into = &force, .help = "overwrite existing files" },
+	TRUST_FILE_ROW,
 	CRON_DEFAULT_QUEUE_ROW,
 	{ 0 },
 };
 
-/* Each schedule has its own directory, because two of them may store different versions of one script. */
-static char *
-format_directory(const char *schedule, const char *stage)
-{
-	return xasprintf("%s%s%s%s", directory, schedule, stage ? "/stage-" : "", stage ? stage : "");
-}
-
 static int
 check_unused(const char *target)
 {
-	if (force || access(target, F_OK) != 0)
+	struct stat file;
+
+	if (force || lstat(target, &file) != 0)
 		return 0;
 	return cli_fail(EXIT_NO, "Exists", NULL, true, "%s exists, so nothing was written; use --force to overwrite it",
 	    target);
@@ -51,27 +49,19 @@ check_directory(json_t *mapping, const char *stage, const json_t *files, void *s
 		return cli_usage("the schedule %s has files, which cannot be printed; name a file to write, as in "
 				 "zkq cron export schedules.yaml",
 		    (char *)schedule);
-	char *target = format_directory(schedule, NULL);
+	char *target = xasprintf("%s%s", directory, (char *)schedule);
 	const int code = check_unused(target);
 	free(target);
 	return code;
-}
-
-/* Opens a directory, which is created if necessary. An exported link must not lead later files elsewhere. */
-static int
-open_directory(const char *target)
-{
-	return mkdir(target, 0777) == 0 || errno == EEXIST
-	    ? open(target, O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC)
-	    : -1;
 }
 
 static int
 write_stdin(json_t *mapping, const json_t *input, int directory_fd)
 {
 	static const char name[] = "standard-input";
-	const int fd = openat(directory_fd, name, O_WRONLY | O_CREAT | O_TRUNC | O_NOFOLLOW | O_CLOEXEC, 0666);
 
+	unlinkat(directory_fd, name, 0); /* it may be a link */
+	const int fd = openat(directory_fd, name, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0666);
 	if (fd < 0)
 		return cli_fail_file(EXIT_IO, "create", name);
 	FILE *out = xcheck(fdopen(fd, "w"));
@@ -98,14 +88,20 @@ put_sent(json_t *mapping, const json_t *names)
 	}
 }
 
+/* Each schedule has its own directory, because two of them may store different versions of one script. */
 static int
 write_files(json_t *mapping, const char *stage, const json_t *files, void *schedule)
 {
 	json_auto_t *names = json_array();
-	char *target = format_directory(schedule, stage);
-	const int fd = open_directory(target);
-	int code = fd < 0 ? cli_fail_file(EXIT_IO, "create", target) : files_extract(cron_queue, files, fd, names);
+	char *target = xasprintf("%s%s%s", (char *)schedule, stage ? "/stage-" : "", stage ? stage : "");
+	int fd, code = files_open_directory(directory, target, &fd);
 
+	if (code == 0)
+		code = files_extract(cron_queue, files, fd, target, names);
+	if (code == FILES_KEPT) {
+		incomplete = true;
+		code = 0;
+	}
 	put_string(mapping, "local-dir", basename(target));
 	put_sent(mapping, names);
 	EACH_ITEM (input, json_object_get(files, "inputs"))
@@ -146,10 +142,13 @@ put_directives(json_t *mapping, const char *parent)
 static int
 write_document(const char *text)
 {
-	FILE *out = fopen(path, "we");
+	const int fd =
+	    open(path, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC | (settings.trust_file ? 0 : O_NOFOLLOW), 0666);
 
-	if (!out)
-		return cli_fail_file(EXIT_IO, "create", path);
+	if (fd < 0)
+		return cli_fail(EXIT_IO, "IO", NULL, true, "cannot create %s: %s", path,
+		    errno == ELOOP ? "it is a symbolic link; name its target, or add --trust-file" : strerror(errno));
+	FILE *out = xcheck(fdopen(fd, "w"));
 	const bool written = fputs(text, out) >= 0;
 	return fclose(out) == 0 && written ? 0 : cli_fail_file(EXIT_IO, "write", path);
 }
@@ -159,8 +158,13 @@ static int
 verify_export(void)
 {
 	json_auto_t *plan = json_array();
-	const int code = apply_plan(path, true, plan);
 
+	if (incomplete)
+		return cli_fail(EXIT_NO, "OutputIncomplete", NULL, true,
+		    "%s is incomplete, and applying it would remove files from the schedules; if you trust them, "
+		    "repeat the export with --force --trust-file",
+		    path);
+	const int code = apply_plan(path, true, plan);
 	EACH_ITEM (step, code ? NULL : plan)
 		if (!has_string(step, "change", "unchanged"))
 			return cli_fail(EXIT_NO, "Invalid", NULL, true,
@@ -190,6 +194,10 @@ export_schedules(json_t *existing)
 	}
 	if (code == 0 && path && access(directory, F_OK) != 0 && mkdir(directory, 0777) != 0)
 		code = cli_fail_file(EXIT_IO, "create", directory);
+	/* The commands of the schedules name the scripts that are read. */
+	if (path)
+		local_permit(directory);
+	local_confine();
 	json_object_foreach (schedules, name, value)
 		if (code == 0 && path && (code = describe_each_files(value, write_files, (char *)name)) == 0)
 			put_directives(value, directory);

@@ -9,6 +9,7 @@
 
 #include "base/exit_codes.h"
 #include "base/words.h"
+#include "cli/common/local_files.h"
 #include "cli/cron/cron.h"
 #include "cli/submit/files.h"
 #include "cli/submit/job_options.h"
@@ -23,6 +24,7 @@ static bool has_command; /* the command line says what to run */
 static const struct option_row options[] = {
 	{ .name = "replace", .kind = OPTION_FLAG, .into = &replace, .help = "reset all settings that are not given" },
 	{ .name = "dry-run", .kind = OPTION_FLAG, .into = &dry, .help = "show the next runs, and change nothing" },
+	TRUST_FILE_ROW,
 	{ 0 },
 };
 

@@ -9,7 +9,6 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <fnmatch.h>
-#include <ftw.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/mman.h>
@@ -20,12 +19,13 @@
 #include "base/size.h"
 #include "base/tarball.h"
 #include "base/words.h"
+#include "cli/common/local_files.h"
 #include "core/util/alloc.h"
 
 #define ELF_MAGIC "\177ELF"
 #define BYTE_ORDER_MARK "\xef\xbb\xbf"
 
-#define OPEN_DIRECTORIES_MAX 16 /* for nftw(), which only gets slower in deeper trees */
+#define READ_BYTES (64 * 1024)
 #define PROGRESS_TERMINAL_MS 500
 #define PROGRESS_LOG_MS 5000 /* elsewhere, each report takes a line */
 
@@ -38,7 +38,8 @@ static struct {
 	bool dry_run;
 	bool is_set; /* by files_set_queue() */
 } destination;
-static json_t *sent_checksums; /* of the files that this command has sent, by their names */
+static json_t *sent_checksums;           /* of the files that this command has sent, by their names */
+static struct option_list named_returns; /* see files_set_returns(); ends with NULL */
 
 static void
 on_file(void *names, const char *name)
@@ -139,6 +140,15 @@ on_progress(void *verb, json_t *item)
 	show_progress(verb, get_string(item, "name"), get_count(item, "bytes"), get_count(item, "expected_bytes"));
 }
 
+static void
+add_checksums(json_t *checksums)
+{
+	if (sent_checksums)
+		json_object_update(sent_checksums, checksums);
+	else
+		sent_checksums = json_incref(checksums);
+}
+
 /* Completes the request of task.attach, of which it takes ownership, and replaces the contents of the task. */
 static int
 attach(json_t *task, json_t *request)
@@ -156,10 +166,7 @@ attach(json_t *task, json_t *request)
 	if (error != ZKQ_OK)
 		return cli_report(reply);
 	warn_about_hidden(get_string_or(reply, "hidden", ""), "send");
-	if (sent_checksums)
-		json_object_update(sent_checksums, json_object_get(reply, "checksums"));
-	else
-		sent_checksums = json_incref(json_object_get(reply, "checksums"));
+	add_checksums(json_object_get(reply, "checksums"));
 	json_object_clear(task);
 	json_object_update(task, json_object_get(reply, "task"));
 	return 0;
@@ -178,15 +185,21 @@ files_send(json_t *task, const struct script *script, const struct option_list *
 			return code;
 		put_string(file, "name", each->name);
 		put_string(file, "path", each->source);
-		if (!each->source)
+		if (each->source)
+			local_permit(each->source);
+		else
 			put_bytes(file, "data", each->data, each->len);
 	}
-	for (int i = 0; i < paths->count; i++)
-		put_string(add_value(files, json_pack("{sb}", "confined", script && i < script->send_count)), "path",
-		    paths->items[i]);
+	for (int i = 0; i < paths->count; i++) {
+		const bool from_script = script && i < script->send_count;
+
+		put_string(add_value(files, json_pack("{sb}", "confined", from_script)), "path", paths->items[i]);
+		if (!from_script)
+			local_permit(paths->items[i]);
+	}
 	if (json_array_size(files) == 0)
 		return 0;
-	return attach(task, json_pack("{sO sb}", "files", files, "checksums", true));
+	return attach(task, json_pack("{sO sO sb}", "files", files, "within", local_roots(), "checksums", true));
 }
 
 json_t *
@@ -245,7 +258,7 @@ json_t *
 files_list_sent(const json_t *task)
 {
 	struct tarball_target target = {
-		.directory_fd = -1, .sent = true, .on_file = on_file, .context = json_array()
+		.directory_fd = -1, .sent = true, .trusted = true, .on_file = on_file, .context = json_array()
 	};
 	const int fd = open_sent(task);
 
@@ -379,14 +392,19 @@ on_data(void *file, json_t *item)
 
 /*
  * Opens a temporary file in the target directory, because the archive may be too large for /tmp. Returns NULL and sets
- * errno on failure.
+ * errno on failure, or if there is no room for size bytes.
  */
 static FILE *
-open_temporary(int directory_fd)
+open_temporary(int directory_fd, int64_t size)
 {
 	const int fd = openat(directory_fd, ".", O_RDWR | O_TMPFILE | O_CLOEXEC, 0600);
+	FILE *file = fd >= 0 ? fdopen(fd, "w+") : tmpfile();
 
-	return fd >= 0 ? fdopen(fd, "w+") : tmpfile();
+	if (!file || confine_has_room(fileno(file), 0, (uint64_t)size))
+		return file;
+	fclose(file);
+	errno = ENOSPC;
+	return NULL;
 }
 
 int
@@ -408,6 +426,49 @@ files_download(const char *id, const char *stream, FILE *file)
 	return fflush(file) != 0 || ferror(file) ? cli_fail_file(EXIT_IO, "write", "a temporary file") : 0;
 }
 
+void
+files_set_returns(const struct option_list *patterns)
+{
+	for (int i = 0; i < patterns->count; i++) {
+		char *pattern = xstrdup(patterns->items[i]);
+
+		/* Each member of a job has its own value for a replacement string such as {}. */
+		for (char *start = pattern, *end; (start = strchr(start, '{')) && (end = strchr(start, '}'));) {
+			*end = '*';
+			memmove(start, end, strlen(end) + 1);
+		}
+		option_list_add(&named_returns, pattern);
+	}
+	option_list_add(&named_returns, NULL);
+}
+
+int
+files_open_directory(const char *directory, const char *subdirectory, int *fd)
+{
+	const int flags = O_PATH | O_DIRECTORY | O_CLOEXEC;
+
+	*fd = access(directory, F_OK) == 0 || mkdir(directory, 0777) == 0 ? open(directory, flags) : -1;
+	if (*fd < 0)
+		return cli_fail_file(EXIT_IO, "create", directory);
+	char *copy = xstrdup(subdirectory), *rest = copy;
+	int code = 0;
+	while (code == 0 && rest) {
+		const char *name = strsep(&rest, "/");
+		const int parent = *fd;
+
+		*fd = mkdirat(parent, name, 0777) == 0 || errno == EEXIST
+		    ? openat(parent, name, flags | (settings.trust_file ? 0 : O_NOFOLLOW))
+		    : -1;
+		if (*fd < 0)
+			code = cli_fail(EXIT_IO, "IO", NULL, true, "cannot create %s in %s: %s%s", subdirectory,
+			    directory, strerror(errno),
+			    errno == ENOTDIR ? "; a symbolic link is followed only with --trust-file" : "");
+		close(parent);
+	}
+	free(copy);
+	return code;
+}
+
 static int
 unpack(const char *id, FILE *archive, const struct receive_options *options, struct tarball_target target)
 {
@@ -418,7 +479,9 @@ unpack(const char *id, FILE *archive, const struct receive_options *options, str
 	EACH_ITEM (item, returns)
 		patterns[item_index] = json_string_value(item);
 	target.patterns = patterns;
-	target.follow_links = options->follow_links;
+	target.named = named_returns.items;
+	target.nested = options->subdirectory != NULL;
+	target.trusted = settings.trust_file;
 	target.confined_count = (int)get_count(options->task, "script_returns");
 	target.originals = sent_checksums;
 	tarball_unpack(fileno(archive), &target, &report);
@@ -431,6 +494,11 @@ unpack(const char *id, FILE *archive, const struct receive_options *options, str
 	if (report.status != TARBALL_OK)
 		return cli_fail(EXIT_IO, "OutputIncomplete", id, !cli_has_accepted(),
 		    "%s: %s; 'zkq get --directory=DIR %s' fetches the files again", id, report.message, id);
+	if (report.refused[0])
+		return cli_fail(EXIT_NO, "OutputIncomplete", id, !cli_has_accepted(),
+		    "%s: %s was not written, because hidden files at the top and files in a .git need --return on the "
+		    "command line; if you trust the task, fetch them with 'zkq get --trust-file %s'",
+		    id, report.refused, id);
 	if (!report.left_out)
 		return 0;
 	cli_message("%s: the local file %s%s was not replaced, because the task did not succeed; "
@@ -442,19 +510,17 @@ unpack(const char *id, FILE *archive, const struct receive_options *options, str
 int
 files_receive(const json_t *ended, const struct receive_options *options, json_t *names)
 {
-	const char *directory = options->directory, *id = get_string(ended, "id");
+	const char *id = get_string(ended, "id");
 	enum tarball_existing existing = TARBALL_KEEP;
+	int fd;
 
 	if (has_string(ended, "state", "done"))
 		existing = options->overwrite ? TARBALL_REPLACE : TARBALL_REFUSE;
-	if (access(directory, F_OK) != 0 && mkdir(directory, 0777) != 0)
-		return cli_fail_file(EXIT_IO, "create", directory);
-	const int fd = open(directory, O_PATH | O_DIRECTORY | O_CLOEXEC);
-	if (fd < 0)
-		return cli_fail_file(EXIT_IO, "open", directory);
-	FILE *archive = open_temporary(fd);
-	int code =
-	    archive ? files_download(id, "files", archive) : cli_fail_file(EXIT_IO, "create", "a temporary file");
+	int code = files_open_directory(options->directory, options->subdirectory, &fd);
+	if (code)
+		return code;
+	FILE *archive = open_temporary(fd, get_count(ended, "files_bytes"));
+	code = archive ? files_download(id, "files", archive) : cli_fail_file(EXIT_IO, "create", "a temporary file");
 	if (code == 0)
 		code = unpack(id, archive, options,
 		    (struct tarball_target){
@@ -475,81 +541,107 @@ files_download_input(const char *queue, const json_t *input, FILE *file)
 	return cli_call("input.get", copy_members(request, input, "name size sha256"), NULL);
 }
 
+/* Downloads an element of a task's "inputs" to a temporary file. The caller closes *file unless it is NULL. */
 static int
-extract_archive(int fd, const struct tarball_target *target)
+download_archive(const char *queue, const json_t *input, int directory_fd, FILE **file)
 {
-	struct tarball_report report = { 0 };
-	const off_t size = lseek(fd, 0, SEEK_END);
-
-	lseek(fd, 0, SEEK_SET);
-	if (tarball_unpack_stream(fd, (uint64_t)size, target, &report))
-		return 0;
-	return cli_fail(EXIT_IO, "IO", NULL, false, "cannot unpack the sent files: %s", report.message);
-}
-
-static int
-extract_input(const char *queue, const json_t *input, const struct tarball_target *target)
-{
+	*file = NULL;
 	if (!has_string(input, "as", "archive"))
 		return cli_fail(EXIT_DATA, "Invalid", NULL, false,
 		    "input %s is not an archive; read it with the method input.get of zkq-api(7)",
 		    get_string(input, "name"));
-	FILE *file = open_temporary(target->directory_fd);
-	if (!file)
-		return cli_fail_file(EXIT_IO, "create", "a temporary file");
-	int code = files_download_input(queue, input, file);
-	if (code == 0)
-		code = extract_archive(fileno(file), target);
-	fclose(file);
-	return code;
+	*file = open_temporary(directory_fd, get_count(input, "size"));
+	return *file ? files_download_input(queue, input, *file) : cli_fail_file(EXIT_IO, "create", "a temporary file");
 }
 
 int
-files_extract(const char *queue, const json_t *task, int directory_fd, json_t *names)
+files_extract(const char *queue, const json_t *task, int directory_fd, const char *directory_name, json_t *names)
 {
-	const struct tarball_target target = {
-		.directory_fd = directory_fd, .sent = true, .on_file = on_file, .context = names
-	};
-	const int fd = open_sent(task);
+	struct tarball_target target = { .directory_fd = directory_fd,
+		.sent = true,
+		.stored = true,
+		.nested = true,
+		.trusted = settings.trust_file,
+		.on_file = on_file,
+		.context = names };
+	struct tarball_report report = { 0 };
 	int code = 0;
 
-	EACH_ITEM (input, json_object_get(task, "inputs"))
-		if (code == 0 && !has_string(input, "as", "stdin"))
-			code = extract_input(queue, input, &target);
-	if (code == 0 && get_string(task, "files_base64"))
-		code = extract_archive(fd, &target);
-	if (fd >= 0)
-		close(fd);
-	return code;
-}
+	EACH_ITEM (input, json_object_get(task, "inputs")) {
+		FILE *file = NULL;
 
-static int
-on_temporary_file(const char *path, const struct stat *file, int kind, struct FTW *position)
-{
-	remove(path);
-	return 0;
-}
+		if (code == 0 && !report.status && !has_string(input, "as", "stdin") &&
+		    (code = download_archive(queue, input, directory_fd, &file)) == 0)
+			tarball_unpack(fileno(file), &target, &report);
+		if (file)
+			fclose(file);
+	}
+	if (code)
+		return code;
+	if (!report.status && get_string(task, "files_base64")) {
+		const int fd = open_sent(task);
 
-int
-files_repack(const char *queue, const json_t *files, json_t *task)
-{
-	char *directory = xasprintf("%s/zkq-XXXXXX", getenv("TMPDIR") ? getenv("TMPDIR") : "/var/tmp");
-	const int fd = mkdtemp(directory) ? open(directory, O_RDONLY | O_CLOEXEC) : -1;
-	const int previous_fd = open(".", O_PATH | O_CLOEXEC);
-	json_auto_t *names = json_array();
-	int code = fd >= 0 && fchdir(fd) == 0 ? files_extract(queue, files, fd, names)
-					      : cli_fail_file(EXIT_IO, "create", directory);
-
-	files_set_queue(queue, true);
-	if (code == 0)
-		code = files_send(task, NULL, &(struct option_list){ (const char *[]){ "." }, 1 });
-	if (fchdir(previous_fd) != 0 && code == 0)
-		code = cli_fail_file(EXIT_IO, "return to", "the current directory");
-	if (fd >= 0) {
-		nftw(directory, on_temporary_file, OPEN_DIRECTORIES_MAX, FTW_DEPTH | FTW_PHYS);
+		target.stored = false;
+		tarball_unpack(fd, &target, &report);
 		close(fd);
 	}
-	close(previous_fd);
-	free(directory);
+	if (report.status)
+		return cli_fail(EXIT_IO, "IO", NULL, false, "cannot unpack the files of %s: %s", directory_name,
+		    report.message);
+	if (report.refused[0])
+		cli_message("%s/%s was not written, because a .git can make git run any command", directory_name,
+		    report.refused);
+	return report.refused[0] ? FILES_KEPT : 0;
+}
+
+static size_t
+read_archive(void *file, uint64_t offset, const void **data)
+{
+	static char block[READ_BYTES];
+	const ssize_t len = pread(fileno(file), block, sizeof block, (off_t)offset);
+
+	*data = block;
+	return len > 0 ? (size_t)len : 0;
+}
+
+static bool
+discard_piece(void *context, const char *data, size_t len, const char *sha256)
+{
+	return true;
+}
+
+/* Of several files with one name, the writer keeps the first and a worker the last, so the order is reversed. */
+int
+files_read_digest(const char *queue, const json_t *files, json_t *task)
+{
+	const json_t *inputs = json_object_get(files, "inputs");
+	json_auto_t *checksums = json_object();
+	struct tarball_report report = { 0 };
+	struct tarball_writer *writer = tarball_create_pieces(discard_piece, NULL, &report);
+	size_t len;
+	char *archive = get_bytes(files, "files", &len);
+	int code = 0;
+
+	tarball_collect_checksums(writer, checksums);
+	if (archive)
+		tarball_add_archive(writer, archive, len);
+	free(archive);
+	for (size_t i = json_array_size(inputs); code == 0 && !report.status && i-- > 0;) {
+		const json_t *input = json_array_get(inputs, i);
+		FILE *file = NULL;
+
+		if (!has_string(input, "as", "stdin") && (code = download_archive(queue, input, AT_FDCWD, &file)) == 0)
+			tarball_copy(writer,
+			    &(struct tarball_source){
+				.len = (size_t)get_count(input, "size"), .read = read_archive, .context = file });
+		if (file)
+			fclose(file);
+	}
+	if (!tarball_finish(writer) && code == 0) {
+		cli_message_once("cannot compare the files that were sent earlier: %s", report.message);
+		return FILES_INVALID;
+	}
+	put_string(task, "files_digest", report.digest);
+	add_checksums(checksums);
 	return code;
 }

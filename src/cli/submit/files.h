@@ -28,32 +28,47 @@ void files_warn_of_shell(const json_t *task, const char *command);
 void files_warn_of_hooks(const json_t *object);
 /* Returns a new array of the names of the files that are sent with a task. A stored input has one name. */
 json_t *files_list_sent(const json_t *task);
-/* Unpacks the files that are sent with a task, replacing existing ones, and appends their names to the array names. */
-int files_extract(const char *queue, const json_t *task, int directory_fd, json_t *names);
 /*
- * Unpacks the sent files of an existing task into a temporary directory, and packs them again into task, which gives
- * their digest and their checksums. Nothing is uploaded from now on; see files_set_queue().
+ * Unpacks the files that are sent with a task, replacing existing ones, and appends their names to the array names. The
+ * directory is below the one that the user has named; messages use directory_name. Returns FILES_KEPT after a message
+ * if a protected file was left out.
  */
-int files_repack(const char *queue, const json_t *files, json_t *task);
+int files_extract(const char *queue, const json_t *task, int directory_fd, const char *directory_name, json_t *names);
+/*
+ * Reads the sent files of an existing task without unpacking them. Sets "files_digest" in task, and collects their
+ * checksums for files_take_checksums(). Returns FILES_INVALID after a message if an archive is invalid.
+ */
+int files_read_digest(const char *queue, const json_t *files, json_t *task);
 /* Writes an element of a task's "inputs" to the descriptor of a regular file. */
 int files_download_input(const char *queue, const json_t *input, FILE *file);
 /* Returns whether the array has the path, or a pattern that matches it. */
 bool files_match(const json_t *array, const char *path);
 
 #define FILES_KEPT (-1)
+#define FILES_INVALID (-2)
 
 struct receive_options {
-	const char *directory; /* created if it is missing */
+	const char *directory;    /* created if it is missing */
+	const char *subdirectory; /* the one below it that receives the files, or NULL */
 	/*
 	 * The task as it was submitted, or the member "return_spec" of its result. Files that its field "return" does
 	 * not name are refused. Sent files that come back unchanged replace nothing, because the user may have edited
 	 * them in the meantime.
 	 */
 	const json_t *task;
-	bool overwrite;    /* replace files that have other contents, unless the task has not succeeded */
-	bool follow_links; /* see struct tarball_target; only for patterns that the user has just given */
+	bool overwrite; /* replace files that have other contents, unless the task has not succeeded */
 };
 
+/*
+ * Records the arguments of --return on the command line. Only these permit hidden files at the top of the directory,
+ * files in a ".git", and writing through a link; the patterns of a task may come from a file or from the cluster.
+ */
+void files_set_returns(const struct option_list *patterns);
+/*
+ * Creates directory, which the user has named, and the relative path subdirectory in it, which may be NULL and in which
+ * no link is followed. Sets *fd to the last of them, or to -1.
+ */
+int files_open_directory(const char *directory, const char *subdirectory, int *fd);
 /* Writes the stream "files" or "result" of a task to file. After an error, the contents must be discarded. */
 int files_download(const char *id, const char *stream, FILE *file);
 /*

@@ -476,9 +476,7 @@ report_result(const json_t *task)
 static int
 receive_files(const json_t *task, json_t *ended, int code)
 {
-	const struct receive_options options = {
-		.directory = ".", .task = task, .overwrite = true, .follow_links = true
-	};
+	const struct receive_options options = { .directory = ".", .task = task, .overwrite = true };
 	json_auto_t *names = json_array();
 
 	/* The task has ended, so there is nothing left to cancel. */

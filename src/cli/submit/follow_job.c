@@ -196,9 +196,7 @@ receive_files(const json_t *member, json_t *known)
 {
 	json_auto_t *task = json_pack("{sO sO*}", "return", json_object_get(known, "return"), "script_returns",
 	    json_object_get(known, "script_returns"));
-	const struct receive_options options = {
-		.directory = ".", .task = task, .overwrite = true, .follow_links = true
-	};
+	const struct receive_options options = { .directory = ".", .task = task, .overwrite = true };
 	json_auto_t *names = json_array();
 
 	job_progress_erase();

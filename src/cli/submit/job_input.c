@@ -15,6 +15,7 @@
 #include "base/conf.h"
 #include "base/exit_codes.h"
 #include "base/words.h"
+#include "cli/common/local_files.h"
 #include "cli/submit/task_options.h"
 #include "cli/yaml/document.h"
 #include "core/util/alloc.h"
@@ -210,11 +211,11 @@ job_input_read(struct job_input *input, json_t *values)
 	input->name = is_stdin ? "standard input" : input->path;
 	json_decref(input->lines);
 	input->lines = json_array();
-	FILE *in = is_stdin ? stdin : fopen(input->path, "re");
+	FILE *in = local_fopen(is_stdin ? NULL : input->path);
 	if (in && isatty(fileno(in)) && !settings.quiet)
 		cli_message("reading from the terminal; press Ctrl-D to end the input");
 	char *line = xmalloc(LINE_BYTES_MAX + 1);
-	code = in ? read_lines(&reading, in, line, values) : cli_fail_file(EXIT_NO_INPUT, "open", input->path);
+	code = in ? read_lines(&reading, in, line, values) : local_fail(input->name);
 	free(line);
 	if (in && !is_stdin)
 		fclose(in);

@@ -12,6 +12,7 @@
 #include "base/exit_codes.h"
 #include "base/foreign.h"
 #include "base/words.h"
+#include "cli/common/local_files.h"
 #include "cli/submit/files.h"
 #include "cli/submit/job_input.h"
 #include "cli/submit/script.h"
@@ -260,6 +261,8 @@ add_lines(json_t *job, json_t *tasks)
 		code = job_input_read(&input, tasks);
 	if (code || (file && input.document))
 		return code;
+	if (file)
+		local_confine();
 	for (size_t i = 0; code == 0 && i < json_array_size(tasks); i++)
 		code = task_resolve_line_output(json_array_get(tasks, i), json_object_get(job, "defaults"));
 	if (code == 0 && file)

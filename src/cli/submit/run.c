@@ -6,6 +6,7 @@
 
 #include "base/exit_codes.h"
 #include "cli/common/cli.h"
+#include "cli/common/local_files.h"
 #include "cli/submit/job_options.h"
 #include "cli/submit/submit.h"
 #include "cli/submit/task_options.h"
@@ -20,6 +21,7 @@ static const struct option_row options[] = {
 	    .kind = OPTION_FLAG,
 	    .into = &keep_order,
 	    .help = "print a job's output in the order of its input" },
+	TRUST_FILE_ROW,
 	{ 0 },
 };
 

@@ -22,6 +22,7 @@
 #include "base/words.h"
 #include "cli/common/call.h"
 #include "cli/common/cli.h"
+#include "cli/common/local_files.h"
 #include "cli/submit/files.h"
 #include "core/util/alloc.h"
 
@@ -271,7 +272,7 @@ static const char *
 peek_file(const char *path, size_t len)
 {
 	static char text[PEEK_BYTES + 1];
-	FILE *in = is_regular(path) ? fopen(path, "re") : NULL;
+	FILE *in = is_regular(path) ? local_fopen(path) : NULL;
 
 	if (!in)
 		return "";
@@ -379,10 +380,10 @@ static int
 read_script(struct script *script)
 {
 	const bool from_stdin = strcmp(script->path, "-") == 0 && script->explicit;
-	FILE *in = from_stdin ? stdin : fopen(script->path, "re");
+	FILE *in = local_fopen(from_stdin ? NULL : script->path);
 
 	if (!in)
-		return cli_fail_file(EXIT_NO_INPUT, "open", script->path);
+		return local_fail(from_stdin ? "standard input" : script->path);
 	char *data = xmalloc(LOADED_BYTES);
 	script->len = fread(data, 1, LOADED_BYTES, in);
 	script->data = xrealloc(data, script->len + 1);

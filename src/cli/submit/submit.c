@@ -12,6 +12,7 @@
 #include "base/exit_codes.h"
 #include "base/last_id.h"
 #include "base/words.h"
+#include "cli/common/local_files.h"
 #include "cli/common/number.h"
 #include "cli/common/task_view.h"
 #include "cli/submit/follow.h"
@@ -62,6 +63,7 @@ static const struct option_row options[] = {
 	    .into = &dry,
 	    .check = check_format,
 	    .help = "check everything, print the task or job, send nothing; dot prints a job for Graphviz" },
+	TRUST_FILE_ROW,
 	{ 0 },
 };
 

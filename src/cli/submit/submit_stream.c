@@ -18,6 +18,7 @@
 #include "base/output.h"
 #include "base/output_path.h"
 #include "base/words.h"
+#include "cli/common/local_files.h"
 #include "cli/common/number.h"
 #include "cli/submit/files.h"
 #include "cli/submit/submit.h"
@@ -605,6 +606,7 @@ submit_stream(const char *file, const char *queue, bool hold, bool dry)
 
 	if (lines.fd < 0)
 		return cli_fail_file(EXIT_NO_INPUT, "open", file);
+	local_confine();
 	state.name = lines.name;
 	state.queue = queue;
 	state.hold = hold;

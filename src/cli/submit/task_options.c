@@ -23,6 +23,7 @@
 #include "base/words.h"
 #include "cli/common/ids.h"
 #include "cli/common/line_reader.h"
+#include "cli/common/local_files.h"
 #include "cli/common/selector.h"
 #include "cli/common/task_view.h"
 #include "cli/submit/files.h"
@@ -191,6 +192,8 @@ add_variable(json_t *task, const char *key, const char *text)
 
 	if (!is_variable(text))
 		return reject(text, "not of the form NAME or NAME=VALUE");
+	if (!text[len] && local_is_confined())
+		return reject(text, "without a value, it copies your environment; use --env instead or, " CONFINE_HINT);
 	const char *value = text[len] ? text + len + 1 : getenv(text);
 	if (!value)
 		return cli_option_error("env", "%s is not in your environment", text);
@@ -277,6 +280,21 @@ task_options_add_software(json_t *defaults, json_t *tasks)
 			json_object_update_missing(ensure_object(task, "env"), missing);
 }
 
+/* The worker writes an output file, but a relative path in a file chooses a place among the client's files. */
+static int
+check_output_path(const char *key, const char *path)
+{
+	if (!local_is_confined())
+		return 0;
+	char *name = confine_resolve(local_roots(), path);
+	const bool permitted = name && !confine_is_protected(name, true);
+	free(name);
+	if (permitted)
+		return 0;
+	return cli_fail(EXIT_DATA, "Invalid", NULL, true,
+	    "%s: '%s': the file is hidden, in a .git, or " CONFINE_OUTSIDE "; " CONFINE_HINT, key, path);
+}
+
 /* Without a working directory, a relative path can only mean the current directory. */
 static int
 resolve_output_path(json_t *task, const char *key)
@@ -287,7 +305,9 @@ resolve_output_path(json_t *task, const char *key)
 		return 0;
 	const bool starts_with_item = path[0] == '{' && path[1 + strspn(path + 1, DIGITS "./")] == '}';
 	char *relative = xasprintf(".%s%s", starts_with_item ? TEMPLATE_BASE_END : "/", path);
-	const int code = add_directory(task, key, relative);
+	int code = check_output_path(key, path);
+	if (code == 0)
+		code = add_directory(task, key, relative);
 	free(relative);
 	return code;
 }
@@ -320,13 +340,13 @@ add_script_variables(json_t *task)
 static int
 add_env_file(json_t *task)
 {
-	FILE *in = fopen(env_file, "re");
+	FILE *in = local_fopen(env_file);
 	static char text[VARIABLE_MAX];
 	struct line_input line = { .in = in, .name = env_file, .text = text, .size = sizeof text };
 	int code = 0;
 
 	if (!in)
-		return cli_fail_file(EXIT_NO_INPUT, "open", env_file);
+		return local_fail(env_file);
 	current_option = "env-file";
 	while (code == 0 && line_reader_next(&line, &code) > 0) {
 		const char *begin = text + strspn(text, " \t");
@@ -403,13 +423,15 @@ read_input(int fd, const char *name, bool implicit, json_t *task)
 static int
 add_input_file(json_t *task, const char *key, const char *path)
 {
-	if (strcmp(path, "-") == 0)
-		return read_input(STDIN_FILENO, "standard input", false, task);
-	const int fd = open(path, O_RDONLY | O_CLOEXEC);
+	const bool is_stdin = strcmp(path, "-") == 0;
+	const char *name = is_stdin ? "standard input" : path;
+	const int fd = local_open(is_stdin ? NULL : path, O_RDONLY);
+
 	if (fd < 0)
-		return cli_fail_file(EXIT_NO_INPUT, "open", path);
-	const int code = read_input(fd, path, false, task);
-	close(fd);
+		return local_fail(name);
+	const int code = read_input(fd, name, false, task);
+	if (!is_stdin)
+		close(fd);
 	return code;
 }
 
@@ -802,6 +824,8 @@ task_options_load_script(char **operands)
 
 	if (script_option && shell)
 		return cli_usage("--script and --shell both give the command: use one of them");
+	if (!source)
+		files_set_returns(options_find(cli_options(), "return")->into);
 	const int code = script_load(script_option, operands[0], !directory && here ? "." : directory, &script);
 	if (source && script.path)
 		source->script = &script;

@@ -4,10 +4,10 @@
 
 #include <stdlib.h>
 #include <string.h>
-#include <sys/stat.h>
 #include <unistd.h>
 
 #include "base/exit_codes.h"
+#include "cli/common/local_files.h"
 #include "cli/common/selector.h"
 #include "cli/common/task_view.h"
 #include "cli/submit/files.h"
@@ -35,6 +35,7 @@ static const struct option_row options[] = {
 	    .into = &receive.overwrite,
 	    .help = "replace files that have other contents, if the task has succeeded" },
 	{ .name = "result", .kind = OPTION_FLAG, .into = &result, .help = "print the task's $ZKQ_RESULT_FILE instead" },
+	TRUST_FILE_ROW,
 	{ 0 },
 };
 
@@ -94,14 +95,12 @@ fetch_files(const json_t *task)
 {
 	/* Members usually return files of the same names, so each gets a directory. */
 	char *prefix = state.many ? xasprintf("%lld/", get_count(task, "member")) : xstrdup("");
-	char *directory = xasprintf("%s%s%s", receive.directory, state.many ? "/" : "", prefix);
+	char *member = xstrndup(prefix, strcspn(prefix, "/"));
 	struct receive_options own = receive;
 	json_auto_t *names = json_array();
 
-	own.directory = directory;
+	own.subdirectory = state.many ? member : NULL;
 	own.task = json_object_get(task, "return_spec");
-	if (state.many)
-		mkdir(receive.directory, 0777); /* if this fails, so does the next step */
 	const int code = files_receive(task, &own, names);
 
 	EACH_ITEM (name, names) {
@@ -114,7 +113,7 @@ fetch_files(const json_t *task)
 			putchar('\n');
 		}
 	}
-	free(directory);
+	free(member);
 	free(prefix);
 	if (code == EXIT_OK && get_bool(task, "files_incomplete"))
 		return cli_fail(EXIT_NO, "OutputIncomplete", TASK_ID(task), true,

@@ -4,16 +4,19 @@
  */
 #include "config.h"
 
+#include <fcntl.h>
 #include <ftw.h>
 #include <libgen.h>
 #include <limits.h>
 #include <stdlib.h>
 #include <string.h>
+#include <unistd.h>
 
 #include "base/exit_codes.h"
 #include "base/last_id.h"
 #include "base/output.h"
 #include "base/words.h"
+#include "cli/common/local_files.h"
 #include "cli/common/request.h"
 #include "cli/common/task_view.h"
 #include "cli/submit/files.h"
@@ -73,6 +76,7 @@ static const struct option_row options[] = {
 	    .kind = OPTION_FLAG,
 	    .into = &allow_unsigned,
 	    .help = "also retry the given ids if their signature is missing or invalid" },
+	TRUST_FILE_ROW,
 	{ 0 },
 };
 
@@ -100,7 +104,14 @@ on_local_file(const char *path, const struct stat *status, int type, struct FTW 
 {
 	const int64_t modified_ms = status->st_mtim.tv_sec * INT64_C(1000) + status->st_mtim.tv_nsec / 1000000;
 
-	return type == FTW_F && modified_ms > walk.submitted_ms && !files_match(walk.ignored, path + walk.prefix_len);
+	if (type == FTW_F && modified_ms <= walk.submitted_ms)
+		return FTW_CONTINUE;
+	/* The names come from the cluster, which must not make the user send a file from elsewhere. */
+	const int fd = confine_open(local_roots(), path, O_PATH);
+	if (fd < 0)
+		return FTW_SKIP_SUBTREE;
+	close(fd);
+	return type == FTW_F && !files_match(walk.ignored, path + walk.prefix_len) ? FTW_STOP : FTW_CONTINUE;
 }
 
 /* Returns the first of the names that is, or contains, a file that was modified after the submission, or NULL. */
@@ -115,7 +126,7 @@ find_modified(const char *directory, const json_t *names)
 		walk.prefix_len = name[0] == '/' ? 0 : strlen(directory) + 1;
 		if (name[0] && !contains_string(walk.ignored, name) &&
 		    snprintf(path, sizeof path, "%s/%s", walk.prefix_len ? directory : "", name) < PATH_MAX &&
-		    nftw(path, on_local_file, WALK_DESCRIPTORS, 0) > 0)
+		    nftw(path, on_local_file, WALK_DESCRIPTORS, FTW_ACTIONRETVAL) == FTW_STOP)
 			return name;
 	}
 	return NULL;

@@ -100,12 +100,12 @@ read_replaced_files(const char *queue, json_t *old, const json_t *new)
 		if (is_replaced)
 			json_array_append(ensure_array(replaced, "inputs"), input);
 	}
-	const int code = files_are_sent(replaced) ? files_repack(queue, replaced, packed) : 0;
+	const int code = files_are_sent(replaced) ? files_read_digest(queue, replaced, packed) : 0;
 
 	if (code)
 		cli_message("cannot check whether a successful stage has changed; --as-submitted keeps its result");
 	json_object_update_new(ensure_object(old, "checksums"), files_take_checksums());
-	return code;
+	return code == FILES_INVALID ? cli_error_exit_code(EXIT_DATA) : code;
 }
 
 /* A script that serves several stages is usually corrected for one that runs. */

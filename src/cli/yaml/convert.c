@@ -489,6 +489,7 @@ convert_job_options(char **operands, json_t *job)
 		return code;
 	if (options_given("script"))
 		return cli_usage("--script cannot be combined with a YAML file; name the script in the file");
+	definition_confine(input->path);
 	return convert_pipeline(input->document, input->path, job);
 }
 

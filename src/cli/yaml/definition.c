@@ -6,13 +6,14 @@
 
 #include "cli/yaml/definition.h"
 
-#include <errno.h>
+#include <fcntl.h>
 #include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
 
 #include "base/conf.h"
 #include "base/words.h"
+#include "cli/common/local_files.h"
 #include "cli/submit/job_options.h"
 #include "cli/submit/script.h"
 #include "cli/submit/task_options.h"
@@ -105,6 +106,16 @@ definition_directory_of(const char *path)
 	return real;
 }
 
+void
+definition_confine(const char *path)
+{
+	char *directory = definition_directory_of(path);
+
+	local_permit(directory);
+	local_confine();
+	free(directory);
+}
+
 /* The field that is being read. */
 struct field {
 	const struct option_row *row;
@@ -141,8 +152,11 @@ read_scalar(const struct field *field, json_t *value)
 	const char *why = options_validate(row, text);
 	if (row->directive == DIRECTIVE_READS || has_word("script commands file local-dir", row->name)) {
 		char *path = definition_join_path(field->directory, text);
+		const int fd = local_open(text[0] ? path : "", O_PATH);
 
-		why = text[0] && access(path, R_OK) == 0 ? NULL : strerror(text[0] ? errno : ENOENT);
+		why = fd >= 0 && access(path, R_OK) == 0 ? NULL : local_strerror();
+		if (fd >= 0)
+			close(fd);
 		free(path);
 	}
 	if (why)

@@ -20,6 +20,8 @@ struct definition_kind {
 char *definition_join_path(const char *directory, const char *path);
 /* Returns the new absolute path of the directory of a file. For a pipe, that is the current directory. */
 char *definition_directory_of(const char *path);
+/* Calls local_confine() for a file that the command line names, and permits its directory. */
+void definition_confine(const char *path);
 /*
  * Validates a mapping whose paths are relative to directory, and adds its fields to definition, in which they override
  * or extend the inherited ones. Returns 0, or the exit code after printing an error.

@@ -14,6 +14,7 @@
 #include "base/conf.h"
 #include "base/exit_codes.h"
 #include "base/words.h"
+#include "cli/common/local_files.h"
 #include "core/util/alloc.h"
 #include "core/util/utf8.h"
 
@@ -284,9 +285,9 @@ document_load(const char *path, json_t **root)
 {
 	if (strcmp(path, "-") == 0)
 		return document_read(stdin, "standard input", "", root);
-	FILE *in = fopen(path, "re");
+	FILE *in = local_fopen(path);
 	if (!in)
-		return cli_fail_file(EXIT_NO_INPUT, "open", path);
+		return local_fail(path);
 	const int code = document_read(in, path, "", root);
 	fclose(in);
 	return code;

@@ -43,6 +43,7 @@ archive_read(struct store_client *store, const struct returned_archive *archive,
 
 	snprintf(fetch.worker, sizeof fetch.worker, "%s", archive->worker);
 	sha256_init(&items->hash);
+	items->declared_size = archive->bytes;
 	const int error = fetch_rest(store->call, &fetch, &facts);
 	if (error != ZKQ_OK) {
 		snprintf(store->why, sizeof store->why, "%s", zkq_strerror(error));

@@ -75,6 +75,9 @@ output_items_add(struct output_items *items, int stream, const char *data, size_
 	if (items->file)
 		sha256_update(&items->hash, size, (const uint8_t *)data);
 	items->received |= size > 0;
+	/* The download will fail as damaged, but must not fill the client's disk first. */
+	if (items->declared_size && (items->total_size += size) > items->declared_size)
+		return;
 	items->skip -= skipped;
 	data += skipped;
 	size -= skipped;

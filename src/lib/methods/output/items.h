@@ -16,6 +16,8 @@ struct output_items {
 	struct zkq_call *call;
 	const char *file;           /* "files" or "result" for these streams, which require raw; else NULL */
 	struct sha256_ctx hash;     /* the checksum of that file */
+	uint64_t declared_size;     /* if not 0, data beyond this size is discarded */
+	uint64_t total_size;        /* with declared_size: of the data so far */
 	bool received;              /* any data has been added */
 	bool tail;                  /* the data is the end of the output, and does not continue earlier items */
 	bool raw;                   /* emit each piece as it is, without looking at its characters */

@@ -13,6 +13,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "base/confine.h"
 #include "base/tarball.h"
 #include "core/util/alloc.h"
 #include "lib/handle/method.h"
@@ -275,8 +276,9 @@ struct packing {
 	struct upload *upload;
 	struct source *sources;
 	size_t count;
-	json_t *checksums; /* NULL = not requested */
-	json_t *task;      /* receives the fields */
+	const json_t *within; /* the roots of confine.h */
+	json_t *checksums;    /* NULL = not requested */
+	json_t *task;         /* receives the fields */
 	struct tarball_report report;
 };
 
@@ -312,6 +314,7 @@ static void
 declare_sources(const struct packing *packing, struct tarball_writer *writer)
 {
 	tarball_collect_checksums(writer, packing->checksums);
+	tarball_confine(writer, packing->within);
 	for (const struct source *source = packing->sources; source < packing->sources + packing->count; source++)
 		tarball_declare(writer, source->name ? source->name : source->path);
 }
@@ -385,9 +388,13 @@ static int
 attach_files(struct upload *upload, const json_t *files, json_t *task)
 {
 	struct zkq_call *call = upload->client.call;
-	json_auto_t *packed = json_object();
-	struct packing packing = { .upload = upload, .count = json_array_size(files), .task = packed };
+	const json_t *within = json_object_get(call->request, "within");
+	json_auto_t *packed = json_object(), *named = json_array();
+	struct packing packing = {
+		.upload = upload, .count = json_array_size(files), .within = within ? within : named, .task = packed
+	};
 
+	confine_add_root(named, ".");
 	packing.sources = arena_alloc(&call->arena, packing.count * sizeof *packing.sources);
 	EACH_ITEM (file, files) {
 		struct source *source = &packing.sources[file_index];
@@ -398,6 +405,8 @@ attach_files(struct upload *upload, const json_t *files, json_t *task)
 		/* A mistyped path must not be noticed only after a long upload. */
 		if (source->path && access(source->path, R_OK) != 0)
 			return call_fail(call, ZKQ_ENOFILE, "cannot send the files: cannot read %s: %m", source->path);
+		if (source->path && !source->confined && !within)
+			confine_add_root(named, source->path);
 	}
 	if (get_bool(call->request, "checksums"))
 		packing.checksums = put_value(call->reply, "checksums", json_object());
@@ -486,6 +495,7 @@ const struct method method_task_attach = {
 		{ "queue", PARAM_STRING, .check = check_queue_name },
 		{ "task", PARAM_OBJECT, .required = true },
 		{ "files", .type = PARAM_ARRAY },
+		{ "within", .type = PARAM_ARRAY },
 		{ "stdin_fd", PARAM_INTEGER, .max = INT_MAX },
 		{ "checksums", .type = PARAM_BOOLEAN },
 		{ "progress", .type = PARAM_BOOLEAN },

@@ -13,6 +13,7 @@
 #include <sys/param.h>
 #include <unistd.h>
 
+#include "base/confine.h"
 #include "core/util/alloc.h"
 #include "core/util/utf8.h"
 #include "lib/handle/connect.h"
@@ -321,7 +322,7 @@ run_get(struct zkq_call *call, const json_t *request)
 	struct store_client client;
 	struct piece *pieces = NULL;
 	char *data = xmalloc(PIECE_MAX);
-	bool written = true;
+	bool written = confine_has_room((int)get_count(request, "fd"), 0, (uint64_t)get_count(request, "size"));
 	size_t len;
 	int count;
 

@@ -1,0 +1,185 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Tests that downloads and the files of schedules do not control the client. tests/cli/confinement has the dry runs."""
+import base64
+import gzip
+import hashlib
+import io
+import json
+import os
+import pathlib
+import subprocess
+import tarfile
+import unittest
+
+import conditions
+from files import Client, archive
+from stories import Cluster
+
+GIT_FILES = ["a/.git/config", "b/.GIT/config", "c/.git", "d/GIT~1/config", "e/.git. /config", "f/.g\u200cit/config"]
+PROTECTED = [".profile", ".git/hooks/pre-commit", *GIT_FILES]
+HARMLESS = ["out/.cache", "out/.gitignore", "out/a.git", "plain"]
+LINKS = {"to-git": "a/.git", "to-hidden": ".profile", "out/top": ".."}
+PLANT = "; ".join(['mkdir -p "%s"; echo new >"%s"' % (os.path.dirname(name) or ".", name) for name in PROTECTED + HARMLESS] +
+                  ["ln -s %s %s" % (target, name) for name, target in LINKS.items()])
+
+
+def list_files(top):
+    """Returns the files and links below a directory."""
+    return sorted(str(path.relative_to(top)) for path in pathlib.Path(top).rglob("*") if path.is_symlink() or not path.is_dir())
+
+
+def sparse_archive(size, offset, compress=gzip.compress):
+    """Returns an archive with a file that claims this size, and has one byte at this offset."""
+    data = io.BytesIO()
+    with tarfile.open(fileobj=data, mode="w", format=tarfile.PAX_FORMAT) as tar:
+        info = tarfile.TarInfo("hole")
+        info.size, info.pax_headers = 1, {"GNU.sparse.size": str(size), "GNU.sparse.map": "%d,1" % offset}
+        tar.addfile(info, io.BytesIO(b"x"))
+    return compress(data.getvalue())
+
+
+class Confinement(unittest.TestCase):
+    @classmethod
+    def setUpClass(cls):
+        cls.cluster = cls.enterClassContext(Cluster())
+        cls.cluster.dispatcher("d1")
+        cls.worker = cls.cluster.worker("w1", 4)
+        cls.cluster.ready(1)
+
+    def setUp(self):
+        self.count = 0
+
+    def new_client(self):
+        self.count += 1
+        return Client(self.cluster, "%s/%d" % (self.id(), self.count))
+
+    def set_schedule(self, queue, task):
+        """Stores a schedule as the holder of the queue's key could, and returns the option that selects the queue."""
+        self.cluster.zkq("queue", "create", queue)
+        text = json.dumps({"schedules": {"s": {"at": "@yearly", "json": json.dumps({"argv": ["true"], **task})}}})
+        done = self.cluster.zkq("cron", "apply", "-Q" + queue, "-", text=text)
+        self.assertEqual(done.returncode, 0, done.stderr)
+        return "-Q" + queue
+
+    def test_downloads(self):
+        """Only the command line permits protected files, wherever the pattern comes from."""
+        line = json.dumps({"argv": ["sh", "-c", PLANT], "return": ["."], "script_returns": 0})
+        single, staged = ("---\n" + json.dumps(form) for form in (
+            {"shell": PLANT, "return": "."}, {"stages": {"a": {"shell": PLANT, "return": "."}}}))
+        task = self.new_client().submit("-w", "--return=.", "--shell", PLANT)
+        everything = sorted(PROTECTED + HARMLESS + list(LINKS))
+        for arguments, text, code in ((["run", "--file=-"], line, 125), (["run", "--file=-"], single, 125),
+                                      (["run", "--file=-"], staged, 125), (["get", task], "", 1)):
+            for options in [[], ["--trust-file"]] + [["--return=."]] * (arguments[0] == "run"):
+                with self.subTest(arguments=arguments, text=text[:20], options=options):
+                    client = self.new_client()
+                    done = client.zkq(*arguments, *options, text=text, code=0 if options else code)
+                    self.assertEqual(list_files(client.directory), everything if options else HARMLESS)
+                    self.assertEqual("--trust-file" in done.stderr, not options)
+
+    def test_members_have_their_own_directories(self):
+        client, elsewhere = self.new_client(), self.new_client()
+        job = client.submit("-w", "--array=1", "--return=.", "--shell", PLANT)
+        os.symlink(elsewhere.directory, client.path("1"))
+        self.assertIn("--trust-file", client.zkq("get", job, code=74).stderr)
+        self.assertEqual(list_files(elsewhere.directory), [])
+        client.zkq("get", "--directory=new", job, code=1)
+        self.assertEqual(list_files(client.path("new/1")), sorted([".profile", "to-hidden", "out/top", *HARMLESS]))
+
+    def test_local_links(self):
+        client, elsewhere = self.new_client(), self.new_client()
+        elsewhere.write("hard", "old")
+        os.link(elsewhere.path("hard"), client.path("hard"))
+        os.mkdir(client.path(".git"))
+        for name, target in ("out", elsewhere.directory), ("git", ".git"), ("file", elsewhere.path("new")):
+            os.symlink(target, client.path(name))
+        text = "shell: mkdir out git; echo new | tee out/x git/x file hard\nreturn: [out/x, git/x, file, hard]"
+        self.assertIn("--trust-file", client.zkq("run", "--file=-", text=text, code=125).stderr)
+        self.assertEqual((list_files(elsewhere.directory), elsewhere.read("hard"), os.listdir(client.path(".git"))), (["hard"], "old", []))
+        client.zkq("run", "--array=1", "--return=out/{}.txt", "--shell", "mkdir out; touch out/{}.txt")
+        self.assertEqual(list_files(elsewhere.directory), ["1.txt", "hard"])
+
+    def test_checkout_is_sent_and_returned(self):
+        client = self.new_client()
+        for name in ".git/index", ".env":
+            client.write(name, "old")
+        # The task stands in for the user, too, whose git changes its index meanwhile.
+        client.write("p.yaml", "{send: ., return: ., shell: 'cat .env >out; echo mine >%s'}" % client.path(".git/index"))
+        client.zkq("run", "--file=p.yaml")
+        self.assertEqual((client.read("out"), client.read(".git/index")), ("old", "mine\n"))
+        client.zkq("run", "--send=.", "--return=.", "--shell", "echo new >.git/index")
+        client.zkq("get", "last")
+        self.assertEqual(client.read(".git/index"), "new\n")
+
+    def test_forged_download(self):
+        client = self.new_client()
+        task = client.submit("--return=hole", "touch", "hole")
+        result = self.cluster.result(task)
+        for data, message in (sparse_archive(50 << 20, 0, bytes), "--trust-file"), (b"", "No space left"):
+            pathlib.Path("%s/logs/%s/1.files" % (self.worker.state_dir, task)).write_bytes(data)
+            forged = {**result, "files_bytes": len(data) or 1 << 50, "files_sha256": hashlib.sha256(data).hexdigest()}
+            self.cluster.client.set(self.cluster.result_path(task), json.dumps(forged).encode())
+            self.assertIn(message, client.zkq("get", task, code=74).stderr)
+            self.assertEqual(list_files(client.directory), [])
+
+    def test_export_leaves_out_git(self):
+        queue = self.set_schedule("git", {"files_base64": archive(*((name, tarfile.REGTYPE, b"x") for name in PROTECTED + HARMLESS))})
+        client, elsewhere = self.new_client(), self.new_client()
+        self.assertIn("--trust-file", client.zkq("cron", "export", queue, "s.yaml", code=1).stderr)
+        self.assertEqual(list_files(client.path("s")), [".profile"] + HARMLESS)
+        for name in "s", "s.yaml":
+            linked = self.new_client()
+            os.symlink(elsewhere.path("." if name == "s" else "new"), linked.path(name))
+            self.assertIn("--trust-file", linked.zkq("cron", "export", "--force", queue, "s.yaml", code=74).stderr)
+        self.assertEqual(list_files(elsewhere.directory), [])
+
+    def test_round_trip_with_trust(self):
+        client = self.new_client()
+        for name in ".git/config", ".env":
+            client.write(name, "x")
+        client.zkq("queue", "create", "trusted")
+        client.zkq("cron", "set", "-Qtrusted", "s", "--at=@yearly", "--send=.", "--return=.cache", "true")
+        client.zkq("cron", "export", "-Qtrusted", "--trust-file", "../export/")
+        client.zkq("cron", "apply", "--dry-run", "../export/schedules.yaml")
+
+    def test_schedules_read_nothing_outside(self):
+        client = self.new_client()
+        client.write("../outside.sh", "#!/bin/sh\n#ZKQ --name s3cret\n")
+        client.write("../p.yaml", "shell: echo s3cret")
+        queue = self.set_schedule("reader", {"argv": ["./../../outside.sh"], "script": True, "files_base64": archive(("x", tarfile.REGTYPE, b""))})
+        done = client.zkq("cron", "export", queue, "s.yaml", code=66)
+        self.assertNotIn("s3cret", client.read("s.yaml") + done.stderr)
+        client.write("s.yaml", "schedules: {s: {at: '@yearly', file: ../p.yaml}}")
+        self.assertIn("--trust-file", client.zkq("cron", "apply", "--dry-run", queue, "s.yaml", code=65).stderr)
+        self.assertIn("s3cret", client.zkq("cron", "apply", "--dry-run", "--trust-file", queue, "s.yaml", code=1).stdout)
+
+    def test_retry_reads_nothing_outside(self):
+        client = self.new_client()
+        client.write("../p.yaml", "shell: 'false'")
+        client.zkq("run", "--file=../p.yaml", code=1)
+        os.utime(client.path("../p.yaml"), (0, 1 << 32))
+        client.zkq("retry", "--dry-run", "last")
+        client.write("p.yaml", "{shell: 'false', send: ../p.yaml}")
+        self.assertIn("--trust-file", client.zkq("retry", "--file=p.yaml", "last", code=65).stderr)
+
+    def test_bombs_in_schedules(self):
+        deep = archive(*(("%d/" % i + "d/" * 1500, tarfile.DIRTYPE, "") for i in range(100)))
+        for number, (files, code) in enumerate(((base64.b64encode(sparse_archive(100 << 30, 0)).decode(), 74), (deep, 74),
+                                                (base64.b64encode(sparse_archive(1, 100 << 30)).decode(), 0))):
+            queue, client = self.set_schedule("bomb%d" % number, {"files_base64": files}), self.new_client()
+            client.write("s.yaml", "schedules: {s: {at: '@yearly', command: 'true'}}")
+            done = client.zkq("cron", "apply", "--dry-run", queue, "s.yaml", code=1, env={"TMPDIR": "/nonexistent"})
+            self.assertIn("would be changed", done.stdout)
+            client.zkq("cron", "export", queue, "out/", code=code)
+            self.assertLess(sum(path.lstat().st_size for path in pathlib.Path(client.directory).rglob("*")), 1 << 20)
+
+    def test_free_space(self):
+        conditions.require_mounts()
+        for number, (option, entries) in enumerate((("size=1m", [("small", b"x"), ("large", bytes(2 << 20))]),
+                                                    ("nr_inodes=50", [(str(i), b"") for i in range(100)]))):
+            files = archive(*((name, tarfile.REGTYPE, data) for name, data in entries))
+            queue, client = self.set_schedule("full%d" % number, {"files_base64": files}), self.new_client()
+            subprocess.run(["mount", "-t", "tmpfs", "-o", option, "tmpfs", client.directory], check=True)
+            self.addCleanup(subprocess.run, ["umount", client.directory], check=True)
+            self.assertIn("No space left", client.zkq("cron", "export", "--trust-file", queue, ".", code=74).stderr)
+            self.assertEqual(list_files(client.directory), [])
