@@ -221,6 +221,39 @@ def test_download_writes_only_requested_files(client, tmp_path):
     assert not (tmp_path / "new").exists()
 
 
+def test_download_protects_hidden_files(client, tmp_path):
+    protected = [".profile", "a/.git/config", "b/.GIT", "top"]
+    submitted = client.run("mkdir -p a/.git b; touch .profile a/.git/config a/.rc b/.GIT; ln -s . top", shell=True, returns=".")
+    task = client.task(submitted.id)
+    with pytest.raises(zkq.Invalid, match="trust=True"):
+        task.download(tmp_path)
+    assert sorted(str(path.relative_to(tmp_path)) for path in tmp_path.rglob("*")) == ["a", "a/.rc", "b"]
+    (tmp_path / "linked/.git").mkdir(parents=True)
+    (tmp_path / "linked/a").symlink_to(".git")
+    with pytest.raises(zkq.Invalid, match="trust=True"):
+        task.download(tmp_path / "linked")
+    assert not os.listdir(tmp_path / "linked/.git")
+    for paths in submitted.download(tmp_path / "own"), task.download(tmp_path / "trusted", trust=True):
+        assert len(paths) == len(protected) + 1
+    assert task.download(tmp_path / "own") == [tmp_path / "own/a/.rc"]  # the others are unchanged
+
+
+def test_download_refuses_sparse_files(tmp_path):
+    subprocess.run("truncate -s 1G hole && tar -Scf archive hole && rm hole", shell=True, cwd=tmp_path, check=True)
+    with open(tmp_path / "archive", "rb") as file, pytest.raises(zkq.Invalid, match="sparse"):
+        zkq._archive.extract(file, tmp_path, {"return": ["."]}, replace=True, trusted=True)
+
+
+def test_send_follows_only_named_links(client, tmp_path, monkeypatch):
+    (tmp_path / "work").mkdir()
+    (tmp_path / "secret").write_text("named")
+    (tmp_path / "work/link").symlink_to("../secret")
+    monkeypatch.chdir(tmp_path / "work")
+    with pytest.raises(zkq.Invalid, match="leads outside"):
+        client.submit(["true"], send=".")
+    assert client.run(["cat", "link"], send=[".", "link"]).output() == b"named"
+
+
 def test_map(client, tmp_path):
     job = client.map("printf %s {}", ["a b", b"\xff", tmp_path, 7], shell=True, max_running=2).wait(check=True)
     assert (job.size, job.counts["done"]) == (4, 4)

@@ -171,14 +171,17 @@ class Task:
         return files
 
     @operation
-    async def download(self, directory: str | os.PathLike[str] = ".") -> list[Path]:
+    async def download(self, directory: str | os.PathLike[str] = ".", *, trust: bool = False) -> list[Path]:
         """Like files(), but write them below a directory, replacing files of the same name, and return their paths.
 
         A task that has not succeeded replaces no file: the others are written, and Conflict is raised.
+        Hidden files at the top of the directory, and files in a .git, require trust, unless this object comes from the
+        call that gave the option "returns". Without it, the others are written, and Invalid is raised.
         """
         async with self._fetch_archive() as file:
             spec = self.info.get("return_spec", {}) if self._returns is None else {"return": self._returns}
-            paths, kept = _archive.extract(file, Path(directory), spec, replace=self.ok)
+            trusted = trust or self._returns is not None
+            paths, kept = _archive.extract(file, Path(directory), spec, replace=self.ok, trusted=trusted)
         if kept:
             message = f"task {self.id} did not succeed, so it has not replaced {', '.join(map(str, kept))}"
             hint = "use files(), or download to another directory"
@@ -197,6 +200,7 @@ class Task:
         if "files_bytes" not in self.info or not self.ended:
             await self.wait.aio()
         with tempfile.TemporaryFile() as file:
+            _archive.check_room(file.fileno(), 0, self.info.get("files_bytes", 0))
             await repeat(self._client, f"download the files of task {self.id}", lambda: self._save_archive(file))
             file.seek(0)
             yield file

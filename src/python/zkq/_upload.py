@@ -56,6 +56,8 @@ class Files:
         self._script, self._digest = script, 0
         self._entries: dict[str, _Entry] = {}
         self._roots = {_archive.name_of(path, directory): path for path in paths}
+        # As in src/base/confine.h, the root directory permits nothing.
+        self._permitted = {os.path.realpath(path) for path in [directory, *paths]} - {"/"}
         self._external = {name for name, path in self._roots.items()
                           if os.path.abspath(path) != os.path.abspath(os.path.join(directory, name))}
         self._parents = {str(parent) for name in [*self._roots, *contents] for parent in PurePosixPath(name).parents}
@@ -85,6 +87,10 @@ class Files:
             self._add(name, _Entry(stat.S_IFLNK, path))
             return
         status = os.stat(path)
+        real = PurePosixPath(os.path.realpath(path)) if os.path.islink(path) else None
+        if real and self._permitted.isdisjoint(map(str, [real, *real.parents])):
+            raise Invalid(f"send: the symbolic link {path} leads outside the current directory and the sent paths; "
+                          "to follow it, add it to send")
         kind = stat.S_IFMT(status.st_mode)
         if kind not in (stat.S_IFREG, stat.S_IFDIR):
             raise Invalid(f"send: {path} is neither a regular file nor a directory")
