@@ -217,7 +217,8 @@ static const struct field history_fields[] = { LIST(rec_history, "steps", steps,
 
 static const struct field root_fields[] = { FIELD(rec_root, "format", format, .required = true, .always = true),
 	FIELD(rec_root, "cluster", cluster), FIELD(rec_root, "fence", fence, .most = INT64_MAX / 2),
-	OWN(write_keys, read_keys), FIELD(rec_root, "closing", closing), END };
+	OWN(write_keys, read_keys), FIELD(rec_root, "closing", closing), TIME(rec_root, "restored", restored_ms),
+	SECONDS(rec_root, "hold_off", hold_off_ms), END };
 
 static const struct field tail_fields[] = { FIELD(rec_tail, "tail", tail, .most = UINT32_MAX - 1, .required = true,
 						.always = true),

@@ -449,6 +449,7 @@ const struct field report_fields[] = { SECONDS(rec_report, "lost_after", lost_af
 	FIELD(rec_report, "draining", draining, .always = true), FIELD(rec_report, "uploading", uploading),
 	FIELD(rec_report, "disk_full", disk_full), FIELD(rec_report, "unhealthy_reason", unhealthy_reason),
 	FIELD(rec_report, "keys", keys), FIELD(rec_report, "initial", initial),
+	FIELD(rec_report, "found_restore", found_restore, .most = INT64_MAX / 2),
 	LIST(rec_report, "streaks", streaks, streak_count, streak_fields, .most = STREAKS_MAX,
 	    .phrase = "must be an array of at most 32 objects"),
 	OWN(write_succeeded, read_succeeded), OWN(write_taken, read_taken), OBJECT("load", load_fields),

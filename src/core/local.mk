@@ -17,6 +17,7 @@ libcore_a_SOURCES = \
 	%D%/leader/end_task.c \
 	%D%/leader/fence.c %D%/leader/fence.h \
 	%D%/leader/history.c %D%/leader/history.h \
+	%D%/leader/hold_off.c %D%/leader/hold_off.h \
 	%D%/leader/hook.c \
 	%D%/leader/inbox.c \
 	%D%/leader/job.c %D%/leader/job.h \
@@ -59,6 +60,7 @@ libcore_a_SOURCES = \
 	%D%/model/plan.c %D%/model/plan.h \
 	%D%/model/problem.c %D%/model/problem.h %D%/model/problem_type.c \
 	%D%/model/record.c %D%/model/record.h \
+	%D%/model/restore_check.c %D%/model/restore_check.h \
 	%D%/model/retry.c %D%/model/retry.h \
 	%D%/model/start_rule.c %D%/model/start_rule.h \
 	%D%/model/task_end.c %D%/model/task_end.h \

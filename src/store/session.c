@@ -12,6 +12,7 @@
 
 #include "base/exit_codes.h"
 #include "base/log.h"
+#include "core/model/restore_check.h"
 #include "core/util/alloc.h"
 #include "io/listener.h"
 #include "io/random.h"
@@ -40,6 +41,7 @@ struct session {
 	bool awaits_tree;          /* the tree was missing, and has not been readable since */
 	int64_t expiry_ms;         /* while disconnected: when the session may expire; otherwise NEVER */
 	unsigned keys_generation;
+	int64_t restored_ms;              /* as in struct rec_root */
 	char keys_digest[TRUST_MAC_SIZE]; /* of the access keys under which the tokens were published */
 	char problem[TEXT_SIZE];
 	char warning[TEXT_SIZE]; /* the last one, which is not repeated */
@@ -247,6 +249,11 @@ run_pass(struct session *session)
 		return postpone(session,
 		    "the tree is missing or incomplete: run 'zkq admin init', and start a dispatcher");
 	}
+	if (session->started && root->record.root.restored_ms > session->restored_ms) {
+		log_warning("store: " RESTORE_MESSAGE);
+		tokens_revoke(&session->tokens); /* the tree may have earlier tokens of this session */
+	}
+	session->restored_ms = root->record.root.restored_ms;
 	error = check_identity(session, root->record.root.cluster ? root->record.root.cluster : "", store);
 	if (error == ZKQ_OK)
 		error = announce(session, own);

@@ -220,6 +220,7 @@ acl_load_keys(struct keys *keys, const struct rec_root *root, const char *auth)
 	acl_free_keys(keys);
 	keys->format = root->format;
 	keys->closing = root->closing;
+	keys->restored_ms = root->restored_ms;
 	keys->list =
 	    arena_alloc(&keys->arena, (size_t)(root->key_count + root->limited_count + 1) * sizeof *keys->list);
 	for (int i = 0; i < root->key_count; i++)

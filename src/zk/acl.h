@@ -31,6 +31,7 @@ struct keys {
 	bool open;  /* if count is 0: the root grants all permissions to world:anyone, and new znodes do too */
 	struct access_key *list; /* the admin keys come first; keys with the same name are sorted newest first */
 	bool closing;            /* "zkq admin secure" is in progress, so the tree still counts as unprotected */
+	int64_t restored_ms;     /* as in struct rec_root */
 	int64_t root_czxid;
 	int32_t root_acl_version;
 	struct arena arena;

@@ -36,6 +36,8 @@ struct session {
 	const struct keys *keys; /* access keys for the ACLs of new znodes */
 	const char *root;        /* path of the znode that lists the access keys, or NULL */
 	atomic_int changes;      /* number of watch events for root */
+	atomic_int connects;     /* number of connections that the library has established */
+	int known_connects;      /* the same when the owner last handled a new connection */
 };
 
 #define SEQUENCE_DIGITS 10
@@ -366,16 +368,14 @@ on_event(zhandle_t *handle, int type, int state, const char *path, void *context
 		 * reconnect fails. Clear the recorded cause.
 		 */
 		atomic_store(&connect_failure, FAILURE_NONE);
+		atomic_fetch_add(&session->connects, state == ZOO_CONNECTED_STATE);
 		post_state(session, handle, state);
 		return;
 	}
 	if (!path || !watch_kind_of(type, &kind))
 		return;
-	if (session->root && strcmp(path, session->root) == 0) {
+	if (session->root && strcmp(path, session->root) == 0)
 		atomic_fetch_add(&session->changes, 1);
-		mailbox_wake(session->box);
-		return;
-	}
 	size_t len = strlen(path) + 1;
 	struct watch_post *post = xmalloc(sizeof *post + len);
 	post->post.kind = POST_WATCH;
@@ -390,6 +390,7 @@ on_event(zhandle_t *handle, int type, int state, const char *path, void *context
 void
 session_authenticate(struct session *session)
 {
+	session->known_connects = atomic_load(&session->connects);
 	while (*session->auth_due && !is_unrecoverable(session->handle)) {
 		char scheme[16];
 		int len = (int)strcspn(session->auth_due, "\r\n"), begin = (int)strcspn(session->auth_due, ":");
@@ -677,7 +678,8 @@ session_send(struct session *session, struct flight *flight, const struct raw_re
 	flight->post.generation = session->generation;
 	flight->failed_op = -1;
 	flight->session = session;
-	if (is_unrecoverable(handle))
+	/* The library would send the request on its next connection, before the owner has checked for a restore. */
+	if (!session_believes_connected(session) || session->known_connects != atomic_load(&session->connects))
 		return SENT_NO;
 	switch (raw->kind) {
 	case REQ_MULTI:

@@ -93,7 +93,7 @@ struct session *session_open(const char *servers, int timeout_ms, const char *au
     uint64_t generation, const struct sasl_callback *sasl);
 /*
  * Sets the access keys from which the ACLs of new znodes are built (see acl_for()), and the path of the root znode that
- * lists them. Both must stay valid until the session is closed. Watch events for root are not posted but counted; see
+ * lists them. Both must stay valid until the session is closed. Watch events for root are also counted; see
  * session_root_changes(). Must be called before any request is sent.
  */
 void session_set_keys(struct session *session, const char *root, const struct keys *keys);
@@ -115,7 +115,7 @@ void session_close(struct session *session);
 
 enum sent {
 	SENT_YES,
-	SENT_NO,        /* not sent: the session has ended or is not yet established */
+	SENT_NO,        /* not sent: the session has ended or has lost its connection */
 	SENT_TOO_LARGE, /* not sent: with its ACLs, the transaction exceeds what a server accepts */
 	SENT_BROKEN,    /* the library failed midway and may still reference the flight; close the session */
 };
@@ -123,7 +123,7 @@ enum sent {
 enum sent session_send(struct session *session, struct flight *flight, const struct raw_request *raw);
 /* Authenticates the session with additional access keys (one per line). Keys cannot be removed from a session. */
 void session_add_auth(struct session *session, const char *more);
-/* Sends the access keys that the library has not accepted yet. Call this after each connect. */
+/* Sends the access keys that the library has not accepted yet. After a connect, nothing is sent before this call. */
 void session_authenticate(struct session *session);
 /* Returns true if the client library considers itself connected, even if that event has not been delivered yet. */
 bool session_believes_connected(struct session *session);

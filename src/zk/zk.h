@@ -57,7 +57,7 @@ struct zk_conf {
 	/*
 	 * Path of the root znode, whose record lists the access keys for the ACLs of new znodes; NULL = none. Requests
 	 * that create znodes wait until the root has been read in this session, and again after each change to it.
-	 * Watch events for the root are not delivered. If the handle has access keys, all other requests also wait
+	 * If the handle has access keys, all other requests also wait
 	 * until the tree is accepted.
 	 */
 	const char *root;

@@ -536,7 +536,7 @@ link_story(void)
 	add_create(&plan, multi, node_plain(NODE_QUEUES), 0, NULL);
 	execute_effect(&driver, &plan);
 	CHECK(driver.rc == RC_OK && driver.arg == 5);
-	CHECK(driver.events[EV_WATCH] == 1 && driver.watched.kind == NODE_QUEUES); /* the root's are the link's own */
+	CHECK(driver.events[EV_WATCH] == 2 && driver.watched.kind == NODE_QUEUES); /* the handle watches the root */
 	plan_get(&plan, 1, 6, node_plain(NODE_ROOT), REC_ROOT, false);
 	execute_effect(&driver, &plan);
 	CHECK(driver.rc == RC_OK && strcmp(driver.cluster, "k3v9") == 0);

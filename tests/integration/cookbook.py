@@ -492,6 +492,24 @@ class Operations(unittest.TestCase):
             for machine in (node, desk):
                 machine.systemctl("stop", *machine.units)
 
+    @recipe("Restoring ZooKeeper", restorable=True, lost_after_s=stories.LOST_AFTER_S)
+    def test_restore(self, site):
+        """The task needs a worker that is drained, so it does not start before the queue is paused."""
+        node, = site.workers("node07")
+        desk = site.desk
+        desk.output("zkq worker drain node07 && zkq submit --name invoices true")
+        site.ensemble.back_up()
+        desk.output("zkq cancel invoices")
+        site.ensemble.restore()
+        site.ensemble.start()
+        site.until(lambda: "was restored" in node.units["zkq-worker"].log(), "the worker notices")
+        site.run()
+        site.run()
+        desk.output("zkq worker resume node07")
+        site.run()
+        site.run()
+        self.assertEqual(state_of(site, "invoices"), "CANCELLED")
+
 
 # What each row of the table of sbatch options must produce: a regular expression for the output of zkq submit.
 SBATCH = {

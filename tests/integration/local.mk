@@ -100,6 +100,7 @@ EXTRA_DIST += \
 	%D%/recipes.py \
 	%D%/recovery.py \
 	%D%/resources.py \
+	%D%/restore.py \
 	%D%/retries.py \
 	%D%/rolling.py \
 	%D%/run \

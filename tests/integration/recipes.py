@@ -49,12 +49,12 @@ def displays_of(title):
             for before, text in re.findall(r"(?ms)(.*?)^\.Bd -literal[^\n]*\n(.*?)^\.Ed\n", section[1])]
 
 
-def recipe(title):
-    """Decorator: the test gets a Site for the recipe with this title, and must use all its displays."""
+def recipe(title, **options):
+    """Decorator: the test gets a Site for the recipe with this title, and must use all its displays. options: of Cluster."""
     def decorate(test):
         @functools.wraps(test)
         def run(self):
-            with Site(title) as site:
+            with Site(title, **options) as site:
                 test(self, site)
                 self.assertEqual([text for _, text in site.displays], [], "these displays were not run")
         return run
@@ -187,8 +187,8 @@ class Site(Cluster, samples.Transcript):
 
     replacements maps further text of the page to what the test uses instead, such as a free port."""
 
-    def __init__(self, title):
-        super().__init__()
+    def __init__(self, title, **options):
+        super().__init__(**options)
         self.title, self.displays = title, displays_of(title)
         self.machines, self.replacements, self.names = {}, {}, {}
         self.srv = self.folder + "/srv"

@@ -219,14 +219,15 @@ class Cluster:
     log_level = "debug"     # of the daemons
 
     def __init__(self, servers=1, session_s=None, lost_after_s=None, tick_ms=TICK_MS, ensemble=None, root=ROOT,
-                 folder=None, own_server=False, short_timeouts=False, java_options=()):
+                 folder=None, own_server=False, short_timeouts=False, java_options=(), restorable=False):
         """By default the cluster lives under a new chroot on the runner's shared server.
 
         own_server: start a private server, which the test may kill, pause, reconfigure or inspect. Several servers or
         another tick_ms imply it. ensemble: use this running ensemble, which outlives the cluster. root: the root of the
         tree. folder: create this directory and keep it afterwards. short_timeouts: use SESSION_S and LOST_AFTER_S. A
         test that only waits for a dispatcher's session to expire passes session_s=SESSION_S instead; session_s applies
-        to workers only together with lost_after_s or short_timeouts. java_options: for a private server."""
+        to workers only together with lost_after_s or short_timeouts. java_options: for a private server.
+        restorable: a private server is a quorum of one, so that sessions survive ensemble.restore()."""
         self.keep = folder is not None
         self.folder = folder or tempfile.mkdtemp(prefix="zkq-test-")
         os.makedirs(self.folder + "/sanitizer")
@@ -234,13 +235,15 @@ class Cluster:
         self.worker_session_s = self.session_s if short_timeouts or lost_after_s else DEFAULT_SESSION_S
         self.lost_after_s = lost_after_s or (LOST_AFTER_S if short_timeouts else DEFAULT_LOST_AFTER_S)
         self.root = root
-        if ensemble is None and OPTIONS.create_chroot and not own_server and (servers, tick_ms) == (1, TICK_MS):
+        if ensemble is None and OPTIONS.create_chroot and not (own_server or restorable) and (servers, tick_ms) == (1, TICK_MS):
             ensemble = OPTIONS.create_chroot()
         self.owns_ensemble = ensemble is None
         # A slow fsync on a busy disk could expire a short session. Killing a server does not lose unsynced data.
         properties = [] if OPTIONS.all else [zkserver.NO_FSYNC]
         properties += java_options
         self.ensemble = ensemble or zkserver.Ensemble(servers, tick_ms, folder=self.folder + "/zk", properties=properties)
+        if restorable:
+            self.ensemble.always_quorum = True
         self.daemons = []
         self.objects = backends.Bucket() if backends.BUCKET else backends.Directory(self.folder + "/store")
         self.client = None

@@ -222,6 +222,7 @@ class Ensemble:
     """A private ensemble. Use as a context manager, or call start() and stop()."""
     init_limit, sync_limit = 20, 4      # in ticks
     chroot = ""
+    always_quorum = False               # a single server also begins a new epoch at each start
     four_letter_words = "srvr,mntr,ruok,cons,wchs,dump"
 
     def __init__(self, servers=1, tick_ms=500, folder=None, max_session_ms=600000, heap="256m",
@@ -298,7 +299,8 @@ class Ensemble:
                  "%sPort=%d" % (kind, server.port), "%sPortAddress=%s" % (kind, server.address), "maxClientCnxns=%d" % self.max_connections,
                  "maxSessionTimeout=%d" % self.max_session_ms, "admin.enableServer=false",
                  "4lw.commands.whitelist=" + self.four_letter_words, "autopurge.purgeInterval=0", *server.settings]
-        if len(self.servers) > 1:
+        if len(self.servers) > 1 or self.always_quorum:
+            lines += ["standaloneEnabled=false"] * self.always_quorum
             lines += ["server.%d=%s:%d:%d" % (peer.number, peer.address, *self.peer_ports(server, peer))
                       for peer in self.servers]
         path = os.path.join(server.folder, "zoo.cfg")
@@ -383,6 +385,23 @@ class Ensemble:
         """Kills every server; the data stays for start()."""
         for server in self.servers:
             self.kill_server(server)
+
+    def back_up(self):
+        """Copies the data of all servers, as it is at one moment."""
+        with self.stable_logs() as directories:
+            for server, directory in zip(self.servers, directories):
+                shutil.copytree(directory, self.backup_of(server))
+
+    def backup_of(self, server):
+        return "%s/backup-%d" % (self.folder, server.number)
+
+    def restore(self):
+        """Kills every server, and puts back the data of back_up() for start(). Returns the directories with the old data."""
+        self.halt()
+        lost = [shutil.move(server.data, "%s/lost-%d" % (self.folder, server.number)) for server in self.servers]
+        for server in self.servers:
+            shutil.move(self.backup_of(server), server.data)
+        return lost
 
     def stop(self):
         """Kills every server and removes the data, unless the folder was given by the caller."""

@@ -2,6 +2,7 @@
 /* A simulated process (an actor): its lifecycle, clocks and steps, and the faults that can affect it. */
 #include "cluster_parts.h"
 #include "codec/json.h"
+#include "core/model/restore_check.h"
 #include "needs.h"
 #include "requester.h"
 
@@ -228,6 +229,7 @@ carry_out(struct actor *actor)
 				if (cluster->quiet)
 					invariant_break(cluster->invariant, "%s: %s", actor->name, effect->note.text);
 			}
+			cluster->restores += strstr(effect->note.text, RESTORE_MESSAGE) != NULL;
 			cluster_say(cluster, "%s: note: %s", actor->name, effect->note.text);
 			break;
 		case FX_EXIT:

@@ -293,6 +293,8 @@ judge(struct chaos *chaos, bool drained, struct chaos_result *result)
 	for (int i = 0; i < cluster->actor_count; i++)
 		if (actor_kind(cluster->actors[i]) == ACTOR_SUBMITTER)
 			user_check(cluster->actors[i]);
+	if (cluster->restores && !cluster->reached.counts[REACHED_RESTORE])
+		invariant_break(cluster->invariant, "a daemon reports a restore, and there was none");
 	result->failed_us = cluster->agenda.now_us;
 	if (cluster_broken(cluster)) {
 		result->failed = true;

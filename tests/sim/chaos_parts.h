@@ -23,6 +23,13 @@ struct chaos {
 	struct rng strike_rng;
 	uint64_t strikes;
 	uint64_t losses;
+	enum {
+		RESTORE_NONE,
+		RESTORE_COPIED,
+		RESTORE_UNRECORDED /* no other fault begins; see fault.c */
+	} restore;
+	uint64_t absent;     /* bits: the actors that were not connected at the last restore */
+	int64_t restored_ms; /* the time that the restored root records */
 	bool slow;
 	struct ensemble_conf fast; /* as it was before the ensemble became slow */
 	uint64_t tasks, looks;

@@ -7,6 +7,7 @@
 #include <string.h>
 
 #include "codec/hash.h"
+#include "codec/json.h"
 #include "codec/path.h"
 
 uint32_t sim_segment_size = 500;
@@ -165,6 +166,8 @@ cluster_free(struct cluster *cluster)
 	trace_free(cluster);
 	doubt_free(cluster);
 	invariant_free(cluster->invariant);
+	invariant_free(cluster->backup.invariant);
+	ensemble_copy_free(cluster->backup.ensemble);
 	ensemble_free(cluster->ensemble);
 	agenda_free(&cluster->agenda);
 	free(cluster->alive);
@@ -211,6 +214,49 @@ cluster_leader(struct cluster *cluster)
 			return cluster->actors[i];
 	}
 	return NULL;
+}
+
+/* ---- restores ---- */
+
+void
+cluster_back_up(struct cluster *cluster)
+{
+	cluster_say(cluster, "ZooKeeper's data is copied");
+	ensemble_copy_free(cluster->backup.ensemble);
+	invariant_free(cluster->backup.invariant);
+	cluster->backup.ensemble = ensemble_copy(cluster->ensemble);
+	cluster->backup.invariant = invariant_copy(cluster->invariant);
+}
+
+void
+cluster_restore(struct cluster *cluster, int64_t until_us, bool standalone)
+{
+	cluster_fault(cluster, "ZooKeeper's data is restored%s", standalone ? " on a standalone server" : "");
+	reached(cluster, REACHED_RESTORE);
+	ensemble_restore(cluster->ensemble, cluster->backup.ensemble, until_us, standalone);
+	cluster->invariant = invariant_restore(cluster->invariant, cluster->backup.invariant);
+	for (int i = 0; i < cluster->actor_count; i++)
+		if (cluster->actors[i]->user) {
+			actor_kill(cluster->actors[i]);
+			user_forget_tasks(cluster->actors[i]->user);
+			actor_start(cluster->actors[i]);
+		}
+}
+
+struct rec_root
+cluster_root(const struct cluster *cluster)
+{
+	const struct znode *root = tree_find(ensemble_tree(cluster->ensemble), SIM_ROOT);
+	struct rec_root times = { 0 };
+	struct arena arena = { 0 };
+	struct record record;
+	const char *why;
+
+	if (root && root->blob && record_decode(&arena, REC_ROOT, root->blob->data, root->blob->len, &record, &why))
+		times =
+		    (struct rec_root){ .restored_ms = record.root.restored_ms, .hold_off_ms = record.root.hold_off_ms };
+	arena_free(&arena);
+	return times;
 }
 
 /* ---- what is left ---- */

@@ -101,6 +101,11 @@ struct cluster {
 	uint64_t faults;
 	struct reached reached;
 	struct doubt *doubts; /* submits without a reply */
+	struct {
+		struct ensemble_copy *ensemble;
+		struct invariant *invariant;
+	} backup;          /* NULL before cluster_back_up() */
+	uint64_t restores; /* how often a daemon has logged a restore */
 };
 
 void cluster_conf_default(struct cluster_conf *conf, uint64_t seed);
@@ -167,6 +172,13 @@ void actor_reboot(struct actor *actor);
  * once. From now on nobody may end by itself who was not told to; those who were, start again when they have ended.
  */
 void cluster_heal(struct cluster *cluster);
+
+/* Takes a copy of ZooKeeper's data, in place of the last one. */
+void cluster_back_up(struct cluster *cluster);
+/* Restores it; see ensemble_restore(). The submitters are restarted, and their users forget their tasks. */
+void cluster_restore(struct cluster *cluster, int64_t until_us, bool standalone);
+/* Returns restored_ms and hold_off_ms of the root. */
+struct rec_root cluster_root(const struct cluster *cluster);
 
 /* ---- users ---- */
 
@@ -318,6 +330,7 @@ struct user *user_new(struct cluster *cluster, struct actor *actor);
 void user_free(struct user *user);
 void user_answer(struct user *user, const struct answer *answer);
 void user_forget(struct user *user);
+void user_forget_tasks(struct user *user);
 int user_open(const struct user *user);
 struct user *actor_user(struct actor *actor);
 struct cluster *actor_cluster(struct actor *actor);

@@ -161,6 +161,118 @@ ensemble_heal(struct ensemble *ensemble)
 		outage_over(ensemble, NULL, ensemble->down_generation);
 }
 
+/* ---- restores ---- */
+
+#define GIVE_UP_TIMEOUTS 10 /* as in src/zk/zk.c */
+
+struct ensemble_copy {
+	struct tree tree;
+	int64_t zxid;
+	int64_t last_session;
+	bool alive[]; /* by session id minus FIRST_SESSION */
+};
+
+static void
+copy_znode(struct tree *to, struct znode *parent, const struct znode *from)
+{
+	struct znode *node = parent ? tree_create(to, parent, from->path, from->blob, 0, 0, 0) : tree_find(to, "/");
+
+	for (const struct znode *child = from->children; child; child = child->next)
+		copy_znode(to, node, child);
+	node->acl = blob_keep(from->acl);
+	node->sequence = from->sequence;
+	node->stat = from->stat;
+}
+
+static void
+copy_tree(struct tree *to, const struct tree *from)
+{
+	tree_clear(to);
+	tree_init(to);
+	copy_znode(to, NULL, tree_find(from, "/"));
+}
+
+struct ensemble_copy *
+ensemble_copy(const struct ensemble *ensemble)
+{
+	struct ensemble_copy *copy = sim_need(calloc(1, sizeof *copy + (size_t)ensemble->last_session + 1));
+
+	copy_tree(&copy->tree, &ensemble->tree);
+	copy->zxid = ensemble->zxid;
+	copy->last_session = ensemble->last_session;
+	for (int i = 0; i < 256; i++)
+		for (const struct session *session = ensemble->sessions[i]; session; session = session->next)
+			copy->alive[session->id - FIRST_SESSION] = session->alive;
+	return copy;
+}
+
+void
+ensemble_copy_free(struct ensemble_copy *copy)
+{
+	if (copy)
+		tree_clear(&copy->tree);
+	free(copy);
+}
+
+static void
+find_owners(struct ensemble *ensemble, struct znode *node)
+{
+	struct session *session = ensemble->sessions[node->stat.owner % 256];
+
+	while (session && session->id != node->stat.owner)
+		session = session->next;
+	if (session) {
+		node->prev_owned = session->owned_last;
+		*(session->owned_last ? &session->owned_last->next_owned : &session->owned) = node;
+		session->owned_last = node;
+	}
+	for (struct znode *child = node->children; child; child = child->next)
+		find_owners(ensemble, child);
+}
+
+static void
+give_up(void *context, void *object, uint64_t arg)
+{
+	const struct ensemble *ensemble = context;
+	struct client *client = object;
+
+	(void)arg;
+	if (client->last_zxid <= ensemble->zxid)
+		return;
+	client->last_zxid = 0;
+	if (client->session)
+		client->session->orphan = true;
+}
+
+void
+ensemble_restore(struct ensemble *ensemble, const struct ensemble_copy *copy, int64_t until_us, bool standalone)
+{
+	ensemble->down = false;
+	ensemble_outage(ensemble, until_us);
+	for (int i = 1; i < ensemble->conf.servers; i++) {
+		ensemble->servers[i].stalled = false;
+		server_apply(ensemble, &ensemble->servers[i], (uint64_t)ensemble->zxid);
+		copy_tree(&ensemble->servers[i].tree, &copy->tree);
+	}
+	copy_tree(&ensemble->tree, &copy->tree);
+	ensemble->zxid = standalone || copy->zxid > ensemble->zxid ? copy->zxid : ensemble->zxid;
+	for (int i = 0; i < ensemble->conf.servers; i++)
+		ensemble->servers[i].applied = ensemble->zxid;
+	for (int i = 0; i < 256; i++)
+		for (struct session *session = ensemble->sessions[i]; session; session = session->next) {
+			const int64_t index = session->id - FIRST_SESSION;
+
+			session->alive = index <= copy->last_session && copy->alive[index];
+			session->conn = NULL;
+			session->owned = session->owned_last = NULL;
+			session->generation++;
+		}
+	find_owners(ensemble, tree_find(&ensemble->tree, "/"));
+	for (struct client *client = ensemble->clients; client; client = client->next)
+		agenda_at(ensemble->agenda, until_us + GIVE_UP_TIMEOUTS * INT64_C(1000) * client->timeout_ms, give_up,
+		    ensemble, client, 0);
+}
+
 /* ---- life ---- */
 
 struct ensemble *

@@ -186,4 +186,15 @@ void ensemble_heal(struct ensemble *ensemble);
 /* No server answers until then; all connections break. Sessions get their full timeout again afterwards. */
 void ensemble_outage(struct ensemble *ensemble, int64_t until_us);
 
+/* A copy of the servers' data: the tree, the sessions and the zxid. */
+struct ensemble_copy;
+
+struct ensemble_copy *ensemble_copy(const struct ensemble *ensemble);
+void ensemble_copy_free(struct ensemble_copy *copy);
+/*
+ * An outage after which the servers have the data of the copy. A quorum continues with higher zxids. A standalone
+ * server repeats them, and refuses a client that has seen a higher one, until it catches up or the client gives up.
+ */
+void ensemble_restore(struct ensemble *ensemble, const struct ensemble_copy *copy, int64_t until_us, bool standalone);
+
 #endif

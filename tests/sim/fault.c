@@ -278,9 +278,90 @@ late_return(struct chaos *chaos, struct rng *rng)
 	    (uint64_t)pause_us);
 }
 
+/* ---- restores ---- */
+
+/*
+ * The guarantees need a daemon that ran through the restore, and do not cover a daemon that cannot notice it and acts
+ * before it is recorded. A restore therefore happens only while the daemons run and the leader is connected. Until it
+ * is recorded, no fault begins, and daemons that were cut off stay so.
+ */
+#define RECORD_POLL_US (SECOND_US / 10)
+#define RECORD_TIMEOUTS 15 /* a restore that has lost nothing is never recorded */
+
+static bool
+is_daemon(const struct actor *actor)
+{
+	return actor_kind(actor) == ACTOR_DISPATCHER || actor_kind(actor) == ACTOR_WORKER;
+}
+
+static void
+await_record(void *context, void *object, uint64_t until_us)
+{
+	struct chaos *chaos = context;
+	struct cluster *cluster = chaos->cluster;
+
+	(void)object;
+	if (cluster_root(cluster).restored_ms != chaos->restored_ms || now_us(chaos) >= (int64_t)until_us) {
+		chaos->restore = RESTORE_NONE;
+		return;
+	}
+	for (int i = 0; i < cluster->actor_count; i++)
+		if (chaos->absent >> i & 1 && actor_up(cluster->actors[i]))
+			client_silence(actor_client(cluster->actors[i]), now_us(chaos) + 2 * RECORD_POLL_US);
+	agenda_at(&cluster->agenda, now_us(chaos) + RECORD_POLL_US, await_record, chaos, NULL, until_us);
+}
+
+static void
+restore_due(void *context, void *object, uint64_t arg)
+{
+	struct chaos *chaos = context;
+	struct cluster *cluster = chaos->cluster;
+	const struct actor *leader = cluster_leader(cluster);
+	struct rng rng = rng_of(chaos->conf->seed, 'r', arg);
+	const int64_t until_us = now_us(chaos) + span(&rng, SECOND_US / 4, 60 * SECOND_US);
+	const int64_t end_us = until_us + RECORD_TIMEOUTS * INT64_C(1000) * cluster->conf.session_timeout_ms;
+	bool possible = !cluster->healed && leader && client_knows_all(actor_client(leader));
+
+	(void)object;
+	chaos->absent = 0;
+	for (int i = 0; i < cluster->actor_count && possible; i++) {
+		const struct actor *actor = cluster->actors[i];
+
+		possible = !is_daemon(actor) || actor_up(actor);
+		if (possible && is_daemon(actor) && actor != leader && !client_knows_all(actor_client(actor)))
+			chaos->absent |= UINT64_C(1) << i;
+	}
+	if (!possible) {
+		if (!cluster->healed)
+			agenda_at(&cluster->agenda, now_us(chaos) + SECOND_US / 3, restore_due, chaos, NULL, arg);
+		return;
+	}
+	cluster_restore(cluster, until_us, odds(&rng, 30));
+	chaos->restore = RESTORE_UNRECORDED;
+	chaos->restored_ms = cluster_root(cluster).restored_ms;
+	await_record(chaos, NULL, (uint64_t)end_us);
+}
+
+/* Sometimes the previous copy is restored once more. The checks of calls to libzkq do not expect restores. */
+static void
+plan_restore(struct chaos *chaos, struct rng *rng)
+{
+	struct cluster *cluster = chaos->cluster;
+
+	if (chaos->restore != RESTORE_NONE || chaos->library || !cluster_leader(cluster))
+		return;
+	if (!cluster->backup.ensemble || odds(rng, 70))
+		cluster_back_up(cluster);
+	chaos->restore = RESTORE_COPIED;
+	agenda_at(&cluster->agenda, now_us(chaos) + span(rng, 10000, 120 * SECOND_US), restore_due, chaos, NULL,
+	    rng_next(rng));
+}
+
 void
 fault_do(struct chaos *chaos, struct rng *rng, enum fault fault)
 {
+	if (chaos->restore == RESTORE_UNRECORDED)
+		return;
 	switch (fault) {
 	case FAULT_CUT:
 	case FAULT_SILENCE:
@@ -328,6 +409,9 @@ fault_do(struct chaos *chaos, struct rng *rng, enum fault fault)
 	case FAULT_BY_HAND:
 		person_delete_ephemeral(chaos->cluster, rng);
 		break;
+	case FAULT_RESTORE:
+		plan_restore(chaos, rng);
+		break;
 	case FAULT_KINDS:
 		break;
 	}
@@ -338,7 +422,7 @@ fault_strike(struct chaos *chaos, struct rng *rng, struct actor *actor)
 {
 	struct cluster *cluster = chaos->cluster;
 
-	if (!actor_up(actor))
+	if (!actor_up(actor) || chaos->restore == RESTORE_UNRECORDED)
 		return;
 	switch (pick(rng, 0, 7)) {
 	case 0:

@@ -65,6 +65,7 @@ struct itask {
 	char znode[PATH_BUFFER];           /* the znode that claims it together with others, or "" */
 	bool unclaimed_now, unclaimed_own; /* in this transaction its claim went away; by its own worker */
 	struct fence fence;
+	struct fence lost_fence; /* the highest one that was issued before the last restore */
 	struct tries tries;
 	int retries;            /* that it asks for */
 	bool started_claim;     /* an attempt of the present claim has started */
@@ -140,7 +141,8 @@ struct invariant {
 	int class_count;
 	bool jumped; /* the servers' clock has, once */
 	bool fifo;
-	bool forced; /* the last mark of a queue to be deleted was one with force */
+	bool restored; /* ZooKeeper has been, once */
+	bool forced;   /* the last mark of a queue to be deleted was one with force */
 	struct fifo_debt *debts;
 	int debt_head, debt_count, debt_room;
 	const struct itask *keys[KEYS];
@@ -695,6 +697,17 @@ check_pinned(struct invariant *invariant, const struct itask *task, const struct
 			    other->name);
 }
 
+/* Limits and dependencies are checked against the tree, so an attempt that it has forgotten would evade them. */
+static void
+check_forgotten_attempts(struct invariant *invariant, const char *path)
+{
+	for (const struct itask *task = invariant->tasks; task; task = task->hh.next)
+		if (task->running_exclusive && task->lost_fence.leader && !task->by_hand &&
+		    strcmp(task->running_claim, task->claim) != 0)
+			invariant_break(invariant, "claim %s is made while %s runs, which a restore has removed", path,
+			    task->running_claim);
+}
+
 static void
 claim_created(struct invariant *invariant, struct itask *task, const struct node *node, const char *path,
     int64_t time_ms, bool from_dispatcher)
@@ -702,13 +715,16 @@ claim_created(struct invariant *invariant, struct itask *task, const struct node
 	char key[KEY_MAX];
 	struct folder *folder;
 
+	if (invariant->restored)
+		check_forgotten_attempts(invariant, path);
 	task->claims++;
 	task->claimed_now = true;
 	invariant->counts.claims++;
 	snprintf(task->claim, sizeof task->claim, "%s", path);
 	if (!from_dispatcher)
 		invariant_break(invariant, "claim %s is made, and not by a leader", path);
-	if (fence_cmp(node->fence, task->fence) <= 0)
+	if (fence_cmp(node->fence, task->fence) <= 0 ||
+	    (!invariant->jumped && fence_cmp(node->fence, task->lost_fence) <= 0))
 		invariant_break(invariant, "the fence of task %s does not grow: %s", task->key, path);
 	task->fence = node->fence;
 	check_pinned(invariant, task, node, path);
@@ -1821,6 +1837,16 @@ invariant_txn(struct invariant *invariant, const struct txn *txn, bool from_disp
 		look_at_fifo(invariant, txn->time_ms);
 }
 
+/* A worker that has not noticed a restore yet may use such a claim until its lease ends. */
+static bool
+is_forgotten(const struct invariant *invariant, const struct itask *task, const struct node *claim)
+{
+	char path[PATH_BUFFER];
+
+	claim_name(invariant, claim, path);
+	return fence_cmp(claim->fence, task->lost_fence) <= 0 && (!task->claims || strcmp(task->claim, path) != 0);
+}
+
 /* An exclusive attempt begins to make progress. verb: "starts" or "resumes". */
 static void
 run_exclusive(struct invariant *invariant, struct itask *task, const struct node *claim, const char *verb)
@@ -1832,7 +1858,8 @@ run_exclusive(struct invariant *invariant, struct itask *task, const struct node
 		invariant_break(invariant, "two copies of %s run at once: %s and %s", task->key, task->running_claim,
 		    path);
 	strcpy(task->running_claim, path);
-	if ((!task->claims || strcmp(task->claim, path) != 0) && !task->by_hand)
+	if ((!task->claims || strcmp(task->claim, path) != 0) && !task->by_hand &&
+	    !is_forgotten(invariant, task, claim))
 		invariant_break(invariant, "%s %s, but its claim is gone", path, verb);
 }
 
@@ -1847,11 +1874,13 @@ invariant_started(struct invariant *invariant, const struct node *claim, bool ex
 		    claim->task.token);
 		return 0;
 	}
-	task->starts++;
 	task->running++;
-	task->started_claim = true;
-	if (claim->run > task->ran)
-		task->ran = claim->run;
+	if (!is_forgotten(invariant, task, claim)) {
+		task->starts++;
+		task->started_claim = true;
+		if (claim->run > task->ran)
+			task->ran = claim->run;
+	}
 	if (is_treated(invariant, claim->task.class_hash, TREAT_ONCE) && task->starts > 1)
 		invariant_break(invariant, "task %s is at most once and starts again", task->key);
 	if (exclusive)
@@ -1877,7 +1906,7 @@ invariant_text(struct invariant *invariant, const struct node *claim, const char
 	char limit[24];
 
 	limit_of(text, limit);
-	if (task && strcmp(limit, task->limit) != 0)
+	if (task && strcmp(limit, task->limit) != 0 && !is_forgotten(invariant, task, claim))
 		invariant_break(invariant, "task %s starts with the time limit '%s', not '%s'", task->key, limit,
 		    task->limit);
 	if (task && strstr(text, "\"job_files\":true") && !strstr(text, "\"job_shared\":{\""))
@@ -1934,6 +1963,99 @@ invariant_excused(struct invariant *invariant, const struct node *claim)
 
 	if (task)
 		not_exclusive(invariant, task, claim);
+}
+
+/* ---- restores ---- */
+
+static void *
+duplicate(const void *from, size_t size)
+{
+	return memcpy(need(malloc(size + 1)), from ? from : "", size);
+}
+
+static struct itask *
+task_in(const struct invariant *invariant, const struct itask *like)
+{
+	return like ? task_find(invariant, like->queue, like->seg, like->name.token) : NULL;
+}
+
+static void
+copy_tasks(struct invariant *copy, const struct invariant *from)
+{
+	for (const struct itask *old = from->tasks; old; old = old->hh.next) {
+		struct itask *task = duplicate(old, sizeof *old);
+
+		for (struct wait **wait = &task->waits; *wait; wait = &(*wait)->next)
+			*wait = duplicate(*wait, sizeof **wait);
+		HASH_ADD_STR(copy->tasks, key, task);
+		if (task->serial)
+			HASH_ADD(hh_serial, copy->by_serial, serial, sizeof task->serial, task);
+	}
+	for (const struct ijob *old = from->jobs; old; old = old->hh.next) {
+		struct ijob *job = duplicate(old, sizeof *old);
+
+		job->entry = task_in(copy, old->entry);
+		job->members = task_in(copy, old->members);
+		HASH_ADD(hh, copy->jobs, token, TOKEN_LEN, job);
+	}
+	for (struct itask *task = copy->tasks; task; task = task->hh.next) {
+		task->job = task->job ? job_of(copy, task->job->token) : NULL;
+		task->next_member = task_in(copy, task->next_member);
+	}
+	for (int i = 0; i < KEYS; i++)
+		copy->keys[i] = task_in(copy, from->keys[i]);
+}
+
+struct invariant *
+invariant_copy(const struct invariant *from)
+{
+	struct invariant *copy = duplicate(from, sizeof *from);
+
+	assert(!from->fifo);
+	copy->tasks = copy->by_serial = NULL;
+	copy->folders = NULL;
+	copy->batches = NULL;
+	copy->jobs = NULL;
+	copy->order = NULL;
+	copy->order_count = copy->order_room = 0;
+	copy->broken = NULL;
+	copy_tasks(copy, from);
+	for (const struct folder *old = from->folders; old; old = old->hh.next) {
+		struct folder *folder = duplicate(old, sizeof *old);
+
+		HASH_ADD_STR(copy->folders, key, folder);
+	}
+	for (const struct waiting_batch *old = from->batches; old; old = old->hh.next) {
+		struct waiting_batch *batch = duplicate(old, sizeof *old);
+
+		batch->tasks = duplicate(old->tasks, (size_t)old->count * sizeof *old->tasks);
+		HASH_ADD_STR(copy->batches, key, batch);
+	}
+	return copy;
+}
+
+struct invariant *
+invariant_restore(struct invariant *now, const struct invariant *copy)
+{
+	struct invariant *restored = invariant_copy(copy);
+
+	restored->restored = true;
+	restored->jumped = now->jumped;
+	restored->counts = now->counts;
+	restored->broken = now->broken ? need(strdup(now->broken)) : NULL;
+	restored->broken_kind = now->broken_kind;
+	for (const struct itask *old = now->tasks; old; old = old->hh.next) {
+		const struct node node = node_task(old->queue, old->seg, &old->name);
+		struct itask *task = task_touch(restored, &node);
+
+		task->is_touched = false;
+		task->lost_fence = fence_cmp(old->fence, old->lost_fence) > 0 ? old->fence : old->lost_fence;
+		task->running = old->running;
+		task->running_exclusive = old->running_exclusive;
+		strcpy(task->running_claim, old->running_claim);
+	}
+	invariant_free(now);
+	return restored;
 }
 
 /* How many claims a znode is; those of many tasks that are over count for nothing. */

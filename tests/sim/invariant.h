@@ -25,6 +25,14 @@ void invariant_scan(struct invariant *invariant);
 /* First starts in the order of priority and place are demanded from now on. */
 void invariant_fifo(struct invariant *invariant);
 
+/* Returns a copy of the state, for invariant_restore(). Not possible after invariant_fifo(). */
+struct invariant *invariant_copy(const struct invariant *from);
+/*
+ * ZooKeeper was restored. Frees now, and returns the state of the copy with the attempts that run now. All invariants
+ * then apply to the new history; in addition, no claim may be made while an attempt of the lost history runs.
+ */
+struct invariant *invariant_restore(struct invariant *now, const struct invariant *copy);
+
 /* The worker tells its runner to start it; by the servers' clock. */
 void invariant_begins(struct invariant *invariant, const struct node *claim, int64_t time_ms);
 /* An attempt's process starts. Returns how many of that task run now. */

@@ -59,6 +59,7 @@ reached_phrase(enum reached_kind kind)
 		[REACHED_DEAD_RETRIES] = "dead letter: retries used up",
 		[REACHED_DEAD_CRASHES] = "dead letter: crash limit",
 		[REACHED_DEAD_INVALID] = "dead letter: no task",
+		[REACHED_RESTORE] = "ZooKeeper restored from a copy",
 		[REACHED_RETENTION] = "result or dead letter removed by retention",
 		[REACHED_SEGMENT_DELETED] = "segment deleted",
 		[REACHED_CANCEL_WAITING] = "cancel: waiting",

@@ -146,6 +146,8 @@ void
 story_leave(struct story *story)
 {
 	fine(story);
+	ck_assert_msg(!story->cluster->restores || story->cluster->reached.counts[REACHED_RESTORE],
+	    "a daemon reports a restore, and there was none");
 	story_forget(story);
 	free(story->lines);
 	cluster_free(story->cluster);

@@ -33,6 +33,7 @@ fault_word(enum fault fault)
 		[FAULT_WALL] = "wall",
 		[FAULT_LATE_RETURN] = "late-return",
 		[FAULT_BY_HAND] = "by-hand",
+		[FAULT_RESTORE] = "restore",
 	};
 
 	return words[fault];
@@ -206,8 +207,9 @@ draw_faults(struct swarm *swarm)
 	if (one_in(2))
 		ensemble->lose_request_ppm = (uint32_t)draw(100, 30000);
 	ensemble->late_ppm = one_in(2) ? 0 : 300000;
-	for (int i = 0; i < FAULT_KINDS; i++)
+	for (int i = 0; i < FAULT_RESTORE; i++)
 		swarm->kinds[i] = one_in(3);
+	swarm->kinds[FAULT_RESTORE] = swarm->conf.seed % 5 == 2;
 	if (one_in(3))
 		swarm->strike_ppm = (uint32_t)draw(1000, 40000);
 	swarm->longest_s = one_in(4) ? 600 : one_in(2) ? 5 : 60;

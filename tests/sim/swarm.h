@@ -38,6 +38,7 @@ enum fault {
 	FAULT_WALL,        /* the wall clock of a machine jumps, or that of the servers */
 	FAULT_LATE_RETURN, /* a worker comes back when it is about to be given up */
 	FAULT_BY_HAND,     /* somebody deletes an ephemeral znode */
+	FAULT_RESTORE,     /* ZooKeeper's data is copied, and restored later */
 	FAULT_KINDS
 };
 

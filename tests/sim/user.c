@@ -102,6 +102,12 @@ user_forget(struct user *user)
 }
 
 void
+user_forget_tasks(struct user *user)
+{
+	user->count = 0;
+}
+
+void
 user_free(struct user *user)
 {
 	if (!user)

@@ -8,6 +8,7 @@
 #include "core/limits.h"
 #include "core/model/lease.h"
 #include "core/worker.h"
+#include "core/worker/step.h"
 
 #define LOST_AFTER 30000
 #define SESSION 77
@@ -43,6 +44,17 @@ answer_plain_queue(const struct pending *of)
 	worker_step(worker, &event, plan);
 }
 
+/* Answers that nothing has been restored. The effects join the current plan. */
+static void
+answer_restore_check(const struct pending *of)
+{
+	struct core_event event = reply_to(of, RC_OK);
+
+	event.now_ms = now;
+	event.wall_ms = 1000000 + now;
+	worker_step(worker, &event, plan);
+}
+
 static void
 step(struct core_event *event)
 {
@@ -58,6 +70,8 @@ step(struct core_event *event)
 		const struct pending sent = { plan->effects[i].request, now };
 		if (sent.request.kind == REQ_GET && sent.request.node.kind == NODE_QUEUE && !answers_queue)
 			answer_plain_queue(&sent);
+		else if (sent.request.tag == TAG_RESTORE)
+			answer_restore_check(&sent);
 		else
 			pending[pending_count++] = sent;
 	}

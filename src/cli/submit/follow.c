@@ -368,7 +368,12 @@ follow_end(int error, json_t *reply)
 		put_string(json_object_get(reply, "error"), "message", "cannot reach ZooKeeper");
 	put_string(json_object_get(reply, "error"), "id", id);
 	cli_report(reply);
-	cli_message("the %s continues; to wait for it: zkq wait %s", state.noun, id);
+	if (error == ZKQ_ENOENT)
+		cli_message("the %s was accepted, but its queue may have been deleted, or ZooKeeper restored from an "
+			    "older copy; see zkq status",
+		    state.noun);
+	else
+		cli_message("the %s continues; to wait for it: zkq wait %s", state.noun, id);
 	return EXIT_ZKQ_ERROR;
 }
 

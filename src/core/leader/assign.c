@@ -331,7 +331,7 @@ void
 assign_run(struct dispatcher *d)
 {
 	if ((!d->tree->waiting && !d->tree->moves && !d->tree->bound) || !d->tree->workers_ready || !d->tree->workers ||
-	    !d->rules.fence.number)
+	    !d->rules.fence.number || hold_off_blocks(d))
 		return;
 	for (struct worker *worker = d->tree->workers; worker; worker = worker->hh.next) {
 		if (worker->not_before_ms > d->now_ms)

@@ -62,6 +62,7 @@ on_written(struct dispatcher *d, struct txn *txn, const struct zk_reply *reply)
 	d->rules.candidate_record.writing = false;
 	if (reply->rc == RC_OK) {
 		clock_learn_exact(d->tree, &reply->stat);
+		restore_check_note_own(&d->restore, txn_own_node(d), &reply->stat);
 		return;
 	}
 	if (reply->rc == RC_NOAUTH)
@@ -224,7 +225,7 @@ candidate_record_run(struct dispatcher *d)
 	}
 	struct txn *txn = txn_new(d, "announce", on_written, NULL);
 	if (!d->rules.candidate_record.short_form) {
-		record.candidate.ready = d->tree->ready;
+		record.candidate.ready = d->tree->ready && !d->restore.hold_off_ms;
 		add_leader_facts(d, &record.candidate);
 	}
 	txn_set(txn, txn_own_node(d), ANY_VERSION, &record);

@@ -26,6 +26,7 @@ dispatcher_new(const struct dispatcher_conf *conf)
 	d->tree->worker_rules_size = sizeof(struct worker_rules);
 	d->tree->reads_max = READS_IN_FLIGHT_MAX;
 	d->tree->leader_info = (struct leader_info){ .present = true, .max_rate = conf->max_rate };
+	d->restore.tag = TAG_RESTORE;
 	d->name = xstrdup(conf->name);
 	d->host = xstrdup(conf->host ? conf->host : "");
 	d->boot = xstrdup(conf->boot);
@@ -52,6 +53,7 @@ dispatcher_free(struct dispatcher *d)
 	if (!d)
 		return;
 	leader_stop(d);
+	restore_check_free(&d->restore);
 	free(d->tree);
 	free(d->own_candidate);
 	free(d->predecessor);
@@ -69,6 +71,27 @@ dispatcher_free(struct dispatcher *d)
 	free(d);
 }
 
+/* Lets the dispatcher use a connection once the restore check has passed, and makes it start over after a restore. */
+static void
+on_check_reply(struct dispatcher *d, const struct zk_reply *reply)
+{
+	const bool new_session = d->restore.new_session;
+	const bool read_root = reply->kind == REQ_GET && reply->rc == RC_OK && reply->arg == d->restore.pending;
+	const bool restored = restore_check_reply(&d->restore, reply, d->now_ms);
+
+	if (restored) {
+		plan_note(d->plan, NOTE_WARNING, "dispatcher %s: " RESTORE_MESSAGE, d->name);
+		hold_off_note_leases(d);
+	}
+	/* The root is written before the candidate is replaced, so that the next leader finds the hold-off. */
+	if (read_root)
+		hold_off_write_root(d, reply);
+	if (restored || (d->restore.passed && !d->tree->connected)) {
+		d->tree->connected = true;
+		election_connected(d, new_session || restored);
+	}
+}
+
 static void
 handle_reply(struct dispatcher *d, const struct zk_reply *reply)
 {
@@ -76,7 +99,15 @@ handle_reply(struct dispatcher *d, const struct zk_reply *reply)
 
 	if (reply->rc == RC_OK && reply->kind != REQ_MULTI && reply->kind != REQ_SYNC)
 		clock_learn(d->tree, &reply->stat);
+	if (TAG_KIND(reply->tag) != TAG_RESTORE)
+		restore_check_note_reply(&d->restore, reply);
 	switch (TAG_KIND(reply->tag)) {
+	case TAG_RESTORE:
+		if (reply->kind == REQ_MULTI)
+			hold_off_reply(d, reply);
+		else
+			on_check_reply(d, reply);
+		break;
 	case TAG_ELECTION:
 		if (generation == d->election_turn)
 			election_reply(d, reply);
@@ -108,14 +139,14 @@ dispatcher_step(struct dispatcher *d, const struct core_event *event, struct pla
 	d->wall_ms = d->tree->wall_ms = event->wall_ms;
 	if (d->stopping)
 		return;
+	restore_check_event(&d->restore, event);
 	switch (event->kind) {
 	case EV_CONNECTED:
-		d->tree->connected = true;
+		d->tree->connected = false; /* until on_check_reply() */
 		d->session_id = event->session.id;
 		d->timeout_ms = event->session.timeout_ms;
 		if (event->session.fresh)
 			memcpy(d->uuid, event->session.uuid, sizeof d->uuid);
-		election_connected(d, event->session.fresh);
 		break;
 	case EV_DISCONNECTED:
 		d->tree->connected = false;
@@ -150,4 +181,5 @@ dispatcher_step(struct dispatcher *d, const struct core_event *event, struct pla
 	election_tick(d);
 	if (d->candidacy == CANDIDACY_LEADING)
 		leader_run(d);
+	restore_check_run(&d->restore, plan, d->now_ms);
 }

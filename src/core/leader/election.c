@@ -245,6 +245,7 @@ on_own_read(struct dispatcher *d, const struct zk_reply *reply)
 	assert(d->candidacy == CANDIDACY_OWN && d->own_candidate);
 	if (reply->rc == RC_OK && reply->stat.owner == d->session_id) {
 		d->candidate_ctime_ms = reply->stat.ctime_ms;
+		restore_check_note_own(&d->restore, reply->node, &reply->stat);
 		rank_candidates(d);
 	} else if (reply->rc == RC_OK) {
 		register_candidate(d);

@@ -42,6 +42,7 @@ start_queue_rules(struct dispatcher *d, struct queue *queue)
 void
 leader_stop(struct dispatcher *d)
 {
+	hold_off_note_leases(d);
 	for (struct queue *queue = d->tree->queues; queue; queue = queue->hh.next) {
 		queue_remove_stop_rules(d, queue);
 		queue_remove_end(d, queue);
@@ -148,6 +149,7 @@ leader_run(struct dispatcher *d)
 			run_queue(d, queue);
 		job_run(d);
 		memory_budget_run(d);
+		hold_off_run(d);
 		candidate_record_run(d);
 		checkpoint_run(d);
 		revoke_run(d);

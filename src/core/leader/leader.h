@@ -17,6 +17,7 @@
 #include "core/leader/dependency.h"
 #include "core/leader/fence.h"
 #include "core/leader/history.h"
+#include "core/leader/hold_off.h"
 #include "core/leader/job.h"
 #include "core/leader/memory_budget.h"
 #include "core/leader/migrate.h"
@@ -30,6 +31,7 @@
 #include "core/leader/roster.h"
 #include "core/leader/segment_close.h"
 #include "core/leader/segment_roll.h"
+#include "core/model/restore_check.h"
 #include "core/util/rng.h"
 
 /* retry interval for a znode that cannot be deleted, e.g. for a child that zkq did not create */
@@ -44,6 +46,7 @@ struct rules {
 	struct dependency_rule dependency;
 	struct fence_rule fence;
 	struct history_rule history;
+	struct hold_off_rule hold_off;
 	struct job_rule job;
 	struct memory_budget_rule memory_budget;
 	struct migrate_rule migrate;
@@ -115,6 +118,8 @@ struct dispatcher {
 	int64_t session_id;
 	int32_t timeout_ms;
 	char uuid[UUID_LEN + 1];
+	struct restore_check restore; /* tree->connected is set only once it has passed */
+	int64_t longest_lease_ms;     /* the longest lost_after of the workers when this dispatcher last led */
 	/* The election (election.c, bootstrap.c, predecessor.c): */
 	enum candidacy candidacy;
 	uint32_t election_turn; /* included in request tags, so that replies from an earlier phase are ignored */

@@ -15,6 +15,7 @@ const struct problem_type problem_types[PROBLEM_CODES] = {
 	[PROBLEM_STORE_DOWN] = { "StoreDown", "error", "cluster", "The file ", " is down", SEEN_BY_ALL },
 	[PROBLEM_STORE_FAILING] = { "StoreFailing", "error", "cluster", "The file store at ", " is failing",
 	    SEEN_BY_CLIENTS },
+	[PROBLEM_RESTORED] = { "Restored", "warning", "cluster", "", " was restored from an older copy", SEEN_BY_ALL },
 	[PROBLEM_SERVICE_CRASHING] = { "ServiceCrashing", "error", "task", "Service ", " keeps crashing", SEEN_BY_ALL },
 	[PROBLEM_ALWAYS_FAILS] = { "AlwaysFails", "error", "schedule", "", " keeps failing", SEEN_BY_CLIENTS },
 	[PROBLEM_SCHEDULE_INVALID] = { "ScheduleInvalid", "error", "schedule", "Schedule ", " is invalid",

@@ -437,6 +437,8 @@ bool streak_is_failing(const struct streak *streak);
  */
 struct rec_report {
 	bool initial; /* written by the leader for a worker that has not registered yet (core/leader/admit.c) */
+	/* 1 + rec_root.restored_ms at the time when the worker found a restore that the root did not record; or 0 */
+	int64_t found_restore;
 	/* time from the end of the session until tasks may be reassigned; constant per incarnation */
 	int64_t lost_after_ms;
 	uint32_t r;                /* number of the registration (live-<r>) that wrote the report */
@@ -739,7 +741,9 @@ struct rec_root {
 	 */
 	const char *const *limited;
 	int limited_count;
-	bool closing; /* "zkq admin secure" is in progress; the tree counts as unprotected until it finishes */
+	bool closing;        /* "zkq admin secure" is in progress; the tree counts as unprotected until it finishes */
+	int64_t restored_ms; /* when a dispatcher last noticed a restore of ZooKeeper; 0 = never */
+	int64_t hold_off_ms; /* not 0: the leader must wait at least this long before it assigns tasks */
 };
 
 /* A period during which a time zone deviates from its rule (core/time/zone.h). */

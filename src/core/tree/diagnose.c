@@ -141,6 +141,13 @@ diagnose_daemons(struct problem_list *list, const struct tree *tree)
 		    (struct problem){ .code = PROBLEM_NO_LEADER,
 			.subject = "dispatcher",
 			.effect = "running tasks continue and new ones are accepted, but none starts" });
+	if (tree->restored_ms && tree->restored_ms > list->now_ms - PROBLEM_PERIOD_MS)
+		problem_add(list,
+		    (struct problem){ .code = PROBLEM_RESTORED,
+			.subject = "ZooKeeper",
+			.since_ms = tree->restored_ms,
+			.cause = "tasks that were accepted since the copy are gone, and work since then is repeated",
+			.effect = "review the queues, and revoke again the access keys that were revoked since" });
 	if (!has_workers(tree))
 		problem_add(list,
 		    (struct problem){ .code = PROBLEM_NO_WORKER,

@@ -132,8 +132,9 @@ on_root_seen(struct tree *tree, struct read *read, const struct zk_reply *reply)
 {
 	struct observer *observer = read->owner;
 
-	(void)tree;
 	observer->no_tree = reply->rc == RC_NONODE;
+	if (reply->rc == RC_OK && !reply->bad)
+		tree->restored_ms = reply->record.root.restored_ms;
 }
 
 /* ---- steps ---- */
@@ -161,7 +162,7 @@ observer_start(struct observer *observer)
 
 	observer->started = true;
 	clock_begin(tree, &now);
-	observer->root = read_new(tree, REQ_EXISTS, node_plain(NODE_ROOT), REC_NONE, false, on_root_seen, observer);
+	observer->root = read_new(tree, REQ_GET, node_plain(NODE_ROOT), REC_ROOT, false, on_root_seen, observer);
 	observer->candidates =
 	    read_new(tree, REQ_LIST, node_plain(NODE_CANDIDATES), REC_NONE, false, on_candidates_listed, observer);
 	read_want(tree, observer->root);

@@ -115,10 +115,11 @@ struct tree {
 	const char *abandon_reason; /* if not NULL, why the state is invalid and must be reread in a new session */
 	/* the cause of "abandon_reason" is a permission error, and "abandon_reason" names the denied action */
 	bool refused;
+	int64_t restored_ms; /* as in struct rec_root */
 	/* What is known about the current leader: */
 	struct leader_info {
 		bool present;
-		bool reading; /* the leader is still reading the tree, and assigns nothing */
+		bool reading; /* the leader assigns nothing yet: it is reading the tree, or waits after a restore */
 		int max_rate; /* maximum number of assignments per second; 0 = no limit */
 		/* Facts that the leader has published: worker_excluded(), unreadable_reported() and reservations. */
 		const struct rec_leader_fact *known;
@@ -155,7 +156,8 @@ enum tag_kind {
 	TAG_ELECTION = 1,
 	TAG_READ,
 	TAG_TXN,
-	TAG_LOOK /* a read of an observer */
+	TAG_RESTORE, /* core/model/restore_check.h, and the transaction "restored" */
+	TAG_LOOK     /* a read of an observer */
 };
 #define TAG(kind, generation) ((uint32_t)(kind) | (uint32_t)(generation) << 4)
 #define TAG_KIND(tag) ((tag)&15)

@@ -433,6 +433,7 @@ apply_report(struct tree *tree, struct worker *worker, const struct rec_report *
 	for (int i = 0; i < worker->unstarted_count; i++)
 		worker->unstarted[i] = report->unstarted[i];
 	worker->admitted |= report->initial;
+	worker->found_restore = report->found_restore;
 	worker->low = report->low;
 	worker->returned_total = report->returned_total;
 	worker->lost_after_ms = report->lost_after_ms > 0 ? report->lost_after_ms : LOST_AFTER_MS;

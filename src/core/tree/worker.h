@@ -40,6 +40,7 @@ struct worker {
 	/* From the report: */
 	int32_t version;
 	int64_t lost_after_ms;
+	int64_t found_restore; /* as in struct rec_report */
 	uint32_t r;
 	char only_queue[QUEUE_NAME_MAX + 1]; /* the queue to which its access key is limited; "" = none */
 	uint32_t r_listed;                   /* number of the live znode in the last listing; 0 = none */

@@ -194,7 +194,17 @@ claim_revoked(struct worker *worker, struct claim *claim)
 	/* A running attempt must end first, and a transaction in flight still points to its claims. */
 	assert(claim->state != CLAIM_RUNNING && claim->state != CLAIM_DOOMED && claim->state != CLAIM_LEAVING);
 	worker->total.revoked++;
-	claim_vanished(worker, claim->node.n, claim->node.n);
+	claim_remove_vanished(worker, claim);
+}
+
+void
+claim_remove_vanished(struct worker *worker, struct claim *claim)
+{
+	/* The leader of a restored tree does not know the number, and may use it for another claim. */
+	if (claim->forgotten)
+		worker->listing.wanted = true;
+	else
+		claim_vanished(worker, claim->node.n, claim->node.n);
 	claim_remove(worker, claim);
 }
 

@@ -54,6 +54,7 @@ struct claim {
 	struct node node;
 	enum claim_state state;
 	uint32_t listed_in; /* number of the last listing that contained the claim */
+	bool forgotten;     /* ZooKeeper was restored, and no listing has contained the claim since */
 	int64_t seen_ms;
 	uint32_t passed; /* value of worker.starting.round when failure_streak_may_start() last held the claim back */
 	int64_t started_ms; /* when the attempt started; 0 = not yet, or before the coordinator restarted */
@@ -139,6 +140,8 @@ void claim_set_finish_action(struct worker *worker, struct claim *claim, enum le
 void claim_remove(struct worker *worker, struct claim *claim);
 /* Removes a claim whose znode was deleted by another client, normally the leader. */
 void claim_revoked(struct worker *worker, struct claim *claim);
+/* Removes a claim whose znode is gone, and reports it as returned unless the tree has forgotten it. */
+void claim_remove_vanished(struct worker *worker, struct claim *claim);
 /* Records the claim numbers from..to, whose znodes have disappeared, as returned, for the next report to the leader. */
 void claim_vanished(struct worker *worker, uint64_t from, uint64_t to);
 /* Returns whether the claim's task is a service, which is always restarted; false until the task has been read. */

@@ -41,8 +41,8 @@ handle_missing_claim(struct worker *worker, struct claim *claim)
 {
 	switch (claim->state) {
 	case CLAIM_RUNNING:
-		plan_note(worker->plan, NOTE_WARNING, "task %s: its claim was revoked, stopping it",
-		    claim_id(worker, claim));
+		plan_note(worker->plan, NOTE_WARNING, "task %s: its claim was %s, stopping it", claim_id(worker, claim),
+		    claim->forgotten ? "lost in the restore" : "revoked");
 		/*
 		 * Report the claim as returned only after its processes are gone, because the leader may then assign
 		 * the task again.
@@ -146,6 +146,7 @@ process_znode(struct worker *worker, const struct node *znode)
 		if (!claim || !same_claim(&claim->node, &node))
 			continue;
 		claim->listed_in = worker->listing.sequence;
+		claim->forgotten = false;
 		claim->node.range_size = node.range_size;
 		claim->node.range_index = node.range_index;
 	}
@@ -191,6 +192,35 @@ validate_listing(struct worker *worker, const struct zk_reply *reply)
 	return false;
 }
 
+/*
+ * Returns the restored claims that have no attempt here, because their tasks may have started elsewhere since the copy
+ * was made. A claim that may have run here counts as an attempt that has lost its lease.
+ */
+static void
+finish_reload(struct worker *worker, uint64_t highest)
+{
+	const struct outcome lost = { .state = STATE_LOST,
+		.reason_code = END_LEASE_EXPIRED,
+		.reason = "its end was lost in a restore of ZooKeeper",
+		.started_wall_ms = worker->wall_ms,
+		.ended_wall_ms = worker->wall_ms };
+
+	for (int i = 0; i < worker->claims.count; i++) {
+		struct claim *claim = worker->claims.list[i];
+
+		if (claim->state != CLAIM_SEEN)
+			continue;
+		if (resolved_has(&worker->reload.resolved, claim->node.n)) {
+			claim->adopted = true;
+			claim_keep_outcome(claim, &lost);
+		}
+		claim_set_finish_action(worker, claim, LEAVE_RETURN);
+	}
+	resolved_free(&worker->reload.resolved);
+	worker->claims.highest_n = highest;
+	worker->reload.busy = false;
+}
+
 void
 listing_reply(struct worker *worker, const struct zk_reply *reply)
 {
@@ -220,10 +250,17 @@ listing_reply(struct worker *worker, const struct zk_reply *reply)
 	for (int i = worker->claims.count - 1; i >= 0; i--)
 		if (worker->claims.list[i]->listed_in != worker->listing.sequence)
 			handle_missing_claim(worker, worker->claims.list[i]);
+	if (worker->reload.busy)
+		finish_reload(worker, highest);
 	resolve_gaps(worker, highest);
 	for (int i = worker->claims.count - 1; i >= 0; i--)
 		if (worker->claims.list[i]->orders)
 			order_execute(worker, worker->claims.list[i]);
 	worker->listing.done = true;
 	worker->finish.relist = false;
+	if (worker->listing.withholds_lease) {
+		worker->listing.withholds_lease = false;
+		if (worker->renewal.sent_ms)
+			renew_confirmed(worker, worker->renewal.sent_ms);
+	}
 }

@@ -215,8 +215,7 @@ outcome_ended(struct worker *worker, uint64_t n, const struct outcome *outcome)
 		return;
 	}
 	if (claim->state == CLAIM_DOOMED) {
-		claim_vanished(worker, n, n);
-		claim_remove(worker, claim);
+		claim_remove_vanished(worker, claim);
 		worker->listing.wanted = true;
 		return;
 	}

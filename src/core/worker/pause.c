@@ -41,6 +41,20 @@ confirm_claims(struct worker *worker)
 	return !worker->drain.wanted && !worker->drain.busy;
 }
 
+/*
+ * Returns whether a restore keeps attempts paused. It may have brought back a claim that had been revoked, and the next
+ * attempt may run on a worker that has not noticed the restore yet.
+ */
+static bool
+awaits_hold_off(struct worker *worker)
+{
+	const struct restore_check *check = &worker->restore;
+	const int64_t wait_ms = check->hold_off_ms > worker->lost_after_ms ? check->hold_off_ms : worker->lost_after_ms;
+
+	return restore_check_is_reading(check) ||
+	    ((check->unrecorded || check->hold_off_ms) && !step_due(worker, worker->reload.at_ms + wait_ms));
+}
+
 static void
 thaw_attempt(struct worker *worker, struct claim *claim)
 {
@@ -56,7 +70,7 @@ thaw_attempt(struct worker *worker, struct claim *claim)
 void
 pause_drive(struct worker *worker)
 {
-	if (!worker->claims.any_paused || !confirm_claims(worker))
+	if (!worker->claims.any_paused || awaits_hold_off(worker) || !confirm_claims(worker))
 		return;
 	worker->claims.any_paused = false;
 	for (int i = 0; i < worker->claims.count; i++) {

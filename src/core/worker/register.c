@@ -142,6 +142,7 @@ on_report_missing(struct worker *worker)
 {
 	worker->assignment.exists = false;
 	worker->assignment.r = 0;
+	worker->listing.withholds_lease |= worker->claims.count > 0;
 	finish_resolve_unknown(worker, NULL);
 	/*
 	 * Record all claim numbers seen so far as resolved. The leader continues numbering from the report, so they are
@@ -179,10 +180,10 @@ on_report_read(struct worker *worker, const struct zk_reply *reply)
 	}
 	worker->assignment.r = report->r;
 	report_note_mtime(worker, report->at_wall_ms + report->clock_ahead_ms, reply->stat.mtime_ms, 0);
-	if (!worker->reg.registered_once) {
+	if (!worker->reg.registered_once || worker->reload.busy) {
 		/*
-		 * Resume from the report written before this coordinator process restarted, including its lost_after
-		 * timeout, which must not change within an incarnation.
+		 * Resume from the report that a restore has brought back, or that was written before this coordinator
+		 * process restarted. That includes lost_after, which must not change within an incarnation.
 		 */
 		resolved_load(&worker->resolved, report);
 		if (report->lost_after_ms >= lease_smallest_lost_after())

@@ -56,6 +56,8 @@ renew_confirmed(struct worker *worker, int64_t sent_ms)
 	assert(worker->r > 0);
 	if (sent_ms > worker->renewal.sent_ms)
 		worker->renewal.sent_ms = sent_ms;
+	if (worker->listing.withholds_lease)
+		return;
 	lease_renew(&worker->lease, lease_kill_by(sent_ms, worker->lost_after_ms));
 	if (worker->lease.kill_by_ms == before_ms)
 		return;
@@ -104,7 +106,7 @@ renew_drive(struct worker *worker)
 {
 	int64_t interval = lease_interval(worker->lost_after_ms);
 	int64_t due_ms = renew_due_ms(worker);
-	if (worker->renewal.busy || due_ms == NEVER)
+	if (worker->renewal.busy || due_ms == NEVER || worker->listing.withholds_lease)
 		return;
 	/* A finish transaction that is in flight renews the lease as well. */
 	if (worker->finish.busy && worker->finish.renews_lease && worker->finish.sent_ms + interval > due_ms)

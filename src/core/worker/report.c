@@ -167,6 +167,7 @@ report_write(struct worker *worker, struct rec_report *report, const struct reso
 	*pending = current_values(worker);
 	pending->returned_total = report->returned_total;
 	report->lost_after_ms = worker->lost_after_ms;
+	report->found_restore = worker->restore.unrecorded ? worker->restore.restored_ms + 1 : 0;
 	report->r = worker->r;
 	report->process = worker->runner.process;
 	report->slots = worker->self.slots;

@@ -33,6 +33,7 @@
  */
 #pragma once
 
+#include "core/model/restore_check.h"
 #include "core/util/rng.h"
 #include "core/worker/capacity.h"
 #include "core/worker/claim.h"
@@ -75,8 +76,14 @@ struct worker {
 		uint64_t count;
 	} probe;
 
-	bool connected;
+	bool connected; /* set only once the restore check of the connection has passed */
 	int64_t session;
+	struct restore_check restore;
+	struct {
+		bool busy;                /* from a restore of ZooKeeper until the next listing of the claims */
+		int64_t at_ms;            /* when the last restore was noticed */
+		struct resolved resolved; /* while busy: the claims that may have run since the copy was made */
+	} reload;
 	struct registration reg;
 	struct holder holder;
 	struct {
@@ -95,7 +102,9 @@ struct worker {
 	struct capacity capacity;
 	struct {
 		bool wanted, busy;
-		bool done;         /* a listing has been processed since the current registration */
+		bool done; /* a listing has been processed since the current registration */
+		/* ZooKeeper may have forgotten the claims of running attempts, so the lease waits for a listing. */
+		bool withholds_lease;
 		int64_t at_ms;     /* earliest time for the next listing of the assignment znode */
 		uint32_t sequence; /* sequence number of the last listing */
 		/*

@@ -14,6 +14,7 @@ struct worker;
 /* Request tags, which route a reply to its handler. */
 enum {
 	TAG_SYNC,
+	TAG_RESTORE,
 	TAG_OWN_REPORT,
 	TAG_HOLDER,
 	TAG_HOLDER_REPORT,

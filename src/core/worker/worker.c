@@ -49,6 +49,7 @@ init_worker(struct worker *worker, const struct worker_conf *conf)
 	worker->load.load1 = worker->load.cpu_busy = worker->load.run_queue = -1;
 	worker->report.reported.load.load1 = -1;
 	worker->recovery.wanted = true;
+	worker->restore.tag = TAG_RESTORE;
 	worker->log_tokens.derive = conf->derive_token;
 	worker->batches.decode = conf->decode_batch;
 }
@@ -79,6 +80,8 @@ worker_free(struct worker *worker)
 	capacity_clear(worker);
 	recover_free(worker);
 	resolved_free(&worker->resolved);
+	resolved_free(&worker->reload.resolved);
+	restore_check_free(&worker->restore);
 	arena_free(&worker->holder.arena);
 	register_forget_queues(worker);
 	const char *const strings[] = { worker->name, worker->runner.process.host, worker->runner.process.boot,
@@ -141,7 +144,7 @@ on_hello(struct worker *worker, const struct core_event *event)
 
 		if (!claim)
 			continue; /* the runner listed this claim twice */
-		claim->adopted = true;
+		claim->adopted = worker->listing.withholds_lease = true;
 		claim->in_runner = true;
 		capacity_adopt(worker, claim, held->grant);
 		if (held->ended)
@@ -184,6 +187,15 @@ on_connected(struct worker *worker, const struct core_event *event)
 	if (worker->session && worker->session != event->session.id)
 		on_expired(worker);
 	worker->session = event->session.id;
+	worker->connected = false; /* until use_connection() */
+	/* Without a lease, claims may have been revoked in a history that a restore has undone. */
+	if (worker->claims.count && !renew_holds(worker, true))
+		restore_check_read_root(&worker->restore, 0, false);
+}
+
+static void
+use_connection(struct worker *worker)
+{
 	worker->connected = true;
 	worker->pause_ms = RETRY_MIN_MS;
 	worker->listing.wanted = worker->drain.wanted = true;
@@ -196,11 +208,50 @@ on_connected(struct worker *worker, const struct core_event *event)
 		register_holder_gone(worker);
 }
 
+/* Registers again from the restored report. The next listing compares the claims with the restored ones. */
+static void
+reload(struct worker *worker)
+{
+	const struct resolved *resolved = &worker->resolved;
+
+	plan_note(worker->plan, NOTE_WARNING, "worker %s: " RESTORE_MESSAGE, worker->name);
+	if (worker->reg.state > REG_DONE)
+		return;
+	/* A new coordinator process cannot know which claims its predecessor has run. */
+	resolved_add(&worker->reload.resolved, 1, worker->reg.registered_once ? resolved->low : INT64_MAX);
+	for (int i = 0; i < resolved->count; i++)
+		resolved_add(&worker->reload.resolved, resolved->ranges[i].from, resolved->ranges[i].to);
+	resolved_free(&worker->resolved);
+	worker->claims.highest_n = 0;
+	worker->reload.at_ms = worker->now_ms;
+	worker->reload.busy = worker->listing.withholds_lease = worker->finish.relist = true;
+	for (int i = 0; i < worker->claims.count; i++)
+		worker->claims.list[i]->forgotten = true;
+	register_begin(worker);
+}
+
+static bool
+has_assignment_stat(const struct zk_reply *reply)
+{
+	const uint32_t tag = reply->tag;
+
+	return reply->rc == RC_OK &&
+	    (tag == TAG_OWN_REPORT || tag == TAG_VERIFY || tag == TAG_REGISTER || tag == TAG_LIST || tag == TAG_FINISH);
+}
+
 static void
 on_reply(struct worker *worker, const struct zk_reply *reply)
 {
+	if (has_assignment_stat(reply))
+		restore_check_note_own(&worker->restore, node_assignment(worker->name, worker->inc), &reply->stat);
 	switch (reply->tag) {
 	case TAG_SYNC:
+		break;
+	case TAG_RESTORE:
+		if (restore_check_reply(&worker->restore, reply, worker->now_ms))
+			reload(worker);
+		if (worker->restore.passed && !worker->connected)
+			use_connection(worker);
 		break;
 	case TAG_OWN_REPORT:
 	case TAG_HOLDER:
@@ -340,6 +391,7 @@ worker_step(struct worker *worker, const struct core_event *event, struct plan *
 		return;
 	if (event->kind >= EV_RUNNER_HELLO && event->kind <= EV_RUNNER_PONG)
 		worker->runner.seen_ms = worker->now_ms;
+	restore_check_event(&worker->restore, event);
 	switch (event->kind) {
 	case EV_TICK:
 		break;
@@ -408,6 +460,8 @@ worker_step(struct worker *worker, const struct core_event *event, struct plan *
 		break;
 	}
 	register_repair(worker);
+	if (!worker->exited)
+		restore_check_run(&worker->restore, plan, worker->now_ms);
 	if (!worker->exited && !event->more)
 		drive_all(worker);
 	assert(counts_add_up(&worker->claims));

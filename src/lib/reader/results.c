@@ -103,15 +103,15 @@ free_summaries(struct zkq *handle)
 	free_unused_sets(&handle->summaries, NEVER);
 }
 
-/* The key includes the czxid, because a tree can be replaced by an import. */
+/* The key includes the czxid and the last restore, because an import or a restore can replace results. */
 static struct summary_set *
 use_set(struct scan *scan, const struct zk_reply *listing)
 {
 	struct summary_set *set;
 	char key[sizeof set->key];
 
-	snprintf(key, sizeof key, "%s.%u.%u.%lld", listing->node.queue, listing->node.seg, listing->node.kind,
-	    (long long)listing->stat.czxid);
+	snprintf(key, sizeof key, "%s.%u.%u.%lld.%lld", listing->node.queue, listing->node.seg, listing->node.kind,
+	    (long long)listing->stat.czxid, (long long)zk_keys(link_zk(scan->search->call->handle->link))->restored_ms);
 	HASH_FIND_STR(*scan->sets, key, set);
 	if (!set) {
 		set = xcalloc(1, sizeof *set);

@@ -164,11 +164,8 @@ on_watch(void *actor, enum watch_kind kind, const char *path)
 {
 	struct session *session = session_of(actor);
 
-	if (strcmp(path, session->root) == 0) {
+	if (strcmp(path, session->root) == 0)
 		session->root_changes++;
-		mailbox_wake(session->box);
-		return;
-	}
 	struct watch_post *watch = xmalloc(sizeof *watch + strlen(path) + 1);
 
 	watch->kind = kind;

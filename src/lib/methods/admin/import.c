@@ -446,6 +446,7 @@ finish_root(struct import *import)
 
 	disable_keys(&record.root, import->arena);
 	record.root.closing = false;
+	record.root.restored_ms = record.root.hold_off_ms = 0;
 	ops[1].data = record_encode(import->arena, &record, &ops[1].len);
 	const int error = commit(import, ops, 2);
 	if (error == ZKQ_OK && import->reply.rc != RC_OK)

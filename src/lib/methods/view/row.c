@@ -139,6 +139,9 @@ put_step(json_t *row, const struct problem_list *list, const struct problem *pro
 	case PROBLEM_STORE_FAILING:
 		PUT_COMMAND(row, "journalctl", "-u", "zkq-store");
 		break;
+	case PROBLEM_RESTORED:
+		PUT_COMMAND(row, "man", "zkq-cookbook");
+		break;
 	case PROBLEM_LEADER_CANNOT_READ:
 	case PROBLEM_QUEUE_UNREADABLE:
 		PUT_COMMAND(row, "zkq", "admin", "fsck");
