@@ -1,7 +1,7 @@
 # An example configuration for Prometheus; see MONITORING in zkq-dispatcher(8).
 #
 # List every dispatcher, worker and store of a cluster in one job. A worker serves its metrics on port 9797, and a store
-# on port 9796; a store with TLS needs "scheme: https".
+# on port 9796.
 # A dispatcher needs a fixed address in the section [dispatcher] of zkq.conf, such as "http-address = 0.0.0.0:9798".
 global:
   scrape_interval: 15s

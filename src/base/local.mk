@@ -27,6 +27,7 @@ libbase_a_SOURCES = \
 	%D%/tarball_write.c \
 	%D%/terminal.c %D%/terminal.h \
 	%D%/timestamp.c %D%/timestamp.h \
+	%D%/tls.c %D%/tls.h \
 	%D%/trusted_path.c %D%/trusted_path.h \
 	%D%/words.c %D%/words.h \
 	%D%/wrap.c %D%/wrap.h

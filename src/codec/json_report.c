@@ -171,7 +171,8 @@ const struct field worker_fields[] = { OWN(write_inc, read_inc), PROCESS(rec_wor
 	FIELD(rec_worker, "location", location, .ok = location_ok, .phrase = LOCATION_PHRASE),
 	OWN(write_queues, read_queues), FIELD(rec_worker, "users", users), FIELD(rec_worker, "unserved", unserved),
 	FIELD(rec_worker, "features", features), FIELD(rec_worker, "unenforced", unenforced),
-	FIELD(rec_worker, "log", log), FIELD(rec_worker, "version", version),
+	FIELD(rec_worker, "log", log), FIELD(rec_worker, "pin", pin),
+	FIELD(rec_worker, "occupied_port", occupied_port, .most = UINT16_MAX), FIELD(rec_worker, "version", version),
 	FIELD(rec_worker, "key_queue", key_queue, .ok = queue_name_ok, .phrase = "must be the name of a queue"),
 	SECONDS(rec_worker, "lost_after", lost_after_ms), TIME(rec_worker, "at", at_wall_ms), END };
 

@@ -89,6 +89,8 @@ void worker_set_keys(struct worker *worker, const char *keys);
  * the default. queue is copied.
  */
 void worker_set_key_queue(struct worker *worker, const char *queue);
+/* Sets these members of struct rec_worker. After a change, the next step registers again. pin is copied. */
+void worker_set_server(struct worker *worker, const char *pin, int occupied_port);
 /* Sets the secret for worker_conf.derive_token; the next step publishes the new tokens. secret is copied. */
 void worker_set_log_secret(struct worker *worker, const char *secret);
 void worker_view(const struct worker *worker, struct worker_view *view);

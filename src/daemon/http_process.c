@@ -8,6 +8,7 @@
 
 #include <stdint.h>
 #include <stdlib.h>
+#include <string.h>
 #include <unistd.h>
 
 #include "base/log.h"
@@ -27,7 +28,7 @@ struct http_process {
 	struct timer *timer;
 	int64_t due_ms;    /* scheduled time of the timer, for measuring loop lag */
 	int64_t unread_ms; /* when the oldest unacknowledged snapshot was sent; 0 = none */
-	bool requested;
+	bool requested, awaits_pin;
 	uint64_t dropped, starts;
 	struct histogram lag;
 };
@@ -99,6 +100,11 @@ on_frame(void *context, const char *data, size_t len)
 {
 	struct http_process *process = context;
 
+	if (process->awaits_pin) {
+		process->awaits_pin = false;
+		process->conf.on_pin(process->conf.context, memchr(data, '\0', len) ? data : "");
+		return;
+	}
 	process->unread_ms = 0;
 	process->requested = process->requested || (len > 0 && data[0] == HTTP_PROCESS_REQUEST[0]);
 }
@@ -152,6 +158,7 @@ on_started(void *context, int fd)
 	channel_free(process->channel);
 	process->channel = channel_new(process->base, fd, &callbacks, process);
 	process->starts++;
+	process->awaits_pin = process->conf.on_pin != NULL;
 	process->unread_ms = 0;
 	if (!process->channel)
 		return;

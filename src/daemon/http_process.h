@@ -5,6 +5,7 @@
  * (snapshot.h) on request, and also periodically to verify that it still reads its input.
  *
  * The HTTP process sends two messages: HTTP_PROCESS_ACK acknowledges a snapshot, and HTTP_PROCESS_REQUEST requests one.
+ * If it serves TLS, its first message is instead the pin of its key, with the NUL.
  */
 #pragma once
 
@@ -44,6 +45,8 @@ struct http_process_conf {
 	void (*started)(void *context, struct channel *channel);
 	/* Called when a snapshot is requested, so that other processes can be asked for theirs. May be NULL. */
 	void (*on_request)(void *context);
+	/* Called once after each start, with text that is not validated. NULL = the process does not serve TLS. */
+	void (*on_pin)(void *context, const char *pin);
 };
 
 struct http_process *http_process_new(struct event_base *base, const struct http_process_conf *conf);

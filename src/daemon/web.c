@@ -24,6 +24,7 @@
 #include "daemon/snapshot.h"
 #include "io/channel.h"
 #include "io/clock.h"
+#include "io/connections.h"
 #include "io/http.h"
 #include "io/loop.h"
 #include "io/sandbox.h"
@@ -367,14 +368,17 @@ on_request(void *context, struct http_request *request)
 {
 	struct web *web = context;
 	const char *path = http_path(request);
+	const bool only_status = web->conf.tls && !http_is_encrypted(request);
 
 	for (size_t i = 0; i < PAGES; i++) {
-		if (strcmp(path, pages[i].path) == 0) {
+		if (strcmp(path, pages[i].path) == 0 && (pages[i].sources || !only_status)) {
 			web_serve(web, &pages[i], request);
 			return;
 		}
 	}
-	if (is_other(web, path))
+	if (only_status)
+		http_reply(request, 403, HTTP_NEEDS_TLS "\n");
+	else if (is_other(web, path))
 		web->conf.other(web->conf.context, request);
 	else
 		http_reply(request, 404, "not found; / lists the pages\n");
@@ -385,10 +389,13 @@ on_request(void *context, struct http_request *request)
 struct web *
 web_new(struct event_base *base, int fd, const struct web_conf *conf)
 {
+	const struct http_conf http = { .headers_max = HTTP_HEADERS_MAX,
+		.connections_max = CONNECTIONS_MAX,
+		.tls = conf->tls ? TLS_OPTIONAL : TLS_OFF };
 	struct web *web = xcalloc(1, sizeof *web);
 
 	web->conf = *conf;
-	web->http = http_server_new(base, fd, NULL, on_request, web);
+	web->http = http_server_new(base, fd, &http, on_request, web);
 	web->late = timer_new(base, on_late, web);
 	if (!web->http) {
 		web_free(web);

@@ -35,6 +35,7 @@ struct web_conf {
 	const char *second;      /* name of a second source of snapshots, such as "coordinator"; NULL = none */
 	struct channel *channel; /* to the main process (see http_process.h); NULL = never request snapshots */
 	const char *paths;       /* additional lines for the index page, or NULL */
+	bool tls;                /* serve everything with TLS, and only health and metrics without it */
 	void *context;
 	/* Requests whose path starts with prefix are passed to other(). NULL = no additional paths. */
 	const char *prefix;

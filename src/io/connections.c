@@ -57,6 +57,7 @@ struct connection {
 struct connections {
 	struct evconnlistener *listener;
 	int max;
+	enum tls_mode tls;
 	struct connection *lists[STATES];
 	int in_list[STATES];
 	struct bufferevent *newest;         /* connection accepted in this loop iteration, not yet in a list */
@@ -87,6 +88,7 @@ static void
 forget_connection(struct connections *c, struct connection *connection)
 {
 	unlink_connection(c, connection);
+	tls_buffer_end(connection->fd);
 	if (connection->linger) {
 		event_free(connection->linger);
 		close(connection->fd);
@@ -130,7 +132,7 @@ drop_connection(struct connections *c, struct connection *connection)
 {
 	if (is_connected(connection)) {
 		shutdown(connection->fd, SHUT_RDWR);
-		c->dropped++;
+		c->dropped += connection->state != IDLE || !connection->requests; /* not if it was merely kept open */
 	}
 	forget_connection(c, connection);
 }
@@ -169,6 +171,7 @@ add_connection(struct connections *c, struct bufferevent *buffer)
 	connection->input = input;
 	connection->output = output;
 	connection->inode = stat.st_ino;
+	tls_buffer_start(buffer, c->tls);
 	enter_state(c, connection, IDLE);
 	make_room(c);
 }
@@ -283,11 +286,12 @@ on_sweep(evutil_socket_t fd, short what, void *context)
 }
 
 struct connections *
-connections_new(struct event_base *base, struct evconnlistener *listener, int max)
+connections_new(struct event_base *base, struct evconnlistener *listener, int max, enum tls_mode tls)
 {
 	struct connections *c = xcalloc(1, sizeof *c);
 
 	c->max = max;
+	c->tls = tls;
 	c->listener = listener;
 	c->end_of_turn = xcheck(event_new(base, -1, 0, on_end_of_turn, c));
 	c->listen_again = xcheck(evtimer_new(base, on_listen_again, c));
@@ -415,6 +419,7 @@ connections_linger(struct connections *c, int fd)
 		return;
 	if ((closed = find_connection(c, duplicate)))
 		forget_connection(c, closed);
+	tls_buffer_end(fd);
 	connection->fd = duplicate;
 	connection->input = connection->output = NULL;
 	connection->linger = xcheck(event_new(evconnlistener_get_base(c->listener), duplicate, EV_READ | EV_PERSIST,

@@ -9,6 +9,8 @@
 #include <stddef.h>
 #include <stdint.h>
 
+#include "io/tls_buffer.h"
+
 #define CONNECTIONS_MAX 256 /* connection limit of a daemon, which has few scrapers and log readers */
 #define ACCEPTS_MAX 32      /* accepts per loop iteration, so that established connections are served in between */
 #define WAIT_S 30           /* seconds allowed to receive the headers, from the accept or the previous response */
@@ -25,8 +27,9 @@ struct evconnlistener;
 struct event_base;
 struct http_framing;
 
-/* Limits the connections that listener accepts to max. The listener is borrowed. */
-struct connections *connections_new(struct event_base *base, struct evconnlistener *listener, int max);
+/* Limits the connections that listener accepts to max, and starts their TLS. The listener is borrowed. */
+struct connections *connections_new(struct event_base *base, struct evconnlistener *listener, int max,
+    enum tls_mode tls);
 /* Frees the bookkeeping, but does not close the connections. The event loop must not run afterwards. */
 void connections_free(struct connections *connections);
 /*

@@ -49,10 +49,11 @@ struct http_request {
 	struct evhttp_request *request;
 	struct evkeyvalq query;
 	char *path;
-	int fd;                      /* the socket of the request's connection */
-	int number;                  /* among the requests of its connection, from 1 */
-	bool failed;                 /* a header could not be added, so the response would be wrong */
-	bool aborting;               /* close the connection when the output has been written */
+	int fd;        /* the socket of the request's connection */
+	int number;    /* among the requests of its connection, from 1 */
+	bool failed;   /* a header could not be added, so the response would be wrong */
+	bool aborting; /* close the connection when the output has been written */
+	bool encrypted;
 	bool held;                   /* http_hold() has succeeded */
 	struct http_framing framing; /* continues that of the connection, which may be dropped at any time */
 	const struct http_stream_callbacks *callbacks;
@@ -135,9 +136,7 @@ static struct bufferevent *
 on_connection(struct event_base *base, void *context)
 {
 	struct http_server *server = context;
-	const struct http_conf *conf = &server->conf;
-	struct bufferevent *buffer =
-	    xcheck(conf->new_buffer ? conf->new_buffer(base) : bufferevent_socket_new(base, -1, BEV_OPT_CLOSE_ON_FREE));
+	struct bufferevent *buffer = xcheck(bufferevent_socket_new(base, -1, BEV_OPT_CLOSE_ON_FREE));
 
 	xcheck(evbuffer_add_cb(bufferevent_get_input(buffer), on_input, server));
 	await_head(server, buffer);
@@ -354,6 +353,7 @@ on_request(struct evhttp_request *raw, void *context)
 	request->server = server;
 	request->request = raw;
 	request->fd = fd_of(raw);
+	request->encrypted = tls_buffer_is_active(request->fd);
 	request->number = connections_request_seen(server->connections, request->fd);
 	request->framing = framing ? *framing : (struct http_framing){ .problem = DROPPED };
 	request->body.max = request->body.allowed = HTTP_UNAUTHENTICATED_MAX;
@@ -374,10 +374,8 @@ on_request(struct evhttp_request *raw, void *context)
 struct http_server *
 http_server_new(struct event_base *base, int fd, const struct http_conf *conf, http_handle_fn *handle, void *context)
 {
-	static const struct http_conf preset = { .headers_max = HTTP_HEADERS_MAX, .connections_max = CONNECTIONS_MAX };
 	struct http_server *server = xcalloc(1, sizeof *server);
 
-	conf = conf ? conf : &preset;
 	server->conf = *conf;
 	server->http = xcheck(evhttp_new(base));
 	server->handle = handle;
@@ -388,7 +386,8 @@ http_server_new(struct event_base *base, int fd, const struct http_conf *conf, h
 		http_server_free(server);
 		return NULL;
 	}
-	server->connections = connections_new(base, evhttp_bound_socket_get_listener(bound), conf->connections_max);
+	server->connections =
+	    connections_new(base, evhttp_bound_socket_get_listener(bound), conf->connections_max, conf->tls);
 	evhttp_set_max_headers_size(server->http, (ev_ssize_t)conf->headers_max);
 	evhttp_set_max_body_size(server->http, 0); /* see http_framing.h */
 	evhttp_set_timeout(server->http, HTTP_QUIET_S);
@@ -445,6 +444,12 @@ http_method(const struct http_request *request)
 	default:
 		return "";
 	}
+}
+
+bool
+http_is_encrypted(const struct http_request *request)
+{
+	return request->encrypted;
 }
 
 bool
@@ -643,7 +648,7 @@ on_body_input(struct bufferevent *buffer, void *context)
 
 	consume_input(request);
 	/* libevent reads only 4 kB at a time. If this read fails, so does libevent's next one. */
-	if (wants_input(request) && request->framing.state == FRAMING_DATA && !request->server->conf.new_buffer) {
+	if (wants_input(request) && request->framing.state == FRAMING_DATA && !request->encrypted) {
 		char *next = reserve_data(request);
 		const ssize_t len = recv(request->fd, next, request->framing.remaining, MSG_DONTWAIT);
 

@@ -12,6 +12,8 @@
 #include <stddef.h>
 #include <stdint.h>
 
+#include "io/tls_buffer.h"
+
 /*
  * A daemon's limit for the request line and headers, in bytes: enough for a bearer token and the headers that a browser
  * adds.
@@ -23,8 +25,9 @@
 #define HTTP_QUIET_S 30        /* the longest time without progress while reading a request or writing a response */
 #define HTTP_PIECE_MAX 65536   /* unsent bytes at which a stream should wait for ready(); bounds its memory */
 #define HTTP_REQUESTS_MAX 1000 /* requests per connection, so that no connection lasts forever */
+/* Goes with status 403. */
+#define HTTP_NEEDS_TLS "only /livez, /readyz and /metrics are served without TLS; use https"
 
-struct bufferevent;
 struct event_base;
 struct http_request;
 struct http_server;
@@ -33,8 +36,7 @@ struct http_conf {
 	size_t headers_max;  /* bytes, including the request line */
 	bool accepts_bodies; /* false = accept only GET and HEAD */
 	int connections_max; /* see connections.h */
-	/* Creates the buffer of a connection, without a descriptor and with BEV_OPT_CLOSE_ON_FREE. NULL = plain TCP. */
-	struct bufferevent *(*new_buffer)(struct event_base *base);
+	enum tls_mode tls;
 	/* Returns the JSON body for a request that is refused before the handler, to be freed. NULL = plain text. */
 	char *(*format_error)(int code, const char *why);
 };
@@ -43,8 +45,8 @@ struct http_conf {
 typedef void http_handle_fn(void *context, struct http_request *request);
 
 /*
- * Serves requests on the listening stream socket fd, and takes ownership of it. conf is copied; NULL selects the limits
- * of the daemons. Returns NULL if fd cannot be watched.
+ * Serves requests on the listening stream socket fd, and takes ownership of it. conf is copied. Returns NULL if fd
+ * cannot be watched.
  */
 struct http_server *http_server_new(struct event_base *base, int fd, const struct http_conf *conf,
     http_handle_fn *handle, void *context);
@@ -59,6 +61,8 @@ uint64_t http_server_dropped(const struct http_server *server); /* see connectio
 
 /* Returns "GET" (also for HEAD, whose body is omitted automatically), "POST", "PUT" or "DELETE". */
 const char *http_method(const struct http_request *request);
+/* Returns whether the request has arrived with TLS. */
+bool http_is_encrypted(const struct http_request *request);
 bool http_is_head(const struct http_request *request);
 /* Returns whether the client supports chunked responses, in which a truncated stream is always recognizable. */
 bool http_has_chunks(const struct http_request *request);

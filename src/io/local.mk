@@ -31,6 +31,6 @@ libio_a_SOURCES = \
 	%D%/timer.c %D%/timer.h \
 	%D%/timestamp_writer.c %D%/timestamp_writer.h \
 	%D%/timestamps.c %D%/timestamps.h \
-	%D%/tls.c %D%/tls.h \
+	%D%/tls_buffer.c %D%/tls_buffer.h \
 	%D%/vfork.c %D%/vfork.h \
 	%D%/write_order.c %D%/write_order.h

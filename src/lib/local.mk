@@ -32,6 +32,7 @@ libclient_a_SOURCES = \
 	%D%/handle/method.c %D%/handle/method.h \
 	%D%/handle/open.c \
 	%D%/handle/params.c \
+	%D%/handle/pool.c %D%/handle/pool.h \
 	%D%/handle/requests.c %D%/handle/requests.h \
 	%D%/handle/snapshot.c %D%/handle/snapshot.h \
 	%D%/handle/submission.c %D%/handle/submission.h \
@@ -86,7 +87,6 @@ libclient_a_SOURCES = \
 	%D%/methods/store/http.c %D%/methods/store/http.h \
 	%D%/methods/store/prune.c %D%/methods/store/prune.h \
 	%D%/methods/store/records.c %D%/methods/store/records.h \
-	%D%/methods/store/tls.c %D%/methods/store/tls.h \
 	%D%/methods/task/change.c %D%/methods/task/change.h \
 	%D%/methods/task/dependencies.c %D%/methods/task/dependencies.h \
 	%D%/methods/task/discard.c %D%/methods/task/discard.h \

@@ -340,7 +340,7 @@ send_next(void *context)
 {
 	struct transfer *transfer = context;
 
-	if (transfer->phase != PHASE_NETWORK) /* TLS may report an empty buffer more than once */
+	if (transfer->phase != PHASE_NETWORK) /* an empty buffer may be reported more than once */
 		return;
 	transfer->exchange.len = MIN(transfer->size - transfer->sent, backend.read_size);
 	if (transfer->exchange.len > 0)

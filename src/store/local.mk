@@ -20,6 +20,6 @@ else
 zkq_store_SOURCES += %D%/no_bucket.c
 endif
 zkq_store_CPPFLAGS = $(AM_CPPFLAGS) $(CURL_CFLAGS)
-zkq_store_LDADD = libclient.a $(DAEMON_LIBS) $(CURL_LIBS) $(TLS_LIBS)
+zkq_store_LDADD = libclient.a $(DAEMON_LIBS) $(CURL_LIBS)
 
 EXTRA_DIST += %D%/README

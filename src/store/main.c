@@ -6,7 +6,6 @@
 
 #include <errno.h>
 #include <netinet/in.h>
-#include <netinet/tcp.h>
 #include <signal.h>
 #include <stdlib.h>
 #include <string.h>
@@ -18,13 +17,13 @@
 #include "base/log.h"
 #include "base/notify.h"
 #include "base/output.h"
+#include "base/tls.h"
 #include "base/words.h"
 #include "core/util/alloc.h"
 #include "daemon/options.h"
 #include "daemon/service_manager.h"
 #include "io/listener.h"
 #include "io/loop.h"
-#include "io/tls.h"
 #include "store/cleanup.h"
 #include "store/health.h"
 #include "store/routes.h"
@@ -34,13 +33,15 @@
 #define STORE_CONNECTIONS_MAX 512 /* fits the usual limit of 1,024 open files */
 
 static struct {
-	const char *directory, *bucket, *http_address, *announce_address, *tls_cert, *tls_key;
+	const char *directory, *bucket, *http_address, *announce_address;
 	int64_t session_timeout_ms;
 } settings;
 
 static struct event_base *base;
 static struct zkq *handle; /* owned by the session */
 static struct session *session;
+static char pin[TLS_PIN_SIZE];
+static bool port_taken; /* DEFAULT_PORT was in use */
 static int exit_code;
 
 static const char *
@@ -90,18 +91,6 @@ static const struct option_row store_rows[] = {
 	    .section = "store",
 	    .check = check_announced,
 	    .help = "the address for clients, if it differs because of NAT" },
-	{ .name = "tls-cert",
-	    .argument = "FILE",
-	    .kind = OPTION_TEXT,
-	    .into = &settings.tls_cert,
-	    .section = "store",
-	    .help = "use TLS with this certificate (PEM)" },
-	{ .name = "tls-key",
-	    .argument = "FILE",
-	    .kind = OPTION_TEXT,
-	    .into = &settings.tls_key,
-	    .section = "store",
-	    .help = "the private key of the certificate (PEM)" },
 	{ .name = "session-timeout",
 	    .argument = "TIME",
 	    .kind = OPTION_TIME,
@@ -124,7 +113,7 @@ static const struct options command = {
 	.call = "zkq-store",
 	.usage = "zkq-store [OPTIONS]",
 	.about = "keep the large input, the output and the returned files of tasks",
-	.everyday = "Options: zk directory bucket http-address tls-cert tls-key check-config",
+	.everyday = "Options: zk directory bucket http-address check-config",
 	.examples = "zkq-store --directory=/srv/zkq\n"
 		    "zkq-store --bucket=https://s3.eu-west-1.amazonaws.com/example-zkq",
 	.manual = "zkq-store(8)",
@@ -177,16 +166,6 @@ on_stop(void *context)
 	loop_stop(base);
 }
 
-static bool
-load_certificate(void)
-{
-	const char *why = tls_load(settings.tls_cert, settings.tls_key);
-
-	if (why)
-		log_error("store: %s", why);
-	return !why;
-}
-
 static void
 on_reload(void *context)
 {
@@ -195,8 +174,6 @@ on_reload(void *context)
 	cleanup_request();
 	if (daemon_keys_read("store"))
 		session_reload_keys(session, daemon_options.credential.keys);
-	if (settings.tls_cert && load_certificate())
-		session_set_certificate(session, tls_fingerprint());
 }
 
 /* ---- startup; each function logs its errors ---- */
@@ -230,15 +207,13 @@ static int
 open_listener(void)
 {
 	const char *wanted = settings.http_address ? settings.http_address : find_wildcard(), *why;
-	bool taken;
-	int fd = listener_open_preferring(wanted, DEFAULT_PORT, &taken, &why);
+	int fd = listener_open_preferring(wanted, DEFAULT_PORT, &port_taken, &why);
 
 	if (fd < 0) {
 		log_error("store: cannot listen on %s: %s; choose another address with --http-address", wanted, why);
 		return -1;
 	}
-	setsockopt(fd, IPPROTO_TCP, TCP_NODELAY, &(int){ 1 }, sizeof(int));
-	if (taken)
+	if (port_taken)
 		log_warning("store: port %d is in use; using another one, which a firewall may block", DEFAULT_PORT);
 	return fd;
 }
@@ -255,6 +230,8 @@ open_session(int listener)
 		.kerberos_keytab = daemon_options.kerberos_keytab };
 	const struct session_config config = { .listener = listener,
 		.advertise = settings.announce_address,
+		.pin = pin,
+		.occupied_port = port_taken ? DEFAULT_PORT : 0,
 		.open_ok = daemon_options.open,
 		.location = backend.location,
 		.shared = backend.shared,
@@ -267,8 +244,6 @@ open_session(int listener)
 		return false;
 	}
 	session = session_new(base, handle, &config);
-	if (settings.tls_cert)
-		session_set_certificate(session, tls_fingerprint());
 	return true;
 }
 
@@ -278,7 +253,7 @@ serve(int fd)
 	const struct http_conf conf = { .headers_max = HTTP_HEADERS_MAX,
 		.accepts_bodies = true,
 		.connections_max = STORE_CONNECTIONS_MAX,
-		.new_buffer = settings.tls_cert ? tls_new_buffer : NULL };
+		.tls = TLS_OPTIONAL };
 
 	signal(SIGPIPE, SIG_IGN);
 	signal(SIGXFSZ, SIG_IGN);
@@ -310,26 +285,23 @@ serve(int fd)
 static int
 run_store(int argc, char **argv)
 {
-	const char *problem = NULL;
-
 	loop_defer_signal(SIGHUP);
 	daemon_options.key_name = "store";
 	int code = daemon_options_parse(&command, argc, argv);
 	if (code >= 0 || (code = daemon_options_read(&command, "store", true)) >= 0)
 		return code;
-	if (!settings.tls_cert != !settings.tls_key)
-		problem = "--tls-cert and --tls-key must be used together";
-	else if (settings.directory && settings.bucket)
-		problem = "--directory and --bucket cannot be used together";
-	if (problem) {
-		options_error(&command, "%s", problem);
+	if (settings.directory && settings.bucket) {
+		options_error(&command, "--directory and --bucket cannot be used together");
 		return EXIT_USAGE;
 	}
-	if (settings.tls_cert && !load_certificate())
-		return EXIT_CONFIG;
 	if (daemon_options.check) {
 		daemon_options_print(&command, stdout);
 		return EXIT_OK;
+	}
+	const char *why = tls_generate_key(pin);
+	if (why) {
+		log_error("store: %s", why);
+		return EXIT_SYSTEM;
 	}
 	if (!open_backend())
 		return EXIT_CONFIG;

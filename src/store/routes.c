@@ -48,7 +48,9 @@ routes_on_request(void *context, struct http_request *request)
 	if (health_serve(request))
 		return;
 	struct exchange *exchange = exchange_new(request);
-	if (!route) /* not 404, which a client would take for a missing file */
+	if (!http_is_encrypted(request))
+		exchange_reply(exchange, 403, HTTP_NEEDS_TLS);
+	else if (!route) /* not 404, which a client would take for a missing file */
 		exchange_reply(exchange, 400, "unknown method or path; see zkq-store(8)");
 	else if (!session_is_ready(session))
 		exchange_reply(exchange, 503, "this instance of the store is not connected to ZooKeeper");

@@ -160,6 +160,9 @@ describe_instance(const struct session *session)
 	char keys[TEXT_SIZE], *rest;
 
 	put_string(record, "address", session->tokens.address);
+	put_string(record, "pin", session->config.pin);
+	if (session->config.occupied_port)
+		put_int(record, "occupied_port", session->config.occupied_port);
 	put_format(record, "location", "%s", session->config.location);
 	put_bool(record, "shared", session->config.shared);
 	put_bool(record, "owns_backend", session->owns_backend);
@@ -379,6 +382,7 @@ session_new(struct event_base *base, struct zkq *handle, const struct session_co
 
 	session->config = *config;
 	session->handle = handle;
+	session->tokens.pin = config->pin;
 	choose_name(session->tokens.instance);
 	if (!config->open_ok)
 		zk_set_accept(link_zk(handle->link), ZK_ACCEPT_CLOSED);
@@ -431,16 +435,6 @@ const char *
 session_address(const struct session *session)
 {
 	return session->tokens.address;
-}
-
-void
-session_set_certificate(struct session *session, const char *sha256)
-{
-	if (strcmp(sha256, session->tokens.certificate) == 0)
-		return;
-	snprintf(session->tokens.certificate, sizeof session->tokens.certificate, "%s", sha256);
-	tokens_revoke(&session->tokens);
-	request_pass(session);
 }
 
 void

@@ -19,6 +19,8 @@
 struct session_config {
 	int listener;          /* the listening socket */
 	const char *advertise; /* the numeric HOST:PORT for clients; NULL = that of listener_address() */
+	const char *pin;       /* of the TLS key */
+	int occupied_port;     /* the default port, if it was in use; otherwise 0 */
 	bool open_ok;          /* accept an open tree even with an access key */
 	const char *location;  /* the directory, or the URL of the bucket without credentials */
 	bool shared;           /* the files outlive this machine: a bucket, or a network file system */
@@ -60,8 +62,6 @@ const char *session_name(const struct session *session);
 /* Returns the announced HOST:PORT, once the session is ready. */
 const char *session_address(const struct session *session);
 
-/* Publishes the SHA-256 of the TLS certificate (DER) in hexadecimal. Call it before the loop runs, and on reload. */
-void session_set_certificate(struct session *session, const char *sha256);
 /* Publishes why the backend fails, for "zkq doctor"; NULL = it works. Does nothing if the text is unchanged. */
 void session_set_problem(struct session *session, const char *problem);
 /* Replaces the access keys, one per line, after a reload. */

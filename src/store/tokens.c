@@ -110,7 +110,7 @@ write_tokens(struct pass *pass, struct queue_tokens *entry, const struct zk_repl
 		random_word(entry->bearer[right], BEARER_LEN);
 		put_string(record, "address", tokens->address);
 		put_string(record, "token", entry->bearer[right]);
-		put_string(record, "certificate", tokens->certificate[0] ? tokens->certificate : NULL);
+		put_string(record, "pin", tokens->pin);
 		add_create(pass->plan, multi, node, CREATE_EPHEMERAL, store_record_encode(pass->plan, record));
 	}
 	plan_get(pass->plan, TAG_CONFIRM, (uintptr_t)entry, listing->node, REC_BYTES, true);

@@ -10,8 +10,8 @@
 struct tokens {
 	char instance[WORKER_NAME_MAX + 1];
 	char address[STORE_ADDRESS_SIZE];
-	char certificate[STORE_DIGEST_SIZE]; /* "" = no TLS */
-	struct queue_tokens *queues;         /* a hash, by name */
+	const char *pin;
+	struct queue_tokens *queues; /* a hash, by name */
 };
 
 /* Stops accepting all tokens, including those that are being published. */

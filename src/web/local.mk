@@ -1,4 +1,4 @@
-# zkq web: the web console and the HTTP API. It is a separate program so that zkq need not link OpenSSL.
+# zkq web: the web console and the HTTP API. It is a separate program so that zkq need not link libevent.
 bin_PROGRAMS += zkq-web
 zkq_web_SOURCES = \
 	%D%/access.c %D%/access.h \
@@ -25,7 +25,7 @@ zkq_web_SOURCES = \
 	%D%/tasks.c \
 	%D%/watch.c %D%/watch.h
 zkq_web_CPPFLAGS = $(AM_CPPFLAGS) -DPKGDATADIR='"$(pkgdatadir)"'
-zkq_web_LDADD = libzkq.la libio.a libbase.a $(TLS_LIBS)
+zkq_web_LDADD = libzkq.la libio.a libbase.a
 zkq_web_LINK = $(LIBTOOL_LINK)
 EXTRA_zkq_web_DEPENDENCIES = web-data/stamp
 

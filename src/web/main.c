@@ -25,10 +25,10 @@
 #include "base/log.h"
 #include "base/notify.h"
 #include "base/output.h"
+#include "base/tls.h"
 #include "core/util/alloc.h"
 #include "io/listener.h"
 #include "io/loop.h"
-#include "io/tls.h"
 #include "web/draft.h"
 #include "web/exchange.h"
 #include "web/link_key.h"
@@ -298,7 +298,7 @@ complete_address(void)
 static bool
 load_certificate(void)
 {
-	const char *why = tls_load(settings.tls_cert, settings.tls_key);
+	const char *why = tls_read_key(settings.tls_cert, settings.tls_key);
 
 	if (why)
 		log_error("%s", why);
@@ -390,7 +390,6 @@ tune_listener(int fd)
 	const int on = 1, keepalive_s = KEEPALIVE_S;
 	struct rlimit files;
 
-	setsockopt(fd, IPPROTO_TCP, TCP_NODELAY, &on, sizeof on);
 	setsockopt(fd, SOL_SOCKET, SO_KEEPALIVE, &on, sizeof on);
 	setsockopt(fd, IPPROTO_TCP, TCP_KEEPIDLE, &keepalive_s, sizeof keepalive_s);
 	if (getrlimit(RLIMIT_NOFILE, &files) == 0)
@@ -413,7 +412,7 @@ serve(int fd, const char *key)
 	const struct http_conf conf = { .headers_max = HEADERS_MAX,
 		.accepts_bodies = true,
 		.connections_max = settings.max_connections,
-		.new_buffer = settings.tls_cert ? tls_new_buffer : NULL,
+		.tls = settings.tls_cert ? TLS_REQUIRED : TLS_OFF,
 		.format_error = format_http_error };
 	char address[ADDRESS_SIZE];
 

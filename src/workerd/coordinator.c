@@ -1038,6 +1038,10 @@ handle_message(struct coordinator *c, const struct message *message)
 		if (message->number && message->number == c->token_ping)
 			publish_token(c);
 		return;
+	case MSG_SERVER:
+		if (c->worker)
+			worker_set_server(c->worker, message->server.pin, message->server.occupied_port);
+		return;
 	case MSG_QUEUES:
 		event.kind = EV_QUEUES;
 		event.queues = message->queues;

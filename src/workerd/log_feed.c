@@ -13,6 +13,7 @@
 #include <unistd.h>
 
 #include "base/log.h"
+#include "base/tls.h"
 #include "codec/connect.h"
 #include "core/worker.h"
 #include "daemon/http_process.h"
@@ -33,6 +34,8 @@ static struct runner *runner;
 static char log_token[LOG_TOKEN_MAX + 1]; /* "" = none */
 static struct http_process *feed;
 static char public_address[ADDRESS_SIZE]; /* the address that clients connect to; "" = not known yet */
+static char pin[TLS_PIN_SIZE];            /* the last one that an HTTP process has reported; "" = none */
+static bool starting;                     /* the first HTTP process has neither reported its pin nor ended */
 static int listener = -1;
 static bool port_taken;    /* DEFAULT_PORT was in use */
 static bool listen_failed; /* listening has failed, and is not retried */
@@ -108,6 +111,32 @@ on_started(void *context, struct channel *channel)
 	runner_each_log(runner, log_feed_send, context);
 }
 
+static void
+on_pin(void *context, const char *text)
+{
+	(void)context;
+	snprintf(pin, sizeof pin, "%s", tls_pin_ok(text) ? text : "");
+	starting = false;
+	runner_send_queues(runner);
+}
+
+void
+log_feed_ended(int status)
+{
+	http_process_ended(feed, status);
+	if (starting)
+		on_pin(NULL, "");
+}
+
+bool
+log_feed_describe(void *context, struct message *message)
+{
+	(void)context;
+	message->server.pin = pin[0] ? pin : NULL;
+	message->server.occupied_port = port_taken ? DEFAULT_PORT : 0;
+	return !starting;
+}
+
 /*
  * A worker on the machine of a ZooKeeper server may reach it over loopback, which clients on other machines cannot.
  * Output is then served at an external address on which that server listens. If the server listens on loopback only,
@@ -144,6 +173,7 @@ start_serving(const char *where)
 		listen_failed = true;
 		return;
 	}
+	starting = true;
 	feed = http_process_new(loop,
 	    &(struct http_process_conf){
 		.owner = "runner",
@@ -153,6 +183,7 @@ start_serving(const char *where)
 		.send = send_snapshot,
 		.started = on_started,
 		.on_request = on_request,
+		.on_pin = on_pin,
 	    });
 }
 

@@ -8,6 +8,8 @@
  */
 #pragma once
 
+#include <stdbool.h>
+
 struct event_base;
 struct http_process;
 struct message;
@@ -22,8 +24,12 @@ void log_feed_set_token(const char *token);
 /*
  * Callbacks for struct runner_conf. log_feed_listen() is listen: it starts the HTTP process and returns its address, or
  * NULL. log_feed_send() is log_event and snapshot: it forwards message to the HTTP process.
+ * log_feed_describe() is describe_server.
  */
 const char *log_feed_listen(void *context, const char *address);
 void log_feed_send(void *context, const struct message *message);
+bool log_feed_describe(void *context, struct message *message);
+/* Call this after waitpid() has returned the HTTP process with status. */
+void log_feed_ended(int status);
 /* Returns the HTTP process, or NULL if it has not been started. */
 struct http_process *log_feed_process(void);

@@ -21,6 +21,7 @@
 
 #include "base/exit_codes.h"
 #include "base/log.h"
+#include "base/tls.h"
 #include "codec/path.h"
 #include "core/util/alloc.h"
 #include "daemon/log_response.h"
@@ -492,13 +493,18 @@ log_server_run(const char *state_dir, int fd, int listener)
 	struct web_conf web = {
 		.program = "zkq-worker",
 		.second = "coordinator",
+		.tls = true,
 		.prefix = "/log/",
 		.context = server,
 		.other = on_request,
-		.paths = "/log/...          output of tasks, with a token; see zkq-logs(1)\n",
+		.paths = "/log/...          output of tasks, with TLS and a token; see zkq-logs(1)\n",
 	};
+	char pin[TLS_PIN_SIZE] = "";
 
 	web_confine();
+	const char *why = tls_generate_key(pin);
+	if (why)
+		log_error("HTTP process: cannot serve task output: %s", why);
 	server->state_dir = state_dir;
 	server->logs_fd = -1;
 	/* Open the output directory before dropping privileges, because its path may be accessible only to root. */
@@ -514,6 +520,7 @@ log_server_run(const char *state_dir, int fd, int listener)
 		    "HTTP process: cannot start: out of system resources; check the limits on open files and memory");
 		return EXIT_SYSTEM;
 	}
+	channel_send(web.channel, pin, sizeof pin);
 	server->poll_timer = timer_new(server->base, on_poll, server);
 	server->growth = file_watch_new(server->base, on_grown, server);
 	web_enter_sandbox(true);

@@ -457,6 +457,10 @@ walk_message(struct walk *walk, struct message *message)
 	case MSG_SERVE:
 		walk_string(walk, &message->serve.token);
 		break;
+	case MSG_SERVER:
+		walk_string(walk, &message->server.pin);
+		FIELD(walk, message->server.occupied_port);
+		break;
 	case MSG_SETTINGS:
 		FIELD(walk, message->settings.log_level);
 		FIELD(walk, message->settings.log_format);

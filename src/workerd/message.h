@@ -67,6 +67,7 @@ enum message_kind {
 	MSG_KEEP,  /* keep: how long a queue keeps its results */
 	/* runner to coordinator */
 	MSG_UPLOADING, /* number: uploads_are_advancing(), which is false for a new coordinator */
+	MSG_SERVER,    /* server: the state of the HTTP process; precedes each MSG_QUEUES */
 	MESSAGES
 };
 
@@ -139,6 +140,10 @@ struct message {
 		struct {
 			const char *token; /* the secret for trust_output_token() */
 		} serve;
+		struct {
+			const char *pin; /* these are as in struct rec_worker */
+			int occupied_port;
+		} server;
 		struct {
 			uint32_t source;  /* enum web_source */
 			const char *data; /* the result of snapshot_encode() */

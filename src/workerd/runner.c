@@ -163,11 +163,16 @@ void
 runner_send_queues(struct runner *runner)
 {
 	struct users *users = runner->conf.users;
-	struct message message = { .kind = MSG_QUEUES };
+	struct message message = { .kind = MSG_QUEUES }, server = { .kind = MSG_SERVER };
 	struct arena arena = { 0 };
 
 	if (!users || !(message.queues.names = users_queues(users, &message.queues.unserved, &message.queues.users)))
 		return;
+	if (runner->conf.describe_server) {
+		if (!runner->conf.describe_server(runner->conf.context, &server))
+			return;
+		send_message(runner, &server);
+	}
 	message.queues.features = list_features(&arena, users, message.queues.names);
 	send_message(runner, &message);
 	arena_free(&arena);

@@ -41,6 +41,8 @@ struct runner_conf {
 	 * clients can reach it, or NULL.
 	 */
 	const char *(*listen)(void *context, const char *address);
+	/* Fills in MSG_SERVER. Returns false while the HTTP process is starting for the first time. */
+	bool (*describe_server)(void *context, struct message *message);
 	void (*on_message)(void *context); /* a message from the coordinator has arrived */
 	/* Receives MSG_STOP, MSG_SETTINGS, MSG_SERVE and MSG_STORE from the coordinator. */
 	void (*on_request)(void *context, const struct message *message);
@@ -78,7 +80,10 @@ bool runner_has_attempts(const struct runner *runner);
 void runner_stop(struct runner *runner);
 /* Passes a message on to the coordinator, if there is one. */
 void runner_send(struct runner *runner, const struct message *message);
-/* Sends the list of queues that can be served to the coordinator, unless the user lookup is still pending. */
+/*
+ * Sends MSG_SERVER and the list of queues that can be served, without which the coordinator does not register. Does
+ * nothing while the user lookup or the pin is pending: the output of a task must be readable as soon as it starts.
+ */
 void runner_send_queues(struct runner *runner);
 /* Kills all attempts immediately, and calls finished() with exit_code when they have ended. */
 void runner_abandon(struct runner *runner, int exit_code);

@@ -143,7 +143,7 @@ on_helper_ended(void *context, pid_t pid, int status)
 	else if (pid == worker_health_pid())
 		worker_health_ended(status);
 	else
-		http_process_ended(log_feed_process(), status);
+		log_feed_ended(status);
 	if (leaving && !coordinators_pid())
 		loop_stop(loop);
 }
@@ -370,6 +370,7 @@ open_runner(const char *log_token, const char *scratch_path)
 		.scratch_path = scratch_path,
 		.log_event = log_feed_send,
 		.listen = log_feed_listen,
+		.describe_server = log_feed_describe,
 		.snapshot = log_feed_send,
 		.registers = on_registering,
 		.finished = on_finished,

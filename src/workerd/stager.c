@@ -17,6 +17,7 @@
 #include "base/conf.h"
 #include "base/exit_codes.h"
 #include "base/log.h"
+#include "base/tls.h"
 #include "core/util/alloc.h"
 #include "daemon/options.h"
 #include "io/channel.h"
@@ -177,6 +178,7 @@ stager_run(int fd)
 	/* Each slot of the worker can have a call. */
 	if (getrlimit(RLIMIT_NOFILE, &files) == 0)
 		setrlimit(RLIMIT_NOFILE, &(struct rlimit){ files.rlim_max, files.rlim_max });
+	tls_load_library(); /* its file may be readable only by root; a request reports any error */
 	if (!self_drop_privileges(WORKER_USER, true))
 		log_info("stager: keeps running as root, because it cannot switch to the user " WORKER_USER ": %s",
 		    strerror(errno));

@@ -1,18 +1,16 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Fuzzes the HTTP client that reads task output, with responses from a worker or from an impostor on its port. The
- * first byte determines how the response is split into pieces, which must not change the result.
+ * Fuzzes the HTTP client that reads task output, with responses from a worker. The first
+ * byte determines how the response is split into pieces, which must not change the result.
  */
 #include "config.h"
 
 #include <string.h>
-#include <sys/socket.h>
-#include <unistd.h>
 
 #include "fuzz.h"
 #include "lib/methods/store/http.h"
 
-#define INPUT_MAX 60000 /* what a socket takes at once */
+#define INPUT_MAX 60000
 
 struct got {
 	struct http http;
@@ -30,27 +28,13 @@ take(void *context, const void *data, size_t size)
 	got->len += size;
 }
 
-/* Each piece is read before the next one comes; then the connection ends. */
 static void
 answer(struct got *got, const uint8_t *data, size_t size, size_t piece)
 {
-	int pair[2];
-
-	memset(got, 0, offsetof(struct got, body));
+	got->http = (struct http){ .fd = -1, .state = HTTP_HEADERS };
 	got->len = 0;
-	MUST(socketpair(AF_UNIX, SOCK_STREAM | SOCK_NONBLOCK, 0, pair) == 0);
-	got->http.fd = pair[0];
-	got->http.state = HTTP_HEADERS;
-	for (size_t at = 0; at < size && http_open_now(&got->http); at += piece) {
-		size_t now = size - at < piece ? size - at : piece;
-
-		MUST(send(pair[1], data + at, now, MSG_NOSIGNAL) == (ssize_t)now);
-		http_work(&got->http, take, got);
-	}
-	close(pair[1]);
-	for (int i = 0; i < 3 && http_open_now(&got->http); i++)
-		http_work(&got->http, take, got);
-	MUST(!http_open_now(&got->http) && got->http.fd < 0 && http_events(&got->http) == 0);
+	for (size_t at = 0; at < size && http_open_now(&got->http); at += piece)
+		http_parse(&got->http, (const char *)data + at, size - at < piece ? size - at : piece, take, got);
 }
 
 int
@@ -61,7 +45,7 @@ LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 	if (size < 1 || size > INPUT_MAX)
 		return 0;
 	answer(&whole, data + 1, size - 1, INPUT_MAX);
-	MUST(whole.http.state == HTTP_END || whole.http.state == HTTP_REFUSED || whole.http.state == HTTP_BROKEN);
+	MUST(whole.http.state != HTTP_CLOSED && whole.http.state != HTTP_SENDING);
 	MUST(whole.http.state != HTTP_REFUSED || (whole.http.status != 200 && whole.len == 0));
 	answer(&pieces, data + 1, size - 1, 1 + data[0]);
 	MUST(whole.http.state == pieces.http.state && whole.len == pieces.len);

@@ -39,7 +39,8 @@ def tree(cluster, path="/"):
 class Doctor(unittest.TestCase):
     def none_but(self, items, expected):
         wrong = [item for item in items if item["level"] in ("warning", "error") and item["check"] not in expected]
-        self.assertEqual([item for item in wrong if not re.search(OVERLOAD, item["value"])], [])
+        # The workers of other tests compete for the default port.
+        self.assertEqual([item for item in wrong if not re.search(OVERLOAD, item["value"]) and item["code"] != "PortMoved"], [])
 
     def one(self, items, level, check, text):
         self.assertEqual(len(found(items, level, check, text)), 1, items)

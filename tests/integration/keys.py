@@ -5,7 +5,6 @@ An open tree is closed, and access keys are rotated and revoked.
 """
 import contextlib
 import datetime
-import http.client
 import json
 import os
 import random
@@ -17,6 +16,7 @@ import threading
 import time
 import unittest
 
+import pinned
 import stories
 import zkserver
 from proxy import Forwarder
@@ -184,9 +184,7 @@ class Keys(unittest.TestCase):
 
     @staticmethod
     def accepts(address, token):
-        with contextlib.closing(http.client.HTTPConnection(address, timeout=60)) as connection:
-            connection.request("GET", "/log/default.0.aaaaaaaaaaaa/1/stdout", headers={"Authorization": "Bearer " + token})
-            return {401: False, 404: True}[connection.getresponse().status]
+        return {401: False, 404: True}[pinned.status({"log": address, "token": token}, "/log/default.0.aaaaaaaaaaaa/1/stdout")]
 
     def assert_token_replaced(self, cluster, old):
         address, new = cluster.record(ROOT + "/workers/w1")["log"], self.token(cluster)

@@ -93,6 +93,7 @@ EXTRA_DIST += \
 	%D%/orphans.py \
 	%D%/outage.py \
 	%D%/packages.py \
+	%D%/pinned.py \
 	%D%/placementcheck.py \
 	%D%/priority.py \
 	%D%/problems.py \
@@ -127,6 +128,7 @@ EXTRA_DIST += \
 	%D%/timingcheck.py \
 	%D%/teams.py \
 	%D%/terminal.py \
+	%D%/transport.py \
 	%D%/trust.py \
 	%D%/txnlog.py \
 	%D%/units.py \

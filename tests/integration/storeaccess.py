@@ -6,12 +6,11 @@ import http.server
 import json
 import random
 import signal
-import ssl
 import threading
 
 import backends
+import pinned
 import stories
-from httpaccess import make_certificate
 from proxy import Forwarder
 from storeserver import Client
 from stories import Cluster
@@ -211,16 +210,17 @@ class Identity(TeamCase):
 
 
 class Impostor(http.server.BaseHTTPRequestHandler):
-    """A fake instance. It answers uploads with the next of server.statuses, where None breaks the connection."""
+    """A fake instance. It answers uploads with the next of server.statuses, where None breaks the connection.
+
+    It closes each connection after one response without announcing that, so every idle connection of a client is stale.
+    """
 
     def do_HEAD(self):
-        self.server.requests += 1
         self.reply(200 if self.path in self.server.pieces else 404, self.server.pieces.get(self.path, b""))
 
     do_GET = do_HEAD
 
     def do_PUT(self):
-        self.server.requests += 1
         status = self.server.statuses.pop(0) if self.server.statuses else 200
         if status:
             data = self.rfile.read(int(self.headers["Content-Length"]))
@@ -236,19 +236,17 @@ class Failover(TeamCase):
     def setUp(self):
         self.pieces = {}
 
-    def announce(self, name, statuses=(), certificate=None):
+    def announce(self, name, statuses=()):
         server = http.server.HTTPServer(("127.0.0.1", 0), Impostor)
-        server.statuses, server.requests, server.pieces = list(statuses), 0, self.pieces
-        if certificate:
-            context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
-            context.load_cert_chain(self.cluster.folder + "/cert.pem", self.cluster.folder + "/key.pem")
-            server.socket = context.wrap_socket(server.socket, server_side=True)
+        server.statuses, server.pieces = list(statuses), self.pieces
+        context, pin = pinned.create_server_context(self.cluster.folder)
+        server.socket = context.wrap_socket(server.socket, server_side=True)
         threading.Thread(target=server.serve_forever, args=(0.05,)).start()
         self.addCleanup(server.server_close)
         self.addCleanup(server.shutdown)
         for path in "/zkq/store", "/zkq/queues/default/storekeys":
             self.cluster.client.set(path, b'{"id":"0123456789abcdef"}')
-        record = {"address": "127.0.0.1:%d" % server.server_port, "token": "t", "certificate": certificate}
+        record = {"address": "127.0.0.1:%d" % server.server_port, "token": "t", "pin": pin}
         self.cluster.client.create("/zkq/queues/default/storekeys/%s.input" % name, json.dumps(record).encode(), ephemeral=True)
         return server
 
@@ -268,16 +266,6 @@ class Failover(TeamCase):
             server.statuses = [None] * 1000
             self.announce("b")
             self.send()
-
-    def test_only_the_announced_certificate_gets_the_token(self):
-        with self.begin() as cluster:
-            make_certificate(cluster.folder)
-            wrong = self.announce("a", certificate="0" * 64)
-            self.assertIn("certificate is not the announced one", self.send(code=69))
-            with open(cluster.folder + "/cert.pem", encoding="ascii") as file:
-                self.announce("b", [200, None], hashlib.sha256(ssl.PEM_cert_to_DER_cert(file.read())).hexdigest())
-            self.send()
-            self.assertEqual(wrong.requests, 0)
 
 
 class BeforeTheTree(TeamCase):

@@ -4,9 +4,8 @@ import hashlib
 import json
 import shutil
 import unittest
-import urllib.error
-import urllib.request
 
+import pinned
 import stories
 import teams
 from files import Client
@@ -241,7 +240,4 @@ class WorkerKeys(teams.TeamCase):
             self.assertEqual(merged, "text\n1\n2\n")
             record = cluster.record(self.root + "/queues/render/logkeys/w1.files")
             for path in "stdout", "result", "stdout/files", "files?stderr=0":
-                request = urllib.request.Request("http://%s/log/%s/1/%s" % (record["log"], source, path),
-                                                 headers={"Authorization": "Bearer " + record["token"]})
-                with self.assertRaises(urllib.error.HTTPError, msg=path):
-                    urllib.request.urlopen(request, timeout=60)
+                self.assertEqual(pinned.status(record, "/log/%s/1/%s" % (source, path)), 401, path)

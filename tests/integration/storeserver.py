@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Tests zkq-store through its HTTP interface: pieces, bad requests, limits, failing backends and TLS."""
+"""Tests zkq-store through its HTTP interface: pieces, bad requests, limits and failing backends."""
 import concurrent.futures
 import contextlib
 import hashlib
@@ -7,21 +7,17 @@ import http.client
 import os
 import random
 import re
-import signal
-import socket
-import ssl
-import subprocess
 import unittest
 
 import backends
 import diskimage
+import pinned
 import stories
 from proxy import DOWN, UP, Forwarder
 from stories import Cluster
 from zkserver import free_port
 
 PIECE_MAX = 8 << 20
-TLS = ["--tls-cert=cert", "--tls-key=key"]
 LARGE = random.Random(1).randbytes(PIECE_MAX)
 
 
@@ -40,11 +36,7 @@ class Client:
         return "/in/%s/%s" % (self.queue, hashlib.sha256(data).hexdigest())
 
     def connect(self):
-        connection = socket.create_connection(tuple(self.record["address"].split(":")), 120)
-        if self.record.get("certificate"):
-            connection = ssl._create_unverified_context().wrap_socket(connection)
-            assert hashlib.sha256(connection.getpeercert(True)).hexdigest() == self.record["certificate"]
-        return connection
+        return pinned.connect(self.record["address"], self.record["pin"])
 
     def begin(self, method, path, headers="", token=None):
         """Sends the headers of a request, and returns the socket."""
@@ -78,11 +70,6 @@ def started(objects=None):
         cluster.dispatcher("d1")
         store = cluster.ready(0).store()
         yield cluster, store, Client(cluster, store)
-
-
-def create_certificate(cluster):
-    subprocess.run("openssl req -x509 -newkey ed25519 -nodes -subj /CN=store -keyout key -out cert".split(),
-                   cwd=cluster.folder, capture_output=True, check=True)
 
 
 def peak_memory(store):
@@ -128,7 +115,6 @@ class Server(unittest.TestCase):
                     used.cut()
                 self.assertEqual(running.result().returncode, 0, running.result().stderr)
                 return running.result().stdout.strip()
-            create_certificate(cluster)
             cluster.dispatcher("d1")
             worker, stores, files = cluster.worker("w1"), {}, backends.Directory(cluster.folder)
             cluster.ready()
@@ -136,7 +122,7 @@ class Server(unittest.TestCase):
                 port = free_port("127.0.0.1")
                 proxy = stack.enter_context(Forwarder(("127.0.0.1", port)))
                 stores[proxy] = cluster.store(name, twin=False, extra=[
-                    *TLS, "--http-address=127.0.0.1:%d" % port, "--announce-address=" + proxy.endpoint])
+                    "--http-address=127.0.0.1:%d" % port, "--announce-address=" + proxy.endpoint])
             files.write("data", LARGE + b"end")
             first = run_and_kill(UP, "submit", "--hold", "--send=data", "--", "test", "-s", "data")
             run_and_kill(DOWN, "release", first)
@@ -262,16 +248,3 @@ class Server(unittest.TestCase):
             cluster.dispatcher("d1")
             cluster.ready(0).store()
             cluster.wait(lambda: os.listdir(scratch) == ["new"], 60, "only the recent file is left")
-
-    @stories.sanitized
-    def test_tls_and_new_certificate(self):
-        with Cluster() as cluster:
-            create_certificate(cluster)
-            cluster.dispatcher("d1")
-            store = cluster.ready(0).store(extra=TLS)
-            client = Client(cluster, store)
-            self.assertEqual((client.put(LARGE), client.put(bytes(100000)), client.put(LARGE + b"x")), (200, 200, 413))
-            create_certificate(cluster)
-            store.signal(signal.SIGHUP)
-            cluster.wait(lambda: Client(cluster, store).record["certificate"] != client.record["certificate"], 60, "the reload")
-            self.assertTrue(Client(cluster, store).has(LARGE))

@@ -3,7 +3,6 @@
 import contextlib
 import fcntl
 import grp
-import http.client
 import json
 import os
 import re
@@ -16,6 +15,7 @@ import unittest
 import urllib.request
 
 import conditions
+import pinned
 import stories
 import zkserver
 from httpclient import Events, Web
@@ -131,9 +131,7 @@ class TeamCase(unittest.TestCase):
 
     @staticmethod
     def request_output(record, task):
-        with contextlib.closing(http.client.HTTPConnection(record["log"], timeout=60)) as connection:
-            connection.request("GET", "/log/%s/1/stdout" % task, headers={"Authorization": "Bearer " + record["token"]})
-            return connection.getresponse().status
+        return pinned.status(record, "/log/%s/1/stdout" % task)
 
 
 class Teams(TeamCase):
@@ -1018,9 +1016,7 @@ class Teams(TeamCase):
             cluster.wait(lambda: self.fetch_output("render", running) == 200, 60, "the task runs")
             record = cluster.record(self.root + "/queues/render/logkeys/w1")
             for _ in range(128):
-                connection = connections.enter_context(contextlib.closing(http.client.HTTPConnection(record["log"], timeout=60)))
-                connection.request("GET", "/log/%s/1/stdout?follow=1" % running, headers={"Authorization": "Bearer " + record["token"]})
-                connection.getresponse()
+                connections.enter_context(pinned.get(record, "/log/%s/1/stdout?follow=1" % running))
             self.assertEqual(len(self.zkq("sales", "logs", ended["sales"]).split()), 10000)
             for arguments in ("get", ended["render"]), ("logs", ended["render"]), ("logs", running):
                 self.assertIn("too many downloads", self.run_with("render", *arguments).stderr)

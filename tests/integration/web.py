@@ -5,7 +5,6 @@
 A flood of requests must affect neither task latency nor lease renewal.
 """
 import contextlib
-import json
 import os
 import re
 import resource
@@ -20,6 +19,7 @@ import unittest
 import urllib.error
 import urllib.request
 
+import pinned
 import stories
 import txnlog
 from stories import ROOT, Cluster
@@ -31,11 +31,10 @@ STUCK_S = 30            # src/daemon/http_process.h
 FDS_OF_CROWD = 2000     # connections that one process of the crowd holds
 
 
-def ask(address, path, token=None, seconds=60):
+def ask(address, path, seconds=60):
     """(code, text)"""
-    request = urllib.request.Request("http://%s%s" % (address, path), headers={"Authorization": "Bearer " + token} if token else {})
     try:
-        with urllib.request.urlopen(request, timeout=seconds) as answer:
+        with urllib.request.urlopen("http://%s%s" % (address, path), timeout=seconds) as answer:
             return answer.status, answer.read().decode()
     except urllib.error.HTTPError as error:
         with error:
@@ -253,12 +252,14 @@ def crowd(kind, address, count, path="/metrics", token=""):
     request = ("GET %s HTTP/1.1\r\nHost: x\r\nAuthorization: Bearer %s\r\n" % (path, token)).encode()
     peers = []
     for _ in range(int(count)):
-        peer = socket.create_connection((host, int(port)), timeout=30)
+        peer = pinned.connect(address) if token else socket.create_connection((host, int(port)), timeout=30)
         if kind == "header":
             peer.sendall(b"GET / HTTP/1.1\r\nX: ")
         elif kind in ("reader", "follower"):
             peer.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, 4096)
             peer.sendall(request + b"\r\n" if kind == "follower" else (request + b"\r\n") * 50)
+        if token:
+            peer.setblocking(False)
         peers.append(peer)
     print("ready", flush=True)
     while True:
@@ -268,7 +269,7 @@ def crowd(kind, address, count, path="/metrics", token=""):
                 if kind == "header":
                     peer.send(b"a")
                 elif kind in ("reader", "follower"):
-                    peer.recv(1000, socket.MSG_DONTWAIT)
+                    peer.recv(1000, 0 if token else socket.MSG_DONTWAIT)
             except OSError:
                 pass    # dropped, or nothing to read
 
@@ -304,8 +305,7 @@ class Flood(Web):
             worker = cluster.worker("w1", 3)
             cluster.ready(1)
             d1, w1 = self.addresses(cluster, "d1", "w1")
-            token, _ = cluster.client.get(ROOT + "/queues/default/logkeys/w1")
-            token = json.loads(token)["token"]
+            record = cluster.record(ROOT + "/queues/default/logkeys/w1")
             session = cluster.client.exists(ROOT + "/workers/w1").ephemeralOwner
             held, = cluster.submit("--", "sleep", "1000")    # exclusive: dies if the lease is not renewed in time
             cluster.wait(lambda: cluster.state(held) == "claimed", 15, "a task holds the lease")
@@ -322,8 +322,8 @@ class Flood(Web):
             crowds.wait()
             # Not yes(1): it would be killed by a signal, and takes more of the processor than zkq does.
             writer, = cluster.submit("--", "head", "-c", str(size), "/dev/zero")
-            cluster.wait(lambda: ask(w1, "/log/%s/1/stdout?from=100000000000" % writer, token)[0] == 200, 20, "it writes")
-            crowds.start("follower", w1, 50, "/log/%s/1/stdout?follow=1" % writer, token)
+            cluster.wait(lambda: pinned.status(record, "/log/%s/1/stdout?from=100000000000" % writer) == 200, 20, "it writes")
+            crowds.start("follower", w1, 50, "/log/%s/1/stdout?follow=1" % writer, record["token"])
             crowds.wait()
             slow = threading.Thread(target=self.slow_header, args=(d1,))
             if not quick:

@@ -3,10 +3,12 @@
 #include "config.h"
 
 #include <arpa/inet.h>
+#include <netinet/tcp.h>
 #include <stdlib.h>
 #include <sys/socket.h>
 #include <unistd.h>
 
+#include "base/tls.h"
 #include "tests/lib/fixture.h"
 
 #define COUNT(array) (sizeof(array) / sizeof *(array))
@@ -31,6 +33,7 @@ struct exchange {
 static const struct exchange *script;
 static size_t script_left;
 static int listener = -1, peer = -1;
+static struct tls *tls; /* of peer */
 static char request[512];
 static size_t request_len;
 static const char *unsent;
@@ -53,7 +56,7 @@ start_response(void)
 	const int len = snprintf(head, sizeof head, "HTTP/1.1 %s\r\n%sContent-Length: %zu\r\n\r\n",
 	    script->headers ? "200 OK" : "404 Not Found", script->headers ? script->headers : "",
 	    script->len + script->breaks);
-	ck_assert_int_eq(send(peer, head, (size_t)len, MSG_NOSIGNAL), len);
+	ck_assert_int_eq(tls_send(tls, head, (size_t)len), len);
 	unsent = script->len ? script->body : "";
 	unsent_len = script->len;
 }
@@ -61,12 +64,14 @@ start_response(void)
 static void
 continue_response(void)
 {
-	const ssize_t sent = send(peer, unsent, unsent_len < piece_size ? unsent_len : piece_size, MSG_NOSIGNAL);
+	const ssize_t sent = tls_send(tls, unsent, unsent_len < piece_size ? unsent_len : piece_size);
 
 	unsent += sent > 0 ? sent : 0;
 	unsent_len -= sent > 0 ? (size_t)sent : 0;
 	if (unsent_len > 0)
 		return;
+	tls_free(tls);
+	tls = NULL;
 	close(peer);
 	peer = -1;
 	unsent = NULL;
@@ -84,8 +89,10 @@ serve(void)
 		finish(id, STATE_DONE, 0, final_tail, final_attempt, false);
 	if (peer < 0 && (peer = accept4(listener, NULL, NULL, SOCK_NONBLOCK | SOCK_CLOEXEC)) < 0)
 		return;
+	if (!tls)
+		tls = tls_accept(peer);
 	if (!unsent) {
-		const ssize_t got = recv(peer, request + request_len, sizeof request - 1 - request_len, 0);
+		const ssize_t got = tls_receive(tls, request + request_len, sizeof request - 1 - request_len);
 
 		request_len += got > 0 ? (size_t)got : 0;
 		request[request_len] = '\0';
@@ -101,16 +108,18 @@ start_server(void)
 {
 	struct sockaddr_in address = { .sin_family = AF_INET, .sin_addr.s_addr = htonl(INADDR_LOOPBACK) };
 	socklen_t len = sizeof address;
-	char text[64];
+	char text[64], pin[TLS_PIN_SIZE];
 
+	ck_assert_ptr_null(tls_generate_key(pin));
 	listener = socket(AF_INET, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
+	setsockopt(listener, IPPROTO_TCP, TCP_NODELAY, &(int){ 1 }, sizeof(int));
 	ck_assert_int_eq(bind(listener, (struct sockaddr *)&address, sizeof address), 0);
 	ck_assert_int_eq(listen(listener, 8), 0);
 	ck_assert_int_eq(getsockname(listener, (struct sockaddr *)&address, &len), 0);
 	snprintf(text, sizeof text, "127.0.0.1:%d", ntohs(address.sin_port));
 	make_worker(text);
-	char record[128];
-	snprintf(record, sizeof record, "{\"v\":1,\"log\":\"%s\",\"token\":\"s3cret\"}", text);
+	char record[256];
+	snprintf(record, sizeof record, "{\"v\":1,\"log\":\"%s\",\"pin\":\"%s\",\"token\":\"s3cret\"}", text, pin);
 	make("/zkq/queues/default/logkeys/w1", record);
 	world = serve;
 }
@@ -230,6 +239,26 @@ START_TEST(short_output)
 	ck_assert_str_eq(output(""), "worker: a\nb\n");
 	ck_assert_str_eq(output("'lines':1"), "worker: b\n");
 	ck_assert_str_eq(output("'stream':'stderr'"), "worker: ");
+}
+END_TEST
+
+static void
+finish_without_serving(void)
+{
+	if (finish_in_ms && --finish_in_ms == 0)
+		finish(id, STATE_DONE, 0, "a\n", 1, false);
+}
+
+START_TEST(whole_result_ends_the_handshake)
+{
+	submit_one();
+	start_server();
+	claim(1);
+	finish_in_ms = 500;
+	world = finish_without_serving;
+	const int64_t start_ms = link_now_ms();
+	ck_assert_str_eq(output("'follow':true"), "worker: a\n");
+	ck_assert_int_lt(link_now_ms() - start_ms, 1000);
 }
 END_TEST
 
@@ -590,9 +619,10 @@ END_TEST
 int
 main(void)
 {
-	return RUN_TESTS("output", running_task, unknown_task, short_output, masked_text_is_never_delivered,
-	    short_file_is_incomplete, lost_task, cancelled_while_waiting, only_the_tail_is_left,
-	    tail_completes_a_download, worker_dropped_output, follow_across_attempts, follow_misses_an_attempt,
-	    follow_one_attempt, frames_across_connections, timestamps_across_connections, pieces_end_between_characters,
-	    alternating_lines_need_few_items, raw_pieces_are_not_split, large_output_is_not_buffered);
+	return RUN_TESTS("output", running_task, unknown_task, short_output, whole_result_ends_the_handshake,
+	    masked_text_is_never_delivered, short_file_is_incomplete, lost_task, cancelled_while_waiting,
+	    only_the_tail_is_left, tail_completes_a_download, worker_dropped_output, follow_across_attempts,
+	    follow_misses_an_attempt, follow_one_attempt, frames_across_connections, timestamps_across_connections,
+	    pieces_end_between_characters, alternating_lines_need_few_items, raw_pieces_are_not_split,
+	    large_output_is_not_buffered);
 }

@@ -177,6 +177,9 @@ START_TEST(output_ports)
 	put_string(worker, "output_error", "no answer");
 	expect("warning output worker w1", "10.0.0.7:9797: no answer -> open that port");
 	json_object_del(worker, "output_error");
+	put_int(worker, "occupied_port", 9797);
+	expect("warning output worker w1", "default port 9797 was in use");
+	json_object_del(worker, "occupied_port");
 	put_string(worker, "log", "127.0.0.1:9797"); /* the port that answered is one of this machine's */
 	expect("warning output worker w1", "loopback address");
 	facts.own_host = "b.example.com";

@@ -16,6 +16,7 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
+#include "base/tls.h"
 #include "io/clock.h"
 #include "io/directory.h"
 #include "io/listener.h"
@@ -92,7 +93,8 @@ __wrap___pread_chk(int file, void *data, size_t size, off_t at, size_t room)
 static char state_dir[] = "/tmp/zkq-logs-XXXXXX";
 static int fd, listener;
 static pid_t server;
-static char address[ADDRESS_SIZE];
+static char address[ADDRESS_SIZE], pin[TLS_PIN_SIZE];
+static struct tls *sessions[64]; /* by descriptor */
 
 static void
 tell(enum message_kind kind, const char *text)
@@ -140,6 +142,9 @@ setup(void)
 	}
 	close(ends[1]);
 	fd = ends[0];
+	uint32_t len;
+	ck_assert_int_eq(recv(fd, &len, sizeof len, MSG_WAITALL), sizeof len);
+	ck_assert_int_eq(recv(fd, pin, sizeof pin, MSG_WAITALL), len);
 	tell(MSG_SERVE, "secret");
 	trust_output_token("secret", "default", valid_token);
 }
@@ -186,14 +191,25 @@ ask(const char *path, const char *token)
 	struct sockaddr_in name = { .sin_family = AF_INET };
 	socklen_t len = sizeof name;
 	char request[512];
+	const char *why;
 	int connection = socket(AF_INET, SOCK_STREAM, 0);
 
 	ck_assert_int_eq(getsockname(listener, (struct sockaddr *)&name, &len), 0);
 	ck_assert_int_eq(connect(connection, (struct sockaddr *)&name, len), 0);
 	int used =
 	    snprintf(request, sizeof request, "GET %s HTTP/1.0\r\nAuthorization: Bearer %s\r\n\r\n", path, token);
-	ck_assert_int_eq(write(connection, request, (size_t)used), used);
+	ck_assert_int_lt(connection, sizeof sessions / sizeof *sessions);
+	tls_free(sessions[connection]);
+	sessions[connection] = tls_connect(connection, pin, &why);
+	ck_assert_int_eq(tls_send(sessions[connection], request, (size_t)used), used);
 	return connection;
+}
+
+/* Reads one record, because the socket is blocking and a larger read would wait for the next one. */
+static ssize_t
+receive(int connection, char *data, size_t size)
+{
+	return tls_receive(sessions[connection], data, size < TLS_RECORD_SIZE ? size : TLS_RECORD_SIZE);
 }
 
 /* Reads until the answer holds text, or to its end when text is NULL. Returns the answer's code; body may be NULL. */
@@ -207,7 +223,7 @@ answer(int connection, const char *text, char *body, size_t size)
 	for (;;) {
 		struct pollfd poll_fd = { .fd = connection, .events = POLLIN };
 		ck_assert_msg(poll(&poll_fd, 1, (int)(deadline - clock_boot_ms())) == 1, "no answer");
-		ssize_t got = read(connection, all + len, sizeof all - 1 - len);
+		ssize_t got = receive(connection, all + len, sizeof all - 1 - len);
 		ck_assert_int_ge(got, 0);
 		len += (size_t)got;
 		all[len] = '\0';
@@ -409,7 +425,7 @@ both_are(const char *query, const char *wanted)
 
 	snprintf(path, sizeof path, "/log/" ID "/%s", query);
 	int connection = ask(path, valid_token);
-	while ((got = read(connection, all + len, sizeof all - len)) > 0)
+	while ((got = receive(connection, (char *)all + len, sizeof all - len)) > 0)
 		len += (size_t)got;
 	close(connection);
 	const unsigned char *at = memmem(all, len, "\r\n\r\n", 4), *end = all + len;
@@ -517,7 +533,7 @@ breaks_off(const char *path)
 
 	do {
 		ck_assert_msg(poll(&connection, 1, DEADLINE_MS) == 1, "%s: no answer", path);
-		got = read(connection.fd, piece, sizeof piece);
+		got = receive(connection.fd, piece, sizeof piece);
 	} while (got > 0);
 	ck_assert_msg(got < 0 && errno == ECONNRESET, "%s: ends as if it were whole", path);
 	close(connection.fd);
@@ -541,7 +557,7 @@ START_TEST(read_error_is_reported)
 	answer(connection, "\r\n\r\n", NULL, 0);
 	append(UNOPENED, "text\n");
 	tell(MSG_LOG_FILE, ID);
-	ck_assert_int_lt(read(connection, body, sizeof body), 0);
+	ck_assert_int_lt(receive(connection, body, sizeof body), 0);
 	close(connection);
 	ck_assert_int_eq(get("/log/" ID "/1/stderr", valid_token, body, sizeof body), 503);
 	ck_assert_str_eq(body, "the output cannot be read now: Too many open files\n");

@@ -366,6 +366,8 @@ struct rec_worker {
 	const char *const *queues; /* names of the queues that the worker serves */
 	int queue_count;
 	const char *log;          /* address of its HTTP process, may be NULL */
+	const char *pin;          /* of the TLS key of that process; NULL = it has none */
+	int occupied_port;        /* the default port, if it was in use; otherwise 0 */
 	const char *version;      /* zkq version */
 	struct amounts resources; /* capacity of each resource; an indexed resource counts UNIT per item */
 	struct labels labels;     /* configured labels; core/placement/where.h adds the built-in ones */

@@ -57,8 +57,9 @@ add_token(struct worker *worker, struct zk_request *multi, struct node node, uin
 	char text[LOG_TOKEN_MAX + 1];
 
 	worker->log_tokens.derive(worker->log_tokens.secret, scope, text);
-	record.bytes.data = arena_printf(&worker->plan->arena, "{\"v\":1,\"log\":\"%s\",\"token\":\"%s%s\"}",
-	    worker->self.log, text, suffix);
+	record.bytes.data =
+	    arena_printf(&worker->plan->arena, "{\"v\":1,\"log\":\"%s\",\"pin\":\"%s\",\"token\":\"%s%s\"}",
+		worker->self.log, worker->self.pin ? worker->self.pin : "", text, suffix);
 	record.bytes.len = strlen(record.bytes.data);
 	if (replace)
 		add_delete(worker->plan, multi, node, ANY_VERSION);

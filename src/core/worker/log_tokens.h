@@ -1,8 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * log_tokens.h: publishes the address of the worker's HTTP process, and a token for reading task output, below each
- * queue that the worker serves. A token is valid only for the tasks of its queue, and only that queue's keys can read
- * it. The address is stored with it, because the workers of other queues could replace workers/<w> to capture tokens.
+ * log_tokens.h: publishes the address and pin of the worker's HTTP process, and a token for reading task output, below
+ * each queue that the worker serves. A token is valid only for the tasks of its queue, and only that queue's keys can
+ * read it. The address and pin are stored with it, because the workers of other queues could replace workers/<w> to
+ * capture tokens.
  *
  * A second token, in NODE_FILEKEY, admits only to returned files. Other workers use it for tasks that receive them.
  *

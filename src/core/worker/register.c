@@ -73,7 +73,18 @@ register_queues(struct worker *worker, const char *const *names, int count, cons
 	self->queues = queues;
 	for (; self->queue_count < count; self->queue_count++)
 		queues[self->queue_count] = xstrdup(names[self->queue_count]);
-	worker->reg.queues_sent = false;
+	worker->reg.record_sent = false;
+}
+
+void
+worker_set_server(struct worker *worker, const char *pin, int occupied_port)
+{
+	worker->self.occupied_port = occupied_port; /* known before the first registration */
+	if (same_text(worker->self.pin, pin))
+		return;
+	free((char *)worker->self.pin);
+	worker->self.pin = xstrdup(pin);
+	worker->reg.record_sent = false;
 }
 
 void
@@ -213,7 +224,7 @@ send_registration(struct worker *worker)
 	memcpy(record.worker.inc, worker->inc, sizeof worker->inc);
 	record.worker.r = worker->r;
 	record.worker.at_wall_ms = worker->wall_ms;
-	worker->reg.queues_sent = true;
+	worker->reg.record_sent = true;
 	worker->reg.requesting = worker->reg.key_queue[0] && !worker->assignment.exists;
 	if (worker->reg.requesting) {
 		record.worker.key_queue = worker->reg.key_queue;
@@ -552,9 +563,9 @@ register_drive(struct worker *worker)
 		plan_get(worker->plan, TAG_HOLDER, 0, node_of_worker(NODE_WORKER, worker->name), REC_WORKER, true);
 		break;
 	case REG_DONE:
-		if (!worker->reg.queues_sent) {
-			plan_note(worker->plan, NOTE_INFO, "worker %s: its queues have changed; registering again",
-			    worker->name);
+		if (!worker->reg.record_sent) {
+			plan_note(worker->plan, NOTE_INFO,
+			    "worker %s: its queues or its TLS key have changed; registering again", worker->name);
 			register_begin(worker);
 			register_drive(worker);
 			break;

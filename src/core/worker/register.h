@@ -45,7 +45,7 @@ struct registration {
 	bool request_logged;
 	bool requesting;                    /* the transaction in flight only asks the leader for an assignment znode */
 	char key_queue[QUEUE_NAME_MAX + 1]; /* see worker_set_key_queue() */
-	bool queues_sent;                   /* the last registration lists the current queues */
+	bool record_sent;                   /* the last registration has the current queues and pin */
 	bool name_wanted, name_busy;        /* workers/<w> must be checked and watched; that request is in flight */
 };
 

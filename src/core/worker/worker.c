@@ -85,8 +85,8 @@ worker_free(struct worker *worker)
 	arena_free(&worker->holder.arena);
 	register_forget_queues(worker);
 	const char *const strings[] = { worker->name, worker->runner.process.host, worker->runner.process.boot,
-		worker->self.process.host, worker->self.process.boot, worker->self.log, worker->self.version,
-		worker->self.location, worker->self.unenforced };
+		worker->self.process.host, worker->self.process.boot, worker->self.log, worker->self.pin,
+		worker->self.version, worker->self.location, worker->self.unenforced };
 	for (size_t i = 0; i < sizeof strings / sizeof *strings; i++)
 		free((char *)strings[i]);
 	free(worker);

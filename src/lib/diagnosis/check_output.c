@@ -12,6 +12,8 @@
 #include "codec/connect.h"
 #include "lib/diagnosis/finding.h"
 
+#define MOVED_ADVICE "free that port (see ss -ltnp), or set http-address in its zkq.conf; then stop and start it"
+
 /* Returns the host of "host:port" or "[host]:port", or "". */
 static const char *
 host_of(const struct checker *checker, const char *address)
@@ -45,6 +47,10 @@ check_output_port(const struct checker *checker, const json_t *worker)
 {
 	const char *address = get_string(worker, "log"), *error = get_string(worker, "output_error");
 
+	if (address && get_count(worker, "occupied_port"))
+		REPORT(checker, LEVEL_WARNING, "PortMoved", "worker {name}",
+		    "its default port {occupied_port} was in use, so it listens on {log}, which a firewall may block",
+		    MOVED_ADVICE, worker);
 	if (!address)
 		REPORT(checker, LEVEL_WARNING, "NoOutputPort", "worker {name}",
 		    "has no output port: zkq run and zkq logs get only the end of the output",
@@ -94,6 +100,11 @@ check_store(const struct checker *checker)
 		REPORT(checker, LEVEL_OK, "NoStore", "store",
 		    "none: input is limited to 64 KiB, and output stays on the workers");
 	EACH_ITEM (store, checker->facts->stores) {
+		if (get_count(store, "occupied_port"))
+			REPORT(checker, LEVEL_WARNING, "PortMoved", "store {name}",
+			    "its default port {occupied_port} was in use, so it listens on another one, "
+			    "which a firewall may block",
+			    MOVED_ADVICE, store);
 		if (is_loopback(host_of(checker, get_string(store, "address"))) && has_remote_worker(checker))
 			REPORT(checker, LEVEL_WARNING, "StoreOnLoopback", "store {name}",
 			    "advertises the loopback address {address}, which other machines cannot reach",

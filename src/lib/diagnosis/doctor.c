@@ -19,13 +19,13 @@
 #include "lib/handle/method.h"
 #include "lib/methods/admin/fsck.h"
 #include "lib/methods/schedule/zones.h"
+#include "lib/methods/store/http.h"
 #include "zk/four_letter.h"
 
 #define WORDS_MS 4000     /* a server that has not answered by then will not answer */
 #define QUORUM_MS 1000    /* a firewall usually drops the connection attempt without an answer */
-#define PORT_MS 2000      /* to connect to the output port of a worker */
+#define PORT_MS 2000      /* for the handshake with a worker or a store */
 #define PORTS_AT_ONCE 200 /* each takes a file descriptor */
-#define ADDRESS_MAX 80
 
 /* ---- servers and ports ---- */
 
@@ -103,29 +103,77 @@ probe_quorum_ports(struct doctor *doctor)
 	four_letter_free(ports);
 }
 
-/* Connects to the address in a member of at most PORTS_AT_ONCE daemons, beginning with first. */
-static void
-probe_output_ports(struct doctor *doctor, const json_t *daemons, const char *member, size_t first)
+/* Returns whether the probe is still waiting for its server to prove that it has the announced key. */
+static bool
+is_probing(const struct http *probe)
 {
-	json_t *probed[PORTS_AT_ONCE];
-	char list[PORTS_AT_ONCE * (ADDRESS_MAX + 1) + 1] = "", *end = list;
-	int count = 0;
+	return http_open_now(probe) && !probe->transferred;
+}
 
-	for (size_t i = first; i < first + PORTS_AT_ONCE; i++) {
-		json_t *daemon = json_array_get(daemons, i);
-		const char *address = get_string(daemon, member);
+static int
+await_probes(struct zkq_call *call, struct http *probes, int count)
+{
+	int64_t until_ms = link_now_ms() + PORT_MS;
+	struct pollfd fds[PORTS_AT_ONCE];
+	int error = ZKQ_OK;
 
-		if (address && (!*address || strlen(address) > ADDRESS_MAX || strchr(address, ','))) {
-			put_string(daemon, "output_error", "invalid address");
-		} else if (address) {
-			probed[count++] = daemon;
-			end += sprintf(end, "%s,", address);
+	for (bool waiting = true; error == ZKQ_OK && waiting && link_now_ms() < until_ms;) {
+		for (int i = 0; i < count; i++)
+			fds[i] =
+			    (struct pollfd){ is_probing(&probes[i]) ? probes[i].fd : -1, http_events(&probes[i]), 0 };
+		error = call_poll(call, fds, count, until_ms);
+		const int64_t busy_since_ms = link_now_ms();
+		waiting = false;
+		for (int i = 0; i < count; i++) {
+			if (fds[i].revents)
+				http_work(&probes[i], NULL, NULL);
+			waiting |= is_probing(&probes[i]);
 		}
+		until_ms += link_now_ms() - busy_since_ms; /* the servers are not to blame for this time */
 	}
-	struct four_letter *ports = call_probe(doctor->call, four_letter_probe, list, PORT_MS);
-	for (int i = 0; i < count && i < ports->count; i++)
-		put_string(probed[i], "output_error", ports->servers[i].why);
-	four_letter_free(ports);
+	return error;
+}
+
+/* Connects to the address in a member of at most PORTS_AT_ONCE daemons, beginning with first. Sends no token. */
+static int
+probe_output_ports(struct zkq_call *call, const json_t *daemons, const char *member, size_t first)
+{
+	const int count = (int)MIN(json_array_size(daemons) - first, PORTS_AT_ONCE);
+	struct http *probes = xcalloc((size_t)count, sizeof *probes);
+	struct http_endpoint endpoint;
+	bool any = false;
+
+	for (int i = 0; i < count; i++) {
+		if (http_read_endpoint(json_array_get(daemons, first + i), member, &endpoint))
+			http_start(&probes[i], NULL, &endpoint,
+			    &(struct http_message){ .method = "HEAD", .path = "/" });
+		any |= is_probing(&probes[i]);
+	}
+	const int error = any ? await_probes(call, probes, count) : ZKQ_OK;
+	for (int i = 0; i < count; i++) {
+		const char *why = probes[i].reason;
+
+		if (probes[i].state == HTTP_CLOSED)
+			why = "it has not announced a TLS key; see its log";
+		else if (is_probing(&probes[i]))
+			why = "timed out";
+		put_string(json_array_get(daemons, first + i), "output_error", probes[i].transferred ? NULL : why);
+		http_close(&probes[i]);
+	}
+	free(probes);
+	return error;
+}
+
+/* The probes have their own timeout. */
+static int
+probe_daemons(struct zkq_call *call, const json_t *daemons, const char *member)
+{
+	int error = ZKQ_OK;
+
+	call_set_timeout(call, -1);
+	for (size_t i = 0; error == ZKQ_OK && i < json_array_size(daemons); i += PORTS_AT_ONCE)
+		error = probe_output_ports(call, daemons, member, i);
+	return error;
 }
 
 /* ---- the tree ---- */
@@ -258,14 +306,14 @@ run_doctor(struct zkq_call *call, const json_t *request)
 	 */
 	if (call_accept_any_tree(call) != ZKQ_OK)
 		json_object_clear(call->error);
-	const int error = examine_cluster(&doctor);
+	int error = examine_cluster(&doctor);
 	call_restore_tree_check(call);
 	if (error == ZKQ_OK)
 		probe_quorum_ports(&doctor);
-	for (size_t i = 0; error == ZKQ_OK && i < json_array_size(doctor.facts.workers); i += PORTS_AT_ONCE)
-		probe_output_ports(&doctor, doctor.facts.workers, "log", i);
-	if (error == ZKQ_OK && doctor.facts.stores)
-		probe_output_ports(&doctor, doctor.facts.stores, "address", 0);
+	if (error == ZKQ_OK)
+		error = probe_daemons(call, doctor.facts.workers, "log");
+	if (error == ZKQ_OK)
+		error = probe_daemons(call, doctor.facts.stores, "address");
 	if (error != ZKQ_ECANCELLED)
 		emit_findings(call, &doctor.facts);
 	facts_free(&doctor.facts);

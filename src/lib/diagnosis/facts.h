@@ -103,7 +103,7 @@ struct facts {
 
 	/* The items of dispatcher.list, with "candidate_seconds". */
 	json_t *dispatchers;
-	/* The items of worker.list, with "output_error" if this machine cannot connect to the address in "log". */
+	/* The items of worker.list, with "output_error" if the handshake with the address in "log" has failed. */
 	json_t *workers;
 	/* From store_read_instances(), with "output_error" likewise for "address". */
 	json_t *stores;

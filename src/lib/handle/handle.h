@@ -91,6 +91,8 @@ struct zkq {
 	int watch_count;    /* running calls of cluster.watch */
 	int snapshot_calls; /* the number of calls that hold a snapshot */
 
+	struct idle_connection *pool; /* pool.c; the oldest first */
+
 	/* reader/results.c: */
 	struct summary_set *summaries;              /* a hash: what cached calls have learned about results */
 	void (*free_summaries)(struct zkq *handle); /* NULL until there are any */

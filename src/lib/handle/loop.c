@@ -8,6 +8,7 @@
 #include <time.h>
 
 #include "lib/handle/cache.h"
+#include "lib/handle/pool.h"
 #include "lib/handle/requests.h"
 #include "lib/handle/submission.h"
 
@@ -125,6 +126,7 @@ zkq_dispatch(struct zkq *handle)
 		    &(struct core_event){ .kind = EV_TICK, .now_ms = now_ms, .wall_ms = link_wall_ms() });
 	if (now_ms >= handle->resend_ms)
 		requests_resend(handle);
+	pool_expire(handle, now_ms);
 	check_tree(handle);
 	if (atomic_exchange(&handle->cancel_requested, false))
 		for (struct zkq_call *call = handle->running; call; call = call->next) {
@@ -145,7 +147,8 @@ int
 zkq_timeout(const struct zkq *handle)
 {
 	const int link_ms = link_timeout(handle->link);
-	const int64_t due_ms = MIN(calls_due_ms(handle), MIN(handle->wake_ms, handle->resend_ms));
+	const int64_t due_ms =
+	    MIN(MIN(calls_due_ms(handle), pool_due_ms(handle)), MIN(handle->wake_ms, handle->resend_ms));
 
 	if (due_ms == NEVER)
 		return link_ms;

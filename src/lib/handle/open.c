@@ -24,6 +24,7 @@
 #include "lib/handle/cache.h"
 #include "lib/handle/error.h"
 #include "lib/handle/loop.h"
+#include "lib/handle/pool.h"
 #include "lib/handle/requests.h"
 #include "lib/handle/submission.h"
 
@@ -70,6 +71,7 @@ handle_free(struct zkq *handle)
 		link_free(handle->link);
 	requests_free(handle);
 	cache_free(handle);
+	pool_expire(handle, NEVER);
 	json_decref(handle->findings);
 	if (handle->free_summaries)
 		handle->free_summaries(handle);

@@ -149,6 +149,9 @@ add_record(const struct zkq_call *call, json_t *item, const struct snapshot_reco
 
 	add_identity(item, record);
 	put_string(item, "log", record->log);
+	put_string(item, "pin", record->pin);
+	if (record->occupied_port)
+		put_int(item, "occupied_port", record->occupied_port);
 	put_time(item, "since", seen->ctime_ms);
 	put_string(item, "unserved", record->unserved);
 	put_string(item, "features", record->features);

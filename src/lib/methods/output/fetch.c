@@ -16,10 +16,8 @@
 #define STORE_SILENCE_MS 20000 /* a store may have to wait for its backend */
 #define AVOID_STORE_MS 60000   /* a store that is down must not delay the output of each member of a job */
 #define UPLOAD_DELAY_MS 5000   /* the time after the end of an attempt within which its upload usually arrives */
-#define UPLOAD_POLL_MS 200
-
-/* The token is sent in a header, so it must not contain anything else. */
-#define TOKEN_CHARACTERS "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789._~+/=-"
+#define POLL_MS 200
+#define NEW_KEY_MS 2000 /* the time within which a restarted HTTP process usually announces its key */
 
 void
 fetch_expect_more(struct fetch *fetch)
@@ -49,13 +47,8 @@ read_address(struct zkq_call *call, struct fetch *fetch)
 	const struct zk_reply *znode = call_get(call, node, REC_BYTES);
 	const int error = call_await(call);
 	json_auto_t *record = json_loadb(znode->record.bytes.data, znode->record.bytes.len, 0, NULL);
-	const char *token = get_string(record, "token"), *address = get_string(record, "log");
 
-	fetch->token[0] = '\0';
-	if (token && strspn(token, TOKEN_CHARACTERS) == strlen(token))
-		snprintf(fetch->token, sizeof fetch->token, "%s", token);
-	if (address)
-		snprintf(fetch->address, sizeof fetch->address, "%s", address);
+	http_read_endpoint(record, "log", &fetch->endpoint);
 	arena_release(&call->arena, mark);
 	return error;
 }
@@ -87,22 +80,23 @@ prepare_request(struct fetch *fetch, char path[PATH_SIZE])
 int
 fetch_open(struct zkq_call *call, struct fetch *fetch)
 {
-	const int error = fetch->address[0] ? ZKQ_OK : read_address(call, fetch);
+	const int error = fetch->endpoint.address[0] ? ZKQ_OK : read_address(call, fetch);
 	char path[PATH_SIZE];
 
-	if (error != ZKQ_OK || !fetch->address[0])
+	if (error != ZKQ_OK || !fetch->endpoint.address[0])
 		return error;
 	prepare_request(fetch, path);
-	http_open(&fetch->http, fetch->address, path, fetch->token[0] ? fetch->token : NULL);
+	http_start(&fetch->http, call->handle, &fetch->endpoint,
+	    &(struct http_message){ .method = "GET", .path = path });
 	return ZKQ_OK;
 }
 
 void
 fetch_close(struct fetch *fetch)
 {
-	/* The worker may have restarted with another port or token. */
+	/* The worker may have restarted with another port, key or token. */
 	if (fetch->http.state == HTTP_BROKEN || (fetch->http.state == HTTP_REFUSED && fetch->http.status != 404))
-		fetch->address[0] = '\0';
+		fetch->endpoint.address[0] = '\0';
 	http_close(&fetch->http);
 }
 
@@ -201,13 +195,16 @@ on_body(void *context, const void *data, size_t size)
 		deliver(fetch, data, size);
 }
 
-void
+bool
 fetch_receive(struct fetch *fetch)
 {
+	const uint64_t before = fetch->http.transferred;
+
 	http_work(&fetch->http, on_body, fetch);
 	fetch->reached |= fetch->http.state == HTTP_BODY || fetch->http.state == HTTP_END;
 	for (int i = 0; i < 2; i++)
 		fetch->streams[i].complete |= fetch->http.state == HTTP_END && response_has_stream(fetch, i);
+	return fetch->http.transferred != before || !http_open_now(&fetch->http);
 }
 
 /* ---- choosing the source ---- */
@@ -241,16 +238,30 @@ receive_all(struct zkq_call *call, struct fetch *fetch, int64_t silence_ms)
 		struct pollfd ready = { .fd = fetch->http.fd, .events = http_events(&fetch->http) };
 
 		error = call_poll(call, &ready, 1, until_ms);
-		if (!ready.revents && link_now_ms() >= until_ms)
+		if (ready.revents && fetch_receive(fetch))
+			until_ms = link_now_ms() + silence_ms;
+		else if (link_now_ms() >= until_ms)
 			break;
-		if (!ready.revents)
-			continue;
-		fetch_receive(fetch);
-		until_ms = link_now_ms() + silence_ms;
 		if (error == ZKQ_OK && fetch->items->lines && output_lines_complete(fetch->items->lines))
 			error = ENOUGH_LINES;
 	}
 	fetch_close(fetch);
+	return error;
+}
+
+/* A worker's port stays open while its HTTP process restarts, and the new process has another key. */
+static int
+request_from_worker(struct zkq_call *call, struct fetch *fetch)
+{
+	const int64_t until_ms = link_now_ms() + NEW_KEY_MS;
+	int error;
+
+	do {
+		error = fetch_open(call, fetch);
+		if (error == ZKQ_OK && http_open_now(&fetch->http))
+			error = receive_all(call, fetch, FINAL_SILENCE_MS);
+	} while (error == ZKQ_OK && fetch->http.wrong_key && link_now_ms() < until_ms &&
+	    (error = call_sleep(call, POLL_MS)) == ZKQ_OK);
 	return error;
 }
 
@@ -264,9 +275,7 @@ read_from_worker(struct zkq_call *call, struct fetch *fetch, const struct fetch_
 
 	do {
 		before = fetch_position(fetch);
-		error = fetch_open(call, fetch);
-		if (error == ZKQ_OK && http_open_now(&fetch->http))
-			error = receive_all(call, fetch, FINAL_SILENCE_MS);
+		error = request_from_worker(call, fetch);
 	} while (!check_sizes(fetch, facts) && error == ZKQ_OK && fetch->items->file && fetch->http.state != HTTP_END &&
 	    fetch_position(fetch) > before);
 	/* The store has more than it could deliver, so the worker's copy is truncated. */
@@ -335,7 +344,7 @@ fetch_rest(struct zkq_call *call, struct fetch *fetch, const struct fetch_facts 
 		error = read_from_store(call, fetch, facts, store_first && fetch->worker[0]);
 		if (error != ZKQ_OK || fetch->store_error != ZKQ_ENOENT || link_now_ms() >= upload_ms)
 			break;
-		error = call_wait(call, link_now_ms() + UPLOAD_POLL_MS);
+		error = call_wait(call, link_now_ms() + POLL_MS);
 	}
 	return error;
 }

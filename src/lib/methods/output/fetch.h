@@ -46,12 +46,11 @@ struct fetch {
 	char worker[WORKER_NAME_MAX + 1]; /* "" = unknown */
 	int attempt;                      /* 0 = none */
 	struct fetch_stream streams[2];
-	bool reached;      /* a server has accepted a request */
-	bool delivered;    /* a server has sent output */
-	bool truncated;    /* the store has reported that the worker dropped output */
-	int store_error;   /* of the last request to the store; options->store->why describes it */
-	char address[128]; /* "" = must be read from ZooKeeper */
-	char token[256];
+	bool reached;                  /* a server has accepted a request */
+	bool delivered;                /* a server has sent output */
+	bool truncated;                /* the store has reported that the worker dropped output */
+	int store_error;               /* of the last request to the store; options->store->why describes it */
+	struct http_endpoint endpoint; /* of the worker; without an address, it must be read from ZooKeeper */
 	struct http http;
 	int stream; /* the stream of the response, or of its current frame */
 	unsigned char header[FRAME_HEADER_SIZE];
@@ -69,8 +68,11 @@ uint64_t fetch_position(const struct fetch *fetch);
  * reached, fetch->http is not open afterwards.
  */
 int fetch_open(struct zkq_call *call, struct fetch *fetch);
-/* Reads once from the connection without blocking, and delivers the output. */
-void fetch_receive(struct fetch *fetch);
+/*
+ * Reads once from the connection without blocking, and delivers the output. Returns whether the request has advanced.
+ * A part of a handshake does not count, because any program could send one.
+ */
+bool fetch_receive(struct fetch *fetch);
 void fetch_close(struct fetch *fetch);
 
 /*

@@ -28,6 +28,7 @@
 #include "lib/reader/resolve.h"
 
 #define PAUSE_MIN_MS 25        /* most short tasks have ended by then, so their claim is never searched for */
+#define CONNECT_PAUSE_MS 75    /* spares other short tasks the cost of OpenSSL, if their result has all output */
 #define SEARCH_PAUSE_MS 2000   /* the longest pause between searches for the claim, which cost a listing per worker */
 #define GET_PAUSE_MS 1000      /* the longest pause between reads of the task */
 #define RECONNECT_PAUSE_MS 250 /* the longest pause between requests to a worker that answers */
@@ -181,12 +182,39 @@ select_attempt(struct output *output, const char *worker, int attempt)
 	fetch_expect_more(fetch);
 }
 
+/* The sizes are 0, whatever the attempt wrote, if it was lost with its worker or storing its output has timed out. */
+static bool
+has_unknown_sizes(const struct output *output)
+{
+	return !get_bool(output->task, "log_complete") && !stream_size(output, 0) && !stream_size(output, 1);
+}
+
+/* Returns whether a tail of len bytes is the whole output, and has only one stream. */
+static bool
+is_whole_output(const struct output *output, size_t len)
+{
+	return stream_size(output, 0) + stream_size(output, 1) == len &&
+	    !(stream_size(output, 0) && stream_size(output, 1));
+}
+
+/* Returns whether the result has everything that the caller wants, so that no server is needed. */
+static bool
+tail_suffices(const struct output *output)
+{
+	size_t len;
+
+	if (output->fetch.delivered || output->options.timestamps || has_unknown_sizes(output))
+		return false;
+	free(get_exact_tail(output->task, &len));
+	return is_whole_output(output, len);
+}
+
 /* Returns whether the result has shown that the request to the worker is not worth waiting for. */
 static bool
 is_obsolete(const struct output *output)
 {
 	return follows_all_attempts(output) && output->final &&
-	    (last_attempt(output) != output->fetch.attempt ||
+	    (last_attempt(output) != output->fetch.attempt || tail_suffices(output) ||
 		(get_bool(output->task, "stored") && !output->fetch.reached));
 }
 
@@ -203,14 +231,16 @@ download(struct output *output)
 		const int64_t until_ms = last_reply_ms + (output->final ? FINAL_SILENCE_MS : SILENCE_MS);
 
 		set_error(output, call_poll(output->call, &ready, 1, until_ms));
-		if (ready.revents)
-			fetch_receive(fetch);
-		else if (link_now_ms() < until_ms)
-			continue;
-		else if (output->final || find_new_claim(output))
-			break;
-		else if (output->wanted_attempt && !output->claim.attempt)
-			output->final = true; /* the worker may have died without closing the connection */
+		if (!fetch->reached && is_obsolete(output))
+			break; /* before the handshake, which may have to load OpenSSL */
+		if (!ready.revents || !fetch_receive(fetch)) {
+			if (link_now_ms() < until_ms)
+				continue;
+			if (output->final || find_new_claim(output))
+				break;
+			if (output->wanted_attempt && !output->claim.attempt)
+				output->final = true; /* the worker may have died without closing the connection */
+		}
 		last_reply_ms = link_now_ms();
 		if (output->items.lines && output_lines_complete(output->items.lines))
 			set_error(output, ENOUGH_LINES);
@@ -361,11 +391,11 @@ deliver_last_attempt(struct output *output, const char *tail, size_t len)
 	struct fetch *fetch = &output->fetch;
 	const uint64_t sizes[2] = { stream_size(output, 0), stream_size(output, 1) };
 	const bool *wanted = output->options.wanted;
-	const bool tail_is_all = sizes[0] + sizes[1] == len && !(sizes[0] && sizes[1]);
+	const bool tail_is_all = is_whole_output(output, len);
 	const struct fetch_facts facts =
 	    facts_of(output->task, get_bool(output->task, "stored"), dropped_bytes(output) ? NULL : sizes);
 
-	if (!fetch->delivered && !output->options.timestamps && tail_is_all) {
+	if (tail_suffices(output)) {
 		deliver_tail(output, tail, len);
 		return SOURCE_WORKER;
 	}
@@ -381,13 +411,6 @@ deliver_last_attempt(struct output *output, const char *tail, size_t len)
 	if (tail_is_all || (!(wanted[0] && sizes[0]) && !(wanted[1] && sizes[1])))
 		return SOURCE_WORKER;
 	return tail ? SOURCE_TAIL : SOURCE_ALTERED;
-}
-
-/* The sizes are 0, whatever the attempt wrote, if it was lost with its worker or storing its output has timed out. */
-static bool
-has_unknown_sizes(const struct output *output)
-{
-	return !get_bool(output->task, "log_complete") && !stream_size(output, 0) && !stream_size(output, 1);
 }
 
 static enum source
@@ -514,7 +537,7 @@ static void
 follow_claims(struct output *output)
 {
 	struct fetch *fetch = &output->fetch;
-	int64_t pause_ms = PAUSE_MIN_MS, search_ms = 0;
+	int64_t pause_ms = PAUSE_MIN_MS, search_ms = 0, connect_pause_ms = CONNECT_PAUSE_MS;
 
 	while (pause_while_live(output, pause_ms)) {
 		if (!output->claim.attempt || link_now_ms() >= search_ms) {
@@ -535,16 +558,20 @@ follow_claims(struct output *output)
 			pause_ms = back_off(pause_ms, SEARCH_PAUSE_MS);
 			continue;
 		}
+		if (!pause_while_live(output, connect_pause_ms))
+			return;
+		connect_pause_ms = 0;
 		const uint64_t before = fetch_position(fetch);
 		if (download(output) || fetch_position(fetch) != before)
 			pause_ms = PAUSE_MIN_MS;
 		else
-			pause_ms = back_off(pause_ms, fetch->address[0] ? RECONNECT_PAUSE_MS : SEARCH_PAUSE_MS);
+			pause_ms =
+			    back_off(pause_ms, fetch->endpoint.address[0] ? RECONNECT_PAUSE_MS : SEARCH_PAUSE_MS);
 		/*
 		 * If the worker cannot be reached, search for the claim again: the task may have moved to another
 		 * worker.
 		 */
-		if (!fetch->address[0])
+		if (!fetch->endpoint.address[0])
 			output->claim.attempt = 0;
 	}
 }

@@ -45,25 +45,6 @@ store_fail(const struct store_client *client, int error, const char *object)
 
 /* ---- discovery ---- */
 
-/* Copies a member that becomes part of a request header. Returns false if it is unsuitable. */
-static bool
-copy_word(char *to, size_t size, const json_t *record, const char *member)
-{
-	return (size_t)snprintf(to, size, "%s", get_string_or(record, member, "")) < size && !strpbrk(to, " \r\n");
-}
-
-static void
-add_endpoint(struct store_client *client, const struct zk_reply *reply)
-{
-	struct store_endpoint *endpoint = &client->endpoints[client->count];
-	json_auto_t *record = store_record_parse(reply);
-
-	if (record && copy_word(endpoint->address, sizeof endpoint->address, record, "address") &&
-	    copy_word(endpoint->token, sizeof endpoint->token, record, "token") &&
-	    copy_word(endpoint->certificate, sizeof endpoint->certificate, record, "certificate"))
-		client->count++;
-}
-
 static int
 read_endpoints(struct store_client *client)
 {
@@ -89,7 +70,9 @@ read_endpoints(struct store_client *client)
 	const int64_t first = link_now_ms(); /* spreads the clients over the instances */
 	error = listing->rc == RC_NOAUTH ? ZKQ_ENOAUTH : ZKQ_ESTOREDOWN;
 	for (int i = 0; i < count && client->count < STORE_ENDPOINTS_MAX && client->space[0]; i++) {
-		add_endpoint(client, tokens[(first + i) % count]);
+		json_auto_t *record = store_record_parse(tokens[(first + i) % count]);
+
+		client->count += http_read_endpoint(record, "address", &client->endpoints[client->count]);
 		if (tokens[i]->rc == RC_NOAUTH)
 			error = ZKQ_ENOAUTH;
 	}
@@ -136,15 +119,15 @@ transfer(struct store_client *client, struct store_request *request, struct http
 
 	while (error == ZKQ_OK && http_open_now(http) && (give || http->state != HTTP_BODY)) {
 		const uint64_t transferred = http->transferred;
-		const size_t unsent = http->body_left, received = request->received;
+		const size_t sent = http->body_sent, received = request->received;
 
 		http_work(http, give, request);
 		if (request->buffer && request->received > request->capacity)
 			return ZKQ_EDAMAGED;
-		if (client->on_progress && (http->body_left != unsent || request->received != received))
+		if (client->on_progress && (http->body_sent != sent || request->received != received))
 			client->on_progress(client->context);
 		if (http->transferred != transferred || !http_open_now(http)) {
-			until_ms = link_now_ms() + STALL_MS;
+			until_ms = link_now_ms() + (http->transferred ? STALL_MS : CONNECT_MS);
 			error = call_yield(client->call);
 		} else if (link_now_ms() < until_ms) {
 			error = call_poll(client->call, &(struct pollfd){ .fd = http->fd, .events = http_events(http) },
@@ -182,16 +165,13 @@ error_of_status(int status)
 static int
 try_instance(struct store_client *client, struct store_request *request, struct http *http, http_data_fn *give)
 {
-	const struct store_endpoint endpoint = client->endpoints[client->current];
-	const struct http_message message = { .method = request->method,
-		.path = request->path,
-		.bearer = endpoint.token,
-		.certificate = endpoint.certificate[0] ? endpoint.certificate : NULL,
-		.body = request->body,
-		.body_size = request->body_size };
+	const struct http_endpoint endpoint = client->endpoints[client->current];
+	const struct http_message message = {
+		.method = request->method, .path = request->path, .body = request->body, .body_size = request->body_size
+	};
 
 	request->received = 0;
-	http_start(http, endpoint.address, &message);
+	http_start(http, client->call->handle, &endpoint, &message);
 	int error = transfer(client, request, http, give);
 	if (error != ZKQ_OK) {
 		http_close(http);
@@ -247,7 +227,7 @@ run_request(struct store_client *client, struct store_request *request, struct h
 	int64_t give_up_ms = NEVER;
 
 	call_set_timeout(client->call, -1);
-	/* A failure of remembered instances does not count, because their tokens may be outdated. */
+	/* A failure of remembered instances does not count, because their pins and tokens may be outdated. */
 	int error = try_instances(client, request, http, give);
 	for (int delay_ms = 0; error == ZKQ_EBUSY || (error == ZKQ_ESTOREDOWN && link_now_ms() < give_up_ms);) {
 		error = pause_until(client, MIN(link_now_ms() + delay_ms, give_up_ms));

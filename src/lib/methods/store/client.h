@@ -27,12 +27,6 @@
 #define STORE_PATIENCE_MS 5000 /* outlasts the restart of an instance, or the replacement of its tokens */
 #define STORE_ENDPOINTS_MAX 16 /* of more addresses, a client uses a random selection */
 
-struct store_endpoint {
-	char address[STORE_ADDRESS_SIZE];
-	char token[STORE_DIGEST_SIZE];
-	char certificate[STORE_DIGEST_SIZE]; /* its SHA-256; "" = no TLS */
-};
-
 /* A client owns no resources. It can be copied, and reused in a later call, which saves the reads from ZooKeeper. */
 struct store_client {
 	/* The caller may change these between requests: */
@@ -46,7 +40,7 @@ struct store_client {
 	enum store_right right;
 	char space[STORE_SPACE_SIZE]; /* after a success: differs between queues that had the same name */
 	char why[640];
-	struct store_endpoint endpoints[STORE_ENDPOINTS_MAX];
+	struct http_endpoint endpoints[STORE_ENDPOINTS_MAX];
 	int count, current;
 };
 

@@ -19,12 +19,29 @@
 #include <unistd.h>
 
 #include "core/util/alloc.h"
-#include "lib/methods/store/tls.h"
+#include "lib/handle/pool.h"
 
 /* The most that one call of http_work() reads, so that other calls of the handle are not delayed. */
 #define READ_SIZE 65536
 /* Limits the data that waits in the socket. On a slow link, megabytes of it would look like a stalled server. */
 #define UNSENT_MAX (256 * 1024)
+
+/* Copies a member that becomes part of a request header. Returns false if it is unsuitable. */
+static bool
+copy_word(char *to, size_t size, const json_t *record, const char *member)
+{
+	return (size_t)snprintf(to, size, "%s", get_string_or(record, member, "")) < size && !strpbrk(to, " \r\n");
+}
+
+bool
+http_read_endpoint(const json_t *record, const char *address_member, struct http_endpoint *endpoint)
+{
+	if (!copy_word(endpoint->address, sizeof endpoint->address, record, address_member) ||
+	    !copy_word(endpoint->token, sizeof endpoint->token, record, "token") ||
+	    !copy_word(endpoint->pin, sizeof endpoint->pin, record, "pin") || !tls_pin_ok(endpoint->pin))
+		endpoint->address[0] = '\0';
+	return endpoint->address[0];
+}
 
 bool
 http_open_now(const struct http *http)
@@ -34,13 +51,22 @@ http_open_now(const struct http *http)
 }
 
 static void
-finish_request(struct http *http, enum http_state state)
+close_connection(struct http *http)
 {
-	http->state = state;
-	tls_client_free(http->tls);
-	http->tls = NULL;
+	tls_free(http->tls);
 	if (http->fd >= 0)
 		close(http->fd);
+}
+
+static void
+finish_request(struct http *http, enum http_state state)
+{
+	if (http->keep_alive && (state == HTTP_END || (state == HTTP_REFUSED && !http->left)))
+		pool_put(http->handle, http->endpoint.pin, http->fd, http->tls);
+	else
+		close_connection(http);
+	http->state = state;
+	http->tls = NULL;
 	http->fd = -1;
 	free(http->request);
 	http->request = NULL;
@@ -109,34 +135,36 @@ connect_to(const char *address)
 	return fd;
 }
 
-void
-http_start(struct http *http, const char *address, const struct http_message *message)
+static void
+open_connection(struct http *http)
 {
-	const char *bearer = message->bearer, *why;
-	char length[48] = "";
-
-	*http = (struct http){ .fd = connect_to(address),
-		.state = HTTP_SENDING,
-		.body = message->body,
-		.body_left = message->body_size,
-		.is_head = strcmp(message->method, "HEAD") == 0 };
-	if (http->fd < 0) {
+	http->state = HTTP_SENDING;
+	http->tls = NULL;
+	http->may_repeat = false;
+	http->transferred = http->request_sent = http->body_sent = 0;
+	if ((http->fd = connect_to(http->endpoint.address)) < 0)
 		break_request(http, strerror(errno));
-		return;
-	}
-	if (strcmp(message->method, "PUT") == 0)
-		snprintf(length, sizeof length, "Content-Length: %zu\r\n", message->body_size);
-	http->request =
-	    xasprintf("%s %s HTTP/1.1\r\nHost: %s\r\n%s%s%s%sConnection: close\r\n\r\n", message->method, message->path,
-		address, bearer ? "Authorization: Bearer " : "", bearer ? bearer : "", bearer ? "\r\n" : "", length);
-	if (message->certificate && !(http->tls = tls_client_new(http->fd, message->certificate, &why)))
-		break_request(http, why);
 }
 
 void
-http_open(struct http *http, const char *address, const char *path, const char *bearer)
+http_start(struct http *http, struct zkq *handle, const struct http_endpoint *endpoint,
+    const struct http_message *message)
 {
-	http_start(http, address, &(struct http_message){ .method = "GET", .path = path, .bearer = bearer });
+	char length[48] = "";
+
+	*http = (struct http){ .handle = handle,
+		.endpoint = *endpoint,
+		.state = HTTP_SENDING,
+		.body = message->body,
+		.body_size = message->body_size,
+		.is_head = strcmp(message->method, "HEAD") == 0 };
+	if (strcmp(message->method, "PUT") == 0)
+		snprintf(length, sizeof length, "Content-Length: %zu\r\n", message->body_size);
+	http->request = xasprintf("%s %s HTTP/1.1\r\nHost: %s\r\nAuthorization: Bearer %s\r\n%s\r\n", message->method,
+	    message->path, endpoint->address, endpoint->token, length);
+	http->may_repeat = handle && (http->fd = pool_take(handle, endpoint->pin, &http->tls)) >= 0;
+	if (!http->may_repeat)
+		open_connection(http);
 }
 
 short
@@ -144,46 +172,55 @@ http_events(const struct http *http)
 {
 	if (!http_open_now(http))
 		return 0;
-	if (http->tls)
-		return tls_client_events(http->tls);
-	return http->state == HTTP_SENDING ? POLLOUT : POLLIN;
+	return http->tls && (http->transferred || !http->may_repeat) ? tls_events(http->tls) : POLLOUT;
 }
 
+/* error is 0 at the end of the input. */
 static void
-handle_socket_error(struct http *http)
+handle_socket_error(struct http *http, int error)
 {
 	/* ENOTCONN: still connecting. */
-	if (errno == EAGAIN || errno == EINTR || (errno == ENOTCONN && http->state == HTTP_SENDING))
+	if (error == EAGAIN || error == EINTR || (error == ENOTCONN && http->state == HTTP_SENDING))
 		return;
-	if (http->state == HTTP_SENDING && http->transferred)
+	http->wrong_key = error == EKEYREJECTED;
+	if (http->state == HTTP_SENDING && http->transferred) {
 		http->state = HTTP_HEADERS; /* a server may refuse a request without reading its body */
-	else
-		break_request(http,
-		    errno == EKEYREJECTED ? "its TLS certificate is not the announced one" : strerror(errno));
+	} else if (http->may_repeat) {
+		close_connection(http);
+		open_connection(http);
+	} else if (http->wrong_key || (error == EPROTO && !http->transferred)) {
+		break_request(http, "the server on this port does not have the announced TLS key");
+	} else {
+		break_request(http, error ? strerror(error) : "the connection was closed");
+	}
+}
+
+static bool
+has_sent_all(const struct http *http)
+{
+	return http->request && !http->request[http->request_sent] && http->body_sent == http->body_size;
 }
 
 static void
 send_some(struct http *http)
 {
-	assert(http->state == HTTP_SENDING && http->request);
-	const bool in_head = http->request[http->request_sent] != '\0';
-	const char *rest = in_head ? http->request + http->request_sent : http->body;
-	const size_t size = in_head ? strlen(rest) : http->body_left;
-	const ssize_t sent =
-	    http->tls ? tls_client_send(http->tls, rest, size) : send(http->fd, rest, size, MSG_NOSIGNAL);
+	const char *head = http->request + http->request_sent, *why;
 
+	assert(http->state == HTTP_SENDING && http->request);
+	if (!http->tls && !(http->tls = tls_connect(http->fd, http->endpoint.pin, &why))) {
+		break_request(http, why);
+		return;
+	}
+	const ssize_t sent = *head
+	    ? tls_send(http->tls, head, strlen(head))
+	    : tls_send(http->tls, http->body + http->body_sent, http->body_size - http->body_sent);
 	if (sent < 0) {
-		handle_socket_error(http);
+		handle_socket_error(http, errno);
 		return;
 	}
 	http->transferred += (size_t)sent;
-	if (in_head) {
-		http->request_sent += (size_t)sent;
-	} else {
-		http->body += sent;
-		http->body_left -= (size_t)sent;
-	}
-	if (!http->request[http->request_sent] && !http->body_left)
+	*(*head ? &http->request_sent : &http->body_sent) += (size_t)sent;
+	if (has_sent_all(http))
 		http->state = HTTP_HEADERS;
 }
 
@@ -221,19 +258,19 @@ read_head(struct http *http)
 	http->frames = find_header(http->head, "Zkq-Frames") != NULL;
 	prefix = find_header(http->head, "Zkq-Prefix");
 	http->prefix = prefix ? (unsigned)strtoul(prefix, NULL, 10) : 0;
-	http->framing = HTTP_UNTIL_CLOSE;
-	if (encoding && !strncasecmp(encoding, "chunked", 7)) {
-		http->framing = HTTP_CHUNKED;
-	} else if (length) {
-		http->framing = HTTP_LENGTH;
-		http->left = strtoull(length, NULL, 10);
-	}
+	http->chunked = encoding && !strncasecmp(encoding, "chunked", 7);
+	http->left = length && !http->chunked && !http->is_head ? strtoull(length, NULL, 10) : 0;
+	/* The servers send the header Connection only before they close it. */
+	http->keep_alive = http->handle && has_sent_all(http) && !find_header(http->head, "Connection") &&
+	    (http->status / 100 == 2 || length);
 	http->state = http->status / 100 == 2 ? HTTP_BODY : HTTP_REASON;
 	http->head_len = 0;
-	if (http->state == HTTP_REASON && (http->is_head || !http->left))
+	if (http->state == HTTP_REASON && !http->left)
 		finish_request(http, HTTP_REFUSED);
-	else if (http->is_head || http->status == 204 || (http->framing == HTTP_LENGTH && !http->left))
+	else if (http->is_head || (length && !http->chunked && !http->left))
 		finish_request(http, HTTP_END);
+	else if (!length && !http->chunked) /* anyone on the network could truncate such a body */
+		break_request(http, "the response has no length");
 }
 
 /* Adds a byte to the line in http->head. Returns true, and strips the line ending, if the line is complete. */
@@ -259,7 +296,7 @@ chunk_line(struct http *http)
 {
 	char *end;
 
-	assert(http->framing == HTTP_CHUNKED && http->chunk_part != CHUNK_DATA);
+	assert(http->chunked && http->chunk_part != CHUNK_DATA);
 	if (http->chunk_part == CHUNK_SIZE) {
 		http->left = strtoull(http->head, &end, 16);
 		if (end == http->head)
@@ -277,21 +314,19 @@ static void
 take_body(struct http *http, const char *data, size_t size, http_data_fn *give, void *context)
 {
 	while (size && http->state == HTTP_BODY) {
-		if (http->framing == HTTP_CHUNKED && http->chunk_part != CHUNK_DATA) {
+		if (http->chunked && http->chunk_part != CHUNK_DATA) {
 			if (take_line(http, *data))
 				chunk_line(http);
 			data++;
 			size--;
 			continue;
 		}
-		size_t now = http->framing == HTTP_UNTIL_CLOSE || size < http->left ? size : (size_t)http->left;
+		size_t now = size < http->left ? size : (size_t)http->left;
 		give(context, data, now);
 		data += now;
 		size -= now;
-		if (http->framing == HTTP_UNTIL_CLOSE)
-			continue;
 		http->left -= now;
-		if (!http->left && http->framing == HTTP_LENGTH)
+		if (!http->left && !http->chunked)
 			finish_request(http, HTTP_END);
 		else if (!http->left)
 			http->chunk_part = CHUNK_END;
@@ -325,38 +360,36 @@ take_reason(struct http *http, const char *data, size_t size)
 
 		if (is_text)
 			http->reason[http->head_len++] = data[i];
-		if (!is_text || --http->left == 0 || http->head_len == sizeof http->reason - 1)
+		if (--http->left == 0 || !is_text || http->head_len == sizeof http->reason - 1)
 			finish_request(http, HTTP_REFUSED);
 	}
+}
+
+void
+http_parse(struct http *http, const char *data, size_t size, http_data_fn *give, void *context)
+{
+	http->may_repeat = false;
+	http->transferred += size;
+	const size_t used = http->state == HTTP_HEADERS ? take_head(http, data, size) : 0;
+	if (http->state == HTTP_BODY)
+		take_body(http, data + used, size - used, give, context);
+	else
+		take_reason(http, data + used, size - used);
 }
 
 void
 http_work(struct http *http, http_data_fn *give, void *context)
 {
 	char data[READ_SIZE];
-	const size_t most = give ? sizeof data : 1;
 
 	assert(give || http->state != HTTP_BODY);
 	if (http->state == HTTP_SENDING)
 		send_some(http);
 	if (http->state == HTTP_SENDING || !http_open_now(http))
 		return;
-	const ssize_t got = http->tls ? tls_client_receive(http->tls, data, most) : recv(http->fd, data, most, 0);
-	if (got < 0) {
-		handle_socket_error(http);
-		return;
-	}
-	if (got == 0) {
-		if (http->state == HTTP_BODY && http->framing == HTTP_UNTIL_CLOSE)
-			finish_request(http, HTTP_END);
-		else
-			break_request(http, "the connection was closed");
-		return;
-	}
-	http->transferred += (size_t)got;
-	size_t used = http->state == HTTP_HEADERS ? take_head(http, data, (size_t)got) : 0;
-	if (http->state == HTTP_BODY)
-		take_body(http, data + used, (size_t)got - used, give, context);
+	const ssize_t got = tls_receive(http->tls, data, give ? sizeof data : 1);
+	if (got > 0)
+		http_parse(http, data, (size_t)got, give, context);
 	else
-		take_reason(http, data + used, (size_t)got - used);
+		handle_socket_error(http, got < 0 ? errno : 0);
 }
