@@ -19,6 +19,7 @@ libbase_a_SOURCES = \
 	%D%/options_find.c \
 	%D%/output.c %D%/output.h \
 	%D%/output_path.c %D%/output_path.h \
+	%D%/reason_text.c %D%/reason_text.h \
 	%D%/size.c %D%/size.h \
 	%D%/table.c %D%/table.h \
 	%D%/tarball.c %D%/tarball.h \

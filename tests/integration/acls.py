@@ -30,7 +30,7 @@ class Acls(unittest.TestCase):
         return ["%s: %s" % (item["object"], item["value"]) for item in items if item["level"] == "error"]
 
     def explained(self, cluster, task, *options):
-        cluster.wait(lambda: "(Unreadable)" in cluster.zkq("explain", task, *options).stdout, 20, "the leader says what it cannot read")
+        cluster.wait(lambda: "a record is unreadable" in cluster.zkq("explain", task, *options).stdout, 20, "the leader says what it cannot read")
         return cluster.zkq("explain", task, *options).stdout
 
     def test_unreadable_worker_znode(self):

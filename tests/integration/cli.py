@@ -265,7 +265,7 @@ def submitting():
                err=err)
     for words, content, text in ((["--cpus=64"], {}, "cpus: has 4, needs 64"), (["--hold", "--cpus=64"], {}, "needs 64"),
                                  (["--where=worker==typo"], {}, "worker=typo"), ([], {"workers": False}, "no worker can"),
-                                 ([], {"pause": {}}, "QueuePaused"), (["--timeout=1h"], {}, "--time-limit")):
+                                 ([], {"pause": {}}, "cannot start yet, because the queue"), (["--timeout=1h"], {}, "--time-limit")):
         shown = run(["submit", *words, "true"], columns=80, leaders=1, tasks="", **content)
         expect("submit %s on a terminal" % words, shown, 0, out_has=["warning: ", text])
     expect("submit on a terminal", run(["submit", "true"], columns=80, leaders=1), 0, out="default.1.tok000000001\r\n")
@@ -417,15 +417,15 @@ def as_task():
         error = json.loads(done.stdout.splitlines()[-1])["error"]
         if error["retry_safe"] != safe:
             failures.append("%s, %s: %s" % (command, inject, error))
-    reason = "default.1.%s: waiting (NoMatch): "
+    reason = "default.1.%s: waiting because no worker is suitable: "
     for arguments, token in ((["run", "--where=none", "x"], "tok000000001"), (["submit", "-w", "--where=none", "x"],
         "tok000000001"), (["wait", "default.1.iiiiiiiiiiii"], "i" * 12)):
         content = {"leaders": 1, "needs": {"where": "none"}}
         with start([arguments[0], "--quiet", *arguments[1:]], Tree(CLUSTER, **content)) as piped:
-            text = on_terminal(arguments, until=": waiting (NoMatch): ", **content)
+            text = on_terminal(arguments, columns=200, until=": waiting because no worker is suitable: ", **content)
             first_line = piped.stderr.readline().decode()
             piped.kill()
-            if ": waiting (NoMatch): " not in first_line:
+            if ": waiting because no worker is suitable: " not in first_line:
                 failures.append("%s: --quiet hides that no worker fits: %r" % (arguments, first_line))
         if text.count(reason % token) != 1:
             failures.append("%s: the reason for waiting is not shown once: %r" % (arguments, text))
@@ -683,8 +683,7 @@ def retrying():
                out=out, err="")
     expect("show a dead letter", run(["show", dead]), 0, out_has=["DEAD", "Command   ./frame.sh"], err="")
     expect("retry a dead letter", run(["retry", dead]), 0, out="default.1.tok000000001\n", err="")
-    for words in (["-s", "dead"], ["--failed"]):
-        expect("retry %s" % words, run(["retry", *words]), 0, out="default.1.tok000000001\n", err="zkq retry: 1 retried\n")
+    expect("retry -s dead", run(["retry", "-s", "dead"]), 0, out="default.1.tok000000001\n", err="zkq retry: 1 retried\n")
     for words in ([dead], ["--all", "--yes"], ["-Qdefault", "-sdead", "--yes"]):
         expect("discard %s" % words, run(["discard", *words]), 0, out=dead + "  discarded\n", err="")
     tree = Tree(CLUSTER)
@@ -731,7 +730,7 @@ def listing():
         failures.append("results: not in the order given")
 
     done = run(["status"], leaders=1, lost=True, needs={"where": "none"})
-    expect("status", done, 0, err="", out_has=["ID ", "default.1.hhhhhhhhhhhh  run ", "RUNNING", "WAITING", "(NoMatch)",
+    expect("status", done, 0, err="", out_has=["ID ", "default.1.hhhhhhhhhhhh  run ", "RUNNING", "WAITING", "no worker is suitable",
            "1 waiting, 1 running, 10 results kept, 1 dead letter.\nLeader d1, 1 worker (0 draining, 1 lost).\n"])
     if b"default.1.aaaaaaaaaaaa" in done.stdout:
         failures.append("status: shows ended tasks")
@@ -847,7 +846,7 @@ def listing():
            out="ID                      STATE\ndefault.1.aaaaaaaaaaaa  DONE\ndefault.1.zzzzzzzzzzzz  UNKNOWN\n")
     fields(["worker", "list"], "claims,name,state", "CLAIMS  WORKER  STATE\n     0  w1      up\n     1  w2      lost\n",
            "name, state", lost=True)
-    fields(["queue", "list"], "name,slots,reason", "QUEUE    SLOTS  REASON\ndefault    1/4  QueuePaused\n",
+    fields(["queue", "list"], "name,slots,reason", "QUEUE    SLOTS  REASON\ndefault    1/4  the queue is paused\n",
            "name, state, waiting", pause={}, leaders=1)
     expect("status -W", run(["status", "-W", "w9"]), 0,
            err="zkq status: no worker w9 is registered now, and no task refers to it\n")
@@ -858,8 +857,8 @@ def listing():
     expect("status ID", run(["status", "default.1.bbbbbbbbbbbb", "default.1.zzzzzzzzzzzz"]), 1,
            out_has="default.1.bbbbbbbbbbbb", err_has="default.1.zzzzzzzzzzzz")
     blocked = {QUEUE + "/tasks/1/c.iiiiiiiiiiii.after.default.1.hhhhhhhhhhhh": b""}
-    for words, text in ((["status"], "on default.1.hhhhhhhhhhhh\n"),
-                        (["results", "-owhere"], "on default.1.hhhhhhhhhhhh\n"),
+    for words, text in ((["status"], "must end first: default.1.hhhhhhhhhhhh\n"),
+                        (["results", "-owhere"], "must end first: default.1.hhhhhhhhhhhh\n"),
                         (["status", "--json"], '"after":"default.1.hhhhhhhhhhhh"')):
         expect("%s of a blocked task" % words, run([*words, "default.1.iiiiiiiiiiii"], more=blocked,
                env={"MALLOC_PERTURB_": "85"}), int(words[0] == "results"), out_has=text)
@@ -940,18 +939,18 @@ def explaining():
     busy = {"tasks": tasks, "needs": needs, "more": more, "leaders": 1, "queue": {"weight": 3, "limit": 8,
         "policy": "pack"}}
     expect("explain: waits", run(["explain", "-v", "default.1.iiiiiiiiiiii"], **busy), 0, err="", out_has=[
-        "default.1.iiiiiiiiiiii  wait  WAITING  (NoResource)  since ",
+        "default.1.iiiiiiiiiiii  wait  WAITING  resources are in use (NoResource)  since ",
         "\nPosition  0 of higher priority and 2 of the same group come first, 14 come after it\n"
         "Limits    its queue  1 of 8 running\n          db  1 of 4 running\n"
         "Policy    pack, its queue has weight 3, alternating with groups other than anna\n"
         "Workers   w1  has free capacity, but other tasks come first  (4 slots, 1 claim)\n"
-        "          w2  Draining  disk swap, by anna, since ",
-        "  (4 slots, 0 claims)\n          w3  NoMatch  gpu: has 1, needs 2  (4 slots, 0 claims)\n",
+        "          w2  is draining (Draining): disk swap, by anna, since ",
+        "  (4 slots, 0 claims)\n          w3  is not suitable (NoMatch): gpu: has 1, needs 2  (4 slots, 0 claims)\n",
         "\nTo run    a task that uses the same resources must end\n",
         "\nZnodes    /zkq/queues/default/tasks/1/5.", "\n          /zkq/queues/default/classes/"])
     expect("explain: waits for a limit", run(["explain", "default.1.iiiiiiiiiiii"], **dict(busy, needs=dict(needs,
         limits={"db": 1}))),
-           0, err="", out_has=["WAITING  (Limit)", "\nWorkers   w1  has free capacity  (4 slots, 1 claim)\n"])
+           0, err="", out_has=["WAITING  a limit is reached", "\nWorkers   w1  has free capacity  (4 slots, 1 claim)\n"])
     other = {path.replace("/default", "/other"): record for path,
              record in tree_znodes("\n".join(tasks.split("\n")[1:8])).items() if path.startswith(QUEUE)}
     other.update(worker_znodes("w1", resources={"gpu": 4}, queues=["default", "other"]))

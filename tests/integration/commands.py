@@ -158,7 +158,7 @@ class Commands(unittest.TestCase):
                                         stdin=subprocess.DEVNULL, stdout=subprocess.DEVNULL, stderr=subprocess.PIPE)
                        for command in commands]
             for client in clients:
-                self.assertIn("waiting (NoMatch)", client.stderr.readline())
+                self.assertIn("waiting because no worker is suitable", client.stderr.readline())
                 client.terminate()
                 client.communicate(timeout=120)
             held.kill()
@@ -300,7 +300,7 @@ class Commands(unittest.TestCase):
             self.assertTrue(one.startswith("render.0."))
             self.assertIn("1 waiting, 0 running", dev.run("queue", "show", "render").stdout)
             # The leader has it: nobody serves it, and a cancel is fulfilled.
-            wait_until(lambda: "NoWorker" in dev.run("show", one).stdout, 20, "no worker serves it")
+            wait_until(lambda: "no worker serves the queue" in dev.run("show", one).stdout, 20, "no worker serves it")
             self.assertIn("cancelled", dev.run("cancel", one).stdout)
             self.assertIn("0 waiting, 0 running", dev.run("queue", "show", "render").stdout)
 

@@ -238,7 +238,7 @@ class Tasks(unittest.TestCase):
         site.workers("node08")
         site.run()
         second = site.desk.output(submit).strip()
-        self.assertIn("(Limit)", site.desk.output("zkq explain " + second))
+        self.assertIn("a limit is reached", site.desk.output("zkq explain " + second))
         site.desk.output("zkq cancel " + second)
         site.until(lambda: "ready" in site.desk.bash("zkq logs --name relay -s running")[1], "it has started")
         site.run()
@@ -301,7 +301,7 @@ class Tasks(unittest.TestCase):
         site.run()
         site.until(lambda: len(os.listdir(log)) == 2, "two tasks run")
         self.assertEqual(sorted(name[-1] for name in os.listdir(log)), ["0", "1"])
-        self.assertIn("(NoResource)", site.desk.output("zkq explain 'last[3]'"))
+        self.assertIn("resources are in use", site.desk.output("zkq explain 'last[3]'"))
         write(log + "/finish", "")
         site.desk.output("zkq wait last")
 

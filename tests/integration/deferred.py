@@ -21,7 +21,7 @@ class Deferred(unittest.TestCase):
             never = cluster.zkq("submit", "--hold", "--start-by=2s", "--", "false").stdout.strip()
             soon = cluster.zkq("submit", "--start-at=tomorrow 23:59", "--", "true").stdout.strip()
             cluster.client.create(QUEUE + "/inbox/t-", b'{"argv":["true"],"start_in":3600}', sequence=True)
-            self.assertRegex(cluster.zkq("status").stdout, r"DELAYED .*\(Delayed\) for ")
+            self.assertRegex(cluster.zkq("status").stdout, r"DELAYED .*it is delayed for ")
             self.assertRegex(cluster.zkq("explain", soon).stdout, r"Starts +at .*, in [0-9]")
             # On a busy machine, it may already have started.
             self.assertNotRegex(cluster.zkq("explain", later).stdout, r"Starts +at .*, in (?![0-4]s)")
@@ -60,7 +60,7 @@ class Deferred(unittest.TestCase):
             top, = cluster.submit("--hold", "--shell=kill -9 %d" % cluster.leader_pid())
             left, right = submit("side", "--after=" + top), submit("side", "--after=" + top)
             bottom, rescue = submit("bottom", "--after=%s,%s" % (left, right)), submit("rescue", "--after-fail=" + left, "--start-at=1h")
-            self.assertRegex(cluster.zkq("status").stdout, r"(?s)\(Dependency\) on %s.*4 waiting \(4 blocked\), 1 held" % top)
+            self.assertRegex(cluster.zkq("status").stdout, r"(?s)other tasks must end first: %s.*4 waiting \(4 blocked\), 1 held" % top)
             told = cluster.zkq("explain", rescue).stdout
             self.assertIn("Starts    not before ", told)
             self.assertIn("%s must end, and one after-fail task must fail; it is itself blocked, ultimately by %s, which is held" % (left, top), told)

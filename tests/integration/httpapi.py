@@ -67,17 +67,17 @@ class Notices(unittest.TestCase):
             self.expect(cluster,
                         (self.zkq(cluster, "run", "-q", "--all-workers", "--rolling=1", "true"), full),
                         (self.post(cluster, web, {"tasks": [TRUE], "all_workers": True, "max_running": 1}), full),
-                        (self.post(cluster, web, {"tasks": [too_large]}), r"waiting \(NoMatch\): start a larger"),
-                        (self.zkq(cluster, "run", "-q", "--where=worker==w2", "true"), r"waiting \(NoSlot\)"),
-                        (self.zkq(cluster, "run", "-q", "--after", blocked, "true"), large + r", which is waiting \(NoMatch\)"),
-                        (self.zkq(cluster, "wait", "--progress", large), r"waiting \(NoMatch\)"),
-                        (self.zkq(cluster, "wait", "-q", mixed), r"some members are waiting \(NoMatch\)"))
+                        (self.post(cluster, web, {"tasks": [too_large]}), r"waiting because no worker is suitable: start a larger"),
+                        (self.zkq(cluster, "run", "-q", "--where=worker==w2", "true"), r"waiting because all suitable slots are in use"),
+                        (self.zkq(cluster, "run", "-q", "--after", blocked, "true"), large + r", which is waiting because no worker is suitable"),
+                        (self.zkq(cluster, "wait", "--progress", large), r"waiting because no worker is suitable"),
+                        (self.zkq(cluster, "wait", "-q", mixed), r"some members are waiting because no worker is suitable"))
 
     def test_failing_members_beside_running_ones(self):
         script = "[ $ZKQ_WORKER = w1 ] || { sleep 0.2; exit 1; }; mkdir $0/once || exec sleep 1000"
         with serve(workers=2) as (cluster, _):
             run = self.zkq(cluster, "run", "--array=1-200", "sh", "-c", script, cluster.folder)
-            self.expect(cluster, (run, r"some members are waiting \(Failing\)"))
+            self.expect(cluster, (run, r"some members are waiting because free workers keep failing"))
 
     def test_warnings_of_a_successful_run(self):
         with serve(workers=2) as (cluster, web):
@@ -231,7 +231,7 @@ class Tasks(unittest.TestCase):
             connection = web.send("POST", "/v1/queues/default/run?cpus=999", "#!/bin/sh\ntrue\n")
             response = connection.getresponse()
             response.readline()
-            self.assertRegex(response.readline(), rb"^zkq: task \S+: waiting \(NoMatch\): .*needs 999")
+            self.assertRegex(response.readline(), rb"^zkq: task \S+: waiting because no worker is suitable: .*needs 999")
             web("POST", response.headers["Location"] + "/cancel")
             self.assertRegex(Response(response).body, rb"never started.*\n.*cancelled, exit code \d+\n$")
             connection.close()

@@ -144,7 +144,7 @@ class JobIds(unittest.TestCase):
                                        cwd=self.client.directory, env=self.cluster.environment, timeout=120)
 
         def has_printed(reason):
-            return all("waiting (%s): " % reason in self.client.read(name) for name in commands)
+            return all("waiting because %s: " % reason in self.client.read(name) for name in commands)
 
         blocker = self.client.submit("--array=1-4", "sleep", "1000")
         self.wait_for_counts(blocker, running=4)
@@ -156,11 +156,11 @@ class JobIds(unittest.TestCase):
                 self.client.write(name, "")
             runs = [pool.submit(run_with_log, name, command) for name, command in commands.items()]
             try:
-                self.cluster.wait(lambda: has_printed("NoSlot"), 30, "each command has printed the reason")
+                self.cluster.wait(lambda: has_printed("all suitable slots are in use"), 30, "each command has printed the reason")
             finally:
                 self.client.zkq("cancel", blocker)
         self.assertEqual([run.result() for run in runs], [0, 0, 0])
-        self.assertEqual([self.client.read(name).count("NoSlot") for name in commands], [1, 1, 1])
+        self.assertEqual([self.client.read(name).count("all suitable slots are in use") for name in commands], [1, 1, 1])
 
     def test_sent_script_needs_no_execute_permission(self):
         self.client.write("etl.sh", "#!/bin/sh\nexit 3\n")

@@ -573,7 +573,7 @@ class Recovery(unittest.TestCase):
             self.assertFalse(result["log_complete"])
             pause(2)
             self.assertEqual([cluster.state(task) for task in waits], ["waiting"] * 5)
-            self.assertIn("Unhealthy", cluster.zkq("status").stdout)
+            self.assertIn("workers are unhealthy", cluster.zkq("status").stdout)
             os.unlink(inside + "/fill")
             cluster.wait(lambda: all(cluster.state(task) == "done" for task in waits), 30, "they run when there is room")
             self.assertNotIn("unhealthy", cluster.zkq("worker", "list").stdout)

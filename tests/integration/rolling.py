@@ -134,7 +134,7 @@ class Rolling(unittest.TestCase):
             for name, service in services.items():
                 remedy = "worker %s must have enough free capacity" % name
                 cluster.wait(lambda: remedy in run.log() and remedy in wait.log(), 60, "both commands report: " + remedy)
-                self.assertIn("w1  NoMatch  on: the task runs only on " + name, cluster.zkq("explain", job).stdout)
+                self.assertIn("w1  is not suitable: on: the task runs only on " + name, cluster.zkq("explain", job).stdout)
                 self.assertEqual(cluster.zkq("cancel", service).returncode, 0)
             self.assertEqual([client.process.wait(60) for client in (run, wait)], [0, 0])
             cluster.judge()

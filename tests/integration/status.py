@@ -71,7 +71,7 @@ class Status(unittest.TestCase):
             self.assertEqual((found["state"], found["reason"]), ("stopping", "Cancelling"))
             text = cluster.zkq("status").stdout
             self.assertIn("No leader: no dispatcher is up", text)
-            self.assertIn("(Cancelling)", text)
+            self.assertIn("it is being cancelled", text)
 
             path = next(path for path in self.item(cluster, low)["paths"] if "/classes/" in path)
             cluster.client.delete(path.removeprefix(cluster.ensemble.chroot))
@@ -108,7 +108,7 @@ class Status(unittest.TestCase):
             for command in "show", "explain":
                 self.assertIn("Moves     to w3, when that worker has enough free capacity", cluster.zkq(command, free).stdout)
             self.assertTrue(select.select([terminal], [], [], 60)[0], "zkq wait says nothing")
-            self.assertIn("%s: waiting (NoMatch): " % task, os.read(terminal, 4096).decode())
+            self.assertIn("%s: waiting because no worker is suitable: " % task, os.read(terminal, 4096).decode())
             cluster.zkq("cancel", free, task)
             self.assertEqual(waiter.wait(120), 125)
             os.close(slave)

@@ -152,7 +152,7 @@ class StoreWorker(TeamCase):
             self.store.terminate()
             cluster.zkq("release", *tasks)
             self.await_text("store is unavailable", "show", tasks[-1])
-            self.await_text("InputUnavailable", "status")
+            self.await_text("(InputUnavailable)", "status", "--verbose")
             self.assertEqual(cluster.result(*cluster.submit("true"))["state"], "done")
             cluster.store("s2")
             self.expect_data(tasks, b"input")

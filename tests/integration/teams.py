@@ -330,7 +330,7 @@ class Teams(TeamCase):
             def assert_only_render_is_paused():
                 task = self.submit("render", "render", "--", "true")
                 self.zkq("sales", "run", "-Q", "sales", "--", "true")
-                self.assertIn("QueuePaused", self.zkq("render", "explain", task))
+                self.assertIn("the queue is paused", self.zkq("render", "explain", task))
                 queues = json.loads(self.zkq(None, "queue", "list", "--json"))["items"]
                 self.assertEqual([queue["name"] for queue in queues if queue["paused"]], ["render"])
                 return task

@@ -32,6 +32,7 @@ EXTRA_DIST += \
 	%D%/run \
 	%D%/sample \
 	%D%/selftest \
+	%D%/sentences \
 	%D%/transactions \
 	%D%/units \
 	%D%/version \

@@ -13,6 +13,7 @@
 #include "base/conf.h"
 #include "base/duration.h"
 #include "base/exit_codes.h"
+#include "base/reason_text.h"
 #include "base/size.h"
 #include "base/timestamp.h"
 #include "core/util/alloc.h"
@@ -107,10 +108,31 @@ task_member_counts(const json_t *task, char buffer[TASK_TEXT_SIZE])
 }
 
 const char *
+task_format_reason(const char *sentence, const char *code, char buffer[TASK_TEXT_SIZE])
+{
+	if (!sentence || !code || !settings.verbose)
+		return sentence;
+	snprintf(buffer, TASK_TEXT_SIZE, "%s (%s)", sentence, code);
+	return buffer;
+}
+
+const char *
+task_reason(const json_t *task, char buffer[TASK_TEXT_SIZE])
+{
+	const char *reason = get_string(task, "reason"), *code = get_string(task, "reason_code");
+
+	/* The reason of a live task is its code. That of an ended task is a text, which a user may have written. */
+	if (reason && has_string(task, "reason_code", reason))
+		reason = reason_text_of_task(code);
+	return task_format_reason(reason, code, buffer);
+}
+
+const char *
 task_outcome(const json_t *task, char buffer[TASK_TEXT_SIZE])
 {
 	const int signal = (int)get_int(task, "signal", 0), code = (int)get_int(task, "exit", -1);
 	const char *reason = get_string(task, "reason"), *retried_as = get_string(task, "retried_as");
+	char text[TASK_TEXT_SIZE];
 
 	buffer[0] = '\0';
 	if (signal > 0)
@@ -120,7 +142,7 @@ task_outcome(const json_t *task, char buffer[TASK_TEXT_SIZE])
 	if (is_in_state(task, "timeout"))
 		append_clause(buffer, "", "time limit");
 	else if (reason && !has_string(task, "state", reason))
-		append_clause(buffer, "", reason);
+		append_clause(buffer, "", task_reason(task, text));
 	/* Do not name the new task twice: the reason of a retried dead letter already contains its id. */
 	if (retried_as && !strstr(buffer, retried_as))
 		append_clause(buffer, "retried as ", retried_as);
@@ -249,7 +271,7 @@ describe_waiting(const json_t *task, const char *reason)
 	bool more = false;
 
 	if (is_in_state(task, "delayed") && until_ms)
-		return xasprintf("(%s) for %s", reason, duration_age(until_ms - cli_wall(), left));
+		return xasprintf("%s for %s", reason, duration_age(until_ms - cli_wall(), left));
 	for (size_t i = 0; i < sizeof kinds / sizeof *kinds; i++) {
 		const char *ids = get_string(task, kinds[i]);
 
@@ -257,8 +279,8 @@ describe_waiting(const json_t *task, const char *reason)
 		first = first ? first : ids;
 	}
 	if (is_in_state(task, "blocked") && first)
-		return xasprintf("(%s) on %.*s%s", reason, (int)strcspn(first, ","), first, more ? " and more" : "");
-	return *reason ? xasprintf("(%s)", reason) : xstrdup("-");
+		return xasprintf("%s: %.*s%s", reason, (int)strcspn(first, ","), first, more ? " and more" : "");
+	return xstrdup(*reason ? reason : "-");
 }
 
 static char *
@@ -278,7 +300,7 @@ summarize_job(const json_t *task, const char *outcome)
 		return xasprintf("%s: %s", counts, get_string(task, "error_line"));
 	if (task_has_ended(task) || !*outcome)
 		return xstrdup(counts);
-	char *reason = describe_waiting(task, outcome), *summary = xasprintf("%s %s", counts, reason);
+	char *reason = describe_waiting(task, outcome), *summary = xasprintf("%s; %s", counts, reason);
 
 	free(reason);
 	return summary;

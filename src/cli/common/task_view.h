@@ -24,6 +24,10 @@ bool task_has_ended(const json_t *task);
 bool task_has_failed(const json_t *task);
 /* Describes how the task ended or why it waits: "exit 2", "signal 9 (Killed)", "exit 143, time limit". */
 const char *task_outcome(const json_t *task, char buffer[TASK_TEXT_SIZE]);
+/* Returns why the task waits or how it ended, as task_format_reason() does; NULL if it has no reason. */
+const char *task_reason(const json_t *task, char buffer[TASK_TEXT_SIZE]);
+/* Returns the sentence, which may be NULL. With --verbose, returns buffer, in which the code follows the sentence. */
+const char *task_format_reason(const char *sentence, const char *code, char buffer[TASK_TEXT_SIZE]);
 /* Describes the members of a job: "310 of 2000 done, 8 running, 2 failed, 1680 waiting". "" for any other task. */
 const char *task_member_counts(const json_t *task, char buffer[TASK_TEXT_SIZE]);
 /* Returns the state in upper case. */

@@ -9,6 +9,7 @@
 
 #include "base/duration.h"
 #include "base/exit_codes.h"
+#include "base/reason_text.h"
 #include "base/words.h"
 #include "cli/common/task_view.h"
 #include "core/util/alloc.h"
@@ -61,12 +62,23 @@ format_pause(const json_t *queue, json_t *cells)
 		put_format(cells, "note", "%s%s", left, by ? by : "");
 }
 
+/* Returns why the tasks of the queue wait, or NULL. */
+static const char *
+format_reason(const json_t *queue)
+{
+	static char text[TASK_TEXT_SIZE];
+	const char *code = get_string(queue, "reason");
+
+	return task_format_reason(reason_text_of_task(code), code, text);
+}
+
 static void
 format_queue(const json_t *queue, json_t *cells)
 {
-	const char *reason = get_string(queue, "reason");
+	const char *reason = format_reason(queue);
 	char time[DURATION_SIZE];
 
+	put_string(cells, "reason", reason);
 	put_string(cells, "state", state_of(queue));
 	put_int(cells, "color", get_bool(queue, "paused") ? 33 : 0);
 	put_format(cells, "slots", "%lld/%lld", get_count(queue, "slots") - get_count(queue, "free_slots"),
@@ -78,7 +90,7 @@ format_queue(const json_t *queue, json_t *cells)
 	if (get_string(queue, "unreadable"))
 		put_format(cells, "note", "not allowed to read %s", get_string(queue, "unreadable"));
 	else if (!get_bool(queue, "paused") && reason && get_count(queue, "waiting") + get_count(queue, "inbox") > 0)
-		put_format(cells, "note", "(%s)", reason);
+		put_format(cells, "note", "%s", reason);
 	else
 		format_pause(queue, cells);
 }
@@ -146,7 +158,7 @@ print_queue(const json_t *queue)
 	    get_count(queue, "slots"), get_count(queue, "free_slots"));
 	if (get_count(queue, "slots_wanted"))
 		printf(", %lld more wanted", get_count(queue, "slots_wanted"));
-	print_between(": ", get_bool(queue, "paused") ? NULL : get_string(queue, "reason"), "");
+	print_between(": ", get_bool(queue, "paused") ? NULL : format_reason(queue), "");
 	printf("\n%-10s%lld result%s, %lld dead letter%s\n", "Ended", results, plural(results), dead, plural(dead));
 	printf("%-10sweight %lld, ", "Shares", get_count(queue, "weight"));
 	if (get_count(queue, "max_running"))

@@ -216,6 +216,8 @@ follow_report_end(const json_t *task)
 static void
 on_explained(void *context, int error, json_t *reply)
 {
+	char text[TASK_TEXT_SIZE];
+
 	EACH_ITEM (task, json_object_get(reply, "items")) {
 		const char *notice = get_string(task, "notice");
 
@@ -226,7 +228,8 @@ on_explained(void *context, int error, json_t *reply)
 		job_progress_erase();
 		if (state.has_progress_line && isatty(STDERR_FILENO))
 			fputs("\r\x1b[K", stderr);
-		cli_message("%s: %s", get_string(task, "id"), notice);
+		cli_message("%s: %s", get_string(task, "id"),
+		    task_format_reason(notice, get_string(task, "reason_code"), text));
 	}
 }
 

@@ -48,11 +48,13 @@ warn_about_workers(const char *id, const json_t *task)
 	const char *reason = get_string_or(task, "reason", "");
 	const char *remedy = get_string(task, "remedy");
 	json_t *example = NULL;
+	char text[TASK_TEXT_SIZE];
 
 	EACH_ITEM (worker, json_object_get(task, "workers")) {
 		if (!has_any(worker, "reason", "NoMatch WorkerLost")) {
 			if (has_word("NoLeader QueuePaused Draining", reason) && remedy)
-				cli_message("warning: %s cannot start yet (%s): %s", id, reason, remedy);
+				cli_message("warning: %s cannot start yet, because %s: %s", id, task_reason(task, text),
+				    remedy);
 			return;
 		}
 		if (!example && get_string(worker, "detail"))

@@ -6,6 +6,7 @@
 #include <sys/param.h>
 
 #include "base/duration.h"
+#include "base/reason_text.h"
 #include "base/words.h"
 #include "cli/common/selector.h"
 #include "cli/common/task_detail.h"
@@ -109,12 +110,13 @@ print_workers(const json_t *workers, const char *room)
 	if (json_array_size(workers) == 0)
 		puts("Workers   none is registered");
 	EACH_ITEM (worker, workers) {
-		const char *reason = get_string(worker, "reason");
+		char text[TASK_TEXT_SIZE];
+		const char *code = get_string(worker, "reason");
 		const long long slots = get_count(worker, "slots"), claims = get_count(worker, "claims");
 
 		print_labelled(worker_index ? "" : "Workers", "%-*s  %s", width, get_string(worker, "worker"),
-		    reason ? reason : room);
-		print_optional("  ", get_string(worker, "detail"));
+		    code ? task_format_reason(reason_text_of_worker(code), code, text) : room);
+		print_optional(": ", get_string(worker, "detail"));
 		print_age(", since ", worker, "since");
 		printf("  (%lld slot%s, %lld claim%s)\n", slots, plural(slots), claims, plural(claims));
 	}
@@ -183,18 +185,17 @@ print_loss(const json_t *task)
 
 /* ---- the command ---- */
 
-/* Prints a line such as "default.1.k3v9q7xa2m4t frame WAITING (NoSlot) since 40s". */
+/* Prints a line such as "default.1.k3v9q7xa2m4t frame WAITING the queue is paused since 40s". */
 static void
 print_heading(const json_t *task)
 {
 	const char *name = get_string(task, "name");
-	char state[32];
+	char state[32], reason[TASK_TEXT_SIZE];
 
 	terminal_print(TASK_ID(task));
 	print_optional("  ", name ? name : "-");
 	printf("  %s", task_state_title(task, state));
-	if (get_string(task, "reason"))
-		printf("  (%s)", get_string(task, "reason"));
+	print_optional("  ", task_reason(task, reason));
 	if (get_string(task, "worker")) {
 		print_optional("  on ", get_string(task, "worker"));
 		print_age(" since ", task, "claimed");

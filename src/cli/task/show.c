@@ -87,8 +87,7 @@ print_state(const json_t *task)
 		printf("State     \x1b[%dm%s\x1b[0m", color, state);
 	else
 		printf("State     %s", state);
-	/* The reason "Held" would only repeat the state. */
-	if (*task_outcome(task, outcome) && strcasecmp(outcome, state) != 0)
+	if (*task_outcome(task, outcome))
 		print_optional("  ", outcome);
 	if (task_has_ended(task) && get_time(task, "started"))
 		printf("  after %.3f s", get_real(task, "run_seconds"));
@@ -103,12 +102,12 @@ print_state(const json_t *task)
 static void
 print_attempt(const json_t *attempt, const char *label)
 {
-	char time[32];
+	char time[32], reason[TASK_TEXT_SIZE];
 
 	print_labelled(label, "%lld  %s", get_count(attempt, "attempt"), get_string(attempt, "state"));
 	print_number("  exit ", attempt, "exit");
 	print_number("  signal ", attempt, "signal");
-	print_optional("  ", get_string(attempt, "reason"));
+	print_optional("  ", task_reason(attempt, reason));
 	print_optional("  on ", get_string(attempt, "worker"));
 	if (get_time(attempt, "started"))
 		printf("  %.3f s", get_real(attempt, "run_seconds"));

@@ -108,8 +108,8 @@ move_end_reason(struct dispatcher *d, struct conditions *conditions)
 		conditions->gone_ms = 0;
 		if (refusal == REFUSAL_NONE)
 			return NULL;
-		return arena_printf(&d->plan->arena, "abandoned: the worker cannot run the task: %s %s",
-		    refusal_word(refusal), what ? what : "");
+		return arena_printf(&d->plan->arena, "abandoned: the worker does not meet the task's requirements%s%s",
+		    what ? ": " : "", what ? what : "");
 	}
 	if (!conditions->gone_ms)
 		conditions->gone_ms = d->now_ms;

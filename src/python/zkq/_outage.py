@@ -78,7 +78,7 @@ async def explain_wait(task: Task) -> str | None:
         item = await task._call("task.explain", brief=True)
         if not item.get("notice") and not (item.get("reason_code") and item.get("remedy")):
             return None
-        return str(item.get("notice") or f"{item['state']} ({item['reason']}): {item['remedy']}")
+        return str(item.get("notice") or f"{item['state']}: {item['remedy']}")
 
     try:
         return await repeat(task._client, f"read the state of task {task.id}", explain)

@@ -246,7 +246,6 @@ const waitingTable = ({ waiting }) =>
 				'',
 				row => h('a', { href: row.id && taskAddress(row.id) }, S.why(row, when(row.next))),
 			],
-			[C.reason, 90, 'right second', row => h('code.reason', row.reason)],
 		],
 		waiting,
 		row => row.reason,

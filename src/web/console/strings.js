@@ -175,7 +175,8 @@ export const T = {
 		title: 'Live tasks',
 		all: 'List all, including ended tasks',
 		extent: (n, truncated) => (truncated ? `The first ${number(n)}. ` : !n && 'None. '),
-		refusal: ({ reason, detail }) => (reason ? list([reason, detail], ': ') : 'has free capacity'),
+		refusal: ({ reason, detail }) =>
+			reason ? list([T.refusals[reason], detail], ': ') : 'has free capacity',
 		position: ({ workers, workers_more, higher, before, limits = [] }) =>
 			sentences([
 				!workers.length && 'no worker is registered',
@@ -282,7 +283,7 @@ export const T = {
 	},
 
 	column: {
-		...words('done failed expected now ends why reason waiting oldest by since time state'),
+		...words('done failed expected now ends why waiting oldest by since time state'),
 		...words('after started'),
 		...words('worker attempt due runs group slots usage tasks error where last problem detail command'),
 		running: 'Running',
@@ -357,16 +358,16 @@ export const T = {
 
 	// Why a task waits, by the codes of zkq-status(1).
 	reasons: {
-		Cancelling: 'being cancelled',
-		Held: 'held until released',
+		Cancelling: 'it is being cancelled',
+		Held: 'it is held until released',
 		Dependency: 'other tasks must end first',
-		Submitting: 'the job is being submitted',
+		Submitting: 'its job is being submitted',
 		NoLeader: 'no dispatcher is the leader',
 		TakingOver: 'a new leader is starting',
-		Inbox: 'not yet accepted',
+		Inbox: 'it is not accepted yet',
 		WorkerLost: 'the worker was lost',
-		NotStarted: 'assigned, but not started',
-		Delayed: 'start time or retry delay',
+		NotStarted: 'it has not started yet',
+		Delayed: 'it is delayed',
 		InputUnavailable: 'its files cannot be downloaded',
 		Unreadable: 'a record is unreadable',
 		QueuePaused: 'the queue is paused',
@@ -387,8 +388,21 @@ export const T = {
 		Alone: 'free workers are set aside',
 		Reserved: 'free slots are reserved',
 		Rate: 'the start rate is limited',
-		Ready: 'about to start',
-		Unknown: 'reason not determined',
+		Ready: 'it is about to start',
+		Unknown: 'the reason is not known',
+	},
+	refusals: {
+		NoMatch: 'is not suitable',
+		WorkerLost: 'is lost',
+		Draining: 'is draining',
+		Unhealthy: 'is unhealthy',
+		Failing: 'keeps failing',
+		NoIdleWorker: 'is not idle',
+		Alone: 'is set aside for one task',
+		Reserved: 'is reserved',
+		Spread: 'has reached the spread limit',
+		NoResource: 'lacks free resources',
+		NoSlot: 'lacks free slots',
 	},
 
 	overview: {
@@ -627,7 +641,9 @@ export const T = {
 						Overlap: 'still running',
 						Paused: 'paused',
 						QueueFull: 'queue full',
-					}[code] ?? code,
+						Invalid: 'the task is invalid',
+						ClockSetBack: 'the clock was set back',
+					}[code],
 				],
 				': ',
 			),

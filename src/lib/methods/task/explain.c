@@ -11,6 +11,7 @@
 
 #include "base/conf.h"
 #include "base/exit_codes.h"
+#include "base/reason_text.h"
 #include "core/model/retry.h"
 #include "core/tree/awaited.h"
 #include "core/tree/claim.h"
@@ -469,11 +470,11 @@ describe_stuck_task(struct arena *arena, const struct found_task *found)
 		.task = found->stuck,
 		.reason = found->stuck_reason,
 		.object = describe_live(found->stuck, found->stuck_reason) };
-	const char *text =
-	    arena_printf(arena, "waiting (%s): %s", reason_word(stuck.reason), find_remedy(arena, &stuck));
+	const char *text = arena_printf(arena, "waiting because %s: %s", reason_text_of_task(reason_word(stuck.reason)),
+	    find_remedy(arena, &stuck));
 
 	if (stuck.task != found->task && stuck.task != found->next_member)
-		text = arena_printf(arena, "waiting (Dependency): it depends on %s, which is %s",
+		text = arena_printf(arena, "waiting because it depends on %s, which is %s",
 		    get_string(stuck.object, "id"), text);
 	else if (!get_string(found->object, "reason_code"))
 		text = arena_printf(arena, "some members are %s", text);
@@ -495,7 +496,7 @@ put_notice(const struct found_task *found)
 	else if (error)
 		put_format(found->object, "notice", "an attempt could not start: %s", error);
 	else if (get_string(found->object, "reason_code") && reason && remedy && !has_word(TRANSIENT_REASONS, reason))
-		put_format(found->object, "notice", "waiting (%s): %s", reason, remedy);
+		put_format(found->object, "notice", "waiting because %s: %s", reason_text_of_task(reason), remedy);
 	put_bool(found->object, "needs_attention",
 	    found->stuck || error || has_string(next, "reason_code", "NoLeader"));
 	arena_free(&arena);
