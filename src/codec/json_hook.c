@@ -59,6 +59,7 @@ write_result(struct text *text, struct rec_result result)
 {
 	struct rec_job job = result.job ? *result.job : (struct rec_job){ 0 };
 	struct task_spec spec;
+	char hash[ERROR_HASH_SIZE];
 	const char *why;
 
 	job.data.part_count = job.has_members = 0;
@@ -70,6 +71,7 @@ write_result(struct text *text, struct rec_result result)
 	}
 	result.definition = result.definition ? result.definition : result.task;
 	result.task = result.return_spec = result.schedule = NULL; /* the event already names the schedule */
+	text_string(text, "error_hash", result.error_line ? error_hash(result.error_line, hash) : NULL);
 	fields_write(text, result_fields, &result);
 }
 
@@ -177,7 +179,8 @@ static const char *
 format_brief(struct arena *arena, const json_t *event)
 {
 	static const char *const keys[] = { "event", "queue", "schedule", "id", "name", "state", "exit", "signal",
-		"reason", "error_line", "worker", "stage", "item", "hook_of", "code", "title", "detail", "missed" };
+		"reason", "error_line", "error_hash", "worker", "stage", "item", "hook_of", "code", "title", "detail",
+		"missed" };
 	const json_t *member = json_array_get(json_object_get(event, "failed_members"), 0);
 	json_auto_t *brief = json_object();
 

@@ -161,10 +161,11 @@ class Delivery(unittest.TestCase):
 
     def test_digest_of_many_events(self):
         with Receivers() as to:
-            events = [failure(i, exit=2 + (i == 7)) for i in range(100)] + [{"event": "omitted", "count": 900}]
+            events = [failure(i, exit=2 + (i == 7), error_hash="%06x" % (i == 8)) for i in range(100)] + [{"event": "omitted", "count": 900}]
             self.assertEqual(to.notify("mailto:ops@example.org", events=events).returncode, 0)
             self.assertEqual(to.mails[0]["Subject"], "zkq: 1000 notifications from queue q")
-            for text in ("99 x failed: exit 2", "and 79 more", "1 x failed: exit 3\r\n  backup  q.0.t7", "900 more tasks"):
+            for text in ("98 x failed: exit 2", "and 78 more", "1 x failed: exit 3\r\n  backup  q.0.t7",
+                         "1 x failed: exit 2\r\n  backup  q.0.t8", "900 more tasks"):
                 self.assertIn(text, to.mails[0].get_content())
 
     def test_digest_has_every_name_and_keeps_the_order_of_a_schedule(self):

@@ -93,7 +93,14 @@ START_TEST(any_bytes_give_a_short_printable_line)
 END_TEST
 
 static const char *const patterns[][2] = {
-	{ "/media/a b/x.mov: moov atom not found", "… …: moov atom not found" },
+	{ "/media/a b/x.mov: moov atom not found", "…: moov atom not found" },
+	{ "sox: in/Track 1 (live).wav: not a WAV file", "sox: …: not a WAV file" },
+	{ "sox: /in/my best song: not a WAV file", "sox: …: not a WAV file" },
+	{ "sox: intro.wav: not a WAV file", "sox: …: not a WAV file" },
+	{ "not a WAV file: /in/my song.wav", "not a WAV file: …" },
+	{ "cannot open 'my song.wav' or \"/in/a b\"", "cannot open '…' or \"…\"" },
+	{ "/bin/load cannot connect: socket.timeout", "… cannot connect: socket.timeout" },
+	{ "No module named 'numpy'", "No module named 'numpy'" },
 	{ "connection to 10.0.0.7:5432 reset after 1.25s", "connection to … reset after …s" },
 	{ "relation \"orders_2026_12\" does not exist", "relation \"orders_…_…\" does not exist" },
 	{ "job 3f2a9c1e-77aa-4bcd-9e0f-0a1b2c3d4e5f at 0x7ffe failed", "job … at … failed" },

@@ -6,7 +6,6 @@
 
 #include "cli/common/causes.h"
 
-#include <ctype.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -32,48 +31,6 @@ find_output_line(const json_t *task)
 	return xstrdup(get_string(task, "error_line"));
 }
 
-/*
- * Reduces an error message to what is the same for all items. It drops the object in "program: object: problem", and
- * all words that may be names or numbers.
- */
-static void
-print_message_words(FILE *out, char *line)
-{
-	char *first = strstr(line, ": "), *last = first, *word;
-
-	for (char *at = first; at; at = strstr(at + 1, ": "))
-		last = at;
-	if (first)
-		memmove(first, last, strlen(last) + 1);
-	while ((word = strsep(&line, " "))) {
-		size_t len = 0;
-
-		while (isalpha((unsigned char)word[len]))
-			len++;
-		if (len && !word[len + strspn(word + len, ":,.!")])
-			fprintf(out, " %.*s", (int)len, word);
-	}
-}
-
-/* Returns a new string that is equal for members with the same error. */
-static char *
-make_signature(const json_t *member)
-{
-	char *signature, *line = find_output_line(member);
-	const char *reason = get_string(member, "reason_code");
-	const char *label = get_string(json_object_get(member, "task"), "label");
-	size_t size;
-	FILE *out = xcheck(open_memstream(&signature, &size));
-
-	fprintf(out, "%s %s %d %s", get_string(member, "state"), reason ? reason : "", task_exit_code(member),
-	    label ? label : "");
-	print_message_words(out, line);
-	if (fclose(out) != 0)
-		out_of_memory();
-	free(line);
-	return signature;
-}
-
 static void
 add_lost_worker(struct causes *causes, const json_t *member)
 {
@@ -84,6 +41,12 @@ add_lost_worker(struct causes *causes, const json_t *member)
 		return;
 	causes->lost = xasprintf("%s %s", earlier ? earlier : "", worker);
 	free(earlier);
+}
+
+static const json_t *
+first_member(const json_t *group)
+{
+	return get_element(group, "members", 0);
 }
 
 void
@@ -101,12 +64,12 @@ causes_add(void *context, json_t *member)
 		return;
 	if (!causes->groups)
 		causes->groups = json_object();
-	char *signature = make_signature(member);
-	json_t *group = json_object_get(causes->groups, signature);
-	if (!group) {
-		group = json_pack("{s[] s{}}", "members", "names");
-		json_object_set_new_nocheck(causes->groups, signature, group);
-	}
+	const char *cause = get_string_or(member, "error_hash", get_string_or(member, "state", ""));
+	json_t *group = json_object_get(causes->groups, cause);
+	if (!group)
+		group = put_value(causes->groups, cause, json_pack("{s[] s{}}", "members", "names"));
+	else if (task_exit_code(first_member(group)) != code)
+		put_bool(group, "mixed", true);
 	add_int(group, "count", 1);
 	if (get_count(group, "count") <= NUMBERS_SHOWN)
 		json_array_append(json_object_get(group, "members"), member);
@@ -114,7 +77,6 @@ causes_add(void *context, json_t *member)
 	if (name && json_object_size(json_object_get(group, "names")) <= NUMBERS_SHOWN)
 		put_bool(json_object_get(group, "names"), name, true);
 	add_lost_worker(causes, member);
-	free(signature);
 }
 
 void
@@ -135,12 +97,6 @@ causes_add_members(struct causes *causes, const json_t *job)
 	}
 	cli_message("%s: cannot read all failures: %s", id, get_string(json_object_get(reply, "error"), "message"));
 	causes->code = EXIT_NO;
-}
-
-static const json_t *
-first_member(const json_t *group)
-{
-	return get_element(group, "members", 0);
 }
 
 /* Returns a copy of the input item of a failed member, or NULL. Unlike the member "item", it is never an index. */
@@ -169,13 +125,14 @@ print_group(const struct causes *causes, const json_t *group)
 {
 	const json_t *first = first_member(group), *members = json_object_get(group, "members");
 	const int64_t count = get_count(group, "count");
-	char title[32], outcome[TASK_TEXT_SIZE], grouped[NUMBER_SIZE], list[LINE_SIZE] = "";
+	char title[32], outcome[TASK_TEXT_SIZE] = "", grouped[NUMBER_SIZE], list[LINE_SIZE] = "";
 	char *line = find_output_line(first);
 	bool has_items = false;
 
 	EACH_ITEM (member, members)
 		append_format(list, sizeof list, ",", "%lld", get_count(member, "member"));
-	task_outcome(first, outcome);
+	if (!get_bool(group, "mixed"))
+		task_outcome(first, outcome);
 	causes->print("  %s %s%s%s%s: [%s%s]", number_grouped(count, grouped), task_state_title(first, title),
 	    *outcome ? " (" : "", outcome, *outcome ? ")" : "", list, count > NUMBERS_SHOWN ? ",..." : "");
 	EACH_ITEM (member, members) {
@@ -228,11 +185,11 @@ causes_print(const struct causes *causes, const char *id)
 {
 	json_t *groups = causes->groups;
 	json_t **sorted = xcalloc(json_object_size(groups), sizeof *sorted), *group;
-	const char *signature;
+	const char *cause;
 	size_t count = 0, shown = 0;
 	bool more_items = false;
 
-	json_object_foreach (groups, signature, group)
+	json_object_foreach (groups, cause, group)
 		sorted[count++] = group;
 	qsort(sorted, count, sizeof *sorted, compare_groups);
 	while (shown < count && (shown < GROUPS_SHOWN || settings.verbose))

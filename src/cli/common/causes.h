@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * causes.h: groups failed tasks by their error, for zkq wait, zkq show and zkq status --failed.
+ * causes.h: prints failed tasks by cause, for zkq wait, zkq show and zkq status --failed. As in the list of problems,
+ * tasks have the same cause if they have the same "error_hash".
  */
 #pragma once
 
@@ -11,7 +12,8 @@ struct causes {
 	void (*print)(const char *format, ...) __attribute__((format(printf, 1, 2))); /* prints a line, escaped */
 	bool (*wants)(const json_t *task); /* selects the tasks to print; NULL = all */
 
-	json_t *groups;       /* by signature: "count", the first "members", and the first distinct "names" */
+	/* By cause: "count", the first "members", the first distinct "names", and "mixed" if the exit codes differ. */
+	json_t *groups;
 	const char *job_name; /* stands for the names of the tasks that are added; NULL = use their own */
 	char *lost; /* the workers of lost members that can run nowhere else, each after a space; NULL = none */
 	int code;   /* the exit code that the failed tasks share, or else EXIT_NO; 0 = none was read */

@@ -56,7 +56,7 @@ find_cause(const json_t *event)
 	return member ? member : event;
 }
 
-/* Returns what has happened, such as "failed: exit 2". A digest groups the events that have the same text. */
+/* Returns what has happened, such as "failed: exit 2". */
 static char *
 describe_event(const json_t *event)
 {
@@ -243,32 +243,35 @@ changes_state(const json_t *event)
 	return get_string(event, "schedule") || get_string(event, "code");
 }
 
-/* Returns an object whose keys are the texts of describe_event(), and whose values are arrays of events. */
+/* Returns an object whose values are arrays of the events that have the same description and cause. */
 static json_t *
 group_events(const json_t *events)
 {
 	json_t *groups = json_object();
 
 	EACH_ITEM (event, events) {
-		char *text = describe_event(event), *what = sanitize(text, strlen(text)); /* a key must be UTF-8 */
+		char *what = describe_event(event);
+		char *text = xasprintf("%s %s", get_string_or(find_cause(event), "error_hash", ""), what);
+		char *key = sanitize(text, strlen(text)); /* a key must be UTF-8 */
 
 		if (!has_string(event, "event", "omitted") && !changes_state(event))
-			json_array_append(json_object_get(groups, what) ? json_object_get(groups, what)
-									: put_value(groups, what, json_array()),
-			    event);
-		free(what);
+			json_array_append(ensure_array(groups, key), event);
+		free(key);
 		free(text);
+		free(what);
 	}
 	return groups;
 }
 
 static void
-print_group(FILE *out, const char *what, const json_t *group)
+print_group(FILE *out, const json_t *group)
 {
+	char *what = describe_event(json_array_get(group, 0));
 	json_auto_t *names = json_object();
 	size_t printed = 0;
 
 	print_line(out, "%zu x %s", json_array_size(group), what);
+	free(what);
 	EACH_ITEM (event, group) {
 		if (printed >= DIGEST_EXAMPLES && json_object_get(names, name_of(event)))
 			continue;
@@ -288,7 +291,7 @@ print_digest(FILE *out, const json_t *events)
 {
 	json_t *groups = group_events(events), *group;
 	long long left = count_events(events);
-	const char *what;
+	const char *key;
 
 	EACH_ITEM (event, events) {
 		if (!changes_state(event))
@@ -301,8 +304,8 @@ print_digest(FILE *out, const json_t *events)
 		free(title);
 		left--;
 	}
-	json_object_foreach (groups, what, group) {
-		print_group(out, what, group);
+	json_object_foreach (groups, key, group) {
+		print_group(out, group);
 		left -= (long long)json_array_size(group);
 	}
 	if (left > 0)

@@ -8,9 +8,11 @@
 
 #define ELLIPSIS "\xe2\x80\xa6"
 #define DIGITS "0123456789"
-#define LETTERS "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ"
+#define LOWER_CASE "abcdefghijklmnopqrstuvwxyz"
+#define LETTERS LOWER_CASE "ABCDEFGHIJKLMNOPQRSTUVWXYZ"
 #define SEPARATORS " \"'`()[]{}<>,;=" /* delimit the words that a pattern keeps or replaces as a whole */
 #define SIGNAL_ABORT 6                /* a program that aborts has usually printed the reason */
+#define EXTENSION_MAX 4               /* bytes after the last dot of a file name */
 #define WORD_NUMBER_MAX 2             /* a word with more groups of digits than this is treated as an id */
 
 /* How well a line of output explains a failure, from worst to best. The last line of the highest rank is chosen. */
@@ -175,6 +177,35 @@ attempt_error_line(const struct rec_attempt *attempt)
 
 /* ---- patterns ---- */
 
+/* Returns whether the text ends like the name of a file, in a dot and a few lower-case letters or digits. */
+static bool
+has_extension(const char *text, size_t len)
+{
+	size_t dot = len;
+
+	while (dot > 0 && strchr(DIGITS LOWER_CASE, text[dot - 1]))
+		dot--;
+	return dot > 1 && dot < len && len - dot <= EXTENSION_MAX && text[dot - 1] == '.' &&
+	    strchr(LOWER_CASE, text[dot]);
+}
+
+/*
+ * Returns the length of a file name that begins at text and may contain spaces, or 0. Such a name is in quotes, or it
+ * begins with a directory and extends to a colon, as in "sox: in/a b.wav: not a WAV file", or to the end of the line.
+ */
+static size_t
+measure_file_name(const char *line, const char *text)
+{
+	const bool quoted = text > line && strchr("\"'`", text[-1]);
+	const bool has_directory = memchr(text, '/', strcspn(text, " ")) && strncmp(text, "I/O", 3) != 0;
+	const char *end = quoted ? strchr(text, text[-1] == '"' ? '"' : '\'') : strstr(text, ": ");
+	const size_t len = end ? (size_t)(end - text) : strlen(text);
+
+	if (quoted)
+		return end && *text != ' ' && (has_directory || has_extension(text, len)) ? len : 0;
+	return has_directory && (has_extension(text, len) || (end && text - line > 2 && text[-2] == ':')) ? len : 0;
+}
+
 /* Returns whether the word is a path, an address or an id, rather than a name such as "utf8" or "orders_2026_12". */
 static bool
 is_variable(const char *word, size_t len)
@@ -189,8 +220,8 @@ is_variable(const char *word, size_t len)
 		    i > 0 && strchr(digit ? LETTERS : DIGITS, word[i - 1]) && strchr(digit ? DIGITS : LETTERS, word[i]);
 	}
 	const bool hexadecimal = strspn(word, DIGITS "abcdefABCDEFx-") >= len;
-	return (memchr(word, '/', len) && strncmp(word, "I/O", len) != 0) || (numbers && hexadecimal) ||
-	    numbers > WORD_NUMBER_MAX || changes > WORD_NUMBER_MAX;
+	return (memchr(word, '/', len) && strncmp(word, "I/O", len) != 0) || has_extension(word, len) ||
+	    (numbers && hexadecimal) || numbers > WORD_NUMBER_MAX || changes > WORD_NUMBER_MAX;
 }
 
 void
@@ -217,6 +248,10 @@ error_line_pattern(const char *line, char pattern[ERROR_PATTERN_SIZE])
 				len--;
 			if (is_variable(at, len))
 				skip = len;
+			if ((len = measure_file_name(text, at)) > 0) {
+				skip = len;
+				word_end = at + len;
+			}
 		}
 		if (skip && !made_up) {
 			pattern = (char *)memcpy(pattern, ELLIPSIS, strlen(ELLIPSIS)) + strlen(ELLIPSIS);

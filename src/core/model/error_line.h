@@ -28,7 +28,7 @@ const char *attempt_error_line(const struct rec_attempt *attempt);
 #define ERROR_PATTERN_SIZE (3 * ERROR_LINE_MAX + 1)
 
 /*
- * Copies the line to pattern with an ellipsis in place of each number, path and id, so that similar errors compare
- * equal. The line is first truncated to ERROR_LINE_MAX bytes.
+ * Copies the line to pattern with an ellipsis in place of each number, file name and id, so that similar errors
+ * compare equal. The line is first truncated to ERROR_LINE_MAX bytes.
  */
 void error_line_pattern(const char *line, char pattern[ERROR_PATTERN_SIZE]);

@@ -37,16 +37,6 @@ put_id(json_t *object, const char *key, const struct task_id *id)
 	put_string(object, key, text);
 }
 
-const char *
-error_hash(const char *line, char hash[ERROR_HASH_SIZE])
-{
-	char pattern[ERROR_PATTERN_SIZE];
-
-	error_line_pattern(line, pattern);
-	snprintf(hash, ERROR_HASH_SIZE, "%06x", (unsigned)(text_hash(pattern, strlen(pattern)) & 0xffffff));
-	return hash;
-}
-
 static void
 describe_error(json_t *object, const char *line)
 {

@@ -5,6 +5,7 @@
 #pragma once
 
 #include "base/members.h"
+#include "codec/hash.h"
 #include "codec/path.h"
 #include "core/model/record.h"
 #include "core/placement/reason.h"
@@ -41,9 +42,3 @@ void put_id(json_t *object, const char *key, const struct task_id *id);
 void describe_limit_change(json_t *task, const struct limit_change *limit);
 /* Returns a new object for an element of "attempts". */
 json_t *describe_attempt(const struct rec_attempt *attempt);
-
-/* An error hash has six hexadecimal digits: short enough to type, and a hundred different errors rarely share one. */
-#define ERROR_HASH_SIZE 7
-
-/* Writes the hash that error lines with the same pattern share (core/model/error_line.h). Returns hash. */
-const char *error_hash(const char *line, char hash[ERROR_HASH_SIZE]);
