@@ -95,7 +95,9 @@ class Problems(unittest.TestCase):
         findings = json.loads(cluster.zkq("doctor", "--json").stdout)["items"]
         self.assertEqual([(item["code"], item["object"], item["value"]) for item in findings if item["check"] == "problems"],
                          [(row["code"], row["title"], row["detail"]) for row in problems])
-        status, doctor = zkq(cluster, "status", "--count=1"), cluster.zkq("doctor").stdout
+        self.assertIn("error", [row["level"] for row in problems])
+        self.assertEqual([item["code"] for item in findings if item["level"] == "error"], [], "the setup is sound")
+        status, doctor = zkq(cluster, "status", "--count=1"), zkq(cluster, "doctor")
         self.assertRegex(status, r"\A%d problems need attention" % len(PLANTED))
         self.assertNotRegex(doctor, r"(?m)^(ok|note) ")
         observations = re.findall(r"(?m)^warning +queue .*?: (.*)", doctor)

@@ -29,6 +29,9 @@ check_problems(const struct checker *checker)
 		EACH_ITEM (word, json_object_get(problem, "command"))
 			command = arena_printf(checker->arena, "%s%s%s", command, *command ? " " : "",
 			    json_string_value(word));
+		/* The doctor examines the setup, which is not at fault if the task or schedule of a user fails. */
+		if (has_any(problem, "kind", "task schedule"))
+			put_string(item, "level", "warning");
 		put_string(item, "check", checker->check);
 		put_string(item, "object", get_string(problem, "title"));
 		put_string(item, "value", get_string(problem, "detail"));
