@@ -1393,7 +1393,7 @@ def with_worker():
         return done
 
     expect("submit -w", live(["submit", "-w", *script]), 2, out="default.1.tok000000001\n", err="")
-    expect("submit -f", live(["submit", "-f", *script]), 2, out="default.1.tok000000001\nout \u00e4\n", err="err\n")
+    expect("submit -f", live(["submit", "-f", *script]), 2, out="out \u00e4\n", err="zkq submit: default.1.tok000000001\nerr\n")
     expect("run", live(["run", *script]), 2, out="out \u00e4\n", err="zkq run: default.1.tok000000001\nerr\n")
     expect("run -q", live(["run", "-q", *script]), 2, out="out \u00e4\n", err="err\n")
     expect("run: a pipe as input", live(["run", "-q", "cat"], stdin="hello\n"), 0, out="hello\n", err="")
@@ -1478,7 +1478,7 @@ def with_worker():
             failures.append("submit %s: exit %d, %r" % (words, process.returncode, err))
     expect("cron set", run(["cron", "set", "nightly", "--at=@yearly", *script], tree=tree), 0)
     expect("cron run --wait", live(["cron", "run", "-w", "nightly"]), 2, out="default.1.tok000000001\n")
-    expect("cron run --follow", live(["cron", "run", "-f", "nightly"]), 2, out_has="default.1.tok000000001\nout")
+    expect("cron run --follow", live(["cron", "run", "-f", "nightly"]), 2, out_has="out", err_has="default.1.tok000000001")
     expect("full disk, run", live(["run", *script], redirect="> /dev/full"), 125, err_has=["tok000000001",
         "cannot write standard output"])
     expect("closed, run", live(["run", *script], redirect=">&-"), 125, err_has="cannot write standard output")

@@ -88,7 +88,7 @@ class Cron(unittest.TestCase):
             self.assertEqual(apply(crontab.replace("'é'", "b")), "true-2: changed\n  - shell: true 'é'\n  + shell: true b\n")
             # A task that waits for background processes keeps their output and the shell's exit code.
             apply("# background\n@yearly ( (while kill -0 $$; do sleep .05; done; echo late) 2>&- & ); exit 3\n")
-            self.assertTrue(zkq("run", "-f", "background", code=3).stdout.endswith("\nlate\n"))
+            self.assertTrue(zkq("run", "-f", "background", code=3).stdout.endswith("late\n"))
             for name in ("nightly", "true", "true-2", "background"):
                 self.assertIn(name + ": removed", zkq("remove", name).stderr)
             self.assertEqual(zkq("list").stdout, "")

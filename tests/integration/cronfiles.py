@@ -40,7 +40,7 @@ class Files(unittest.TestCase):
         return done
 
     def output(self, line):
-        return self.cron("run -f " + line).stdout.partition("\n")[2]
+        return self.cron("run -f " + line).stdout
 
     def records(self):
         return {item["name"]: item["schedule"] for item in json.loads(self.cron("list --json").stdout)["items"]}

@@ -61,6 +61,7 @@ EXTRA_DIST += \
 	%D%/faulttraffic.py \
 	%D%/files.py \
 	%D%/forgery.py \
+	%D%/following.py \
 	%D%/formats.py \
 	%D%/gpus.py \
 	%D%/guarantees.py \

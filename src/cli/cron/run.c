@@ -13,6 +13,7 @@
 #include "base/last_id.h"
 #include "base/timestamp.h"
 #include "base/words.h"
+#include "cli/common/local_files.h"
 #include "cli/cron/cron.h"
 #include "cli/submit/follow.h"
 #include "cli/submit/follow_job.h"
@@ -28,11 +29,7 @@ static const struct option_row options[] = {
 	    .kind = OPTION_FLAG,
 	    .into = &wait_for,
 	    .help = "wait for the task, and exit with its exit code" },
-	{ .letter = 'f',
-	    .name = "follow",
-	    .kind = OPTION_FLAG,
-	    .into = &follow,
-	    .help = "like --wait, and show its output" },
+	FOLLOW_ROW(follow),
 	{ .name = "date",
 	    .argument = "WHEN",
 	    .kind = OPTION_TEXT,
@@ -44,21 +41,18 @@ static const struct option_row options[] = {
 	    .kind = OPTION_LIST,
 	    .into = &variables,
 	    .help = "set an environment variable for this run" },
+	TRUST_FILE_ROW,
 	CRON_QUEUE_ROW,
 	{ 0 },
 };
 
 /* Like all times of a schedule, the date is in the schedule's time zone. */
 static int
-add_date(json_t *request)
+add_date(json_t *request, const json_t *schedule)
 {
-	json_auto_t *schedule = NULL;
 	const char *text = has_prefix(date, "last ") ? date + strlen("last ") : date;
 	int64_t wall_ms, today_ms;
-	const int code = cron_find(get_string(request, "name"), &schedule);
 
-	if (code)
-		return code;
 	setenv("TZ", get_string_or(schedule, "zone", "UTC"), true);
 	tzset();
 	/* On a Tuesday, "last tuesday" is a week ago. */
@@ -79,7 +73,7 @@ add_options(json_t *request, char **arguments)
 	for (; code == 0 && *arguments; arguments++)
 		if (json_array_append_new(ensure_array(request, "args"), json_string(*arguments)) != 0)
 			code = cli_usage("the argument '%s' is not UTF-8", *arguments);
-	return code == 0 && date ? add_date(request) : code;
+	return code;
 }
 
 static int
@@ -95,7 +89,12 @@ cmd_cron_run(int argc, char **argv)
 	if (argc > 1 && !cli_has_separator(argv + 1))
 		return cli_usage("specify only one schedule; arguments for its command must follow '--'");
 	json_auto_t *request = cron_request(argv[0]);
+	json_auto_t *schedule = NULL;
 	int code = add_options(request, argv + 1);
+	if (code == 0 && (date || follow))
+		code = cron_find(argv[0], &schedule);
+	if (code == 0 && date)
+		code = add_date(request, schedule);
 	if (code || (code = cli_call("schedule.run", json_incref(request), &reply)))
 		return code;
 	if (date && !settings.quiet)
@@ -105,14 +104,15 @@ cmd_cron_run(int argc, char **argv)
 	if (settings.json)
 		cli_print_json(reply);
 	else
-		puts(id);
+		follow_print_id(id, follow);
 	fflush(stdout);
 	last_id_save(settings.zk, settings.root, id);
 	cli_accepted();
 	if (!wait_for && !follow)
 		return EXIT_OK;
-	return is_job ? follow_job(id, NULL, &(struct follow_options){ .output = follow })
-		      : follow_task(id, follow, false, 0);
+	const struct follow_options watch = { .output = follow };
+	return is_job ? follow_job(id, json_object_get(json_object_get(schedule, "schedule"), "job"), &watch)
+		      : follow_task(id, NULL, &watch);
 }
 
 const struct command command_cron_run = {

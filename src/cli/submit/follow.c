@@ -37,11 +37,12 @@
 static struct {
 	char id[ZKQ_ID_SIZE];
 	const char *noun; /* "task" or "job" */
-	bool owner;
+	struct follow_options options;
 	bool service; /* the task restarts whenever it ends, so the output of all attempts is shown */
 	volatile sig_atomic_t interrupted; /* the signal because of which the task is being cancelled */
 	volatile sig_atomic_t deferred;    /* a signal that arrived during the submission */
 	unsigned cancel_s;                 /* how long a cancel may take */
+	bool failed;                       /* a wait has failed or timed out */
 	bool mixed;                        /* standard output also holds the output of an earlier attempt */
 	json_t *awaited;                   /* the ids for follow_waiting() */
 	bool has_progress_line;            /* the caller shows its own progress, so only problems are printed */
@@ -110,7 +111,7 @@ on_signal(int signal_number)
 {
 	const int saved = errno;
 
-	if (!state.owner || state.interrupted) {
+	if (!state.options.owner || state.interrupted) {
 		write_message("the ",
 		    state.interrupted ? " is being cancelled; it ends within its kill grace\n" : " continues\n");
 		_exit(EXIT_SIGNAL + signal_number);
@@ -152,6 +153,15 @@ follow_defer_signals(void)
 }
 
 /* ---- messages ---- */
+
+void
+follow_print_id(const char *id, bool output)
+{
+	if (!output)
+		puts(id);
+	else if (!settings.quiet)
+		cli_message("%s", id);
+}
 
 static uint64_t
 bytes_shown(void)
@@ -202,8 +212,8 @@ follow_report_end(const json_t *task)
 	const bool with_output = !has_code && task_was_not_executed(task) && !bytes_shown();
 	/* Neither the output nor the exit code shows that zkq has stopped the command. */
 	const bool stopped = !has_any(task, "state", "done failed");
-	const bool essential =
-	    with_output || (has_code && task_must_explain(task)) || (stopped && state.owner && !state.interrupted);
+	const bool essential = with_output || (has_code && task_must_explain(task)) ||
+	    (stopped && state.options.output && !state.interrupted);
 	const bool unusual = task_exit_code(task) == EXIT_ZKQ_ERROR || get_int(task, "signal", 0) ||
 	    get_string(task, "reason") || has_string(task, "state", "timeout");
 
@@ -318,16 +328,18 @@ follow_job_progress(const json_t *progress)
 }
 
 void
-follow_begin(const char *id, const char *noun, bool owner, const json_t *task)
+follow_begin(const char *id, const char *noun, const struct follow_options *options, const json_t *task)
 {
 	const int64_t cancel_s = (get_ms(task, "kill_grace", KILL_GRACE_MS) + settings.timeout_ms) / 1000 + 1;
 	json_auto_t *ids = json_pack("[s]", id);
 
 	snprintf(state.id, sizeof state.id, "%s", id);
 	state.noun = noun;
-	state.owner = owner;
+	state.options = *options;
+	state.mixed = false;
 	state.cancel_s = cancel_s < INT_MAX ? (unsigned)cancel_s : INT_MAX;
 	output_stream_begin(false);
+	output_stream_keep(); /* the output of a task that was followed before */
 	catch_signals(on_signal, on_alarm);
 	if (state.deferred)
 		raise(state.deferred);
@@ -351,6 +363,12 @@ follow_interrupted(void)
 	return state.interrupted;
 }
 
+bool
+follow_has_stopped(void)
+{
+	return state.failed || state.interrupted;
+}
+
 int
 follow_end(int error, json_t *reply)
 {
@@ -361,6 +379,7 @@ follow_end(int error, json_t *reply)
 		continue;
 	if (error == ZKQ_OK)
 		return 0;
+	state.failed = true;
 	if (error == ZKQ_ETIMEOUT)
 		return cli_fail_timeout(id, "%s: timed out waiting; the %s continues", id, state.noun);
 	if (error == ZKQ_EUNREACHABLE && settings.timeout_given)
@@ -477,21 +496,27 @@ report_result(const json_t *task)
 	return task_exit_code(task);
 }
 
-/*
- * Fetches the files that the task has returned into the current directory. Returns code, or EXIT_ZKQ_ERROR if that
- * fails.
- */
+int
+follow_receive(const json_t *ended, const json_t *task, json_t *names)
+{
+	const struct receive_options options = {
+		.directory = ".", .task = task ? task : json_object_get(ended, "return_spec"), .overwrite = true
+	};
+
+	return files_receive(ended, &options, names);
+}
+
+/* Returns code, or EXIT_ZKQ_ERROR if the files cannot be fetched. */
 static int
 receive_files(const json_t *task, json_t *ended, int code)
 {
-	const struct receive_options options = { .directory = ".", .task = task, .overwrite = true };
 	json_auto_t *names = json_array();
 
 	/* The task has ended, so there is nothing left to cancel. */
 	signal(SIGINT, SIG_DFL);
 	signal(SIGTERM, SIG_DFL);
 	json_incref(ended); /* it is part of a reply, which the next call releases */
-	const int failure = files_receive(ended, &options, names);
+	const int failure = follow_receive(ended, task, names);
 	json_decref(ended);
 	const size_t count = settings.quiet ? 0 : json_array_size(names);
 	for (size_t i = 0; i < count && i < NAMES_SHOWN; i++)
@@ -514,11 +539,12 @@ call_method(bool output, json_t **reply)
 }
 
 int
-follow_task(const char *id, bool output, bool owner, const json_t *task)
+follow_task(const char *id, const json_t *task, const struct follow_options *options)
 {
+	const bool output = options->output;
 	json_t *reply;
 
-	follow_begin(id, "task", owner, task);
+	follow_begin(id, "task", options, task);
 	state.service = get_string(task, "restart") != NULL;
 	const int error = call_method(output, &reply);
 	const int failure = follow_end(error, reply);
@@ -528,7 +554,7 @@ follow_task(const char *id, bool output, bool owner, const json_t *task)
 		return report_result(get_element(reply, "items", 0));
 	json_t *ended = json_object_get(reply, "task");
 	const int code = check_output(reply, report_result(ended));
-	if (owner && !state.interrupted && get_count(ended, "files_bytes") > 0)
+	if (!state.interrupted && get_count(ended, "files_bytes") > 0)
 		return receive_files(task, ended, code);
 	return code;
 }

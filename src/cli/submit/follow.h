@@ -6,16 +6,32 @@
 
 #include "cli/common/task_view.h"
 
+struct follow_options {
+	bool output;     /* show the output, and download the returned files, as in zkq run and with --follow */
+	bool owner;      /* SIGINT and SIGTERM cancel the task; otherwise they end only this process */
+	bool tag;        /* start each line of a job's output with the member's item */
+	bool keep_order; /* show the members of a job in the order of their numbers */
+};
+
+/* The option --follow of the commands that create tasks. FLAG is a bool. */
+#define FOLLOW_ROW(FLAG) \
+	{ \
+		.letter = 'f', .name = "follow", .kind = OPTION_FLAG, .into = &(FLAG), \
+		.help = "like zkq run: wait, show the output, and download the returned files; Ctrl-C cancels nothing" \
+	}
+
+/* Prints the id of a new task or job: on standard error if its output will be shown, otherwise on standard output. */
+void follow_print_id(const char *id, bool output);
 /*
- * Waits for the task and, with output, shows its output as it arrives. Returns the exit code of the task, 124 after
- * --timeout, or 125 if zkq fails or the output is incomplete.
+ * Waits for the task, and returns its exit code, 124 after --timeout, or 125 if zkq fails or the output is incomplete.
+ * task is the definition that this process has submitted, or NULL.
  *
- * If owner is set, SIGINT and SIGTERM cancel the task, and so does a reader of standard output that goes away.
- * Otherwise the signals end this process, and the task continues. If a cancel takes longer than the task's kill
- * grace plus the timeout for replies, the process exits. task is the definition that was submitted.
- * An owner also receives the files that the task returns.
+ * The task is cancelled if its output loses its reader. If a cancel takes longer than the task's kill grace plus the
+ * timeout for replies, the process exits.
  */
-int follow_task(const char *id, bool output, bool owner, const json_t *task);
+int follow_task(const char *id, const json_t *task, const struct follow_options *options);
+/* Returns whether following has failed, timed out or been interrupted. No further task can be followed then. */
+bool follow_has_stopped(void);
 /*
  * Prints why these tasks or jobs wait or cannot start, if the command still waits after a few seconds, and again for
  * each new reason. With --quiet or has_progress_line, prints only reasons that do not end by themselves, such as
@@ -37,7 +53,9 @@ void follow_defer_signals(void);
 /* The following functions are the steps of follow_task(), exported for jobs. */
 
 /* Installs the signal handlers. noun is "task" or "job", and must stay valid. */
-void follow_begin(const char *id, const char *noun, bool owner, const json_t *task);
+void follow_begin(const char *id, const char *noun, const struct follow_options *options, const json_t *task);
+/* Calls files_receive() for the current directory. task is as for follow_task(). */
+int follow_receive(const json_t *ended, const json_t *task, json_t *names);
 /* Cancels the task or job if standard output has lost its reader. */
 void follow_check_reader(void);
 /* Returns the signal that caused the task or job to be cancelled, or 0. */

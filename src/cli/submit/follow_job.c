@@ -17,7 +17,6 @@
 #include "cli/common/number.h"
 #include "cli/common/output_stream.h"
 #include "cli/submit/files.h"
-#include "cli/submit/follow.h"
 #include "cli/submit/job_progress.h"
 #include "core/util/alloc.h"
 
@@ -26,16 +25,17 @@
 static struct {
 	const char *id;
 	const struct follow_options *options;
-	json_t *members;  /* by number, ascending: "tag" and some fields of the task; NULL if not needed */
-	void *next;       /* with keep_order, the iterator of members that is to be shown next */
-	json_t *ended;    /* the results of members that were not shown yet, by number, in the order of arrival */
-	json_t *job;      /* the last item of the wait for the job; NULL until then */
-	json_t *failure;  /* the reply of a wait that has failed */
-	json_t *received; /* by the name of a returned file: the element of members that wrote it last */
-	int error, waits; /* the error code that goes with 'failure'; the number of waits still running */
-	int incomplete;   /* members whose output or files could not be fetched */
-	bool has_bar;     /* a progress bar is shown */
-	bool collided;    /* two members have returned the same file */
+	json_t *members;      /* by number, ascending: "tag" and some fields of the task; NULL if not needed */
+	void *next;           /* with keep_order, the iterator of members that is to be shown next */
+	json_t *ended;        /* the results of members that were not shown yet, by number, in the order of arrival */
+	json_t *job;          /* the last item of the wait for the job; NULL until then */
+	json_t *failure;      /* the reply of a wait that has failed */
+	json_t *received;     /* by the name of a returned file: the element of members that wrote it last */
+	int error, waits;     /* the error code that goes with 'failure'; the number of waits still running */
+	int incomplete;       /* members whose output or files could not be fetched */
+	const json_t *stages; /* of a stored definition; NULL = this process has submitted the job */
+	bool has_bar;         /* a progress bar is shown */
+	bool collided;        /* two members have returned the same file */
 } state;
 
 /* The member whose output is being shown. */
@@ -54,7 +54,7 @@ follow_job_needs_members(const json_t *job, const struct follow_options *options
 
 	EACH_ITEM (task, json_object_get(job, "tasks"))
 		returns |= json_object_get(task, "return") != NULL;
-	return options->tag || options->keep_order || (options->owner && returns);
+	return options->tag || options->keep_order || (options->output && returns);
 }
 
 static const char *
@@ -87,6 +87,40 @@ follow_job_add_member(void *context, json_t *member)
 		put_format(known, "tag", "%s", tag);
 	free(tag);
 	free(item);
+}
+
+/* Returns whether a list such as "1-3,7" has the number. */
+static bool
+has_number(const char *list, int64_t number)
+{
+	for (char *end; *list; list = end + (*end != '\0')) {
+		const int64_t first = strtoll(list, &end, 10), last = *end == '-' ? strtoll(end + 1, &end, 10) : first;
+
+		if (first <= number && number <= last)
+			return true;
+	}
+	return false;
+}
+
+/* Like follow_job_add_member(), for the result of a member of state.stages. */
+static void
+add_stored_member(const json_t *member)
+{
+	char number[NUMBER_SIZE];
+
+	if (!state.members)
+		state.members = json_object();
+	json_t *known = put_value(state.members, format_number(member, number), json_object());
+	EACH_ITEM (stage, state.stages) {
+		const json_t *task = json_object_get(stage, "task");
+
+		if (!has_number(get_string_or(stage, "numbers", ""), get_count(member, "member")))
+			continue;
+		copy_members(known, task, "label receive_stages");
+		put_int(known, "index", get_count(member, "member") - get_int(stage, "offset", 0));
+		if (get_string(task, "on")) /* as with --all-workers */
+			put_string(known, "tag", get_string(member, "worker"));
+	}
 }
 
 /* ---- showing a member ---- */
@@ -194,13 +228,10 @@ receives_from(const json_t *known, const json_t *source)
 static void
 receive_files(const json_t *member, json_t *known)
 {
-	json_auto_t *task = json_pack("{sO sO*}", "return", json_object_get(known, "return"), "script_returns",
-	    json_object_get(known, "script_returns"));
-	const struct receive_options options = { .directory = ".", .task = task, .overwrite = true };
 	json_auto_t *names = json_array();
 
 	job_progress_erase();
-	const int failure = files_receive(member, &options, names);
+	const int failure = follow_receive(member, state.stages ? NULL : known, names);
 	state.incomplete += failure && failure != FILES_KEPT;
 	EACH_ITEM (name, names) {
 		const char *path = json_string_value(name);
@@ -235,10 +266,12 @@ show_next_member(void)
 	if (!entry)
 		return ordered && state.waits == 0;
 	const json_t *member = json_object_iter_value(entry);
+	if (state.stages)
+		add_stored_member(member);
 	json_t *known = json_object_get(state.members, json_object_iter_key(entry));
 	if (!output_broken())
-		show_output(member, state.options->tag ? get_string(known, "tag") : NULL);
-	if (state.options->owner && get_count(member, "files_bytes") > 0 && json_object_get(known, "return"))
+		show_output(member, state.options->tag || state.stages ? get_string(known, "tag") : NULL);
+	if (get_count(member, "files_bytes") > 0 && (state.stages || json_object_get(known, "return")))
 		receive_files(member, known);
 	if (settings.json)
 		cli_print_item("task.wait", member);
@@ -326,11 +359,12 @@ follow_job(const char *id, const json_t *job, const struct follow_options *optio
 {
 	state.has_bar = isatty(STDERR_FILENO) && !settings.quiet;
 	state.id = id;
+	state.stages = json_object_get(job, "stages");
 	state.options = options;
 	state.next = json_object_iter(state.members);
 	state.ended = json_object();
 	state.received = json_object();
-	follow_begin(id, "job", options->owner, json_object_get(job, "defaults"));
+	follow_begin(id, "job", options, json_object_get(job, "defaults"));
 	start_wait("", true, on_job);
 	if (options->output)
 		start_wait("[*]", false, on_member);
@@ -345,6 +379,16 @@ follow_job(const char *id, const json_t *job, const struct follow_options *optio
 		cli_poll(shown ? 0 : idle_ms, -1);
 	}
 	job_progress_erase();
-	const int code = follow_end(state.error, state.failure);
-	return code ? code : report_job();
+	if (state.failure)
+		return follow_end(state.error, state.failure);
+	follow_end(ZKQ_OK, NULL);
+	const int code = report_job();
+
+	/* The caller may follow another job. */
+	json_decref(state.members);
+	json_decref(state.ended);
+	json_decref(state.job);
+	json_decref(state.received);
+	memset(&state, 0, sizeof state);
+	return code;
 }

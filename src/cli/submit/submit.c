@@ -49,11 +49,7 @@ static const struct option_row options[] = {
 	    .kind = OPTION_FLAG,
 	    .into = &wait_for,
 	    .help = "wait for the task, and exit with its exit code" },
-	{ .letter = 'f',
-	    .name = "follow",
-	    .kind = OPTION_FLAG,
-	    .into = &follow,
-	    .help = "like --wait, and show its output" },
+	FOLLOW_ROW(follow),
 	{ .name = "hold", .kind = OPTION_FLAG, .into = &hold, .help = "submit the task held; 'zkq release' starts it" },
 	{ .name = "dry-run",
 	    .argument = "FORMAT",
@@ -132,6 +128,12 @@ warn_about_usage(const json_t *task, enum submit_then then)
 
 /* ---- tasks and jobs ---- */
 
+static bool
+shows_output(enum submit_then then)
+{
+	return then == SUBMIT_FOLLOW || then == SUBMIT_RUN;
+}
+
 /*
  * Prints why a task or job was not accepted, and returns the exit code. report prints the errors that concern its
  * definition.
@@ -164,10 +166,8 @@ print_accepted(const json_t *reply, const json_t *item, enum submit_then then)
 
 	if (settings.json)
 		cli_print_json(reply);
-	else if (then != SUBMIT_RUN)
-		puts(id);
-	else if (!settings.quiet)
-		cli_message("%s", id);
+	else
+		follow_print_id(id, shows_output(then));
 	/*
 	 * If the id cannot be written to standard output, print it on standard error, or the user could not find the
 	 * task.
@@ -216,7 +216,7 @@ announce(const json_t *task, const json_t *reply, const json_t *item, enum submi
 	if (!get_string(task, "idempotency_key"))
 		cli_accepted();
 	print_start_time(task);
-	if (then != SUBMIT_RUN)
+	if (!shows_output(then))
 		print_console_link(item == reply ? "job" : "task", id);
 	submit_warn_if_stuck(id);
 	if (hold && !settings.quiet && then != SUBMIT_ONLY)
@@ -226,6 +226,7 @@ announce(const json_t *task, const json_t *reply, const json_t *item, enum submi
 static int
 submit_task(json_t *task, enum submit_then then)
 {
+	const struct follow_options watch = { .output = shows_output(then), .owner = then == SUBMIT_RUN };
 	char id[ZKQ_ID_SIZE];
 	json_t *reply;
 	json_t *request = json_pack("{ss s[O] sb sb}", "queue", task_options_queue(), "tasks", task, "hold", hold,
@@ -244,7 +245,7 @@ submit_task(json_t *task, enum submit_then then)
 	snprintf(id, sizeof id, "%s", get_string(item, "id"));
 	submit_warn_if_failed(item);
 	announce(task, reply, item, then);
-	return then == SUBMIT_ONLY ? EXIT_OK : follow_task(id, then != SUBMIT_WAIT, then == SUBMIT_RUN, task);
+	return then == SUBMIT_ONLY ? EXIT_OK : follow_task(id, task, &watch);
 }
 
 /* Warns if the existing job that a repeated idempotency key refers to has failed. */
@@ -285,7 +286,7 @@ preview_job(json_t *job)
 int
 submit_job(json_t *job, enum submit_then then)
 {
-	const struct follow_options watch = { .output = then == SUBMIT_FOLLOW || then == SUBMIT_RUN,
+	const struct follow_options watch = { .output = shows_output(then),
 		.owner = then == SUBMIT_RUN,
 		.tag = options_given("tag") || get_bool(job, "all_workers"),
 		.keep_order = options_given("keep-order") };
@@ -334,7 +335,7 @@ submit_command(char **operands, enum submit_then then, bool pass_stdin)
 		warn_about_usage(task, then);
 	if (code == 0 && then != SUBMIT_DRY && !task_options_sent_script())
 		code = check_program(operands, then);
-	if (code == 0 && (is_job || then != SUBMIT_RUN))
+	if (code == 0 && (is_job || !shows_output(then)))
 		script_note_in_place();
 	if (code == 0)
 		code = (is_job ? submit_job : submit_task)(definition, then);

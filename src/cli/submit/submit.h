@@ -9,8 +9,8 @@
 enum submit_then {
 	SUBMIT_ONLY,   /* print the id */
 	SUBMIT_WAIT,   /* also wait, and exit with the task's exit code */
-	SUBMIT_FOLLOW, /* also show the task's output */
-	SUBMIT_RUN,    /* like SUBMIT_FOLLOW, but the id goes to stderr and Ctrl-C cancels the task */
+	SUBMIT_FOLLOW, /* like zkq run, but Ctrl-C does not cancel the task */
+	SUBMIT_RUN,    /* also show the task's output, and download its files */
 	SUBMIT_DRY,    /* validate and print the task, but send nothing */
 };
 

@@ -20,6 +20,7 @@
 #include "cli/common/request.h"
 #include "cli/common/task_view.h"
 #include "cli/submit/files.h"
+#include "cli/submit/follow_job.h"
 #include "cli/submit/job_options.h"
 #include "cli/submit/task_options.h"
 #include "cli/task/stale.h"
@@ -32,7 +33,7 @@
 
 extern const struct command command_submit;
 
-static bool again, all_runs, as_submitted, dry_run, no_deps, allow_unsigned, wait_for;
+static bool again, all_runs, as_submitted, dry_run, no_deps, allow_unsigned, wait_for, follow;
 static struct option_list from;
 static const char *file;
 
@@ -68,6 +69,7 @@ static const struct option_row options[] = {
 	    .kind = OPTION_FLAG,
 	    .into = &wait_for,
 	    .help = "wait for the new tasks, and exit with their exit code" },
+	FOLLOW_ROW(follow),
 	{ .name = "no-deps",
 	    .kind = OPTION_FLAG,
 	    .into = &no_deps,
@@ -88,6 +90,7 @@ static struct {
 	json_t *new_stages; /* the tasks of --file, or NULL */
 	int items, dependents, before, refused, superseded;
 	json_t *created; /* pairs of an old and a new id */
+	json_t *jobs;    /* for --follow: the definitions of the new jobs, by the old id */
 } state;
 
 /* ---- corrections ---- */
@@ -232,6 +235,24 @@ add_corrections(json_t *request)
 	return code || as_submitted ? code : stale_check(request, items);
 }
 
+/* Following a job requires its stages, which only a dry run of the complete request returns. */
+static int
+complete_request(json_t *request)
+{
+	const int code = add_corrections(request);
+	json_t *reply;
+
+	if (code != EXIT_OK || !follow)
+		return code;
+	json_t *preview = json_copy(request);
+	put_bool(preview, "dry_run", true);
+	if (cli_try("task.retry", preview, NULL, NULL, &reply) != ZKQ_OK)
+		return cli_report(reply);
+	EACH_ITEM (item, json_object_get(reply, "items"))
+		json_object_set(state.jobs, get_string(item, "id"), json_object_get(item, "job"));
+	return EXIT_OK;
+}
+
 /* ---- outcomes ---- */
 
 static void
@@ -275,7 +296,7 @@ print_retry(const json_t *item)
 		request_print(item, "would run %s",
 		    stages ? list : get_string_or(json_object_get(item, "task"), "name", "again"));
 	else if (!settings.json)
-		puts(get_string(item, "retried_as"));
+		follow_print_id(get_string(item, "retried_as"), follow);
 	fflush(stdout);
 	if (!dry_run && !settings.quiet && !settings.json && json_object_size(stages) > 1)
 		cli_message("continuing with %s", list);
@@ -368,10 +389,37 @@ print_summary(void)
 		cli_message("%d not retried", state.refused);
 }
 
+/* Follows the new tasks one after the other, so that their output does not mix. Returns the exit code of zkq wait. */
+static int
+follow_new_tasks(void)
+{
+	const struct follow_options watch = { .output = true };
+	int result = EXIT_OK;
+
+	EACH_ITEM (created, state.created) {
+		const char *id = json_string_value(json_array_get(created, 1));
+		const json_t *job = json_object_get(state.jobs, json_string_value(json_array_get(created, 0)));
+		const int code = job ? follow_job(id, job, &watch) : follow_task(id, NULL, &watch);
+
+		if (follow_has_stopped())
+			return code;
+		if (code == EXIT_ZKQ_ERROR)
+			result = code;
+		else if (code != EXIT_OK && result != EXIT_ZKQ_ERROR)
+			result = result == EXIT_OK || result == code ? code : EXIT_NO;
+	}
+	return result;
+}
+
 /* Waits for the new tasks. code is the exit code of the retry itself, whose failure takes precedence. */
 static int
 wait_for_new_tasks(int code)
 {
+	if (follow) {
+		const int result = follow_new_tasks();
+
+		return code == EXIT_OK ? result : EXIT_ZKQ_ERROR;
+	}
 	json_t *ids = json_array();
 
 	EACH_ITEM (pair, state.created)
@@ -381,7 +429,7 @@ wait_for_new_tasks(int code)
 	fflush(stdout);
 	const int result = wait_for_ids(ids);
 
-	/* Unlike zkq run, this leaves the files of the failed attempt in the user's directory. */
+	/* Unlike --follow, this leaves the files of the failed attempt in the user's directory. */
 	if (result == EXIT_OK && state.returns && !settings.quiet && !settings.json)
 		cli_message("to download the returned files: zkq get %s",
 		    json_array_size(state.created) == 1 ? "last" : "ID");
@@ -393,9 +441,10 @@ cmd_retry(int argc, char **argv)
 {
 	const struct request_command command = { .method = "task.retry",
 		.may_be_empty = argc == 0 && (choice.failed || choice.since),
-		.complete = add_corrections,
+		.complete = complete_request,
 		.report = report_retry };
 
+	wait_for |= follow;
 	if (wait_for)
 		cli_set_as_task();
 	int code = task_options_load_script((char *[]){ NULL });
@@ -418,6 +467,7 @@ cmd_retry(int argc, char **argv)
 	put_bool(request, "unsigned", allow_unsigned);
 	state.by_options = argc == 0;
 	state.created = json_array();
+	state.jobs = json_object();
 	code = request_run(&command, argv, request);
 	keep_new_ids();
 	if (!settings.json && !settings.quiet && state.items > (state.by_options ? 0 : 1))
@@ -429,6 +479,7 @@ cmd_retry(int argc, char **argv)
 		    wait_for && json_array_size(state.created) ? wait_for_new_tasks(code) : cli_error_exit_code(code);
 	json_decref(state.new_stages);
 	json_decref(state.created);
+	json_decref(state.jobs);
 	return code;
 }
 
@@ -437,7 +488,7 @@ const struct command command_retry = {
 	.about = "continue failed tasks and jobs, with corrections",
 	.usage = "zkq retry [OPTIONS] ID...\n"
 		 "zkq retry --failed [--since=TIME] [-Q QUEUE] [--name=PATTERN] [-s STATE]",
-	.everyday = "Options: failed from dry-run wait\n"
+	.everyday = "Options: failed from dry-run follow\n"
 		    "Corrections: send file mem time-limit\n"
 		    "Selection: queue name since",
 	.examples = "zkq retry --mem=8G last\n"
