@@ -17,7 +17,7 @@ zkq_web_SOURCES = \
 	%D%/request.c %D%/request.h \
 	%D%/routes.c %D%/routes.h \
 	%D%/session.c %D%/session.h \
-	%D%/settings.h \
+	%D%/settings.c %D%/settings.h \
 	%D%/signin.c \
 	%D%/spec.c %D%/spec.h \
 	%D%/state_file.c %D%/state_file.h \

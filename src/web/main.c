@@ -50,8 +50,6 @@
 /* After a signal, the requests in progress have this long to send their last line or error. */
 #define STOP_GRACE_MS 500
 
-struct web_settings settings;
-
 static bool check_config;
 static bool started_on_terminal;
 static enum log_level log_level;

@@ -6,6 +6,8 @@
 
 #include "lib/handle/submission.h"
 
+#include "core/util/alloc.h"
+
 static void
 deliver_answer(struct zkq *handle, const struct answer *answer)
 {

@@ -11,6 +11,7 @@
 
 #include "codec/hash.h"
 #include "codec/signature.h"
+#include "core/util/alloc.h"
 #include "lib/reader/locate.h"
 #include "lib/reader/retry_key.h"
 
