@@ -7,6 +7,7 @@ import time
 
 import large
 from arena import Arena
+from verdict import HIGHER
 
 SLOTS = 4       # as many as the processes that "load spawn" and xargs run at once
 BLOCKED_SHARE = 10      # one member in so many waits for another
@@ -37,8 +38,8 @@ def array(table, quick):
     table.add("posix_spawn, four at a time", spawn, "/s")
     table.add("xargs -P4", xargs, "/s")
     table.add("members", members, "/s")
-    table.add("  ÷ posix_spawn", members / spawn, least=0.5)
-    table.add("  ÷ xargs -P4", members / xargs, least=0.9)
+    table.ratio("members ÷ posix_spawn", members / spawn, HIGHER, 0.5)
+    table.ratio("members ÷ xargs -P4", members / xargs, HIGHER, 0.9)
 
 
 def million(table, quick):

@@ -2,11 +2,12 @@
 # SPDX-License-Identifier: Apache-2.0
 """Compares the CPU time of zkq.Executor, Dask and ProcessPoolExecutor, on two slots or processes each.
 
-usage: BUILD/zkq dev --slots 2 -- PYTHON tests/bench/compare.py [--rounds N] [--backends LIST] [PROGRAM]...
+usage: BUILD/zkq dev --slots 2 -- PYTHON tests/bench/compare.py [--rounds N] [--backends LIST] [--record]
+                                                                   [PROGRAM]...
 
 PYTHON needs numpy and distributed. The backends take turns, and each run is a new client process. Its CPU time includes
 the start of that process, and what the servers and workers of its backend have used meanwhile. Dask's workers are
-already running.
+already running. The exit status is 1 if a ratio of zkq to Dask has fallen behind its baseline; see verdict.py.
 """
 import argparse
 import concurrent.futures
@@ -18,7 +19,9 @@ import time
 
 import numpy as np
 
-# The highest ratio of zkq's CPU time to Dask's. "serial" shows the overhead of calls that cannot share a task.
+import verdict
+
+# The goals for the ratio of zkq's CPU time to Dask's. "serial" shows the overhead of calls that cannot share a task.
 TARGETS = {"sweep": 1, "submit-200": 1, "submit-10000": 1, "returns": 1.5, "map": 1, "serial": None}
 SETTLE_S = 1  # the servers finish uploads and release memory after the client has ended
 DASK_SERVER = """
@@ -103,19 +106,19 @@ def measure(program, backend, server_pid, dask_address):
     return *(read() - before), float(elapsed)
 
 
-def compare(options, dask):
-    address = dask.stdout.readline().strip()
-    servers = {"pool": None, "dask": dask.pid, "libzkq": os.getppid(), "http": os.getppid()}
-    backends = options.backends.split(",")
-    print("program       backend   CPU s  (client)  elapsed s  CPU / Dask")
-    for program in options.programs or TARGETS:
-        rounds = [[measure(program, one, servers[one], address) for one in backends] for _ in range(options.rounds)]
-        medians = dict(zip(backends, np.median(rounds, axis=0)))
-        for backend, (client, total, elapsed) in medians.items():
-            ratio = total / medians["dask"][1] if "dask" in medians else np.nan
-            is_miss = backend in ("libzkq", "http") and ratio > (TARGETS[program] or np.inf)
-            print(f"{program:13} {backend:7} {total:7.2f} {client:9.2f} {elapsed:10.2f} {ratio:11.2f}"
-                  + (f"  MISSED: at most {TARGETS[program]}" if is_miss else ""), flush=True)
+def compare(program, options, dask_pid, address):
+    servers = {"pool": None, "dask": dask_pid, "libzkq": os.getppid(), "http": os.getppid()}
+    backends, run = options.backends.split(","), verdict.Run({}, [])
+    rounds = [[measure(program, one, servers[one], address) for one in backends] for _ in range(options.rounds)]
+    medians = dict(zip(backends, np.median(rounds, axis=0)))
+    for backend, (client, total, elapsed) in medians.items():
+        ratio = total / medians["dask"][1] if "dask" in medians else np.nan
+        print(f"{program:13} {backend:7} {total:7.2f} {client:9.2f} {elapsed:10.2f} {ratio:11.2f}", flush=True)
+        if backend in ("libzkq", "http") and "dask" in medians:
+            run.ratios[f"{backend} ÷ Dask"] = verdict.Ratio(float(ratio), verdict.LOWER)
+            if ratio > (TARGETS[program] or np.inf):
+                run.missed_goals.append(f"{backend} ÷ Dask is {ratio:.2f}; the goal is {TARGETS[program]}")
+    return run
 
 
 def main():
@@ -123,6 +126,7 @@ def main():
     parser.add_argument("programs", nargs="*", help=", ".join(TARGETS))
     parser.add_argument("--rounds", type=int, default=3)
     parser.add_argument("--backends", default="pool,dask,libzkq,http")
+    parser.add_argument("--record", action="store_true", help=verdict.RECORD_HELP)
     parser.add_argument("--run", nargs=2, help=argparse.SUPPRESS)
     options = parser.parse_args()
     if options.run:
@@ -130,11 +134,14 @@ def main():
             start = time.perf_counter()
             run_program(options.programs[0], executor, options.run[0] == "dask")
             print(time.perf_counter() - start)
-        return
+        return 0
     pipes = {"stdin": subprocess.PIPE, "stdout": subprocess.PIPE}
     with subprocess.Popen([sys.executable, "-c", DASK_SERVER], text=True, **pipes) as dask:
-        compare(options, dask)
+        address = dask.stdout.readline().strip()
+        print("program       backend   CPU s  (client)  elapsed s  CPU / Dask")
+        return verdict.judge({"compare " + program: functools.partial(compare, program, options, dask.pid, address)
+                              for program in options.programs or TARGETS}, options.record)
 
 
 if __name__ == "__main__":
-    main()
+    sys.exit(main())

@@ -2,17 +2,20 @@
 # SPDX-License-Identifier: Apache-2.0
 """Compares zkq.Executor.map on two slots with ProcessPoolExecutor(2), for 10,000 calls of 1 ms of CPU time each.
 
-usage: BUILD/zkq dev --slots 2 -- tests/bench/executor.py [ROUNDS]
+usage: BUILD/zkq dev --slots 2 -- tests/bench/executor.py [--record] [ROUNDS]
 
 The contenders take turns, and each time includes starting and shutting down the executor. The exit status is 1 if
-zkq.Executor with its default chunk size takes more than twice as long as the faster setting of the process pool.
+a ratio has fallen behind its baseline; see verdict.py. The goal is that zkq.Executor with its default chunk size takes
+at most twice as long as the faster setting of the process pool.
 """
+import argparse
 import concurrent.futures
 import os
 import statistics
 import sys
 import time
 
+import verdict
 import zkq
 
 CALLS = 10_000
@@ -40,23 +43,35 @@ def make_pool():
     return concurrent.futures.ProcessPoolExecutor(2)
 
 
-def main():
-    if zkq.Client().call("queue.list", queue="default")["items"][0]["slots"] != 2:
-        sys.exit("the cluster must have two slots; use zkq dev --slots 2")
+def compare(count):
     contenders = {
         "ProcessPoolExecutor(2), chunksize 1 (default)": lambda: measure(make_pool),
         "ProcessPoolExecutor(2), chunksize 250": lambda: measure(make_pool, chunksize=250),
         "zkq.Executor, libzkq": lambda: measure(zkq.Executor),
         "zkq.Executor, HTTP": lambda: measure(lambda: zkq.Executor(client=zkq.Client(os.environ["ZKQ_WEB_URL"]))),
     }
-    rounds = [[run() for run in contenders.values()] for _ in range(int(sys.argv[1]) if sys.argv[1:] else 3)]
+    rounds = [[run() for run in contenders.values()] for _ in range(count)]
     times = list(zip(*rounds))
     medians = [statistics.median(seconds) for seconds in times]
     print(f"{'':46} median s   range s     /default /chunked")
     for name, seconds, median in zip(contenders, times, medians):
         print(f"{name:46} {median:8.2f}   {min(seconds):.2f}-{max(seconds):.2f}   "
               f"{median / medians[0]:8.2f} {median / medians[1]:8.2f}")
-    return max(medians[2:]) > TARGET_RATIO * min(medians[:2])
+    ratios = {f"{ours} ÷ {pool} pool": verdict.Ratio(seconds / pool_seconds, verdict.LOWER)
+              for ours, seconds in zip(("libzkq", "http"), medians[2:])
+              for pool, pool_seconds in zip(("default", "chunked"), medians[:2])}
+    return verdict.Run(ratios, [f"{name} is {ratio.value:.2f}; the goal is {TARGET_RATIO}"
+                                for name, ratio in ratios.items() if ratio.value > TARGET_RATIO])
+
+
+def main():
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("rounds", nargs="?", type=int, default=3)
+    parser.add_argument("--record", action="store_true", help=verdict.RECORD_HELP)
+    options = parser.parse_args()
+    if zkq.Client().call("queue.list", queue="default")["items"][0]["slots"] != 2:
+        sys.exit("the cluster must have two slots; use zkq dev --slots 2")
+    return verdict.judge({"executor": lambda: compare(options.rounds)}, options.record)
 
 
 if __name__ == "__main__":

@@ -4,11 +4,13 @@ check_PROGRAMS += %D%/load %D%/round %D%/stamp
 %C%_load_LDADD = libzkq.la
 %C%_load_LINK = $(LIBTOOL_LINK)
 %C%_round_SOURCES = %D%/engine.c %D%/engine.h %D%/round.c %D%/workload.c %D%/workload.h
+TESTS += %D%/verdicttest.py
 EXTRA_DIST += \
 	%D%/CuratorQueue.java \
 	%D%/RESULTS.md \
 	%D%/arena.py \
 	%D%/arrays.py \
+	%D%/baselines.json \
 	%D%/compare.py \
 	%D%/executor.py \
 	%D%/large.py \
@@ -17,4 +19,6 @@ EXTRA_DIST += \
 	%D%/run \
 	%D%/timings.py \
 	%D%/transfer.py \
+	%D%/verdict.py \
+	%D%/verdicttest.py \
 	%D%/wide.py

@@ -20,6 +20,7 @@ import timings
 import transfer
 import wide
 from arena import NOOP, Arena, order, processor_share, read_line, resident, stories, wait_until
+from verdict import HIGHER, LOWER
 
 DEPTHS = 1000, 10000, 100000, 1000000     # so many tasks wait
 WIDTHS = 1, 10, 100, 1000                # so many workers serve
@@ -41,8 +42,8 @@ def throughput(table, quick):
                                          ("singles", "one by one, 50 connections", 0.4, 2.3)):
         one = found[name]
         table.add(words, one["rate"], "/s")
-        table.add("  ÷ raw creates", one["rate"] / raw, least=least)
-        table.add("  sub-operations ÷ raw multis", one["rate"] * one["writes"] / multi)
+        table.ratio(name + " ÷ raw creates", one["rate"] / raw, HIGHER, least)
+        table.ratio(name + ", sub-operations ÷ raw multis", one["rate"] * one["writes"] / multi, HIGHER)
         table.add("  requests a task", one["requests"], most=requests, counted=True)
         table.add("  sub-operations a task", one["writes"], most=7.5, counted=True)
         table.note("  processor time a task, µs", **{key[3:]: value for key, value in one.items() if key.startswith("us ")})
@@ -55,7 +56,7 @@ def ensemble(table, quick):
     table.part("throughput, three servers")
     table.add("raw creates", found["create"]["rate"], "/s")
     table.add("no-op tasks in batches of 100", found["batches"]["rate"], "/s")
-    table.add("  ÷ raw creates", found["batches"]["rate"] / found["create"]["rate"], least=1.5)
+    table.ratio("batches ÷ raw creates", found["batches"]["rate"] / found["create"]["rate"], HIGHER, 1.5)
 
 
 def processes(table, quick):
@@ -65,7 +66,7 @@ def processes(table, quick):
     table.part("tasks that are processes, output captured")
     table.add("posix_spawn of /bin/true, four at a time", found["spawn"]["rate"], "/s")
     table.add("tasks /bin/true", found["tasks"]["rate"], "/s")
-    table.add("  ÷ posix_spawn", found["tasks"]["rate"] / found["spawn"]["rate"], least=0.5)
+    table.ratio("tasks ÷ posix_spawn", found["tasks"]["rate"] / found["spawn"]["rate"], HIGHER, 0.5)
 
 
 def latency(table, quick):
@@ -85,7 +86,7 @@ def latency(table, quick):
             for share in "p50", "p95", "p99":
                 table.add("submit to %s, %s" % (what, share), found[what][share], "ms")
                 if share in most:
-                    table.add("  ÷ one create", found[what][share] / one, most=most[share] if found is alone else None)
+                    table.ratio("%s %s ÷ one create" % (share, words), found[what][share] / one, LOWER, most[share] if found is alone else None)
 
 
 def neighbour(table, quick):
@@ -111,7 +112,7 @@ def neighbour(table, quick):
         table.add("p99 of a %s alone" % what, times["alone"], "ms")
         table.add("p99 of a %s beside as many raw operations" % what, times["raw"], "ms")
         table.add("p99 of a %s beside tasks at full speed" % what, times["tasks"], "ms")
-        table.add("  ÷ beside raw operations", times["tasks"] / times["raw"], most=3)
+        table.ratio(what + " beside tasks ÷ beside raw operations", times["tasks"] / times["raw"], LOWER, 3)
 
 
 # ---- many wait ----
@@ -204,7 +205,7 @@ def depth(table, quick):
     table.add("an idle worker has a task after", claims, "ms")
     table.add("a new leader has assigned a task after", changes, "s", most=2)
     table.add("largest reply so far", replies, "bytes")
-    table.add("tasks/s with %s waiting ÷ with 1,000" % format(steps[-1], ",d"), rates[steps[-1]] / rates[steps[0]], least=0.9)
+    table.ratio("tasks/s with %s waiting ÷ with 1,000" % format(steps[-1], ",d"), rates[steps[-1]] / rates[steps[0]], HIGHER, 0.9)
     table.add("dispatcher's memory for each that waits", memory / steps[-1], "bytes", most=120)
 
 
@@ -299,8 +300,7 @@ def peers(table, quick):
     for name, peer in theirs.items():
         starts = "process" in peer["guarantee"]
         table.add("%s: %s" % (name, peer["guarantee"]), peer["rate"], "/s")
-        table.add("  %s ÷ it" % ("tasks /bin/true" if starts else "no-op tasks"), rates["process" if starts else "noop"] / peer["rate"],
-                  least=ratios.get(name, 1 if starts else None))
+        table.ratio("zkq ÷ " + name, rates["process" if starts else "noop"] / peer["rate"], HIGHER, ratios.get(name, 1 if starts else None))
 
 
 def profile(table, quick):

@@ -11,6 +11,7 @@ import time
 
 import stories
 from arena import Arena, family
+from verdict import LOWER
 
 ROUNDS = 3
 NGINX = shutil.which("nginx", path=os.environ["PATH"] + ":/usr/sbin")
@@ -84,6 +85,6 @@ def transfer(table, quick):
     table.steps("round", rounds)
     for what in rounds[1]:
         table.add(what, {number: row[what] for number, row in rounds.items()}, "s")
-    table.add("zkq / (curl + 3 x sha256sum)", {
-        number: row["zkq run --send"] / (row["curl from nginx"] + 3 * row["sha256sum"]) for number, row in rounds.items()}, most=1)
+    table.ratio("zkq ÷ (curl + 3 x sha256sum)", {
+        number: row["zkq run --send"] / (row["curl from nginx"] + 3 * row["sha256sum"]) for number, row in rounds.items()}, LOWER, 1)
     table.note("peak resident size, MB", **peaks)
