@@ -27,8 +27,8 @@ jobs:
           git config --global --add safe.directory "$GITHUB_WORKSPACE"
       - uses: actions/checkout@v4
         with:
-          # The package test upgrades from the previous commit.
-          fetch-depth: 2
+          # The package test upgrades from the last release tag.
+          fetch-depth: 0
       - name: Short and full tiers
         if: github.event_name == 'push' || github.event_name == 'pull_request'
         run: bash .ci/run

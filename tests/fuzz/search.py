@@ -30,6 +30,7 @@ TARGETS = {
     'json': (500, 'json'),
     'message': (700, 'json'),
     'names': (300, 'names'),
+    'notify': (1000, 'json'),
     'options': (400, 'conf'),
     'record': (1000, 'json'),
     'report': (1000, 'json'),
@@ -116,7 +117,9 @@ def main(arguments):
     if len(arguments) < 2 or arguments[1] not in ['all', *TARGETS]:
         sys.exit(__doc__)
     build = os.path.abspath(arguments[0])
-    targets = TARGETS if arguments[1] == 'all' else [arguments[1]]
+    # Every target has a corpus, so one that is missing from TARGETS is an error instead of being left out.
+    corpora = sorted(entry.name for entry in os.scandir(os.path.join(HERE, 'corpus')) if entry.is_dir())
+    targets = corpora if arguments[1] == 'all' else [arguments[1]]
     if keeping:
         for target in targets:
             keep(build, target)

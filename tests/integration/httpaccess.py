@@ -152,7 +152,6 @@ class Access(unittest.TestCase):
                 self.assertEqual(connection.getresponse().status, 401)
                 connection.close()
 
-    @stories.slow
     def test_revoked_key(self):
         with Cluster() as cluster:
             os.makedirs(cluster.folder + "/etc")

@@ -205,7 +205,6 @@ class Keys(unittest.TestCase):
             proxy.forward()
             cluster.wait(lambda: self.accepts(address, token), 60, "the token is accepted again")
 
-    @stories.slow
     def test_token_of_a_runner_that_hangs(self):
         with self.begin(1) as cluster:
             self.admin(cluster, "init")
@@ -290,7 +289,6 @@ class Keys(unittest.TestCase):
             cluster.client.create(QUEUE + "/logkeys/w1", b'{"v":1,"token":"new"}', acl, ephemeral=True)
             self.assertEqual((process.communicate(timeout=60)[1], process.returncode), ("", 0))
 
-    @stories.slow
     def test_token_is_not_replaced(self):
         with self.begin(1) as cluster:
             process, _ = self.begin_rotation_with_token(cluster)

@@ -151,9 +151,9 @@ class Packages(unittest.TestCase):
             head.run("systemctl start zkq-worker; zkq wait {0}; zkq get '{0}[22]'; seq 3000000 | tr 0 x | cmp - merged".format(job))
 
     def test_upgrade_and_downgrade_under_load(self):
-        """Packages of an earlier commit (subdirectory "older") are upgraded and downgraded under load, while one
-        dispatcher and one worker keep the old version. Each task runs once, a long task continues, and the transaction
-        log is valid."""
+        """The packages in the subdirectory "older" are upgraded and downgraded under load, while one dispatcher, one
+        worker and one client keep the old version. Each task runs once, a long task continues, and the transaction log
+        is valid. tests/run builds these packages from the last release, or from the previous commit if there is none."""
         if not glob.glob(OPTIONS.build + "/older/*.deb"):
             self.skipTest("there are no packages of an earlier commit")
         with units.Machine() as machine:
@@ -166,13 +166,16 @@ class Packages(unittest.TestCase):
             # 127: while a downgrade unpacks, the command may have a library that is too old for it.
             machine.run("systemd-run -q --unit=load sh -c 'until [ -e /run/over ]; do "
                         "zkq submit -w -- sleep 0.1 >> /run/ids || [ $? = 127 ] || echo refused >> /run/ids; done'")
+            # Both clients run a task on both workers.
+            everywhere = ("zkq ping --wait && zkq submit --all-workers --wait true && LD_LIBRARY_PATH=$(dirname "
+                          "$(find /opt/older -name libzkq.so.0)) /opt/older/usr/bin/zkq submit --all-workers --wait true")
             versions = set()
             for packages in "/opt/build", "/opt/build/older", "/opt/build":
                 machine.run("dpkg -i %s/*.deb" % packages)
                 versions.add(machine.run("dpkg-query -W zkq"))
-                machine.run("zkq ping --wait && zkq run -- true")
+                machine.run(everywhere + " && zkq run -- true")
                 # The other dispatcher leads now.
-                machine.run("systemctl restart zkq-dispatcher && zkq ping --wait && zkq run -- true")
+                machine.run("systemctl restart zkq-dispatcher && %s && zkq run -- true" % everywhere)
             self.assertEqual(len(versions), 2)
             machine.run("touch /run/over /run/go; while systemctl -q is-active load; do sleep 0.1; done; xargs zkq wait < /run/ids")
             self.assertEqual(machine.end(task), ("done", 1))

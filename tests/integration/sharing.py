@@ -106,7 +106,6 @@ class Sharing(unittest.TestCase):
             cluster.wait(lambda: os.path.exists(marker), 20, "the task starts")
         return tasks
 
-    @stories.slow
     def test_unwritable_retry_records_on_a_lost_worker(self):
         with Cluster(session_s=4, lost_after_s=4) as cluster:
             worker = self.start(cluster)
@@ -128,7 +127,6 @@ class Sharing(unittest.TestCase):
             cluster.worker("w1", queues="default,other")
             self.zkq(cluster, "wait", other)
 
-    @stories.slow
     def test_unwritable_job_record(self):
         with Cluster() as cluster:
             self.start(cluster)
@@ -140,7 +138,6 @@ class Sharing(unittest.TestCase):
             path = ROOT + "/queues/other/jobs/" + job.split(".")[2]
             cluster.wait(lambda: cluster.record(path).get("counts", {}).get("running"), 20, "its progress is written")
 
-    @stories.slow
     def test_quotas(self):
         def findings():
             items = json.loads(cluster.zkq("doctor", "--json").stdout)["items"]

@@ -131,7 +131,6 @@ class Server(SignInCase):
             file.write_text(json.dumps({name: dict(login, expires=1) for name, login in json.loads(file.read_text()).items()}))
             self.restart(web)("GET", "/v1/tasks", status=401, **staying)
 
-    @stories.slow
     def test_rotation(self):
         with self.begin_with_short_sessions() as cluster:
             self.submit("render", "render", "true")

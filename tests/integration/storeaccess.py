@@ -121,7 +121,6 @@ class Isolation(TeamCase):
                 moved = cluster.wait(lambda: cluster.record(parent + "/moved/x/theft"), 60, "the task is accepted")
                 self.assertEqual(cluster.result(moved["id"]).get("reason_code"), "InputLost")
 
-    @stories.slow
     def test_revocation(self):
         with self.begin_with_short_sessions() as cluster:
             store = cluster.store()

@@ -386,7 +386,6 @@ class Teams(TeamCase):
             self.zkq("render", "cron", "remove", "often")
             self.assertIsNone(cluster.client.exists(cursor))
 
-    @stories.slow
     def test_keys_change_under_load(self):
         with self.begin_with_short_sessions() as cluster:
             self.start()
@@ -477,7 +476,6 @@ class Teams(TeamCase):
             cluster.worker("w1", queues="sales")
             self.assertEqual(cluster.result(victim)["worker"], "w1")
 
-    @stories.slow
     def test_restarted_worker_of_one_team(self):
         """The next incarnation is admitted too, and returns the claims of its predecessor."""
         with self.begin("render.worker") as cluster:
@@ -491,7 +489,6 @@ class Teams(TeamCase):
             self.zkq("render", "wait", task)
             cluster.judge([task], ("done",))
 
-    @stories.slow
     def test_worker_of_one_team_registers_again(self):
         """It replaces its record after a reload, a coordinator crash and a session loss, and its task keeps running."""
         with self.begin_with_short_sessions("render.worker") as cluster:
@@ -561,7 +558,6 @@ class Teams(TeamCase):
             cluster.wait(lambda: cluster.children(path) or "not allowed to register" in worker.log(), 20, "the worker returns")
             self.assertEqual(cluster.children(path), [])
 
-    @stories.slow
     def test_forged_workers_after_their_key_is_removed(self):
         """The znodes of a worker key stay limited to its queue, even for a new leader."""
         with self.begin_with_short_sessions("render.worker") as cluster:
@@ -679,7 +675,6 @@ class Teams(TeamCase):
             self.assertEqual(states, ["dead", "done"])
             self.assertFalse(os.path.exists(cluster.folder + "/ran"))
 
-    @stories.slow
     def test_doctor_finds_unprotected_znodes(self):
         """Doctor reads every ACL of a small tree, and reports that it does not in a large one."""
         with self.begin("read", "render.worker") as cluster:
@@ -867,7 +862,6 @@ class Teams(TeamCase):
             cluster.worker("own", queues="render", extra=["--auth-file=" + self.keys + "render.worker"])
             self.zkq("render", "run", "-Q", "render", "--", "true")
 
-    @stories.slow
     def test_worker_key_of_one_queue_cannot_remove_workers(self):
         """After --idle-exit, only a worker with the key worker removes itself from the roster."""
         with self.begin("render.worker") as cluster:
@@ -894,7 +888,6 @@ class Teams(TeamCase):
             self.zkq(None, "run", "--all-workers", "--drained", "--", "true")     # the queue default has no key
             self.zkq("sales", "run", "-Q", "sales", "--", "true")
 
-    @stories.slow
     def test_team_cannot_drain_through_a_forged_worker(self):
         """A drain applies to a name, so a team's worker with the name of a shared worker must not be drained."""
         with self.begin("render.worker") as cluster:
@@ -908,7 +901,6 @@ class Teams(TeamCase):
             self.assertEqual(cluster.children(self.root + "/drain"), [])
             self.assertIn("may not drain worker w1", self.zkq("render", "wait", job, code=125))
 
-    @stories.slow
     def test_namesake_neither_leaves_nor_ends_a_drain(self):
         """A team's worker takes the name of a shared worker that is down, and runs a task that drains it."""
         with self.begin("render.worker") as cluster:
@@ -946,7 +938,6 @@ class Teams(TeamCase):
     def print_link_key(self, key):
         return self.zkq(key, "web", "--print-link", "--allow-actions").strip().partition("#key=")[2]
 
-    @stories.slow
     def test_link_of_a_revoked_key(self):
         path, task = "/v1/queues/render/tasks", {"argv": ["true"]}
         with self.begin_with_short_sessions() as cluster:
@@ -973,7 +964,6 @@ class Teams(TeamCase):
             web("GET", "/v1/queues/sales", token=web.link_key)
             web("GET", "/v1/queues/sales", status=401, token=self.print_link_key("render"))
 
-    @stories.slow
     def test_streams_of_a_revoked_key_end(self):
         with self.begin_with_short_sessions("render.read") as cluster:
             web = Web(cluster, "--auth-file=" + self.keys + "render.read")
@@ -1030,7 +1020,6 @@ class Teams(TeamCase):
                 reply = web("POST", "/v1/queues/render/tasks", {"argv": ["true"]}, status=None, token=token)
                 self.assertRegex(self.zkq("render", "show", reply["id"]), r"render@\S+ \(HTTP API\)")
 
-    @stories.slow
     def test_planted_znodes_do_not_block_revocation(self):
         with self.begin_with_short_sessions("render.worker"):
             planted = {"/assign/x.abcd1234": "worker", "/workers/x": "render.worker", "/queues/render/keys/87": "render"}
@@ -1061,7 +1050,6 @@ class Teams(TeamCase):
             self.assertEqual(self.zkq("render", "run", "-Q", "render", "--", "id", "-un"), "root\n")
             self.assertIn("can run commands as root on worker own", cluster.zkq("doctor", "-v").stdout)
 
-    @stories.slow
     def test_forged_tokens_do_not_block_key_changes(self):
         with self.begin_with_short_sessions("render.worker"):
             attacker, tokens = self.connect("render.worker"), self.root + "/queues/render/logkeys/"
@@ -1100,7 +1088,6 @@ class Teams(TeamCase):
             stop.set()
             thread.join()
 
-    @stories.slow
     def test_recreated_znode_does_not_block_key_changes(self):
         with self.begin_with_short_sessions("read"), self.recreating("render", self.root + "/queues/render/jobs/" + TOKEN):
             reader = self.connect("read")
@@ -1130,7 +1117,6 @@ class Teams(TeamCase):
             self.zkq(None, *command)
             self.assertEqual(sorted(os.listdir(self.keys)), ["admin", "render", "sales", "store", "worker"])
 
-    @stories.slow
     def test_directories_of_keys_and_exports_are_synced(self):
         if not shutil.which("strace") or subprocess.run(["strace", "true"], capture_output=True, check=False).returncode:
             self.skipTest("needs strace")
@@ -1161,7 +1147,6 @@ class Teams(TeamCase):
                 client.set_acls(path, client.get_acls(path)[0] + [ACL(perms, Id("world", "anyone"))])
                 self.assertIn("%s: a client without %s" % (path, problem), cluster.zkq("doctor", "-v").stdout)
 
-    @stories.slow
     def test_key_is_replaced_under_a_running_command(self):
         with self.begin_with_short_sessions() as cluster:
             command = cluster.program("zkq") + ["submit", "--wait", "-Q", "sales", "--auth-file=" + self.keys + "sales", "true"]
@@ -1212,7 +1197,6 @@ class Teams(TeamCase):
             self.cluster.wait(lambda: '"%s:' % key not in self.cluster.client.get(self.root)[0].decode(), 30, key + " is unlisted")
             yield process
 
-    @stories.slow
     def test_concurrent_key_changes(self):
         with self.begin_with_short_sessions("render.read") as cluster:
             cluster.dispatcher("d1")
@@ -1231,7 +1215,6 @@ class Teams(TeamCase):
                 with self.assertRaises(NoAuthError):
                     client.get(self.root + "/queues")
 
-    @stories.slow
     def test_interrupted_removal_is_completed(self):
         with self.begin_with_short_sessions("render.read", "render.worker") as cluster:
             cluster.dispatcher("d1")
@@ -1257,7 +1240,6 @@ class Teams(TeamCase):
             self.zkq(None, "admin", "key", "sales", "--remove", code=1)
             self.assertEqual(sorted(os.listdir(self.keys)), ["admin", "sales", "store", "worker"])
 
-    @stories.slow
     def test_only_worker_keys_need_a_reload(self):
         with self.begin_with_short_sessions():
             self.zkq(None, "queue", "create", "workers")
@@ -1265,7 +1247,6 @@ class Teams(TeamCase):
                 self.zkq(None, "admin", "key", name, "--new")
                 self.assertIn(advice, self.zkq(None, "admin", "key", name, "--new"))
 
-    @stories.slow
     def test_key_files_of_another_tree_are_kept(self):
         with self.begin_with_short_sessions() as cluster:
             other = "--root=/other"
@@ -1284,7 +1265,6 @@ class Teams(TeamCase):
             backup, = set(os.listdir(self.keys)) - set(files)
             self.zkq(backup, "status", "-Q", "more")
 
-    @stories.slow
     def test_keys_left_by_a_deferred_deletion(self):
         """They must not open a new queue with the same name."""
         with self.begin_with_short_sessions("render.read") as cluster:
@@ -1304,7 +1284,6 @@ class Teams(TeamCase):
             self.assertIn("already exists", self.zkq(None, "queue", "create", "render", code=1))
             self.submit("render", "render", "--", "true")
 
-    @stories.slow
     def test_stale_key_files_revive_no_key(self):
         """Keys were revoked on another machine, so the files on this one still contain them."""
         def listed(root):
@@ -1333,7 +1312,6 @@ class Teams(TeamCase):
             self.zkq(None, "admin", "key", "sales", "--new", "--root=/copy")
             self.submit("sales", "sales", "--root=/copy", "--", "true")
 
-    @stories.slow
     def test_import_with_new_key_directory(self):
         with self.begin():
             export = self.zkq(None, "admin", "export")
@@ -1344,7 +1322,6 @@ class Teams(TeamCase):
             self.assertEqual([(item["name"], item["presented"]) for item in items[:1]], [("admin", True)])
             self.assertEqual(sorted(item["name"] for item in items[1:]), ["store", "worker"])
 
-    @stories.slow
     def test_keys_of_deleted_and_imported_queues(self):
         with self.begin("render.read") as cluster:
             self.start()
