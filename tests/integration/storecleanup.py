@@ -39,11 +39,14 @@ class Cleanup(unittest.TestCase):
         self.assertEqual(done.returncode, 0, done.stderr)
         return done.stdout.strip()
 
+    def age(self, seconds):
+        for name in self.cluster.objects.names() if seconds else ():
+            path = os.path.join(self.cluster.objects.path, name)
+            os.utime(path, (0, os.path.getmtime(path) - seconds))
+
     def clean(self, after_s=0):
         """Lets that much time pass for the objects, and runs a cleanup."""
-        for name in self.cluster.objects.names() if after_s else ():
-            path = os.path.join(self.cluster.objects.path, name)
-            os.utime(path, (0, os.path.getmtime(path) - after_s))
+        self.age(after_s)
         before = self.store.log().count("cleanup: finished")
         self.store.signal(signal.SIGHUP)
         self.cluster.wait(lambda: self.store.log().count("cleanup: finished") > before, 60, "a cleanup")
@@ -101,6 +104,30 @@ class Cleanup(unittest.TestCase):
             self.store = cluster.store("s2")
             self.clean()
             self.assertTrue(Client(cluster, self.store).has(b"unused"))
+
+    @ages_files
+    def test_absent_queue_keeps_its_files(self):
+        """A queue that has not been deleted, but is missing, may be about to be imported."""
+        with self.started() as cluster:
+            self.client.put(b"piece")
+            name, = cluster.objects.names()
+            absent = "absent" + name[len("default"):]
+            cluster.objects.write(absent, b"piece")
+            self.clean()
+            self.clean(DAY_S)
+            self.assertEqual(cluster.objects.names(), [absent])
+
+    @ages_files
+    def test_piece_is_not_deleted_without_its_own_notice(self):
+        """The test acts as another instance, which is deleting the same piece."""
+        with self.started() as cluster:
+            self.client.put(b"piece")
+            name, = cluster.objects.names()
+            self.clean()
+            self.age(DAY_S)
+            cluster.objects.write("zkq-unfinished/deleting-%s-%s" % (name.partition("/")[0], digest(b"piece")), b"")
+            self.clean()
+            self.assertIn(name, cluster.objects.names())
 
     @ages_files
     def test_output_stays_as_long_as_its_result(self):

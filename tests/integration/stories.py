@@ -43,7 +43,7 @@ USER = ["--user=root"] if os.geteuid() == 0 else []
 SESSION_S, LOST_AFTER_S = 2, 3
 # The defaults: long enough that nothing expires merely because the machine is busy.
 DEFAULT_SESSION_S, DEFAULT_LOST_AFTER_S = 15, 60
-OPTIONS = argparse.Namespace(build=".", all=os.environ.get("ZKQ_TEST_ALL") == "1", wrap="", daemons="",
+OPTIONS = argparse.Namespace(build=".", all=os.environ.get("ZKQ_TEST_ALL") == "1", wrap="",
                              create_chroot=None)
 LSAN_OPTIONS = "suppressions=%s/lsan.supp:print_suppressions=0" % os.path.dirname(os.path.dirname(
     os.path.abspath(__file__)))
@@ -345,7 +345,7 @@ class Cluster:
     # ---- daemons ----
 
     def program(self, name):
-        path = os.path.join(OPTIONS.daemons if OPTIONS.daemons and name != "zkq" else OPTIONS.build, name)
+        path = os.path.join(OPTIONS.build, name)
         if not os.access(path, os.X_OK):
             raise AssertionError("%s is not built in %s" % (name, OPTIONS.build))
         direct = os.path.join(OPTIONS.build, ".libs", name)
