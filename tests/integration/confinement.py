@@ -155,10 +155,16 @@ class Confinement(unittest.TestCase):
 
     def test_retry_reads_nothing_outside(self):
         client = self.new_client()
+        client.write("../data/in", "")
         client.write("../p.yaml", "shell: 'false'")
         client.zkq("run", "--file=../p.yaml", code=1)
-        os.utime(client.path("../p.yaml"), (0, 1 << 32))
         client.zkq("retry", "--dry-run", "last")
+        os.utime(client.path("../p.yaml"), (0, 1 << 32))
+        self.assertIn("p.yaml has changed since the submission; add --file as", client.zkq("retry", "last", code=1).stderr)
+        os.symlink("../data", client.path("data"))
+        client.zkq("run", "--send=data", "false", code=1)
+        os.utime(client.path("data/in"), (0, 1 << 32))
+        self.assertIn("data/in has changed", client.zkq("retry", "last", code=1).stderr)
         client.write("p.yaml", "{shell: 'false', send: ../p.yaml}")
         self.assertIn("--trust-file", client.zkq("retry", "--file=p.yaml", "last", code=65).stderr)
 

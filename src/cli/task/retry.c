@@ -4,13 +4,11 @@
  */
 #include "config.h"
 
-#include <fcntl.h>
 #include <ftw.h>
 #include <libgen.h>
 #include <limits.h>
 #include <stdlib.h>
 #include <string.h>
-#include <unistd.h>
 
 #include "base/exit_codes.h"
 #include "base/last_id.h"
@@ -102,19 +100,32 @@ static struct {
 	size_t prefix_len;     /* of the directory that the names are relative to */
 } walk;
 
+/* The names come from the cluster, which must not make the client list, or the user send, files from elsewhere. */
+static bool
+is_permitted(const char *path)
+{
+	char *name = confine_resolve(local_roots(), path);
+	const bool permitted = name || settings.trust_file;
+
+	free(name);
+	return permitted;
+}
+
 static int
 on_local_file(const char *path, const struct stat *status, int type, struct FTW *position)
 {
 	const int64_t modified_ms = status->st_mtim.tv_sec * INT64_C(1000) + status->st_mtim.tv_nsec / 1000000;
 
-	if (type == FTW_F && modified_ms <= walk.submitted_ms)
-		return FTW_CONTINUE;
-	/* The names come from the cluster, which must not make the user send a file from elsewhere. */
-	const int fd = confine_open(local_roots(), path, O_PATH);
-	if (fd < 0)
+	if (files_match(walk.ignored, path + walk.prefix_len))
 		return FTW_SKIP_SUBTREE;
-	close(fd);
-	return type == FTW_F && !files_match(walk.ignored, path + walk.prefix_len) ? FTW_STOP : FTW_CONTINUE;
+	if (type == FTW_F)
+		return modified_ms > walk.submitted_ms ? FTW_STOP : FTW_CONTINUE;
+	if (type != FTW_D || is_permitted(path))
+		return FTW_CONTINUE;
+	cli_message_once("warning: %s is not checked for changes, because it is outside the current directory; if you "
+			 "trust the task, add --trust-file",
+	    path);
+	return FTW_SKIP_SUBTREE;
 }
 
 /* Returns the first of the names that is, or contains, a file that was modified after the submission, or NULL. */
@@ -181,10 +192,11 @@ check_local_files(const json_t *item, json_t *resent, json_t *checked)
 	}
 	if (!modified)
 		return EXIT_OK;
+	const bool permitted = is_permitted(argument);
 	return cli_fail(EXIT_NO, "Invalid", get_string(item, "id"), true,
-	    "%s: not retried: %s has changed since the submission; add --%s=%s to use the new version, or "
+	    "%s: not retried: %s has changed since the submission; add --%s%s%s to use the new version, or "
 	    "--as-submitted for the old one",
-	    TASK_ID(item), modified, option, argument);
+	    TASK_ID(item), modified, option, permitted ? "=" : "", permitted ? argument : " as for the submission");
 }
 
 /* item is an item of a dry run, or one of its stages. */
