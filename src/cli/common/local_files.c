@@ -48,6 +48,14 @@ local_is_confined(void)
 	return confined;
 }
 
+bool
+local_is_permitted(const char *path)
+{
+	const int fd = confine_open(local_roots(), path, O_PATH);
+
+	return fd >= 0 && close(fd) == 0;
+}
+
 int
 local_open(const char *path, int flags)
 {

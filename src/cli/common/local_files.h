@@ -26,6 +26,8 @@ void local_confine(void);
 bool local_is_confined(void);
 /* Returns the permitted places as the borrowed roots of base/confine.h. */
 const json_t *local_roots(void);
+/* Returns whether a file exists in one of these places, also before the confinement has started. */
+bool local_is_permitted(const char *path);
 /* Like confine_open(). A NULL path is standard input, whose descriptor must not be closed. */
 int local_open(const char *path, int flags);
 /* Like local_open(), but returns a stream for reading, which is stdin for a NULL path. */

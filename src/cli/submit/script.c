@@ -490,11 +490,15 @@ inspect_program(void *directory, const char *program)
 	    (strchr(program, '/') || is_regular(program) || !cli_in_path(program, path)))
 		snprintf(path, sizeof path, "%s", program);
 	char *text = xstrdup(peek_file(path, PEEK_BYTES));
-	const bool refused = directive_in_text(text);
+	const bool refused = directive_in_text(text), is_own = path[0] != '/' || !is_installed(path);
 
-	if (refused) {
+	if (local_is_confined() && is_own && strchr(program, '/') && is_regular(path) && !local_is_permitted(path)) {
+		cli_message_once("warning: %s is " CONFINE_OUTSIDE ", so it runs as a program on the worker, and any "
+				 "#ZKQ lines in it are ignored; " CONFINE_HINT,
+		    path);
+	} else if (refused) {
 		json_object_clear(checked);
-	} else if (*text && !has_prefix(text, "\177ELF") && (path[0] != '/' || !is_installed(path))) {
+	} else if (*text && !has_prefix(text, "\177ELF") && is_own) {
 		if (directory || path[0] == '/')
 			remember_in_place(path);
 		scan_script(path, text, NULL);

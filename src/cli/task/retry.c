@@ -100,17 +100,6 @@ static struct {
 	size_t prefix_len;     /* of the directory that the names are relative to */
 } walk;
 
-/* The names come from the cluster, which must not make the client list, or the user send, files from elsewhere. */
-static bool
-is_permitted(const char *path)
-{
-	char *name = confine_resolve(local_roots(), path);
-	const bool permitted = name || settings.trust_file;
-
-	free(name);
-	return permitted;
-}
-
 static int
 on_local_file(const char *path, const struct stat *status, int type, struct FTW *position)
 {
@@ -120,7 +109,8 @@ on_local_file(const char *path, const struct stat *status, int type, struct FTW 
 		return FTW_SKIP_SUBTREE;
 	if (type == FTW_F)
 		return modified_ms > walk.submitted_ms ? FTW_STOP : FTW_CONTINUE;
-	if (type != FTW_D || is_permitted(path))
+	/* The names come from the cluster, which must not make the client list directories elsewhere. */
+	if (type != FTW_D || local_is_permitted(path))
 		return FTW_CONTINUE;
 	cli_message_once("warning: %s is not checked for changes, because it is outside the current directory; if you "
 			 "trust the task, add --trust-file",
@@ -139,7 +129,8 @@ find_modified(const char *directory, const json_t *names)
 
 		walk.prefix_len = name[0] == '/' ? 0 : strlen(directory) + 1;
 		if (name[0] && !contains_string(walk.ignored, name) &&
-		    snprintf(path, sizeof path, "%s/%s", walk.prefix_len ? directory : "", name) < PATH_MAX &&
+		    snprintf(path, sizeof path, "%s/%s", walk.prefix_len ? directory : "", name + !walk.prefix_len) <
+			PATH_MAX &&
 		    nftw(path, on_local_file, WALK_DESCRIPTORS, FTW_ACTIONRETVAL) == FTW_STOP)
 			return name;
 	}
@@ -192,7 +183,8 @@ check_local_files(const json_t *item, json_t *resent, json_t *checked)
 	}
 	if (!modified)
 		return EXIT_OK;
-	const bool permitted = is_permitted(argument);
+	/* A forged name must not make the user send a file from elsewhere. */
+	const bool permitted = local_is_permitted(argument);
 	return cli_fail(EXIT_NO, "Invalid", get_string(item, "id"), true,
 	    "%s: not retried: %s has changed since the submission; add --%s%s%s to use the new version, or "
 	    "--as-submitted for the old one",
