@@ -444,8 +444,12 @@ place_entry(struct pass *pass)
 	pass->skipped = pass->refused;
 	/* A checkout that is sent and returned has its ".git", which is no loss unless it has changed. */
 	if (pass->refused && pass->writing && !pass->report->refused[0] &&
-	    libarchive.entry_filetype(pass->entry) != AE_IFDIR && !is_unchanged(pass))
-		snprintf(pass->report->refused, sizeof pass->report->refused, "%s", pass->name);
+	    libarchive.entry_filetype(pass->entry) != AE_IFDIR) {
+		if (!is_unchanged(pass))
+			snprintf(pass->report->refused, sizeof pass->report->refused, "%s", pass->name);
+		else if (pass->target->sent)
+			pass->skipped = false; /* an earlier export has put it in place */
+	}
 	if (pass->refused || pass->target->directory_fd < 0 || !pass->name[0])
 		return true;
 	const int parent = open_parent(pass, &base);

@@ -494,8 +494,7 @@ open_local(struct tarball_writer *writer, const char *path, int flags)
 
 	if (fd < 0 && errno == EXDEV)
 		tarball_fail(writer->report, TARBALL_INVALID,
-		    "%.150s leads " CONFINE_OUTSIDE "; to follow this link, add --send=%.150s or --trust-file", path,
-		    path);
+		    "%.300s leads " CONFINE_OUTSIDE "; to follow this link, add --trust-file", path);
 	else if (fd < 0)
 		tarball_fail(writer->report, TARBALL_INVALID, "cannot read %.300s: %m", path);
 	return fd;

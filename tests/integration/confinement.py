@@ -7,6 +7,7 @@ import io
 import json
 import os
 import pathlib
+import shlex
 import subprocess
 import tarfile
 import unittest
@@ -111,6 +112,15 @@ class Confinement(unittest.TestCase):
         client.zkq("get", "last")
         self.assertEqual(client.read(".git/index"), "new\n")
 
+    def test_suggested_command_fetches_the_rest(self):
+        for options, place in ([], "my dir"), (["--array=1"], "my dir/1"):
+            client = self.new_client()
+            client.write(place + "/.git/index", "old")
+            task = client.submit("-w", *options, "--return=.", "--shell", "mkdir .git; echo new >.git/index")
+            message = client.zkq("get", "--directory=my dir", task, code=1).stderr
+            client.zkq(*shlex.split(message.partition("with: zkq ")[2].splitlines()[0]))
+            self.assertEqual((list_files(client.directory), client.read(place + "/.git/index")), ([place + "/.git/index"], "new\n"))
+
     def test_forged_download(self):
         client = self.new_client()
         task = client.submit("--return=hole", "touch", "hole")
@@ -140,6 +150,7 @@ class Confinement(unittest.TestCase):
         client.zkq("queue", "create", "trusted")
         client.zkq("cron", "set", "-Qtrusted", "s", "--at=@yearly", "--send=.", "--return=.cache", "true")
         client.zkq("cron", "export", "-Qtrusted", "--trust-file", "../export/")
+        client.zkq("cron", "export", "-Qtrusted", "--force", "../export/")  # the .git is unchanged
         client.zkq("cron", "apply", "--dry-run", "../export/schedules.yaml")
 
     def test_schedules_read_nothing_outside(self):

@@ -470,6 +470,21 @@ files_open_directory(const char *directory, const char *subdirectory, int *fd)
 }
 
 static int
+fail_protected(const char *id, const char *name, const struct receive_options *options)
+{
+	char *path = xasprintf("%s/%s", options->directory, options->subdirectory ? options->subdirectory : "");
+	char *directory = shell_quote(path);
+	const int code = cli_fail(EXIT_NO, "OutputIncomplete", id, !cli_has_accepted(),
+	    "%s: %s was not written, because it is a hidden name at the top, is in a .git, or is a link to either; if "
+	    "you trust the task, write all of its files with: zkq get --force --trust-file --directory=%s %s",
+	    id, name, directory, id);
+
+	free(directory);
+	free(path);
+	return code;
+}
+
+static int
 unpack(const char *id, FILE *archive, const struct receive_options *options, struct tarball_target target)
 {
 	const json_t *returns = json_object_get(options->task, "return");
@@ -495,10 +510,7 @@ unpack(const char *id, FILE *archive, const struct receive_options *options, str
 		return cli_fail(EXIT_IO, "OutputIncomplete", id, !cli_has_accepted(),
 		    "%s: %s; 'zkq get --directory=DIR %s' fetches the files again", id, report.message, id);
 	if (report.refused[0])
-		return cli_fail(EXIT_NO, "OutputIncomplete", id, !cli_has_accepted(),
-		    "%s: %s was not written, because hidden files at the top and files in a .git need --return on the "
-		    "command line; if you trust the task, fetch them with 'zkq get --trust-file %s'",
-		    id, report.refused, id);
+		return fail_protected(id, report.refused, options);
 	if (!report.left_out)
 		return 0;
 	cli_message("%s: the local file %s%s was not replaced, because the task did not succeed; "
