@@ -238,6 +238,14 @@ def test_download_protects_hidden_files(client, tmp_path):
     assert task.download(tmp_path / "own") == [tmp_path / "own/a/.rc"]  # the others are unchanged
 
 
+def test_download_keeps_the_mode_of_a_protected_directory(tmp_path):
+    subprocess.run("mkdir -pm777 x/link/.git && mkdir -pm700 out/sub/.git y && ln -s sub y/link && "
+                   "tar -cf archive -C x link/.git -C ../y link", shell=True, cwd=tmp_path, check=True)
+    with open(tmp_path / "archive", "rb") as file:
+        zkq._archive.extract(file, tmp_path / "out", {"return": ["."]}, replace=True, trusted=False)
+    assert (tmp_path / "out/sub/.git").stat().st_mode & 0o777 == 0o700
+
+
 def test_download_refuses_sparse_files(tmp_path):
     subprocess.run("truncate -s 1G hole && tar -Scf archive hole && rm hole", shell=True, cwd=tmp_path, check=True)
     with open(tmp_path / "archive", "rb") as file, pytest.raises(zkq.Invalid, match="sparse"):

@@ -110,7 +110,8 @@ def extract(
         if not trusted and count * tarfile.BLOCKSIZE > max(UNPACKED_MAX, EXPANSION_MAX * archive_size):
             raise Invalid(f"the returned archive would create {count} files; if you trust it, pass trust=True")
         check_room(directory, count, sum(entry.size for entry in entries))
-        new_directories = [entry for entry in entries if entry.isdir() and not os.path.lexists(directory / entry.name)]
+        new_directories = [entry for entry in entries if entry.isdir() and not os.path.lexists(directory / entry.name)
+                           and (trusted or not _is_entry_protected(entry, directory))]
         # Links come last, so that no file is written through them.
         for entry in sorted(entries, key=tarfile.TarInfo.issym):
             try:
