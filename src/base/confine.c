@@ -97,6 +97,12 @@ confine_open(const json_t *roots, const char *path, int flags)
 char *
 confine_resolve(const json_t *roots, const char *path)
 {
+	json_auto_t *current = json_array();
+
+	if (!roots) {
+		confine_add_root(current, ".");
+		roots = current;
+	}
 	const int fd = open(path, O_PATH | O_CLOEXEC);
 	const char *base = strrchr(path, '/') ? strrchr(path, '/') + 1 : path;
 	struct stat broken_link;

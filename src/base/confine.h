@@ -24,7 +24,7 @@ void confine_add_root(json_t *roots, const char *path);
 int confine_open(const json_t *roots, const char *path, int flags);
 /*
  * Returns the name, relative to the first root that contains it, of the file that path leads to or would create. The
- * caller frees it. Returns NULL if no root contains the file.
+ * caller frees it. Returns NULL if no root contains the file. NULL roots stand for the current directory.
  */
 char *confine_resolve(const json_t *roots, const char *path);
 /*

@@ -16,6 +16,7 @@
 #include <sys/param.h>
 #include <unistd.h>
 
+#include "base/confine.h"
 #include "base/tarball_internal.h"
 #include "core/util/alloc.h"
 
@@ -146,20 +147,16 @@ tarball_path_is_hidden(const char *path)
 const char *
 tarball_check_confined(const char *path)
 {
-	char current[PATH_MAX], real[PATH_MAX];
-
 	if (!tarball_path_is_below(path))
 		return "the path is not relative to and below the current directory";
 	if (tarball_path_is_hidden(path))
 		return "the path is hidden";
-	/* A path that cannot be resolved may still be opened, such as a link to /proc/self/fd/0. */
-	if (!realpath(".", current) || !realpath(path, real))
-		return strerror(errno);
-	/* Nothing passes in the root directory, where the whole machine would be below. */
-	const size_t len = strlen(current);
-	if (len == 1 || strncmp(real, current, len) != 0 || (real[len] && real[len] != '/'))
-		return "it leads out of the current directory";
-	return tarball_path_is_hidden(real + len) ? "it is a link to a hidden file" : NULL;
+	char *name = confine_resolve(NULL, path);
+	const char *problem = name ? NULL : "it is a broken link, or leads out of the current directory";
+	if (name && tarball_path_is_hidden(name))
+		problem = "it is a link to a hidden file";
+	free(name);
+	return problem;
 }
 
 char *

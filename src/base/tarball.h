@@ -125,7 +125,7 @@ bool tarball_path_is_below(const char *path);
 /* Returns whether a path has a component other than "." that begins with a dot. This includes "..". */
 bool tarball_path_is_hidden(const char *path);
 /*
- * Returns NULL if a file exists below the current directory and is not hidden, both by its path and after symbolic
+ * Returns NULL if a file is or would be below the current directory and not hidden, both by its path and after symbolic
  * links are resolved. Otherwise returns a static description of the problem.
  */
 const char *tarball_check_confined(const char *path);

@@ -197,7 +197,7 @@ screen_option(void *context, const struct option_row *row, const char *argument)
 	case DIRECTIVE_READS:
 		if (strcmp(argument, "-") == 0)
 			return "it reads your standard input";
-		if (!tarball_path_is_below(argument) || tarball_path_is_hidden(argument) || access(argument, F_OK) == 0)
+		if (tarball_check_confined(argument) || access(argument, F_OK) == 0)
 			return tarball_check_confined(argument);
 		directives->code = cli_fail(EXIT_NO_INPUT, "NoInput", NULL, false,
 		    "%s: --%s %s: %s; paths in a script are relative to your current directory", script->path,
@@ -454,14 +454,13 @@ static char *in_place; /* the first script below the current directory that a ta
 static void
 remember_in_place(const char *path)
 {
-	char current[PATH_MAX], real[PATH_MAX];
+	char *name = in_place ? NULL : confine_resolve(NULL, path);
 
-	if (in_place || !realpath(".", current) || !realpath(path, real) || is_installed(real))
-		return;
-	const size_t len = strlen(current);
 	/* A hidden directory such as .venv has installed programs. */
-	if (strncmp(real, current, len) == 0 && real[len] == '/' && !tarball_path_is_hidden(real + len))
-		in_place = xstrdup(real + len + 1);
+	if (name && !tarball_path_is_hidden(name))
+		in_place = name;
+	else
+		free(name);
 }
 
 void
