@@ -93,7 +93,8 @@ count_object(void *context, const char *name, const struct object_info *info)
 		return;
 	struct space *space = space_of(&work.counted, memcpy(text, name, len));
 
-	space->bytes += info->size;
+	if (!has_prefix(name + len, "/unused/")) /* the marks of sweep.c are not the queue's */
+		space->bytes += sweep_cost(info->size);
 	space->has_inputs |= !has_prefix(name + len, "/out/");
 }
 
@@ -251,9 +252,9 @@ cleanup_request(void)
 }
 
 bool
-cleanup_has_room(const struct store_grant *grant, uint64_t bytes)
+cleanup_has_room(const struct store_grant *grant, uint64_t size)
 {
-	if (space_of(&cleanup.spaces, grant->space)->bytes + bytes <= grant->stored_max)
+	if (space_of(&cleanup.spaces, grant->space)->bytes + sweep_cost(size) <= grant->stored_max)
 		return true;
 	if (!cleanup.call && link_now_ms() - cleanup.ended_ms >= RETRY_MS)
 		cleanup_request();
@@ -261,7 +262,15 @@ cleanup_has_room(const struct store_grant *grant, uint64_t bytes)
 }
 
 void
-cleanup_count_upload(const struct store_grant *grant, uint64_t bytes)
+cleanup_charge(const struct store_grant *grant, uint64_t size)
 {
-	space_of(&cleanup.spaces, grant->space)->bytes += bytes;
+	space_of(&cleanup.spaces, grant->space)->bytes += sweep_cost(size);
+}
+
+void
+cleanup_refund(const struct store_grant *grant, uint64_t size)
+{
+	struct space *space = space_of(&cleanup.spaces, grant->space);
+
+	space->bytes -= MIN(space->bytes, sweep_cost(size));
 }

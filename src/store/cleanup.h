@@ -11,7 +11,9 @@
 bool cleanup_init(struct event_base *base, struct session *session, struct zkq *handle);
 /* Begins a cleanup now, or after the current one. Call it when the session first becomes ready. */
 void cleanup_request(void);
-/* Returns whether the queue stays within its limit if it gets that many more bytes. */
-bool cleanup_has_room(const struct store_grant *grant, uint64_t bytes);
-/* Counts a new object. Those of other instances count only from the next cleanup on. */
-void cleanup_count_upload(const struct store_grant *grant, uint64_t bytes);
+/* Returns whether the queue stays within its limit if it gets an object of that size. */
+bool cleanup_has_room(const struct store_grant *grant, uint64_t size);
+/* Counts an object that is about to be written. Those of other instances count only from the next cleanup on. */
+void cleanup_charge(const struct store_grant *grant, uint64_t size);
+/* Undoes cleanup_charge(), if no new object has been created. */
+void cleanup_refund(const struct store_grant *grant, uint64_t size);

@@ -46,6 +46,7 @@ struct transfer {
 	const char *type;               /* of exchange_send() */
 	uint64_t size, sent;            /* of exchange_send() */
 	char error[BACKEND_ERROR_SIZE]; /* of the work */
+	bool charged;                   /* the body counts against the queue's limit */
 	struct transfer *prev, *next;
 };
 
@@ -76,6 +77,8 @@ exchange_new(struct http_request *request)
 static void
 free_transfer(struct transfer *transfer)
 {
+	if (transfer->charged && !transfer->exchange.created)
+		cleanup_refund(&transfer->exchange.grant, transfer->exchange.len);
 	if (transfer->memory > 0)
 		timer_set(memory_timer, 0);
 	DL_DELETE(transfers, transfer);
@@ -148,9 +151,6 @@ on_work_done(void *context)
 
 	thread->transfer = NULL;
 	transfer->phase = PHASE_NETWORK;
-	if (exchange->created)
-		cleanup_count_upload(&exchange->grant, exchange->len);
-	exchange->created = false;
 	if (failed)
 		health_report_failure(transfer->error);
 	if (!exchange->request)
@@ -245,6 +245,18 @@ exchanges_start(struct event_base *base)
 
 /* ---- uploads ---- */
 
+/* Returns false after ending the exchange. */
+static bool
+require_room(struct exchange *exchange)
+{
+	if (cleanup_has_room(&exchange->grant, exchange->len))
+		return true;
+	exchange_reply(exchange, 507,
+	    "queue %s has reached its limit of %" PRIu64 " MiB; raise it with 'zkq queue set --max-stored'",
+	    exchange->grant.queue, exchange->grant.stored_max >> 20);
+	return false;
+}
+
 static void
 on_body_received(void *context, enum http_body_status status)
 {
@@ -253,6 +265,11 @@ on_body_received(void *context, enum http_body_status status)
 	assert(status == HTTP_BODY_COMPLETE); /* its length was known */
 	transfer->exchange.data = http_take_body(transfer->exchange.request, &transfer->exchange.len);
 	health_counters.received_bytes += transfer->exchange.len;
+	/* Other uploads may have taken the room while this one was arriving. */
+	if (!require_room(&transfer->exchange))
+		return;
+	cleanup_charge(&transfer->exchange.grant, transfer->exchange.len);
+	transfer->charged = true;
 	exchange_run(&transfer->exchange, transfer->work, transfer->next_step);
 }
 
@@ -278,16 +295,11 @@ exchange_receive(struct exchange *exchange, exchange_work_fn *work, exchange_ste
 		exchange_reply(exchange, 413, "the body exceeds %d MiB; send the file in pieces", PIECE_MAX >> 20);
 		return;
 	}
-	if (!cleanup_has_room(&exchange->grant, len)) {
-		exchange_reply(exchange, 507,
-		    "queue %s has reached its limit of %" PRIu64 " MiB; raise it with 'zkq queue set --max-stored'",
-		    exchange->grant.queue, exchange->grant.stored_max >> 20);
-		return;
-	}
 	transfer->work = work;
 	transfer->next_step = next;
 	exchange->len = len;
-	reserve_memory(transfer, exchange->len, receive_body);
+	if (require_room(exchange))
+		reserve_memory(transfer, exchange->len, receive_body);
 }
 
 /* ---- downloads ---- */

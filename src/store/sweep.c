@@ -13,6 +13,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 #include <time.h>
 #include <unistd.h>
 
@@ -21,8 +22,9 @@
 
 #define GRACE_S 86400 /* longer than any upload, and than the time to notice a mistake */
 #define NOTICE_POLL_US 50000
-#define NOTICE_POLLS 100 /* a deletion takes a few requests; the client's patience is longer than this */
-#define NOTICE_MAX_S 300 /* an older notice is from an instance that was killed */
+#define NOTICE_POLLS 100            /* a deletion takes a few requests; the client's patience is longer than this */
+#define NOTICE_MAX_S 300            /* an older notice is from an instance that was killed */
+#define OBJECT_COST_MIN (16 * 1024) /* a block each for a file of output and the directories above it */
 
 struct sweep {
 	const char *space;
@@ -32,6 +34,12 @@ struct sweep {
 	uint64_t *deleted_bytes;
 	enum backend_status status;
 };
+
+uint64_t
+sweep_cost(uint64_t size)
+{
+	return MAX(size, OBJECT_COST_MIN);
+}
 
 /* Returns whether the status is BACKEND_OK. An object that has gone or exists already is no error. */
 static bool
@@ -89,7 +97,7 @@ delete_piece(struct sweep *sweep, const char *digest, int64_t marked_s)
 		return;
 	if (succeeded(sweep, backend.stat(name, &info)) && info.modified_s <= marked_s &&
 	    succeeded(sweep, backend.remove(name)))
-		*sweep->deleted_bytes += info.size;
+		*sweep->deleted_bytes += sweep_cost(info.size);
 	succeeded(sweep, backend.remove(notice));
 }
 
@@ -167,7 +175,7 @@ delete_if_expired(void *context, const char *name, const struct object_info *inf
 	if (name_set_has(ended, slash + 1, len) || name_set_has(ended, slash + 1, TOKEN_LEN))
 		return;
 	if (succeeded(sweep, backend.remove(name)))
-		*sweep->deleted_bytes += info->size;
+		*sweep->deleted_bytes += sweep_cost(info->size);
 }
 
 static void

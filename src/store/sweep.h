@@ -7,6 +7,8 @@
 #include "store/backend.h"
 #include "store/references.h"
 
+/* Returns the bytes for which an object of that size counts, so that a queue's limit also bounds their number. */
+uint64_t sweep_cost(uint64_t size);
 /* references must come from a complete scan. Adds to *deleted_bytes. Deletes nothing further after the first error. */
 enum backend_status sweep_space(const char *space, struct references *references, uint64_t *deleted_bytes);
 /*

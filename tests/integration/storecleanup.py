@@ -163,6 +163,27 @@ class Cleanup(unittest.TestCase):
             cluster.objects.remove(notice)
             self.assertNotEqual(answer.result()[0], 200)
 
+    def test_small_objects_count(self):
+        with self.started() as cluster:
+            def upload(store, name):
+                """Sends 100 empty or tiny objects, whose heads all arrive before the first is stored."""
+                cluster.wait(lambda: "cleanup: finished" in store.log(), 60, "the objects have been counted")
+                client = Client(cluster, store, "output")
+                with contextlib.ExitStack() as stack:
+                    connections = [stack.enter_context(client.begin(
+                        "PUT", "/out/default.0.%s/%d/stdout" % (name, n + 1), "Content-Length: %d\r\n" % (n % 2)))
+                        for n in range(100)]
+                    for connection in connections[1::2]:
+                        connection.sendall(b"x")
+                    return sorted(int(connection.recv(100).split()[1]) for connection in connections)
+
+            self.zkq("queue", "set", "default", "--max-stored=1M")
+            self.store.terminate()
+            store = cluster.store("s2", twin=False)
+            self.assertEqual(upload(store, "a" * 12), [200] * 64 + [507] * 36)
+            store.terminate()
+            self.assertEqual(upload(cluster.store("s3", twin=False), "b" * 12), [507] * 100)
+
     def test_limit(self):
         with self.started() as cluster:
             self.zkq("queue", "create", "other")
