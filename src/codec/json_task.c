@@ -1047,13 +1047,41 @@ hash_command(const struct task_spec *spec)
 	return (uint32_t)add_to_hash(add_to_hash(hash, spec->cwd), spec->image) << 2 | WORKLOAD_COMMAND;
 }
 
-/* Returns whether the task runs "zkq notify" and can run nothing else, as the notifications of the leader do. */
+/* Returns whether argv is a command that encode_hook_task() writes for a target. */
 static bool
-is_notification(const struct task_spec *spec)
+is_notify_command(const char *const *argv)
 {
-	if (!spec->argv || !spec->argv[1] || spec->env || spec->script || spec->image)
+	if (!argv || strcmp(argv[0], "zkq") != 0 || !argv[1] || strcmp(argv[1], "notify") != 0 || !argv[2])
 		return false;
-	return strcmp(spec->argv[0], "zkq") == 0 && strcmp(spec->argv[1], "notify") == 0;
+	return notify_target_ok(argv[2]) &&
+	    (!argv[3] || (strcmp(argv[3], "--console-url") == 0 && argv[4] && !argv[5]));
+}
+
+/*
+ * Returns whether the task can do nothing but deliver a message, as the notifications of the leader do. It may have
+ * only their fields, and those that an update or a retry sets, so a field that is added to zkq later is refused too.
+ */
+static bool
+is_notification(struct arena *arena, const struct task_spec *spec)
+{
+	const struct task_spec allowed = { .argv = spec->argv,
+		.name = "notify",
+		.input = spec->input,
+		.input_len = spec->input_len,
+		.hook_of = spec->hook_of,
+		.time_limit_ms = spec->time_limit_ms,
+		.policy = spec->policy,
+		.priority = spec->priority,
+		.kill_grace_ms = KILL_GRACE_MS,
+		.pause_limit_ms = PAUSE_LIMIT_MS,
+		.when = spec->when,
+		.by = spec->by,
+		.at_wall_ms = spec->at_wall_ms,
+		.retry_of = spec->retry_of };
+	size_t len;
+
+	return is_notify_command(spec->argv) &&
+	    strcmp(task_encode(arena, spec, &len), task_encode(arena, &allowed, &len)) == 0;
 }
 
 /* Like decode_task(); see decode() for parsed. */
@@ -1074,7 +1102,7 @@ decode_parsed_task(struct arena *arena, const char *data, size_t len, json_t *pa
 		spec.hooks = (struct hooks){ 0 };
 	/* Keep hook_of even for an invalid hook task; otherwise its failure would fire the queue's hooks in a loop. */
 	spec.hooks.hook_of = spec.hook_of;
-	spec.hooks.notification = spec.hook_of && (!ok || is_notification(&spec));
+	spec.hooks.notification = spec.hook_of && (!ok || is_notification(arena, &spec));
 	spec.hooks.schedule = spec.schedule && worker_name_ok(spec.schedule) ? spec.schedule : NULL;
 	task->hooks = hooks_copy(arena, &spec.hooks);
 	if (task->invalid)

@@ -2,6 +2,7 @@
 """Hook commands of tasks, queues and schedules, and the tasks that notifications become."""
 import base64
 import json
+import socket
 import unittest
 
 import stories
@@ -58,6 +59,32 @@ class Hooks(unittest.TestCase):
             cluster.wait_ended(9, 30)
             self.assertEqual((cluster.live(), cluster.children(QUEUE + "/hooks"), len(ledger.lines())), ([], [], 4))
             cluster.judge()
+
+    def test_notifications_and_the_limit(self):
+        """A hanging delivery leaves the limit to other tasks, and nothing else can run in its class."""
+        with Cluster() as cluster, socket.create_server(("127.0.0.1", 0)) as webhook:
+            cluster.dispatcher("d1")
+            cluster.worker("w1", 3)
+            cluster.ready(1)
+            webhook.settimeout(60)
+            url = "http://127.0.0.1:%d/" % webhook.getsockname()[1]
+            self.assertEqual(cluster.zkq("queue", "set", "default", "--max-running=1").returncode, 0)
+            cluster.submit("--notify=" + url, "false")
+            with webhook.accept()[0]:
+                self.assertEqual(cluster.zkq("run", "--timeout=50s", "true").returncode, 0)
+                kind, = (name for name in cluster.children(QUEUE + "/classes")
+                         if cluster.record(QUEUE + "/classes/" + name).get("notification"))
+                segment = max(cluster.children(QUEUE + "/tasks"), key=int)
+                real = {"v": 1, "argv": ["zkq", "notify", url], "name": "notify", "hook_of": "x", "stdin": "{}"}
+                for number, change in enumerate((
+                        {"argv": ["true"]}, {"argv": ["zkq", "notify", url, "--config=/dev/tty"]}, {"hook_of": None}, {"cwd": "/tmp"},
+                        {"env": {"A": "b"}}, {"stdout": "/dev/null"}, {"restart": "always"}, {"on_end": "true"}, {"return": ["*"]})):
+                    task = {key: value for key, value in {**real, **change}.items() if value}
+                    token = "a" * 11 + "abcdefghjk"[number]
+                    cluster.client.create("%s/tasks/%s/5.%s.-.%s-" % (QUEUE, segment, kind, token), json.dumps(task).encode(),
+                                          sequence=True)
+                    shown = cluster.zkq("wait", "--json", "--timeout=50s", "default.%s.%s" % (segment, token)).stdout
+                    self.assertIn("reserved for the notifications", shown, change)
 
     def test_notification_tasks(self):
         """No worker serves the queue, so its tasks expire and the hook tasks stay for inspection."""

@@ -160,16 +160,16 @@ round_add_claim(struct round_class *class, int priority, struct place_worker *wo
 {
 	place_take(worker, &class->place, priority);
 	class->claims++;
-	class->queue->claims++;
+	class->queue->claims += !class->place.placing.notification;
 }
 
 void
 round_remove_claim(struct round_class *class, int priority, struct place_worker *worker)
 {
-	assert(class->claims > 0 && class->queue->claims >= class->claims);
+	assert(class->claims > 0 && (class->place.placing.notification || class->queue->claims >= class->claims));
 	place_release(worker, &class->place, priority);
 	class->claims--;
-	class->queue->claims--;
+	class->queue->claims -= !class->place.placing.notification;
 }
 
 void
@@ -239,7 +239,8 @@ round_limit_room(const struct round *round, const struct round_class *class, int
 {
 	const struct placing *placing = &class->place.placing;
 	const int64_t extra = placing->hook ? HOOKS_BEYOND_LIMIT : 0;
-	int64_t room = class->queue->limit > 0 ? class->queue->limit + extra - queue_claims : INT64_MAX;
+	const bool limited = class->queue->limit > 0 && !placing->notification;
+	int64_t room = limited ? class->queue->limit + extra - queue_claims : INT64_MAX;
 
 	for (int i = 0; i < placing->limit_count; i++) {
 		const struct round_use *use = &round->uses[class->uses[i]];

@@ -83,7 +83,7 @@ struct round_queue {
 	enum policy policy;
 	int weight;    /* 1 to WEIGHT_MAX */
 	int64_t limit; /* maximum number of assigned tasks; 0 = no limit */
-	int claims;
+	int claims;    /* those that count against limit: all but notifications */
 	int waiting[PRIORITY_MAX + 1];
 	/* Private to round.c: */
 	int64_t deficit[PRIORITY_MAX + 1];

@@ -115,7 +115,8 @@ add_waiting(struct demand *demand, const struct round_line *line, int priority)
 	const int64_t room = round_limit_room(&demand->round, &class->round, class->queue->demand.claims);
 	const int64_t count = waiting < room ? waiting : room;
 	round_use_limits(&demand->round, &class->round, count);
-	class->queue->demand.claims += count;
+	if (!class->round.place.placing.notification)
+		class->queue->demand.claims += count;
 	add_tasks(demand, class, round_kind(line, priority), count);
 }
 

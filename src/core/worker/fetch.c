@@ -64,6 +64,10 @@ check_complete(struct worker *worker, struct claim *claim)
 	const char *invalid = payload_of(claim)->invalid;
 	if (payload_of(claim)->job_files && !claim->shared->data)
 		invalid = "the script and files of its job cannot be read";
+	/* A holder of the queue's key can put any task into this class, to which no slots or limits apply. */
+	const struct hooks *hooks = payload_of(claim)->hooks;
+	if (!invalid && claim->class->notification && !(hooks && hooks->notification))
+		invalid = "its class is reserved for the notifications that the dispatcher creates";
 	if (invalid) {
 		struct outcome outcome = { .state = STATE_DEAD, .reason_code = END_INVALID, .log_complete = true };
 

@@ -18,16 +18,11 @@
  */
 #define FRAGMENTED_MS 60000
 
-/*
- * Returns whether the claim starts without a slot. A holder of the queue's key can put any task into the class, so the
- * command is checked too.
- */
+/* Returns whether the claim starts without a slot. fetch.c has rejected the tasks that only imitate a notification. */
 static bool
 is_notification(const struct claim *claim)
 {
-	const struct hooks *hooks = payload_of(claim)->hooks;
-
-	return claim->class->notification && hooks && hooks->notification && !history_of(claim->retry_record)->suspect;
+	return claim->class->notification && !history_of(claim->retry_record)->suspect;
 }
 
 /*
