@@ -33,4 +33,4 @@ libbase_a_SOURCES = \
 	%D%/words.c %D%/words.h \
 	%D%/wrap.c %D%/wrap.h
 # The zkq program does not link libcore.a.
-libbase_a_SOURCES += src/core/util/alloc.c src/core/util/utf8.c
+libbase_a_SOURCES += src/core/util/alloc.c src/core/util/json_scan.c src/core/util/utf8.c

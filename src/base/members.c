@@ -13,7 +13,9 @@
 #include <time.h>
 
 #include "base/conf.h"
+#include "base/words.h"
 #include "core/util/alloc.h"
+#include "core/util/json_scan.h"
 
 #define KEY_SIZE 64
 /* Above this value, a double cannot represent three decimal places. */
@@ -300,10 +302,28 @@ delete_members(json_t *object, const char *names)
 	}
 }
 
+json_t *
+parse_json_bytes(const char *text, size_t len, size_t flags, json_error_t *error)
+{
+	if (!text || !json_scan_too_deep(text, len, JSON_DEPTH_MAX))
+		return json_loadb(text, len, flags, error);
+	if (error) {
+		*error = (json_error_t){ .line = 1, .column = 1 };
+		snprintf(error->text, sizeof error->text, "nested more than %d levels deep", JSON_DEPTH_MAX);
+	}
+	return NULL;
+}
+
+json_t *
+parse_json(const char *text, size_t flags, json_error_t *error)
+{
+	return parse_json_bytes(text, text ? strlen(text) : 0, flags, error);
+}
+
 void
 put_json(json_t *object, const char *key, const char *text, size_t len)
 {
-	json_t *value = json_loadb(text, len, JSON_DECODE_ANY | JSON_ALLOW_NUL, NULL);
+	json_t *value = parse_json_bytes(text, len, JSON_DECODE_ANY | JSON_ALLOW_NUL, NULL);
 
 	if (value)
 		put_value(object, key, value);
@@ -362,6 +382,21 @@ estimate_memory(const json_t *value)
 	json_object_foreach ((json_t *)value, key, member)
 		bytes += KEY_BYTES + strlen(key) + estimate_memory(member);
 	return bytes;
+}
+
+char *
+join_command(const json_t *words)
+{
+	char *line = xstrdup("");
+
+	EACH_ITEM (word, words) {
+		char *before = line, *quoted = shell_quote(json_string_value(word));
+
+		line = xasprintf("%s%s%s", before, word_index ? " " : "", quoted);
+		free(before);
+		free(quoted);
+	}
+	return line;
 }
 
 json_t *

@@ -16,6 +16,10 @@
 	for (json_t * item, *item##_array = (json_t *)(array); item##_array; item##_array = NULL) \
 		for (size_t item##_index = 0; (item = json_array_get(item##_array, item##_index)); item##_index++)
 
+/* Use these in place of json_loads() and json_loadb(). They also refuse nesting beyond JSON_DEPTH_MAX (json_scan.h). */
+json_t *parse_json(const char *text, size_t flags, json_error_t *error);
+json_t *parse_json_bytes(const char *text, size_t len, size_t flags, json_error_t *error);
+
 /* Returns a borrowed string, or NULL. */
 const char *get_string(const json_t *object, const char *key);
 const char *get_string_or(const json_t *object, const char *key, const char *absent);
@@ -83,5 +87,7 @@ void add_string(json_t *array, const char *text);
 
 /* Estimates the bytes of memory that a deep copy of the value would take. value may be NULL. */
 size_t estimate_memory(const json_t *value);
+/* Returns an array of strings as a command line that is safe to paste into a shell. The caller frees it. */
+char *join_command(const json_t *words);
 /* Returns a new array of the strings that commas separate in text. */
 json_t *split_list(const char *text);

@@ -40,10 +40,16 @@ append_format(char *buffer, size_t size, const char *separator, const char *form
 	va_end(list);
 }
 
+bool
+shell_is_plain(const char *word)
+{
+	return *word && !word[strspn(word, UNQUOTED)];
+}
+
 char *
 shell_quote(const char *word)
 {
-	if (*word && !word[strspn(word, UNQUOTED)])
+	if (shell_is_plain(word))
 		return xstrdup(word);
 	char *quoted = xcalloc(4 * strlen(word) + sizeof "''", 1), *to = quoted;
 	*to++ = '\'';

@@ -15,3 +15,5 @@ void append_format(char *buffer, size_t size, const char *separator, const char 
     __attribute__((format(printf, 4, 5)));
 /* Returns the word as a shell needs it, with quotes only if necessary. The caller frees it. */
 char *shell_quote(const char *word);
+/* Returns whether a shell takes the word literally without quotes. */
+bool shell_is_plain(const char *word);

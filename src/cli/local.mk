@@ -24,6 +24,7 @@ libcli_a_SOURCES = \
 	%D%/common/local_files.c %D%/common/local_files.h \
 	%D%/common/number.c %D%/common/number.h \
 	%D%/common/output_stream.c %D%/common/output_stream.h \
+	%D%/common/print.c %D%/common/print.h \
 	%D%/common/request.c %D%/common/request.h \
 	%D%/common/selector.c %D%/common/selector.h \
 	%D%/common/spill.c %D%/common/spill.h \

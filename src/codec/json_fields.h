@@ -95,7 +95,7 @@ void reader_reject_unknown(struct reader *reader, const char *page);
 struct json_t *read_field(struct reader *reader, const char *key);
 /* Returns a copy of a string field in the reader's arena, or NULL if it is absent or invalid. */
 const char *read_string(struct reader *reader, const char *key);
-/* Returns the JSON text of a field, or NULL if it is absent, empty or not of the given json_type. */
+/* Returns the JSON text of a field, or NULL if it is absent, empty, nested too deeply or of another type. */
 const char *read_json(struct reader *reader, const char *key, int type);
 /* Returns the decoded bytes of a base64 field and sets *len, or NULL if the field is absent or invalid. */
 const char *read_base64(struct reader *reader, const char *key, size_t *len);
@@ -149,8 +149,10 @@ const char *jansson_format(struct arena *arena, const struct json_t *json, size_
  * NULL.
  */
 struct json_t *json_read_parse(struct arena *arena, const char *data, size_t len, const char **why);
-/* Returns true if the len bytes at text are exactly one JSON object. */
-bool is_object(struct arena *arena, const char *text, size_t len);
+/* Returns true if the len bytes at text are exactly one JSON object, nested no deeper than a task may be. */
+bool is_task_object(struct arena *arena, const char *text, size_t len);
+/* Returns NULL, or a message in arena if the JSON is nested more than max levels deep. */
+const char *check_depth(struct arena *arena, const char *data, size_t len, int max);
 
 /* ---- field tables ---- */
 

@@ -16,6 +16,7 @@
 #include "codec/path.h"
 #include "codec/time.h"
 #include "core/util/alloc.h"
+#include "core/util/json_scan.h"
 
 #define PARSE_TRIES 3
 
@@ -47,15 +48,23 @@ load(const char *data, size_t len, size_t flags, json_error_t *error)
 	out_of_memory();
 }
 
+const char *
+check_depth(struct arena *arena, const char *data, size_t len, int max)
+{
+	return json_scan_too_deep(data, len, max) ? arena_printf(arena, "nested more than %d levels deep", max) : NULL;
+}
+
 json_t *
 json_read_parse(struct arena *arena, const char *data, size_t len, const char **why)
 {
 	json_error_t error;
 
 	/* Check for NUL bytes here, because jansson ignores one after a number. */
-	if (len && memchr(data, '\0', len)) {
+	const char *problem =
+	    len && memchr(data, '\0', len) ? "not JSON: a NUL byte" : check_depth(arena, data, len, JSON_DEPTH_MAX);
+	if (problem) {
 		if (why)
-			*why = "not JSON: a NUL byte";
+			*why = problem;
 		return NULL;
 	}
 	json_t *json = load(data, len, 0, &error);
@@ -364,7 +373,9 @@ json_t *
 value_parse(const char *text, size_t len, size_t *length)
 {
 	json_error_t error;
-	json_t *json = load(text, len, JSON_DISABLE_EOF_CHECK | JSON_DECODE_ANY, &error);
+	json_t *json = json_scan_too_deep(text, len, JSON_DEPTH_MAX)
+	    ? NULL
+	    : load(text, len, JSON_DISABLE_EOF_CHECK | JSON_DECODE_ANY, &error);
 
 	*length = json ? (size_t)error.position : 0;
 	return json;
@@ -420,10 +431,10 @@ one_line(struct arena *arena, const char *text, size_t len)
 }
 
 bool
-is_object(struct arena *arena, const char *text, size_t len)
+is_task_object(struct arena *arena, const char *text, size_t len)
 {
 	json_t *json = json_read_parse(arena, text, len, NULL);
-	bool ok = json_is_object(json);
+	bool ok = json_is_object(json) && !json_scan_too_deep(text, len, JSON_TASK_DEPTH_MAX);
 	json_decref(json);
 	return ok;
 }
@@ -436,5 +447,6 @@ read_json(struct reader *reader, const char *key, int type)
 
 	if (!value || (int)json_typeof(value) != type || json_object_size(value) + json_array_size(value) == 0)
 		return NULL;
-	return jansson_format(reader->arena, value, &len);
+	const char *text = jansson_format(reader->arena, value, &len);
+	return json_scan_too_deep(text, len, JSON_PART_DEPTH_MAX) ? NULL : text;
 }

@@ -43,7 +43,7 @@ void
 encode_receive(struct text *text, const void *record)
 {
 	const char *receive = ((const struct task_spec *)record)->receive;
-	json_auto_t *fields = receive ? xcheck(json_loads(receive, JSON_ALLOW_NUL, NULL)) : NULL;
+	json_auto_t *fields = receive ? xcheck(json_read_parse(text->arena, receive, strlen(receive), NULL)) : NULL;
 	size_t len;
 
 	for (const struct list *list = lists; list->key; list++)

@@ -209,7 +209,7 @@ write_task(struct text *text, const void *record)
 	text_json(text, "return_spec", result->return_spec);
 	if (!result->task)
 		return;
-	if (is_object(text->arena, result->task, len)) {
+	if (is_task_object(text->arena, result->task, len)) {
 		text_key(text, "task");
 		text_append(text, one_line(text->arena, result->task, len));
 	} else {

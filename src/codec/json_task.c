@@ -17,6 +17,7 @@
 #include "codec/signature.h"
 #include "codec/time.h"
 #include "core/util/alloc.h"
+#include "core/util/json_scan.h"
 #include "core/util/utf8.h"
 
 #define NAME_MAX_BYTES 128 /* a task name is only a label for lists */
@@ -868,9 +869,10 @@ decode(struct arena *arena, const char *data, size_t len, json_t *parsed, struct
 	bool ok = false;
 
 	memset(spec, 0, sizeof *spec);
-	*why = NULL;
-	if (len > PAYLOAD_HARD_MAX && len - signature_size(data, len) > PAYLOAD_HARD_MAX) {
+	*why = check_depth(arena, data, len, JSON_TASK_DEPTH_MAX);
+	if (len > PAYLOAD_HARD_MAX && len - signature_size(data, len) > PAYLOAD_HARD_MAX)
 		*why = "larger than 524288 bytes";
+	if (*why) {
 		json_decref(parsed);
 		return false;
 	}

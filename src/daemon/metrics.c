@@ -201,7 +201,10 @@ metrics_escape(char buffer[VALUE_SIZE], const char *value)
 	for (; *value && len < VALUE_SIZE - 3; value++) {
 		if (*value == '"' || *value == '\\' || *value == '\n')
 			buffer[len++] = '\\';
-		buffer[len++] = *value == '\n' ? 'n' : *value;
+		if (*value == '\n')
+			buffer[len++] = 'n';
+		else /* The format cannot escape other characters, and names are ASCII. */
+			buffer[len++] = *value >= ' ' && *value <= '~' ? *value : '?';
 	}
 	buffer[len] = '\0';
 	return buffer;

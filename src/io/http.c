@@ -24,6 +24,7 @@
 #include <unistd.h>
 
 #include "core/util/alloc.h"
+#include "core/util/utf8.h"
 #include "io/connections.h"
 #include "io/http_framing.h"
 
@@ -532,7 +533,9 @@ http_bearer_is(const struct http_request *request, const char *token)
 void
 http_header(struct http_request *request, const char *name, const char *value)
 {
-	if (evhttp_add_header(evhttp_request_get_output_headers(request->request), name, value) != 0)
+	/* evhttp would accept escape sequences, and a line break that is followed by a space. */
+	if (!utf8_printable(value) ||
+	    evhttp_add_header(evhttp_request_get_output_headers(request->request), name, value) != 0)
 		request->failed = true;
 }
 

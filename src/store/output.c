@@ -206,7 +206,7 @@ read_manifest(struct download *download)
 	char *text = xmalloc(info.size);
 	status = backend.read(name, 0, text, info.size);
 	json_decref(download->manifest);
-	download->manifest = status == BACKEND_OK ? json_loadb(text, info.size, 0, NULL) : NULL;
+	download->manifest = status == BACKEND_OK ? parse_json_bytes(text, info.size, 0, NULL) : NULL;
 	free(text);
 	if (!download->manifest)
 		return status == BACKEND_OK ? note_damage(download, STORED_MANIFEST) : status;

@@ -23,8 +23,8 @@
 #define SMALL_BODY_MAX 4096          /* holds an ordinary task or selector */
 #define QUEUED_BYTES_MAX (256 << 20) /* of the bodies that wait for a thread */
 #define CPU_MAX_S 20                 /* enough to compress the files of thousands of tasks */
-#define MEMORY_DIVISOR 4      /* libzkq needs several times the memory of a request, and would refuse a larger one */
-#define STACK_BYTES (2 << 20) /* the JSON parser recurses up to 2,048 levels deep */
+#define MEMORY_DIVISOR 4 /* libzkq needs several times the memory of a request, and would refuse a larger one */
+#define STACK_BYTES (2 << 20)
 
 static struct draft *drafts; /* the oldest first */
 static int finished_pipe[2]; /* carries the addresses of finished drafts to the event loop */

@@ -290,7 +290,7 @@ serve_events(struct exchange *exchange)
 {
 	const char *text = get_string(exchange->parameters, "watch");
 	json_auto_t *list =
-	    json_loads(text ? text : "[{\"method\":\"cluster.overview\"}]", JSON_REJECT_DUPLICATES, NULL);
+	    parse_json(text ? text : "[{\"method\":\"cluster.overview\"}]", JSON_REJECT_DUPLICATES, NULL);
 	struct viewer *viewer;
 
 	if (!is_valid_list(list)) {

@@ -15,7 +15,9 @@
 
 #include "base/conf.h"
 #include "base/exit_codes.h"
+#include "base/terminal.h"
 #include "core/util/alloc.h"
+#include "core/util/utf8.h"
 #include "io/timer.h"
 #include "web/handlers.h"
 #include "web/settings.h"
@@ -229,9 +231,15 @@ static void __attribute__((format(printf, 2, 3))) send_line(struct exchange *exc
 	va_start(list, format);
 	char *message = xvasprintf(format, list);
 	va_end(list);
-	/* The reason of a task may have several lines, and scripts rely on the last one. */
-	for (char *at = message; (at = strpbrk(at, "\r\n"));)
-		*at = ' ';
+	/* The reason of a task may have several lines or escape sequences, and scripts rely on the last line. */
+	for (size_t at = 0, len = strlen(message), size; at < len; at += size) {
+		uint32_t character;
+		const size_t valid = utf8_read(message + at, len - at, &character);
+
+		size = valid ? valid : 1;
+		if (!valid || !terminal_printable(character))
+			memset(message + at, ' ', size);
+	}
 	char *line = xasprintf("%s" LINE_START "%s: %s\n", run->mid_line ? "\n" : "", run->id, message);
 	exchange_send(exchange, line, strlen(line));
 	run->mid_line = false;

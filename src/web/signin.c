@@ -16,7 +16,7 @@
 static const char *
 read_member(struct exchange *exchange, const char *name, size_t size)
 {
-	json_auto_t *body = json_loadb(exchange->body, exchange->body_len, JSON_REJECT_DUPLICATES, NULL);
+	json_auto_t *body = parse_json_bytes(exchange->body, exchange->body_len, JSON_REJECT_DUPLICATES, NULL);
 	const char *value = get_string(body, name);
 
 	if (!value || strlen(value) >= size) {

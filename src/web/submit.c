@@ -43,7 +43,7 @@ read_definitions(struct draft *draft)
 		return NULL;
 	}
 	do {
-		json_t *definition = json_loadb(body + offset, len - offset,
+		json_t *definition = parse_json_bytes(body + offset, len - offset,
 		    JSON_ALLOW_NUL | JSON_REJECT_DUPLICATES | JSON_DISABLE_EOF_CHECK, &error);
 
 		if (!json_is_object(definition)) {

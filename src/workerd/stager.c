@@ -118,7 +118,7 @@ static void
 on_request(void *context, const char *data, size_t len)
 {
 	struct served_call *served = context;
-	json_auto_t *request = json_loadb(data, len, 0, NULL);
+	json_auto_t *request = parse_json_bytes(data, len, 0, NULL);
 	const struct method *const *method = methods;
 
 	while (*method && !has_string(request, "method", (*method)->name))

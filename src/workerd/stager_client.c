@@ -141,7 +141,7 @@ static void
 on_frame(void *context, const char *data, size_t len)
 {
 	struct stager_call *call = context;
-	json_auto_t *frame = json_loadb(data, len, 0, NULL);
+	json_auto_t *frame = parse_json_bytes(data, len, 0, NULL);
 	const json_t *item = json_object_get(frame, "item");
 
 	if (!item)

@@ -70,6 +70,7 @@ EXTRA_DIST += \
 	%D%/history.py \
 	%D%/holds.py \
 	%D%/hooks.py \
+	%D%/hostile.py \
 	%D%/httpaccess.py \
 	%D%/httpapi.py \
 	%D%/httpclient.py \

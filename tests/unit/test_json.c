@@ -1580,6 +1580,22 @@ START_TEST(hook_records)
 }
 END_TEST
 
+START_TEST(scan_measures_depth)
+{
+	static const struct {
+		const char *text;
+		int depth;
+	} cases[] = { { "", 0 }, { "1 [[", 0 }, { "\"[[\" [[", 0 }, { " \n[[]]", 2 }, { "[[],{},[[1]]]", 3 },
+		{ "{} [[[", 1 }, { "{\"]]\\\"]\":[[\"\\\\\",[]]]}", 4 }, { "[\"[[[", 1 }, { "[[[", 3 }, { "]][[", 0 } };
+
+	for (size_t i = 0; i < sizeof cases / sizeof *cases; i++)
+		for (int max = 0; max < 6; max++)
+			ck_assert_msg(json_scan_too_deep(cases[i].text, strlen(cases[i].text), max) ==
+				(cases[i].depth > max),
+			    "%s", cases[i].text);
+}
+END_TEST
+
 START_TEST(scan_finds_only_members)
 {
 	static const struct {
@@ -1656,6 +1672,7 @@ main(void)
 	tcase_add_test(cases, garbage);
 	tcase_add_test(cases, changed_bytes);
 	tcase_add_test(cases, hook_records);
+	tcase_add_test(cases, scan_measures_depth);
 	tcase_add_test(cases, scan_finds_only_members);
 	tcase_add_test(cases, signing_sees_escaped_names);
 	suite_add_tcase(suite, cases);

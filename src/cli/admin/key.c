@@ -101,10 +101,8 @@ static void __attribute__((format(printf, 1, 2))) admin_key_print(const char *fo
 	if (settings.quiet || settings.json)
 		return;
 	va_start(list, format);
-	char *text = xvasprintf(format, list);
+	print_vformat(stdout, format, list);
 	va_end(list);
-	terminal_write(stdout, text, strlen(text), true); /* key fingerprints and daemon names come from znodes */
-	free(text);
 }
 
 static void

@@ -12,6 +12,7 @@
 #include "base/table.h"
 #include "base/terminal.h"
 #include "base/wrap.h"
+#include "cli/common/print.h"
 #include "zkq.h"
 
 struct command {

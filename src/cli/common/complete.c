@@ -149,7 +149,7 @@ cli_complete(const struct command *command, const struct completion *completion)
 	for (size_t i = 0; i < sizeof lists / sizeof *lists; i++) {
 		if (strcmp(placeholder, lists[i].placeholder) != 0)
 			continue;
-		json_t *request = json_loads(lists[i].request, 0, NULL);
+		json_t *request = parse_json(lists[i].request, 0, NULL);
 
 		if (strcmp(placeholder, "SCHEDULE") == 0)
 			put_string(request, "queue", cron_queue ? cron_queue : choice.queue);

@@ -21,21 +21,17 @@ print_labelled(const char *label, const char *format, ...)
 {
 	va_list list;
 
-	va_start(list, format);
-	char *text = xvasprintf(format, list);
-	va_end(list);
 	printf("%-*s", LABEL_WIDTH, label);
-	terminal_print(text);
-	free(text);
+	va_start(list, format);
+	print_vformat(stdout, format, list);
+	va_end(list);
 }
 
 void
 print_optional(const char *prefix, const char *text)
 {
-	if (!text)
-		return;
-	fputs(prefix, stdout);
-	terminal_print(text);
+	if (text)
+		printf("%s%s", prefix, text);
 }
 
 void
@@ -44,11 +40,9 @@ print_line(const char *format, ...)
 	va_list list;
 
 	va_start(list, format);
-	char *text = xvasprintf(format, list);
+	print_vformat(stdout, format, list);
 	va_end(list);
-	terminal_print(text);
 	putchar('\n');
-	free(text);
 }
 
 /* ---- the definition ---- */

@@ -7,6 +7,7 @@
 #include "cli/cron/cron.h"
 
 #include <stdlib.h>
+#include <string.h>
 #include <time.h>
 
 #include "base/conf.h"
@@ -159,7 +160,7 @@ cron_print_yaml(const char *text)
 	if (settings.json)
 		cli_print_json(reply);
 	else
-		fputs(text, stdout);
+		fwrite(text, 1, strlen(text), stdout);
 }
 
 static const char *

@@ -260,7 +260,7 @@ static bool __attribute__((format(printf, 2, 3))) write_file(const char *name, c
 	snprintf(path, sizeof path, "%s/%s", dev.directory, name);
 	FILE *out = fopen(path, "we");
 	va_start(list, format);
-	bool good = out && vfprintf(out, format, list) >= 0;
+	bool good = out && print_vformat(out, format, list) >= 0;
 	va_end(list);
 	if (out && fclose(out) != 0)
 		good = false;

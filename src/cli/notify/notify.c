@@ -127,8 +127,9 @@ send_mail(const char *address, const char *id, const char *subject, const char *
 	write_subject(mail, subject);
 	fprintf(mail,
 	    "Message-ID: <%s@zkq>\nAuto-Submitted: auto-generated\nMIME-Version: 1.0\n"
-	    "Content-Type: text/plain; charset=utf-8\nContent-Transfer-Encoding: 8bit\n\n%s",
-	    id, body);
+	    "Content-Type: text/plain; charset=utf-8\nContent-Transfer-Encoding: 8bit\n\n",
+	    id);
+	fwrite(body, 1, strlen(body), mail);
 	if (dry_run)
 		return EXIT_OK;
 	const int code = run_program(argv, mail, stderr, "a mail transfer agent such as postfix or msmtp-mta");

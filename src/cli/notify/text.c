@@ -10,6 +10,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/words.h"
 #include "cli/common/task_view.h"
 #include "core/util/alloc.h"
 
@@ -179,10 +180,20 @@ print_link(FILE *out, const json_t *events, const char *url)
 		print_line(out, "Console:      %.*s/%s", len, url, get_string(event, "schedule") ? "schedules" : "");
 }
 
+/* Returns a member for use in a proposed command. A worker writes the events, and no real id or name needs quotes. */
+static const char *
+get_word(const json_t *event, const char *key, const char *absent)
+{
+	const char *word = get_string(event, key);
+
+	return word && shell_is_plain(word) ? word : absent;
+}
+
 static void
 print_next_steps(FILE *out, const json_t *event)
 {
-	const char *id = get_string(event, "id"), *queue = get_string_or(event, "queue", "default");
+	const char *id = get_word(event, "id", NULL), *queue = get_word(event, "queue", "default");
+	const char *schedule = get_word(event, "schedule", NULL);
 
 	if (id && has_string(event, "state", "expired") && !get_string(event, "worker")) {
 		fputs("The task never started. Probably the suitable workers were down or busy,\n"
@@ -193,16 +204,16 @@ print_next_steps(FILE *out, const json_t *event)
 	} else if (has_string(event, "event", "problem") && !get_string(event, "worker")) {
 		print_line(out, "Diagnosis:    zkq %s %s", id ? "explain" : "status -Q", id ? id : queue);
 	} else if (id && !(get_string(event, "stdout_file") && get_string(event, "stderr_file"))) {
-		print_line(out, "Full output:  zkq logs %s", get_string_or(find_cause(event), "id", id));
+		print_line(out, "Full output:  zkq logs %s", get_word(find_cause(event), "id", id));
 	}
 	if (id && has_string(event, "code", "ScheduleOverdue"))
 		print_line(out, "Stop the run: zkq cancel %s", id);
 	if (id && task_has_failed(event))
 		print_line(out, "Run it again: zkq retry %s", id);
-	if (!get_string(event, "schedule"))
+	if (!schedule)
 		return;
-	print_line(out, "Recent runs:  zkq status -Q %s --schedule %s", queue, name_of(event));
-	print_line(out, "Schedule:     zkq cron show -Q %s %s", queue, name_of(event));
+	print_line(out, "Recent runs:  zkq status -Q %s --schedule %s", queue, schedule);
+	print_line(out, "Schedule:     zkq cron show -Q %s %s", queue, schedule);
 }
 
 static void
@@ -311,7 +322,7 @@ print_digest(FILE *out, const json_t *events)
 	if (left > 0)
 		fprintf(out, "%lld more tasks with these names have failed.\n\n", left);
 	print_line(out, "All failures: zkq status --failed -Q %s",
-	    get_string_or(json_array_get(events, 0), "queue", "default"));
+	    get_word(json_array_get(events, 0), "queue", "default"));
 	json_decref(groups);
 }
 

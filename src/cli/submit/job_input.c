@@ -133,7 +133,7 @@ parse_line(const struct reading *reading, char *line, size_t len, json_t **value
 		task_set_command(*value = json_object(), (const char *[]){ "/bin/sh", "-c", line, NULL });
 	} else if (first != '{') {
 		return reject_line(reading, "not a JSON object", "; use --commands for a file of shell commands");
-	} else if (!(*value = json_loadb(line, len, JSON_REJECT_DUPLICATES, &error))) {
+	} else if (!(*value = parse_json_bytes(line, len, JSON_REJECT_DUPLICATES, &error))) {
 		return reject_line(reading, "not JSON: ", error.text);
 	}
 	return 0;

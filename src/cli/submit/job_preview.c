@@ -45,8 +45,11 @@ print_escaped(const char *text)
 {
 	char *safe = terminal_cut(text, 0);
 
-	for (const char *at = safe; *at; at++)
-		printf("%s%c", strchr("\"\\", *at) ? "\\" : "", *at);
+	for (const char *at = safe; *at; at++) {
+		if (strchr("\"\\", *at))
+			putchar('\\');
+		putchar(*at);
+	}
 	free(safe);
 }
 

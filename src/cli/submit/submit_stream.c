@@ -228,7 +228,7 @@ send_script(json_t *task, const struct script *script)
 static int
 add_line(struct batch *batch, const char *line, int64_t number)
 {
-	json_auto_t *task = json_loads(line, JSON_REJECT_DUPLICATES, NULL);
+	json_auto_t *task = parse_json(line, JSON_REJECT_DUPLICATES, NULL);
 	const bool redirects = get_string(task, "stdout") || get_string(task, "stderr");
 	struct script *script = NULL;
 	int code = script_load_line(task, NULL, &script);

@@ -6,6 +6,8 @@
 
 #include "cli/task/problems.h"
 
+#include <stdlib.h>
+
 #include "cli/common/task_detail.h"
 
 void
@@ -19,11 +21,11 @@ problems_print(json_t *problems, size_t max)
 	printf("%zu %s attention:\n", count, count == 1 ? "problem needs" : "problems need");
 	for (size_t i = 0; i < count && i < max; i++) {
 		const json_t *problem = json_array_get(problems, i);
+		char *command = join_command(json_object_get(problem, "command"));
 
 		print_line("  %s: %s", get_string(problem, "title"), get_string(problem, "detail"));
-		EACH_ITEM (word, json_object_get(problem, "command"))
-			print_optional(word_index ? " " : "    -> ", json_string_value(word));
-		putchar('\n');
+		printf("%s%s\n", *command ? "    -> " : "", command);
+		free(command);
 	}
 	if (count > max)
 		printf("  ... and %zu more ('zkq doctor' lists all)\n", count - max);

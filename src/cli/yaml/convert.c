@@ -224,7 +224,7 @@ add_json(const json_t *definition, json_t *object)
 {
 	const char *text = definition_text(definition, "json", "value");
 
-	if (text && json_object_update_new(object, json_loads(text, JSON_REJECT_DUPLICATES, NULL)) != 0)
+	if (text && json_object_update_new(object, parse_json(text, JSON_REJECT_DUPLICATES, NULL)) != 0)
 		return cli_option_error("json", "must be a JSON object, in quotes");
 	return 0;
 }

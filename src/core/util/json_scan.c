@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * json_scan.c: finds the members of a JSON object without decoding their values.
+ * json_scan.c: examines JSON text without decoding its values.
  */
 #include "core/util/json_scan.h"
 
@@ -36,6 +36,29 @@ string_equals(const char *at, const char *end, const char *name)
 		at += escaped ? ESCAPE_LEN : 1;
 	}
 	return at == end && !*name;
+}
+
+bool
+json_scan_too_deep(const char *text, size_t len, int max)
+{
+	int depth = 0;
+
+	for (size_t at = 0; at < len && depth <= max; at++) {
+		if (text[at] == '"') {
+			const char *close = find_closing_quote(text + at, text + len);
+
+			at = close ? (size_t)(close - text) : len;
+		} else if (text[at] == '{' || text[at] == '[') {
+			depth++;
+		} else if (text[at] == '}' || text[at] == ']') {
+			depth--;
+		} else if (depth == 0 && strchr(" \t\r\n", text[at])) {
+			continue;
+		}
+		if (depth <= 0)
+			return false;
+	}
+	return depth > max;
 }
 
 bool

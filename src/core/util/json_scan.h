@@ -1,11 +1,25 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * json_scan.h: finds the members of a JSON object without decoding their values.
+ * json_scan.h: examines JSON text without decoding its values.
  */
 #pragma once
 
 #include <stdbool.h>
 #include <stddef.h>
+
+/*
+ * Limits on the nesting of arrays and objects. They differ so that whatever has been accepted can still be read inside
+ * a record, and every reply stays below 64 levels, the limit of the strictest common parsers.
+ */
+#define JSON_TASK_DEPTH_MAX 32 /* a task */
+#define JSON_PART_DEPTH_MAX 40 /* a value that is copied from one record into another, and may contain tasks */
+#define JSON_DEPTH_MAX 48      /* any text that zkq parses */
+
+/*
+ * Returns whether the first value in the len bytes of text is nested more than max levels deep. Invalid JSON is safe,
+ * and counts at least as deep as a parser would get. Allocates nothing, and may be called from any thread.
+ */
+bool json_scan_too_deep(const char *text, size_t len, int max);
 
 /*
  * Returns whether the object in the len bytes of text has a member with this name, which must consist of ASCII letters,

@@ -52,7 +52,7 @@ static json_t *
 parse_request(const char *text)
 {
 	json_error_t error;
-	json_t *request = text ? json_loads(text, JSON_ALLOW_NUL | JSON_REJECT_DUPLICATES, &error) : json_object();
+	json_t *request = text ? parse_json(text, JSON_ALLOW_NUL | JSON_REJECT_DUPLICATES, &error) : json_object();
 
 	if (!request)
 		request = json_sprintf("%s at byte %d", error.text, error.position);

@@ -108,7 +108,7 @@ zkq_submit(struct zkq *handle, const struct zkq_task *task, char *id)
 		id[0] = '\0';
 	if (!task)
 		return error_remember(ZKQ_EINVAL, "task: must not be NULL");
-	json_t *object = task->json ? json_loads(task->json, JSON_REJECT_DUPLICATES, NULL) : json_object(), *item;
+	json_t *object = task->json ? parse_json(task->json, JSON_REJECT_DUPLICATES, NULL) : json_object(), *item;
 	const char *problem = json_is_object(object) ? describe_command(object, task) : "json: expected a JSON object";
 	if (problem) {
 		json_decref(object);

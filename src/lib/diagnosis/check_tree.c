@@ -4,6 +4,7 @@
  */
 #include "config.h"
 
+#include <stdlib.h>
 #include <string.h>
 
 #include "lib/diagnosis/finding.h"
@@ -24,11 +25,8 @@ check_problems(const struct checker *checker)
 {
 	EACH_ITEM (problem, checker->facts->problems) {
 		json_t *item = add_value(checker->findings, copy_members(json_object(), problem, "level code"));
-		const char *command = "";
+		char *command = join_command(json_object_get(problem, "command"));
 
-		EACH_ITEM (word, json_object_get(problem, "command"))
-			command = arena_printf(checker->arena, "%s%s%s", command, *command ? " " : "",
-			    json_string_value(word));
 		/* The doctor examines the setup, which is not at fault if the task or schedule of a user fails. */
 		if (has_any(problem, "kind", "task schedule"))
 			put_string(item, "level", "warning");
@@ -36,6 +34,7 @@ check_problems(const struct checker *checker)
 		put_string(item, "object", get_string(problem, "title"));
 		put_string(item, "value", get_string(problem, "detail"));
 		put_string(item, "next", command);
+		free(command);
 		put_value(item, "values",
 		    copy_members(json_object(), problem, "kind subject queue id count since error_hash"));
 	}

@@ -190,8 +190,9 @@ static void
 take_batch(struct candidates *candidates, int first, const struct zk_reply *reply)
 {
 	const struct record *record = &reply->record;
-	json_t *definitions =
-	    record->kind == REC_BYTES ? json_loadb(record->bytes.data, record->bytes.len, JSON_ALLOW_NUL, NULL) : NULL;
+	json_t *definitions = record->kind == REC_BYTES
+	    ? parse_json_bytes(record->bytes.data, record->bytes.len, JSON_ALLOW_NUL, NULL)
+	    : NULL;
 	char batch[TOKEN_MAX + 1];
 	uint32_t index;
 

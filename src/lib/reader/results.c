@@ -168,7 +168,7 @@ add_summary(struct summary_set *set, const struct zk_reply *reply)
 		facts->state = reply->node.kind == NODE_DEAD ? "dead" : "unknown";
 		return;
 	}
-	json_auto_t *definition = result->task ? json_loads(result->task, 0, NULL) : NULL;
+	json_auto_t *definition = result->task ? parse_json(result->task, 0, NULL) : NULL;
 
 	summary->state = result->outcome.state;
 	summary->has_skipped = result->job && result->job->counts[STATE_SKIPPED] > 0;

@@ -258,7 +258,7 @@ int
 sources_find(struct sources *sources, const char *receive)
 {
 	struct zkq_call *call = sources->call;
-	json_auto_t *task = xcheck(json_loads(receive, JSON_ALLOW_NUL, NULL));
+	json_auto_t *task = xcheck(parse_json(receive, JSON_ALLOW_NUL, NULL));
 
 	/* The task was assigned through another session, whose server may be ahead of ours. */
 	plan_sync(&call->plan, 0, 0, node_plain(NODE_ROOT));

@@ -56,7 +56,7 @@ normalize_task(struct zkq_call *call, const json_t *task, enum task_source sourc
 	*error = submit_prepare(call, task, source, &prepared);
 	if (*error != ZKQ_OK)
 		return NULL;
-	json_t *normal = xcheck(json_loadb(prepared.text, prepared.len, 0, NULL));
+	json_t *normal = xcheck(parse_json_bytes(prepared.text, prepared.len, 0, NULL));
 	return copy_members(normal, task, "priority hold idempotency_key");
 }
 

@@ -46,7 +46,7 @@ read_address(struct zkq_call *call, struct fetch *fetch)
 	    is_worker ? node_filekey(id.queue, fetch->worker) : node_logkey(id.queue, fetch->worker);
 	const struct zk_reply *znode = call_get(call, node, REC_BYTES);
 	const int error = call_await(call);
-	json_auto_t *record = json_loadb(znode->record.bytes.data, znode->record.bytes.len, 0, NULL);
+	json_auto_t *record = parse_json_bytes(znode->record.bytes.data, znode->record.bytes.len, 0, NULL);
 
 	http_read_endpoint(record, "log", &fetch->endpoint);
 	arena_release(&call->arena, mark);

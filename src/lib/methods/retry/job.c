@@ -87,7 +87,7 @@ on_member_result(void *context, const struct zk_reply *reply)
 		return;
 	}
 	struct arena arena = { 0 };
-	json_auto_t *task = json_loads(task_text_of_result(&arena, result), 0, NULL);
+	json_auto_t *task = parse_json(task_text_of_result(&arena, result), 0, NULL);
 
 	arena_free(&arena);
 	if (!json_is_object(task))
@@ -157,8 +157,8 @@ read_stages(struct rebuild *rebuild)
 
 	if (rebuild->key && !signature_verify_job(rebuild->key, &rebuild->old->id, &summary->data))
 		return call_fail(rebuild->call, ZKQ_EINVAL, UNSIGNED_MESSAGE);
-	rebuild->stored = xcheck(json_loads(summary->data.stages ? summary->data.stages : "[]", JSON_ALLOW_NUL, NULL));
-	rebuild->shared = xcheck(json_loads(summary->data.shared ? summary->data.shared : "{}", JSON_ALLOW_NUL, NULL));
+	rebuild->stored = xcheck(parse_json(summary->data.stages ? summary->data.stages : "[]", JSON_ALLOW_NUL, NULL));
+	rebuild->shared = xcheck(parse_json(summary->data.shared ? summary->data.shared : "{}", JSON_ALLOW_NUL, NULL));
 	EACH_ITEM (stage, rebuild->stored)
 		if (!json_is_object(json_object_get(stage, "task")) ||
 		    !numbers_count(get_string_or(stage, "numbers", "")))

@@ -100,7 +100,7 @@ find_left_out(struct zkq_call *call, const struct retry_task *job, json_t *rest)
 {
 	struct job_info retry = { 0 };
 	const int error = job_read(call, &job->retried_as, &retry);
-	json_auto_t *shared = retry.data.shared ? json_loads(retry.data.shared, 0, NULL) : NULL;
+	json_auto_t *shared = retry.data.shared ? parse_json(retry.data.shared, 0, NULL) : NULL;
 	struct numbers numbers = { .rest = get_string_or(shared, "left_out", "") };
 	char text[NUMBER_SIZE];
 	uint32_t number;

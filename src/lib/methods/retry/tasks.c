@@ -112,7 +112,7 @@ make_definition(struct retry_set *set, const struct retry_task *task, json_t **d
 	const char *text = task_text_for_retry(&arena, task->result.task, strlen(task->result.task), task->name, &when,
 	    set->call->handle->by, link_wall_ms(), &len);
 
-	*definition = xcheck(json_loadb(text, len, JSON_ALLOW_NUL, NULL));
+	*definition = xcheck(parse_json_bytes(text, len, JSON_ALLOW_NUL, NULL));
 	arena_free(&arena);
 	if (when.hold)
 		put_bool(*definition, "hold", true);

@@ -220,7 +220,7 @@ is_equivalent(struct edit *edit, const char *old, const char *wanted)
 {
 	if (strcmp(old, wanted) == 0)
 		return true;
-	json_auto_t *one = json_loads(old, JSON_ALLOW_NUL, NULL), *other = json_loads(wanted, JSON_ALLOW_NUL, NULL);
+	json_auto_t *one = parse_json(old, JSON_ALLOW_NUL, NULL), *other = parse_json(wanted, JSON_ALLOW_NUL, NULL);
 	task_strip_archives(one);
 	task_strip_archives(other);
 	if (!json_equal(one, other))
@@ -295,7 +295,7 @@ inherit_settings(struct edit *edit)
 	json_object_update_missing_new(call->request,
 	    copy_members(json_object(), settings, "times zone overlap catch_up start_within_seconds"));
 	if (has_command(call->request)) {
-		json_auto_t *stored = xcheck(json_loads(edit->base, JSON_ALLOW_NUL, NULL));
+		json_auto_t *stored = xcheck(parse_json(edit->base, JSON_ALLOW_NUL, NULL));
 
 		return merge_definition(call, edit->queue, stored);
 	}
@@ -502,7 +502,7 @@ add_turn(const struct edit *edit, const struct rec_schedule *schedule, json_t *r
 static int
 submit_job_run(struct edit *edit, const struct rec_schedule *schedule, int64_t scheduled_ms)
 {
-	json_t *job = json_loads(schedule->job_text, 0, NULL), *run = json_pack("{ss}", "schedule", edit->name);
+	json_t *job = parse_json(schedule->job_text, 0, NULL), *run = json_pack("{ss}", "schedule", edit->name);
 	struct job_plan plan;
 	char time[25];
 
@@ -550,7 +550,7 @@ submit_run(struct edit *edit)
 	task.task = record.schedule.task;
 	task.task.schedule = edit->name;
 	task.task.scheduled_ms = scheduled_ms;
-	json_auto_t *object = json_loads(record_encode(&call->arena, &task, &len), JSON_ALLOW_NUL, NULL);
+	json_auto_t *object = parse_json(record_encode(&call->arena, &task, &len), JSON_ALLOW_NUL, NULL);
 	add_turn(edit, &record.schedule, object);
 	error = merge_run_options(call, edit->queue, object);
 	if (error == ZKQ_OK)

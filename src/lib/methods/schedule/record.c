@@ -417,7 +417,7 @@ const struct method method_schedule_check = {
 const char *
 schedule_keep_creation(struct arena *arena, const char *text, const char *old, int64_t ctime_ms)
 {
-	json_auto_t *before = json_loads(old, JSON_ALLOW_NUL, NULL), *after = json_loads(text, JSON_ALLOW_NUL, NULL);
+	json_auto_t *before = parse_json(old, JSON_ALLOW_NUL, NULL), *after = parse_json(text, JSON_ALLOW_NUL, NULL);
 	const int64_t created_ms = get_time(before, "created") ? get_time(before, "created") : ctime_ms;
 
 	if (!created_ms || !json_is_object(after))

@@ -208,7 +208,7 @@ void
 inputs_find(const char *text, json_t *found)
 {
 	/* Most tasks have no inputs, and need not be parsed again. */
-	json_auto_t *value = text && strstr(text, "\"inputs\"") ? json_loads(text, JSON_ALLOW_NUL, NULL) : NULL;
+	json_auto_t *value = text && strstr(text, "\"inputs\"") ? parse_json(text, JSON_ALLOW_NUL, NULL) : NULL;
 
 	find_in_value(value, found);
 }

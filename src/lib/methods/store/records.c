@@ -13,7 +13,7 @@
 json_t *
 store_record_parse(const struct zk_reply *reply)
 {
-	return has_record(reply) ? json_loadb(reply->record.bytes.data, reply->record.bytes.len, 0, NULL) : NULL;
+	return has_record(reply) ? parse_json_bytes(reply->record.bytes.data, reply->record.bytes.len, 0, NULL) : NULL;
 }
 
 const struct record *

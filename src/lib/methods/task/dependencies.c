@@ -43,7 +43,7 @@ copy_as_object(json_t *task)
 		return json_copy(task);
 	for (size_t i = 0; i < sizeof kinds / sizeof *kinds; i++)
 		if (json_scan_has(text, json_string_length(task), kinds[i].field))
-			return json_loadb(text, json_string_length(task), JSON_REJECT_DUPLICATES, NULL);
+			return parse_json_bytes(text, json_string_length(task), JSON_REJECT_DUPLICATES, NULL);
 	return NULL;
 }
 

@@ -17,7 +17,7 @@ static char *
 extend_record(const struct zk_reply *stored, json_t *tasks, const char *trigger, int64_t now_ms)
 {
 	json_auto_t *old =
-	    stored->rc == RC_OK ? json_loadb(stored->record.bytes.data, stored->record.bytes.len, 0, NULL) : NULL;
+	    stored->rc == RC_OK ? parse_json_bytes(stored->record.bytes.data, stored->record.bytes.len, 0, NULL) : NULL;
 	json_auto_t *record = json_pack("{si s[]}", "v", 1, "runs");
 	json_t *runs = json_object_get(record, "runs");
 
@@ -61,7 +61,7 @@ manual_runs_add(struct zkq_call *call, const char *queue, const char *schedule, 
 void
 manual_runs_merge(struct arena *arena, const char *queue, const char *record, struct rec_cursor *cursor)
 {
-	json_auto_t *object = json_loads(record, 0, NULL);
+	json_auto_t *object = parse_json(record, 0, NULL);
 	json_t *runs = json_object_get(object, "runs");
 	struct rec_run *merged =
 	    arena_alloc(arena, (json_array_size(runs) + (size_t)cursor->last_count) * sizeof *merged);

@@ -188,7 +188,8 @@ add_submitter(struct zkq_call *call, struct submit_task *prepared)
 {
 	/* The text may have the member with the value null. */
 	const bool replace = json_scan_has(prepared->text, prepared->len, "by");
-	json_auto_t *object = replace ? json_loadb(prepared->text, prepared->len, JSON_ALLOW_NUL, NULL) : json_object();
+	json_auto_t *object =
+	    replace ? parse_json_bytes(prepared->text, prepared->len, JSON_ALLOW_NUL, NULL) : json_object();
 
 	put_format(object, "by", "%s", call->handle->by);
 	char *dumped = xcheck(json_dumps(object, JSON_COMPACT));

@@ -50,7 +50,7 @@ static void
 on_job(void *context, const struct job_info *job)
 {
 	struct check *check = context;
-	json_auto_t *stages = job->data.stages ? json_loads(job->data.stages, 0, NULL) : NULL;
+	json_auto_t *stages = job->data.stages ? parse_json(job->data.stages, 0, NULL) : NULL;
 	int64_t defined = 0;
 
 	keep_segments(check, MIN(job_first_segment(&job->data), job->id.seg), job->id.seg);
@@ -125,7 +125,7 @@ receive_prepare_task(struct zkq_call *call, const char *queue, struct submit_tas
 
 	if (!json_scan_has(task->text, task->len, "receive"))
 		return ZKQ_OK;
-	json_auto_t *fields = json_loadb(task->text, task->len, JSON_ALLOW_NUL, NULL);
+	json_auto_t *fields = parse_json_bytes(task->text, task->len, JSON_ALLOW_NUL, NULL);
 	begin_check(&check, call, queue);
 	EACH_ITEM (id, json_object_get(fields, "receive"))
 		if (error == ZKQ_OK)

@@ -16,7 +16,7 @@ json_t *
 job_stages(const struct job_info *job)
 {
 	const char *text = job->data.outline ? job->data.outline : job->data.stages;
-	json_t *stages = text ? json_loads(text, 0, NULL) : NULL;
+	json_t *stages = text ? parse_json(text, 0, NULL) : NULL;
 	int64_t size = 0;
 
 	EACH_ITEM (stage, stages)

@@ -1,0 +1,114 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * print.c: formats one conversion at a time, and escapes its text unless that is a constant of the program.
+ */
+#include "config.h"
+
+#include "cli/common/print.h"
+
+#include <link.h>
+#include <printf.h>
+#include <stdint.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/terminal.h"
+#include "core/util/alloc.h"
+
+#define CONVERSIONS "%cdefgiopsuxEGX"
+#define ARGUMENTS_MAX 3 /* of one conversion: the width, the precision and the value */
+
+static int
+find_in_read_only_segment(struct dl_phdr_info *object, size_t size, void *address)
+{
+	for (const ElfW(Phdr) *segment = object->dlpi_phdr; segment < object->dlpi_phdr + object->dlpi_phnum; segment++)
+		if (segment->p_type == PT_LOAD && !(segment->p_flags & PF_W) &&
+		    (uintptr_t)address - object->dlpi_addr - segment->p_vaddr < segment->p_memsz)
+			return 1;
+	return 0;
+}
+
+/* Text that has been read or computed is never in a read-only segment of the program or its libraries. */
+static bool
+is_constant(const void *text)
+{
+	return text && dl_iterate_phdr(find_in_read_only_segment, (void *)text) != 0;
+}
+
+/* Consumes the arguments of one conversion. Returns its value if that is a pointer, and otherwise NULL. */
+static const void *
+skip_arguments(const char *conversion, va_list *list)
+{
+	int types[ARGUMENTS_MAX];
+	const size_t count = parse_printf_format(conversion, ARGUMENTS_MAX, types);
+
+	for (size_t i = 0; i < count; i++) {
+		if (types[i] == PA_STRING || types[i] == PA_POINTER)
+			return va_arg(*list, const void *);
+		if (types[i] == PA_DOUBLE)
+			(void)va_arg(*list, double);
+		else if (types[i] & PA_FLAG_LONG_LONG)
+			(void)va_arg(*list, long long);
+		else if (types[i] & PA_FLAG_LONG)
+			(void)va_arg(*list, long);
+		else
+			(void)va_arg(*list, int);
+	}
+	return NULL;
+}
+
+static void
+write_conversion(FILE *out, const char *conversion, va_list *list)
+{
+	va_list arguments;
+
+	va_copy(arguments, *list);
+	char *text = xvasprintf(conversion, arguments);
+	va_end(arguments);
+	if (is_constant(skip_arguments(conversion, list)))
+		fwrite(text, 1, strlen(text), out);
+	else
+		terminal_write(out, text, strlen(text), false);
+	free(text);
+}
+
+int
+print_vformat(FILE *out, const char *format, va_list list)
+{
+	va_list rest;
+	char *text;
+	size_t size;
+
+	if (out != stdout && out != stderr)
+		return vfprintf(out, format, list);
+	FILE *buffer = xcheck(open_memstream(&text, &size));
+	va_copy(rest, list);
+	for (size_t len; *format; format += len) {
+		len = *format == '%' ? 2 + strcspn(format + 1, CONVERSIONS) : strcspn(format, "%");
+		char *piece = xstrndup(format, len);
+
+		if (*format == '%')
+			write_conversion(buffer, piece, &rest);
+		else
+			fwrite(piece, 1, len, buffer);
+		free(piece);
+	}
+	va_end(rest);
+	if (fclose(buffer) != 0)
+		out_of_memory();
+	/* A single write, so that the lines of parallel commands do not mix on standard error. */
+	const bool written = fwrite(text, 1, size, out) == size;
+	free(text);
+	return written ? (int)size : -1;
+}
+
+int
+print_format(FILE *out, const char *format, ...)
+{
+	va_list list;
+
+	va_start(list, format);
+	const int len = print_vformat(out, format, list);
+	va_end(list);
+	return len;
+}
