@@ -8,6 +8,7 @@ import glob
 import json
 import os
 import resource
+import shutil
 import signal
 import struct
 import subprocess
@@ -111,6 +112,12 @@ class LogWatch:
         with self.lock:
             self.holders.clear()
 
+    def start_over(self):
+        """The logs have been replaced."""
+        with self.lock:
+            self.at.clear()
+        self.forget()
+
     def committed(self):
         """The zxids that a majority has written until now. Whoever compares them with a history reads that afterwards."""
         self.look()
@@ -165,6 +172,14 @@ class WiredEnsemble(zkserver.Ensemble):
         self.halt()
         for forwarder in [one for pair in self.peers.values() for one in pair] + [one for link in self.links.values() for one in link]:
             forwarder.stop()
+
+    def restore(self):
+        """The servers keep their newest epoch. With an older one, they would refuse the clients for half a minute."""
+        lost = super().restore()
+        for server, directory in zip(self.servers, lost):
+            shutil.copy(directory + "/acceptedEpoch", server.data)
+        self.watch.start_over()
+        return lost
 
     def unmount(self):
         """When its logs are read."""

@@ -69,7 +69,7 @@ def show_runs(outcomes):
         sums(outcomes, "submits"), sums(outcomes, "states")))
     for field, words in (("starts", "processes started according to the ledger"), ("cancels", "successful cancellations"), ("holds", "tasks held"), ("retried", "tasks retried by a user"),
                          ("claims", "claims"), ("given_out_twice", "tasks assigned more than once"), ("revoked", "claims revoked"),
-                         ("returned", "claims returned"), ("leaders", "leaders"),
+                         ("returned", "claims returned"), ("restores", "restores of ZooKeeper"), ("leaders", "leaders"),
                          ("refused_leader_multis", "rejected multis of leaders (deposed or too late)"),
                          ("refused_worker_multis", "rejected multis of workers"),
                          ("overlaps_excused", "overlaps explained by a stopped runner")):

@@ -51,6 +51,7 @@ class Traffic:
         self.recent = []        # ids of late
         self.sent = {}          # id: the file that was sent with it
         self.odd = []           # answers that no fault explains
+        self.restored = False
         self.closing = threading.Event()
         self.reached = threading.Event()
         self.lock = threading.Lock()
@@ -84,6 +85,16 @@ class Traffic:
             self.recent = (self.recent + [one for one in ids if "." in one])[-60:]
             if len(self.accepted) >= self.goal:
                 self.reached.set()
+
+    def copy_accepted(self):
+        with self.lock:
+            return set(self.accepted)
+
+    def forget_since(self, accepted):
+        """ZooKeeper was restored: only these tasks count towards the goal. Clients still ask about the others."""
+        with self.lock:
+            self.accepted, self.restored = accepted, True
+            self.reached.clear()
 
     def pause(self, seconds):
         return self.closing.wait(seconds)
@@ -495,6 +506,8 @@ class Traffic:
             self.count(ids)
         elif done.returncode == NOTHING and not ids:
             self.history.tell(who, "submit", "fail", n, why=done.stderr[-200:])
+        elif self.restored and "no such task" in done.stderr:     # one that it was to wait for
+            self.history.tell(who, "submit", "info", n, why=done.stderr[-200:])
         elif done.returncode == UNKNOWN:
             self.history.tell(who, "submit", "info", n, ids=ids + [None] * (count - len(ids)), why=done.stderr[-200:])
             self.count(ids)

@@ -55,6 +55,7 @@ EXTRA_DIST += \
 	%D%/faultcheck.py \
 	%D%/faultjobs.py \
 	%D%/faultkinds.py \
+	%D%/faultrestore.py \
 	%D%/faultresults.py \
 	%D%/faults \
 	%D%/faultstest.py \

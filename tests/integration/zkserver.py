@@ -387,20 +387,16 @@ class Ensemble:
             self.kill_server(server)
 
     def back_up(self):
-        """Copies the data of all servers, as it is at one moment."""
+        """Copies the data of the server that has the most."""
         with self.stable_logs() as directories:
-            for server, directory in zip(self.servers, directories):
-                shutil.copytree(directory, self.backup_of(server))
-
-    def backup_of(self, server):
-        return "%s/backup-%d" % (self.folder, server.number)
+            shutil.copytree(max(directories, key=lambda one: txnlog.read_folder(one)[-1].zxid), self.folder + "/backup")
 
     def restore(self):
         """Kills every server, and puts back the data of back_up() for start(). Returns the directories with the old data."""
         self.halt()
         lost = [shutil.move(server.data, "%s/lost-%d" % (self.folder, server.number)) for server in self.servers]
         for server in self.servers:
-            shutil.move(self.backup_of(server), server.data)
+            shutil.copytree(self.folder + "/backup", server.data)
         return lost
 
     def stop(self):
