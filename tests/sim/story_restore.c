@@ -2,6 +2,7 @@
 /* Scenarios in which ZooKeeper's data is restored from a copy while the daemons run. */
 #include "story.h"
 
+#include <stdlib.h>
 #include <string.h>
 
 #include "core/model/problem.h"
@@ -265,6 +266,55 @@ START_TEST(worker_is_cut_off_after_it_has_registered)
 }
 END_TEST
 
+/* story_end() fails if a daemon has reported a restore. */
+START_TEST(deleted_tree_is_no_restore)
+{
+	begin(1);
+	for (int i = 0; i < cluster->actor_count; i++)
+		if (actor_kind(cluster->actors[i]) != ACTOR_PERSON)
+			actor_freeze(cluster->actors[i], in_seconds(_i ? 30 : 2));
+	story_run_ms(story, 100);
+	for (int i = 0; i < cluster->actor_count; i++)
+		if (actor_kind(cluster->actors[i]) != ACTOR_PERSON)
+			client_cut(actor_client(cluster->actors[i]));
+	person_delete_all(cluster, SIM_ROOT);
+	story_run_ms(story, 90000);
+	user_submit(s1, 1, false, PRIORITY_DEFAULT, CLASS_EXCLUSIVE);
+	story_drain(story);
+	ck_assert_str_eq(user_knows(s1, 1), "done");
+	story_end(story);
+}
+END_TEST
+
+/* The submitter runs through the restore, and the queue has had another signing key meanwhile. */
+START_TEST(submitter_reads_the_signing_key_again)
+{
+	static const char path[] = SIM_ROOT "/queues/default/signing-key";
+
+	begin(1);
+	struct ensemble_copy *copy = ensemble_copy(cluster->ensemble);
+	char *key = strdup(tree_find(ensemble_tree(cluster->ensemble), path)->blob->data);
+
+	key[0] = key[0] == 'a' ? 'b' : 'a';
+	person_write(cluster, path, key);
+	story_run_ms(story, 1000);
+	struct invariant *invariant = invariant_copy(cluster->invariant);
+	user_submit_fields(s1, 1, false, "\"retries\":1");
+	story_drain(story);
+	reached(cluster, REACHED_RESTORE);
+	ensemble_restore(cluster->ensemble, copy, cluster->agenda.now_us + DOWN_US, false);
+	cluster->invariant = invariant_restore(cluster->invariant, invariant);
+	story_run_ms(story, 5000);
+	user_submit_fields(s1, 1, false, "\"retries\":1");
+	story_drain(story);
+	ck_assert_str_eq(user_knows(s1, 2), "done");
+	free(key);
+	invariant_free(invariant);
+	ensemble_copy_free(copy);
+	story_end(story);
+}
+END_TEST
+
 Suite *story_restore(void);
 
 Suite *
@@ -281,6 +331,8 @@ story_restore(void)
 	tcase_add_test(tcase, schedule_continues);
 	tcase_add_test(tcase, revived_claim_stays_paused);
 	tcase_add_test(tcase, worker_is_cut_off_after_it_has_registered);
+	tcase_add_loop_test(tcase, deleted_tree_is_no_restore, 0, 2);
+	tcase_add_test(tcase, submitter_reads_the_signing_key_again);
 	suite_add_tcase(suite, tcase);
 	return suite;
 }

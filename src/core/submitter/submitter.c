@@ -91,8 +91,7 @@ submitter_step(struct submitter *s, const struct core_event *event, struct plan 
 	case EV_CONNECTED:
 		/* A watch event may have been lost while disconnected, even if the session survived. */
 		wait_recheck(s);
-		if (event->session.fresh)
-			submit_queue_forget_key(s, NULL); /* the watches have ended with the old session */
+		submit_queue_forget_key(s, NULL); /* and a restore of ZooKeeper brings back an old key without one */
 		s->connected = true;
 		s->session = event->session.id;
 		s->session_timeout_ms = event->session.timeout_ms;
