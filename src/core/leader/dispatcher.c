@@ -71,24 +71,32 @@ dispatcher_free(struct dispatcher *d)
 	free(d);
 }
 
-/* Lets the dispatcher use a connection once the restore check has passed, and makes it start over after a restore. */
+/*
+ * Lets the dispatcher use a connection once the restore check has passed. After a restore, it starts over in a new
+ * session, because an earlier candidate of this one may be back, with an epoch that has been used.
+ */
 static void
 on_check_reply(struct dispatcher *d, const struct zk_reply *reply)
 {
-	const bool new_session = d->restore.new_session;
-	const bool read_root = reply->kind == REQ_GET && reply->rc == RC_OK && reply->arg == d->restore.pending;
-	const bool restored = restore_check_reply(&d->restore, reply, d->now_ms);
+	const bool new_session = d->restore.new_session, awaited = reply->arg == d->restore.pending;
 
-	if (restored) {
+	if (restore_check_reply(&d->restore, reply, d->now_ms)) {
 		plan_note(d->plan, NOTE_WARNING, "dispatcher %s: " RESTORE_MESSAGE, d->name);
 		hold_off_note_leases(d);
+		d->outdated_session = new_session ? 0 : d->session_id;
+		d->tree->connected = false;
 	}
-	/* The root is written before the candidate is replaced, so that the next leader finds the hold-off. */
-	if (read_root)
+	if (!awaited || !d->restore.passed)
+		return;
+	if (reply->kind == REQ_GET && reply->rc == RC_OK)
 		hold_off_write_root(d, reply);
-	if (restored || (d->restore.passed && !d->tree->connected)) {
+	if (d->outdated_session == d->session_id) {
+		/* The candidate stays until the root is written, so that the next leader finds the hold-off. */
+		if (!d->restore.unrecorded && !restore_check_is_reading(&d->restore))
+			d->tree->abandon_reason = "it starts a new session after the restore";
+	} else if (!d->tree->connected) {
 		d->tree->connected = true;
-		election_connected(d, new_session || restored);
+		election_connected(d, new_session);
 	}
 }
 

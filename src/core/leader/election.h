@@ -6,9 +6,8 @@
 
 #include "core/leader/leader.h"
 
-/* fresh: this is a new session, or the tree has been restored; the dispatcher stands with a new candidate */
-void election_connected(struct dispatcher *d, bool fresh);
-void election_lost(struct dispatcher *d); /* the session has expired */
+void election_connected(struct dispatcher *d, bool fresh); /* fresh: this is a new session */
+void election_lost(struct dispatcher *d);                  /* the session has expired */
 void election_reply(struct dispatcher *d, const struct zk_reply *reply);
 void election_watch(struct dispatcher *d, const struct node *node);
 /*

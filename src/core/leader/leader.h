@@ -119,6 +119,7 @@ struct dispatcher {
 	int32_t timeout_ms;
 	char uuid[UUID_LEN + 1];
 	struct restore_check restore; /* tree->connected is set only once it has passed */
+	int64_t outdated_session;     /* a session that has run through a restore, and is not used again */
 	int64_t longest_lease_ms;     /* the longest lost_after of the workers when this dispatcher last led */
 	/* The election (election.c, bootstrap.c, predecessor.c): */
 	enum candidacy candidacy;
