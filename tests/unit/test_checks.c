@@ -175,7 +175,7 @@ END_TEST
 START_TEST(output_ports)
 {
 	put_string(worker, "output_error", "no answer");
-	expect("warning output worker w1", "10.0.0.7:9797: no answer -> open that port");
+	expect("warning output worker w1", "10.0.0.7:9797: no answer -> check that it is running");
 	json_object_del(worker, "output_error");
 	put_int(worker, "occupied_port", 9797);
 	expect("warning output worker w1", "default port 9797 was in use");
@@ -184,6 +184,8 @@ START_TEST(output_ports)
 	expect("warning output worker w1", "loopback address");
 	facts.own_host = "b.example.com";
 	ck_assert_str_eq(judge()->text, "");
+	put_string(worker, "output_error", "wrong key"); /* on the worker's machine, loopback is not the cause */
+	expect("warning output worker w1", "127.0.0.1:9797: wrong key");
 	json_object_del(worker, "log");
 	expect("warning output worker w1", "no output port");
 }

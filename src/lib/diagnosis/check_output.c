@@ -13,6 +13,9 @@
 #include "lib/diagnosis/finding.h"
 
 #define MOVED_ADVICE "free that port (see ss -ltnp), or set http-address in its zkq.conf; then stop and start it"
+#define UNREACHABLE_ADVICE \
+	"check that it is running and owns that port (see ss -ltnp); " \
+	"if so, open the port in the firewall, or set another address in its zkq.conf"
 
 /* Returns the host of "host:port" or "[host]:port", or "". */
 static const char *
@@ -56,14 +59,13 @@ check_output_port(const struct checker *checker, const json_t *worker)
 		    "has no output port: zkq run and zkq logs get only the end of the output",
 		    "see its log, and correct http-address in its zkq.conf", worker);
 	else if (is_loopback(host_of(checker, address)) &&
-	    (error || !is_same_host_name(get_string(worker, "host"), checker->facts->own_host)))
+	    !is_same_host_name(get_string(worker, "host"), checker->facts->own_host))
 		REPORT(checker, LEVEL_WARNING, "OutputOnLoopback", "worker {name}",
 		    "advertises the loopback address {log}: its output cannot be fetched from this machine",
 		    "in its zkq.conf: [worker] http-address = 0.0.0.0; then stop and start the worker", worker);
 	else if (error)
 		REPORT(checker, LEVEL_WARNING, "OutputUnreachable", "worker {name}",
-		    "its output cannot be fetched from {log}: {output_error}",
-		    "open that port in the firewall, or set another http-address in its zkq.conf", worker);
+		    "its output cannot be fetched from {log}: {output_error}", UNREACHABLE_ADVICE, worker);
 	else
 		return true;
 	return false;
@@ -111,8 +113,7 @@ check_store(const struct checker *checker)
 			    "set another address in its zkq.conf; see zkq-store(8)", store);
 		else if (get_string(store, "output_error"))
 			REPORT(checker, LEVEL_WARNING, "StoreUnreachable", "store {name}",
-			    "cannot be reached at {address}: {output_error}",
-			    "open that port in the firewall, or set another address; see zkq-store(8)", store);
+			    "cannot be reached at {address}: {output_error}", UNREACHABLE_ADVICE, store);
 		else
 			REPORT(checker, LEVEL_OK, "StoreOk", "store {name}", "serves {location} at {address}", NULL,
 			    store);
