@@ -95,6 +95,8 @@ class Transport(unittest.TestCase):
             cluster.client.create(path, json.dumps(record).encode(), ephemeral=True)        # as after a crash
             with take_port(cluster, record["log"], True) as stranger:
                 done = cluster.zkq("logs", task)
+                for message in done.stderr, cluster.zkq("get", task).stderr:
+                    self.assertIn(record["log"] + ": the server on this port does not have the announced TLS key", message)
             self.assertEqual((stranger.connections > 0, stranger.received), (True, b""))
             self.assertTrue(done.returncode != 0 and LINES.endswith(done.stdout), done)
 

@@ -18,14 +18,15 @@ struct file_sink {
 	int fd, error;
 };
 
-/* Sets store->why to "BEFORE worker NAME AFTER", followed by what the store has answered. */
+/* Sets store->why to "BEFORE worker NAME AFTER", followed by the causes and any advice. */
 static int
 explain(const struct fetch *fetch, int error, const char *before, const char *after)
 {
 	struct store_client *store = fetch->options->store;
-	const char *answer = fetch_describe_store(store->call, fetch);
+	const char *causes = fetch_describe_causes(store->call, fetch);
 
-	snprintf(store->why, sizeof store->why, "%sworker %s%s%s", before, fetch->worker, after, answer);
+	snprintf(store->why, sizeof store->why, "%sworker %s%s%s%s", before, fetch->worker, after, causes,
+	    error == ZKQ_EBUSY ? "; start the worker or check it with 'zkq doctor'" : "");
 	if (fetch->store_error == ZKQ_EDAMAGED && fetch->http.status != 503)
 		return ZKQ_EDAMAGED;
 	return fetch_store_has_failed(fetch) ? ZKQ_ESTOREDOWN : error;
@@ -60,8 +61,7 @@ archive_read(struct store_client *store, const struct returned_archive *archive,
 		return explain(&fetch, ZKQ_ENOENT, "", " does not have its files any more");
 	if (fetch_store_has_failed(&fetch))
 		return explain(&fetch, ZKQ_ESTOREDOWN, "", " cannot be reached");
-	return explain(&fetch, ZKQ_EBUSY, "its files are on ",
-	    ", which has stopped or cannot be reached; start it or check it with 'zkq doctor'");
+	return explain(&fetch, ZKQ_EBUSY, "its files are on ", ", which has stopped or cannot be reached");
 }
 
 static void

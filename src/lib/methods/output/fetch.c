@@ -356,9 +356,15 @@ fetch_store_has_failed(const struct fetch *fetch)
 }
 
 const char *
-fetch_describe_store(struct zkq_call *call, const struct fetch *fetch)
+fetch_describe_causes(struct zkq_call *call, const struct fetch *fetch)
 {
-	if (fetch->store_error == ZKQ_ENOENT)
-		return "; the file store has no copy";
-	return fetch_store_has_failed(fetch) ? arena_printf(&call->arena, "; %s", fetch->options->store->why) : "";
+	const struct http *http = &fetch->http;
+	const char *worker = http->state == HTTP_BROKEN && http->reason[0]
+	    ? arena_printf(&call->arena, "; worker's address %s: %s", http->endpoint.address, http->reason)
+	    : "";
+
+	if (fetch->store_error == ZKQ_OK || fetch->store_error == ZKQ_ENOSTORE)
+		return worker;
+	return arena_printf(&call->arena, "%s; %s", worker,
+	    fetch->store_error == ZKQ_ENOENT ? "the file store has no copy" : fetch->options->store->why);
 }

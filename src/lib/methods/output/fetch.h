@@ -82,5 +82,5 @@ void fetch_close(struct fetch *fetch);
 int fetch_rest(struct zkq_call *call, struct fetch *fetch, const struct fetch_facts *facts);
 /* Returns whether the store may have the output, but could not deliver it. */
 bool fetch_store_has_failed(const struct fetch *fetch);
-/* Returns "; " and why the store has not delivered the output, or "" if it was not asked, in call->arena. */
-const char *fetch_describe_store(struct zkq_call *call, const struct fetch *fetch);
+/* Returns why the worker's connection and the store have failed, each after "; ", or "", in call->arena. */
+const char *fetch_describe_causes(struct zkq_call *call, const struct fetch *fetch);

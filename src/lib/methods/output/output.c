@@ -700,12 +700,12 @@ explain_source(const struct output *output, enum source source, json_t *reply)
 }
 
 static void
-explain_store(const struct output *output, json_t *problem)
+explain_causes(const struct output *output, json_t *problem)
 {
 	if (!problem)
 		return;
 	put_format(problem, "message", "%s%s", get_string(problem, "message"),
-	    fetch_describe_store(output->call, &output->fetch));
+	    fetch_describe_causes(output->call, &output->fetch));
 	if (!fetch_is_complete(&output->fetch) &&
 	    (output->fetch.store_error == ZKQ_ESTOREDOWN || is_worker_busy(output)))
 		put_bool(problem, "retry_safe", true);
@@ -936,7 +936,7 @@ deliver_output(struct zkq_call *call, const json_t *request, bool unencoded)
 		put_string(call->reply, "source", source_words[source]);
 		if (!is_file)
 			explain_source(&output, source, call->reply);
-		explain_store(&output, json_object_get(call->reply, "incomplete"));
+		explain_causes(&output, json_object_get(call->reply, "incomplete"));
 		name_output_files(&output);
 		if (output.task)
 			put_value(call->reply, "task", json_incref(output.task));
