@@ -108,8 +108,6 @@ class Logs(unittest.TestCase):
                 self.assertEqual(code, 0 if name.startswith("logs") else 7, "%s: %s%s" % (name, out, err))
                 plain = re.sub(r"(?m)^[0-9T:.-]{23}Z ", "", out)
                 self.assertEqual("timestamps" in name, plain != out)
-                if name.startswith("submit"):
-                    plain = plain.partition("\n")[2]    # the id
                 self.assertEqual(plain, ("attempt 1\n" if name.startswith("logs") else "") + "attempt 2\nend\n", name)
                 self.assertRegex(err, "started again, attempt 2", name)
                 self.assertRegex(err, "(?m)again$", name)
