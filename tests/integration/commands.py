@@ -174,16 +174,15 @@ class Commands(unittest.TestCase):
             for words in (["--retry-on=137", "sh", "-c", "kill -9 $$"], ["--retry-on=SIGKILL", "sh", "-c", "sh -c 'kill -9 $$'; exit $?"]):
                 done = dev.run("submit", "-w", "-r1", "--retry-delay=0", *words, code=137)
                 self.assertIn("retries used up", done.stderr)
-            # As on this host: who prints on into a closed pipe ends, who does not goes on.
+            # Like a local command, the task of zkq run ends if it writes to a closed pipe.
             readers = []
-            for command in ("run", "submit -f"):
-                for last, goes_on in (("while echo more; do sleep 0.1; done", False), ("sleep 1", True)):
-                    proof = "%s/%s-%s" % (dev.folder, command.replace(" ", ""), goes_on)
-                    script = "echo first; until [ -e $0.closed ]; do sleep 0.05; done; %s; echo done > $0" % last
-                    consumer = "{ grep -q -m1 first; exec <&-; touch %s.closed; }" % proof
-                    readers.append((proof, goes_on, subprocess.Popen(
-                        "zkq %s -- sh -c '%s' %s | %s" % (command, script, proof, consumer),
-                        shell=True, env=dev.environment, stderr=subprocess.PIPE, text=True)))
+            for last, goes_on in (("while echo more; do sleep 0.1; done", False), ("sleep 1", True)):
+                proof = "%s/run-%s" % (dev.folder, goes_on)
+                script = "echo first; until [ -e $0.closed ]; do sleep 0.05; done; %s; echo done > $0" % last
+                consumer = "{ grep -q -m1 first; exec <&-; touch %s.closed; }" % proof
+                readers.append((proof, goes_on, subprocess.Popen(
+                    "zkq run -- sh -c '%s' %s | %s" % (script, proof, consumer),
+                    shell=True, env=dev.environment, stderr=subprocess.PIPE, text=True)))
             for proof, goes_on, reader in readers:
                 said = reader.communicate(timeout=60)[1]
                 self.assertEqual((os.path.exists(proof), "standard output was closed; cancelling" in said), (goes_on, not goes_on), said)

@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 """--follow of submit, retry and cron run does what zkq run does."""
+import itertools
 import os
 import signal
 import subprocess
@@ -20,6 +21,7 @@ class Following(unittest.TestCase):
     def test_same_as_run(self):
         with Cluster() as cluster:
             cluster.dispatcher("d1")
+            cluster.store(wait=True)
             cluster.worker("w1")
             cluster.ready(1)
             broken = cluster.folder + "/broken"
@@ -43,7 +45,55 @@ class Following(unittest.TestCase):
                 for words in ["submit", "-f", *options], ["retry", "-f", failed], ["cron", "run", "-f", kind]:
                     self.assertEqual(observe(kind, *words), wanted, words)
             self.check_several_retries(cluster, broken)
+            self.check_earlier_members(cluster, broken)
+            self.check_collisions(cluster, broken)
+            self.check_edited_files(cluster, broken)
             self.check_interrupt(cluster)
+
+    @staticmethod
+    def submit_failing(client, broken, *options):
+        open(broken, "w", encoding="ascii").close()
+        failed = client.zkq("submit", *options).stdout.strip()
+        client.cluster.zkq("wait", failed)
+        os.remove(broken)
+        return failed
+
+    def check_earlier_members(self, cluster, broken):
+        client = Client(cluster, "earlier")
+        shell = "--shell=[ {} = 1 ] || " + GUARD % broken + "echo {} | tee o{}"
+        done = client.zkq("retry", "-f", self.submit_failing(client, broken, "--array=1-2", "--return=o{}", shell))
+        self.assertEqual((done.stdout, os.listdir(client.directory)), ("2\n", ["o2"]))
+        self.assertIn("had already succeeded were not downloaded", done.stderr)
+
+    def check_collisions(self, cluster, broken):
+        client = Client(cluster, "collisions")
+        task = ["--return=*", "--shell=" + GUARD % broken + "echo $$ > 'why?'"]
+        for group in [task, task], [task, ["--array=1"] + task]:
+            failed = [self.submit_failing(client, broken, *options) for options in group]
+            self.assertIn("only the last one is kept", client.zkq("retry", "-f", *failed, code=125).stderr)
+        # A task may return a new version of a file that it has received.
+        first = cluster.zkq("submit", "--hold", *task).stdout.strip()
+        second = cluster.zkq("submit", "--receive=" + first, *task).stdout.strip()
+        cluster.zkq("cancel", first)
+        cluster.result(second)
+        client.zkq("retry", "-f", first)
+        # Names that differ only in bytes that are not UTF-8 do not collide.
+        client.zkq("run", "--array=1-2", "--return=*", r"--shell=touch $(printf '\37{}')")
+
+    def check_edited_files(self, cluster, broken):
+        """A sent file that returns unchanged does not replace the local one, whether it was inline or in the store."""
+        for index, (kind, size) in enumerate([([], 10), (["--array=1"], 10), ([], 100000), (["--array=1"], 100000)]):
+            name = "edited%d" % index
+            client = Client(cluster, name)
+            client.write("sent", os.urandom(size))
+            options = kind + ["--send=sent", "--return=*", "--shell=" + GUARD % broken + "echo new > new"]
+            failed = self.submit_failing(client, broken, *options)
+            client.zkq("cron", "set", name, "--at=@yearly", *options)
+            client.write("sent", "edited")
+            for words in ["retry", "--as-submitted", "-f", failed], ["cron", "run", "-f", name]:
+                client.write("new", "old")
+                self.assertNotIn("not downloaded", client.zkq(*words).stderr)
+                self.assertEqual((client.read("sent"), client.read("new")), ("edited", "new\n"), words)
 
     def check_several_retries(self, cluster, broken):
         shell = "--shell=" + GUARD % broken + "echo x"
@@ -55,17 +105,22 @@ class Following(unittest.TestCase):
         self.assertEqual((done.returncode, sorted(done.stdout.splitlines())), (0, ["w1\tx"] + ["x"] * 4), done.stderr)
 
     def check_interrupt(self, cluster):
-        shell = "--shell=echo started; exec sleep 600"
+        shell = "--shell=while echo started; do sleep 0.05; done"
         cluster.zkq("cron", "set", "endless", "--at=@yearly", shell)
         task = None
-        for words in ["submit", shell], ["retry"], ["cron", "run", "endless"]:
+        commands = ["submit", shell], ["retry"], ["cron", "run", "endless"]
+        for words, number in itertools.product(commands, (signal.SIGINT, signal.SIGPIPE)):
             command = cluster.program("zkq") + words + ["-f"] + [task] * (words == ["retry"])
             with subprocess.Popen(command, env=cluster.environment, text=True, stdin=subprocess.DEVNULL,
                                   stdout=subprocess.PIPE, stderr=subprocess.PIPE) as process:
                 self.assertEqual(process.stdout.readline(), "started\n")
-                process.send_signal(signal.SIGINT)
-                messages = process.communicate(timeout=60)[1]
-            self.assertEqual((process.returncode, "the task continues" in messages), (130, True), messages)
+                if number == signal.SIGPIPE:
+                    process.stdout.close()
+                else:
+                    process.send_signal(number)
+                process.wait(timeout=60)
+                messages = process.stderr.read()
+            self.assertEqual((process.returncode, "the task continues" in messages), (128 + number, True), messages)
             task = messages.split()[2]
             self.assertEqual(cluster.zkq("status", "--no-header", "--output=state", task).stdout, "RUNNING\n")
             cluster.zkq("cancel", task)

@@ -110,9 +110,10 @@ cmd_cron_run(int argc, char **argv)
 	cli_accepted();
 	if (!wait_for && !follow)
 		return EXIT_OK;
-	const struct follow_options watch = { .output = follow };
-	return is_job ? follow_job(id, json_object_get(json_object_get(schedule, "schedule"), "job"), &watch)
-		      : follow_task(id, NULL, &watch);
+	const struct follow_options watch = { .output = follow,
+		.stored = json_object_get(schedule, "schedule"),
+		.queue = get_string(schedule, "queue") };
+	return is_job ? follow_job(id, json_object_get(watch.stored, "job"), &watch) : follow_task(id, NULL, &watch);
 }
 
 const struct command command_cron_run = {

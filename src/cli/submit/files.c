@@ -484,6 +484,13 @@ fail_protected(const char *id, const char *name, const struct receive_options *o
 	return code;
 }
 
+/* Names that are not UTF-8 must remain distinct. */
+static void
+on_returned_file(void *names, const char *name)
+{
+	add_value(names, json_string_nocheck(name));
+}
+
 static int
 unpack(const char *id, FILE *archive, const struct receive_options *options, struct tarball_target target)
 {
@@ -536,7 +543,7 @@ files_receive(const json_t *ended, const struct receive_options *options, json_t
 	if (code == 0)
 		code = unpack(id, archive, options,
 		    (struct tarball_target){
-			.directory_fd = fd, .existing = existing, .on_file = on_file, .context = names });
+			.directory_fd = fd, .existing = existing, .on_file = on_returned_file, .context = names });
 	if (archive)
 		fclose(archive);
 	close(fd);

@@ -72,7 +72,7 @@ int files_open_directory(const char *directory, const char *subdirectory, int *f
 /* Writes the stream "files" or "result" of a task to file. After an error, the contents must be discarded. */
 int files_download(const char *id, const char *stream, FILE *file);
 /*
- * Fetches the files that an ended task has returned, and appends their names to the array names. Returns FILES_KEPT
- * after a message if the task has not succeeded and would have replaced a file.
+ * Fetches the files that an ended task has returned, and appends their names, which need not be UTF-8, to the array
+ * names. Returns FILES_KEPT after a message if the task has not succeeded and would have replaced a file.
  */
 int files_receive(const json_t *ended, const struct receive_options *options, json_t *names);

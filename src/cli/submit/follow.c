@@ -49,6 +49,9 @@ static struct {
 	json_t *reasons;                   /* the set of the situations that were explained; see needs_explanation() */
 	json_t *notices;                   /* the set of the notices that were printed */
 	int64_t reason_delay_ms;           /* until the next query */
+	json_t *writers;                   /* by the name of a returned file: the task that wrote it last */
+	bool collided;                     /* two tasks have returned the same file */
+	bool has_checksums;                /* the files that were sent with options.stored have been read */
 } state;
 
 /* ---- signals ---- */
@@ -336,7 +339,7 @@ follow_begin(const char *id, const char *noun, const struct follow_options *opti
 	snprintf(state.id, sizeof state.id, "%s", id);
 	state.noun = noun;
 	state.options = *options;
-	state.mixed = false;
+	state.mixed = state.has_checksums = false;
 	state.cancel_s = cancel_s < INT_MAX ? (unsigned)cancel_s : INT_MAX;
 	output_stream_begin(false);
 	output_stream_keep(); /* the output of a task that was followed before */
@@ -352,6 +355,10 @@ follow_check_reader(void)
 {
 	if (!output_broken() || state.interrupted)
 		return;
+	if (!state.options.owner) {
+		cli_message("%s: cannot write to standard output; the %s continues", state.id, state.noun);
+		_exit(output_close("zkq", EXIT_SIGNAL + SIGPIPE, EXIT_ZKQ_ERROR));
+	}
 	state.interrupted = SIGPIPE;
 	cli_message("%s: standard output was closed; cancelling the %s", state.id, state.noun);
 	request_cancel("the reader of its output has exited");
@@ -397,6 +404,105 @@ follow_end(int error, json_t *reply)
 	else
 		cli_message("the %s continues; to wait for it: zkq wait %s", state.noun, id);
 	return EXIT_ZKQ_ERROR;
+}
+
+/* ---- returned files ---- */
+
+/* done is the set of the archives that have been read, because stages often send the same ones. */
+static bool
+read_checksums(const json_t *task, json_t *done)
+{
+	json_auto_t *files = copy_members(json_object(), task, "files_base64 inputs");
+	char *key = xcheck(json_dumps(files, 0));
+	const bool is_new = files_are_sent(task) && !get_bool(done, key);
+
+	put_bool(done, key, true);
+	free(key);
+	return !is_new || files_read_digest(state.options.queue, task, files) == 0;
+}
+
+/* Without the checksums of the sent files, one that returns unchanged would replace the user's newer version. */
+static bool
+read_stored_checksums(void)
+{
+	const json_t *stored = state.options.stored, *job = json_object_get(stored, "job");
+	json_auto_t *done = json_object();
+
+	json_decref(files_take_checksums());
+	bool ok = read_checksums(job ? json_object_get(job, "shared") : json_object_get(stored, "task"), done);
+
+	EACH_ITEM (stage, json_object_get(job, "stages"))
+		ok = ok && read_checksums(json_object_get(stage, "task"), done);
+	if (!ok)
+		cli_message("cannot check which returned files have changed; 'zkq get --directory=DIR %s' fetches them",
+		    state.id);
+	return ok;
+}
+
+/* Returns whether a task started with the files of another, so that its own versions of them are the newer ones. */
+static bool
+receives_from(const json_t *writer, const json_t *earlier)
+{
+	const json_t *task = json_object_get(writer, "task"), *source = json_object_get(earlier, "task");
+
+	if (!has_string(earlier, "id", state.id))
+		return contains_string(json_object_get(task, "receive"), get_string_or(earlier, "old_id", ""));
+	EACH_ITEM (stage, json_object_get(task, "receive_stages")) {
+		const bool each = json_object_get(stage, "offset") != NULL;
+
+		if (has_string(stage, "label", get_string_or(source, "label", "")) &&
+		    (!each || get_count(task, "index") == get_count(source, "index")))
+			return true;
+	}
+	return false;
+}
+
+static void
+record_writer(const json_t *task, const json_t *names)
+{
+	/* The dry run of a retry has the old ids, also in "receive". */
+	json_auto_t *writer =
+	    json_pack("{ss ss* sO*}", "id", state.id, "old_id", get_string(state.options.stored, "id"), "task", task);
+
+	if (!state.writers)
+		state.writers = json_object();
+	EACH_ITEM (name, names) {
+		const char *path = json_string_value(name);
+		const json_t *earlier = json_object_get(state.writers, path);
+
+		if (earlier && !receives_from(writer, earlier) && !state.collided) {
+			const char *noun = has_string(earlier, "id", state.id) ? "member" : "task";
+
+			cli_message(
+			    "several %ss have returned %s, and only the last one is kept; use a different name in "
+			    "each %s, or fetch the files with 'zkq get %s'",
+			    noun, path, noun, get_string(earlier, "id"));
+			state.collided = true;
+		}
+		json_object_set_nocheck(state.writers, path, writer);
+	}
+}
+
+bool
+follow_receive(const json_t *ended, const json_t *task, json_t *names)
+{
+	const bool stored = state.options.stored != NULL;
+	const struct receive_options options = { .directory = ".",
+		.task = task && !stored ? task : json_object_get(ended, "return_spec"),
+		.overwrite = true };
+
+	if (stored && !state.has_checksums && !(state.has_checksums = read_stored_checksums()))
+		return false;
+	const int failure = files_receive(ended, &options, names);
+
+	record_writer(task, names);
+	return !failure || failure == FILES_KEPT;
+}
+
+int
+follow_check_collisions(int code)
+{
+	return state.collided && code == EXIT_OK ? EXIT_ZKQ_ERROR : code;
 }
 
 /* ---- one task ---- */
@@ -496,16 +602,6 @@ report_result(const json_t *task)
 	return task_exit_code(task);
 }
 
-int
-follow_receive(const json_t *ended, const json_t *task, json_t *names)
-{
-	const struct receive_options options = {
-		.directory = ".", .task = task ? task : json_object_get(ended, "return_spec"), .overwrite = true
-	};
-
-	return files_receive(ended, &options, names);
-}
-
 /* Returns code, or EXIT_ZKQ_ERROR if the files cannot be fetched. */
 static int
 receive_files(const json_t *task, json_t *ended, int code)
@@ -516,14 +612,14 @@ receive_files(const json_t *task, json_t *ended, int code)
 	signal(SIGINT, SIG_DFL);
 	signal(SIGTERM, SIG_DFL);
 	json_incref(ended); /* it is part of a reply, which the next call releases */
-	const int failure = follow_receive(ended, task, names);
+	const bool ok = follow_receive(ended, task, names);
 	json_decref(ended);
 	const size_t count = settings.quiet ? 0 : json_array_size(names);
 	for (size_t i = 0; i < count && i < NAMES_SHOWN; i++)
 		cli_message("received %s", json_string_value(json_array_get(names, i)));
 	if (count > NAMES_SHOWN)
 		cli_message("received %zu files in total", count);
-	return failure && failure != FILES_KEPT ? EXIT_ZKQ_ERROR : code;
+	return ok ? follow_check_collisions(code) : EXIT_ZKQ_ERROR;
 }
 
 static int
@@ -545,6 +641,7 @@ follow_task(const char *id, const json_t *task, const struct follow_options *opt
 	json_t *reply;
 
 	follow_begin(id, "task", options, task);
+	task = task ? task : json_object_get(options->stored, "task");
 	state.service = get_string(task, "restart") != NULL;
 	const int error = call_method(output, &reply);
 	const int failure = follow_end(error, reply);

@@ -8,9 +8,12 @@
 
 struct follow_options {
 	bool output;     /* show the output, and download the returned files, as in zkq run and with --follow */
-	bool owner;      /* SIGINT and SIGTERM cancel the task; otherwise they end only this process */
+	bool owner;      /* SIGINT, SIGTERM and a broken pipe cancel the task; otherwise they end only this process */
 	bool tag;        /* start each line of a job's output with the member's item */
 	bool keep_order; /* show the members of a job in the order of their numbers */
+	/* If this process has not made the definition: an object with it as "task" or "job", and its queue. */
+	const json_t *stored;
+	const char *queue;
 };
 
 /* The option --follow of the commands that create tasks. FLAG is a bool. */
@@ -26,8 +29,7 @@ void follow_print_id(const char *id, bool output);
  * Waits for the task, and returns its exit code, 124 after --timeout, or 125 if zkq fails or the output is incomplete.
  * task is the definition that this process has submitted, or NULL.
  *
- * The task is cancelled if its output loses its reader. If a cancel takes longer than the task's kill grace plus the
- * timeout for replies, the process exits.
+ * If a cancel takes longer than the task's kill grace plus the timeout for replies, the process exits.
  */
 int follow_task(const char *id, const json_t *task, const struct follow_options *options);
 /* Returns whether following has failed, timed out or been interrupted. No further task can be followed then. */
@@ -54,9 +56,14 @@ void follow_defer_signals(void);
 
 /* Installs the signal handlers. noun is "task" or "job", and must stay valid. */
 void follow_begin(const char *id, const char *noun, const struct follow_options *options, const json_t *task);
-/* Calls files_receive() for the current directory. task is as for follow_task(). */
-int follow_receive(const json_t *ended, const json_t *task, json_t *names);
-/* Cancels the task or job if standard output has lost its reader. */
+/*
+ * Calls files_receive() for the current directory, and returns false if that fails. task is the submitted definition;
+ * for a stored one, it may be NULL, and needs only the fields that order stages.
+ */
+bool follow_receive(const json_t *ended, const json_t *task, json_t *names);
+/* Returns code, or EXIT_ZKQ_ERROR instead of 0 if a returned file has replaced that of another task. */
+int follow_check_collisions(int code);
+/* If standard output has lost its reader, cancels the task or job as its owner, and otherwise exits. */
 void follow_check_reader(void);
 /* Returns the signal that caused the task or job to be cancelled, or 0. */
 int follow_interrupted(void);

@@ -16,7 +16,6 @@
 #include "base/words.h"
 #include "cli/common/number.h"
 #include "cli/common/output_stream.h"
-#include "cli/submit/files.h"
 #include "cli/submit/job_progress.h"
 #include "core/util/alloc.h"
 
@@ -30,12 +29,11 @@ static struct {
 	json_t *ended;        /* the results of members that were not shown yet, by number, in the order of arrival */
 	json_t *job;          /* the last item of the wait for the job; NULL until then */
 	json_t *failure;      /* the reply of a wait that has failed */
-	json_t *received;     /* by the name of a returned file: the element of members that wrote it last */
+	json_t *received;     /* the set of the names of the returned files */
 	int error, waits;     /* the error code that goes with 'failure'; the number of waits still running */
 	int incomplete;       /* members whose output or files could not be fetched */
 	const json_t *stages; /* of a stored definition; NULL = this process has submitted the job */
 	bool has_bar;         /* a progress bar is shown */
-	bool collided;        /* two members have returned the same file */
 } state;
 
 /* The member whose output is being shown. */
@@ -116,7 +114,7 @@ add_stored_member(const json_t *member)
 
 		if (!has_number(get_string_or(stage, "numbers", ""), get_count(member, "member")))
 			continue;
-		copy_members(known, task, "label receive_stages");
+		copy_members(known, task, "label receive receive_stages");
 		put_int(known, "index", get_count(member, "member") - get_int(stage, "offset", 0));
 		if (get_string(task, "on")) /* as with --all-workers */
 			put_string(known, "tag", get_string(member, "worker"));
@@ -211,42 +209,15 @@ show_output(const json_t *member, const char *tag)
 	output_stream_end();
 }
 
-/* Returns whether a member started with the files of another, so that its own versions of them are the newer ones. */
-static bool
-receives_from(const json_t *known, const json_t *source)
-{
-	EACH_ITEM (stage, json_object_get(known, "receive_stages")) {
-		const bool each = json_object_get(stage, "offset") != NULL;
-
-		if (has_string(stage, "label", get_string_or(source, "label", "")) &&
-		    (!each || get_count(known, "index") == get_count(source, "index")))
-			return true;
-	}
-	return false;
-}
-
 static void
-receive_files(const json_t *member, json_t *known)
+receive_files(const json_t *member, const json_t *known)
 {
 	json_auto_t *names = json_array();
 
 	job_progress_erase();
-	const int failure = follow_receive(member, state.stages ? NULL : known, names);
-	state.incomplete += failure && failure != FILES_KEPT;
-	EACH_ITEM (name, names) {
-		const char *path = json_string_value(name);
-		const json_t *earlier = json_object_get(state.received, path);
-
-		/* Invalid UTF-8 appears as question marks, so such names cannot be compared. */
-		if (earlier && !receives_from(known, earlier) && !strchr(path, '?') && !state.collided) {
-			cli_message(
-			    "several members have returned %s, and only the last one is kept; use a different name "
-			    "in each member, or fetch the files with 'zkq get %s'",
-			    path, state.id);
-			state.collided = true;
-		}
-		put_value(state.received, path, json_incref(known));
-	}
+	state.incomplete += !follow_receive(member, known, names);
+	EACH_ITEM (name, names)
+		json_object_set_nocheck(state.received, json_string_value(name), json_true());
 }
 
 /* Shows one member, and returns false if none is ready. */
@@ -351,7 +322,7 @@ report_job(void)
 		return cli_fail(EXIT_ZKQ_ERROR, "OutputIncomplete", state.id, false,
 		    "%s: the job ended with exit status %d, but the output or files of %d members are incomplete",
 		    state.id, code, state.incomplete);
-	return state.collided && code == EXIT_OK ? EXIT_ZKQ_ERROR : code;
+	return follow_check_collisions(code);
 }
 
 int

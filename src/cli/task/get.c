@@ -104,8 +104,9 @@ fetch_files(const json_t *task)
 	const int code = files_receive(task, &own, names);
 
 	EACH_ITEM (name, names) {
-		json_auto_t *item = json_pack("{so}", "file", json_sprintf("%s%s", prefix, json_string_value(name)));
+		json_auto_t *item = json_object();
 
+		put_format(item, "file", "%s%s", prefix, json_string_value(name));
 		if (settings.json) {
 			cli_print_item("task.output", item);
 		} else if (!settings.quiet) {

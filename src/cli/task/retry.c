@@ -88,7 +88,7 @@ static struct {
 	json_t *new_stages; /* the tasks of --file, or NULL */
 	int items, dependents, before, refused, superseded;
 	json_t *created; /* pairs of an old and a new id */
-	json_t *jobs;    /* for --follow: the definitions of the new jobs, by the old id */
+	json_t *preview; /* for --follow: the items of a dry run, by the old id */
 } state;
 
 /* ---- corrections ---- */
@@ -239,7 +239,7 @@ add_corrections(json_t *request)
 	return code || as_submitted ? code : stale_check(request, items);
 }
 
-/* Following a job requires its stages, which only a dry run of the complete request returns. */
+/* Following requires the new definitions, which only a dry run of the complete request returns. */
 static int
 complete_request(json_t *request)
 {
@@ -253,7 +253,7 @@ complete_request(json_t *request)
 	if (cli_try("task.retry", preview, NULL, NULL, &reply) != ZKQ_OK)
 		return cli_report(reply);
 	EACH_ITEM (item, json_object_get(reply, "items"))
-		json_object_set(state.jobs, get_string(item, "id"), json_object_get(item, "job"));
+		json_object_set(state.preview, get_string(item, "id"), item);
 	return EXIT_OK;
 }
 
@@ -393,20 +393,42 @@ print_summary(void)
 		cli_message("%d not retried", state.refused);
 }
 
+/* Returns whether the retry of a job leaves out members that return files. job may be NULL. */
+static bool
+keeps_returned_files(const json_t *job)
+{
+	json_auto_t *repeated = json_object();
+
+	EACH_ITEM (stage, json_object_get(job, "stages"))
+		put_bool(repeated, get_string_or(stage, "numbers", ""), true);
+	EACH_ITEM (stage, json_object_get(job, "definition"))
+		if (returns_files(stage) && !get_bool(repeated, get_string_or(stage, "numbers", "")))
+			return true;
+	return false;
+}
+
 /* Follows the new tasks one after the other, so that their output does not mix. Returns the exit code of zkq wait. */
 static int
 follow_new_tasks(void)
 {
-	const struct follow_options watch = { .output = true };
 	int result = EXIT_OK;
 
 	EACH_ITEM (created, state.created) {
 		const char *id = json_string_value(json_array_get(created, 1));
-		const json_t *job = json_object_get(state.jobs, json_string_value(json_array_get(created, 0)));
+		const json_t *item = json_object_get(state.preview, json_string_value(json_array_get(created, 0)));
+		const json_t *job = json_object_get(item, "job");
+		const struct follow_options watch = {
+			.output = true, .stored = item, .queue = get_string(item, "queue")
+		};
 		const int code = job ? follow_job(id, job, &watch) : follow_task(id, NULL, &watch);
 
 		if (follow_has_stopped())
 			return code;
+		/* Those members may have returned the old versions of files that the user has corrected since. */
+		if (keeps_returned_files(job))
+			cli_message("the files of members that had already succeeded were not downloaded; "
+				    "'zkq get --directory=DIR %s' fetches all files",
+			    id);
 		if (code == EXIT_ZKQ_ERROR)
 			result = code;
 		else if (code != EXIT_OK && result != EXIT_ZKQ_ERROR)
@@ -471,7 +493,7 @@ cmd_retry(int argc, char **argv)
 	put_bool(request, "unsigned", allow_unsigned);
 	state.by_options = argc == 0;
 	state.created = json_array();
-	state.jobs = json_object();
+	state.preview = json_object();
 	code = request_run(&command, argv, request);
 	keep_new_ids();
 	if (!settings.json && !settings.quiet && state.items > (state.by_options ? 0 : 1))
@@ -483,7 +505,7 @@ cmd_retry(int argc, char **argv)
 		    wait_for && json_array_size(state.created) ? wait_for_new_tasks(code) : cli_error_exit_code(code);
 	json_decref(state.new_stages);
 	json_decref(state.created);
-	json_decref(state.jobs);
+	json_decref(state.preview);
 	return code;
 }
 
