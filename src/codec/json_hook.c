@@ -14,10 +14,7 @@
 #define BRIEF_VALUE_MAX 256 /* bytes of a field of a short event; longer ones are left out */
 #define HOOK_CLASS_START "{\"v\":1,\"mode\":\"exclusive\",\"on_lost\":\"requeue\",\"crash_limit\":5,\"hook\":true"
 
-/*
- * The first equals class_text_of() for a hook task. No task gives the second, so only the leader's notifications have
- * it.
- */
+/* class_text_of() gives neither, so no field of a submitted task can select these classes. */
 static const char *const class_texts[HOOK_CLASSES] = {
 	[HOOK_CLASS_COMMAND] = HOOK_CLASS_START "}",
 	[HOOK_CLASS_NOTIFICATION] = HOOK_CLASS_START ",\"notification\":true}",

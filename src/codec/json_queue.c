@@ -122,8 +122,7 @@ class_text_of(struct arena *arena, const struct task_spec *spec)
 	size_t len;
 
 	list_features(spec, record.class.placing.features);
-	record.class.placing.hook = spec->hook_of != NULL;
-	if (spec->mode == MODE_EXCLUSIVE && spec->on_lost == ON_LOST_REQUEUE && !spec->hook_of && !spec->restart &&
+	if (spec->mode == MODE_EXCLUSIVE && spec->on_lost == ON_LOST_REQUEUE && !spec->restart &&
 	    placing_is_plain(&record.class.placing))
 		return class_default_text;
 	text_open(&text, arena, 1);

@@ -56,6 +56,7 @@ libcore_a_SOURCES = \
 	%D%/model/key_role.c %D%/model/key_role.h \
 	%D%/model/lease.c %D%/model/lease.h \
 	%D%/model/node.c %D%/model/node.h \
+	%D%/model/notification.h \
 	%D%/model/numbers.c %D%/model/numbers.h \
 	%D%/model/plan.c %D%/model/plan.h \
 	%D%/model/problem.c %D%/model/problem.h %D%/model/problem_type.c \

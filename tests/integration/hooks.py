@@ -9,6 +9,16 @@ import stories
 from stories import QUEUE, Cluster, Ledger
 
 
+def hash_class(text):
+    """Returns the name of a class, like text_hash() in src/codec/hash.c."""
+    value = 0xcbf29ce484222325
+    for byte in text:
+        value = (value ^ byte) * 0x100000001b3 % 2**64
+    for shift, factor in (30, 0xbf58476d1ce4e5b9), (27, 0x94d049bb133111eb), (31, 1):
+        value = (value ^ value >> shift) * factor % 2**64
+    return "%016x" % value
+
+
 def record_event(ledger):
     """A hook command that appends its variables and its standard input to the ledger, as one line."""
     return 'echo "$ZKQ_HOOK_ID $ZKQ_HOOK_NAME $ZKQ_HOOK_STATE $ZKQ_ID $(cat | base64 -w0)" >> ' + ledger.path
@@ -85,6 +95,38 @@ class Hooks(unittest.TestCase):
                                           sequence=True)
                     shown = cluster.zkq("wait", "--json", "--timeout=50s", "default.%s.%s" % (segment, token)).stdout
                     self.assertIn("reserved for the notifications", shown, change)
+
+    def test_forged_classes_do_not_pass_the_limit(self):
+        """The creator of a class can show the leader a record that the workers do not see."""
+        with Cluster() as cluster:
+            first = cluster.dispatcher("d1")
+            cluster.ready(0)
+            first.terminate()
+            self.assertEqual(cluster.zkq("queue", "set", "default", "--max-running=1").returncode, 0)
+            blocker, = cluster.submit("--priority=9", "sleep", "600")
+            segment = blocker.split(".")[1]
+
+            def forge(token, limit):
+                text = b'{"v":1,"mode":"exclusive","on_lost":"requeue","crash_limit":%d,%s"notification":true}' % (
+                    limit, b'"hook":true,' if limit == 5 else b"")
+                cluster.client.create("%s/classes/%s" % (QUEUE, hash_class(text)), text)
+                cluster.client.create("%s/tasks/%s/5.%s.-.%s-" % (QUEUE, segment, hash_class(text), token), b'{"argv":["true"]}',
+                                      sequence=True)
+                return "default.%s.%s" % (segment, token)
+
+            variant, real = forge("a" * 12, 6), forge("b" * 12, 5)
+            submitted, = cluster.submit("--stream=-", text='{"argv":["true"],"hook_of":"x"}\n')
+            cluster.client.create(QUEUE + "/inbox/t", b'{"argv":["true"],"hook_of":"x"}', sequence=True)
+            cluster.dispatcher("d2")  # a new leader reads the classes before it moves a task
+            cluster.wait(lambda: not cluster.size(QUEUE + "/inbox"), 60, "the task is moved")
+            for name in cluster.children(QUEUE + "/classes"):
+                if cluster.record(QUEUE + "/classes/" + name).get("notification"):
+                    cluster.client.set(QUEUE + "/classes/" + name, b"")
+            cluster.worker("w1", 8)
+            self.assertIn("reserved for the notifications", cluster.zkq("wait", "--json", "--timeout=50s", real).stdout)
+            shown = json.loads(cluster.zkq("show", "--json", variant, submitted).stdout)["items"]
+            self.assertEqual([item["state"] for item in shown], ["waiting"] * 2)
+            self.assertEqual(len(cluster.live()), 4)
 
     def test_notification_tasks(self):
         """No worker serves the queue, so its tasks expire and the hook tasks stay for inspection."""

@@ -13,6 +13,7 @@
 #include "codec/path.h"
 #include "codec/signature.h"
 #include "codec/time.h"
+#include "core/model/notification.h"
 #include "core/model/retry.h"
 #include "core/util/json_scan.h"
 #include "core/util/rng.h"
@@ -1572,8 +1573,8 @@ START_TEST(hook_records)
 	text = record_encode(&memory, &(struct record){ .kind = REC_TASK, .task.hook_task = &contents }, &len);
 	record_decode(&memory, REC_TASK, text, len, &task, &why);
 	ck_assert_ptr_null(task.task.invalid);
-	ck_assert_str_eq(task.task.class_text, stored.hook.classes[HOOK_CLASS_COMMAND].text);
-	ck_assert_uint_eq(task.task.class_hash, stored.hook.classes[HOOK_CLASS_COMMAND].hash);
+	ck_assert_uint_eq(task.task.class_hash, class_default_hash()); /* hook_of gives a submitter no exemption */
+	ck_assert_uint_eq(stored.hook.classes[HOOK_CLASS_NOTIFICATION].hash, NOTIFICATION_CLASS_HASH);
 	ck_assert_int_eq(task.task.policy->retries, NOTIFY_RETRIES);
 	ck_assert(!record_decode(&memory, REC_HOOK, "{\"events\":[1]}", 14, &stored, &why));
 	arena_free(&memory);

@@ -8,6 +8,7 @@
 #include <stdlib.h>
 #include <utlist.h>
 
+#include "core/model/notification.h"
 #include "core/tree/claim.h"
 #include "core/tree/queue.h"
 #include "core/tree/read.h"
@@ -31,10 +32,11 @@ count_claims(struct tree *tree, struct class *class, void (*count)(struct round_
 }
 
 static bool
-apply_placing(struct tree *tree, struct class *class, const struct placing *placing)
+apply_placing(struct tree *tree, struct class *class, struct placing placing)
 {
+	placing.notification = class->hash == NOTIFICATION_CLASS_HASH;
 	count_claims(tree, class, round_remove_claim);
-	bool known = round_class_set_placing(&class->round, placing);
+	bool known = round_class_set_placing(&class->round, &placing);
 	count_claims(tree, class, round_add_claim);
 	return known;
 }
@@ -57,7 +59,7 @@ on_class_read(struct tree *tree, struct read *read, const struct zk_reply *reply
 	tree->place_due = true;
 	class->exists = reply->rc != RC_NONODE;
 	class->round.unread = false;
-	if (reply->rc == RC_OK && !reply->bad && record->hash_matches && apply_placing(tree, class, &record->placing)) {
+	if (reply->rc == RC_OK && !reply->bad && record->hash_matches && apply_placing(tree, class, record->placing)) {
 		class->phase = CLASS_KNOWN;
 		class->mode = record->mode;
 		class->on_lost = record->on_lost;

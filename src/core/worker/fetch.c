@@ -9,6 +9,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "core/model/notification.h"
 #include "core/util/alloc.h"
 
 #define READS_MAX 256 /* maximum number of reads in flight */
@@ -148,7 +149,8 @@ class_reply(struct worker *worker, const struct zk_reply *reply)
 	class->mode = class->missing ? MODE_EXCLUSIVE : reply->record.class.mode;
 	class->on_lost = class->missing ? ON_LOST_REQUEUE : reply->record.class.on_lost;
 	class->need = class->missing ? (struct need){ 0 } : reply->record.class.placing.need;
-	class->notification = !class->missing && reply->record.class.placing.notification;
+	class->notification =
+	    class->hash == NOTIFICATION_CLASS_HASH || (!class->missing && reply->record.class.placing.notification);
 	if (class->need.slots == 0)
 		class->need.slots = UNIT;
 	if (class->missing)
