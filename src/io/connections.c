@@ -12,6 +12,8 @@
 #include <event2/event.h>
 #include <event2/listener.h>
 #include <fcntl.h>
+#include <netinet/in.h>
+#include <netinet/tcp.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -28,6 +30,8 @@
 #define SWEEP_S 1
 #define ACCEPT_PAUSE_US 100000
 #define DISCARD_BYTES (1 << 20) /* for each read */
+/* Until connections_hold(). Otherwise, pipelined requests for a public file could exhaust the machine's TCP memory. */
+#define KERNEL_UNSENT_MAX (128 * 1024)
 
 enum connection_state {
 	IDLE,      /* waiting for the headers of a request, or lingering */
@@ -285,6 +289,13 @@ on_sweep(evutil_socket_t fd, short what, void *context)
 		evtimer_add(c->sweep, &pause);
 }
 
+/* Limits the bytes that the kernel queues for a client that does not read; 0 restores the default of megabytes. */
+static void
+limit_unsent(int fd, int bytes)
+{
+	setsockopt(fd, IPPROTO_TCP, TCP_NOTSENT_LOWAT, &bytes, sizeof bytes);
+}
+
 struct connections *
 connections_new(struct event_base *base, struct evconnlistener *listener, int max, enum tls_mode tls)
 {
@@ -297,6 +308,7 @@ connections_new(struct event_base *base, struct evconnlistener *listener, int ma
 	c->listen_again = xcheck(evtimer_new(base, on_listen_again, c));
 	c->sweep = xcheck(evtimer_new(base, on_sweep, c));
 	evconnlistener_set_error_cb(listener, on_accept_error);
+	limit_unsent(evconnlistener_get_fd(listener), KERNEL_UNSENT_MAX); /* accepted connections inherit it */
 	return c;
 }
 
@@ -381,6 +393,7 @@ connections_hold(struct connections *c, int fd, const char *owner)
 	snprintf(connection->owner, sizeof connection->owner, "%s", owner);
 	unlink_connection(c, connection);
 	enter_state(c, connection, HELD);
+	limit_unsent(fd, 0);
 	return true;
 }
 

@@ -308,6 +308,16 @@ class Limits(unittest.TestCase):
                     response.begin()
                     self.assertEqual((response.status, len(json.load(response)["items"])), (200, 1))
 
+    def test_unread_responses_do_not_fill_the_kernel(self):
+        with serve(workers=0) as (_, web), socket.create_connection(("127.0.0.1", web.port)) as sock:
+            sock.sendall(b"GET /v1/openapi.json HTTP/1.1\r\nHost: 127.0.0.1\r\n\r\n" * 30)
+            self.assertEqual(sock.recv(12, socket.MSG_WAITALL), b"HTTP/1.1 200")
+            for _ in range(30):  # requests take turns, so the server has written all that it can afterwards
+                web("GET", "/v1/openapi.json", token=None)
+            with open("/proc/net/tcp", encoding="ascii") as file:
+                queued = re.search(r":%04X \S+:%04X 01 (\w+):" % (web.port, sock.getsockname()[1]), file.read())[1]
+            self.assertLess(int(queued, 16), 400000)
+
     def test_ambiguous_framing(self):
         start = b"POST /v1/limit.list HTTP/1.1\r\nHost: localhost\r\n"
         credential = b"Authorization: Bearer %s\r\n" % KEY.encode()
