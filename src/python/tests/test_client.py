@@ -285,15 +285,22 @@ def test_array(client):
     assert job.retry().wait().size == 1
 
 
+def test_messages_escape_text_from_the_cluster(client):
+    with pytest.raises(zkq.TaskFailed, match=r"error: \\u202eb\\x9b2J") as caught:
+        client.run(["sh", "-c", r"printf 'error: \342\200\256b\302\2332J' >&2; exit 1"], check=True)
+    assert caught.value.task.info["error_line"] == "error: \u202eb\x9b2J"
+    assert str(pickle.loads(pickle.dumps(zkq.Error("é\n\x1b")))) == r"é\n\x1b"
+
+
 def test_skipped_workers_are_logged(client, caplog, monkeypatch):
     submit = type(client)._submit
 
     async def submit_with_a_worker_down(*arguments):
-        return {**await submit(*arguments), "left_out": [{"name": "w9", "reason": "down", "reason_code": "Down"}]}
+        return {**await submit(*arguments), "left_out": [{"name": "w9", "reason": "down\n", "reason_code": "Down"}]}
 
     monkeypatch.setattr(type(client), "_submit", submit_with_a_worker_down)
     client.graph([{"command": ["true"]}], all_workers=True).wait(check=True)
-    assert "skipping worker w9, which is down" in caplog.text
+    assert r"skipping worker w9, which is down\n" in caplog.text
 
 
 def test_killed_orphans(client):

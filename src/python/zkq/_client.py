@@ -16,7 +16,7 @@ from typing import Any, AsyncGenerator, Callable, Iterable, Mapping
 
 from ._async import Stream, operation
 from ._definition import Command, Duration, make_job, make_single_stage_job, make_task, to_json, to_request, to_seconds
-from ._errors import Error, Invalid, Json, NotFound, OutcomeUnknown, Timeout, check_item, make_error
+from ._errors import Error, Invalid, Json, NotFound, OutcomeUnknown, Timeout, check_item, escape, make_error
 from ._http import HttpTransport
 from ._library import LibraryTransport
 from ._outage import Backoff, is_temporary
@@ -167,7 +167,7 @@ class Client:
     async def _submit_job(self, queue: str, job: Json) -> Job:
         reply = await self._submit("job.submit", {"queue": queue, "job": job}, job)
         for worker in reply.get("left_out", ()):
-            log.warning("job %s: skipping worker %s, which is %s", reply["id"], worker["name"], worker["reason"])
+            log.warning(escape(f"job {reply['id']}: skipping worker {worker['name']}, which is {worker['reason']}"))
         return Job(self, {"id": reply["id"], "state": "waiting", "job": {"size": reply["size"]}}, reply["existed"])
 
     async def _submit(self, method: str, request: Json, definition: Json) -> Json:
@@ -183,7 +183,7 @@ class Client:
             raise
         for warning in reply.get("warnings", []):
             if warning["code"] == "NoEffect":
-                warnings.warn(warning["message"])
+                warnings.warn(escape(warning["message"]))
         return check_item(reply["items"][0]) if reply["items"] else reply
 
     # ---- finding and awaiting tasks ----
@@ -207,7 +207,7 @@ class Client:
         request = {**dict.fromkeys(selector), **to_request(selector)}
         reply = await self._call("task.list", request)
         for queue, znode in reply.get("unreadable", {}).items():
-            warnings.warn(f"queue {queue}: not allowed to read {znode}, so the list may be incomplete")
+            warnings.warn(escape(f"queue {queue}: not allowed to read {znode}, so the list may be incomplete"))
         return [make_handle(self, check_item(item)) for item in reply["items"] if "progress" not in item]
 
     def as_completed(self, tasks: Iterable[Task], timeout: Duration | None = None) -> Stream[Task]:

@@ -67,7 +67,7 @@ def dev(*, workers: int = 1, slots: int | None = None, dispatchers: int = 1) -> 
             if not line:
                 process.wait()
                 log.seek(0)
-                raise Error(f"cannot start a private cluster: {log.read().strip()}")
+                raise Error(f"cannot start a private cluster: {'; '.join(log.read().splitlines())}")
             found = json.loads(line)
             _set_variables(found)
             addresses += found["ZKQ_ZK"], urllib.parse.urlsplit(found.get("ZKQ_WEB_URL", "")).netloc

@@ -10,6 +10,11 @@ if TYPE_CHECKING:
 Json = Dict[str, Any]
 
 
+def escape(text: str) -> str:
+    """Escape line breaks, control and invisible characters, so that text from the cluster cannot forge output."""
+    return "".join(character if character.isprintable() else ascii(character)[1:-1] for character in text)
+
+
 class Error(Exception):
     """The base class of all errors of zkq.
 
@@ -22,7 +27,7 @@ class Error(Exception):
     """
 
     def __init__(self, message: str) -> None:
-        super().__init__(message)
+        super().__init__(escape(str(message)))
         self.code = type(self).__name__
         self.hint: str | None = None
         self.id: str | None = None

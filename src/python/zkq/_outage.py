@@ -9,7 +9,7 @@ import time
 from typing import TYPE_CHECKING, Awaitable, Callable, TypeVar
 
 from ._async import sleep
-from ._errors import Error, OutcomeUnknown, OutputIncomplete, QueueFull, Timeout, Unreachable
+from ._errors import Error, OutcomeUnknown, OutputIncomplete, QueueFull, Timeout, Unreachable, escape
 
 if TYPE_CHECKING:
     from ._client import Client
@@ -78,7 +78,7 @@ async def explain_wait(task: Task) -> str | None:
         item = await task._call("task.explain", brief=True)
         if not item.get("notice") and not (item.get("reason_code") and item.get("remedy")):
             return None
-        return str(item.get("notice") or f"{item['state']}: {item['remedy']}")
+        return escape(item.get("notice") or f"{item['state']}: {item['remedy']}")
 
     try:
         return await repeat(task._client, f"read the state of task {task.id}", explain)

@@ -24,7 +24,7 @@ from typing import Any, Coroutine, Iterable
 
 from ._batch import TASKS_MAX, Batch, Call, Owner, Planner, Settings, State
 from ._client import Client
-from ._errors import Error, Invalid, Json, NotFound, OutcomeUnknown, OutputIncomplete, check_item
+from ._errors import Error, Invalid, Json, NotFound, OutcomeUnknown, OutputIncomplete, check_item, escape
 from ._future import CallTask
 from ._outage import EXPLAIN_MAX_S, EXPLAIN_MIN_S, Backoff, explain_wait, is_temporary, log
 from ._task import Task, make_failure
@@ -495,7 +495,7 @@ def _has_survived_stop(task: Task) -> bool:
 
 def _warn_of_left_files(function: str, names: list[str]) -> None:
     warnings.warn(
-        f"{function}() has left files in its scratch directory, which the worker has deleted: {', '.join(names)}; "
-        "keep them with Executor(returns=...), or with cwd=... on a shared file system",
+        f"{function}() has left files in its scratch directory, which the worker has deleted: "
+        f"{escape(', '.join(names))}; keep them with Executor(returns=...), or with cwd=... on a shared file system",
         RuntimeWarning,
     )

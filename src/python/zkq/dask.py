@@ -22,7 +22,7 @@ from distributed.deploy.spec import ProcessInterface
 from . import _dask_worker
 from ._client import Client
 from ._definition import make_task, to_request
-from ._errors import Error, Json, OutcomeUnknown, TooLarge, check_item
+from ._errors import Error, Json, OutcomeUnknown, TooLarge, check_item, escape
 from ._modules import FileOptions, Snapshot, is_installed
 from ._outage import EXPLAIN_MAX_S, EXPLAIN_MIN_S, Backoff, explain_wait, is_temporary, repeat
 from ._task import Task, make_failure
@@ -241,7 +241,7 @@ class ZkqJob(Job):
             return
         is_retired = task.ok and self.removal.get("expected")
         if not is_retired:
-            log.error("Dask worker %s: %s", self.name, problem)
+            log.error("Dask worker %s: %s", self.name, escape(problem))
         # Dask fails a call only after it has crashed several workers, so without replacements it would wait forever.
         has_crashed = task.state in ("done", "failed") and not is_retired and bool(self.removal.get("processing-tasks"))
         cluster._remove_job(self, replace=has_crashed or task.state == "lost")
